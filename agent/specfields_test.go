@@ -23,7 +23,7 @@ var specDecisions = map[string]string{
 		DeploySpec.Switch DeploySpec.ListenAddress DeploySpec.StopScope Proxy.Protocol Proxy.ProxyProtocol
 		Proxy.Trusted Proxy.AcceptProxyProtocol Proxy.BufferRequests Proxy.MaxRequestMB DeploySpec.Defaults
 		Process.Switch Process.ListenAddress Process.StopScope Container.Entrypoint Container.User Container.DataDir Container.NoInit`,
-	"neither": `App.ID App.FirstHome App.Displaced App.Stub App.Home App.Epoch App.Line App.Revision App.DeletedAt App.Deleted App.Labels SourceSpec.Branch
+	"neither": `App.ID App.FirstHome App.Displaced App.Stub App.LabelsAt App.Home App.Epoch App.Line App.Revision App.DeletedAt App.Deleted App.Labels SourceSpec.Branch
 		SourceSpec.Image SourceSpec.ImageSecret
 		DeploySpec.Targets DeploySpec.Drain DeploySpec.Alone DeploySpec.Attestation DeploySpec.Deadline DeploySpec.Keep Process.Drain Process.Alone
 		DeploySpec.DollarEscapes DeploySpec.RecordedDefaults Hooks.Pre Hooks.Post Hooks.Timeout Hooks.SkipOnRollback

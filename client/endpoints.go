@@ -38,5 +38,8 @@ func (c *Client) NextEndpoints(ctx context.Context, app, region string, index ui
 	if silent := res.Header.Get("X-Starling-Silent"); silent != "" {
 		out.Silent = strings.Split(silent, ",")
 	}
+	if lost := res.Header.Get("X-Starling-Lost"); lost != "" {
+		out.Lost = strings.Split(lost, ",")
+	}
 	return out, err
 }

@@ -3,6 +3,7 @@ package raftfsm
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -66,8 +67,10 @@ func (t *tx) appApply(p *AppApply) (Result, error) {
 		a.FirstHome = old.rec.FirstHome
 		a.Epoch, a.Line, a.DeletedAt, a.Upkeep = old.rec.Epoch, old.rec.Line, old.rec.DeletedAt, old.rec.Upkeep
 	}
-	if a.Displaced, a.Stub = "", false; !isNew {
-		a.ID = old.rec.ID
+	if a.Displaced, a.Stub, a.LabelsAt = "", false, (time.Time{}); !isNew {
+		if a.ID, a.LabelsAt = old.rec.ID, old.rec.LabelsAt; !maps.Equal(a.Labels, old.rec.Labels) {
+			a.LabelsAt = latest(t.now, a.LabelsAt.Add(1))
+		}
 	}
 	a.Revision = t.index
 	put(t, tableApps, old, &row[starling.App]{rec: &a, mod: t.index})

@@ -113,9 +113,9 @@ func (t *tx) updateClaims(old *row[starling.Deployment], d *starling.Deployment)
 	// The app's final labels must outlast its history. Every region does this for itself.
 	for _, a := range records(scan[starling.Artifact](t.reader, tableArtifacts, byID, nil)) {
 		apps := claimsOf(a).Apps
-		if i := slices.IndexFunc(apps, last.Same); i >= 0 {
+		if i := slices.IndexFunc(apps, last.Same); i >= 0 && !apps[i].LabelsAt.After(last.LabelsAt) {
 			o := apps[i]
-			o.Labels, o.At = last.Labels, latest(last.At, o.At.Add(1))
+			o.Labels, o.LabelsAt, o.At = last.Labels, last.LabelsAt, latest(last.At, o.At.Add(1))
 			t.claim(a.Digest, starling.Claims{Apps: []starling.Owner{o}}, false)
 		}
 	}

@@ -48,6 +48,7 @@ var commands = map[Type]struct {
 	TypeRegionSkip:        {LevelConvergence, on((*tx).regionSkip)},
 	TypeCatchUpBegin:      {LevelConvergence, on((*tx).catchUpBegin)},
 	TypeCatchUpEnd:        {LevelConvergence, on((*tx).catchUpEnd)},
+	TypeReconcile:         {LevelConvergence, on((*tx).reconcile)},
 	TypeRepair:            {LevelConvergence, on((*tx).repair)},
 	TypeMirror:            {1, on((*tx).mirror)},
 	TypeTokenBootstrap:    {1, on((*tx).tokenBootstrap)},

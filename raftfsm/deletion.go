@@ -66,7 +66,7 @@ func (t *tx) bury(d *starling.Deployment) {
 		next.Lineage = g.rec.Lineage
 		next.Lineage.AppID, next.Lineage.Deleted = old.rec.ID, next.Generation
 		if d.Wipe {
-			next.Lineage.Wiped = next.Generation
+			next.Lineage.Wiped, next.Lineage.WipedID = next.Generation, old.rec.ID
 		}
 		put(t, tableGoals, g, &row[starling.Goal]{mod: t.index, rec: next})
 	}

@@ -37,7 +37,7 @@
 //   - skip.go, missedhooks.go, catchup.go: going on without a region, and the hooks that it runs on return.
 //     baseline.go: the release for machines that have missed it.
 //   - inventory.go, repair.go, newercopies.go: finding and repairing differences between regions.
-//     rivals.go: which app keeps a name that has two homes.
+//     rivals.go: which app keeps a name that has two homes. reconcile.go: what a home keeps of the records that it overwrites.
 //   - claims.go, owners.go: the apps that artifacts and other records belong to.
 //   - audit.go: the audit trail. auditentry.go: what a command leaves in it. auditblock.go: its chains, and their retention.
 //   - history.go, keys.go: the archive of ended deployments and their idempotency keys.

@@ -86,6 +86,7 @@ var emptyPayloads = map[Type]any{
 	TypeRegionSkip:        RegionSkip{},
 	TypeCatchUpBegin:      CatchUpBegin{},
 	TypeCatchUpEnd:        CatchUpEnd{},
+	TypeReconcile:         Reconcile{},
 	TypeRepair:            starling.Differences{},
 	TypeHookDrop:          HookDrop{},
 	TypeHookEnd:           HookEnd{},

@@ -30,7 +30,9 @@ func (t *tx) replicate(d *starling.Deployment) error {
 		g.Generation.Epoch = max(g.Generation.Epoch, d.CurrentEpoch())
 		g.Lineage, g.FollowsRelease = old.rec.Lineage, d.RollbackOf == "" && !stopsApp(d.Order) && t.settled(old.rec)
 	}
-	g.Lineage.AppID = d.Spec.ID
+	if g.Lineage.AppID = d.Spec.ID; d.Spec.ID != "" || g.Lineage.Ordinal != 0 {
+		g.Lineage.Ordinal = d.Spec.Ordinal()
+	}
 	if rel := t.release(d.App); rel != nil {
 		g.Previous = rel.Artifact
 	}
@@ -142,5 +144,12 @@ func (t *tx) pruneReleases(app string) {
 		if n++; n > MaxReleasesPerApp {
 			drop(t, tableReleases, r)
 		}
+	}
+}
+
+// setOrdinal completes the lineage of a goal that is renumbered, because machines may have a later app of its name.
+func setOrdinal(g *starling.Goal, a *starling.App) {
+	if !g.Deleted && !a.Stub && g.Lineage.AppID == "" {
+		g.Lineage.Ordinal = a.Ordinal()
 	}
 }

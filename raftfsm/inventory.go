@@ -31,6 +31,16 @@ func (r reader) appRecords(a *row[starling.App]) (out starling.AppRecords, chang
 	return out, changed
 }
 
+// withArtifacts adds the artifacts of the releases.
+func (v View) withArtifacts(all starling.AppRecords) starling.AppRecords {
+	for _, rel := range all.Releases {
+		if artifact, ok := v.Artifact(rel.Artifact); ok {
+			all.Artifacts = append(all.Artifacts, artifact)
+		}
+	}
+	return all
+}
+
 // versionDigest identifies the versions of an app's records. It omits unused secret values, which regions prune differently.
 func versionDigest(a *starling.AppRecords) starling.Digest {
 	b := newKey().uint(a.App.CurrentEpoch()).uint(a.App.Revision)
@@ -108,11 +118,7 @@ func (v View) Differences(region string, inv *starling.Inventory) (starling.Diff
 		if !differs {
 			continue
 		}
-		for _, rel := range all.Releases {
-			if artifact, ok := v.Artifact(rel.Artifact); ok {
-				all.Artifacts = append(all.Artifacts, artifact)
-			}
-		}
+		all = v.withArtifacts(all)
 		b, err := json.Marshal(all)
 		if err != nil {
 			return out, fmt.Errorf("app %s: %w", a.rec.Name, err)

@@ -83,6 +83,7 @@ func (t *tx) mirrorApp(from string, a *starling.App) {
 			return
 		}
 		t.leave(old, from)
+		t.rememberReplaced(old.rec, a)
 	}
 	put(t, tableApps, old, &row[starling.App]{rec: a})
 	if a.Deleted {

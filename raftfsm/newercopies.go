@@ -34,7 +34,7 @@ func reapplied(home starling.AppSummary, c *starling.App) bool {
 }
 
 // keepsLostApp reports whether this region has a released app that its home has lost and reapplied. The home takes the
-// copy back, unless the new app has a goal by then.
+// copy back, or merges it: see Reconcile.
 func (v View) keepsLostApp(a *starling.App) bool {
 	known, ok := v.App(a.Name)
 	return ok && a.Home != v.region && reapplied(summaryOf(a), known) && v.release(a.Name) != nil
@@ -82,14 +82,23 @@ func (t *tx) completeStub(c *starling.AppRecords) {
 		app.Stub = false
 	}
 	put(t, tableApps, old, &row[starling.App]{rec: &app, mod: t.index})
-	newest := t.release(app.Name)
+	t.adoptOlder(app.Name, c)
+}
+
+// adoptOlder adds a copy's secrets and earlier releases to an app.
+func (t *tx) adoptOlder(name string, c *starling.AppRecords) {
+	newest := t.release(name)
 	for _, rel := range c.Releases {
-		if newest != nil && rel.Generation.Compare(newest.Generation) < 0 && t.releaseOf(app.Name, rel.Deployment) == nil {
+		if known := t.releaseOf(name, rel.Deployment); known != nil { // a feed does not say that a release is a rollback
+			complete := *rel
+			complete.Generation, complete.MissedHooks = known.Generation, known.MissedHooks
+			put(t, tableReleases, get[starling.Release](t.reader, tableReleases, byID, releaseKey(name, known.Generation)), &row[starling.Release]{rec: &complete, mod: t.index})
+		} else if newest != nil && rel.Generation.Compare(newest.Generation) < 0 {
 			put(t, tableReleases, nil, &row[starling.Release]{rec: rel, mod: t.index})
 		}
 	}
-	t.pruneReleases(app.Name)
+	t.pruneReleases(name)
 	each(c.Artifacts, t.region, t.mirrorArtifact)
 	each(c.Secrets, t.region, t.mirrorSecret)
-	t.adoptSecrets(app.Name)
+	t.adoptSecrets(name)
 }

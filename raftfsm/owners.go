@@ -84,12 +84,23 @@ func (v View) OwnerAt(name string, at time.Time) starling.Owner {
 	if a, ok := v.App(name); ok && a.FirstHome == "" { // it has replaced no rival
 		return o
 	}
-	for _, rival := range v.FormerApps(name) {
-		if existedAt(rival, at) && !rival.Same(o) && !maps.Equal(rival.Labels, o.Labels) {
+	for _, rival := range append(v.FormerApps(name), v.meta.Replaced...) {
+		if rival.App == name && existedAt(rival, at) && !rival.Same(o) && !maps.Equal(rival.Labels, o.Labels) {
 			return starling.Owner{App: name, Unknown: true}
 		}
 	}
 	return o
+}
+
+// maxReplaced bounds meta.Replaced.
+const maxReplaced = 50
+
+// rememberReplaced keeps the labels of an app that another region's replaces without a deletion, for its events.
+func (t *tx) rememberReplaced(old, by *starling.App) {
+	if !old.Deleted && !starling.IdentityOf(old).Same(starling.IdentityOf(by)) && !maps.Equal(old.Labels, by.Labels) {
+		all := append(slices.Clip(t.meta.Replaced), starling.OwnerOf(old, t.now))
+		t.meta.Replaced = all[max(0, len(all)-maxReplaced):]
+	}
 }
 
 func existedAt(former starling.Owner, at time.Time) bool {

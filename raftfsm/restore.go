@@ -158,6 +158,9 @@ func (t *tx) resume(taken time.Time, replaced View) error {
 	}
 	for _, g := range own[starling.Goal](t, tableGoals) {
 		next := *g.rec
+		if a, ok := find(get[starling.App](t.reader, tableApps, byID, strKey(next.App))); ok {
+			setOrdinal(&next, a)
+		}
 		number := next.Generation.Number()
 		if later, ok := replaced.Goal(next.App); ok && later.Generation.Number() > number {
 			number = later.Generation.Number() + 1 // what people have seen names nothing else

@@ -88,6 +88,8 @@ type meta struct {
 	Removed []removal `json:"removed,omitempty"`
 	// Undone lists deployments that restores have removed, oldest first. It is replaced, never changed in place. Only status uses it.
 	Undone []undone `json:"undone,omitempty"`
+	// Replaced lists the last apps that gave way to another region's app of the same name.
+	Replaced []starling.Owner `json:"replaced,omitempty"`
 	// Feed is set only in a backup, between WithFeed and its restore.
 	Feed feedChanges `json:"feed,omitzero"`
 	// Buried is the highest sequence of deleted apps of which nothing is kept: machines may remember it. Their epochs are not kept: a

@@ -223,6 +223,9 @@ func (t *tx) adoptApp(tk *starling.Takeover, old *row[starling.App], active []*r
 		next := *g.rec
 		next.Home, next.Revision = t.region, 1
 		next.Lineage.FirstHome = cmp.Or(a.FirstHome, next.Lineage.FirstHome)
+		if t.meta.Level >= LevelConvergence {
+			setOrdinal(&next, &a)
+		}
 		next.Generation = starling.Generation{Epoch: tk.Epoch, Sequence: max(g.rec.Generation.Sequence, t.meta.Floor) + 1}
 		if t.meta.Level >= LevelUpkeep && g.rec.Generation.Sequence < t.meta.Floor { // servers of before let its number begin anew
 			next.Generation.Sequence = roundAbove(t.meta.Floor-1) + g.rec.Generation.Number() + 1
@@ -233,6 +236,7 @@ func (t *tx) adoptApp(tk *starling.Takeover, old *row[starling.App], active []*r
 	} else if t.meta.Level >= LevelConvergence { // replaces any goal that only the old home knows
 		next := t.emptyGoal(a.Name, starling.Generation{Epoch: tk.Epoch, Sequence: max(t.meta.Floor, t.meta.Buried)})
 		next.Deleted, next.Lineage.AppID, next.Lineage.FirstHome = a.Deleted, a.ID, a.FirstHome
+		setOrdinal(next, &a)
 		put(t, tableGoals, nil, &row[starling.Goal]{rec: next, mod: t.index})
 		n++
 	}

@@ -26,13 +26,34 @@ func Deletion(offered, last *starling.Goal, dataSince starling.Generation) *star
 		return nil
 	}
 	unfinished := last.Deleted && last.Stage.AtLeast(starling.StageActivate)
-	otherApp := last.Lineage.AppID != "" && lineage.AppID != "" && last.Lineage.AppID != lineage.AppID
-	if offered.Deleted || unfinished || otherApp || last.Generation.Compare(lineage.Deleted) < 0 {
-		// IDs sort by creation. A home that took over during a partition may delete an app without knowing its successor.
-		successor := offered.Deleted && otherApp && last.Lineage.AppID > lineage.AppID
-		return deletion(offered, last.Wipe || wipes(last.Generation) && !successor)
+	if offered.Deleted || unfinished || otherApp(offered, last) || last.Generation.Compare(lineage.Deleted) < 0 {
+		return deletion(offered, last.Wipe || wipes(last.Generation) && !unknownToWipe(offered, last))
 	}
 	return nil
+}
+
+// otherApp reports whether the machine's app has an ID, and the offered goal is known to belong to another.
+func otherApp(offered, last *starling.Goal) bool {
+	o, l := offered.Lineage, last.Lineage
+	if o.AppID != "" || l.AppID == "" {
+		return l.AppID != "" && l.AppID != o.AppID
+	}
+	return o.Ordinal != 0 && o.Ordinal < l.Ordinal || rivals(offered, last)
+}
+
+// rivals reports whether two goals belong to apps that were created in different regions.
+func rivals(a, b *starling.Goal) bool {
+	return a.FirstHome() != "" && b.FirstHome() != "" && a.FirstHome() != b.FirstHome()
+}
+
+// unknownToWipe reports whether the machine's app was created on the other side of a partition from the last deletion
+// of data, which therefore did not include it. IDs sort by creation.
+func unknownToWipe(offered, last *starling.Goal) bool {
+	o, l := offered.Lineage, last.Lineage
+	if rivals(offered, last) {
+		return o.Wiped.Epoch == last.Generation.Epoch || l.AppID > o.WipedID
+	}
+	return o.Wiped.Epoch > last.Generation.Epoch && l.AppID > o.WipedID && (o.WipedID != "" || !l.Deleted.IsZero())
 }
 
 // dropped reports whether a goal belongs to the app that was deleted in favor of the lineage's app.

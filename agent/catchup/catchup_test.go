@@ -20,19 +20,22 @@ func TestDeletionRemovesOnlyTheDataThatWasDeleted(t *testing.T) {
 		dataSince      starling.Generation
 		deletes, wipes bool
 	}{
-		"missed both deletions":            {offered: goal(7, twice), last: goal(2, none), deletes: true, wipes: true},
-		"missed the one that keeps data":   {offered: goal(7, twice), last: goal(4, none), deletes: true},
-		"missed a rival's deletion":        {offered: goal(7, won), last: goal(2, starling.Lineage{AppID: "b", FirstHome: "ap"}), deletes: true, wipes: true},
-		"runs a third rival":               {offered: goal(7, won), last: goal(2, starling.Lineage{AppID: "c", FirstHome: "eu"}), deletes: true},
-		"runs the remaining app":           {offered: goal(7, won), last: goal(2, won)},
-		"runs the new app":                 {offered: goal(8, twice), last: goal(7, none)},
-		"has lost its record":              {offered: goal(7, twice)},
-		"has data from before the wipe":    {offered: goal(7, twice), dataSince: at(2), deletes: true, wipes: true},
-		"has data from after the wipe":     {offered: goal(7, twice), dataSince: at(6)},
-		"a takeover missed the next app":   {offered: renumbered, last: goal(4, none), deletes: true},
-		"runs another region's app":        {offered: goal(7, starling.Lineage{AppID: "a"}), last: goal(2, starling.Lineage{AppID: "b"}), deletes: true},
-		"an older server dropped the ID":   {offered: goal(7, none), last: goal(2, starling.Lineage{AppID: "b"})},
-		"gets an outdated goal of the app": {offered: goal(2, starling.Lineage{AppID: "a"}), last: goal(7, starling.Lineage{AppID: "b"})},
+		"missed both deletions":                {offered: goal(7, twice), last: goal(2, none), deletes: true, wipes: true},
+		"missed the one that keeps data":       {offered: goal(7, twice), last: goal(4, none), deletes: true},
+		"missed a rival's deletion":            {offered: goal(7, won), last: goal(2, starling.Lineage{AppID: "b", FirstHome: "ap"}), deletes: true, wipes: true},
+		"runs a third rival":                   {offered: goal(7, won), last: goal(2, starling.Lineage{AppID: "c", FirstHome: "eu"}), deletes: true},
+		"runs the remaining app":               {offered: goal(7, won), last: goal(2, won)},
+		"runs the new app":                     {offered: goal(8, twice), last: goal(7, none)},
+		"has lost its record":                  {offered: goal(7, twice)},
+		"has data from before the wipe":        {offered: goal(7, twice), dataSince: at(2), deletes: true, wipes: true},
+		"has data from after the wipe":         {offered: goal(7, twice), dataSince: at(6)},
+		"a takeover missed the next app":       {offered: renumbered, last: goal(4, none), deletes: true},
+		"runs another region's app":            {offered: goal(7, starling.Lineage{AppID: "a"}), last: goal(2, starling.Lineage{AppID: "b"}), deletes: true},
+		"an earlier app without an ID returns": {offered: goal(7, starling.Lineage{Ordinal: 1}), last: goal(2, starling.Lineage{AppID: "b", Ordinal: 9}), deletes: true},
+		"a restore has dropped only the ID":    {offered: goal(7, starling.Lineage{Ordinal: 9}), last: goal(2, starling.Lineage{AppID: "b", Ordinal: 9})},
+		"a rival without an ID has won":        {offered: goal(7, starling.Lineage{FirstHome: "us"}), last: goal(2, starling.Lineage{AppID: "b", FirstHome: "ap"}), deletes: true},
+		"an older server dropped the ID":       {offered: goal(7, none), last: goal(2, starling.Lineage{AppID: "b"})},
+		"gets an outdated goal of the app":     {offered: goal(2, starling.Lineage{AppID: "a"}), last: goal(7, starling.Lineage{AppID: "b"})},
 	} {
 		if g := Deletion(c.offered, c.last, c.dataSince); (g != nil) != c.deletes || g != nil && g.Wipe != c.wipes {
 			t.Errorf("%s: got %+v", name, g)
@@ -54,7 +57,7 @@ func TestRestoredDeletionIsObsoleteOnlyForALaterApp(t *testing.T) {
 func TestDeletionAfterATakeoverKeepsTheDataOfALaterApp(t *testing.T) {
 	at := starling.Generation{Epoch: 65, Sequence: 4}
 	offered := &starling.Goal{
-		Generation: at, Deleted: true, Wipe: true, Stage: starling.StageActivate, Lineage: starling.Lineage{AppID: "a-2", Deleted: at, Wiped: at},
+		Generation: at, Deleted: true, Wipe: true, Stage: starling.StageActivate, Lineage: starling.Lineage{AppID: "a-2", Deleted: at, Wiped: at, WipedID: "a-2"},
 	}
 	for id, wipes := range map[string]bool{"a-1": true, "a-2": true, "a-3": false} {
 		last := &starling.Goal{Generation: starling.Generation{Epoch: 1, Sequence: 9}, Lineage: starling.Lineage{AppID: id}}

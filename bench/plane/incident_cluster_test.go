@@ -140,6 +140,12 @@ func overWire[T any](c *cluster, in T) (out T) {
 func (c *cluster) mirror(from, to *region) {
 	b := from.leader.Batch(from.fsm.View(), to.cursors[from.name])
 	if _, changed := to.leader.Learn(b, to.cursors[from.name], c.now); changed {
+		for _, records := range to.fsm.View().Overwritten(&b.Mirror) {
+			if p := (raftfsm.Reconcile{Region: to.name, Records: records}); from.fsm.View().Reconciles(&p) {
+				c.must(c.propose(from, raftfsm.TypeReconcile, p).Err)
+				return
+			}
+		}
 		to.fsm.View().KeepNewerCopies(&b.Mirror)
 		c.must(c.propose(to, raftfsm.TypeMirror, raftfsm.Mirror{Batch: b.Mirror}).Err)
 	}

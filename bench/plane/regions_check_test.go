@@ -28,7 +28,7 @@ func (s *regionScenario) checkSwitch(m *machine, name string, to modelRelease) {
 	if a.hooks && !s.hooksRun[hookRun{m.Region, to.build, false}] {
 		s.fault("switch without the region's hook", "%s", m.Name)
 	}
-	if slices.ContainsFunc(s.installed[m][name].data, func(app int) bool { return app != to.app && s.wiped[app] }) {
+	if slices.ContainsFunc(s.installed[m][name].data, func(app int) bool { return app != to.app && s.wiped[app] && !s.inherited[app] }) {
 		s.fault("new app reads deleted data", "%s", m.Name)
 	}
 }
@@ -77,7 +77,7 @@ func (s *regionScenario) checkMachine(m *machine, name string, a modelApp) {
 		s.fault("deleted app runs", "%s runs %+v", m.Name, in.runs)
 	case in.runs != a.wanted() && !m.record.Cordoned:
 		s.fault("wrong release at rest", "%s runs %+v, want %+v", m.Name, in.runs, a.wanted())
-	case slices.ContainsFunc(in.data, func(app int) bool { return s.wiped[app] }):
+	case slices.ContainsFunc(in.data, func(app int) bool { return s.wiped[app] && !s.inherited[app] }):
 		s.fault("deleted data remains", "%s has that of %v", m.Name, in.data)
 	}
 }
@@ -178,6 +178,9 @@ func (s *regionScenario) checkPrivacy(r *region) {
 	for _, rule := range privateTeams() {
 		may := privacy.For(v, &starling.Token{ID: rule.Name, Role: starling.ACLViewer, Grant: &rule.Grant})
 		check := func(what any, app int, readable bool) {
+			if s.twoTeams[app] {
+				return
+			}
 			if own := s.teamOf[app] == rule.Name; readable && !own {
 				s.fault("team reads another's records", "%s reads %v of app %d in %s", rule.Name, what, app, r.name)
 			} else if !readable && own {
@@ -189,6 +192,14 @@ func (s *regionScenario) checkPrivacy(r *region) {
 		}
 		for _, d := range v.Deployments(starling.DeploymentFilter{}) {
 			check(d.ID, cmp.Or(s.submitted[d.ID], s.builds[d.Artifact].app), may.MayReadDeployment(d))
+			if team, ok := s.deployedBy[d.ID]; ok && team != rule.Name && s.changes(s.submitted[d.ID]) == 1 && may.MayReadDeployment(d) {
+				s.fault("former team reads later records", "%s reads %s in %s", rule.Name, d.ID, r.name)
+			}
+		}
+		for _, c := range s.creations {
+			if c.region == r && may.MayReadRecord(c.name, "", c.at) && !s.restored {
+				check("the first event", c.app, true)
+			}
 		}
 		for name, a := range s.apps {
 			if readable := may.MayReadApp(name); readable || a.exists() { // a restore can lose a deleted app's labels

@@ -38,6 +38,7 @@ type federation struct {
 	compared  map[[2]*region][2]uint64 // the indexes at which two regions last compared their inventories
 	repairs   int
 	onSwitch  func(m *machine, name string, to modelRelease)
+	onWipe    func(m *machine, apps []int)
 }
 
 func (f *federation) region(name string) *region {
@@ -171,6 +172,7 @@ func (f *federation) activate(m *machine, in *installed, g *starling.Goal) {
 	switch {
 	case g.Artifact.IsZero() || g.Stopped():
 		if in.running, in.runs = nil, (modelRelease{}); g.Wipe {
+			f.onWipe(m, in.data)
 			in.data = nil
 		}
 	case in.running == nil || in.running.Generation != g.Generation:

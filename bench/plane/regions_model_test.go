@@ -43,6 +43,12 @@ func (a modelApp) wanted() modelRelease {
 	return a.history[len(a.history)-1]
 }
 
+// lastBuild returns the build that the app runs, or ran before it was stopped.
+func (a modelApp) lastBuild() int {
+	a.stopped = false
+	return a.wanted().build
+}
+
 // completed returns the app after its open deployment has succeeded.
 func (a modelApp) completed() modelApp {
 	a.history, a.stopped, a.open = append(slices.Clip(a.history), a.open.release), false, nil

@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	regionSeeds = flag.Uint64("regions", 40, "run TestRegions with this many seeds")
+	regionSeeds = flag.Uint64("regions", 100, "run TestRegions with this many seeds")
 	regionFirst = flag.Uint64("regions-from", 1, "the first seed of TestRegions; a single seed prints its trace")
 
 	appNames = []string{"web", "web", "web", "api"} // weighted
@@ -37,7 +37,7 @@ func TestRegions(t *testing.T) {
 	failed, reached := map[string][]uint64{}, map[string]int{}
 	for i := range *regionSeeds {
 		s := newRegionScenario(t, *regionFirst+i)
-		s.run(regionActions, reached)
+		s.run(partitionActions, reached)
 		for _, kind := range s.faults {
 			failed[kind] = append(failed[kind], *regionFirst+i)
 		}
@@ -50,7 +50,7 @@ func TestRegions(t *testing.T) {
 		t.Errorf("%s: %d seeds; repeat with -regions 1 -regions-from %v", kind, len(seeds), seeds[:min(len(seeds), 5)])
 	}
 	t.Log(reached)
-	for _, a := range regionActions {
+	for _, a := range partitionActions {
 		if reached[a.name] == 0 && *regionSeeds > 1 {
 			t.Errorf("no seed reached %q", a.name)
 		}
@@ -68,13 +68,20 @@ type regionScenario struct {
 	teamOf       map[int]string
 	wiped        map[int]bool
 	restoredApps map[int]bool
+	unknownApps  map[int]bool       // created at a home that was taken over; no deletion so far has included their data
+	inherited    map[int]bool       // apps whose data such an app has taken over
+	twoTeams     map[int]bool       // apps that were deleted or restored after a change of team
+	deployedBy   map[string]string  // the new team, for the deployment that followed such a change
 	submitted    map[string]int     // the app of each deployment
 	mustSucceed  map[string]*region // by deployment, until the next quiet point
 
+	creations  []creation
+	restored   bool // a restore may have dropped events
 	disrupted  bool // batches alone may not have kept the regions equal
 	suspends   bool // a region that is away accepts no commands
 	away       *region
 	takenOver  bool
+	partition  partition
 	backup     raftfsm.View
 	backupApps map[string]modelApp
 
@@ -83,16 +90,25 @@ type regionScenario struct {
 	replay  *replay // repeats each action on real processes; nil: none
 }
 
+// creation is an app's first event, which has only a name and a time.
+type creation struct {
+	region *region
+	name   string
+	app    int
+	at     time.Time
+}
+
 func newRegionScenario(t *testing.T, seed uint64) *regionScenario {
 	s := &regionScenario{
 		rng: rand.New(rand.NewPCG(seed, 1)), apps: map[string]modelApp{}, named: map[string][]int{}, teamOf: map[int]string{},
-		answers: map[string]control.RegionAnswer{},
-		wiped:   map[int]bool{}, restoredApps: map[int]bool{}, submitted: map[string]int{}, mustSucceed: map[string]*region{},
+		answers:     map[string]control.RegionAnswer{},
+		unknownApps: map[int]bool{}, inherited: map[int]bool{}, twoTeams: map[int]bool{}, deployedBy: map[string]string{},
+		wiped: map[int]bool{}, restoredApps: map[int]bool{}, submitted: map[string]int{}, mustSucceed: map[string]*region{},
 	}
 	s.federation = federation{
 		cluster:   cluster{t: t, now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), observe: func() {}},
 		installed: map[*machine]map[string]*installed{}, builds: map[starling.Digest]modelRelease{}, hooksRun: map[hookRun]bool{},
-		compared: map[[2]*region][2]uint64{}, onSwitch: s.checkSwitch,
+		compared: map[[2]*region][2]uint64{}, onSwitch: s.checkSwitch, onWipe: s.checkWipe,
 	}
 	for _, name := range []string{"r1", "r2", "r3"}[:2+s.rng.IntN(2)] {
 		s.addRegion(name, 2)

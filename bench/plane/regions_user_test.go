@@ -91,8 +91,9 @@ func (s *regionScenario) applyApp(r *region, name string, a *modelApp, approval 
 func (s *regionScenario) newApp(r *region, name string) modelApp {
 	a := modelApp{serial: s.next(), team: teams[s.rng.IntN(len(teams))], home: r.name, hooks: s.coin(), moves: s.apps[name].moves}
 	s.logf("  app %d of team %s in %s, hooks: %t", a.serial, a.team, a.home, a.hooks)
-	s.teamOf[a.serial], s.named[name] = a.team, append(s.named[name], a.serial)
+	s.teamOf[a.serial], s.named[name] = a.team, append(slices.Clip(s.named[name]), a.serial)
 	s.applyApp(r, name, &a, false)
+	s.creations = append(s.creations, creation{r, name, a.serial, r.fsm.View().Clock()})
 	s.setSecret(r, name, &a)
 	return a
 }
@@ -189,7 +190,9 @@ func (s *regionScenario) rollback(home *region, name string, a *modelApp) bool {
 	}
 	a.history, a.stopped = a.history[:len(a.history)-1], false
 	for _, r := range s.regions { // a rollback runs the hooks again
-		delete(s.hooksRun, hookRun{r.name, a.wanted().build, true})
+		if !home.lost || r == home {
+			delete(s.hooksRun, hookRun{r.name, a.wanted().build, true})
+		}
 	}
 	return s.incident(home, name, a, raftfsm.Submit{Rollback: true, Stepwise: true, Preempt: true})
 }
@@ -215,6 +218,9 @@ func (s *regionScenario) delete(home *region, name string, a *modelApp) bool {
 	s.logf("  with data: %t", wipe)
 	for _, serial := range s.named[name] { // an app owns the data that it inherited
 		s.wiped[serial] = s.wiped[serial] || wipe
+	}
+	if wipe {
+		clear(s.unknownApps)
 	}
 	a.deleted = true
 	return s.incident(home, name, a, raftfsm.Submit{Order: starling.OrderDelete, Force: true, Wipe: wipe})
@@ -263,6 +269,7 @@ func (s *regionScenario) leave(string) bool {
 	}
 	s.away = s.reachable()
 	s.away.lost = true
+	s.beginPartition()
 	s.logf("  %s", s.away.name)
 	s.pass(15 * time.Second)
 	return true
@@ -273,9 +280,10 @@ func (s *regionScenario) takeOver(name string) bool {
 	if !s.blocked() {
 		return false
 	}
-	if a := s.apps[name]; a.exists() && a.home == s.away.name && s.coin() && !s.suspends {
+	if a := s.partition.apps[name]; a.exists() && a.home == s.away.name && s.coin() && !s.suspends {
 		s.setSecret(s.away, name, &a)
 		s.deploy(s.away, name, &a)
+		s.partition.apps[name] = a
 	}
 	to := s.reachable()
 	s.logf("  by %s", to.name)
@@ -295,6 +303,7 @@ func (s *regionScenario) comeBack(string) bool {
 	if s.away == nil {
 		return false
 	}
+	s.endPartition()
 	s.away.lost, s.away, s.takenOver = false, nil, false
 	return true
 }
@@ -363,6 +372,7 @@ func (s *regionScenario) runEmpty(r *region) {
 
 func (s *regionScenario) restoreTo(r *region, v raftfsm.View) {
 	s.install(r, v)
+	s.restored = true
 	for name, a := range s.apps {
 		if a.home != r.name {
 			continue
@@ -373,6 +383,9 @@ func (s *regionScenario) restoreTo(r *region, v raftfsm.View) {
 			}
 		}
 		s.restoredApps[a.serial] = true
+		if team := s.apps[name].team; team != a.team {
+			s.teamOf[a.serial], s.twoTeams[a.serial] = team, true
+		}
 	}
 	s.pass(15 * time.Second)
 }

@@ -21,6 +21,9 @@ func appEndpointsCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if len(all.Lost) > 0 {
+				fmt.Fprintf(cmd.ErrOrStderr(), "taken over: %s; machines there are not listed\n", strings.Join(all.Lost, ", "))
+			}
 			if len(all.Silent) > 0 {
 				fmt.Fprintf(cmd.ErrOrStderr(), "no response from %s: machines there are not listed\n", strings.Join(all.Silent, ", "))
 			}

@@ -1,8 +1,10 @@
 package rpc
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
+	"strconv"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -11,13 +13,14 @@ import (
 type AppRef struct {
 	ID         string
 	FirstHome  string              // decides if an ID is missing
+	Ordinal    int64               // see starling.App.Ordinal
 	Generation starling.Generation // of one of its goals
 	Deleted    starling.Generation // older goals belong to earlier apps
 }
 
 // RefOf returns a reference to a goal's app.
 func RefOf(g *starling.Goal) AppRef {
-	return AppRef{ID: g.Lineage.AppID, FirstHome: g.FirstHome(), Generation: g.Generation, Deleted: g.Lineage.Deleted}
+	return AppRef{ID: g.Lineage.AppID, FirstHome: g.FirstHome(), Ordinal: g.Lineage.Ordinal, Generation: g.Generation, Deleted: g.Lineage.Deleted}
 }
 
 // Follows reports whether a generation belongs to an earlier app.
@@ -28,7 +31,7 @@ func (a AppRef) Differs(b AppRef) bool {
 	if a.ID != "" && b.ID != "" {
 		return a.ID != b.ID
 	}
-	if a.FirstHome != "" && b.FirstHome != "" && a.FirstHome != b.FirstHome {
+	if a.FirstHome != "" && b.FirstHome != "" && a.FirstHome != b.FirstHome || a.ID == "" && a.Ordinal != 0 && a.Ordinal < b.Ordinal {
 		return true
 	}
 	return a.Follows(b.Generation) || b.Follows(a.Generation)
@@ -38,6 +41,7 @@ func (a AppRef) Differs(b AppRef) bool {
 func (a AppRef) AddTo(q url.Values) {
 	q.Set("app_id", a.ID)
 	q.Set("app_first_home", a.FirstHome)
+	q.Set("app_ordinal", strconv.FormatInt(a.Ordinal, 10))
 	q.Set("app_generation", a.Generation.String())
 	q.Set("app_deleted", a.Deleted.String())
 }
@@ -45,6 +49,10 @@ func (a AppRef) AddTo(q url.Values) {
 // ParseAppRef reads what AddTo has added, if anything.
 func ParseAppRef(q url.Values) (AppRef, error) {
 	a := AppRef{ID: q.Get("app_id"), FirstHome: q.Get("app_first_home")}
+	var err error
+	if a.Ordinal, err = strconv.ParseInt(cmp.Or(q.Get("app_ordinal"), "0"), 10, 64); err != nil {
+		return AppRef{}, starling.Invalidf("app_ordinal", "%.40q is not a number", q.Get("app_ordinal"))
+	}
 	for name, g := range map[string]*starling.Generation{"app_generation": &a.Generation, "app_deleted": &a.Deleted} {
 		if !q.Has(name) {
 			continue

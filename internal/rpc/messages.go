@@ -326,3 +326,8 @@ type Directory struct {
 	// Links are what its caches receive from other regions.
 	Links []starling.RegionLink `json:"links,omitempty"`
 }
+
+// Reconciled is the response of RouteReconcile.
+type Reconciled struct {
+	Changed bool `json:"changed"` // the home has changed its records
+}

@@ -55,6 +55,8 @@ type App struct {
 	Upkeep    Upkeep     `json:"upkeep,omitzero"`
 
 	Labels map[string]string `json:"labels,omitempty"` // by which rules and tokens choose apps
+	// LabelsAt is when the labels last changed. It is zero if they are those with which the app was created.
+	LabelsAt time.Time `json:"labels_at,omitzero" audit:"-"`
 
 	Environment *Environment `json:"environment,omitempty"` // nil: it is of no family
 }

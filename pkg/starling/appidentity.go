@@ -34,7 +34,10 @@ func (i AppIdentity) Same(o AppIdentity) bool {
 type Lineage struct {
 	AppID   string     `json:"app_id,omitempty"`
 	Deleted Generation `json:"deleted,omitzero"`
-	Wiped   Generation `json:"wiped,omitzero"` // the last deletion that included the data
+	Wiped   Generation `json:"wiped,omitzero"`     // the last deletion that included the data
+	WipedID string     `json:"wiped_id,omitempty"` // the app that it deleted
+	// Ordinal is App.Ordinal, or 0 if unknown. It shows that an app without an ID precedes one with an ID.
+	Ordinal int64 `json:"ordinal,omitempty"`
 
 	FirstHome string `json:"first_home,omitempty"` // see App.FirstHome
 	// DroppedHome is the first home of an app that was deleted in a conflict over the name. DroppedData is set if that
@@ -42,6 +45,9 @@ type Lineage struct {
 	DroppedHome string `json:"dropped_home,omitempty"`
 	DroppedData bool   `json:"dropped_data,omitempty"`
 }
+
+// Ordinal returns a positive number that is higher for each later app of a name.
+func (a *App) Ordinal() int64 { return max(1, a.DeletedAt.UnixMicro()) }
 
 // FirstHome returns the home that the goal's app had in epoch 1, or "" if that is unknown.
 func (g *Goal) FirstHome() string {

@@ -21,7 +21,7 @@ const (
 type AppStatusList struct {
 	Apps    []AppStatus `json:"apps"`    // by name
 	Unheard []string    `json:"unheard"` // regions that did not answer: only Census counts their machines
-	// Deleted are deleted apps that machines still run, or may, by name.
+	// Deleted are deleted apps that machines still run, or may, by name. It includes apps that only other regions know.
 	Deleted []AppStatus `json:"deleted,omitempty"`
 }
 

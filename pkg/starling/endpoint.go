@@ -173,6 +173,7 @@ type EndpointList struct {
 	Index  uint64     // changes when the list changes
 	List   []Endpoint // by region, machine and process
 	Silent []string   // regions that have never answered, whose endpoints are missing
+	Lost   []string   // regions that were taken over, whose endpoints are missing too
 }
 
 // Endpoint is where a machine serves an app.

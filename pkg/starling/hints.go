@@ -49,6 +49,7 @@ func hints() map[string]string {
 		"id":            "leave it out: servers assign it",
 		"first_home":    "leave it out: servers set it",
 		"displaced":     "leave it out: servers set it",
+		"labels_at":     "leave it out: servers set it",
 		"stub":          "leave it out: servers set it",
 		"revision":      "leave it out: send the revision you last read in If-Match",
 		"source":        "where the code is: git, and the branch that webhooks deploy",

@@ -10,6 +10,7 @@ type Owner struct {
 	App      string            `json:"app,omitempty"`
 	Identity AppIdentity       `json:"identity,omitzero"`
 	Labels   map[string]string `json:"labels,omitempty"`
+	LabelsAt time.Time         `json:"labels_at,omitzero"` // see App.LabelsAt
 	Targets  string            `json:"targets,omitempty"`
 	At       time.Time         `json:"at"` // when the app had these properties
 	// Unknown is true if only the name remains of a deleted app. It is never stored.
@@ -18,7 +19,7 @@ type Owner struct {
 
 // OwnerOf returns the properties that an app has at the given time.
 func OwnerOf(a *App, at time.Time) Owner {
-	return Owner{App: a.Name, Identity: IdentityOf(a), Labels: a.Labels, Targets: a.Deploy.Targets, At: at}
+	return Owner{App: a.Name, Identity: IdentityOf(a), Labels: a.Labels, LabelsAt: a.LabelsAt, Targets: a.Deploy.Targets, At: at}
 }
 
 // Same reports whether two owners are one app.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -72,6 +73,19 @@ type Grant struct {
 	Regions []string          `json:"regions,omitempty" doc:"Only match apps whose targets are restricted to these regions"`
 
 	MachineTags map[string]string `json:"machine_tags,omitempty" doc:"Only match apps whose targets require each of these tags with the given value"`
+}
+
+// Selects reports whether an app has the name and labels that g requires.
+func (g *Grant) Selects(app string, labels map[string]string) bool {
+	for k, v := range g.Labels {
+		if labels[k] != v {
+			return false
+		}
+	}
+	return len(g.Apps) == 0 || app != "" && slices.ContainsFunc(g.Apps, func(pattern string) bool {
+		ok, err := path.Match(pattern, app)
+		return ok && err == nil
+	})
 }
 
 // Whole reports whether g grants a role without restrictions.

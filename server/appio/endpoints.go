@@ -99,8 +99,18 @@ func (s *Service) Endpoints(ctx context.Context, app, region string, index uint6
 		if !slices.Contains(regions, region) {
 			return starling.EndpointList{}, fmt.Errorf("region %.80q: %w", region, starling.ErrNotFound)
 		}
-		regions = []string{region}
+		return s.awaitEndpoints(ctx, app, []string{region}, index, wait)
 	}
+	out, err := s.awaitEndpoints(ctx, app, regions, index, wait)
+	for _, name := range s.replica.OtherRegions(v) {
+		if v.Lost(name) && !v.Excludes(app, name) {
+			out.Lost = append(out.Lost, name)
+		}
+	}
+	return out, err
+}
+
+func (s *Service) awaitEndpoints(ctx context.Context, app string, regions []string, index uint64, wait time.Duration) (starling.EndpointList, error) {
 	out, said, err := s.endpointsOf(ctx, app, regions)
 	if err != nil || out.Index != index || wait <= 0 {
 		return out, err

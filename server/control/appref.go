@@ -15,10 +15,10 @@ func AppRefOf(v raftfsm.View, name string) rpc.AppRef {
 	firstHome := starling.IdentityOf(app).FirstHome
 	g, ok := v.Goal(name)
 	if !ok {
-		return rpc.AppRef{ID: app.ID, FirstHome: firstHome}
+		return rpc.AppRef{ID: app.ID, FirstHome: firstHome, Ordinal: app.Ordinal()}
 	}
 	ref := rpc.RefOf(g)
-	ref.ID, ref.FirstHome = app.ID, firstHome // the goal may still be the deleted app's
+	ref.ID, ref.FirstHome, ref.Ordinal = app.ID, firstHome, app.Ordinal() // the goal may still be the deleted app's
 	switch {
 	case !ref.Deleted.IsZero(), app.DeletedAt.IsZero():
 	case g.Deleted:

@@ -2,6 +2,7 @@ package control
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -32,11 +33,22 @@ func MergeStatus(v raftfsm.View, app string, answers []RegionAnswer, now time.Ti
 			out.Apps = append(out.Apps, mergeApp(v, a, answers, now))
 		}
 	}
+	homes := map[string]string{}
+	for _, r := range answers { // a server that has lost its state has no goal either
+		for name := range r.Apps {
+			if !r.Silent {
+				homes[name] = ""
+			}
+		}
+	}
 	for _, g := range v.Goals() {
-		if _, exists := v.App(g.App); exists || app != "" && g.App != app {
+		homes[g.App] = g.Home
+	}
+	for _, name := range slices.Sorted(maps.Keys(homes)) {
+		if _, exists := v.App(name); exists || app != "" && name != app {
 			continue
 		}
-		if st := mergeApp(v, &starling.App{Name: g.App, Home: g.Home}, answers, now); st.Census.Total > 0 {
+		if st := mergeApp(v, &starling.App{Name: name, Home: homes[name]}, answers, now); st.Census.Total > 0 {
 			out.Deleted = append(out.Deleted, st)
 		}
 	}
@@ -90,12 +102,18 @@ func takeCensus(v raftfsm.View, app string, answers []RegionAnswer) (c *starling
 		mayStillRun := !sameGoal && slices.ContainsFunc(g.Former, func(targets string) bool {
 			return !(&starling.DeploySpec{Targets: targets}).ExcludesRegion(r.Name)
 		})
-		if r.Total > 0 || r.Silent && (targeted || mayStillRun) {
+		if r.Total > 0 || r.Silent && (targeted || mayStillRun || mayActAsHome(v, app, r.Name)) {
 			c.Regions = append(c.Regions, r)
 			c.Total, c.Wanted, c.Other, c.Unknown = c.Total+r.Total, c.Wanted+r.Wanted, c.Other+r.Other, c.Unknown+r.Unknown
 		}
 	}
 	return c, lagging
+}
+
+// mayActAsHome reports whether a silent region may have accepted commands for an app: it is the home, or may not know of its takeover.
+func mayActAsHome(v raftfsm.View, app, region string) bool {
+	a, ok := v.App(app)
+	return ok && (a.Home == region || a.CurrentEpoch() > 1 && v.Lost(region) && !a.Deploy.ExcludesRegion(region))
 }
 
 func (w wantedRelease) regionCensus(v raftfsm.View, answer *RegionAnswer, n *rpc.AppCount) starling.RegionCensus {

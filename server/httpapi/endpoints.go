@@ -26,6 +26,7 @@ type endpointRead struct {
 type endpointAnswer struct {
 	Index  uint64 `header:"X-Starling-Index"`
 	Silent string `header:"X-Starling-Silent" doc:"Regions that have never responded to this server; their machines are missing from the list"`
+	Lost   string `header:"X-Starling-Lost" doc:"Regions that were taken over and have not returned; their machines are missing from the list"`
 	Body   any
 }
 
@@ -58,7 +59,7 @@ func (a *api) listEndpoints(ctx context.Context, in *endpointRead) (*endpointAns
 	if err != nil {
 		return nil, err
 	}
-	out := &endpointAnswer{Index: all.Index, Silent: strings.Join(all.Silent, ",")}
+	out := &endpointAnswer{Index: all.Index, Silent: strings.Join(all.Silent, ","), Lost: strings.Join(all.Lost, ",")}
 	if in.Process != "" {
 		all.List = slices.DeleteFunc(slices.Clone(all.List), func(e starling.Endpoint) bool { return e.Process != in.Process })
 	}

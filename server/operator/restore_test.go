@@ -7,10 +7,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/catchup"
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
 
@@ -147,22 +150,68 @@ func TestAppAppliedAfterARestoreDoesNotEraseTheLostOne(t *testing.T) {
 	})
 }
 
-func TestAppDeployedAfterARestoreReplacesTheLostOne(t *testing.T) {
+func TestAppDeployedAfterARestoreDoesNotEraseTheLostOne(t *testing.T) {
+	for name, c := range map[string]struct {
+		targets, team     string
+		phase             starling.Phase
+		releases, secrets int
+	}{
+		"its deployment waits": {"", "", starling.PhaseFailed, 1, 1},
+		"it has a release":     {"region == us", "", starling.PhaseSucceeded, 2, 1},
+		"it is another team's": {"region == us", "shop", starling.PhaseSucceeded, 1, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inRestoreWorld(t, func(t *testing.T, w restoreWorld) {
+				snapshot := w.save()
+				w.createWithID()
+				_, err := w.Server("us").Replica.Propose(w.Ctx, "ann", raftfsm.TypeSecretSet, raftfsm.SecretSet{App: "web", Name: "KEY", Sealed: []byte("x")})
+				w.must(err)
+				spec := w.Await(w.Deploy('1'), starling.PhaseSucceeded).Spec
+				time.Sleep(5 * time.Second)
+				w.restoreIsolated(snapshot)
+				time.Sleep(15 * time.Second)
+				if spec.Deploy.Targets = c.targets; c.team != "" {
+					spec.Labels = map[string]string{"team": c.team}
+				}
+				_, err = w.Server("us").Deploy.ApplyApp(w.Ctx, "ann", spec, nil)
+				w.must(err)
+				id := w.Deploy('2')
+				time.Sleep(30 * time.Second)
+				w.Isolated.Store("")
+				time.Sleep(70 * time.Second)
+				w.Await(id, c.phase)
+				for _, region := range []string{"us", "eu", "ap"} {
+					v := w.Server(region).Replica.View()
+					if app, _ := v.App("web"); app.Displaced != "us" || len(v.Secrets("web")) != c.secrets || len(v.Releases("web")) != c.releases {
+						t.Errorf("%s has %d secrets and %d releases of %+v", region, len(v.Secrets("web")), len(v.Releases("web")), app)
+					}
+				}
+			})
+		})
+	}
+}
+
+func TestRestoredAppWithoutAnIDDiffersFromItsSuccessor(t *testing.T) {
 	inRestoreWorld(t, func(t *testing.T, w restoreWorld) {
-		snapshot := w.save()
-		w.createWithID()
+		w.Apply("", starling.Strategy{})
 		w.Await(w.Deploy('1'), starling.PhaseSucceeded)
-		time.Sleep(5 * time.Second)
-		w.restoreIsolated(snapshot)
-		time.Sleep(15 * time.Second)
+		snapshot := w.save()
+		earlier, _ := w.Server("us").Replica.View().Goal("web")
+		d, _, err := w.Server("us").Deploy.Order(w.Ctx, "ann", "web", starling.OrderDelete, starling.OrderOptions{}, "", starling.Origin{})
+		w.must(err)
+		w.Await(d.ID, starling.PhaseSucceeded)
+		time.Sleep(time.Second)
 		w.createWithID()
-		id := w.Deploy('2')
-		time.Sleep(15 * time.Second)
-		w.Isolated.Store("")
-		time.Sleep(70 * time.Second)
-		d := w.Await(id, starling.PhaseSucceeded)
-		if app, _ := w.Server("eu").Replica.App("web"); app.ID != d.Spec.ID {
-			t.Errorf("eu still has app %s", app.ID)
+		w.Await(w.Deploy('2'), starling.PhaseSucceeded)
+		later, _ := w.Server("us").Replica.View().Goal("web")
+		w.restoreIsolated(snapshot)
+		v := w.Server("us").Replica.View()
+		restored, _ := v.Goal("web")
+		for has, differs := range map[*starling.Goal]bool{earlier: false, later: true} {
+			hidden, stops := control.AppRefOf(v, "web").Differs(rpc.RefOf(has)), catchup.Deletion(restored, has, starling.Generation{}) != nil
+			if hidden != differs || stops != differs {
+				t.Errorf("a machine with %+v: hides its output: %t, stops the app: %t", has.Lineage, hidden, stops)
+			}
 		}
 	})
 }

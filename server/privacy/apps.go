@@ -2,6 +2,7 @@ package privacy
 
 import (
 	"slices"
+	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -14,7 +15,12 @@ func (r *Reader) Named(name string) rights.App {
 	if spec, ok := r.view.App(name); ok {
 		return r.current(spec)
 	}
-	if former := r.formerApps(name); len(former) > 0 && !former[len(former)-1].At.Before(r.view.DeletedAt(name)) { // a restore may have lost the last one
+	for _, o := range r.formerApps(name) { // a restore may have lost the last one, and a takeover may have discarded later ones
+		if deleted := r.view.DeletedAt(name); !deleted.IsZero() && !o.At.Before(deleted) {
+			return recorded(o)
+		}
+	}
+	if former := r.formerApps(name); len(former) > 0 && r.view.DeletedAt(name).IsZero() {
 		return recorded(former[len(former)-1])
 	}
 	return recorded(starling.Owner{App: starling.Clip(name, 80), Unknown: r.view.HomeOf(name) != ""})
@@ -31,16 +37,24 @@ func (r *Reader) resolve(o starling.Owner) rights.App {
 		return recorded(o)
 	}
 	if spec, ok := r.view.App(o.App); ok && starling.IdentityOf(spec).Same(o.Identity) {
+		if r.keepsLabels(o, spec.LabelsAt) {
+			return recorded(o)
+		}
 		return r.current(spec)
 	}
 	former := r.formerApps(o.App)
-	if i := slices.IndexFunc(former, o.Same); i >= 0 {
+	if i := slices.IndexFunc(former, o.Same); i >= 0 && !r.keepsLabels(o, former[i].LabelsAt) {
 		o.Labels = former[i].Labels
 		if former[i].Targets != starling.StoppedTargets {
 			o.Targets = former[i].Targets
 		}
 	}
 	return recorded(o)
+}
+
+// keepsLabels reports whether a record was made private by labels that a takeover or restore has since discarded.
+func (r *Reader) keepsLabels(o starling.Owner, appLabelsAt time.Time) bool {
+	return o.LabelsAt.After(appLabelsAt) && rights.Private(r.rules, recorded(o).To(starling.ActInspect).On)
 }
 
 func recorded(o starling.Owner) rights.App {

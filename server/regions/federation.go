@@ -139,6 +139,13 @@ func (s *Service) pullOnce(ctx context.Context, t *replica.Term, region string, 
 	if !worth {
 		return max(cursor, batch.Mirror.Index), nil
 	}
+	if outdated, err := s.reconcile(ctx, client, &batch.Mirror); outdated || err != nil {
+		if check.deferred++; check.deferred < maxReconciliations {
+			return cursor, err
+		}
+		s.replica.Logger.Warn("replacing records that their home may not have seen", "home", region, "err", err)
+	}
+	check.deferred = 0
 	if s.replica.View().Diverges(&batch.Mirror) {
 		check.suspected = t.Now()
 	}

@@ -27,6 +27,7 @@ const (
 // comparison schedules the comparisons with one region. They run between batches, so that no batch overtakes a repair.
 type comparison struct {
 	last, suspected time.Time
+	deferred        int // how often reconcile has deferred the next batch
 }
 
 func (c *comparison) due(now time.Time) bool {

@@ -1,6 +1,7 @@
 // Package regions copies records between regions, and changes the home region of apps.
 //
 //   - federation.go: pulling from and reporting to other regions. mirror.go: answering them. repair.go: comparing inventories.
+//     reconcile.go: showing a home the records that its own would overwrite.
 //   - introduce.go, duplicates.go, removal.go: new, moved, duplicated and removed regions. ownremoval.go: learning that this one was removed.
 //   - takeover.go: the apps of a lost region. moveout.go, movein.go: a planned move of one app.
 package regions
@@ -54,6 +55,7 @@ func (s *Service) Routes() []rpcapi.Handler {
 	return []rpcapi.Handler{
 		rpcapi.Handle(rpc.RouteMirror, s.serveMirror),
 		rpcapi.Handle(rpc.RouteInventory, s.serveInventory),
+		rpcapi.Handle(rpc.RouteReconcile, s.serveReconcile),
 		rpcapi.HandleNoContent(rpc.RouteRegionReports, s.serveRegionReports),
 		rpcapi.HandleNoContent(rpc.RouteIntroduce, s.serveIntroduce),
 		rpcapi.HandleNoContent(rpc.RouteVote, s.serveVote),

@@ -3,7 +3,6 @@ package rights
 import (
 	"cmp"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 
@@ -151,15 +150,7 @@ func (h heldGrant) includes(act starling.Act) bool {
 
 // selects reports whether an object matches the apps and labels of a grant.
 func selects(g *starling.Grant, o *Object) bool {
-	for k, v := range g.Labels {
-		if o.Labels[k] != v {
-			return false
-		}
-	}
-	return len(g.Apps) == 0 || o.App != "" && slices.ContainsFunc(g.Apps, func(pattern string) bool {
-		ok, err := path.Match(pattern, o.App)
-		return ok && err == nil
-	})
+	return g.Selects(o.App, o.Labels)
 }
 
 // Private reports whether a rule makes an object's app private.
