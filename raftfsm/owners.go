@@ -81,10 +81,11 @@ func (v View) DeletedAt(name string) (at time.Time) {
 // The owner is unknown if a rival with other labels, since deleted, may have had the name too.
 func (v View) OwnerAt(name string, at time.Time) starling.Owner {
 	o := v.holderAt(name, at)
-	if a, ok := v.App(name); ok && a.FirstHome == "" { // it has replaced no rival
-		return o
+	rivals := v.meta.Replaced
+	if a, ok := v.App(name); !ok || a.CurrentEpoch() > 1 { // in its first epoch, an app has replaced no rival
+		rivals = append(v.FormerApps(name), rivals...)
 	}
-	for _, rival := range append(v.FormerApps(name), v.meta.Replaced...) {
+	for _, rival := range rivals {
 		if rival.App == name && existedAt(rival, at) && !rival.Same(o) && !maps.Equal(rival.Labels, o.Labels) {
 			return starling.Owner{App: name, Unknown: true}
 		}
@@ -97,7 +98,7 @@ const maxReplaced = 50
 
 // rememberReplaced keeps the labels of an app that another region's replaces without a deletion, for its events.
 func (t *tx) rememberReplaced(old, by *starling.App) {
-	if !old.Deleted && !starling.IdentityOf(old).Same(starling.IdentityOf(by)) && !maps.Equal(old.Labels, by.Labels) {
+	if !old.Deleted && !starling.IdentityOf(old).Same(starling.IdentityOf(by)) && len(old.Labels) > 0 {
 		all := append(slices.Clip(t.meta.Replaced), starling.OwnerOf(old, t.now))
 		t.meta.Replaced = all[max(0, len(all)-maxReplaced):]
 	}
