@@ -64,6 +64,9 @@ func (p *app) reached() bool {
 
 // ails tells what is wrong with what runs; empty if nothing is, or nothing is known yet.
 func (p *app) ails() string {
+	if !p.resumed && p.unresumed != nil {
+		return "cannot start it; retrying: " + p.unresumed.Error()
+	}
 	conditions := p.now.conditions()
 	if p.op != nil {
 		conditions = p.reach.conditions

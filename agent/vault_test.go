@@ -210,6 +210,10 @@ func TestReleaseStartsAfterABootOnceItsSecretsAreNoLongerRefused(t *testing.T) {
 	testenv.Until(t, 30*time.Second, "the app is back", func() bool { return m.serves("v1") })
 
 	bootAndBeRefused()
+	next := goal(2, r.push(versionFiles("v2", "ok")), running(t), withSecrets(1))
+	next.Stage = starling.StageFetch
+	r.leader.setGoal(next)
+	testenv.Until(t, 30*time.Second, "it is ailing under a later goal too", func() bool { now := m.report(); return now.Generation == next.Generation && now.Ailing })
 	r.leader.drain("m1")
 	testenv.Until(t, 30*time.Second, "the drain ends the retries", m.empty)
 }

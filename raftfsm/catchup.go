@@ -50,13 +50,19 @@ func (v View) CatchUpObstacle(app string) string {
 	return ""
 }
 
-// MayCatchUp reports whether CatchUpBegin is accepted. A post hook waits until the app is idle, because machines
-// report only on the newest goal.
+// DefersPostHook reports whether a missed post hook waits for a deployment, during which machines do not start the newest release.
+func (v View) DefersPostHook(app string) bool {
+	d, busy := v.UnderWay(app)
+	g, _ := v.Goal(app)
+	rel := v.release(app)
+	return busy && (d.Order != "" || g == nil || rel == nil || rel.Deploy.Targets == starling.StoppedTargets || !g.FollowsRelease && !v.settled(g))
+}
+
+// MayCatchUp reports whether CatchUpBegin is accepted.
 func (v View) MayCatchUp(app, region string) bool {
 	h, missed := v.MissedHook(app, region)
-	_, busy := v.UnderWay(app)
 	a, ok := v.App(app)
-	if !ok || a.Moving() || !missed || h.State != starling.HookWaiting || h.Post && busy || v.CatchUpObstacle(app) != "" {
+	if !ok || a.Moving() || !missed || h.State != starling.HookWaiting || h.Post && v.DefersPostHook(app) || v.CatchUpObstacle(app) != "" {
 		return false
 	}
 	return !slices.ContainsFunc(v.ActiveOf(app), func(d *starling.Deployment) bool {

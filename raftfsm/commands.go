@@ -45,6 +45,7 @@ var commands = map[Type]struct {
 	TypeRegionUpsert:      {1, on((*tx).regionUpsert)},
 	TypeRegionRemove:      {LevelRegionRemoval, on((*tx).regionRemove)},
 	TypeConvergenceEnable: {LevelConvergence, on((*tx).convergenceEnable)},
+	TypeRegionRejoin:      {LevelConvergence, on((*tx).regionRejoin)},
 	TypeRegionSkip:        {LevelConvergence, on((*tx).regionSkip)},
 	TypeCatchUpBegin:      {LevelConvergence, on((*tx).catchUpBegin)},
 	TypeCatchUpEnd:        {LevelConvergence, on((*tx).catchUpEnd)},

@@ -34,7 +34,7 @@
 //   - mirror.go: copies of what is homed in other regions. takeover.go, fence.go, votes.go: how a
 //     home moves, for the new one, the others and those who vote; takeover_model_test.go tries
 //     all that can happen.
-//   - skip.go, missedhooks.go, catchup.go: going on without a region, and the hooks that it runs on return.
+//   - skip.go, rejoin.go, missedhooks.go, catchup.go: going on without a region, and the hooks that it runs on return.
 //     baseline.go: the release for machines that have missed it.
 //   - inventory.go, repair.go, newercopies.go: finding and repairing differences between regions.
 //     rivals.go: which app keeps a name that has two homes. reconcile.go: what a home keeps of the records that it overwrites.

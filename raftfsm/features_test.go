@@ -83,6 +83,7 @@ var emptyPayloads = map[Type]any{
 	TypeHookLease:         HookLease{},
 	TypeHookRequeue:       HookRequeue{},
 	TypeConvergenceEnable: ConvergenceEnable{},
+	TypeRegionRejoin:      RegionRejoin{},
 	TypeRegionSkip:        RegionSkip{},
 	TypeCatchUpBegin:      CatchUpBegin{},
 	TypeCatchUpEnd:        CatchUpEnd{},

@@ -71,6 +71,8 @@ func (t *tx) ordered(d *starling.Deployment) (*starling.Release, error) {
 	case g == nil || !busy && g.rec.Artifact.IsZero():
 		return nil, fmt.Errorf("%w: app %s runs nowhere: there is nothing to %s", starling.ErrConflict, d.App, d.Order)
 	case busy:
+	case d.Order == starling.OrderStart && !g.rec.Stopped() && len(g.rec.Held) > 0:
+		return nil, fmt.Errorf("%w: app %s is not stopped: restart it to try the hooks of its held regions again", starling.ErrConflict, d.App)
 	case d.Order == starling.OrderStart && !g.rec.Stopped():
 		return nil, fmt.Errorf("%w: app %s is not stopped", starling.ErrConflict, d.App)
 	case d.Order == starling.OrderStop && g.rec.Stopped() && (activatedStop(g.rec) || t.meta.Level < LevelConvergence):

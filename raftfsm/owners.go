@@ -113,9 +113,10 @@ func (v View) holderAt(name string, at time.Time) starling.Owner {
 	if a, ok := v.App(name); ok && at.After(a.DeletedAt) {
 		return starling.OwnerOf(a, at)
 	}
-	for _, o := range v.FormerApps(name) {
+	former := v.FormerApps(name)
+	for _, o := range former {
 		if existedAt(o, at) {
-			return o
+			return former[slices.IndexFunc(former, o.Same)] // two homes may both have deleted it
 		}
 	}
 	return starling.Owner{App: name, Unknown: true}

@@ -127,25 +127,28 @@ func (r reader) failedRollback(g *starling.Goal) *starling.Deployment {
 
 // activatedGoal returns the last goal that let machines switch, nil if there is none. A goal that
 // has been replaced is rebuilt from its deployment or release, without its roll-out state.
-func (r reader) activatedGoal(app string) *starling.Goal {
-	g, ok := View{reader: r}.Goal(app)
+func (v View) activatedGoal(app string) *starling.Goal {
+	g, ok := v.Goal(app)
 	if !ok {
 		return nil
 	}
-	if d := r.deployment(g.Deployment); g.Stage.AtLeast(starling.StageActivate) && (len(g.Held) == 0 || d == nil || activated(d.rec)) {
+	if d := v.deployment(g.Deployment); g.Stage.AtLeast(starling.StageActivate) && (len(g.Held) == 0 || d == nil || activated(d.rec)) {
 		return g
 	}
 	var last *starling.Deployment // the newest before g that switched machines or was reverted
-	for row := range scan[starling.Deployment](r, tableDeployments, byApp, newKey().str(app)) {
+	for row := range scan[starling.Deployment](v.reader, tableDeployments, byApp, newKey().str(app)) {
 		d := row.rec
-		if d.Generation.IsZero() || d.Generation.Compare(g.Generation) >= 0 || r.outlived(app, d.CreatedAt) {
+		if d.Generation.IsZero() || d.Generation.Compare(g.Generation) >= 0 || v.outlived(app, d.CreatedAt) {
 			continue
+		}
+		if g.FollowsRelease && d.Generation.Epoch < g.Generation.Epoch && v.meta.Level >= LevelConvergence {
+			continue // it is no newer than the release, or a takeover has discarded it
 		}
 		if (activated(d) || !d.RevertedTo.IsZero()) && (last == nil || d.Generation.Compare(last.Generation) > 0) {
 			last = d
 		}
 	}
-	rel := r.release(app)
+	rel := v.release(app)
 	if last != nil && last.RevertedTo.IsZero() && (rel == nil || last.Generation.Compare(rel.Generation) >= 0) {
 		return &starling.Goal{Generation: last.Generation, Deployment: last.ID, Artifact: last.Artifact, Deploy: last.Spec.Deploy}
 	}
@@ -179,7 +182,7 @@ func activated(d *starling.Deployment) bool {
 func (t *tx) planPreemption(d *starling.Deployment, rel *starling.Release) {
 	d.Spec.Deploy.Targets = t.targetsBeforeStop(d.App)
 	d.Rollback = &starling.RollbackSummary{To: planRelease(rel)}
-	g := t.activatedGoal(d.App)
+	g := (View{reader: t.reader, meta: t.meta}).activatedGoal(d.App)
 	if g == nil {
 		return
 	}

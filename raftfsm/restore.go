@@ -171,6 +171,7 @@ func (t *tx) resume(taken time.Time, replaced View) error {
 	}
 	for _, a := range own[starling.App](t, tableApps) {
 		put(t, tableApps, a, &row[starling.App]{rec: a.rec, mod: t.step(), seq: a.seq})
+		t.retryMissedHooks(a.rec.Name) // the cause of a failure may be gone
 	}
 	for _, o := range own[starling.SignOut](t, tableSignOuts) {
 		put(t, tableSignOuts, o, &row[starling.SignOut]{rec: o.rec, mod: t.step()})

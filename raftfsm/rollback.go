@@ -42,7 +42,7 @@ func (t *tx) submitRollback(d *starling.Deployment, p *Submit) error {
 // of level 2: the newest release whose artifact differs from the goal's.
 func (t *tx) rollbackTarget(app string, p *Submit) (*starling.Release, error) {
 	to := p.RollbackTo
-	switch v := (View{reader: t.reader}); {
+	switch v := (View{reader: t.reader, meta: t.meta}); {
 	case to == 0 && p.Preempt:
 		return v.RollbackTarget(app)
 	case to == 0 && p.Stepwise:

@@ -1,8 +1,10 @@
 package server
 
 import (
+	"context"
 	"slices"
 
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/access"
 	"github.com/starlingdeploy/starling/server/appio"
 	"github.com/starlingdeploy/starling/server/artifacts"
@@ -37,7 +39,9 @@ func (s *Server) wireParts() {
 	s.Replica, s.Caches, s.Canary, s.Sinks = r, caches.New(r), canary.New(r), sinks.New(r)
 	s.Artifacts = artifacts.New(r, artifacts.Config{Blobs: cfg.Blobs, Sign: cfg.Sign, VerifyAttestation: cfg.VerifyAttestation, Drop: cfg.Drop})
 	s.Access = access.New(r, access.Config{ResetFile: cfg.ResetFile, Session: cfg.Session})
-	s.Secrets = secrets.New(r, secrets.Config{Codec: cfg.Confidant})
+	s.Secrets = secrets.New(r, secrets.Config{Codec: cfg.Confidant, Statuses: func(ctx context.Context, app string) (*starling.AppStatusList, error) {
+		return s.Status.AppStatuses(ctx, app)
+	}})
 	s.Operator = operator.New(r, operator.Config{Removals: cfg.Removals, Stop: cfg.Stop})
 	s.Deploy = deploy.New(r, deploy.Config{Canary: s.Canary, Secrets: s.Secrets, Artifacts: s.Artifacts, VerifyAttestation: cfg.VerifyAttestation})
 	s.Pushes = pushes.New(r, pushes.Config{Deploy: s.Deploy})

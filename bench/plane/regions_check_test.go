@@ -51,6 +51,8 @@ func (s *regionScenario) check() {
 			s.fault("command failed", "%s", id)
 		case s.away != nil && !d.Artifact.IsZero() && !slices.Contains(d.UnreachableRegions, s.away.name):
 			s.fault("result omits an absent region", "%s", id)
+		case s.away == nil && len(d.UnreachableRegions) > 0:
+			s.fault("deployment ignores a region that has returned", "%s", id)
 		}
 	}
 	answers := s.askRegions()
@@ -104,7 +106,7 @@ func (s *regionScenario) checkRecords(r *region, name string, a modelApp) {
 	if secrets := v.Secrets(name); len(secrets) != 1 || string(secrets[0].Sealed) != fmt.Sprint(a.secret) {
 		s.fault("region has the wrong secret", "%s, for %s", r.name, name)
 	}
-	if a.hooks && a.running() && a.open == nil && !s.restoredApps[a.serial] && !s.region(a.home).lost && !s.hooksRun[hookRun{r.name, a.wanted().build, true}] {
+	if a.hooks && a.running() && !s.restoredApps[a.serial] && !s.region(a.home).lost && !s.hooksRun[hookRun{r.name, a.wanted().build, true}] {
 		s.fault("post hook never ran", "%s, for %s", r.name, name)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -123,6 +124,39 @@ func TestStatusCountsADeletedAppOnADeadSpeaker(t *testing.T) {
 }
 
 // Each of these seeds has found a fault that the first thousand did not.
+func TestRareSchedulesOfPartitions(t *testing.T) {
+	for _, seed := range []uint64{316, 790, 2019, 7477} {
+		s := newRegionScenario(t, seed)
+		s.run(partitionActions, map[string]int{})
+		s.requireNoFault()
+	}
+}
+
+func TestStatusCheckFailsUntilAMissedPostHookHasRun(t *testing.T) {
+	s, home, other := withApp(t)
+	s.deployWeb()
+	s.away, other.lost = other, true
+	s.pass(15 * time.Second)
+	atHome((*regionScenario).rollback)(s, "web")
+	s.requireNoFault()
+	s.comeBack("")
+	for range 100 {
+		s.step(busyStep)
+		if h, _ := home.fsm.View().MissedHook("web", other.name); h.Post {
+			break
+		}
+	}
+	s.command(home, raftfsm.TypeFinish, raftfsm.Finish{ID: home.fsm.View().Active()[0].ID, Phase: starling.PhaseFailed, Reason: "the hook has failed"})
+	s.pass(time.Minute)
+	c := control.MergeStatus(other.fsm.View(), "web", s.askRegions(), s.now).Apps[0].Census
+	if c.Wanted != c.Total || c.Converged || !strings.Contains(c.Problems[0], "post.region.r2 has failed") {
+		t.Errorf("got %+v", c)
+	}
+	s.backup, s.backupApps = home.fsm.View(), s.apps
+	s.restore("") // tries the hook again
+	s.requireNoFault()
+}
+
 func TestRareSchedulesOfRegions(t *testing.T) {
 	for _, seed := range []uint64{2077, 4261, 4829, 12669, 13893, 18638, 19551} {
 		s := newRegionScenario(t, seed)

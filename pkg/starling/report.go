@@ -154,4 +154,6 @@ type RegionReport struct {
 	Pools      []WavePool  `json:"pools,omitempty"`    // while a wave selects only some machines
 
 	Upgrades MemberUpgrades `json:"upgrades,omitzero"`
+	// CaughtUp says that the machines run the release before this goal, whose post hook the region has missed.
+	CaughtUp bool `json:"caught_up,omitempty"`
 }

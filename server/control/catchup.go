@@ -1,8 +1,11 @@
 package control
 
 import (
+	"fmt"
 	"slices"
+	"time"
 
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -34,11 +37,37 @@ func present(v raftfsm.View, o *Observations, region string) bool {
 
 // awaitsPostHook reports whether the home needs this region's report on a finished goal, to run a missed post hook.
 func awaitsPostHook(v raftfsm.View, g *starling.Goal) bool {
-	if g.Deploy.Hooks.Region == nil {
+	if g.Deploy.Hooks.Region == nil && g.Stage.AtLeast(starling.StageActivate) {
 		return false
 	}
 	h, ok := v.MissedHook(g.App, v.Region())
 	return ok && h.State == starling.HookWaiting
+}
+
+// caughtUp reports whether a missed post hook may run here while a later deployment waits: all live targets run the newest release.
+func (r *LeaderState) caughtUp(v raftfsm.View, g *starling.Goal, now time.Time) bool {
+	if g.Stage.AtLeast(starling.StageActivate) || !awaitsPostHook(v, g) {
+		return false
+	}
+	count := rpc.AppCount{Inventory: r.Cells.inventories(v, now)[g.App]}
+	c := wantedOf(v, g).regionCensus(v, &RegionAnswer{Region: r.Conf.Region}, &count)
+	return c.Wanted > 0 && !slices.ContainsFunc(slices.Concat(c.Others, c.Unknowns), func(m starling.MachineGroup) bool {
+		return m.Reason != starling.CensusCordoned && m.Reason != starling.CensusAbsent
+	})
+}
+
+// missedHookProblems describes the hooks that the regions of a census have yet to run for an app's release.
+func missedHookProblems(v raftfsm.View, st *starling.AppStatus) (out []string) {
+	for _, r := range st.Census.Regions {
+		switch h, missed := v.MissedHook(st.Name, r.Name); {
+		case !missed || r.Silent || st.Census.Deployment == "":
+		case h.State == starling.HookFailed:
+			out = append(out, fmt.Sprintf("%s: the missed hook %s has failed: `starling app restart %s` tries it again", r.Name, h.Name(), st.Name))
+		case r.Other == 0:
+			out = append(out, fmt.Sprintf("%s: the missed hook %s has yet to run", r.Name, h.Name()))
+		}
+	}
+	return out
 }
 
 // catchUp advances a catch-up. It never interrupts a running hook.
@@ -49,7 +78,7 @@ func (c *Deciding) catchUp() {
 		c.propose(raftfsm.TypeCatchUpEnd, raftfsm.CatchUpEnd{ID: c.Dep.ID, Reason: reason})
 	}
 	_, more := c.View.MissedHook(c.Dep.App, region)
-	_, busy := c.View.UnderWay(c.Dep.App)
+	busy := c.View.DefersPostHook(c.Dep.App)
 	pending := raftfsm.HooksPending(c.Dep)
 	switch obstacle := c.View.CatchUpObstacle(c.Dep.App); {
 	case slices.ContainsFunc(c.Dep.Hooks, func(h starling.HookRun) bool { return h.State == starling.HookRunning }):
@@ -73,6 +102,10 @@ func (c *Deciding) awaitMachines(region string) {
 	t := tally{dep: c.Dep, counts: r.Counts, known: true, all: true}
 	switch {
 	case r.Generation != g.Generation || r.Revision != g.Revision:
+	case !g.Stage.AtLeast(starling.StageActivate): // the counts are about a later deployment
+		if r.CaughtUp {
+			c.propose(raftfsm.TypeHookBegin, raftfsm.HookBegin{ID: c.Dep.ID})
+		}
 	case t.tooManyFailed():
 		c.finishCounts(t.failedReason(), t)
 	case r.Counts.Settled() && (r.Counts.Target > 0 || r.Counts.Absent == 0):

@@ -58,6 +58,7 @@ func censusProblems(v raftfsm.View, st *starling.AppStatus, lagging []string, no
 			out = append(out, r.Name+": number of machines unknown: "+censusReasons[reason])
 		}
 	}
+	out = append(out, missedHookProblems(v, st)...)
 	for _, region := range lagging {
 		out = append(out, region+": number of machines unknown: "+censusReasons[starling.CensusGoalDiffers])
 	}

@@ -83,6 +83,7 @@ func (d *Decider) Decide(v raftfsm.View, o Observations) []Decision {
 			c.finish("region " + v.HomeOf(dep.App) + " is now the home of the app with this name, and does not know this deployment: apply the app file and deploy again")
 		case dep.Order == starling.OrderCatchUp:
 			c.catchUp()
+		case c.rejoinRegions():
 		case !c.yieldToStop():
 			c.skipAbsentRegions()
 			c.step()

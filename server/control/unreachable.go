@@ -66,6 +66,17 @@ func (c *Deciding) skipAbsentRegions() {
 	}
 }
 
+// rejoinRegions adds the skipped regions that have returned, and reports whether there are any.
+func (c *Deciding) rejoinRegions() (returned bool) {
+	for _, region := range c.Dep.SkippedRegions {
+		if c.View.MayRejoin(c.Dep, region) && present(c.View, c.Obs, region) {
+			c.propose(raftfsm.TypeRegionRejoin, raftfsm.RegionRejoin{ID: c.Dep.ID, Region: region})
+			returned = true
+		}
+	}
+	return returned
+}
+
 // dropUnreachableHooks abandons the hooks that a rollback would run in unreachable regions. It takes effect only if a
 // server is too old for the preceding RegionSkip.
 func (c *Deciding) dropUnreachableHooks() {

@@ -77,6 +77,9 @@ func (s *Service) DeleteSecret(ctx context.Context, actor, app, name string) err
 	if err := checkNotSource("name", name); err != nil {
 		return err
 	}
+	if err := s.checkUnused(ctx, app, name); err != nil {
+		return err
+	}
 	_, err := s.replica.Propose(ctx, actor, raftfsm.TypeSecretDelete, raftfsm.SecretDelete{App: app, Name: name})
 	return err
 }

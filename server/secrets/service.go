@@ -3,7 +3,10 @@
 package secrets
 
 import (
+	"context"
+
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/replica"
 	"github.com/starlingdeploy/starling/server/rpcapi"
 )
@@ -11,6 +14,8 @@ import (
 // Config is what a Service needs apart from the replica.
 type Config struct {
 	Codec Codec // nil: machines get no secrets from this server
+	// Statuses reports what the machines run of an app.
+	Statuses func(ctx context.Context, app string) (*starling.AppStatusList, error)
 }
 
 // Service implements httpapi.Secrets, which documents those methods.

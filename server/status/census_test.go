@@ -232,3 +232,34 @@ func TestCensusOfADrainedMachineThatStillRunsTheApp(t *testing.T) {
 	b.Say(b.term, r)
 	b.want("1/2, 1 cordoned on d2")
 }
+
+func TestSecretCannotBeDeletedWhileAMachineRunsAReleaseWithIt(t *testing.T) {
+	b := newTwoReleases(t)
+	b.Must(raftfsm.TypeSecretSet, raftfsm.SecretSet{App: "web", Name: "KEY", Sealed: []byte("x")})
+	deploy := func(id string, secrets ...string) {
+		b.Reapply(func(a *starling.App) { a.Deploy.Secrets = secrets })
+		b.Submit(id, "web", b.Deployment("d1").Artifact)
+		b.RollOut(b.term, id, "m0", "m1")
+	}
+	deploy("d3", "KEY")
+	deploy("d4")
+	b.staysOn("m0", "d4")
+	b.Say(b.term, running(b.Bench, "m1", "d3", starling.MachineStaged))
+	b.want("1/2, 1 waiting on d3")
+	if err := b.Server.Secrets.DeleteSecret(t.Context(), "ann", "web", "KEY"); !errors.Is(err, starling.ErrConflict) {
+		t.Fatalf("got %v", err)
+	}
+	b.staysOn("m1", "d4")
+	b.want("2/2")
+	if err := b.Server.Secrets.DeleteSecret(t.Context(), "ann", "web", "KEY"); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestServerWithoutStateListsTheAppsOfOtherRegions(t *testing.T) {
+	b := newTwoReleases(t)
+	list := control.MergeStatus(raftfsm.New("eu").View(), "", b.answers(), b.Clock.Now())
+	if len(list.Deleted) != 1 || list.Deleted[0].Census.Converged {
+		t.Errorf("got %+v", list)
+	}
+}
