@@ -170,3 +170,26 @@ func TestRollbackWithUnreadableSecretsIsRefusedBeforeItsHooks(t *testing.T) {
 		must(nil, err)
 	})
 }
+
+func TestRegionThatReturnsDuringARolloutTakesPartInIt(t *testing.T) {
+	inFarWorld(t, func(t *testing.T, w *servertest.FarWorld) {
+		w.Apply("", starling.Strategy{Waves: []string{"50%", "100%"}, Bake: starling.Duration(time.Minute)})
+		addRegionHooks(w)
+		w.Isolated.Store("ap")
+		time.Sleep(15 * time.Second)
+		if _, err := w.Server("us").Regions.TakeOver(w.Ctx, "ann", "ap", true); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second)
+		id := w.Deploy('1')
+		if d := w.Await(id, starling.PhaseRollingOut); !slices.Equal(d.SkippedRegions, []string{"ap"}) {
+			t.Fatalf("skipped: %v", d.SkippedRegions)
+		}
+		w.Isolated.Store("")
+		time.Sleep(time.Minute)
+		d := w.Await(id, starling.PhaseSucceeded)
+		if h := d.Hook("pre.region.ap"); h == nil || h.State != starling.HookDone || len(d.Regions) != 3 || len(d.UnreachableRegions) > 0 {
+			t.Errorf("hooks %+v, regions %+v, unreachable %v", d.Hooks, d.Regions, d.UnreachableRegions)
+		}
+	})
+}
