@@ -36,25 +36,32 @@ func CatchUpRegion(d *starling.Deployment) string {
 	return d.Regions[0].Name
 }
 
-// CatchUpObstacle returns why an app's missed hooks must not start now, or "".
-func (v View) CatchUpObstacle(app string) string {
+// CatchUpObstacle returns why an app's missed hooks must not start in a region now, or "".
+func (v View) CatchUpObstacle(app, region string) string {
 	g, _ := v.Goal(app)
 	d, busy := v.UnderWay(app)
 	switch {
 	case !runs(g):
 		return "the app is stopped"
-	case busy && d.Order == "" && (d.Phase == starling.PhaseRollingOut || d.RollbackOf != ""),
+	case busy && d.Order == "" && (hookBegun(d, region) || d.RollbackOf != ""),
 		!busy && !v.repeatsRelease(g):
 		return "deployment " + g.Deployment + " replaces the release"
 	}
 	return ""
 }
 
-// DefersPostHook reports whether a missed post hook waits for a deployment, during which machines do not start the newest release.
-func (v View) DefersPostHook(app string) bool {
+func hookBegun(d *starling.Deployment, region string) bool {
+	return slices.ContainsFunc(d.Hooks, func(h starling.HookRun) bool { return h.Scope == starling.HookRegion && h.Region == region && h.Attempt > 0 })
+}
+
+// DefersPostHook reports whether a missed post hook waits for a deployment, during which not all of a region's machines run the newest release.
+func (v View) DefersPostHook(app, region string) bool {
 	d, busy := v.UnderWay(app)
 	g, _ := v.Goal(app)
 	rel := v.release(app)
+	if busy && d.Phase == starling.PhaseRollingOut && d.Spec.Deploy.Strategy.GroupOf(region) <= d.Step().Group {
+		return true
+	}
 	return busy && (d.Order != "" || g == nil || rel == nil || rel.Deploy.Targets == starling.StoppedTargets || !g.FollowsRelease && !v.settled(g))
 }
 
@@ -62,7 +69,7 @@ func (v View) DefersPostHook(app string) bool {
 func (v View) MayCatchUp(app, region string) bool {
 	h, missed := v.MissedHook(app, region)
 	a, ok := v.App(app)
-	if !ok || a.Moving() || !missed || h.State != starling.HookWaiting || h.Post && v.DefersPostHook(app) || v.CatchUpObstacle(app) != "" {
+	if !ok || a.Moving() || !missed || h.State != starling.HookWaiting || h.Post && v.DefersPostHook(app, region) || v.CatchUpObstacle(app, region) != "" {
 		return false
 	}
 	return !slices.ContainsFunc(v.ActiveOf(app), func(d *starling.Deployment) bool {
@@ -130,7 +137,10 @@ func (t *tx) catchUpEnd(p *CatchUpEnd) (Result, error) {
 func (r reader) regionBusy(d *starling.Deployment, h *starling.HookRun) bool {
 	v := View{reader: r}
 	if d.Order == starling.OrderCatchUp {
-		return v.CatchUpObstacle(d.App) != ""
+		return v.CatchUpObstacle(d.App, h.Region) != ""
+	}
+	if h.Scope == starling.HookRegion && v.MayCatchUp(d.App, h.Region) { // a revert would return to the missed release
+		return true
 	}
 	return slices.ContainsFunc(v.ActiveOf(d.App), func(o *starling.Deployment) bool {
 		return o.Order == starling.OrderCatchUp && CatchUpRegion(o) == h.Region

@@ -124,3 +124,6 @@ func (v View) PreHookFailed(app, region string) bool {
 	h, ok := v.MissedHook(app, region)
 	return ok && !h.Post && h.State == starling.HookFailed
 }
+
+// AheadOfRelease reports whether a goal is that of a later deployment than the app's newest release.
+func (v View) AheadOfRelease(g *starling.Goal) bool { return !v.repeatsRelease(g) }

@@ -32,13 +32,14 @@ type hookRun struct {
 // federation is a cluster in which every region can be a home.
 type federation struct {
 	cluster
-	installed map[*machine]map[string]*installed
-	builds    map[starling.Digest]modelRelease // without the secret
-	hooksRun  map[hookRun]bool
-	compared  map[[2]*region][2]uint64 // the indexes at which two regions last compared their inventories
-	repairs   int
-	onSwitch  func(m *machine, name string, to modelRelease)
-	onWipe    func(m *machine, apps []int)
+	installed  map[*machine]map[string]*installed
+	builds     map[starling.Digest]modelRelease // without the secret
+	hooksRun   map[hookRun]bool
+	compared   map[[2]*region][2]uint64 // the indexes at which two regions last compared their inventories
+	busyWorker *region                  // whose worker takes no hook
+	repairs    int
+	onSwitch   func(m *machine, name string, to modelRelease)
+	onWipe     func(m *machine, apps []int)
 }
 
 func (f *federation) region(name string) *region {
@@ -88,7 +89,7 @@ func (f *federation) runHooks(r *region) {
 	for _, w := range r.fsm.View().HooksWaiting(r.name, worker) {
 		d, h, home := w.Deployment, w.Run, f.region(w.Deployment.Home)
 		switch {
-		case !connected(r, home) || !r.fsm.View().Placed(d.Artifact):
+		case r == f.busyWorker, !connected(r, home) || !r.fsm.View().Placed(d.Artifact):
 		case h.State == starling.HookWaiting:
 			f.try(home, raftfsm.TypeHookLease, raftfsm.HookLease{ID: d.ID, Hook: h.Name(), Region: r.name, Worker: worker})
 		case f.try(home, raftfsm.TypeHookEnd, raftfsm.HookEnd{ID: d.ID, Hook: h.Name(), Lease: h.Lease}):

@@ -37,7 +37,7 @@ func present(v raftfsm.View, o *Observations, region string) bool {
 
 // awaitsPostHook reports whether the home needs this region's report on a finished goal, to run a missed post hook.
 func awaitsPostHook(v raftfsm.View, g *starling.Goal) bool {
-	if g.Deploy.Hooks.Region == nil && g.Stage.AtLeast(starling.StageActivate) {
+	if g.Deploy.Hooks.Region == nil {
 		return false
 	}
 	h, ok := v.MissedHook(g.App, v.Region())
@@ -46,11 +46,12 @@ func awaitsPostHook(v raftfsm.View, g *starling.Goal) bool {
 
 // caughtUp reports whether a missed post hook may run here while a later deployment waits: all live targets run the newest release.
 func (r *LeaderState) caughtUp(v raftfsm.View, g *starling.Goal, now time.Time) bool {
-	if g.Stage.AtLeast(starling.StageActivate) || !awaitsPostHook(v, g) {
+	if h, _ := v.MissedHook(g.App, v.Region()); !h.Post || h.State != starling.HookWaiting || !v.AheadOfRelease(g) {
 		return false
 	}
+	rel, _ := v.Release(g.App)
 	count := rpc.AppCount{Inventory: r.Cells.inventories(v, now)[g.App]}
-	c := wantedOf(v, g).regionCensus(v, &RegionAnswer{Region: r.Conf.Region}, &count)
+	c := wantedRelease{g, rel}.regionCensus(v, &RegionAnswer{Region: r.Conf.Region}, &count)
 	return c.Wanted > 0 && !slices.ContainsFunc(slices.Concat(c.Others, c.Unknowns), func(m starling.MachineGroup) bool {
 		return m.Reason != starling.CensusCordoned && m.Reason != starling.CensusAbsent
 	})
@@ -70,6 +71,30 @@ func missedHookProblems(v raftfsm.View, st *starling.AppStatus) (out []string) {
 	return out
 }
 
+// catchUpAwaited returns a region whose missed hook the deployment waits for, or "". An order cannot reach a held region, and
+// a new release would interrupt a running hook. Rollbacks and stops do not wait.
+func (c *Deciding) catchUpAwaited() string {
+	if skipsUnreachable(c.Dep) || c.goal == nil {
+		return ""
+	}
+	for _, p := range c.Dep.Regions {
+		if _, missed := c.View.MissedHook(c.Dep.App, p.Name); !missed || !c.awaits(p.Name) {
+			continue
+		}
+		running := slices.ContainsFunc(c.View.ActiveOf(c.Dep.App), func(d *starling.Deployment) bool {
+			return d.Order == starling.OrderCatchUp && raftfsm.CatchUpRegion(d) == p.Name && hookRuns(d)
+		})
+		if running || c.Dep.Order != "" && c.goal.Holds(p.Name) {
+			return p.Name
+		}
+	}
+	return ""
+}
+
+func hookRuns(d *starling.Deployment) bool {
+	return slices.ContainsFunc(d.Hooks, func(h starling.HookRun) bool { return h.State == starling.HookRunning })
+}
+
 // catchUp advances a catch-up. It never interrupts a running hook.
 func (c *Deciding) catchUp() {
 	c.lostHooks()
@@ -78,10 +103,10 @@ func (c *Deciding) catchUp() {
 		c.propose(raftfsm.TypeCatchUpEnd, raftfsm.CatchUpEnd{ID: c.Dep.ID, Reason: reason})
 	}
 	_, more := c.View.MissedHook(c.Dep.App, region)
-	busy := c.View.DefersPostHook(c.Dep.App)
+	busy := c.View.DefersPostHook(c.Dep.App, region)
 	pending := raftfsm.HooksPending(c.Dep)
-	switch obstacle := c.View.CatchUpObstacle(c.Dep.App); {
-	case slices.ContainsFunc(c.Dep.Hooks, func(h starling.HookRun) bool { return h.State == starling.HookRunning }):
+	switch obstacle := c.View.CatchUpObstacle(c.Dep.App, region); {
+	case hookRuns(c.Dep):
 	case len(c.Dep.Hooks) > 0 && !pending && (!more || busy):
 		end("")
 	case obstacle != "":
@@ -102,7 +127,7 @@ func (c *Deciding) awaitMachines(region string) {
 	t := tally{dep: c.Dep, counts: r.Counts, known: true, all: true}
 	switch {
 	case r.Generation != g.Generation || r.Revision != g.Revision:
-	case !g.Stage.AtLeast(starling.StageActivate): // the counts are about a later deployment
+	case c.View.AheadOfRelease(g): // the counts are about a later deployment
 		if r.CaughtUp {
 			c.propose(raftfsm.TypeHookBegin, raftfsm.HookBegin{ID: c.Dep.ID})
 		}

@@ -40,7 +40,7 @@ func (c *Deciding) staging() {
 func (c *Deciding) rollingOut() {
 	t := c.tally()
 	c.lostHooks()
-	hooks := raftfsm.HooksAwaited(c.Dep)
+	hooks := raftfsm.HooksAwaited(c.Dep) || c.catchUpAwaited() != ""
 	wave := c.fillWave(&t)
 	settled, baked := t.settled() && t.manned() && !hooks && wave.ready(), false
 	mark, marked := c.decider.Baked[c.Dep.ID]

@@ -174,6 +174,9 @@ func (c *Deciding) missing() []string {
 	if c.Dep.Order == starling.OrderCatchUp {
 		return c.catchUpWaits()
 	}
+	if region := c.catchUpAwaited(); region != "" && c.Dep.Phase == starling.PhaseRollingOut {
+		return []string{"region " + region + " has yet to finish a hook that it missed"}
+	}
 	switch c.Dep.Phase {
 	case starling.PhaseQueued:
 		if o, ok := c.View.UnderWay(c.Dep.App); ok {

@@ -1,0 +1,74 @@
+package plane_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// withMissedRelease returns a scenario in which r2 was taken over, and has missed a release with hooks.
+func withMissedRelease(t *testing.T) (s *regionScenario, home, other *region) {
+	s, home, other = withApp(t)
+	s.away, other.lost, s.suspends = other, true, true
+	s.pass(15 * time.Second)
+	s.takeOver("web")
+	s.requireNoFault()
+	s.deployWeb()
+	return s, home, other
+}
+
+func TestRegionCatchesUpDuringALaterRollout(t *testing.T) {
+	for name, c := range map[string]struct {
+		regions     [][]string
+		hooks, post bool
+	}{
+		"before its turn":       {[][]string{{"r1"}, {"r2"}}, true, true},
+		"during its turn":       {nil, true, false},
+		"release without hooks": {nil, false, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, home, other := withMissedRelease(t)
+			a, next := s.apps["web"], artifactOf("next")
+			stored, _ := home.fsm.View().App("web")
+			app := *stored
+			app.Deploy.Strategy = starling.Strategy{Waves: []string{"1%", "100%"}, Regions: c.regions, Bake: starling.Duration(10 * time.Minute), AutoRevert: true}
+			if !c.hooks {
+				app.Deploy.Hooks.Region = nil
+			}
+			s.builds[next] = modelRelease{a.serial, s.next(), a.secret}
+			for _, r := range s.regions {
+				s.hooksRun[hookRun{r.name, s.builds[next].build, false}] = !c.hooks
+			}
+			s.command(home, raftfsm.TypeAppApply, raftfsm.AppApply{App: app})
+			s.command(home, raftfsm.TypeArtifactRegister, raftfsm.ArtifactRegister{Artifact: starling.Artifact{Digest: next, App: "web", Bytes: 1, Files: 1, Chunks: 1}})
+			id := s.submit(home, "web", &a, raftfsm.Submit{Artifact: next})
+			s.pass(time.Minute)
+			s.comeBack("")
+			s.pass(time.Minute)
+			for _, m := range other.machines {
+				if runs := s.installed[m]["web"].runs; runs != a.wanted() && runs != s.builds[next] || s.hooksRun[hookRun{other.name, a.wanted().build, true}] != c.post {
+					t.Fatal(strings.Join(s.trace, "\n"))
+				}
+			}
+			s.command(home, raftfsm.TypeFinish, raftfsm.Finish{ID: id, Phase: starling.PhaseCancelled, Reason: "cancelled"})
+			s.requireNoFault()
+		})
+	}
+}
+
+func TestRestartWaitsForAMissedHook(t *testing.T) {
+	s, home, other := withMissedRelease(t)
+	s.busyWorker = other
+	s.comeBack("")
+	s.pass(15 * time.Second)
+	id := s.submit(home, "web", new(s.apps["web"]), raftfsm.Submit{Order: starling.OrderRestart})
+	s.pass(time.Minute)
+	if d, _ := home.fsm.View().Deployment(id); d.Phase != starling.PhaseRollingOut {
+		t.Fatalf("the restart is %s while a region is held", d.Phase)
+	}
+	s.busyWorker, s.mustSucceed[id] = nil, home
+	s.requireNoFault()
+}
