@@ -45,7 +45,7 @@ func (p *app) rememberRevert() {
 	}
 	p.revert = nil
 	verified := g.Deploy.Provenance == nil || p.wanted().IsZero() || p.attested == g.Generation
-	if verified && !p.failed() && !p.rec.Drained {
+	if verified && !p.failed() && !p.rec.Drained && !g.Holds(p.a.conf.Node.Region) {
 		p.revert = &replacedRevert{goal: g, want: p.wanted()}
 	}
 }

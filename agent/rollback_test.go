@@ -79,6 +79,27 @@ func TestRevertFinishesWhileTheNextDeploymentWaits(t *testing.T) {
 	testenv.Until(t, time.Minute, "v1 answers", func() bool { return m.serves("v1") })
 }
 
+func TestReplacedRevertIsNotAppliedInAHeldRegion(t *testing.T) {
+	r, m := sharing(t)
+	first, missed := r.push(versionFiles("v1", "ok")), r.push(versionFiles("v2", "ok"))
+	r.leader.setGoal(goal(1, first, running(t)))
+	m.await(1, starling.MachineHealthy)
+	started := filepath.Join(t.TempDir(), "started")
+	r.leader.setGoal(goal(2, missed, running(t), func(g *starling.Goal) {
+		g.Priority, g.Previous, g.Held = starling.MaxPriority, missed, []string{"here"}
+		g.Deploy.Hooks.Pre = []string{"touch", started}
+	}))
+	m.await(2, starling.MachineStaged)
+	r.leader.setGoal(goal(3, r.push(versionFiles("v3", "ok")), running(t), func(g *starling.Goal) {
+		g.Stage, g.Cutoff, g.Previous = starling.StageFetch, 0, missed
+	}))
+	m.await(3, starling.MachineStaged)
+	time.Sleep(500 * time.Millisecond) // for a wrongly started hook
+	if _, err := os.Stat(started); err == nil || !m.serves("v1") {
+		t.Error("the machine has switched without its region's hook")
+	}
+}
+
 func TestRevertReplacedDuringADrainIsApplied(t *testing.T) {
 	r, m := sharing(t)
 	good := r.push(versionFiles("v1", "ok"))

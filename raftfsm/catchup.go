@@ -1,6 +1,7 @@
 package raftfsm
 
 import (
+	"cmp"
 	"encoding/base32"
 	"fmt"
 	"slices"
@@ -95,6 +96,7 @@ func (t *tx) catchUpBegin(p *CatchUpBegin) (Result, error) {
 		Regions: []starling.Placing{{Name: p.Region}},
 	}
 	d.Spec.Upkeep, d.Spec.Deploy = starling.Upkeep{}, rel.Deploy
+	d.Spec.Deploy.Hooks.Region = cmp.Or(t.regionHooksOf(rel).Region, rel.Deploy.Hooks.Region)
 	s := &d.Spec.Deploy.Strategy
 	s.Waves, s.Regions, s.Freeze, s.Metrics = []string{"100%"}, nil, nil, nil
 	if h, _ := v.MissedHook(p.App, p.Region); !h.Post {

@@ -22,12 +22,32 @@ func (t *tx) missedHooks(d *starling.Deployment) (missed []starling.HookRun) {
 	for _, region := range slices.Compact(regions) {
 		for _, post := range []bool{false, true} {
 			h := starling.HookRun{Scope: starling.HookRegion, Post: post, Region: region, State: starling.HookWaiting}
-			if run := d.Hook(h.Name()); len(h.Command(&d.Spec.Deploy.Hooks)) > 0 && (run == nil || run.State != starling.HookDone) {
+			if run := d.Hook(h.Name()); len(h.Command(&d.Spec.Deploy.Hooks)) > 0 && (run == nil || run.State != starling.HookDone) || t.stillMissed(d, h) {
 				missed = append(missed, h)
 			}
 		}
 	}
 	return missed
+}
+
+// stillMissed reports whether a rollback skips a pre hook that a region has run neither for the restored release nor
+// for a later one. That region moves forward, so it needs the hook.
+func (r reader) stillMissed(d *starling.Deployment, h starling.HookRun) bool {
+	if d.RollbackOf == "" || h.Post || len(h.Command(&d.Spec.Deploy.Hooks)) > 0 {
+		return false
+	}
+	for rel := range scanBack[starling.Release](r, tableReleases, byID, strKey(d.App)) {
+		hasHook, missed := len(h.Command(r.regionHooksOf(rel.rec))) > 0, slices.Contains(heldRegions(rel.rec.MissedHooks), h.Region)
+		if rel.rec.Deployment == d.RollbackOf || hasHook && !missed {
+			return hasHook && missed
+		}
+	}
+	return false
+}
+
+// regionHooksOf returns the hooks that a region runs to catch up with a release, including those that a rollback has skipped.
+func (r reader) regionHooksOf(rel *starling.Release) *starling.Hooks {
+	return new(r.withOriginalHooks(rel.App, rel.Restores, rel.Deploy).Hooks)
 }
 
 // missedBy returns the missed hooks of an app's newest release. Those of older releases never run.
@@ -86,7 +106,13 @@ func (t *tx) setMissedHooks(app string, missed []starling.HookRun) {
 
 // settleMissedHook records that a hook has succeeded. That of a later deployment counts too: an older migration must not follow it.
 func (t *tx) settleMissedHook(d *starling.Deployment, done *starling.HookRun) {
-	t.setMissedHooks(d.App, slices.DeleteFunc(slices.Clone(t.missedBy(d.App)), func(h starling.HookRun) bool { return h.Name() == done.Name() }))
+	missed := slices.DeleteFunc(slices.Clone(t.missedBy(d.App)), func(h starling.HookRun) bool { return h.Name() == done.Name() })
+	for i := range missed {
+		if missed[i].Region == done.Region && len(missed) < len(t.missedBy(d.App)) { // it may have failed only because this one had
+			missed[i].State = starling.HookWaiting
+		}
+	}
+	t.setMissedHooks(d.App, missed)
 	g := get[starling.Goal](t.reader, tableGoals, byID, strKey(d.App))
 	if d.Order == starling.OrderCatchUp && g != nil && g.mod != 0 && g.rec.Holds(done.Region) && t.repeatsRelease(g.rec) {
 		t.changeGoal(g, func(g *starling.Goal) { g.Held = heldRegions(t.missedBy(d.App)) })

@@ -72,3 +72,34 @@ func TestRestartWaitsForAMissedHook(t *testing.T) {
 	s.busyWorker, s.mustSucceed[id] = nil, home
 	s.requireNoFault()
 }
+
+func TestRollbackSkipsOnlyTheHooksThatARegionHasRun(t *testing.T) {
+	for name, c := range map[string]struct{ forward, reachable bool }{
+		"to the region's release": {false, false},
+		"to a missed release":     {true, false},
+		"the region has returned": {true, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, home, other := withMissedRelease(t)
+			if c.forward {
+				s.deployWeb()
+			}
+			if s.busyWorker = other; c.reachable {
+				s.comeBack("")
+				s.pass(15 * time.Second)
+			}
+			a := s.apps["web"]
+			a.history = a.history[:len(a.history)-1]
+			s.apps["web"], s.hooksRun[hookRun{other.name, a.wanted().build, true}] = a, true // the post hook stays skipped
+			id := s.submit(home, "web", &a, raftfsm.Submit{Rollback: true, Stepwise: true, Preempt: true, SkipHooks: true})
+			s.pass(time.Minute)
+			if d, _ := home.fsm.View().Deployment(id); d.Phase != starling.PhaseSucceeded || (len(d.HeldRegions) > 0) != c.reachable {
+				t.Fatalf("the rollback is %s, and holds %v", d.Phase, d.HeldRegions)
+			}
+			if s.comeBack(""); c.forward {
+				s.busyWorker = nil
+			}
+			s.requireNoFault()
+		})
+	}
+}

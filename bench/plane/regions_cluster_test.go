@@ -90,6 +90,8 @@ func (f *federation) runHooks(r *region) {
 		d, h, home := w.Deployment, w.Run, f.region(w.Deployment.Home)
 		switch {
 		case r == f.busyWorker, !connected(r, home) || !r.fsm.View().Placed(d.Artifact):
+		case len(h.Command(&d.Spec.Deploy.Hooks)) == 0:
+			f.t.Fatalf("hook %s of %s has no command", h.Name(), d.ID)
 		case h.State == starling.HookWaiting:
 			f.try(home, raftfsm.TypeHookLease, raftfsm.HookLease{ID: d.ID, Hook: h.Name(), Region: r.name, Worker: worker})
 		case f.try(home, raftfsm.TypeHookEnd, raftfsm.HookEnd{ID: d.ID, Hook: h.Name(), Lease: h.Lease}):

@@ -206,7 +206,7 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 	switch end.Phase {
 	case starling.PhaseSucceeded:
 		if len(end.HeldRegions) > 0 {
-			return &exitError{exitFailed, fmt.Sprintf("%s did not follow, because a missed region hook has failed there: see `starling history %s`", strings.Join(end.HeldRegions, ", "), end.App)}
+			return &exitError{exitFailed, fmt.Sprintf("%s did not follow, because a missed region hook has not succeeded there: see `starling history %s`", strings.Join(end.HeldRegions, ", "), end.App)}
 		}
 		if unconfirmed(end) {
 			return &exitError{exitFailed, "no machine confirmed " + end.ID + ", because these regions are unreachable: " + strings.Join(end.UnreachableRegions, ", ")}

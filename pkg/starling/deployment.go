@@ -123,7 +123,7 @@ type Deployment struct {
 	ExcludedRegions []string `json:"excluded_regions,omitempty"`
 	// SkippedRegions are targeted but not awaited, because they were taken over or unreachable. They catch up when they return.
 	SkippedRegions []string `json:"skipped_regions,omitempty"`
-	// HeldRegions are the skipped regions that do not follow, because a pre hook that they had missed has failed.
+	// HeldRegions do not follow, because a pre hook that they had missed has not succeeded.
 	HeldRegions []string `json:"held_regions,omitempty" audit:"-"`
 	// UnreachableRegions were not answering when it ended, or are not now. They get the app's goal when they return.
 	UnreachableRegions []string `json:"unreachable_regions,omitempty"`
