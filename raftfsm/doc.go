@@ -38,7 +38,7 @@
 //     baseline.go: the release for machines that have missed it.
 //   - inventory.go, repair.go, newercopies.go: finding and repairing differences between regions.
 //     rivals.go: which app keeps a name that has two homes. reconcile.go: what a home keeps of the records that it overwrites.
-//   - claims.go, owners.go: the apps that artifacts and other records belong to.
+//   - claims.go, owners.go: the apps that artifacts and other records belong to. private.go: which apps are private.
 //   - audit.go: the audit trail. auditentry.go: what a command leaves in it. auditblock.go: its chains, and their retention.
 //   - history.go, keys.go: the archive of ended deployments and their idempotency keys.
 //   - quotas.go, discards.go: what is kept of an app, and what was deleted. move.go: one app gets another home.

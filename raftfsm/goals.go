@@ -99,6 +99,9 @@ func (t *tx) revert(d *starling.Deployment, old *row[starling.Goal]) starling.Ge
 		g.Deployment, g.Artifact, g.Origin, g.Deploy = rel.Deployment, rel.Artifact, rel.Origin, rel.Deploy
 		g.Previous, g.SHA = rel.Artifact, t.commitForGoal(rel.SHA)
 		d.RevertedTo, g.Held = rel.Artifact, heldFor(rel)
+		if old.rec.Stage.AtLeast(starling.StageActivate) && len(g.Held) > 0 { // their machines may have switched, and cannot revert yet
+			d.HeldRegions = slices.DeleteFunc(ownRegions(d, g.Held), old.rec.Holds)
+		}
 		switch {
 		case t.meta.Level < LevelSkipHooks:
 		case d.RollbackOf == rel.Deployment:

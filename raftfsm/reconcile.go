@@ -90,7 +90,7 @@ func (v View) reconcileSteps(p *Reconcile) (steps []func(*tx, *starling.AppRecor
 // madePrivate reports whether a former home has the app's newest labels, and a private rule selects them.
 func (v View) madePrivate(ours, theirs *starling.App) bool {
 	return starling.IdentityOf(ours).Same(starling.IdentityOf(theirs)) && theirs.LabelsAt.After(ours.LabelsAt) && !maps.Equal(ours.Labels, theirs.Labels) &&
-		slices.ContainsFunc(v.Rules().Rules, func(r starling.Rule) bool { return r.Private && r.Selects(theirs.Name, theirs.Labels) })
+		len(v.privateRules(theirs)) > 0
 }
 
 func (t *tx) adoptLabels(theirs *starling.AppRecords) {

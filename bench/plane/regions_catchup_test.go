@@ -22,12 +22,13 @@ func withMissedRelease(t *testing.T) (s *regionScenario, home, other *region) {
 
 func TestRegionCatchesUpDuringALaterRollout(t *testing.T) {
 	for name, c := range map[string]struct {
-		regions     [][]string
-		hooks, post bool
+		regions           [][]string
+		hooks, post, held bool
 	}{
-		"before its turn":       {[][]string{{"r1"}, {"r2"}}, true, true},
-		"during its turn":       {nil, true, false},
-		"release without hooks": {nil, false, false},
+		"before its turn":       {[][]string{{"r1"}, {"r2"}}, true, true, false},
+		"during its turn":       {nil, true, false, false},
+		"release without hooks": {nil, false, false, false},
+		"region stays held":     {nil, false, false, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, home, other := withMissedRelease(t)
@@ -46,14 +47,20 @@ func TestRegionCatchesUpDuringALaterRollout(t *testing.T) {
 			s.command(home, raftfsm.TypeArtifactRegister, raftfsm.ArtifactRegister{Artifact: starling.Artifact{Digest: next, App: "web", Bytes: 1, Files: 1, Chunks: 1}})
 			id := s.submit(home, "web", &a, raftfsm.Submit{Artifact: next})
 			s.pass(time.Minute)
-			s.comeBack("")
+			if s.comeBack(""); c.held {
+				s.busyWorker = other
+			}
 			s.pass(time.Minute)
 			for _, m := range other.machines {
-				if runs := s.installed[m]["web"].runs; runs != a.wanted() && runs != s.builds[next] || s.hooksRun[hookRun{other.name, a.wanted().build, true}] != c.post {
+				if runs := s.installed[m]["web"].runs; runs != a.wanted() && runs != s.builds[next] && !c.held || s.hooksRun[hookRun{other.name, a.wanted().build, true}] != c.post {
 					t.Fatal(strings.Join(s.trace, "\n"))
 				}
 			}
 			s.command(home, raftfsm.TypeFinish, raftfsm.Finish{ID: id, Phase: starling.PhaseCancelled, Reason: "cancelled"})
+			if d, _ := home.fsm.View().Deployment(id); (len(d.HeldRegions) > 0) != c.held {
+				t.Errorf("the result names %v as held", d.HeldRegions)
+			}
+			s.busyWorker = nil
 			s.requireNoFault()
 		})
 	}

@@ -42,9 +42,6 @@ func unconfirmed(d *starling.Deployment) bool {
 }
 
 func unreachableLine(d *starling.Deployment) string {
-	if len(d.UnreachableRegions) == 0 {
-		return ""
-	}
 	var actions []string
 	regions := map[string][]string{}
 	for _, region := range d.UnreachableRegions {
@@ -57,6 +54,10 @@ func unreachableLine(d *starling.Deployment) string {
 	var b strings.Builder
 	for _, action := range actions {
 		fmt.Fprintf(&b, "  unreachable regions, which %s when they return: %s\n", action, strings.Join(regions[action], ", "))
+	}
+	if len(d.HeldRegions) > 0 && !d.RevertedTo.IsZero() {
+		fmt.Fprintf(&b, "  not reverted in %s, where the previous release's region hook has not succeeded: fix it and run `starling app restart %s`, or roll back\n",
+			strings.Join(d.HeldRegions, ", "), d.App)
 	}
 	if unconfirmed(d) {
 		b.WriteString("  no machine confirmed it, but its goal remains in force\n")

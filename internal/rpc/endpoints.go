@@ -12,6 +12,8 @@ type Endpoints struct {
 	Index uint64              `json:"index"` // changes whenever the list does
 	Same  bool                `json:"same,omitempty"`
 	List  []starling.Endpoint `json:"list,omitempty"` // by machine, at most starling.MaxEndpoints; empty if the caller's list is current
+	// Privacy is the region's raftfsm.View.PrivacyKey of the app.
+	Privacy string `json:"privacy,omitempty"`
 }
 
 // Endpoints long-polls an app's endpoints in the called region. It returns once their index differs from index, or after wait.

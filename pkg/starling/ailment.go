@@ -47,4 +47,6 @@ type Ailment struct {
 	Targets    int             `json:"targets"`           // machines that should run the app
 	Since      time.Time       `json:"since"`             // when the region's leader first noticed, by its clock
 	Samples    []FailureSample `json:"samples,omitempty"` // some of the machines, with the reason
+	// Privacy is set only between regions, for a private app. They use it to check that they agree on its permissions.
+	Privacy string `json:"privacy,omitempty"`
 }

@@ -162,6 +162,7 @@ func (s *Service) askMachine(ctx context.Context, app *subject, at machineRef, p
 		return nil, err
 	}
 	app.ref.AddTo(q)
+	q.Set(privacyParameter, app.privacy)
 	lines, err := s.askAt(ctx, at, pattern, q, body)
 	switch {
 	case err == nil:
@@ -233,6 +234,9 @@ func (s *Service) forwardToMachine(w http.ResponseWriter, r *http.Request, patte
 	defer func() {
 		_ = rc.SetReadDeadline(time.Now()) // avoids waiting for the rest of the body; a closed connection needs no deadline
 	}()
+	if err := s.checkForwarded(r.URL.Query()); err != nil {
+		return err
+	}
 	lines, err := s.askHere(r.Context(), machine, pattern, r.URL.Query(), r.Body)
 	if err != nil {
 		return err

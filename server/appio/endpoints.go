@@ -195,9 +195,9 @@ func (s *Service) endpointsIn(ctx context.Context, k endpointKey, wait time.Dura
 		client := rpc.Client{HTTP: &http.Client{Transport: s.replica.Router.ToLeader(k.region)}}
 		out, err = client.Endpoints(ctx, k.app, before.Index, wait)
 	}
-	switch {
+	switch err := cmp.Or(err, checkPrivacy(k.app, out.Privacy, s.replica.View().PrivacyKey(k.app))); {
 	case err != nil:
-		return out, err
+		return rpc.Endpoints{}, err
 	case out.Same:
 		s.told.confirm(k, before.Index, s.replica.Now())
 		return before, nil

@@ -59,7 +59,9 @@ func (s *Service) serveEndpoints(ctx context.Context, c *rpcapi.Caller, _ rpc.No
 	}
 	ctx, cancel := c.Term.Within(ctx)
 	defer cancel()
-	return s.termOf(c.Term).AwaitEndpoints(ctx, c.Query.Get("app"), index, wait)
+	out, err := s.termOf(c.Term).AwaitEndpoints(ctx, c.Query.Get("app"), index, wait)
+	out.Privacy = s.replica.View().PrivacyKey(c.Query.Get("app"))
+	return out, err
 }
 
 // Term caches where apps run in this region, during one term of this server as leader.

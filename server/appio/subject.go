@@ -3,6 +3,7 @@ package appio
 import (
 	"context"
 	"fmt"
+	"net/url"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
@@ -15,6 +16,7 @@ type subject struct {
 	name     string
 	identity starling.AppIdentity
 	ref      rpc.AppRef
+	privacy  string // see raftfsm.View.PrivacyKey
 }
 
 func (s *Service) subjectOf(name string) (*subject, error) {
@@ -23,7 +25,7 @@ func (s *Service) subjectOf(name string) (*subject, error) {
 	if !ok {
 		return nil, errNoApp(name)
 	}
-	return &subject{name: name, identity: starling.IdentityOf(app), ref: control.AppRefOf(v, name)}, nil
+	return &subject{name: name, identity: starling.IdentityOf(app), ref: control.AppRefOf(v, name), privacy: v.PrivacyKey(name)}, nil
 }
 
 func errNoApp(name string) error {
@@ -64,4 +66,23 @@ func (s *Service) outputSince(ctx context.Context, app *subject, at machineRef, 
 		return since, err
 	}
 	return deleted, nil
+}
+
+// privacyParameter carries the PrivacyKey under which another region has authorized a request. Earlier releases send none.
+const privacyParameter = "app_privacy"
+
+// checkPrivacy returns ErrConflict if an app is private in the region that has its data, and the caller's region has another key.
+func checkPrivacy(app, dataKey, callerKey string) error {
+	if dataKey == "" || dataKey == callerKey {
+		return nil
+	}
+	return fmt.Errorf("the regions disagree about who may read app %s: try again, or use a server of the machine's region: %w", app, starling.ErrConflict)
+}
+
+// checkForwarded is checkPrivacy for another region's request to a machine.
+func (s *Service) checkForwarded(q url.Values) error {
+	if !q.Has(privacyParameter) {
+		return nil
+	}
+	return checkPrivacy(q.Get("app"), s.replica.View().PrivacyKey(q.Get("app")), q.Get(privacyParameter))
 }

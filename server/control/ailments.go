@@ -71,7 +71,11 @@ func (b *ailmentBoard) setSince(all []starling.Ailment, now time.Time) {
 func (r *LeaderState) ToldAilments(v raftfsm.View, now time.Time) []starling.Ailment {
 	all := r.OwnAilments(v, now)
 	slices.SortStableFunc(all, func(a, b starling.Ailment) int { return cmp.Compare(b.Machines, a.Machines) })
-	return boundAilments(all, r.Conf.Region)
+	all = boundAilments(all, r.Conf.Region)
+	for i := range all {
+		all[i].Privacy = v.PrivacyKey(all[i].App)
+	}
+	return all
 }
 
 // AllAilments lists the ailments of all regions, sorted by app and region.

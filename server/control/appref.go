@@ -34,12 +34,13 @@ func AppRefOf(v raftfsm.View, name string) rpc.AppRef {
 }
 
 // ofCurrentApps omits what other regions report about earlier apps. It also omits the machines' text for goals that
-// have not arrived here, because they may belong to a later app.
+// have not arrived here, because they may belong to a later app, and for apps whose permissions differ there.
 func ofCurrentApps(v raftfsm.View, all []starling.Ailment) (out []starling.Ailment) {
 	for _, a := range all {
-		if g, ok := v.Goal(a.App); ok && a.Generation.Compare(g.Generation) > 0 {
+		if g, ok := v.Goal(a.App); ok && a.Generation.Compare(g.Generation) > 0 || a.Privacy != "" && a.Privacy != v.PrivacyKey(a.App) {
 			a.Samples = nil
 		}
+		a.Privacy = ""
 		if !AppRefOf(v, a.App).Follows(a.Generation) {
 			out = append(out, a)
 		}

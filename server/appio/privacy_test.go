@@ -1,0 +1,47 @@
+package appio_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
+)
+
+// duplexRecorder is a recorder that a forwarding handler accepts.
+type duplexRecorder struct{ *httptest.ResponseRecorder }
+
+func (duplexRecorder) EnableFullDuplex() error { return nil }
+
+func TestRegionWithOutdatedLabelsGetsNoOutput(t *testing.T) {
+	b := servertest.AppWorld(t, 1, func(w http.ResponseWriter, _ *http.Request) {
+		if err := rpc.WriteLines(w).Write(rpc.OutputPart{Text: "confidential\n"}); err != nil {
+			t.Log(err)
+		}
+	})
+	grant := starling.Grant{Role: starling.ACLDeployer, Labels: map[string]string{"team": "pay"}}
+	b.Must(raftfsm.TypeRulesApply, raftfsm.RulesApply{Rules: []starling.Rule{{Name: "pay", Groups: []string{"pay"}, Grant: grant, Private: true}}})
+	outdated := b.FSM.View()
+	b.Reapply(func(a *starling.App) { a.Labels = grant.Labels })
+	g, _ := outdated.Goal("web")
+	state := b.Server.Replica.LeaderTerm().State
+	told := starling.Ailment{App: "web", Generation: g.Generation, Machines: 1, Samples: []starling.FailureSample{{Reason: "crash"}}, Privacy: b.FSM.View().PrivacyKey("web")}
+	state.Dirs.Learn(rpc.MirrorBatch{Directory: rpc.Directory{Region: "eu", Ailments: []starling.Ailment{told}}}, b.Clock.Now())
+
+	ctx := starling.WithIdentity(t.Context(), starling.Identity{Region: "eu", Name: "s1", Roles: []starling.Role{starling.RoleServer}})
+	method, path, _ := strings.Cut(rpc.RouteMachineOutput, " ")
+	for reads, caller := range map[bool]raftfsm.View{false: outdated, true: b.FSM.View()} {
+		w := duplexRecorder{httptest.NewRecorder()}
+		b.Server.AppIO.Handler().ServeHTTP(w, httptest.NewRequestWithContext(ctx, method, rpc.ViaServer+path+"?app=web&machine=m00&app_privacy="+caller.PrivacyKey("web"), nil))
+		if strings.Contains(w.Body.String(), "confidential") != reads {
+			t.Errorf("up to date: %t; got %s", reads, w.Body)
+		}
+		if got := state.AllAilments(caller, b.Clock.Now()); (len(got[0].Samples) > 0) != reads {
+			t.Errorf("up to date: %t; got %+v", reads, got)
+		}
+	}
+}
