@@ -38,7 +38,7 @@ func (a *Agent) deleteFirst(offered *starling.Goal) bool {
 	}
 	g := catchup.Deletion(offered, last, since)
 	if g == nil {
-		return false
+		return offered.Wipe && !since.IsZero() // this deletion has already left the data in place
 	}
 	p := a.app(g.App)
 	if p.learn(g); p.rec.Goal != nil && p.failed() && !offered.Deleted {
@@ -99,6 +99,8 @@ func (d appDir) clear(g *starling.Goal) error {
 		case dataName:
 			if g.Wipe {
 				err = errors.Join(err, removeData(d.data()))
+			} else if g.Lineage.SetAside != "" {
+				err = errors.Join(err, d.setDataAside(g.Lineage.SetAside))
 			}
 		default:
 			err = errors.Join(err, removeTree(d.join(e.Name())))
@@ -111,6 +113,25 @@ func (d appDir) clear(g *starling.Goal) error {
 		return err
 	}
 	_ = os.Remove(string(d)) // fails while the directory still holds data
+	return nil
+}
+
+// setDataAside moves the data directory to where no app can read it. A mount point stays in place.
+func (d appDir) setDataAside(id string) error {
+	parent := filepath.Dir(d.dataSinceFile())
+	if err := makeDirs(parent); err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp(parent, filepath.Base(string(d))+"."+filepath.Base(id)+".")
+	if err != nil {
+		return err
+	}
+	switch err := os.Rename(d.data(), filepath.Join(dir, dataName)); {
+	case errors.Is(err, unix.EBUSY), errors.Is(err, unix.EXDEV):
+		return os.Remove(dir)
+	case err != nil:
+		return errors.Join(err, os.Remove(dir))
+	}
 	return nil
 }
 
@@ -145,6 +166,9 @@ func (e appRemoved) apply() {
 		p.later()
 	case p.rec.Goal == e.goal:
 		p.log.Info("the app was deleted", "with_its_data", p.rec.Goal.Wipe)
+		if e.goal.Lineage.SetAside != "" {
+			p.log.Warn("the deletion did not know this machine's app; any data is kept", "app_id", e.goal.Lineage.SetAside, "below", filepath.Dir(p.dir.dataSinceFile()))
+		}
 		p.a.reports.drop(p.name)
 		p.a.drivers.Delete(p.name)
 		delete(p.a.apps, p.name) // p.cleared keeps p inactive

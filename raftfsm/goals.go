@@ -133,11 +133,6 @@ func (t *tx) addRelease(d *starling.Deployment, g *starling.Goal) {
 		App: d.App, Home: t.region, Generation: d.Generation, Deployment: d.ID, SHA: d.SHA,
 		Artifact: d.Artifact, Origin: g.Origin, Deploy: d.Spec.Deploy, At: t.now, Promotion: d.Promotion, MissedHooks: t.missedHooks(d),
 	}
-	if d.RollbackOf != "" { // it does not wait for a hook that it skips elsewhere
-		d.HeldRegions = append(slices.Clip(d.HeldRegions), slices.DeleteFunc(ownRegions(d, heldRegions(rel.MissedHooks)), func(region string) bool {
-			return slices.Contains(d.UnreachableRegions, region)
-		})...)
-	}
 	if (d.RollbackOf != "" || d.Order != "") && t.meta.Level >= LevelStepwise {
 		rel.Restores = t.placeOf(d)
 	}

@@ -92,6 +92,15 @@ func heldFor(rel *starling.Release) []string {
 	return heldRegions(rel.MissedHooks)
 }
 
+// noteHeld records the reachable regions that a successful rollback or order leaves held.
+func noteHeld(d *starling.Deployment, g *starling.Goal) {
+	for _, region := range ownRegions(d, g.Held) {
+		if !slices.Contains(d.UnreachableRegions, region) && !slices.Contains(d.HeldRegions, region) {
+			d.HeldRegions = append(slices.Clip(d.HeldRegions), region)
+		}
+	}
+}
+
 // setMissedHooks changes the newest release of an app homed here.
 func (t *tx) setMissedHooks(app string, missed []starling.HookRun) {
 	for old := range scanBack[starling.Release](t.reader, tableReleases, byID, strKey(app)) {

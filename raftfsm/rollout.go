@@ -66,6 +66,9 @@ func (t *tx) advance(p *Advance) (Result, error) {
 		err = t.firstWave(&d, g)
 	case starling.PhaseSucceeded:
 		d.AppTime.Windows, d.UnreachableRegions = p.Windows, unreachableOf(&d, p.Unreachable)
+		if t.meta.Level >= LevelConvergence {
+			noteHeld(&d, g.rec)
+		}
 		if d.Order == starling.OrderDelete {
 			t.bury(&d)
 		} else {

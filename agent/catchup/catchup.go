@@ -3,6 +3,7 @@
 package catchup
 
 import (
+	"cmp"
 	"math"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -27,7 +28,13 @@ func Deletion(offered, last *starling.Goal, dataSince starling.Generation) *star
 	}
 	unfinished := last.Deleted && last.Stage.AtLeast(starling.StageActivate)
 	if offered.Deleted || unfinished || otherApp(offered, last) || last.Generation.Compare(lineage.Deleted) < 0 {
-		return deletion(offered, last.Wipe || wipes(last.Generation) && !unknownToWipe(offered, last))
+		setAside := last.Lineage.SetAside
+		if !last.Wipe && wipes(last.Generation) && unknownToWipe(offered, last) {
+			setAside = cmp.Or(setAside, last.Lineage.AppID, last.FirstHome())
+		}
+		g := deletion(offered, last.Wipe || wipes(last.Generation) && setAside == "")
+		g.Lineage.SetAside = setAside
+		return g
 	}
 	return nil
 }

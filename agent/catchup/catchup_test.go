@@ -61,7 +61,7 @@ func TestDeletionAfterATakeoverKeepsTheDataOfALaterApp(t *testing.T) {
 	}
 	for id, wipes := range map[string]bool{"a-1": true, "a-2": true, "a-3": false} {
 		last := &starling.Goal{Generation: starling.Generation{Epoch: 1, Sequence: 9}, Lineage: starling.Lineage{AppID: id}}
-		if g := Deletion(offered, last, starling.Generation{}); g == nil || g.Wipe != wipes {
+		if g := Deletion(offered, last, starling.Generation{}); g == nil || g.Wipe != wipes || (g.Lineage.SetAside == id) == wipes {
 			t.Errorf("%s: got %+v", id, g)
 		}
 	}

@@ -110,3 +110,33 @@ func TestRollbackSkipsOnlyTheHooksThatARegionHasRun(t *testing.T) {
 		})
 	}
 }
+
+func TestOrderEndsIfTheMissedHookOfItsHomeFails(t *testing.T) {
+	for _, order := range []starling.Order{starling.OrderRestart, starling.OrderStart} {
+		s, _, held := withMissedRelease(t)
+		s.busyWorker = held
+		s.comeBack("")
+		failCatchUp := func() {
+			s.pass(15 * time.Second)
+			home := s.region(s.apps["web"].home)
+			for _, d := range home.fsm.View().Active() {
+				if d.Order == starling.OrderCatchUp {
+					s.command(home, raftfsm.TypeFinish, raftfsm.Finish{ID: d.ID, Phase: starling.PhaseFailed, Reason: "the hook has failed"})
+				}
+			}
+			s.pass(time.Minute)
+		}
+		for failCatchUp(); s.apps["web"].home != held.name; s.pass(15 * time.Second) {
+			atHome((*regionScenario).move)(s, "web")
+		}
+		if order == starling.OrderStart {
+			atHome((*regionScenario).stop)(s, "web")
+			s.pass(time.Minute)
+		}
+		id := s.submit(held, "web", new(s.apps["web"]), raftfsm.Submit{Order: order})
+		failCatchUp()
+		if d, _ := held.fsm.View().Deployment(id); d.Phase != starling.PhaseSucceeded || len(d.HeldRegions) != 1 {
+			t.Errorf("the %s is %s, and holds %v", order, d.Phase, d.HeldRegions)
+		}
+	}
+}

@@ -177,6 +177,8 @@ func (f *federation) activate(m *machine, in *installed, g *starling.Goal) {
 		if in.running, in.runs = nil, (modelRelease{}); g.Wipe {
 			f.onWipe(m, in.data)
 			in.data = nil
+		} else if g.Lineage.SetAside != "" {
+			in.data = nil
 		}
 	case in.running == nil || in.running.Generation != g.Generation:
 		secret, ok := m.region.fsm.View().Secret(g.App, secretName, g.Deploy.SecretVersions[secretName])

@@ -44,6 +44,8 @@ type Lineage struct {
 	// deletion included the data.
 	DroppedHome string `json:"dropped_home,omitempty"`
 	DroppedData bool   `json:"dropped_data,omitempty"`
+	// SetAside is the ID of an app whose data a deletion neither removes nor passes on. Only machines set it, in their own records.
+	SetAside string `json:"set_aside,omitempty"`
 }
 
 // Ordinal returns a positive number that is higher for each later app of a name.

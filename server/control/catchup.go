@@ -84,7 +84,7 @@ func (c *Deciding) catchUpAwaited() string {
 		running := slices.ContainsFunc(c.View.ActiveOf(c.Dep.App), func(d *starling.Deployment) bool {
 			return d.Order == starling.OrderCatchUp && raftfsm.CatchUpRegion(d) == p.Name && hookRuns(d)
 		})
-		if running || c.Dep.Order != "" && c.goal.Holds(p.Name) {
+		if running || c.Dep.Order != "" && c.goal.Holds(p.Name) && !c.View.PreHookFailed(c.Dep.App, p.Name) {
 			return p.Name
 		}
 	}
