@@ -52,7 +52,9 @@ func (v View) CatchUpObstacle(app, region string) string {
 }
 
 func hookBegun(d *starling.Deployment, region string) bool {
-	return slices.ContainsFunc(d.Hooks, func(h starling.HookRun) bool { return h.Scope == starling.HookRegion && h.Region == region && h.Attempt > 0 })
+	return slices.ContainsFunc(d.Hooks, func(h starling.HookRun) bool {
+		return h.Scope == starling.HookRegion && h.Region == region && h.Attempt > 0
+	})
 }
 
 // DefersPostHook reports whether a missed post hook waits for a deployment, during which not all of a region's machines run the newest release.
