@@ -103,7 +103,7 @@ func (r reader) summary(name string) starling.AppSummary {
 }
 
 func summaryOf(a *starling.App) starling.AppSummary {
-	return starling.AppSummary{Home: a.Home, Epoch: a.CurrentEpoch(), Revision: a.Revision, Identity: starling.IdentityOf(a), Stub: a.Stub}
+	return starling.AppSummary{Home: a.Home, Epoch: a.CurrentEpoch(), Revision: a.Revision, Identity: starling.IdentityOf(a), Stub: a.Stub, Deleted: a.Deleted}
 }
 
 // Differences compares another region's inventory with this state. It returns about MaxMirrorBytes at most.

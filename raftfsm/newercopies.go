@@ -12,7 +12,7 @@ import (
 // recreated reports whether a copy is of a later app than the one that its home has under that name.
 func recreated(home starling.AppSummary, c *starling.App) bool {
 	return home.Home == c.Home && home.Epoch == c.CurrentEpoch() && home.Revision < c.Revision && !home.Stub && !c.Deleted &&
-		!home.Identity.Same(starling.IdentityOf(c))
+		(home.Deleted || !home.Identity.Same(starling.IdentityOf(c))) // a tombstone without an ID has its successor's identity
 }
 
 // completes reports whether a copy has the spec of an app whose home has only a stub.
@@ -66,7 +66,8 @@ func (v View) KeepNewerCopies(m *starling.Mirror) {
 // hasLaterLineage recognizes the goal of an earlier app, which may arrive one batch before the app's record.
 func (v View) hasLaterLineage(g *starling.Goal) bool {
 	known, ok := v.Goal(g.App)
-	if !ok || known.Deleted || known.Generation.Epoch != g.Generation.Epoch || g.Lineage.AppID == "" || g.Lineage.AppID == known.Lineage.AppID {
+	identified := g.Lineage.AppID != "" || g.Deleted && !g.Lineage.Deleted.IsZero()
+	if !ok || known.Deleted || known.Generation.Epoch != g.Generation.Epoch || !identified || g.Lineage.AppID == known.Lineage.AppID {
 		return false
 	}
 	return !known.Lineage.Deleted.IsZero() && g.Lineage.Deleted.Compare(known.Lineage.Deleted) <= 0

@@ -20,16 +20,17 @@ type modelRequest struct {
 
 // modelApp is the last app that had a name. Its slice and request are never modified in place, so a copy is a backup.
 type modelApp struct {
-	serial  int
-	team    string
-	home    string
-	moves   int // changes of home, including those of earlier apps with the name
-	hooks   bool
-	secret  int
-	history []modelRelease
-	stopped bool
-	deleted bool
-	open    *modelRequest
+	serial    int
+	team      string
+	home      string
+	moves     int  // changes of home, including those of earlier apps with the name
+	withoutID bool // an earlier release has created it
+	hooks     bool
+	secret    int
+	history   []modelRelease
+	stopped   bool
+	deleted   bool
+	open      *modelRequest
 }
 
 func (a modelApp) exists() bool { return a.serial != 0 && !a.deleted }

@@ -37,6 +37,7 @@ func TestRegions(t *testing.T) {
 	failed, reached := map[string][]uint64{}, map[string]int{}
 	for i := range *regionSeeds {
 		s := newRegionScenario(t, *regionFirst+i)
+		s.upgraded = (*regionFirst+i)%3 == 0
 		s.run(partitionActions, reached)
 		for _, kind := range s.faults {
 			failed[kind] = append(failed[kind], *regionFirst+i)
@@ -77,6 +78,7 @@ type regionScenario struct {
 
 	creations  []creation
 	restored   bool // a restore may have dropped events
+	upgraded   bool // the first app of each name has no ID
 	disrupted  bool // batches alone may not have kept the regions equal
 	suspends   bool // a region that is away accepts no commands
 	away       *region

@@ -82,6 +82,9 @@ func (s *regionScenario) applyApp(r *region, name string, a *modelApp, approval 
 	app := starling.App{Name: name, ID: fmt.Sprintf("a-%04d", a.serial), Labels: map[string]string{"team": a.team}}
 	app.Deploy = starling.DeploySpec{Run: []string{"./app"}, Secrets: []string{secretName}, Deadline: starling.Duration(time.Hour)}
 	app.Deploy.Strategy = starling.Strategy{Waves: []string{"100%"}, AutoRevert: true, Approval: approval}
+	if a.withoutID {
+		app.ID = ""
+	}
 	if a.hooks {
 		app.Deploy.Hooks.Region = &starling.OnceHooks{Pre: []string{"./migrate"}, Post: []string{"./notify"}}
 	}
@@ -90,6 +93,7 @@ func (s *regionScenario) applyApp(r *region, name string, a *modelApp, approval 
 
 func (s *regionScenario) newApp(r *region, name string) modelApp {
 	a := modelApp{serial: s.next(), team: teams[s.rng.IntN(len(teams))], home: r.name, hooks: s.coin(), moves: s.apps[name].moves}
+	a.withoutID = s.upgraded && len(s.named[name]) == 0
 	s.logf("  app %d of team %s in %s, hooks: %t", a.serial, a.team, a.home, a.hooks)
 	s.teamOf[a.serial], s.named[name] = a.team, append(slices.Clip(s.named[name]), a.serial)
 	s.applyApp(r, name, &a, false)
@@ -115,7 +119,7 @@ func (s *regionScenario) create(name string) bool {
 // createTwice uses a new name in two regions before either hears of the other. The earlier app must win.
 func (s *regionScenario) createTwice(name string) bool {
 	first, second := s.reachable(), s.reachable()
-	if s.apps[name].serial != 0 || first == second {
+	if s.upgraded || s.apps[name].serial != 0 || first == second {
 		return false
 	}
 	winner, loser := s.newApp(first, name), s.newApp(second, name)

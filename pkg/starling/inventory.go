@@ -15,6 +15,7 @@ type AppSummary struct {
 	Revision uint64      `json:"revision"`
 	Identity AppIdentity `json:"identity,omitzero"`
 	Stub     bool        `json:"stub,omitempty"`
+	Deleted  bool        `json:"deleted,omitempty"`
 	HasGoal  bool        `json:"has_goal,omitempty"`
 	Digest   Digest      `json:"digest,omitzero"` // of its record versions; only if the other region is its home
 }

@@ -215,3 +215,26 @@ func TestRestoredAppWithoutAnIDDiffersFromItsSuccessor(t *testing.T) {
 		}
 	})
 }
+
+func TestRestoredDeletionOfAnAppWithoutAnIDKeepsItsSuccessor(t *testing.T) {
+	inRestoreWorld(t, func(t *testing.T, w restoreWorld) {
+		w.Apply("", starling.Strategy{})
+		w.Await(w.Deploy('1'), starling.PhaseSucceeded)
+		d, _, err := w.Server("us").Deploy.Order(w.Ctx, "ann", "web", starling.OrderDelete, starling.OrderOptions{}, "", starling.Origin{})
+		w.must(err)
+		w.Await(d.ID, starling.PhaseSucceeded)
+		snapshot := w.save()
+		time.Sleep(time.Second)
+		w.createWithID()
+		d = w.Await(w.Deploy('2'), starling.PhaseSucceeded)
+		time.Sleep(5 * time.Second)
+		w.restoreIsolated(snapshot)
+		w.Isolated.Store("")
+		time.Sleep(70 * time.Second)
+		for _, region := range []string{"us", "eu", "ap"} {
+			if rel, ok := w.Server(region).Replica.View().Release("web"); !ok || rel.Deployment != d.ID {
+				t.Errorf("%s has the release %+v", region, rel)
+			}
+		}
+	})
+}
