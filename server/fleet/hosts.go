@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	newTokenWait = time.Second // how long to wait for a new token to replicate to a follower
+	newTokenWait  = time.Second     // how long to wait for a new token to replicate to a follower
+	freedNameWait = 3 * time.Second // the same for the removal or revocation of a machine
 )
 
 // HostJoins lets hosts join with `starling cluster join`.
@@ -73,24 +74,36 @@ func (s *Service) checkHost(ctx context.Context, c *rpcapi.Caller, req rpc.Probe
 	if err != nil {
 		return rpc.ProbeResponse{}, err
 	}
-	if name, ok := strings.CutPrefix(k.Name, rpc.ReplacementToken("")); ok && req.Host != "" && req.Host != name {
-		if m, known := s.replica.View().Machine(name); known && replaces(k, m) {
-			return rpc.ProbeResponse{}, starling.Invalidf("--name", "the token is for host %s", name)
-		}
+	wait := freedNameWait
+	if s.replica.LeaderTerm() != nil {
+		wait = 0
 	}
-	if m, taken := s.replica.View().Machine(req.Host); taken && !m.Ephemeral() && !replaces(k, m) && slices.Contains(k.HostRoles(), starling.RoleMachine) {
-		return rpc.ProbeResponse{}, fmt.Errorf("%w: region %s already has a machine %s: choose another --name, or replace it with `starling cluster token --replace %[3]s`",
-			starling.ErrConflict, s.replica.Region, req.Host)
-	}
-	ofMember := slices.ContainsFunc(s.replica.Members.Members(), func(n starling.Node) bool {
-		return n.Name == req.Host && n.Alive && len(starling.MemberRoles(n.Roles)) > 0
-	})
-	if ofMember && slices.Contains(k.HostRoles(), starling.RoleMachine) {
-		return rpc.ProbeResponse{}, fmt.Errorf("%w: region %s already has a member %s: choose another --name", starling.ErrConflict, s.replica.Region, req.Host)
+	if !s.replica.WaitView(ctx, wait, func(v raftfsm.View) bool { err = s.checkHostName(v, k, req.Host); return err == nil }) {
+		return rpc.ProbeResponse{}, err
 	}
 	res, err := s.probe(ctx, c, req.Ports)
 	res.Roles, res.Region, res.Zone, res.Tags = k.HostRoles(), s.replica.Region, k.Zone, k.Tags
 	return res, err
+}
+
+// checkHostName returns why a host with this token cannot have the name.
+func (s *Service) checkHostName(v raftfsm.View, k *starling.JoinToken, host string) error {
+	if name, ok := strings.CutPrefix(k.Name, rpc.ReplacementToken("")); ok && host != "" && host != name {
+		if m, known := v.Machine(name); known && replaces(k, m) {
+			return starling.Invalidf("--name", "the token is for host %s", name)
+		}
+	}
+	if m, taken := v.Machine(host); taken && !m.Ephemeral() && !replaces(k, m) && slices.Contains(k.HostRoles(), starling.RoleMachine) {
+		return fmt.Errorf("%w: region %s already has a machine %s: choose another --name, or replace it with `starling cluster token --replace %[3]s`",
+			starling.ErrConflict, s.replica.Region, host)
+	}
+	ofMember := slices.ContainsFunc(s.replica.Members.Members(), func(n starling.Node) bool {
+		return n.Name == host && n.Alive && len(starling.MemberRoles(n.Roles)) > 0
+	})
+	if ofMember && slices.Contains(k.HostRoles(), starling.RoleMachine) {
+		return fmt.Errorf("%w: region %s already has a member %s: choose another --name", starling.ErrConflict, s.replica.Region, host)
+	}
+	return nil
 }
 
 // replaces reports whether a token was created to replace a machine, which stays revoked until then.
