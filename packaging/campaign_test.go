@@ -125,12 +125,25 @@ func (c *campaign) setUp() {
 	join := joinCommand.FindString(c.own.run("starling cluster token --role server,cache,worker,machine --uses 2"))
 	c.hosts[1].run("./" + join)
 	c.hosts[2].run(c.hosts[2].inUnusualShell() + "./" + join)
-	c.hosts[3].run(c.hosts[3].inUnusualShell() + "./" + joinCommand.FindString(c.own.run("starling cluster token --role machine")))
+	join = c.hosts[3].inUnusualShell() + "./" + joinCommand.FindString(c.own.run("starling cluster token --role machine"))
+	c.failJoin(c.hosts[3], join)
+	c.hosts[3].run(join)
 	c.own.await("starling operator autopilot health", healthy)
 	c.own.write("apps.hcl", campaignApps)
 	c.secret = rand.Text()
 	c.own.run("starling app apply apps.hcl; printf " + c.secret + " | starling secret set secret index.html")
 	c.deploy("page", "secret")
+}
+
+// failJoin checks that a join prints the reason of an agent that refuses to start.
+func (c *campaign) failJoin(h *host, join string) {
+	const overrides = "/etc/systemd/system/starling-machine.service.d"
+	h.run("mkdir " + overrides + "; echo 'no_such_setting = 1' >/root/wrong.hcl")
+	h.write(overrides+"/wrong.conf", "[Service]\nExecStart=\nExecStart=/usr/local/bin/starling agent --config=/root/wrong.hcl")
+	if out, err := h.try(join); err == nil || !strings.Contains(out, "no_such_setting") {
+		c.t.Errorf("a failed join printed %q: %v", out, err)
+	}
+	h.run("rm -r " + overrides + "; systemctl daemon-reload")
 }
 
 func (c *campaign) useCredentialsOf(h *host) {

@@ -65,6 +65,7 @@ func raiseBuffers() {
 func logTail(ctx context.Context, unit string, since time.Time) string {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
 	defer cancel()
+	_ = command(ctx, "journalctl", "--sync") // if it fails, only the last lines may be missing
 	out, err := exec.CommandContext(ctx, "journalctl", "--quiet", "--output=cat", "--lines=5", fmt.Sprint("--since=@", since.Unix()), "_SYSTEMD_UNIT="+unit).Output()
 	if err != nil || len(out) == 0 {
 		return "" // the caller's advice names the journal
