@@ -112,7 +112,7 @@ func (v View) hooksToReturn(ours *starling.App, theirs *starling.AppRecords) (ru
 	if rel == nil || v.Excludes(ours.Name, region) || slices.Contains(heldRegions(rel.MissedHooks), region) {
 		return nil
 	}
-	hooks := rel.Deploy.Hooks
+	hooks := *v.regionHooksOf(rel)
 	if !theirs.App.Deleted && starling.IdentityOf(ours).Same(starling.IdentityOf(&theirs.App)) {
 		deployment, artifact := v.reached(theirs)
 		if artifact.IsZero() || artifact == rel.Artifact || v.releaseOf(ours.Name, deployment) != nil {

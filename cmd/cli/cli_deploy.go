@@ -220,9 +220,13 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 }
 
 func printSummary(w io.Writer, d *starling.Deployment) error {
+	took := d.Timings.TotalMS
+	if !d.Phase.Terminal() && !d.CreatedAt.IsZero() { // the total is recorded at the end
+		took = max(0, time.Since(d.CreatedAt).Milliseconds())
+	}
 	_, err := fmt.Fprintf(w, "%s %s in %s: %s\n"+
 		"  machines: %s; bytes: artifact %s, new %s, between regions %s, from caches %s, between machines %s, reused on disk %s\n",
-		d.ID, paletteOf(w).value(d.Phase), ms(d.Timings.TotalMS), stagesOf(d.Took()),
+		d.ID, paletteOf(w).value(d.Phase), ms(took), stagesOf(d.Took()),
 		machinesText(&d.Machines), humanBytes(d.Bytes.Artifact), humanBytes(d.Bytes.New),
 		humanBytes(d.Bytes.WAN), humanBytes(d.Bytes.CacheOut), humanBytes(d.Bytes.Peer), humanBytes(d.Bytes.Local))
 	if err == nil {

@@ -52,12 +52,12 @@ func staleEndpointsText(list []starling.Endpoint, now time.Time) string {
 	ages := map[string][]time.Duration{}
 	for i := range list {
 		if e := &list[i]; !e.StaleSince.IsZero() {
-			ages[e.Region] = append(ages[e.Region], max(0, now.Sub(e.StaleSince)))
+			ages[e.Region] = append(ages[e.Region], max(time.Second, now.Sub(e.StaleSince)))
 		}
 	}
 	var b strings.Builder
 	for _, region := range slices.Sorted(maps.Keys(ages)) {
-		fmt.Fprintf(&b, "no report for %s on %d of the entries in %s: they may be out of date\n", slices.Max(ages[region]).Round(time.Second), len(ages[region]), region)
+		fmt.Fprintf(&b, "no report for at least %s on %d of the entries in %s: they may be out of date\n", slices.Max(ages[region]).Round(time.Second), len(ages[region]), region)
 	}
 	return b.String()
 }

@@ -234,7 +234,8 @@ func (s *Service) forwardToMachine(w http.ResponseWriter, r *http.Request, patte
 	defer func() {
 		_ = rc.SetReadDeadline(time.Now()) // avoids waiting for the rest of the body; a closed connection needs no deadline
 	}()
-	if err := s.checkForwarded(r.URL.Query()); err != nil {
+	query := r.URL.Query()
+	if err := s.checkForwarded(query); err != nil {
 		return err
 	}
 	lines, err := s.askHere(r.Context(), machine, pattern, r.URL.Query(), r.Body)
@@ -246,6 +247,9 @@ func (s *Service) forwardToMachine(w http.ResponseWriter, r *http.Request, patte
 	defer out.End()
 	for {
 		line, err := lines.Raw()
+		if err == nil {
+			err = s.checkForwarded(query) // the app may have become private
+		}
 		if err != nil {
 			if !errors.Is(err, io.EOF) {
 				panic(http.ErrAbortHandler) // so that the client detects the truncation

@@ -103,7 +103,7 @@ func (t *Term) endpoints(ctx context.Context, app string) (rpc.Endpoints, error)
 		}
 	}
 	now := t.now()
-	if _, ok := v.Goal(app); !ok {
+	if g, ok := v.Goal(app); !ok || g.Deleted {
 		clear(a.machines) // it was deleted
 		clear(a.told)
 	}

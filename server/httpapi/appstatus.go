@@ -31,7 +31,9 @@ func (a *api) registerAppStatus() {
 		all, err := a.Status.AppStatuses(ctx, in.App)
 		if err == nil {
 			name := func(s starling.AppStatus) string { return s.Name }
-			all = &starling.AppStatusList{Apps: visible(ctx, a, all.Apps, name), Deleted: visible(ctx, a, all.Deleted, name), Unheard: all.Unheard}
+			r := a.reader(ctx)
+			deleted := slices.DeleteFunc(slices.Clone(all.Deleted), func(s starling.AppStatus) bool { return !r.MayReadReported(s.Name) })
+			all = &starling.AppStatusList{Apps: visible(ctx, a, all.Apps, name), Deleted: list(deleted), Unheard: all.Unheard}
 		}
 		return &answer[*starling.AppStatusList]{a.State.Leader().Index, all}, err
 	})

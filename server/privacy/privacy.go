@@ -51,6 +51,14 @@ func (r *Reader) MayReadApp(name string) bool {
 	return r.all || name == "" || r.inspects(r.Named(name))
 }
 
+// MayReadReported is MayReadApp for a name that machines report. If this region has no goal for it, its labels are unknown.
+func (r *Reader) MayReadReported(name string) bool {
+	if _, ok := r.view.Goal(name); ok || r.all {
+		return r.MayReadApp(name)
+	}
+	return r.inspects(recorded(starling.Owner{App: name, Unknown: true}))
+}
+
 // MayReadDeployment decides for a deployment, with its plan, logs and provenance.
 func (r *Reader) MayReadDeployment(d *starling.Deployment) bool {
 	return r.all || r.inspects(r.AppOf(d))
