@@ -94,7 +94,7 @@ func checkText(field, s string, maxBytes int) error {
 
 func checkCounts(c *starling.Counts) error {
 	l := c.Leaving
-	for _, n := range []int{c.Target, c.Staged, c.Due, c.Healthy, c.Failed, c.Absent, c.Joining, l.Target, l.Due, l.Stopped, l.Failed} {
+	for _, n := range []int{c.Target, c.Staged, c.Due, c.Healthy, c.Failed, c.Absent, c.Joining, c.AbsentLeaving, c.Cordoned, l.Target, l.Due, l.Stopped, l.Failed} {
 		if n < 0 {
 			return starling.Invalidf("counts", "%d is negative", n)
 		}

@@ -19,6 +19,12 @@ func machinesText(n *starling.Counts) string {
 	if n.Leaving.Target > 0 {
 		text += fmt.Sprintf(", stopped on %d of %d that are no longer targets", n.Leaving.Stopped, n.Leaving.Target)
 	}
+	if n.AbsentLeaving > 0 {
+		text += fmt.Sprintf(", may still run on %d absent that are no longer targets", n.AbsentLeaving)
+	}
+	if n.Cordoned > 0 {
+		text += fmt.Sprintf(", not confirmed on %d cordoned", n.Cordoned)
+	}
 	return text
 }
 

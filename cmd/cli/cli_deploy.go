@@ -208,6 +208,9 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 		if len(end.HeldRegions) > 0 {
 			return &exitError{exitFailed, fmt.Sprintf("%s did not follow, because a missed region hook has not succeeded there: see `starling history %s`", strings.Join(end.HeldRegions, ", "), end.App)}
 		}
+		if unconfirmed(end) && len(end.UnreachableRegions) == 0 {
+			return &exitError{exitFailed, "no machine confirmed " + end.ID + ": `starling status " + end.App + "` names the absent ones"}
+		}
 		if unconfirmed(end) {
 			return &exitError{exitFailed, "no machine confirmed " + end.ID + ", because these regions are unreachable: " + strings.Join(end.UnreachableRegions, ", ")}
 		}

@@ -106,6 +106,10 @@ type Counts struct {
 	Leaving       Leaving       `json:"leaving,omitzero"` // none of them is in Target
 	// Joining are those of Target that the app's former targets did not choose, where there were others.
 	Joining int `json:"joining,omitempty"`
+	// AbsentLeaving counts the absent machines that are no longer targets, and may still run the app. Cordoned counts the
+	// other cordoned machines among present and former targets. Neither is in another count.
+	AbsentLeaving int `json:"absent_leaving,omitempty"`
+	Cordoned      int `json:"cordoned,omitempty"`
 }
 
 // Settled reports whether no machine is awaited: each that is due has done its part, or failed.
@@ -135,6 +139,8 @@ func (c Counts) Add(o Counts) Counts {
 	c.AbsentSamples = FirstAbsent(slices.Concat(c.AbsentSamples, o.AbsentSamples))
 	c.Leaving = c.Leaving.Add(o.Leaving)
 	c.Joining += o.Joining
+	c.AbsentLeaving += o.AbsentLeaving
+	c.Cordoned += o.Cordoned
 	return c
 }
 

@@ -59,7 +59,14 @@ func (r *LeaderState) caughtUp(v raftfsm.View, g *starling.Goal, now time.Time) 
 
 // missedHookProblems describes the hooks that the regions of a census have yet to run for an app's release.
 func missedHookProblems(v raftfsm.View, st *starling.AppStatus) (out []string) {
-	for _, r := range st.Census.Regions {
+	regions := slices.Clone(st.Census.Regions)
+	for _, r := range v.Regions() { // a region whose machines are all drained stays held
+		counted := slices.ContainsFunc(regions, func(c starling.RegionCensus) bool { return c.Name == r.Name })
+		if h, _ := v.MissedHook(st.Name, r.Name); !counted && h.State == starling.HookFailed && !r.Removed && !v.Lost(r.Name) {
+			regions = append(regions, starling.RegionCensus{Name: r.Name})
+		}
+	}
+	for _, r := range regions {
 		switch h, missed := v.MissedHook(st.Name, r.Name); {
 		case !missed || r.Silent || st.Census.Deployment == "":
 		case h.State == starling.HookFailed:

@@ -169,6 +169,13 @@ func (c *cellState) missing(n *cellCount, g *starling.Goal, sel starling.Selecto
 	submitted := g.Deadline.Add(-g.Deploy.Deadline.D())
 	var absent []starling.MachineName
 	for slot, m := range c.machines {
+		switch {
+		case m == nil || !m.Cordoned:
+		case c.mayRun(m, starling.AnyOf{sel}), c.mayRun(m, former) && c.alive.Has(slot):
+			n.merged.Counts.Cordoned++
+		case c.mayRun(m, former):
+			n.merged.Counts.AbsentLeaving++
+		}
 		if m == nil || c.alive.Has(slot) || !c.targets(m, sel) && !c.targets(m, former) {
 			continue
 		}
@@ -184,6 +191,8 @@ func (c *cellState) missing(n *cellCount, g *starling.Goal, sel starling.Selecto
 			if c.targets(m, sel) {
 				n.merged.Counts.Absent++
 				absent = append(absent, starling.MachineName{Node: m.Name, Region: c.region})
+			} else {
+				n.merged.Counts.AbsentLeaving++
 			}
 			continue
 		}

@@ -94,7 +94,7 @@ func CheckReport(r *starling.RegionReport) error {
 
 // checkCounts bounds what a region, or a part of it, counts.
 func checkCounts(c *starling.Counts, region string) error {
-	for _, n := range []int{c.Target, c.Staged, c.Due, c.Healthy, c.Failed, c.Absent, c.Leaving.Target, c.Leaving.Due, c.Leaving.Stopped, c.Leaving.Failed, c.Joining} {
+	for _, n := range []int{c.Target, c.Staged, c.Due, c.Healthy, c.Failed, c.Absent, c.Leaving.Target, c.Leaving.Due, c.Leaving.Stopped, c.Leaving.Failed, c.Joining, c.AbsentLeaving, c.Cordoned} {
 		if n < 0 || n > math.MaxInt32 {
 			return starling.Invalidf("reports", "%d is not a valid machine count", n)
 		}

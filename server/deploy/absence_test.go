@@ -11,6 +11,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
 
@@ -124,6 +125,8 @@ func TestFailedCatchUpHoldsItsRegionAndIsRetriedByARestart(t *testing.T) {
 		if g, _ := w.Server("ap").Replica.Goal("web"); !g.Holds("ap") {
 			t.Error("ap may switch without its hook")
 		}
+		noMachines := control.MergeStatus(home.Replica.View(), "web", nil, time.Now()) // as when they are drained
+		servertest.Contains(t, servertest.Text(t, noMachines), "ap: the missed hook pre.region.ap has failed")
 		switchesWithin(w, time.Second, "ap", w.Await(order(w, starling.OrderRestart), starling.PhaseSucceeded).Artifact)
 	})
 }

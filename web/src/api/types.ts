@@ -35,6 +35,8 @@ export interface SlowMachine { node: string; region: string; fetch_ms: number; b
 
 export interface Counts {
   target: number; staged: number; due: number; healthy: number; failed: number; absent: number
+  absent_leaving?: number
+  cordoned?: number
   absent_samples?: { node: string; region: string }[] // some of them
   leaving?: { target: number; due: number; stopped: number; failed: number } // that run the app and are no targets any more
   samples?: FailureSample[]; slowest?: SlowMachine[]

@@ -10,6 +10,8 @@ export function Others({ c }: { c: Counts }) {
     <>
       {c.absent > 0 && <p class="others"><b>{count(c.absent)} absent</b>{named.length > 0 && <>: <span class="mono">{named.map((m) => `${m.region}/${m.node}`).join(', ')}</span>{more > 0 && ` and ${count(more)} more`}</>}. They get the release when they reconnect.</p>}
       {l && l.target > 0 && <p class="others"><b>Stopped on {count(l.stopped)} of {count(l.target)}</b> machines that are no longer targeted{l.failed > 0 && <>, <b class="bad">{count(l.failed)} failed</b></>}.</p>}
+      {!!c.absent_leaving && <p class="others"><b>{count(c.absent_leaving)} absent</b> and no longer targeted. They may run the app until they reconnect.</p>}
+      {!!c.cordoned && <p class="others"><b>{count(c.cordoned)} cordoned</b>, which the result does not cover.</p>}
     </>
   )
 }
