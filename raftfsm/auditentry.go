@@ -22,7 +22,7 @@ const (
 // Audited reports whether commands of a type get an audit entry. All do, except the servers' internal bookkeeping.
 func Audited(t Type) bool {
 	return !slices.Contains([]Type{
-		TypeCheckpoint, TypeJudge, TypePlaced, TypeArtifactPlaced, TypeJobLease, TypeHookLease, TypeLogStored, TypeSwept, TypeSinkProgress,
+		TypeCheckpoint, TypeJudge, TypePlaced, TypeArtifactPlaced, TypeJobLease, TypeHookLease, TypeLogStored, TypeSwept, TypeStoreAdvance, TypeSinkProgress,
 		TypeMirror, TypeRegionUpsert, TypeHistoryArchive, TypeHistoryImport, TypeAuditNote, TypeAuditAppend, TypeAuditStreamSent,
 	}, t)
 }

@@ -94,6 +94,7 @@ var commands = map[Type]struct {
 	TypeAppRan:            {LevelRan, on((*tx).appRan)},
 	TypeArtifactDelete:    {LevelUpkeep, on((*tx).artifactDelete)},
 	TypeSwept:             {LevelUpkeep, on((*tx).swept)},
+	TypeStoreAdvance:      {LevelObjectStore, on((*tx).storeAdvance)},
 	TypeQuotaSet:          {LevelUpkeep, on((*tx).quotaSet)},
 	TypePrune:             {LevelUpkeep, on((*tx).prune)},
 	TypeAppLeave:          {LevelUpkeep, on((*tx).appLeave)},

@@ -94,6 +94,7 @@ var emptyPayloads = map[Type]any{
 	TypeLogStored:         LogStored{},
 	TypeAppRan:            AppRan{},
 	TypeArtifactDelete:    ArtifactDelete{},
+	TypeStoreAdvance:      StoreAdvance{},
 	TypeSwept:             Swept{},
 	TypeQuotaSet:          QuotaSet{},
 	TypePrune:             Prune{},

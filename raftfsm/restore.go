@@ -137,6 +137,7 @@ func (v View) goOn(b Backup, at time.Time, actor string, adjust func(*tx)) (View
 	}
 	t.now, t.actor, t.meta.Recovered = t.meta.Clock, actor, v.meta.Recovered
 	t.meta.Gap = period{m.Clock, t.now}
+	t.meta.Store = StoreFence{}
 	if err := t.failActive(m.Clock); err != nil {
 		return View{}, fmt.Errorf("restore: %w", err)
 	}

@@ -101,6 +101,8 @@ type meta struct {
 	Cells     uint64 `json:"cells,omitempty"`    // that there ever were: their names are never used again
 	Machines  int    `json:"machines,omitempty"`
 	Discards  int    `json:"discards,omitempty"`
+
+	Store StoreFence `json:"store,omitzero"`
 }
 
 // position is the place of an event in the order of all events.

@@ -34,6 +34,9 @@ func (e Edition) SameReleases(o Edition) bool { return e.releases == o.releases 
 // SameDiscards reports whether nothing was deleted between the two.
 func (e Edition) SameDiscards(o Edition) bool { return e.discards == o.discards }
 
+// AppsEdition returns the edition of the apps.
+func (v View) AppsEdition() Edition { return Edition{goals: v.table(tableApps)} }
+
 // PlacedEdition returns the edition of what PlacedAll returns.
 func (v View) PlacedEdition() Edition { return Edition{artifacts: v.table(tablePlaced)} }
 

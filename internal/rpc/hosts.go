@@ -52,6 +52,8 @@ type HostFiles struct {
 	Cert      []byte `json:"cert,omitempty"`
 	GossipKey []byte `json:"gossip_key,omitempty"`
 
+	ObjectStore StoreFiles `json:"object_store,omitzero"` // for servers and caches
+
 	// For servers only.
 	SealKeys  []byte `json:"seal_keys,omitempty"`
 	EnrolCert []byte `json:"enrol_cert,omitempty"`
@@ -59,6 +61,19 @@ type HostFiles struct {
 	RenewCert []byte `json:"renew_cert,omitempty"`
 	RenewKey  []byte `json:"renew_key,omitempty"`
 }
+
+// StoreFiles hold an object_store block and the contents of the files that it names.
+type StoreFiles struct {
+	Block       []byte `json:"block,omitempty"`
+	Credentials []byte `json:"credentials,omitempty"`
+	CA          []byte `json:"ca,omitempty"`
+}
+
+// The names by which StoreFiles.Block refers to the files beside the agent file.
+const (
+	StoreCredentialsFile = "object-store.credentials"
+	StoreCAFile          = "object-store-ca.pem"
+)
 
 // HostAdmission is what the leader needs to admit a host. It holds no secret.
 type HostAdmission struct {

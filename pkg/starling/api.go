@@ -145,6 +145,8 @@ type RegionStatus struct {
 	Refounded bool `json:"refounded,omitempty"`
 	// Links are the links into this region, sorted by source. Only leaders know them, and only of regions that are Seen.
 	Links []RegionLink `json:"links,omitempty"`
+	// ObjectStore is set by the region's own leader, if it has one.
+	ObjectStore *ObjectStoreStatus `json:"object_store,omitempty"`
 }
 
 // RemovedRegion is the result of removing a region.

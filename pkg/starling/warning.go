@@ -10,6 +10,7 @@ const (
 	WarningMachineAbsent      WarningKind = "machine_absent"      // expected machines do not respond
 	WarningMemberAbsent       WarningKind = "member_absent"       // an expected server, cache or worker does not respond
 	WarningMachineUnreachable WarningKind = "machine_unreachable" // machines reach the servers, but their peers cannot reach them
+	WarningObjectStore        WarningKind = "object_store"        // artifacts or snapshots do not reach the object store
 	WarningVersions           WarningKind = "versions"            // agents of one region run different versions
 	WarningNameConflict       WarningKind = "name_conflict"       // an app has replaced one that another region created with its name
 	WarningAudit              WarningKind = "audit"               // a stream, a copy or the chain of the audit trail is held up

@@ -1,0 +1,33 @@
+// Package backup copies a region's artifacts and snapshots to the object store, and deletes what is no longer needed.
+// One goroutine of the leader does all of it, in short steps, so that no job delays the others for long.
+//
+//   - wanted.go: what to store. inventory.go: what is stored, and what is garbage. Neither does I/O.
+//   - writer.go: opening the directory. upload.go, snapshots.go, collect.go: the three jobs.
+//   - schedule.go: when each job runs. service.go: the leader's loop. status.go, metrics.go: progress.
+//
+// Safety depends neither on clocks nor on conditional writes, only on listings that include completed writes:
+//
+//  1. A writer advances raftfsm.StoreFence before it lists the directory. Earlier writers can then commit nothing.
+//  2. Chunks and indexes are deleted only after their list is committed in the fence. Later writers ignore those
+//     objects, and upload them under new keys if they are needed again.
+//  3. A snapshot is written only after its pins are stored and the fence has advanced, so later writers see the pins.
+package backup
+
+import "time"
+
+// Bounds of the writer.
+const (
+	requestsInFlight = 8
+	chunksPerStep    = 64
+	deletionsPerStep = 256
+	sourceWithin     = 2 * time.Minute // to read one chunk or manifest from the caches
+
+	idlePause    = 250 * time.Millisecond
+	collectEvery = 10 * time.Minute // and after each snapshot
+	listEvery    = 6 * time.Hour
+
+	retryMin         = time.Second
+	retryMax         = time.Minute
+	retryReleaseMax  = 10 * time.Minute   // for a release that no source has
+	warnUnusedWithin = 7 * 24 * time.Hour // after the last use of a store that the leader's file lacks
+)

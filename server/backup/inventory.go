@@ -1,0 +1,134 @@
+package backup
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"unique"
+
+	"github.com/starlingdeploy/starling/objectstore/layout"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// inventory describes the objects in the directory, apart from committed garbage.
+type inventory struct {
+	chunks    map[starling.Digest][]uint64   // the tags of each chunk's copies
+	indexes   map[layout.Ref]refList         // empty: unreadable
+	complete  map[starling.Digest]layout.Ref // by artifact: an index whose chunks all exist
+	snapshots map[layout.Snapshot]*snapshot
+}
+
+// refList is interned, because successive releases and snapshots share most of their entries.
+type refList []unique.Handle[layout.Ref]
+
+func intern(refs []layout.Ref) refList {
+	list := make(refList, len(refs))
+	for i, r := range refs {
+		list[i] = unique.Make(r)
+	}
+	return list
+}
+
+type snapshot struct {
+	written bool    // false: only its pins exist so far
+	pins    refList // nil: unreadable
+}
+
+func newInventory() inventory {
+	return inventory{
+		chunks: map[starling.Digest][]uint64{}, indexes: map[layout.Ref]refList{},
+		complete: map[starling.Digest]layout.Ref{}, snapshots: map[layout.Snapshot]*snapshot{},
+	}
+}
+
+func (v *inventory) has(artifact starling.Digest) bool {
+	_, ok := v.complete[artifact]
+	return ok
+}
+
+func (v *inventory) addChunk(r layout.Ref) { v.chunks[r.Digest] = append(v.chunks[r.Digest], r.Tag) }
+
+// addIndex must follow addChunk for its chunks.
+func (v *inventory) addIndex(index layout.Ref, refs []layout.Ref) {
+	v.indexes[index] = intern(refs)
+	absent := func(r layout.Ref) bool { return !slices.Contains(v.chunks[r.Digest], r.Tag) }
+	if len(refs) > 0 && !slices.ContainsFunc(refs, absent) {
+		v.complete[index.Digest] = index
+	}
+}
+
+func (v *inventory) remove(r layout.Ref) {
+	if r.Kind == layout.Index {
+		delete(v.indexes, r)
+		if v.complete[r.Digest] == r {
+			delete(v.complete, r.Digest)
+		}
+		return
+	}
+	v.chunks[r.Digest] = slices.DeleteFunc(v.chunks[r.Digest], func(tag uint64) bool { return tag == r.Tag })
+	if len(v.chunks[r.Digest]) == 0 {
+		delete(v.chunks, r.Digest)
+	}
+}
+
+func (v *inventory) newestFirst() []layout.Snapshot {
+	return slices.SortedFunc(maps.Keys(v.snapshots), func(a, b layout.Snapshot) int { return cmp.Compare(b.Sequence, a.Sequence) })
+}
+
+func (v *inventory) lastSnapshot() (layout.Snapshot, bool) {
+	for _, s := range v.newestFirst() {
+		if v.snapshots[s].written {
+			return s, true
+		}
+	}
+	return layout.Snapshot{}, false
+}
+
+// expired returns everything older than the newest keep snapshots. Newer pins without a snapshot stay, because its
+// upload may yet complete.
+func (v *inventory) expired(keep int) (old []layout.Snapshot) {
+	for _, s := range v.newestFirst() {
+		if keep == 0 {
+			old = append(old, s)
+		} else if v.snapshots[s].written {
+			keep--
+		}
+	}
+	return old
+}
+
+// garbage returns what is needed neither by the wanted artifacts, nor by a snapshot, nor by an unfinished upload.
+// Indexes come first, so any prefix of the result can be deleted.
+func (v *inventory) garbage(wants []want, uploading map[starling.Digest]bool) (refs []layout.Ref) {
+	needed := map[starling.Digest]bool{}
+	for _, w := range wants {
+		needed[w.digest] = true
+	}
+	for _, s := range v.snapshots {
+		if s.pins == nil { // it may need anything until it expires
+			return nil
+		}
+		for _, pin := range s.pins {
+			needed[pin.Value().Digest] = true
+		}
+	}
+	used, usedKnown := map[layout.Ref]bool{}, true
+	for index, list := range v.indexes {
+		if best, ok := v.complete[index.Digest]; !needed[index.Digest] || ok && best != index {
+			refs = append(refs, index)
+			continue
+		}
+		usedKnown = usedKnown && len(list) > 0
+		for _, r := range list {
+			used[r.Value()] = true
+		}
+	}
+	for digest, tags := range v.chunks {
+		for _, tag := range tags {
+			if r := (layout.Ref{Kind: layout.Chunk, Digest: digest, Tag: tag}); usedKnown && !used[r] && !uploading[digest] {
+				refs = append(refs, r)
+			}
+		}
+	}
+	return refs
+}

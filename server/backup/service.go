@@ -1,0 +1,109 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/objectstore"
+	"github.com/starlingdeploy/starling/objectstore/layout"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/replica"
+)
+
+// Config describes the object store. Without a Bucket, the service copies nothing.
+type Config struct {
+	Bucket        objectstore.Bucket
+	URL           string // for status
+	Cluster       string
+	Verify        layout.Verify
+	SnapshotEvery time.Duration
+	SnapshotsKept int // at least 1
+}
+
+// Service keeps the region's directory up to date while this server leads.
+type Service struct {
+	replica *replica.Replica
+	cfg     Config
+	caches  source
+	states  *stateCache
+	report  atomic.Pointer[report] // nil unless this server leads with a store
+}
+
+// New returns a service that reads artifacts with readBlob.
+func New(r *replica.Replica, cfg Config, readBlob func(context.Context, rpc.BlobRequest) ([]byte, error)) *Service {
+	return &Service{replica: r, cfg: cfg, caches: readBlob, states: &stateCache{view: r.View}}
+}
+
+// Lead runs for one term. Failures of the store are retried, and never end the term.
+func (s *Service) Lead(ctx context.Context, t *replica.Term) error {
+	if s.cfg.Bucket == nil {
+		return nil
+	}
+	defer s.report.Store(nil)
+	jobs := &scheduler{current: s.states.current, secret: s.secret, environment: &environment{
+		Config: s.cfg, region: s.replica.Region, caches: s.caches, now: t.Now, random: rand.Uint64, log: s.replica.Logger,
+		commit: func(ctx context.Context, p raftfsm.StoreAdvance) error {
+			_, err := s.replica.Propose(ctx, t.Actor(), raftfsm.TypeStoreAdvance, p)
+			return err
+		},
+	}}
+	s.report.Store(jobs.report())
+	t.State.Stored.Set(nil, false)
+	var published map[starling.Digest]bool
+	var reported []want
+	for ctx.Err() == nil {
+		worked := jobs.step(ctx)
+		if wants := jobs.current().wants; worked || !slices.Equal(wants, reported) {
+			reported = wants
+			s.report.Store(jobs.report())
+			if stored := jobs.stored(); stored != nil && (published == nil || !maps.Equal(stored, published)) {
+				published = stored
+				t.State.Stored.Set(stored, true)
+			}
+		}
+		if !worked {
+			if err := retry.Sleep(ctx, idlePause); err != nil {
+				return err
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+func (s *Service) secret() ([]byte, error) {
+	keys, err := s.replica.Sealer.KeysOf(s.replica.Region)
+	if err != nil {
+		return nil, err
+	}
+	if len(keys) == 0 {
+		return nil, errors.New("the server has no key to encrypt it")
+	}
+	return keys[0], nil
+}
+
+// stateCache computes the wanted artifacts only when goals, releases, artifacts or the homes of apps change.
+type stateCache struct {
+	view    func() raftfsm.View
+	mu      sync.Mutex
+	edition [2]raftfsm.Edition
+	wants   []want
+}
+
+func (c *stateCache) current() state {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	v := c.view()
+	if e := [2]raftfsm.Edition{v.Edition(), v.AppsEdition()}; e != c.edition {
+		c.edition, c.wants = e, wanted(v)
+	}
+	return state{fence: v.StoreFence(), wants: c.wants, write: v.WriteSnapshot}
+}

@@ -1,0 +1,109 @@
+package backup
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// report is an immutable copy of the scheduler's progress. The backlog is counted when it is asked for, so that it
+// stays correct while the scheduler waits for the store.
+type report struct {
+	status         starling.ObjectStoreStatus // without counts
+	complete, lost map[starling.Digest]bool
+}
+
+func (s *scheduler) report() *report {
+	r := &report{status: starling.ObjectStoreStatus{URL: s.URL}, complete: map[starling.Digest]bool{}, lost: map[starling.Digest]bool{}}
+	var readErr error
+	if s.w != nil {
+		r.status.Listed, r.status.Directory = true, string(s.w.dir)
+		if last, ok := s.w.lastSnapshot(); ok {
+			r.status.LastSnapshot = last.Time()
+		}
+		for _, x := range s.current().wants {
+			switch err := s.unreadable[x.digest].err; {
+			case s.w.has(x.digest):
+				r.complete[x.digest] = true
+			case s.lost(x.digest):
+				r.lost[x.digest] = true
+			case err != nil:
+				readErr = fmt.Errorf("cannot read an artifact: %w", err)
+			}
+		}
+	}
+	var texts []string
+	for _, err := range []error{s.open.err, s.discover.err, s.transfer.err, readErr, s.save.err, s.cleaning.err} {
+		if err != nil {
+			texts = append(texts, fmt.Sprintf("%.500s", err))
+		}
+	}
+	r.status.Error = digests.ReplaceAllString(strings.Join(texts, "; "), "…")
+	return r
+}
+
+// digests matches the digests in keys. Every viewer can read the status, and an artifact may be a private app's.
+var digests = regexp.MustCompile("[0-9a-f]{64}")
+
+// stored returns the wanted artifacts that caches can read from the store, or nil if that is not known.
+func (s *scheduler) stored() map[starling.Digest]bool {
+	if s.w == nil {
+		return nil
+	}
+	stored := map[starling.Digest]bool{}
+	for _, x := range s.current().wants {
+		if s.w.has(x.digest) || s.elsewhere[x.digest] {
+			stored[x.digest] = true
+		}
+	}
+	return stored
+}
+
+func (r *report) count(wants []want) *starling.ObjectStoreStatus {
+	status := r.status
+	for _, x := range wants {
+		switch {
+		case !status.Listed:
+		case r.complete[x.digest]:
+			status.Stored++
+		case !r.lost[x.digest]:
+			status.Backlog++
+			status.BacklogBytes += x.bytes
+		case x.release:
+			status.Unavailable++
+		}
+	}
+	return &status
+}
+
+// Status returns nil unless this server leads and has a store.
+func (s *Service) Status() *starling.ObjectStoreStatus {
+	if r := s.report.Load(); r != nil {
+		return r.count(s.states.current().wants)
+	}
+	return nil
+}
+
+// Warnings lists the reasons why the store may be out of date.
+func (s *Service) Warnings() (out []starling.Warning) {
+	warn := func(text, hint string) {
+		out = append(out, starling.Warning{Kind: starling.WarningObjectStore, Subject: s.replica.Name, Text: text, Hint: hint})
+	}
+	fence := s.replica.View().StoreFence()
+	if s.cfg.Bucket == nil && fence.Directory != "" && s.replica.Now().Sub(time.Unix(fence.UnixTime, 0)) < warnUnusedWithin {
+		warn("the region has used an object store, but server "+s.replica.Name+" has none and copies nothing",
+			"add the object_store block to every server; if you removed it on purpose, this warning ends after 7 days")
+	}
+	status := s.Status()
+	if status != nil && status.Error != "" {
+		warn("object store: "+status.Error, "deployments continue; check the store and the object_store block of server "+s.replica.Name)
+	}
+	if status != nil && status.Unavailable > 0 {
+		warn(fmt.Sprintf("object store: releases that cannot be copied because the caches lack their files: %d", status.Unavailable),
+			"`starling app releases APP` shows which")
+	}
+	return out
+}

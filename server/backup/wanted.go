@@ -1,0 +1,52 @@
+package backup
+
+import (
+	"slices"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// want is an artifact that the region must keep in the store.
+type want struct {
+	digest  starling.Digest
+	bytes   int64
+	release bool // a goal or a listed release needs it
+}
+
+// wanted lists the artifacts of the apps homed in this region, and those pushed here for any app. Goals come first,
+// then releases, then the rest, the last two newest first.
+func wanted(v raftfsm.View) (wants []want) {
+	seen := map[starling.Digest]bool{{}: true}
+	add := func(d starling.Digest, release bool) {
+		if seen[d] {
+			return
+		}
+		w := want{digest: d, release: release}
+		if a, ok := v.Artifact(d); ok {
+			w.bytes = a.Bytes
+		}
+		wants, seen[d] = append(wants, w), true
+	}
+	var releases []*starling.Release
+	homed := map[string]bool{}
+	for _, app := range v.Apps() {
+		if app.Home != v.Region() {
+			continue
+		}
+		if g, ok := v.Goal(app.Name); ok {
+			add(g.Artifact, true)
+		}
+		releases, homed[app.Name] = append(releases, v.Releases(app.Name)...), true
+	}
+	slices.SortStableFunc(releases, func(a, b *starling.Release) int { return b.At.Compare(a.At) })
+	for _, r := range releases {
+		add(r.Artifact, true)
+	}
+	for _, a := range v.Artifacts() {
+		if homed[a.App] || a.App == "" && a.Region == v.Region() {
+			add(a.Digest, false)
+		}
+	}
+	return wants
+}
