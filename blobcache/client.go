@@ -77,6 +77,10 @@ func (c *Client) put(ctx context.Context, addr string, d starling.Digest, data, 
 
 // Has reports for each digest whether the peer holds the chunk.
 func (c *Client) Has(ctx context.Context, addr string, ds []starling.Digest) ([]bool, error) {
+	return c.has(ctx, addr, starling.Digest{}, ds)
+}
+
+func (c *Client) has(ctx context.Context, addr string, probed starling.Digest, ds []starling.Digest) ([]bool, error) {
 	out := make([]bool, 0, len(ds))
 	body := make([]byte, 0, min(len(ds), maxHasDigests)*digestBytes)
 	for len(ds) > 0 {
@@ -86,7 +90,7 @@ func (c *Client) Has(ctx context.Context, addr string, ds []starling.Digest) ([]
 			body = append(body, d[:]...)
 		}
 		var bitmap [maxHasDigests / 8]byte
-		err := c.exchange(ctx, addr, request{op: opHas, arg: uint32(n)}, body, func(r io.Reader, size int) error {
+		err := c.exchange(ctx, addr, request{op: opHas, arg: uint32(n), artifact: probed}, body, func(r io.Reader, size int) error {
 			_, err := io.ReadFull(r, bitmap[:size])
 			return err
 		})

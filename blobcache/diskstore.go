@@ -195,7 +195,7 @@ func (s *DiskStore) place(b blob, data []byte) (err error) {
 		return err
 	}
 	defer s.index.unreserve(int64(len(data)))
-	temp, err := s.writeTemp(data)
+	temp, err := s.writeEvicting(data)
 	if err != nil {
 		return diskError(err)
 	}
@@ -273,7 +273,7 @@ func (s *DiskStore) path(b blob) string {
 // diskError tells a full disk from other failures.
 func diskError(err error) error {
 	if noSpace(err) {
-		return fmt.Errorf("%w: the disk has no space left: lower cache.max_bytes or free up space: %w", ErrFull, err)
+		return fmt.Errorf("%w: the disk has no space left, and nothing can be evicted: free up space, or add a cache: %w", ErrFull, err)
 	}
 	return err
 }

@@ -115,7 +115,7 @@ func (s *MemStore) Drop(d starling.Digest, since time.Time) error {
 
 func (x *index) promise(d starling.Digest) {
 	for _, k := range []key{{d, false}, {d, true}} {
-		x.note(k, func(b *blob) { b.promised = time.Now() })
+		x.note(k, func(b *blob) { b.promised, b.released = time.Now(), false })
 	}
 }
 

@@ -25,6 +25,7 @@ type blob struct {
 	durable  bool          // survives a crash
 	touched  time.Time     // last use as noted on disk
 	promised time.Time     // when an uploader last sent it, or was told that it is here
+	released bool          // was pinned, and no uploader has asked for it since
 	elem     *list.Element // in lru; nil while pinned
 }
 
@@ -40,6 +41,8 @@ type index struct {
 	pinnedBytes   int64 // of those used
 	reservedBytes int64 // of puts under way
 	lost          uint64
+	pinsUnknown   bool        // see DiskStore.SuspendEviction
+	manifestAt    time.Time   // when a manifest was last stored, which ends an upload
 	pinned        map[key]int // how many artifacts pin it
 	owners        map[starling.Digest][]starling.Digest
 	waiting       map[starling.Digest]*arrival
@@ -75,6 +78,12 @@ func (x *index) get(k key) (blob, bool) {
 	return *b, true
 }
 
+// peek is get without counting as a use.
+func (x *index) peek(k key) (b blob, ok bool) {
+	x.note(k, func(held *blob) { b, ok = *held, true })
+	return b, ok
+}
+
 // note changes what is known of k, if it is still held.
 func (x *index) note(k key, change func(*blob)) {
 	x.mu.Lock()
@@ -90,6 +99,9 @@ func (x *index) reserve(bytes int64) (victims []blob, ok bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	free := x.maxBytes - x.usedBytes - x.reservedBytes
+	if x.pinsUnknown {
+		free = bytes
+	}
 	evictable := free
 	for e := x.lru.Back(); e != nil && evictable < bytes; e = e.Prev() {
 		evictable += e.Value.(*blob).bytes
@@ -128,6 +140,9 @@ func (x *index) insert(b blob) {
 	}
 	x.blobs[b.key] = n
 	x.usedBytes += b.bytes
+	if b.key.manifest {
+		x.manifestAt = b.touched
+	}
 	if a := x.waiting[b.key.digest]; a != nil && !b.key.manifest {
 		close(a.here)
 		delete(x.waiting, b.key.digest)
@@ -192,7 +207,7 @@ func (x *index) unpinKey(k key) {
 	}
 	delete(x.pinned, k)
 	if b := x.blobs[k]; b != nil {
-		b.elem = x.lru.PushFront(b)
+		b.elem, b.released = x.lru.PushFront(b), true
 		x.pinnedBytes -= b.bytes
 	}
 }

@@ -46,7 +46,7 @@ func (s *DiskStore) shrinkByOne(maxBytes int64) (more bool, err error) {
 func (x *index) shrinkByOne(maxBytes int64) (blob, bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.usedBytes+x.reservedBytes <= maxBytes || x.lru.Len() == 0 {
+	if x.usedBytes+x.reservedBytes <= maxBytes || x.lru.Len() == 0 || x.pinsUnknown {
 		x.maxBytes = maxBytes
 		return blob{}, false
 	}

@@ -24,18 +24,17 @@ type Disk struct {
 }
 
 // fill returns how close a store is to refusing chunks, from 0 to 1, and whether the disk is the limit. Only pinned
-// bytes count against MaxBytes, since the rest can be evicted. All bytes count against a smaller disk, since a full
-// disk causes no eviction.
+// bytes count, since the rest can be evicted.
 func (u Usage) fill() (share float64, disk bool) {
 	switch {
-	case u.Disk.Refuses, u.Disk.Known && u.Disk.FreeBytes < starling.MaxChunkBytes:
+	case u.Disk.Refuses, u.Disk.Known && u.Disk.FreeBytes+u.UsedBytes-u.PinnedBytes < starling.MaxChunkBytes:
 		return 1, true
 	case u.MaxBytes-u.PinnedBytes < starling.MaxChunkBytes:
 		return 1, false
 	}
 	share = float64(u.PinnedBytes) / float64(u.MaxBytes)
 	if most := u.UsedBytes + u.Disk.FreeBytes; u.Disk.Known && most < u.MaxBytes {
-		return float64(u.UsedBytes) / float64(most), true
+		return float64(u.PinnedBytes) / float64(most), true
 	}
 	return share, false
 }

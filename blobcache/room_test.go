@@ -21,7 +21,8 @@ func TestShortage(t *testing.T) {
 		"on a disk that does not tell":     {10, 10, Disk{}, nil},
 		"mostly pinned":                    {100, 95, free(500), &rpc.Shortage{}},
 		"all pinned":                       {100, 100, free(500), &rpc.Shortage{Full: true}},
-		"the disk ends before the bound":   {50, 1, free(2), &rpc.Shortage{Disk: true}},
+		"the disk ends before the bound":   {50, 49, free(2), &rpc.Shortage{Disk: true}},
+		"a full disk, with much to evict":  {50, 1, free(2), nil},
 		"others have filled the disk":      {0, 0, free(0), &rpc.Shortage{Full: true, Disk: true}},
 		"over a quota":                     {1, 1, Disk{Known: true, FreeBytes: 500 * gib, Refuses: true}, &rpc.Shortage{Full: true, Disk: true}},
 	} {

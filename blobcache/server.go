@@ -406,8 +406,7 @@ func (s *Server) has(conn net.Conn, peer starling.Identity, q request) error {
 	}
 	bitmap := make([]byte, (q.arg+7)/8)
 	for i := range int(q.arg) {
-		s.promise(peer, starling.Digest(digests[i*digestBytes:]))
-		if _, ok := s.cfg.Source.Stat(starling.Digest(digests[i*digestBytes:])); ok {
+		if s.holds(peer, q, starling.Digest(digests[i*digestBytes:])) {
 			bitmap[i/8] |= 1 << (i % 8)
 		}
 	}

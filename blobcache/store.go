@@ -65,6 +65,8 @@ type Store interface {
 	Promise(d starling.Digest)
 	// Drop deletes the chunk or envelope of a digest. It fails if that is pinned, or was promised after since.
 	Drop(d starling.Digest, since time.Time) error
+	// Holds reports whether a chunk is stored. Unlike Stat, it does not count as a use.
+	Holds(d starling.Digest) bool
 	Usage() Usage
 }
 

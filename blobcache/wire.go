@@ -46,6 +46,7 @@ import (
 // them). The artifact of a get says what the bytes are for: they are counted for it, and
 // sent when it is its turn. The digests of a getp or getz are chunks that the caller holds: those used, in this order, are
 // the patch's base. Those of a putp are its base, and whoever is asked may lack them: then it says missing.
+// A has that names an artifact is a probe, and does not count as a use of the chunks.
 //
 // Commit 2effe5a knows neither getz, putz, putp nor drop, and closes the stream without an answer: see elders.
 const (

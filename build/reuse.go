@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // maxComparedBuilds is how many of the latest builds source.paths is compared with.
@@ -25,7 +26,7 @@ func (w *Worker) reuse(ctx context.Context, job *rpc.Job, out *buildLog) (*packe
 		return nil, nil
 	}
 	m := w.manifestOf(ctx, earlier.Artifact)
-	if m == nil { // the region's caches no longer have it
+	if m == nil || !w.cached(ctx, m) { // the region's caches no longer have it
 		return nil, nil
 	}
 	c := checkout{mirrors: w.mirrors, source: source{repo: job.App.Source.Git, id: job.SHA}, out: out}
@@ -38,6 +39,19 @@ func (w *Worker) reuse(ctx context.Context, job *rpc.Job, out *buildLog) (*packe
 		out.printf("reusing the build of commit %.12s: no file in source.paths differs", earlier.SHA)
 	}
 	return &packed{sha: sha, digest: earlier.Artifact, manifest: m, commits: w.mirrors.since(ctx, job.App.Source.Git, job.Since, sha), reused: true}, nil
+}
+
+// cached reports whether the region's caches have all chunks of an artifact.
+func (w *Worker) cached(ctx context.Context, m *starling.Manifest) bool {
+	digests := make([]starling.Digest, len(m.Chunks))
+	for i, c := range m.Chunks {
+		digests[i] = c.Digest
+	}
+	missing, err := w.cfg.Blobs.Missing(ctx, digests)
+	if err != nil {
+		w.log.Debug("cannot check the chunks of an earlier build", "err", err)
+	}
+	return err == nil && len(missing) == 0
 }
 
 func (m *mirrors) findBuilt(ctx context.Context, job *rpc.Job, out *buildLog) (sha string, found *rpc.EarlierBuild, err error) {

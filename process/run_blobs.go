@@ -55,3 +55,8 @@ func (b both) Manifest(ctx context.Context, artifact starling.Digest) ([]byte, e
 	}
 	return envelope, err
 }
+
+func (p *Process) verifiedManifest(envelope []byte, artifact starling.Digest) (*starling.Manifest, error) {
+	m, _, err := p.verify(envelope, artifact)
+	return m, err
+}

@@ -9,7 +9,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/blobcache/refill"
 	"github.com/starlingdeploy/starling/blobcache/replicator"
+	"github.com/starlingdeploy/starling/blobcache/upkeep"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/transport"
 )
@@ -52,19 +54,19 @@ func (p *Process) runCache(ctx context.Context, g *errgroup.Group) error {
 	if p.cfg.server == nil && p.cfg.machine == nil { // those have the roster, or the feed
 		revoked = p.revoke
 	}
+	refiller := refill.Config{Store: store, Verify: p.verifiedManifest, Client: p.blobs, Machines: p.Servers.Holders}
+	tasks := upkeep.Config{Store: store, Others: others, Verify: p.verifiedManifest, Listed: p.Servers.ListedArtifacts, Logger: log}
 	replication = replicator.New(replicator.Config{
 		Name: p.cfg.name, Region: p.cfg.region, Path: p.endpoint.BlobPath, Store: store, Client: p.blobs, Control: p.Servers, Revoked: revoked,
 		Members: p.members.Members, Changed: p.members.Changed,
-		Verify: func(envelope []byte, artifact starling.Digest) (*starling.Manifest, error) {
-			m, _, err := p.verify(envelope, artifact)
-			return m, err
-		},
+		Verify: p.verifiedManifest, Refill: refiller.Fill, Pinned: store.SuspendEviction(),
 		OutBytes: server.OutBytes, Egress: egress, Tracer: p.tracer, Patcher: patcher, ReadBase: others.Chunk, Logger: log,
 	})
 	g.Go(func() error {
 		parts, ctx := errgroup.WithContext(ctx)
 		parts.Go(func() error { return server.Serve(ctx, p.accept(transport.KindBlob)) })
 		parts.Go(func() error { return replication.Run(ctx) })
+		tasks.Run(ctx)
 		return errors.Join(parts.Wait(), store.Close())
 	})
 	if p.cfg.server == nil {

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/internal/membership"
 	"github.com/starlingdeploy/starling/internal/metric"
@@ -91,7 +92,8 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 		Removals: p.removals, Versions: p.memberVersions, GossipKeyID: p.gossipKeyID,
 		CA: func() starling.Digest { return pki.Fingerprint(p.Credentials().Root()) }, Renew: p.signMember, Expiries: p.knownExpiries,
 		History: cfg.history, Replicas: p.cfg.replicas, TakeoverAfter: cfg.takeoverAfter,
-		Drop: p.Caches.Drop, VerifyAttestation: p.verifyAttestation, ResetFile: filepath.Join(p.cfg.dataDir, starling.ResetFile),
+		Probe: blobcache.Prober{Client: p.blobs, Verify: p.verifiedManifest}.Complete,
+		Drop:  p.Caches.Drop, VerifyAttestation: p.verifyAttestation, ResetFile: filepath.Join(p.cfg.dataDir, starling.ResetFile),
 		Credentials: p.Credentials, AuditDir: filepath.Join(p.cfg.dataDir, "audit"),
 		TotalsFile: filepath.Join(p.cfg.dataDir, "region-totals.json"),
 		CellMax:    cfg.cellMax, CellQuiet: cfg.cellQuiet, CellKey: p.cellKey, DialCell: p.dialCell, DialApp: p.dialApp, SignFeed: p.signFeed,

@@ -160,6 +160,9 @@ type Submit struct {
 	SkipHooks bool `json:"skip_hooks,omitempty"` // with Rollback
 	Rebuild   bool `json:"-"`                    // as requested: the leader sets Ref or NoReuse for it
 	NoReuse   bool `json:"no_reuse,omitempty"`
+
+	// BuildAgain makes a rollback build its release's commit with these settings, because the artifact is gone.
+	BuildAgain *starling.BuildSpec `json:"build_again,omitempty"`
 }
 
 // Start moves a queued deployment that has its artifact to replicating. Refused

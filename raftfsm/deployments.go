@@ -150,6 +150,9 @@ func (p *Submit) check() error {
 	if p.Preempt && !p.Rollback {
 		return starling.Invalidf("preempt", "only a rollback can preempt")
 	}
+	if p.BuildAgain != nil && (!p.Rollback || p.Preempt) {
+		return starling.Invalidf("build_again", "is only for a queued rollback")
+	}
 	if given != 1 {
 		return starling.Invalidf("sha", "specify exactly one of a commit SHA, an artifact, a rollback or an order")
 	}

@@ -74,6 +74,8 @@ const (
 	LevelDefaults = 6
 	// LevelConvergence covers skipped regions, their missed hooks, repairs between regions, shared artifacts, and stops that preempt.
 	LevelConvergence = 6
+	// LevelBuildAgain covers Submit.BuildAgain.
+	LevelBuildAgain = 6
 	// LevelRegionRemoval covers removing a region.
 	LevelRegionRemoval = 6
 	// LevelReplacement covers MachineRemove.Replaced.
@@ -176,6 +178,7 @@ var features = []feature{
 	{"self-upgrade", LevelUpgrade, inSpecs(func(s *starling.DeploySpec) bool { return s.Upgrade })},
 
 	{"level 6 settings", LevelDefaults, inSpecs((*starling.DeploySpec).UsesLevel6Settings)},
+	{"rollback with a build", LevelBuildAgain, inPayload(func(p Submit) bool { return p.BuildAgain != nil })},
 	{"preempting stop", LevelConvergence, inPayload(func(p Submit) bool { return p.StopNow })},
 	{"skipped regions", LevelConvergence, anyOf(
 		inDeployments(func(d *starling.Deployment) bool { return len(d.SkippedRegions) > 0 }),

@@ -160,6 +160,9 @@ func (t *tx) jobComplete(p *JobComplete) (Result, error) {
 	d.Bytes.Artifact, d.Bytes.New = kept.Bytes, p.NewBytes
 	d.AppTime.CommandMS = max(0, p.CommandMS)
 	d.Spec.Deploy.Attestation = p.Attestation
+	if d.RollbackOf != "" {
+		t.keepTargets(&d)
+	}
 	if err := t.replicate(&d); err != nil {
 		return Result{}, err
 	}

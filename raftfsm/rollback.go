@@ -35,7 +35,17 @@ func (t *tx) submitRollback(d *starling.Deployment, p *Submit) error {
 	s := &d.Spec.Deploy.Strategy
 	s.Waves, s.Regions, s.Bake, s.Approval, s.Approvers = []string{"100%"}, nil, 0, approvers != nil, approvers
 	s.Freeze, s.Metrics, s.MinHealthyTime = nil, nil, 0 // only approval may delay a rollback
+	if p.BuildAgain != nil {
+		d.Artifact, d.Spec.Build, d.Rebuild, d.Spec.Deploy.Attestation = starling.Digest{}, p.BuildAgain, true, ""
+	}
 	return nil
+}
+
+// RollbackRelease returns the release that a preempting rollback would restore now.
+func (v View) RollbackRelease(p *Submit) (*starling.Release, bool) {
+	t := tx{reader: v.reader, meta: v.meta}
+	rel, err := t.rollbackTarget(p.App, &Submit{RollbackTo: p.RollbackTo, Preempt: true})
+	return rel, err == nil
 }
 
 // rollbackTarget returns the release that p asks for. With no release number, Preempt or Stepwise, it follows the rule

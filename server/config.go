@@ -108,6 +108,8 @@ type Config struct {
 	TakeoverAfter time.Duration
 	// History says how much of the past is kept.
 	History archive.History
+	// Probe is blobcache.Prober.Complete. Nil: every artifact is assumed to be available.
+	Probe func(ctx context.Context, addrs []string, artifact starling.Digest) (bool, error)
 	// Drop deletes blobs from the region's caches, as blobcache.Region.Drop does. Nil: they stay until they are evicted.
 	Drop func(ctx context.Context, ds []starling.Digest, idle time.Duration) error
 	// ResetFile is the path of this server's starling.ResetFile. Empty: there is no reset here.

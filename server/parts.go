@@ -10,6 +10,7 @@ import (
 	"github.com/starlingdeploy/starling/server/artifacts"
 	"github.com/starlingdeploy/starling/server/caches"
 	"github.com/starlingdeploy/starling/server/canary"
+	"github.com/starlingdeploy/starling/server/copies"
 	"github.com/starlingdeploy/starling/server/deploy"
 	"github.com/starlingdeploy/starling/server/fleet"
 	"github.com/starlingdeploy/starling/server/httpapi"
@@ -43,7 +44,10 @@ func (s *Server) wireParts() {
 		return s.Status.AppStatuses(ctx, app)
 	}})
 	s.Operator = operator.New(r, operator.Config{Removals: cfg.Removals, Stop: cfg.Stop})
-	s.Deploy = deploy.New(r, deploy.Config{Canary: s.Canary, Secrets: s.Secrets, Artifacts: s.Artifacts, VerifyAttestation: cfg.VerifyAttestation})
+	s.Copies = copies.New(r, copies.Config{Probe: cfg.Probe, Left: cfg.Left, Machine: func(ctx context.Context, name string) (starling.Node, error) {
+		return s.Fleet.MachineNode(ctx, name)
+	}})
+	s.Deploy = deploy.New(r, deploy.Config{Copies: s.Copies, Canary: s.Canary, Secrets: s.Secrets, Artifacts: s.Artifacts, VerifyAttestation: cfg.VerifyAttestation})
 	s.Pushes = pushes.New(r, pushes.Config{Deploy: s.Deploy})
 	s.Jobs = jobs.New(r, jobs.Config{Secrets: s.Secrets, Pushes: s.Pushes, Artifacts: s.Artifacts, Blobs: cfg.Blobs})
 	s.Fleet = fleet.New(r, fleet.Config{
@@ -53,13 +57,13 @@ func (s *Server) wireParts() {
 		Enrolled: s.metrics.enrolled, Renewed: s.metrics.renewed,
 	})
 	s.AppIO = appio.New(r, appio.Config{DialApp: cfg.DialApp, Machine: s.Fleet.MachineNode, Secrets: s.Secrets.Values})
-	s.Status = status.New(r, status.Config{Fleet: s.Fleet, Deploy: s.Deploy, Artifacts: s.Artifacts, Account: cfg.Account, Left: cfg.Left, SignedBy: cfg.SignedBy, TotalsFile: cfg.TotalsFile})
+	s.Status = status.New(r, status.Config{CopyWarnings: s.Copies.Warnings, Fleet: s.Fleet, Deploy: s.Deploy, Artifacts: s.Artifacts, Account: cfg.Account, Left: cfg.Left, SignedBy: cfg.SignedBy, TotalsFile: cfg.TotalsFile})
 	s.Regions = regions.New(r, regions.Config{Secrets: s.Secrets, Status: s.Status, Artifacts: s.Artifacts, Blobs: cfg.Blobs, Introductions: cfg.HostJoins.Privileged})
 }
 
 func (s *Server) routeTable() []rpcapi.Handler {
 	return slices.Concat(
-		s.Access.Routes(), s.AppIO.Routes(), s.Artifacts.Routes(), s.Caches.Routes(), s.Deploy.Routes(), s.Fleet.Routes(),
+		s.Access.Routes(), s.AppIO.Routes(), s.Artifacts.Routes(), s.Caches.Routes(), s.Copies.Routes(), s.Deploy.Routes(), s.Fleet.Routes(),
 		s.Jobs.Routes(), s.Operator.Routes(), s.Pushes.Routes(), s.Regions.Routes(), s.Secrets.Routes(), s.Status.Routes(),
 	)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/starlingdeploy/starling/server/artifacts"
 	"github.com/starlingdeploy/starling/server/caches"
 	"github.com/starlingdeploy/starling/server/canary"
+	"github.com/starlingdeploy/starling/server/copies"
 	"github.com/starlingdeploy/starling/server/deploy"
 	"github.com/starlingdeploy/starling/server/fleet"
 	"github.com/starlingdeploy/starling/server/jobs"
@@ -35,6 +36,7 @@ type Server struct {
 	Artifacts *artifacts.Store
 	Caches    *caches.Service
 	Canary    *canary.Service
+	Copies    *copies.Service
 	Deploy    *deploy.Service
 	Fleet     *fleet.Service
 	Jobs      *jobs.Service

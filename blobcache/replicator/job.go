@@ -49,6 +49,9 @@ type job struct {
 	again     time.Duration // that a busy cache asked for; 0: none has since the last plan
 	problem   string
 
+	refill         refillState
+	rereadManifest bool // the store has lost a blob, which may be the manifest
+
 	followCtx context.Context // of pulls inside the region; ends at the next plan
 	unfollowF context.CancelFunc
 
@@ -123,6 +126,7 @@ func (j *job) adopt(p plan) {
 func (j *job) settle() {
 	if j.planned && len(j.missing) == 0 {
 		j.failed, j.failures, j.problem = false, 0, ""
+		j.refill = refillState{cancel: j.refill.cancel}
 		j.clearQueues()
 	}
 }

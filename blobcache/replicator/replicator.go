@@ -71,6 +71,11 @@ type Config struct {
 	// signs of life of the first before it pulls from another region itself; 0: 20 s.
 	FollowPatience time.Duration
 
+	// Refill stores chunks that no cache delivers or, given none, the manifest. It may be nil.
+	Refill func(ctx context.Context, artifact starling.Digest, chunks []starling.Digest) error
+	// Pinned is called once, when the first list of wanted artifacts has been pinned. It may be nil.
+	Pinned func()
+
 	Tracer *tracing.Tracer // nil: no spans
 }
 
@@ -96,6 +101,7 @@ type Replicator struct {
 	remotes  map[string]*remote       // by region
 	polls    int
 	plans    int
+	refills  int
 	lost     uint64 // Usage().Lost when last looked at
 
 	informed    bool            // wants are known; before, a report would seem to say that all is lost
@@ -105,6 +111,8 @@ type Replicator struct {
 	reportAfter time.Time // not before, after a failure
 	reporting   bool
 
+	pinsAnnounced bool
+
 	urgency sync.Map // of jobs' Urgency, by artifact, for those who are not the loop
 
 	wants   chan rpc.Wants
@@ -112,6 +120,8 @@ type Replicator struct {
 	pulled  chan pulled
 	polled  chan polled
 	sent    chan sent
+
+	refilled chan refilled
 }
 
 // sent is the result of delivering a report.
@@ -140,6 +150,8 @@ func New(cfg Config) *Replicator {
 		polled:  make(chan polled, pollsInFlight),
 		remotes: map[string]*remote{},
 		sent:    make(chan sent, 1),
+
+		refilled: make(chan refilled, refillsInFlight),
 	}
 }
 
@@ -216,16 +228,22 @@ func (r *Replicator) loop(ctx context.Context, g *errgroup.Group) {
 			r.finish(p)
 		case p := <-r.polled:
 			r.finishPoll(p)
+		case f := <-r.refilled:
+			r.finishRefill(f)
 		case s := <-r.sent:
 			r.delivered(s)
 		case <-tick.C:
 			if lost := r.cfg.Store.Usage().Lost; lost != r.lost {
 				r.lost = lost
+				for _, j := range r.jobs {
+					j.rereadManifest = j.build == ""
+				}
 				r.replanAll()
 			}
 			r.report(ctx, g)
 		}
 		r.start(ctx, g)
+		r.announcePins()
 		r.endSpans()
 		if r.completed() {
 			r.report(ctx, g)
@@ -258,6 +276,9 @@ func (r *Replicator) want(w rpc.Wants) {
 		if !wanted[artifact] {
 			j.endSpan()
 			j.unfollow()
+			if j.refill.cancel != nil {
+				j.refill.cancel()
+			}
 			r.cfg.Store.Pin(artifact, nil)
 			delete(r.jobs, artifact)
 			r.urgency.Delete(artifact)
@@ -362,13 +383,14 @@ func (r *Replicator) fail(j *job, err error) {
 	default:
 		r.cfg.Logger.Warn("cannot replicate; retrying", "artifact", j.artifact.String(), "error", err)
 	}
-	j.problem = starling.Clip(err.Error(), starling.MaxReasonBytes)
+	j.problem = starling.Clip(cmp.Or(j.refill.problem, err.Error()), starling.MaxReasonBytes)
 	j.failed = true
 	j.again = max(j.again, blobcache.AskAgainAfter(err))
 	var own *storeError
-	if j.misses++; j.misses >= maxMisses || errors.As(err, &own) {
+	if j.misses++; errors.As(err, &own) || j.misses >= maxMisses {
 		j.clearQueues()
 	}
+	j.refill.due = j.build == "" && own == nil
 }
 
 // start begins what has a free slot: plans first, then pulls by priority.
@@ -388,6 +410,7 @@ func (r *Replicator) start(ctx context.Context, g *errgroup.Group) {
 	now := time.Now()
 	for _, j := range jobs {
 		r.startPolls(ctx, g, j, now)
+		r.startRefill(ctx, g, j, now)
 		if j.failed && !j.due && !j.planning && j.drained() {
 			j.due, j.notBefore = true, now.Add(max(retry.Pause(j.failures, minBackoff, maxBackoff), j.again))
 			j.again = 0
@@ -396,6 +419,9 @@ func (r *Replicator) start(ctx context.Context, g *errgroup.Group) {
 		if j.due && !j.planning && r.plans < plansInFlight && !now.Before(j.notBefore) {
 			j.due, j.failed, j.planning, j.misses = false, false, true, 0
 			r.plans++
+			if j.rereadManifest {
+				j.chunks, j.rereadManifest = nil, false
+			}
 			task := r.planTask(j)
 			g.Go(func() error {
 				r.planned <- task.run(ctx)

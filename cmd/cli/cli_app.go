@@ -168,7 +168,7 @@ func appReleasesCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.show(cmd, all, "RELEASE\tARTIFACT\tSHA\tSINCE\tHELD BY\tSHARE\tBY REGION\tROLLBACK", func(row func(...any)) {
+			return a.show(cmd, all, "RELEASE\tARTIFACT\tSHA\tSINCE\tHELD BY\tSHARE\tBY REGION\tROLLBACK\tFILES", func(row func(...any)) {
 				for i := range all {
 					r := &all[i]
 					name := fmt.Sprint(r.Generation.Number())
@@ -180,7 +180,7 @@ func appReleasesCommand() *cobra.Command {
 						back = "-"
 					}
 					row(name, r.Artifact.Short(), cmp.Or(shortSHA(r.SHA), r.Image), r.At.Local().Format(time.DateTime),
-						fmt.Sprintf("%d/%d", r.Readiness.Held, r.Readiness.Machines), percent(int64(r.Readiness.Held), int64(r.Readiness.Machines)), byRegion(r.Readiness), back)
+						fmt.Sprintf("%d/%d", r.Readiness.Held, r.Readiness.Machines), percent(int64(r.Readiness.Held), int64(r.Readiness.Machines)), byRegion(r.Readiness), back, r.Readiness.Copies.String())
 				}
 			})
 		})

@@ -130,6 +130,9 @@ func printPlan(w io.Writer, p *starling.Plan) error {
 		fmt.Fprintf(w, "  machines that would stop the app because they are no longer targets: %d\n", p.Leaving)
 	}
 	fmt.Fprintf(w, "  bytes: artifact %s, new on each machine %s (%s)\n", humanBytes(p.Bytes.Artifact), humanBytes(p.Bytes.New), p.Bytes.Basis)
+	if p.Copies != nil {
+		fmt.Fprintf(w, "  files: %s\n", p.Copies)
+	}
 	fmt.Fprintf(w, "  strategy: gate %s, waves %s, bake %s, max_failed %s\n", p.Strategy.Gate, strings.Join(p.Strategy.Waves, " "), p.Strategy.Bake, p.Strategy.MaxFailed)
 	fmt.Fprintf(w, "  runs as: %s\n", runsAs(p))
 	if p.Defaults != 0 {

@@ -51,6 +51,8 @@ type Plan struct {
 
 	Promotion *Promotion `json:"promotion,omitempty"`
 
+	Copies *Copies `json:"copies,omitempty"` // of the artifact, or of the earlier build that cannot be reused
+
 	Switches []SwitchPlan `json:"switches,omitempty"` // how machines replace each process
 	Defaults Defaults     `json:"defaults,omitempty"` // that the app follows
 }

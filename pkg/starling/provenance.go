@@ -185,6 +185,8 @@ type Readiness struct {
 	// RollbackMS is how long it would take; 0: nothing to judge by. Basis says by what.
 	RollbackMS int64  `json:"rollback_ms"`
 	Basis      string `json:"basis"`
+
+	Copies *Copies `json:"copies,omitempty"`
 }
 
 // RegionHolding is a region's part in a release's readiness.

@@ -7,6 +7,7 @@ type WarningKind string
 const (
 	WarningExpiry             WarningKind = "expiry"              // a certificate or token expires soon, or has expired
 	WarningCacheFull          WarningKind = "cache_full"          // a cache is full or nearly full
+	WarningFewCopies          WarningKind = "few_copies"          // the caches have too few copies of a running release
 	WarningMachineAbsent      WarningKind = "machine_absent"      // expected machines do not respond
 	WarningMemberAbsent       WarningKind = "member_absent"       // an expected server, cache or worker does not respond
 	WarningMachineUnreachable WarningKind = "machine_unreachable" // machines reach the servers, but their peers cannot reach them

@@ -185,6 +185,19 @@ func WithHealthWindow(ms int64, basis string, restored *starling.DeploySpec) (in
 	return ms, basis
 }
 
+// WithCopies corrects the estimate of a rollback to a release that the caches no longer hold.
+func (p *Past) WithCopies(r *starling.Readiness) (ms int64, basis string) {
+	switch {
+	case r.Copies == nil, r.Copies.State == starling.CopiesAvailable:
+		return r.RollbackMS, r.Basis
+	case r.Copies.State == starling.CopiesRebuild:
+		if build, of := p.medianOwn(func(d *starling.Deployment) (int64, bool) { return d.Timings.BuildMS, Built(d) && !d.CacheHit }); of > 0 {
+			return r.RollbackMS + build, r.Basis + ", plus a build"
+		}
+	}
+	return 0, "no copy of its files was found"
+}
+
 // medianOwn is median of the app's own deployments, however few.
 func (p *Past) medianOwn(of func(*starling.Deployment) (int64, bool)) (int64, int) {
 	own := Past{own: p.own}

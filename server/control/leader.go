@@ -79,6 +79,8 @@ type LeaderState struct {
 	placing     placingSeen
 	Refusals    map[string]time.Time // decisions not to repeat before a time
 
+	Stored StoredBoard
+
 	certificates certificateBoard
 	upgrades     upgradeBoard
 
@@ -163,7 +165,7 @@ func (r *LeaderState) Decide(v raftfsm.View, now time.Time) []Decision {
 	r.Cells.look(v, goals, now)
 	r.Caches.keepGoals(goals, v.Placed)
 	r.marks.keepGoals(goals)
-	r.WantList.Update(v, r.Dirs, r.Conf.Region, min(r.Conf.Replicas, r.Caches.count()))
+	r.WantList.Update(v, r.Dirs, &r.Stored, r.Conf.Region, min(r.Conf.Replicas, r.Caches.count()))
 	out := append(r.regional(v, now), r.Election.decisions(v)...)
 	out = append(out, r.keeper.decide(v, now)...)
 	obs := r.observe(v, now)

@@ -43,8 +43,8 @@ func newWantList(leader string, since time.Time) *WantList {
 }
 
 // Update makes the list anew if the state or the directories have changed.
-func (w *WantList) Update(v raftfsm.View, dirs *Directories, self string, replicas int) {
-	version := dirs.At()
+func (w *WantList) Update(v raftfsm.View, dirs *Directories, stored *StoredBoard, self string, replicas int) {
+	version := dirs.At() + stored.at()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.made && w.fsm == v.Index() && w.dirs == version && w.wants.Replicas == replicas {
@@ -60,7 +60,10 @@ func (w *WantList) Update(v raftfsm.View, dirs *Directories, self string, replic
 	if same && sameRest {
 		return
 	}
-	wants := w.claims.Wants(dirs, self)
+	wants := slices.DeleteFunc(w.claims.Wants(dirs, self), func(x rpc.Want) bool {
+		refillable, _ := stored.Has(x.Artifact)
+		return refillable && x.Priority == wantKept
+	})
 	if w.made && sameRest && reflect.DeepEqual(wants, w.wants.Wants) {
 		return
 	}

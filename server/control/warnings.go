@@ -67,7 +67,7 @@ func (b *CacheBoard) Warnings() []starling.Warning {
 			Text: fmt.Sprintf("cache %s is %s of artifacts that are in use", name, how), Hint: "raise its `cache.max_bytes`, or add a cache",
 		}
 		if short.Disk {
-			w.Text, w.Hint = fmt.Sprintf("the disk of cache %s is %s", name, how), "free up disk space, or lower `cache.max_bytes` so that the cache evicts earlier"
+			w.Text, w.Hint = fmt.Sprintf("the disk of cache %s is %s", name, how), "free up disk space, or add a cache"
 		}
 		out = append(out, w)
 	}

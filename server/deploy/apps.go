@@ -128,10 +128,8 @@ func (s *Service) Submit(ctx context.Context, actor string, sub starling.Submiss
 		App: sub.App, SHA: sub.SHA, Ref: sub.Ref, Image: sub.Image, Artifact: sub.Artifact, AllowEmpty: sub.AllowEmpty, PromoteFrom: sub.PromoteFrom,
 		Priority: sub.Priority, IdempotencyKey: sub.IdempotencyKey, IgnoreFreeze: sub.IgnoreFreeze, From: sub.From, Rebuild: sub.Rebuild,
 	})
-	if err == nil && isNew && len(warnings) > 0 {
-		warned := *d
-		warned.Warnings = warnings
-		d = &warned
+	if isNew {
+		d = withWarnings(d, warnings)
 	}
 	return d, isNew, err
 }
@@ -145,6 +143,8 @@ func (s *Service) ask(ctx context.Context, actor string, sub raftfsm.Submit) (*s
 	switch {
 	case errors.Is(err, raftnode.ErrServerTooOld) && sub.Ref != "":
 		return nil, false, fmt.Errorf("deploying a branch or tag requires all servers to be upgraded; until then, use the commit's full SHA: %w", err)
+	case errors.Is(err, raftnode.ErrServerTooOld) && sub.BuildAgain != nil:
+		return nil, false, fmt.Errorf("the release's files are gone, and building it again requires all servers to be upgraded; until then, deploy its commit: %w", err)
 	case errors.Is(err, raftnode.ErrServerTooOld) && sub.SkipHooks:
 		return nil, false, fmt.Errorf("skipping hooks requires all servers to be upgraded; until then, remove them from the app file and deploy the earlier artifact: %w", err)
 	case errors.Is(err, raftnode.ErrServerTooOld) && sub.AllowEmpty:
@@ -206,6 +206,7 @@ func (s *Service) Enqueue(ctx context.Context, actor string, sub raftfsm.Submit)
 		d, err := archive.Submitted(first, sub.IdempotencyKey)
 		return d, false, err
 	}
+	var warnings []string
 	if sub.Order == "" && !sub.Rollback && !again {
 		if app, ok := v.App(sub.App); ok {
 			if err := s.carry(ctx, v, app, &sub); err != nil {
@@ -216,6 +217,9 @@ func (s *Service) Enqueue(ctx context.Context, actor string, sub raftfsm.Submit)
 				return nil, false, err
 			}
 			if err := forceBuild(v, app, &sub); err != nil {
+				return nil, false, err
+			}
+			if warnings, err = s.checkFiles(ctx, v, app, &sub); err != nil {
 				return nil, false, err
 			}
 		} else if sub.PromoteFrom != "" {
@@ -250,7 +254,7 @@ func (s *Service) Enqueue(ctx context.Context, actor string, sub raftfsm.Submit)
 	if d == nil {
 		return nil, false, errors.New("submit: the state machine returned no deployment")
 	}
-	return d, res.Created, nil
+	return withWarnings(d, warnings), res.Created, nil
 }
 
 // supersedes reports whether a submission ends the app's queued ones.

@@ -60,8 +60,11 @@ func (s *Service) Plan(ctx context.Context, req starling.PlanRequest) (*starling
 		}
 	}
 	s.setRegions(v, d)
+	copies, warnings := s.planCopies(ctx, v, d, req.SHA != "")
 	p := decidedOf(v, d)
+	p.Copies = copies
 	s.fillPlan(ctx, v, d, p)
+	p.Warnings = append(p.Warnings, warnings...)
 	return p, nil
 }
 

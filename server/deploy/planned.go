@@ -31,7 +31,7 @@ func (s *Service) fillPlan(ctx context.Context, v raftfsm.View, d *starling.Depl
 		r := &p.Regions[i]
 		if a, ok := said[r.Name]; ok {
 			r.Machines, r.Absent, r.Held = a.Machines, a.Absent, a.Held[d.Artifact.String()]
-			r.Placed = r.Placed || slices.Contains(a.Placed, d.Artifact)
+			r.Placed = r.Placed || slices.Contains(a.Placed, d.Artifact) && MayBeCached(p.Copies, r.Name)
 			p.Users = starling.AddUsers(p.Users, a.Users)
 			if !d.Phase.Terminal() {
 				r.Leaving = a.Leaving

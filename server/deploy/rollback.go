@@ -17,18 +17,25 @@ func (s *Service) submitRollback(ctx context.Context, actor string, sub raftfsm.
 	if err := s.checkRollback(s.replica.View(), &sub); err != nil {
 		return nil, false, err
 	}
+	warnings, err := s.checkRollbackFiles(ctx, s.replica.View(), &sub)
+	if err != nil {
+		return nil, false, err
+	}
+	if sub.BuildAgain != nil {
+		return s.queueRollback(ctx, actor, sub, warnings)
+	}
 	preempting := sub
 	preempting.Preempt = true
 	d, created, err := s.ask(ctx, actor, preempting)
 	if errors.Is(err, raftnode.ErrServerTooOld) {
-		d, created, err = s.queueRollback(ctx, actor, sub)
+		d, created, err = s.queueRollback(ctx, actor, sub, []string{"until every server of region " + s.replica.Region + " is upgraded, a rollback waits for its gate and for staging"})
 	}
 	if _, advised := errors.AsType[*starling.Advised](err); errors.Is(err, starling.ErrConflict) && !advised {
 		if other, ok := s.replica.View().UnderWay(sub.App); ok {
 			err = starling.Advise(err, "deployment %[1]s is still in progress: starling cancel %[1]s", other.ID)
 		}
 	}
-	return d, created, err
+	return withWarnings(d, warnings), created, err
 }
 
 // checkRollback refuses a rollback that would run a pre hook on a worker although its secrets are unreadable. One without
@@ -57,9 +64,9 @@ func (s *Service) checkRollback(v raftfsm.View, sub *raftfsm.Submit) error {
 	return nil
 }
 
-// queueRollback is the fallback for servers below raftfsm.LevelPreempt. It queues a rollback to the
+// queueRollback is for a release that must be built, and for servers below raftfsm.LevelPreempt. It queues a rollback to the
 // same release and then cancels the earlier deployments one by one.
-func (s *Service) queueRollback(ctx context.Context, actor string, sub raftfsm.Submit) (*starling.Deployment, bool, error) {
+func (s *Service) queueRollback(ctx context.Context, actor string, sub raftfsm.Submit, warnings []string) (*starling.Deployment, bool, error) {
 	v := s.replica.View()
 	if _, retried := v.Submitted(sub.App, sub.IdempotencyKey); sub.RollbackTo == 0 && (!retried || sub.IdempotencyKey == "") {
 		rel, err := v.RollbackTarget(sub.App)
@@ -77,7 +84,7 @@ func (s *Service) queueRollback(ctx context.Context, actor string, sub raftfsm.S
 		return d, created, err
 	}
 	out := *d
-	out.Warnings = []string{"until every server of region " + d.Home + " is upgraded, a rollback waits for its gate and for staging"}
+	out.Warnings = warnings
 	for _, old := range slices.Backward(v.ActiveOf(sub.App)) { // the queue first, so that none of it starts
 		if old.ID == d.ID || old.CreatedAt.After(d.CreatedAt) {
 			continue

@@ -1,7 +1,7 @@
 // Package deploy accepts apps and deployments, and the actions that people take on them. Package control advances them.
 //
 //   - apps.go: applying and submitting. creation.go: new apps. actions.go, rollback.go: later actions. reused.go: idempotency keys.
-//   - targets.go, portclash.go, scope.go, waves.go, rebuild.go: checks and choices at submission.
+//   - targets.go, portclash.go, scope.go, waves.go, rebuild.go, lostfiles.go: checks and choices at submission.
 //   - plan.go, planned.go, planlinks.go: plans and approvals. readiness.go: queries to regions.
 //   - environments.go, promotion.go: app families. quotas.go: retention.
 package deploy
@@ -14,6 +14,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/artifacts"
+	"github.com/starlingdeploy/starling/server/copies"
 	"github.com/starlingdeploy/starling/server/replica"
 	"github.com/starlingdeploy/starling/server/rpcapi"
 )
@@ -22,6 +23,7 @@ import (
 type Config struct {
 	Canary            Canary
 	Secrets           Secrets
+	Copies            *copies.Service
 	Artifacts         *artifacts.Store
 	VerifyAttestation func(attestation []byte, artifact starling.Digest) (*starling.Attestation, error)
 }

@@ -86,7 +86,7 @@ func (a *api) registerCluster() {
 		if err != nil {
 			return nil, err
 		}
-		return &answer[[]starling.Warning]{index, list(a.Status.Warnings())}, nil
+		return &answer[[]starling.Warning]{index, visible(ctx, a, a.Status.Warnings(), warnedApp)}, nil
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/events", id: "watch-events", summary: "Watch this region's events (server-sent events)",

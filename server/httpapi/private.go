@@ -117,3 +117,11 @@ func withSource(needs needsOf) needsOf {
 		return all, nil
 	}
 }
+
+// warnedApp returns the app that a warning is about, or "".
+func warnedApp(w starling.Warning) string {
+	if w.Kind == starling.WarningFewCopies || w.Kind == starling.WarningNameConflict {
+		return w.Subject
+	}
+	return ""
+}

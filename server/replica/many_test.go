@@ -94,7 +94,7 @@ func (c *crowd) checkWants() {
 	c.T.Helper()
 	var fresh control.Claims
 	fresh.Take(c.FSM.View())
-	c.term.State.WantList.Update(c.FSM.View(), c.term.State.Dirs, "us", 2)
+	c.term.State.WantList.Update(c.FSM.View(), c.term.State.Dirs, &c.term.State.Stored, "us", 2)
 	if want := fresh.Wants(c.term.State.Dirs, "us"); !reflect.DeepEqual(c.term.State.Wants().Wants, want) {
 		c.T.Fatalf("wanted are %d artifacts, not those %d:\n%+v\n%+v", len(c.term.State.Wants().Wants), len(want), c.term.State.Wants().Wants, want)
 	}

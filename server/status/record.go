@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -164,23 +165,29 @@ func (s *Service) Readiness(ctx context.Context, app string) ([]starling.Release
 		}
 	}
 	names := s.cfg.Deploy.RunningRegions(v, app)
-	said := s.cfg.Deploy.ReadinessOf(ctx, names, q)
+	var said map[string]rpc.Readiness
+	var wg sync.WaitGroup
+	wg.Go(func() { said = s.cfg.Deploy.ReadinessOf(ctx, names, q) })
+	copies := s.cfg.Deploy.ReleaseCopies(ctx, v, a)
+	wg.Wait()
 	before := control.PastOf(v, app)
 	out := []starling.ReleaseStatus{}
 	current := false
 	for _, r := range releases {
-		one := &starling.Readiness{}
+		one := &starling.Readiness{Copies: copies[r.Generation]}
 		if running && !current && g.Artifact == r.Artifact { // the newest of several with the same
 			one.Current, current = true, true
 		}
 		for _, name := range names {
 			h := regionHolding(name, said, r.Artifact)
+			h.Placed = h.Placed && deploy.MayBeCached(one.Copies, name)
 			one.Regions = append(one.Regions, h)
 			one.Machines, one.Held = one.Machines+max(0, h.Machines), one.Held+h.Held
 		}
 		one.Share = share(one.Held, one.Machines)
 		one.RollbackMS, one.Basis = before.Rollback(one)
 		one.RollbackMS, one.Basis = control.WithHealthWindow(one.RollbackMS, one.Basis, &r.Deploy)
+		one.RollbackMS, one.Basis = before.WithCopies(one)
 		status := starling.ReleaseStatus{Release: *r, Number: r.Generation.Number(), Readiness: one}
 		if r.Deploy.Container != nil {
 			if d, ok := s.replica.FindDeployment(v, r.Deployment); ok {

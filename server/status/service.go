@@ -23,6 +23,8 @@ type Config struct {
 	SignedBy  func(envelope []byte, artifact starling.Digest) (*starling.Signature, error)
 
 	TotalsFile string
+
+	CopyWarnings func() []starling.Warning
 }
 
 // Fleet is what this package uses of fleet.Service.
@@ -37,6 +39,7 @@ type Fleet interface {
 // Deploy is what this package uses of deploy.Service.
 type Deploy interface {
 	ReadinessOf(ctx context.Context, regions []string, q *rpc.ReadinessRequest) map[string]rpc.Readiness
+	ReleaseCopies(ctx context.Context, v raftfsm.View, app *starling.App) map[starling.Generation]*starling.Copies
 	RunningRegions(v raftfsm.View, app string) []string
 }
 

@@ -1,0 +1,133 @@
+package control
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// StoredBoard knows which artifacts the region's object store has. The zero value is that of a region without one.
+type StoredBoard struct {
+	mu      sync.Mutex
+	stored  map[starling.Digest]bool
+	unknown bool
+	version uint64
+}
+
+// Set replaces the complete artifacts, and keeps the map. known is false until the store has been listed.
+func (b *StoredBoard) Set(stored map[starling.Digest]bool, known bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.stored, b.unknown = stored, !known
+	b.version++
+}
+
+// Has reports whether the store has an artifact.
+func (b *StoredBoard) Has(artifact starling.Digest) (stored, known bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.stored[artifact], !b.unknown
+}
+
+func (b *StoredBoard) at() uint64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.version
+}
+
+// Complete reports whether every live cache has reported its share of an artifact as pinned and complete.
+func (b *CacheBoard) Complete(artifact starling.Digest) bool { return b.holding(artifact).complete }
+
+// failure returns the first live cache that has failed to get its share of an artifact, and why.
+func (b *CacheBoard) failure(artifact starling.Digest) (cache, problem string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, name := range b.live {
+		if h := b.holds[name][artifact]; !h.Complete && h.Problem != "" {
+			return name, h.Problem
+		}
+	}
+	return "", ""
+}
+
+// CopyWarnings names the apps whose newest release a cache lacks and cannot get.
+func (r *LeaderState) CopyWarnings(v raftfsm.View) (out []starling.Warning) {
+	for _, a := range v.Apps() {
+		rel, ok := v.Release(a.Name)
+		if !ok {
+			continue
+		}
+		if cache, problem := r.Caches.failure(rel.Artifact); cache != "" {
+			out = append(out, starling.Warning{
+				Kind: starling.WarningFewCopies, Subject: a.Name,
+				Text: fmt.Sprintf("the current release of app %s has too few copies: cache %s lacks files of it: %s", a.Name, cache, problem),
+				Hint: "`starling app releases " + a.Name + "` shows where copies are. If there is none, push or deploy it again before you replace machines",
+			})
+		}
+	}
+	return out
+}
+
+// Holders describes the machines of a region that may hold an artifact.
+type Holders struct {
+	Reported bool     // at least one has reported that it does
+	Likely   []string // live machines in the cells of those
+	Possible []string // other live machines that were its targets
+}
+
+// HoldersOf looks at every app that has the artifact in a release or goal.
+func (r *LeaderState) HoldersOf(v raftfsm.View, artifact starling.Digest) (h Holders) {
+	for _, g := range v.Goals() {
+		var targets []string
+		if g.Artifact == artifact {
+			targets = append(targets, g.Deploy.Targets)
+		}
+		for _, rel := range v.Releases(g.App) {
+			if rel.Artifact == artifact && !slices.Contains(targets, rel.Deploy.Targets) {
+				targets = append(targets, rel.Deploy.Targets)
+			}
+		}
+		if len(targets) > 0 {
+			r.Cells.addHolders(&h, g, artifact, targets)
+		}
+	}
+	return h
+}
+
+func (b *CellBoard) addHolders(h *Holders, g *starling.Goal, artifact starling.Digest, targets []string) {
+	var selected starling.AnyOf
+	for _, text := range targets {
+		if sel, err := starling.StoredSelector(text); err == nil { // an invalid one has selected no machine
+			selected = append(selected, sel)
+		}
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, c := range b.cells {
+		list := &h.Possible
+		for _, e := range c.accepted {
+			if a := e.on(g); a != nil && (a.Held[artifact.String()] > 0 || artifact == g.Artifact && a.Counts.Staged > 0) {
+				h.Reported, list = true, &h.Likely
+			}
+		}
+		for slot, m := range c.machines {
+			if m == nil || !c.alive.Has(slot) {
+				continue
+			}
+			if n := c.node(m); selected.Matches(&n) {
+				*list = append(*list, m.Name)
+			}
+		}
+	}
+}
+
+// HasPlaced reports whether another region has said that its caches hold an artifact.
+func (d *Directories) HasPlaced(region string, artifact starling.Digest) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	n, ok := d.regions[region]
+	return ok && n.placed[artifact]
+}
