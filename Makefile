@@ -107,7 +107,7 @@ test: test-tools
 	packaging/test.sh default $(TESTFLAGS)
 test-slow: test-tools
 	@packaging/need.sh node:nodejs npm $(OPTIONAL) # for npm's oidc-provider
-	packaging/test.sh slow $(TESTFLAGS)
+	rclone=$$(packaging/rclone.sh) && STARLING_TEST_RCLONE=$$rclone packaging/test.sh slow $(TESTFLAGS)
 
 # Programs that some tests need. A user who is not root and cannot install one skips its tests.
 OPTIONAL := || [ "$$(id -u)" -ne 0 ]
@@ -157,6 +157,11 @@ bench: demo
 	bin/starling-bench swarm --json --compare aria2,libtorrent --rate 200 --tree "$$(go env GOROOT)"
 	bin/starling-bench queue --json
 	bin/starling-bench sim --json
+
+# An empty cache refills 2 GB from an S3 server, against `rclone copy`: docs/object-store.md.
+.PHONY: bench-refill
+bench-refill:
+	rclone=$$(packaging/rclone.sh) && STARLING_TEST_RCLONE=$$rclone go test ./e2e -v -count=1 -timeout 30m -run TestRefillSpeed -refill.bytes 2000000000
 
 # Processes, disks, links and clocks fail while deployments go on: docs/testing.md. It needs root.
 chaos: tools build

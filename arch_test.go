@@ -86,6 +86,10 @@ var floors = map[string]int{
 	"server/internal/servertest":  7, // for tests only
 	"server/internal/memnet":      0, // for tests only
 
+	"objectstore":           1,
+	"objectstore/layout":    2,
+	"objectstore/storetest": 2, // for tests only
+
 	"packaging/released": 8, // for tests only
 	"packaging/compat":   9,
 
@@ -141,6 +145,7 @@ var serverFloors = map[string]int{
 	"server/access":    5,
 	"server/appio":     5,
 	"server/artifacts": 5,
+	"server/backup":    5,
 	"server/caches":    5,
 	"server/canary":    5,
 	"server/copies":    5,

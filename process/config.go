@@ -53,6 +53,8 @@ type Config struct {
 	Identity *IdentityBlock `hcl:"identity,block"`
 	Upgrade  *UpgradeBlock  `hcl:"upgrade,block"`
 
+	ObjectStore *ObjectStoreBlock `hcl:"object_store,block"`
+
 	reloads  *Reloads       // nil: the process keeps the settings of its start
 	source   *source        // nil: no file
 	level    *slog.LevelVar // of Logger
@@ -302,6 +304,10 @@ func (c *Config) resolvePaths(dir string) {
 	}
 	if c.Traces != nil {
 		abs(&c.Traces.CA)
+	}
+	if c.ObjectStore != nil {
+		abs(&c.ObjectStore.CA)
+		abs(&c.ObjectStore.CredentialsFile)
 	}
 	abs(&c.DataDir)
 	abs(&c.JoinTokenFile)

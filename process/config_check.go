@@ -43,7 +43,7 @@ func (c *Config) Finish() error {
 		s.worker = &worker
 	}
 	for _, read := range []func(*settings) error{
-		c.checkNames, c.readLog, c.readOutbound, c.readTraces, c.readServer, c.readCache, c.readAddresses, c.readIdentity, c.readIdentityBlock, c.readRenewal, c.readDataDir, c.readLimits, c.readTuning, c.readMetrics, c.readUpgrade, addArchTag,
+		c.checkNames, c.readLog, c.readOutbound, c.readTraces, c.readObjectStore, c.readServer, c.readCache, c.readAddresses, c.readIdentity, c.readIdentityBlock, c.readRenewal, c.readDataDir, c.readLimits, c.readTuning, c.readMetrics, c.readUpgrade, addArchTag,
 	} {
 		if err := read(s); err != nil {
 			return c.located(err)

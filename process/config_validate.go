@@ -24,7 +24,7 @@ func (c *Config) Validate(files bool) error {
 	s := c.settings
 	checks := []func() error{c.checkPorts, s.checkPeers, s.checkRoles}
 	if files {
-		checks = append(checks, s.checkKeysAndPaths, s.checkCertificates)
+		checks = append(checks, s.checkKeysAndPaths, s.checkStoreFiles, s.checkCertificates)
 	}
 	for _, check := range checks {
 		if err := check(); err != nil {

@@ -32,6 +32,9 @@ func (p *Process) hostFiles(roles []starling.Role) (files rpc.HostFiles, err err
 		err = errors.Join(err, readErr)
 		return text
 	}
+	if s := p.cfg.store; s != nil && (slices.Contains(roles, starling.RoleServer) || slices.Contains(roles, starling.RoleCache)) {
+		files.ObjectStore, err = s.block.export()
+	}
 	files.CA, files.Upgrade = p.Credentials().Trust().PEM(), read(p.cfg.upgradeKeyFile)
 	if len(roles) > 0 {
 		files.GossipKey = base64.StdEncoding.AppendEncode(nil, p.pool.OwnKeys()[0])

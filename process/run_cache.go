@@ -20,6 +20,10 @@ import (
 // region's servers want.
 func (p *Process) runCache(ctx context.Context, g *errgroup.Group) error {
 	log := p.log.With("part", "cache")
+	backup, err := p.backupSource()
+	if err != nil {
+		return err
+	}
 	store, err := blobcache.OpenStore(filepath.Join(p.cfg.dataDir, "blobs"), p.cfg.cache.maxBytes, log)
 	if err != nil {
 		return err
@@ -54,7 +58,7 @@ func (p *Process) runCache(ctx context.Context, g *errgroup.Group) error {
 	if p.cfg.server == nil && p.cfg.machine == nil { // those have the roster, or the feed
 		revoked = p.revoke
 	}
-	refiller := refill.Config{Store: store, Verify: p.verifiedManifest, Client: p.blobs, Machines: p.Servers.Holders}
+	refiller := refill.Config{Store: store, Verify: p.verifiedManifest, Client: p.blobs, Machines: p.Servers.Holders, Backup: backup}
 	tasks := upkeep.Config{Store: store, Others: others, Verify: p.verifiedManifest, Listed: p.Servers.ListedArtifacts, Logger: log}
 	replication = replicator.New(replicator.Config{
 		Name: p.cfg.name, Region: p.cfg.region, Path: p.endpoint.BlobPath, Store: store, Client: p.blobs, Control: p.Servers, Revoked: revoked,

@@ -56,6 +56,10 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	if err != nil {
 		return err
 	}
+	backup, err := p.backupConfig()
+	if err != nil {
+		return err
+	}
 	raftDir := filepath.Join(p.cfg.dataDir, raftDirName)
 	upgraded, err := raftnode.UpgradedFromLevel4(raftDir)
 	if err != nil {
@@ -99,7 +103,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 		CellMax:    cfg.cellMax, CellQuiet: cfg.cellQuiet, CellKey: p.cellKey, DialCell: p.dialCell, DialApp: p.dialApp, SignFeed: p.signFeed,
 		Keys: p.pool, Tracer: p.tracer, SealKeys: p.sealKeys, Confidant: confidant{p}, NotifyLocal: cfg.notifyLocal, ClientCert: p.cfg.clientCert,
 		HostJoins: fleet.HostJoins{Privileged: cfg.hostJoins, Files: p.hostFiles, Gossip: p.pool.Addr()},
-		Enrolment: enrolment, Revoked: p.revoke, Metrics: p.metrics, Logger: p.log.With("part", "control"),
+		Backup:    backup, Enrolment: enrolment, Revoked: p.revoke, Metrics: p.metrics, Logger: p.log.With("part", "control"),
 	})
 	if err == nil {
 		err = errors.Join(p.metrics.Register(newExpiryGauge(server.Fleet.Expiries)), p.followPrometheus(server.Canary))

@@ -61,6 +61,8 @@ type settings struct {
 	tracesCAFile string
 	clientCert   outbound.ClientCert
 
+	store *storeSettings // nil: no object store
+
 	upgradeKeyFile string // empty: it takes no part in upgrades
 	upgradeTimeout time.Duration
 

@@ -21,6 +21,7 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/archive"
 	"github.com/starlingdeploy/starling/server/artifacts"
+	"github.com/starlingdeploy/starling/server/backup"
 	"github.com/starlingdeploy/starling/server/fleet"
 	"github.com/starlingdeploy/starling/server/removal"
 	"github.com/starlingdeploy/starling/server/replica"
@@ -139,6 +140,9 @@ type Config struct {
 	NotifyLocal bool
 	// ClientCert is presented to receivers of notifications and audit streams that request one.
 	ClientCert outbound.ClientCert
+
+	// Backup describes the object store. Zero: there is none.
+	Backup backup.Config
 
 	HostJoins fleet.HostJoins
 	// Enrolment lets machines without a certificate in. Nil: nobody enrols here.

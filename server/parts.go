@@ -8,6 +8,7 @@ import (
 	"github.com/starlingdeploy/starling/server/access"
 	"github.com/starlingdeploy/starling/server/appio"
 	"github.com/starlingdeploy/starling/server/artifacts"
+	"github.com/starlingdeploy/starling/server/backup"
 	"github.com/starlingdeploy/starling/server/caches"
 	"github.com/starlingdeploy/starling/server/canary"
 	"github.com/starlingdeploy/starling/server/copies"
@@ -39,6 +40,7 @@ func (s *Server) wireParts() {
 	})
 	s.Replica, s.Caches, s.Canary, s.Sinks = r, caches.New(r), canary.New(r), sinks.New(r)
 	s.Artifacts = artifacts.New(r, artifacts.Config{Blobs: cfg.Blobs, Sign: cfg.Sign, VerifyAttestation: cfg.VerifyAttestation, Drop: cfg.Drop})
+	s.Backup = backup.New(r, cfg.Backup, s.Artifacts.ReadBlob)
 	s.Access = access.New(r, access.Config{ResetFile: cfg.ResetFile, Session: cfg.Session})
 	s.Secrets = secrets.New(r, secrets.Config{Codec: cfg.Confidant, Statuses: func(ctx context.Context, app string) (*starling.AppStatusList, error) {
 		return s.Status.AppStatuses(ctx, app)
@@ -57,7 +59,7 @@ func (s *Server) wireParts() {
 		Enrolled: s.metrics.enrolled, Renewed: s.metrics.renewed,
 	})
 	s.AppIO = appio.New(r, appio.Config{DialApp: cfg.DialApp, Machine: s.Fleet.MachineNode, Secrets: s.Secrets.Values})
-	s.Status = status.New(r, status.Config{CopyWarnings: s.Copies.Warnings, Fleet: s.Fleet, Deploy: s.Deploy, Artifacts: s.Artifacts, Account: cfg.Account, Left: cfg.Left, SignedBy: cfg.SignedBy, TotalsFile: cfg.TotalsFile})
+	s.Status = status.New(r, status.Config{Backup: s.Backup, CopyWarnings: s.Copies.Warnings, Fleet: s.Fleet, Deploy: s.Deploy, Artifacts: s.Artifacts, Account: cfg.Account, Left: cfg.Left, SignedBy: cfg.SignedBy, TotalsFile: cfg.TotalsFile})
 	s.Regions = regions.New(r, regions.Config{Secrets: s.Secrets, Status: s.Status, Artifacts: s.Artifacts, Blobs: cfg.Blobs, Introductions: cfg.HostJoins.Privileged})
 }
 
@@ -69,7 +71,7 @@ func (s *Server) routeTable() []rpcapi.Handler {
 }
 
 func (s *Server) leaderLoops() []replica.Loop {
-	return []replica.Loop{s.Artifacts.Lead, s.Canary.Lead, s.Deploy.Lead, s.Fleet.Lead, s.Jobs.Lead, s.Regions.Lead, s.Secrets.Lead, s.Sinks.Lead, s.trace}
+	return []replica.Loop{s.Artifacts.Lead, s.Backup.Lead, s.Canary.Lead, s.Deploy.Lead, s.Fleet.Lead, s.Jobs.Lead, s.Regions.Lead, s.Secrets.Lead, s.Sinks.Lead, s.trace}
 }
 
 // Services returns the services behind the HTTP API.

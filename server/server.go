@@ -11,6 +11,7 @@ import (
 	"github.com/starlingdeploy/starling/server/access"
 	"github.com/starlingdeploy/starling/server/appio"
 	"github.com/starlingdeploy/starling/server/artifacts"
+	"github.com/starlingdeploy/starling/server/backup"
 	"github.com/starlingdeploy/starling/server/caches"
 	"github.com/starlingdeploy/starling/server/canary"
 	"github.com/starlingdeploy/starling/server/copies"
@@ -34,6 +35,7 @@ type Server struct {
 	Access    *access.Service
 	AppIO     *appio.Service
 	Artifacts *artifacts.Store
+	Backup    *backup.Service
 	Caches    *caches.Service
 	Canary    *canary.Service
 	Copies    *copies.Service
@@ -63,7 +65,7 @@ func New(cfg Config) (*Server, error) {
 	s.wireParts()
 	s.rpc = rpcapi.New(s.Replica, s.routeTable())
 	if cfg.Metrics != nil {
-		if err := cfg.Metrics.Register(s.metrics); err != nil {
+		if err := errors.Join(cfg.Metrics.Register(s.metrics), cfg.Metrics.Register(s.Backup.Metrics())); err != nil {
 			return nil, fmt.Errorf("server: register metrics: %w", err)
 		}
 	}

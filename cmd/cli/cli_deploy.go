@@ -315,7 +315,7 @@ func statusCommand() *cobra.Command {
 			if err != nil || a.json {
 				return err
 			}
-			return errors.Join(showAilments(cmd, c, func(x *starling.Ailment) bool { return app == "" || x.App == app }), showAppProblems(cmd, c, app), listWarnings(cmd, c))
+			return errors.Join(showAilments(cmd, c, func(x *starling.Ailment) bool { return app == "" || x.App == app }), showAppProblems(cmd, c, app), showObjectStore(cmd, c), listWarnings(cmd, c))
 		})
 	c.Flags().StringVar(&app, "app", "", "only deployments of this app")
 	c.Flags().BoolVar(&all, "all", false, "include finished deployments")

@@ -27,7 +27,7 @@ var allRoles = []string{"server", "cache", "worker", "machine"}
 
 func clusterCommand() *cobra.Command {
 	return group("cluster", "Set up a cluster with one command on each host", clusterInitCommand(), clusterJoinCommand(), clusterTokenCommand(),
-		clusterSaveKeysCommand(), clusterRefreshUnitsCommand())
+		clusterSaveKeysCommand(), clusterFetchSnapshotCommand(), clusterRefreshUnitsCommand())
 }
 
 func asRoles(names []string) (roles []starling.Role) {
@@ -52,7 +52,7 @@ func hostCommand(c *cobra.Command, run func(*cobra.Command, *setup.Host, []strin
 			return err
 		}
 		h.Out, h.Flags = cmd.OutOrStdout(), map[string]string{}
-		for _, name := range []string{"name", "advertise", "bind", "zone", "rack", "tag", "host", "cluster", "region", "role"} {
+		for _, name := range []string{"name", "advertise", "bind", "zone", "rack", "tag", "host", "cluster", "region", "role", objectStoreFlag} {
 			if f := cmd.Flags().Lookup(name); f != nil {
 				if h.Flags[name] = f.Value.String(); f.Changed {
 					h.Given = append(h.Given, name)
@@ -60,6 +60,9 @@ func hostCommand(c *cobra.Command, run func(*cobra.Command, *setup.Host, []strin
 			}
 		}
 		if err := standardEnvironment(); err != nil {
+			return err
+		}
+		if err := useObjectStore(h, h.Flags[objectStoreFlag]); err != nil {
 			return err
 		}
 		return run(cmd, h, args)
@@ -72,6 +75,7 @@ func hostCommand(c *cobra.Command, run func(*cobra.Command, *setup.Host, []strin
 	f.StringVar(&h.Rack, "rack", "", "rack within the zone")
 	f.StringArrayVar(&tags, "tag", nil, "KEY=VALUE: a tag of this machine; may be repeated")
 	f.StringArrayVar(&h.DNSNames, "host", nil, "another name or address for a server's HTTPS certificate; may be repeated")
+	f.String(objectStoreFlag, "", "file with an object_store block for this host, and for servers and caches that join through it")
 	f.BoolVar(&h.NoStart, "no-start", false, "write the files, but create no user or unit and start nothing")
 	f.StringVar(&h.Root, "root", "/", "with --no-start: directory below which the files go")
 	return c

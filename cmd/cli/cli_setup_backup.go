@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -22,25 +23,29 @@ import (
 // clusterRestoreFlags are those of `cluster init --restore`.
 type clusterRestoreFlags struct {
 	setup.Restore
-	snapshot, feed string
+	snapshot, from, feed string
 }
 
 func (r *clusterRestoreFlags) register(c *cobra.Command) {
 	f := c.Flags()
-	f.StringVar(&r.Dir, "restore", "", "offline folder of a cluster whose region has lost all servers; needs --snapshot")
+	f.StringVar(&r.Dir, "restore", "", "offline folder of a cluster whose region has lost all servers; needs --snapshot or --object-store")
 	f.StringVar(&r.snapshot, "snapshot", "", "with --restore: the region's latest snapshot")
+	f.StringVar(&r.from, "from", "", "with --restore: "+fromUsage)
 	f.StringVar(&r.feed, "feed", "", "with --restore: a machine's feed.json, to keep newer apps and revoked machines")
 	f.BoolVar(&r.DryRun, "dry-run", false, "with --restore: list the effects, and change nothing")
 	f.BoolVar(&r.Force, "force", false, "with --restore: accept unreadable secrets and orphaned machines")
 }
 
 func (r *clusterRestoreFlags) used(cmd *cobra.Command) bool {
-	return slices.ContainsFunc([]string{"restore", "snapshot", "feed", "dry-run", "force"}, cmd.Flags().Changed)
+	return slices.ContainsFunc([]string{"restore", "snapshot", "from", "feed", "dry-run", "force"}, cmd.Flags().Changed)
 }
 
 func (r *clusterRestoreFlags) run(cmd *cobra.Command, h *setup.Host, roles []starling.Role) (err error) {
-	if r.Dir == "" || r.snapshot == "" {
-		return usageError{errors.New("a restore needs both --restore DIR and --snapshot FILE")}
+	if r.Dir == "" || r.snapshot == "" && h.ObjectStore.Block == nil {
+		return usageError{errors.New("a restore needs both --restore DIR and --snapshot FILE, or --object-store FILE in place of the snapshot")}
+	}
+	if r.snapshot != "" && r.from != "" {
+		return usageError{errors.New("--from selects a snapshot in the object store: omit it or --snapshot")}
 	}
 	if cmd.Flags().Changed("cluster") || cmd.Flags().Changed("region") {
 		return usageError{errors.New("a restore takes the names of the cluster and the region from the backup: omit --cluster and --region")}
@@ -48,7 +53,7 @@ func (r *clusterRestoreFlags) run(cmd *cobra.Command, h *setup.Host, roles []sta
 	if r.CA, err = loadCA(r.Dir); err != nil {
 		return starling.Advise(err, "--restore needs the offline folder that `starling cluster init` wrote")
 	}
-	if r.Backup, err = r.readBackup(); err != nil {
+	if r.Backup, err = r.readBackup(cmd.Context(), h); err != nil {
 		return err
 	}
 	if r.Source, err = r.digest(); err != nil {
@@ -62,6 +67,7 @@ func (r *clusterRestoreFlags) run(cmd *cobra.Command, h *setup.Host, roles []sta
 // digest identifies the contents of the snapshot and the feed.
 func (r *clusterRestoreFlags) digest() (starling.Digest, error) {
 	sum := sha256.New()
+	sum.Write([]byte(r.StoredKey))
 	for _, name := range []string{r.snapshot, r.feed} {
 		if name == "" {
 			continue
@@ -78,7 +84,7 @@ func (r *clusterRestoreFlags) digest() (starling.Digest, error) {
 	return starling.Digest(sum.Sum(nil)), nil
 }
 
-func (r *clusterRestoreFlags) readBackup() (b raftfsm.Backup, err error) {
+func (r *clusterRestoreFlags) readBackup(ctx context.Context, h *setup.Host) (b raftfsm.Backup, err error) {
 	read := func(file *os.File, err error) (raftfsm.Backup, error) {
 		if err != nil {
 			return raftfsm.Backup{}, err
@@ -86,7 +92,15 @@ func (r *clusterRestoreFlags) readBackup() (b raftfsm.Backup, err error) {
 		b, err := raftfsm.ReadBackup(fromStart(file), "")
 		return b, errors.Join(err, file.Close())
 	}
-	if b, err = read(os.Open(r.snapshot)); err != nil {
+	if r.snapshot == "" {
+		content, err := r.openStored(ctx, h)
+		if err != nil {
+			return b, err
+		}
+		if b, err = raftfsm.ReadBackup(content, ""); err != nil {
+			return b, fmt.Errorf("%s cannot be restored: %w", r.StoredKey, err)
+		}
+	} else if b, err = read(os.Open(r.snapshot)); err != nil {
 		return b, fmt.Errorf("%s cannot be restored: %w", r.snapshot, err)
 	}
 	if r.feed == "" {

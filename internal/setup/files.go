@@ -19,6 +19,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/hostaddr"
 	"github.com/starlingdeploy/starling/internal/operatorenv"
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/raftnode"
 )
@@ -97,6 +98,7 @@ func (h *Host) files(p *plan) []file {
 		for name, content := range map[string][]byte{
 			"node.pem": p.Cert, nodeKeyFile: p.nodeKey, "http.pem": p.httpCert, "http-key.pem": p.httpKey, "gossip.key": p.GossipKey, "seal.key": p.SealKeys,
 			"enrol.pem": p.EnrolCert, "enrol-key.pem": p.EnrolKey, "renew.pem": p.RenewCert, "renew-key.pem": p.RenewKey,
+			rpc.StoreCredentialsFile: h.storeFiles(p).Credentials, rpc.StoreCAFile: h.storeFiles(p).CA,
 		} {
 			all = append(all, file{h.etc(name), content, 0o640})
 		}
@@ -244,6 +246,9 @@ func (h *Host) memberConfig(p *plan) []byte {
 	}
 	if p.has(starling.RoleWorker) {
 		t.line("\nworker {\nenabled = true\nsandbox = \"require\"\n}")
+	}
+	if block := h.storeFiles(p).Block; block != nil {
+		t.WriteString("\n" + string(block))
 	}
 	t.line("\ntls {\n" + tls + "\n}\n\ngossip {\nkey_file = \"gossip.key\"\n}")
 	return t.finish(p)

@@ -28,6 +28,7 @@ type Restore struct {
 	CA            *pki.CA
 	Backup        raftfsm.Backup
 	Source        starling.Digest // of the files that Backup was read from
+	StoredKey     string          // of the snapshot in the object store; empty: it is a file
 	DryRun, Force bool
 	// Risks lists unreadable secrets and orphaned machines; see process.RestoreRisks.
 	Risks func(ctx context.Context, state raftfsm.View, as *pki.Credentials, bind, addr string, keys []string) ([]starling.RestoreChange, uint64, error)
@@ -85,7 +86,7 @@ func (h *Host) planRestore(ctx context.Context, r Restore, roles []starling.Role
 	if err != nil {
 		return nil, err
 	}
-	p := &plan{record: record{Roles: roles, Address: address, OwnsCA: true, Restored: true, RestoredFrom: r.Source}}
+	p := &plan{record: record{Roles: roles, Address: address, OwnsCA: true, Restored: true, RestoredFrom: r.Source, RestoredKey: r.StoredKey}}
 	if err := h.preflight(ctx, &p.record, nil); err != nil {
 		return nil, err
 	}

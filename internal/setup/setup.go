@@ -20,6 +20,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/fsutil"
 	"github.com/starlingdeploy/starling/internal/hostaddr"
 	"github.com/starlingdeploy/starling/internal/portcheck"
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -38,6 +39,7 @@ type Host struct {
 	Advertise, Bind  string
 	DNSNames         []string // for a server's HTTPS certificate
 	Tags             map[string]string
+	ObjectStore      rpc.StoreFiles
 
 	// Flags has the values of the flags that describe the host, and Given the names of those on the command line.
 	Flags map[string]string
@@ -59,6 +61,7 @@ type record struct {
 	// Restored is set if the region continues from an earlier state. LostMachines must still be removed from that state.
 	Restored     bool              `json:"restored,omitempty"`
 	RestoredFrom starling.Digest   `json:"restored_from,omitzero"` // see Restore.Source
+	RestoredKey  string            `json:"restored_key,omitempty"` // see Restore.StoredKey
 	LostMachines []string          `json:"lost_machines,omitempty"`
 	Flags        map[string]string `json:"flags,omitempty"` // see Host
 }

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"cmp"
 	"maps"
 	"slices"
@@ -130,5 +131,8 @@ func (v *inventory) garbage(wants []want, uploading map[starling.Digest]bool) (r
 			}
 		}
 	}
+	slices.SortFunc(refs, func(a, b layout.Ref) int {
+		return cmp.Or(cmp.Compare(b.Kind, a.Kind), bytes.Compare(a.Digest[:], b.Digest[:]), cmp.Compare(a.Tag, b.Tag))
+	})
 	return refs
 }

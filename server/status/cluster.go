@@ -39,6 +39,7 @@ func (s *Service) RegionStatuses() []starling.RegionStatus {
 	}
 	own.Lost, own.Refounded = v.Lost(own.Name), v.Refounded(own.Name)
 	own.Takeover, _ = v.Takeover(own.Name)
+	own.ObjectStore = s.cfg.Backup.Status()
 	t := s.replica.LeaderTerm()
 	if t != nil {
 		own.Links = t.State.Caches.Links(own.Name, t.Now())

@@ -8,6 +8,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/artifacts"
+	"github.com/starlingdeploy/starling/server/backup"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/replica"
 	"github.com/starlingdeploy/starling/server/rpcapi"
@@ -19,6 +20,7 @@ type Config struct {
 	Deploy    Deploy
 	Account   func(ctx context.Context, addr string, artifact starling.Digest) ([]byte, error)
 	Artifacts *artifacts.Store
+	Backup    *backup.Service
 	Left      func(member string) bool
 	SignedBy  func(envelope []byte, artifact starling.Digest) (*starling.Signature, error)
 
