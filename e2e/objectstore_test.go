@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -64,6 +65,14 @@ func TestEverythingIsRestoredFromTheObjectStore(t *testing.T) {
 	s.destroy("h1")
 	s.setUp("h2", "cluster", "init", "--role=server", "--restore", offline, "--object-store", block)
 	api = s.operate("h2")
+	var artifacts []starling.Artifact
+	if out := mustCLI(t, "artifact", "list", "--json"); json.Unmarshal([]byte(out), &artifacts) != nil || len(artifacts) != 20 {
+		t.Fatalf("artifacts after the restore: %s", out)
+	}
+	s.eventually(time.Minute, func() error { // there is no cache yet
+		_, err := api.Manifest(t.Context(), artifacts[0].Digest)
+		return err
+	})
 	join("h3", "--role=cache") // it gets the block from the server
 	join("h4", "--role=machine", "--tag=role=web")
 	if _, err := os.Stat(s.etc("h4", "object-store.credentials")); err == nil {
@@ -84,7 +93,7 @@ func TestEverythingIsRestoredFromTheObjectStore(t *testing.T) {
 
 	// A quota reaches the new directory, and leaves the old one alone.
 	second := awaitStored(t, api, 20, time.Time{})
-	mustCLI(t, "app", "quota", "set", "web", "--artifacts", "5")
+	mustCLI(t, "app", "quota", "set", "web", "--artifacts", "5", "--yes")
 	indexes := func(dir string) int {
 		files, err := filepath.Glob(filepath.Join(store.Dir, dir, "indexes/*/*"))
 		s.ok(err)

@@ -32,7 +32,7 @@ func (p *Process) backupSource() (refill.Source, error) {
 	if c.Bucket == nil {
 		return nil, err
 	}
-	return &layout.Reader{Bucket: c.Bucket, Cluster: c.Cluster, Verify: c.Verify}, nil
+	return c.NewReader(), nil
 }
 
 // ObjectStore is an object_store block, for commands that run without an agent.

@@ -39,8 +39,12 @@ func (s *Server) wireParts() {
 		Committed: s.metrics.committed, Logger: cfg.Logger, Now: cfg.Now, Rand: cfg.Rand,
 	})
 	s.Replica, s.Caches, s.Canary, s.Sinks = r, caches.New(r), canary.New(r), sinks.New(r)
-	s.Artifacts = artifacts.New(r, artifacts.Config{Blobs: cfg.Blobs, Sign: cfg.Sign, VerifyAttestation: cfg.VerifyAttestation, Drop: cfg.Drop})
-	s.Backup = backup.New(r, cfg.Backup, s.Artifacts.ReadBlob)
+	blobs := artifacts.Config{Blobs: cfg.Blobs, Sign: cfg.Sign, VerifyAttestation: cfg.VerifyAttestation, Drop: cfg.Drop}
+	if cfg.Backup.Bucket != nil {
+		blobs.StoredManifest = cfg.Backup.NewReader().Manifest
+	}
+	s.Artifacts = artifacts.New(r, blobs)
+	s.Backup = backup.New(r, cfg.Backup, s.Artifacts.ReadCached)
 	s.Access = access.New(r, access.Config{ResetFile: cfg.ResetFile, Session: cfg.Session})
 	s.Secrets = secrets.New(r, secrets.Config{Codec: cfg.Confidant, Statuses: func(ctx context.Context, app string) (*starling.AppStatusList, error) {
 		return s.Status.AppStatuses(ctx, app)

@@ -14,9 +14,24 @@ import (
 
 const remoteBlobWithin = time.Minute // for one blob, over all regions that are tried
 
-// ReadBlob reads from this region's caches or, failing that, from the homes of the apps that exclude
-// this region. Every server can therefore serve the files of every release.
+// ReadBlob is ReadCached, but falls back to the object store for the manifests of artifacts that are not deleted.
 func (s *Store) ReadBlob(ctx context.Context, q rpc.BlobRequest) ([]byte, error) {
+	data, failure := s.ReadCached(ctx, q)
+	if _, retained := s.Artifact(q.Digest); failure == nil || !q.Manifest || !retained || s.cfg.StoredManifest == nil {
+		return data, failure
+	}
+	ctx, cancel := context.WithTimeout(ctx, ManifestWithin)
+	defer cancel()
+	data, err := s.cfg.StoredManifest(ctx, q.Digest)
+	if err != nil { // callers act on the caches' error, so that they work while the store is down
+		return nil, fmt.Errorf("%w; %s", failure, err.Error())
+	}
+	return data, nil
+}
+
+// ReadCached reads from this region's caches or, failing that, from the homes of the apps that exclude
+// this region. Every server can therefore serve the files of every release.
+func (s *Store) ReadCached(ctx context.Context, q rpc.BlobRequest) ([]byte, error) {
 	data, failure := s.ReadLocalBlob(ctx, q)
 	if !errors.Is(failure, starling.ErrNotFound) {
 		return data, failure

@@ -20,6 +20,7 @@ type Config struct {
 	Sign              func(manifest []byte) (envelope []byte, err error)
 	VerifyAttestation func(attestation []byte, artifact starling.Digest) (*starling.Attestation, error)
 	Drop              func(ctx context.Context, ds []starling.Digest, idle time.Duration) error
+	StoredManifest    func(ctx context.Context, artifact starling.Digest) (envelope []byte, err error) // nil: no object store
 }
 
 // Blobs accesses the region's caches as a single store. *blobcache.Region implements it.

@@ -6,8 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
 )
 
 // runFor runs a leader, and returns its status.
@@ -105,4 +108,18 @@ func TestLossesAreRepairedOrReported(t *testing.T) {
 		runFor(t, w.leader(3), time.Second)
 		w.wantReadable(t, kept)
 	})
+}
+
+func TestMetricsAppearOnTheLeader(t *testing.T) {
+	s, registry := &Service{states: &stateCache{view: raftfsm.New("main").View}}, prometheus.NewRegistry()
+	registry.MustRegister(s.Metrics())
+	s.report.Store(&report{status: starling.ObjectStoreStatus{Listed: true, Error: "down", LastSnapshot: time.Unix(7, 0)}})
+	families, err := registry.Gather()
+	var got []float64
+	for _, f := range families { // sorted by name
+		got = append(got, f.GetMetric()[0].GetGauge().GetValue())
+	}
+	if err != nil || !slices.Equal(got, []float64{0, 0, 1, 7}) {
+		t.Errorf("%v, %v", families, err)
+	}
 }

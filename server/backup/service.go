@@ -29,6 +29,11 @@ type Config struct {
 	SnapshotsKept int // at least 1
 }
 
+// NewReader returns a reader of the cluster's artifacts in the store.
+func (c Config) NewReader() *layout.Reader {
+	return &layout.Reader{Bucket: c.Bucket, Cluster: c.Cluster, Verify: c.Verify}
+}
+
 // Service keeps the region's directory up to date while this server leads.
 type Service struct {
 	replica *replica.Replica

@@ -48,7 +48,7 @@ type writer struct {
 func openWriter(ctx context.Context, env *environment, fence raftfsm.StoreFence) (*writer, error) {
 	w := &writer{
 		environment: env, inventory: newInventory(), fence: fence, dir: layout.Directory(fence.Directory),
-		reader: &layout.Reader{Bucket: env.Bucket, Cluster: env.Cluster, Verify: env.Verify}, uploads: map[starling.Digest]*upload{},
+		reader: env.NewReader(), uploads: map[starling.Digest]*upload{},
 	}
 	if w.dir == "" {
 		w.dir = layout.NewDirectory(env.Cluster, env.region, env.now(), env.random())
