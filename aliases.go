@@ -605,6 +605,24 @@ type Holders = starling.Holders
 // See [github.com/starlingdeploy/starling/pkg/starling.CertificateStatus] for its definition and methods.
 type CertificateStatus = starling.CertificateStatus
 
+// CopiesState says whether an artifact can be deployed.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.CopiesState] for its definition and methods.
+type CopiesState = starling.CopiesState
+
+// The states of an artifact's copies.
+const (
+	CopiesAvailable CopiesState = starling.CopiesAvailable // a complete copy exists
+	CopiesRebuild   CopiesState = starling.CopiesRebuild   // none exists, and its commit would be built again
+	CopiesLost      CopiesState = starling.CopiesLost      // none exists, so a deployment is refused
+	CopiesUnknown   CopiesState = starling.CopiesUnknown   // none was found, but not every place could be checked
+)
+
+// Copies says where an artifact's files are. Each list has region names.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Copies] for its definition and methods.
+type Copies = starling.Copies
+
 // Defaults names the release whose default behaviour an app follows. Servers record it when the app is created or
 // the cluster is upgraded, so that an upgrade changes no app. docs/upgrade.md lists the differences.
 //
@@ -2446,6 +2464,7 @@ type WarningKind = starling.WarningKind
 const (
 	WarningExpiry             WarningKind = starling.WarningExpiry             // a certificate or token expires soon, or has expired
 	WarningCacheFull          WarningKind = starling.WarningCacheFull          // a cache is full or nearly full
+	WarningFewCopies          WarningKind = starling.WarningFewCopies          // the caches have too few copies of a running release
 	WarningMachineAbsent      WarningKind = starling.WarningMachineAbsent      // expected machines do not respond
 	WarningMemberAbsent       WarningKind = starling.WarningMemberAbsent       // an expected server, cache or worker does not respond
 	WarningMachineUnreachable WarningKind = starling.WarningMachineUnreachable // machines reach the servers, but their peers cannot reach them

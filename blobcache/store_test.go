@@ -12,8 +12,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -390,15 +388,7 @@ func TestDirectoryInUse(t *testing.T) {
 }
 
 func TestFullDiskIsClear(t *testing.T) {
-	dir := t.TempDir()
-	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=3m"); err != nil {
-		t.Skipf("cannot mount a small file system here: %v", err)
-	}
-	t.Cleanup(func() {
-		if err := unix.Unmount(dir, unix.MNT_DETACH); err != nil {
-			t.Error(err)
-		}
-	})
+	dir := smallDisk(t, "size=3m")
 	s := openStore(t, dir, 64<<20)
 	defer s.Close()
 	ds := putMiB(t, s, 0, 2)

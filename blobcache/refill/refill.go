@@ -19,9 +19,9 @@ import (
 
 const (
 	chunksInFlight    = 24
-	maxMisses         = 64 // consecutive chunks that no source delivers, after which an attempt ends
-	maxSourceFailures = 3  // consecutive, after which a source is tried last
-	maxBusyRetries    = 20
+	maxMisses         = 64              // consecutive chunks that no source delivers, after which an attempt ends
+	maxSourceFailures = 3               // consecutive, after which a source is tried last
+	busyFor           = 5 * time.Second // for which a chunk is requested again from a busy machine
 	busyPause         = 100 * time.Millisecond
 	machineWithin     = 5 * time.Second // for a machine to return the manifest
 )
@@ -187,10 +187,10 @@ func (m machine) Manifest(ctx context.Context, artifact starling.Digest) ([]byte
 }
 
 func (m machine) Chunk(ctx context.Context, artifact, chunk starling.Digest, buf []byte) ([]byte, error) {
-	for retries := 0; ; retries++ {
+	for began := time.Now(); ; {
 		data, err := m.client.Fetch(ctx, m.addr, blobcache.Fetch{Digest: chunk, Artifact: artifact}, buf)
 		pause := blobcache.AskAgainAfter(err) // a machine serves only a few chunks at a time
-		if pause == 0 || retries == maxBusyRetries || retry.Sleep(ctx, max(pause, busyPause)) != nil {
+		if !errors.Is(err, starling.ErrUnavailable) || time.Since(began) > busyFor || retry.Sleep(ctx, max(pause, busyPause)) != nil {
 			return data, err
 		}
 	}

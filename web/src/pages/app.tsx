@@ -31,7 +31,7 @@ interface Goal { generation: { epoch: number; sequence: number }; artifact: stri
 const stoppedTargets = 'name == -stopped-' // of a goal of an app that is stopped
 
 /** How many machines still hold a release, and what going back to it would take; newer servers tell. */
-interface Readiness { current?: boolean; held?: number; machines?: number; rollback_ms?: number; basis?: string }
+interface Readiness { current?: boolean; held?: number; machines?: number; rollback_ms?: number; basis?: string; copies?: { state: string } }
 type ReadyRelease = Release & { readiness?: Readiness }
 
 function approvedBy({ approval, approved_by }: { approval?: Approval; approved_by?: string[] }): string {
@@ -39,8 +39,12 @@ function approvedBy({ approval, approved_by }: { approval?: Approval; approved_b
   return approval?.emergency ? `emergency by ${who(last)}` : `✓ ${(approved_by ?? [last]).map(who).join(', ')}`
 }
 
+const withoutCopy: Record<string, string> = { lost: 'files gone', rebuild: 'files gone; needs a build', unknown: 'no copy found' }
+
 function Held({ r }: { r: Readiness | undefined }) {
   if (!r || r.machines === undefined || r.held === undefined) return <span class="dim">–</span>
+  const missing = withoutCopy[r.copies?.state ?? '']
+  if (missing) return <span class="dim">{missing}</span>
   const share = percent(r.held, r.machines)
   return (
     <span class="machines" title={`${count(r.held)} of ${count(r.machines)} machines have it${r.basis ? `; ${r.basis}` : ''}`}>
