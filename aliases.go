@@ -1488,6 +1488,11 @@ const (
 // See [github.com/starlingdeploy/starling/pkg/starling.IssuedJoinToken] for its definition and methods.
 type IssuedJoinToken = starling.IssuedJoinToken
 
+// ObjectStoreStatus describes a region's copies in the object store.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.ObjectStoreStatus] for its definition and methods.
+type ObjectStoreStatus = starling.ObjectStoreStatus
+
 // Order is a lifecycle operation that a deployment performs on the app's current release. A deployment without an
 // order rolls out a release, which also starts a stopped app.
 //
@@ -2468,6 +2473,7 @@ const (
 	WarningMachineAbsent      WarningKind = starling.WarningMachineAbsent      // expected machines do not respond
 	WarningMemberAbsent       WarningKind = starling.WarningMemberAbsent       // an expected server, cache or worker does not respond
 	WarningMachineUnreachable WarningKind = starling.WarningMachineUnreachable // machines reach the servers, but their peers cannot reach them
+	WarningObjectStore        WarningKind = starling.WarningObjectStore        // artifacts or snapshots do not reach the object store
 	WarningVersions           WarningKind = starling.WarningVersions           // agents of one region run different versions
 	WarningNameConflict       WarningKind = starling.WarningNameConflict       // an app has replaced one that another region created with its name
 	WarningAudit              WarningKind = starling.WarningAudit              // a stream, a copy or the chain of the audit trail is held up
