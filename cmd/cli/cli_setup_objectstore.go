@@ -4,12 +4,10 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
 
-	"github.com/google/renameio/v2"
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/internal/setup"
@@ -67,21 +65,17 @@ func (r *clusterRestoreFlags) openStored(ctx context.Context, h *setup.Host) (co
 func clusterFetchSnapshotCommand() *cobra.Command {
 	var storeFile, offline, from string
 	c := &cobra.Command{
-		Use: "fetch-snapshot FILE", Short: "Download and decrypt a snapshot from the object store", Args: exactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
+		Use: "fetch-snapshot FILE", Short: "Save a decrypted snapshot from the object store", Args: exactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
 			key, content, err := openStoredSnapshot(cmd.Context(), storeFile, offline, from)
 			if err != nil {
 				return err
 			}
-			file, err := renameio.NewPendingFile(args[0], renameio.WithStaticPermissions(0o600))
-			if err != nil {
-				return err
+			write := func(w io.Writer) error { _, err := io.Copy(w, content); return err }
+			if args[0] == stdio {
+				return write(cmd.OutOrStdout())
 			}
-			defer func() { err = errors.Join(err, file.Cleanup()) }()
-			if _, err := io.Copy(file, content); err != nil {
-				return err
-			}
-			if err := file.CloseAtomicallyReplace(); err != nil {
+			if err := replaceFile(args[0], 0o600, write); err != nil {
 				return err
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "saved %s as %s\n", key, args[0])
