@@ -62,6 +62,8 @@ var floors = map[string]int{
 	"world":                2,
 	"server/control":       3,
 	"blobcache/replicator": 3,
+	"blobcache/refill":     3,
+	"blobcache/upkeep":     3,
 	"server/audit":         3,
 	"build":                3,
 	"agent":                3,
@@ -83,6 +85,10 @@ var floors = map[string]int{
 	"blobcache/internal/blobtest": 1, // for tests only
 	"server/internal/servertest":  7, // for tests only
 	"server/internal/memnet":      0, // for tests only
+
+	"objectstore":           1,
+	"objectstore/layout":    2,
+	"objectstore/storetest": 2, // for tests only
 
 	"packaging/released": 8, // for tests only
 	"packaging/compat":   9,
@@ -139,8 +145,10 @@ var serverFloors = map[string]int{
 	"server/access":    5,
 	"server/appio":     5,
 	"server/artifacts": 5,
+	"server/backup":    5,
 	"server/caches":    5,
 	"server/canary":    5,
+	"server/copies":    5,
 	"server/secrets":   5,
 	"server/sinks":     5,
 	"server/deploy":    6,

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/internal/membership"
 	"github.com/starlingdeploy/starling/internal/metric"
@@ -55,6 +56,10 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	if err != nil {
 		return err
 	}
+	backup, err := p.backupConfig()
+	if err != nil {
+		return err
+	}
 	raftDir := filepath.Join(p.cfg.dataDir, raftDirName)
 	upgraded, err := raftnode.UpgradedFromLevel4(raftDir)
 	if err != nil {
@@ -91,13 +96,14 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 		Removals: p.removals, Versions: p.memberVersions, GossipKeyID: p.gossipKeyID,
 		CA: func() starling.Digest { return pki.Fingerprint(p.Credentials().Root()) }, Renew: p.signMember, Expiries: p.knownExpiries,
 		History: cfg.history, Replicas: p.cfg.replicas, TakeoverAfter: cfg.takeoverAfter,
-		Drop: p.Caches.Drop, VerifyAttestation: p.verifyAttestation, ResetFile: filepath.Join(p.cfg.dataDir, starling.ResetFile),
+		Probe: blobcache.Prober{Client: p.blobs, Verify: p.verifiedManifest}.Complete,
+		Drop:  p.Caches.Drop, VerifyAttestation: p.verifyAttestation, ResetFile: filepath.Join(p.cfg.dataDir, starling.ResetFile),
 		Credentials: p.Credentials, AuditDir: filepath.Join(p.cfg.dataDir, "audit"),
 		TotalsFile: filepath.Join(p.cfg.dataDir, "region-totals.json"),
 		CellMax:    cfg.cellMax, CellQuiet: cfg.cellQuiet, CellKey: p.cellKey, DialCell: p.dialCell, DialApp: p.dialApp, SignFeed: p.signFeed,
 		Keys: p.pool, Tracer: p.tracer, SealKeys: p.sealKeys, Confidant: confidant{p}, NotifyLocal: cfg.notifyLocal, ClientCert: p.cfg.clientCert,
 		HostJoins: fleet.HostJoins{Privileged: cfg.hostJoins, Files: p.hostFiles, Gossip: p.pool.Addr()},
-		Enrolment: enrolment, Revoked: p.revoke, Metrics: p.metrics, Logger: p.log.With("part", "control"),
+		Backup:    backup, Enrolment: enrolment, Revoked: p.revoke, Metrics: p.metrics, Logger: p.log.With("part", "control"),
 	})
 	if err == nil {
 		err = errors.Join(p.metrics.Register(newExpiryGauge(server.Fleet.Expiries)), p.followPrometheus(server.Canary))

@@ -21,6 +21,7 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/archive"
 	"github.com/starlingdeploy/starling/server/artifacts"
+	"github.com/starlingdeploy/starling/server/backup"
 	"github.com/starlingdeploy/starling/server/fleet"
 	"github.com/starlingdeploy/starling/server/removal"
 	"github.com/starlingdeploy/starling/server/replica"
@@ -108,6 +109,8 @@ type Config struct {
 	TakeoverAfter time.Duration
 	// History says how much of the past is kept.
 	History archive.History
+	// Probe is blobcache.Prober.Complete. Nil: every artifact is assumed to be available.
+	Probe func(ctx context.Context, addrs []string, artifact starling.Digest) (bool, error)
 	// Drop deletes blobs from the region's caches, as blobcache.Region.Drop does. Nil: they stay until they are evicted.
 	Drop func(ctx context.Context, ds []starling.Digest, idle time.Duration) error
 	// ResetFile is the path of this server's starling.ResetFile. Empty: there is no reset here.
@@ -137,6 +140,9 @@ type Config struct {
 	NotifyLocal bool
 	// ClientCert is presented to receivers of notifications and audit streams that request one.
 	ClientCert outbound.ClientCert
+
+	// Backup describes the object store. Zero: there is none.
+	Backup backup.Config
 
 	HostJoins fleet.HostJoins
 	// Enrolment lets machines without a certificate in. Nil: nobody enrols here.

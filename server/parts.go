@@ -8,8 +8,10 @@ import (
 	"github.com/starlingdeploy/starling/server/access"
 	"github.com/starlingdeploy/starling/server/appio"
 	"github.com/starlingdeploy/starling/server/artifacts"
+	"github.com/starlingdeploy/starling/server/backup"
 	"github.com/starlingdeploy/starling/server/caches"
 	"github.com/starlingdeploy/starling/server/canary"
+	"github.com/starlingdeploy/starling/server/copies"
 	"github.com/starlingdeploy/starling/server/deploy"
 	"github.com/starlingdeploy/starling/server/fleet"
 	"github.com/starlingdeploy/starling/server/httpapi"
@@ -37,13 +39,21 @@ func (s *Server) wireParts() {
 		Committed: s.metrics.committed, Logger: cfg.Logger, Now: cfg.Now, Rand: cfg.Rand,
 	})
 	s.Replica, s.Caches, s.Canary, s.Sinks = r, caches.New(r), canary.New(r), sinks.New(r)
-	s.Artifacts = artifacts.New(r, artifacts.Config{Blobs: cfg.Blobs, Sign: cfg.Sign, VerifyAttestation: cfg.VerifyAttestation, Drop: cfg.Drop})
+	blobs := artifacts.Config{Blobs: cfg.Blobs, Sign: cfg.Sign, VerifyAttestation: cfg.VerifyAttestation, Drop: cfg.Drop}
+	if cfg.Backup.Bucket != nil {
+		blobs.StoredManifest = cfg.Backup.NewReader().Manifest
+	}
+	s.Artifacts = artifacts.New(r, blobs)
+	s.Backup = backup.New(r, cfg.Backup, s.Artifacts.ReadCached)
 	s.Access = access.New(r, access.Config{ResetFile: cfg.ResetFile, Session: cfg.Session})
 	s.Secrets = secrets.New(r, secrets.Config{Codec: cfg.Confidant, Statuses: func(ctx context.Context, app string) (*starling.AppStatusList, error) {
 		return s.Status.AppStatuses(ctx, app)
 	}})
 	s.Operator = operator.New(r, operator.Config{Removals: cfg.Removals, Stop: cfg.Stop})
-	s.Deploy = deploy.New(r, deploy.Config{Canary: s.Canary, Secrets: s.Secrets, Artifacts: s.Artifacts, VerifyAttestation: cfg.VerifyAttestation})
+	s.Copies = copies.New(r, copies.Config{Probe: cfg.Probe, Left: cfg.Left, Machine: func(ctx context.Context, name string) (starling.Node, error) {
+		return s.Fleet.MachineNode(ctx, name)
+	}})
+	s.Deploy = deploy.New(r, deploy.Config{Copies: s.Copies, Canary: s.Canary, Secrets: s.Secrets, Artifacts: s.Artifacts, VerifyAttestation: cfg.VerifyAttestation})
 	s.Pushes = pushes.New(r, pushes.Config{Deploy: s.Deploy})
 	s.Jobs = jobs.New(r, jobs.Config{Secrets: s.Secrets, Pushes: s.Pushes, Artifacts: s.Artifacts, Blobs: cfg.Blobs})
 	s.Fleet = fleet.New(r, fleet.Config{
@@ -53,19 +63,19 @@ func (s *Server) wireParts() {
 		Enrolled: s.metrics.enrolled, Renewed: s.metrics.renewed,
 	})
 	s.AppIO = appio.New(r, appio.Config{DialApp: cfg.DialApp, Machine: s.Fleet.MachineNode, Secrets: s.Secrets.Values})
-	s.Status = status.New(r, status.Config{Fleet: s.Fleet, Deploy: s.Deploy, Artifacts: s.Artifacts, Account: cfg.Account, Left: cfg.Left, SignedBy: cfg.SignedBy, TotalsFile: cfg.TotalsFile})
+	s.Status = status.New(r, status.Config{Backup: s.Backup, CopyWarnings: s.Copies.Warnings, Fleet: s.Fleet, Deploy: s.Deploy, Artifacts: s.Artifacts, Account: cfg.Account, Left: cfg.Left, SignedBy: cfg.SignedBy, TotalsFile: cfg.TotalsFile})
 	s.Regions = regions.New(r, regions.Config{Secrets: s.Secrets, Status: s.Status, Artifacts: s.Artifacts, Blobs: cfg.Blobs, Introductions: cfg.HostJoins.Privileged})
 }
 
 func (s *Server) routeTable() []rpcapi.Handler {
 	return slices.Concat(
-		s.Access.Routes(), s.AppIO.Routes(), s.Artifacts.Routes(), s.Caches.Routes(), s.Deploy.Routes(), s.Fleet.Routes(),
+		s.Access.Routes(), s.AppIO.Routes(), s.Artifacts.Routes(), s.Caches.Routes(), s.Copies.Routes(), s.Deploy.Routes(), s.Fleet.Routes(),
 		s.Jobs.Routes(), s.Operator.Routes(), s.Pushes.Routes(), s.Regions.Routes(), s.Secrets.Routes(), s.Status.Routes(),
 	)
 }
 
 func (s *Server) leaderLoops() []replica.Loop {
-	return []replica.Loop{s.Artifacts.Lead, s.Canary.Lead, s.Deploy.Lead, s.Fleet.Lead, s.Jobs.Lead, s.Regions.Lead, s.Secrets.Lead, s.Sinks.Lead, s.trace}
+	return []replica.Loop{s.Artifacts.Lead, s.Backup.Lead, s.Canary.Lead, s.Deploy.Lead, s.Fleet.Lead, s.Jobs.Lead, s.Regions.Lead, s.Secrets.Lead, s.Sinks.Lead, s.trace}
 }
 
 // Services returns the services behind the HTTP API.

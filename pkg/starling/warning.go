@@ -7,9 +7,11 @@ type WarningKind string
 const (
 	WarningExpiry             WarningKind = "expiry"              // a certificate or token expires soon, or has expired
 	WarningCacheFull          WarningKind = "cache_full"          // a cache is full or nearly full
+	WarningFewCopies          WarningKind = "few_copies"          // the caches have too few copies of a running release
 	WarningMachineAbsent      WarningKind = "machine_absent"      // expected machines do not respond
 	WarningMemberAbsent       WarningKind = "member_absent"       // an expected server, cache or worker does not respond
 	WarningMachineUnreachable WarningKind = "machine_unreachable" // machines reach the servers, but their peers cannot reach them
+	WarningObjectStore        WarningKind = "object_store"        // artifacts or snapshots do not reach the object store
 	WarningVersions           WarningKind = "versions"            // agents of one region run different versions
 	WarningNameConflict       WarningKind = "name_conflict"       // an app has replaced one that another region created with its name
 	WarningAudit              WarningKind = "audit"               // a stream, a copy or the chain of the audit trail is held up

@@ -8,6 +8,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/artifacts"
+	"github.com/starlingdeploy/starling/server/backup"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/replica"
 	"github.com/starlingdeploy/starling/server/rpcapi"
@@ -19,10 +20,13 @@ type Config struct {
 	Deploy    Deploy
 	Account   func(ctx context.Context, addr string, artifact starling.Digest) ([]byte, error)
 	Artifacts *artifacts.Store
+	Backup    *backup.Service
 	Left      func(member string) bool
 	SignedBy  func(envelope []byte, artifact starling.Digest) (*starling.Signature, error)
 
 	TotalsFile string
+
+	CopyWarnings func() []starling.Warning
 }
 
 // Fleet is what this package uses of fleet.Service.
@@ -37,6 +41,7 @@ type Fleet interface {
 // Deploy is what this package uses of deploy.Service.
 type Deploy interface {
 	ReadinessOf(ctx context.Context, regions []string, q *rpc.ReadinessRequest) map[string]rpc.Readiness
+	ReleaseCopies(ctx context.Context, v raftfsm.View, app *starling.App) map[starling.Generation]*starling.Copies
 	RunningRegions(v raftfsm.View, app string) []string
 }
 
