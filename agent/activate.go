@@ -42,6 +42,8 @@ type activation struct {
 // stays or comes back. life outlives ctx, which a newer goal ends.
 func (o *operator) changeOver(life, ctx, rollbackDue context.Context, goal *starling.Goal, was standing) outcome {
 	a := &activation{operator: o, driver: o.driverOf(&goal.Deploy), was: was, inUse: was.svc != nil && was.goal.Artifact == goal.Artifact}
+	// The new instance keeps its spec, whose callbacks refer to a. Through a.was, each release would keep all earlier ones.
+	defer func() { a.was = standing{} }()
 	if err := a.prepare(ctx, goal); err != nil || ctx.Err() != nil { // nothing was touched
 		return outcome{now: was, err: errors.Join(err, ctx.Err()), broken: ctx.Err() != nil, moved: a.moved}
 	}
