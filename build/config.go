@@ -93,6 +93,7 @@ type Config struct {
 	Verify func(envelope []byte, want starling.Digest) (m *starling.Manifest, payload []byte, err error)
 
 	Looks LookLeader // nil: this worker answers no questions about repositories
+	Disk  DiskLeader // nil: the disk is not reported, and files of deleted apps stay until they expire
 
 	// SignCache wraps the index of a build cache in a signed envelope; OpenCache checks one and returns the index. Nil, or
 	// without Artifacts: every worker has caches of its own only.

@@ -8,6 +8,7 @@
 //	gitconfig         what git reads instead of the user's and the system's settings
 //	gitconfig-remote  the same beside those settings, where git talks to other hosts
 //	mirrors/<hash>    one bare repository per URL; in its lfs what git-lfs has fetched
+//	mirror-users      which apps have used which mirror
 //	cache/<app>       tool caches that survive from one build of an app to its next
 //	saved/<app>       what of them the region's caches hold
 //	work/job-*        one directory per build: src, tmp, home; gone when the build ends
@@ -28,9 +29,10 @@
 //     regions while it is under way.
 //   - savecache.go, restorecache.go, cachestate.go: tool caches that all workers share (package buildcache).
 //   - log.go: the log. janitor.go: old mirrors and caches.
+//   - diskreport.go, deletedapps.go, mirrorusers.go: reporting a full disk, and removing the files of deleted apps.
 //
 // Long-lived goroutines, which Run waits for: one for each slot, one for hooks, one for looks, one that saves
-// tool caches, and the janitor; with each build and hook one for its heartbeats and one for its log.
+// tool caches, one for disk reports, and the janitor; with each build and hook one for its heartbeats and one for its log.
 //
 // # Sandbox
 //

@@ -41,6 +41,9 @@ func (w *Worker) clean(ctx context.Context) error {
 		}
 		for _, e := range entries {
 			info, err := e.Info()
+			if errors.Is(err, os.ErrNotExist) { // its app was deleted meanwhile
+				continue
+			}
 			if err != nil {
 				return err
 			}
@@ -61,8 +64,11 @@ func (w *Worker) clean(ctx context.Context) error {
 			continue
 		}
 		err := removeTree(k.path)
-		if filepath.Base(filepath.Dir(k.path)) == "cache" {
+		switch filepath.Base(filepath.Dir(k.path)) {
+		case "cache":
 			err = errors.Join(err, w.states.forget(k.name))
+		case "mirrors":
+			err = errors.Join(err, w.mirrors.forgetUsers(k.name))
 		}
 		unlock()
 		if err != nil {

@@ -221,7 +221,7 @@ func (w *Worker) buildCommit(ctx context.Context, job rpc.Job, ws workspace, gua
 
 // checkout brings the job's commit into the workspace.
 func (w *Worker) checkout(ctx context.Context, job *rpc.Job, ws workspace, out *buildLog) (commit, error) {
-	c := checkout{mirrors: w.mirrors, ws: ws, visible: ws.objects(), out: out}
+	c := checkout{mirrors: w.mirrors.forApp(job.App.Name), ws: ws, visible: ws.objects(), out: out}
 	c.repo, c.id, c.ref = job.App.Source.Git, job.SHA, job.Ref
 	c.noLFS, c.noSubmodules = skipsOf(w.envWith(job.App.Build.Env))
 	if w.box.sandboxed() {

@@ -90,9 +90,9 @@ func (w *Worker) look(ctx context.Context, q *rpc.Look) (found starling.Reposito
 	ctx, cancel := context.WithTimeoutCause(ctx, queryTimeout, fmt.Errorf("git took longer than %s", queryTimeout))
 	defer cancel()
 	if len(q.SHAs) == 0 {
-		return w.mirrors.browse(ctx, q.Git, q.Ref)
+		return w.mirrors.forApp(q.App).browse(ctx, q.Git, q.Ref)
 	}
-	found.Commits, err = w.mirrors.subjects(ctx, q.Git, q.SHAs)
+	found.Commits, err = w.mirrors.forApp(q.App).subjects(ctx, q.Git, q.SHAs)
 	return found, err
 }
 

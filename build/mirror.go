@@ -2,7 +2,6 @@ package build
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -30,6 +30,7 @@ type mirrors struct {
 	dir   string
 	git   *git
 	locks *locks
+	app   string // see forApp
 	// patience is how long a commit that the far side does not have is waited for.
 	patience time.Duration
 }
@@ -40,8 +41,7 @@ func newMirrors(dir string, g *git) *mirrors {
 
 // mirrorName tells apart URLs and, by the length of an object's id, git's two object formats.
 func mirrorName(repo, id string) string {
-	sum := sha256.Sum256([]byte(repo))
-	return fmt.Sprintf("%x-%s", sum[:16], objectFormat(id))
+	return rpc.RepositoryKey(repo) + "-" + objectFormat(id)
 }
 
 func objectFormat(id string) string {
@@ -60,6 +60,9 @@ func (m *mirrors) use(ctx context.Context, repo, id string, f func(mirror string
 		return err
 	}
 	defer unlock()
+	if err := m.recordUser(name); err != nil {
+		return err
+	}
 	path := filepath.Join(m.dir, name)
 	for attempt := 0; ; attempt++ {
 		err := m.open(ctx, path, id)

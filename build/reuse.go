@@ -17,7 +17,7 @@ func (w *Worker) reuse(ctx context.Context, job *rpc.Job, out *buildLog) (*packe
 	if len(job.Built) == 0 {
 		return nil, nil
 	}
-	sha, earlier, err := w.mirrors.findBuilt(ctx, job, out)
+	sha, earlier, err := w.mirrors.forApp(job.App.Name).findBuilt(ctx, job, out)
 	if err != nil {
 		w.log.Debug("cannot compare the commit with earlier builds", "app", job.App.Name, "err", err)
 	}

@@ -55,7 +55,7 @@ func New(ctx context.Context, cfg Config) (*Worker, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	for _, d := range []string{"mirrors", "cache", "saved", "work", imagesDir} {
+	for _, d := range []string{"mirrors", "cache", "saved", "work", imagesDir, mirrorUsersDir} {
 		if err := os.MkdirAll(filepath.Join(cfg.DataDir, d), 0o700); err != nil {
 			return nil, fmt.Errorf("build: data directory: %w", err)
 		}
@@ -128,6 +128,9 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	}
 	if w.cfg.runsHooks() {
 		g.Go(func() error { w.hooks(ctx); return nil })
+	}
+	if w.cfg.Disk != nil {
+		g.Go(func() error { w.reportDisks(ctx); return nil })
 	}
 	if w.cfg.Looks != nil {
 		g.Go(func() error { w.looks(ctx); return nil })

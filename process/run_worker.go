@@ -41,6 +41,9 @@ func (p *Process) runWorker(ctx context.Context, g *errgroup.Group) error {
 			if !build.DiskFull(err) {
 				return err
 			}
+			if err := build.ReportCannotStart(ctx, p.Servers); err != nil {
+				p.log.Debug("cannot report the worker's full disk", "error", err)
+			}
 		}
 		return nil
 	})

@@ -106,6 +106,11 @@ func (s *story) event(e *client.ServerEvent) []string {
 // progress tells of machines that failed, and now and then how far the phase is.
 func (s *story) progress(p *starling.DeploymentProgress) []string {
 	out := s.failures(p.At, p.Machines.Samples)
+	if p.Obstacle == "" {
+		delete(s.told, "obstacle")
+	} else {
+		out = append(out, s.once("obstacle", p.At, "waiting", oneLine(p.Obstacle))...)
+	}
 	for _, a := range p.Ailments {
 		for _, f := range a.Samples {
 			if machine := f.Region + "/" + f.Node; !p.Phase.Terminal() {

@@ -11,6 +11,7 @@ import (
 type Look struct {
 	ID   string   `json:"id"`
 	Git  string   `json:"git"`
+	App  string   `json:"app,omitempty"`  // whose source Git is
 	Ref  string   `json:"ref,omitempty"`  // empty: the default branch
 	SHAs []string `json:"shas,omitempty"` // starling.MaxAskedCommits at most
 }

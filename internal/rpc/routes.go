@@ -59,6 +59,8 @@ var (
 	RouteFail = Route[FailRequest, None]{Pattern: "POST /rpc/v1/jobs/{id}/fail", Role: starling.RoleWorker, Leader: true}
 	// RouteBuildCache reports that an app's build cache has been saved to the region's caches.
 	RouteBuildCache = Route[BuildCache, None]{Pattern: "POST /rpc/v1/jobs/{id}/cache", Role: starling.RoleWorker, Leader: true}
+	// RouteWorkerDisk reports whether a worker's disk is full, and asks which of its apps were deleted.
+	RouteWorkerDisk = Route[WorkerDisk, WorkerDiskResponse]{Pattern: "POST /rpc/v1/workers/disk", Role: starling.RoleWorker, Leader: true}
 	// RouteHookLease is a long poll for a hook to run.
 	RouteHookLease = Route[HookLeaseRequest, HookLeaseResponse]{Pattern: "POST /rpc/v1/hooks/lease", Role: starling.RoleWorker, Leader: true}
 	// RouteLookLease is a long poll for a repository query: servers have neither git nor its credentials. Query: wait.

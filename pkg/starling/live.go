@@ -32,6 +32,8 @@ type DeploymentProgress struct {
 	// Ailments are where the app is not well though its deployment went well. When that begins after a
 	// deployment's end, its progress is told again, and once more when all is well.
 	Ailments []Ailment `json:"ailments,omitempty"`
+	// Obstacle names the workers whose full disks delay its build or a hook.
+	Obstacle string `json:"obstacle,omitempty"`
 	// Regions are in the events of a watcher who asks for one deployment, sorted by name.
 	Regions []RegionProgress `json:"regions,omitempty"`
 	At      time.Time        `json:"at"` // by the leader's clock

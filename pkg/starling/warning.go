@@ -9,6 +9,7 @@ const (
 	WarningCacheFull          WarningKind = "cache_full"          // a cache is full or nearly full
 	WarningMachineAbsent      WarningKind = "machine_absent"      // expected machines do not respond
 	WarningMemberAbsent       WarningKind = "member_absent"       // an expected server, cache or worker does not respond
+	WarningWorkerFull         WarningKind = "worker_full"         // a worker takes no builds or hooks because its disk is full
 	WarningMachineUnreachable WarningKind = "machine_unreachable" // machines reach the servers, but their peers cannot reach them
 	WarningVersions           WarningKind = "versions"            // agents of one region run different versions
 	WarningNameConflict       WarningKind = "name_conflict"       // an app has replaced one that another region created with its name

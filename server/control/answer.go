@@ -111,11 +111,15 @@ func (c *Deciding) whyQueued() []string {
 		ahead = append(ahead, fmt.Sprintf("%s of app %s (%s)", o.ID, o.App, before(o, c.Dep)))
 	}
 	var out []string
+	full := c.fullBuilders()
+	if len(full) > 0 {
+		out = append(out, capital(Named(full, ""))+": free up space there, or add a worker.")
+	}
 	if c.Obs.Workers == 0 {
 		out = append(out, fmt.Sprintf("It cannot be built: region %s has no live worker (an agent with the worker role, `--worker`).", c.Dep.Home))
 	} else if p := c.Dep.Spec.Deploy.Provenance; p.NamesSigners() {
 		out = append(out, fmt.Sprintf("Only the app's signers may build it, and none has a free slot in region %s: %s.", c.Dep.Home, Named(p.Signers, "")))
-	} else {
+	} else if len(full) < c.Obs.Workers {
 		var busy []string
 		for _, o := range c.View.Active() {
 			if o.Phase == starling.PhaseBuilding {

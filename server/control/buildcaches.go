@@ -2,6 +2,7 @@ package control
 
 import (
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 type BuildCacheBoard struct {
 	mu     sync.Mutex
 	newest map[string]savedCache // by app
+	pruned time.Time
 }
 
 type savedCache struct {
@@ -38,7 +40,7 @@ func (r *LeaderState) SavedCache(v raftfsm.View, worker string, c rpc.BuildCache
 		}
 	}
 	switch {
-	case !ok || c.Index.IsZero():
+	case !ok || c.Index.IsZero() || deletedSince(v, d.App, d.CreatedAt):
 		return fmt.Errorf("saved cache of deployment %.80q: %w", c.Deployment, starling.ErrNotFound)
 	case d.App != c.App || d.Home != r.Conf.Region || c.Lease == 0 || lease != c.Lease || d.Artifact.IsZero() || !holds(d, worker):
 		return fmt.Errorf("%s has not built %.80s for deployment %s under lease %d: %w", worker, c.App, d.ID, c.Lease, starling.ErrForbidden)
@@ -64,4 +66,19 @@ func (r *LeaderState) CacheFor(app *starling.App) rpc.BuildCache {
 		return rpc.BuildCache{}
 	}
 	return c.BuildCache
+}
+
+// dropDeleted forgets the caches of deleted apps, once a second at most.
+func (b *BuildCacheBoard) dropDeleted(v raftfsm.View, now time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if now.Sub(b.pruned) >= time.Second {
+		b.pruned = now
+		maps.DeleteFunc(b.newest, func(app string, c savedCache) bool { return deletedSince(v, app, c.submitted) })
+	}
+}
+
+func deletedSince(v raftfsm.View, name string, at time.Time) bool {
+	app, ok := v.App(name)
+	return !ok || !at.After(app.DeletedAt)
 }

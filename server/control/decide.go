@@ -39,6 +39,8 @@ type Observations struct {
 	stalls    []stall        // of this leader
 	dirs      *Directories   // which regions are reachable; nil: none
 	conflicts *ConflictBoard // nil: none
+
+	fullWorkers []starling.Warning // of this region
 }
 
 // Decider turns committed state and observations into decisions. It reads no clock

@@ -81,6 +81,7 @@ type LeaderState struct {
 
 	certificates certificateBoard
 	upgrades     upgradeBoard
+	workerDisks  workerDisks
 
 	mu      sync.Mutex
 	members []starling.Node // sorted by name
@@ -163,6 +164,7 @@ func (r *LeaderState) Decide(v raftfsm.View, now time.Time) []Decision {
 	r.Cells.look(v, goals, now)
 	r.Caches.keepGoals(goals, v.Placed)
 	r.marks.keepGoals(goals)
+	r.BuildCaches.dropDeleted(v, now)
 	r.WantList.Update(v, r.Dirs, r.Conf.Region, min(r.Conf.Replicas, r.Caches.count()))
 	out := append(r.regional(v, now), r.Election.decisions(v)...)
 	out = append(out, r.keeper.decide(v, now)...)
@@ -203,6 +205,8 @@ func (r *LeaderState) observe(v raftfsm.View, now time.Time) Observations {
 		dirs:      r.Dirs,
 		conflicts: r.Conflicts,
 		stalls:    r.Stalls.all(),
+
+		fullWorkers: r.WorkerWarnings(now),
 	}
 }
 

@@ -76,6 +76,7 @@ func (r *LeaderState) lookAtProgress(v raftfsm.View, now time.Time) {
 		ill[a.Deployment] = append(ill[a.Deployment], a)
 	}
 	estimates := 0
+	disks := &Observations{Now: now, dirs: r.Dirs, fullWorkers: r.WorkerWarnings(now)}
 	for _, d := range v.Active() {
 		active[d.ID] = true
 		p := r.progressOf(v, d, now)
@@ -85,7 +86,7 @@ func (r *LeaderState) lookAtProgress(v raftfsm.View, now time.Time) {
 			estimates++
 		}
 		p.EndsAt = endsAt(&p, b.Stages[d.ID])
-		p.Ailments = ill[d.ID]
+		p.Ailments, p.Obstacle = ill[d.ID], (&Deciding{Dep: d, Obs: disks}).obstacle()
 		b.take(p)
 	}
 	for id, ailments := range ill {

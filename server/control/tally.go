@@ -188,6 +188,9 @@ func (c *Deciding) missing() []string {
 		if c.Dep.Artifact.IsZero() && c.Obs.Workers == 0 {
 			return []string{"no worker was available to build it"}
 		}
+		if full := c.fullBuilders(); len(full) > 0 {
+			return []string{"no worker could take it: " + Named(full, "")}
+		}
 		if c.Dep.Spec.Deploy.Provenance.NamesSigners() {
 			return []string{"no worker of deploy.provenance.signers had a free slot"}
 		}

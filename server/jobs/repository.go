@@ -74,7 +74,7 @@ func (s *Service) queryRepository(ctx context.Context, t *replica.Term, app *sta
 	if err != nil {
 		return nil, err
 	}
-	q.ID, q.Git = rand.Text(), url
+	q.ID, q.Git, q.App = rand.Text(), url, app.Name
 	r, err := stateOf(t).queries.ask(ctx, &repositoryQuery{Look: q, app: app, result: make(chan rpc.LookResult, 1)})
 	if err != nil {
 		return nil, err

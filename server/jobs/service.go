@@ -52,6 +52,7 @@ func (s *Service) Routes() []rpcapi.Handler {
 		rpcapi.HandleNoContent(rpc.RouteComplete, s.serveComplete),
 		rpcapi.HandleNoContent(rpc.RouteFail, s.serveFail),
 		rpcapi.HandleNoContent(rpc.RouteBuildCache, s.serveBuildCache),
+		rpcapi.Handle(rpc.RouteWorkerDisk, s.serveWorkerDisk),
 		rpcapi.Handle(rpc.RouteHookLease, s.serveHookLease),
 		rpcapi.Handle(rpc.RouteLookLease, s.serveLookLease),
 		rpcapi.HandleNoContent(rpc.RouteLookEnd, s.serveLookEnd),

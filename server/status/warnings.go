@@ -41,7 +41,7 @@ func (s *Service) reportedWarnings() []starling.Warning {
 	if t == nil {
 		return nil
 	}
-	return slices.Concat(t.State.Caches.Warnings(), t.State.Cells.Warnings(t.Now()), t.State.Cells.UnreachableWarnings(t.Now()))
+	return slices.Concat(t.State.Caches.Warnings(), t.State.Cells.Warnings(t.Now()), t.State.Cells.UnreachableWarnings(t.Now()), t.State.WorkerWarnings(t.Now()))
 }
 
 // memberWarnings warns about servers, caches and workers that gossip reports as failed.

@@ -1,0 +1,39 @@
+package rpc
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"time"
+)
+
+// Bounds of workers' disk reports.
+const (
+	WorkerDiskEvery    = 5 * time.Second
+	MaxWorkerDiskNames = 1024 // in each list of one report
+)
+
+// WorkerDisk is a worker's report on its data directory. Workers send it even while they ask for no jobs.
+type WorkerDisk struct {
+	Full         string   `json:"full,omitempty"`         // how much space is missing; empty: there is enough
+	Apps         []string `json:"apps,omitempty"`         // for which the worker keeps files
+	Repositories []string `json:"repositories,omitempty"` // whose apps the worker wants to know, see RepositoryKey
+}
+
+// WorkerDiskResponse tells a worker which of its files are still needed.
+type WorkerDiskResponse struct {
+	Deleted   []string             `json:"deleted,omitempty"`   // reported apps that do not exist
+	Recreated map[string]time.Time `json:"recreated,omitempty"` // when an earlier app of a reported name was deleted
+	Sources   map[string][]string  `json:"sources,omitempty"`   // by reported repository, the apps whose source it is
+}
+
+// RepositoryKey identifies a repository's URL without revealing its credentials.
+func RepositoryKey(url string) string {
+	sum := sha256.Sum256([]byte(url))
+	return hex.EncodeToString(sum[:16])
+}
+
+// ReportWorkerDisk sends a report to the leader. ErrNotFound: the leader runs an earlier release.
+func (c *Client) ReportWorkerDisk(ctx context.Context, report WorkerDisk) (WorkerDiskResponse, error) {
+	return RouteWorkerDisk.Call(ctx, c, report)
+}

@@ -1,0 +1,51 @@
+package jobs
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/rpcapi"
+)
+
+// serveWorkerDisk records whether a worker's disk is full, and tells it which of its apps were deleted. An unknown app
+// counts as deleted, because a worker may have been off for longer than tombstones are kept.
+func (s *Service) serveWorkerDisk(_ context.Context, c *rpcapi.Caller, report rpc.WorkerDisk) (rpc.WorkerDiskResponse, error) {
+	if n := max(len(report.Apps), len(report.Repositories)); n > rpc.MaxWorkerDiskNames {
+		return rpc.WorkerDiskResponse{}, starling.Invalidf("report", "%d names exceed the limit of %d", n, rpc.MaxWorkerDiskNames)
+	}
+	c.Term.State.RecordWorkerDisk(c.Name, report.Full, c.Term.Now())
+	v := s.replica.View()
+	res := rpc.WorkerDiskResponse{Recreated: map[string]time.Time{}, Sources: s.appsBySource(v, report.Repositories)}
+	for _, name := range report.Apps {
+		if app, ok := v.App(name); !ok {
+			res.Deleted = append(res.Deleted, name)
+		} else if !app.DeletedAt.IsZero() {
+			res.Recreated[name] = app.DeletedAt
+		}
+	}
+	return res, nil
+}
+
+// appsBySource returns the apps homed here that are built from each of the repositories.
+func (s *Service) appsBySource(v raftfsm.View, repositories []string) map[string][]string {
+	if len(repositories) == 0 {
+		return nil
+	}
+	out := map[string][]string{}
+	for _, app := range v.Apps() {
+		if app.Home != s.replica.Region || app.Source.Git == "" {
+			continue
+		}
+		url, err := s.cfg.Secrets.SourceURL(app)
+		if err != nil {
+			s.replica.Logger.Warn("cannot tell a worker which git mirror an app uses", "app", app.Name, "err", err)
+		} else if key := rpc.RepositoryKey(url); slices.Contains(repositories, key) {
+			out[key] = append(out[key], app.Name)
+		}
+	}
+	return out
+}
