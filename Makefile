@@ -164,6 +164,13 @@ chaos: tools build
 chaos-short: tools build
 	bin/starling-bench chaos --seed $(SEED) --duration 60s --json
 
+# Growth over 5,000 deployments: docs/performance.md. It needs root. The short run checks only the outcomes.
+.PHONY: growth growth-short
+growth: tools build
+	bin/starling-bench soak
+growth-short: tools build
+	bin/starling-bench run bench/scenarios/soak.hcl
+
 # Replication over emulated long links: docs/performance.md. It needs root. The short run fails on wrong results, not on timing.
 .PHONY: wan wan-short
 wan: build

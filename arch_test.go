@@ -96,6 +96,7 @@ var floors = map[string]int{
 	"bench/plane":   4,
 	"bench/day":     4,
 	"bench/chaos":   4,
+	"bench/soak":    4,
 	"bench":         5,
 
 	"bench/switching": 5, // for tests only

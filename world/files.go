@@ -164,7 +164,11 @@ func (w *World) configFor(p *Proc, gossipKey string, size Size) []byte {
 		if size.CellMax > 0 || size.CellQuiet != "" {
 			cells = fmt.Sprintf("  cells {\n    max = %d\n    quiet = %q\n  }\n", size.CellMax, size.CellQuiet)
 		}
-		line("server {\n  enabled = true\n  bootstrap_expect = %d\n%s%s  autopilot {\n    server_stabilization_time = \"1s\"\n  }\n}", size.Servers, takeover, cells)
+		history := ""
+		if size.HistoryKeep > 0 {
+			history = fmt.Sprintf("  history {\n    keep = %d\n  }\n", size.HistoryKeep)
+		}
+		line("server {\n  enabled = true\n  bootstrap_expect = %d\n%s%s%s  autopilot {\n    server_stabilization_time = \"1s\"\n  }\n}", size.Servers, takeover, cells, history)
 		if size.Together {
 			line("cache {\n  enabled = true\n  max_bytes = \"20GiB\"\n}")
 		}

@@ -1,0 +1,202 @@
+package soak
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"crypto/sha3"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/world"
+)
+
+type action string
+
+const (
+	release  action = "release"
+	failure  action = "failure" // of the build, or of a hook after the switch
+	rollback action = "rollback"
+	deletion action = "deletion"
+)
+
+const (
+	cycleRounds  = 25 // after which the actions repeat, so that every thousand has the same ones
+	contentBytes = 64 << 10
+)
+
+// app deploys one app, and knows what the machines must have.
+type app struct {
+	index    int
+	api      *client.Client
+	root     string
+	machines []*world.Proc
+
+	deletions         int
+	current, previous string // seeds of the releases' content; empty: none
+	last              action
+	took              time.Duration
+}
+
+func (a *app) built() bool { return a.index%10 == 0 }
+func (a *app) runs() bool  { return a.index%5 == 1 }
+
+// name changes with every second deletion, so that names are both reused and abandoned.
+func (a *app) name() string { return fmt.Sprintf("app%d-%d", a.index, a.deletions/2) }
+func (a *app) dir() string {
+	return filepath.Join(a.root, fmt.Sprintf("source%d-%d", a.index, a.deletions))
+}
+
+// actionAt never deletes apps with an odd index, because a deletion frees whatever an app has accumulated.
+func (a *app) actionAt(round int) action {
+	switch step := (round + 7*a.index) % cycleRounds; {
+	case a.previous == "":
+		return release
+	case step == 3 || step == 15:
+		return failure
+	case step == 6 || step == 19:
+		return rollback
+	case step == 8 && a.index%2 == 0:
+		return deletion
+	}
+	return release
+}
+
+func content(seed string) []byte { return sha3.SumSHAKE128([]byte(seed), contentBytes) }
+
+// step makes one deployment and checks its outcome.
+func (a *app) step(ctx context.Context, act action) error {
+	d, err := a.submit(ctx, act)
+	if err == nil {
+		d, err = a.api.Wait(ctx, d.ID, pollEvery, nil)
+	}
+	if err == nil {
+		err = a.check(ctx, act, d)
+	}
+	if err != nil {
+		return fmt.Errorf("%s of %s: %w", act, a.name(), err)
+	}
+	if a.last, a.took = act, d.EndedAt.Sub(d.CreatedAt); act == deletion {
+		err = os.RemoveAll(a.dir())
+		a.deletions++
+	}
+	return err
+}
+
+func (a *app) check(ctx context.Context, act action, d *starling.Deployment) error {
+	switch {
+	case act == failure && d.Phase == starling.PhaseFailed && strings.Contains(d.Reason, "exit"), act == deletion && d.Phase == starling.PhaseSucceeded:
+		return eventually(ctx, a.checkMachines) // machines revert and remove files after the end
+	case act != failure && d.Phase == starling.PhaseSucceeded:
+		return a.checkMachines()
+	}
+	return fmt.Errorf("deployment %s %s: %s", d.ID, d.Phase, d.Reason)
+}
+
+func (a *app) checkMachines() error {
+	for _, m := range a.machines {
+		got, err := os.ReadFile(filepath.Join(dataDir(m), "machine", "apps", a.name(), "current", "content"))
+		switch {
+		case a.current == "" && errors.Is(err, fs.ErrNotExist):
+		case err != nil:
+			return err
+		case !bytes.Equal(got, content(a.current)):
+			return fmt.Errorf("%s has the wrong release", m.Name)
+		}
+	}
+	return nil
+}
+
+func (a *app) submit(ctx context.Context, act action) (*starling.Deployment, error) {
+	seed := rand.Text()
+	switch {
+	case act == rollback:
+		a.current, a.previous = a.previous, ""
+		return a.api.Rollback(ctx, a.name(), 0, seed)
+	case act == deletion:
+		a.current, a.previous = "", ""
+		return a.api.Order(ctx, a.name(), starling.OrderDelete, starling.OrderOptions{Data: true}, seed)
+	case a.current == "":
+		if err := a.create(ctx); err != nil {
+			return nil, err
+		}
+	}
+	var good []byte
+	if act == release {
+		a.current, a.previous, good = seed, a.current, []byte("yes")
+	}
+	err := errors.Join(os.WriteFile(filepath.Join(a.dir(), "content"), content(seed), 0o644), os.WriteFile(filepath.Join(a.dir(), "good"), good, 0o644))
+	if err != nil {
+		return nil, err
+	}
+	sub := starling.Submission{App: a.name(), IdempotencyKey: seed}
+	if a.built() {
+		sub.SHA, err = a.commit(ctx)
+	} else {
+		sub.Artifact, err = a.push(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return a.api.Submit(ctx, sub)
+}
+
+func (a *app) create(ctx context.Context) error {
+	spec := starling.App{Name: a.name(), Deploy: starling.DeploySpec{
+		Targets: "role == web", Deadline: starling.Duration(2 * time.Minute), Hooks: starling.Hooks{Post: []string{"test", "-s", "good"}},
+		Strategy: starling.Strategy{Waves: []string{"100%"}, MaxFailed: "0", AutoRevert: true},
+	}}
+	if a.built() {
+		spec.Source.Git = a.dir()
+		spec.Build = &starling.BuildSpec{Command: []string{"sh", "-ec", `test -s good; mkdir -p out "$XDG_CACHE_HOME"; cp content good out; cp content "$XDG_CACHE_HOME"`}, Output: "out"}
+	}
+	if a.runs() {
+		spec.Deploy.Run = []string{"sleep", "1000000"}
+		spec.Deploy.Drain = starling.Duration(10 * time.Millisecond)
+		spec.Deploy.Health = &starling.Health{Exec: []string{"true"}, Interval: starling.Duration(300 * time.Millisecond), HealthyAfter: starling.Duration(pollEvery)}
+	}
+	spec.SetDefaults()
+	_, err := a.api.ApplyApp(ctx, spec, nil)
+	return errors.Join(err, os.Mkdir(a.dir(), 0o755))
+}
+
+func (a *app) commit(ctx context.Context) (string, error) {
+	cmd := exec.CommandContext(ctx, "sh", "-ec", `test -d .git || git init -q -b main; git add .
+		git -c user.name=Soak -c user.email=soak@starling.example -c maintenance.auto=false commit -qm next; git rev-parse HEAD`)
+	cmd.Dir = a.dir()
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("commit: %w: %s", err, out)
+	}
+	return strings.TrimSpace(string(out)), nil
+}
+
+func (a *app) push(ctx context.Context) (none starling.Digest, err error) {
+	root, err := os.OpenRoot(a.dir())
+	if err != nil {
+		return none, err
+	}
+	defer root.Close()
+	m, err := artifact.Pack(ctx, root, func(p artifact.Piece) error { return a.api.PutChunk(ctx, p.Digest, p.Data) })
+	if err != nil {
+		return none, err
+	}
+	encoded, err := m.Encode()
+	if err != nil {
+		return none, err
+	}
+	record, err := a.api.RegisterArtifact(ctx, a.name(), encoded)
+	if err != nil {
+		return none, err
+	}
+	return record.Digest, nil
+}

@@ -1,0 +1,112 @@
+package soak
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/world"
+)
+
+const (
+	windows   = 5   // equal parts of a run; the first is the warm-up
+	maxGrowth = 1.1 // of the last window over the second
+	tickMS    = 10  // unit of CPU times in /proc
+)
+
+type series struct {
+	Means [windows]float64 `json:"means"`
+	Ratio float64          `json:"ratio"`
+}
+
+type result struct {
+	Checked map[action]int     `json:"checked"`
+	Series  map[string]*series `json:"series"`
+
+	windowRounds int
+	cpuMS        float64 // used up to the last round
+}
+
+func newResult(rounds int) *result {
+	return &result{Checked: map[action]int{}, Series: map[string]*series{}, windowRounds: rounds / windows}
+}
+
+// add adds to a round's value in a series.
+func (r *result) add(name string, round int, value float64) {
+	s := r.Series[name]
+	if s == nil {
+		s = &series{}
+		r.Series[name] = s
+	}
+	if s.Means[round/r.windowRounds] += value / float64(r.windowRounds); s.Means[1] > 0 {
+		s.Ratio = s.Means[windows-1] / s.Means[1]
+	}
+}
+
+// measure records a finished round: memory and disk per process of each role, and times per deployment.
+func (r *result) measure(round int, w *world.World, apps []*app) error {
+	for _, a := range apps {
+		r.Checked[a.last]++
+		r.add("deployment_wall_ms", round, 1000*a.took.Seconds()/float64(len(apps)))
+	}
+	cpuMS := 0.
+	for _, p := range w.Procs {
+		u, err := usageOf(p)
+		if err != nil {
+			return fmt.Errorf("measure %s: %w", p.Name, err)
+		}
+		peers := float64(len(w.WithRole(p.Role)))
+		r.add(string(p.Role)+"_memory_mb", round, u.memoryMB/peers)
+		r.add(string(p.Role)+"_disk_mb", round, u.diskMB/peers)
+		cpuMS += u.cpuMS
+	}
+	r.add("deployment_cpu_ms", round, (cpuMS-r.cpuMS)/float64(len(apps)))
+	r.cpuMS = cpuMS
+	return nil
+}
+
+type usage struct {
+	memoryMB float64 // resident and anonymous: mapped files count as disk
+	diskMB   float64
+	cpuMS    float64 // including children that have exited
+}
+
+func usageOf(p *world.Proc) (usage, error) {
+	proc, err := procfs.NewProc(p.PID())
+	if err != nil {
+		return usage{}, err
+	}
+	stat, statErr := proc.Stat()
+	status, statusErr := proc.NewStatus()
+	var disk unix.Statfs_t
+	err = errors.Join(statErr, statusErr, os.NewSyscallError("statfs", unix.Statfs(dataDir(p), &disk)))
+	return usage{
+		memoryMB: float64(status.RssAnon) / 1e6,
+		diskMB:   float64(disk.Blocks-disk.Bfree) * float64(disk.Bsize) / 1e6,
+		cpuMS:    tickMS * (float64(stat.UTime+stat.STime) + float64(stat.CUTime+stat.CSTime)),
+	}, err
+}
+
+func (r *result) table() string {
+	lines := []string{"means of each fifth of the run:"}
+	for _, name := range slices.Sorted(maps.Keys(r.Series)) {
+		lines = append(lines, fmt.Sprintf("%-20s%s", name, strings.Trim(fmt.Sprintf("%9.2f", r.Series[name].Means), "[]")))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// verdict names the series that grew by more than maxGrowth.
+func (r *result) verdict() (err error) {
+	for _, name := range slices.Sorted(maps.Keys(r.Series)) {
+		if m := r.Series[name].Means; m[windows-1] > maxGrowth*m[1] {
+			err = errors.Join(err, fmt.Errorf("%s grew from %.2f to %.2f, more than %g times", name, m[1], m[windows-1], maxGrowth))
+		}
+	}
+	return err
+}
