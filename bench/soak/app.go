@@ -48,7 +48,7 @@ type app struct {
 }
 
 func (a *app) built() bool { return a.index%10 == 0 }
-func (a *app) runs() bool  { return a.index%5 == 1 }
+func (a *app) runs() bool  { return a.index == 1 || a.index == 2 }
 
 // name changes with every second deletion, so that names are both reused and abandoned.
 func (a *app) name() string { return fmt.Sprintf("app%d-%d", a.index, a.deletions/2) }
@@ -125,8 +125,8 @@ func (a *app) submit(ctx context.Context, act action) (*starling.Deployment, err
 	case act == deletion:
 		a.current, a.previous = "", ""
 		return a.api.Order(ctx, a.name(), starling.OrderDelete, starling.OrderOptions{Data: true}, seed)
-	case a.current == "":
-		if err := a.create(ctx); err != nil {
+	case a.current == "", act == failure, a.last == failure:
+		if err := a.apply(ctx, act); err != nil {
 			return nil, err
 		}
 	}
@@ -150,23 +150,26 @@ func (a *app) submit(ctx context.Context, act action) (*starling.Deployment, err
 	return a.api.Submit(ctx, sub)
 }
 
-func (a *app) create(ctx context.Context) error {
+func (a *app) apply(ctx context.Context, act action) error {
 	spec := starling.App{Name: a.name(), Deploy: starling.DeploySpec{
-		Targets: "role == web", Deadline: starling.Duration(2 * time.Minute), Hooks: starling.Hooks{Post: []string{"test", "-s", "good"}},
+		Targets: "role == web", Deadline: starling.Duration(2 * time.Minute),
 		Strategy: starling.Strategy{Waves: []string{"100%"}, MaxFailed: "0", AutoRevert: true},
 	}}
 	if a.built() {
 		spec.Source.Git = a.dir()
 		spec.Build = &starling.BuildSpec{Command: []string{"sh", "-ec", `test -s good; mkdir -p out "$XDG_CACHE_HOME"; cp content good out; cp content "$XDG_CACHE_HOME"`}, Output: "out"}
 	}
+	if act == failure { // not always, because a process costs more than the rest of a deployment
+		spec.Deploy.Hooks.Post = []string{"test", "-s", "good"}
+	}
 	if a.runs() {
 		spec.Deploy.Run = []string{"sleep", "1000000"}
 		spec.Deploy.Drain = starling.Duration(10 * time.Millisecond)
-		spec.Deploy.Health = &starling.Health{Exec: []string{"true"}, Interval: starling.Duration(300 * time.Millisecond), HealthyAfter: starling.Duration(pollEvery)}
+		spec.Deploy.Health = &starling.Health{Exec: []string{"true"}, Interval: starling.Duration(time.Second), HealthyAfter: starling.Duration(pollEvery)}
 	}
 	spec.SetDefaults()
 	_, err := a.api.ApplyApp(ctx, spec, nil)
-	return errors.Join(err, os.Mkdir(a.dir(), 0o755))
+	return errors.Join(err, os.MkdirAll(a.dir(), 0o755))
 }
 
 func (a *app) commit(ctx context.Context) (string, error) {

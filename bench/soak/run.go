@@ -20,7 +20,7 @@ import (
 
 const (
 	roundTimeout = 3 * time.Minute
-	pollEvery    = 100 * time.Millisecond
+	pollEvery    = 250 * time.Millisecond
 )
 
 // diskMiB is the size of a role's disk. The first thousand deployments fill that of the cache.

@@ -31,7 +31,7 @@ of the run exceeds 1.1 times that of the second fifth. Needs root, iproute2, git
 	s.Hosts = trial.HostsNeeded
 	p := s.Params
 	p.IntVar(&c.deployments, "deployments", 5000, "deployments in all: a multiple of five times the apps")
-	p.IntVar(&c.apps, "apps", 20, "apps: one in ten is built from git, and one in five runs a process")
+	p.IntVar(&c.apps, "apps", 20, "apps: one in ten is built from git, and two run a process")
 	p.IntVar(&c.size.Servers, "servers", 1, "servers: 1, 3 or 5")
 	p.IntVar(&c.size.Machines, "machines", 2, "machines")
 	p.IntVar(&c.history, "history", 500, "server.history.keep; 0: the default, which 5,000 deployments do not reach")
