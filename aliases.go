@@ -2467,6 +2467,7 @@ const (
 	WarningFewCopies          WarningKind = starling.WarningFewCopies          // the caches have too few copies of a running release
 	WarningMachineAbsent      WarningKind = starling.WarningMachineAbsent      // expected machines do not respond
 	WarningMemberAbsent       WarningKind = starling.WarningMemberAbsent       // an expected server, cache or worker does not respond
+	WarningWorkerFull         WarningKind = starling.WarningWorkerFull         // a worker takes no builds or hooks because its disk is full
 	WarningMachineUnreachable WarningKind = starling.WarningMachineUnreachable // machines reach the servers, but their peers cannot reach them
 	WarningVersions           WarningKind = starling.WarningVersions           // agents of one region run different versions
 	WarningNameConflict       WarningKind = starling.WarningNameConflict       // an app has replaced one that another region created with its name
