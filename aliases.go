@@ -2472,6 +2472,7 @@ const (
 	WarningFewCopies          WarningKind = starling.WarningFewCopies          // the caches have too few copies of a running release
 	WarningMachineAbsent      WarningKind = starling.WarningMachineAbsent      // expected machines do not respond
 	WarningMemberAbsent       WarningKind = starling.WarningMemberAbsent       // an expected server, cache or worker does not respond
+	WarningWorkerFull         WarningKind = starling.WarningWorkerFull         // a worker takes no builds or hooks because its disk is full
 	WarningMachineUnreachable WarningKind = starling.WarningMachineUnreachable // machines reach the servers, but their peers cannot reach them
 	WarningObjectStore        WarningKind = starling.WarningObjectStore        // artifacts or snapshots do not reach the object store
 	WarningVersions           WarningKind = starling.WarningVersions           // agents of one region run different versions

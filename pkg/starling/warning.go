@@ -10,6 +10,7 @@ const (
 	WarningFewCopies          WarningKind = "few_copies"          // the caches have too few copies of a running release
 	WarningMachineAbsent      WarningKind = "machine_absent"      // expected machines do not respond
 	WarningMemberAbsent       WarningKind = "member_absent"       // an expected server, cache or worker does not respond
+	WarningWorkerFull         WarningKind = "worker_full"         // a worker takes no builds or hooks because its disk is full
 	WarningMachineUnreachable WarningKind = "machine_unreachable" // machines reach the servers, but their peers cannot reach them
 	WarningObjectStore        WarningKind = "object_store"        // artifacts or snapshots do not reach the object store
 	WarningVersions           WarningKind = "versions"            // agents of one region run different versions
