@@ -70,6 +70,7 @@ type patch struct {
 	key   starling.Digest
 	data  []byte // nil: none is worth it
 	frame bool   // it is compressed
+	kept  time.Time
 }
 
 // NewPatcher returns a patcher that knows no patch.
@@ -195,9 +196,10 @@ func (p *Patcher) keep(n patch) patch {
 	} else {
 		p.idle.Reset(patchIdle)
 	}
+	n.kept = time.Now()
 	p.known[n.key] = p.lru.PushFront(&n)
 	p.usedBytes += len(n.data) + patchOverheadBytes
-	for p.usedBytes > maxPatchesBytes {
+	for p.usedBytes > maxPatchesBytes || n.kept.Sub(p.lru.Back().Value.(*patch).kept) > patchIdle {
 		e := p.lru.Back()
 		old := p.lru.Remove(e).(*patch)
 		delete(p.known, old.key)

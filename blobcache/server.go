@@ -25,7 +25,7 @@ const (
 	serverIdle       = 60 * time.Second // between two requests of a stream
 	transferTimeout  = 60 * time.Second // of one body, in either direction
 	bufferPatience   = 2 * time.Second  // for the buffer budget, before busy is answered
-	maxCountedBlobs  = 16_384           // artifacts whose traffic is counted one by one
+	maxCountedBlobs  = 1024             // recent artifacts whose traffic is remembered
 	maxCountedPeers  = 1_024            // pairs of region and role whose traffic is counted
 	defaultStreams   = 1_024
 	defaultBufferMiB = 96

@@ -22,6 +22,7 @@ type traffic struct {
 	mu       sync.Mutex
 	peers    map[Traffic]*Traffic      // by region and role, the counts zero in the key
 	machines map[starling.Digest]int64 // bytes sent to machines, by artifact
+	earlier  map[starling.Digest]int64 // machines when it was last full
 }
 
 func newTraffic() *traffic {
@@ -48,9 +49,15 @@ func (t *traffic) count(peer starling.Identity, q request, n int) {
 	if role != starling.RoleMachine {
 		return
 	}
-	if _, known := t.machines[q.artifact]; known || len(t.machines) < maxCountedBlobs {
-		t.machines[q.artifact] += int64(n)
+	total := t.sent(q.artifact) + int64(n)
+	if len(t.machines) >= maxCountedBlobs {
+		t.earlier, t.machines = t.machines, map[starling.Digest]int64{}
 	}
+	t.machines[q.artifact] = total
+}
+
+func (t *traffic) sent(artifact starling.Digest) int64 {
+	return cmp.Or(t.machines[artifact], t.earlier[artifact])
 }
 
 // Traffic returns what was sent since the start, sorted by region and role.
@@ -67,9 +74,9 @@ func (s *Server) Traffic() []Traffic {
 	return out
 }
 
-// OutBytes returns how many chunk bytes went to machines for an artifact since the start.
+// OutBytes returns how many chunk bytes went to machines for a recently requested artifact.
 func (s *Server) OutBytes(artifact starling.Digest) int64 {
 	s.traffic.mu.Lock()
 	defer s.traffic.mu.Unlock()
-	return s.traffic.machines[artifact]
+	return s.traffic.sent(artifact)
 }
