@@ -98,3 +98,6 @@ func (t *tx) joinTokenRevoke(p *JoinTokenRevoke) (Result, error) {
 	t.emit(starling.Event{Type: starling.EventJoinTokenRevoked, Detail: k.ID})
 	return Result{JoinToken: &k}, nil
 }
+
+// ReplacementToken returns the name of a join token whose holder may take the name of a revoked machine.
+func ReplacementToken(machine string) string { return "replaces " + machine }

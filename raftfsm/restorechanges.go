@@ -83,6 +83,8 @@ func (d *restoreDiff) apps() {
 			continue
 		case d.keptApps[a.Name]:
 			d.add(starling.RestoreKept, "app", a.Name, "it is missing from the snapshot, could be stopped by it, or has an earlier home in it")
+		case a.Stub && slices.Contains(d.backup.meta.Feed.Stubs, a.Name):
+			d.add(starling.RestoreKept, "app", a.Name, "it is only in the feed, without its labels, source and secrets: apply its file again")
 		case !exists && d.inPlace:
 			d.add(starling.RestoreReverted, "app", a.Name, "it was deleted and exists again")
 		case exists && !maps.Equal(now.Labels, a.Labels):

@@ -2,6 +2,7 @@ package raftfsm
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -62,6 +63,10 @@ func (t *tx) keepRevocations(live View) {
 			merged := *old.rec
 			merged.Uses, merged.Revoked = max(merged.Uses, k.Uses), merged.Revoked || k.Revoked
 			put(t, tableJoinTokens, old, &row[starling.JoinToken]{rec: &merged})
+		} else if name, ok := strings.CutPrefix(k.Name, ReplacementToken("")); ok {
+			if m, known := live.Machine(name); known && m.Standing == starling.StandingRevoked { // the replacement is pending
+				put(t, tableJoinTokens, nil, &row[starling.JoinToken]{rec: k})
+			}
 		}
 	}
 	for o := range scan[starling.SignOut](live.reader, tableSignOuts, byID, nil) {

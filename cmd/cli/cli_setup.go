@@ -16,7 +16,6 @@ import (
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/internal/hostaddr"
-	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/setup"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/process"
@@ -166,7 +165,7 @@ func clusterTokenCommand() *cobra.Command {
 				if !cmd.Flags().Changed("tag") {
 					n.Tags = dead.Tags
 				}
-				n.Name = rpc.ReplacementToken(replace)
+				n.Name = raftfsm.ReplacementToken(replace)
 				joinFlags = " --name " + replace + quotedFlag("zone", dead.Zone) + quotedFlag("rack", dead.Rack)
 				create = func() (setup.Token, time.Time, error) {
 					token, expires, err := setup.NewToken(cmd.Context(), c, n) // first, so that a refusal removes nothing

@@ -7,9 +7,6 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// ReplacementToken returns the name of a join token whose holder may take the name of a revoked machine.
-func ReplacementToken(machine string) string { return "replaces " + machine }
-
 // ProbeRequest asks a server to test ports at the address from which the request comes.
 type ProbeRequest struct {
 	Token string           `json:"token,omitempty"` // for RouteCheckHost

@@ -9,8 +9,8 @@ import (
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/retry"
-	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
 )
 
 const removeTimeout = 30 * time.Second
@@ -100,7 +100,7 @@ func rolesByToken(m *starling.Machine, tokens []*starling.JoinToken) []starling.
 // earlierReplacement returns the token of a replacement of a machine that was begun and not finished, or nil.
 func earlierReplacement(m *starling.Machine, tokens []*starling.JoinToken) *starling.JoinToken {
 	for _, k := range tokens {
-		if m != nil && k.Name == rpc.ReplacementToken(m.Name) && m.EnrolledAt.Before(k.CreatedAt) {
+		if m != nil && k.Name == raftfsm.ReplacementToken(m.Name) && m.EnrolledAt.Before(k.CreatedAt) {
 			return k
 		}
 	}

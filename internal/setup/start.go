@@ -209,7 +209,7 @@ func (h *Host) summarize(ctx context.Context, r *record, api *client.Client) err
 		fmt.Fprintf(&text, "\nTo use the cluster as an operator:\n\n    . %s\n    starling node status\n", h.etc(operatorFile))
 	}
 	if r.Restored {
-		text.WriteString("\nSurviving machines reconnect by themselves. Artifacts were not in the backup: deploy each app again before you add machines.\n")
+		text.WriteString("\nSurviving machines reconnect by themselves. Caches refill from them; deploy the apps again that `starling status` warns of.\n")
 	}
 	if _, err := os.Stat(h.offline(sealKeysFile(r.Region))); err == nil && !r.OwnsCA || err == nil && r.Restored {
 		fmt.Fprintf(&text, "\nMove the files in %s to the cluster's offline folder. A restore of this region needs its gossip key and seal key.\n", h.offline(""))

@@ -88,7 +88,7 @@ func (s *Service) checkHost(ctx context.Context, c *rpcapi.Caller, req rpc.Probe
 
 // checkHostName returns why a host with this token cannot have the name.
 func (s *Service) checkHostName(v raftfsm.View, k *starling.JoinToken, host string) error {
-	if name, ok := strings.CutPrefix(k.Name, rpc.ReplacementToken("")); ok && host != "" && host != name {
+	if name, ok := strings.CutPrefix(k.Name, raftfsm.ReplacementToken("")); ok && host != "" && host != name {
 		if m, known := v.Machine(name); known && replaces(k, m) {
 			return starling.Invalidf("--name", "the token is for host %s", name)
 		}
@@ -108,7 +108,7 @@ func (s *Service) checkHostName(v raftfsm.View, k *starling.JoinToken, host stri
 
 // replaces reports whether a token was created to replace a machine, which stays revoked until then.
 func replaces(k *starling.JoinToken, m *starling.Machine) bool {
-	return k.Name == rpc.ReplacementToken(m.Name) && m.Standing == starling.StandingRevoked && m.EnrolledAt.Before(k.CreatedAt)
+	return k.Name == raftfsm.ReplacementToken(m.Name) && m.Standing == starling.StandingRevoked && m.EnrolledAt.Before(k.CreatedAt)
 }
 
 func (s *Service) joinHost(ctx context.Context, _ *rpcapi.Caller, req rpc.JoinHostRequest) (rpc.JoinHostResponse, error) {

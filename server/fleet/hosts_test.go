@@ -32,7 +32,7 @@ func TestJoinWaitsForAFollowerToFreeTheName(t *testing.T) {
 				b.Clock.Advance(time.Minute)
 				token := starling.JoinTokenText{ID: "jt1", CA: starling.DigestOf([]byte("ca"))}
 				b.Must(raftfsm.TypeJoinTokenCreate, raftfsm.JoinTokenCreate{Token: starling.JoinToken{
-					ID: token.ID, Name: rpc.ReplacementToken("m0"), Hash: token.Hash(), MaxUses: 1, ExpiresAt: b.Clock.Now().Add(time.Hour)}})
+					ID: token.ID, Name: raftfsm.ReplacementToken("m0"), Hash: token.Hash(), MaxUses: 1, ExpiresAt: b.Clock.Now().Add(time.Hour)}})
 				b.Server.Replica.SetTerm(nil)
 				client := &rpc.Client{HTTP: &http.Client{Transport: servertest.Direct{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 					r.RemoteAddr = "127.0.0.1:1"

@@ -52,6 +52,7 @@ func (s *Service) Reseal(ctx context.Context, actor string) (*starling.Resealed,
 
 // Unreadable lists a region's sealed values that the sealer's keys cannot decrypt.
 func Unreadable(v raftfsm.View, sealer *seal.Sealer) (out []starling.RestoreChange, _ error) {
+	out = missingValues(v)
 	err := eachSealed(v, sealer.Region, func(what, region, name string, sealed []byte, is raftfsm.Reseal) error {
 		if superseded(v, is) {
 			return nil

@@ -37,7 +37,7 @@ func TestReplacedHostStaysOutAfterItsSuccessorIsRemoved(t *testing.T) {
 	}
 	enrol("jt1", "first", oldKey)
 	b.Must(raftfsm.TypeMachineStanding, raftfsm.MachineStanding{Name: "m0", Standing: starling.StandingRevoked})
-	enrol("jt2", rpc.ReplacementToken("m0"), newKey)
+	enrol("jt2", raftfsm.ReplacementToken("m0"), newKey)
 	b.Must(raftfsm.TypeMachineRemove, raftfsm.MachineRemove{Name: "m0", Remember: true})
 
 	var backup bytes.Buffer
