@@ -26,6 +26,17 @@ func TestReleasesWithLostFiles(t *testing.T) {
 	}
 	first := append(r.chunks(r.past[0].Artifact), r.past[0].Artifact)
 
+	t.Log("a worker does not reuse a build of which only the manifest remains")
+	r.eraseChunks(r.chunks(r.past[1].Artifact))
+	r.eventually(time.Minute, func() error {
+		if out, _, _ := cli(t, "plan", "hello", "--sha", r.past[1].SHA); !strings.Contains(out, "files: gone") {
+			return fmt.Errorf("the plan finds files: %s", out)
+		}
+		return nil
+	})
+	mustCLI(t, "deploy", "hello", "--ref", r.past[1].SHA[:12])
+	c.everywhere("hello", "v2")
+
 	t.Log("only the other region has release 1, unpinned")
 	r.eraseCaches("r1-cache-1")
 	r.wantCopies(1, "caches (r2)")
@@ -42,7 +53,7 @@ func TestReleasesWithLostFiles(t *testing.T) {
 	})
 
 	t.Log("lost builds are repeated, a rollback with its original settings")
-	r.wantCopies(2, "gone; will be built again")
+	r.wantCopies(5, "gone; will be built again")
 	refuses(t, "are gone")(cli(t, "deploy", "hello", "--artifact", r.past[2].Artifact.String()))
 	if out, _, _ := cli(t, "plan", "hello", "--sha", r.past[2].SHA); !strings.Contains(out, "files: gone; will be built again") {
 		t.Error(out)
@@ -52,10 +63,10 @@ func TestReleasesWithLostFiles(t *testing.T) {
 	app.Build = &starling.BuildSpec{Command: []string{"false"}, Output: "out"}
 	app.SetDefaults()
 	c.apply(r.r1, app)
-	if out, errs, code := cli(t, "rollback", "hello", "--to", "2"); code != 0 || !strings.Contains(out+errs, "is built again") {
+	if out, errs, code := cli(t, "rollback", "hello", "--to", "5"); code != 0 || !strings.Contains(out+errs, "is built again") {
 		t.Fatalf("exit %d: %s%s", code, out, errs)
 	}
-	c.everywhere("hello", "v2")
+	c.everywhere("hello", "v5")
 
 	t.Log("without a build, the rollback is refused")
 	app.Build, app.Source = nil, starling.SourceSpec{}
@@ -83,6 +94,19 @@ func (r *roomy) eraseCaches(names ...string) {
 	}
 	for _, name := range names {
 		r.run(r.w.Named(name))
+	}
+}
+
+func (r *roomy) eraseChunks(chunks []starling.Digest) {
+	for _, p := range r.w.WithRole(starling.RoleCache) {
+		r.end(p.Name)
+		for _, d := range chunks {
+			files, err := filepath.Glob(filepath.Join(filepath.Dir(p.Config), "data", "blobs", "chunks", "*", d.Hex()+"*"))
+			if err != nil || len(files) != 1 || os.Remove(files[0]) != nil {
+				r.t.Fatalf("cannot remove %v: %v", files, err)
+			}
+		}
+		r.run(p)
 	}
 }
 

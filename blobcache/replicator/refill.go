@@ -3,6 +3,7 @@ package replicator
 import (
 	"context"
 	"errors"
+	"regexp"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -12,6 +13,9 @@ import (
 )
 
 const refillsInFlight = 3 // one of which is kept for deployments in progress
+
+// fullDigests matches the digests in object keys. Every viewer can read a cache's problem, and it may concern a private app.
+var fullDigests = regexp.MustCompile("([0-9a-f]{12})[0-9a-f]{52}")
 
 // refillState tracks a job's calls of Config.Refill.
 type refillState struct {
@@ -76,7 +80,7 @@ func (r *Replicator) finishRefill(f refilled) {
 	}
 	j.refill = refillState{failures: j.refill.failures + 1, notBefore: time.Now().Add(retry.Pause(j.refill.failures, minBackoff, maxBackoff))}
 	if !errors.Is(f.err, starling.ErrNotFound) {
-		j.refill.problem = f.err.Error()
+		j.refill.problem = fullDigests.ReplaceAllString(f.err.Error(), "$1…")
 	}
 }
 
