@@ -17,7 +17,7 @@ func Deletion(offered, last *starling.Goal, dataSince starling.Generation) *star
 	lineage := offered.Lineage
 	wipes := func(since starling.Generation) bool { return !since.IsZero() && since.Compare(lineage.Wiped) < 0 }
 	switch {
-	case !offered.Supersedes(last), offered.Stopped() && !offered.Stage.AtLeast(starling.StageActivate): // a restore suspends stops
+	case !offered.Supersedes(last), mayBeSuspended(offered, last):
 		return nil
 	case last == nil && wipes(dataSince):
 		return deletion(offered, true)
@@ -37,6 +37,18 @@ func Deletion(offered, last *starling.Goal, dataSince starling.Generation) *star
 		return g
 	}
 	return nil
+}
+
+// mayBeSuspended reports whether the offered goal may be a stop that a restore has suspended, because the machine's app may be
+// newer. A stop that is just beginning looks the same, so one that follows the machine's app does not count.
+func mayBeSuspended(offered, last *starling.Goal) bool {
+	if !offered.Stopped() || offered.Stage.AtLeast(starling.StageActivate) {
+		return false
+	}
+	if offered.Deleted || last == nil {
+		return offered.Deleted
+	}
+	return last.Generation.Compare(offered.Lineage.Deleted) >= 0 && last.Lineage.AppID >= offered.Lineage.AppID
 }
 
 // otherApp reports whether the machine's app has an ID, and the offered goal is known to belong to another.

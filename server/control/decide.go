@@ -183,13 +183,13 @@ func (c *Deciding) building() {
 	}
 }
 
-// commitPlaced commits the regions that have come to hold the artifact.
+// commitPlaced commits the regions that have come to hold the artifact. A stop needs none, and its artifact may be lost.
 func (c *Deciding) commitPlaced() {
 	for _, p := range c.Dep.Regions {
 		r, ok := c.report(p.Name)
-		if ok && r.Placing.Placed && !p.Placed {
+		if ok && !p.Placed && (r.Placing.Placed || c.Dep.Spec.Deploy.Targets == starling.StoppedTargets) {
 			placing := r.Placing
-			placing.Name = p.Name
+			placing.Name, placing.Placed = p.Name, true
 			c.propose(raftfsm.TypePlaced, raftfsm.Placed{ID: c.Dep.ID, Placing: placing})
 		}
 	}

@@ -17,16 +17,11 @@ type inventoryScope struct {
 	targets starling.AnyOf // of the wanted release
 	bit     uint8          // stands for them in cells' reports on the goal; 0: none does
 	former  starling.AnyOf // machines that may not have stopped the app yet
-
-	deletedFrom starling.AnyOf // the targets of a deleted app
-	deletedAt   time.Time
+	earlier []earlierTargets
 }
 
-func inventoryScopeOf(v raftfsm.View, w wantedRelease) *inventoryScope {
+func inventoryScopeOf(w wantedRelease) *inventoryScope {
 	s := &inventoryScope{goal: w.goal, former: w.goal.FormerTargets()}
-	if deletion, ok := v.Deployment(w.goal.Deployment); ok && w.goal.Deleted {
-		s.deletedFrom, s.deletedAt = lastTargets(v, deletion), deletion.EndedAt
-	}
 	if w.release == nil {
 		return s
 	}
@@ -43,14 +38,30 @@ func inventoryScopeOf(v raftfsm.View, w wantedRelease) *inventoryScope {
 // absenceNoticedWithin is how long a cell may take to notice that a machine is dead.
 const absenceNoticedWithin = 30 * time.Second
 
-// lastTargets returns the targets of the last deployment that ran an app before its deletion, if that is still recorded.
-func lastTargets(v raftfsm.View, deletion *starling.Deployment) starling.AnyOf {
-	for _, d := range v.Deployments(starling.DeploymentFilter{App: deletion.App, Before: deletion.ID, Limit: raftfsm.MaxReleasesPerApp}) {
-		if sel, err := starling.StoredSelector(d.Spec.Deploy.Targets); err == nil && !d.WaveAt.IsZero() && d.Spec.Deploy.Targets != starling.StoppedTargets {
-			return starling.AnyOf{sel}
+// maxEarlierDeployments bounds the search for an app's earlier targets.
+const maxEarlierDeployments = 100
+
+// earlierTargets are machines that ran an app, or a deleted one of its name, until a deployment with other targets ended.
+type earlierTargets struct {
+	selector starling.AnyOf
+	until    time.Time
+}
+
+func earlierTargetsOf(v raftfsm.View, app string) (all []earlierTargets) {
+	var until time.Time
+	seen := map[string]bool{starling.StoppedTargets: true}
+	for _, d := range v.Deployments(starling.DeploymentFilter{App: app, Limit: maxEarlierDeployments}) { // newest first
+		if text := d.Spec.Deploy.Targets; !d.WaveAt.IsZero() && !seen[text] && !until.IsZero() {
+			seen[text] = true
+			if sel, err := starling.StoredSelector(text); err == nil { // validated at submission
+				all = append(all, earlierTargets{starling.AnyOf{sel}, until})
+			}
+		}
+		if d.Phase == starling.PhaseSucceeded && d.Order != starling.OrderCatchUp {
+			until = d.EndedAt
 		}
 	}
-	return nil
+	return all
 }
 
 // inventories returns what the region's machines run, by app. Accepted reports cover disjoint sets of machines, and
@@ -60,12 +71,17 @@ func (b *CellBoard) inventories(v raftfsm.View, now time.Time) map[string]*rpc.R
 	defer b.mu.Unlock()
 	names := SortedKeys(b.cells)
 	unseen := make([][]int, len(names))
+	anyUnseen := false
 	for i, name := range names {
 		unseen[i] = b.cells[name].unseenSlots()
+		anyUnseen = anyUnseen || len(unseen[i]) > 0
 	}
 	out, unreported := map[string]*rpc.RegionInventory{}, map[string]time.Time{}
 	for _, g := range v.Goals() {
-		s, inv := inventoryScopeOf(v, wantedOf(v, g)), &rpc.RegionInventory{Generation: g.Generation}
+		s, inv := inventoryScopeOf(wantedOf(v, g)), &rpc.RegionInventory{Generation: g.Generation}
+		if anyUnseen {
+			s.earlier = earlierTargetsOf(v, g.App)
+		}
 		for i, name := range names {
 			c := b.cells[name]
 			for _, e := range c.accepted {
@@ -192,8 +208,10 @@ func (c *cellState) addAbsent(inv *rpc.RegionInventory, unseen []int, s *invento
 	for _, slot := range unseen {
 		m := c.machines[slot]
 		since := cmp.Or(c.came[slot], c.unseenAt[slot], termStart)
-		missedDeletion := since.Before(s.deletedAt.Add(absenceNoticedWithin)) && c.mayRun(m, s.deletedFrom)
-		if c.mayRun(m, s.targets) || running.Has(slot) || !idle.Has(slot) && (missedDeletion || c.mayRun(m, s.former)) {
+		missedStop := slices.ContainsFunc(s.earlier, func(e earlierTargets) bool { // a new leader does not know when it was last seen
+			return !m.EnrolledAt.After(e.until) && c.unseenAt[slot].Before(e.until.Add(absenceNoticedWithin)) && c.mayRun(m, e.selector)
+		})
+		if c.mayRun(m, s.targets) || running.Has(slot) || !idle.Has(slot) && (missedStop || c.mayRun(m, s.former)) {
 			absent.Machines++
 			absent.Example = min(cmp.Or(absent.Example, m.Name), m.Name)
 			if inv.AbsentSince.IsZero() || since.Before(inv.AbsentSince) {

@@ -263,3 +263,28 @@ func TestServerWithoutStateListsTheAppsOfOtherRegions(t *testing.T) {
 		t.Errorf("got %+v", list)
 	}
 }
+
+func TestCensusKeepsAnAbsentMachineOfEarlierTargets(t *testing.T) {
+	b := newTwoReleases(t)
+	b.Reapply(func(a *starling.App) { a.Deploy.Targets = "name == m0" })
+	for _, id := range []string{"d3", "d4"} {
+		b.Submit(id, "web", b.Deployment("d1").Artifact)
+		b.Look(b.term)
+		b.Say(b.term, starling.MachineReport{Node: "m1", App: "web", State: starling.MachineHealthy, Leaving: true})
+		b.RollOut(b.term, id, "m0")
+	}
+	b.Clock.Advance(time.Hour)
+	b.term = b.Elect() // and no machine reports, so nobody knows that m1 has stopped
+	b.Clock.Advance(time.Minute)
+	b.term.State.Decide(b.FSM.View(), b.Clock.Now())
+	wantCensus(t, b.merge(b.answers()), "0/2, 2 absent")
+}
+
+func TestStopNeedsNoArtifact(t *testing.T) {
+	b := newTwoReleases(t)
+	b.term = b.Elect() // no cache has reported to it
+	b.Must(raftfsm.TypeArtifactPlaced, raftfsm.ArtifactPlaced{Artifact: b.Deployment("d1").Artifact, Lost: true})
+	b.Must(raftfsm.TypeSubmit, raftfsm.Submit{ID: "d3", App: "web", Order: starling.OrderStop, Regions: []string{"us"}})
+	b.Run(b.term, time.Minute, time.Second, func() bool { return b.Deployment("d3").Phase.Terminal() })
+	servertest.WantPhase(t, b.Deployment("d3"), starling.PhaseSucceeded)
+}
