@@ -278,10 +278,11 @@ func (c *campaign) inject(kind faultKind) {
 }
 
 // restore destroys all servers. New hosts at new addresses get the offline folder and a snapshot, and nothing else.
+// The survivor has a newer cell key than the snapshot, so gossip cannot tell it their addresses.
 func (c *campaign) restore() {
 	survivor := c.hosts[3]
 	token := regexp.MustCompile(`(?m)^export STARLING_TOKEN=(.*)`).FindStringSubmatch(c.own.run("cat operator.env"))[1]
-	c.own.run("starling operator snapshot save backup.snapshot; rm operator.env ca.pem")
+	c.own.run("starling operator snapshot save backup.snapshot; starling operator gossip rotate-cell c1; rm operator.env ca.pem")
 	apps := survivor.run("pgrep -x busybox --parent $(pgrep -d, -f '^starling ')")
 	stop := c.load([]*host{survivor})
 	for i, h := range c.hosts[:3] {

@@ -32,6 +32,20 @@ func (b *CellBoard) Absent(now time.Time) (names []string, known bool) {
 	return names, true
 }
 
+// Unseen lists the machines that are missing from the reports of their cells. It omits cells that do not report.
+func (b *CellBoard) Unseen() (all []*starling.Machine) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, c := range b.cells {
+		for _, slot := range c.unseenSlots() {
+			if m := c.machines[slot]; len(c.accepted) > 0 && m.Standing != starling.StandingRevoked {
+				all = append(all, m)
+			}
+		}
+	}
+	return all
+}
+
 // Warnings returns one warning that covers all absent machines, or nil.
 func (b *CellBoard) Warnings(now time.Time) []starling.Warning {
 	w := starling.Warning{Kind: starling.WarningMachineAbsent}

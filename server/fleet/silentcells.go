@@ -10,7 +10,7 @@ import (
 	"github.com/starlingdeploy/starling/server/replica"
 )
 
-// callSilentCells sends the servers' addresses to cells that do not report.
+// callSilentCells sends the servers' addresses to cells that do not report, and to absent machines of the others.
 func (s *Service) callSilentCells(ctx context.Context, t *replica.Term) error {
 	for s.replica.ToCells != nil && retry.Sleep(ctx, reconnect.Interval) == nil {
 		var silent []string
@@ -20,12 +20,16 @@ func (s *Service) callSilentCells(ctx context.Context, t *replica.Term) error {
 			}
 		}
 		feed, _ := s.feed.newer(rpc.FeedCursor{})
-		if len(silent) == 0 || feed.Signed == nil {
+		if feed.Signed == nil {
 			continue
 		}
+		addrs := reconnect.Absent(t.State.Cells.Unseen())
+		if len(silent) > 0 {
+			addrs = append(addrs, reconnect.Beside(s.replica.Members.Members())...)
+		}
 		var beside sync.WaitGroup
-		for _, addr := range reconnect.Beside(s.replica.Members.Members()) {
-			beside.Go(func() { _, _ = reconnect.Push(ctx, s.replica.ToCells, addr, feed.Signed) }) // many server hosts run no machine agent
+		for _, addr := range addrs {
+			beside.Go(func() { _, _ = reconnect.Push(ctx, s.replica.ToCells, addr, feed.Signed) }) // most of these are down, or run no machine agent
 		}
 		failed, _ := reconnect.Tell(ctx, s.replica.ToCells, s.replica.View(), silent, feed.Signed)
 		for cell, err := range failed {

@@ -1,7 +1,7 @@
 // Package reconnect sends machines the addresses of their region's servers after all of those have changed.
 //
 // Machines normally call the servers. A cell without a current address cannot, so the leader sends its signed feed,
-// which lists the servers, to some members of each silent cell. They forward it to the others.
+// which lists the servers, to some members of each silent cell, and to absent machines. They forward it to the others.
 package reconnect
 
 import (
@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"net"
 	"net/http"
@@ -30,6 +31,7 @@ const (
 	Interval       = 3 * time.Second
 	callTimeout    = 3 * time.Second
 	membersPerCell = 8
+	absentPerRound = 32
 	maxCalls       = 128
 )
 
@@ -39,15 +41,21 @@ var quicPorts = map[string]string{"7472": "7471", "7473": "7475"}
 
 var errUnknownPort = errors.New("their QUIC ports are not known")
 
-// sample returns the QUIC addresses of some members of a cell.
-func sample(v raftfsm.View, cell string) (addrs []string) {
-	for m := range v.MachinesOf(cell) {
+// Absent returns the QUIC addresses of some machines that their cells do not see. If they have another gossip key than
+// the rest of their cell, nobody else can tell them the servers' addresses.
+func Absent(machines []*starling.Machine) []string {
+	return sample(slices.Values(machines), absentPerRound)
+}
+
+// sample returns the QUIC addresses of up to n machines.
+func sample(machines iter.Seq[*starling.Machine], n int) (addrs []string) {
+	for m := range machines {
 		if host, port, err := net.SplitHostPort(m.Gossip); err == nil && quicPorts[port] != "" {
 			addrs = append(addrs, net.JoinHostPort(host, quicPorts[port]))
 		}
 	}
 	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
-	return addrs[:min(len(addrs), membersPerCell)]
+	return addrs[:min(len(addrs), n)]
 }
 
 // Beside returns the QUIC addresses that machines would have on the hosts of servers. Such a machine moves with its server,
@@ -76,7 +84,7 @@ func Tell(ctx context.Context, via *http.Transport, v raftfsm.View, cells []stri
 	var calls errgroup.Group
 	calls.SetLimit(maxCalls)
 	for _, cell := range cells {
-		for _, addr := range sample(v, cell) {
+		for _, addr := range sample(v.MachinesOf(cell), membersPerCell) {
 			calls.Go(func() error {
 				res, err := Push(ctx, via, addr, feed)
 				mu.Lock()
