@@ -46,7 +46,7 @@ func (c Config) parse() (location, endpoint *url.URL, _ error) {
 		return location, nil, nil
 	}
 	if !ok || location.Scheme != "s3" || location.Port() != "" || s3utils.CheckValidBucketName(location.Host) != nil {
-		return nil, nil, starling.Invalidf("object_store.url", "want s3://BUCKET/PREFIX or file:///DIRECTORY; put the host in endpoint and keys in credentials_file")
+		return nil, nil, starling.Invalidf("object_store.url", "want s3://BUCKET/PREFIX or file:///DIRECTORY, with a bucket name of 3 to 63 characters; put the host in endpoint and keys in credentials_file")
 	}
 	if prefix := strings.Trim(location.Path, "/"); prefix == "." || prefix != "" && !fs.ValidPath(prefix) {
 		return nil, nil, starling.Invalidf("object_store.url", "the prefix has a part that is empty, . or ..")

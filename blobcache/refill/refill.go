@@ -142,22 +142,25 @@ func (a *attempt) chunks(ctx context.Context, chunks []starling.Digest) error {
 }
 
 // chunk stores the nth chunk from the first source that has it intact.
-func (a *attempt) chunk(ctx context.Context, n int, d starling.Digest, buf *[]byte) (err error) {
+func (a *attempt) chunk(ctx context.Context, n int, d starling.Digest, buf *[]byte) (failed error) {
 	if a.cfg.Store.Holds(d) {
 		return nil
 	}
 	for _, s := range a.order(n) {
-		var data []byte
-		if data, err = s.Chunk(ctx, a.artifact, d, *buf); err == nil {
+		data, err := s.Chunk(ctx, a.artifact, d, *buf)
+		if err == nil {
 			*buf = data
 			if err = a.cfg.Store.Put(ctx, d, data); !errors.Is(err, starling.ErrCorrupt) {
 				s.failures.Store(0)
 				return err
 			}
+			err = fmt.Errorf("the stored copy of chunk %s is damaged: %w", d.Hex(), starling.ErrCorrupt)
 		}
-		s.failures.Add(1)
+		if s.failures.Add(1); failed == nil || errors.Is(failed, starling.ErrNotFound) {
+			failed = err
+		}
 	}
-	return err
+	return failed
 }
 
 // order returns the sources for the nth chunk. It spreads the load over the machines.

@@ -11,6 +11,7 @@ import (
 	"github.com/starlingdeploy/starling/blobcache/internal/blobtest"
 	"github.com/starlingdeploy/starling/blobcache/refill"
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -62,9 +63,7 @@ func TestFillCombinesSourcesAndTrustsNone(t *testing.T) {
 		if envelope, err := cache.Manifest(ctx, artifact); !bytes.Equal(envelope, []byte("signed")) {
 			t.Errorf("the manifest is %q: %v", envelope, err)
 		}
-		if c.Fill(ctx, artifact, chunks) == nil {
-			t.Error("no source has the first chunk, but Fill succeeded")
-		}
+		testenv.WantError(t, c.Fill(ctx, artifact, chunks), starling.ErrCorrupt, chunks[0].Hex()+" is damaged")
 		for i, d := range chunks {
 			if cache.Holds(d) != (i > 0) {
 				t.Errorf("chunk %d is held: %t", i, cache.Holds(d))

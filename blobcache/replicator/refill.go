@@ -78,6 +78,9 @@ func (r *Replicator) finishRefill(f refilled) {
 		j.replan()
 		return
 	}
+	if j.refill.problem == "" && !errors.Is(f.err, starling.ErrNotFound) && !errors.Is(f.err, context.Canceled) {
+		r.cfg.Logger.Warn("cannot refill; retrying", "error", f.err)
+	}
 	j.refill = refillState{failures: j.refill.failures + 1, notBefore: time.Now().Add(retry.Pause(j.refill.failures, minBackoff, maxBackoff))}
 	if !errors.Is(f.err, starling.ErrNotFound) {
 		j.refill.problem = fullDigests.ReplaceAllString(f.err.Error(), "$1…")

@@ -91,7 +91,7 @@ func (m *model) lead(ctx context.Context, term int) {
 	var last state
 	s.Bucket = m
 	s.current = func() state { // a snapshot's content is what must be readable when it is restored
-		m.ifLeading(term, func() { last = state{m.fence, m.wants, asJSON(maps.Clone(m.promised))} })
+		m.ifLeading(term, func() { last = state{m.fence, m.wants, nil, asJSON(maps.Clone(m.promised))} })
 		return last
 	}
 	s.commit = func(ctx context.Context, p raftfsm.StoreAdvance) error {

@@ -15,9 +15,9 @@ import (
 
 // state is one version of the region's replicated state.
 type state struct {
-	fence raftfsm.StoreFence
-	wants []want
-	write func(io.Writer) error // a snapshot file
+	fence          raftfsm.StoreFence
+	wants, foreign []want
+	write          func(io.Writer) error // a snapshot file
 }
 
 // job records the outcome of something that is retried with backoff.
@@ -158,7 +158,8 @@ func (s *scheduler) saveSnapshot(ctx context.Context) (time.Duration, error) {
 }
 
 func (s *scheduler) collect(ctx context.Context) (time.Duration, error) {
-	if err := s.w.collect(ctx, s.current().wants); err != nil || s.w.collecting() {
+	now := s.current()
+	if err := s.w.collect(ctx, slices.Concat(now.wants, now.foreign)); err != nil || s.w.collecting() {
 		return 0, err
 	}
 	return collectEvery, nil

@@ -123,3 +123,24 @@ func TestMetricsAppearOnTheLeader(t *testing.T) {
 		t.Errorf("%v, %v", families, err)
 	}
 }
+
+func TestOldHomeKeepsTheArtifactsOfAMovedApp(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld()
+		moved := w.artifact(0, 3)
+		w.wants = []want{moved}
+		s := w.leader(1)
+		runFor(t, s, time.Minute)
+		home := s.current
+		s.current = func() state {
+			now := home()
+			now.wants, now.foreign = nil, now.wants
+			return now
+		}
+		runFor(t, s, time.Duration(s.SnapshotsKept+2)*s.SnapshotEvery)
+		w.wantReadable(t, moved)
+		if !s.stored()[moved.digest] {
+			t.Error("the copy is not reported")
+		}
+	})
+}

@@ -97,10 +97,10 @@ func (s *Service) secret() ([]byte, error) {
 
 // stateCache computes the wanted artifacts only when goals, releases, artifacts or the homes of apps change.
 type stateCache struct {
-	view    func() raftfsm.View
-	mu      sync.Mutex
-	edition [2]raftfsm.Edition
-	wants   []want
+	view           func() raftfsm.View
+	mu             sync.Mutex
+	edition        [2]raftfsm.Edition
+	wants, foreign []want
 }
 
 func (c *stateCache) current() state {
@@ -108,7 +108,7 @@ func (c *stateCache) current() state {
 	defer c.mu.Unlock()
 	v := c.view()
 	if e := [2]raftfsm.Edition{v.Edition(), v.AppsEdition()}; e != c.edition {
-		c.edition, c.wants = e, wanted(v)
+		c.edition, c.wants, c.foreign = e, wanted(v), foreign(v)
 	}
-	return state{fence: v.StoreFence(), wants: c.wants, write: v.WriteSnapshot}
+	return state{fence: v.StoreFence(), wants: c.wants, foreign: c.foreign, write: v.WriteSnapshot}
 }

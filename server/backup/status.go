@@ -59,6 +59,11 @@ func (s *scheduler) stored() map[starling.Digest]bool {
 			stored[x.digest] = true
 		}
 	}
+	for _, x := range s.current().foreign {
+		if s.w.has(x.digest) {
+			stored[x.digest] = true
+		}
+	}
 	return stored
 }
 

@@ -44,9 +44,28 @@ func wanted(v raftfsm.View) (wants []want) {
 		add(r.Artifact, true)
 	}
 	for _, a := range v.Artifacts() {
-		if homed[a.App] || a.App == "" && a.Region == v.Region() {
+		if _, exists := v.App(a.App); homed[a.App] || a.Region == v.Region() && (exists || a.App == "") {
 			add(a.Digest, false)
 		}
 	}
 	return wants
+}
+
+// foreign lists the artifacts of apps that are homed elsewhere. They are not copied, but stay if they are stored: after
+// a move or a takeover, the new home may have no store, or may not have copied them yet.
+func foreign(v raftfsm.View) (all []want) {
+	elsewhere := map[string]bool{}
+	for _, app := range v.Apps() {
+		if elsewhere[app.Name] = app.Home != v.Region(); elsewhere[app.Name] {
+			for _, r := range v.Releases(app.Name) {
+				all = append(all, want{digest: r.Artifact})
+			}
+		}
+	}
+	for _, a := range v.Artifacts() {
+		if elsewhere[a.App] {
+			all = append(all, want{digest: a.Digest})
+		}
+	}
+	return all
 }

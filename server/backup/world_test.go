@@ -132,7 +132,7 @@ func asJSON(v any) func(io.Writer) error {
 
 func (w *world) leader(seed uint64) *scheduler {
 	return &scheduler{
-		current: func() state { return state{w.fence, w.wants, asJSON(nil)} },
+		current: func() state { return state{w.fence, w.wants, nil, asJSON(nil)} },
 		secret:  func() ([]byte, error) { return []byte(testSecret), nil },
 		environment: &environment{
 			Config: Config{Bucket: w.bucket, Cluster: "c", Verify: verify, SnapshotEvery: time.Minute, SnapshotsKept: 2},

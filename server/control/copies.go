@@ -53,17 +53,23 @@ func (b *CacheBoard) failure(artifact starling.Digest) (cache, problem string) {
 	return "", ""
 }
 
-// CopyWarnings names the apps whose newest release a cache lacks and cannot get.
+// CopyWarnings names the apps whose newest release, or the one that a rollback restores, a cache lacks and cannot get.
 func (r *LeaderState) CopyWarnings(v raftfsm.View) (out []starling.Warning) {
 	for _, a := range v.Apps() {
 		rel, ok := v.Release(a.Name)
 		if !ok {
 			continue
 		}
-		if cache, problem := r.Caches.failure(rel.Artifact); cache != "" {
+		artifact, which := rel.Artifact, "current"
+		if g, ok := v.Goal(a.Name); ok && g.Artifact != artifact {
+			if d, ok := v.Deployment(g.Deployment); ok && d.RollbackOf != "" {
+				artifact, which = g.Artifact, "restored"
+			}
+		}
+		if cache, problem := r.Caches.failure(artifact); cache != "" {
 			out = append(out, starling.Warning{
 				Kind: starling.WarningFewCopies, Subject: a.Name,
-				Text: fmt.Sprintf("the current release of app %s has too few copies: cache %s lacks files of it: %s", a.Name, cache, problem),
+				Text: fmt.Sprintf("the %s release of app %s has too few copies: cache %s lacks files of it: %s", which, a.Name, cache, problem),
 				Hint: "`starling app releases " + a.Name + "` shows where copies are. If there is none, push or deploy it again before you replace machines",
 			})
 		}
