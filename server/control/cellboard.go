@@ -34,8 +34,9 @@ type CellBoard struct {
 	tallies  map[countKey]*regionTally
 	heard    int // reports taken in this term
 
-	unreachable map[string]time.Time // by machine: when it last said that its peers cannot reach it
-	unreported  map[string]time.Time // by app: see rpc.RegionInventory.UnreportedSince
+	unreachable map[string]time.Time   // by machine: when it last said that its peers cannot reach it
+	unreported  map[string]time.Time   // by app: see rpc.RegionInventory.UnreportedSince
+	restores    map[string]restoreSeen // by app
 }
 
 // cellState is one cell as the leader sees it.

@@ -35,35 +35,6 @@ func inventoryScopeOf(w wantedRelease) *inventoryScope {
 	return s
 }
 
-// absenceNoticedWithin is how long a cell may take to notice that a machine is dead.
-const absenceNoticedWithin = 30 * time.Second
-
-// maxEarlierDeployments bounds the search for an app's earlier targets.
-const maxEarlierDeployments = 100
-
-// earlierTargets are machines that ran an app, or a deleted one of its name, until a deployment with other targets ended.
-type earlierTargets struct {
-	selector starling.AnyOf
-	until    time.Time
-}
-
-func earlierTargetsOf(v raftfsm.View, app string) (all []earlierTargets) {
-	var until time.Time
-	seen := map[string]bool{starling.StoppedTargets: true}
-	for _, d := range v.Deployments(starling.DeploymentFilter{App: app, Limit: maxEarlierDeployments}) { // newest first
-		if text := d.Spec.Deploy.Targets; !d.WaveAt.IsZero() && !seen[text] && !until.IsZero() {
-			seen[text] = true
-			if sel, err := starling.StoredSelector(text); err == nil { // validated at submission
-				all = append(all, earlierTargets{starling.AnyOf{sel}, until})
-			}
-		}
-		if d.Phase == starling.PhaseSucceeded && d.Order != starling.OrderCatchUp {
-			until = d.EndedAt
-		}
-	}
-	return all
-}
-
 // inventories returns what the region's machines run, by app. Accepted reports cover disjoint sets of machines, and
 // the roster supplies the rest, so no machine counts twice.
 func (b *CellBoard) inventories(v raftfsm.View, now time.Time) map[string]*rpc.RegionInventory {
@@ -77,10 +48,11 @@ func (b *CellBoard) inventories(v raftfsm.View, now time.Time) map[string]*rpc.R
 		anyUnseen = anyUnseen || len(unseen[i]) > 0
 	}
 	out, unreported := map[string]*rpc.RegionInventory{}, map[string]time.Time{}
+	restores := map[string]restoreSeen{}
 	for _, g := range v.Goals() {
 		s, inv := inventoryScopeOf(wantedOf(v, g)), &rpc.RegionInventory{Generation: g.Generation}
-		if anyUnseen {
-			s.earlier = earlierTargetsOf(v, g.App)
+		if restores[g.App] = noteRestore(v, g, b.restores, now); anyUnseen {
+			s.earlier = append(earlierTargetsOf(v, g.App), earlierTargets{selector: starling.AnyOf{{}}, until: restores[g.App].at})
 		}
 		for i, name := range names {
 			c := b.cells[name]
@@ -95,7 +67,7 @@ func (b *CellBoard) inventories(v raftfsm.View, now time.Time) map[string]*rpc.R
 		}
 		inv.UnreportedSince, out[g.App] = unreported[g.App], inv
 	}
-	b.unreported = unreported
+	b.unreported, b.restores = unreported, restores
 	return out
 }
 
@@ -209,7 +181,7 @@ func (c *cellState) addAbsent(inv *rpc.RegionInventory, unseen []int, s *invento
 		m := c.machines[slot]
 		since := cmp.Or(c.came[slot], c.unseenAt[slot], termStart)
 		missedStop := slices.ContainsFunc(s.earlier, func(e earlierTargets) bool { // a new leader does not know when it was last seen
-			return !m.EnrolledAt.After(e.until) && c.unseenAt[slot].Before(e.until.Add(absenceNoticedWithin)) && c.mayRun(m, e.selector)
+			return !e.until.IsZero() && !m.EnrolledAt.After(e.until) && c.unseenAt[slot].Before(e.until.Add(absenceNoticedWithin)) && c.mayRun(m, e.selector)
 		})
 		if c.mayRun(m, s.targets) || running.Has(slot) || !idle.Has(slot) && (missedStop || c.mayRun(m, s.former)) {
 			absent.Machines++

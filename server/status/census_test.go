@@ -1,6 +1,7 @@
 package status_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -287,4 +288,24 @@ func TestStopNeedsNoArtifact(t *testing.T) {
 	b.Must(raftfsm.TypeSubmit, raftfsm.Submit{ID: "d3", App: "web", Order: starling.OrderStop, Regions: []string{"us"}})
 	b.Run(b.term, time.Minute, time.Second, func() bool { return b.Deployment("d3").Phase.Terminal() })
 	servertest.WantPhase(t, b.Deployment("d3"), starling.PhaseSucceeded)
+}
+
+func TestCensusCountsAbsentMachinesAfterARestore(t *testing.T) {
+	b := &twoReleases{Bench: servertest.OneRegion(t, 2)}
+	b.RollOut(servertest.ToStaging(t, b.Bench, func(a *starling.App) { a.Deploy.Targets = "name == m0" }), "d1", "m0")
+	wantWithoutReports := func(want string) {
+		b.term = b.Elect()
+		b.Clock.Advance(time.Minute)
+		b.term.State.Decide(b.FSM.View(), b.Clock.Now())
+		wantCensus(t, b.merge(b.answers()), want)
+	}
+	wantWithoutReports("0/1, 1 absent")
+	var snapshot bytes.Buffer
+	if err := b.FSM.View().WriteSnapshot(&snapshot); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := b.Server.Operator.RestoreSnapshot(t.Context(), "ann", &snapshot); err != nil {
+		t.Fatal(err)
+	}
+	wantWithoutReports("0/2, 2 absent") // a lost deployment may have targeted m1
 }
