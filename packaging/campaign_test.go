@@ -297,6 +297,7 @@ func (c *campaign) restore() {
 	c.own.run("export STARLING_TOKEN=" + token)
 	c.await("the restore", func() error { return c.own.check("starling node list --role machine --state alive", []string{"m1 "}) })
 	survivor.says("pgrep -x busybox --parent $(pgrep -d, -f '^starling ')", apps)
+	c.own.says("starling node revoke h3 || true", "add --unknown") // the restore has removed it
 	for _, h := range c.hosts[1:3] {
 		h.run("./" + joinCommand.FindString(out))
 	}

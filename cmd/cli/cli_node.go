@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -229,9 +230,13 @@ func nodeRevokeCommand() *cobra.Command {
 			case unknown:
 				return c.RevokeUnknownNode(ctx, name)
 			}
-			return c.RevokeNode(ctx, name, off)
+			m, err := c.RevokeNode(ctx, name, off)
+			if errors.Is(err, starling.ErrNotFound) && !off {
+				err = fmt.Errorf("%w; to block a machine that was removed, add --unknown", err)
+			}
+			return m, err
 		})
-	c.Flags().BoolVar(&unknown, "unknown", false, "revoke a name that never registered, such as that of a manually issued certificate")
+	c.Flags().BoolVar(&unknown, "unknown", false, "revoke a name that is not listed: a removed machine, or a manually issued certificate")
 	return c
 }
 

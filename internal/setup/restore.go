@@ -138,7 +138,7 @@ func (h *Host) planRestore(ctx context.Context, r Restore, roles []starling.Role
 	}
 	if len(risks) > 0 && !r.Force {
 		return nil, starling.Advise(fmt.Errorf("%w: the restore would leave secrets unreadable or hosts orphaned, or may duplicate a server, as listed; nothing was changed", starling.ErrConflict),
-			"complete %s if keys are missing, and check the network if hosts are listed; or accept this with --force", r.Dir)
+			"complete the folder %q if keys are missing, and check the network if hosts are listed; or accept this with --force", r.Dir)
 	}
 	return p, nil
 }

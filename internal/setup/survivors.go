@@ -126,7 +126,7 @@ func (p *plan) allLost(state raftfsm.View, cell string) bool {
 // listAbsent lists the machines and regions that the restored server will not reach.
 func (h *Host) listAbsent(p *plan, state raftfsm.View, identify probe) (changes []starling.RestoreChange) {
 	for _, name := range p.LostMachines {
-		changes = append(changes, starling.RestoreChange{Effect: starling.RestoreLost, Kind: "machine", Name: name, Detail: "its host does not answer; it is removed, so that a new host can take its name"})
+		changes = append(changes, starling.RestoreChange{Effect: starling.RestoreLost, Kind: "machine", Name: name, Detail: "its host does not answer; it is removed, so that a new host can take its name. If it must not return: `starling node revoke " + name + " --unknown`"})
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.regions)) {
 		if !identify.findsServer(name, p.regions[name]) {
