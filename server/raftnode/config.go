@@ -132,22 +132,15 @@ type Config struct {
 	DiskReserve uint64
 
 	// For tests; zero fields take the defaults.
-	faults                    func(files) files               // between Raft and its files
-	space                     func(dir string) (space, error) // spaceOf
-	maxTrailing, maxUnsnapped int64
-	compactMin                int64
+	faults     func(files) files               // between Raft and its files
+	space      func(dir string) (space, error) // spaceOf
+	compactMin int64
 }
 
 func (c *Config) withDefaults() {
 	c.Timing, c.Autopilot = c.Timing.withDefaults(), c.Autopilot.withDefaults()
 	if c.space == nil {
 		c.space = spaceOf
-	}
-	if c.maxTrailing == 0 {
-		c.maxTrailing = maxTrailingBytes
-	}
-	if c.maxUnsnapped == 0 {
-		c.maxUnsnapped = maxUnsnappedBytes
 	}
 	if c.compactMin == 0 {
 		c.compactMin = compactMinBytes

@@ -17,8 +17,9 @@ const (
 	defaultReserveBytes = 256 << 20
 	reservePart         = 20       // of the disk, where that is less than the default
 	fullPart            = 4        // of the reserve: with less, nothing is written
-	maxTrailingBytes    = 64 << 20 // of entries kept behind a snapshot
-	maxUnsnappedBytes   = 64 << 20 // of entries since the last snapshot
+	maxLogBytes         = 64 << 20 // of entries kept behind a snapshot, and again of those after it
+	minLogBytes         = 1 << 20
+	logPart             = 256 // of the disk, within these limits
 	snapshotRetryWait   = 10 * time.Second
 )
 
@@ -42,6 +43,14 @@ func (s space) reserve(configured uint64) uint64 {
 		return configured
 	}
 	return min(defaultReserveBytes, s.totalBytes/reservePart)
+}
+
+// logBytes limits the entries on either side of a snapshot. The file takes several times as much, and never shrinks while it is open.
+func (s space) logBytes() int64 {
+	if s.totalBytes == 0 { // unknown
+		return maxLogBytes
+	}
+	return int64(min(max(s.totalBytes/logPart, minLogBytes), maxLogBytes))
 }
 
 func (s space) room(configured uint64) room {
@@ -141,15 +150,15 @@ func (n *Node) keepRoom(ctx context.Context) {
 	defer ticker.Stop()
 	var nextSnapshot time.Time
 	for {
-		n.measure()
+		logBytes := n.measure().logBytes()
 		if n.IsLeader() && room(n.room.Load()) != roomEnough {
 			n.handOver(ctx, "the disk is filling up")
 		}
 		n.leaveBeforeEnd(ctx)
-		if err := n.boundLog(); err != nil {
+		if err := n.boundLog(logBytes); err != nil {
 			n.logger.Error("cannot limit the size of the raft log", "error", err)
 		}
-		due := n.stores.sizes.sinceSnapshot() > n.conf.maxUnsnapped || n.stores.snaps.due()
+		due := n.stores.sizes.sinceSnapshot() > logBytes || n.stores.snaps.due()
 		if now := time.Now(); due && now.After(nextSnapshot) {
 			if err := n.snapshotDue(ctx); err != nil && ctx.Err() == nil {
 				n.logger.Warn("failed to take a due snapshot", "error", err)
@@ -174,15 +183,15 @@ func (n *Node) snapshotDue(ctx context.Context) error {
 }
 
 // measure looks at the disk, and logs when it becomes full or empty.
-func (n *Node) measure() {
+func (n *Node) measure() space {
 	s, err := n.conf.space(n.conf.DataDir)
 	if err != nil {
 		n.logger.Error("cannot determine free disk space", "error", err)
-		return
+		return space{}
 	}
 	now := s.room(n.conf.DiskReserve)
 	if before := room(n.room.Swap(int32(now))); before == now {
-		return
+		return s
 	}
 	attrs := []any{"free_bytes", s.freeBytes, "reserve_bytes", s.reserve(n.conf.DiskReserve)}
 	switch now {
@@ -193,12 +202,13 @@ func (n *Node) measure() {
 	case roomFull:
 		n.logger.Error("the disk is almost full: this server has stopped writing", attrs...)
 	}
+	return s
 }
 
 // boundLog has Raft keep no more bytes of entries behind a snapshot than it should.
-func (n *Node) boundLog() error {
+func (n *Node) boundLog(maxBytes int64) error {
 	rc := n.raft.ReloadableConfig()
-	keep := n.stores.sizes.trailing(n.conf.maxTrailing, n.conf.Timing.TrailingLogs)
+	keep := n.stores.sizes.trailing(maxBytes, n.conf.Timing.TrailingLogs)
 	if rc.TrailingLogs == keep {
 		return nil
 	}

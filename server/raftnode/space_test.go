@@ -304,7 +304,7 @@ func TestLogFileStaysBounded(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		g := newGossip()
 		conf := testConfig(t, g, "s1", t.TempDir(), 1)
-		conf.maxTrailing, conf.maxUnsnapped = 1<<20, 1<<20
+		conf.space = func(string) (space, error) { return space{freeBytes: 200 << 20, totalBytes: 256 << 20}, nil }
 		s := open(t, conf)
 		leader(t, s)
 		data := strings.Repeat("x", 128<<10)
