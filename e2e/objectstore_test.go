@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -90,6 +91,30 @@ func TestEverythingIsRestoredFromTheObjectStore(t *testing.T) {
 	if res, err := api.Reseal(t.Context()); err != nil || len(res.Closed) > 0 {
 		t.Errorf("secrets: %+v, %v", res, err)
 	}
+
+	// The only copy of a release is damaged.
+	awaitStored(t, api, 20, time.Time{})
+	all, err := api.Readiness(t.Context(), "web")
+	s.ok(err)
+	lost := all[slices.IndexFunc(all, func(r starling.ReleaseStatus) bool { return r.Number == 5 })].Artifact
+	encoded, err := api.Manifest(t.Context(), lost)
+	s.ok(err)
+	m, err := starling.DecodeManifest(encoded)
+	s.ok(err)
+	objects, err := filepath.Glob(filepath.Join(store.Dir, "*/*/*/chunks/*", m.Chunks[0].Digest.Hex()+"*"))
+	s.ok(err)
+	intact := textOf(t, objects[0])
+	overwrite := func(content string) {
+		for _, object := range objects {
+			s.ok(os.WriteFile(object, []byte(content), 0o600))
+		}
+	}
+	overwrite(strings.Repeat("x", len(intact)))
+	if out, errs, code := cli(t, "rollback", "web", "--to", "5"); code == 0 || !strings.Contains(out+errs, "are gone") {
+		t.Errorf("rollback to a damaged release: exit %d: %s%s", code, out, errs)
+	}
+	runs("v1")
+	overwrite(intact)
 
 	// A quota reaches the new directory, and leaves the old one alone.
 	second := awaitStored(t, api, 20, time.Time{})

@@ -184,5 +184,6 @@ func (j *job) hold() rpc.CacheHold {
 		h.ChunksDone = j.total - len(j.missing)
 		h.Complete = len(j.missing) == 0 && !j.due && !j.planning
 	}
+	h.RefillFailed = j.refill.failures > 0 && j.problem != ""
 	return h
 }

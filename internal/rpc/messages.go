@@ -261,6 +261,8 @@ type CacheHold struct {
 	WANBytes    int64           `json:"wan_bytes"`
 	OutBytes    int64           `json:"out_bytes"` // chunk bytes sent to machines
 	Problem     string          `json:"problem,omitempty"`
+
+	RefillFailed bool `json:"refill_failed,omitempty"` // machines and the object store did not deliver either
 }
 
 // DraftHold is what a cache has fetched ahead for one build.

@@ -2,7 +2,7 @@
 // One goroutine of the leader does all of it, in short steps, so that no job delays the others for long.
 //
 //   - wanted.go: what to store. inventory.go: what is stored, and what is garbage. Neither does I/O.
-//   - writer.go: opening the directory. upload.go, snapshots.go, collect.go: the three jobs.
+//   - writer.go: opening the directory. upload.go, snapshots.go, collect.go, verify.go: the jobs.
 //   - schedule.go: when each job runs. service.go: the leader's loop. status.go, metrics.go: progress.
 //
 // Safety depends neither on clocks nor on conditional writes, only on listings that include completed writes:
@@ -25,6 +25,8 @@ const (
 	idlePause    = 250 * time.Millisecond
 	collectEvery = 10 * time.Minute // and after each snapshot
 	listEvery    = 6 * time.Hour
+
+	verifyAgainAfter = time.Hour // an artifact that was intact
 
 	retryMin         = time.Second
 	retryMax         = time.Minute

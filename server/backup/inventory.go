@@ -17,6 +17,7 @@ type inventory struct {
 	indexes   map[layout.Ref]refList         // empty: unreadable
 	complete  map[starling.Digest]layout.Ref // by artifact: an index whose chunks all exist
 	snapshots map[layout.Snapshot]*snapshot
+	damaged   map[layout.Ref]bool // chunks that failed verification; they are not in chunks
 }
 
 // refList is interned, because successive releases and snapshots share most of their entries.
@@ -38,7 +39,7 @@ type snapshot struct {
 func newInventory() inventory {
 	return inventory{
 		chunks: map[starling.Digest][]uint64{}, indexes: map[layout.Ref]refList{},
-		complete: map[starling.Digest]layout.Ref{}, snapshots: map[layout.Snapshot]*snapshot{},
+		complete: map[starling.Digest]layout.Ref{}, snapshots: map[layout.Snapshot]*snapshot{}, damaged: map[layout.Ref]bool{},
 	}
 }
 
@@ -58,7 +59,21 @@ func (v *inventory) addIndex(index layout.Ref, refs []layout.Ref) {
 	}
 }
 
+// markDamaged has the artifacts that use an object uploaded again. The object becomes garbage only once they are, since
+// the read may have been at fault.
+func (v *inventory) markDamaged(r layout.Ref) {
+	handle := unique.Make(r)
+	maps.DeleteFunc(v.complete, func(_ starling.Digest, index layout.Ref) bool {
+		return index == r || slices.Contains(v.indexes[index], handle)
+	})
+	if r.Kind == layout.Chunk {
+		v.remove(r)
+		v.damaged[r] = true
+	}
+}
+
 func (v *inventory) remove(r layout.Ref) {
+	delete(v.damaged, r)
 	if r.Kind == layout.Index {
 		delete(v.indexes, r)
 		if v.complete[r.Digest] == r {
@@ -129,6 +144,11 @@ func (v *inventory) garbage(wants []want, uploading map[starling.Digest]bool) (r
 			if r := (layout.Ref{Kind: layout.Chunk, Digest: digest, Tag: tag}); usedKnown && !used[r] && !uploading[digest] {
 				refs = append(refs, r)
 			}
+		}
+	}
+	for r := range v.damaged {
+		if usedKnown && !used[r] {
+			refs = append(refs, r)
 		}
 	}
 	slices.SortFunc(refs, func(a, b layout.Ref) int {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/objectstore/layout"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -36,12 +37,17 @@ func (j *job) fail(err error, now time.Time, maxPause time.Duration) {
 type scheduler struct {
 	*environment
 	current func() state
-	secret  func() ([]byte, error) // encrypts snapshots
+	secret  func() ([]byte, error)   // encrypts snapshots
+	failing func() []starling.Digest // see control.CacheBoard.FailedRefills; may be nil
 
 	w                                        *writer // nil: to be opened
 	open, discover, save, transfer, cleaning job
 	elsewhere                                map[starling.Digest]bool // see writer.storedElsewhere
 	unreadable                               map[starling.Digest]job  // by artifact; each error is a sourceError
+
+	verify    job
+	verifying map[starling.Digest]*verification
+	damaged   map[layout.Ref]bool // the last writer's
 }
 
 // step runs each job that is due once, and reports whether any was.
@@ -82,6 +88,9 @@ func (s *scheduler) step(ctx context.Context) (worked bool) {
 	} else if s.transfer.err != nil {
 		s.transfer, worked = job{}, true
 	}
+	if artifact, found := s.suspect(); found {
+		run(&s.verify, "verify an artifact", func(ctx context.Context) (time.Duration, error) { return 0, s.verifyStep(ctx, artifact) })
+	}
 	run(&s.save, "save a snapshot", s.saveSnapshot)
 	run(&s.cleaning, "delete old objects", s.collect)
 	return worked
@@ -95,6 +104,10 @@ func (s *scheduler) reopen(ctx context.Context) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
+	for r := range s.damaged {
+		w.markDamaged(r)
+	}
+	s.damaged = w.damaged
 	s.w, s.unreadable, s.discover.due = w, map[starling.Digest]job{}, time.Time{}
 	s.cleaning.due = s.now().Add(min(collectEvery, s.SnapshotEvery)) // interrupted uploads resume first
 	if s.save.err == nil {

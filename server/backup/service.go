@@ -54,7 +54,7 @@ func (s *Service) Lead(ctx context.Context, t *replica.Term) error {
 		return nil
 	}
 	defer s.report.Store(nil)
-	jobs := &scheduler{current: s.states.current, secret: s.secret, environment: &environment{
+	jobs := &scheduler{current: s.states.current, secret: s.secret, failing: t.State.Caches.FailedRefills, environment: &environment{
 		Config: s.cfg, region: s.replica.Region, caches: s.caches, now: t.Now, random: rand.Uint64, log: s.replica.Logger,
 		commit: func(ctx context.Context, p raftfsm.StoreAdvance) error {
 			_, err := s.replica.Propose(ctx, t.Actor(), raftfsm.TypeStoreAdvance, p)

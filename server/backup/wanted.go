@@ -44,8 +44,10 @@ func wanted(v raftfsm.View) (wants []want) {
 		add(r.Artifact, true)
 	}
 	for _, a := range v.Artifacts() {
-		if _, exists := v.App(a.App); homed[a.App] || a.Region == v.Region() && (exists || a.App == "") {
-			add(a.Digest, false)
+		for _, name := range appsOf(a) {
+			if _, exists := v.App(name); homed[name] || a.Region == v.Region() && (exists || name == "") {
+				add(a.Digest, false)
+			}
 		}
 	}
 	return wants
@@ -63,9 +65,24 @@ func foreign(v raftfsm.View) (all []want) {
 		}
 	}
 	for _, a := range v.Artifacts() {
-		if elsewhere[a.App] {
+		if slices.ContainsFunc(appsOf(a), func(name string) bool { return elsewhere[name] }) {
 			all = append(all, want{digest: a.Digest})
 		}
 	}
 	return all
+}
+
+// appsOf returns the apps for which an artifact was pushed, built or deployed. An empty name stands for a push without an app.
+func appsOf(a *starling.Artifact) []string {
+	names := []string{a.App}
+	if a.Claims == nil {
+		return names
+	}
+	for _, o := range a.Claims.Apps {
+		names = append(names, o.App)
+	}
+	if len(a.Claims.Uploaders) > 0 {
+		names = append(names, "")
+	}
+	return names
 }

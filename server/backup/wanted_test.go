@@ -21,3 +21,14 @@ func TestRegionStoresPushesForAppsOfOtherRegions(t *testing.T) {
 		t.Errorf("it copies %v and keeps %v", copied, kept)
 	}
 }
+
+func TestADeletedAppsArtifactIsStoredForAnotherApp(t *testing.T) {
+	us, pushed := servertest.OneRegion(t, 1), starling.Digest{1}
+	us.RollOut(servertest.ToStaging(t, us, nil), "d1", "m0")
+	for _, app := range []string{"absent", "web"} {
+		us.Must(raftfsm.TypeArtifactRegister, raftfsm.ArtifactRegister{Artifact: starling.Artifact{Digest: pushed, App: app}})
+		if copied, _ := backup.Retained(us.FSM.View()); slices.Contains(copied, pushed) != (app == "web") {
+			t.Errorf("after a push for %s, it copies %v", app, copied)
+		}
+	}
+}

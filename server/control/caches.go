@@ -194,6 +194,24 @@ func (b *CacheBoard) holding(artifact starling.Digest) holding {
 	return h
 }
 
+// covered reports whether every chunk of an artifact is in a cache, and no cache is still worth waiting for. A full or
+// failing cache must not block deployments that an absent one would not.
+func (b *CacheBoard) covered(artifact starling.Digest, replicas int) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	failing := 0
+	for _, name := range b.live {
+		switch c := b.holds[name][artifact]; {
+		case c.Complete && slices.Equal(c.Caches, b.live):
+		case !c.Complete && c.Problem != "":
+			failing++
+		default:
+			return false
+		}
+	}
+	return failing < min(max(replicas, 1), len(b.live))
+}
+
 // keepGoals begins to count what is pulled for new goals and forgets those that are
 // no longer in force. It must see a goal before its artifact can be placed.
 func (b *CacheBoard) keepGoals(goals []*starling.Goal, placed func(starling.Digest) bool) {

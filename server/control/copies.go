@@ -53,6 +53,20 @@ func (b *CacheBoard) failure(artifact starling.Digest) (cache, problem string) {
 	return "", ""
 }
 
+// FailedRefills returns the artifacts that a live cache could get from nowhere. It may repeat some.
+func (b *CacheBoard) FailedRefills() (failed []starling.Digest) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, name := range b.live {
+		for artifact, h := range b.holds[name] {
+			if h.RefillFailed {
+				failed = append(failed, artifact)
+			}
+		}
+	}
+	return failed
+}
+
 // CopyWarnings names the apps whose newest release, or the one that a rollback restores, a cache lacks and cannot get.
 func (r *LeaderState) CopyWarnings(v raftfsm.View) (out []starling.Warning) {
 	for _, a := range v.Apps() {

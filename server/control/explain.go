@@ -1,6 +1,7 @@
 package control
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -15,6 +16,9 @@ func (r *LeaderState) Explain(v raftfsm.View, d *starling.Deployment, w *starlin
 	w.Answer = c.answer(&AnswerInput{Nodes: r.nodes(), links: w.Links, heard: r.Builds.of(d.ID, d.Lease), Regions: func(name string) (starling.RegionStatus, bool) {
 		return r.Dirs.Status(name, c.Obs.Now)
 	}})
+	if cache, problem := r.Caches.failure(d.Artifact); cache != "" {
+		w.Answer = append(w.Answer, fmt.Sprintf("Cache %s lacks files of the artifact: %s.", cache, problem))
+	}
 	for i := range w.Regions {
 		if told, ok := c.report(w.Regions[i].Name); ok {
 			x, n := &w.Regions[i], told.Counts

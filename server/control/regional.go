@@ -48,7 +48,7 @@ func (r *LeaderState) placings(v raftfsm.View, wanted map[starling.Digest]bool) 
 	for d := range wanted {
 		h := r.Caches.holding(d)
 		switch placed := placedOnes[d]; {
-		case !placed && h.complete:
+		case !placed && r.Caches.covered(d, r.Conf.Replicas):
 			out = append(out, Decision{raftfsm.TypeArtifactPlaced, raftfsm.ArtifactPlaced{Artifact: d}})
 		case placed && h.empty:
 			out = append(out, Decision{raftfsm.TypeArtifactPlaced, raftfsm.ArtifactPlaced{Artifact: d, Lost: true}})

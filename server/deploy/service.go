@@ -3,7 +3,7 @@
 //   - apps.go: applying and submitting. creation.go: new apps. actions.go, rollback.go: later actions. reused.go: idempotency keys.
 //   - targets.go, portclash.go, scope.go, waves.go, rebuild.go, lostfiles.go: checks and choices at submission.
 //   - plan.go, planned.go, planlinks.go: plans and approvals. readiness.go: queries to regions.
-//   - environments.go, promotion.go: app families. quotas.go: retention.
+//   - environments.go, promotion.go: app families. quotas.go, lostwhileactive.go: retention.
 package deploy
 
 import (
@@ -64,7 +64,8 @@ func (s *Service) Routes() []rpcapi.Handler {
 	}
 }
 
-// Lead enforces quotas.
+// Lead enforces quotas, and ends deployments whose files are lost.
 func (s *Service) Lead(ctx context.Context, t *replica.Term) error {
-	return t.RunAll(ctx, replica.Repeated("cannot delete data that exceeds a quota; retrying", s.enforceQuotas))
+	return t.RunAll(ctx, replica.Repeated("cannot delete data that exceeds a quota; retrying", s.enforceQuotas),
+		replica.Repeated("cannot end a deployment whose files are lost; retrying", s.failLost()))
 }

@@ -1,0 +1,80 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/objectstore/layout"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// verification tracks a stored artifact that a cache has failed to refill. Reading all stored objects regularly would cost too much.
+type verification struct {
+	index layout.Ref
+	next  int // position in the artifact's index
+	ended time.Time
+}
+
+// verifyStep verifies up to chunksPerStep objects of an artifact.
+func (s *scheduler) verifyStep(ctx context.Context, artifact starling.Digest) error {
+	v := s.verifying[artifact]
+	refs, err := s.w.readList(ctx, s.w.dir.Key(v.index))
+	if err != nil {
+		return err
+	}
+	if refs == nil {
+		s.w.markDamaged(v.index)
+	}
+	refs = refs[min(v.next, len(refs)):]
+	if err := s.w.verifyChunks(ctx, refs[:min(len(refs), chunksPerStep)]); err != nil {
+		return err
+	}
+	if v.next += chunksPerStep; len(refs) <= chunksPerStep {
+		v.ended = s.now()
+	}
+	return nil
+}
+
+// suspect returns an artifact that is due for verification.
+func (s *scheduler) suspect() (artifact starling.Digest, found bool) {
+	if s.w == nil || s.failing == nil {
+		return artifact, false
+	}
+	if s.verifying == nil {
+		s.verifying = map[starling.Digest]*verification{}
+	}
+	for _, d := range s.failing() {
+		if index, ok := s.w.complete[d]; ok && (s.verifying[d] == nil || s.verifying[d].index != index) {
+			s.verifying[d] = &verification{index: index}
+		}
+	}
+	for d, v := range s.verifying {
+		switch {
+		case len(s.w.indexes[v.index]) == 0, !v.ended.IsZero() && s.now().Sub(v.ended) > verifyAgainAfter:
+			delete(s.verifying, d)
+		case v.ended.IsZero():
+			artifact, found = d, true
+		}
+	}
+	return artifact, found
+}
+
+func (w *writer) verifyChunks(ctx context.Context, refs []layout.Ref) error {
+	var mu sync.Mutex
+	return forEach(ctx, refs, func(ctx context.Context, r layout.Ref) error {
+		data, err := w.Bucket.Get(ctx, w.dir.Key(r), artifact.MaxEnvelopeBytes, nil)
+		switch {
+		case errors.Is(err, starling.ErrNotFound), errors.Is(err, starling.ErrCorrupt):
+		case err != nil, starling.DigestOf(data) == r.Digest:
+			return err
+		}
+		w.log.Warn("an object in the store is damaged or missing; it is replaced when a cache has a copy", "key", w.dir.Key(r))
+		mu.Lock()
+		defer mu.Unlock()
+		w.markDamaged(r)
+		return nil
+	})
+}
