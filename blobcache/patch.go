@@ -16,6 +16,9 @@ func (s *Server) getPatch(ctx context.Context, conn net.Conn, peer starling.Iden
 	if _, err := io.ReadFull(conn, digests); err != nil {
 		return err
 	}
+	if s.waitsInVain(peer, q) {
+		return s.answer(ctx, conn, ErrFull)
+	}
 	size, ok, err := s.await(ctx, conn, q)
 	if err != nil {
 		return err

@@ -84,3 +84,15 @@ func (s *DiskStore) Usage() Usage {
 	u.Refused, u.Disk.Refuses = s.refused.count, time.Since(s.refused.byDisk) < refusedFor
 	return u
 }
+
+// waitsInVain reports whether a cache of this region wants to wait for a chunk for which there is no room here.
+func (s *Server) waitsInVain(peer starling.Identity, q request) bool {
+	if q.arg == 0 || s.cfg.Store == nil || !peer.Has(starling.RoleCache) || peer.Region != s.cfg.Region {
+		return false
+	}
+	if _, held := s.cfg.Source.Stat(q.digest); held {
+		return false
+	}
+	share, _ := s.cfg.Store.Usage().fill()
+	return share >= 1
+}

@@ -73,6 +73,7 @@ func (t pullTask) near(ctx context.Context) (stalled bool, err error) {
 			return false, err
 		}
 	}
+leaders:
 	for _, name := range t.pull.leaders {
 		begun := time.Now()
 		for failures := 0; time.Since(t.follow.last(name, begun)) < t.cfg.FollowPatience; {
@@ -83,6 +84,8 @@ func (t pullTask) near(ctx context.Context) (stalled bool, err error) {
 				return false, nil
 			case !t.elsewhere(ctx, err):
 				return false, err
+			case errors.Is(err, blobcache.ErrFull):
+				continue leaders
 			case !errors.Is(err, starling.ErrNotFound):
 				_ = retry.Sleep(ctx, max(retry.Pause(failures, minBackoff, maxBackoff), blobcache.AskAgainAfter(err))) // unreachable, busy or worse: not in a tight loop
 				failures++

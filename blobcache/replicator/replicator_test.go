@@ -361,6 +361,24 @@ func TestReplicationGoesOnWithoutTheFirstInLine(t *testing.T) {
 	})
 }
 
+func TestNobodyWaitsForAFullCache(t *testing.T) {
+	w := newWorld(t, false)
+	w.patience = time.Hour
+	home, away := w.region("eu", 2), w.region("us", 2)
+	artifact, m := home.release(t, 0, 40, nil)
+	for i, full := byte(1), away.caches["us-0"].store; ; i++ {
+		data := bytes.Repeat([]byte{i}, 1<<20)
+		full.Pin(starling.Digest{i}, []starling.Digest{starling.DigestOf(data)})
+		if err := full.Put(t.Context(), starling.DigestOf(data), data); err != nil {
+			break
+		}
+	}
+	away.want(rpc.Want{Artifact: artifact, Sources: []rpc.Source{home.source()}})
+	testenv.Until(t, time.Minute, "the other cache holds everything", func() bool {
+		return !slices.ContainsFunc(m.Chunks, func(c starling.Chunk) bool { return !away.caches["us-1"].store.Holds(c.Digest) })
+	})
+}
+
 func TestReplicationBeginsBeforeTheSourceIsComplete(t *testing.T) {
 	w := newWorld(t, false)
 	home, away := w.region("eu", 2), w.region("us", 3)
