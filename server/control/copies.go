@@ -53,6 +53,22 @@ func (b *CacheBoard) failure(artifact starling.Digest) (cache, problem string) {
 	return "", ""
 }
 
+// refused returns the artifacts that a full cache has failed to get.
+func (b *CacheBoard) refused() map[starling.Digest]bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	refused := map[starling.Digest]bool{}
+	for _, name := range b.live {
+		if short := b.words[name].short; short == nil || !short.Full {
+			continue
+		}
+		for artifact, h := range b.holds[name] {
+			refused[artifact] = refused[artifact] || h.Problem != ""
+		}
+	}
+	return refused
+}
+
 // FailedRefills returns the artifacts that a live cache could get from nowhere. It may repeat some.
 func (b *CacheBoard) FailedRefills() (failed []starling.Digest) {
 	b.mu.Lock()

@@ -54,6 +54,9 @@ func (r *LeaderState) Live(v raftfsm.View, d *starling.Deployment, now time.Time
 		out.Machines, out.Bytes = sum.counts, sum.bytes
 	}
 	out.WaitsFor, out.UnreachableRegions = c.waits(), c.unreachableRegions()
+	if cache, problem := r.Caches.failure(d.Artifact); cache != "" {
+		out.WaitsFor = append(out.WaitsFor, fmt.Sprintf("cache %s lacks files: %s", cache, problem))
+	}
 	out.Times = c.times()
 	if d.Phase == starling.PhaseBuilding {
 		out.Times = withUpload(out.Times, d, r.Drafts.uploadAt(d))

@@ -167,6 +167,7 @@ func (r *LeaderState) Decide(v raftfsm.View, now time.Time) []Decision {
 	r.Caches.keepGoals(goals, v.Placed)
 	r.marks.keepGoals(goals)
 	r.BuildCaches.dropDeleted(v, now)
+	r.WantList.makeRoom(r.Caches)
 	r.WantList.Update(v, r.Dirs, &r.Stored, r.Conf.Region, min(r.Conf.Replicas, r.Caches.count()))
 	out := append(r.regional(v, now), r.Election.decisions(v)...)
 	out = append(out, r.keeper.decide(v, now)...)

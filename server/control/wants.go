@@ -32,6 +32,7 @@ type WantList struct {
 	made      bool
 	claims    Claims
 	set       map[starling.Digest]bool // of the artifacts; never changed
+	blocked   starling.Digest          // see makeRoom; zero: none
 }
 
 // newWantList returns an empty list. Versions begin at the term's time, so that they
@@ -62,7 +63,7 @@ func (w *WantList) Update(v raftfsm.View, dirs *Directories, stored *StoredBoard
 	}
 	wants := slices.DeleteFunc(w.claims.Wants(dirs, self), func(x rpc.Want) bool {
 		refillable, _ := stored.Has(x.Artifact)
-		return refillable && x.Priority == wantKept
+		return refillable && (x.Priority == wantKept || !w.blocked.IsZero() && x.Priority <= wantGoal)
 	})
 	if w.made && sameRest && reflect.DeepEqual(wants, w.wants.Wants) {
 		return
@@ -76,6 +77,25 @@ func (w *WantList) Update(v raftfsm.View, dirs *Directories, stored *StoredBoard
 		w.set[x.Artifact] = true
 	}
 	w.changed.Notify()
+}
+
+// makeRoom looks for a deployment whose artifact does not fit into a cache. Until that deployment ends, Update unpins
+// the other releases that the object store has.
+func (w *WantList) makeRoom(caches *CacheBoard) {
+	refused := caches.refused()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(refused) == 0 && w.blocked.IsZero() {
+		return
+	}
+	var blocked starling.Digest
+	for _, x := range w.wants.Wants {
+		if x.Priority > wantGoal && (refused[x.Artifact] || x.Artifact == w.blocked) {
+			blocked = x.Artifact
+		}
+	}
+	w.made = w.made && blocked.IsZero() == w.blocked.IsZero()
+	w.blocked = blocked
 }
 
 // digests returns the wanted artifacts, read only, and the list's version; false before the
