@@ -50,6 +50,31 @@ func TestStoredReleasesMakeRoomForARollback(t *testing.T) {
 	c.wantData(first)
 }
 
+func TestEarlierReleasesOfOtherHomesMakeRoom(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Workers: 1, Machines: 2})
+	c.restartWith("r2-cache-1", "20GiB", "64MiB")
+	c.applyFilesOnly()
+	for range 4 {
+		c.wantData(c.deployRandom(24 << 20))
+	}
+}
+
+func TestALostArtifactIsStoredWhenItIsPushedAgain(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
+	c.applyFilesOnly()
+	push := []string{"artifact", "push", "--app", "hello", filepath.Dir(testenv.WriteFile(t, "data", "lost"))}
+	mustCLI(t, push...)
+	(&roomy{cluster: c}).eraseCaches("r1-cache-1")
+	c.restartWith("r1-server-1", "", fmt.Sprintf("object_store { url = %q }\n", "file://"+t.TempDir()))
+	awaitStored(t, c.apis["r1"], 0, time.Time{})
+	mustCLI(t, push...)
+	awaitStored(t, c.apis["r1"], 1, time.Time{})
+}
+
 // restartWith replaces the first occurrence of a text in an agent's file.
 func (c *cluster) restartWith(name, before, after string) {
 	p := c.w.Named(name)

@@ -101,6 +101,9 @@ func (s *Store) RegisterArtifact(ctx context.Context, actor, uploader, app strin
 	if err != nil {
 		return nil, err
 	}
+	if t := s.replica.LeaderTerm(); t != nil {
+		t.State.Caches.NotePush(digest)
+	}
 	return res.Artifact, nil
 }
 

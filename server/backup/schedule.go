@@ -144,7 +144,11 @@ func (s *scheduler) upload(ctx context.Context, x want) error {
 		return err
 	}
 	j := s.unreadable[x.digest]
-	j.fail(e, s.now(), retryReleaseMax)
+	if isFinal(e.caches) {
+		j.fail(e, s.now(), retryReleaseMax)
+	} else { // the caches are unreachable
+		j.fail(e, s.now(), retryMax)
+	}
 	s.unreadable[x.digest] = j
 	if isFinal(e.store) {
 		delete(s.elsewhere, x.digest)

@@ -66,6 +66,13 @@ func (s *Service) Lead(ctx context.Context, t *replica.Term) error {
 	var published map[starling.Digest]bool
 	var reported []want
 	for ctx.Err() == nil {
+		unreadable := len(jobs.unreadable)
+		for artifact := range t.State.Caches.TakeArrivals() {
+			delete(jobs.unreadable, artifact)
+		}
+		if len(jobs.unreadable) < unreadable { // they count as backlog again, even if the next step is slow
+			s.report.Store(jobs.report())
+		}
 		worked := jobs.step(ctx)
 		if wants := jobs.current().wants; worked || !slices.Equal(wants, reported) {
 			reported = wants

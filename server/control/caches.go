@@ -26,6 +26,7 @@ type CacheBoard struct {
 	ahead    map[string]map[string]aheadHold              // for builds, by cache and deployment
 	aheadAt  map[string]time.Time                         // when the first of them were known, by deployment
 	baseline map[string]*wanBaseline                      // by app
+	arrivals map[starling.Digest]bool                     // nil until TakeArrivals is called
 }
 
 // aheadFor is how long it is remembered what a cache has fetched for a build that it says no more of: the build has
@@ -123,6 +124,11 @@ func (b *CacheBoard) Record(r rpc.CacheReport, at time.Time) error {
 	defer b.mu.Unlock()
 	if !b.known[r.Name] {
 		return starling.ErrNotFound
+	}
+	for artifact, h := range holds {
+		if b.arrivals != nil && h.Complete && !b.holds[r.Name][artifact].Complete {
+			b.noteArrival(artifact)
+		}
 	}
 	b.holds[r.Name] = holds
 	b.words[r.Name] = wordOf(&r, at)

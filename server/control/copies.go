@@ -53,6 +53,27 @@ func (b *CacheBoard) failure(artifact starling.Digest) (cache, problem string) {
 	return "", ""
 }
 
+// NotePush records that an artifact has just been pushed to the caches.
+func (b *CacheBoard) NotePush(artifact starling.Digest) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.noteArrival(artifact)
+}
+
+func (b *CacheBoard) noteArrival(artifact starling.Digest) {
+	if b.arrivals != nil && len(b.arrivals) < maxHoldsPerCache {
+		b.arrivals[artifact] = true
+	}
+}
+
+// TakeArrivals returns the artifacts that were pushed, or that a cache has completed, since the last call.
+func (b *CacheBoard) TakeArrivals() (arrivals map[starling.Digest]bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	arrivals, b.arrivals = b.arrivals, map[starling.Digest]bool{}
+	return arrivals
+}
+
 // refused returns the artifacts that a full cache has failed to get.
 func (b *CacheBoard) refused() map[starling.Digest]bool {
 	b.mu.Lock()

@@ -61,9 +61,16 @@ func (w *WantList) Update(v raftfsm.View, dirs *Directories, stored *StoredBoard
 	if same && sameRest {
 		return
 	}
+	var homedHere map[starling.Digest]bool
+	if !w.blocked.IsZero() {
+		homedHere = artifactsHomedIn(v, self)
+	}
 	wants := slices.DeleteFunc(w.claims.Wants(dirs, self), func(x rpc.Want) bool {
 		refillable, _ := stored.Has(x.Artifact)
-		return refillable && (x.Priority == wantKept || !w.blocked.IsZero() && x.Priority <= wantGoal)
+		if w.blocked.IsZero() {
+			return refillable && x.Priority == wantKept
+		}
+		return refillable && x.Priority <= wantGoal || !homedHere[x.Artifact] && x.Priority <= wantPrevious
 	})
 	if w.made && sameRest && reflect.DeepEqual(wants, w.wants.Wants) {
 		return
@@ -79,8 +86,24 @@ func (w *WantList) Update(v raftfsm.View, dirs *Directories, stored *StoredBoard
 	w.changed.Notify()
 }
 
+func artifactsHomedIn(v raftfsm.View, region string) map[starling.Digest]bool {
+	homed := map[starling.Digest]bool{}
+	for _, a := range v.Apps() {
+		if a.Home != region {
+			continue
+		}
+		if g, ok := v.Goal(a.Name); ok {
+			homed[g.Previous] = true
+		}
+		for _, r := range v.Releases(a.Name) {
+			homed[r.Artifact] = true
+		}
+	}
+	return homed
+}
+
 // makeRoom looks for a deployment whose artifact does not fit into a cache. Until that deployment ends, Update unpins
-// the other releases that the object store has.
+// the other releases that the object store has, and the earlier releases of apps whose home is another region.
 func (w *WantList) makeRoom(caches *CacheBoard) {
 	refused := caches.refused()
 	w.mu.Lock()
