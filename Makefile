@@ -115,6 +115,7 @@ test-tools: tools
 	@packaging/need.sh dbus-daemon $(OPTIONAL) # on which units of systemd are tested
 	@packaging/need.sh zsh /usr/share/bash-completion/bash_completion:bash-completion $(OPTIONAL) # in which completion is tested
 	@packaging/need.sh runc crun $(OPTIONAL) # which run container images
+	@packaging/need.sh /sbin/mkfs.ext4:e2fsprogs /sbin/mkfs.xfs:xfsprogs $(OPTIONAL) # for reflinks and power cuts
 	@packaging/need.sh openssl $(OPTIONAL) # which verifies provenance
 	@packaging/need.sh --unpack promtool:prometheus $(OPTIONAL)
 	@packaging/need.sh --unpack prometheus:prometheus $(OPTIONAL) # which judges waves

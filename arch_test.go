@@ -80,6 +80,7 @@ var floors = map[string]int{
 	"transport/stripe":   0,
 	"internal/bubble":    0, // for tests only
 	"internal/testenv":   0, // for tests only
+	"internal/testdisk":  0, // for tests only
 	"internal/testimage": 0, // for tests only
 
 	"blobcache/internal/blobtest": 1, // for tests only
@@ -120,6 +121,7 @@ var agentFloors = map[string]int{
 	"agent/fault":            1,
 	"agent/catchup":          1,
 	"agent/applog":           1,
+	"agent/inuse":            1,
 	"agent/sockets":          1,
 	"agent/internal/testapp": 1,
 	"agent/proc":             2,

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/driver"
@@ -414,25 +415,29 @@ type serviceChanged struct {
 
 func (e serviceChanged) apply() { e.p.publish() }
 
-// tidy removes releases beyond those to be kept.
-func (p *app) tidy() {
+// surplus returns the releases beyond those to be kept, unless they are in use.
+func (p *app) surplus() []starling.Digest {
 	keep := max(1, p.rec.Goal.Deploy.Keep)
 	if p.rec.Goal.Deleted {
 		keep = 0
 	}
-	for _, d := range p.rec.surplus(keep) {
-		if p.removing[d] || p.download != nil && p.download.artifact == d || p.op != nil && p.op.goal != nil && p.op.goal.Artifact == d {
-			continue
-		}
+	return slices.DeleteFunc(p.rec.surplus(keep), func(d starling.Digest) bool {
+		return p.removing[d] || p.download != nil && p.download.artifact == d || p.op != nil && p.op.goal != nil && p.op.goal.Artifact == d
+	})
+}
+
+// tidy removes releases beyond those to be kept.
+func (p *app) tidy() {
+	for _, d := range p.surplus() {
 		p.rec.forget(d)
 		p.changedRecord()
-		p.remove(p.dir.release(d), d)
+		p.remove(d, nil)
 	}
 }
 
-// remove has a worker remove a release's directory.
-func (p *app) remove(dir string, d starling.Digest) {
-	rel := p.releases[d]
+// remove has a worker remove a release's directory. recycling may be nil.
+func (p *app) remove(d starling.Digest, recycling *retired) {
+	rel, dir := p.releases[d], p.dir.release(d)
 	delete(p.releases, d)
 	p.removing[d] = true
 	if rel != nil {
@@ -443,7 +448,12 @@ func (p *app) remove(dir string, d starling.Digest) {
 		if rel != nil {
 			err = rel.close()
 		}
-		p.a.run.post(releaseRemoved{p: p, artifact: d, err: errors.Join(err, removeRelease(dir), p.a.collectLayers())})
+		if recycling != nil {
+			err = errors.Join(err, recycling.offer(rel, dir))
+		} else {
+			err = errors.Join(err, removeRelease(dir))
+		}
+		p.a.run.post(releaseRemoved{p: p, artifact: d, err: errors.Join(err, p.a.collectLayers())})
 	})
 }
 

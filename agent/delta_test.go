@@ -174,7 +174,7 @@ func makeRelease(t *testing.T, dir appDir, content []byte, whole bool) (*release
 	if err != nil {
 		t.Fatal(err)
 	}
-	rel, err := createRelease(dir, starling.DigestOf(payload), m, payload, []byte("envelope"))
+	rel, err := createRelease(dir, starling.DigestOf(payload), m, payload, []byte("envelope"), artifact.CreateTree)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@
 //     swarms a machine is in; rest.go: links that
 //     nobody needs; older.go: the release against which patches are asked for.
 //   - disk.go, record.go, release.go: what stands on disk, and in which order it is written.
-//     verify.go: whether it is still what was built. provenance.go: whether the app accepts who built it.
+//     recycle.go: what a new release takes from earlier ones. verify.go: whether it is still what was built. provenance.go: whether the app accepts who built it.
 //   - catalog.go, blobs.go, frames.go: what is served to other machines.
 //   - metrics.go: what Prometheus is told.
 //   - operator.go: selects a release's driver (package driver), restores and withdraws it. activate.go: hooks, the current

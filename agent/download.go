@@ -40,6 +40,7 @@ type download struct {
 	workers  int
 	ended    bool
 	olds     []*release // of the app, complete
+	retired  *retired   // nil: none
 	rel      *release   // nil until prepared
 	older    *older     // one of olds; nil: none
 	bytes    starling.Bytes
@@ -67,14 +68,15 @@ type download struct {
 func (d *download) start() {
 	sources := d.f.manifestSources(d.sel)
 	d.worker(func(ctx context.Context) event {
-		rel, err := prepareRelease(ctx, d, sources)
-		var local int64
+		rel, local, err := prepareRelease(ctx, d, sources)
 		if err == nil {
+			var cloned int64
 			damaged := func() { d.f.run.post(offerDamaged{d: d}) }
-			if local, err = cloneChunks(ctx, rel, d.f.catalog, d.f.buffers, damaged); err != nil {
+			if cloned, err = cloneChunks(ctx, rel, d.f.catalog, d.f.buffers, damaged); err != nil {
 				err = errors.Join(err, rel.close())
 				rel = nil
 			}
+			local += cloned
 		}
 		prepared := downloadPrepared{d: d, rel: rel, local: local, err: err}
 		if err == nil && !rel.tree.Complete() {
@@ -328,9 +330,10 @@ func (e downloadSynced) apply() {
 func (a *Agent) startDownload(p *app, g *starling.Goal) *download {
 	sel, _ := starling.StoredSelector(g.Deploy.Targets) // parsed well: it chose this machine
 	ctx, cancel := context.WithCancel(a.run.ctx)
+	retired := p.retireFor(ctx)
 	d := &download{
 		f: a.swarm, app: p, dir: p.dir, artifact: g.Artifact, sel: sel, verify: a.conf.Verify,
-		log: p.log.With("artifact", g.Artifact.Short()), ctx: ctx, cancel: cancel, olds: p.olds(),
+		log: p.log.With("artifact", g.Artifact.Short()), ctx: ctx, cancel: cancel, olds: p.olds(), retired: retired,
 		unpack:   func(ctx context.Context) error { return p.ops.unpackImage(ctx, g) },
 		progress: p.publish, stats: a.ledger.open(&a.conf.Node, a.meter, g.Artifact),
 	}

@@ -75,7 +75,7 @@ func openIn(root *os.Root, digest starling.Digest) (*release, error) {
 
 // createRelease makes the directory of a release from a verified manifest, whose
 // payload and envelope are kept beside it. What an earlier attempt left is removed.
-func createRelease(dir appDir, digest starling.Digest, m *starling.Manifest, payload, envelope []byte) (*release, error) {
+func createRelease(dir appDir, digest starling.Digest, m *starling.Manifest, payload, envelope []byte, createTree treeMaker) (*release, error) {
 	own, err := m.ForArch(runtime.GOARCH)
 	if err != nil {
 		return nil, err
@@ -97,7 +97,7 @@ func createRelease(dir appDir, digest starling.Digest, m *starling.Manifest, pay
 	if err != nil {
 		return nil, fmt.Errorf("create release: %w", err)
 	}
-	tree, err := artifact.CreateTree(root, digest, own)
+	tree, err := createTree(root, digest, own)
 	if err != nil {
 		return nil, fmt.Errorf("create release: %w", errors.Join(err, root.Close()))
 	}

@@ -267,6 +267,6 @@ func (e releaseGone) apply() {
 	if part := p.a.swarm.parts[e.artifact]; part != nil && part.rel == e.rel {
 		p.a.swarm.end(e.artifact)
 	}
-	p.remove(p.dir.release(e.artifact), e.artifact)
+	p.remove(e.artifact, nil)
 	p.reconcile()
 }

@@ -10,5 +10,5 @@
 //
 // The parts: walk.go, content.go, cut.go and pack.go on the way in, loss.go for what a manifest cannot carry, sign.go
 // for envelopes, statement.go and attest.go for the provenance of builds,
-// draft.go for lists of chunks ahead of a manifest, and tree*.go for releases on disk.
+// draft.go for lists of chunks ahead of a manifest, tree*.go for releases on disk, and reuse*.go for what they take from earlier ones.
 package artifact

@@ -95,9 +95,12 @@ func (o *openat) symlink(target, name string) error {
 	return o.do("symlink", name, func(dir int, base string) error { return unix.Symlinkat(target, dir, base) })
 }
 
-// touch sets an entry's atime and mtime, in Unix seconds, without following a symlink.
+// touch sets an entry's atime and mtime, in Unix seconds, without following a symlink. 0 means now.
 func (o *openat) touch(name string, seconds int64) error {
 	at := unix.Timespec{Sec: seconds}
+	if seconds == 0 {
+		at.Nsec = unix.UTIME_NOW
+	}
 	return o.do("utimensat", name, func(dir int, base string) error {
 		return unix.UtimesNanoAt(dir, base, []unix.Timespec{at, at}, unix.AT_SYMLINK_NOFOLLOW)
 	})
@@ -107,6 +110,20 @@ func (o *openat) touch(name string, seconds int64) error {
 func (o *openat) stat(name string) (st unix.Stat_t, err error) {
 	err = o.do("stat", name, func(dir int, base string) error { return unix.Fstatat(dir, base, &st, unix.AT_SYMLINK_NOFOLLOW) })
 	return st, err
+}
+
+// chmod sets the mode of an entry that is known not to be a symlink.
+func (o *openat) chmod(name string, mode uint32) error {
+	return o.do("chmod", name, func(dir int, base string) error { return unix.Fchmodat(dir, base, mode, 0) })
+}
+
+// moveFrom takes the entry with the same path from another tree.
+func (o *openat) moveFrom(other *openat, name string) error {
+	from, _, err := other.parent(name)
+	if err != nil {
+		return err
+	}
+	return o.do("rename", name, func(dir int, base string) error { return unix.Renameat(from, base, dir, base) })
 }
 
 func (o *openat) remove(name string) error {

@@ -61,6 +61,11 @@ type Tree struct {
 // is fetched. Small files come with their chunks, if there are many. Leftovers of an unfinished CreateTree are replaced; an existing tree
 // is refused with ErrConflict. The caller keeps dir open until after Close.
 func CreateTree(dir *os.Root, artifact starling.Digest, m *starling.Manifest) (*Tree, error) {
+	return createTree(dir, artifact, m, nil)
+}
+
+// createTree is CreateTree with entries of an earlier tree. from may be nil.
+func createTree(dir *os.Root, artifact starling.Digest, m *starling.Manifest, from *reuse) (*Tree, error) {
 	if err := m.Validate(); err != nil {
 		return nil, err
 	}
@@ -74,13 +79,13 @@ func CreateTree(dir *os.Root, artifact starling.Digest, m *starling.Manifest) (*
 	}
 	t := newTree(dir, artifact, m)
 	t.small = t.findSmall()
-	err := t.lay()
+	err := t.lay(from)
 	if err == nil {
 		err = writeHave(dir, t.state())
 	}
 	if err != nil {
 		if t.root != nil {
-			err = errors.Join(err, t.root.Close())
+			err = errors.Join(err, t.files.reopen(os.O_RDONLY), t.root.Close())
 		}
 		return nil, fmt.Errorf("create tree of %s: %w", artifact.Short(), errors.Join(err, dir.RemoveAll(FilesDir)))
 	}

@@ -22,11 +22,16 @@ const (
 )
 
 // lay makes every entry of the manifest but small files, durably.
-func (t *Tree) lay() error {
+func (t *Tree) lay(from *reuse) (err error) {
+	if from != nil {
+		defer func() { err = errors.Join(err, from.at.close()) }()
+		if err := from.plan(t); err != nil {
+			return err
+		}
+	}
 	if err := t.dir.Mkdir(FilesDir, doneDirMode); err != nil {
 		return err
 	}
-	var err error
 	if t.root, err = t.dir.OpenRoot(FilesDir); err != nil {
 		return err
 	}
@@ -34,18 +39,23 @@ func (t *Tree) lay() error {
 	t.files.sealed = t.small
 	made, at := map[string]bool{".": true}, openat{root: t.root}
 	for i := range t.manifest.Files {
-		if err := t.layEntry(&at, i, made); err != nil {
+		if err := t.layEntry(&at, i, made, from); err != nil {
 			return fmt.Errorf("%q: %w", t.manifest.Files[i].Path, errors.Join(err, at.close()))
 		}
 	}
-	if err := errors.Join(at.close(), t.checkRoom()); err != nil {
+	if err := errors.Join(at.close(), t.checkRoom(from)); err != nil {
 		return err
+	}
+	if from != nil {
+		if err := from.hold(t); err != nil {
+			return err
+		}
 	}
 	// The modes and content of these come later; names and sizes must be there first.
 	return t.syncEntries()
 }
 
-func (t *Tree) layEntry(at *openat, i int, made map[string]bool) error {
+func (t *Tree) layEntry(at *openat, i int, made map[string]bool, from *reuse) error {
 	f := &t.manifest.Files[i]
 	parent := path.Dir(f.Path)
 	if !made[parent] { // not listed: listed ones come first in path order
@@ -54,11 +64,15 @@ func (t *Tree) layEntry(at *openat, i int, made map[string]bool) error {
 		}
 		made[parent] = true
 	}
+	if f.Kind == starling.KindDir {
+		made[f.Path] = true
+	}
 	switch {
+	case from.provides(t, i):
+		return from.transfer(t, at, i)
 	case t.small.get(i):
 		return nil
 	case f.Kind == starling.KindDir:
-		made[f.Path] = true
 		return at.mkdir(f.Path, workDirMode)
 	case f.Kind == starling.KindSymlink:
 		return at.symlink(f.Link, f.Path)

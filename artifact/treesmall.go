@@ -78,7 +78,7 @@ func stampFile(fd int, mode uint32, seconds int64) error {
 }
 
 // checkRoom fails if the disk has no room for the small files, for which nothing is reserved.
-func (t *Tree) checkRoom() error {
+func (t *Tree) checkRoom(from *reuse) error {
 	dir, err := t.root.Open(".")
 	if err != nil {
 		return err
@@ -90,7 +90,7 @@ func (t *Tree) checkRoom() error {
 	block := max(int64(fs.Bsize), 1)
 	blocks := int64(0)
 	for i := range t.manifest.Files {
-		if t.small.get(i) {
+		if t.small.get(i) && !from.provides(t, i) {
 			blocks += (t.manifest.Files[i].Size + block - 1) / block
 		}
 	}

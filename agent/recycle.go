@@ -1,0 +1,118 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"github.com/starlingdeploy/starling/agent/inuse"
+	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/internal/fsutil"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// retired is a release that is being removed. A download may first take files from it.
+type retired struct {
+	ready chan struct{}  // closed once the fields below are set
+	tree  *artifact.Tree // nil: it cannot be recycled
+	path  string
+
+	released context.Context // done once the download no longer needs it
+	release  context.CancelFunc
+	taking   sync.Mutex // held while files are moved: a concurrent removal could follow a directory into the new tree
+}
+
+// retireFor begins to remove a surplus release, but leaves its files to a download. It returns nil if there is none.
+func (p *app) retireFor(ctx context.Context) *retired {
+	for _, d := range p.surplus() {
+		if p.releases[d] != nil {
+			r := &retired{ready: make(chan struct{})}
+			r.released, r.release = context.WithCancel(ctx)
+			p.rec.forget(d)
+			p.changedRecord()
+			p.remove(d, r)
+			return r
+		}
+	}
+	return nil
+}
+
+// offer makes a closed release available to the download, and then removes what remains. The directory is first renamed
+// durably, so that a crash cannot leave a release from which files have been taken.
+func (r *retired) offer(rel *release, dir string) (err error) {
+	if r.path, err = doom(dir); err == nil {
+		err = fsutil.SyncDir(filepath.Dir(dir))
+	}
+	if err == nil {
+		r.tree = rel.tree
+	}
+	close(r.ready)
+	if err != nil {
+		return err
+	}
+	<-r.released.Done()
+	r.taking.Lock()
+	defer r.taking.Unlock()
+	return removeTree(r.path)
+}
+
+// discard lets the removal proceed. r may be nil.
+func (r *retired) discard() {
+	if r != nil {
+		r.release()
+	}
+}
+
+// recycle creates a tree from the retired one. It returns errors.ErrUnsupported if there is none. r may be nil.
+func (r *retired) recycle(dir *os.Root, digest starling.Digest, m *starling.Manifest) (*artifact.Tree, error) {
+	if r == nil {
+		return nil, errors.ErrUnsupported
+	}
+	<-r.ready
+	defer r.release()
+	r.taking.Lock()
+	defer r.taking.Unlock()
+	if r.tree == nil || r.released.Err() != nil {
+		return nil, errors.ErrUnsupported
+	}
+	if err := inuse.Check(filepath.Base(r.path)); err != nil {
+		return nil, err
+	}
+	from, err := os.OpenRoot(r.path)
+	if err != nil {
+		return nil, err
+	}
+	defer from.Close()
+	return artifact.RecycleTree(dir, digest, m, r.tree, from)
+}
+
+// createTree creates the download's tree in the cheapest way that works.
+func (d *download) createTree(dir *os.Root, digest starling.Digest, m *starling.Manifest) (*artifact.Tree, error) {
+	ways := []treeMaker{d.retired.recycle}
+	if len(d.olds) > 0 {
+		ways = append(ways, d.olds[0].reflink)
+	}
+	for _, create := range ways {
+		tree, err := create(dir, digest, m)
+		if err == nil {
+			return tree, nil
+		}
+		if !errors.Is(err, errors.ErrUnsupported) {
+			d.log.Info("cannot reuse the files of an earlier release", "error", err)
+		}
+	}
+	return artifact.CreateTree(dir, digest, m)
+}
+
+type treeMaker func(*os.Root, starling.Digest, *starling.Manifest) (*artifact.Tree, error)
+
+func (r *release) reflink(dir *os.Root, digest starling.Digest, m *starling.Manifest) (*artifact.Tree, error) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	if r.closed {
+		return nil, errors.ErrUnsupported
+	}
+	return artifact.ReflinkTree(dir, digest, m, r.tree)
+}
