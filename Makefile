@@ -164,6 +164,16 @@ bench: demo
 bench-refill:
 	rclone=$$(packaging/rclone.sh) && STARLING_TEST_RCLONE=$$rclone go test ./e2e -v -count=1 -timeout 30m -run TestRefillSpeed -refill.bytes 2000000000
 
+# One changed line in large releases, beside rsync: docs/performance.md. It needs root, and 50 GB of disk.
+.PHONY: bench-update bench-update-short
+bench-update: tools build
+	@packaging/need.sh ip:iproute2 rsync npm
+	npm install --prefix bin/_node --silent --ignore-scripts express@4 ejs@3 pg@8 sequelize@6 date-fns@3 typescript@5
+	bin/starling-bench update --shapes tree,file,node,go,large --node-app bin/_node
+bench-update-short: tools build
+	@packaging/need.sh ip:iproute2 rsync
+	bin/starling-bench run bench/scenarios/update.hcl
+
 # Processes, disks, links and clocks fail while deployments go on: docs/testing.md. It needs root.
 chaos: tools build
 	bin/starling-bench chaos --seed $(SEED)

@@ -103,6 +103,7 @@ var floors = map[string]int{
 	"bench/plane":   4,
 	"bench/day":     4,
 	"bench/chaos":   4,
+	"bench/update":  4,
 	"bench/soak":    4,
 	"bench":         5,
 
