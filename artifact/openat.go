@@ -126,6 +126,15 @@ func (o *openat) moveFrom(other *openat, name string) error {
 	return o.do("rename", name, func(dir int, base string) error { return unix.Renameat(from, base, dir, base) })
 }
 
+// linkFrom makes a hard link to the entry with the same path in another tree.
+func (o *openat) linkFrom(other *openat, name string) error {
+	from, _, err := other.parent(name)
+	if err != nil {
+		return err
+	}
+	return o.do("link", name, func(dir int, base string) error { return unix.Linkat(from, base, dir, base, 0) })
+}
+
 func (o *openat) remove(name string) error {
 	return o.do("remove", name, func(dir int, base string) error { return unix.Unlinkat(dir, base, 0) })
 }

@@ -48,7 +48,9 @@ type reuse struct {
 	old  *Tree
 	dir  *os.Root // has old's stamps
 	at   openat   // in old's files
-	move bool     // otherwise reflink
+	move bool     // otherwise link or reflink
+
+	linkable func(path string) bool // nil: no hard links
 
 	reusePlan
 	stamps []stamp
@@ -76,7 +78,11 @@ func (r *reuse) plan(next *Tree) error {
 			continue
 		}
 		// Mend renews the stamp of a file with the right content, even if its owner or attributes have changed.
-		if stampOf(&st) == r.stamps[j] && st.Ctim.Nano() <= finished.ModTime().UnixNano() && (f.Kind == starling.KindDir || st.Nlink == 1) {
+		usable := st.Ctim.Nano() <= finished.ModTime().UnixNano() && (f.Kind == starling.KindDir || st.Nlink == 1) && !r.stamps[j].linked()
+		if r.linkable != nil { // only the content matters
+			usable = r.linkable(f.Path)
+		}
+		if usable && stampOf(&st) == r.stamps[j] {
 			intact.set(j)
 		}
 		if r.move && f.Kind == starling.KindDir && st.Mode&workDirMode != workDirMode {
@@ -88,6 +94,10 @@ func (r *reuse) plan(next *Tree) error {
 	r.old.mu.Lock()
 	held := r.old.have.clone()
 	r.old.mu.Unlock()
+	if r.linkable != nil {
+		r.reusePlan = planLinks(r.old, next, intact, held)
+		return r.markLinked()
+	}
 	r.reusePlan, r.moved = planReuse(r.old, next, intact, held), map[string]bool{}
 	return nil
 }
@@ -101,6 +111,9 @@ func (r *reuse) provides(t *Tree, i int) bool {
 func (r *reuse) transfer(t *Tree, at *openat, i int) (err error) {
 	f, old := &t.manifest.Files[i], &r.old.manifest.Files[r.source[i]]
 	switch {
+	case r.linkable != nil:
+		t.links.files.set(i)
+		return at.linkFrom(&r.at, f.Path)
 	case !r.move:
 		err = r.reflink(at, old, r.stamps[r.source[i]])
 	case !r.moved[path.Dir(f.Path)]:

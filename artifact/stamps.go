@@ -31,6 +31,7 @@ const (
 )
 
 // stamp identifies a version of a file. Every modification changes it, because programs cannot set the ctime.
+// See linkedTime for the exception.
 type stamp struct {
 	inode             uint64
 	modified, changed int64 // mtime and ctime, in Unix nanoseconds
@@ -46,7 +47,11 @@ const (
 )
 
 func stampOf(st *unix.Stat_t) stamp {
-	return stamp{inode: st.Ino, modified: st.Mtim.Nano(), changed: st.Ctim.Nano()}
+	s := stamp{inode: st.Ino, modified: st.Mtim.Nano()}
+	if !s.linked() {
+		s.changed = st.Ctim.Nano()
+	}
+	return s
 }
 
 func encodeStamps(artifact starling.Digest, stamps []stamp) []byte {
@@ -117,6 +122,7 @@ func (t *Tree) stampAll() error {
 	if err != nil {
 		return fmt.Errorf("record file metadata of %s: %w", t.artifact.Short(), err)
 	}
+	t.links.distrust(stamps)
 	return t.writeStamps(stamps)
 }
 

@@ -38,6 +38,7 @@ type Tree struct {
 	small    bitset // see findSmall
 	resumed  bool   // an earlier process has begun it, which may have made small files in another way
 
+	links      links
 	warm       warm
 	plainReads atomic.Bool // the kernel knows no others
 
@@ -136,6 +137,7 @@ func newTree(dir *os.Root, artifact starling.Digest, m *starling.Manifest) *Tree
 		sums:     make([]uint32, len(m.Chunks)),
 		dirty:    map[int]struct{}{},
 		warm:     warm{maxBytes: WarmBytes},
+		links:    links{files: newBitset(len(m.Files)), modified: newBitset(len(m.Files))},
 		small:    newBitset(len(m.Files)),
 	}
 }

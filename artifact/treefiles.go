@@ -17,6 +17,7 @@ type fileCache struct {
 	mu    sync.Mutex
 	idle  sync.Cond // signalled when a stale file is closed
 	flag  int       // os.O_RDWR or os.O_RDONLY
+	epoch int       // counts calls of reopen
 	open  map[int]*openFile
 	lru   list.List // of *openFile without users, most recent first
 	stale int       // files opened with an earlier flag that are still in use
@@ -46,7 +47,7 @@ func (c *fileCache) acquire(index int, path string) (*openFile, error) {
 		c.mu.Unlock()
 		return f, nil
 	}
-	flag := c.flag
+	flag, epoch := c.flag, c.epoch
 	c.mu.Unlock()
 
 	how := flag
@@ -64,7 +65,7 @@ func (c *fileCache) acquire(index int, path string) (*openFile, error) {
 		return f, file.Close()
 	}
 	f := &openFile{File: file, index: index, users: 1}
-	if flag != c.flag { // reopened meanwhile: for this one use only
+	if epoch != c.epoch { // reopened meanwhile: for this one use only
 		f.stale = true
 		c.stale++
 		return f, nil
@@ -119,6 +120,7 @@ func (c *fileCache) reopen(flag int) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.flag = flag
+	c.epoch++
 	for c.lru.Len() > 0 {
 		c.closeIdle(c.lru.Back())
 	}

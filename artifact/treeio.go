@@ -174,6 +174,9 @@ func (t *Tree) writeExtent(at *openat, e starling.Extent, data []byte) error {
 	if t.small.get(e.File) {
 		return t.makeSmall(at, e.File, data)
 	}
+	if skip, err := t.skipLinked(e, data); skip || err != nil {
+		return err
+	}
 	f, err := t.files.acquire(e.File, t.manifest.Files[e.File].Path)
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -117,6 +118,10 @@ func (t *Tree) restore() error {
 		if !ok || kind != f.Kind || (kind == starling.KindFile && info.Size() != f.Size) {
 			return fmt.Errorf("%w: %q does not match the manifest", starling.ErrCorrupt, f.Path)
 		}
+		if kind == starling.KindFile && (info.ModTime().Unix() == linkedTime || info.Sys().(*syscall.Stat_t).Nlink > 1) {
+			t.links.files.set(i)
+			continue
+		}
 		mode := fs.FileMode(workFileMode)
 		switch kind {
 		case starling.KindSymlink:
@@ -174,13 +179,17 @@ func (t *Tree) seal(ctx context.Context, pick func(i int) bool) (err error) {
 }
 
 // sealEntry gives a file or directory its time, in seconds since 1970 and 0 for the one that
-// it has, and its mode.
+// it has, and its mode. A file that trees share keeps its time.
 func sealEntry(at *openat, name string, mode uint32, seconds int64, sync bool) error {
 	fd, err := at.open(name, unix.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return err
 	}
-	if err = stampFile(fd, mode, seconds); err == nil && sync {
+	var st unix.Stat_t
+	if err = unix.Fstat(fd, &st); stampOf(&st).linked() {
+		seconds = 0
+	}
+	if err = errors.Join(err, stampFile(fd, mode, seconds)); err == nil && sync {
 		err = fsutil.IgnoringEINTR(func() error { return unix.Fsync(fd) })
 	}
 	return errors.Join(err, unix.Close(fd))
