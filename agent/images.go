@@ -5,11 +5,14 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/driver/container"
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/artifact/oci"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -26,7 +29,42 @@ func (o *operator) unpackImage(ctx context.Context, goal *starling.Goal) error {
 	if err := o.images.Check(); err != nil {
 		return err
 	}
-	return o.images.Unpack(ctx, o.dir.tree(goal.Artifact), filepath.Join(o.dir.release(goal.Artifact), verifiedName))
+	verified, err := o.dir.verifiedImages()
+	if err != nil {
+		return err
+	}
+	return o.images.Unpack(ctx, o.dir.tree(goal.Artifact), filepath.Join(o.dir.release(goal.Artifact), verifiedName), verified)
+}
+
+// verifiedImages returns the app's images whose layers have been compared with their diffIDs.
+func (d appDir) verifiedImages() (images []*oci.Image, _ error) {
+	releases, err := os.ReadDir(d.join(releasesDir))
+	for _, r := range releases {
+		if _, err := os.Stat(d.join(releasesDir, r.Name(), verifiedName)); err != nil {
+			continue
+		}
+		if img, err := oci.Open(d.join(releasesDir, r.Name(), treeName)); err == nil { // otherwise it is being removed
+			images = append(images, img)
+		}
+	}
+	if errors.Is(err, os.ErrNotExist) {
+		return nil, nil
+	}
+	return images, err
+}
+
+// linkLayers creates the tree of an image that shares its unchanged layers with this release. It returns
+// errors.ErrUnsupported unless both are images.
+func (r *release) linkLayers(dir *os.Root, digest starling.Digest, m *starling.Manifest) (*artifact.Tree, error) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	if r.closed || !slices.ContainsFunc(m.Files, func(f starling.File) bool { return f.Path == oci.ConfigName }) {
+		return nil, errors.ErrUnsupported
+	}
+	if _, err := r.root.Stat(verifiedName); err != nil { // a release that runs on the host could write to its files
+		return nil, errors.ErrUnsupported
+	}
+	return artifact.LinkTree(dir, digest, m, r.tree, oci.IsLayer)
 }
 
 // prepareImage makes sure that a goal's image, if it has one, can be started.

@@ -124,6 +124,19 @@ func TestContainerRootIsNotTheHosts(t *testing.T) {
 	}
 }
 
+func TestContainerNeitherSeesNorChangesTheFileStore(t *testing.T) {
+	m := containerMachine(t)
+	for _, version := range []string{"v1", "v2"} {
+		files := helperImage(t, version, "ok", func(img *testimage.Image) {
+			img.Config.User = ""
+			img.Layers = append(img.Layers, testimage.Files(map[string][]byte{"app/a": []byte("same"), "app/b": []byte("same")}))
+		})
+		m.deploy(files, starling.MachineHealthy, script(`test -e /.wh. && exit; chown 5 a b; echo + >> a
+			echo $(cat version) $(cat a b) /.w* > $STARLING_DATA_DIR/seen; exec sleep 1000`))
+		m.awaitData("seen", version+" same+ same /.w*\n")
+	}
+}
+
 func TestContainerListensOnAPrivilegedPort(t *testing.T) {
 	m := containerMachine(t)
 	for m.port = 1023 - os.Getpid()%400; ; m.port-- {
@@ -240,11 +253,15 @@ func TestLayersAreSharedAndCollected(t *testing.T) {
 	awaitLayers := func(n int) {
 		t.Helper()
 		testenv.Until(t, time.Minute, fmt.Sprint(n, " layers are left"), func() bool {
-			layers, err := os.ReadDir(filepath.Join(m.dir, containersDir, "layers"))
+			layers, err := filepath.Glob(filepath.Join(m.dir, containersDir, "*", strings.Repeat("?", 64)+"*")) // of either format
 			return err == nil && len(layers) == n
 		})
 	}
 	awaitLayers(3)
+	var base unix.Stat_t
+	if err := unix.Stat(m.app("current", "layers", "000.tar"), &base); err != nil || base.Nlink < 2 {
+		t.Errorf("the releases do not share their base layer: %v", err)
+	}
 	m.deploy(smallFiles("native", "ok"), starling.MachineHealthy, func(g *starling.Goal) { g.Deploy.Keep = 1 })
 	awaitLayers(0)
 }

@@ -92,7 +92,7 @@ func (r *retired) recycle(dir *os.Root, digest starling.Digest, m *starling.Mani
 func (d *download) createTree(dir *os.Root, digest starling.Digest, m *starling.Manifest) (*artifact.Tree, error) {
 	ways := []treeMaker{d.retired.recycle}
 	if len(d.olds) > 0 {
-		ways = append(ways, d.olds[0].reflink)
+		ways = []treeMaker{d.olds[0].linkLayers, d.retired.recycle, d.olds[0].reflink}
 	}
 	for _, create := range ways {
 		tree, err := create(dir, digest, m)

@@ -87,6 +87,21 @@ func (img *Image) layerPath(i int) string {
 	return filepath.Join(img.Dir, layersDir, fmt.Sprintf("%03d.tar", i))
 }
 
+// IsLayer reports whether a path in an image's artifact is that of a layer.
+func IsLayer(name string) bool {
+	return filepath.Dir(name) == layersDir && filepath.Ext(name) == ".tar"
+}
+
+// SharesLayer reports whether layer i of both images has the same diffID and is the same file on disk.
+func (img *Image) SharesLayer(other *Image, i int) bool {
+	if i >= len(other.DiffIDs) || img.DiffIDs[i] != other.DiffIDs[i] {
+		return false
+	}
+	a, errA := os.Lstat(img.layerPath(i))
+	b, errB := os.Lstat(other.layerPath(i))
+	return errA == nil && errB == nil && os.SameFile(a, b)
+}
+
 // checkDigest makes sure that a digest can be used as a file name.
 func checkDigest(d digest.Digest) error {
 	if d.Validate() != nil || d.Algorithm() != digest.SHA256 {

@@ -42,8 +42,29 @@ func (img *Image) VerifyLayer(ctx context.Context, i int) error {
 }
 
 // UnpackLayer writes layer i to the empty directory dir as a lower directory of overlayfs, and verifies it. It needs root.
-// After an error, dir must be discarded.
-func (img *Image) UnpackLayer(ctx context.Context, i int, dir string, ids IDRange, usage *Usage) error {
+// If store is not nil, the content of files goes there, and index lists it for [FileStore.Sweep]. After an error, dir must be discarded.
+func (img *Image) UnpackLayer(ctx context.Context, i int, dir string, ids IDRange, store *FileStore, usage *Usage) (index []byte, err error) {
+	before := *usage
+	err = img.readLayer(ctx, i, func(layer *layerReader) (err error) {
+		index, err = extract(layer, dir, ids, store, usage)
+		return err
+	})
+	if !isUnusual(err) {
+		return index, img.ofLayer(i, err)
+	}
+	*usage = before
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		err = errors.Join(err, os.RemoveAll(path.Join(dir, e.Name())))
+	}
+	if err != nil {
+		return nil, img.ofLayer(i, err)
+	}
+	return nil, img.unpackAny(ctx, i, dir, ids, usage)
+}
+
+// unpackAny is the slower form of UnpackLayer that handles every entry.
+func (img *Image) unpackAny(ctx context.Context, i int, dir string, ids IDRange, usage *Usage) error {
 	mapping := []user.IDMap{{ID: 0, ParentID: int64(ids.First), Count: int64(ids.Count)}}
 	options := &archive.TarOptions{WhiteoutFormat: archive.OverlayWhiteoutFormat, IDMap: user.IdentityMapping{UIDMaps: mapping, GIDMaps: mapping}}
 	return img.stream(ctx, i, usage, func(h *tar.Header) (bool, error) { return true, confine(h, ids) }, func(r io.Reader) error {
@@ -77,10 +98,6 @@ type headerFilter func(*tar.Header) (bool, error)
 
 // stream passes layer i to unpack, filtered, counted and verified.
 func (img *Image) stream(ctx context.Context, i int, usage *Usage, filter headerFilter, unpack func(io.Reader) error) error {
-	f, err := os.Open(img.layerPath(i))
-	if err != nil {
-		return img.ofLayer(i, err)
-	}
 	r, w := io.Pipe()
 	unpacked := make(chan error, 1)
 	go func() {
@@ -91,20 +108,45 @@ func (img *Image) stream(ctx context.Context, i int, usage *Usage, filter header
 		r.CloseWithError(err)
 		unpacked <- err
 	}()
-	sum := digest.SHA256.Digester()
-	in := bufio.NewReaderSize(io.TeeReader(&meter{ctx: ctx, r: f, total: new(atomic.Int64)}, sum.Hash()), bufferBytes)
-	err = rewrite(w, in, usage, filter)
-	if err == nil && sum.Digest() != img.DiffIDs[i] {
-		err = mismatch(img.DiffIDs[i], sum.Digest())
-	}
+	err := img.readLayer(ctx, i, func(layer *layerReader) error { return rewrite(w, layer, usage, filter) })
 	w.CloseWithError(err)
 	if unpackErr := <-unpacked; err == nil {
 		err = unpackErr
 	}
-	return img.ofLayer(i, errors.Join(err, f.Close()))
+	return img.ofLayer(i, err)
 }
 
-// rewrite copies a tar archive through a filter, and reads in to its end.
+// layerReader reads a layer's tar file from its start.
+type layerReader struct {
+	file   *os.File
+	in     io.Reader
+	offset int64
+}
+
+func (l *layerReader) Read(p []byte) (int, error) {
+	n, err := l.in.Read(p)
+	l.offset += int64(n)
+	return n, err
+}
+
+// readLayer passes layer i to read, and then compares all of it with its diffID.
+func (img *Image) readLayer(ctx context.Context, i int, read func(*layerReader) error) error {
+	f, err := os.Open(img.layerPath(i))
+	if err != nil {
+		return err
+	}
+	sum := digest.SHA256.Digester()
+	in := bufio.NewReaderSize(io.TeeReader(&meter{ctx: ctx, r: f, total: new(atomic.Int64)}, sum.Hash()), bufferBytes)
+	if err = read(&layerReader{file: f, in: in}); err == nil {
+		_, err = io.Copy(io.Discard, in)
+	}
+	if err == nil && sum.Digest() != img.DiffIDs[i] {
+		err = mismatch(img.DiffIDs[i], sum.Digest())
+	}
+	return errors.Join(err, f.Close())
+}
+
+// rewrite copies a tar archive through a filter.
 func rewrite(out io.Writer, in io.Reader, usage *Usage, filter headerFilter) error {
 	buffered, buf := bufio.NewWriterSize(out, bufferBytes), make([]byte, bufferBytes)
 	r, w := tar.NewReader(in), tar.NewWriter(buffered)
@@ -136,9 +178,6 @@ func rewrite(out io.Writer, in io.Reader, usage *Usage, filter headerFilter) err
 		if _, err := io.CopyBuffer(w, struct{ io.Reader }{r}, buf); err != nil {
 			return err
 		}
-	}
-	if _, err := io.Copy(io.Discard, in); err != nil {
-		return err
 	}
 	if err := w.Close(); err != nil {
 		return err

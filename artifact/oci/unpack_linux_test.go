@@ -70,7 +70,7 @@ func unpackBothWays(t *testing.T, layerFor func(outside string) []byte) {
 	img := stored(t, layerFor(parent))
 	t.Log(img.Flatten(t.Context(), parent+"/flat"))
 	if os.Geteuid() == 0 {
-		t.Log(img.UnpackLayer(t.Context(), 0, parent+"/lower", testIDs, &Usage{}))
+		t.Log(img.UnpackLayer(t.Context(), 0, parent+"/lower", testIDs, nil, &Usage{}))
 	}
 	entries, listErr := os.ReadDir(parent)
 	var st unix.Stat_t
@@ -114,7 +114,7 @@ func FuzzUnpack(f *testing.F) {
 func TestUnpackChecksDigestAndLimits(t *testing.T) {
 	img := stored(t, layer("a", "1"))
 	for want, usage := range map[string]*Usage{"more than 2000000 files": {files: MaxFiles}, "larger than 32 GiB": {bytes: MaxBytes}} {
-		if err := img.UnpackLayer(t.Context(), 0, t.TempDir(), testIDs, usage); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := img.UnpackLayer(t.Context(), 0, t.TempDir(), testIDs, nil, usage); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
@@ -132,7 +132,7 @@ func TestUnpackLayerMapsOwnersAndCapabilities(t *testing.T) {
 	img := stored(t, testimage.Layer(testimage.Entry{Header: tar.Header{Name: "su", Uid: 7, Gid: 8, Mode: 0o4755, PAXRecords: map[string]string{
 		capabilityXattr: revision2, xattrPrefix + "trusted.overlay.redirect": "/x",
 	}}}, entry(".wh.gone", tar.TypeReg, "")))
-	if err := img.UnpackLayer(t.Context(), 0, dir, testIDs, &Usage{}); err != nil {
+	if _, err := img.UnpackLayer(t.Context(), 0, dir, testIDs, nil, &Usage{}); err != nil {
 		t.Fatal(err)
 	}
 	var su, gone syscall.Stat_t

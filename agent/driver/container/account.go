@@ -7,11 +7,14 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
 	"strings"
 	"syscall"
 
 	"github.com/moby/sys/user"
 	"github.com/opencontainers/runtime-spec/specs-go"
+
+	"github.com/starlingdeploy/starling/artifact/oci"
 )
 
 const (
@@ -26,12 +29,12 @@ type account struct {
 }
 
 // lookUpAccount resolves NAME, UID, NAME:GROUP or UID:GID in the image's own files. layers start with the topmost.
-func lookUpAccount(layers []string, name string) (account, error) {
-	passwd, err := readInLayers(layers, "/etc/passwd")
+func (s *Store) lookUpAccount(layers []string, name string) (account, error) {
+	passwd, err := s.readInLayers(layers, "/etc/passwd")
 	if err != nil {
 		return account{}, err
 	}
-	group, err := readInLayers(layers, "/etc/group")
+	group, err := s.readInLayers(layers, "/etc/group")
 	if err != nil {
 		return account{}, err
 	}
@@ -50,9 +53,9 @@ func lookUpAccount(layers []string, name string) (account, error) {
 }
 
 // readInLayers returns the topmost version of a file, or nothing if the image has none.
-func readInLayers(layers []string, name string) ([]byte, error) {
+func (s *Store) readInLayers(layers []string, name string) ([]byte, error) {
 	for i, links := 0, 0; i < len(layers); i++ {
-		content, target, err := readInLayer(layers[i], name)
+		content, target, err := s.readInLayer(layers[i], name)
 		switch {
 		case errors.Is(err, errAbsent):
 		case target == "" || links == maxSymlinks:
@@ -69,8 +72,9 @@ func readInLayers(layers []string, name string) ([]byte, error) {
 var errAbsent = errors.New("not in this layer")
 
 // readInLayer returns a file's content or a symlink's target. A whiteout has neither.
-func readInLayer(layer, name string) (content []byte, target string, err error) {
-	root, err := os.OpenRoot(layer)
+func (s *Store) readInLayer(layer, name string) (content []byte, target string, err error) {
+	dir, _ := layerRoot(s.Dir, layer)
+	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return nil, "", fmt.Errorf("the image is not unpacked: %w", err)
 	}
@@ -85,7 +89,7 @@ func readInLayer(layer, name string) (content []byte, target string, err error) 
 	case info.Mode().Type() == fs.ModeSymlink:
 		target, err = root.Readlink(name)
 	case info.Mode().IsRegular() && info.Size() <= maxAccountFileBytes:
-		content, err = root.ReadFile(name)
+		content, err = oci.ReadFile(root, name, filepath.Join(s.Dir, filesDir))
 	}
 	return content, target, err
 }

@@ -39,17 +39,15 @@ func (s *Store) Open(files, dataDir, secretsDir string, spec *starling.Container
 		return c, err
 	}
 	var layers []string
-	for i := range slices.Backward(img.DiffIDs) {
-		if dir := s.layerDir(img, i); !slices.Contains(layers, dir) { // overlayfs refuses a repeated layer
-			layers = append(layers, dir)
+	for _, id := range slices.Backward(img.DiffIDs) {
+		if !slices.Contains(layers, id.Encoded()) { // overlayfs refuses a repeated layer
+			layers = append(layers, id.Encoded())
 		}
 	}
-	if c.user, err = lookUpAccount(layers, cmp.Or(spec.User, img.Config.User)); err != nil {
+	if c.user, err = s.lookUpAccount(layers, cmp.Or(spec.User, img.Config.User)); err != nil {
 		return c, err
 	}
-	for _, dir := range layers {
-		c.order.Layers = append(c.order.Layers, filepath.Base(dir))
-	}
+	c.order.Layers = layers
 	c.image, c.order.User, c.order.WorkDir = *img, c.user.User, filepath.Join("/", img.Config.WorkingDir)
 	return c, nil
 }

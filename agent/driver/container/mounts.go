@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/artifact/oci"
 )
 
 const (
@@ -24,7 +25,8 @@ const (
 
 // mountBundle gives this thread a mount namespace in which bundleDir holds the container's file systems.
 func (o *order) mountBundle() ([]bind, error) {
-	scratch, err := o.makeScratch()
+	lower, stubs := o.lowerDirs()
+	scratch, err := o.makeScratch(lower)
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +36,7 @@ func (o *order) mountBundle() ([]bind, error) {
 	m := &mounter{dir: filepath.Join(scratch, "bundle")}
 	m.mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, "")
 	m.mount("tmpfs", m.dir, "tmpfs", unix.MS_NODEV, "mode=0711")
-	m.overlay(scratch, len(o.Layers))
+	m.overlay(scratch, len(lower), stubs)
 	m.bind(o.DataDir, "data", 0, o.DataDir, o.DataMount)
 	m.bind(filepath.Join(o.Store, initDir), initDir, unix.MS_RDONLY, initMount)
 	for _, name := range []string{"hosts", "resolv.conf"} {
@@ -47,6 +49,18 @@ func (o *order) mountBundle() ([]bind, error) {
 	}
 	m.mount(m.dir, bundleDir, "", unix.MS_MOVE, "")
 	return m.binds, m.err
+}
+
+// lowerDirs returns the overlay's lower directories, the topmost first. If any has stubs, the last is the file store.
+func (o *order) lowerDirs() (dirs []string, stubs bool) {
+	for _, id := range o.Layers {
+		dir, hasStubs := layerRoot(o.Store, id)
+		dirs, stubs = append(dirs, dir), stubs || hasStubs
+	}
+	if stubs {
+		dirs = append(dirs, oci.StoreLowerDir(filepath.Join(o.Store, filesDir)))
+	}
+	return dirs, stubs
 }
 
 // mounter assembles a bundle. After the first error it does nothing more.
@@ -73,7 +87,7 @@ func (m *mounter) mkdir(name string) string {
 	return dir
 }
 
-func (m *mounter) overlay(scratch string, layers int) {
+func (m *mounter) overlay(scratch string, layers int, stubs bool) {
 	root, lower := m.mkdir(rootName), make([]string, layers)
 	for i := range lower {
 		lower[i] = filepath.Join(lowerDir, strconv.Itoa(i))
@@ -83,6 +97,12 @@ func (m *mounter) overlay(scratch string, layers int) {
 	}
 	// Without volatile (Linux 5.10), each container's exit would wait for the whole disk to be flushed.
 	options := "lowerdir=" + strings.Join(lower, ":") + ",upperdir=upper,workdir=work,index=off"
+	if stubs && m.err == nil {
+		// Redirects are resolved below the stub's layer, so this whiteout hides the file store only from the container.
+		// Data-only layers would do the same, but need Linux 6.5.
+		m.err = unix.Mknod(filepath.Join("upper", oci.ContentDir), unix.S_IFCHR, 0)
+		options += ",metacopy=on"
+	}
 	if m.err == nil && unix.Mount("overlay", root, "overlay", unix.MS_NODEV, options+",volatile") != nil {
 		m.mount("overlay", root, "overlay", unix.MS_NODEV, options)
 	}
@@ -153,7 +173,7 @@ func (m *mounter) protectCgroups() {
 }
 
 // makeScratch makes the directory for this container's changes, and removes those of containers that have exited.
-func (o *order) makeScratch() (string, error) {
+func (o *order) makeScratch(lower []string) (string, error) {
 	all := filepath.Join(o.Store, scratchDir)
 	if _, err := sweepScratch(all); err != nil {
 		fmt.Fprintln(os.Stderr, "starling: cannot remove the files of an earlier container:", err)
@@ -161,8 +181,8 @@ func (o *order) makeScratch() (string, error) {
 	dir := filepath.Join(all, scratchName(os.Getpid()))
 	err := errors.Join(os.MkdirAll(filepath.Join(dir, lowerDir), 0o700), makeRoot(filepath.Join(dir, "upper")),
 		os.Mkdir(filepath.Join(dir, "work"), 0o700), os.Mkdir(filepath.Join(dir, "bundle"), 0o700))
-	for i, layer := range o.Layers {
-		err = errors.Join(err, os.Symlink(filepath.Join(o.Store, layersDir, layer), filepath.Join(dir, lowerDir, strconv.Itoa(i))))
+	for i, layer := range lower {
+		err = errors.Join(err, os.Symlink(layer, filepath.Join(dir, lowerDir, strconv.Itoa(i))))
 	}
 	return dir, err
 }

@@ -6,17 +6,18 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/artifact/oci"
-	"github.com/starlingdeploy/starling/internal/fsutil"
 )
 
 // IDs are the host's user and group IDs of all containers: above those of useradd and systemd, below those of apps' own users.
@@ -24,7 +25,10 @@ var IDs = oci.IDRange{First: 1_900_000_000, Count: 1 << 26}
 
 // Directories of a Store.
 const (
-	layersDir  = "layers"  // unpacked layers by diffID
+	layersDir  = "layers" // layers that hold their own content, by diffID; earlier versions know only these
+	stubsDir   = "stubs"  // layers whose content is in filesDir, by diffID
+	filesDir   = "files"  // an oci.FileStore
+	probeDir   = "probe"
 	scratchDir = "scratch" // what each running container writes
 	initDir    = "init"    // a copy of this program
 	trashDir   = "trash"
@@ -35,10 +39,15 @@ type Store struct {
 	Dir     string   // only root can enter it
 	Runtime string   // empty: runc or crun from PATH
 	Keeper  []string // the program that calls Main and Init
+	Log     *slog.Logger
 
 	mu        sync.Mutex
 	unpacking map[string]chan struct{} // by layer; closed when done
 	hasInit   bool
+	files     *oci.FileStore // nil until it has been swept once
+	sweepDue  bool           // files may have content that no layer uses
+	probed    bool
+	plain     bool // the probe found that stubs do not work
 }
 
 // Check returns why this machine cannot run containers, or nil.
@@ -67,12 +76,9 @@ func FindRuntime(configured string) (string, error) {
 	return "", fmt.Errorf("this machine has no container runtime: install %s", strings.Join(names, " or "))
 }
 
-func (s *Store) layerDir(img *oci.Image, i int) string {
-	return filepath.Join(s.Dir, layersDir, img.DiffIDs[i].Encoded())
-}
-
 // Unpack makes the image in a release's files ready to run. marker is a file outside them that records its verification.
-func (s *Store) Unpack(ctx context.Context, files, marker string) error {
+// A layer that it shares with one of the verified images is not read.
+func (s *Store) Unpack(ctx context.Context, files, marker string, verified []*oci.Image) error {
 	img, err := oci.Open(files)
 	if err != nil {
 		return err
@@ -84,7 +90,8 @@ func (s *Store) Unpack(ctx context.Context, files, marker string) error {
 	var usage oci.Usage
 	for i := range img.DiffIDs {
 		unpacked, err := s.unpackLayer(ctx, img, i, &usage)
-		if err == nil && !unpacked && unverified != nil { // or an image could name another app's layer without having it
+		shared := func(other *oci.Image) bool { return img.SharesLayer(other, i) }
+		if err == nil && !unpacked && unverified != nil && !slices.ContainsFunc(verified, shared) { // or an image could name another app's layer without having it
 			err = img.VerifyLayer(ctx, i)
 		}
 		if err != nil {
@@ -100,10 +107,8 @@ func (s *Store) Unpack(ctx context.Context, files, marker string) error {
 func (s *Store) prepare() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, dir := range []string{layersDir, scratchDir, trashDir} {
-		if err := os.MkdirAll(filepath.Join(s.Dir, dir), 0o700); err != nil {
-			return err
-		}
+	if err := s.openFiles(); err != nil {
+		return err
 	}
 	if _, err := os.Stat(filepath.Join(s.Dir, initDir, initName)); s.hasInit && err == nil {
 		return nil
@@ -111,30 +116,6 @@ func (s *Store) prepare() error {
 	err := installInit(filepath.Join(s.Dir, initDir), s.Keeper[0])
 	s.hasInit = err == nil
 	return err
-}
-
-// unpackLayer reports false if the store has the layer already.
-func (s *Store) unpackLayer(ctx context.Context, img *oci.Image, i int, usage *oci.Usage) (bool, error) {
-	dir := s.layerDir(img, i)
-	release, err := s.lock(ctx, dir)
-	if err != nil {
-		return false, err
-	}
-	defer release()
-	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
-		return false, err
-	}
-	partial := dir + ".partial"
-	if err := errors.Join(os.RemoveAll(partial), makeRoot(partial)); err != nil {
-		return false, err
-	}
-	if err = img.UnpackLayer(ctx, i, partial, IDs, usage); err == nil {
-		err = syncFS(partial)
-	}
-	if err != nil {
-		return false, errors.Join(err, os.RemoveAll(partial))
-	}
-	return true, errors.Join(os.Rename(partial, dir), fsutil.SyncDir(filepath.Dir(dir)))
 }
 
 // makeRoot makes a directory that is the root of a container's file system.
@@ -151,29 +132,36 @@ func syncFS(dir string) error {
 }
 
 // lock waits until nobody else unpacks a layer.
-func (s *Store) lock(ctx context.Context, dir string) (release func(), err error) {
+func (s *Store) lock(ctx context.Context, id string) error {
 	for {
 		s.mu.Lock()
-		other, done := s.unpacking[dir], make(chan struct{})
+		other, done := s.unpacking[id], make(chan struct{})
 		if other == nil {
 			if s.unpacking == nil {
 				s.unpacking = map[string]chan struct{}{}
 			}
-			s.unpacking[dir] = done
+			s.unpacking[id] = done
 			s.mu.Unlock()
-			return func() {
-				s.mu.Lock()
-				defer s.mu.Unlock()
-				delete(s.unpacking, dir)
-				close(done)
-			}, nil
+			return nil
 		}
 		s.mu.Unlock()
 		select {
 		case <-other:
 		case <-ctx.Done():
-			return nil, ctx.Err()
+			return ctx.Err()
 		}
+	}
+}
+
+// unlock ends the unpacking of a layer. One that has failed may have left stored files.
+func (s *Store) unlock(id string, failed bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	close(s.unpacking[id])
+	delete(s.unpacking, id)
+	s.sweepDue = s.sweepDue || failed
+	if err := s.sweepIfDue(); err != nil {
+		s.Log.Warn("cannot remove unused files of images", "error", err)
 	}
 }
 
@@ -186,14 +174,12 @@ func (s *Store) Collect(releases func() ([]string, error)) error {
 	if err != nil {
 		return err
 	}
-	if err := s.discard(inUse, releases); err != nil {
-		return err
-	}
+	discardErr := s.discard(inUse, releases)
 	entries, err := os.ReadDir(filepath.Join(s.Dir, trashDir))
 	for _, e := range entries {
 		err = errors.Join(err, os.RemoveAll(filepath.Join(s.Dir, trashDir, e.Name())))
 	}
-	return err
+	return errors.Join(discardErr, err)
 }
 
 // discard moves unused layers to the trash. It holds the lock, so that Unpack does not find a layer that is about to go.
@@ -206,17 +192,24 @@ func (s *Store) discard(inUse map[string]bool, releases func() ([]string, error)
 	}
 	for _, files := range all {
 		if img, err := oci.Open(files); err == nil { // otherwise it is no image, or still being fetched
-			for i := range img.DiffIDs {
-				inUse[s.layerDir(img, i)] = true
+			for _, id := range img.DiffIDs {
+				root, _ := layerRoot(s.Dir, id.Encoded())
+				inUse[root] = true
 			}
 		}
 	}
-	entries, err := os.ReadDir(filepath.Join(s.Dir, layersDir))
-	for _, e := range entries {
-		dir := filepath.Join(s.Dir, layersDir, e.Name())
-		if !inUse[dir] && s.unpacking[strings.TrimSuffix(dir, ".partial")] == nil {
-			err = errors.Join(err, os.Rename(dir, filepath.Join(s.Dir, trashDir, rand.Text())))
+	for _, format := range []string{layersDir, stubsDir} {
+		entries, listErr := os.ReadDir(filepath.Join(s.Dir, format))
+		if !errors.Is(listErr, fs.ErrNotExist) {
+			err = errors.Join(err, listErr)
+		}
+		for _, e := range entries {
+			dir := filepath.Join(s.Dir, format, e.Name())
+			if !inUse[dir] && !inUse[filepath.Join(dir, rootName)] && s.unpacking[strings.TrimSuffix(e.Name(), partialSuffix)] == nil {
+				err = errors.Join(err, os.Rename(dir, filepath.Join(s.Dir, trashDir, rand.Text())))
+				s.sweepDue = true
+			}
 		}
 	}
-	return err
+	return errors.Join(err, s.sweepIfDue())
 }

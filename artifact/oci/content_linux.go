@@ -1,0 +1,88 @@
+package oci
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"hash"
+	"io"
+
+	"golang.org/x/sys/unix"
+)
+
+// contentWriter fills the regular files of one layer.
+type contentWriter struct {
+	layer *layerReader
+	buf   []byte
+
+	store    *FileStore // nil: files hold their own content
+	storeDir int
+	mac      hash.Hash
+	index    []byte // the names of the stored files that the layer uses
+}
+
+func newContentWriter(layer *layerReader, store *FileStore) (c *contentWriter, err error) {
+	c = &contentWriter{layer: layer, buf: make([]byte, bufferBytes), store: store}
+	if store != nil {
+		c.mac = hmac.New(sha256.New, store.key)
+		c.storeDir, err = unix.Open(store.dir, dirFlags, 0)
+	}
+	return c, err
+}
+
+func (c *contentWriter) close() error {
+	if c.store == nil {
+		return nil
+	}
+	return unix.Close(c.storeDir)
+}
+
+// fill gives the empty file fd the content of the layer's current entry.
+func (c *contentWriter) fill(fd int, entry io.Reader, size int64) error {
+	if c.store == nil || size == 0 {
+		return c.copy(descriptor(fd), entry)
+	}
+	start, head := c.layer.offset, c.buf[:min(size, bufferBytes)]
+	if _, err := io.ReadFull(entry, head); err != nil {
+		return err
+	}
+	c.mac.Reset()
+	c.mac.Write(head)
+	if err := c.copy(c.mac, entry); err != nil {
+		return err
+	}
+	if c.layer.offset-start != size { // a sparse file
+		return errUnusual
+	}
+	name := nameOf(c.mac.Sum(nil))
+	err := c.store.put(c.storeDir, name, func(to int) error {
+		if size > bufferBytes {
+			return c.copy(descriptor(to), io.NewSectionReader(c.layer.file, start, size))
+		}
+		_, err := descriptor(to).Write(head)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	c.index = append(c.index, name[:]...)
+	return makeStub(fd, size, redirectPrefix+string(name[:]))
+}
+
+func (c *contentWriter) copy(to io.Writer, from io.Reader) error {
+	_, err := io.CopyBuffer(to, from, c.buf)
+	return err
+}
+
+// descriptor writes to a file without the system calls that an os.File adds.
+type descriptor int
+
+func (d descriptor) Write(p []byte) (int, error) {
+	for done := 0; done < len(p); {
+		n, err := unix.Write(int(d), p[done:])
+		if err != nil {
+			return done, err
+		}
+		done += n
+	}
+	return len(p), nil
+}
