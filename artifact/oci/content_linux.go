@@ -36,22 +36,23 @@ func (c *contentWriter) close() error {
 	return unix.Close(c.storeDir)
 }
 
-// fill gives the empty file fd the content of the layer's current entry.
-func (c *contentWriter) fill(fd int, entry io.Reader, size int64) error {
+// put stores the content of the layer's current entry, and returns the redirect for its stub. If the file is to hold its own
+// content, it reads nothing and returns "".
+func (c *contentWriter) put(entry io.Reader, size int64) (string, error) {
 	if c.store == nil || size == 0 {
-		return c.copy(descriptor(fd), entry)
+		return "", nil
 	}
 	start, head := c.layer.offset, c.buf[:min(size, bufferBytes)]
 	if _, err := io.ReadFull(entry, head); err != nil {
-		return err
+		return "", err
 	}
 	c.mac.Reset()
 	c.mac.Write(head)
 	if err := c.copy(c.mac, entry); err != nil {
-		return err
+		return "", err
 	}
 	if c.layer.offset-start != size { // a sparse file
-		return errUnusual
+		return "", errUnusual
 	}
 	name := nameOf(c.mac.Sum(nil))
 	err := c.store.put(c.storeDir, name, func(to int) error {
@@ -62,10 +63,10 @@ func (c *contentWriter) fill(fd int, entry io.Reader, size int64) error {
 		return err
 	})
 	if err != nil {
-		return err
+		return "", err
 	}
 	c.index = append(c.index, name[:]...)
-	return makeStub(fd, size, redirectPrefix+string(name[:]))
+	return redirectPrefix + string(name[:]), nil
 }
 
 func (c *contentWriter) copy(to io.Writer, from io.Reader) error {

@@ -17,7 +17,8 @@ import (
 
 const (
 	createFlags = unix.O_WRONLY | unix.O_CREAT | unix.O_EXCL | unix.O_CLOEXEC
-	dirFlags    = unix.O_RDONLY | unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_CLOEXEC
+	readFlags   = unix.O_RDONLY | unix.O_NOFOLLOW | unix.O_CLOEXEC
+	dirFlags    = readFlags | unix.O_DIRECTORY
 	opaqueXattr = "trusted.overlay.opaque"
 
 	maxOpenDirs     = 128
@@ -37,6 +38,7 @@ func isUnusual(err error) bool {
 // It cannot leave its root, because it opens one path component at a time and never follows a symlink.
 type extractor struct {
 	ids     IDRange
+	left    *leftovers
 	content *contentWriter
 	dirs    []int    // the root, and the directories down to the current one
 	names   []string // of dirs[1:]
@@ -51,6 +53,10 @@ type dirTimes struct {
 
 // extract unpacks a layer into dir, and returns its index.
 func extract(layer *layerReader, dir string, ids IDRange, store *FileStore, usage *Usage) ([]byte, error) {
+	left, err := findLeftovers(dir)
+	if err != nil {
+		return nil, err
+	}
 	content, err := newContentWriter(layer, store)
 	if err != nil {
 		return nil, err
@@ -59,7 +65,7 @@ func extract(layer *layerReader, dir string, ids IDRange, store *FileStore, usag
 	if err != nil {
 		return nil, errors.Join(err, content.close())
 	}
-	x := &extractor{ids: ids, content: content, dirs: []int{root}}
+	x := &extractor{ids: ids, left: left, content: content, dirs: []int{root}}
 	err = x.run(tar.NewReader(layer), usage)
 	return content.index, errors.Join(err, x.leave(0), unix.Close(root), content.close())
 }
@@ -81,6 +87,9 @@ func (x *extractor) run(r *tar.Reader, usage *Usage) error {
 		if err != nil {
 			return fmt.Errorf("%.200q: %w", h.Name, err)
 		}
+	}
+	if err := x.left.removeAll(); err != nil {
+		return err
 	}
 	for _, d := range x.times {
 		dir, base, err := x.parent(d.name)
@@ -107,17 +116,22 @@ func (x *extractor) add(h *tar.Header, body io.Reader) error {
 		return unix.Fsetxattr(dir, opaqueXattr, []byte("y"), 0)
 	}
 	if target, ok := strings.CutPrefix(base, archive.WhiteoutPrefix); ok {
+		if err := x.left.remove(path.Join(path.Dir(name), target)); err != nil {
+			return err
+		}
 		return x.makeNode(dir, target, unix.S_IFCHR, &tar.Header{Uid: h.Uid, Gid: h.Gid})
+	}
+	if h.Typeflag != tar.TypeDir && h.Typeflag != tar.TypeReg {
+		if err := x.left.remove(name); err != nil {
+			return err
+		}
 	}
 	switch h.Typeflag {
 	case tar.TypeDir:
 		x.times = append(x.times, dirTimes{name, timesOf(h)})
-		if err := unix.Mkdirat(dir, base, 0o700); err != nil && !errors.Is(err, unix.EEXIST) {
-			return err
-		}
-		return x.openAndDescribe(dir, base, dirFlags, h)
+		return x.enter(base, h)
 	case tar.TypeReg:
-		err = x.makeFile(dir, base, h, body)
+		err = x.makeFile(dir, name, h, body)
 	case tar.TypeLink:
 		dir, err = x.makeLink(name, h)
 	case tar.TypeSymlink:
@@ -153,21 +167,26 @@ func (x *extractor) parent(name string) (dir int, base string, err error) {
 		return 0, "", err
 	}
 	for _, part := range parts[depth:last] {
-		if err := x.enter(part); err != nil {
+		if err := x.enter(part, nil); err != nil {
 			return 0, "", err
 		}
 	}
 	return x.dirs[last], parts[last], nil
 }
 
-func (x *extractor) enter(name string) error {
+// enter opens or creates a directory in the current one. h is nil if only a path implies it.
+func (x *extractor) enter(name string, h *tar.Header) error {
 	if strings.HasPrefix(name, archive.WhiteoutPrefix) {
 		return errUnusual
 	}
+	reused, err := x.left.claimDir(path.Join(path.Join(x.names...), name))
+	if err != nil {
+		return err
+	}
 	dir := x.dirs[len(x.names)]
 	fd, err := unix.Openat(dir, name, dirFlags, 0)
-	implied := errors.Is(err, unix.ENOENT)
-	if implied {
+	missing := errors.Is(err, unix.ENOENT)
+	if missing {
 		if err = unix.Mkdirat(dir, name, 0o700); err == nil {
 			fd, err = unix.Openat(dir, name, dirFlags, 0)
 		}
@@ -176,10 +195,16 @@ func (x *extractor) enter(name string) error {
 		return err
 	}
 	x.dirs, x.names = append(x.dirs, fd), append(x.names, name)
-	if implied {
-		return x.describe(fd, &tar.Header{Mode: archive.ImpliedDirectoryMode})
+	if reused {
+		err = x.left.resetDir(fd)
 	}
-	return nil
+	if h == nil && (missing || reused) {
+		h = &tar.Header{Mode: archive.ImpliedDirectoryMode}
+	}
+	if h == nil || err != nil {
+		return err
+	}
+	return x.describe(fd, h)
 }
 
 // leave closes the directories that are more than depth levels below the root.
@@ -191,12 +216,24 @@ func (x *extractor) leave(depth int) (err error) {
 	return err
 }
 
-func (x *extractor) makeFile(dir int, base string, h *tar.Header, body io.Reader) error {
-	fd, err := unix.Openat(dir, base, createFlags, 0o600)
+func (x *extractor) makeFile(dir int, name string, h *tar.Header, body io.Reader) error {
+	redirect, err := x.content.put(body, h.Size)
 	if err != nil {
 		return err
 	}
-	if err = x.content.fill(fd, body, h.Size); err == nil {
+	if reused, err := x.left.claimStub(dir, name, h, x.ids, redirect); reused || err != nil {
+		return err
+	}
+	fd, err := unix.Openat(dir, path.Base(name), createFlags, 0o600)
+	if err != nil {
+		return err
+	}
+	if redirect == "" {
+		err = x.content.copy(descriptor(fd), body)
+	} else {
+		err = makeStub(fd, h.Size, redirect)
+	}
+	if err == nil {
 		err = x.describe(fd, h)
 	}
 	return errors.Join(err, unix.Close(fd))
@@ -205,6 +242,9 @@ func (x *extractor) makeFile(dir int, base string, h *tar.Header, body io.Reader
 // makeLink creates a hard link to a regular file, and returns the link's directory.
 func (x *extractor) makeLink(name string, h *tar.Header) (_ int, err error) {
 	from, target, err := x.parent(path.Clean(h.Linkname))
+	if err == nil {
+		err = x.left.remove(path.Clean(h.Linkname)) // the layer does not contain it
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -223,7 +263,7 @@ func (x *extractor) makeLink(name string, h *tar.Header) (_ int, err error) {
 	if err := unix.Linkat(from, target, dir, base, 0); err != nil {
 		return 0, err
 	}
-	return dir, x.openAndDescribe(dir, base, unix.O_RDONLY|unix.O_NOFOLLOW|unix.O_CLOEXEC, h)
+	return dir, x.openAndDescribe(dir, base, h)
 }
 
 func (x *extractor) makeNode(dir int, base string, kind uint32, h *tar.Header) error {
@@ -244,8 +284,8 @@ func (x *extractor) ownSpecial(dir int, base string, h *tar.Header) error {
 	return unix.Fchownat(dir, base, x.ids.First+h.Uid, x.ids.First+h.Gid, unix.AT_SYMLINK_NOFOLLOW)
 }
 
-func (x *extractor) openAndDescribe(dir int, base string, flags int, h *tar.Header) error {
-	fd, err := unix.Openat(dir, base, flags, 0)
+func (x *extractor) openAndDescribe(dir int, base string, h *tar.Header) error {
+	fd, err := unix.Openat(dir, base, readFlags, 0)
 	if err != nil {
 		return err
 	}

@@ -35,8 +35,8 @@ func noError(t *testing.T, err error) {
 
 func oneOf[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }
 
-// generatedLayer has entries of every kind. Unless it is ordinary, they may replace each other or lie below symlinks.
-func generatedLayer(r *rand.Rand, ordinary bool) []byte {
+// generatedLayer returns entries of every kind. Unless it is ordinary, they may replace each other or lie below symlinks.
+func generatedLayer(r *rand.Rand, ordinary bool) []testimage.Entry {
 	var entries []testimage.Entry
 	var targets []string
 	when := func() time.Time { return time.Unix(oneOf(r, r.Int64N(1e9), r.Int64N(1e9), -5, 1e11), r.Int64N(1e9)) }
@@ -74,7 +74,24 @@ func generatedLayer(r *rand.Rand, ordinary bool) []byte {
 		e.Name = oneOf(r, "", "./", "/") + e.Name
 		entries = append(entries, e)
 	}
-	return testimage.Layer(entries...)
+	return entries
+}
+
+// earlierVersion returns a layer in which many entries differ in one property.
+func earlierVersion(r *rand.Rand, entries []testimage.Entry) []byte {
+	var earlier []testimage.Entry
+	for _, e := range entries {
+		earlier = append(earlier, e)
+		last := &earlier[len(earlier)-1]
+		last.ModTime = time.Unix(7, 0)
+		if len(e.Body) > 0 {
+			oneOf(r, func() {}, func() { last.Uid++ }, func() { last.Gid++ }, func() { last.Mode ^= 0o4000 },
+				func() { last.Body = bytes.ToUpper(e.Body) },
+				func() { last.PAXRecords = map[string]string{xattrPrefix + "user.earlier": "1"} },
+			)()
+		}
+	}
+	return testimage.Layer(earlier...)
 }
 
 // viewOf describes what a container would see of the layers.
@@ -132,7 +149,7 @@ func attributesOf(t *testing.T, file string) (all []string) {
 	return all
 }
 
-// comparison unpacks images with go-archive, with the extractor, and with the extractor and a file store.
+// comparison unpacks images with go-archive, and with the extractor: alone, with a file store, and over earlier images.
 type comparison struct {
 	store *FileStore
 	dirs  int
@@ -165,10 +182,18 @@ func (c *comparison) view(t *testing.T, img *Image, unpack func(i int, dir strin
 	return viewOf(t, lower...)
 }
 
-func (c *comparison) check(t *testing.T, img *Image, ordinary bool) {
+func (c *comparison) check(t *testing.T, img *Image, ordinary bool, earlier ...*Image) {
 	want := c.view(t, img, func(i int, dir string) error { return img.unpackAny(t.Context(), i, dir, testIDs, &Usage{}) })
-	for _, store := range []*FileStore{nil, c.store} {
+	for way, over := range append([]*Image{nil, nil}, earlier...) {
+		store := c.store
+		if way == 0 {
+			store = nil
+		}
 		got := c.view(t, img, func(i int, dir string) (err error) {
+			if over != nil {
+				_, err := over.UnpackLayer(t.Context(), i, dir, testIDs, store, &Usage{})
+				t.Log("the earlier layer:", err)
+			}
 			if !ordinary {
 				_, err = img.UnpackLayer(t.Context(), i, dir, testIDs, store, &Usage{})
 				return err
@@ -179,7 +204,7 @@ func (c *comparison) check(t *testing.T, img *Image, ordinary bool) {
 			})
 		})
 		if got != want || ordinary && got == "refused" {
-			t.Fatalf("with a store: %v; got\n%s\nwant\n%s", store != nil, got, want)
+			t.Fatalf("way %d: got\n%s\nwant\n%s", way, got, want)
 		}
 	}
 }
@@ -189,9 +214,20 @@ func TestUnpackLayerEqualsGoArchive(t *testing.T) {
 	for seed := range *extractSeeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r, ordinary := rand.New(rand.NewPCG(uint64(seed), 0)), seed%2 == 0
-			c.check(t, stored(t, generatedLayer(r, true), generatedLayer(r, ordinary)), ordinary)
+			lower, upper := generatedLayer(r, true), generatedLayer(r, ordinary)
+			c.check(t, stored(t, testimage.Layer(lower...), testimage.Layer(upper...)), ordinary,
+				stored(t, earlierVersion(r, lower), earlierVersion(r, upper)), stored(t, earlierVersion(r, upper), earlierVersion(r, lower)))
 		})
 	}
+	t.Run("leftovers", func(t *testing.T) {
+		of := func(entries ...testimage.Entry) *Image { return stored(t, testimage.Layer(entries...)) }
+		a, b := testimage.Entry{Header: tar.Header{Name: "d/a"}, Body: []byte("1")}, testimage.Entry{Header: tar.Header{Name: "e/a"}, Body: []byte("1")}
+		link := testimage.Entry{Header: tar.Header{Name: b.Name, Typeflag: tar.TypeLink, Linkname: a.Name}}
+		c.check(t, of(link), false, of(a))
+		c.check(t, of(a, b), true, of(a, link), of(entry("d", tar.TypeSymlink, "e"), b))
+		c.check(t, of(entry("d", tar.TypeSymlink, "e"), b), true, of(a))
+		c.check(t, of(a), true, of(entry(".wh..wh..opq", tar.TypeReg, "")))
+	})
 	for _, format := range []string{"gnu", "posix"} {
 		t.Run("sparse-"+format, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "sparse")

@@ -87,6 +87,15 @@ func (img *Image) layerPath(i int) string {
 	return filepath.Join(img.Dir, layersDir, fmt.Sprintf("%03d.tar", i))
 }
 
+// LayerSize returns the bytes of the tar file of layer i.
+func (img *Image) LayerSize(i int) (int64, error) {
+	info, err := os.Stat(img.layerPath(i))
+	if err != nil {
+		return 0, err
+	}
+	return info.Size(), nil
+}
+
 // IsLayer reports whether a path in an image's artifact is that of a layer.
 func IsLayer(name string) bool {
 	return filepath.Dir(name) == layersDir && filepath.Ext(name) == ".tar"

@@ -41,7 +41,8 @@ func (img *Image) VerifyLayer(ctx context.Context, i int) error {
 	return img.ofLayer(i, verifyFile(ctx, img.layerPath(i), img.DiffIDs[i]))
 }
 
-// UnpackLayer writes layer i to the empty directory dir as a lower directory of overlayfs, and verifies it. It needs root.
+// UnpackLayer writes layer i to dir as a lower directory of overlayfs, and verifies it. It needs root.
+// dir is empty, or holds an unused layer, whose entries are reused or removed.
 // If store is not nil, the content of files goes there, and index lists it for [FileStore.Sweep]. After an error, dir must be discarded.
 func (img *Image) UnpackLayer(ctx context.Context, i int, dir string, ids IDRange, store *FileStore, usage *Usage) (index []byte, err error) {
 	before := *usage
@@ -53,11 +54,7 @@ func (img *Image) UnpackLayer(ctx context.Context, i int, dir string, ids IDRang
 		return index, img.ofLayer(i, err)
 	}
 	*usage = before
-	entries, err := os.ReadDir(dir)
-	for _, e := range entries {
-		err = errors.Join(err, os.RemoveAll(path.Join(dir, e.Name())))
-	}
-	if err != nil {
+	if err := emptyDir(dir); err != nil {
 		return nil, img.ofLayer(i, err)
 	}
 	return nil, img.unpackAny(ctx, i, dir, ids, usage)

@@ -9,5 +9,8 @@
 // secrets, exist only there, so nothing is left mounted or stale when a container is killed. The runtime gets no
 // cgroup: the container stays in the keeper's, where the app's limits apply.
 //
+// A Store unpacks layers as stubs that refer to a shared oci.FileStore, or in full if the kernel cannot mount stubs
+// (layers.go). A new layer reuses the inodes of one that has just become unused (spares.go).
+//
 // Containers share the host's network. They run in a user namespace, so their root user has no privilege on the host.
 package container

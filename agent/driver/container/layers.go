@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -47,24 +48,29 @@ func (s *Store) unpackLayer(ctx context.Context, img *oci.Image, i int, usage *o
 		return false, err
 	}
 	partial := dir + partialSuffix
-	if err := writeLayer(ctx, img, i, partial, files, usage); err != nil {
+	if err := s.writeLayer(ctx, img, i, partial, files, usage); err != nil {
 		return false, errors.Join(err, os.RemoveAll(partial))
 	}
 	return true, errors.Join(os.Rename(partial, dir), fsutil.SyncDir(filepath.Dir(dir)))
 }
 
 // writeLayer creates dir durably, in the format of layersDir if files is nil and otherwise in that of stubsDir.
-func writeLayer(ctx context.Context, img *oci.Image, i int, dir string, files *oci.FileStore, usage *oci.Usage) error {
+func (s *Store) writeLayer(ctx context.Context, img *oci.Image, i int, dir string, files *oci.FileStore, usage *oci.Usage) error {
+	size, err := img.LayerSize(i)
+	if err := errors.Join(err, os.RemoveAll(dir)); err != nil {
+		return err
+	}
 	root := dir
 	if files != nil {
-		root = filepath.Join(dir, rootName)
+		root, err = filepath.Join(dir, rootName), s.takeSpare(dir, size)
 	}
-	if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(filepath.Dir(root), 0o700), makeRoot(root)); err != nil {
+	if err := errors.Join(err, makeRoot(root)); err != nil {
 		return err
 	}
 	index, err := img.UnpackLayer(ctx, i, root, IDs, files, usage)
 	if err == nil && files != nil {
-		err = os.WriteFile(filepath.Join(dir, indexName), index, 0o600)
+		err = errors.Join(os.WriteFile(filepath.Join(dir, indexName), index, 0o600),
+			os.WriteFile(filepath.Join(dir, sizeName), strconv.AppendInt(nil, size, 10), 0o600))
 	}
 	if err != nil {
 		return err

@@ -2,7 +2,6 @@ package container
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -44,8 +43,9 @@ type Store struct {
 	mu        sync.Mutex
 	unpacking map[string]chan struct{} // by layer; closed when done
 	hasInit   bool
-	files     *oci.FileStore // nil until it has been swept once
-	sweepDue  bool           // files may have content that no layer uses
+	files     *oci.FileStore   // nil until it has been swept once
+	sweepDue  bool             // files may have content that no layer uses
+	spares    map[string]int64 // sizes, by name in the trash
 	probed    bool
 	plain     bool // the probe found that stubs do not work
 }
@@ -87,6 +87,9 @@ func (s *Store) Unpack(ctx context.Context, files, marker string, verified []*oc
 		return err
 	}
 	_, unverified := os.Stat(marker)
+	if unverified != nil || s.awaitsUnpacking(files) {
+		defer s.dropSpares()
+	}
 	var usage oci.Usage
 	for i := range img.DiffIDs {
 		unpacked, err := s.unpackLayer(ctx, img, i, &usage)
@@ -120,7 +123,7 @@ func (s *Store) prepare() error {
 
 // makeRoot makes a directory that is the root of a container's file system.
 func makeRoot(dir string) error {
-	return errors.Join(os.Mkdir(dir, 0o755), os.Chmod(dir, 0o755), os.Chown(dir, IDs.First, IDs.First))
+	return errors.Join(os.MkdirAll(dir, 0o755), os.Chmod(dir, 0o755), os.Chown(dir, IDs.First, IDs.First))
 }
 
 func syncFS(dir string) error {
@@ -174,12 +177,7 @@ func (s *Store) Collect(releases func() ([]string, error)) error {
 	if err != nil {
 		return err
 	}
-	discardErr := s.discard(inUse, releases)
-	entries, err := os.ReadDir(filepath.Join(s.Dir, trashDir))
-	for _, e := range entries {
-		err = errors.Join(err, os.RemoveAll(filepath.Join(s.Dir, trashDir, e.Name())))
-	}
-	return errors.Join(discardErr, err)
+	return errors.Join(s.discard(inUse, releases), s.emptyTrash())
 }
 
 // discard moves unused layers to the trash. It holds the lock, so that Unpack does not find a layer that is about to go.
@@ -198,6 +196,10 @@ func (s *Store) discard(inUse map[string]bool, releases func() ([]string, error)
 			}
 		}
 	}
+	wantSpares := slices.ContainsFunc(all, s.awaitsUnpacking)
+	if !wantSpares {
+		s.spares = nil
+	}
 	for _, format := range []string{layersDir, stubsDir} {
 		entries, listErr := os.ReadDir(filepath.Join(s.Dir, format))
 		if !errors.Is(listErr, fs.ErrNotExist) {
@@ -206,7 +208,7 @@ func (s *Store) discard(inUse map[string]bool, releases func() ([]string, error)
 		for _, e := range entries {
 			dir := filepath.Join(s.Dir, format, e.Name())
 			if !inUse[dir] && !inUse[filepath.Join(dir, rootName)] && s.unpacking[strings.TrimSuffix(e.Name(), partialSuffix)] == nil {
-				err = errors.Join(err, os.Rename(dir, filepath.Join(s.Dir, trashDir, rand.Text())))
+				err = errors.Join(err, s.trash(dir, wantSpares && format == stubsDir))
 				s.sweepDue = true
 			}
 		}

@@ -121,6 +121,8 @@ func TestUnpackSurvivesPowerCuts(t *testing.T) {
 			s := storeOn(t, disk)
 			for reads := 2; reads <= 4; reads++ {
 				r := newRelease(t, reads)
+				must(t, s.prepare())
+				keep(t, s, r.Dir) // the previous layer becomes a spare
 				if r.unpack(&interruption{t.Context(), reads, func() { disk.CutPower(reads != 3) }}, s) == nil {
 					t.Fatal("it succeeded without power")
 				}
@@ -134,6 +136,34 @@ func TestUnpackSurvivesPowerCuts(t *testing.T) {
 				r.check(t, s)
 			}
 		})
+	}
+}
+
+func TestALayerIsUnpackedOverAnUnusedOne(t *testing.T) {
+	s, v1, v2, v3 := storeOn(t, testdisk.New(t, "ext4")), newRelease(t, 1), newRelease(t, 2), newRelease(t, 3)
+	must(t, errors.Join(v1.unpack(t.Context(), s), v2.unpack(t.Context(), s)))
+	stubOf := func(r release) os.FileInfo {
+		root, _ := layerRoot(s.Dir, r.DiffIDs[0].Encoded())
+		f, err := os.Open(filepath.Join(root, "1")) // while it is open, no new file gets its inode number
+		must(t, err)
+		t.Cleanup(func() { must(t, f.Close()) })
+		info, err := f.Stat()
+		must(t, err)
+		return info
+	}
+	before := stubOf(v1)
+	keep(t, s, v2.Dir, v3.Dir)
+	must(t, v3.unpack(t.Context(), s))
+	if after := stubOf(v3); !os.SameFile(before, after) || after.ModTime().Unix() != 3 || stubOf(v2).ModTime().Unix() != 2 {
+		t.Errorf("the stub was %+v, and is %+v", before, after)
+	}
+	v2.check(t, s)
+	v3.check(t, s)
+	keep(t, s, v1.Dir)
+	must(t, v1.unpack(t.Context(), s))
+	v1.check(t, s)
+	if left, err := os.ReadDir(filepath.Join(s.Dir, trashDir)); err != nil || len(left) > 0 {
+		t.Errorf("in the trash: %v, %v", left, err)
 	}
 }
 
