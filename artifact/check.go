@@ -80,11 +80,12 @@ func kindBits(k starling.FileKind) uint32 {
 // survey stats every manifest entry. If extra is set, it also lists the paths that are not in the manifest.
 func (t *Tree) survey(extra bool) (now []found, extras []string, err error) {
 	now = make([]found, len(t.manifest.Files))
-	dirs := []string{"."}
+	dirs, at := []string{"."}, &openat{root: t.root}
+	defer func() { err = errors.Join(err, at.close()) }()
 	for len(dirs) > 0 {
 		dir := dirs[len(dirs)-1]
 		dirs = dirs[:len(dirs)-1]
-		err := t.surveyDir(dir, func(name string, st *unix.Stat_t) {
+		err := t.surveyDir(at, dir, func(name string, st *unix.Stat_t) {
 			i, listed := t.entry(name)
 			switch {
 			case listed:
@@ -111,19 +112,22 @@ func (t *Tree) survey(extra bool) (now []found, extras []string, err error) {
 
 const surveyEntries = 1024 // directory entries read per call
 
-func (t *Tree) surveyDir(dir string, see func(string, *unix.Stat_t)) (err error) {
-	d, err := t.root.Open(dir)
+func (t *Tree) surveyDir(at *openat, dir string, see func(string, *unix.Stat_t)) (err error) {
+	const flags = unix.O_RDONLY | unix.O_DIRECTORY
+	fd, err := at.open(dir, flags, 0)
 	if errors.Is(err, fs.ErrPermission) { // an artifact may contain a directory that even its owner cannot read
 		info, statErr := t.root.Stat(dir)
 		if err = errors.Join(statErr, t.root.Chmod(dir, workDirMode)); err == nil {
 			defer func() { err = errors.Join(err, t.root.Chmod(dir, info.Mode())) }()
-			d, err = t.root.Open(dir)
+			fd, err = at.open(dir, flags, 0)
 		}
 	}
 	if err != nil {
 		return err
 	}
+	d := os.NewFile(uintptr(fd), dir)
 	defer func() { err = errors.Join(err, d.Close()) }()
+	prefix := strings.TrimPrefix(dir+"/", "./")
 	for {
 		names, err := d.Readdirnames(surveyEntries)
 		if errors.Is(err, io.EOF) {
@@ -133,12 +137,12 @@ func (t *Tree) surveyDir(dir string, see func(string, *unix.Stat_t)) (err error)
 		}
 		for _, name := range names {
 			var st unix.Stat_t
-			if err := unix.Fstatat(int(d.Fd()), name, &st, unix.AT_SYMLINK_NOFOLLOW); errors.Is(err, unix.ENOENT) {
+			if err := unix.Fstatat(fd, name, &st, unix.AT_SYMLINK_NOFOLLOW); errors.Is(err, unix.ENOENT) {
 				continue
 			} else if err != nil {
 				return err
 			}
-			see(path.Join(dir, name), &st)
+			see(prefix+name, &st)
 		}
 	}
 }

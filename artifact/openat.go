@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -25,7 +26,7 @@ type openat struct {
 
 // parent returns the directory that holds an entry, and the entry's name there.
 func (o *openat) parent(name string) (dir int, base string, err error) {
-	if parent := path.Dir(name); o.dir == 0 || o.name != parent {
+	if parent := dirOf(name); o.dir == 0 || o.name != parent {
 		if err := o.leave(); err != nil {
 			return -1, "", err
 		}
@@ -40,6 +41,14 @@ func (o *openat) parent(name string) (dir int, base string, err error) {
 		o.name = parent
 	}
 	return o.dir, path.Base(name), nil
+}
+
+// dirOf is path.Dir for a clean relative path, at a tenth of the cost.
+func dirOf(name string) string {
+	if i := strings.LastIndexByte(name, '/'); i >= 0 {
+		return name[:i]
+	}
+	return "."
 }
 
 // openDir opens a directory below root, which top refers to as well. It uses a single openat2 call where that is

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"path"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -116,7 +115,7 @@ func (r *reuse) transfer(t *Tree, at *openat, i int) (err error) {
 		return at.linkFrom(&r.at, f.Path)
 	case !r.move:
 		err = r.reflink(at, old, r.stamps[r.source[i]])
-	case !r.moved[path.Dir(f.Path)]:
+	case !r.moved[dirOf(f.Path)]:
 		err = at.moveFrom(&r.at, f.Path)
 	}
 	if err != nil {
@@ -135,6 +134,11 @@ func (r *reuse) transfer(t *Tree, at *openat, i int) (err error) {
 	if err == nil && (t.small.get(i) || t.manifest.Time == 0) { // Finish sets the others
 		err = at.touch(f.Path, t.manifest.Time)
 	}
+	if err != nil || !t.small.get(i) {
+		return err
+	}
+	st, err := at.stat(f.Path) // cheaper now than in Finish
+	t.noteMade(i, &st)
 	return err
 }
 

@@ -1,7 +1,6 @@
 package artifact
 
 import (
-	"path"
 	"slices"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -80,8 +79,8 @@ func (p *reusePlan) dropMixedDirectories(old []starling.File) {
 		if f.Kind == starling.KindDir {
 			listed[f.Path] = true
 		}
-		if dir := path.Dir(f.Path); !reused.get(j) || !listed[dir] { // an unlisted directory has no stamp
-			for ; !mixed[dir]; dir = path.Dir(dir) {
+		if dir := dirOf(f.Path); !reused.get(j) || !listed[dir] { // an unlisted directory has no stamp
+			for ; !mixed[dir]; dir = dirOf(dir) {
 				mixed[dir] = true
 			}
 		}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -58,7 +57,7 @@ func (t *Tree) lay(from *reuse) (err error) {
 
 func (t *Tree) layEntry(at *openat, i int, made map[string]bool, from *reuse) error {
 	f := &t.manifest.Files[i]
-	parent := path.Dir(f.Path)
+	parent := dirOf(f.Path)
 	if !made[parent] { // not listed: listed ones come first in path order
 		if err := t.root.MkdirAll(parent, doneDirMode); err != nil {
 			return err
@@ -150,7 +149,7 @@ func (t *Tree) seal(ctx context.Context, pick func(i int) bool) (err error) {
 		}
 		f := &t.manifest.Files[i]
 		delete(unlisted, f.Path)
-		for d := path.Dir(f.Path); d != "." && !unlisted[d]; d = path.Dir(d) {
+		for d := dirOf(f.Path); d != "." && !unlisted[d]; d = dirOf(d) {
 			unlisted[d] = true
 		}
 		if !pick(i) {
@@ -203,14 +202,14 @@ func (t *Tree) syncEntries() error {
 	synced := map[string]bool{}
 	for i := range t.manifest.Files {
 		f := &t.manifest.Files[i]
-		dirs := []string{path.Dir(f.Path)}
+		dirs := []string{dirOf(f.Path)}
 		if f.Kind == starling.KindFile {
 			if err := syncPath(t.root, f.Path); err != nil {
 				return err
 			}
 		}
-		for d := path.Dir(f.Path); d != "."; d = path.Dir(d) {
-			dirs = append(dirs, path.Dir(d))
+		for d := dirOf(f.Path); d != "."; d = dirOf(d) {
+			dirs = append(dirs, dirOf(d))
 		}
 		for _, d := range dirs {
 			if synced[d] {

@@ -57,13 +57,18 @@ func (t *Tree) makeSmall(at *openat, i int, data []byte) error {
 	if err = errors.Join(err, unix.Close(fd)); err != nil {
 		return err
 	}
+	t.noteMade(i, &st)
+	return nil
+}
+
+// noteMade records the stamp of a small file that is complete.
+func (t *Tree) noteMade(i int, st *unix.Stat_t) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.made == nil {
 		t.made = make([]stamp, len(t.manifest.Files))
 	}
-	t.made[i] = stampOf(&st)
-	return nil
+	t.made[i] = stampOf(st)
 }
 
 // stampFile sets an open file's mode, and its time in Unix seconds. If seconds is 0, the time is left unchanged.

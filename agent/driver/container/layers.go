@@ -18,6 +18,10 @@ import (
 const (
 	indexName     = "index" // beside the root of a layer in stubsDir: the stored files that it uses
 	partialSuffix = ".partial"
+
+	// With metacopy, moving a file to another directory fails if its path exceeds overlayfs's redirect_max of 256 bytes.
+	maxStubPathBytes = 250
+	maxScannedLayers = 4096
 )
 
 // layerRoot returns the lower directory of a layer, and whether it needs the file store.
@@ -29,8 +33,31 @@ func layerRoot(store, id string) (dir string, stubs bool) {
 	return filepath.Join(store, stubsDir, id, rootName), true
 }
 
+// hasLongPaths reports whether an image must be unpacked in full, so that its containers run without metacopy.
+func (s *Store) hasLongPaths(img *oci.Image) bool {
+	for i, id := range img.DiffIDs {
+		s.mu.Lock()
+		known := s.shortPaths[id.Encoded()]
+		s.mu.Unlock()
+		if known {
+			continue
+		}
+		longest, err := img.LongestPath(i)
+		if err != nil || longest > maxStubPathBytes {
+			return err == nil // unpacking reports the error
+		}
+		s.mu.Lock()
+		if s.shortPaths == nil || len(s.shortPaths) >= maxScannedLayers {
+			s.shortPaths = map[string]bool{}
+		}
+		s.shortPaths[id.Encoded()] = true
+		s.mu.Unlock()
+	}
+	return false
+}
+
 // unpackLayer reports false if the store has the layer already.
-func (s *Store) unpackLayer(ctx context.Context, img *oci.Image, i int, usage *oci.Usage) (_ bool, err error) {
+func (s *Store) unpackLayer(ctx context.Context, img *oci.Image, i int, inFull bool, usage *oci.Usage) (_ bool, err error) {
 	id := img.DiffIDs[i].Encoded()
 	if err := s.lock(ctx, id); err != nil {
 		return false, err
@@ -41,8 +68,8 @@ func (s *Store) unpackLayer(ctx context.Context, img *oci.Image, i int, usage *o
 		return false, nil
 	}
 	dir, files := filepath.Dir(root), s.filesForLayers()
-	if files == nil {
-		dir = filepath.Join(s.Dir, layersDir, id)
+	if files == nil || inFull {
+		dir, files = filepath.Join(s.Dir, layersDir, id), nil
 	}
 	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
 		return false, err

@@ -40,14 +40,15 @@ type Store struct {
 	Keeper  []string // the program that calls Main and Init
 	Log     *slog.Logger
 
-	mu        sync.Mutex
-	unpacking map[string]chan struct{} // by layer; closed when done
-	hasInit   bool
-	files     *oci.FileStore   // nil until it has been swept once
-	sweepDue  bool             // files may have content that no layer uses
-	spares    map[string]int64 // sizes, by name in the trash
-	probed    bool
-	plain     bool // the probe found that stubs do not work
+	mu         sync.Mutex
+	unpacking  map[string]chan struct{} // by layer; closed when done
+	hasInit    bool
+	files      *oci.FileStore   // nil until it has been swept once
+	sweepDue   bool             // files may have content that no layer uses
+	spares     map[string]int64 // sizes, by name in the trash
+	shortPaths map[string]bool  // by layer; see hasLongPaths
+	probed     bool
+	plain      bool // the probe found that stubs do not work
 }
 
 // Check returns why this machine cannot run containers, or nil.
@@ -87,12 +88,14 @@ func (s *Store) Unpack(ctx context.Context, files, marker string, verified []*oc
 		return err
 	}
 	_, unverified := os.Stat(marker)
+	inFull := false
 	if unverified != nil || s.awaitsUnpacking(files) {
+		inFull = s.hasLongPaths(img)
 		defer s.dropSpares()
 	}
 	var usage oci.Usage
 	for i := range img.DiffIDs {
-		unpacked, err := s.unpackLayer(ctx, img, i, &usage)
+		unpacked, err := s.unpackLayer(ctx, img, i, inFull, &usage)
 		shared := func(other *oci.Image) bool { return img.SharesLayer(other, i) }
 		if err == nil && !unpacked && unverified != nil && !slices.ContainsFunc(verified, shared) { // or an image could name another app's layer without having it
 			err = img.VerifyLayer(ctx, i)

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -39,7 +40,7 @@ type release struct {
 	entries []testimage.Entry
 }
 
-func newRelease(t *testing.T, version int) (r release) {
+func newRelease(t *testing.T, version int, above ...[]byte) (r release) {
 	for i := range layerFiles {
 		header := tar.Header{Name: fmt.Sprint(i), ModTime: time.Unix(int64(version), 0)}
 		r.entries = append(r.entries, testimage.Entry{Header: header, Body: bytes.Repeat([]byte{byte(i)}, 40_000)})
@@ -47,7 +48,7 @@ func newRelease(t *testing.T, version int) (r release) {
 	r.entries[0].Body = fmt.Append(nil, version)
 	dir := t.TempDir()
 	must(t, os.Mkdir(filepath.Join(dir, "layers"), 0o700))
-	for name, content := range (testimage.Image{Layers: [][]byte{testimage.Layer(r.entries...)}}).Artifact() {
+	for name, content := range (testimage.Image{Layers: append([][]byte{testimage.Layer(r.entries...)}, above...)}).Artifact() {
 		must(t, os.WriteFile(filepath.Join(dir, name), content, 0o600))
 	}
 	var err error
@@ -197,5 +198,19 @@ func TestOnlyALinkedLayerIsNotVerifiedAgain(t *testing.T) {
 	}
 	if claiming.unpack(t.Context(), s, base.Image, other.Image) == nil {
 		t.Error("an image got a layer that it does not contain")
+	}
+}
+
+func TestAnImageWithALongPathRunsWithoutMetacopy(t *testing.T) {
+	s := storeOn(t, testdisk.New(t, "ext4"))
+	for _, length := range []int{100, 300} { // the images share their lower layer
+		name := strings.Repeat("directory/", length/10) + "file"
+		r := newRelease(t, 1, testimage.Layer(testimage.Entry{Header: tar.Header{Name: name}, Body: []byte("1")}))
+		must(t, r.unpack(t.Context(), s))
+		r.check(t, s)
+		o := order{Store: s.Dir, Layers: []string{r.DiffIDs[1].Encoded(), r.DiffIDs[0].Encoded()}}
+		if _, stubs := o.lowerDirs(); stubs != (length == 100) {
+			t.Errorf("a path of %d bytes: stubs %t", length, stubs)
+		}
 	}
 }
