@@ -24,7 +24,7 @@ func TestReleaseIsFetchedActivatedAndReported(t *testing.T) {
 	if !m.serves("v1") {
 		t.Error("v1 does not answer")
 	}
-	if rep.Running != v1 || rep.Bytes.CacheOut == 0 || rep.Bytes.CacheOut != rep.Bytes.Artifact || !slices.Contains(rep.Kept, v1) {
+	if rep.Running != v1 || rep.Bytes.CacheOut == 0 || rep.Bytes.CacheOut != rep.Bytes.Artifact+r.manifestBytes(v1) || !slices.Contains(rep.Kept, v1) {
 		t.Errorf("report %+v", rep)
 	}
 	env, err := m.get("/env")
@@ -60,7 +60,7 @@ func TestUpdateMovesOnlyWhatChangedAndRollbackNothing(t *testing.T) {
 	if !m.serves("v2") {
 		t.Error("v2 does not answer")
 	}
-	if moved := rep.Bytes.CacheOut + rep.Bytes.Peer; moved > rep.Bytes.Artifact/2 || rep.Bytes.Local == 0 || moved+rep.Bytes.Local != rep.Bytes.Artifact {
+	if moved := rep.Bytes.CacheOut + rep.Bytes.Peer; moved > rep.Bytes.Artifact/2 || rep.Bytes.Local == 0 || moved+rep.Bytes.Local != rep.Bytes.Artifact+r.manifestBytes(v2, v1) {
 		t.Errorf("moved %d, cloned %d of %d bytes", moved, rep.Bytes.Local, rep.Bytes.Artifact)
 	}
 	r.leader.setGoal(goal(3, v1, running(t)))

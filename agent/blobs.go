@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -65,6 +66,25 @@ func (s source) Wait(context.Context, starling.Digest) error { return starling.E
 // Manifest implements blobcache.Source.
 func (s source) Manifest(_ context.Context, artifact starling.Digest) ([]byte, error) {
 	return s.envelope(artifact)
+}
+
+// WaitManifest implements blobcache.Source.
+func (s source) WaitManifest(ctx context.Context, artifact starling.Digest) error {
+	for {
+		added := s.added.Next()
+		envelope, fetching := s.incomingEnvelope(artifact)
+		if envelope != nil || slices.ContainsFunc(s.all(), func(r *release) bool { return r.artifact == artifact }) {
+			return nil
+		}
+		select {
+		case <-added:
+		case <-ctx.Done():
+			if fetching {
+				return blobcache.ErrPending
+			}
+			return starling.ErrNotFound
+		}
+	}
 }
 
 // Source returns what this machine holds, for a process that serves it together with

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/internal/broadcast"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -15,12 +16,16 @@ type catalog struct {
 	mu       sync.RWMutex
 	releases []*release
 	urgent   map[starling.Digest]blobcache.Urgency // of the artifacts that goals want; never changed
+	// incoming has the verified envelopes of downloads that have no release yet, or nil while one is being fetched.
+	incoming map[starling.Digest][]byte
+	added    broadcast.Signal // a release or an envelope
 }
 
 func (c *catalog) add(r *release) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.releases = append(slices.Clip(c.releases), r) // a copy: all may be in use
+	c.added.Notify()
 }
 
 func (c *catalog) remove(r *release) {
@@ -64,8 +69,11 @@ func (c *catalog) stat(d starling.Digest) (bytes int, ok bool) {
 	return 0, false
 }
 
-// envelope returns the signed manifest of an artifact; ErrNotFound if there is none here.
+// envelope returns the signed manifest of an artifact, read only; ErrNotFound if there is none here.
 func (c *catalog) envelope(artifact starling.Digest) ([]byte, error) {
+	if b, _ := c.incomingEnvelope(artifact); b != nil {
+		return b, nil
+	}
 	for _, r := range c.all() {
 		if r.artifact == artifact {
 			if b, err := r.envelope(); !errors.Is(err, starling.ErrNotFound) {
@@ -74,4 +82,28 @@ func (c *catalog) envelope(artifact starling.Digest) ([]byte, error) {
 		}
 	}
 	return nil, starling.ErrNotFound
+}
+
+// setIncoming records that an artifact's manifest is being fetched or, with an envelope, that it has been verified.
+func (c *catalog) setIncoming(artifact starling.Digest, envelope []byte) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.incoming == nil {
+		c.incoming = map[starling.Digest][]byte{}
+	}
+	c.incoming[artifact] = envelope
+	c.added.Notify()
+}
+
+func (c *catalog) dropIncoming(artifact starling.Digest) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.incoming, artifact)
+}
+
+func (c *catalog) incomingEnvelope(artifact starling.Digest) (envelope []byte, fetching bool) {
+	c.mu.RLock()
+	defer c.mu.RUnlock()
+	envelope, fetching = c.incoming[artifact]
+	return envelope, fetching
 }

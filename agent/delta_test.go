@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/blobcache"
@@ -228,8 +229,12 @@ func (p patching) FetchPatch(_ context.Context, _ string, f blobcache.Fetch, bas
 	return out, nil
 }
 
-func (p patching) GetManifest(context.Context, string, starling.Digest) ([]byte, error) {
-	return nil, starling.ErrNotFound
+func (p patching) FetchManifest(context.Context, string, blobcache.ManifestFetch) ([]byte, int64, error) {
+	return nil, 0, starling.ErrNotFound
+}
+
+func (p patching) AwaitManifest(context.Context, string, starling.Digest, time.Duration) error {
+	return starling.ErrNotFound
 }
 
 func TestBring(t *testing.T) {

@@ -14,11 +14,9 @@ import (
 
 // Bounds of a download.
 const (
-	manifestTimeout    = 30 * time.Second // of one attempt at one source
-	maxManifestSources = 8                // asked in one round
-	downloadRetryMin   = 250 * time.Millisecond
-	downloadRetryMax   = 30 * time.Second
-	// A goal often arrives just before the manifest does. A small cell can afford to ask again sooner.
+	downloadRetryMin = 250 * time.Millisecond
+	downloadRetryMax = 30 * time.Second
+	// Caches of earlier releases cannot wait for a manifest. A small cell can afford to ask again sooner.
 	smallCellMachines = 32
 	smallCellRetryMin = 50 * time.Millisecond
 	syncEvery         = 5 * time.Second // what a loss of power can lose; a kill loses nothing
@@ -66,7 +64,7 @@ type download struct {
 
 // start begins, or begins anew, with a worker that prepares the directory.
 func (d *download) start() {
-	sources := d.f.manifestSources(d.sel)
+	sources := d.manifestSources()
 	d.worker(func(ctx context.Context) event {
 		rel, local, err := prepareRelease(ctx, d, sources)
 		if err == nil {
@@ -211,6 +209,7 @@ func (e downloadPrepared) apply() {
 		d.bytes.Local += e.local
 		d.f.fetched.add(starling.SourceLocal, e.local)
 		d.f.catalog.add(d.rel)
+		d.f.catalog.dropIncoming(d.artifact)
 		d.stats.prepared(d.rel, e.local)
 	}
 	switch {
@@ -351,6 +350,7 @@ func (a *Agent) startDownload(p *app, g *starling.Goal) *download {
 	}
 	d.gone = func() {
 		delete(a.swarm.downloads, d.artifact)
+		a.catalog.dropIncoming(d.artifact)
 		p.download = nil
 		if p.rec.Goal.Artifact == d.artifact {
 			p.bytes = d.bytes
@@ -363,6 +363,7 @@ func (a *Agent) startDownload(p *app, g *starling.Goal) *download {
 		a.each((*app).reconcile) // another app may wait for the same artifact
 	}
 	a.swarm.downloads[g.Artifact] = d
+	a.catalog.setIncoming(g.Artifact, nil)
 	d.start()
 	return d
 }

@@ -136,10 +136,7 @@ func (b *downloadStats) done() {
 // ask notes that a chunk is asked of a node, and returns its number among the sources
 // and of what kind it is.
 func (b *downloadStats) ask(n *starling.Node, origin bool) (int, starling.SourceKind) {
-	kind := starling.SourceCache
-	if !origin {
-		kind = starling.Nearness(b.node, n)
-	}
+	kind := b.kindOf(n, origin)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
@@ -152,6 +149,24 @@ func (b *downloadStats) ask(n *starling.Node, origin bool) (int, starling.Source
 	}
 	s.flying++
 	return i, kind
+}
+
+func (b *downloadStats) kindOf(n *starling.Node, origin bool) starling.SourceKind {
+	if origin {
+		return starling.SourceCache
+	}
+	return starling.Nearness(b.node, n)
+}
+
+// gotManifest counts the bytes that a node has sent for the manifest, and returns what kind of source it is.
+func (b *downloadStats) gotManifest(n *starling.Node, origin bool, size int64) starling.SourceKind {
+	kind := b.kindOf(n, origin)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	i := b.source(n, kind, origin)
+	b.sources[i].Bytes += size
+	b.bytes = b.bytes.From(kind, size)
+	return kind
 }
 
 // source returns the number of a source. The caller holds mu.

@@ -21,7 +21,8 @@ const chunkTimeout = 2 * time.Minute
 type blobs interface {
 	Fetch(ctx context.Context, addr string, f blobcache.Fetch, buf []byte) ([]byte, error)
 	FetchPatch(ctx context.Context, addr string, f blobcache.Fetch, bases []starling.Digest, buf []byte) (blobcache.Patch, error)
-	GetManifest(ctx context.Context, addr string, artifact starling.Digest) ([]byte, error)
+	FetchManifest(ctx context.Context, addr string, f blobcache.ManifestFetch) (envelope []byte, moved int64, err error)
+	AwaitManifest(ctx context.Context, addr string, artifact starling.Digest, wait time.Duration) error
 }
 
 // chunkFetch is one worker that brings one chunk.

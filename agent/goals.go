@@ -42,7 +42,8 @@ func (a *Agent) pollGoals(ctx context.Context) {
 		early := goals.Index == index && time.Since(asked) < goalsBackoffMin
 		index = goals.Index
 		listed := func(names []string) bool { return slices.Contains(names, a.conf.Node.Name) }
-		a.run.post(goalsLearned{a: a, goals: goals.Goals, drained: listed(goals.Draining), evicted: listed(goals.Evicted), cordoned: listed(goals.Cordoned)})
+		a.run.post(goalsLearned{a: a, goals: goals.Goals, drained: listed(goals.Draining), evicted: listed(goals.Evicted), cordoned: listed(goals.Cordoned),
+			idle: slices.Concat(goals.Draining, goals.Cordoned)})
 		if early { // the server does not wait for news: spare it
 			_ = retry.Sleep(ctx, goalsBackoffMin)
 		}
@@ -64,6 +65,8 @@ type goalsLearned struct {
 	drained  bool // this machine is to run nothing
 	evicted  bool // that includes apps which survived a drain of the first release
 	cordoned bool // it keeps what it runs
+
+	idle []string // machines that fetch no new releases
 }
 
 func (e goalsLearned) apply() {

@@ -45,6 +45,9 @@ func (h *hostile) Manifest(context.Context, starling.Digest) ([]byte, error) {
 	return nil, starling.ErrNotFound
 }
 
+// WaitManifest implements blobcache.Source.
+func (h *hostile) WaitManifest(context.Context, starling.Digest) error { return starling.ErrNotFound }
+
 // start makes it a member until the test ends.
 func (h *hostile) start(t *testing.T, r *region, name string, artifact starling.Digest) {
 	t.Helper()

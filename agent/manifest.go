@@ -4,26 +4,46 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
+	"time"
 
+	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
+// Bounds of asking one source for a manifest.
+const (
+	manifestTimeout        = 30 * time.Second
+	awaitedManifestTimeout = 5 * time.Second        // replaces manifestTimeout for a source that is awaited
+	manifestWait           = 500 * time.Millisecond // for which a source holds a request: it may get the goal later than this machine
+	manifestAnswerTimeout  = time.Second            // beyond manifestWait, after which the source counts as unreachable
+	maxManifestWaits       = 8                      // while the source answers that it is fetching
+)
+
 // getManifest returns the verified manifest of a download, from this machine or from one of the sources.
-func getManifest(ctx context.Context, d *download, sources []starling.Node) (m *starling.Manifest, payload, envelope []byte, err error) {
-	if envelope, err = d.f.catalog.envelope(d.artifact); err == nil { // another app has it
+func getManifest(ctx context.Context, d *download, sources []manifestSource) (m *starling.Manifest, payload, envelope []byte, err error) {
+	if envelope, err = d.f.catalog.envelope(d.artifact); err == nil { // from another app, or an earlier attempt
 		if m, payload, err = d.verify(envelope, d.artifact); err == nil {
 			return m, payload, envelope, nil
 		}
 	}
 	var problems []error
 	for _, n := range sources {
-		if m, payload, envelope, err = manifestFrom(ctx, d, n); err == nil {
+		var moved int64
+		if envelope, moved, err = envelopeFrom(ctx, d, n); err == nil {
+			m, payload, err = d.verify(envelope, d.artifact)
+		}
+		if err == nil {
+			d.f.catalog.setIncoming(d.artifact, envelope)
+			d.f.run.post(manifestFetched{d: d, from: n, moved: moved})
 			d.offer(m)
 			return m, payload, envelope, nil
 		}
 		if ctx.Err() != nil {
 			return nil, nil, nil, ctx.Err()
+		}
+		if n.await { // the other sources explain a failure
+			d.log.Debug("the awaited manifest did not arrive", "from", n.Name, "error", err)
+			continue
 		}
 		problems = append(problems, fmt.Errorf("%s: %w", n.Name, err))
 	}
@@ -33,34 +53,51 @@ func getManifest(ctx context.Context, d *download, sources []starling.Node) (m *
 	return nil, nil, nil, fmt.Errorf("get manifest: %w", errors.Join(problems...))
 }
 
-func manifestFrom(ctx context.Context, d *download, n starling.Node) (m *starling.Manifest, payload, envelope []byte, err error) {
-	ctx, cancel := context.WithTimeout(ctx, manifestTimeout)
+// envelopeFrom fetches a download's envelope, if possible as a patch against one of the app's releases.
+func envelopeFrom(ctx context.Context, d *download, n manifestSource) (envelope []byte, moved int64, err error) {
+	timeout := manifestTimeout
+	if n.await {
+		timeout = awaitedManifestTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if envelope, err = d.f.blobs.GetManifest(ctx, n.Addr, d.artifact); err != nil {
-		return nil, nil, nil, err
-	}
-	if m, payload, err = d.verify(envelope, d.artifact); err != nil {
-		return nil, nil, nil, err
-	}
-	return m, payload, envelope, nil
-}
-
-// manifestSources lists the nodes to ask for a manifest: caches first, then some machines that match sel. Each group is
-// shuffled to spread the load.
-func (f *swarmRunner) manifestSources(sel starling.Selector) []starling.Node {
-	var caches, machines []starling.Node
-	for _, n := range f.caches {
-		caches = append(caches, n)
-	}
-	for _, n := range f.machines {
-		if n.Name != f.node.Name && !f.distrusted[n.Name] && sel.Matches(&n) {
-			machines = append(machines, n)
+	if n.await {
+		if err := awaitManifest(ctx, d, n.Addr); err != nil {
+			return nil, 0, err
 		}
 	}
-	for _, nodes := range [][]starling.Node{caches, machines} {
-		rand.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
+	want := blobcache.ManifestFetch{Artifact: d.artifact, Read: source{catalog: d.f.catalog}.Manifest, Patcher: d.f.patcher}
+	for _, old := range d.olds {
+		want.Bases = append(want.Bases, old.artifact)
 	}
-	// At most half of the slots go to caches, so that machines are tried if all caches are down.
-	out := append(caches[:min(len(caches), maxManifestSources/2)], machines...)
-	return out[:min(len(out), maxManifestSources)]
+	return d.f.blobs.FetchManifest(ctx, n.Addr, want)
+}
+
+// awaitManifest waits in short requests, so that an unreachable source is soon told from one that is still fetching.
+func awaitManifest(ctx context.Context, d *download, addr string) (err error) {
+	for range maxManifestWaits {
+		ctx, cancel := context.WithTimeout(ctx, manifestWait+manifestAnswerTimeout)
+		err = d.f.blobs.AwaitManifest(ctx, addr, d.artifact, manifestWait)
+		cancel()
+		if !errors.Is(err, blobcache.ErrPending) {
+			break
+		}
+	}
+	return err
+}
+
+// manifestFetched counts the bytes that were received for a manifest.
+type manifestFetched struct {
+	light
+	d     *download
+	from  manifestSource
+	moved int64
+}
+
+func (e manifestFetched) owner() *app { return e.d.app }
+
+func (e manifestFetched) apply() {
+	kind := e.d.stats.gotManifest(&e.from.Node, e.from.cache, e.moved)
+	e.d.bytes = e.d.bytes.From(kind, e.moved)
+	e.d.f.fetched.add(kind, e.moved)
 }

@@ -10,7 +10,7 @@ import (
 
 // prepareRelease opens a partly downloaded release, or gets the manifest from one of the sources and creates the directory.
 // It also returns the bytes that the new directory has taken from earlier releases.
-func prepareRelease(ctx context.Context, d *download, sources []starling.Node) (_ *release, reused int64, _ error) {
+func prepareRelease(ctx context.Context, d *download, sources []manifestSource) (_ *release, reused int64, _ error) {
 	rel, err := openRelease(d.dir, d.artifact)
 	switch {
 	case err == nil:

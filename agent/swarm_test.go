@@ -174,7 +174,7 @@ func TestLateMachineNeedsNoCache(t *testing.T) {
 	second := r.machine("m2")
 	rep := second.await(1, starling.MachineHealthy)
 	checkTree(t, second, files)
-	if rep.Bytes.CacheOut != 0 || rep.Bytes.Peer != rep.Bytes.Artifact {
+	if rep.Bytes.CacheOut != 0 || rep.Bytes.Peer != rep.Bytes.Artifact+r.manifestBytes(rep.Running) {
 		t.Errorf("bytes %+v", rep.Bytes)
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/secure-systems-lab/go-securesystemslib/dsse"
 
+	"github.com/starlingdeploy/starling/internal/rawenvelope"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 )
@@ -150,7 +151,7 @@ func openEnvelope(b []byte, payloadType string) (*envelope, error) {
 		return nil, fmt.Errorf("%w: envelope of %d bytes exceeds the limit of %d", starling.ErrCorrupt, len(b), MaxEnvelopeBytes)
 	}
 	var e envelope
-	if err := json.Unmarshal(b, &e); err != nil {
+	if err := rawenvelope.Unmarshal(b, &e, &e.Payload); err != nil {
 		return nil, fmt.Errorf("%w: not an envelope: %w", starling.ErrCorrupt, err)
 	}
 	switch {

@@ -38,6 +38,8 @@ type Client struct {
 	streams   *streams
 	elders    elders // know no frames
 	patchless elders // take no patches
+
+	plainManifests elders // know neither hasm nor gete
 }
 
 // NewClient returns a client that reaches peers by dial. Close it in the end.
@@ -103,19 +105,6 @@ func (c *Client) has(ctx context.Context, addr string, probed starling.Digest, d
 		ds = ds[n:]
 	}
 	return out, nil
-}
-
-// GetManifest fetches the envelope of an artifact's manifest. It is not verified.
-func (c *Client) GetManifest(ctx context.Context, addr string, artifact starling.Digest) ([]byte, error) {
-	var envelope bytes.Buffer
-	err := c.exchange(ctx, addr, request{op: opGetManifest, digest: artifact}, nil, func(r io.Reader, size int) error {
-		_, err := io.CopyN(&envelope, r, int64(size)) // grows as bytes come, not as the peer promises
-		return err
-	})
-	if err != nil {
-		return nil, fmt.Errorf("get manifest %s from %s: %w", artifact.Short(), addr, err)
-	}
-	return envelope.Bytes(), nil
 }
 
 // PutManifest uploads the envelope of an artifact's manifest.

@@ -98,7 +98,14 @@ func (s *DiskStore) Stat(d starling.Digest) (int, bool) {
 }
 
 // Wait implements Source.
-func (s *DiskStore) Wait(ctx context.Context, d starling.Digest) error { return s.index.wait(ctx, d) }
+func (s *DiskStore) Wait(ctx context.Context, d starling.Digest) error {
+	return s.index.wait(ctx, key{d, false})
+}
+
+// WaitManifest implements Source.
+func (s *DiskStore) WaitManifest(ctx context.Context, artifact starling.Digest) error {
+	return s.index.wait(ctx, key{artifact, true})
+}
 
 // Pin implements Store.
 func (s *DiskStore) Pin(artifact starling.Digest, chunks []starling.Digest) {

@@ -45,12 +45,12 @@ type index struct {
 	manifestAt    time.Time   // when a manifest was last stored, which ends an upload
 	pinned        map[key]int // how many artifacts pin it
 	owners        map[starling.Digest][]starling.Digest
-	waiting       map[starling.Digest]*arrival
+	waiting       map[key]*arrival
 }
 
-// arrival is shared by those that wait for one chunk.
+// arrival is shared by those that wait for one blob.
 type arrival struct {
-	here    chan struct{} // closed when the chunk is held
+	here    chan struct{} // closed when the blob is held
 	waiters int
 }
 
@@ -60,7 +60,7 @@ func newIndex(maxBytes int64) *index {
 		blobs:    map[key]*blob{},
 		pinned:   map[key]int{},
 		owners:   map[starling.Digest][]starling.Digest{},
-		waiting:  map[starling.Digest]*arrival{},
+		waiting:  map[key]*arrival{},
 	}
 }
 
@@ -143,9 +143,9 @@ func (x *index) insert(b blob) {
 	if b.key.manifest {
 		x.manifestAt = b.touched
 	}
-	if a := x.waiting[b.key.digest]; a != nil && !b.key.manifest {
+	if a := x.waiting[b.key]; a != nil {
 		close(a.here)
-		delete(x.waiting, b.key.digest)
+		delete(x.waiting, b.key)
 	}
 }
 
@@ -212,17 +212,17 @@ func (x *index) unpinKey(k key) {
 	}
 }
 
-// wait implements Source.Wait.
-func (x *index) wait(ctx context.Context, d starling.Digest) error {
+// wait implements Source.Wait and Source.WaitManifest.
+func (x *index) wait(ctx context.Context, k key) error {
 	x.mu.Lock()
-	if x.blobs[key{d, false}] != nil {
+	if x.blobs[k] != nil {
 		x.mu.Unlock()
 		return nil
 	}
-	a := x.waiting[d]
+	a := x.waiting[k]
 	if a == nil {
 		a = &arrival{here: make(chan struct{})}
-		x.waiting[d] = a
+		x.waiting[k] = a
 	}
 	a.waiters++
 	x.mu.Unlock()
@@ -235,8 +235,8 @@ func (x *index) wait(ctx context.Context, d starling.Digest) error {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if a.waiters--; a.waiters == 0 && x.waiting[d] == a {
-		delete(x.waiting, d)
+	if a.waiters--; a.waiters == 0 && x.waiting[k] == a {
+		delete(x.waiting, k)
 	}
 	return err
 }

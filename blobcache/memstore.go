@@ -37,7 +37,14 @@ func (s *MemStore) Chunk(_ context.Context, d starling.Digest, buf []byte) ([]by
 }
 
 // Wait implements Source.
-func (s *MemStore) Wait(ctx context.Context, d starling.Digest) error { return s.index.wait(ctx, d) }
+func (s *MemStore) Wait(ctx context.Context, d starling.Digest) error {
+	return s.index.wait(ctx, key{d, false})
+}
+
+// WaitManifest implements Source.
+func (s *MemStore) WaitManifest(ctx context.Context, artifact starling.Digest) error {
+	return s.index.wait(ctx, key{artifact, true})
+}
 
 // Manifest implements Source.
 func (s *MemStore) Manifest(_ context.Context, artifact starling.Digest) ([]byte, error) {

@@ -25,7 +25,7 @@ func Metrics(store Store, server *Server) prometheus.Collector {
 		out.Counter("starling_cache_lost_blobs_total", "Blobs found damaged or missing.", float64(u.Lost))
 		out.Counter("starling_cache_refused_blobs_total", "Blobs rejected for lack of space.", float64(u.Refused))
 		for _, t := range server.Traffic() {
-			out.Counter("starling_cache_sent_bytes_total", "Chunk bytes sent by this cache, by the requester's region and role.",
+			out.Counter("starling_cache_sent_bytes_total", "Chunk and manifest bytes sent by this cache, by the requester's region and role.",
 				float64(t.Bytes), "peer_region", t.Region, "peer_role", string(t.Role))
 		}
 	})

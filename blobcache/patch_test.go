@@ -138,7 +138,7 @@ func TestFetchPatchGetsTheChunkWhereAPatchIsNoUse(t *testing.T) {
 	testenv.Until(t, time.Minute, "the server waits", func() bool {
 		w.store.index.mu.Lock()
 		defer w.store.index.mu.Unlock()
-		return w.store.index.waiting[late] != nil
+		return w.store.index.waiting[key{digest: late}] != nil
 	})
 	put(t, w.store, data)
 	if err := <-done; err != nil || !bytes.Equal(got.Data, data) {

@@ -52,6 +52,8 @@ type Patcher struct {
 	slots   *semaphore.Weighted
 	benches sync.Pool // of *bench
 
+	manifestSlot *semaphore.Weighted // see encodeManifest
+
 	mu        sync.Mutex
 	known     map[starling.Digest]*list.Element // by key
 	lru       list.List                         // of *patch, last used first
@@ -77,7 +79,7 @@ type patch struct {
 func NewPatcher() *Patcher {
 	return &Patcher{
 		slots: semaphore.NewWeighted(patchBenches), benches: sync.Pool{New: func() any { return &bench{} }},
-		known: map[starling.Digest]*list.Element{},
+		known: map[starling.Digest]*list.Element{}, manifestSlot: semaphore.NewWeighted(1),
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -76,7 +77,8 @@ type Server struct {
 	streams chan struct{}
 	traffic *traffic
 
-	destinations destinations
+	destinations    destinations
+	manifestWaiters atomic.Int32
 }
 
 // NewServer returns a server; Serve runs it.
@@ -186,8 +188,10 @@ func (s *Server) serveRequest(ctx context.Context, conn net.Conn, peer starling.
 		return s.has(conn, peer, q)
 	case opDrop:
 		return s.drop(conn, q)
-	case opGetManifest:
-		return s.getManifest(ctx, conn, q)
+	case opHasManifest:
+		return s.hasManifest(ctx, conn, q)
+	case opGetManifest, opGetEncodedManifest:
+		return s.getManifest(ctx, conn, peer, q)
 	case opPutManifest:
 		return s.putManifest(ctx, conn, peer, q)
 	case opGetPatch, opGetFrame:
@@ -411,19 +415,6 @@ func (s *Server) has(conn net.Conn, peer starling.Identity, q request) error {
 		}
 	}
 	return respond(conn, statusOK, bitmap)
-}
-
-func (s *Server) getManifest(ctx context.Context, conn net.Conn, q request) error {
-	// Its size is not known yet; nearly all are smaller than a chunk.
-	if err := s.buffers.reserve(ctx, starling.MaxChunkBytes); err != nil {
-		return respondError(conn, err)
-	}
-	defer s.buffers.unreserve(starling.MaxChunkBytes)
-	envelope, err := s.cfg.Source.Manifest(ctx, q.digest)
-	if err != nil {
-		return respondError(conn, err)
-	}
-	return respond(conn, statusOK, envelope)
 }
 
 func (s *Server) getAccount(ctx context.Context, conn net.Conn, q request) error {

@@ -123,7 +123,7 @@ func TestGetWaitsForArrival(t *testing.T) {
 	testenv.Until(t, time.Minute, "the server waits", func() bool {
 		store.index.mu.Lock()
 		defer store.index.mu.Unlock()
-		return store.index.waiting[d] != nil
+		return store.index.waiting[key{digest: d}] != nil
 	})
 	if err := store.Put(context.Background(), d, data); err != nil {
 		t.Fatal(err)
@@ -146,7 +146,7 @@ func TestCancelledGetLeavesNothingBehind(t *testing.T) {
 	testenv.Until(t, time.Minute, "the server waits", func() bool {
 		store.index.mu.Lock()
 		defer store.index.mu.Unlock()
-		return store.index.waiting[d] != nil
+		return store.index.waiting[key{digest: d}] != nil
 	})
 	cancel()
 	wg.Wait()

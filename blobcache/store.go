@@ -28,6 +28,9 @@ type Source interface {
 	Wait(ctx context.Context, d starling.Digest) error
 	// Manifest returns the envelope of an artifact's signed manifest, or ErrNotFound.
 	Manifest(ctx context.Context, artifact starling.Digest) ([]byte, error)
+	// WaitManifest returns nil once the manifest is held, even if ctx has ended. Otherwise it fails when ctx ends, with
+	// ErrPending if the caller should ask again.
+	WaitManifest(ctx context.Context, artifact starling.Digest) error
 }
 
 // FrameSource is a Source that keeps chunks compressed, if it can.

@@ -13,10 +13,10 @@ type Traffic struct {
 	Region string
 	Role   starling.Role
 	Chunks int64
-	Bytes  int64
+	Bytes  int64 // of chunks and manifests
 }
 
-// traffic counts chunks sent. What peers say (role, artifact) is counted as they say
+// traffic counts chunks and manifests sent. What peers say (role, artifact) is counted as they say
 // it, within their certificates; it decides nothing.
 type traffic struct {
 	mu       sync.Mutex
@@ -43,7 +43,9 @@ func (t *traffic) count(peer starling.Identity, q request, n int) {
 		t.peers[k] = sum
 	}
 	if sum != nil {
-		sum.Chunks++
+		if q.op != opGetManifest && q.op != opGetEncodedManifest {
+			sum.Chunks++
+		}
 		sum.Bytes += int64(n)
 	}
 	if role != starling.RoleMachine {
@@ -74,7 +76,7 @@ func (s *Server) Traffic() []Traffic {
 	return out
 }
 
-// OutBytes returns how many chunk bytes went to machines for a recently requested artifact.
+// OutBytes returns how many bytes went to machines for a recently requested artifact.
 func (s *Server) OutBytes(artifact starling.Digest) int64 {
 	s.traffic.mu.Lock()
 	defer s.traffic.mu.Unlock()

@@ -40,6 +40,11 @@ import (
 //	                              size of the chunk (4);
 //	                              the patch
 //	drop  n, 0..4096      zero      idle ms (4); n digests  -
+//	hasm  wait, ms        artifact  -                       -
+//	gete  zero            artifact  0..8 digests, 32 each   1 byte: the base that was used, from 1, or 0; the sizes of
+//	                                                        the envelope before and after its payload (4 each); those
+//	                                                        parts; the payload (package manifestcodec), or nothing if
+//	                                                        the first part is the whole envelope
 //
 // Other statuses are followed by a text for people, maxTextBytes at most. The role
 // says as what the caller acts, when its certificate allows several (0: any of
@@ -47,8 +52,10 @@ import (
 // sent when it is its turn. The digests of a getp or getz are chunks that the caller holds: those used, in this order, are
 // the patch's base. Those of a putp are its base, and whoever is asked may lack them: then it says missing.
 // A has that names an artifact is a probe, and does not count as a use of the chunks.
+// The digests of a gete are artifacts whose manifests the caller holds.
 //
 // Commit 2effe5a knows neither getz, putz, putp nor drop, and closes the stream without an answer: see elders.
+// Releases up to commit df3a4fba do the same for hasm and gete.
 const (
 	wireVersion = 1
 
@@ -58,6 +65,8 @@ const (
 
 	idleBytes      = 4 // of a drop: before the digests
 	patchFormBytes = 5 // of a putp: between the digests and the patch
+
+	manifestFormBytes = 9 // of the answer to a gete: before the envelope
 
 	maxHasDigests = 4096
 	maxWaitMS     = 30_000
@@ -78,6 +87,8 @@ const (
 	opPutFrame
 	opPutPatch
 	opDrop
+	opHasManifest
+	opGetEncodedManifest
 )
 
 type status byte
@@ -90,6 +101,7 @@ const (
 	statusCorrupt   // what was put is not what it should be
 	statusFull
 	statusError
+	statusPending // only for a hasm: missing, but being fetched
 )
 
 // roleCodes are the wire's codes of roles.
@@ -139,13 +151,13 @@ func decodeRequest(b [requestBytes]byte) (request, error) {
 	copy(q.artifact[:], b[40:])
 	limit := uint32(0)
 	switch q.op {
-	case opGet, opGetPatch, opGetFrame:
+	case opGet, opGetPatch, opGetFrame, opHasManifest:
 		limit = maxWaitMS
 	case opPut, opPutFrame, opPutPatch:
 		limit = starling.MaxChunkBytes
 	case opHas, opDrop:
 		limit = maxHasDigests
-	case opGetManifest, opGetAccount:
+	case opGetManifest, opGetEncodedManifest, opGetAccount:
 	case opPutManifest:
 		limit = artifact.MaxEnvelopeBytes
 	default:
@@ -160,11 +172,15 @@ func decodeRequest(b [requestBytes]byte) (request, error) {
 	return q, nil
 }
 
-// hasBases reports whether digests of older chunks may follow the request.
-func (o op) hasBases() bool { return o == opGetPatch || o == opGetFrame || o == opPutPatch }
+// hasBases reports whether digests of older chunks or artifacts may follow the request.
+func (o op) hasBases() bool {
+	return o == opGetPatch || o == opGetFrame || o == opPutPatch || o == opGetEncodedManifest
+}
 
-// waits reports whether the argument is how long to wait for a chunk.
-func (o op) waits() bool { return o == opGet || o == opGetPatch || o == opGetFrame }
+// waits reports whether the argument is how long to wait for a chunk or manifest.
+func (o op) waits() bool {
+	return o == opGet || o == opGetPatch || o == opGetFrame || o == opHasManifest
+}
 
 // bodyBytes is how much follows the request.
 func (q request) bodyBytes() int64 {
@@ -175,7 +191,7 @@ func (q request) bodyBytes() int64 {
 		return idleBytes + int64(q.arg)*digestBytes
 	case opHas:
 		return int64(q.arg) * digestBytes
-	case opGetPatch, opGetFrame:
+	case opGetPatch, opGetFrame, opGetEncodedManifest:
 		return int64(q.bases) * digestBytes
 	case opPutPatch:
 		return int64(q.bases)*digestBytes + patchFormBytes + int64(q.arg)
@@ -194,7 +210,7 @@ func (p response) encode() [responseBytes]byte {
 // decodeResponse checks a response to q against what it may hold.
 func decodeResponse(b [responseBytes]byte, q request) (response, error) {
 	p := response{status: status(b[1]), size: binary.BigEndian.Uint32(b[4:])}
-	if b[0] != wireVersion || b[2] != 0 || b[3] != 0 || p.status < statusOK || p.status > statusError {
+	if b[0] != wireVersion || b[2] != 0 || b[3] != 0 || p.status < statusOK || p.status > statusError && (p.status != statusPending || q.op != opHasManifest) {
 		return p, fmt.Errorf("%w: response %x", errProtocol, b)
 	}
 	limit, least := uint32(maxTextBytes), uint32(0)
@@ -212,6 +228,8 @@ func decodeResponse(b [responseBytes]byte, q request) (response, error) {
 			least = limit
 		case opGetManifest:
 			limit, least = artifact.MaxEnvelopeBytes, 1
+		case opGetEncodedManifest:
+			limit, least = manifestFormBytes+artifact.MaxEnvelopeBytes, manifestFormBytes+1
 		case opGetAccount:
 			limit, least = starling.MaxAccountBytes, 1
 		}
@@ -262,6 +280,8 @@ func (s status) err(text string) error {
 	switch s {
 	case statusMissing:
 		kind = starling.ErrNotFound
+	case statusPending:
+		kind = ErrPending
 	case statusBusy:
 		kind = starling.ErrUnavailable
 		if busy := busyIn(text); busy != nil {

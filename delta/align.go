@@ -34,12 +34,39 @@ func Align(old, new *starling.Manifest) *Alignment {
 	pairs := a.alignChunks()
 	begins, ends, size := a.alignFiles()
 	// Of several at one place the last head counts, and the first tail.
-	a.heads = slices.Concat([]anchor{{0, 0}}, pairs, ends, begins)
-	a.tails = slices.Concat(ends, begins, pairs, []anchor{{size, a.oldStart[len(old.Chunks)]}})
-	order := func(x, y anchor) int { return cmp.Compare(x.new, y.new) }
-	slices.SortStableFunc(a.heads, order)
-	slices.SortStableFunc(a.tails, order)
+	a.heads = merge(merge(merge([]anchor{{0, 0}}, pairs), ends), begins)
+	a.tails = merge(ends, merge(begins, merge(pairs, []anchor{{size, a.oldStart[len(old.Chunks)]}})))
 	return a
+}
+
+// merge joins two lists that are sorted by the new offset. At equal offsets, those of x come first.
+func merge(x, y []anchor) []anchor {
+	out := make([]anchor, 0, len(x)+len(y))
+	for len(x) > 0 && len(y) > 0 {
+		if x[0].new <= y[0].new {
+			out, x = append(out, x[0]), x[1:]
+		} else {
+			out, y = append(out, y[0]), y[1:]
+		}
+	}
+	return append(append(out, x...), y...)
+}
+
+// fileCursor finds the files of a manifest, for paths in ascending order.
+type fileCursor struct {
+	files  []starling.File
+	offset int64 // of files[0] in the content
+}
+
+// seek moves to a path and returns the size of its file, or 0 if there is none.
+func (c *fileCursor) seek(path string) int64 {
+	for ; len(c.files) > 0 && c.files[0].Path < path; c.files = c.files[1:] {
+		c.offset += c.files[0].Size
+	}
+	if len(c.files) == 0 || c.files[0].Path != path {
+		return 0
+	}
+	return c.files[0].Size
 }
 
 func starts(m *starling.Manifest) []int64 {
@@ -52,21 +79,13 @@ func starts(m *starling.Manifest) []int64 {
 
 // alignFiles pairs files of the same path. size is that of the new content.
 func (a *Alignment) alignFiles() (begins, ends []anchor, size int64) {
-	type place struct{ begin, end int64 }
-	was := make(map[string]place, len(a.old.Files))
-	at := int64(0)
-	for i := range a.old.Files {
-		f := &a.old.Files[i]
-		if f.Size > 0 {
-			was[f.Path] = place{at, at + f.Size}
-		}
-		at += f.Size
-	}
+	old := fileCursor{files: a.old.Files}
+	begins, ends = make([]anchor, 0, len(a.new.Files)), make([]anchor, 0, len(a.new.Files))
 	for i := range a.new.Files {
 		f := &a.new.Files[i]
-		if o, ok := was[f.Path]; ok && f.Size > 0 {
-			begins = append(begins, anchor{size, o.begin})
-			ends = append(ends, anchor{size + f.Size, o.end})
+		if was := old.seek(f.Path); was > 0 && f.Size > 0 {
+			begins = append(begins, anchor{size, old.offset})
+			ends = append(ends, anchor{size + f.Size, old.offset + was})
 		}
 		size += f.Size
 	}
@@ -170,17 +189,13 @@ func (a *Alignment) choose(cover map[int]int64, held func(old int) bool) []int {
 	return out
 }
 
-// Closest returns which of some old manifests has most bytes in common with a new one,
+// Closest returns which of some valid old manifests has most bytes in common with a new one,
 // as far as digests of chunks and paths of files tell, the first of equals; -1: none
 // has any.
 func Closest(new *starling.Manifest, olds []*starling.Manifest) int {
 	chunks := make(map[starling.Digest]bool, len(new.Chunks))
 	for i := range new.Chunks {
 		chunks[new.Chunks[i].Digest] = true
-	}
-	files := make(map[string]int64, len(new.Files))
-	for i := range new.Files {
-		files[new.Files[i].Path] = new.Files[i].Size
 	}
 	best, most := -1, int64(0)
 	for k, old := range olds {
@@ -190,8 +205,9 @@ func Closest(new *starling.Manifest, olds []*starling.Manifest) int {
 				n += int64(old.Chunks[i].Size)
 			}
 		}
+		files := fileCursor{files: new.Files}
 		for i := range old.Files {
-			n += min(files[old.Files[i].Path], old.Files[i].Size)
+			n += min(files.seek(old.Files[i].Path), old.Files[i].Size)
 		}
 		if n > most {
 			best, most = k, n

@@ -56,6 +56,16 @@ func (b both) Manifest(ctx context.Context, artifact starling.Digest) ([]byte, e
 	return envelope, err
 }
 
+// WaitManifest implements blobcache.Source. Like Wait, it waits for the store alone.
+func (b both) WaitManifest(ctx context.Context, artifact starling.Digest) error {
+	ended, cancel := context.WithCancel(ctx)
+	cancel()
+	if b.releases.WaitManifest(ended, artifact) == nil || b.store.WaitManifest(ctx, artifact) == nil {
+		return nil
+	}
+	return b.releases.WaitManifest(ended, artifact)
+}
+
 func (p *Process) verifiedManifest(envelope []byte, artifact starling.Digest) (*starling.Manifest, error) {
 	m, _, err := p.verify(envelope, artifact)
 	return m, err

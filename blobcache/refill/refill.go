@@ -23,7 +23,7 @@ const (
 	maxSourceFailures = 3               // consecutive, after which a source is tried last
 	busyFor           = 5 * time.Second // for which a chunk is requested again from a busy machine
 	busyPause         = 100 * time.Millisecond
-	machineWithin     = 5 * time.Second // for a machine to return the manifest
+	machineWithin     = 5 * time.Second // for a machine to say whether it has the manifest
 )
 
 // Source is a place to read artifacts from. It is not trusted, and returns ErrNotFound for what it lacks. It must be safe
@@ -91,7 +91,7 @@ func (a *attempt) findMachines(ctx context.Context) error {
 	errs := make([]error, len(addrs))
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
-		wg.Go(func() { _, errs[i] = a.cfg.Client.GetManifest(ctx, addr, a.artifact) })
+		wg.Go(func() { errs[i] = a.cfg.Client.HasManifest(ctx, addr, a.artifact) })
 	}
 	wg.Wait()
 	for i, addr := range addrs {

@@ -32,7 +32,7 @@ type planTask struct {
 	draft, read rpc.Draft
 }
 
-// plan is the result. With err set only chunks may be, too.
+// plan is the result. With err set only chunks and wanBytes may be, too.
 type plan struct {
 	job      *job
 	artifact starling.Digest
@@ -41,6 +41,7 @@ type plan struct {
 	caches   []string
 	total    int
 	pulls    []pull // in manifest order
+	wanBytes int64  // received from another region for the manifest
 	err      error
 
 	remoteChunks []starling.Digest // of pulls, those to get from other regions
@@ -60,7 +61,7 @@ func (t planTask) run(ctx context.Context) plan {
 			return p
 		}
 	} else if p.chunks == nil {
-		if p.chunks, p.err = t.manifest(ctx, near); p.err != nil {
+		if p.chunks, p.wanBytes, p.err = t.manifest(ctx, near); p.err != nil {
 			return p
 		}
 	}
@@ -144,53 +145,60 @@ func (t planTask) stored(ctx context.Context, artifact starling.Digest) *starlin
 
 // manifest returns the artifact's chunks, each digest once, from the store, or from
 // the first peer that has a good envelope, which it then stores.
-func (t planTask) manifest(ctx context.Context, near blobcache.Caches) ([]starling.Chunk, error) {
+func (t planTask) manifest(ctx context.Context, near blobcache.Caches) (_ []starling.Chunk, wanBytes int64, _ error) {
 	envelope, err := t.cfg.Store.Manifest(ctx, t.artifact)
 	if err == nil {
 		m, err := t.cfg.Verify(envelope, t.artifact)
 		if err == nil {
-			return unique(m.Chunks), nil
+			return unique(m.Chunks), 0, nil
 		}
 		t.cfg.Logger.Warn("the stored manifest is invalid; fetching it again", "artifact", t.artifact.String(), "error", err)
 	} else if !errors.Is(err, starling.ErrNotFound) && !errors.Is(err, starling.ErrCorrupt) {
-		return nil, err
+		return nil, 0, err
 	}
 	places := []blobcache.Caches{near}
 	for _, s := range t.sources {
 		places = append(places, sourceCaches(s))
 	}
 	errs := fmt.Errorf("manifest %s: %w", t.artifact.Short(), starling.ErrNotFound)
-	for _, place := range places {
+	for i, place := range places {
 		for _, name := range place.Order(t.artifact) {
 			if name == t.cfg.Name && place.Addrs[name] == near.Addrs[name] {
 				continue
 			}
-			m, err := t.manifestFrom(ctx, place.Addrs[name])
+			m, moved, err := t.manifestFrom(ctx, place.Addrs[name])
 			if err == nil {
-				return unique(m.Chunks), nil
+				if i > 0 {
+					wanBytes = moved
+				}
+				return unique(m.Chunks), wanBytes, nil
 			}
 			if ctx.Err() != nil {
-				return nil, ctx.Err()
+				return nil, 0, ctx.Err()
 			}
 			if !errors.Is(err, starling.ErrNotFound) {
 				errs = errors.Join(errs, err)
 			}
 		}
 	}
-	return nil, errs
+	return nil, 0, errs
 }
 
-func (t planTask) manifestFrom(ctx context.Context, addr string) (*starling.Manifest, error) {
-	envelope, err := t.cfg.Client.GetManifest(ctx, addr, t.artifact)
+func (t planTask) manifestFrom(ctx context.Context, addr string) (_ *starling.Manifest, moved int64, _ error) {
+	want := blobcache.ManifestFetch{Artifact: t.artifact, Read: t.cfg.Store.Manifest, Patcher: t.cfg.Patcher}
+	if !t.base.IsZero() {
+		want.Bases = []starling.Digest{t.base}
+	}
+	envelope, moved, err := t.cfg.Client.FetchManifest(ctx, addr, want)
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	m, err := t.cfg.Verify(envelope, t.artifact)
 	if err != nil {
 		t.cfg.Logger.Warn("a peer has a bad manifest", "peer", addr, "artifact", t.artifact.String(), "error", err)
-		return nil, fmt.Errorf("manifest from %s: %w", addr, err)
+		return nil, 0, fmt.Errorf("manifest from %s: %w", addr, err)
 	}
-	return m, t.cfg.Store.PutManifest(ctx, t.artifact, envelope)
+	return m, moved, t.cfg.Store.PutManifest(ctx, t.artifact, envelope)
 }
 
 // findHolders asks the region's other caches which of the missing chunks they hold.

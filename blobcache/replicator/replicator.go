@@ -322,6 +322,7 @@ func (r *Replicator) install(p plan) {
 		return
 	}
 	j.planning = false
+	j.wanBytes += p.wanBytes
 	if p.artifact != j.artifact {
 		return // of the draft, and there is a manifest now
 	}

@@ -3,6 +3,7 @@ package replicator
 import (
 	"bytes"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -235,8 +236,12 @@ func (r *testRegion) source() rpc.Source {
 	return rpc.Source{Region: r.name, Caches: r.members()}
 }
 
-// decodeUnsigned stands in for the signature: the envelope is the manifest.
+// decodeUnsigned stands in for the signature: the envelope is the manifest, or has it as its payload.
 func decodeUnsigned(envelope []byte, artifact starling.Digest) (*starling.Manifest, error) {
+	var wrapped struct{ Payload []byte }
+	if json.Unmarshal(envelope, &wrapped) == nil && wrapped.Payload != nil {
+		envelope = wrapped.Payload
+	}
 	if starling.DigestOf(envelope) != artifact {
 		return nil, starling.ErrCorrupt
 	}
@@ -626,6 +631,27 @@ func patchesCross(t *testing.T, caches int) {
 	v3, _ := eu.publish(t, [][]byte{noiseOf(t, 700), noiseOf(t, 701)})
 	us.want(want, rpc.Want{Artifact: v3, Sources: []rpc.Source{eu.source()}, Base: starling.Digest{9}})
 	us.awaitComplete(t, v3)
+}
+
+func TestManifestsCrossAsPatches(t *testing.T) {
+	w := newWorld(t, false)
+	eu, us := w.region("eu", 1), w.region("us", 1)
+	var base starling.Digest
+	for i, size := range [][2]int64{{2000, 2500}, {1, 100}} {
+		payload := fmt.Appendf(nil, `{"version":1,"time":%d,"chunker":"%x"}`, i, noiseOf(t, 1)[:2000])
+		d := starling.DigestOf(payload)
+		for _, store := range eu.stores() {
+			if err := store.PutManifest(t.Context(), d, fmt.Appendf(nil, `{"payloadType":"t","payload":%q}`, base64.StdEncoding.EncodeToString(payload))); err != nil {
+				t.Fatal(err)
+			}
+		}
+		us.want(rpc.Want{Artifact: d, Sources: []rpc.Source{eu.source()}, Base: base})
+		us.awaitComplete(t, d)
+		if n := us.wanBytes(d); n < size[0] || n > size[1] {
+			t.Errorf("release %d: %d bytes crossed, want %v", i, n, size)
+		}
+		base = d
+	}
 }
 
 func noiseOf(t *testing.T, seed int) []byte {

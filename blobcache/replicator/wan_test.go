@@ -219,7 +219,12 @@ func TestReplicationResumesSoonAfterACut(t *testing.T) {
 		if took := w.await(t, artifact); took > secondsAtTestRate(chunks)+maxBackoff.Seconds() {
 			t.Errorf("took %.1f s after the cut", took)
 		}
-		if got := w.all[1].wanBytes(artifact); got != chunks*wanTestChunkBytes {
+		envelope, err := w.all[0].stores()["r0"].Manifest(t.Context(), artifact)
+		if err != nil {
+			t.Fatal(err)
+		}
+		const headerBytes = 9 // an unsigned manifest follows it unchanged
+		if got := w.all[1].wanBytes(artifact); got != chunks*wanTestChunkBytes+headerBytes+int64(len(envelope)) {
 			t.Errorf("%d bytes crossed, want one copy", got)
 		}
 	})

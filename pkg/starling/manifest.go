@@ -66,9 +66,11 @@ func DecodeManifest(b []byte) (*Manifest, error) {
 	if len(b) > MaxManifestBytes {
 		return nil, Invalidf("manifest", "%d bytes exceed the limit of %d", len(b), MaxManifestBytes)
 	}
-	var m Manifest
-	if err := json.Unmarshal(b, &m); err != nil {
-		return nil, Invalidf("manifest", "not valid JSON: %v", err)
+	m, ok := scanManifest(b)
+	if !ok {
+		if err := json.Unmarshal(b, &m); err != nil {
+			return nil, Invalidf("manifest", "not valid JSON: %v", err)
+		}
 	}
 	if err := m.Validate(); err != nil {
 		return nil, err
@@ -100,7 +102,9 @@ func (m *Manifest) Validate() error {
 	if len(m.Chunks) > MaxChunks {
 		return Invalidf("manifest.chunks", "%d chunks exceed the limit of %d", len(m.Chunks), MaxChunks)
 	}
-	kinds := make(map[string]FileKind, len(m.Files))
+	// Entries other than directories whose path is a prefix of the current one, shortest first. Only the last can contain
+	// the current entry, since none contains another.
+	var prefixes []*File
 	var total, content int64
 	prev := ""
 	for i := range m.Files {
@@ -112,11 +116,16 @@ func (m *Manifest) Validate() error {
 			return Invalidf("manifest.files", "%q is out of order or duplicated", f.Path)
 		}
 		prev = f.Path
-		kinds[f.Path] = f.Kind
-		for dir := path.Dir(f.Path); dir != "."; dir = path.Dir(dir) {
-			if k, ok := kinds[dir]; ok && k != KindDir {
-				return Invalidf("manifest.files", "%q is inside %q, which is a %s", f.Path, dir, k)
+		for ; len(prefixes) > 0; prefixes = prefixes[:len(prefixes)-1] {
+			last := prefixes[len(prefixes)-1]
+			if rest, ok := strings.CutPrefix(f.Path, last.Path); ok && rest[0] == '/' {
+				return Invalidf("manifest.files", "%q is inside %q, which is a %s", f.Path, last.Path, last.Kind)
+			} else if ok {
+				break
 			}
+		}
+		if f.Kind != KindDir {
+			prefixes = append(prefixes, f)
 		}
 		total += f.Size
 	}

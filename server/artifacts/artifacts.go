@@ -2,10 +2,10 @@ package artifacts
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
+	"github.com/starlingdeploy/starling/internal/rawenvelope"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -136,7 +136,7 @@ func readManifest(ctx context.Context, artifact starling.Digest, read func(conte
 	var dsse struct {
 		Payload []byte `json:"payload"`
 	}
-	if err := json.Unmarshal(envelope, &dsse); err != nil || starling.DigestOf(dsse.Payload) != artifact {
+	if err := rawenvelope.Unmarshal(envelope, &dsse, &dsse.Payload); err != nil || starling.DigestOf(dsse.Payload) != artifact {
 		return nil, fmt.Errorf("manifest %s: the stored envelope does not match: %w", artifact, starling.ErrCorrupt)
 	}
 	return dsse.Payload, nil
