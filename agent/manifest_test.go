@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -21,6 +22,14 @@ func (r *region) manifestBytes(d starling.Digest, bases ...starling.Digest) int6
 		r.t.Fatal(err)
 	}
 	return server.OutBytes(d)
+}
+
+// prepareMS returns how long a download took to prepare. On virtual time that is the wait for its manifest.
+func (m *machine) prepareMS(d starling.Digest) int64 {
+	l := &m.agent.ledger
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.find(d).snapshot().Time[slices.Index(starling.Bounds[:], starling.BoundPrepare)].MS
 }
 
 // countedManifests counts the manifests that a cache has read.
@@ -68,8 +77,8 @@ func TestManifestsComeFromPeers(t *testing.T) {
 			r.publish(manifest)
 			for _, m := range machines {
 				rep := m.await(seq, starling.MachineHealthy)
-				if n := rep.Bytes.CacheOut + rep.Bytes.Peer; n < c.least || n > c.most || c.late < manifestWait && rep.FetchMS > c.late.Milliseconds() {
-					t.Errorf("release %d, %s: %d bytes in %d virtual ms", seq, m.node.Name, n, rep.FetchMS)
+				if n := rep.Bytes.CacheOut + rep.Bytes.Peer; n < c.least || n > c.most || c.late < manifestWait && m.prepareMS(d) > c.late.Milliseconds() {
+					t.Errorf("release %d, %s: %d bytes in %d virtual ms", seq, m.node.Name, n, m.prepareMS(d))
 				}
 			}
 			if n := cache.n.Swap(0); n > c.reads {
@@ -114,8 +123,8 @@ func TestManifestWithoutTheParent(t *testing.T) {
 				m := r.machine(order[4])
 				time.Sleep(5 * time.Second) // until it knows the others
 				r.leader.setGoal(goal(1, d))
-				if rep := m.await(1, starling.MachineHealthy); rep.FetchMS != wantMS || rep.Bytes.CacheOut == 0 {
-					t.Errorf("%+v in %d virtual ms, want %d", rep.Bytes, rep.FetchMS, wantMS)
+				if rep := m.await(1, starling.MachineHealthy); m.prepareMS(d) != wantMS || rep.Bytes.CacheOut == 0 {
+					t.Errorf("%+v in %d virtual ms, want %d", rep.Bytes, m.prepareMS(d), wantMS)
 				}
 			})
 		})
