@@ -115,6 +115,7 @@ test-tools: tools
 	@packaging/need.sh dbus-daemon $(OPTIONAL) # on which units of systemd are tested
 	@packaging/need.sh zsh /usr/share/bash-completion/bash_completion:bash-completion $(OPTIONAL) # in which completion is tested
 	@packaging/need.sh runc crun $(OPTIONAL) # which run container images
+	@packaging/need.sh /sbin/mkfs.ext4:e2fsprogs /sbin/mkfs.xfs:xfsprogs $(OPTIONAL) # for reflinks and power cuts
 	@packaging/need.sh openssl $(OPTIONAL) # which verifies provenance
 	@packaging/need.sh --unpack promtool:prometheus $(OPTIONAL)
 	@packaging/need.sh --unpack prometheus:prometheus $(OPTIONAL) # which judges waves
@@ -162,6 +163,16 @@ bench: demo
 .PHONY: bench-refill
 bench-refill:
 	rclone=$$(packaging/rclone.sh) && STARLING_TEST_RCLONE=$$rclone go test ./e2e -v -count=1 -timeout 30m -run TestRefillSpeed -refill.bytes 2000000000
+
+# One changed line in large releases, beside rsync: docs/performance.md. It needs root, and 50 GB of disk.
+.PHONY: bench-update bench-update-short
+bench-update: tools build
+	@packaging/need.sh ip:iproute2 rsync npm
+	npm install --prefix bin/_node --silent --ignore-scripts express@4 ejs@3 pg@8 sequelize@6 date-fns@3 typescript@5
+	bin/starling-bench update --shapes tree,file,node,go,large --node-app bin/_node
+bench-update-short: tools build
+	@packaging/need.sh ip:iproute2 rsync
+	bin/starling-bench run bench/scenarios/update.hcl
 
 # Processes, disks, links and clocks fail while deployments go on: docs/testing.md. It needs root.
 chaos: tools build

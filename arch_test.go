@@ -80,6 +80,7 @@ var floors = map[string]int{
 	"transport/stripe":   0,
 	"internal/bubble":    0, // for tests only
 	"internal/testenv":   0, // for tests only
+	"internal/testdisk":  0, // for tests only
 	"internal/testimage": 0, // for tests only
 
 	"blobcache/internal/blobtest": 1, // for tests only
@@ -102,6 +103,7 @@ var floors = map[string]int{
 	"bench/plane":   4,
 	"bench/day":     4,
 	"bench/chaos":   4,
+	"bench/update":  4,
 	"bench/soak":    4,
 	"bench":         5,
 
@@ -120,6 +122,7 @@ var agentFloors = map[string]int{
 	"agent/fault":            1,
 	"agent/catchup":          1,
 	"agent/applog":           1,
+	"agent/inuse":            1,
 	"agent/sockets":          1,
 	"agent/internal/testapp": 1,
 	"agent/proc":             2,

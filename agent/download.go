@@ -14,11 +14,9 @@ import (
 
 // Bounds of a download.
 const (
-	manifestTimeout    = 30 * time.Second // of one attempt at one source
-	maxManifestSources = 8                // asked in one round
-	downloadRetryMin   = 250 * time.Millisecond
-	downloadRetryMax   = 30 * time.Second
-	// A goal often arrives just before the manifest does. A small cell can afford to ask again sooner.
+	downloadRetryMin = 250 * time.Millisecond
+	downloadRetryMax = 30 * time.Second
+	// Caches of earlier releases cannot wait for a manifest. A small cell can afford to ask again sooner.
 	smallCellMachines = 32
 	smallCellRetryMin = 50 * time.Millisecond
 	syncEvery         = 5 * time.Second // what a loss of power can lose; a kill loses nothing
@@ -40,6 +38,7 @@ type download struct {
 	workers  int
 	ended    bool
 	olds     []*release // of the app, complete
+	retired  *retired   // nil: none
 	rel      *release   // nil until prepared
 	older    *older     // one of olds; nil: none
 	bytes    starling.Bytes
@@ -65,16 +64,17 @@ type download struct {
 
 // start begins, or begins anew, with a worker that prepares the directory.
 func (d *download) start() {
-	sources := d.f.manifestSources(d.sel)
+	sources := d.manifestSources()
 	d.worker(func(ctx context.Context) event {
-		rel, err := prepareRelease(ctx, d, sources)
-		var local int64
+		rel, local, err := prepareRelease(ctx, d, sources)
 		if err == nil {
+			var cloned int64
 			damaged := func() { d.f.run.post(offerDamaged{d: d}) }
-			if local, err = cloneChunks(ctx, rel, d.f.catalog, d.f.buffers, damaged); err != nil {
+			if cloned, err = cloneChunks(ctx, rel, d.f.catalog, d.f.buffers, damaged); err != nil {
 				err = errors.Join(err, rel.close())
 				rel = nil
 			}
+			local += cloned
 		}
 		prepared := downloadPrepared{d: d, rel: rel, local: local, err: err}
 		if err == nil && !rel.tree.Complete() {
@@ -209,6 +209,7 @@ func (e downloadPrepared) apply() {
 		d.bytes.Local += e.local
 		d.f.fetched.add(starling.SourceLocal, e.local)
 		d.f.catalog.add(d.rel)
+		d.f.catalog.dropIncoming(d.artifact)
 		d.stats.prepared(d.rel, e.local)
 	}
 	switch {
@@ -328,9 +329,10 @@ func (e downloadSynced) apply() {
 func (a *Agent) startDownload(p *app, g *starling.Goal) *download {
 	sel, _ := starling.StoredSelector(g.Deploy.Targets) // parsed well: it chose this machine
 	ctx, cancel := context.WithCancel(a.run.ctx)
+	retired := p.retireFor(ctx)
 	d := &download{
 		f: a.swarm, app: p, dir: p.dir, artifact: g.Artifact, sel: sel, verify: a.conf.Verify,
-		log: p.log.With("artifact", g.Artifact.Short()), ctx: ctx, cancel: cancel, olds: p.olds(),
+		log: p.log.With("artifact", g.Artifact.Short()), ctx: ctx, cancel: cancel, olds: p.olds(), retired: retired,
 		unpack:   func(ctx context.Context) error { return p.ops.unpackImage(ctx, g) },
 		progress: p.publish, stats: a.ledger.open(&a.conf.Node, a.meter, g.Artifact),
 	}
@@ -348,6 +350,7 @@ func (a *Agent) startDownload(p *app, g *starling.Goal) *download {
 	}
 	d.gone = func() {
 		delete(a.swarm.downloads, d.artifact)
+		a.catalog.dropIncoming(d.artifact)
 		p.download = nil
 		if p.rec.Goal.Artifact == d.artifact {
 			p.bytes = d.bytes
@@ -360,6 +363,7 @@ func (a *Agent) startDownload(p *app, g *starling.Goal) *download {
 		a.each((*app).reconcile) // another app may wait for the same artifact
 	}
 	a.swarm.downloads[g.Artifact] = d
+	a.catalog.setIncoming(g.Artifact, nil)
 	d.start()
 	return d
 }

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -25,7 +26,7 @@ type openat struct {
 
 // parent returns the directory that holds an entry, and the entry's name there.
 func (o *openat) parent(name string) (dir int, base string, err error) {
-	if parent := path.Dir(name); o.dir == 0 || o.name != parent {
+	if parent := dirOf(name); o.dir == 0 || o.name != parent {
 		if err := o.leave(); err != nil {
 			return -1, "", err
 		}
@@ -40,6 +41,14 @@ func (o *openat) parent(name string) (dir int, base string, err error) {
 		o.name = parent
 	}
 	return o.dir, path.Base(name), nil
+}
+
+// dirOf is path.Dir for a clean relative path, at a tenth of the cost.
+func dirOf(name string) string {
+	if i := strings.LastIndexByte(name, '/'); i >= 0 {
+		return name[:i]
+	}
+	return "."
 }
 
 // openDir opens a directory below root, which top refers to as well. It uses a single openat2 call where that is
@@ -95,9 +104,12 @@ func (o *openat) symlink(target, name string) error {
 	return o.do("symlink", name, func(dir int, base string) error { return unix.Symlinkat(target, dir, base) })
 }
 
-// touch sets an entry's atime and mtime, in Unix seconds, without following a symlink.
+// touch sets an entry's atime and mtime, in Unix seconds, without following a symlink. 0 means now.
 func (o *openat) touch(name string, seconds int64) error {
 	at := unix.Timespec{Sec: seconds}
+	if seconds == 0 {
+		at.Nsec = unix.UTIME_NOW
+	}
 	return o.do("utimensat", name, func(dir int, base string) error {
 		return unix.UtimesNanoAt(dir, base, []unix.Timespec{at, at}, unix.AT_SYMLINK_NOFOLLOW)
 	})
@@ -107,6 +119,29 @@ func (o *openat) touch(name string, seconds int64) error {
 func (o *openat) stat(name string) (st unix.Stat_t, err error) {
 	err = o.do("stat", name, func(dir int, base string) error { return unix.Fstatat(dir, base, &st, unix.AT_SYMLINK_NOFOLLOW) })
 	return st, err
+}
+
+// chmod sets the mode of an entry that is known not to be a symlink.
+func (o *openat) chmod(name string, mode uint32) error {
+	return o.do("chmod", name, func(dir int, base string) error { return unix.Fchmodat(dir, base, mode, 0) })
+}
+
+// moveFrom takes the entry with the same path from another tree.
+func (o *openat) moveFrom(other *openat, name string) error {
+	from, _, err := other.parent(name)
+	if err != nil {
+		return err
+	}
+	return o.do("rename", name, func(dir int, base string) error { return unix.Renameat(from, base, dir, base) })
+}
+
+// linkFrom makes a hard link to the entry with the same path in another tree.
+func (o *openat) linkFrom(other *openat, name string) error {
+	from, _, err := other.parent(name)
+	if err != nil {
+		return err
+	}
+	return o.do("link", name, func(dir int, base string) error { return unix.Linkat(from, base, dir, base, 0) })
 }
 
 func (o *openat) remove(name string) error {

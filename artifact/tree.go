@@ -38,6 +38,7 @@ type Tree struct {
 	small    bitset // see findSmall
 	resumed  bool   // an earlier process has begun it, which may have made small files in another way
 
+	links      links
 	warm       warm
 	plainReads atomic.Bool // the kernel knows no others
 
@@ -61,6 +62,11 @@ type Tree struct {
 // is fetched. Small files come with their chunks, if there are many. Leftovers of an unfinished CreateTree are replaced; an existing tree
 // is refused with ErrConflict. The caller keeps dir open until after Close.
 func CreateTree(dir *os.Root, artifact starling.Digest, m *starling.Manifest) (*Tree, error) {
+	return createTree(dir, artifact, m, nil)
+}
+
+// createTree is CreateTree with entries of an earlier tree. from may be nil.
+func createTree(dir *os.Root, artifact starling.Digest, m *starling.Manifest, from *reuse) (*Tree, error) {
 	if err := m.Validate(); err != nil {
 		return nil, err
 	}
@@ -74,13 +80,13 @@ func CreateTree(dir *os.Root, artifact starling.Digest, m *starling.Manifest) (*
 	}
 	t := newTree(dir, artifact, m)
 	t.small = t.findSmall()
-	err := t.lay()
+	err := t.lay(from)
 	if err == nil {
 		err = writeHave(dir, t.state())
 	}
 	if err != nil {
 		if t.root != nil {
-			err = errors.Join(err, t.root.Close())
+			err = errors.Join(err, t.files.reopen(os.O_RDONLY), t.root.Close())
 		}
 		return nil, fmt.Errorf("create tree of %s: %w", artifact.Short(), errors.Join(err, dir.RemoveAll(FilesDir)))
 	}
@@ -131,6 +137,7 @@ func newTree(dir *os.Root, artifact starling.Digest, m *starling.Manifest) *Tree
 		sums:     make([]uint32, len(m.Chunks)),
 		dirty:    map[int]struct{}{},
 		warm:     warm{maxBytes: WarmBytes},
+		links:    links{files: newBitset(len(m.Files)), modified: newBitset(len(m.Files))},
 		small:    newBitset(len(m.Files)),
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -22,11 +22,16 @@ const (
 )
 
 // lay makes every entry of the manifest but small files, durably.
-func (t *Tree) lay() error {
+func (t *Tree) lay(from *reuse) (err error) {
+	if from != nil {
+		defer func() { err = errors.Join(err, from.at.close()) }()
+		if err := from.plan(t); err != nil {
+			return err
+		}
+	}
 	if err := t.dir.Mkdir(FilesDir, doneDirMode); err != nil {
 		return err
 	}
-	var err error
 	if t.root, err = t.dir.OpenRoot(FilesDir); err != nil {
 		return err
 	}
@@ -34,31 +39,40 @@ func (t *Tree) lay() error {
 	t.files.sealed = t.small
 	made, at := map[string]bool{".": true}, openat{root: t.root}
 	for i := range t.manifest.Files {
-		if err := t.layEntry(&at, i, made); err != nil {
+		if err := t.layEntry(&at, i, made, from); err != nil {
 			return fmt.Errorf("%q: %w", t.manifest.Files[i].Path, errors.Join(err, at.close()))
 		}
 	}
-	if err := errors.Join(at.close(), t.checkRoom()); err != nil {
+	if err := errors.Join(at.close(), t.checkRoom(from)); err != nil {
 		return err
+	}
+	if from != nil {
+		if err := from.hold(t); err != nil {
+			return err
+		}
 	}
 	// The modes and content of these come later; names and sizes must be there first.
 	return t.syncEntries()
 }
 
-func (t *Tree) layEntry(at *openat, i int, made map[string]bool) error {
+func (t *Tree) layEntry(at *openat, i int, made map[string]bool, from *reuse) error {
 	f := &t.manifest.Files[i]
-	parent := path.Dir(f.Path)
+	parent := dirOf(f.Path)
 	if !made[parent] { // not listed: listed ones come first in path order
 		if err := t.root.MkdirAll(parent, doneDirMode); err != nil {
 			return err
 		}
 		made[parent] = true
 	}
+	if f.Kind == starling.KindDir {
+		made[f.Path] = true
+	}
 	switch {
+	case from.provides(t, i):
+		return from.transfer(t, at, i)
 	case t.small.get(i):
 		return nil
 	case f.Kind == starling.KindDir:
-		made[f.Path] = true
 		return at.mkdir(f.Path, workDirMode)
 	case f.Kind == starling.KindSymlink:
 		return at.symlink(f.Link, f.Path)
@@ -103,6 +117,10 @@ func (t *Tree) restore() error {
 		if !ok || kind != f.Kind || (kind == starling.KindFile && info.Size() != f.Size) {
 			return fmt.Errorf("%w: %q does not match the manifest", starling.ErrCorrupt, f.Path)
 		}
+		if kind == starling.KindFile && (info.ModTime().Unix() == linkedTime || info.Sys().(*syscall.Stat_t).Nlink > 1) {
+			t.links.files.set(i)
+			continue
+		}
 		mode := fs.FileMode(workFileMode)
 		switch kind {
 		case starling.KindSymlink:
@@ -131,7 +149,7 @@ func (t *Tree) seal(ctx context.Context, pick func(i int) bool) (err error) {
 		}
 		f := &t.manifest.Files[i]
 		delete(unlisted, f.Path)
-		for d := path.Dir(f.Path); d != "." && !unlisted[d]; d = path.Dir(d) {
+		for d := dirOf(f.Path); d != "." && !unlisted[d]; d = dirOf(d) {
 			unlisted[d] = true
 		}
 		if !pick(i) {
@@ -160,13 +178,17 @@ func (t *Tree) seal(ctx context.Context, pick func(i int) bool) (err error) {
 }
 
 // sealEntry gives a file or directory its time, in seconds since 1970 and 0 for the one that
-// it has, and its mode.
+// it has, and its mode. A file that trees share keeps its time.
 func sealEntry(at *openat, name string, mode uint32, seconds int64, sync bool) error {
 	fd, err := at.open(name, unix.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return err
 	}
-	if err = stampFile(fd, mode, seconds); err == nil && sync {
+	var st unix.Stat_t
+	if err = unix.Fstat(fd, &st); stampOf(&st).linked() {
+		seconds = 0
+	}
+	if err = errors.Join(err, stampFile(fd, mode, seconds)); err == nil && sync {
 		err = fsutil.IgnoringEINTR(func() error { return unix.Fsync(fd) })
 	}
 	return errors.Join(err, unix.Close(fd))
@@ -180,14 +202,14 @@ func (t *Tree) syncEntries() error {
 	synced := map[string]bool{}
 	for i := range t.manifest.Files {
 		f := &t.manifest.Files[i]
-		dirs := []string{path.Dir(f.Path)}
+		dirs := []string{dirOf(f.Path)}
 		if f.Kind == starling.KindFile {
 			if err := syncPath(t.root, f.Path); err != nil {
 				return err
 			}
 		}
-		for d := path.Dir(f.Path); d != "."; d = path.Dir(d) {
-			dirs = append(dirs, path.Dir(d))
+		for d := dirOf(f.Path); d != "."; d = dirOf(d) {
+			dirs = append(dirs, dirOf(d))
 		}
 		for _, d := range dirs {
 			if synced[d] {

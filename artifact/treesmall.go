@@ -57,13 +57,18 @@ func (t *Tree) makeSmall(at *openat, i int, data []byte) error {
 	if err = errors.Join(err, unix.Close(fd)); err != nil {
 		return err
 	}
+	t.noteMade(i, &st)
+	return nil
+}
+
+// noteMade records the stamp of a small file that is complete.
+func (t *Tree) noteMade(i int, st *unix.Stat_t) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.made == nil {
 		t.made = make([]stamp, len(t.manifest.Files))
 	}
-	t.made[i] = stampOf(&st)
-	return nil
+	t.made[i] = stampOf(st)
 }
 
 // stampFile sets an open file's mode, and its time in Unix seconds. If seconds is 0, the time is left unchanged.
@@ -78,7 +83,7 @@ func stampFile(fd int, mode uint32, seconds int64) error {
 }
 
 // checkRoom fails if the disk has no room for the small files, for which nothing is reserved.
-func (t *Tree) checkRoom() error {
+func (t *Tree) checkRoom(from *reuse) error {
 	dir, err := t.root.Open(".")
 	if err != nil {
 		return err
@@ -90,7 +95,7 @@ func (t *Tree) checkRoom() error {
 	block := max(int64(fs.Bsize), 1)
 	blocks := int64(0)
 	for i := range t.manifest.Files {
-		if t.small.get(i) {
+		if t.small.get(i) && !from.provides(t, i) {
 			blocks += (t.manifest.Files[i].Size + block - 1) / block
 		}
 	}

@@ -1,0 +1,103 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// Bounds of asking one source for a manifest.
+const (
+	manifestTimeout        = 30 * time.Second
+	awaitedManifestTimeout = 5 * time.Second        // replaces manifestTimeout for a source that is awaited
+	manifestWait           = 500 * time.Millisecond // for which a source holds a request: it may get the goal later than this machine
+	manifestAnswerTimeout  = time.Second            // beyond manifestWait, after which the source counts as unreachable
+	maxManifestWaits       = 8                      // while the source answers that it is fetching
+)
+
+// getManifest returns the verified manifest of a download, from this machine or from one of the sources.
+func getManifest(ctx context.Context, d *download, sources []manifestSource) (m *starling.Manifest, payload, envelope []byte, err error) {
+	if envelope, err = d.f.catalog.envelope(d.artifact); err == nil { // from another app, or an earlier attempt
+		if m, payload, err = d.verify(envelope, d.artifact); err == nil {
+			return m, payload, envelope, nil
+		}
+	}
+	var problems []error
+	for _, n := range sources {
+		var moved int64
+		if envelope, moved, err = envelopeFrom(ctx, d, n); err == nil {
+			m, payload, err = d.verify(envelope, d.artifact)
+		}
+		if err == nil {
+			d.f.catalog.setIncoming(d.artifact, envelope)
+			d.f.run.post(manifestFetched{d: d, from: n, moved: moved})
+			d.offer(m)
+			return m, payload, envelope, nil
+		}
+		if ctx.Err() != nil {
+			return nil, nil, nil, ctx.Err()
+		}
+		if n.await { // the other sources explain a failure
+			d.log.Debug("the awaited manifest did not arrive", "from", n.Name, "error", err)
+			continue
+		}
+		problems = append(problems, fmt.Errorf("%s: %w", n.Name, err))
+	}
+	if len(problems) == 0 {
+		return nil, nil, nil, fmt.Errorf("get manifest: no cache or peer is available: %w", starling.ErrUnavailable)
+	}
+	return nil, nil, nil, fmt.Errorf("get manifest: %w", errors.Join(problems...))
+}
+
+// envelopeFrom fetches a download's envelope, if possible as a patch against one of the app's releases.
+func envelopeFrom(ctx context.Context, d *download, n manifestSource) (envelope []byte, moved int64, err error) {
+	timeout := manifestTimeout
+	if n.await {
+		timeout = awaitedManifestTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if n.await {
+		if err := awaitManifest(ctx, d, n.Addr); err != nil {
+			return nil, 0, err
+		}
+	}
+	want := blobcache.ManifestFetch{Artifact: d.artifact, Read: source{catalog: d.f.catalog}.Manifest, Patcher: d.f.patcher}
+	for _, old := range d.olds {
+		want.Bases = append(want.Bases, old.artifact)
+	}
+	return d.f.blobs.FetchManifest(ctx, n.Addr, want)
+}
+
+// awaitManifest waits in short requests, so that an unreachable source is soon told from one that is still fetching.
+func awaitManifest(ctx context.Context, d *download, addr string) (err error) {
+	for range maxManifestWaits {
+		ctx, cancel := context.WithTimeout(ctx, manifestWait+manifestAnswerTimeout)
+		err = d.f.blobs.AwaitManifest(ctx, addr, d.artifact, manifestWait)
+		cancel()
+		if !errors.Is(err, blobcache.ErrPending) {
+			break
+		}
+	}
+	return err
+}
+
+// manifestFetched counts the bytes that were received for a manifest.
+type manifestFetched struct {
+	light
+	d     *download
+	from  manifestSource
+	moved int64
+}
+
+func (e manifestFetched) owner() *app { return e.d.app }
+
+func (e manifestFetched) apply() {
+	kind := e.d.stats.gotManifest(&e.from.Node, e.from.cache, e.moved)
+	e.d.bytes = e.d.bytes.From(kind, e.moved)
+	e.d.f.fetched.add(kind, e.moved)
+}
