@@ -47,10 +47,14 @@ type batch struct {
 	ready chan struct{} // closed once data and err are set
 }
 
-// newContent starts the reader goroutines in g. They stop reading when ctx ends, and exit after close.
-func newContent(ctx context.Context, g *errgroup.Group, root *os.Root, files []starling.File, lost *losses) *content {
+// newContent starts the reader goroutines in g. They stop reading when ctx ends, and exit after close. The content
+// starts at offset skip of the first file.
+func newContent(ctx context.Context, g *errgroup.Group, root *os.Root, files []starling.File, skip int64, lost *losses) *content {
 	c := &content{ctx: ctx, files: files, lost: lost, jobs: make(chan *batch, batchesAhead)}
-	c.large = largeFile{at: openat{root: root}, lost: lost}
+	c.large = largeFile{at: openat{root: root}, lost: lost, skip: skip}
+	if skip > 0 {
+		c.ahead, c.files = []*batch{{files: files[:1], large: true}}, files[1:]
+	}
 	for range contentReaders {
 		g.Go(func() (err error) {
 			at := openat{root: root}
@@ -201,6 +205,7 @@ type largeFile struct {
 	name string // of the open file
 	fd   int    // its descriptor; 0: none is open
 	left int64  // bytes of it still to come
+	skip int64  // offset at which to start in the next file
 }
 
 // read continues the open file, or opens the file in next. It returns 0 at the end of the file.
@@ -240,6 +245,12 @@ func (l *largeFile) open(f *starling.File) (err error) {
 	}
 	if st.Mode&unix.S_IFMT != unix.S_IFREG || st.Size != f.Size {
 		return changed(f.Path)
+	}
+	if l.skip > 0 {
+		if _, err := unix.Seek(l.fd, l.skip, io.SeekStart); err != nil {
+			return &fs.PathError{Op: "seek", Path: f.Path, Err: err}
+		}
+		l.left, l.skip = l.left-l.skip, 0
 	}
 	l.lost.lookAtFile(l.fd, f.Path)
 	return nil

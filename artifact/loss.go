@@ -48,6 +48,8 @@ type losses struct {
 	mu     sync.Mutex
 	byWhat map[string]*Loss
 	links  []hardLink
+
+	attributed sync.Map // paths whose attributes are counted: an incremental Pack may open a file twice
 }
 
 // hardLink is a file that has other names too, maybe outside the tree.
@@ -131,6 +133,12 @@ func (l *losses) lookAtAttributes(name string, buf []byte, n int, err error) {
 		case strings.HasPrefix(attr, "user."):
 			found[lostAttributes] = true
 		}
+	}
+	if len(found) == 0 {
+		return
+	}
+	if _, counted := l.attributed.LoadOrStore(name, true); counted {
+		return
 	}
 	for what := range found {
 		l.add(what, name)

@@ -2,13 +2,9 @@ package artifact
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
-	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -45,6 +41,8 @@ func Pack(ctx context.Context, root *os.Root, sink func(Piece) error) (*starling
 type Packing struct {
 	// Skip has an entry left out, with what is below it; nil: none.
 	Skip func(name string) bool
+	// Incremental avoids reading unchanged files; nil: all are read.
+	Incremental *Incremental
 
 	Files []starling.File // of the manifest; there when the first chunk is
 
@@ -55,12 +53,19 @@ type Packing struct {
 // Pack is the function of that name. It sets what p tells.
 func (p *Packing) Pack(ctx context.Context, root *os.Root, sink func(Piece) error) (*starling.Manifest, error) {
 	w := &walker{root: root, skip: p.Skip}
+	if p.Incremental != nil {
+		w.version, w.versions = p.Incremental.Version, map[string]uint64{}
+	}
 	files, err := w.walk(ctx, starling.MaxFiles)
 	if err != nil {
 		return nil, fmt.Errorf("pack: %w", err)
 	}
 	p.Files = files
-	chunks, err := cut(ctx, root, files, w.lost, sink)
+	known, err := p.Incremental.skippable(ctx, files, w.versions)
+	if err != nil {
+		return nil, fmt.Errorf("pack: %w", err)
+	}
+	chunks, err := (&chunking{root: root, lost: w.lost, known: known}).run(ctx, files, sink)
 	if err != nil {
 		return nil, fmt.Errorf("pack: %w", err)
 	}
@@ -69,64 +74,8 @@ func (p *Packing) Pack(ctx context.Context, root *os.Root, sink func(Piece) erro
 	if err := m.Validate(); err != nil {
 		return nil, fmt.Errorf("pack: %w", err)
 	}
+	if p.Incremental != nil {
+		*p.Incremental.History = newPackHistory(m, w.versions)
+	}
 	return m, nil
-}
-
-// cut streams the content of files through the chunker and the workers.
-func cut(ctx context.Context, root *os.Root, files []starling.File, lost *losses, sink func(Piece) error) ([]starling.Chunk, error) {
-	g, ctx := errgroup.WithContext(ctx)
-	src := newContent(ctx, g, root, files, lost)
-	pieces := make(chan Piece)
-	free := make(chan []byte, packBuffers)
-	for range packBuffers {
-		free <- nil // allocated when first needed: most trees are small
-	}
-	g.Go(func() error {
-		defer close(pieces)
-		take := func() ([]byte, error) {
-			select {
-			case buf := <-free:
-				if buf == nil {
-					buf = make([]byte, MaxChunkBytes)
-				}
-				return buf, nil
-			case <-ctx.Done():
-				return nil, ctx.Err()
-			}
-		}
-		at := int64(0)
-		err := scan(src, take, func(i int, chunk []byte) error {
-			p := Piece{Index: i, Offset: at, Data: chunk}
-			at += int64(len(chunk))
-			select {
-			case pieces <- p:
-				return nil
-			case <-ctx.Done():
-				return ctx.Err()
-			}
-		})
-		return errors.Join(err, src.close())
-	})
-	var mu sync.Mutex
-	var chunks []starling.Chunk
-	for range PackWorkers {
-		g.Go(func() error {
-			for p := range pieces {
-				p.Digest = starling.DigestOf(p.Data)
-				mu.Lock()
-				for len(chunks) <= p.Index {
-					chunks = append(chunks, starling.Chunk{})
-				}
-				chunks[p.Index] = starling.Chunk{Digest: p.Digest, Size: len(p.Data)}
-				mu.Unlock()
-				if err := sink(p); err != nil {
-					return err
-				}
-				free <- p.Data[:MaxChunkBytes]
-			}
-			return nil
-		})
-	}
-	err := g.Wait()
-	return chunks, err
 }

@@ -30,6 +30,8 @@ type walker struct {
 	skip func(name string) bool // or nil; called by one at a time
 	lost *losses
 
+	version func(inode uint64, ctime int64) uint64 // or nil; see Incremental
+
 	top      *os.File // the root's directory
 	maxFiles int
 
@@ -37,6 +39,8 @@ type walker struct {
 	files  []starling.File
 	bytes  int64
 	newest time.Time // change of a regular file
+
+	versions map[string]uint64 // by path, where known
 }
 
 // walk lists the tree in manifest order: the byte order of whole paths, in which
@@ -178,6 +182,7 @@ func (w *walker) entry(dir int, name, base string) (f starling.File, changed tim
 	switch st.Mode & unix.S_IFMT {
 	case unix.S_IFREG:
 		f.Kind, f.Size, changed = starling.KindFile, st.Size, time.Unix(st.Mtim.Unix())
+		w.noteVersion(name, &st)
 	case unix.S_IFDIR:
 		f.Kind = starling.KindDir
 	case unix.S_IFLNK:
@@ -188,6 +193,17 @@ func (w *walker) entry(dir int, name, base string) (f starling.File, changed tim
 	}
 	w.lost.look(dir, name, base, &st)
 	return f, changed, err
+}
+
+func (w *walker) noteVersion(name string, st *unix.Stat_t) {
+	if w.version == nil {
+		return
+	}
+	if v := w.version(st.Ino, st.Ctim.Nano()); v != 0 {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.versions[name] = v
+	}
 }
 
 // link returns a symlink's target if it stays in the tree: by its text, and also

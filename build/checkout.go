@@ -63,7 +63,7 @@ type checkout struct {
 	parts int // number of repositories linked into ws.objects()
 }
 
-// run writes the files of a commit, its submodules and Git LFS into the empty ws.src(), with a .git that the build can
+// run writes the files of a commit, its submodules and Git LFS into ws.src(), with a .git that the build can
 // query. Its errors can be shown to users and contain no secrets.
 func (c *checkout) run(ctx context.Context) (commit, error) {
 	id := c.id
@@ -121,10 +121,11 @@ func (c *checkout) lay(ctx context.Context, p *part) (got commit, modules []*par
 		for _, known := range []bool{true, false} { // first try mirrors that have the commit, to avoid the network
 			for _, repo := range p.repos {
 				err := c.use(ctx, repo, p.id, func(mirror string) (err error) {
-					if known && !c.has(ctx, mirror, p.id) {
+					id := c.commitOf(ctx, mirror, p.id)
+					if known && id == "" {
 						return errNotInMirror
 					}
-					got, modules, err = c.fill(ctx, mirror, repo, p)
+					got, modules, err = c.fill(ctx, mirror, repo, id, p)
 					return err
 				})
 				switch {
@@ -149,9 +150,9 @@ func (c *checkout) lay(ctx context.Context, p *part) (got commit, modules []*par
 // errNotInMirror reports that a mirror lacks the commit, so the next URL or a fetch should be tried.
 var errNotInMirror = errors.New("not in the mirror")
 
-// fill writes one repository's files from its mirror, which is locked.
-func (c *checkout) fill(ctx context.Context, mirror, repo string, p *part) (got commit, modules []*part, err error) {
-	if got.id = c.commitOf(ctx, mirror, p.id); got.id == "" {
+// fill writes one repository's files from its mirror, which is locked. id is the commit, or empty if it must be fetched.
+func (c *checkout) fill(ctx context.Context, mirror, repo, id string, p *part) (got commit, modules []*part, err error) {
+	if got.id = id; got.id == "" {
 		if got.id, err = c.fetch(ctx, mirror, repo, p.id); err != nil {
 			return got, nil, err
 		}
@@ -164,12 +165,12 @@ func (c *checkout) fill(ctx context.Context, mirror, repo string, p *part) (got 
 		c.out.printf("%s is at %s", cmp.Or(c.ref, "tag "+c.id), got.id)
 	}
 	dst := filepath.Join(c.ws.src(), filepath.FromSlash(p.path))
-	if err := emptyDir(dst); err != nil {
-		return got, nil, fmt.Errorf("checkout of %s: %w", got.id, err)
-	}
 	t := &worktree{git: c.git, mirror: mirror, repo: repo, commit: got.id, dir: dst}
-	if err := t.write(ctx); err != nil {
-		return got, nil, fmt.Errorf("checkout of %s: %w", got.id, err)
+	if p.path == "" {
+		t.kept = c.ws.kept
+	}
+	if err := c.writeFiles(ctx, t, p); err != nil {
+		return got, nil, err
 	}
 	out, err := c.git.run(ctx, mirror, nil, "show", "--no-patch", "--format=%ct", got.id)
 	if err != nil {
@@ -180,9 +181,6 @@ func (c *checkout) fill(ctx context.Context, mirror, repo string, p *part) (got 
 		return got, nil, fmt.Errorf("time of commit %s: %w", got.id, err)
 	}
 	got.at = time.Unix(seconds, 0)
-	if err := c.fillLFS(ctx, t, p); err != nil {
-		return got, nil, err
-	}
 	if modules, err = c.submodules(ctx, t, p); err != nil {
 		return got, nil, err
 	}
@@ -196,6 +194,8 @@ type worktree struct {
 	repo   string // URL
 	commit string
 	dir    string
+	kept   *keptCheckout // nil: the files are not kept after the build
+	lfs    []pointer     // files with Git LFS content; set by fillLFS
 }
 
 func (t *worktree) gitDir() string { return filepath.Join(t.dir, ".git") }
@@ -205,11 +205,21 @@ func (t *worktree) env() []string {
 	return []string{"GIT_INDEX_FILE=" + filepath.Join(t.gitDir(), "index"), "GIT_WORK_TREE=" + t.dir}
 }
 
-func (t *worktree) write(ctx context.Context) error {
+// writeIndex creates a .git that has only the index of the commit.
+func (t *worktree) writeIndex(ctx context.Context) error {
 	if err := os.Mkdir(t.gitDir(), 0o755); err != nil {
 		return err
 	}
-	if _, err := t.git.run(ctx, t.mirror, t.env(), "read-tree", t.commit); err != nil {
+	_, err := t.git.run(ctx, t.mirror, t.env(), "read-tree", t.commit)
+	return err
+}
+
+// write replaces everything in the directory with the commit's files.
+func (t *worktree) write(ctx context.Context) error {
+	if err := emptyDir(t.dir); err != nil {
+		return err
+	}
+	if err := t.writeIndex(ctx); err != nil {
 		return err
 	}
 	_, err := t.git.run(ctx, t.mirror, t.env(), "checkout-index", "--all", "--quiet", "--index")

@@ -19,7 +19,7 @@ type appFile struct{ dir, name string }
 // appFiles lists what the worker keeps between builds, by app.
 func (w *Worker) appFiles() (map[string][]appFile, error) {
 	out := map[string][]appFile{}
-	for _, dir := range []string{"saved", "cache", imagesDir, mirrorUsersDir} {
+	for _, dir := range []string{"saved", "cache", imagesDir, checkoutsDir, mirrorUsersDir} {
 		entries, err := os.ReadDir(filepath.Join(w.cfg.DataDir, dir))
 		if err != nil {
 			return nil, err
@@ -75,9 +75,12 @@ func (w *Worker) removeUnusedSince(app string, files []appFile, at time.Time) er
 		if f.dir == "saved" || f.dir == "cache" {
 			err = errors.Join(err, w.states.forget(app))
 		}
-		if f.dir == mirrorUsersDir {
+		switch f.dir {
+		case checkoutsDir:
+			w.checkouts.drop(app)
+		case mirrorUsersDir:
 			err = errors.Join(err, w.mirrors.dropUser(f.name))
-		} else {
+		default:
 			err = errors.Join(err, removeTree(filepath.Join(w.cfg.DataDir, f.dir, f.name)))
 		}
 	}

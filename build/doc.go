@@ -10,6 +10,7 @@
 //	mirrors/<hash>    one bare repository per URL; in its lfs what git-lfs has fetched
 //	mirror-users      which apps have used which mirror
 //	cache/<app>       tool caches that survive from one build of an app to its next
+//	checkouts/<app>   the committed files that the app's last build left unmodified; gone when Run ends
 //	saved/<app>       what of them the region's caches hold
 //	work/job-*        one directory per build: src, tmp, home; gone when the build ends
 //	work/job-*-git    the objects of its repositories, as hard links: see dotgit.go
@@ -23,6 +24,7 @@
 //     newer push has overtaken it, and what it brings.
 //   - look.go: branches and commits, for people who choose one.
 //   - checkout.go, submodule.go, lfs.go, dotgit.go: a commit's files.
+//   - keptcheckouts.go, incremental.go: checkouts between builds, and updating one (package pristine).
 //   - sandbox.go, bwrap.go, toolchains.go, task.go, limits.go, priority.go: the command.
 //   - attest.go: the signed statement of a build.
 //   - output.go, relocate.go, upload.go, older.go, pace.go, draft.go: what it leaves, into the caches, and told to other

@@ -191,7 +191,7 @@ func (w *Worker) doHook(ctx context.Context, job *rpc.HookJob, out *buildLog) (f
 	} else if ws.image != nil {
 		size *= 3 // the unpacked copy, whose small files take whole blocks
 	}
-	guard := &diskGuard{dirs: []string{dir}, limitBytes: limits.DiskMB<<20 + size, minFree: w.cfg.MinFreeBytes}
+	guard := &diskGuard{dirs: []string{dir}, limitBytes: limits.DiskMB<<20 + size, minFree: w.cfg.MinFreeBytes, makeRoom: w.checkouts.trim}
 	ctx, unwatch := guard.beside(ctx)
 	defer unwatch()
 	env, err := w.hookEnv(job, hooks)

@@ -98,7 +98,7 @@ func (p *packer) addImage(ctx context.Context, src *oci.Source, arch, dir string
 	if err != nil {
 		return err
 	}
-	return errors.Join(p.add(ctx, arch, root), root.Close())
+	return errors.Join(p.add(ctx, arch, root, nil), root.Close())
 }
 
 // addBuiltImage uploads the image that a build left as its output.

@@ -33,6 +33,7 @@ type kept struct {
 }
 
 func (w *Worker) clean(ctx context.Context) error {
+	w.checkouts.trim() // first, since checkouts are the cheapest to restore
 	var all []kept
 	for dir, l := range map[string]*locks{"mirrors": w.mirrors.locks, "cache": w.caches, imagesDir: w.caches} {
 		entries, err := os.ReadDir(filepath.Join(w.cfg.DataDir, dir))

@@ -136,6 +136,7 @@ func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *dr
 	tidyUp = func() error {
 		defer release()
 		defer unlock()
+		w.checkouts.keep(ws)
 		err := errors.Join(removeTree(ws.objects()), ws.remove(maxCacheBytes(spec)))
 		if imageDir != "" {
 			err = errors.Join(err, removeTree(imageDir))
@@ -152,7 +153,7 @@ func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *dr
 		return nil, tidyUp, err
 	}
 
-	guard := &diskGuard{dirs: []string{ws.cache, ws.dir}, limitBytes: spec.DiskMB << 20, minFree: w.cfg.MinFreeBytes}
+	guard := &diskGuard{dirs: []string{ws.cache, ws.dir}, limitBytes: spec.DiskMB << 20, minFree: w.cfg.MinFreeBytes, makeRoom: w.checkouts.trim}
 	if job.Image != "" {
 		guard.dirs, guard.limitBytes = []string{ws.dir}, starling.MaxArtifactBytes
 	}
@@ -164,7 +165,7 @@ func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *dr
 		p, err = w.importImage(ctx, job, ws, w.newPacker(ctx, job, job.Image, list, out), out)
 	} else if imageDir, err = os.MkdirTemp(filepath.Join(w.cfg.DataDir, "work"), "image-"); err == nil {
 		if ws.image, err = w.buildImage(ctx, job, imageDir, out); err == nil {
-			p, err = w.buildCommit(ctx, *job, ws, guard, w.newPacker(ctx, job, spec.Output, list, out), out)
+			p, err = w.buildCommit(ctx, *job, &ws, guard, w.newPacker(ctx, job, spec.Output, list, out), out)
 		}
 	}
 	if err != nil {
@@ -173,8 +174,8 @@ func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *dr
 	return p, tidyUp, err
 }
 
-// buildCommit builds the job's commit once for each architecture, each time in a fresh checkout.
-func (w *Worker) buildCommit(ctx context.Context, job rpc.Job, ws workspace, guard *diskGuard, packer *packer, out *buildLog) (*packed, error) {
+// buildCommit builds the job's commit once for each architecture, each time from exactly the commit's files.
+func (w *Worker) buildCommit(ctx context.Context, job rpc.Job, ws *workspace, guard *diskGuard, packer *packer, out *buildLog) (*packed, error) {
 	facts := &artifact.Build{Deployment: job.Deployment, App: &job.App, Ref: cmp.Or(job.Ref, job.SHA), Sandboxed: w.box.sandboxed(), StartedAt: time.Now()}
 	left := builtCache{BuildCache: rpc.BuildCache{App: job.App.Name, Deployment: job.Deployment, Lease: job.Lease}}
 	var commits *starling.CommitLog
@@ -183,12 +184,15 @@ func (w *Worker) buildCommit(ctx context.Context, job rpc.Job, ws workspace, gua
 	for i, arch := range archsOf(&job.App) {
 		if i > 0 {
 			job.SHA, job.Ref, job.Told, job.Cache = facts.SHA, "", nil, rpc.BuildCache{} // a branch may have moved
+			w.checkouts.keep(*ws)
+			ws.kept = nil
 			if err := errors.Join(removeTree(ws.objects()), removeTree(ws.dir), ws.make()); err != nil {
 				return nil, err
 			}
 		}
 		step := tracing.Step(ctx, "checkout")
-		got, cold, err := w.prepare(ctx, &job, ws, out)
+		w.takeCheckout(&job, ws)
+		got, cold, err := w.prepare(ctx, &job, *ws, out)
 		step.End(tracing.Failed(err))
 		if err != nil {
 			return nil, err
@@ -196,7 +200,7 @@ func (w *Worker) buildCommit(ctx context.Context, job rpc.Job, ws workspace, gua
 		facts.SHA, commits = got.id, w.mirrors.since(ctx, job.App.Source.Git, job.Since, got.id)
 		began := time.Now()
 		step = tracing.Step(ctx, "command")
-		epoch, err = w.runBuild(ctx, &job, arch, ws, guard, got, out)
+		epoch, err = w.runBuild(ctx, &job, arch, *ws, guard, got, out)
 		step.End(tracing.Failed(err))
 		if err != nil {
 			return nil, err
@@ -205,7 +209,7 @@ func (w *Worker) buildCommit(ctx context.Context, job rpc.Job, ws workspace, gua
 			left.cold = time.Since(began)
 		}
 		step = tracing.Step(ctx, "upload")
-		err = packer.addOutput(ctx, ws, arch)
+		err = packer.addOutput(ctx, *ws, arch)
 		step.End(tracing.Failed(err))
 		if err != nil {
 			return nil, err

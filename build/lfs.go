@@ -66,13 +66,15 @@ func (c *checkout) fillLFS(ctx context.Context, t *worktree, p *part) (err error
 		return err
 	}
 	defer func() { err = errors.Join(err, root.Close()) }()
-	var found []pointer
+	var found, retained []pointer
 	err = t.list(ctx, func(name string) {
-		if at, ok := readPointer(root, name); ok {
+		if at, ok := t.kept.retainedLFS(name); ok {
+			retained = append(retained, at)
+		} else if at, ok := readPointer(root, name); ok {
 			found = append(found, at)
 		}
 	}, "ls-files", "-z", ":(attr:filter=lfs)")
-	if err != nil || len(found) == 0 {
+	if err != nil || len(found)+len(retained) == 0 {
 		return err
 	}
 	if c.noLFS {
@@ -90,7 +92,12 @@ func (c *checkout) fillLFS(ctx context.Context, t *worktree, p *part) (err error
 		return fmt.Errorf("check out Git LFS files: %w", err)
 	}
 	var names strings.Builder
-	for _, f := range found {
+	t.lfs = slices.Concat(found, retained)
+	now := time.Now()
+	for _, f := range t.lfs {
+		if err := os.Chtimes(f.stored(t.mirror), now, now); ignoreMissing(err) != nil { // for pruneLFS
+			return err
+		}
 		names.WriteString(f.name + "\x00")
 	}
 	// The files now differ from the index, so git would report the checkout as dirty.
@@ -190,12 +197,10 @@ func (c *checkout) checkLFSConfig(ctx context.Context, t *worktree) (excludes bo
 	return excludes, errors.Join(refused, err)
 }
 
-// place copies fetched files over their pointers, which keep their modes. It marks them as used.
+// place copies fetched files over their pointers, which keep their modes.
 func place(root *os.Root, t *worktree, files []pointer) error {
-	now := time.Now()
 	for i := range files {
-		stored := files[i].stored(t.mirror)
-		from, err := os.Open(stored)
+		from, err := os.Open(files[i].stored(t.mirror))
 		if err != nil {
 			return err
 		}
@@ -204,7 +209,7 @@ func place(root *os.Root, t *worktree, files []pointer) error {
 			_, err = io.Copy(to, from) // shares the blocks where the file system can
 			err = errors.Join(err, to.Close())
 		}
-		if err := errors.Join(err, from.Close(), os.Chtimes(stored, now, now)); err != nil {
+		if err := errors.Join(err, from.Close()); err != nil {
 			return fmt.Errorf("%s: %w", files[i].name, err)
 		}
 	}

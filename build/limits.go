@@ -72,6 +72,7 @@ type diskGuard struct {
 	dirs       []string // looked at in this order: what moves from the last to the first meanwhile does not count twice
 	limitBytes int64
 	minFree    int64
+	makeRoom   func() // called before the free space is checked
 }
 
 // watch returns an error as soon as the allowance is used up or the disk nearly full,
@@ -79,6 +80,7 @@ type diskGuard struct {
 func (g *diskGuard) watch(ctx context.Context) error {
 	next := time.Now().Add(diskWatchEvery)
 	for retry.Sleep(ctx, watchEvery) == nil {
+		g.makeRoom()
 		if err := checkFree(g.dirs[len(g.dirs)-1], g.minFree); err != nil {
 			return err
 		}

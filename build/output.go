@@ -122,21 +122,25 @@ func (p *packer) addOutput(ctx context.Context, ws workspace, arch string) error
 	if err != nil {
 		return err
 	}
-	return errors.Join(p.add(ctx, arch, root), root.Close())
+	return errors.Join(p.add(ctx, arch, root, ws.kept), root.Close())
 }
 
 func (p *packer) uploader(ctx context.Context) *uploader {
 	return &uploader{ctx: ctx, blobs: p.w.cfg.Blobs, span: p.w.uploadFor, draft: p.list, log: p.w.log, seen: make(map[starling.Digest]struct{})}
 }
 
-// add cuts a tree into chunks, and uploads those that the caches lack while cutting.
-func (p *packer) add(ctx context.Context, arch string, root *os.Root) error {
+// add cuts a tree into chunks, and uploads those that the caches lack while cutting. kept is the checkout that
+// contains the tree, or nil.
+func (p *packer) add(ctx context.Context, arch string, root *os.Root, kept *keptCheckout) error {
 	before := p.before()
 	if before != nil {
 		before, _ = before.ForArch(arch) // a new architecture has nothing to patch against
 	}
 	packing := artifact.Packing{Skip: func(name string) bool { return isLent(root, name) }}
 	up := p.uploader(ctx)
+	if kept.recorded() {
+		packing.Incremental = &artifact.Incremental{History: &kept.history, Version: kept.record.Version, Missing: up.missing}
+	}
 	up.older = newOlder(p.w.cfg.Artifacts, before, &packing, p.layers)
 	m, err := up.pack(&packing, root)
 	switch {

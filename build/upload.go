@@ -101,12 +101,8 @@ func (u *uploader) send(window []artifact.Piece) error {
 	for i := range window {
 		ask[i] = window[i].Digest
 	}
-	var missing []starling.Digest
 	start := time.Now()
-	err := u.call(u.ctx, "report which chunks they have", func(ctx context.Context) (err error) {
-		missing, err = u.blobs.Missing(ctx, ask)
-		return err
-	})
+	missing, err := u.missing(u.ctx, ask)
 	if err != nil {
 		return err
 	}
@@ -137,6 +133,15 @@ func (u *uploader) send(window []artifact.Piece) error {
 		u.list(u.ctx, held...)
 	}
 	return nil
+}
+
+// missing returns those of the chunks that the caches lack.
+func (u *uploader) missing(ctx context.Context, chunks []starling.Digest) (missing []starling.Digest, err error) {
+	err = u.call(ctx, "report which chunks they have", func(ctx context.Context) (err error) {
+		missing, err = u.blobs.Missing(ctx, chunks)
+		return err
+	})
+	return missing, err
 }
 
 // list adds chunks that the caches hold to the draft.

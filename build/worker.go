@@ -28,6 +28,7 @@ type Worker struct {
 	log        *slog.Logger
 	box        *box
 	mirrors    *mirrors
+	checkouts  *keptCheckouts
 	caches     *locks // one per app
 	states     *cacheStates
 	saver      *cacheSaver
@@ -55,7 +56,7 @@ func New(ctx context.Context, cfg Config) (*Worker, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	for _, d := range []string{"mirrors", "cache", "saved", "work", imagesDir, mirrorUsersDir} {
+	for _, d := range []string{"mirrors", "cache", "saved", "work", imagesDir, checkoutsDir, mirrorUsersDir} {
 		if err := os.MkdirAll(filepath.Join(cfg.DataDir, d), 0o700); err != nil {
 			return nil, fmt.Errorf("build: data directory: %w", err)
 		}
@@ -72,12 +73,17 @@ func New(ctx context.Context, cfg Config) (*Worker, error) {
 	if err != nil {
 		return nil, err
 	}
+	checkouts, err := newKeptCheckouts(&cfg, b.sandboxed())
+	if err != nil {
+		return nil, fmt.Errorf("build: data directory: %w", err)
+	}
 	sum := sha256.Sum256([]byte(cfg.DataDir))
 	w := &Worker{
 		cfg:            cfg,
 		log:            cfg.Logger,
 		box:            b,
 		mirrors:        newMirrors(filepath.Join(cfg.DataDir, "mirrors"), g),
+		checkouts:      checkouts,
 		caches:         newLocks(),
 		states:         states,
 		saver:          newCacheSaver(),
@@ -110,6 +116,8 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	if err := w.sweep(); err != nil {
 		return err
 	}
+	w.checkouts.dropAll()
+	defer w.checkouts.dropAll()
 	if !w.box.sandboxed() {
 		w.log.Warn("builds run without a sandbox", "reason", w.box.why)
 	}
@@ -233,6 +241,7 @@ func (w *Worker) lease(ctx context.Context, slot int) (*rpc.Job, error) {
 }
 
 func (w *Worker) askForJob(ctx context.Context, slot int) (*rpc.Job, error) {
+	w.checkouts.trim()
 	if err := checkFree(w.cfg.DataDir, w.cfg.MinFreeBytes); err != nil {
 		return nil, err
 	}

@@ -14,7 +14,8 @@ type workspace struct {
 	dir   string
 	cache string // outlives the build
 
-	image *imageRoot // nil: commands see the worker's programs
+	image *imageRoot    // nil: commands see the worker's programs
+	kept  *keptCheckout // nil: src is removed with the workspace
 }
 
 func (w workspace) src() string  { return filepath.Join(w.dir, "src") }
