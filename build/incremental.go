@@ -25,6 +25,7 @@ type keptCheckout struct {
 	record  pristine.Record
 	history artifact.PackHistory // refers to the versions of record
 	lfs     map[string]pointer   // files that Git LFS content has replaced, by path
+	built   *packed              // an earlier result, or nil
 	bytes   int64
 	used    time.Time // nothing in the app's build cache is newer
 }

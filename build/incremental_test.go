@@ -178,6 +178,21 @@ func TestKeptCheckoutInBuilds(t *testing.T) {
 	}
 }
 
+// The rig cannot fetch manifests, so only the remembered one can show that the files are the same.
+func TestKeptCheckoutRemembersItsArtifact(t *testing.T) {
+	r, source := newKeepingRig(t), newRepo(t)
+	job := jobFor(source.dir, source.commit("out/f", "1"), "true")
+	r.rebuild(t, job, "")
+	job.Running, job.App.Build.Env = r.mustComplete(t).Artifact.Digest, map[string]string{"SOURCE_DATE_EPOCH": "1800000000"}
+	for _, path := range []string{"README", "out/f"} {
+		job.SHA = source.commit(path, "2")
+		r.rebuild(t, job, reusedText+"1")
+		if same := r.mustComplete(t).Artifact.Digest == job.Running; same != (path == "README") {
+			t.Errorf("after a change to %s, same artifact: %t", path, same)
+		}
+	}
+}
+
 func TestKeptCheckoutForEachArchitecture(t *testing.T) {
 	r, source := newKeepingRig(t), newRepo(t)
 	job := jobFor(source.dir, source.commit("out/f", "", "g", ""), "printf $GOARCH >>out/f")

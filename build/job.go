@@ -191,7 +191,10 @@ func (w *Worker) buildCommit(ctx context.Context, job rpc.Job, ws *workspace, gu
 			}
 		}
 		step := tracing.Step(ctx, "checkout")
-		w.takeCheckout(&job, ws)
+		if w.takeCheckout(&job, ws); ws.kept.recorded() {
+			guard.entries.Store(int64(ws.kept.record.Len()))
+			packer.know(ws.kept.built)
+		}
 		got, cold, err := w.prepare(ctx, &job, *ws, out)
 		step.End(tracing.Failed(err))
 		if err != nil {
@@ -220,6 +223,9 @@ func (w *Worker) buildCommit(ctx context.Context, job rpc.Job, ws *workspace, gu
 		return nil, err
 	}
 	p.sha, p.commits, p.cache, p.ran = facts.SHA, commits, left, ran
+	if ws.kept.recorded() && len(p.manifest.Files) <= 2*ws.kept.record.Len() { // so that maxKeptEntries bounds this memory too
+		ws.kept.built = p
+	}
 	return p, nil
 }
 

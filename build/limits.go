@@ -1,10 +1,12 @@
 package build
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/retry"
@@ -13,7 +15,8 @@ import (
 const (
 	watchEvery     = 250 * time.Millisecond
 	diskWatchEvery = time.Second
-	diskWatchShare = 20 // a look at the disk may take 1/20 of the time
+	diskWatchShare = 20                   // a look at the disk may take 1/20 of the time
+	diskEntryCost  = 5 * time.Microsecond // typical duration of that look, per file
 )
 
 // limitError says which allowance a build or a hook has used up.
@@ -73,25 +76,28 @@ type diskGuard struct {
 	limitBytes int64
 	minFree    int64
 	makeRoom   func() // called before the free space is checked
+
+	entries atomic.Int64 // files that are known to be in dirs, from which the cost of the first look is estimated
 }
 
 // watch returns an error as soon as the allowance is used up or the disk nearly full,
 // nil when ctx ends.
 func (g *diskGuard) watch(ctx context.Context) error {
-	next := time.Now().Add(diskWatchEvery)
+	last, took := time.Now(), time.Duration(0)
 	for retry.Sleep(ctx, watchEvery) == nil {
 		g.makeRoom()
 		if err := checkFree(g.dirs[len(g.dirs)-1], g.minFree); err != nil {
 			return err
 		}
-		if time.Now().Before(next) {
+		cost := cmp.Or(took, time.Duration(g.entries.Load())*diskEntryCost)
+		if time.Since(last) < max(diskWatchEvery, diskWatchShare*cost) {
 			continue
 		}
 		began := time.Now()
 		if err := g.check(); err != nil {
 			return err
 		}
-		next = time.Now().Add(max(diskWatchEvery, diskWatchShare*time.Since(began)))
+		last, took = time.Now(), time.Since(began)
 	}
 	return nil
 }

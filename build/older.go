@@ -46,7 +46,7 @@ func newOlder(from Artifacts, release *starling.Manifest, packing *artifact.Pack
 
 // like returns the best base chunks for a patch of p.
 func (o *older) like(p *artifact.Piece) []starling.Digest {
-	if o.release == nil {
+	if o.release == nil || o.from == nil {
 		return nil
 	}
 	all := func(int) bool { return true } // caches keep every chunk of the running release

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -110,6 +111,13 @@ func (w *Worker) newPacker(ctx context.Context, job *rpc.Job, what string, list 
 	return &packer{w: w, job: job, what: what, list: list, out: out, before: before, trees: map[string]*starling.Manifest{}}
 }
 
+// know avoids fetching the manifest of the running release if that is built, which may be nil.
+func (p *packer) know(built *packed) {
+	if built != nil && built.digest == p.job.Running {
+		p.before = func() *starling.Manifest { return built.manifest }
+	}
+}
+
 // addOutput uploads what a build left.
 func (p *packer) addOutput(ctx context.Context, ws workspace, arch string) error {
 	if p.job.App.Deploy.Container != nil {
@@ -205,7 +213,7 @@ func (w *Worker) manifestOf(ctx context.Context, running starling.Digest) *starl
 // encode returns a manifest's bytes. If the release that runs, before, differs in its time alone it is
 // taken again: a commit that changed nothing of an app is no reason to start it anew.
 func encode(m, before *starling.Manifest, running starling.Digest) ([]byte, error) {
-	if before != nil && before.Time > 0 {
+	if before != nil && before.Time > 0 && slices.Equal(m.Chunks, before.Chunks) {
 		again := *m
 		again.Time = before.Time
 		if encoded, err := again.Encode(); err == nil && starling.DigestOf(encoded) == running {

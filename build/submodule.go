@@ -16,6 +16,9 @@ const gitlink = "160000 "
 
 // submodules returns the submodules of a worktree, with the URLs to try.
 func (c *checkout) submodules(ctx context.Context, t *worktree, p *part) ([]*part, error) {
+	if t.kept.recorded() && !t.kept.record.HasSubmodules() {
+		return nil, nil
+	}
 	at := make(map[string]string) // commit by path
 	err := t.list(ctx, func(entry string) {
 		if rest, ok := strings.CutPrefix(entry, gitlink); ok {

@@ -21,6 +21,7 @@ type Record struct {
 	byInode     map[uint64]*file
 	dirs        map[string]dirState // by dir.prefix
 	conversions map[string]blob
+	submodules  bool
 	versions    uint64 // the last one assigned
 }
 
@@ -45,6 +46,9 @@ func stampOf(st *unix.Stat_t) stamp {
 
 // Len returns the number of recorded files and directories.
 func (r *Record) Len() int { return len(r.files) + len(r.dirs) }
+
+// HasSubmodules reports whether the commit of the last Seal has any.
+func (r *Record) HasSubmodules() bool { return r.submodules }
 
 // Version returns a number that stays the same for as long as a file is retained, and that the record gives to no other
 // file. It returns 0 for a file that was created or modified since Seal. ctime is in Unix nanoseconds.

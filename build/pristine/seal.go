@@ -56,11 +56,12 @@ type sealing struct {
 func (s *sealing) adopt(x *index) {
 	previous := s.files
 	s.files, s.byInode = make(map[string]*file, len(x.entries)), make(map[uint64]*file, len(x.entries))
-	s.dirs, s.conversions = map[string]dirState{}, x.conversions()
+	s.dirs, s.conversions, s.submodules = map[string]dirState{}, x.conversions(), false
 	var order int64
 	for i := range x.entries {
 		e := &x.entries[i]
 		if e.mode == submoduleMode {
+			s.submodules = true
 			continue
 		}
 		f := previous[e.path]
