@@ -26,6 +26,7 @@ type keptCheckout struct {
 	history artifact.PackHistory // refers to the versions of record
 	lfs     map[string]pointer   // files that Git LFS content has replaced, by path
 	built   *packed              // an earlier result, or nil
+	survey  *pristine.Survey     // from before relocation, whose changes the next Retain removes; or nil
 	bytes   int64
 	used    time.Time // nothing in the app's build cache is newer
 }
@@ -33,6 +34,35 @@ type keptCheckout struct {
 func (k *keptCheckout) recorded() bool { return k != nil && k.record.Len() > 0 }
 
 func (k *keptCheckout) reset() { *k = keptCheckout{key: k.key} }
+
+// plainDirs returns the directories of a finished build in which there is nothing to relocate.
+func (k *keptCheckout) plainDirs(src string, special func(base string) bool) map[string]bool {
+	if !k.recorded() {
+		return nil
+	}
+	var err error
+	if k.survey, err = k.record.Survey(src); err != nil {
+		return nil // clean reports the error
+	}
+	return k.record.PlainDirs(src, k.survey, special)
+}
+
+// clean removes everything but the unmodified files.
+func (k *keptCheckout) clean(src string) (err error) {
+	survey := k.survey
+	if survey == nil {
+		if survey, err = k.record.Survey(src); err != nil {
+			return err
+		}
+	}
+	k.survey, k.bytes = nil, survey.Bytes
+	for _, path := range survey.Changed {
+		if err := removeTree(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // retainedLFS returns the pointer of a file that still has its Git LFS content from an earlier build.
 func (k *keptCheckout) retainedLFS(name string) (pointer, bool) {

@@ -193,6 +193,20 @@ func TestKeptCheckoutRemembersItsArtifact(t *testing.T) {
 	}
 }
 
+func TestKeptCheckoutIsRelocated(t *testing.T) {
+	r, source := newKeepingRig(t), newRepo(t)
+	const script = "#!/src/out/python\n"
+	plain := []string{"out/a/x/f.pth", "out/b/x/f", "out/c/x/f", "out/d/x/f", "out/e/x/f", "out/plain/f"}
+	source.commit(plain[0], "/src/out/lib\n", plain[1], script, plain[2], "", plain[3], "", plain[4], "", plain[5], "", "out/c/x/run", script)
+	for _, name := range plain {
+		noError(t, os.Chmod(filepath.Join(source.dir, name), 0o644))
+	}
+	job := jobFor(source.dir, source.commit(), "cd out; chmod +x b/x/f; chmod 700 e; cp c/x/run d/x; cp c/x/run e/x")
+	for range 2 {
+		r.rebuild(t, job, "5 files referred to the build directory")
+	}
+}
+
 func TestKeptCheckoutForEachArchitecture(t *testing.T) {
 	r, source := newKeepingRig(t), newRepo(t)
 	job := jobFor(source.dir, source.commit("out/f", "", "g", ""), "printf $GOARCH >>out/f")

@@ -76,8 +76,8 @@ func (s *keptCheckouts) keep(ws workspace) {
 	if !k.recorded() {
 		return
 	}
-	var err error
-	if k.bytes, err = k.record.Clean(ws.src(), removeTree); err == nil {
+	err := k.clean(ws.src())
+	if err == nil {
 		err = s.add(k, ws.src())
 	}
 	if err != nil {

@@ -60,9 +60,13 @@ func (w *Worker) relocate(ctx context.Context, ws workspace, output string, log 
 		return fmt.Errorf("opening the output: %w", err)
 	}
 	defer func() { err = errors.Join(err, r.root.Close()) }()
+	plain := ws.kept.plainDirs(src, func(base string) bool { return r.textChange(base) != nil })
 	if err := fs.WalkDir(r.root.FS(), ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || ctx.Err() != nil {
 			return errors.Join(err, context.Cause(ctx))
+		}
+		if d.IsDir() && plain[filepath.Join(dir, name)] {
+			return fs.SkipDir
 		}
 		if err := r.mend(name, d); err != nil {
 			r.note("%s refers to the build directory and cannot be rewritten: %v", name, err)
@@ -107,23 +111,32 @@ func (r *relocation) lost(p string) bool {
 }
 
 func (r *relocation) mend(name string, d fs.DirEntry) error {
-	switch base := path.Base(name); {
+	switch change := r.textChange(path.Base(name)); {
 	case d.Type() == fs.ModeSymlink:
 		return r.mendLink(name)
 	case !d.Type().IsRegular():
 		return nil
-	case base == "activate":
-		return r.mendText(name, r.activate)
-	case strings.HasSuffix(base, ".pth"):
-		return r.mendText(name, r.pathFile)
-	case strings.HasPrefix(base, "__editable__") && strings.HasSuffix(base, "_finder.py"):
-		return r.mendText(name, r.finder)
+	case change != nil:
+		return r.mendText(name, change)
 	}
 	info, err := d.Info()
 	if err != nil || info.Mode()&0o111 == 0 {
 		return err
 	}
 	return r.mendScript(name, info.Mode().Perm())
+}
+
+// textChange returns the function that rewrites files with this name, or nil.
+func (r *relocation) textChange(base string) func(name, text string) string {
+	switch {
+	case base == "activate":
+		return r.activate
+	case strings.HasSuffix(base, ".pth"):
+		return r.pathFile
+	case strings.HasPrefix(base, "__editable__") && strings.HasSuffix(base, "_finder.py"):
+		return r.finder
+	}
+	return nil
 }
 
 // mendLink makes an absolute symlink within the output relative. A symlink to a system program, which a release cannot

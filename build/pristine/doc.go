@@ -6,10 +6,11 @@
 // other process may modify the checkout during a call.
 //
 // For each build the caller writes a new .git/index, calls Record.Retain, has git write the missing files and calls
-// Record.Seal. After the build it calls Record.Clean.
+// Record.Seal. After the build it removes what Record.Survey lists.
 //
 //   - record.go: the record, and removing what differs from it.
 //   - seal.go: recording a checkout, and renewing its modification times.
+//   - survey.go: what a build has changed.
 //   - index.go: git's index file.
 //   - dir.go: directories, accessed without following symlinks.
 package pristine

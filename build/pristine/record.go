@@ -31,7 +31,7 @@ type file struct {
 	stamp    stamp
 	version  uint64
 	order    int64 // rank of its mtime in the first checkout
-	retained bool  // by the last Retain or Clean
+	retained bool  // by the last Retain or Survey
 }
 
 type stamp struct {
@@ -97,14 +97,6 @@ func (r *Record) Retain(checkout, commit string, remove func(path string) error)
 		}
 	}
 	return missing, nil
-}
-
-// Clean removes everything from a checkout except the unmodified files, and returns the disk space that those use.
-// remove is as for Retain.
-func (r *Record) Clean(checkout string, remove func(path string) error) (bytes int64, err error) {
-	p := pruning{Record: r, checkout: checkout, remove: remove, wanted: r.files}
-	err = p.run()
-	return p.bytes, err
 }
 
 // pruning is one pass that removes all but the wanted, unmodified files and their directories.
