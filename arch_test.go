@@ -29,6 +29,7 @@ var floors = map[string]int{
 	"swarm":                  1,
 	"internal/units":         1,
 	"artifact":               1,
+	"build/pristine":         1,
 	"build/buildcache":       1,
 	"delta":                  1,
 	"pki":                    1,
