@@ -237,7 +237,7 @@ func listed[T any](all []T) []T { return all[:min(len(all), starling.MaxRetentio
 
 // retainArtifacts fills in the artifacts. The newest stays in any case: it may be about to be deployed.
 func (v View) retainArtifacts(r *starling.Retention, oldest time.Time) {
-	own := v.artifactsOf(r.App)
+	own, previous := v.artifactsOf(r.App), v.previousArtifact(r.App)
 	r.Used.Artifacts = len(own)
 	for _, a := range own {
 		r.Used.ArtifactBytes += a.Bytes
@@ -245,12 +245,25 @@ func (v View) retainArtifacts(r *starling.Retention, oldest time.Time) {
 	for _, a := range own[:max(0, len(own)-1)] {
 		many := r.Quota.Artifacts > 0 && r.Used.Artifacts-r.Excess.Artifacts > r.Quota.Artifacts
 		large := r.Quota.ArtifactBytes > 0 && r.Used.ArtifactBytes-r.Excess.ArtifactBytes > r.Quota.ArtifactBytes
-		if (many || large || a.CreatedAt.Before(oldest)) && !v.exemptFromQuota(r.App, a.Digest) && !v.awaitedByAnother(r.App, a) {
+		if (many || large || a.CreatedAt.Before(oldest)) && a.Digest != previous && !v.exemptFromQuota(r.App, a.Digest) && !v.awaitedByAnother(r.App, a) {
 			r.Artifacts = append(r.Artifacts, a)
 			r.Excess.Artifacts++
 			r.Excess.ArtifactBytes += a.Bytes
 		}
 	}
+}
+
+// previousArtifact returns the artifact that a rollback from an app's newest release restores, or zero. Goal.Previous is
+// another one after a restart, a stop or a failed deployment.
+func (v View) previousArtifact(app string) (none starling.Digest) {
+	newest := v.release(app)
+	if newest == nil {
+		return none
+	}
+	if rel, err := v.releaseBefore(app, &starling.Goal{Deployment: newest.Deployment, Artifact: newest.Artifact}, true); err == nil {
+		return rel.Artifact
+	}
+	return none
 }
 
 // endedOf returns all ended deployments of an app, the oldest first.

@@ -97,6 +97,23 @@ func (d *driver) restoreInPlace() {
 }
 
 // A quota deletes what it has shown, in steps, in the archive too, and other regions follow.
+func TestQuotaKeepsTheRollbackTarget(t *testing.T) {
+	for _, order := range []starling.Order{"", starling.OrderRestart, starling.OrderStop} {
+		east, _, _ := released(t, 3)
+		want := east.fsm.View().Releases("web")[1].Artifact
+		if order == "" {
+			east.release("web", "bad", starling.PhaseFailed)
+		} else {
+			east.must(east.cmd(TypeSubmit, Submit{ID: "order", App: "web", Order: order}))
+			east.must(east.cmd(TypeStart, Start{ID: "order"}))
+		}
+		_, next, _ := east.fsm.View().Retention(east.web(), starling.Quota{Artifacts: 1}, east.clock)
+		if len(next.Artifacts) != 1 || next.Artifacts[0] == want {
+			t.Errorf("after %q it deletes %v; a rollback needs %s", order, next.Artifacts, want)
+		}
+	}
+}
+
 func TestQuotaDeletesWhatItShows(t *testing.T) {
 	testenv.Integration(t)
 	const n = MaxPruned + 30
