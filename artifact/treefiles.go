@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 	"sync"
+
+	"golang.org/x/sys/unix"
 )
 
 // fileCache keeps the files of a tree that were used last open, MaxOpenFiles of
@@ -54,7 +56,7 @@ func (c *fileCache) acquire(index int, path string) (*openFile, error) {
 	if c.sealed != nil && c.sealed.get(index) {
 		how = os.O_RDONLY
 	}
-	file, err := c.root.OpenFile(path, how, 0)
+	file, err := c.root.OpenFile(path, how|unix.O_NONBLOCK, 0) // a FIFO may have replaced it
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"os"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -66,7 +69,7 @@ func (t *Tree) ReadChunk(i int, buf []byte) ([]byte, error) {
 	}
 	buf, err = t.read(i, c, buf)
 	switch {
-	case errors.Is(err, io.EOF): // the file was cut
+	case errors.Is(err, io.EOF), t.Finished() && isDamage(err):
 	case err != nil:
 		return nil, fmt.Errorf("read chunk %d of %s: %w", i, t.artifact.Short(), err)
 	case fresh && sumOf(buf) == sum, !fresh && starling.DigestOf(buf) == c.Digest:
@@ -78,6 +81,12 @@ func (t *Tree) ReadChunk(i int, buf []byte) ([]byte, error) {
 		err = errors.Join(err, t.doubt(i))
 	}
 	return nil, fmt.Errorf("read chunk %d of %s: %w", i, t.artifact.Short(), err)
+}
+
+// isDamage reports whether a read failed because of the file, which an app or hook may have removed or replaced by
+// anything, and not for lack of resources.
+func isDamage(err error) bool {
+	return err != nil && !errors.Is(err, unix.EMFILE) && !errors.Is(err, unix.ENFILE) && !errors.Is(err, unix.ENOMEM) && !errors.Is(err, os.ErrClosed)
 }
 
 func sumOf(data []byte) uint32 { return crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)) }
@@ -116,7 +125,7 @@ func (t *Tree) CloneChunk(i int, from *Tree, j int, buf []byte) error {
 	if held, err := t.writable(i); held || err != nil {
 		return err
 	}
-	if buf, err = from.read(j, c, buf); err != nil && !errors.Is(err, io.EOF) {
+	if buf, err = from.read(j, c, buf); err != nil && !isDamage(err) {
 		return fmt.Errorf("clone chunk %d of %s: %w", i, t.artifact.Short(), err)
 	}
 	if err != nil || starling.DigestOf(buf) != c.Digest {

@@ -148,3 +148,20 @@ func TestRetiredFilesMoveUnlessTheyAreInUse(t *testing.T) {
 		t.Log(user.Wait())
 	}
 }
+
+func TestAnUpdateDoesNotDependOnTheRunningReleasesFiles(t *testing.T) {
+	testenv.Slow(t)
+	for _, change := range []string{"rm d3/f3", "rm -r d3; ln -s / d3", "ln -sf /dev/null d3/f3", "rm -r d3; touch d3", "rm d3/f3; mkdir d3/f3", "rm d3/f3; mkfifo d3/f3", "rm large"} {
+		t.Run(change, func(t *testing.T) {
+			u := newUpdater(t, t.TempDir())
+			u.begin()
+			u.finish()
+			if out, err := exec.CommandContext(t.Context(), "sh", "-ec", `cd "$0"; `+change, u.app("current")).CombinedOutput(); err != nil {
+				t.Fatalf("%v: %s", err, out)
+			}
+			clear(u.versions)
+			u.begin()
+			u.finish()
+		})
+	}
+}
