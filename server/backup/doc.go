@@ -26,6 +26,7 @@ const (
 	collectEvery = 10 * time.Minute // and after each snapshot
 	listEvery    = 6 * time.Hour
 
+	sampleEvery      = 10 * time.Minute
 	verifyAgainAfter = time.Hour // an artifact that was intact
 
 	retryMin         = time.Second

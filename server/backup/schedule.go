@@ -45,9 +45,9 @@ type scheduler struct {
 	elsewhere                                map[starling.Digest]bool // see writer.storedElsewhere
 	unreadable                               map[starling.Digest]job  // by artifact; each error is a sourceError
 
-	verify    job
-	verifying map[starling.Digest]*verification
-	damaged   map[layout.Ref]bool // the last writer's
+	verify, sample job
+	verifying      map[starling.Digest]*verification
+	damaged        map[layout.Ref]bool // the last writer's
 }
 
 // step runs each job that is due once, and reports whether any was.
@@ -91,6 +91,7 @@ func (s *scheduler) step(ctx context.Context) (worked bool) {
 	if artifact, found := s.suspect(); found {
 		run(&s.verify, "verify an artifact", func(ctx context.Context) (time.Duration, error) { return 0, s.verifyStep(ctx, artifact) })
 	}
+	run(&s.sample, "verify chunks", s.verifySample)
 	run(&s.save, "save a snapshot", s.saveSnapshot)
 	run(&s.cleaning, "delete old objects", s.collect)
 	return worked
@@ -107,7 +108,7 @@ func (s *scheduler) reopen(ctx context.Context) (time.Duration, error) {
 	for r := range s.damaged {
 		w.markDamaged(r)
 	}
-	s.damaged = w.damaged
+	s.damaged, s.sample.due = w.damaged, s.now().Add(sampleEvery)
 	s.w, s.unreadable, s.discover.due = w, map[starling.Digest]job{}, time.Time{}
 	s.cleaning.due = s.now().Add(min(collectEvery, s.SnapshotEvery)) // interrupted uploads resume first
 	if s.save.err == nil {

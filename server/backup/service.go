@@ -67,8 +67,10 @@ func (s *Service) Lead(ctx context.Context, t *replica.Term) error {
 	var reported []want
 	for ctx.Err() == nil {
 		unreadable := len(jobs.unreadable)
-		for artifact := range t.State.Caches.TakeArrivals() {
-			delete(jobs.unreadable, artifact)
+		for artifact, pushed := range t.State.Caches.TakeArrivals() {
+			if delete(jobs.unreadable, artifact); pushed {
+				jobs.doubt(artifact, true)
+			}
 		}
 		if len(jobs.unreadable) < unreadable { // they count as backlog again, even if the next step is slow
 			s.report.Store(jobs.report())

@@ -11,7 +11,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// verification tracks a stored artifact that a cache has failed to refill. Reading all stored objects regularly would cost too much.
+// verification tracks a stored artifact that a cache has failed to refill, or that was pushed again.
 type verification struct {
 	index layout.Ref
 	next  int // position in the artifact's index
@@ -38,18 +38,37 @@ func (s *scheduler) verifyStep(ctx context.Context, artifact starling.Digest) er
 	return nil
 }
 
+// doubt schedules the verification of a stored artifact. Unless again is set, a recent one suffices.
+func (s *scheduler) doubt(artifact starling.Digest, again bool) {
+	if s.w == nil || !s.w.has(artifact) {
+		return
+	}
+	if s.verifying == nil {
+		s.verifying = map[starling.Digest]*verification{}
+	}
+	if v, index := s.verifying[artifact], s.w.complete[artifact]; v == nil || v.index != index || again && !v.ended.IsZero() {
+		s.verifying[artifact] = &verification{index: index}
+	}
+}
+
+// verifySample verifies a few chunks, which the map's order chooses at random.
+func (s *scheduler) verifySample(ctx context.Context) (time.Duration, error) {
+	var refs []layout.Ref
+	for d, tags := range s.w.chunks {
+		if refs = append(refs, layout.Ref{Kind: layout.Chunk, Digest: d, Tag: tags[0]}); len(refs) == chunksPerStep {
+			break
+		}
+	}
+	return sampleEvery, s.w.verifyChunks(ctx, refs)
+}
+
 // suspect returns an artifact that is due for verification.
 func (s *scheduler) suspect() (artifact starling.Digest, found bool) {
 	if s.w == nil || s.failing == nil {
 		return artifact, false
 	}
-	if s.verifying == nil {
-		s.verifying = map[starling.Digest]*verification{}
-	}
 	for _, d := range s.failing() {
-		if index, ok := s.w.complete[d]; ok && (s.verifying[d] == nil || s.verifying[d].index != index) {
-			s.verifying[d] = &verification{index: index}
-		}
+		s.doubt(d, false)
 	}
 	for d, v := range s.verifying {
 		switch {

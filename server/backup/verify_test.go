@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -44,4 +45,23 @@ func TestDamagedObjectsAreFoundAndReplaced(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestDamageIsFoundWithoutARefill(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld()
+		s, x := w.leader(1), w.artifact(1, 20)
+		w.wants, s.failing = []want{x}, func() []starling.Digest { return nil }
+		runFor(t, s, time.Second)
+		for i, pushed := range []bool{true, true, false} {
+			w.bucket.objects[w.bucket.containing(starling.DigestOf(fmt.Append(nil, i+1)).Hex())[0]] = []byte("damaged")
+			if pushed {
+				s.doubt(x.digest, true)
+			} else {
+				time.Sleep(sampleEvery)
+			}
+			runFor(t, s, time.Second)
+			w.wantReadable(t, x)
+		}
+	})
 }

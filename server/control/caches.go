@@ -127,7 +127,7 @@ func (b *CacheBoard) Record(r rpc.CacheReport, at time.Time) error {
 	}
 	for artifact, h := range holds {
 		if b.arrivals != nil && h.Complete && !b.holds[r.Name][artifact].Complete {
-			b.noteArrival(artifact)
+			b.noteArrival(artifact, false)
 		}
 	}
 	b.holds[r.Name] = holds

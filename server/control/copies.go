@@ -57,16 +57,16 @@ func (b *CacheBoard) failure(artifact starling.Digest) (cache, problem string) {
 func (b *CacheBoard) NotePush(artifact starling.Digest) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.noteArrival(artifact)
+	b.noteArrival(artifact, true)
 }
 
-func (b *CacheBoard) noteArrival(artifact starling.Digest) {
+func (b *CacheBoard) noteArrival(artifact starling.Digest, pushed bool) {
 	if b.arrivals != nil && len(b.arrivals) < maxHoldsPerCache {
-		b.arrivals[artifact] = true
+		b.arrivals[artifact] = b.arrivals[artifact] || pushed
 	}
 }
 
-// TakeArrivals returns the artifacts that were pushed, or that a cache has completed, since the last call.
+// TakeArrivals returns the artifacts that were pushed (true), or that a cache has completed (false), since the last call.
 func (b *CacheBoard) TakeArrivals() (arrivals map[starling.Digest]bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
