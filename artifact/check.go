@@ -81,7 +81,14 @@ func kindBits(k starling.FileKind) uint32 {
 func (t *Tree) survey(extra bool) (now []found, extras []string, err error) {
 	now = make([]found, len(t.manifest.Files))
 	dirs, at := []string{"."}, &openat{root: t.root}
-	defer func() { err = errors.Join(err, at.close()) }()
+	var opened []starling.File // directories that their owner could not list, with their modes
+	var chmodErr error
+	defer func() {
+		for _, dir := range slices.Backward(opened) {
+			err = errors.Join(err, t.root.Chmod(dir.Path, fs.FileMode(dir.Mode)))
+		}
+		err = errors.Join(err, chmodErr, at.close())
+	}()
 	for len(dirs) > 0 {
 		dir := dirs[len(dirs)-1]
 		dirs = dirs[:len(dirs)-1]
@@ -101,6 +108,10 @@ func (t *Tree) survey(extra bool) (now []found, extras []string, err error) {
 			}
 			if st.Mode&unix.S_IFMT == unix.S_IFDIR {
 				dirs = append(dirs, name)
+				if st.Mode&0o500 != 0o500 && st.Uid != 0 && int(st.Uid) == os.Geteuid() {
+					opened = append(opened, starling.File{Path: name, Mode: st.Mode & 0o777})
+					chmodErr = errors.Join(chmodErr, t.root.Chmod(name, workDirMode))
+				}
 			}
 		})
 		if err != nil {
@@ -113,15 +124,7 @@ func (t *Tree) survey(extra bool) (now []found, extras []string, err error) {
 const surveyEntries = 1024 // directory entries read per call
 
 func (t *Tree) surveyDir(at *openat, dir string, see func(string, *unix.Stat_t)) (err error) {
-	const flags = unix.O_RDONLY | unix.O_DIRECTORY
-	fd, err := at.open(dir, flags, 0)
-	if errors.Is(err, fs.ErrPermission) { // an artifact may contain a directory that even its owner cannot read
-		info, statErr := t.root.Stat(dir)
-		if err = errors.Join(statErr, t.root.Chmod(dir, workDirMode)); err == nil {
-			defer func() { err = errors.Join(err, t.root.Chmod(dir, info.Mode())) }()
-			fd, err = at.open(dir, flags, 0)
-		}
-	}
+	fd, err := at.open(dir, unix.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return err
 	}
@@ -180,6 +183,11 @@ func (t *Tree) Check(ctx context.Context, anew bool) (*Damage, error) {
 func (t *Tree) check(ctx context.Context, anew bool) (*Damage, error) {
 	if !t.Finished() { // its files may have the right sizes but no content yet
 		return nil, fmt.Errorf("the download has not finished: %w", starling.ErrNotFound)
+	}
+	if top, err := t.dir.Lstat(FilesDir); err == nil && top.IsDir() && top.Mode()&0o500 != 0o500 {
+		if err := t.dir.Chmod(FilesDir, doneDirMode); err != nil {
+			return nil, err
+		}
 	}
 	if own, err := t.root.Stat("."); err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"slices"
@@ -51,6 +52,13 @@ func (m *mending) run(ctx context.Context, fetch func(context.Context, int, []by
 	t := m.t
 	if err := errors.Join(t.dir.RemoveAll(mendDir), t.dir.Mkdir(mendDir, workDirMode)); err != nil {
 		return err
+	}
+	for _, i := range slices.Sorted(maps.Keys(m.d.touch)) { // first, since a user other than root may have lost access
+		if f := &t.manifest.Files[i]; f.Kind != starling.KindSymlink && f.Mode&^m.d.now[i].mode&0o700 != 0 {
+			if err := t.root.Chmod(f.Path, fs.FileMode(f.Mode)); err != nil {
+				return err
+			}
+		}
 	}
 	for i := range m.d.wrong { // includes resized and empty files, which may have no damaged chunk
 		if t.manifest.Files[i].Kind == starling.KindFile {
@@ -233,6 +241,11 @@ func (m *mending) moveAside(name string) error {
 	t := m.t
 	if err := m.makeWritable(path.Dir(name)); err != nil {
 		return err
+	}
+	if info, err := t.root.Lstat(name); err == nil && info.IsDir() { // moving it changes its entry ".."
+		if err := m.makeWritable(name); err != nil {
+			return err
+		}
 	}
 	to := path.Join(m.aside, name)
 	if err := errors.Join(t.dir.MkdirAll(path.Dir(to), workDirMode), t.dir.RemoveAll(to)); err != nil {

@@ -20,7 +20,7 @@ import (
 	"github.com/starlingdeploy/starling/bench/faults"
 	"github.com/starlingdeploy/starling/bench/soak"
 	"github.com/starlingdeploy/starling/bench/trial"
-	"github.com/starlingdeploy/starling/bench/update"
+	updatebench "github.com/starlingdeploy/starling/bench/update"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -74,7 +74,7 @@ func registry(m *meter) trial.Registry {
 	env := bench.Env{Bin: besideMe("starling"), Self: self, Temp: os.TempDir(), Memory: memoryDir()}
 	return append(bench.Scenarios(env), func() *trial.Scenario {
 		return chaos.Scenario(chaos.Env{Bin: env.Bin, Self: self, Temp: env.Temp, Log: m.log()})
-	}, func() *trial.Scenario { return soak.Scenario(env.Bin, env.Temp) }, func() *trial.Scenario { return update.Scenario(env.Bin, env.Temp) })
+	}, func() *trial.Scenario { return soak.Scenario(env.Bin, env.Temp) }, func() *trial.Scenario { return updatebench.Scenario(env.Bin, env.Temp) })
 }
 
 // newExecTrapped starts a process of a chaos run.
