@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/retry"
@@ -31,8 +32,22 @@ func (s *Service) SetQuota(ctx context.Context, actor, app string, q starling.Qu
 	return err
 }
 
+// quotaJob returns the job that enforces quotas during one term. It deletes no artifact while a region is unreachable,
+// because that region may have accepted the same artifact for another app.
+func (s *Service) quotaJob() func(context.Context, *replica.Term) error {
+	connected := false
+	return func(ctx context.Context, t *replica.Term) error {
+		before := connected // a returning region's records are committed one round later
+		connected = !slices.ContainsFunc(s.replica.LiveRegions(s.replica.View()), func(region string) bool {
+			status, _ := t.State.Dirs.Status(region, t.Now())
+			return region != s.replica.Region && !status.Seen
+		})
+		return s.enforceQuotas(ctx, t, before && connected)
+	}
+}
+
 // enforceQuotas prunes one batch from each app of this region that exceeds its quota.
-func (s *Service) enforceQuotas(ctx context.Context, t *replica.Term) (failed error) {
+func (s *Service) enforceQuotas(ctx context.Context, t *replica.Term, withArtifacts bool) (failed error) {
 	v := s.replica.View()
 	var cost time.Duration
 	for _, a := range v.Apps() {
@@ -42,6 +57,9 @@ func (s *Service) enforceQuotas(ctx context.Context, t *replica.Term) (failed er
 		begin := t.Now()
 		all, next, unlogged := v.Retention(a, a.Upkeep.Quota, begin)
 		cost += t.Now().Sub(begin)
+		if !withArtifacts {
+			next.Artifacts, all.Excess.Artifacts, all.Excess.ArtifactBytes = nil, 0, 0
+		}
 		if all.Excess == (starling.Room{}) {
 			continue
 		}

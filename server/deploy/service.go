@@ -66,6 +66,6 @@ func (s *Service) Routes() []rpcapi.Handler {
 
 // Lead enforces quotas, and ends deployments whose files are lost.
 func (s *Service) Lead(ctx context.Context, t *replica.Term) error {
-	return t.RunAll(ctx, replica.Repeated("cannot delete data that exceeds a quota; retrying", s.enforceQuotas),
+	return t.RunAll(ctx, replica.Repeated("cannot delete data that exceeds a quota; retrying", s.quotaJob()),
 		replica.Repeated("cannot end a deployment whose files are lost; retrying", s.failLost()))
 }
