@@ -146,6 +146,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		if err := a.load(); err != nil {
 			return err
 		}
+		group.Go(func() error { a.images.RemoveLeftovers(); return nil })
 		group.Go(func() error { a.pollGoals(inner); return nil })
 		group.Go(func() error { a.reports.run(inner); return nil })
 		group.Go(func() error { return a.swarm.acceptLinks(inner, a.conf.AcceptSwarm) })

@@ -83,8 +83,17 @@ func (s *Server) promise(peer starling.Identity, d starling.Digest) {
 	}
 }
 
-// Promise implements Store.
-func (s *DiskStore) Promise(d starling.Digest) { s.index.promise(d) }
+// Promise implements Store. It forgets a chunk whose file was removed or truncated, so that the upload sends it again.
+func (s *DiskStore) Promise(d starling.Digest) {
+	s.index.promise(d)
+	b, held := s.index.peek(key{digest: d})
+	if !held {
+		return
+	}
+	if info, err := os.Stat(s.path(b)); errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() != b.bytes {
+		_ = s.lose(b, errors.New("its file is missing or has the wrong size")) // it logs the error
+	}
+}
 
 // Promise implements Store.
 func (s *MemStore) Promise(d starling.Digest) { s.index.promise(d) }

@@ -15,7 +15,10 @@ import (
 	"github.com/starlingdeploy/starling/server/replica"
 )
 
-const quotaRestFactor = 20 // limits quota checks to about a twentieth of a core
+const (
+	quotaRestFactor  = 20               // limits quota checks to about a twentieth of a core
+	quotaResumeAfter = 10 * time.Second // for the records of a returning region to be committed
+)
 
 func (s *Service) Retention(app string, q *starling.Quota) (*starling.Retention, error) {
 	v := s.replica.View()
@@ -35,14 +38,15 @@ func (s *Service) SetQuota(ctx context.Context, actor, app string, q starling.Qu
 // quotaJob returns the job that enforces quotas during one term. It deletes no artifact while a region is unreachable,
 // because that region may have accepted the same artifact for another app.
 func (s *Service) quotaJob() func(context.Context, *replica.Term) error {
-	connected := false
+	var resume time.Time
 	return func(ctx context.Context, t *replica.Term) error {
-		before := connected // a returning region's records are committed one round later
-		connected = !slices.ContainsFunc(s.replica.LiveRegions(s.replica.View()), func(region string) bool {
+		if slices.ContainsFunc(s.replica.LiveRegions(s.replica.View()), func(region string) bool {
 			status, _ := t.State.Dirs.Status(region, t.Now())
 			return region != s.replica.Region && !status.Seen
-		})
-		return s.enforceQuotas(ctx, t, before && connected)
+		}) {
+			resume = t.Now().Add(quotaResumeAfter)
+		}
+		return s.enforceQuotas(ctx, t, t.Now().After(resume))
 	}
 }
 

@@ -95,3 +95,10 @@ func (s *Store) emptyTrash() error {
 	}
 	return err
 }
+
+// RemoveLeftovers empties the trash of an earlier process.
+func (s *Store) RemoveLeftovers() {
+	if err := s.emptyTrash(); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		s.Log.Warn("cannot remove unused image layers", "error", err)
+	}
+}

@@ -107,3 +107,18 @@ func (c *cluster) wantData(data string) {
 		}
 	}
 }
+
+func TestAPushReplacesChunksThatWereDeletedFromDisk(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
+	c.applyFilesOnly()
+	dir := filepath.Dir(testenv.WriteFile(t, "data", "content"))
+	for range 2 {
+		mustCLI(t, "artifact", "push", "--app", "hello", dir)
+		files, err := filepath.Glob(filepath.Join(filepath.Dir(c.w.Named("r1-cache-1").Config), "data/blobs/chunks/*/*"))
+		if err != nil || len(files) != 1 || os.Remove(files[0]) != nil {
+			t.Fatalf("the cache has %v: %v", files, err)
+		}
+	}
+}
