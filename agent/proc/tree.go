@@ -116,7 +116,7 @@ func (k *Tree) lineage() []int {
 // End sends the signal ask once to each process of k, and kills those that remain after grace. It waits until all have
 // exited, and returns how many there were at first.
 func (k *Tree) End(ask unix.Signal, grace time.Duration) (found int, err error) {
-	asked := map[int]bool{}
+	asked, trees := map[int]bool{}, map[uint64]bool{}
 	due := time.Now().Add(grace)
 	if ask == unix.SIGKILL {
 		due = time.Now()
@@ -128,6 +128,7 @@ func (k *Tree) End(ask unix.Signal, grace time.Duration) (found int, err error) 
 		if err != nil {
 			return found, err
 		}
+		left = k.spareLater(left, trees, looks < signalScans)
 		if looks == 0 {
 			found = len(left)
 		}
@@ -152,6 +153,23 @@ func (k *Tree) End(ask unix.Signal, grace time.Duration) (found int, err error) 
 		time.Sleep(pause)
 		pause = min(2*pause, scanPause)
 	}
+}
+
+// spareLater removes the processes of trees that began while all others of the app were being ended, such as a restarted
+// release. known collects the trees of the early scans.
+func (k *Tree) spareLater(pids []int, known map[uint64]bool, early bool) []int {
+	if k.TreeID != 0 {
+		return pids
+	}
+	return slices.DeleteFunc(pids, func(pid int) bool {
+		tree, app := locksOf(pid)
+		if early || known[tree] || app != appMark(k.App) {
+			known[tree] = true
+			return false
+		}
+		k.Spare = append(slices.Clip(k.Spare), tree)
+		return true
+	})
 }
 
 // signalOnce signals the processes that were not signalled yet. It signals process groups, to include children that are being

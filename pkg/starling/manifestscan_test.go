@@ -30,7 +30,7 @@ func FuzzScanManifest(f *testing.F) {
 		f.Add(b)
 		for i := range b {
 			checkScan(f, b[:i])
-			for _, edit := range strings.Split("|0|9|-|.|,|\"|\\|]|}| |\n|\xff|99999999999999999999", "|") {
+			for edit := range strings.SplitSeq("|0|9|-|.|,|\"|\\|]|}| |\n|\xff|99999999999999999999", "|") {
 				checkScan(f, slices.Concat(b[:i], []byte(edit), b[i+1:]))
 				checkScan(f, slices.Concat(b[:i+1], []byte(edit), b[i+1:]))
 			}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
@@ -200,7 +201,11 @@ func (s *Service) askHere(ctx context.Context, machine, pattern string, q url.Va
 	if !node.Alive {
 		return nil, fmt.Errorf("it is not alive: %w", starling.ErrUnavailable)
 	}
-	return s.appClient(node.Addr).Stream(ctx, "", pattern, q, body)
+	lines, err := s.appClient(node.Addr).Stream(ctx, "", pattern, q, body)
+	if errors.Is(err, syscall.ECONNRESET) && strings.HasPrefix(pattern, http.MethodGet) { // the agent has restarted since the last request
+		return s.appClient(node.Addr).Stream(ctx, "", pattern, q, nil)
+	}
+	return lines, err
 }
 
 // Handler forwards requests from other regions' servers to this region's machines. The caller's identity must be in

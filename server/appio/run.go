@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"syscall"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -102,9 +101,6 @@ func (s *Service) chooseMachine(ctx context.Context, app *subject, found []machi
 func (s *Service) appState(ctx context.Context, app *subject, at machineRef) (rpc.AppState, error) {
 	var state rpc.AppState
 	lines, err := s.askMachine(ctx, app, at, rpc.RouteMachineApp, rpc.MachineQuery(at.machine, app.name), nil)
-	if errors.Is(err, syscall.ECONNRESET) { // the connection was to an agent that has since restarted
-		lines, err = s.askMachine(ctx, app, at, rpc.RouteMachineApp, rpc.MachineQuery(at.machine, app.name), nil)
-	}
 	if err != nil {
 		return state, err
 	}
