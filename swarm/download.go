@@ -70,8 +70,9 @@ type download struct {
 
 // deferral is a chunk that no cache had or gave; it becomes mine again later.
 type deferral struct {
-	chunk int
-	until time.Duration
+	chunk   int
+	until   time.Duration
+	awaited bool // a request has waited for it at a cache
 }
 
 func newDownload(ev Begin, now time.Duration) *download {

@@ -116,7 +116,7 @@ func (p *Peer) postpone(f *fetch) {
 	if n := d.tries[c]; n%all == 0 {
 		wait := min(deferFirst<<min(n/all-1, 10), maxDefer)
 		d.mine.clear(c)
-		d.deferred = append(d.deferred, deferral{c, p.now + wait})
+		d.deferred = append(d.deferred, deferral{chunk: c, until: p.now + wait})
 	}
 }
 

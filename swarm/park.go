@@ -14,7 +14,7 @@ import (
 // Nobody but its owner waits for a chunk, so that one copy leaves the cache.
 const (
 	parkWait  = 2 * time.Second  // that a cache keeps a request; nor is it asked to again before
-	parkDefer = 4 * time.Second  // before a chunk that was waited for in vain is asked for elsewhere
+	parkDefer = 10 * time.Second // from the first wait for a chunk until all caches are asked for it again
 	lackFor   = 10 * time.Second // that a cache's lack of a chunk explains why there is little news
 )
 
@@ -38,11 +38,16 @@ func (p *Peer) park(d *download) bool {
 	}
 	for _, name := range starling.Rendezvous(d.chunks[c].Digest, p.originNames, 2) {
 		if s := p.caches[name]; p.mayPark(s, d) {
+			retryAt := p.now + parkDefer
+			if i := slices.IndexFunc(d.deferred, func(x deferral) bool { return x.chunk == c && x.awaited }); i >= 0 {
+				retryAt = d.deferred[i].until
+			}
 			d.deferred = slices.DeleteFunc(d.deferred, func(x deferral) bool { return x.chunk == c })
 			d.mine.set(c)
 			s.parkAgain = p.now + parkWait
 			p.reviewAt(s.parkAgain)
 			p.askFor(s, d, c, parkWait)
+			s.find(d, c).retryAt = retryAt
 			return true
 		}
 	}
@@ -59,15 +64,18 @@ func (p *Peer) parkable(d *download) bool {
 }
 
 // lacked notes that a cache has not got a chunk yet. It reports whether the cache had
-// been left time for it: then the chunk rests a little.
+// been left time for it: then the chunk is deferred. Further waits do not extend that,
+// because only another cache may ever get the chunk.
 func (p *Peer) lacked(f *fetch) bool {
 	f.d.lackedAt = p.now
 	if f.wait == 0 {
 		return false
 	}
-	f.d.mine.clear(f.chunk)
-	f.d.deferred = append(f.d.deferred, deferral{f.chunk, p.now + parkDefer})
-	p.reviewAt(p.now + parkDefer)
+	if p.now < f.retryAt {
+		f.d.mine.clear(f.chunk)
+		f.d.deferred = append(f.d.deferred, deferral{chunk: f.chunk, until: f.retryAt, awaited: true})
+		p.reviewAt(f.retryAt)
+	}
 	return true
 }
 

@@ -16,6 +16,7 @@ type fillingWorld struct {
 	t     *testing.T
 	now   time.Duration
 	every time.Duration
+	only  string // if set, the other caches get no chunk
 	names []string
 	peers map[string]*Peer
 	wake  map[string]time.Duration
@@ -65,6 +66,9 @@ func (w *fillingWorld) fetch(name string, e Fetch) {
 	}
 	w.asked++
 	missing := time.Duration(e.Chunk)*w.every - w.now - parkLatency
+	if w.only != "" && e.From != w.only {
+		missing = never
+	}
 	switch {
 	case missing <= 0:
 	case missing <= e.Wait:
@@ -144,5 +148,27 @@ func TestCachesThatAreBeingFilled(t *testing.T) {
 				t.Errorf("%d requests to the caches for %d chunks, want %d at most", w.asked, n, most)
 			}
 		})
+	}
+}
+
+// A cache that is full never gets the chunk, so a request that waits there must not keep the others from being asked.
+func TestChunkIsFoundOnAnyCache(t *testing.T) {
+	caches := []string{"c1", "c2", "c3", "c4"}
+	for n := 2; n <= len(caches); n++ {
+		for _, holder := range caches[:n] {
+			for _, chunks := range []int{2, 5} {
+				w := &fillingWorld{t: t, every: 3 * time.Second, only: holder, wake: map[string]time.Duration{}, done: map[string]time.Duration{}}
+				w.peers = map[string]*Peer{"m": New(Config{Self: "m"})}
+				w.step("m", Origins{Names: caches[:n]})
+				w.step("m", Begin{Artifact: blobA, Chunks: equalChunks(chunks, kib)})
+				w.step("m", Members{Artifact: blobA, Members: []Member{{Name: "m"}}})
+				for len(w.done) == 0 {
+					if !w.next() || w.now > time.Duration(chunks)*w.every+maxDefer+parkWait {
+						t.Errorf("%d chunks on %s of %d caches: not fetched at %s", chunks, holder, n, w.now)
+						break
+					}
+				}
+			}
+		}
 	}
 }

@@ -64,6 +64,7 @@ type fetch struct {
 	at       time.Duration
 	deadline time.Duration
 	wait     time.Duration // that a cache may keep the request
+	retryAt  time.Duration // with wait: when all caches are due to be asked again
 	flow     flow
 }
 
