@@ -12,7 +12,7 @@ import (
 
 // After its MTU shrinks, a path may drop large packets and still deliver small ones (a black hole: RFC 8899, section
 // 4.3). QUIC's small keep-alives then keep a stalled connection open, and quic-go never reduces its packet size. An
-// endpoint that has sent data therefore probes the path with a datagram that fills a packet. If no answer arrives, it
+// endpoint that may have sent a large packet probes the path with a datagram that fills a packet. If no answer arrives, it
 // closes the connection, and the next one discovers the new MTU. Datagrams are not subject to flow control, so a slow
 // reader does not block probes.
 //
@@ -49,8 +49,8 @@ type path struct {
 	asked    uint32        // number of the latest probe
 	first    uint32        // number of the first unanswered probe
 	waiting  int           // count of unanswered probes
-	sent     int64         // bytes sent before the first unanswered probe, or by the last answer
-	settled  int64         // bytes sent before the last answered probe: none of them is in flight
+	sent     int64         // bytes sent before the first unanswered probe, or that need no probe
+	settled  int64         // bytes sent before the last answered probe or in small packets: not counted as in flight
 	lost     int64         // packets declared lost before the first unanswered probe
 	rtt      time.Duration // the latest sample; it changes with each acknowledgement
 	ackedAt  time.Time
@@ -108,7 +108,11 @@ func (l *link) pathLost(now time.Time) bool {
 		p.waiting, p.pause = 0, now.Add(pathPause)
 	}
 	if p.waiting == 0 {
-		if now.Before(p.pause) || sent-p.sent < pathLeastBytes {
+		if recent := sent - p.sent; recent < pathLeastBytes { // only small packets, which pass a black hole
+			p.sent, p.settled = sent, p.settled+max(0, recent)
+			return false
+		}
+		if now.Before(p.pause) {
 			return false
 		}
 		p.first, p.sent, p.lost, p.ackedAt = p.asked+1, sent, int64(stats.PacketsLost), now

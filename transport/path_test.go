@@ -263,7 +263,7 @@ func TestLateAnswersAreNoBlackHole(t *testing.T) {
 func TestReceiveBacklogIsNoBlackHole(t *testing.T) {
 	onWire(t, func(t *testing.T, w *wire, a, b *Endpoint) {
 		near, far := pair(t, a, b, KindControl)
-		time.Sleep(time.Minute)
+		time.Sleep(55 * time.Minute) // keep-alives add up to more than a congestion window
 		w.mu.Lock()
 		w.slow, w.each = a.Addr(), 2*time.Second
 		w.mu.Unlock()
@@ -281,6 +281,30 @@ func TestReceiveBacklogIsNoBlackHole(t *testing.T) {
 		_, err := io.ReadFull(far, request)
 		if took := time.Since(began); err != nil || took < 2*(defaultIdleTimeout+pathAckGrace) || a.Stats().LostPaths+b.Stats().LostPaths > 0 {
 			t.Errorf("after %s: %v; %d and %d paths were given up", took, err, a.Stats().LostPaths, b.Stats().LostPaths)
+		}
+	})
+}
+
+func TestSmallPacketsCauseNoProbes(t *testing.T) {
+	onWire(t, func(t *testing.T, w *wire, a, b *Endpoint) {
+		sendSmall := func() {
+			for range 60 {
+				if err := transfer(t.Context(), a, b, KindControl, false, 300); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(pathTick)
+			}
+		}
+		sendSmall() // completes MTU discovery
+		w.bound(initialPacketBytes, "")
+		sendSmall()
+		if a.Stats().LostPaths+b.Stats().LostPaths > 0 {
+			t.Fatal("large packets were sent")
+		}
+		// A single large packet still reveals the black hole.
+		began := time.Now()
+		if err := transfer(t.Context(), a, b, KindControl, true, 1300); !errors.Is(err, starling.ErrUnavailable) || time.Since(began) > 25*time.Second {
+			t.Errorf("after %s: %v", time.Since(began), err)
 		}
 	})
 }
