@@ -8,44 +8,58 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// ServerClients are Servers that are called through a client for each address.
-type ServerClients func(addr string) *rpc.Client
+// ServerClients returns Servers that are called through a client for each address.
+func ServerClients(client func(addr string) *rpc.Client) Servers {
+	return &serverClients{client: client}
+}
+
+type serverClients struct {
+	client      func(addr string) *rpc.Client
+	compression rpc.Compression
+}
 
 // Feed implements Servers.
-func (f ServerClients) Feed(ctx context.Context, addr string, have rpc.FeedCursor, wait time.Duration) (rpc.FeedResponse, error) {
-	return f(addr).Feed(ctx, have, wait)
+func (f *serverClients) Feed(ctx context.Context, addr string, have rpc.FeedCursor, wait time.Duration) (rpc.FeedResponse, error) {
+	return f.compression.Client(f.client(addr)).Feed(ctx, have, wait)
 }
 
 // Report implements Servers.
-func (f ServerClients) Report(ctx context.Context, addr string, r rpc.CellReport) (rpc.CellReportResponse, error) {
-	return f(addr).ReportCell(ctx, r)
+func (f *serverClients) Report(ctx context.Context, addr string, r rpc.CellReport) (rpc.CellReportResponse, error) {
+	return f.compression.Client(f.client(addr)).ReportCell(ctx, r)
 }
 
-// PeerClients are Peers that are called through a client for each node. It must see to it
+// PeerClients returns Peers that are called through a client for each node. It must see to it
 // that nobody but that node answers.
-type PeerClients func(to starling.Node) *rpc.Client
+func PeerClients(client func(to starling.Node) *rpc.Client) Peers {
+	return &peerClients{client: client}
+}
+
+type peerClients struct {
+	client      func(to starling.Node) *rpc.Client
+	compression rpc.Compression
+}
 
 // Feed implements Peers.
-func (f PeerClients) Feed(ctx context.Context, to starling.Node, have rpc.FeedCursor) (rpc.CellFeedResponse, error) {
-	return f(to).CellFeed(ctx, have)
+func (f *peerClients) Feed(ctx context.Context, to starling.Node, have rpc.FeedCursor) (rpc.CellFeedResponse, error) {
+	return f.compression.Client(f.client(to)).CellFeed(ctx, have)
 }
 
 // Report implements Peers.
-func (f PeerClients) Report(ctx context.Context, to starling.Node, from string, seq uint64, reports []starling.MachineReport) (rpc.CellReportsResponse, error) {
-	return f(to).ReportToCell(ctx, from, seq, reports)
+func (f *peerClients) Report(ctx context.Context, to starling.Node, from string, seq uint64, reports []starling.MachineReport) (rpc.CellReportsResponse, error) {
+	return f.compression.Client(f.client(to)).ReportToCell(ctx, from, seq, reports)
 }
 
 // Pull implements Peers.
-func (f PeerClients) Pull(ctx context.Context, from starling.Node, apps []string) (rpc.PulledReports, error) {
-	return f(from).PullReports(ctx, apps)
+func (f *peerClients) Pull(ctx context.Context, from starling.Node, apps []string) (rpc.PulledReports, error) {
+	return f.compression.Client(f.client(from)).PullReports(ctx, apps)
 }
 
 // Secrets implements Servers.
-func (f ServerClients) Secrets(ctx context.Context, addr string, ask rpc.SignedText) (rpc.SignedText, error) {
-	return f(addr).Secrets(ctx, ask)
+func (f *serverClients) Secrets(ctx context.Context, addr string, ask rpc.SignedText) (rpc.SignedText, error) {
+	return f.client(addr).Secrets(ctx, ask)
 }
 
 // Secrets implements Peers.
-func (f PeerClients) Secrets(ctx context.Context, to starling.Node, ask rpc.SignedText) (rpc.SignedText, error) {
-	return f(to).CellSecrets(ctx, ask)
+func (f *peerClients) Secrets(ctx context.Context, to starling.Node, ask rpc.SignedText) (rpc.SignedText, error) {
+	return f.client(to).CellSecrets(ctx, ask)
 }

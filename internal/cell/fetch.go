@@ -13,7 +13,7 @@ func (m *Member) pollServer(ctx context.Context, e PollServer, base rpc.FeedLog)
 	if e.Wait {
 		wait = rpc.MaxWait
 	}
-	e.Have.Changes = !base.Empty()
+	e.Have.Changes, e.Have.Chain = !base.Empty(), base.ChainTag()
 	r, err := m.conf.Servers.Feed(ctx, e.Server, e.Have, wait)
 	if err == nil && e.Have.Changes && r.Changes != nil {
 		if r.Signed, err = base.Apply(r.Changes); err != nil {
@@ -30,7 +30,7 @@ func (m *Member) pollServer(ctx context.Context, e PollServer, base rpc.FeedLog)
 
 // askPeer asks a member for the changes since base, and for the whole feed if they do not apply.
 func (m *Member) askPeer(ctx context.Context, e AskPeer, base rpc.FeedLog) Event {
-	e.Have.Changes = !base.Empty()
+	e.Have.Changes, e.Have.Chain = !base.Empty(), base.ChainTag()
 	r, err := m.conf.Peers.Feed(ctx, e.Peer, e.Have)
 	if err == nil && e.Have.Changes && r.Changes != nil {
 		if r.Signed, err = base.Apply(r.Changes); err != nil {

@@ -37,6 +37,9 @@ func (m *Member) Handler() http.Handler {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			answer, err := any(nil), m.authorize(r, rt.role)
 			if err == nil {
+				err = rpc.DecompressRequest(r)
+			}
+			if err == nil {
 				id, _ := starling.IdentityFrom(r.Context())
 				limit := int64(maxReportsBytes)
 				if pattern == rpc.RouteCellPush {
@@ -45,17 +48,12 @@ func (m *Member) Handler() http.Handler {
 				r.Body = http.MaxBytesReader(w, r.Body, limit)
 				answer, err = rt.serve(r, id)
 			}
+			if err == nil {
+				err = rpc.WriteJSON(w, r, answer)
+			}
 			if err != nil {
 				rpc.WriteProblem(w, err)
-				return
 			}
-			b, err := json.Marshal(answer)
-			if err != nil {
-				rpc.WriteProblem(w, fmt.Errorf("answer: %w", err))
-				return
-			}
-			w.Header().Set("Content-Type", "application/json")
-			_, _ = w.Write(b) // the caller is gone: nobody is left to tell
 		})
 	}
 	return mux

@@ -22,6 +22,7 @@ type FeedCursor struct {
 	Cell    string
 	Version uint64 // of its roster of the cell; 0: none
 	Changes bool   // it accepts FeedChanges
+	Chain   string // FeedLog.ChainTag of its feed; empty: changes must include the chain
 }
 
 func (f FeedCursor) query(wait time.Duration) url.Values {
@@ -31,6 +32,9 @@ func (f FeedCursor) query(wait time.Duration) url.Values {
 	q.Set("version", strconv.FormatUint(f.Version, 10))
 	if f.Changes {
 		q.Set("changes", "1")
+	}
+	if f.Chain != "" {
+		q.Set("chain", f.Chain)
 	}
 	return q
 }

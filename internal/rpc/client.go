@@ -24,6 +24,8 @@ import (
 type Client struct {
 	HTTP *http.Client
 
+	compression *Compression // nil: none
+
 	wants  lastList[Want]
 	holds  lastList[CacheHold]
 	placed lastList[starling.Digest]
@@ -134,6 +136,9 @@ func (c *Client) call(ctx context.Context, route, id string, query url.Values, i
 	}
 	defer res.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(res.Body, MaxBodyBytes+1))
+	if err == nil && res.Header.Get(headerEncoding) == contentCoding {
+		b, err = decompress(b)
+	}
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s: %w", route, errors.Join(starling.ErrUnavailable, err))

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"bytes"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -22,7 +23,7 @@ type FeedChanges struct {
 	Removed   []string                   `json:"removed,omitempty"`
 	Digest    starling.Digest            `json:"digest"` // of the payload: distinguishes a wrong base from a bad signature
 	Signature []byte                     `json:"signature"`
-	Chain     [][]byte                   `json:"chain"`
+	Chain     [][]byte                   `json:"chain,omitempty"` // omitted if the cursor names the same
 }
 
 // FeedLog is a signed feed and the index at which each of its goals was first seen. Indexes are comparable between
@@ -41,6 +42,15 @@ type loggedGoal struct {
 
 // Empty reports whether the log holds no feed.
 func (l FeedLog) Empty() bool { return l.goals == nil }
+
+// ChainTag identifies the signer's certificates. It is empty if the log is. A collision would only fail the signature check.
+func (l FeedLog) ChainTag() string {
+	if l.Empty() {
+		return ""
+	}
+	d := starling.DigestOf(slices.Concat(l.common.Chain...))
+	return hex.EncodeToString(d[:8])
+}
 
 // Next returns the log after a newer SignedFeed. If that is not encoded as expected, the log is empty,
 // and whole feeds are exchanged.
@@ -104,6 +114,9 @@ func (l FeedLog) Since(have FeedCursor) *FeedChanges {
 		return nil
 	}
 	c := l.common
+	if have.Chain == l.ChainTag() {
+		c.Chain = nil
+	}
 	c.Goals = map[string]json.RawMessage{}
 	for app, goal := range l.goals {
 		if goal.index > have.Index {
@@ -138,5 +151,9 @@ func (l FeedLog) Apply(c *FeedChanges) (json.RawMessage, error) {
 	if !ok || starling.DigestOf(payload) != c.Digest {
 		return nil, fmt.Errorf("goal changes do not match the current goals: %w", starling.ErrCorrupt)
 	}
-	return json.Marshal(SignedFeed{Payload: payload, Signature: c.Signature, Chain: c.Chain})
+	chain := c.Chain
+	if chain == nil {
+		chain = l.common.Chain
+	}
+	return json.Marshal(SignedFeed{Payload: payload, Signature: c.Signature, Chain: chain})
 }

@@ -38,7 +38,7 @@ func signedFeed(t rapid.TB, server string, index uint64, revisions map[string]ui
 		env := map[string]string{"app": app, "goals": "\"goals\":[{\"app\":\"<&>\u2028\xff]"}
 		feed.Goals = append(feed.Goals, &starling.Goal{App: app, Revision: revisions[app], Deploy: starling.DeploySpec{Env: env}})
 	}
-	return encode(t, SignedFeed{Payload: encode(t, feed), Signature: []byte(server), Chain: [][]byte{{1}}})
+	return encode(t, SignedFeed{Payload: encode(t, feed), Signature: []byte(server), Chain: [][]byte{[]byte(server)}})
 }
 
 // Sender and receiver follow different servers and skip different states.
@@ -89,5 +89,21 @@ func TestWhenTheWholeFeedIsNeeded(t *testing.T) {
 	}
 	if _, err := (FeedLog{}).Apply(log.Since(have)); !errors.Is(err, starling.ErrCorrupt) {
 		t.Errorf("wrong base: %v", err)
+	}
+}
+
+func TestOnlyAKnownChainIsOmitted(t *testing.T) {
+	signed := signedFeed(t, "s1", 2, nil)
+	sender := FeedLog{}.Next(1, signedFeed(t, "s1", 1, nil)).Next(2, signed)
+	for signer, certificates := range map[string]int{"s1": 0, "s2": 1} {
+		receiver := FeedLog{}.Next(1, signedFeed(t, signer, 1, nil))
+		have, err := ParseFeedCursor(FeedCursor{Index: 1, Changes: true, Chain: receiver.ChainTag()}.query(0))
+		if err != nil {
+			t.Fatal(err)
+		}
+		changes := overTheWire(t, sender.Since(have))
+		if got, err := receiver.Apply(changes); err != nil || !bytes.Equal(got, signed) || len(changes.Chain) != certificates {
+			t.Errorf("after a feed of %s: %d certificates, %s, %v", signer, len(changes.Chain), got, err)
+		}
 	}
 }

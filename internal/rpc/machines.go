@@ -162,7 +162,7 @@ func (c *Client) open(ctx context.Context, via, route string, q url.Values, body
 	if err != nil {
 		return nil, err
 	}
-	res, err := c.HTTP.Do(req)
+	res, err := c.compression.do(c.HTTP, req)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", starling.ErrUnavailable, err)
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/starlingdeploy/starling/server"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
 	"github.com/starlingdeploy/starling/server/route"
-	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
 // threeAbroad is a server of us that knows three servers of eu over a wire, each of which
@@ -27,9 +26,9 @@ func threeAbroad(t *testing.T, leader *atomic.Value, change func(addr string) ht
 	leader.Store("eu1:1")
 	for _, addr := range addrs {
 		mux := http.NewServeMux()
-		mux.HandleFunc(rpc.RouteStatus.Pattern, func(rw http.ResponseWriter, _ *http.Request) {
+		mux.HandleFunc(rpc.RouteStatus.Pattern, func(rw http.ResponseWriter, r *http.Request) {
 			at := leader.Load().(string)
-			_ = rpcapi.Answer(rw, rpc.Status{Name: addr, Region: "eu", Leader: at, IsLeader: at == addr})
+			_ = rpc.WriteJSON(rw, r, rpc.Status{Name: addr, Region: "eu", Leader: at, IsLeader: at == addr})
 		})
 		mux.Handle("/v1/", change(addr))
 		w.Serve(t, addr, mux)

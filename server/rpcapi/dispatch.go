@@ -120,17 +120,6 @@ func Decode(r *http.Request, into any) error {
 	return nil
 }
 
-// Answer writes a JSON body.
-func Answer(w http.ResponseWriter, body any) error {
-	b, err := json.Marshal(body)
-	if err != nil {
-		return fmt.Errorf("answer: %w", err)
-	}
-	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(b) // the caller is gone: nobody is left to tell
-	return nil
-}
-
 // Blocking reads ?index= and ?wait=, the wait bounded by rpc.MaxWait.
 func (c *Caller) Blocking() (index uint64, wait time.Duration, err error) {
 	q := c.Query

@@ -33,6 +33,9 @@ func Handle[Request, Response any](rt rpc.Route[Request, Response], serve func(c
 	return Handler{rpc.Endpoint(rt), func(w http.ResponseWriter, r *http.Request, c *Caller) error {
 		var req Request
 		if _, none := any(&req).(*rpc.None); !none {
+			if err := rpc.DecompressRequest(r); err != nil {
+				return err
+			}
 			r.Body = http.MaxBytesReader(w, r.Body, cmp.Or(rt.MaxBytes, rpc.MaxBodyBytes))
 			if err := Decode(r, &req); err != nil {
 				return err
@@ -47,7 +50,7 @@ func Handle[Request, Response any](rt rpc.Route[Request, Response], serve func(c
 			w.WriteHeader(http.StatusNoContent)
 			return nil
 		}
-		return Answer(w, res)
+		return rpc.WriteJSON(w, r, res)
 	}}
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
 // Speaker is a machine that speaks for its cell over the wire. All its members are alive.
@@ -44,7 +43,7 @@ func (s *Speaker) TellServers(w http.ResponseWriter, r *http.Request) {
 		rpc.WriteProblem(w, fmt.Errorf("%s: %w", id, starling.ErrForbidden))
 		return
 	}
-	_ = rpcapi.Answer(w, rpc.CellMember{Node: Node(s.Node.Region, r.URL.Query().Get("name"), starling.RoleMachine)}) // never fails
+	_ = rpc.WriteJSON(w, r, rpc.CellMember{Node: Node(s.Node.Region, r.URL.Query().Get("name"), starling.RoleMachine)}) // never fails
 }
 
 // Speak hears what is new and tells how the cell stands.
