@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/starlingdeploy/starling/internal/fsutil"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -123,7 +124,16 @@ func (t *Tree) stampAll() error {
 		return fmt.Errorf("record file metadata of %s: %w", t.artifact.Short(), err)
 	}
 	t.links.distrust(stamps)
-	return t.writeStamps(stamps)
+	if err := t.writeStamps(stamps); err != nil {
+		return err
+	}
+	reliable, err := fsutil.TracksChanges(t.root)
+	if reliable {
+		t.mu.Lock()
+		t.finishStamps = stamps
+		t.mu.Unlock()
+	}
+	return err
 }
 
 // stampsNow returns the current stamps. It reuses those of the small files that this process created, which have not

@@ -48,13 +48,14 @@ type Tree struct {
 	mu            sync.Mutex
 	have          bitset
 	fresh         bitset   // checked and written by this process, not yet open to the app's own writes
-	sums          []uint32 // CRC-32C of the fresh chunks: a tenth of the digest's cost
+	sums          []uint32 // CRC-32C of the chunks that this process wrote: a tenth of the digest's cost
 	held          int      // bits in have
 	finished      bool
 	dirty         map[int]struct{} // indices of files written since the last flush
 	unsyncedBytes int64
 	byDigest      map[starling.Digest]int // lazily built; first index of each digest
 	made          []stamp                 // of the small files that this process has made; nil: none, or the tree is finished
+	finishStamps  []stamp                 // from when this process finished the tree; nil: it did not, or stamps are not reliable
 }
 
 // CreateTree makes the files of an artifact under dir: directories, links, and files

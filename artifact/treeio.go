@@ -26,17 +26,17 @@ func (t *Tree) WriteChunk(i int, data []byte) error {
 	if held, err := t.writable(i); held || err != nil {
 		return err
 	}
-	if err := t.write(i, data); err != nil {
+	if err := t.write(i, data, sumOf(data)); err != nil {
 		return fmt.Errorf("write chunk %d of %s: %w", i, t.artifact.Short(), err)
 	}
 	return nil
 }
 
 // write writes the checked bytes of chunk i where they belong.
-func (t *Tree) write(i int, data []byte) error {
+func (t *Tree) write(i int, data []byte, sum uint32) error {
 	var room [4]starling.Extent
 	extents := t.layout.Extents(room[:0], i)
-	sum, at := sumOf(data), openat{root: t.root}
+	at := openat{root: t.root}
 	for _, e := range extents {
 		if err := t.writeExtent(&at, e, data[:e.Length]); err != nil {
 			return errors.Join(err, at.close())
@@ -128,13 +128,43 @@ func (t *Tree) CloneChunk(i int, from *Tree, j int, buf []byte) error {
 	if buf, err = from.read(j, c, buf); err != nil && !isDamage(err) {
 		return fmt.Errorf("clone chunk %d of %s: %w", i, t.artifact.Short(), err)
 	}
-	if err != nil || starling.DigestOf(buf) != c.Digest {
+	sum := sumOf(buf)
+	if err != nil || !from.unchanged(j, sum) && starling.DigestOf(buf) != c.Digest {
 		return fmt.Errorf("clone chunk %d of %s: %w", i, t.artifact.Short(), starling.ErrCorrupt)
 	}
-	if err := t.write(i, buf); err != nil {
+	if err := t.write(i, buf, sum); err != nil {
 		return fmt.Errorf("clone chunk %d of %s: %w", i, t.artifact.Short(), err)
 	}
 	return nil
+}
+
+// unchanged reports whether chunk i, which has just been read with the given checksum, is still what this process verified
+// and wrote. The stamps detect writes, including those that keep the checksum, and the checksum detects disk corruption.
+func (t *Tree) unchanged(i int, sum uint32) bool {
+	t.mu.Lock()
+	stamps, written := t.finishStamps, t.sums[i]
+	t.mu.Unlock()
+	if stamps == nil || sum != written {
+		return false
+	}
+	var room [4]starling.Extent
+	extents := t.layout.Extents(room[:0], i)
+	if len(extents) > MaxOpenFiles { // opening them again would cost more than the digest
+		return false
+	}
+	for _, e := range extents {
+		f, err := t.files.acquire(e.File, t.manifest.Files[e.File].Path)
+		if err != nil {
+			return false
+		}
+		var st unix.Stat_t
+		err = unix.Fstat(int(f.Fd()), &st)
+		t.files.release(f)
+		if err != nil || stamps[e.File].linked() || stampOf(&st) != stamps[e.File] {
+			return false
+		}
+	}
+	return true
 }
 
 func (t *Tree) chunk(i int) (starling.Chunk, error) {
