@@ -121,7 +121,8 @@ func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *dr
 	}
 	ctx, cancel := context.WithDeadlineCause(ctx, job.Deadline, errors.New("the deployment's deadline passed during the build"))
 	defer cancel()
-	if p, err := w.reuse(ctx, job, out); p != nil || err != nil {
+	from := w.mirrors.forBuild(job.App.Name)
+	if p, err := w.reuse(ctx, job, from, out); p != nil || err != nil {
 		return p, tidyUp, err
 	}
 	release := w.saver.take(job.App.Name)
@@ -130,7 +131,7 @@ func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *dr
 		release()
 		return nil, tidyUp, err
 	}
-	ws := workspace{cache: filepath.Join(w.cfg.DataDir, "cache", job.App.Name)}
+	ws := workspace{cache: filepath.Join(w.cfg.DataDir, "cache", job.App.Name), mirrors: from}
 	spec := cmp.Or(job.App.Build, &starling.BuildSpec{DiskMB: starling.DefaultDiskMB})
 	var imageDir string // of build.image, which does not count against the build's disk limit
 	tidyUp = func() error {
@@ -179,6 +180,8 @@ func (w *Worker) buildCommit(ctx context.Context, job rpc.Job, ws *workspace, gu
 	facts := &artifact.Build{Deployment: job.Deployment, App: &job.App, Ref: cmp.Or(job.Ref, job.SHA), Sandboxed: w.box.sandboxed(), StartedAt: time.Now()}
 	left := builtCache{BuildCache: rpc.BuildCache{App: job.App.Name, Deployment: job.Deployment, Lease: job.Lease}}
 	var commits *starling.CommitLog
+	var listing sync.WaitGroup // sets commits
+	defer listing.Wait()
 	var epoch int64
 	var ran time.Duration
 	for i, arch := range archsOf(&job.App) {
@@ -200,7 +203,9 @@ func (w *Worker) buildCommit(ctx context.Context, job rpc.Job, ws *workspace, gu
 		if err != nil {
 			return nil, err
 		}
-		facts.SHA, commits = got.id, w.mirrors.since(ctx, job.App.Source.Git, job.Since, got.id)
+		if facts.SHA = got.id; i == 0 {
+			listing.Go(func() { commits = w.mirrors.since(ctx, job.App.Source.Git, job.Since, got.id) })
+		}
 		began := time.Now()
 		step = tracing.Step(ctx, "command")
 		epoch, err = w.runBuild(ctx, &job, arch, *ws, guard, got, out)
@@ -222,6 +227,7 @@ func (w *Worker) buildCommit(ctx context.Context, job rpc.Job, ws *workspace, gu
 	if err != nil {
 		return nil, err
 	}
+	listing.Wait()
 	p.sha, p.commits, p.cache, p.ran = facts.SHA, commits, left, ran
 	if ws.kept.recorded() && len(p.manifest.Files) <= 2*ws.kept.record.Len() { // so that maxKeptEntries bounds this memory too
 		ws.kept.built = p
@@ -231,7 +237,7 @@ func (w *Worker) buildCommit(ctx context.Context, job rpc.Job, ws *workspace, gu
 
 // checkout brings the job's commit into the workspace.
 func (w *Worker) checkout(ctx context.Context, job *rpc.Job, ws workspace, out *buildLog) (commit, error) {
-	c := checkout{mirrors: w.mirrors.forApp(job.App.Name), ws: ws, visible: ws.objects(), out: out}
+	c := checkout{mirrors: ws.mirrors, ws: ws, visible: ws.objects(), out: out}
 	c.repo, c.id, c.ref = job.App.Source.Git, job.SHA, job.Ref
 	c.noLFS, c.noSubmodules = skipsOf(w.envWith(job.App.Build.Env))
 	if w.box.sandboxed() {

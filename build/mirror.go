@@ -7,7 +7,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
@@ -33,10 +35,19 @@ type mirrors struct {
 	app   string // see forApp
 	// patience is how long a commit that the far side does not have is waited for.
 	patience time.Duration
+	// tagged holds the paths of the mirrors whose tags this build has fetched. It is nil outside a build.
+	tagged *sync.Map
 }
 
 func newMirrors(dir string, g *git) *mirrors {
 	return &mirrors{dir: dir, git: g, locks: newLocks(), patience: commitPatience}
+}
+
+// forBuild is forApp for all steps of one build, which then need not fetch the same tags again.
+func (m *mirrors) forBuild(app string) *mirrors {
+	c := m.forApp(app)
+	c.tagged = new(sync.Map)
+	return c
 }
 
 // mirrorName tells apart URLs and, by the length of an object's id, git's two object formats.
@@ -159,11 +170,19 @@ func (m *mirrors) fetchRefs(ctx context.Context, path, repo string, refs ...stri
 		}
 		return fmt.Errorf("cannot fetch from repository %s: %w%s", starling.MaskURLs(repo), err, accessHint(err))
 	}
+	if m.tagged != nil && slices.Contains(refs, allTags) {
+		m.tagged.Store(path, true)
+	}
 	return nil
 }
 
 // fetchTags asks for the tags of a commit that is here already: it may have got one since.
 func (m *mirrors) fetchTags(ctx context.Context, path, repo string) error {
+	if m.tagged != nil {
+		if _, done := m.tagged.Load(path); done {
+			return nil
+		}
+	}
 	ctx, cancel := context.WithTimeoutCause(ctx, tagsWithin, fmt.Errorf("no answer within %s", tagsWithin))
 	defer cancel()
 	return m.fetchRefs(ctx, path, repo, allTags)

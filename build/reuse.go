@@ -14,11 +14,11 @@ const maxComparedBuilds = 3
 
 // reuse returns an earlier build of the job's commit, or of one with the same files in source.paths. It returns nil if there
 // is none or if git fails; the build then reports git's error.
-func (w *Worker) reuse(ctx context.Context, job *rpc.Job, out *buildLog) (*packed, error) {
+func (w *Worker) reuse(ctx context.Context, job *rpc.Job, from *mirrors, out *buildLog) (*packed, error) {
 	if len(job.Built) == 0 {
 		return nil, nil
 	}
-	sha, earlier, err := w.mirrors.forApp(job.App.Name).findBuilt(ctx, job, out)
+	sha, earlier, err := from.findBuilt(ctx, job, out)
 	if err != nil {
 		w.log.Debug("cannot compare the commit with earlier builds", "app", job.App.Name, "err", err)
 	}

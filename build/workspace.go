@@ -14,8 +14,9 @@ type workspace struct {
 	dir   string
 	cache string // outlives the build
 
-	image *imageRoot    // nil: commands see the worker's programs
-	kept  *keptCheckout // nil: src is removed with the workspace
+	image   *imageRoot    // nil: commands see the worker's programs
+	kept    *keptCheckout // nil: src is removed with the workspace
+	mirrors *mirrors      // for the checkout; nil for a hook
 }
 
 func (w workspace) src() string  { return filepath.Join(w.dir, "src") }
