@@ -22,7 +22,8 @@ var specDecisions = map[string]string{
 		Health.HTTP Health.TCP Health.Exec Health.Interval Health.Timeout Health.HealthyAfter Health.Deadline Health.Headers Health.RestartAfter
 		DeploySpec.Switch DeploySpec.ListenAddress DeploySpec.StopScope Proxy.Protocol Proxy.ProxyProtocol
 		Proxy.Trusted Proxy.AcceptProxyProtocol Proxy.BufferRequests Proxy.MaxRequestMB DeploySpec.Defaults
-		Process.Switch Process.ListenAddress Process.StopScope Container.Entrypoint Container.User Container.DataDir Container.NoInit`,
+		Process.Switch Process.ListenAddress Process.StopScope Container.Entrypoint Container.User Container.DataDir Container.NoInit
+		Container.Port Container.Ports Container.Volumes Container.ShmMB`,
 	"neither": `App.ID App.FirstHome App.Displaced App.Stub App.LabelsAt App.Home App.Epoch App.Line App.Revision App.DeletedAt App.Deleted App.Labels SourceSpec.Branch
 		SourceSpec.Image SourceSpec.ImageSecret
 		DeploySpec.Targets DeploySpec.Drain DeploySpec.Alone DeploySpec.Attestation DeploySpec.Deadline DeploySpec.Keep Process.Drain Process.Alone

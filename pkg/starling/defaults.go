@@ -52,11 +52,11 @@ func (d *DeploySpec) validateDefaults() error {
 
 // UsesLevel6Settings reports whether the spec has a setting that commit df3a4fba and earlier would ignore.
 func (d *DeploySpec) UsesLevel6Settings() bool {
-	if d.Defaults != 0 || d.Proxy.usesLevel6Settings() {
+	if d.Defaults != 0 || d.Proxy.usesLevel6Settings() || d.Container.usesLevel6Settings() {
 		return true
 	}
 	return len(d.Processes) > 0 && slices.ContainsFunc(d.Parts(), func(p Part) bool { return p.Deploy.Proxy.usesLevel6Settings() })
 }
 
 // needsLevel6Settings is the guard command for UsesLevel6Settings; see needsNewAgent.
-const needsLevel6Settings = "this machine's agent, or a server of its region, is too old for defaults, or for trusted and buffer_requests in a proxy block: upgrade it, and deploy again"
+const needsLevel6Settings = "this machine's agent, or a server of its region, is too old for defaults, a proxy's trusted and buffer_requests, or a container's port, volumes and shm_mb: upgrade it, and deploy again"

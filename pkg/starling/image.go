@@ -1,31 +1,10 @@
 package starling
 
 import (
-	"path"
 	"regexp"
 	"slices"
 	"strings"
 )
-
-// Container says that an app's artifacts are container images, and how machines run them.
-type Container struct {
-	// Entrypoint replaces the image's entrypoint and discards its command. DeploySpec.Run replaces only the command.
-	Entrypoint []string `json:"entrypoint,omitempty"`
-	// User replaces the image's user: NAME, UID, NAME:GROUP or UID:GID.
-	User string `json:"user,omitempty"`
-	// DataDir is a second path in the container for the app's data directory.
-	DataDir string `json:"data_dir,omitempty"`
-	// NoInit makes the image's program process 1.
-	NoInit bool `json:"no_init,omitempty"`
-}
-
-// Equal reports whether two settings, which may be nil, run an image in the same way.
-func (c *Container) Equal(o *Container) bool {
-	if c == nil || o == nil {
-		return c == o
-	}
-	return slices.Equal(c.Entrypoint, o.Entrypoint) && c.User == o.User && c.DataDir == o.DataDir && c.NoInit == o.NoInit
-}
 
 // ImageRef is a parsed reference such as registry.example/shop:1.4.
 type ImageRef struct {
@@ -132,21 +111,6 @@ func checkImageSecret(block, image, secret string) error {
 		return Invalidf(block+".image_secret", "needs %s.image", block)
 	}
 	return validateSecretVariables(block+".image_secret", []string{secret}, nil)
-}
-
-func (d *DeploySpec) validateContainer() error {
-	switch c := d.Container; {
-	case c == nil:
-	case d.SystemdUnit != "":
-		return Invalidf("deploy.systemd_unit", "cannot be combined with a container image")
-	case d.User != "":
-		return WithHint("deploy.user", "set user in the container block", "names a user of the host, and containers have their own")
-	case c.User != "" && !containerUserRE.MatchString(c.User):
-		return Invalidf("deploy.container.user", "%.80q: use a name or number, optionally followed by :GROUP", c.User)
-	case c.DataDir != "" && (!path.IsAbs(c.DataDir) || CheckPath(c.DataDir[1:]) != nil):
-		return Invalidf("deploy.container.data_dir", "%.80q is not a clean absolute path below /", c.DataDir)
-	}
-	return nil
 }
 
 // UsesImageSettings reports whether the spec has settings for images or architectures, which earlier releases would ignore.

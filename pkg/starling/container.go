@@ -1,0 +1,98 @@
+package starling
+
+import (
+	"maps"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Container says that an app's artifacts are container images, and how machines run them.
+type Container struct {
+	// Entrypoint replaces the image's entrypoint and discards its command. DeploySpec.Run replaces only the command.
+	Entrypoint []string `json:"entrypoint,omitempty"`
+	// User replaces the image's user: NAME, UID, NAME:GROUP or UID:GID.
+	User string `json:"user,omitempty"`
+	// DataDir is a second path in the container for the app's data directory.
+	DataDir string `json:"data_dir,omitempty"`
+	// NoInit makes the image's program process 1.
+	NoInit bool `json:"no_init,omitempty"`
+	// Port gives the container a private network, and is the port in it to which the proxy forwards DeploySpec.Port.
+	Port int `json:"port,omitempty"`
+	// Ports is Port for each name in DeploySpec.Ports.
+	Ports map[string]int `json:"ports,omitempty"`
+	// Volumes are the paths that each machine keeps across containers, by name. A new volume starts with the image's files.
+	Volumes map[string]string `json:"volumes,omitempty"`
+	// ShmMB is the size of /dev/shm. Zero: 64.
+	ShmMB int `json:"shm_mb,omitempty"`
+}
+
+// Equal reports whether two settings, which may be nil, run an image in the same way.
+func (c *Container) Equal(o *Container) bool {
+	if c == nil || o == nil {
+		return c == o
+	}
+	return slices.Equal(c.Entrypoint, o.Entrypoint) && c.User == o.User && c.DataDir == o.DataDir && c.NoInit == o.NoInit &&
+		c.Port == o.Port && maps.Equal(c.Ports, o.Ports) && maps.Equal(c.Volumes, o.Volumes) && c.ShmMB == o.ShmMB
+}
+
+const (
+	maxVolumes = 32
+	maxShmMB   = 1 << 22
+)
+
+func (c *Container) usesLevel6Settings() bool {
+	return c != nil && (c.Port != 0 || len(c.Ports) > 0 || len(c.Volumes) > 0 || c.ShmMB != 0)
+}
+
+// keepsState reports whether the settings suggest a database. A data_dir on the host's network does not count,
+// because such apps overlap in earlier releases.
+func (c *Container) keepsState() bool {
+	return c != nil && (len(c.Volumes) > 0 || c.DataDir != "" && c.Port != 0)
+}
+
+func (d *DeploySpec) validateContainer() error {
+	switch c := d.Container; {
+	case c == nil:
+	case d.SystemdUnit != "":
+		return Invalidf("deploy.systemd_unit", "cannot be combined with a container image")
+	case d.User != "":
+		return WithHint("deploy.user", "set user in the container block", "names a user of the host, and containers have their own")
+	case c.User != "" && !containerUserRE.MatchString(c.User):
+		return Invalidf("deploy.container.user", "%.80q: use a name or number, optionally followed by :GROUP", c.User)
+	case c.DataDir != "" && (!path.IsAbs(c.DataDir) || CheckPath(c.DataDir[1:]) != nil):
+		return Invalidf("deploy.container.data_dir", "%.80q is not a clean absolute path below /", c.DataDir)
+	case c.ShmMB < 0 || c.ShmMB > maxShmMB:
+		return Invalidf("deploy.container.shm_mb", "%d is not between 1 and %d", c.ShmMB, maxShmMB)
+	default:
+		return c.validateVolumes()
+	}
+	return nil
+}
+
+func (c *Container) validateVolumes() error {
+	const field = "deploy.container.volumes"
+	if len(c.Volumes) > maxVolumes {
+		return Invalidf(field, "an app can have at most %d volumes", maxVolumes)
+	}
+	taken := map[string]bool{c.DataDir: true}
+	for _, name := range slices.Sorted(maps.Keys(c.Volumes)) {
+		at := c.Volumes[name]
+		top, _, _ := strings.Cut(strings.TrimPrefix(at, "/"), "/")
+		switch {
+		case !volumeNameRE.MatchString(name):
+			return WithHint(field, `write volumes = { data = "/var/lib/app" }`, "%.40q: a name has at most 64 lower-case letters, digits, dashes and underscores", name)
+		case !path.IsAbs(at) || CheckPath(at[1:]) != nil:
+			return Invalidf(field+"."+name, "%.80q is not a clean absolute path below /", at)
+		case top == "proc" || top == "sys" || top == "dev":
+			return Invalidf(field+"."+name, "/%s is reserved for the container runtime", top)
+		case taken[at]:
+			return Invalidf(field+"."+name, "%.80q is already kept by data_dir or another volume", at)
+		}
+		taken[at] = true
+	}
+	return nil
+}
+
+var volumeNameRE = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,63}$`)
