@@ -42,6 +42,7 @@ type app struct {
 	revert    *replacedRevert
 	baseline  baseline
 	download  *download
+	staging   imageStaging
 	releases  map[starling.Digest]*release // complete ones
 	removing  map[starling.Digest]bool     // being removed from disk
 	bytes     starling.Bytes               // moved for the goal
@@ -165,6 +166,7 @@ func (p *app) reconcile() {
 	}
 	p.enforceProvenance()
 	p.steerDownload()
+	p.stageImage()
 	p.steerRun()
 	p.tidy()
 	p.clearAway()
@@ -204,7 +206,7 @@ func (p *app) steerRun() {
 	case p.noSpace != nil && p.pausing:
 	case p.supersedesUnstarted() && want.IsZero():
 		p.startWithdrawal(g)
-	case p.supersedesUnstarted() && p.rec.holds(want):
+	case p.supersedesUnstarted() && p.staged():
 		p.startActivation(g)
 	case p.behind() && !p.lacksBaseline() && !p.revertPending() && !p.comesBack() && p.saved == p.version &&
 		(p.resumed || errors.Is(p.unresumed, driver.ErrNotRunning)):
@@ -227,7 +229,7 @@ func (p *app) steerRun() {
 	case p.rec.adoptable(g) && p.ails() == "":
 		p.log.Info("the goal's release is already running", "generation", g.Generation.String())
 		p.adopt(g)
-	case p.rec.holds(want):
+	case p.staged():
 		p.startActivation(g)
 	}
 }
@@ -422,7 +424,8 @@ func (p *app) surplus() []starling.Digest {
 		keep = 0
 	}
 	return slices.DeleteFunc(p.rec.surplus(keep), func(d starling.Digest) bool {
-		return p.removing[d] || p.download != nil && p.download.artifact == d || p.op != nil && p.op.goal != nil && p.op.goal.Artifact == d
+		return p.removing[d] || p.download != nil && p.download.artifact == d || p.op != nil && p.op.goal != nil && p.op.goal.Artifact == d ||
+			p.staging.checking != nil && p.staging.checking.Artifact == d
 	})
 }
 

@@ -61,7 +61,11 @@ func (d appDir) dataSince() (since starling.Generation, err error) {
 
 // markData records the deletion that leaves data in the directory, if there is any.
 func (d appDir) markData(deletion starling.Generation) error {
-	if left, err := os.ReadDir(d.data()); errors.Is(err, fs.ErrNotExist) || err == nil && len(left) == 0 {
+	empty := func(name string) bool {
+		left, err := os.ReadDir(d.join(name))
+		return errors.Is(err, fs.ErrNotExist) || err == nil && len(left) == 0
+	}
+	if empty(dataName) && empty(volumesName) {
 		return os.RemoveAll(d.dataSinceFile())
 	}
 	b, err := json.Marshal(deletion)
@@ -96,11 +100,11 @@ func (d appDir) clear(g *starling.Goal) error {
 	for _, e := range all {
 		switch e.Name() {
 		case recordName:
-		case dataName:
+		case dataName, volumesName:
 			if g.Wipe {
-				err = errors.Join(err, removeData(d.data()))
+				err = errors.Join(err, removeData(d.join(e.Name())))
 			} else if g.Lineage.SetAside != "" {
-				err = errors.Join(err, d.setDataAside(g.Lineage.SetAside))
+				err = errors.Join(err, d.setDataAside(e.Name(), g.Lineage.SetAside))
 			}
 		default:
 			err = errors.Join(err, removeTree(d.join(e.Name())))
@@ -116,8 +120,8 @@ func (d appDir) clear(g *starling.Goal) error {
 	return nil
 }
 
-// setDataAside moves the data directory to where no app can read it. A mount point stays in place.
-func (d appDir) setDataAside(id string) error {
+// setDataAside moves the data directory or the volumes to where no app can read it. A mount point stays in place.
+func (d appDir) setDataAside(name, id string) error {
 	parent := filepath.Dir(d.dataSinceFile())
 	if err := makeDirs(parent); err != nil {
 		return err
@@ -126,7 +130,7 @@ func (d appDir) setDataAside(id string) error {
 	if err != nil {
 		return err
 	}
-	switch err := os.Rename(d.data(), filepath.Join(dir, dataName)); {
+	switch err := os.Rename(d.join(name), filepath.Join(dir, name)); {
 	case errors.Is(err, unix.EBUSY), errors.Is(err, unix.EXDEV):
 		return os.Remove(dir)
 	case err != nil:

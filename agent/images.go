@@ -18,6 +18,7 @@ import (
 
 const (
 	containersDir = "containers"     // in the data directory; see container.Store
+	volumesName   = "volumes"        // in an app's directory
 	verifiedName  = "image-verified" // in a release's directory
 )
 
@@ -73,7 +74,9 @@ func (o *operator) prepareImage(ctx context.Context, goal *starling.Goal) error 
 		return nil
 	}
 	err := o.unpackImage(ctx, goal)
-	if err != nil && ctx.Err() == nil { // the release's files may be damaged
+	if err != nil && ctx.Err() == nil && !isDiskFull(err) { // the release's files may be damaged
+		o.repairing.Lock()
+		defer o.repairing.Unlock()
 		if _, err := o.verify(ctx, goal, false); err != nil {
 			return err
 		}
@@ -96,7 +99,7 @@ func (o *operator) openImage(goal *starling.Goal) (*container.Container, error) 
 	if len(goal.Deploy.SecretFiles) > 0 {
 		secrets = o.vault.FilesDir(&goal.Deploy)
 	}
-	return o.images.Open(o.dir.tree(goal.Artifact), o.dir.data(), secrets, goal.Deploy.Container)
+	return o.images.Open(o.dir.tree(goal.Artifact), o.dir.data(), o.dir.join(volumesName), secrets, goal.Deploy.Container)
 }
 
 // containerOf returns the container of a goal, or nil if its release runs on the host.

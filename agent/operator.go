@@ -253,6 +253,8 @@ func KeepRelease(ctx context.Context, args []string, in io.Reader) error {
 		return proxy.Main(ctx, args[1:])
 	case args[0] == container.Arg:
 		return container.Main(args[1:])
+	case args[0] == container.PreflightArg:
+		return container.LoadProgram(args[1:])
 	case args[0] == container.InitArg:
 		os.Exit(container.Init(args[1:]))
 	}

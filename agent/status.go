@@ -105,7 +105,7 @@ func (p *app) state() (state starling.MachineState, reason string, ok bool) {
 		return starling.MachineHealthy, "", true
 	case p.op != nil && p.op.goal != nil && p.op.goal.Generation == g.Generation:
 		return starling.MachineActivating, errorText(p.problem), true
-	case g.Artifact.IsZero(), p.rec.holds(g.Artifact):
+	case g.Artifact.IsZero(), p.staged():
 		return starling.MachineStaged, errorText(p.problem), true
 	case !g.Stage.AtLeast(starling.StageFetch):
 		return "", "", false
@@ -121,7 +121,7 @@ func (p *app) retriedErrors() error {
 	if d := p.download; d != nil && !d.ended {
 		return errors.Join(p.problem, d.problem)
 	}
-	return errors.Join(p.problem, p.noSpace)
+	return errors.Join(p.problem, p.noSpace, p.staging.noSpace)
 }
 
 func errorText(err error) string {

@@ -62,6 +62,8 @@ type Launcher interface {
 	OneOff(c proc.Command) proc.Command
 	// Beside runs the command in the container of the service whose first process is pid.
 	Beside(c proc.Command, pid int) proc.Command
+	// SharedDirs returns the directories of the host that its containers can write.
+	SharedDirs() []string
 }
 
 // Part is one process of a release, or a copy of one.

@@ -45,11 +45,11 @@ func EphemeralPorts() (from, to uint16, err error) {
 	return from, to, err
 }
 
-// BoundUnix returns the names of this machine's Unix listeners and datagram sockets, by inode.
+// BoundUnix returns the names of the Unix listeners and datagram sockets in a process's network namespace, by inode.
 // Abstract names start with @.
-func BoundUnix() (map[uint64]string, error) {
+func BoundUnix(pid int) (map[uint64]string, error) {
 	const listening, datagram = "00010000", "0002"
-	b, err := os.ReadFile("/proc/net/unix")
+	b, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/net/unix")
 	if err != nil {
 		return nil, fmt.Errorf("list Unix sockets: %w", err)
 	}

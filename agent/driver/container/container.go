@@ -2,7 +2,6 @@ package container
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -12,7 +11,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/artifact/oci"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -31,8 +29,9 @@ type Container struct {
 // Open describes the unpacked image in a release's files. The Container is valid even with an error: its commands then fail,
 // and never run on the host.
 // secretsDir is empty if the release has no secret files.
-func (s *Store) Open(files, dataDir, secretsDir string, spec *starling.Container) (*Container, error) {
+func (s *Store) Open(files, dataDir, volumesDir, secretsDir string, spec *starling.Container) (*Container, error) {
 	c := &Container{keeper: s.Keeper, spec: spec, order: order{Store: s.Dir, DataDir: dataDir, DataMount: spec.DataDir, Secrets: secretsDir}}
+	c.order.Volumes, c.order.ShmMB = volumesOf(volumesDir, spec), spec.ShmMB
 	c.order.Runtime, _ = FindRuntime(s.Runtime) // Check and the launcher report a missing one
 	img, err := oci.Open(files)
 	if err != nil {
@@ -90,43 +89,6 @@ func (c *Container) argv(run []string) []string {
 		command = run
 	}
 	return slices.Concat(entrypoint, command)
-}
-
-// Service implements driver.Launcher.
-func (c *Container) Service(cmd proc.Command, d *starling.DeploySpec) proc.Command {
-	o := c.order
-	o.Init = !c.spec.NoInit && !d.PassesSockets() // LISTEN_PID must be the program's own
-	cmd.Argv = c.argv(cmd.Argv)
-	cmd = c.launch(cmd, o)
-	if d.StopSignal == "" {
-		cmd.Launcher.StopSignal = signalOf(c.image.Config.StopSignal)
-	}
-	return cmd
-}
-
-// OneOff implements driver.Launcher.
-func (c *Container) OneOff(cmd proc.Command) proc.Command {
-	o := c.order
-	o.Init = true
-	cmd.TreeID, cmd.JoinsRunningTree = 0, false // it leaves nothing running, and a timeout must kill all of it
-	return c.launch(cmd, o)
-}
-
-// Beside implements driver.Launcher.
-func (c *Container) Beside(cmd proc.Command, pid int) proc.Command {
-	o := c.order
-	o.Join = pid
-	return c.launch(cmd, o)
-}
-
-func (c *Container) launch(cmd proc.Command, o order) proc.Command {
-	o.Keeper = c.keeper[min(1, len(c.keeper)):]
-	text, err := json.Marshal(o)
-	if err != nil {
-		panic("starling: cannot marshal the container's launch spec: " + err.Error()) // plain data: unreachable
-	}
-	cmd.Launcher = &proc.Launcher{Argv: slices.Concat(c.keeper, []string{Arg, string(text)})}
-	return cmd
 }
 
 // signalOf reads a signal as images name it: SIGQUIT, QUIT, 3 or SIGRTMIN+3. Zero: it is none.

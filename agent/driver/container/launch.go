@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -22,17 +21,20 @@ const Arg = "--container"
 
 // order is the launcher's first argument. It holds no secrets.
 type order struct {
-	Store     string     `json:"store"`
-	Runtime   string     `json:"runtime"`
-	Keeper    []string   `json:"keeper"` // the arguments that come before InitArg
-	Layers    []string   `json:"layers"` // the topmost first
-	User      specs.User `json:"user"`
-	WorkDir   string     `json:"work_dir"`
-	DataDir   string     `json:"data_dir"`
-	DataMount string     `json:"data_mount,omitempty"`
-	Secrets   string     `json:"secrets,omitempty"` // a directory
-	Init      bool       `json:"init,omitempty"`
-	Join      int        `json:"join,omitempty"` // the launcher of a running container in which to run; 0: start one
+	Store     string            `json:"store"`
+	Runtime   string            `json:"runtime"`
+	Keeper    []string          `json:"keeper"` // the arguments that come before InitArg
+	Layers    []string          `json:"layers"` // the topmost first
+	User      specs.User        `json:"user"`
+	WorkDir   string            `json:"work_dir"`
+	DataDir   string            `json:"data_dir"`
+	DataMount string            `json:"data_mount,omitempty"`
+	Volumes   map[string]string `json:"volumes,omitempty"` // directories of the host, by path in the container
+	ShmMB     int               `json:"shm_mb,omitempty"`
+	Secrets   string            `json:"secrets,omitempty"` // a directory
+	Init      bool              `json:"init,omitempty"`
+	Preflight bool              `json:"preflight,omitempty"` // with Init: only load the program
+	Join      int               `json:"join,omitempty"`      // the launcher of a running container in which to run; 0: start one
 }
 
 // Main is the launcher. args are an order and the command. It replaces this process with the runtime, or returns an error.
@@ -86,31 +88,6 @@ func lendPipes(u specs.User) error {
 		}
 	}
 	return nil
-}
-
-// create prepares a bundle, and returns the runtime's command that runs it.
-func (o *order) create(argv, env []string) ([]string, error) {
-	binds, err := o.mountBundle()
-	if err != nil {
-		return nil, err
-	}
-	command := []string{"run", "--bundle", bundleDir}
-	if n := os.Getenv("LISTEN_FDS"); n != "" { // from the keeper, never from the app
-		command = append(command, "--preserve-fds", n)
-		env = append(env, "LISTEN_PID=1", "LISTEN_FDS="+n, "LISTEN_FDNAMES="+os.Getenv("LISTEN_FDNAMES"))
-	}
-	if o.Init {
-		init, err := initCommand(filepath.Join(bundleDir, initDir))
-		if err != nil {
-			return nil, err
-		}
-		argv, env = slices.Concat(init, o.Keeper, []string{InitArg}, argv), proc.HideEnv(env)
-	}
-	config, err := runtimeConfig(o.process(argv, env), binds)
-	if err != nil {
-		return nil, err
-	}
-	return append(command, containerID(os.Getpid())), writeJSON(filepath.Join(bundleDir, "config.json"), config)
 }
 
 // join enters another launcher's mount namespace, and returns the runtime's command that runs argv in its container.

@@ -37,11 +37,9 @@ func (o *order) mountBundle() ([]bind, error) {
 	m.mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, "")
 	m.mount("tmpfs", m.dir, "tmpfs", unix.MS_NODEV, "mode=0711")
 	m.overlay(scratch, len(lower), stubs)
-	m.bind(o.DataDir, "data", 0, o.DataDir, o.DataMount)
+	m.keptData(o)
 	m.bind(filepath.Join(o.Store, initDir), initDir, unix.MS_RDONLY, initMount)
-	for _, name := range []string{"hosts", "resolv.conf"} {
-		m.copyFile("/etc/"+name, name)
-	}
+	m.hostFiles(o)
 	m.copySecrets(o.Secrets)
 	m.protectCgroups()
 	if m.err == nil {
@@ -117,14 +115,6 @@ func (m *mounter) bind(source, name string, flags uintptr, targets ...string) {
 		if target != "" {
 			m.binds = append(m.binds, bind{name, target})
 		}
-	}
-}
-
-// copyFile mounts a copy of a host file, if it exists, at the same path in the container.
-func (m *mounter) copyFile(source, name string) {
-	if _, err := os.Stat(source); !errors.Is(err, fs.ErrNotExist) {
-		m.copy(source, name)
-		m.binds = append(m.binds, bind{name, source})
 	}
 }
 

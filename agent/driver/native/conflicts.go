@@ -1,6 +1,7 @@
 package native
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -29,26 +30,22 @@ var (
 // conflictOf returns what a running process holds that the release in nextDir would probably need too.
 // With such a resource the new release would crash, corrupt data, or take clients before it is healthy.
 func (d *Driver) conflictOf(m *member, nextDir string, httpService bool) error {
-	// What lies in the previous release's own directory is not in the way.
-	private := func(path string) bool {
-		return m.spec.Dir != nextDir && path[0] != '@' && (!filepath.IsAbs(path) || strings.HasPrefix(path, m.spec.Dir+"/"))
-	}
-	pids := members{m}.pids()
-	if err := socketConflict(pids, m.listens, private); err != nil {
+	f, err := d.footprintOf(m, nextDir)
+	if err != nil {
 		return err
 	}
-	if err := pidFileConflict(pids, d.conf.DataDir); err != nil {
+	if err := cmp.Or(f.socketConflict(m.listens), f.pidFileConflict()); err != nil {
 		return err
 	}
-	if d.fileConflict(pids, private, httpService) == nil {
+	if f.fileConflict(httpService) == nil {
 		return nil
 	}
 	time.Sleep(lockRecheck)
-	return d.fileConflict(pids, private, httpService)
+	return f.fileConflict(httpService)
 }
 
-func socketConflict(pids []int, own []uint16, private func(path string) bool) error {
-	held := sockets.HeldBy(pids)
+func (f *footprint) socketConflict(own []uint16) error {
+	held := sockets.HeldBy(f.pids)
 	tcp, err := sockets.Listeners(0)
 	if err != nil {
 		return err
@@ -71,33 +68,29 @@ func socketConflict(pids []int, own []uint16, private func(path string) bool) er
 			return fmt.Errorf("it serves UDP on port %d", port)
 		}
 	}
-	names, err := sockets.BoundUnix()
+	names, err := sockets.BoundUnix(f.network)
 	for inode, name := range names {
 		keeper := strings.HasPrefix(name, "/proc/self/fd/") && strings.HasPrefix(filepath.Base(name), proc.KeeperPrefix)
-		if held[inode] != "" && !keeper && !private(name) && !autoboundRE.MatchString(name) {
+		if held[inode] != "" && !keeper && f.shared(name) && !autoboundRE.MatchString(name) {
 			return fmt.Errorf("it serves the Unix socket %q", name)
 		}
 	}
 	return err
 }
 
-// pidFileConflict looks for a file NAME.pid in the data directory that names one of the processes.
-func pidFileConflict(pids []int, dataDir string) error {
-	entries, _ := os.ReadDir(dataDir) // without the directory there is no such file
-	for _, e := range entries {
-		if !e.Type().IsRegular() || filepath.Ext(e.Name()) != ".pid" {
-			continue
-		}
+// pidFileConflict looks for a file NAME.pid that names one of the processes.
+func (f *footprint) pidFileConflict() error {
+	for _, name := range f.pidFiles {
 		// The app owns the directory, so the file may have become a link or a pipe.
-		f, err := os.OpenFile(filepath.Join(dataDir, e.Name()), os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+		file, err := os.OpenFile(name, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 		if err != nil {
 			continue
 		}
 		var pid int
-		_, err = fmt.Fscan(io.LimitReader(f, 32), &pid)
-		_ = f.Close() // only read
-		if err == nil && slices.Contains(pids, pid) {
-			return fmt.Errorf("it has the PID file %q", e.Name())
+		_, err = fmt.Fscan(io.LimitReader(file, 32), &pid)
+		_ = file.Close() // only read
+		if err == nil && slices.Contains(f.ownPIDs, pid) {
+			return fmt.Errorf("it has the PID file %q", filepath.Base(name))
 		}
 	}
 	return nil
@@ -105,12 +98,12 @@ func pidFileConflict(pids []int, dataDir string) error {
 
 // fileConflict looks for an exclusive file lock. Unless the app is an HTTP service, it also looks for
 // files in the data directory that are open for writing, as those of a database are.
-func (d *Driver) fileConflict(pids []int, private func(path string) bool, httpService bool) error {
-	for _, pid := range pids {
+func (f *footprint) fileConflict(httpService bool) error {
+	for _, pid := range f.pids {
 		fds, _ := os.ReadDir(proc.File(pid, "fd")) // a process that has exited has none
 		for _, fd := range fds {
 			path, err := os.Readlink(proc.File(pid, "fd/"+fd.Name()))
-			if err != nil || !filepath.IsAbs(path) || private(path) || strings.HasSuffix(path, " (deleted)") {
+			if err != nil || !filepath.IsAbs(path) || !f.shared(path) || strings.HasSuffix(path, " (deleted)") {
 				continue
 			}
 			info, err := os.ReadFile(proc.File(pid, "fdinfo/"+fd.Name()))
@@ -120,7 +113,7 @@ func (d *Driver) fileConflict(pids []int, private func(path string) bool, httpSe
 			if writeLockRE.Match(info) {
 				return fmt.Errorf("it holds a lock on %q", path)
 			}
-			if !httpService && strings.HasPrefix(path, d.conf.DataDir+"/") && openForWriting(info) {
+			if !httpService && f.data(path) && openForWriting(info) {
 				return fmt.Errorf("it writes to %q", path)
 			}
 		}

@@ -1,0 +1,80 @@
+package agent
+
+import (
+	"archive/tar"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/internal/testimage"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+func withVolumes(volumes map[string]string) func(*starling.Goal) {
+	return func(g *starling.Goal) { g.Deploy.Container.Volumes = volumes }
+}
+
+func TestVolumesAreSeededOnceAndKeptUntilAWipe(t *testing.T) {
+	m := containerMachine(t)
+	volumes := withVolumes(map[string]string{"db": "/link", "inner": "/link/inner", "new": "/not/in/image"})
+	deploy := func(version, want string) {
+		t.Helper()
+		files := helperImage(t, version, "ok", func(img *testimage.Image) {
+			img.Layers = append(img.Layers, testimage.Programs(t, map[string]string{"stat": "stat"}), testimage.Layer(
+				testimage.Entry{Header: tar.Header{Name: "var/", Typeflag: tar.TypeDir, Mode: 0o2750, Uid: 70, Gid: 5}},
+				testimage.Entry{Header: tar.Header{Name: "var/rows", Mode: 0o640, Uid: 70}, Body: []byte(version)},
+				testimage.Entry{Header: tar.Header{Name: "link", Typeflag: tar.TypeSymlink, Linkname: "/var"}}))
+		})
+		seq := uint64(version[1]-'0') * 10
+		m.r.leader.setGoal(goal(seq, m.r.push(files), running(t), script(`set -- /var/rows /var/inner/rows /not/in/image/rows
+			for f; do echo + >> $f; done; echo $(stat -c %a:%u:%g /var $1; cat $1; cat $2 $3 | grep -c +) > $STARLING_DATA_DIR/seen; exec sleep 1000`), volumes))
+		m.await(seq, starling.MachineHealthy)
+		m.awaitData("seen", "2750:70:5 640:70:0 "+want+"\n")
+	}
+	remove := func(seq uint64, wipe bool) {
+		m.r.leader.setGoal(goal(seq, starling.Digest{}, func(g *starling.Goal) { g.Deleted, g.Wipe = true, wipe }))
+		testenv.Until(t, time.Minute, "the app is deleted", func() bool { _, err := os.Stat(m.app(recordName)); return err != nil })
+	}
+	if err := os.MkdirAll(m.app(volumesName, ".seed", "interrupted"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	deploy("v1", "v1+ 2")
+	deploy("v2", "v1+ + 4")
+	remove(21, false)
+	deploy("v3", "v1+ + + 6")
+	if got := testapp.ReadFileOr(m.app(volumesName, "inner", "rows"), ""); got != "+\n+\n+\n" {
+		t.Errorf("the nested volume holds %q", got)
+	}
+	remove(31, true)
+	deploy("v4", "v4+ 2")
+}
+
+func TestContainersOverlapUnlessTheyShareAResource(t *testing.T) {
+	const lock = "; flock 9"
+	for name, tt := range map[string]struct {
+		setup    string
+		overlaps bool
+	}{
+		"private lock and PID file":      {"echo $$ > /own.pid; exec 9> /own.lock" + lock, true},
+		"stale PID file":                 {"echo 30000 > /state/old.pid", true},
+		"PID file in the data directory": {"echo $$ > /state/server.pid", false},
+		"PID file deep in a volume":      {"mkdir -p /db/18/main; echo $$ > /db/18/main/postmaster.pid", false},
+		"lock in a volume":               {"exec 9> /db/LOCK" + lock, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := containerMachine(t)
+			for _, version := range []string{"v1", "v2"} {
+				m.deploy(helperImage(t, version, "ok", func(img *testimage.Image) {
+					img.Layers = append(img.Layers, testimage.Programs(t, map[string]string{"flock": "flock", "mkdir": "mkdir"}))
+					img.Config.User, img.Config.Entrypoint = "", []string{"sh", "-c", "echo start >> /state/events; " + tt.setup +
+						"; trap 'echo stop >> /state/events; exit' TERM; helper helper-serve & wait"}
+				}), starling.MachineHealthy, inContainer, withVolumes(map[string]string{"db": "/db"}), func(g *starling.Goal) {
+					g.Deploy.Container.DataDir, g.Deploy.Switch = "/state", starling.SwitchProxy
+				})
+			}
+			m.awaitData("events", map[bool]string{true: "start\nstart\nstop\n", false: "start\nstop\nstart\n"}[tt.overlaps])
+		})
+	}
+}

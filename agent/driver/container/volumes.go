@@ -1,0 +1,119 @@
+package container
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	securejoin "github.com/cyphar/filepath-securejoin"
+	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// seedName is a volume that is being filled. No volume can have this name.
+const seedName = ".seed"
+
+func volumesOf(dir string, spec *starling.Container) map[string]string {
+	volumes := map[string]string{}
+	for name, target := range spec.Volumes {
+		volumes[target] = filepath.Join(dir, name)
+	}
+	return volumes
+}
+
+// SharedDirs implements driver.Launcher.
+func (c *Container) SharedDirs() []string {
+	return append(slices.Sorted(maps.Values(c.order.Volumes)), c.order.DataDir)
+}
+
+// keptData mounts the data directory and the volumes. The overlay must be mounted.
+func (m *mounter) keptData(o *order) {
+	mount := func(dir, name string, targets ...string) {
+		if _, err := os.Stat(dir); err == nil || !o.Preflight { // a preflight precedes their creation
+			m.bind(dir, name, 0, targets...)
+		}
+	}
+	mount(o.DataDir, "data", o.DataDir, o.DataMount)
+	for target, dir := range o.Volumes {
+		if m.err != nil {
+			return
+		}
+		from, err := imageDir(filepath.Join(m.dir, rootName), target)
+		if err == nil && !o.Preflight {
+			err = o.seedVolume(dir, from)
+		}
+		if err != nil {
+			m.err = fmt.Errorf("volume %s at %s: %w", filepath.Base(dir), target, err)
+		}
+		mount(dir, "volume-"+filepath.Base(dir), target)
+	}
+	slices.SortFunc(m.binds, func(a, b bind) int { return strings.Compare(a.target, b.target) }) // a parent would hide its children
+}
+
+// seedVolume creates dir as a copy of the directory from, unless it exists. A crash never leaves a partial copy.
+func (o *order) seedVolume(dir, from string) error {
+	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
+		return err
+	}
+	parent, err := os.Open(filepath.Dir(dir))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = parent.Close() }()                              // only releases the lock
+	if err := unix.Flock(int(parent.Fd()), unix.LOCK_EX); err != nil { // several containers may start at once
+		return err
+	}
+	if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	seed := filepath.Join(parent.Name(), seedName)
+	if err := os.RemoveAll(seed); err != nil {
+		return err
+	}
+	if err := o.copyFromImage(seed, from); err != nil {
+		return errors.Join(err, os.RemoveAll(seed))
+	}
+	if err := unix.Syncfs(int(parent.Fd())); err != nil {
+		return err
+	}
+	return errors.Join(os.Rename(seed, dir), parent.Sync())
+}
+
+// imageDir resolves a directory of the image at root, which no process can change yet. It returns "" if there is none.
+func imageDir(root, name string) (string, error) {
+	dir, err := securejoin.SecureJoin(root, name)
+	if err != nil {
+		return "", err
+	}
+	switch info, err := os.Lstat(dir); {
+	case errors.Is(err, fs.ErrNotExist):
+		return "", nil
+	case errors.Is(err, unix.ENOTDIR), err == nil && !info.IsDir():
+		return "", errors.New("the image has a file there, and only directories can be kept")
+	default:
+		return dir, err
+	}
+}
+
+// copyFromImage keeps owners, modes and links. Without a source, the copy is empty and belongs to the container's user.
+func (o *order) copyFromImage(to, from string) error {
+	if from == "" {
+		return errors.Join(makeRoot(to), os.Chown(to, IDs.First+int(o.User.UID), IDs.First+int(o.User.GID)))
+	}
+	// A child process inherits this thread's mount namespace, and keeps extended attributes and holes.
+	copying := exec.CommandContext(context.Background(), "/bin/cp", "-a", from, to)
+	copying.Env, copying.SysProcAttr = []string{}, &unix.SysProcAttr{Pdeathsig: unix.SIGKILL}
+	if out, err := copying.CombinedOutput(); err != nil {
+		return fmt.Errorf("copy the image's files: %w: %.300s", err, bytes.TrimSpace(out))
+	}
+	return nil
+}

@@ -1,0 +1,80 @@
+package agent
+
+import (
+	"archive/tar"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/internal/testimage"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+func onlyFetch(g *starling.Goal) { g.Stage = starling.StageFetch }
+
+func TestAnImageThatCannotStartIsNeverStaged(t *testing.T) {
+	m := containerMachine(t)
+	files := helperImage(t, "v1", "ok", func(img *testimage.Image) {
+		img.Layers = append(img.Layers, testimage.Layer(testimage.Entry{Header: tar.Header{Name: "plain", Mode: 0o644}}), testimage.Files(map[string][]byte{
+			"crlf": []byte("#!/bin/sh\r\n"), "foreign": []byte("\x7fELF\x00\x00"), "writes": []byte("#!/bin/sh\necho > /state/ran\n"),
+		}))
+	})
+	m.deploy(files, starling.MachineHealthy, inContainer)
+	for want, c := range map[string]starling.Container{
+		"not found":            {Entrypoint: []string{"absent"}},
+		"permission denied":    {Entrypoint: []string{"/plain"}},
+		"line endings":         {Entrypoint: []string{"/crlf"}},
+		"another architecture": {Entrypoint: []string{"/foreign"}},
+		`user "nobody"`:        {User: "nobody"},
+		"only directories":     {Volumes: map[string]string{"v": "/plain"}},
+	} {
+		if got := m.deploy(files, starling.MachineFailed, inContainer, onlyFetch, func(g *starling.Goal) { g.Deploy.Container = &c }).Reason; !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	for _, program := range []string{"/writes", "/state/made-by-a-hook"} {
+		m.deploy(files, starling.MachineStaged, inContainer, onlyFetch, func(g *starling.Goal) {
+			g.Deploy.Container = &starling.Container{Entrypoint: []string{program}, DataDir: "/state", Volumes: map[string]string{"v": "/app"}}
+		})
+	}
+	if _, err := os.Stat(m.app(volumesName)); err == nil || testapp.ReadFileOr(m.app("data", "ran"), "") != "" || m.version() != "v1" {
+		t.Error("staging has changed the app")
+	}
+}
+
+func TestAnImageWaitsForDiskSpace(t *testing.T) {
+	m := containerMachine(t)
+	store := filepath.Join(m.dir, containersDir)
+	if err := errors.Join(os.MkdirAll(store, 0o700), unix.Mount("tmpfs", store, "tmpfs", 0, "size=1g,mode=700")); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := unix.Unmount(store, unix.MNT_DETACH); err != nil {
+			t.Error(err)
+		}
+	})
+	leave := func(blocks uint64) {
+		var fs unix.Statfs_t
+		if err := errors.Join(unix.Statfs(store, &fs), unix.Mount("", store, "", unix.MS_REMOUNT, fmt.Sprint("nr_blocks=", fs.Blocks-fs.Bfree+blocks))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	m.deploy(helperImage(t, "v1", "ok", nil), starling.MachineHealthy, inContainer)
+	leave(16)
+	seq := m.submit(helperImage(t, "v2", "ok", func(img *testimage.Image) {
+		img.Layers = append(img.Layers, testimage.Files(map[string][]byte{"large": noise(1, 2<<20)}))
+	}), inContainer)
+	m.awaitReport("a full disk", func(r starling.MachineReport) bool {
+		return r.State == starling.MachineFetching && strings.Contains(r.Reason, "disk is full")
+	})
+	leave(1 << 16)
+	if m.await(seq, starling.MachineHealthy); m.version() != "v2" {
+		t.Error("v2 does not run")
+	}
+}
