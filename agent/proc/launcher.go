@@ -11,7 +11,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/sockets"
 )
 
-// Launcher is a program that runs a command in a container. It runs as the agent's user and forwards signals.
+// Launcher is a program that runs a command in a container. It runs as the agent's user, and is the parent of the container's process 1.
 type Launcher struct {
 	Argv []string `json:"argv"` // the command is appended
 	// StopSignal replaces the signal that asks the command to exit. Zero: none.

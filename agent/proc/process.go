@@ -82,6 +82,7 @@ type Process struct {
 	Keeper *keeperLink // nil: it is a direct child of this process
 
 	stopSignal unix.Signal // see Launcher
+	launched   bool        // the first process is a Launcher
 	mainOnly   bool        // see Command
 	limited    bool        // its own cgroup enforces its limits
 
@@ -115,7 +116,7 @@ func startOnce(c Command) (*Process, error) {
 	app := ValueOf(c.Env, EnvAppDir)
 	p := &Process{Tree: Tree{App: app, TreeID: c.TreeID}, Exited: make(chan struct{}), Done: make(chan struct{}), mainOnly: c.MainOnly}
 	if c.Launcher != nil {
-		p.mainOnly, p.stopSignal = true, c.Launcher.StopSignal
+		p.launched, p.mainOnly, p.stopSignal = true, true, c.Launcher.StopSignal
 	}
 	if p.Tree.TreeID == 0 {
 		p.Tree.TreeID = NewTree(app)
@@ -319,10 +320,10 @@ func (p *Process) end(ask unix.Signal, grace time.Duration) {
 		}
 		if p.mainOnly && !p.Ended() { // it is not reaped before this returns, so its PID cannot be reused
 			due := time.Now().Add(grace)
-			_ = unix.Kill(p.Pid, ask) // if this fails, End reports the process
+			p.signalMain(ask, grace/2)
 			select {
 			case <-p.Exited:
-			case <-time.After(grace):
+			case <-time.After(time.Until(due)):
 			}
 			grace = time.Until(due)
 		}

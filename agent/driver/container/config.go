@@ -1,11 +1,15 @@
 package container
 
 import (
+	"cmp"
+	"fmt"
 	"path/filepath"
 
 	"github.com/moby/profiles/seccomp"
 	"github.com/opencontainers/runtime-spec/specs-go"
 )
+
+const defaultShmMB = 64 // as under Docker
 
 // capabilities are Docker's defaults. They apply only in the container's user namespace.
 var capabilities = []string{
@@ -28,15 +32,16 @@ func (o *order) process(argv, env []string) *specs.Process {
 }
 
 // runtimeConfig returns the config.json of a container.
-func runtimeConfig(process *specs.Process, binds []bind) (*specs.Spec, error) {
+func (o *order) runtimeConfig(process *specs.Process, binds []bind) (*specs.Spec, error) {
 	ids := []specs.LinuxIDMapping{{HostID: uint32(IDs.First), Size: uint32(IDs.Count)}}
+	shmSize := fmt.Sprintf("size=%dm", cmp.Or(o.ShmMB, defaultShmMB))
 	spec := &specs.Spec{
 		Version: "1.0.2", Process: process, Root: &specs.Root{Path: filepath.Join(bundleDir, rootName)},
 		Mounts: []specs.Mount{
 			{Destination: "/proc", Type: "proc", Source: "proc", Options: []string{"nosuid", "noexec", "nodev"}},
 			{Destination: "/dev", Type: "tmpfs", Source: "tmpfs", Options: []string{"nosuid", "mode=755", "size=64m"}},
 			{Destination: "/dev/pts", Type: "devpts", Source: "devpts", Options: []string{"nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620", "gid=5"}},
-			{Destination: "/dev/shm", Type: "tmpfs", Source: "shm", Options: []string{"nosuid", "noexec", "nodev", "mode=1777", "size=64m"}},
+			{Destination: "/dev/shm", Type: "tmpfs", Source: "shm", Options: []string{"nosuid", "noexec", "nodev", "mode=1777", shmSize}},
 			{Destination: "/dev/mqueue", Type: "mqueue", Source: "mqueue", Options: []string{"nosuid", "noexec", "nodev"}},
 			// A user namespace can mount sysfs only with a network of its own.
 			{Destination: "/sys", Type: "bind", Source: "/sys", Options: []string{"rbind", "nosuid", "noexec", "nodev", "ro"}},

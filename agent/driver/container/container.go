@@ -91,17 +91,19 @@ func (c *Container) argv(run []string) []string {
 	return slices.Concat(entrypoint, command)
 }
 
-// signalOf reads a signal as images name it: SIGQUIT, QUIT, 3 or SIGRTMIN+3. Zero: it is none.
+// signalOf reads a signal as images name it: SIGQUIT, QUIT, 3, SIGRTMIN+3 or SIGRTMAX-1. Zero: it is none.
 func signalOf(name string) unix.Signal {
 	const realtimeMin, realtimeMax = 34, 64 // as glibc numbers them
 	name = strings.TrimPrefix(strings.ToUpper(name), "SIG")
-	number, realtime := strings.CutPrefix(name, "RTMIN")
-	n, err := strconv.Atoi(cmp.Or(number, "0"))
-	if realtime {
-		n += realtimeMin
+	number, base, least := name, 0, 1
+	if offset, ok := strings.CutPrefix(name, "RTMIN"); ok {
+		number, base, least = offset, realtimeMin, realtimeMin
+	} else if offset, ok := strings.CutPrefix(name, "RTMAX"); ok {
+		number, base, least = offset, realtimeMax, realtimeMin
 	}
-	if err == nil && n > 0 && n <= realtimeMax {
-		return unix.Signal(n)
+	if n, err := strconv.Atoi(cmp.Or(number, "0")); err == nil && base+n >= least && base+n <= realtimeMax {
+		return unix.Signal(base + n)
 	}
-	return unix.SignalNum("SIG" + name)
+	aliases := map[string]string{"CLD": "CHLD", "IOT": "ABRT", "POLL": "IO"}
+	return unix.SignalNum("SIG" + cmp.Or(aliases[name], name))
 }

@@ -28,9 +28,9 @@ func (o *order) create(argv, env []string) ([]string, error) {
 		if o.Preflight {
 			mode = PreflightArg
 		}
-		argv, env = slices.Concat(init, o.Keeper, []string{mode}, argv), proc.HideEnv(env)
+		argv, env = slices.Concat(init, o.Keeper, []string{mode}, argv), append(proc.HideEnv(env), initEnv...)
 	}
-	config, err := runtimeConfig(o.process(argv, env), binds)
+	config, err := o.runtimeConfig(o.process(argv, env), binds)
 	if err != nil {
 		return nil, err
 	}

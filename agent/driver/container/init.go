@@ -13,7 +13,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -24,7 +23,7 @@ import (
 const InitArg = "--init"
 
 const (
-	initMount  = "/dev/.starling" // in the container
+	initMount  = proc.InitDir
 	initName   = "init"
 	loaderName = "ld.so"
 )
@@ -32,6 +31,10 @@ const (
 // Init is process 1 of a container. The kernel discards signals that process 1 does not handle, so a program without a
 // handler could not be stopped there. Init starts argv, forwards signals, reaps orphans, and returns the program's exit code.
 func Init(argv []string) int {
+	if err := renumberThreads(); err != nil {
+		fmt.Fprintln(os.Stderr, "starling:", err)
+		return 126
+	}
 	signals := make(chan os.Signal, 64)
 	signal.Notify(signals)
 	pid, err := startProgram(argv, proc.LaunchedEnv())
@@ -74,7 +77,7 @@ func startProgram(argv, env []string) (int, error) {
 	if err != nil && !errors.Is(err, exec.ErrDot) {
 		return 0, err
 	}
-	pid, err := syscall.ForkExec(file, argv, &syscall.ProcAttr{Env: env, Files: []uintptr{0, 1, 2}})
+	pid, err := startWithFixedPID(file, argv, env)
 	if err != nil {
 		return 0, fmt.Errorf("start %s: %w", file, err)
 	}

@@ -40,7 +40,7 @@ func (o *order) mountBundle() ([]bind, error) {
 	m.keptData(o)
 	m.bind(filepath.Join(o.Store, initDir), initDir, unix.MS_RDONLY, initMount)
 	m.hostFiles(o)
-	m.copySecrets(o.Secrets)
+	m.copySecrets(o)
 	m.protectCgroups()
 	if m.err == nil {
 		m.err = unix.Chdir("/")
@@ -128,18 +128,27 @@ func (m *mounter) copy(source, name string) {
 	m.err = errors.Join(err, os.WriteFile(to, content, 0o444), os.Chmod(to, 0o444))
 }
 
-// copySecrets mounts copies of the secret files at their usual path. Images often read them after changing their user.
-func (m *mounter) copySecrets(dir string) {
-	if dir == "" || m.err != nil {
+// copySecrets mounts copies of the secret files at their usual path. They belong to the container's user. Other users can
+// read them only if that is root, because such images often read them after changing their user.
+func (m *mounter) copySecrets(o *order) {
+	if o.Secrets == "" || m.err != nil {
 		return
 	}
-	var entries []fs.DirEntry
-	entries, m.err = os.ReadDir(dir)
-	m.mkdir("secrets")
-	for _, e := range entries {
-		m.copy(filepath.Join(dir, e.Name()), filepath.Join("secrets", e.Name()))
+	uid, gid, mode := IDs.First+int(o.User.UID), IDs.First+int(o.User.GID), fs.FileMode(0o400)
+	if o.User.UID == 0 {
+		mode = 0o444
 	}
-	m.binds = append(m.binds, bind{"secrets", dir})
+	var entries []fs.DirEntry
+	entries, m.err = os.ReadDir(o.Secrets)
+	dir := m.mkdir("secrets")
+	m.mount("tmpfs", dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, fmt.Sprintf("size=64m,mode=0555,uid=%d,gid=%d", uid, gid))
+	for _, e := range entries {
+		m.copy(filepath.Join(o.Secrets, e.Name()), filepath.Join("secrets", e.Name()))
+		if file := filepath.Join(dir, e.Name()); m.err == nil {
+			m.err = errors.Join(os.Chmod(file, mode), os.Chown(file, uid, gid))
+		}
+	}
+	m.binds = append(m.binds, bind{"secrets", o.Secrets})
 }
 
 // protectCgroups makes all cgroup hierarchies read-only in this namespace; see runtimeArgs.
