@@ -132,6 +132,7 @@ var agentFloors = map[string]int{
 	"agent/health":           3,
 	"agent/vault":            3,
 	"agent/proxy":            3,
+	"agent/netns":            4,
 	"agent/driver":           4,
 	"agent/driver/native":    5,
 	"agent/driver/systemd":   5,

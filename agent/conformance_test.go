@@ -19,16 +19,18 @@ func TestDriverConformance(t *testing.T) {
 		edit    func(*starling.Goal)
 		runtime string // of containers; empty: releases are trees of files
 	}{
-		"native":              {native, "ok", defaults, ""},
-		"native with proxy":   {native, "ok", proxied, ""},
-		"native with sockets": {native, "given", passedSockets, ""},
-		"native, stop-first":  {native, "ok", func(g *starling.Goal) { g.Deploy.Switch = starling.SwitchStopFirst }, ""},
-		"systemd":             {func(t *testing.T, r *region) *machine { m, _ := unitMachine(t, r); return m }, "ok", byUnit, ""},
-		"runc":                {withRuntime("runc"), "ok", inContainer, "runc"},
-		"runc with proxy":     {withRuntime("runc"), "ok", func(g *starling.Goal) { inContainer(g); proxied(g) }, "runc"},
-		"runc with sockets":   {withRuntime("runc"), "given", func(g *starling.Goal) { inContainer(g); passedSockets(g) }, "runc"},
-		"crun":                {withRuntime("crun"), "ok", inContainer, "crun"},
-		"crun with sockets":   {withRuntime("crun"), "given", func(g *starling.Goal) { inContainer(g); passedSockets(g) }, "crun"},
+		"native":                 {native, "ok", defaults, ""},
+		"native with proxy":      {native, "ok", proxied, ""},
+		"native with sockets":    {native, "given", passedSockets, ""},
+		"native, stop-first":     {native, "ok", func(g *starling.Goal) { g.Deploy.Switch = starling.SwitchStopFirst }, ""},
+		"systemd":                {func(t *testing.T, r *region) *machine { m, _ := unitMachine(t, r); return m }, "ok", byUnit, ""},
+		"runc":                   {withRuntime("runc"), "ok", inContainer, "runc"},
+		"runc with proxy":        {withRuntime("runc"), "ok", func(g *starling.Goal) { inContainer(g); proxied(g) }, "runc"},
+		"runc with sockets":      {withRuntime("runc"), "given", func(g *starling.Goal) { inContainer(g); passedSockets(g) }, "runc"},
+		"runc with a fixed port": {withRuntime("runc"), "all-addresses", fixedPort, "runc"},
+		"crun with a fixed port": {withRuntime("crun"), "all-addresses", fixedPort, "crun"},
+		"crun":                   {withRuntime("crun"), "ok", inContainer, "crun"},
+		"crun with sockets":      {withRuntime("crun"), "given", func(g *starling.Goal) { inContainer(g); passedSockets(g) }, "crun"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -17,6 +17,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/driver/container"
 	"github.com/starlingdeploy/starling/agent/driver/native"
 	"github.com/starlingdeploy/starling/agent/driver/systemd"
+	"github.com/starlingdeploy/starling/agent/netns"
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/agent/proxy"
 	"github.com/starlingdeploy/starling/agent/vault"
@@ -251,6 +252,8 @@ func KeepRelease(ctx context.Context, args []string, in io.Reader) error {
 	case len(args) == 0:
 	case args[0] == proxy.Arg:
 		return proxy.Main(ctx, args[1:])
+	case args[0] == netns.Arg:
+		return netns.Main(args[1:])
 	case args[0] == container.Arg:
 		return container.Main(args[1:])
 	case args[0] == container.PreflightArg:

@@ -57,13 +57,18 @@ type Spec struct {
 // Launcher rewrites commands so that they run in a release's container image.
 type Launcher interface {
 	// Service starts a container whose entrypoint gets the command, or the image's own if that is empty.
-	Service(c proc.Command, d *starling.DeploySpec) proc.Command
+	// forward maps ports of the host's loopback address to those of its private network, if it has one.
+	Service(c proc.Command, d *starling.DeploySpec, forward map[int]int) proc.Command
 	// OneOff runs the command in a new container, without the entrypoint.
 	OneOff(c proc.Command) proc.Command
 	// Beside runs the command in the container of the service whose first process is pid.
 	Beside(c proc.Command, pid int) proc.Command
 	// SharedDirs returns the directories of the host that its containers can write.
 	SharedDirs() []string
+	// ExposedPorts returns the TCP ports that the image declares, in ascending order.
+	ExposedPorts() []int
+	// Refresh passes changes of the host's name resolution on to the service whose first process is pid.
+	Refresh(pid int) error
 }
 
 // Part is one process of a release, or a copy of one.

@@ -43,6 +43,8 @@ type Checker struct {
 
 	// Wrap changes the command of an exec check. Nil: it runs as it is.
 	Wrap func(proc.Command) proc.Command
+	// PrivateNetwork is set if an exec check runs in a network that only the release uses.
+	PrivateNetwork bool
 	// Shared reports whether the previous release or a standby socket also listens at the checked port. Nil: never.
 	Shared func() bool
 	// PassedSockets is set if Starling opened the release's sockets. A TCP handshake then proves nothing.
@@ -221,7 +223,7 @@ func (c *Checker) probe(ctx context.Context) error {
 			cmd = c.Wrap(cmd)
 		}
 		err := proc.RunToEnd(ctx, "health check", cmd, nil)
-		if err == nil && proc.AsksForPort(c.Spec.Exec) {
+		if err == nil && !c.PrivateNetwork && proc.AsksForPort(c.Spec.Exec) {
 			err = c.checkPort()
 		}
 		return err

@@ -39,11 +39,12 @@ func Duplicate(tid, fd int) (int, error) {
 
 // Listener is a listening TCP socket of this machine.
 type Listener struct {
-	At    netip.AddrPort // may be a wildcard address
-	V6    bool           // an IPv6 socket, which may accept IPv4 connections too
-	Inode uint64
-	UID   int
-	Queue int // length of the accept queue; 0 if sock_diag is unavailable
+	At     netip.AddrPort // may be a wildcard address
+	V6     bool           // an IPv6 socket, which may accept IPv4 connections too
+	Inode  uint64
+	UID    int
+	Queue  int  // length of the accept queue; 0 if sock_diag is unavailable
+	V6Only bool // bound to [::] without IPv4; false if sock_diag is unavailable
 }
 
 // Listeners returns the listening sockets on a port, or on all ports if it is 0.
@@ -157,19 +158,40 @@ func readDiag(b []byte, out []Listener) (all []Listener, done bool, err error) {
 				ip = netip.AddrFrom16([16]byte(d[8:24])).Unmap()
 			}
 			out = append(out, Listener{netip.AddrPortFrom(ip, binary.BigEndian.Uint16(d[4:])), v6,
-				uint64(binary.NativeEndian.Uint32(d[68:])), int(binary.NativeEndian.Uint32(d[64:])), int(binary.NativeEndian.Uint32(d[56:]))})
+				uint64(binary.NativeEndian.Uint32(d[68:])), int(binary.NativeEndian.Uint32(d[64:])), int(binary.NativeEndian.Uint32(d[56:])),
+				ip.IsUnspecified() && hasV6Only(d[diagAnswerBytes:])})
 		}
 	}
 	return out, false, nil
 }
 
+// hasV6Only looks for the attribute INET_DIAG_SKV6ONLY.
+func hasV6Only(attributes []byte) bool {
+	const v6Only = 11
+	for b := attributes; len(b) > unix.SizeofRtAttr; {
+		if binary.NativeEndian.Uint16(b[2:]) == v6Only {
+			return b[unix.SizeofRtAttr] != 0
+		}
+		size := max(int(binary.NativeEndian.Uint16(b)), unix.SizeofRtAttr)
+		b = b[min((size+3)&^3, len(b)):]
+	}
+	return false
+}
+
+// ListenersOf returns the listening sockets in a process's network namespace.
+func ListenersOf(pid int) ([]Listener, error) {
+	return readTables("/proc/"+strconv.Itoa(pid)+"/net", 0)
+}
+
 // readListeners reads the listeners from the tables in /proc/net.
-func readListeners(port uint16) ([]Listener, error) {
-	four, err := listenersIn("/proc/net/tcp", false, port)
+func readListeners(port uint16) ([]Listener, error) { return readTables("/proc/net", port) }
+
+func readTables(dir string, port uint16) ([]Listener, error) {
+	four, err := listenersIn(dir+"/tcp", false, port)
 	if err != nil {
 		return nil, err
 	}
-	six, err := listenersIn("/proc/net/tcp6", true, port)
+	six, err := listenersIn(dir+"/tcp6", true, port)
 	if errors.Is(err, fs.ErrNotExist) { // a kernel without IPv6
 		err = nil
 	}

@@ -223,6 +223,9 @@ func (a *App) SetDefaults() {
 	if a.Source.Image != "" && d.Container == nil {
 		d.Container = &Container{}
 	}
+	if d.Container.hasPrivateNetwork() && d.Switch == "" {
+		d.Switch = SwitchProxy
+	}
 	setDur(&d.Deadline, DefaultDeadline)
 	d.Hooks.setDefaults()
 	if d.Keep == 0 {

@@ -1,7 +1,9 @@
 package starling
 
 import (
+	"cmp"
 	"maps"
+	"math"
 	"path"
 	"regexp"
 	"slices"
@@ -66,7 +68,49 @@ func (d *DeploySpec) validateContainer() error {
 	case c.ShmMB < 0 || c.ShmMB > maxShmMB:
 		return Invalidf("deploy.container.shm_mb", "%d is not between 1 and %d", c.ShmMB, maxShmMB)
 	default:
-		return c.validateVolumes()
+		return cmp.Or(d.validateContainerPorts(), c.validateVolumes())
+	}
+	return nil
+}
+
+func (c *Container) hasPrivateNetwork() bool { return c != nil && c.Port != 0 }
+
+func (d *DeploySpec) validateContainerPorts() error {
+	const field = "deploy.container.ports"
+	c := d.Container
+	switch {
+	case c.Port < 0 || c.Port > math.MaxUint16:
+		return Invalidf("deploy.container.port", "%d is not between 1 and 65535", c.Port)
+	case c.Port == 0 && len(c.Ports) > 0:
+		return Invalidf(field, "needs container.port: set it to the image's main port")
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Ports)) {
+		_, declared := d.Ports[name]
+		for _, p := range d.Processes {
+			_, own := p.Ports[name]
+			declared = declared || own
+		}
+		if !declared {
+			return Invalidf(field, "%.40q has no public port: add it to ports in the deploy or process block", name)
+		}
+		if port := c.Ports[name]; port < 1 || port > math.MaxUint16 {
+			return Invalidf(field+"."+name, "%d is not between 1 and 65535", port)
+		}
+	}
+	return nil
+}
+
+// validatePrivateSwitch refuses the switch methods that cannot reach a private network.
+func (d *DeploySpec) validatePrivateSwitch() error {
+	const conflict = "cannot be combined with container.port, which uses the proxy"
+	switch {
+	case !d.Container.hasPrivateNetwork():
+	case d.Switch == SwitchStopFirst:
+		return Invalidf("deploy.switch", "%q %s: write alone = true instead", d.Switch, conflict)
+	case d.Switch == SwitchSockets:
+		return Invalidf("deploy.switch", "%q %s: remove one of the two", d.Switch, conflict)
+	case d.ListenFDs:
+		return Invalidf("deploy.listen_fds", "%s: remove one of the two", conflict)
 	}
 	return nil
 }

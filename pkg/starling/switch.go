@@ -64,6 +64,8 @@ func (d *DeploySpec) SwitchPlan() SwitchPlan {
 		plan.Reason = "switch is not set, and the app follows defaults 2"
 	}
 	switch {
+	case d.Switch == SwitchProxy && d.Container.hasPrivateNetwork():
+		plan.Method, plan.Reason = SwitchProxy, "container.port is set"
 	case d.Switch == SwitchProxy:
 		plan.Method, plan.Reason = SwitchProxy, `switch = "proxy"`
 	case d.Switch == SwitchSockets:
@@ -159,7 +161,7 @@ func (d *DeploySpec) ChecksOwnPort() bool {
 		return len(h.Exec) == 0 // a command opens its own connections, which reach either release
 	}
 	_, found := d.portNamedIn(h.checkedPort() + strings.Join(h.Exec, " "))
-	return found
+	return found || len(h.Exec) > 0 && d.Container.hasPrivateNetwork()
 }
 
 func (d *DeploySpec) namesCurrent() bool {
@@ -223,6 +225,9 @@ func (p *Process) inheritSwitch(name string, out *DeploySpec) {
 }
 
 func (d *DeploySpec) validateSwitch() error {
+	if err := d.validatePrivateSwitch(); err != nil {
+		return err
+	}
 	proxied := d.Switch == SwitchProxy
 	switch {
 	case !slices.Contains([]SwitchMethod{"", SwitchProxy, SwitchSockets, SwitchStopFirst}, d.Switch):
@@ -259,8 +264,12 @@ func (d *DeploySpec) validateProxy() error {
 	if err := p.validate(); err != nil {
 		return err
 	}
+	cause := `switch = "proxy"`
+	if d.Container.hasPrivateNetwork() {
+		cause = "container.port"
+	}
 	if h := d.Health; h != nil && len(h.Exec) == 0 && !d.ChecksOwnPort() {
-		return Invalidf("deploy.health", `with switch = "proxy" each release has a private port: write $PORT instead of %.40q`, h.checkedPort())
+		return Invalidf("deploy.health", "with %s each release has a private port: write $PORT instead of %.40q", cause, h.checkedPort())
 	}
 	names := slices.Collect(maps.Keys(d.Env))
 	for _, e := range d.EnvFor {
@@ -268,7 +277,7 @@ func (d *DeploySpec) validateProxy() error {
 	}
 	for _, name := range slices.Sorted(slices.Values(names)) {
 		if _, isPort := d.portNamedIn("$" + name); isPort {
-			return Invalidf("deploy.env."+name, `with switch = "proxy" Starling sets this variable: set the public port with port or ports`)
+			return Invalidf("deploy.env."+name, "with %s Starling sets this variable: set the public port with port or ports", cause)
 		}
 	}
 	return nil

@@ -12,5 +12,6 @@
 // A Store unpacks layers as stubs that refer to a shared oci.FileStore, or in full if the kernel cannot mount stubs
 // (layers.go). A new layer reuses the inodes of one that has just become unused (spares.go).
 //
-// Containers share the host's network. They run in a user namespace, so their root user has no privilege on the host.
+// Containers share the host's network, unless container.port gives them their own (package netns).
+// They run in a user namespace, so their root user has no privilege on the host.
 package container

@@ -13,6 +13,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
+	"github.com/starlingdeploy/starling/agent/netns"
 	"github.com/starlingdeploy/starling/agent/proc"
 )
 
@@ -32,6 +33,7 @@ type order struct {
 	Volumes   map[string]string `json:"volumes,omitempty"` // directories of the host, by path in the container
 	ShmMB     int               `json:"shm_mb,omitempty"`
 	Secrets   string            `json:"secrets,omitempty"` // a directory
+	Network   *netns.Config     `json:"network,omitempty"` // nil: the host's
 	Init      bool              `json:"init,omitempty"`
 	Preflight bool              `json:"preflight,omitempty"` // with Init: only load the program
 	Join      int               `json:"join,omitempty"`      // the launcher of a running container in which to run; 0: start one
@@ -60,10 +62,33 @@ func Main(args []string) error {
 	} else if err == nil {
 		command, err = o.create(args[1:], proc.LaunchedEnv())
 	}
+	if err == nil && o.Network != nil {
+		err = o.enterNetwork()
+	}
 	if err == nil {
 		err = unix.Exec(o.Runtime, append(o.runtimeArgs(), command...), []string{"PATH=" + defaultPath})
 	}
 	return fmt.Errorf("start a container: %w", err)
+}
+
+// enterNetwork moves this thread into the container's private network, which the runtime then passes on.
+func (o *order) enterNetwork() error {
+	if o.Join == 0 {
+		return netns.Enter(*o.Network, o.Keeper)
+	}
+	return enterNamespace(o.Join, "net")
+}
+
+func enterNamespace(launcher int, kind string) error {
+	ns, err := unix.Open(proc.File(launcher, "ns/"+kind), unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return fmt.Errorf("the container is not running: %w", err)
+	}
+	var own, other unix.Stat_t
+	if unix.Stat("/proc/thread-self/ns/"+kind, &own) == nil && unix.Fstat(ns, &other) == nil && own.Ino == other.Ino {
+		return errors.New("the container is not running yet")
+	}
+	return unix.Setns(ns, 0)
 }
 
 // runtimeArgs keep the runtime from making a cgroup. runc has no option for that, but in rootless mode it accepts read-only cgroups.
@@ -92,11 +117,7 @@ func lendPipes(u specs.User) error {
 
 // join enters another launcher's mount namespace, and returns the runtime's command that runs argv in its container.
 func (o *order) join(argv, env []string) ([]string, error) {
-	ns, err := unix.Open(proc.File(o.Join, "ns/mnt"), unix.O_RDONLY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return nil, fmt.Errorf("the container is not running: %w", err)
-	}
-	if err := errors.Join(unix.Unshare(unix.CLONE_FS), unix.Setns(ns, unix.CLONE_NEWNS)); err != nil {
+	if err := errors.Join(unix.Unshare(unix.CLONE_FS), enterNamespace(o.Join, "mnt")); err != nil {
 		return nil, err
 	}
 	fd, err := unix.MemfdCreate("process.json", 0)

@@ -22,6 +22,7 @@ func (m *member) setUpCheck(check *health.Checker, accepted bool) {
 	check.Shared = func() bool { return m.checked != 0 && (m.sharing.Load() || d.standby.holds([]uint16{m.checked})) }
 	switch {
 	case m.spec.Launcher != nil:
+		check.PrivateNetwork = deploy.Container.Port != 0
 		check.Wrap = func(cmd proc.Command) proc.Command { return m.spec.Launcher.Beside(cmd, m.runs.Load().Pid) }
 	case m.marked:
 		check.Wrap = func(cmd proc.Command) proc.Command {
@@ -41,7 +42,7 @@ func (m *member) setUpCheck(check *health.Checker, accepted bool) {
 	// They do not come to a port that the machine has newly chosen, as for an earlier release with a port of its own.
 	previous, served := d.served[m.part.Process]
 	served = served && (deploy.Port != 0 || previous == m.part.Ports[""])
-	if deploy.Health != nil && m.checked != m.mainPort() && (!accepted && served || proxied && deploy.Port != 0) {
+	if deploy.Health != nil && m.checked != m.mainPort() && (!accepted && served || proxied && deploy.Port != 0 || m.forwarded()) {
 		check.Also = m.listensOnMainPort
 	}
 }
@@ -81,7 +82,11 @@ func (m *member) listensOnMainPort() error {
 	if serves, err := m.servesMainPort(); serves || err != nil || m.mainPort() == 0 {
 		return nil // if the sockets cannot be listed, the check alone decides
 	}
-	return fmt.Errorf("its health check passes, but it does not listen on $PORT (%d), where its clients go", m.mainPort())
+	port := int(m.mainPort())
+	if m.forwarded() {
+		port = m.part.Goal.Deploy.Container.Port
+	}
+	return fmt.Errorf("its health check passes, but it does not listen on $PORT (%d), where its clients go", port)
 }
 
 // noteServed remembers which processes of the running release listen on $PORT, and at which public port, because their successors must too.

@@ -107,7 +107,7 @@ func (d *Driver) startMember(spec *driver.Spec, part driver.Part, how startOptio
 	if s := how.shared[part.Name]; s != nil {
 		m.joins = s.listening()
 	}
-	env, err := m.environment()
+	env, checkEnv, err := m.environments()
 	if err != nil {
 		m.freePorts()
 		return nil, err
@@ -115,7 +115,7 @@ func (d *Driver) startMember(spec *driver.Spec, part driver.Part, how startOptio
 	deploy := &part.Goal.Deploy
 	c := serviceConfig{
 		cmd: spec.Command(deploy, deploy.Run, env), out: applog.Labelled(part.Name, spec.Output), log: spec.LogOf(&part),
-		check: spec.Checker(&part, env), deploy: deploy, kept: how.accepted, held: held.Process, ready: m.mayStart,
+		check: spec.Checker(&part, checkEnv), deploy: deploy, kept: how.accepted, held: held.Process, ready: m.mayStart,
 		crashed: spec.Crashed, ports: m,
 		changed: spec.Changed,
 	}
@@ -127,7 +127,8 @@ func (d *Driver) startMember(spec *driver.Spec, part driver.Part, how startOptio
 		c.cmd.TreeID = spec.Tree
 	}
 	if spec.Launcher != nil {
-		c.cmd = spec.Launcher.Service(c.cmd, deploy)
+		_, forward := m.containerPorts()
+		c.cmd = spec.Launcher.Service(c.cmd, deploy, forward)
 	}
 	if c.check != nil {
 		m.setUpCheck(c.check, how.accepted)
@@ -146,6 +147,9 @@ func (d *Driver) startMember(spec *driver.Spec, part driver.Part, how startOptio
 		d.proxies.swap(members{m}, nil)
 		m.freePorts()
 		return nil, err
+	}
+	if spec.Launcher != nil {
+		go m.followHost()
 	}
 	return m, nil
 }

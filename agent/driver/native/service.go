@@ -57,6 +57,7 @@ type portHandler interface {
 	finishRequests(ctx context.Context) // before a stop because of restart_after
 	crashed(pause time.Duration)        // it will be started again after the pause
 	givenUp()
+	portAdvice(failure error) string // what to change if its ports explain a failed trial, or ""
 }
 
 // unhealthyPoll is how often a process with restart_after is looked at.
@@ -143,7 +144,7 @@ func (s *service) Keep() error {
 		return nil
 	}
 	<-s.done
-	return applog.WithOutput(s.err, s.last)
+	return s.trialFailure(s.err)
 }
 
 // keepUp ends the trial well; false: it has ended ill already.
@@ -386,21 +387,31 @@ func (s *service) AwaitTrial(ctx context.Context) error {
 		select {
 		case <-s.fell: // the check may have passed against what it has left behind
 			<-s.done
-			return applog.WithOutput(s.err, s.last)
+			return s.trialFailure(s.err)
 		default:
 		}
 		if err == nil {
 			s.Set(driver.Up, s.Remark())
 		} else if ctx.Err() == nil {
-			err = applog.WithOutput(err, s.last)
+			err = s.trialFailure(err)
 		}
 		return err
 	case <-s.fell:
 		cancel()
 		<-well
 		<-s.done
-		return applog.WithOutput(s.err, s.last)
+		return s.trialFailure(s.err)
 	}
+}
+
+// trialFailure adds advice and the last output to the reason for a failed trial.
+func (s *service) trialFailure(err error) error {
+	if err != nil && s.ports != nil {
+		if advice := s.ports.portAdvice(applog.WithOutput(err, s.last)); advice != "" {
+			err = fmt.Errorf("%w; %s", err, advice)
+		}
+	}
+	return applog.WithOutput(err, s.last)
 }
 
 // overseen runs a child's supervisor. After a fault in it the child is stopped, since nobody looks after it.
