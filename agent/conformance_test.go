@@ -27,8 +27,8 @@ func TestDriverConformance(t *testing.T) {
 		"runc":                   {withRuntime("runc"), "ok", inContainer, "runc"},
 		"runc with proxy":        {withRuntime("runc"), "ok", func(g *starling.Goal) { inContainer(g); proxied(g) }, "runc"},
 		"runc with sockets":      {withRuntime("runc"), "given", func(g *starling.Goal) { inContainer(g); passedSockets(g) }, "runc"},
-		"runc with a fixed port": {withRuntime("runc"), "all-addresses", fixedPort, "runc"},
-		"crun with a fixed port": {withRuntime("crun"), "all-addresses", fixedPort, "crun"},
+		"runc with a fixed port": {withNetwork("runc"), "all-addresses", fixedPort, "runc"},
+		"crun with a fixed port": {withNetwork("crun"), "all-addresses", fixedPort, "crun"},
 		"crun":                   {withRuntime("crun"), "ok", inContainer, "crun"},
 		"crun with sockets":      {withRuntime("crun"), "given", func(g *starling.Goal) { inContainer(g); passedSockets(g) }, "crun"},
 	} {

@@ -54,7 +54,7 @@ func script(text string) func(*starling.Goal) {
 }
 
 // helperImage returns the artifact of an image that serves a version as user app.
-func helperImage(t *testing.T, version, mode string, edit func(*testimage.Image)) map[string][]byte {
+func helperImage(t testing.TB, version, mode string, edit func(*testimage.Image)) map[string][]byte {
 	programs := map[string]string{"helper": testapp.Helper(t)}
 	for _, name := range []string{"sh", "cp", "false", "cat", "sleep", "id", "chown", "grep"} {
 		programs[name] = name

@@ -56,10 +56,22 @@ func Enter(c Config, args []string) error {
 	if err != nil {
 		return err
 	}
-	return startReady(&exec.Cmd{
-		Path: "/proc/self/exe", Args: slices.Concat(os.Args[:1], args, []string{Arg, string(text)}), Env: []string{},
-		Stderr: os.Stderr, ExtraFiles: []*os.File{host}, SysProcAttr: &syscall.SysProcAttr{Setpgid: true, Pdeathsig: unix.SIGCHLD},
-	})
+	fd, err := unix.PidfdOpen(os.Getpid(), 0)
+	if err != nil {
+		return fmt.Errorf("container.port needs Linux 5.3 or later: pidfd_open: %w", err)
+	}
+	launcher := os.NewFile(uintptr(fd), "launcher")
+	defer launcher.Close()
+	cmd := ownCommand(slices.Concat(os.Args[:1], args, []string{Arg, string(text), detachArg}), host, launcher)
+	if err := startReady(cmd); err != nil {
+		return err
+	}
+	return cmd.Wait()
+}
+
+// ownCommand runs this program again, in its own process group.
+func ownCommand(argv []string, files ...*os.File) *exec.Cmd {
+	return &exec.Cmd{Path: "/proc/self/exe", Args: argv, Env: []string{}, Stderr: os.Stderr, ExtraFiles: files, SysProcAttr: &syscall.SysProcAttr{Setpgid: true}}
 }
 
 // readyMessage is what slirp4netns writes when it is ready. The sidecar writes the same, or else its error.
@@ -89,7 +101,7 @@ func startReady(cmd *exec.Cmd) error {
 	case errors.Is(err, io.EOF) && exit != nil:
 		return exit
 	}
-	return err
+	return fmt.Errorf("wait for the network: %w", err)
 }
 
 // within calls f on a thread that is in another network namespace.

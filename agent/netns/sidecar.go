@@ -12,13 +12,17 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/internal/fsutil"
 )
 
 // Arg, after the keeper's arguments, makes the program call Main with the rest.
 const Arg = "--network"
 
 const (
-	hostFD, readyFD = 3, 4 // the sidecar's inherited files
+	// detachArg makes the sidecar start itself again and exit. It cannot stay the launcher's child, because crun waits for all children.
+	detachArg = "detach"
+
+	hostFD, launcherFD, readyFD = 3, 4, 5 // the sidecar's inherited files
 
 	// Intervals for polling the container's listeners. They grow with the time since the last change.
 	minPoll, maxWaitingPoll, maxPoll = 5 * time.Millisecond, 100 * time.Millisecond, time.Second
@@ -37,11 +41,14 @@ type sidecarOrder struct {
 // Main is the sidecar. It returns when the launcher has exited, or the network has failed.
 func Main(args []string) error {
 	var o sidecarOrder
-	if len(args) != 1 || json.Unmarshal([]byte(args[0]), &o) != nil {
+	if len(args) == 0 || json.Unmarshal([]byte(args[0]), &o) != nil {
 		return errors.New("start a container's network: invalid arguments")
 	}
-	ignoreSignals()
 	host, ready := os.NewFile(hostFD, "host network"), os.NewFile(readyFD, "ready")
+	if args[len(args)-1] == detachArg {
+		return ownCommand(os.Args[:len(os.Args)-1], host, os.NewFile(launcherFD, "launcher"), ready).Start()
+	}
+	ignoreSignals()
 	in := newInbound(host, o.Forward, max(1, (raiseFileLimit()-reservedFiles-len(o.Forward))/2))
 	out, err := startOutbound(o.Tool, host)
 	if err == nil {
@@ -57,7 +64,7 @@ func Main(args []string) error {
 	}
 	_, _ = ready.WriteString(readyMessage) // serve notices if the launcher has exited
 	proc.TrimMemory()
-	if err := serve(o.Launcher, in, out); err != nil {
+	if err := serve(in, out); err != nil {
 		return fmt.Errorf("the container's network has failed: %w", err)
 	}
 	for due := time.Now().Add(flushTimeout); (len(in.slots) > 0 || sending()) && time.Now().Before(due); {
@@ -66,13 +73,18 @@ func Main(args []string) error {
 	return nil
 }
 
-func serve(launcher int, in *inbound, out *outbound) error {
+func serve(in *inbound, out *outbound) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	defer in.close()
-	orphaned := make(chan os.Signal, 1)
-	signal.Notify(orphaned, unix.SIGCHLD) // see Enter
-	for os.Getppid() == launcher {
+	exited := make(chan error, 1)
+	go func() {
+		exited <- fsutil.IgnoringEINTR(func() error {
+			_, err := unix.Poll([]unix.PollFd{{Fd: launcherFD, Events: unix.POLLIN}}, -1)
+			return err
+		})
+	}()
+	for {
 		pause, err := in.update(ctx)
 		if err != nil {
 			return err
@@ -80,12 +92,12 @@ func serve(launcher int, in *inbound, out *outbound) error {
 		select {
 		case <-out.exited:
 			return out.err
-		case <-orphaned:
+		case err := <-exited:
+			return err
 		case <-in.refused:
 		case <-time.After(pause):
 		}
 	}
-	return nil
 }
 
 // ignoreSignals keeps the network up during a graceful stop, which can use any signal. slirp4netns inherits this.

@@ -92,3 +92,32 @@ func TestSwitchSettingsFailOnOlderAgents(t *testing.T) {
 		t.Errorf("without the setting, the pre-hook is %q", pre)
 	}
 }
+
+func TestContainerPortImpliesTheProxy(t *testing.T) {
+	fixed := func(edit func(*DeploySpec)) *App {
+		return switchApp(func(d *DeploySpec) { d.Container = &Container{Port: 80}; edit(d) })
+	}
+	a := fixed(func(d *DeploySpec) {
+		d.Run, d.Health, d.Container.Ports = nil, nil, map[string]int{"admin": 81}
+		d.Processes = map[string]Process{"jobs": {}, "web": {Count: 2, Health: &Health{Exec: []string{"ready"}}, Ports: map[string]int{"admin": 0}}}
+	})
+	if plans, err := a.Deploy.SwitchPlans(), a.Validate(); err != nil || plans[0].Method == SwitchProxy || plans[1].Method != SwitchProxy || !plans[1].Overlap {
+		t.Errorf("%+v, %v", plans, err)
+	}
+	for want, edit := range map[string]func(*DeploySpec){
+		"alone = true":          func(d *DeploySpec) { d.Switch = SwitchStopFirst },
+		"remove one of the two": func(d *DeploySpec) { d.ListenFDs = true },
+		"deploy.process.web.switch": func(d *DeploySpec) {
+			d.Run, d.Health, d.Processes = nil, nil, map[string]Process{"web": {Switch: SwitchSockets}}
+		},
+		"65536 is not between":     func(d *DeploySpec) { d.Container.Port = 65536 },
+		"needs container.port":     func(d *DeploySpec) { d.Container = &Container{Ports: map[string]int{"a": 1}} },
+		"has no public port":       func(d *DeploySpec) { d.Container.Ports = map[string]int{"a": 1} },
+		"deploy.container.ports.a": func(d *DeploySpec) { d.Ports, d.Container.Ports = map[string]int{"a": 0}, map[string]int{"a": 0} },
+		"write $PORT":              func(d *DeploySpec) { d.Health.HTTP = "http://localhost/" },
+	} {
+		if err := fixed(edit).Validate(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}

@@ -65,6 +65,8 @@ func deferAccept(ln net.Listener) error {
 
 func handleQuirks(mux *http.ServeMux, version string) {
 	mux.HandleFunc("/version", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, version) })
+	mux.HandleFunc("/peer", func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.RemoteAddr) })
+	mux.HandleFunc("/download", download)
 	mux.HandleFunc("/upload", func(w http.ResponseWriter, r *http.Request) {
 		fmt.Println("upload begins")
 		if body, err := io.ReadAll(r.Body); err == nil {
@@ -110,4 +112,20 @@ func KeepsAccessTimes(t *testing.T) bool {
 		t.Fatal(err)
 	}
 	return fs.Flags&unix.ST_NOATIME == 0
+}
+
+// download fetches the URL in the query, and responds with the size of its body or with the error.
+func download(w http.ResponseWriter, r *http.Request) {
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	var n int64
+	res, err := client.Get(r.URL.RawQuery)
+	if err == nil {
+		defer res.Body.Close()
+		n, err = io.Copy(io.Discard, res.Body)
+	}
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusBadGateway)
+		return
+	}
+	fmt.Fprint(w, n)
 }

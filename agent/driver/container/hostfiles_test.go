@@ -1,0 +1,26 @@
+package container
+
+import (
+	"os"
+	"testing"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
+)
+
+func TestOnlyUneditedFilesFollowTheHost(t *testing.T) {
+	for content, want := range map[string]string{"original": "new", "original, edited": "original, edited", "": ""} {
+		name := testenv.WriteFile(t, "hosts", content)
+		must(t, os.WriteFile(name+generatedSuffix, []byte("original"), 0o600))
+		must(t, updateUnlessEdited(name, "new"))
+		if got, err := os.ReadFile(name); err != nil || string(got) != want {
+			t.Errorf("got %q, %v; want %q", got, err, want)
+		}
+	}
+}
+
+func TestPrivateResolverKeepsReachableFallbacks(t *testing.T) {
+	got := privateResolver("# note\nnameserver ::1\nnameserver 192.0.2.1\nnameserver 127.0.0.1\nnameserver 192.0.2.2\noptions ndots:2")
+	if want := "nameserver 172.17.255.3\nnameserver 192.0.2.2\noptions ndots:2\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
