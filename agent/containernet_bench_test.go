@@ -59,9 +59,7 @@ func benchmarkNetwork(b *testing.B, spec *starling.Container, mode, host string)
 	b.Run("inbound", func(b *testing.B) {
 		b.SetBytes(size)
 		for b.Loop() {
-			res, err := m.client.Post(url+"/upload", "", io.LimitReader(endless{}, size))
-			succeed(b, err)
-			_, err = io.Copy(io.Discard, res.Body)
+			res, err := m.client.Post(url+"/discard", "", io.LimitReader(endless{}, size))
 			succeed(b, err)
 			succeed(b, res.Body.Close())
 		}

@@ -11,7 +11,7 @@ import (
 
 func TestReceivers(t *testing.T) {
 	l := func(at string, v6 bool, inode uint64) Listener {
-		return Listener{netip.MustParseAddrPort(at), v6, inode, 0, 0}
+		return Listener{netip.MustParseAddrPort(at), v6, inode, 0, 0, false}
 	}
 	all := []Listener{l("127.0.0.1:80", false, 1), l("0.0.0.0:80", false, 2), l("[::]:80", true, 3), l("[::1]:80", true, 4), l("127.0.0.1:80", true, 5)}
 	for _, c := range []struct {

@@ -67,6 +67,7 @@ func handleQuirks(mux *http.ServeMux, version string) {
 	mux.HandleFunc("/version", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, version) })
 	mux.HandleFunc("/peer", func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.RemoteAddr) })
 	mux.HandleFunc("/download", download)
+	mux.HandleFunc("/discard", func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) })
 	mux.HandleFunc("/upload", func(w http.ResponseWriter, r *http.Request) {
 		fmt.Println("upload begins")
 		if body, err := io.ReadAll(r.Body); err == nil {
