@@ -605,6 +605,11 @@ type Holders = starling.Holders
 // See [github.com/starlingdeploy/starling/pkg/starling.CertificateStatus] for its definition and methods.
 type CertificateStatus = starling.CertificateStatus
 
+// Container says that an app's artifacts are container images, and how machines run them.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Container] for its definition and methods.
+type Container = starling.Container
+
 // CopiesState says whether an artifact can be deployed.
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.CopiesState] for its definition and methods.
@@ -1078,11 +1083,6 @@ func MemberRoles(roles []Role) []Role { return starling.MemberRoles(roles) }
 // of its own, and has the host's name.
 func MemberName(host string, roles []Role) string { return starling.MemberName(host, roles) }
 
-// Container says that an app's artifacts are container images, and how machines run them.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.Container] for its definition and methods.
-type Container = starling.Container
-
 // ImageRef is a parsed reference such as registry.example/shop:1.4.
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.ImageRef] for its definition and methods.
@@ -1090,6 +1090,16 @@ type ImageRef = starling.ImageRef
 
 // ParseImageRef parses a reference as Docker does: a name without a registry is on docker.io. field names it in errors.
 func ParseImageRef(field, text string) (ImageRef, error) { return starling.ParseImageRef(field, text) }
+
+// ImageInfo describes an image in a registry, for all of an app's architectures together.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.ImageInfo] for its definition and methods.
+type ImageInfo = starling.ImageInfo
+
+// ImageDeclarations are an image's VOLUME and EXPOSE instructions, sorted.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.ImageDeclarations] for its definition and methods.
+type ImageDeclarations = starling.ImageDeclarations
 
 // JoinTokenSecretBytes is how long the secret of a join token is.
 const JoinTokenSecretBytes = starling.JoinTokenSecretBytes

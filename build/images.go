@@ -31,18 +31,45 @@ func archsOf(app *starling.App) []string {
 	return app.Deploy.Architectures
 }
 
+func (w *Worker) registryAccess(secret string, values rpc.SecretValues) (oci.Access, error) {
+	access := oci.Access{Insecure: w.cfg.InsecureRegistries, Credentials: string(values[secret])}
+	if secret != "" && access.Credentials == "" {
+		return access, fmt.Errorf("the secret %s is not set: store USER:PASSWORD in it with starling secret set", secret)
+	}
+	return access, nil
+}
+
+// inspectImage answers a plan's query. It stores nothing.
+func (w *Worker) inspectImage(ctx context.Context, q *rpc.ImageQuery) (*starling.ImageInfo, error) {
+	ref, err := starling.ParseImageRef("image", q.Reference)
+	if err != nil {
+		return nil, err
+	}
+	access, err := w.registryAccess(q.Secret, q.Secrets)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, imageQueryTimeout, fmt.Errorf("timed out after %s", imageQueryTimeout))
+	defer cancel()
+	src, err := oci.OpenRegistry(ctx, ref, access)
+	if err != nil {
+		return nil, err
+	}
+	info, err := src.Inspect(ctx, archsOf(&starling.App{Deploy: starling.DeploySpec{Architectures: q.Architectures}}))
+	return info, errors.Join(err, src.Close())
+}
+
 // pull resolves an image and calls use with it. purpose names its cache. The caller holds the app's lock.
 func (w *Worker) pull(ctx context.Context, job *rpc.Job, purpose, image, secret string, out *buildLog, use func(*oci.Source) error) error {
 	ref, err := starling.ParseImageRef("image", image)
 	if err != nil {
 		return err
 	}
-	access := oci.Access{Insecure: w.cfg.InsecureRegistries}
-	if secret != "" {
-		if access.Credentials = string(job.Secrets[secret]); access.Credentials == "" {
-			return fmt.Errorf("the secret %s is not set: store USER:PASSWORD in it with starling secret set", secret)
-		}
+	access, err := w.registryAccess(secret, job.Secrets)
+	if err != nil {
+		return err
 	}
+	access.Logf = out.printf
 	dir := filepath.Join(w.cfg.DataDir, imagesDir, job.App.Name)
 	cache := filepath.Join(dir, purpose)
 	if err := (workspace{cache: dir}).disown(job.App.DeletedAt); err != nil {
@@ -57,7 +84,7 @@ func (w *Worker) pull(ctx context.Context, job *rpc.Job, purpose, image, secret 
 		return fmt.Errorf("pull %s: %w", image, err)
 	}
 	out.printf("resolved to %s", src.Digest())
-	src.Cache, src.Logf = cache, out.printf
+	src.Cache = cache
 	if err = use(src); err != nil {
 		return errors.Join(fmt.Errorf("pull %s: %w", image, err), src.Close())
 	}

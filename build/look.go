@@ -22,6 +22,7 @@ const (
 	queryLockTimeout     = 10 * time.Second // wait for another query of the same repository
 	queryTimeout         = 2 * time.Minute  // timeout of a query, during which builds of the repository wait
 	listRefsTimeout      = 15 * time.Second // timeout for listing branches and tags
+	imageQueryTimeout    = 15 * time.Second // less than the leader waits
 	maxListBytes         = 8 << 20          // git output beyond this is dropped
 	maxLookFetches       = 3                // fetches of missing commits; each also fetches the ancestors
 )
@@ -64,8 +65,14 @@ func (w *Worker) looks(ctx context.Context) {
 }
 
 func (w *Worker) answerLook(ctx context.Context, q *rpc.Look) {
-	found, err := w.look(ctx, q)
-	result := rpc.LookResult{Repository: found.Plain()}
+	var result rpc.LookResult
+	var err error
+	if q.Image != nil {
+		result.Image, err = w.inspectImage(ctx, q.Image)
+	} else {
+		result.Repository, err = w.look(ctx, q)
+		result.Repository = result.Plain()
+	}
 	if err != nil {
 		result.Problem = err.Error()
 	}

@@ -53,7 +53,12 @@ func (s *Server) wireParts() {
 	s.Copies = copies.New(r, copies.Config{Probe: cfg.Probe, Left: cfg.Left, Machine: func(ctx context.Context, name string) (starling.Node, error) {
 		return s.Fleet.MachineNode(ctx, name)
 	}})
-	s.Deploy = deploy.New(r, deploy.Config{Copies: s.Copies, Canary: s.Canary, Secrets: s.Secrets, Artifacts: s.Artifacts, VerifyAttestation: cfg.VerifyAttestation})
+	s.Deploy = deploy.New(r, deploy.Config{
+		Copies: s.Copies, Canary: s.Canary, Secrets: s.Secrets, Artifacts: s.Artifacts, VerifyAttestation: cfg.VerifyAttestation,
+		InspectImage: func(ctx context.Context, app *starling.App, image string, archs []string) (*starling.ImageInfo, error) {
+			return s.Jobs.InspectImage(ctx, app, image, archs)
+		},
+	})
 	s.Pushes = pushes.New(r, pushes.Config{Deploy: s.Deploy})
 	s.Jobs = jobs.New(r, jobs.Config{Secrets: s.Secrets, Pushes: s.Pushes, Artifacts: s.Artifacts, Blobs: cfg.Blobs})
 	s.Fleet = fleet.New(r, fleet.Config{

@@ -32,6 +32,8 @@ const (
 	layersDir    = "layers"
 )
 
+var errNotAnImage = errors.New("the artifact is not a container image: use deploy --image, or artifact push --image")
+
 // Image is an image in the directory of an artifact.
 type Image struct {
 	Dir     string
@@ -44,7 +46,7 @@ type Image struct {
 func Open(dir string) (*Image, error) {
 	text, err := readDocument(os.DirFS(dir), ConfigName)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, errors.New("the artifact is not a container image: use deploy --image, or artifact push --image")
+		return nil, errNotAnImage
 	} else if err != nil {
 		return nil, err
 	}

@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
@@ -23,13 +22,11 @@ import (
 	v1 "github.com/opencontainers/image-spec/specs-go/v1"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 const (
 	parallelLayers = 3
-	layerAttempts  = 3
 	maxIndexes     = 16 // maximum nesting of indexes
 	maxZstdWindow  = 128 << 20
 )
@@ -38,14 +35,12 @@ const (
 type Source struct {
 	// Cache is a directory that keeps uncompressed layers between imports, on the file system of their destination. Optional.
 	Cache string
-	// Logf reports progress. Optional.
-	Logf func(format string, args ...any)
 
-	root   []byte // the manifest or index
-	fetch  func(context.Context, v1.Descriptor) (io.ReadCloser, error)
-	close  func() error
-	remote bool
-	used   []string // names in Cache
+	root  []byte // the manifest or index
+	fetch func(context.Context, v1.Descriptor) (io.ReadCloser, error)
+	close func() error
+	log   func(format string, args ...any) // may be nil
+	used  []string                         // names in Cache
 }
 
 // Digest returns the digest of the manifest or index that the source was resolved to.
@@ -67,18 +62,9 @@ func (s *Source) Import(ctx context.Context, arch, dir string) (*Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	config, err := s.read(ctx, doc.Config)
+	config, img, err := s.configOf(ctx, doc, arch, dir)
 	if err != nil {
 		return nil, err
-	}
-	img, err := parseConfig(dir, config)
-	switch {
-	case err != nil:
-		return nil, err
-	case len(img.DiffIDs) != len(doc.Layers):
-		return nil, fmt.Errorf("the image's manifest has %d layers, and its configuration %d", len(doc.Layers), len(img.DiffIDs))
-	case arch != "" && img.Arch != arch:
-		return nil, fmt.Errorf("%w: the image is for %.20s, not %s", starling.ErrWrongArch, img.Arch, arch)
 	}
 	if err := errors.Join(os.Mkdir(dir, 0o700), os.Mkdir(filepath.Join(dir, layersDir), 0o700),
 		os.WriteFile(filepath.Join(dir, manifestName), manifest, 0o600), os.WriteFile(filepath.Join(dir, ConfigName), config, 0o600)); err != nil {
@@ -97,6 +83,24 @@ func (s *Source) Import(ctx context.Context, arch, dir string) (*Image, error) {
 		})
 	}
 	return img, g.Wait()
+}
+
+// configOf reads a manifest's configuration, and checks it against the manifest and arch.
+func (s *Source) configOf(ctx context.Context, doc *document, arch, dir string) ([]byte, *Image, error) {
+	config, err := s.read(ctx, doc.Config)
+	if err != nil {
+		return nil, nil, err
+	}
+	img, err := parseConfig(dir, config)
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case len(img.DiffIDs) != len(doc.Layers):
+		return nil, nil, fmt.Errorf("the image's manifest has %d layers, and its configuration %d", len(doc.Layers), len(img.DiffIDs))
+	case arch != "" && img.Arch != arch:
+		return nil, nil, fmt.Errorf("%w: the image is for %.20s, not %s", starling.ErrWrongArch, img.Arch, arch)
+	}
+	return config, img, nil
 }
 
 // PruneCache removes the cached layers that no import of this source has used.
@@ -198,22 +202,15 @@ func (s *Source) importLayer(ctx context.Context, layer v1.Descriptor, diffID di
 		s.logf("layer %.19s: cached", layer.Digest)
 		return os.Link(cached, to)
 	}
-	for attempt := 1; ; attempt++ {
-		r, err := s.fetch(ctx, layer) // the registry client retries this part
-		if err != nil {
-			return err
-		}
-		n, err := writeLayer(ctx, io.LimitReader(r, layer.Size), diffID, to, total)
-		if err = errors.Join(err, r.Close()); err == nil {
-			s.logf("layer %.19s: read %d bytes, %d uncompressed", layer.Digest, layer.Size, n)
-			break
-		}
-		total.Add(-n)
-		if !s.remote || attempt == layerAttempts || errors.Is(err, errMismatch) || errors.Is(err, errTooLarge) || retry.Sleep(ctx, time.Second) != nil {
-			return err
-		}
-		s.logf("layer %.19s: %v; retrying", layer.Digest, err)
+	r, err := s.fetch(ctx, layer)
+	if err != nil {
+		return err
 	}
+	n, err := writeLayer(ctx, io.LimitReader(r, layer.Size), diffID, to, total)
+	if err = errors.Join(err, r.Close()); err != nil {
+		return err
+	}
+	s.logf("layer %.19s: read %d bytes, %d uncompressed", layer.Digest, layer.Size, n)
 	if s.Cache == "" {
 		return nil
 	}
@@ -227,8 +224,8 @@ func (s *Source) importLayer(ctx context.Context, layer v1.Descriptor, diffID di
 }
 
 func (s *Source) logf(format string, args ...any) {
-	if s.Logf != nil {
-		s.Logf(format, args...)
+	if s.log != nil {
+		s.log(format, args...)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/netip"
@@ -15,28 +14,16 @@ import (
 	"syscall"
 	"time"
 
-	v1 "github.com/opencontainers/image-spec/specs-go/v1"
-	"oras.land/oras-go/v2/errdef"
 	"oras.land/oras-go/v2/registry"
-	"oras.land/oras-go/v2/registry/remote"
 	"oras.land/oras-go/v2/registry/remote/auth"
 	"oras.land/oras-go/v2/registry/remote/credentials"
 	"oras.land/oras-go/v2/registry/remote/errcode"
-	"oras.land/oras-go/v2/registry/remote/retry"
 
 	"github.com/starlingdeploy/starling/internal/outbound"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-const (
-	dialTimeout  = 30 * time.Second
-	stallTimeout = time.Minute // without a byte from the registry
-)
-
-// retryPolicy repeats requests after 429, 5xx and timeouts, and honours Retry-After.
-var retryPolicy = &retry.GenericPolicy{
-	Retryable: retry.DefaultPredicate, Backoff: retry.DefaultBackoff, MinWait: 200 * time.Millisecond, MaxWait: 30 * time.Second, MaxRetry: 6,
-}
+const dialTimeout = 30 * time.Second
 
 // Access is how registries are reached.
 type Access struct {
@@ -44,6 +31,10 @@ type Access struct {
 	Credentials string
 	// Insecure lists the registries that may use plain HTTP, in addition to those on loopback.
 	Insecure []string
+	// Logf reports progress and retries. Optional.
+	Logf func(format string, args ...any)
+
+	limits retryLimits // zero: defaultLimits
 }
 
 // OpenRegistry resolves a reference. The source stays the same if the tag moves afterwards.
@@ -53,36 +44,34 @@ func OpenRegistry(ctx context.Context, ref starling.ImageRef, access Access) (*S
 		return nil, err
 	}
 	transport := outbound.ClientCert{}.Transport(nil)
-	transport.DialContext = dial
-	repo := &remote.Repository{
-		Reference: registry.Reference{Registry: ref.Registry, Repository: ref.Repository}, MaxMetadataBytes: maxDocumentBytes,
-		Client: &auth.Client{
-			Client: &http.Client{Transport: &retry.Transport{Base: transport, Policy: func() retry.Policy { return retryPolicy }}},
+	limits := cmp.Or(access.limits, defaultLimits)
+	transport.DialContext = limits.dial
+	s := &Source{log: access.Logf, close: func() error { transport.CloseIdleConnections(); return nil }}
+	repo := &repository{
+		ref: registry.Reference{Registry: ref.Registry, Repository: ref.Repository}, scheme: "https", limits: limits, logf: s.logf,
+		client: &auth.Client{
+			Client: &http.Client{Transport: transport},
 			Header: http.Header{"User-Agent": {"starling"}}, Cache: auth.NewCache(), Credential: credential,
 		},
 	}
+	s.fetch = repo.fetch
 	kind, version := "tag", cmp.Or(ref.Tag, "latest")
 	if !ref.Digest.IsZero() {
 		kind, version = "digest", ref.Digest.String()
 	}
-	d, r, err := repo.FetchReference(ctx, version)
-	if errors.Is(err, http.ErrSchemeMismatch) && access.allowsHTTP(ref.Registry) {
-		repo.PlainHTTP = true
-		d, r, err = repo.FetchReference(ctx, version)
+	root := request{repository: repo, ctx: ctx, path: "manifests/" + version, what: kind + " " + version}
+	for {
+		if s.root, err = root.manifest(); err == nil {
+			break
+		}
+		if errors.Is(err, http.ErrSchemeMismatch) && repo.scheme == "https" && access.allowsHTTP(ref.Registry) {
+			repo.scheme = "http"
+		} else if err := root.pause(err); err != nil {
+			return nil, err
+		}
 	}
-	if err != nil {
-		return nil, explain(ref.Name()+" has no "+kind+" "+version, err)
-	}
-	s := &Source{remote: true, close: func() error { transport.CloseIdleConnections(); return nil }}
-	if s.root, err = readBounded(r, "the manifest"); err != nil {
-		return nil, err
-	}
-	if got := s.Digest().String(); got != d.Digest.String() {
-		return nil, fmt.Errorf("the manifest of %s: %w: expected %s, got %s", ref.Name(), errMismatch, d.Digest, got)
-	}
-	s.fetch = func(ctx context.Context, d v1.Descriptor) (io.ReadCloser, error) {
-		r, err := repo.Fetch(ctx, d)
-		return r, explain(ref.Name()+" has no "+d.Digest.String(), err)
+	if !ref.Digest.IsZero() && s.Digest() != ref.Digest {
+		return nil, fmt.Errorf("the manifest of %s: %w: expected %s, got %s", ref.Name(), errMismatch, ref.Digest, s.Digest())
 	}
 	return s, nil
 }
@@ -112,9 +101,9 @@ func (a Access) allowsHTTP(registry string) bool {
 func explain(notFound string, err error) error {
 	response, refused := errors.AsType[*errcode.ErrorResponse](err)
 	switch {
-	case err == nil:
-		return nil
-	case errors.Is(err, errdef.ErrNotFound):
+	case errors.Is(err, errInterrupted):
+		return err
+	case refused && response.StatusCode == http.StatusNotFound:
 		return errors.New("image not found: " + notFound)
 	case errors.Is(err, auth.ErrBasicCredentialNotFound):
 		return errors.New("the registry requires credentials: set image_secret in the app file, or run docker login as the worker's user")
@@ -122,8 +111,10 @@ func explain(notFound string, err error) error {
 		return errors.New("the registry does not use TLS: add it to worker.insecure_registries to allow that")
 	case refused && (response.StatusCode == http.StatusUnauthorized || response.StatusCode == http.StatusForbidden):
 		return fmt.Errorf("the registry denied access (HTTP %d): check the repository's name and the credentials", response.StatusCode)
+	case refused && len(response.Errors) == 0:
+		return fmt.Errorf("the registry answered HTTP %d", response.StatusCode)
 	case refused:
-		return fmt.Errorf("the registry answered HTTP %d: %.300s", response.StatusCode, response.Errors.Error())
+		return fmt.Errorf("the registry answered HTTP %d: %.300q", response.StatusCode, response.Errors.Error())
 	}
 	if request, ok := errors.AsType[*url.Error](err); ok {
 		err = request.Err
@@ -134,29 +125,34 @@ func explain(notFound string, err error) error {
 // metadataAddresses are those of cloud metadata services outside the link-local ranges.
 var metadataAddresses = []netip.Addr{netip.MustParseAddr("fd00:ec2::254"), netip.MustParseAddr("100.100.100.200")}
 
+var errForbiddenAddress = errors.New("a link-local or metadata address")
+
 // checkAddress keeps redirects and token services away from the worker's metadata service.
 func checkAddress(address string) error {
 	at, err := netip.ParseAddrPort(address)
 	if ip := at.Addr().Unmap().WithZone(""); err == nil && (ip.IsLinkLocalUnicast() || slices.Contains(metadataAddresses, ip)) {
-		return fmt.Errorf("%s is a link-local or metadata address", ip)
+		return fmt.Errorf("%s is %w", ip, errForbiddenAddress)
 	}
 	return err
 }
 
-func dial(ctx context.Context, network, address string) (net.Conn, error) {
+func (l retryLimits) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	d := net.Dialer{Timeout: dialTimeout, Control: func(_, address string, _ syscall.RawConn) error { return checkAddress(address) }}
 	c, err := d.DialContext(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}
-	return stallGuard{c}, nil
+	return stallGuard{c, l.stall}, nil
 }
 
-// stallGuard fails a read that gets nothing for stallTimeout.
-type stallGuard struct{ net.Conn }
+// stallGuard fails a read that gets nothing for the timeout.
+type stallGuard struct {
+	net.Conn
+	timeout time.Duration
+}
 
 func (c stallGuard) Read(p []byte) (int, error) {
-	if err := c.SetReadDeadline(time.Now().Add(stallTimeout)); err != nil {
+	if err := c.SetReadDeadline(time.Now().Add(c.timeout)); err != nil {
 		return 0, err
 	}
 	return c.Conn.Read(p)

@@ -63,6 +63,9 @@ func orderCommand(order starling.Order, short string) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if err := printWarnings(cmd.ErrOrStderr(), d.Warnings); err != nil {
+				return err
+			}
 			if err := follow(cmd, c, a, d, after, detach); err != nil || order != starling.OrderDelete || detach {
 				return err
 			}

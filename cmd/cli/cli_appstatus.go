@@ -109,6 +109,9 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 		if d != nil {
 			fmt.Fprintf(&b, "  %s: %s, %s, %s since %s, by %s\n", []string{label, "next", "last attempt"}[i],
 				d.ID, describeVersion(d), d.Phase, d.PhaseAt.Local().Format(time.DateTime), orDash(oneLine(d.Actor)))
+			if line := imageLine(d.Image, d.ImageDigest); line != "" {
+				b.WriteString("  " + line)
+			}
 		}
 	}
 	for _, r := range s.Regions {
@@ -122,7 +125,19 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 	}
 	b.WriteString(censusLines("machines", s.Census))
 	_, err = fmt.Fprint(cmd.OutOrStdout(), b.String())
-	return errors.Join(err, showAilments(cmd, c, func(x *starling.Ailment) bool { return x.App == app }))
+	return errors.Join(err, showImageWarnings(cmd, c, s.Release), showAilments(cmd, c, func(x *starling.Ailment) bool { return x.App == app }))
+}
+
+// showImageWarnings prints the warnings of a container's release, which may be nil. It does not need the app's home.
+func showImageWarnings(cmd *cobra.Command, c *client.Client, release *starling.DeploymentBrief) error {
+	if release == nil || !release.Container {
+		return nil
+	}
+	d, err := c.Stale().Deployment(cmd.Context(), release.ID)
+	if err != nil {
+		return printWarnings(cmd.ErrOrStderr(), []string{"the image's volumes and ports were not checked: " + err.Error()})
+	}
+	return printWarnings(cmd.ErrOrStderr(), d.Warnings)
 }
 
 // showAppProblems lists silent regions, machines that do not run the wanted release, and recent proxy errors, of one app or of all.

@@ -106,10 +106,13 @@ func rollbackCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if !a.json {
-				if err := announceRollback(cmd.ErrOrStderr(), d); err != nil {
-					return err
-				}
+			if a.json {
+				err = printWarnings(cmd.ErrOrStderr(), d.Warnings)
+			} else {
+				err = announceRollback(cmd.ErrOrStderr(), d)
+			}
+			if err != nil {
+				return err
 			}
 			return follow(cmd, c, a, d, after, detach)
 		})
@@ -233,7 +236,7 @@ func printSummary(w io.Writer, d *starling.Deployment) error {
 		machinesText(&d.Machines), humanBytes(d.Bytes.Artifact), humanBytes(d.Bytes.New),
 		humanBytes(d.Bytes.WAN), humanBytes(d.Bytes.CacheOut), humanBytes(d.Bytes.Peer), humanBytes(d.Bytes.Local))
 	if err == nil {
-		_, err = io.WriteString(w, overheadLine(d)+rollbackLines(d, "  ")+unreachableLine(d)+verdictLines(d))
+		_, err = io.WriteString(w, imageLine(d.Image, d.ImageDigest)+overheadLine(d)+rollbackLines(d, "  ")+unreachableLine(d)+verdictLines(d))
 	}
 	if err == nil {
 		err = printHooks(w, d)
@@ -297,7 +300,7 @@ func statusCommand() *cobra.Command {
 				if a.json {
 					return printJSON(cmd.OutOrStdout(), d)
 				}
-				if err := errors.Join(printResult(cmd, c, d), showAilments(cmd, c, func(x *starling.Ailment) bool { return x.Deployment == d.ID })); err != nil || !timeline {
+				if err := errors.Join(printResult(cmd, c, d), printWarnings(cmd.ErrOrStderr(), d.Warnings), showAilments(cmd, c, func(x *starling.Ailment) bool { return x.Deployment == d.ID })); err != nil || !timeline {
 					return err
 				}
 				return printTimeline(cmd.OutOrStdout(), d, time.Now())

@@ -79,6 +79,7 @@ func printHistory(w io.Writer, all []starling.HistoryEntry) error {
 			what = string(e.Order) + " of " + what
 		}
 		fmt.Fprintf(w, "%s  %s  %s  %s by %s%s\n", e.CreatedAt.Local().Format(time.DateTime), e.ID, e.Phase, what, e.Actor, fromText(e.From))
+		fmt.Fprint(w, imageLine(e.Image, e.ImageDigest))
 		if e.Reason != "" {
 			fmt.Fprintf(w, "  reason: %s\n", e.Reason)
 		}

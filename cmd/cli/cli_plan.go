@@ -42,6 +42,7 @@ func planCommand() *cobra.Command {
 	f.StringVar(&req.SHA, "sha", "", "commit to build (default: HEAD of the repository in this directory, or else the running release)")
 	f.StringVar(&req.Ref, "ref", "", "tag, branch or short id to build instead of a full SHA")
 	f.StringVar(&artifact, "artifact", "", "digest of an existing artifact to deploy")
+	f.StringVar(&req.Image, "image", "", "container image from the app's source.image; a worker inspects it, which requires the right to deploy")
 	f.StringVar(&file, "file", "", "app file, as if it had been applied before (- for standard input)")
 	f.StringVar(&req.PromoteFrom, "from", "", "a promotion from this environment")
 	f.IntVar(&req.Priority, "priority", 0, "0 to 100; higher goes first")
@@ -63,7 +64,7 @@ func plan(cmd *cobra.Command, c *client.Client, a *apiFlags, req *starling.PlanR
 	for i := range apps {
 		own := *req
 		if len(apps) > 1 && apps[i].Environment.PromotionsOnly() { // the commit is for the others
-			own.SHA, own.Ref, own.Artifact = "", "", starling.Digest{}
+			own.SHA, own.Ref, own.Image, own.Artifact = "", "", "", starling.Digest{}
 		}
 		if i > 0 && !a.json {
 			fmt.Fprintln(cmd.OutOrStdout())
@@ -79,7 +80,7 @@ func planApp(cmd *cobra.Command, c *client.Client, a *apiFlags, req starling.Pla
 	if req.App = app.Name; file != "" {
 		req.Spec = app
 	}
-	if req.SHA == "" && req.Ref == "" && req.Artifact.IsZero() && req.PromoteFrom == "" && !app.Environment.PromotionsOnly() {
+	if req.SHA == "" && req.Ref == "" && req.Image == "" && req.Artifact.IsZero() && req.PromoteFrom == "" && !app.Environment.PromotionsOnly() {
 		if sha, err := headSHA(cmd.Context()); err == nil {
 			req.SHA = sha
 		}
@@ -102,24 +103,31 @@ func planApp(cmd *cobra.Command, c *client.Client, a *apiFlags, req starling.Pla
 	return p.Change, err
 }
 
-// printPlan shows a plan.
-func printPlan(w io.Writer, p *starling.Plan) error {
+// plannedVersion says what a plan deploys.
+func plannedVersion(p *starling.Plan) string {
 	what := "the running release"
 	switch {
 	case !p.Artifact.IsZero() && p.SHA != "":
 		what = "commit " + shortSHA(p.SHA) + ", artifact " + p.Artifact.Short()
 	case !p.Artifact.IsZero():
 		what = "artifact " + p.Artifact.Short()
+	case p.Image != "":
+		what = "image " + p.Image + ", to be imported"
 	case p.Ref != "" && p.SHA == "":
 		what = p.Ref + ", to be resolved and built"
 	case p.SHA != "":
 		what = "commit " + shortSHA(p.SHA) + ", to be built"
 	}
+	return what
+}
+
+// printPlan shows a plan.
+func printPlan(w io.Writer, p *starling.Plan) error {
 	follows := "; nothing is running yet"
 	if !p.Previous.Artifact.IsZero() {
 		follows = fmt.Sprintf("; replaces release %d, artifact %s", p.Previous.Generation.Number(), p.Previous.Artifact.Short())
 	}
-	fmt.Fprintf(w, "%s: %s%s\n", p.App, what+promotionText(p.Promotion), follows)
+	fmt.Fprintf(w, "%s: %s%s\n", p.App, plannedVersion(p)+promotionText(p.Promotion), follows)
 	if !p.Change {
 		fmt.Fprintln(w, "  nothing would change")
 	}
@@ -128,6 +136,10 @@ func printPlan(w io.Writer, p *starling.Plan) error {
 	}
 	if p.Leaving > 0 {
 		fmt.Fprintf(w, "  machines that would stop the app because they are no longer targets: %d\n", p.Leaving)
+	}
+	fmt.Fprint(w, imageLine(p.Image, p.ImageDigest))
+	if i := p.ImageInfo; i != nil {
+		fmt.Fprintf(w, "  layers: %d, %s in the registry\n", i.Layers, humanBytes(i.LayerBytes))
 	}
 	fmt.Fprintf(w, "  bytes: artifact %s, new on each machine %s (%s)\n", humanBytes(p.Bytes.Artifact), humanBytes(p.Bytes.New), p.Bytes.Basis)
 	if p.Copies != nil {

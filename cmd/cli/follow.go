@@ -33,6 +33,9 @@ type follower struct {
 	// streams is false once the stream is refused: then the record must do.
 	streams bool
 	gap     bool // the record must tell what the stream no longer has
+
+	warned      []string // shown already
+	awaitsImage bool     // the record may gain warnings when the build ends
 }
 
 // What the readers send besides events and pieces of the log. Why they ended is not told: the
@@ -47,6 +50,7 @@ func (f *follower) run(ctx context.Context, d *starling.Deployment) (*starling.D
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	f.news, f.streams = make(chan any, maxFollowNews), true
+	f.warned, f.awaitsImage = slices.Clone(d.Warnings), d.Spec.Deploy.Container != nil
 	f.screen.lines(f.story.begin(d))
 	if d.Phase != starling.PhaseQueued { // a rollback, or its key was used before
 		f.screen.lines(f.story.record(d))
@@ -147,13 +151,29 @@ func (f *follower) take(m any) (look bool) {
 		case m.Progress != nil:
 			f.screen.lines(f.story.progress(m.Progress))
 			f.show(m.Progress)
-			return m.Progress.Phase.Terminal()
+			return f.needsRecord(m.Progress.Phase)
 		default:
 			f.screen.lines(f.story.event(&m))
-			return m.Phase.Terminal()
+			return f.needsRecord(m.Phase)
 		}
 	}
 	return false
+}
+
+// needsRecord reports whether reaching a phase adds to the record what the stream does not carry.
+func (f *follower) needsRecord(p starling.Phase) bool {
+	return p.Terminal() || f.awaitsImage && p != "" && p != starling.PhaseQueued && p != starling.PhaseBuilding
+}
+
+// warn shows the record's new warnings.
+func (f *follower) warn(d *starling.Deployment) {
+	f.awaitsImage = f.awaitsImage && d.Artifact.IsZero()
+	for _, text := range d.Warnings {
+		if !slices.Contains(f.warned, text) {
+			f.warned = append(f.warned, text)
+			f.screen.lines([]string{"warning: " + oneLine(text)})
+		}
+	}
 }
 
 // show draws how it stands. At the end nobody tells the counts of regions any more: they stay.
@@ -183,6 +203,7 @@ func (f *follower) look(ctx context.Context) (*starling.Deployment, error) {
 	case err != nil:
 		return nil, fmt.Errorf("deployment %s continues, but this command can no longer follow it: %w", f.id, err)
 	}
+	f.warn(d)
 	if d.Phase.Terminal() || f.streams && !f.gap {
 		return d, nil // what happened comes by the stream, and in its order
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -69,7 +70,10 @@ func columnsOf(f *os.File) int {
 
 func (s *liveScreen) lines(all []string) {
 	for _, l := range all {
-		fmt.Fprintln(s.pool, s.colours.storyLine(fit(l, 2*s.columns()))) // a long one may fill two rows
+		if !strings.HasPrefix(l, "warning: ") { // those end with what to change
+			l = s.colours.storyLine(fit(l, 2*s.columns())) // a long one may fill two rows
+		}
+		fmt.Fprintln(s.pool, l)
 	}
 }
 

@@ -41,6 +41,15 @@ func unconfirmed(d *starling.Deployment) bool {
 	return urgent && d.Phase == starling.PhaseSucceeded && len(d.UnreachableRegions)+d.Machines.AbsentLeaving > 0 && d.Machines.Healthy+d.Machines.Leaving.Stopped == 0
 }
 
+// imageLine gives an image's reference, pinned to its digest, or "" if that is unknown.
+func imageLine(image string, digest starling.Digest) string {
+	if digest.IsZero() {
+		return ""
+	}
+	name, _, _ := strings.Cut(image, "@")
+	return "  image: " + name + "@" + digest.String() + "\n"
+}
+
 func unreachableLine(d *starling.Deployment) string {
 	var actions []string
 	regions := map[string][]string{}

@@ -14,12 +14,23 @@ type Look struct {
 	App  string   `json:"app,omitempty"`  // whose source Git is
 	Ref  string   `json:"ref,omitempty"`  // empty: the default branch
 	SHAs []string `json:"shas,omitempty"` // starling.MaxAskedCommits at most
+
+	Image *ImageQuery `json:"image,omitempty"` // in place of Git; only for workers that lease with the query parameter "images"
+}
+
+// ImageQuery asks what a registry has under a reference.
+type ImageQuery struct {
+	Reference     string       `json:"reference"`
+	Architectures []string     `json:"architectures,omitempty"`
+	Secret        string       `json:"secret,omitempty"` // the name of the credentials in Secrets
+	Secrets       SecretValues `json:"secrets,omitempty"`
 }
 
 // LookResult is a worker's result for a repository query.
 type LookResult struct {
 	starling.Repository
-	Problem string `json:"problem,omitempty"`
+	Image   *starling.ImageInfo `json:"image,omitempty"`
+	Problem string              `json:"problem,omitempty"`
 }
 
 // SubjectsRequest asks for commits of an app.
@@ -30,7 +41,9 @@ type SubjectsRequest struct {
 
 // LookLease long-polls for a repository query. The result is nil if there is none.
 func (c *Client) LookLease(ctx context.Context, wait time.Duration) (*Look, error) {
-	return RouteLookLease.WithQuery(blocking(0, wait)).Call(ctx, c, struct{}{})
+	query := blocking(0, wait)
+	query.Set("images", "1")
+	return RouteLookLease.WithQuery(query).Call(ctx, c, struct{}{})
 }
 
 // LookEnd reports the result of a repository query.

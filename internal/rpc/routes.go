@@ -63,7 +63,7 @@ var (
 	RouteWorkerDisk = Route[WorkerDisk, WorkerDiskResponse]{Pattern: "POST /rpc/v1/workers/disk", Role: starling.RoleWorker, Leader: true}
 	// RouteHookLease is a long poll for a hook to run.
 	RouteHookLease = Route[HookLeaseRequest, HookLeaseResponse]{Pattern: "POST /rpc/v1/hooks/lease", Role: starling.RoleWorker, Leader: true}
-	// RouteLookLease is a long poll for a repository query: servers have neither git nor its credentials. Query: wait.
+	// RouteLookLease is a long poll for a repository query: servers have neither git nor its credentials. Query: wait, images.
 	// The empty body lets the server notice a worker that has gone.
 	RouteLookLease = Route[struct{}, *Look]{Pattern: "POST /rpc/v1/looks/lease", Role: starling.RoleWorker, Leader: true}
 	// RouteLookEnd returns the result of a repository query.

@@ -56,17 +56,19 @@ type AppRegion struct {
 
 // DeploymentBrief is the summary of a deployment in an AppStatus.
 type DeploymentBrief struct {
-	ID         string    `json:"id"`
-	Phase      Phase     `json:"phase"`
-	PhaseAt    time.Time `json:"phase_at"`
-	Paused     bool      `json:"paused,omitempty"`
-	Frozen     string    `json:"frozen,omitempty"` // describes the freeze window that blocks it
-	Actor      string    `json:"actor,omitempty"`  // empty if the deployment's record was deleted
-	SHA        string    `json:"sha,omitempty"`
-	Ref        string    `json:"ref,omitempty"`
-	Image      string    `json:"image,omitempty"`
-	Commit     *Commit   `json:"commit,omitempty"` // if a build has recorded it
-	Artifact   Digest    `json:"artifact,omitzero"`
-	RollbackOf string    `json:"rollback_of,omitempty"`
-	Order      Order     `json:"order,omitempty"`
+	ID          string    `json:"id"`
+	Phase       Phase     `json:"phase"`
+	PhaseAt     time.Time `json:"phase_at"`
+	Paused      bool      `json:"paused,omitempty"`
+	Frozen      string    `json:"frozen,omitempty"` // describes the freeze window that blocks it
+	Actor       string    `json:"actor,omitempty"`  // empty if the deployment's record was deleted
+	SHA         string    `json:"sha,omitempty"`
+	Ref         string    `json:"ref,omitempty"`
+	Image       string    `json:"image,omitempty"`
+	ImageDigest Digest    `json:"image_digest,omitzero"`
+	Container   bool      `json:"container,omitempty"` // it runs an image, whether imported, built or pushed
+	Commit      *Commit   `json:"commit,omitempty"`    // if a build has recorded it
+	Artifact    Digest    `json:"artifact,omitzero"`
+	RollbackOf  string    `json:"rollback_of,omitempty"`
+	Order       Order     `json:"order,omitempty"`
 }

@@ -66,7 +66,7 @@ type Deployment struct {
 	SHA            string     `json:"sha,omitempty"`   // of a Ref it is known once the worker has built it
 	Ref            string     `json:"ref,omitempty"`   // what was asked for, if that was no commit's id: a tag, a branch, …
 	Artifact       Digest     `json:"artifact,omitzero"`
-	Image          string     `json:"image,omitempty"`       // the image reference that was submitted
+	Image          string     `json:"image,omitempty"`       // the image reference that was submitted; the API adds it to deployments that reuse the artifact
 	ImageDigest    Digest     `json:"image_digest,omitzero"` // of the manifest or index that the worker resolved it to
 	RollbackOf     string     `json:"rollback_of,omitempty"` // ID of the deployment whose release this one restores
 	Order          Order      `json:"order,omitempty"`       // what it does with a release that the app has; empty: it brings one
@@ -154,7 +154,7 @@ type Deployment struct {
 	// knows; never recorded.
 	WaitsFor []string `json:"waits_for,omitempty"`
 	// Warnings are about what is probably not meant, as misspelt targets. Only the answer to the submission
-	// has them.
+	// has them all. Those about a container's volumes and ports are also added when one deployment is read.
 	Warnings []string `json:"warnings,omitempty"`
 }
 

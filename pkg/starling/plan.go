@@ -51,6 +51,10 @@ type Plan struct {
 
 	Promotion *Promotion `json:"promotion,omitempty"`
 
+	Image       string     `json:"image,omitempty"` // as in a Deployment
+	ImageDigest Digest     `json:"image_digest,omitzero"`
+	ImageInfo   *ImageInfo `json:"image_info,omitempty"` // set if a worker has inspected the requested image
+
 	Copies *Copies `json:"copies,omitempty"` // of the artifact, or of the earlier build that cannot be reused
 
 	Switches []SwitchPlan `json:"switches,omitempty"` // how machines replace each process
@@ -269,4 +273,5 @@ type PlanRequest struct {
 	Spec     *App   `json:"spec,omitempty"` // as if it had been applied before; nil: the app as it is
 
 	PromoteFrom string `json:"promote_from,omitempty"` // as in a Submission
+	Image       string `json:"image,omitempty"`        // as in a Submission; requires the right to deploy
 }

@@ -130,27 +130,28 @@ type Provenance struct {
 
 // HistoryEntry is one deployment of an app: who, what, when, from where, and what it changed.
 type HistoryEntry struct {
-	ID         string        `json:"id"`
-	Actor      string        `json:"actor"`
-	From       *Origin       `json:"from,omitempty"`
-	CreatedAt  time.Time     `json:"created_at"`
-	EndedAt    time.Time     `json:"ended_at,omitzero"`
-	Phase      Phase         `json:"phase"`
-	Reason     string        `json:"reason,omitempty"`
-	Image      string        `json:"image,omitempty"`
-	SHA        string        `json:"sha,omitempty"`
-	Ref        string        `json:"ref,omitempty"`
-	Artifact   Digest        `json:"artifact,omitzero"`
-	Generation Generation    `json:"generation"`
-	Release    uint64        `json:"release,omitempty"` // Generation.Number
-	RollbackOf string        `json:"rollback_of,omitempty"`
-	Order      Order         `json:"order,omitempty"`
-	Revision   uint64        `json:"revision"` // of the app's spec
-	Approval   *Approval     `json:"approval,omitempty"`
-	ApprovedBy []string      `json:"approved_by,omitempty"` // where the app names approvers
-	Changes    []FieldChange `json:"changes"`               // of the spec since the deployment before
-	Commits    *CommitLog    `json:"commits,omitempty"`
-	Promotion  *Promotion    `json:"promotion,omitempty"`
+	ID          string        `json:"id"`
+	Actor       string        `json:"actor"`
+	From        *Origin       `json:"from,omitempty"`
+	CreatedAt   time.Time     `json:"created_at"`
+	EndedAt     time.Time     `json:"ended_at,omitzero"`
+	Phase       Phase         `json:"phase"`
+	Reason      string        `json:"reason,omitempty"`
+	Image       string        `json:"image,omitempty"`
+	ImageDigest Digest        `json:"image_digest,omitzero"`
+	SHA         string        `json:"sha,omitempty"`
+	Ref         string        `json:"ref,omitempty"`
+	Artifact    Digest        `json:"artifact,omitzero"`
+	Generation  Generation    `json:"generation"`
+	Release     uint64        `json:"release,omitempty"` // Generation.Number
+	RollbackOf  string        `json:"rollback_of,omitempty"`
+	Order       Order         `json:"order,omitempty"`
+	Revision    uint64        `json:"revision"` // of the app's spec
+	Approval    *Approval     `json:"approval,omitempty"`
+	ApprovedBy  []string      `json:"approved_by,omitempty"` // where the app names approvers
+	Changes     []FieldChange `json:"changes"`               // of the spec since the deployment before
+	Commits     *CommitLog    `json:"commits,omitempty"`
+	Promotion   *Promotion    `json:"promotion,omitempty"`
 }
 
 // DeploymentDiff is what lies between two deployments of an app.
@@ -170,9 +171,10 @@ type DeploymentDiff struct {
 // ReleaseStatus is a release with what a rollback to it would take, where that was asked for.
 type ReleaseStatus struct {
 	Release
-	Number    uint64     `json:"number"`          // Generation.Number
-	Image     string     `json:"image,omitempty"` // that it was imported from; set only together with Readiness
-	Readiness *Readiness `json:"readiness,omitempty"`
+	Number      uint64     `json:"number"`          // Generation.Number
+	Image       string     `json:"image,omitempty"` // that it was imported from; set only together with Readiness
+	ImageDigest Digest     `json:"image_digest,omitzero"`
+	Readiness   *Readiness `json:"readiness,omitempty"`
 }
 
 // Readiness says what a rollback to a release would take.

@@ -18,13 +18,3 @@ func RecordedCommit(v raftfsm.View, d *starling.Deployment) *starling.Commit {
 	}
 	return nil
 }
-
-// RecordedImage returns the image that a deployment was submitted with, or that its artifact was imported from; or "".
-func RecordedImage(v raftfsm.View, d *starling.Deployment) string {
-	if a, ok := v.Artifact(d.Artifact); ok && a.Built != nil && d.Image == "" {
-		if imported, ok := v.Deployment(a.Built.Deployment); ok && privacy.MayDescribe(v, imported, d) {
-			return imported.Image
-		}
-	}
-	return d.Image
-}

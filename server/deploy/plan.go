@@ -39,20 +39,15 @@ func (s *Service) Plan(ctx context.Context, req starling.PlanRequest) (*starling
 	}
 	d := &starling.Deployment{
 		App: app.Name, Home: app.Home, SHA: req.SHA, Ref: req.Ref, Artifact: req.Artifact, Priority: req.Priority, Spec: *app,
-		Phase: starling.PhaseQueued,
+		Phase: starling.PhaseQueued, Image: req.Image,
 	}
 	carried.Into(d)
 	if d.Home == "" {
 		d.Home = s.replica.Region
 	}
-	switch rel, ok := v.Release(app.Name); {
-	case req.SHA != "":
-		if a, ok := v.ArtifactByBuildKey(app.BuildKey(req.SHA)); ok && known && !outdated(v, app, req.SHA, a) {
-			d.Artifact = a.Digest
-		}
-	case req.Ref != "": // which commit that is a worker finds out
-	case req.Artifact.IsZero() && ok: // the release that runs, with the present spec
-		d.SHA, d.Artifact = rel.SHA, rel.Artifact
+	image, err := s.resolvePlanned(ctx, v, d, &req)
+	if err != nil {
+		return nil, err
 	}
 	if app.Home == "" || app.Home == s.replica.Region {
 		if d.Spec.Deploy.SecretVersions, err = v.SecretVersions(&d.Spec); err != nil {
@@ -60,12 +55,29 @@ func (s *Service) Plan(ctx context.Context, req starling.PlanRequest) (*starling
 		}
 	}
 	s.setRegions(v, d)
-	copies, warnings := s.planCopies(ctx, v, d, req.SHA != "")
+	copies, warnings := s.planCopies(ctx, v, d, req.SHA != "" || req.Image != "")
 	p := decidedOf(v, d)
-	p.Copies = copies
+	p.Copies, p.ImageInfo = copies, image
 	s.fillPlan(ctx, v, d, p)
 	p.Warnings = append(p.Warnings, warnings...)
 	return p, nil
+}
+
+// resolvePlanned sets d's artifact if it exists already. It returns the requested image, if that was inspected.
+func (s *Service) resolvePlanned(ctx context.Context, v raftfsm.View, d *starling.Deployment, req *starling.PlanRequest) (*starling.ImageInfo, error) {
+	_, known := v.App(d.App)
+	switch rel, ok := v.Release(d.App); {
+	case req.Image != "":
+		return s.inspectPlanned(ctx, v, d)
+	case req.SHA != "":
+		if a, ok := v.ArtifactByBuildKey(d.Spec.BuildKey(req.SHA)); ok && known && !outdated(v, &d.Spec, req.SHA, a) {
+			d.Artifact = a.Digest
+		}
+	case req.Ref != "": // which commit that is a worker finds out
+	case req.Artifact.IsZero() && ok: // the release that runs, with the present spec
+		d.SHA, d.Artifact = rel.SHA, rel.Artifact
+	}
+	return nil, nil
 }
 
 func checkPlanned(v raftfsm.View, app *starling.App, req *starling.PlanRequest) error {
@@ -159,6 +171,16 @@ func inOrder(d *starling.Deployment) []starling.Placing {
 	return out
 }
 
+// previousRelease returns the release that d replaces or has replaced, or nil.
+func previousRelease(v raftfsm.View, d *starling.Deployment) *starling.Release {
+	for _, rel := range v.Releases(d.App) {
+		if !d.Phase.Terminal() || rel.Generation.Compare(d.Generation) < 0 {
+			return rel
+		}
+	}
+	return nil
+}
+
 // decidedOf is the part of a deployment's plan that its hash covers.
 func decidedOf(v raftfsm.View, d *starling.Deployment) *starling.Plan {
 	p := &starling.Plan{
@@ -177,12 +199,8 @@ func decidedOf(v raftfsm.View, d *starling.Deployment) *starling.Plan {
 			}
 		}
 	}
-	for _, rel := range v.Releases(d.App) {
-		if d.Phase.Terminal() && rel.Generation.Compare(d.Generation) >= 0 {
-			continue // its own, and what came after it
-		}
+	if rel := previousRelease(v, d); rel != nil {
 		p.Previous = starling.PlanRelease{Artifact: rel.Artifact, Generation: rel.Generation, SHA: rel.SHA, Deployment: rel.Deployment}
-		break
 	}
 	for _, r := range inOrder(d) {
 		p.Regions = append(p.Regions, starling.PlanRegion{Name: r.Name, Machines: -1, Placed: r.Placed})

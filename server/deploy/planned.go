@@ -49,6 +49,7 @@ func (s *Service) fillPlan(ctx context.Context, v raftfsm.View, d *starling.Depl
 	if text := d.DeadlineWarning(); text != "" && !d.Phase.Terminal() {
 		p.Warnings = append(p.Warnings, text)
 	}
+	s.planImage(ctx, v, d, p)
 	before := control.PastOf(v, d.App)
 	p.Stages, p.TotalMS = before.Stages(d)
 	p.Bytes = s.plannedBytes(ctx, v, d, p, &before)

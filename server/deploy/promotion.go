@@ -177,7 +177,7 @@ func (s *Service) serveProof(ctx context.Context, _ *rpcapi.Caller, q rpc.ProofR
 
 // planCarried does for a plan what carry does for a submission.
 func (s *Service) planCarried(ctx context.Context, v raftfsm.View, app *starling.App, req *starling.PlanRequest) (*raftfsm.Carried, error) {
-	if req.PromoteFrom == "" && req.SHA == "" && req.Ref == "" && req.Artifact.IsZero() {
+	if req.PromoteFrom == "" && req.SHA == "" && req.Ref == "" && req.Image == "" && req.Artifact.IsZero() {
 		return nil, nil
 	}
 	sub := raftfsm.Submit{SHA: req.SHA, Ref: req.Ref, Artifact: req.Artifact, PromoteFrom: req.PromoteFrom}

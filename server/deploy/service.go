@@ -4,6 +4,7 @@
 //   - targets.go, portclash.go, scope.go, waves.go, rebuild.go, lostfiles.go: checks and choices at submission.
 //   - plan.go, planned.go, planlinks.go: plans and approvals. readiness.go: queries to regions.
 //   - environments.go, promotion.go: app families. quotas.go, lostwhileactive.go: retention.
+//   - images.go: the origin of a deployment's image, and warnings about it.
 package deploy
 
 import (
@@ -26,6 +27,7 @@ type Config struct {
 	Copies            *copies.Service
 	Artifacts         *artifacts.Store
 	VerifyAttestation func(attestation []byte, artifact starling.Digest) (*starling.Attestation, error)
+	InspectImage      func(ctx context.Context, app *starling.App, image string, archs []string) (*starling.ImageInfo, error) // see jobs.Service
 }
 
 // Canary is what this package uses of canary.Service.
@@ -47,7 +49,9 @@ type Secrets interface {
 type Service struct {
 	replica  *replica.Replica
 	cfg      Config
-	creating sync.RWMutex // read-locked from choosing an app's ID until it is committed
+	creating sync.RWMutex                                      // read-locked from choosing an app's ID until it is committed
+	declared memo[starling.Digest, starling.ImageDeclarations] // by artifact
+	archived memo[string, *starling.Deployment]                // by ID: reading the archive is slow
 }
 
 // New returns a service.

@@ -162,7 +162,7 @@ func (a *api) order(ctx context.Context, in *appOrder, order starling.Order) (*c
 	if err != nil {
 		return nil, err
 	}
-	return submitted(d, isNew), nil
+	return a.submitted(ctx, d, isNew), nil
 }
 
 func (a *api) listApps(ctx context.Context, in *appList) (*answer[[]*starling.App], error) {
@@ -317,7 +317,7 @@ func (a *api) rollback(ctx context.Context, in *appOrder) (*created[deploymentDo
 	if err != nil {
 		return nil, err
 	}
-	return submitted(d, isNew), nil
+	return a.submitted(ctx, d, isNew), nil
 }
 
 // list makes an empty list of none, so that JSON shows [] and not null.

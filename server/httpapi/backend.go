@@ -96,6 +96,10 @@ type Deploy interface {
 	Act(ctx context.Context, actor, id string, a starling.Action, o starling.ActionOptions) (*starling.Deployment, error)
 	// Plan tells what a submission would do. Its spec, if any, must have defaults set and be valid.
 	Plan(ctx context.Context, req starling.PlanRequest) (*starling.Plan, error)
+	// WithImage returns d with the reference and digest of the image that its artifact was imported from, if any.
+	WithImage(d *starling.Deployment) *starling.Deployment
+	// Describe is WithImage, and adds warnings about volumes and ports. It may read from the caches.
+	Describe(ctx context.Context, d *starling.Deployment) *starling.Deployment
 	// DeploymentPlan tells what a deployment does, or did.
 	DeploymentPlan(ctx context.Context, id string) (*starling.Plan, error)
 	// Approve lets a deployment roll out. plan is the hash of the plan that was shown; zero:

@@ -190,6 +190,10 @@ func (b *backend) Plan(_ context.Context, req starling.PlanRequest) (*starling.P
 	return p, nil
 }
 
+func (b *backend) WithImage(d *starling.Deployment) *starling.Deployment { return d }
+
+func (b *backend) Describe(_ context.Context, d *starling.Deployment) *starling.Deployment { return d }
+
 func (b *backend) DeploymentPlan(_ context.Context, id string) (*starling.Plan, error) {
 	d, ok := b.Deployment(id)
 	if !ok {

@@ -140,7 +140,7 @@ func (a *api) listDeployments(ctx context.Context, in *deploymentList) (*answer[
 	}
 	docs := []deploymentDoc{}
 	for _, d := range a.visibleDeployments(ctx, starling.DeploymentFilter{App: in.App, Active: in.Active, Before: in.Before, Limit: limit}) {
-		docs = append(docs, document(d))
+		docs = append(docs, document(a.Deploy.WithImage(d)))
 	}
 	return &answer[[]deploymentDoc]{index, docs}, nil
 }
@@ -166,7 +166,7 @@ func (a *api) getDeployment(ctx context.Context, in *deploymentRead) (*answer[de
 	if !ok {
 		return nil, noDeployment(in.ID)
 	}
-	return &answer[deploymentDoc]{index, document(d)}, nil
+	return &answer[deploymentDoc]{index, document(a.Deploy.Describe(ctx, d))}, nil
 }
 
 func noDeployment(id string) error {
@@ -194,16 +194,16 @@ func (a *api) submit(ctx context.Context, in *submitWrite) (*created[deploymentD
 	if err != nil {
 		return nil, err
 	}
-	return submitted(d, isNew), nil
+	return a.submitted(ctx, d, isNew), nil
 }
 
 // submitted answers 201 to a new deployment and 200 to one that the same key made before.
-func submitted(d *starling.Deployment, isNew bool) *created[deploymentDoc] {
+func (a *api) submitted(ctx context.Context, d *starling.Deployment, isNew bool) *created[deploymentDoc] {
 	status := http.StatusOK
 	if isNew {
 		status = http.StatusCreated
 	}
-	return &created[deploymentDoc]{status, "/v1/deployments/" + d.ID, document(d)}
+	return &created[deploymentDoc]{status, "/v1/deployments/" + d.ID, document(a.Deploy.Describe(ctx, d))}
 }
 
 func (a *api) act(ctx context.Context, id string, action starling.Action) (*answer[deploymentDoc], error) {
@@ -216,7 +216,7 @@ func (a *api) act(ctx context.Context, id string, action starling.Action) (*answ
 	if err != nil {
 		return nil, err
 	}
-	return &answer[deploymentDoc]{a.State.Leader().Index, document(d)}, nil
+	return &answer[deploymentDoc]{a.State.Leader().Index, document(a.Deploy.WithImage(d))}, nil
 }
 
 func (a *api) why(ctx context.Context, in *whyRead) (*answer[*starling.Why], error) {

@@ -51,6 +51,11 @@ func (a *api) plan(ctx context.Context, in *planAsk) (*answer[*starling.Plan], e
 	if err := checkPlanRequest(in.App, &req); err != nil {
 		return nil, err
 	}
+	if token := callOf(ctx).token; token != nil && req.Image != "" { // a worker will use the app's registry credentials
+		if err := a.decide(token, a.subject(req.App).To(starling.ActDeploy)); err != nil {
+			return nil, err
+		}
+	}
 	if req.Spec != nil {
 		if err := a.unmask(req.Spec); err != nil {
 			return nil, err
@@ -82,6 +87,12 @@ func checkPlanRequest(app string, req *starling.PlanRequest) error {
 		req.SHA, req.Ref = req.Ref, ""
 	case req.Ref != "":
 		if err := starling.CheckRef(req.Ref); err != nil {
+			return err
+		}
+	}
+	if req.Image != "" {
+		sub := starling.Submission{App: app, Image: req.Image, SHA: req.SHA, Ref: req.Ref, Artifact: req.Artifact, PromoteFrom: req.PromoteFrom}
+		if err := sub.Validate(); err != nil {
 			return err
 		}
 	}
@@ -117,5 +128,5 @@ func (a *api) approve(ctx context.Context, in *planRead) (*answer[deploymentDoc]
 	if err != nil {
 		return nil, err
 	}
-	return &answer[deploymentDoc]{a.State.Leader().Index, document(d)}, nil
+	return &answer[deploymentDoc]{a.State.Leader().Index, document(a.Deploy.WithImage(d))}, nil
 }

@@ -102,3 +102,23 @@ func TestRevisionIsTheEntityTag(t *testing.T) {
 		t.Errorf("the same condition again: %s", body)
 	}
 }
+
+func TestPlanningAnImageRequiresTheRightToDeploy(t *testing.T) {
+	b := newBackend("r1")
+	fixture(t, b)
+	srv := serve(t, Config{Services: servicesOf(b), ACLEnabled: true})
+	for role, bodies := range map[starling.ACLRole]map[string]int{
+		starling.ACLViewer:   {`{}`: 200, `{"image": "registry.example/a:1"}`: 403},
+		starling.ACLDeployer: {`{"image": "registry.example/a:1"}`: 200, `{"image": "registry.example/a:1", "ref": "main"}`: 400},
+	} {
+		token, err := b.CreateToken(t.Context(), "test", starling.NewToken{Name: string(role), Role: role})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for body, want := range bodies {
+			if res, text := request(t, srv, "POST", "/v1/apps/hello/plan", body, "Authorization", "Bearer "+token.Secret); res.StatusCode != want {
+				t.Errorf("%s, %s: got %d, want %d: %s", role, body, res.StatusCode, want, text)
+			}
+		}
+	}
+}

@@ -208,5 +208,5 @@ func (a *api) emergency(ctx context.Context, in *planRead) (*answer[deploymentDo
 		return nil, err
 	}
 	a.Logger.Warn("emergency: deployment is rolling out without its approvals", "deployment", d.ID, "app", d.App, "actor", c.actor, "reason", body.Reason)
-	return &answer[deploymentDoc]{a.State.Leader().Index, document(d)}, nil
+	return &answer[deploymentDoc]{a.State.Leader().Index, document(a.Deploy.WithImage(d))}, nil
 }

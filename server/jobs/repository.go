@@ -128,11 +128,11 @@ func (b *repositoryQueries) withdraw(l *repositoryQuery) {
 
 // take leases a query to a worker, or returns nil. A worker that may not build an app is excluded, so that it cannot
 // influence which commit users choose.
-func (b *repositoryQueries) take(worker string) *rpc.Look {
+func (b *repositoryQueries) take(worker string, images bool) *rpc.Look {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, l := range b.open {
-		if len(l.takers) < l.offers && !slices.Contains(l.takers, worker) && l.app.Deploy.Provenance.Accepts(l.app.Home+"/"+worker) {
+		if (images || l.Image == nil) && len(l.takers) < l.offers && !slices.Contains(l.takers, worker) && l.app.Deploy.Provenance.Accepts(l.app.Home+"/"+worker) {
 			l.takers = append(l.takers, worker)
 			return &l.Look
 		}
@@ -160,7 +160,7 @@ func (s *Service) serveLookLease(ctx context.Context, c *rpcapi.Caller, _ struct
 	defer cancel()
 	for over := time.After(wait); ; {
 		offered := stateOf(c.Term).queries.offered.Next()
-		if l := stateOf(c.Term).queries.take(c.Name); l != nil {
+		if l := stateOf(c.Term).queries.take(c.Name, c.Query.Has("images")); l != nil {
 			return l, nil
 		}
 		select {

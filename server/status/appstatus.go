@@ -45,26 +45,26 @@ func (s *Service) AppStatuses(ctx context.Context, app string) (*starling.AppSta
 	out := control.MergeStatus(v, app, b.regions, s.replica.Now())
 	active := activeByApp(v, app)
 	for i := range out.Apps {
-		b.addDeployments(v, &out.Apps[i], active[out.Apps[i].Name])
+		s.addDeployments(v, &out.Apps[i], active[out.Apps[i].Name])
 	}
 	return out, nil
 }
 
 // addDeployments adds the summaries of an app's deployments. active lists the unfinished ones, newest first.
-func (b *statusCache) addDeployments(v raftfsm.View, st *starling.AppStatus, active []*starling.Deployment) {
+func (s *Service) addDeployments(v raftfsm.View, st *starling.AppStatus, active []*starling.Deployment) {
 	if rel, ok := v.Release(st.Name); ok {
-		st.Release = b.archived[rel.Deployment]
+		st.Release = s.cache.archived[rel.Deployment]
 		if d, ok := v.Deployment(rel.Deployment); ok {
-			st.Release = briefOf(v, d)
+			st.Release = s.briefOf(v, d)
 		}
 	}
 	if len(active) > 0 {
-		st.Next, st.Behind = briefOf(v, currentOrNext(active)), len(active)-1
+		st.Next, st.Behind = s.briefOf(v, currentOrNext(active)), len(active)-1
 	}
 	if last := v.WithoutFormer(v.Deployments(starling.DeploymentFilter{App: st.Name, Limit: 1})); len(last) == 1 && last[0].Phase == starling.PhaseFailed {
-		st.Failed = briefOf(v, last[0])
+		st.Failed = s.briefOf(v, last[0])
 	}
-	for _, r := range b.regions {
+	for _, r := range s.cache.regions {
 		if st.Next != nil && r.Region == st.Home && !r.Silent {
 			st.Next.Frozen = r.Apps[st.Name].Frozen
 		}
@@ -98,10 +98,11 @@ func activeByApp(v raftfsm.View, app string) map[string][]*starling.Deployment {
 	}
 }
 
-func briefOf(v raftfsm.View, d *starling.Deployment) *starling.DeploymentBrief {
+func (s *Service) briefOf(v raftfsm.View, d *starling.Deployment) *starling.DeploymentBrief {
+	d = s.cfg.Deploy.WithImage(d)
 	return &starling.DeploymentBrief{
-		ID: d.ID, Phase: d.Phase, PhaseAt: d.PhaseAt, Paused: d.Paused, Actor: d.Actor,
-		SHA: d.SHA, Ref: d.Ref, Image: deploy.RecordedImage(v, d), Commit: deploy.RecordedCommit(v, d), Artifact: d.Artifact, RollbackOf: d.RollbackOf, Order: d.Order,
+		ID: d.ID, Phase: d.Phase, PhaseAt: d.PhaseAt, Paused: d.Paused, Actor: d.Actor, Container: d.Spec.Deploy.Container != nil,
+		SHA: d.SHA, Ref: d.Ref, Image: d.Image, ImageDigest: d.ImageDigest, Commit: deploy.RecordedCommit(v, d), Artifact: d.Artifact, RollbackOf: d.RollbackOf, Order: d.Order,
 	}
 }
 
@@ -124,7 +125,7 @@ func (s *Service) archivedReleases(v raftfsm.View, apps []*starling.App, known m
 		if !ok {
 			d = &starling.Deployment{ID: id, Phase: starling.PhaseSucceeded, PhaseAt: rel.At, SHA: rel.SHA, Artifact: rel.Artifact}
 		}
-		out[id] = briefOf(v, d)
+		out[id] = s.briefOf(v, d)
 	}
 	return out
 }

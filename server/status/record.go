@@ -31,9 +31,10 @@ func (s *Service) History(f starling.DeploymentFilter) ([]starling.HistoryEntry,
 	}
 	out := []starling.HistoryEntry{}
 	for i, d := range ds[:min(len(ds), limit)] {
+		d = s.cfg.Deploy.WithImage(d)
 		e := starling.HistoryEntry{
 			ID: d.ID, Actor: d.Actor, From: d.From, CreatedAt: d.CreatedAt, EndedAt: d.EndedAt, Phase: d.Phase, Reason: d.Reason,
-			SHA: d.SHA, Ref: d.Ref, Image: deploy.RecordedImage(v, d), Artifact: d.Artifact, Generation: d.Generation, Release: d.Generation.Number(), RollbackOf: d.RollbackOf, Order: d.Order, Revision: d.Spec.Revision,
+			SHA: d.SHA, Ref: d.Ref, Image: d.Image, ImageDigest: d.ImageDigest, Artifact: d.Artifact, Generation: d.Generation, Release: d.Generation.Number(), RollbackOf: d.RollbackOf, Order: d.Order, Revision: d.Spec.Revision,
 			Approval: d.Approval, ApprovedBy: d.ApprovedBy(), Commits: d.Commits, Promotion: d.Promotion, Changes: []starling.FieldChange{},
 		}
 		if i+1 < len(ds) && raftfsm.DeploymentOwner(d).Same(raftfsm.DeploymentOwner(ds[i+1])) {
@@ -86,7 +87,7 @@ func (s *Service) deploymentOf(v raftfsm.View, app, id string) (*starling.Deploy
 	if !ok || d.App != app {
 		return nil, fmt.Errorf("deployment %.80q of app %.80q: %w", id, app, starling.ErrNotFound)
 	}
-	return d, nil
+	return s.cfg.Deploy.WithImage(d), nil
 }
 
 // addCommits adds what a deployment's build brought, each commit once: one that failed does
@@ -191,7 +192,8 @@ func (s *Service) Readiness(ctx context.Context, app string) ([]starling.Release
 		status := starling.ReleaseStatus{Release: *r, Number: r.Generation.Number(), Readiness: one}
 		if r.Deploy.Container != nil {
 			if d, ok := s.replica.FindDeployment(v, r.Deployment); ok {
-				status.Image = deploy.RecordedImage(v, d)
+				d = s.cfg.Deploy.WithImage(d)
+				status.Image, status.ImageDigest = d.Image, d.ImageDigest
 			}
 		}
 		out = append(out, status)

@@ -43,6 +43,7 @@ type Deploy interface {
 	ReadinessOf(ctx context.Context, regions []string, q *rpc.ReadinessRequest) map[string]rpc.Readiness
 	ReleaseCopies(ctx context.Context, v raftfsm.View, app *starling.App) map[starling.Generation]*starling.Copies
 	RunningRegions(v raftfsm.View, app string) []string
+	WithImage(d *starling.Deployment) *starling.Deployment
 }
 
 // Service implements httpapi.Status, which documents those methods.
