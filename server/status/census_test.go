@@ -195,7 +195,7 @@ func TestSilentRegionKeepsItsTotal(t *testing.T) {
 		w := servertest.NewFarWorld(t)
 		w.Apply("", starling.Strategy{})
 		w.Await(w.Deploy('a'), starling.PhaseSucceeded)
-		cfg := status.Config{TotalsFile: filepath.Join(t.TempDir(), "totals.json")}
+		cfg := status.Config{Deploy: w.Server("us").Deploy, TotalsFile: filepath.Join(t.TempDir(), "totals.json")}
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		if err := status.New(w.Server("us").Replica, cfg).Run(ctx); !errors.Is(err, context.DeadlineExceeded) {
@@ -210,7 +210,7 @@ func TestSilentRegionKeepsItsTotal(t *testing.T) {
 				t.Errorf("cut off at %s, unknown since %s, named at %s", cut, since, time.Now())
 			}
 		}
-		if c := statuses(t, status.New(w.Server("us").Replica, status.Config{})).Apps[0].Census; c.Converged || !c.Regions[1].Silent {
+		if c := statuses(t, status.New(w.Server("us").Replica, status.Config{Deploy: w.Server("us").Deploy})).Apps[0].Census; c.Converged || !c.Regions[1].Silent {
 			t.Errorf("a new server: %+v", c)
 		}
 	})
