@@ -2,7 +2,6 @@ package build
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -56,9 +55,34 @@ func remedy(sysctl string, root bool) string {
 
 // bwrapArgs returns bubblewrap's options for a build.
 func (b *box) bwrapArgs(c *command) []string {
+	if c.root != nil {
+		return b.hookRootArgs(c)
+	}
+	args := b.isolation(c, buildUID, buildUID)
+	if image := c.ws.image; image != nil {
+		args = append(args, image.mounts...)
+	} else {
+		args = append(args, b.hostMounts()...)
+	}
+	for name, file := range c.ws.accounts(c.network) {
+		args = append(args, "--ro-bind-try", file, "/etc/"+name)
+	}
+	args = append(append(args, b.kernelMounts()...),
+		"--bind", c.ws.tmp(), inTmp, "--bind", c.ws.home(), inHome,
+		"--bind", c.ws.cache, inCache, "--bind", c.ws.src(), inSrc, "--chdir", inSrc,
+		"--ro-bind-try", c.ws.objects(), inObjects)
+	if c.ws.image == nil {
+		args = append(args, "--symlink", inTmp, "/var/tmp")
+	}
+	args = append(args, "--remount-ro", "/")
+	return append(args, envArgs(b.environment(c, inSrc, inCache, inTmp, inHome))...)
+}
+
+// isolation returns the options for the namespaces of a sandbox.
+func (b *box) isolation(c *command, uid, gid string) []string {
 	args := []string{
 		"--unshare-user", "--unshare-pid", "--unshare-ipc", "--unshare-uts", "--unshare-cgroup-try",
-		"--uid", buildUID, "--gid", buildUID, "--hostname", buildHost,
+		"--uid", uid, "--gid", gid, "--hostname", buildHost,
 		"--die-with-parent", "--new-session", "--unsetenv", markVar, // the only inherited variable that is not overwritten
 	}
 	if b.offers[optionNoUserns] {
@@ -67,30 +91,21 @@ func (b *box) bwrapArgs(c *command) []string {
 	if !c.network {
 		args = append(args, "--unshare-net")
 	}
-	workDir := inSrc
-	if image := c.ws.image; image != nil {
-		args, workDir = append(args, image.mounts...), cmp.Or(image.workDir, inSrc)
-	} else {
-		args = append(args, b.hostMounts()...)
-	}
-	for name, file := range c.ws.accounts(c.network) {
-		args = append(args, "--ro-bind-try", file, "/etc/"+name)
-	}
+	return args
+}
+
+// kernelMounts returns the options for /proc and /dev.
+func (b *box) kernelMounts() []string {
 	// Every mount is on disk and counted, or small, or read-only. /proc is read-only because under a root worker the build
 	// could write kernel settings in /proc/sys, which bubblewrap leaves writable.
-	args = append(args, "--proc", "/proc", "--remount-ro", "/proc", "--dev", "/dev")
+	args := []string{"--proc", "/proc", "--remount-ro", "/proc", "--dev", "/dev"}
 	if b.offers[optionSize] {
 		args = append(args, optionSize, fmt.Sprint(shmBytes))
 	}
-	args = append(args, "--tmpfs", "/dev/shm", "--remount-ro", "/dev",
-		"--bind", c.ws.tmp(), inTmp, "--bind", c.ws.home(), inHome,
-		"--bind", c.ws.cache, inCache, "--bind", c.ws.src(), inSrc, "--chdir", workDir,
-		"--ro-bind-try", c.ws.objects(), inObjects)
-	if c.ws.image == nil {
-		args = append(args, "--symlink", inTmp, "/var/tmp")
-	}
-	args = append(args, "--remount-ro", "/")
-	env := b.environment(c, inSrc, inCache, inTmp, inHome)
+	return append(args, "--tmpfs", "/dev/shm", "--remount-ro", "/dev")
+}
+
+func envArgs(env map[string]string) (args []string) {
 	for _, k := range slices.Sorted(maps.Keys(env)) {
 		args = append(args, "--setenv", k, env[k])
 	}

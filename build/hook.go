@@ -186,9 +186,11 @@ func (w *Worker) doHook(ctx context.Context, job *rpc.HookJob, out *buildLog) (f
 		limits = *job.App.Build
 	}
 	size := m.Bytes()
-	if ws.image, err = w.hookImage(ctx, &job.App, ws); err != nil {
-		return preferCause(ctx, err)
-	} else if ws.image != nil {
+	var root *hookRoot
+	if spec := job.App.Deploy.Container; spec != nil {
+		if root, err = w.unpackHookRoot(ctx, spec, ws, !hooks.NoNetwork); err != nil {
+			return preferCause(ctx, err)
+		}
 		size *= 3 // the unpacked copy, whose small files take whole blocks
 	}
 	guard := &diskGuard{dirs: []string{dir}, limitBytes: limits.DiskMB<<20 + size, minFree: w.cfg.MinFreeBytes, makeRoom: w.checkouts.trim}
@@ -200,7 +202,7 @@ func (w *Worker) doHook(ctx context.Context, job *rpc.HookJob, out *buildLog) (f
 	}
 	argv, _ = starling.ExpandArgs(job.App.Deploy.EscapeLiterals(argv, nil), func(name string) (string, bool) { v, ok := env[name]; return v, ok }) // as on machines
 	c := command{
-		argv: argv, ws: ws, env: env, mark: w.newMark(), network: !hooks.NoNetwork,
+		argv: argv, ws: ws, root: root, env: env, mark: w.newMark(), network: !hooks.NoNetwork,
 		memoryBytes: limits.MemoryMB << 20, diskBytes: guard.limitBytes,
 	}
 	out.printf("hook %s on worker %s of region %s, attempt %d: %s", job.Run.Name(), w.cfg.Name, w.cfg.Region, job.Run.Attempt, strings.Join(argv, " "))

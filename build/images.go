@@ -1,7 +1,6 @@
 package build
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -158,53 +157,42 @@ func (w *Worker) buildImage(ctx context.Context, job *rpc.Job, dir string, out *
 	return root, err
 }
 
-// hookImage returns the root file system of a container app for a hook, or nil for other apps. The artifact is at ws.src().
-func (w *Worker) hookImage(ctx context.Context, app *starling.App, ws workspace) (*imageRoot, error) {
-	if app.Deploy.Container == nil {
-		return nil, nil
-	}
-	img, err := oci.Open(ws.src())
-	if err != nil {
-		return nil, err
-	}
-	if err := img.CheckArch(runtime.GOARCH); err != nil {
-		return nil, fmt.Errorf("this worker cannot run the hook: %w", err)
-	}
-	root, err := w.unpackRoot(ctx, img, filepath.Join(ws.dir, "root"))
-	if err == nil {
-		root.workDir = cmp.Or(img.Config.WorkingDir, "/")
-	}
-	return root, err
-}
-
 // imageRoot is an unpacked image that replaces the worker's own programs in a sandbox.
 type imageRoot struct {
-	mounts  []string // bubblewrap's options
-	env     map[string]string
-	workDir string // empty: the checkout
+	mounts []string // bubblewrap's options
+	env    map[string]string
 }
 
 func (w *Worker) unpackRoot(ctx context.Context, img *oci.Image, dir string) (*imageRoot, error) {
-	if !w.box.sandboxed() {
-		return nil, errors.New("running a command in an image needs the sandbox, which this worker does not have: install bubblewrap")
-	}
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		return nil, err
-	}
-	if err := img.Flatten(ctx, dir); err != nil {
+	if err := w.flatten(ctx, img, dir); err != nil {
 		return nil, err
 	}
 	mounts, err := mountsOf(dir)
 	if err != nil {
 		return nil, err
 	}
-	root := &imageRoot{mounts: mounts, env: map[string]string{"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}}
+	return &imageRoot{mounts: mounts, env: imageEnv(img)}, nil
+}
+
+// flatten creates dir with the files of an image.
+func (w *Worker) flatten(ctx context.Context, img *oci.Image, dir string) error {
+	if !w.box.sandboxed() {
+		return errors.New("running a command in an image needs the sandbox, which this worker does not have: install bubblewrap")
+	}
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return err
+	}
+	return img.Flatten(ctx, dir)
+}
+
+func imageEnv(img *oci.Image) map[string]string {
+	env := map[string]string{"PATH": defaultPath}
 	for _, entry := range img.Config.Env {
 		if name, value, ok := strings.Cut(entry, "="); ok && name != "" && !strings.Contains(entry, "\x00") {
-			root.env[name] = value
+			env[name] = value
 		}
 	}
-	return root, nil
+	return env
 }
 
 // mountsOf returns the options that show an unpacked image at the sandbox's root. It first replaces whatever is at the

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -60,7 +61,7 @@ func newBox(ctx context.Context, cfg *Config) (*box, error) {
 	if cfg.Sandbox == SandboxOff {
 		return b, nil
 	}
-	if err := b.tryBwrap(ctx, cfg); err != nil {
+	if err := errors.Join(withholdDescriptors(), b.tryBwrap(ctx, cfg)); err != nil {
 		return nil, fmt.Errorf("build: testing the sandbox: %w", err)
 	}
 	if ctx.Err() != nil {
@@ -70,6 +71,17 @@ func newBox(ctx context.Context, cfg *Config) (*box, error) {
 		return nil, fmt.Errorf("build: a sandbox is required, but %s", b.why)
 	}
 	return b, nil
+}
+
+// withholdDescriptors keeps the descriptors that this process has inherited out of sandboxes. bubblewrap would pass them on.
+func withholdDescriptors() error {
+	open, err := os.ReadDir("/proc/self/fd")
+	for _, e := range open {
+		if fd, err := strconv.Atoi(e.Name()); err == nil && fd > unix.Stderr {
+			unix.CloseOnExec(fd)
+		}
+	}
+	return ignoreMissing(err)
 }
 
 // tryBwrap turns the sandbox on if bubblewrap is installed and works, with those of the
@@ -164,6 +176,7 @@ func (b *box) probe(ctx context.Context, dataDir string) (err error) {
 type command struct {
 	argv        []string
 	ws          workspace
+	root        *hookRoot         // replaces the workspace's directories and variables; nil: none
 	env         map[string]string // beside what every build has
 	mark        string
 	network     bool

@@ -11,11 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// How the program of a container is recognized.
-const (
-	InitDir    = "/dev/.starling" // in a container: the files of Starling's init
-	ProgramPID = 64               // in a container: the process that this init starts
-)
+// InitDir, in a container, holds the files of Starling's init.
+const InitDir = "/dev/.starling"
 
 // signalMain signals the first process or, if that is a launcher, the program in its container. Runtimes do not forward
 // signals that they use themselves, such as SIGWINCH. It waits at most patience for a container that is still starting.
@@ -34,22 +31,22 @@ func (p *Process) signalMain(s unix.Signal, patience time.Duration) {
 // ContainedProgram returns the host's ID of the program in a launcher's container, or 0 if it does not run.
 func ContainedProgram(launcher int) int {
 	depth := len(namespacePIDs(launcher))
-	first := lowestChild(launcher, depth, 1)
+	first := lowestChild(launcher, depth)
 	command, err := os.ReadFile(File(first, "cmdline"))
 	switch {
-	case err != nil || len(command) == 0: // it is empty during exec
+	case err != nil || len(command) == 0 && Living(first): // it is empty during exec, and after the main thread has exited
 		return 0
 	case bytes.HasPrefix(command, []byte(InitDir+"/")):
-		return lowestChild(first, depth, ProgramPID)
+		return lowestChild(first, depth)
 	}
 	return first
 }
 
-// lowestChild returns the child with the lowest ID from least on in the PID namespace at depth, among those that have called exec.
-func lowestChild(parent, depth, least int) (found int) {
+// lowestChild returns the child with the lowest ID in the PID namespace at depth, among those that have called exec.
+func lowestChild(parent, depth int) (found int) {
 	lowest := math.MaxInt
 	for _, child := range ChildrenOf(parent) {
-		if ids := namespacePIDs(child); len(ids) > depth && ids[depth] >= least && ids[depth] < lowest && hasExecuted(child) {
+		if ids := namespacePIDs(child); len(ids) > depth && ids[depth] < lowest && hasExecuted(child) {
 			found, lowest = child, ids[depth]
 		}
 	}

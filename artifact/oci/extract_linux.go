@@ -119,7 +119,7 @@ func (x *extractor) add(h *tar.Header, body io.Reader) error {
 		if err := x.left.remove(path.Join(path.Dir(name), target)); err != nil {
 			return err
 		}
-		return x.makeNode(dir, target, unix.S_IFCHR, &tar.Header{Uid: h.Uid, Gid: h.Gid})
+		return makeWhiteout(dir, target)
 	}
 	if h.Typeflag != tar.TypeDir && h.Typeflag != tar.TypeReg {
 		if err := x.left.remove(name); err != nil {

@@ -110,11 +110,7 @@ func viewOf(t *testing.T, lower ...string) string {
 		}
 		var st unix.Stat_t
 		file := top + "/" + name
-		if err = unix.Lstat(file, &st); errors.Is(err, unix.ENOENT) { // a whiteout in a directory of only one layer
-			fmt.Fprintln(&view, name)
-			return nil
-		}
-		noError(t, err)
+		noError(t, unix.Lstat(file, &st))
 		if st.Mtim.Sec > 1e9 { // an implied directory
 			st.Mtim, st.Atim = unix.Timespec{}, unix.Timespec{}
 		}
@@ -238,5 +234,29 @@ func TestUnpackLayerEqualsGoArchive(t *testing.T) {
 			}
 			c.check(t, stored(t, layer), false)
 		})
+	}
+}
+
+func TestAWhiteoutAppliesOnlyToLowerLayers(t *testing.T) {
+	c := newComparison(t)
+	file := func(name string) testimage.Entry { return entry(name, tar.TypeReg, "") }
+	lower := testimage.Layer(file("d/old"), file("f"))
+	for _, upper := range [][]testimage.Entry{
+		{file(".wh.d"), file(".wh.f"), file("d/new"), file("f")},
+		{file("d/new"), file("f"), file(".wh.d"), file(".wh.f")},
+		{file("d/.wh.old"), file("d/new"), file("d/.wh..wh..opq"), entry("d/.wh.old", tar.TypeLink, ".wh..wh.aufs")},
+	} {
+		img, flat := stored(t, lower, testimage.Layer(upper...)), t.TempDir()
+		var mounted []string
+		for line := range strings.Lines(c.view(t, img, func(i int, dir string) error {
+			_, err := img.UnpackLayer(t.Context(), i, dir, testIDs, c.store, &Usage{})
+			return err
+		})) {
+			mounted = append(mounted, strings.Fields(line)[0])
+		}
+		noError(t, img.Flatten(t.Context(), flat))
+		if want := []string{"d", "d/new", "f"}; !slices.Equal(mounted, want) || !slices.Equal(namesIn(t, flat), want) {
+			t.Errorf("mounted %v, flattened %v", mounted, namesIn(t, flat))
+		}
 	}
 }

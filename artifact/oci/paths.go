@@ -9,9 +9,17 @@ import (
 
 // LongestPath returns the length of the longest path in layer i. It reads only the headers, and does not verify the layer.
 func (img *Image) LongestPath(i int) (longest int, err error) {
+	err = img.eachHeader(i, func(h *tar.Header) error {
+		longest = max(longest, len(h.Name))
+		return nil
+	})
+	return longest, err
+}
+
+func (img *Image) eachHeader(i int, visit func(*tar.Header) error) (err error) {
 	f, err := os.Open(img.layerPath(i))
 	if err != nil {
-		return 0, err
+		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	r := tar.NewReader(f)
@@ -20,9 +28,11 @@ func (img *Image) LongestPath(i int) (longest int, err error) {
 		if errors.Is(err, io.EOF) {
 			break
 		} else if err != nil {
-			return 0, err
+			return err
 		}
-		longest = max(longest, len(h.Name))
+		if err := visit(h); err != nil {
+			return err
+		}
 	}
-	return longest, nil
+	return nil
 }

@@ -10,7 +10,6 @@ import (
 	"io"
 	"maps"
 	"os"
-	"path"
 	"strings"
 	"sync/atomic"
 
@@ -63,9 +62,16 @@ func (img *Image) UnpackLayer(ctx context.Context, i int, dir string, ids IDRang
 // unpackAny is the slower form of UnpackLayer that handles every entry.
 func (img *Image) unpackAny(ctx context.Context, i int, dir string, ids IDRange, usage *Usage) error {
 	mapping := []user.IDMap{{ID: 0, ParentID: int64(ids.First), Count: int64(ids.Count)}}
-	options := &archive.TarOptions{WhiteoutFormat: archive.OverlayWhiteoutFormat, IDMap: user.IdentityMapping{UIDMaps: mapping, GIDMaps: mapping}}
+	options := &archive.TarOptions{IDMap: user.IdentityMapping{UIDMaps: mapping, GIDMaps: mapping}}
 	return img.stream(ctx, i, usage, func(h *tar.Header) (bool, error) { return true, confine(h, ids) }, func(r io.Reader) error {
-		return archive.Unpack(r, dir, options)
+		if err := archive.Unpack(r, dir, options); err != nil {
+			return err
+		}
+		root, err := os.OpenRoot(dir)
+		if err != nil {
+			return err
+		}
+		return errors.Join(convertWhiteouts(root, "."), root.Close())
 	})
 }
 
@@ -73,6 +79,9 @@ func (img *Image) unpackAny(ctx context.Context, i int, dir string, ids IDRange,
 func (img *Image) Flatten(ctx context.Context, dir string) error {
 	var usage Usage
 	for i := range img.DiffIDs {
+		if err := img.eachHeader(i, func(h *tar.Header) error { return errors.Join(ctx.Err(), applyWhiteout(dir, h)) }); err != nil {
+			return img.ofLayer(i, err)
+		}
 		if err := img.stream(ctx, i, &usage, disown, func(r io.Reader) error {
 			_, err := archive.UnpackLayer(dir, r, &archive.TarOptions{NoLchown: true})
 			return err
@@ -185,15 +194,20 @@ func rewrite(out io.Writer, in io.Reader, usage *Usage, filter headerFilter) err
 const (
 	xattrPrefix     = "SCHILY.xattr."
 	capabilityXattr = xattrPrefix + "security.capability"
+
+	nobody = 65534 // owns the files whose owner is outside the IDRange
 )
 
 // confine changes an entry so that it grants nothing outside a container that has the IDs of ids.
 func confine(h *tar.Header, ids IDRange) error {
-	if h.Uid < 0 || h.Gid < 0 || h.Uid >= ids.Count || h.Gid >= ids.Count {
-		return fmt.Errorf("its owner %d:%d is not below %d", h.Uid, h.Gid, ids.Count)
+	for _, id := range []*int{&h.Uid, &h.Gid} {
+		if *id < 0 || *id >= ids.Count {
+			*id = min(nobody, ids.Count-1)
+		}
 	}
-	if target, ok := strings.CutPrefix(path.Base(h.Name), archive.WhiteoutPrefix); ok && (target == "" || target == "." || target == "..") {
-		return errors.New("invalid whiteout")
+	if isWhiteout(h) { // only its name counts; AUFS made it a hard link
+		*h = tar.Header{Name: h.Name, Typeflag: tar.TypeReg, Size: h.Size}
+		return checkWhiteout(h.Name)
 	}
 	capability := h.PAXRecords[capabilityXattr]
 	maps.DeleteFunc(h.PAXRecords, func(key, _ string) bool { // trusted.* would control overlayfs; ACLs and labels refer to the host
@@ -209,11 +223,11 @@ func confine(h *tar.Header, ids IDRange) error {
 	return nil
 }
 
-// disown makes an entry one that any user can create, replace and remove.
+// disown makes an entry one that any user can create, replace and remove. Whiteouts have been applied.
 func disown(h *tar.Header) (bool, error) {
-	h.PAXRecords, h.Mode = nil, h.Mode&0o777|0o600
+	h.PAXRecords, h.Mode = nil, h.Mode&0o1777|0o600
 	if h.Typeflag == tar.TypeDir {
 		h.Mode |= 0o700
 	}
-	return h.Typeflag != tar.TypeChar && h.Typeflag != tar.TypeBlock, confine(&tar.Header{Name: h.Name}, IDRange{Count: 1})
+	return h.Typeflag != tar.TypeChar && h.Typeflag != tar.TypeBlock && !isWhiteout(h), nil
 }

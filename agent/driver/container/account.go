@@ -6,21 +6,18 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path"
 	"path/filepath"
 	"strings"
 	"syscall"
 
+	securejoin "github.com/cyphar/filepath-securejoin"
 	"github.com/moby/sys/user"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
 	"github.com/starlingdeploy/starling/artifact/oci"
 )
 
-const (
-	maxAccountFileBytes = 4 << 20
-	maxSymlinks         = 8
-)
+const maxAccountFileBytes = 4 << 20
 
 // account is a user of an image.
 type account struct {
@@ -52,44 +49,73 @@ func (s *Store) lookUpAccount(layers []string, name string) (account, error) {
 	return a, nil
 }
 
-// readInLayers returns the topmost version of a file, or nothing if the image has none.
+// readInLayers returns a file as a container sees it, or nothing if the image has none.
 func (s *Store) readInLayers(layers []string, name string) ([]byte, error) {
-	for i, links := 0, 0; i < len(layers); i++ {
-		content, target, err := s.readInLayer(layers[i], name)
-		switch {
-		case errors.Is(err, errAbsent):
-		case target == "" || links == maxSymlinks:
-			return content, err
-		case path.IsAbs(target):
-			name, i, links = path.Clean(target), -1, links+1
-		default:
-			name, i, links = path.Join(path.Dir(name), target), -1, links+1
+	var merged layerStack
+	for _, id := range layers {
+		dir, _ := layerRoot(s.Dir, id)
+		if _, err := os.Stat(dir); err != nil {
+			return nil, fmt.Errorf("the image is not unpacked: %w", err)
 		}
+		merged = append(merged, dir)
 	}
-	return nil, nil
-}
-
-var errAbsent = errors.New("not in this layer")
-
-// readInLayer returns a file's content or a symlink's target. A whiteout has neither.
-func (s *Store) readInLayer(layer, name string) (content []byte, target string, err error) {
-	dir, _ := layerRoot(s.Dir, layer)
-	root, err := os.OpenRoot(dir)
+	name, err := securejoin.SecureJoinVFS("/", name, merged)
+	if errors.Is(err, syscall.ELOOP) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	layer, info := merged.find(name)
+	if info == nil || !info.Mode().IsRegular() || info.Size() > maxAccountFileBytes {
+		return nil, nil
+	}
+	root, err := os.OpenRoot(layer)
 	if err != nil {
-		return nil, "", fmt.Errorf("the image is not unpacked: %w", err)
+		return nil, err
 	}
 	defer func() { _ = root.Close() }() // only read
-	name = strings.TrimPrefix(name, "/")
-	info, err := root.Lstat(name)
-	switch {
-	case errors.Is(err, syscall.ENOTDIR): // the directory is deleted
-		return nil, "", nil
-	case err != nil:
-		return nil, "", errAbsent
-	case info.Mode().Type() == fs.ModeSymlink:
-		target, err = root.Readlink(name)
-	case info.Mode().IsRegular() && info.Size() <= maxAccountFileBytes:
-		content, err = oci.ReadFile(root, name, filepath.Join(s.Dir, filesDir))
+	return oci.ReadFile(root, name[1:], filepath.Join(s.Dir, filesDir))
+}
+
+// layerStack looks up paths as overlayfs does. It holds the roots of layers, the topmost first.
+type layerStack []string
+
+// find returns the entry that is visible at an absolute path, which may be a whiteout, or nil. It follows no symlink.
+func (l layerStack) find(name string) (layer string, found fs.FileInfo) {
+	at := "/"
+	for part := range strings.SplitSeq(filepath.Clean(name)[1:], "/") {
+		var merged layerStack
+		at, found = filepath.Join(at, part), nil
+		for _, root := range l {
+			info, err := os.Lstat(root + at)
+			if err != nil {
+				continue
+			}
+			if found == nil {
+				layer, found = root, info
+			}
+			if info.IsDir() {
+				merged = append(merged, root)
+			}
+			if !info.IsDir() || oci.IsOpaque(root+at) {
+				break
+			}
+		}
+		l = merged
 	}
-	return content, target, err
+	return layer, found
+}
+
+// Lstat implements securejoin.VFS.
+func (l layerStack) Lstat(name string) (fs.FileInfo, error) {
+	if _, info := l.find(name); info != nil {
+		return info, nil
+	}
+	return nil, fs.ErrNotExist
+}
+
+// Readlink implements securejoin.VFS.
+func (l layerStack) Readlink(name string) (string, error) {
+	layer, _ := l.find(name)
+	return os.Readlink(filepath.Join(layer, name))
 }

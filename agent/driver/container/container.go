@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -57,6 +58,10 @@ func (c *Container) HostUID() int { return IDs.First + int(c.user.UID) }
 // Env returns the variables that the image and its user define.
 func (c *Container) Env() map[string]string {
 	env := map[string]string{"PATH": defaultPath, "HOME": cmp.Or(c.user.home, "/")}
+	// Some servers listen only on $HOSTNAME. In the host's network, the proxy and health checks would then miss them.
+	if name, err := os.Hostname(); err == nil && c.spec.Port != 0 {
+		env["HOSTNAME"] = name
+	}
 	for _, entry := range c.image.Config.Env {
 		if name, value, ok := strings.Cut(entry, "="); ok && name != "" && !strings.HasPrefix(name, "STARLING_") && !strings.Contains(entry, "\x00") {
 			env[name] = value

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	securejoin "github.com/cyphar/filepath-securejoin"
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/agent/proc"
@@ -38,6 +39,7 @@ func (o *order) mountBundle() ([]bind, error) {
 	m.mount("tmpfs", m.dir, "tmpfs", unix.MS_NODEV, "mode=0711")
 	m.overlay(scratch, len(lower), stubs)
 	m.keptData(o)
+	m.linkMtab()
 	m.bind(filepath.Join(o.Store, initDir), initDir, unix.MS_RDONLY, initMount)
 	m.hostFiles(o)
 	m.copySecrets(o)
@@ -103,6 +105,20 @@ func (m *mounter) overlay(scratch string, layers int, stubs bool) {
 	}
 	if m.err == nil && unix.Mount("overlay", root, "overlay", unix.MS_NODEV, options+",volatile") != nil {
 		m.mount("overlay", root, "overlay", unix.MS_NODEV, options)
+	}
+}
+
+// linkMtab provides /etc/mtab as Docker does. No process can change the tree yet.
+func (m *mounter) linkMtab() {
+	var etc string
+	if m.err == nil {
+		etc, m.err = securejoin.SecureJoin(filepath.Join(m.dir, rootName), "etc")
+	}
+	if _, err := os.Lstat(etc); m.err == nil && err != nil {
+		m.err = makeRoot(etc)
+	}
+	if link := filepath.Join(etc, "mtab"); m.err == nil {
+		m.err = errors.Join(os.RemoveAll(link), os.Symlink("/proc/mounts", link), os.Lchown(link, IDs.First, IDs.First))
 	}
 }
 

@@ -9,15 +9,20 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/starlingdeploy/starling/agent/proc"
 )
 
 // Programs such as PostgreSQL refuse to start if a stale PID file names a live process or thread. So the init's threads have
-// IDs from firstThreadID to below proc.ProgramPID, which no program gets. Earlier versions gave programs lower ones.
+// IDs from firstThreadID to below programPID, which no program gets. Earlier versions gave programs lower ones.
 const (
 	firstThreadID = 32
+	programPID    = 64
 	spareThreads  = 4
+
+	programWait = 30 * time.Second
+	programPoll = 20 * time.Millisecond
 )
 
 // initEnv bounds the number of the init's threads.
@@ -72,8 +77,18 @@ func skipPIDsBelow(next int) error {
 // startWithFixedPID starts a session leader, as a container's program is without an init.
 func startWithFixedPID(file string, argv, env []string) (int, error) {
 	reserveThreads()
-	if err := skipPIDsBelow(proc.ProgramPID); err != nil {
+	if err := skipPIDsBelow(programPID); err != nil {
 		return 0, err
 	}
 	return syscall.ForkExec(file, argv, &syscall.ProcAttr{Env: env, Files: []uintptr{0, 1, 2}, Sys: &syscall.SysProcAttr{Setsid: true}})
+}
+
+// awaitProgram waits until a launcher's container runs its program, so that a health check cannot take the program's ID.
+func awaitProgram(launcher int) {
+	if _, err := os.Stat("/proc/thread-self/children"); err != nil { // this kernel cannot show the program
+		return
+	}
+	for due := time.Now().Add(programWait); proc.ContainedProgram(launcher) == 0 && proc.Living(launcher) && time.Now().Before(due); {
+		time.Sleep(programPoll)
+	}
 }

@@ -1,0 +1,48 @@
+package build
+
+import (
+	"archive/tar"
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	v1 "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/starlingdeploy/starling/internal/testimage"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+func hookRootOf(t *testing.T, workDir string, entries ...testimage.Entry) (*hookRoot, error) {
+	ws := workspace{dir: t.TempDir(), cache: t.TempDir()}
+	err := errors.Join(ws.make(), os.Mkdir(filepath.Join(ws.src(), "layers"), 0o700))
+	img := testimage.Image{Config: v1.ImageConfig{WorkingDir: workDir}, Layers: [][]byte{testimage.Layer(entries...)}}
+	for name, content := range img.Artifact() {
+		err = errors.Join(err, os.WriteFile(filepath.Join(ws.src(), name), content, 0o600))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return (&Worker{box: &box{bwrap: "bwrap"}}).unpackHookRoot(t.Context(), &starling.Container{}, ws, true)
+}
+
+func TestAnImagesSymlinksStayInTheRootOfItsHook(t *testing.T) {
+	for _, name := range []string{"etc", "etc/passwd", "etc/hosts", "etc/mtab", "tmp", "work", "proc", "dev"} {
+		outside := t.TempDir()
+		root, err := hookRootOf(t, "/work/below", testimage.Entry{Header: tar.Header{Name: name, Typeflag: tar.TypeSymlink, Linkname: outside + "/new"}})
+		if made, listErr := os.ReadDir(outside); err != nil || listErr != nil || len(made) > 0 {
+			t.Fatalf("%s: made %v: %v", name, made, errors.Join(err, listErr))
+		}
+		for _, mount := range []string{"proc", "dev"} {
+			if info, err := os.Lstat(filepath.Join(root.dir, mount)); err != nil || !info.IsDir() {
+				t.Errorf("%s: /%s is no directory: %v", name, mount, err)
+			}
+		}
+	}
+}
+
+func TestAHookRefusesAWorkingDirectoryWithAZeroByte(t *testing.T) {
+	if _, err := hookRootOf(t, "/a\x00b"); err == nil {
+		t.Error("it was accepted")
+	}
+}
