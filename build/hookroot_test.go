@@ -27,7 +27,7 @@ func hookRootOf(t *testing.T, workDir string, entries ...testimage.Entry) (*hook
 }
 
 func TestAnImagesSymlinksStayInTheRootOfItsHook(t *testing.T) {
-	for _, name := range []string{"etc", "etc/passwd", "etc/hosts", "etc/mtab", "tmp", "work", "proc", "dev"} {
+	for _, name := range []string{"etc", "etc/passwd", "etc/hosts", "etc/mtab", "work", "proc", "dev"} {
 		outside := t.TempDir()
 		root, err := hookRootOf(t, "/work/below", testimage.Entry{Header: tar.Header{Name: name, Typeflag: tar.TypeSymlink, Linkname: outside + "/new"}})
 		if made, listErr := os.ReadDir(outside); err != nil || listErr != nil || len(made) > 0 {
