@@ -90,6 +90,15 @@ test-switching: build
 test-switching-short:
 	$(MAKE) test-switching ONLY='-proxy-root$$$$|^(gunicorn-(proxy-user|sockets-user|unset-root)|redis-stop-first-root)$$$$'
 
+# Generated images under Starling and podman, and images like those of popular servers under load: docs/testing.md. Both need root.
+.PHONY: test-imagediff test-imageapps
+test-imagediff: tools build
+	@packaging/need.sh podman runc crun slirp4netns gcc
+	go test ./bench/imagediff -count=1 -parallel 4 -timeout 30m -imagediff.bin $(CURDIR)/bin/starling -imagediff.seeds $(or $(SEEDS),8)
+test-imageapps: build
+	@packaging/need.sh runc slirp4netns
+	go test ./bench/imageapps -v -count=1 -parallel 7 -timeout 30m -imageapps.bin $(CURDIR)/bin/starling -imageapps.only '$(ONLY)'
+
 # The Go API, flags and OpenAPI document against those of each release in packaging/previous: docs/testing.md.
 .PHONY: compat
 compat: build
@@ -114,7 +123,7 @@ OPTIONAL := || [ "$$(id -u)" -ne 0 ]
 test-tools: tools
 	@packaging/need.sh dbus-daemon $(OPTIONAL) # on which units of systemd are tested
 	@packaging/need.sh zsh /usr/share/bash-completion/bash_completion:bash-completion $(OPTIONAL) # in which completion is tested
-	@packaging/need.sh runc crun $(OPTIONAL) # which run container images
+	@packaging/need.sh runc crun slirp4netns ip:iproute2 $(OPTIONAL) # which run container images
 	@packaging/need.sh /sbin/mkfs.ext4:e2fsprogs /sbin/mkfs.xfs:xfsprogs $(OPTIONAL) # for reflinks and power cuts
 	@packaging/need.sh openssl $(OPTIONAL) # which verifies provenance
 	@packaging/need.sh --unpack promtool:prometheus $(OPTIONAL)

@@ -97,6 +97,9 @@ var floors = map[string]int{
 	"packaging/released": 8, // for tests only
 	"packaging/compat":   9,
 
+	"bench/imageapps": 5, // for tests only
+	"bench/imagediff": 5, // for tests only
+
 	"bench/faults":  1,
 	"bench/vclock":  0,
 	"bench/lab":     2,
