@@ -2,7 +2,9 @@ package agent
 
 import (
 	"archive/tar"
+	"errors"
 	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -77,4 +79,17 @@ func TestContainersOverlapUnlessTheyShareAResource(t *testing.T) {
 			m.awaitData("events", map[bool]string{true: "start\nstart\nstop\n", false: "start\nstop\nstart\n"}[tt.overlaps])
 		})
 	}
+}
+
+func TestVolumesThatAnOperatorMadeAreWritable(t *testing.T) {
+	m := containerMachine(t)
+	backup := m.app(volumesName, "restored", "base", "rows")
+	if err := errors.Join(os.MkdirAll(m.app(volumesName, "empty"), 0o700), os.MkdirAll(filepath.Dir(backup), 0o700),
+		os.WriteFile(backup, []byte("old"), 0o600), os.Chown(backup, 70, 71)); err != nil {
+		t.Fatal(err)
+	}
+	m.deploy(helperImage(t, "v1", "ok", nil), starling.MachineHealthy,
+		script(`echo + >> /db/base/rows && echo > /db/new && cat /db/base/rows /app/version > $STARLING_DATA_DIR/seen; exec sleep 1000`),
+		withVolumes(map[string]string{"restored": "/db", "empty": "/app"}))
+	m.awaitData("seen", "old+\nv1")
 }

@@ -102,12 +102,17 @@ func TestAFailedTrialSaysWhichPortToSet(t *testing.T) {
 	testenv.Slow(t)
 	needPrivateNetworks(t)
 	const advice = "EXPOSE 80 and did not listen on $PORT: if its port is fixed, set container.port = 80"
+	namedPort := func(g *starling.Goal) {
+		fixedPort(g)
+		g.Deploy.Ports, g.Deploy.Container.Ports = map[string]int{"admin": 0}, map[string]int{"admin": 81}
+	}
 	behindProxy := func(g *starling.Goal) { inContainer(g); proxied(g) }
 	for name, c := range map[string]struct {
 		network      func(*starling.Goal)
 		script, want string
 	}{
 		"loopback":        {fixedPort, "helper helper-serve", "listens on 127.0.0.1:80, but container.port needs 0.0.0.0:80"},
+		"named port":      {namedPort, "helper helper-listen 127.0.0.1:81 & until grep -q :0051 /proc/net/tcp; do sleep 0.1; done; helper helper-listen :80", "container.ports needs 0.0.0.0:81"},
 		"another port":    {fixedPort, "helper helper-listen :8080", ":8080, but container.port needs 0.0.0.0:80"},
 		"ignores $PORT":   {behindProxy, "sleep 1000", advice},
 		"cannot bind":     {behindProxy, "helper helper-listen $TAKEN", advice},

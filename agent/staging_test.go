@@ -32,6 +32,7 @@ func TestAnImageThatCannotStartIsNeverStaged(t *testing.T) {
 		"line endings":         {Entrypoint: []string{"/crlf"}},
 		"another architecture": {Entrypoint: []string{"/foreign"}},
 		`user "nobody"`:        {User: "nobody"},
+		"container.data_dir":   {DataDir: "/plain"},
 		"only directories":     {Volumes: map[string]string{"v": "/plain"}},
 	} {
 		if got := m.deploy(files, starling.MachineFailed, inContainer, onlyFetch, func(g *starling.Goal) { g.Deploy.Container = &c }).Reason; !strings.Contains(got, want) {

@@ -187,7 +187,7 @@ func (w *Worker) doHook(ctx context.Context, job *rpc.HookJob, out *buildLog) (f
 	}
 	size := m.Bytes()
 	var root *hookRoot
-	if spec := job.App.Deploy.Container; spec != nil {
+	if spec := &job.App.Deploy; spec.Container != nil {
 		if root, err = w.unpackHookRoot(ctx, spec, ws, !hooks.NoNetwork); err != nil {
 			return preferCause(ctx, err)
 		}

@@ -32,7 +32,7 @@ type hookRoot struct {
 }
 
 // unpackHookRoot unpacks the artifact at ws.src().
-func (w *Worker) unpackHookRoot(ctx context.Context, spec *starling.Container, ws workspace, network bool) (*hookRoot, error) {
+func (w *Worker) unpackHookRoot(ctx context.Context, spec *starling.DeploySpec, ws workspace, network bool) (*hookRoot, error) {
 	img, err := oci.Open(ws.src())
 	if err != nil {
 		return nil, err
@@ -44,7 +44,7 @@ func (w *Worker) unpackHookRoot(ctx context.Context, spec *starling.Container, w
 	if err := w.flatten(ctx, img, r.dir); err != nil {
 		return nil, err
 	}
-	home, err := r.setUser(cmp.Or(spec.User, img.Config.User))
+	home, err := r.setUser(cmp.Or(spec.Container.User, img.Config.User))
 	if err != nil {
 		return nil, err
 	}
@@ -52,8 +52,12 @@ func (w *Worker) unpackHookRoot(ctx context.Context, spec *starling.Container, w
 		return nil, errors.New("the image's working directory or home directory has a zero byte")
 	}
 	r.env = map[string]string{"HOME": home, "TMPDIR": inTmp, "LANG": "C.UTF-8", "CI": "true"}
+	dirs := []string{r.workDir, inTmp}
+	if spec.EffectiveDefaults() < starling.Defaults4 { // such hooks may rely on the directories and variables of builds
+		r.env, dirs = w.box.environment(&command{ws: workspace{image: &imageRoot{}}}, r.workDir, inCache, inTmp, inHome), append(dirs, inCache, inHome)
+	}
 	maps.Copy(r.env, imageEnv(img))
-	return r, errors.Join(os.Chmod(r.dir, 0o755), r.addSystemFiles(ws.accounts(network)), r.addDirectories())
+	return r, errors.Join(os.Chmod(r.dir, 0o755), r.addSystemFiles(ws.accounts(network)), r.addDirectories(append(dirs, r.env["HOME"])))
 }
 
 // setUser resolves a user in the image's files, and returns its home directory. Root is replaced with the user of builds:
@@ -112,8 +116,8 @@ func (r *hookRoot) addSystemFiles(sources map[string]string) error {
 }
 
 // addDirectories creates those that the hook needs. It replaces the mount points, because bubblewrap would follow a symlink there onto the host.
-func (r *hookRoot) addDirectories() (err error) {
-	for _, name := range []string{r.workDir, inTmp, r.env["HOME"]} {
+func (r *hookRoot) addDirectories(names []string) (err error) {
+	for _, name := range names {
 		dir, joinErr := securejoin.SecureJoin(r.dir, name)
 		if _, statErr := os.Lstat(dir); joinErr == nil && errors.Is(statErr, os.ErrNotExist) {
 			joinErr = os.MkdirAll(dir, 0o755)

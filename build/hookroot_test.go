@@ -23,7 +23,7 @@ func hookRootOf(t *testing.T, workDir string, entries ...testimage.Entry) (*hook
 	if err != nil {
 		t.Fatal(err)
 	}
-	return (&Worker{box: &box{bwrap: "bwrap"}}).unpackHookRoot(t.Context(), &starling.Container{}, ws, true)
+	return (&Worker{box: &box{bwrap: "bwrap"}}).unpackHookRoot(t.Context(), &starling.DeploySpec{Container: &starling.Container{}}, ws, true)
 }
 
 func TestAnImagesSymlinksStayInTheRootOfItsHook(t *testing.T) {

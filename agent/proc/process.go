@@ -327,7 +327,9 @@ func (p *Process) end(ask unix.Signal, grace time.Duration) {
 			}
 			grace = time.Until(due)
 		}
-		p.left, p.Stuck = p.Tree.End(ask, grace)
+		if p.left, p.Stuck = p.Tree.End(ask, grace); p.launched {
+			p.left = 0 // only the network's processes outlive a container
+		}
 		p.Tree.LeaveCgroups()
 	})
 }

@@ -48,10 +48,9 @@ func (c *Container) usesLevel6Settings() bool {
 	return c != nil && (c.Port != 0 || len(c.Ports) > 0 || len(c.Volumes) > 0 || c.ShmMB != 0)
 }
 
-// keepsState reports whether the settings suggest a database. A data_dir on the host's network does not count,
-// because such apps overlap in earlier releases.
-func (c *Container) keepsState() bool {
-	return c != nil && (len(c.Volumes) > 0 || c.DataDir != "" && c.Port != 0)
+// resemblesDatabase reports whether a single-process spec keeps paths of a container, and is not an HTTP service.
+func (d *DeploySpec) resemblesDatabase() bool {
+	return len(d.Container.keptPaths()) > 0 && (d.Health == nil || d.Health.HTTP == "")
 }
 
 func (d *DeploySpec) validateContainer() error {

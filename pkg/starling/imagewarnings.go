@@ -72,7 +72,7 @@ func (d *ImageDeclarations) Warnings(spec *DeploySpec, previous *Container) []st
 	if spec.Container == nil {
 		return out
 	}
-	out = slices.Concat(out, d.volumeWarnings(spec.Container, previous), d.portWarnings(spec))
+	out = slices.Concat(out, d.volumeWarnings(spec.Container, previous), sharedDataWarnings(spec, previous), d.portWarnings(spec))
 	if d.Incomplete {
 		out = append(out, "the image declares too many volumes or ports, or paths that are too long: not all were checked")
 	}
@@ -119,6 +119,23 @@ func hiddenDataWarnings(previous, next *Container) (out []string) {
 		}
 	}
 	return out
+}
+
+// sharedDataWarnings covers kept data that several containers, or another user, would write.
+func sharedDataWarnings(spec *DeploySpec, previous *Container) (out []string) {
+	for _, p := range spec.Parts() {
+		switch {
+		case !p.Serves() || !p.Deploy.resemblesDatabase():
+		case p.Copy == 2:
+			out = append(out, "the copies of process "+p.Process+" share their kept directories: a database such as Redis loses data unless count = 1")
+		case p.Copy == 1 && p.Deploy.SwitchPlan().Overlap:
+			out = append(out, "overlapping releases share container.data_dir: a database such as Redis loses data unless alone = true")
+		}
+	}
+	if c := spec.Container; previous != nil && previous.User != c.User && len(previous.Volumes) > 0 && len(c.Volumes) > 0 {
+		out = append(out, "container.user has changed, but files in volumes keep their owners: the new user may be unable to write them")
+	}
+	return slices.Compact(out)
 }
 
 func (d *ImageDeclarations) volumeWarnings(c, previous *Container) (out []string) {

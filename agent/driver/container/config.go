@@ -23,11 +23,7 @@ type bind struct {
 	target string
 }
 
-// process describes a command for the runtime. If it joins a container, it first waits for that container's program.
 func (o *order) process(argv, env []string) *specs.Process {
-	if o.Join != 0 {
-		awaitProgram(o.Join)
-	}
 	p := &specs.Process{User: o.User, Args: argv, Env: env, Cwd: o.WorkDir, Capabilities: &specs.LinuxCapabilities{Bounding: capabilities}}
 	if o.User.UID == 0 {
 		p.Capabilities.Effective, p.Capabilities.Permitted = capabilities, capabilities

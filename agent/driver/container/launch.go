@@ -52,9 +52,9 @@ func Main(args []string) error {
 		return errors.New("start a container: the image is not unpacked")
 	}
 	runtime.LockOSThread() // this thread gets the mount namespace, and calls exec
-	err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0)
-	if err == nil {
-		err = lendPipes(o.User)
+	err := lendPipes(o.User)
+	if err == nil && !o.Preflight { // a preflight exits by itself; see Container.Preflight
+		err = unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0)
 	}
 	var command []string
 	if err == nil && o.Join != 0 {
@@ -120,6 +120,7 @@ func (o *order) join(argv, env []string) ([]string, error) {
 	if err := errors.Join(unix.Unshare(unix.CLONE_FS), enterNamespace(o.Join, "mnt")); err != nil {
 		return nil, err
 	}
+	awaitProgram(o.Join)
 	fd, err := unix.MemfdCreate("process.json", 0)
 	if err != nil {
 		return nil, err

@@ -29,7 +29,7 @@ const preflightTimeout = 2 * time.Minute
 // Preflight starts a container in which the kernel loads a process's program, and returns why that fails.
 // It runs no instruction of the image, and changes no data. searchPath is the process's PATH.
 func (c *Container) Preflight(ctx context.Context, d *starling.DeploySpec, searchPath string) error {
-	if err := c.CheckCommand(d); err != nil {
+	if err := cmp.Or(ctx.Err(), c.CheckCommand(d)); err != nil {
 		return err
 	}
 	program := c.argv(d.Run)[0]
@@ -42,12 +42,11 @@ func (c *Container) Preflight(ctx context.Context, d *starling.DeploySpec, searc
 		o.WorkDir = "/"
 	}
 	argv := append(c.launch(proc.Command{}, o).Launcher.Argv, program)
-	ctx, cancel := context.WithTimeout(ctx, preflightTimeout)
+	// It is not interrupted, because a runtime that is killed during the start leaves a process that waits forever.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), preflightTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Env, cmd.WaitDelay = proc.HideEnv([]string{"PATH=" + searchPath}), time.Minute
-	runtime.LockOSThread() // the launcher is killed when the thread that started it exits
-	defer runtime.UnlockOSThread()
 	out, err := cmd.CombinedOutput()
 	switch text := strings.TrimPrefix(strings.TrimSpace(string(out)), "starling: "); {
 	case err == nil:

@@ -42,6 +42,9 @@ func (m *mounter) keptData(o *order) {
 			m.bind(dir, name, 0, targets...)
 		}
 	}
+	if _, err := imageDir(filepath.Join(m.dir, rootName), o.DataMount); err != nil && m.err == nil {
+		m.err = fmt.Errorf("container.data_dir at %s: %w", o.DataMount, err)
+	}
 	mount(o.DataDir, "data", o.DataDir, o.DataMount)
 	for target, dir := range o.Volumes {
 		if m.err != nil {
@@ -59,7 +62,7 @@ func (m *mounter) keptData(o *order) {
 	slices.SortFunc(m.binds, func(a, b bind) int { return strings.Compare(a.target, b.target) }) // a parent would hide its children
 }
 
-// seedVolume creates dir as a copy of the directory from, unless it exists. A crash never leaves a partial copy.
+// seedVolume creates dir as a copy of the directory from, or else adopts what is there. A crash never leaves a partial copy.
 func (o *order) seedVolume(dir, from string) error {
 	if err := os.MkdirAll(filepath.Dir(dir), 0o700); err != nil {
 		return err
@@ -72,8 +75,12 @@ func (o *order) seedVolume(dir, from string) error {
 	if err := unix.Flock(int(parent.Fd()), unix.LOCK_EX); err != nil { // several containers may start at once
 		return err
 	}
-	if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
+	switch info, err := os.Lstat(dir); {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil || !info.IsDir(): // the target of an operator's symlink keeps its owners
 		return err
+	case !hasHostOwner(info) || unix.Rmdir(dir) != nil: // an empty directory that an operator made is seeded
+		return o.adoptVolume(dir)
 	}
 	seed := filepath.Join(parent.Name(), seedName)
 	if err := os.RemoveAll(seed); err != nil {

@@ -117,3 +117,20 @@ func (m *member) forwardingAdvice() string {
 	}
 	return ""
 }
+
+// checkNamedPorts implements portHandler. A port in container.ports may be unused, but a listener that no client can reach is a mistake.
+func (m *member) checkNamedPorts() error {
+	if !m.forwarded() || !m.running() {
+		return nil
+	}
+	all, _ := sockets.ListenersOf(m.runs.Load().Pid) // none if it has exited
+	for name, port := range m.part.Goal.Deploy.Container.Ports {
+		listens := func(loopback bool) bool {
+			return slices.ContainsFunc(all, func(l sockets.Listener) bool { return int(l.At.Port()) == port && l.At.Addr().IsLoopback() == loopback })
+		}
+		if m.private[name] != 0 && listens(true) && !listens(false) {
+			return fmt.Errorf("the container listens on port %d of its loopback address only, but container.ports needs 0.0.0.0:%[1]d", port)
+		}
+	}
+	return nil
+}

@@ -57,6 +57,7 @@ type portHandler interface {
 	finishRequests(ctx context.Context) // before a stop because of restart_after
 	crashed(pause time.Duration)        // it will be started again after the pause
 	givenUp()
+	checkNamedPorts() error          // at the end of a trial
 	portAdvice(failure error) string // what to change if its ports explain a failed trial, or ""
 }
 
@@ -389,6 +390,9 @@ func (s *service) AwaitTrial(ctx context.Context) error {
 			<-s.done
 			return s.trialFailure(s.err)
 		default:
+		}
+		if err == nil && s.ports != nil {
+			err = s.ports.checkNamedPorts()
 		}
 		if err == nil {
 			s.Set(driver.Up, s.Remark())
