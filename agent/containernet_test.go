@@ -159,7 +159,9 @@ func (endless) Read(b []byte) (int, error) { return len(b), nil }
 func serveBytes(t testing.TB, address string, n int64) string {
 	l, err := net.Listen("tcp", address)
 	succeed(t, err)
-	go http.Serve(l, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.CopyN(w, endless{}, n) }))
+	go func() { // until the listener is closed
+		_ = http.Serve(l, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.CopyN(w, endless{}, n) }))
+	}()
 	t.Cleanup(func() { _ = l.Close() })
 	return l.Addr().String()
 }

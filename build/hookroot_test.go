@@ -46,3 +46,15 @@ func TestAHookRefusesAWorkingDirectoryWithAZeroByte(t *testing.T) {
 		t.Error("it was accepted")
 	}
 }
+
+func TestAnEarlierAppsHookKeepsTheDirectoriesOfBuilds(t *testing.T) {
+	root, err := hookRootOf(t, "/")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]string{"HOME": "/home/build", "XDG_CACHE_HOME": "/cache"} {
+		if _, err := os.Stat(filepath.Join(root.dir, want)); err != nil || root.env[name] != want {
+			t.Errorf("%s is %q: %v", name, root.env[name], err)
+		}
+	}
+}

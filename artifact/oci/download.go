@@ -200,7 +200,7 @@ func (d *download) open() error {
 	if d.noRanges {
 		from = 0
 	}
-	resp, err := d.get(from)
+	resp, err := d.get(from) //nolint:bodyclose // closed as d.body
 	if status := statusOf(err); from > 0 && (status == http.StatusRequestedRangeNotSatisfiable || status == http.StatusNotImplemented) {
 		return d.disableRanges()
 	} else if err != nil {
