@@ -52,13 +52,29 @@ func (o *operator) preflight(ctx context.Context, goal *starling.Goal) error {
 		return err
 	}
 	c, err := o.openImage(goal)
-	parts, _ := o.partsWith(goal, o.baseOf(goal, nil), appPorts{}) // variables that need secrets or ports are missing
+	if err != nil {
+		return err
+	}
+	// Secrets and ports are not taken before the activation, so variables are checked with placeholders.
+	secrets := map[string]string{starling.SecretsDirVariable: ""}
+	for _, name := range goal.Deploy.Secrets {
+		secrets[name] = ""
+	}
+	parts, _ := o.partsWith(goal, o.baseOf(goal, secrets), appPorts{}) // EnvWith returns each part's error
 	for _, p := range parts {
+		ports := map[string]int{"": 1}
+		for name := range p.Goal.Deploy.Ports {
+			ports[name] = 1
+		}
+		env, err := p.EnvWith(ports)
 		if err == nil && p.Copy == 1 {
-			err = driver.OfPart(p.Name, c.Preflight(ctx, &p.Goal.Deploy, p.Env["PATH"]))
+			err = c.Preflight(ctx, &p.Goal.Deploy, env["PATH"])
+		}
+		if err != nil {
+			return driver.OfPart(p.Name, err)
 		}
 	}
-	return err
+	return nil
 }
 
 type imageChecked struct {

@@ -39,8 +39,19 @@ func TestAnImageThatCannotStartIsNeverStaged(t *testing.T) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
+	for want, edit := range map[string]func(*starling.Goal){
+		`no "curl"`: func(g *starling.Goal) {
+			g.Deploy.RecordedDefaults, g.Deploy.Health = starling.Defaults4, &starling.Health{Exec: []string{"curl"}}
+		},
+		"UNSET": func(g *starling.Goal) { g.Deploy.Env = map[string]string{"A": "$UNSET"} },
+	} {
+		if got := m.deploy(files, starling.MachineFailed, inContainer, onlyFetch, edit).Reason; !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
 	for _, program := range []string{"/writes", "/state/made-by-a-hook"} {
 		m.deploy(files, starling.MachineStaged, inContainer, onlyFetch, func(g *starling.Goal) {
+			g.Deploy.Secrets, g.Deploy.Ports, g.Deploy.Env = []string{"TOKEN"}, map[string]int{"a": 0}, map[string]string{"A": "$TOKEN $PORT $PORT_A $HOME"}
 			g.Deploy.Container = &starling.Container{Entrypoint: []string{program}, DataDir: "/state", Volumes: map[string]string{"v": "/app"}}
 		})
 	}

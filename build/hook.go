@@ -196,7 +196,7 @@ func (w *Worker) doHook(ctx context.Context, job *rpc.HookJob, out *buildLog) (f
 	guard := &diskGuard{dirs: []string{dir}, limitBytes: limits.DiskMB<<20 + size, minFree: w.cfg.MinFreeBytes, makeRoom: w.checkouts.trim}
 	ctx, unwatch := guard.beside(ctx)
 	defer unwatch()
-	env, err := w.hookEnv(job, hooks)
+	env, err := w.hookEnv(job, hooks, root)
 	if err != nil {
 		return err
 	}
@@ -225,7 +225,7 @@ func (w *Worker) runBounded(ctx context.Context, c *command, timeout time.Durati
 }
 
 // hookEnv returns the variables of a hook beside those of every build.
-func (w *Worker) hookEnv(job *rpc.HookJob, hooks *starling.OnceHooks) (map[string]string, error) {
+func (w *Worker) hookEnv(job *rpc.HookJob, hooks *starling.OnceHooks, root *hookRoot) (map[string]string, error) {
 	told := map[string]string{}
 	for k, v := range map[string]string{
 		"APP": job.App.Name, "DEPLOYMENT": job.Deployment, "REGION": job.Run.Region, "SHA": job.SHA,
@@ -241,6 +241,14 @@ func (w *Worker) hookEnv(job *rpc.HookJob, hooks *starling.OnceHooks) (map[strin
 	}
 	// What names a variable of machines alone is left as it stands: the release itself is refused where it is not set.
 	env, _ := job.App.Deploy.Variables(&starling.Node{Region: job.Run.Region}, base)
+	if root != nil { // the app's values can refer to the image's variables, as on machines
+		withImage := maps.Clone(root.env)
+		maps.Copy(withImage, base)
+		withImage, _ = job.App.Deploy.Variables(&starling.Node{Region: job.Run.Region}, withImage)
+		for name := range env {
+			env[name] = withImage[name]
+		}
+	}
 	maps.Copy(env, expandSecrets(hooks, env))
 	maps.Copy(env, told)
 	return w.envWith(env), nil

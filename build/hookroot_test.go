@@ -9,6 +9,7 @@ import (
 
 	v1 "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/testimage"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -56,5 +57,13 @@ func TestAnEarlierAppsHookKeepsTheDirectoriesOfBuilds(t *testing.T) {
 		if _, err := os.Stat(filepath.Join(root.dir, want)); err != nil || root.env[name] != want {
 			t.Errorf("%s is %q: %v", name, root.env[name], err)
 		}
+	}
+}
+
+func TestAHooksVariablesCanReferToThoseOfTheImage(t *testing.T) {
+	job := &rpc.HookJob{App: starling.App{Deploy: starling.DeploySpec{Env: map[string]string{"PATH": "/extra:$PATH"}}}}
+	env, err := new(Worker).hookEnv(job, &starling.OnceHooks{}, &hookRoot{env: map[string]string{"PATH": "/bin"}})
+	if err != nil || env["PATH"] != "/extra:/bin" {
+		t.Errorf("PATH is %q: %v", env["PATH"], err)
 	}
 }

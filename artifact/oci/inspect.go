@@ -32,7 +32,10 @@ func (s *Source) Inspect(ctx context.Context, archs []string) (*starling.ImageIn
 	return info, nil
 }
 
+const maxUserBytes = 80
+
 func (img *Image) declare(to *starling.ImageDeclarations) {
+	to.User = starling.Clip(img.Config.User, maxUserBytes)
 	to.Add(slices.Collect(maps.Keys(img.Config.Volumes)), slices.Collect(maps.Keys(img.Config.ExposedPorts)))
 }
 

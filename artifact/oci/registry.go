@@ -3,6 +3,7 @@ package oci
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -64,7 +65,7 @@ func OpenRegistry(ctx context.Context, ref starling.ImageRef, access Access) (*S
 		if s.root, err = root.manifest(); err == nil {
 			break
 		}
-		if errors.Is(err, http.ErrSchemeMismatch) && repo.scheme == "https" && access.allowsHTTP(ref.Registry) {
+		if lacksTLS(err) && repo.scheme == "https" && access.allowsHTTP(ref.Registry) {
 			repo.scheme = "http"
 		} else if err := root.pause(err); err != nil {
 			return nil, err
@@ -107,7 +108,7 @@ func explain(notFound string, err error) error {
 		return errors.New("image not found: " + notFound)
 	case errors.Is(err, auth.ErrBasicCredentialNotFound):
 		return errors.New("the registry requires credentials: set image_secret in the app file, or run docker login as the worker's user")
-	case errors.Is(err, http.ErrSchemeMismatch):
+	case lacksTLS(err):
 		return errors.New("the registry does not use TLS: add it to worker.insecure_registries to allow that")
 	case refused && (response.StatusCode == http.StatusUnauthorized || response.StatusCode == http.StatusForbidden):
 		return fmt.Errorf("the registry denied access (HTTP %d): check the repository's name and the credentials", response.StatusCode)
@@ -156,4 +157,10 @@ func (c stallGuard) Read(p []byte) (int, error) {
 		return 0, err
 	}
 	return c.Conn.Read(p)
+}
+
+// lacksTLS reports whether a server has answered a TLS handshake with something else.
+func lacksTLS(err error) bool {
+	header, other := errors.AsType[tls.RecordHeaderError](err)
+	return other && header.Conn != nil || errors.Is(err, http.ErrSchemeMismatch)
 }

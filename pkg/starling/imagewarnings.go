@@ -25,8 +25,9 @@ type ImageInfo struct {
 	ImageDeclarations
 }
 
-// ImageDeclarations are an image's VOLUME and EXPOSE instructions, sorted.
+// ImageDeclarations are an image's USER, VOLUME and EXPOSE instructions, sorted.
 type ImageDeclarations struct {
+	User     string   `json:"user,omitempty"`
 	Volumes  []string `json:"volumes,omitempty"`
 	TCPPorts []int    `json:"tcp_ports,omitempty"`
 	UDPPorts []int    `json:"udp_ports,omitempty"`
@@ -66,13 +67,13 @@ func boundedSet[T cmp.Ordered](all []T, limit int, cut *bool) []T {
 }
 
 // Warnings says where a spec would lose the image's data or miss its ports. previous holds the settings of the release that
-// it replaces, or is nil.
+// it replaces, with the user that it runs as, or is nil.
 func (d *ImageDeclarations) Warnings(spec *DeploySpec, previous *Container) []string {
 	out := hiddenDataWarnings(previous, spec.Container)
 	if spec.Container == nil {
 		return out
 	}
-	out = slices.Concat(out, d.volumeWarnings(spec.Container, previous), sharedDataWarnings(spec, previous), d.portWarnings(spec))
+	out = slices.Concat(out, d.volumeWarnings(spec.Container, previous), sharedDataWarnings(spec), d.userWarnings(spec.Container, previous), d.portWarnings(spec))
 	if d.Incomplete {
 		out = append(out, "the image declares too many volumes or ports, or paths that are too long: not all were checked")
 	}
@@ -121,8 +122,8 @@ func hiddenDataWarnings(previous, next *Container) (out []string) {
 	return out
 }
 
-// sharedDataWarnings covers kept data that several containers, or another user, would write.
-func sharedDataWarnings(spec *DeploySpec, previous *Container) (out []string) {
+// sharedDataWarnings covers kept data that several containers would write.
+func sharedDataWarnings(spec *DeploySpec) (out []string) {
 	for _, p := range spec.Parts() {
 		switch {
 		case !p.Serves() || !p.Deploy.resemblesDatabase():
@@ -132,10 +133,16 @@ func sharedDataWarnings(spec *DeploySpec, previous *Container) (out []string) {
 			out = append(out, "overlapping releases share container.data_dir: a database such as Redis loses data unless alone = true")
 		}
 	}
-	if c := spec.Container; previous != nil && previous.User != c.User && len(previous.Volumes) > 0 && len(c.Volumes) > 0 {
-		out = append(out, "container.user has changed, but files in volumes keep their owners: the new user may be unable to write them")
-	}
 	return slices.Compact(out)
+}
+
+func (d *ImageDeclarations) userWarnings(c, previous *Container) []string {
+	user := cmp.Or(c.User, d.User, "root")
+	name, _, _ := strings.Cut(user, ":")
+	if previous == nil || previous.User == user || name == "root" || name == "0" || len(previous.Volumes) == 0 || len(c.Volumes) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("the container's user changes to %q, but files in volumes keep their owners: change those first, or set container.user", user)}
 }
 
 func (d *ImageDeclarations) volumeWarnings(c, previous *Container) (out []string) {

@@ -39,3 +39,12 @@ func TestInvalidVolumesAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestAnImageWithAnotherUserGetsAWarning(t *testing.T) {
+	spec := &DeploySpec{Container: &Container{Volumes: map[string]string{"data": "/data"}}}
+	for user, want := range map[string]int{"app": 0, "": 0, "0:0": 0, "nobody": 1} {
+		if got := (&ImageDeclarations{User: user}).Warnings(spec, &Container{User: "app", Volumes: spec.Container.Volumes}); len(got) != want {
+			t.Errorf("%q: %q", user, got)
+		}
+	}
+}

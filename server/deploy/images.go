@@ -122,8 +122,12 @@ func (s *Service) imageWarnings(ctx context.Context, v raftfsm.View, d *starling
 		}
 	}
 	var previous *starling.Container
-	if rel := previousRelease(v, d); rel != nil {
-		previous = rel.Deploy.Container
+	if rel := previousRelease(v, d); rel != nil && rel.Deploy.Container != nil {
+		previous = new(*rel.Deploy.Container)
+		if previous.User == "" && len(previous.Volumes) > 0 {
+			before, _ := s.declarationsOf(ctx, rel.Artifact) // an unknown user counts as changed
+			previous.User = before.User
+		}
 	}
 	return append(out, declared.Warnings(&d.Spec.Deploy, previous)...)
 }

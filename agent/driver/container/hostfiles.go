@@ -127,6 +127,9 @@ func privateHosts(hosts, hostname string) string {
 			continue
 		}
 		if strings.HasPrefix(address, "127.") && !strings.HasPrefix(names[0], "localhost") {
+			if address != "127.0.0.1" { // it cannot be reached, and another service may listen at HostAddress
+				continue
+			}
 			address = netns.HostAddress
 		}
 		lines = append(lines, address+"\t"+strings.Join(names, " "))

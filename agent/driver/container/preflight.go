@@ -41,7 +41,7 @@ func (c *Container) Preflight(ctx context.Context, d *starling.DeploySpec, searc
 	if c.isKept(o.WorkDir) { // the runtime would create it
 		o.WorkDir = "/"
 	}
-	argv := append(c.launch(proc.Command{}, o).Launcher.Argv, program)
+	argv := append(c.launch(proc.Command{}, o).Launcher.Argv, program, c.checkProgram(d, searchPath))
 	// It is not interrupted, because a runtime that is killed during the start leaves a process that waits forever.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), preflightTimeout)
 	defer cancel()
@@ -59,6 +59,18 @@ func (c *Container) Preflight(ctx context.Context, d *starling.DeploySpec, searc
 		err = errors.New(text)
 	}
 	return fmt.Errorf("the image cannot start: %w", cmp.Or(ctx.Err(), err))
+}
+
+// checkProgram returns the program of an exec check if the image must have it, or "". An entrypoint could create it, so
+// this is required only of names without a path, and not of apps that earlier releases accepted.
+func (c *Container) checkProgram(d *starling.DeploySpec, searchPath string) string {
+	if d.Health == nil || len(d.Health.Exec) == 0 || d.EffectiveDefaults() < starling.Defaults4 {
+		return ""
+	}
+	if name := d.Health.Exec[0]; !strings.Contains(name, "/") && c.inImage(name, searchPath) {
+		return name
+	}
+	return ""
 }
 
 // inImage reports whether a program must come from the image. A hook could create one in a kept directory.
@@ -80,19 +92,26 @@ func (c *Container) isKept(name string) bool {
 }
 
 // LoadProgram is process 1 of a preflight container. It executes args[0] as a traced child, which stops before its first instruction.
+// args[1] is the program of the health check. Either may be empty.
 func LoadProgram(args []string) error {
-	if len(args) == 0 || args[0] == "" {
-		return nil
+	if len(args) != 2 {
+		return errors.New("check a container: invalid arguments")
 	}
 	if err := os.Setenv("PATH", proc.ValueOf(proc.LaunchedEnv(), "PATH")); err != nil {
 		return err
+	}
+	if _, err := exec.LookPath(args[1]); args[1] != "" && errors.Is(err, exec.ErrNotFound) {
+		return fmt.Errorf("it has no %q for health.exec: use another check, or the full path if the entrypoint installs it", args[1])
+	}
+	if args[0] == "" {
+		return nil
 	}
 	file, err := exec.LookPath(args[0])
 	if err != nil && !errors.Is(err, exec.ErrDot) {
 		return fmt.Errorf("%w; correct the image, deploy.run or container.entrypoint", err)
 	}
 	runtime.LockOSThread() // the child would continue if its tracing thread exited
-	pid, err := syscall.ForkExec(file, args, &syscall.ProcAttr{Sys: &syscall.SysProcAttr{Ptrace: true}})
+	pid, err := syscall.ForkExec(file, args[:1], &syscall.ProcAttr{Sys: &syscall.SysProcAttr{Ptrace: true}})
 	switch {
 	case err == nil:
 		return unix.Kill(pid, unix.SIGKILL)
