@@ -59,11 +59,12 @@ func TestContainersOverlapUnlessTheyShareAResource(t *testing.T) {
 		setup    string
 		overlaps bool
 	}{
-		"private lock and PID file":      {"echo $$ > /own.pid; exec 9> /own.lock" + lock, true},
-		"stale PID file":                 {"echo 30000 > /state/old.pid", true},
-		"PID file in the data directory": {"echo $$ > /state/server.pid", false},
-		"PID file deep in a volume":      {"mkdir -p /db/18/main; echo $$ > /db/18/main/postmaster.pid", false},
-		"lock in a volume":               {"exec 9> /db/LOCK" + lock, false},
+		"private lock and PID file":       {"echo $$ > /own.pid; exec 9> /own.lock" + lock, true},
+		"stale PID file":                  {"echo 30000 > /state/old.pid", true},
+		"PID file in the data directory":  {"echo $$ > /state/server.pid", false},
+		"PID file deep in a volume":       {"mkdir -p /db/18/main; echo $$ > /db/18/main/postmaster.pid", false},
+		"PID file in a working directory": {"(mkdir -p /db/a/b/c/d; cd /db/a/b/c/d; echo $$ > postmaster.pid; sleep 1000 &)", false},
+		"lock in a volume":                {"exec 9> /db/LOCK" + lock, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := containerMachine(t)
@@ -73,7 +74,7 @@ func TestContainersOverlapUnlessTheyShareAResource(t *testing.T) {
 					img.Config.User, img.Config.Entrypoint = "", []string{"sh", "-c", "echo start >> /state/events; " + tt.setup +
 						"; trap 'echo stop >> /state/events; exit' TERM; helper helper-serve & wait"}
 				}), starling.MachineHealthy, inContainer, withVolumes(map[string]string{"db": "/db"}), func(g *starling.Goal) {
-					g.Deploy.Container.DataDir, g.Deploy.Switch = "/state", starling.SwitchProxy
+					g.Deploy.Container.DataDir, g.Deploy.Container.ShareVolumes, g.Deploy.Switch = "/state", true, starling.SwitchProxy
 				})
 			}
 			m.awaitData("events", map[bool]string{true: "start\nstart\nstop\n", false: "start\nstop\nstart\n"}[tt.overlaps])
@@ -92,4 +93,17 @@ func TestVolumesThatAnOperatorMadeAreWritable(t *testing.T) {
 		script(`echo + >> /db/base/rows && echo > /db/new && cat /db/base/rows /app/version > $STARLING_DATA_DIR/seen; exec sleep 1000`),
 		withVolumes(map[string]string{"restored": "/db", "empty": "/app"}))
 	m.awaitData("seen", "old+\nv1")
+}
+
+func TestVolumePathsAreCreated(t *testing.T) {
+	t.Parallel()
+	r := newRegion(t)
+	r.startCache()
+	m := withRuntime("crun")(t, r) // unlike runc, it does not create the target of a link
+	m.deploy(helperImage(t, "v1", "ok", func(img *testimage.Image) {
+		img.Config.User, img.Config.Volumes = "", map[string]struct{}{"/not/kept": {}}
+		img.Layers = append(img.Layers, testimage.Layer(testimage.Entry{Header: tar.Header{Name: "link", Typeflag: tar.TypeSymlink, Linkname: "/no/target"}}))
+	}), starling.MachineHealthy, script(`echo > /not/kept/a && echo > /link/b && echo /no/target/* > $STARLING_DATA_DIR/seen; exec sleep 1000`),
+		withVolumes(map[string]string{"v": "/link"}))
+	m.awaitData("seen", "/no/target/b\n")
 }

@@ -54,14 +54,15 @@ type buildBlock struct {
 }
 
 type containerBlock struct {
-	Entrypoint []string          `hcl:"entrypoint,optional"`
-	User       string            `hcl:"user,optional"`
-	DataDir    string            `hcl:"data_dir,optional"`
-	NoInit     bool              `hcl:"no_init,optional"`
-	Port       int               `hcl:"port,optional"`
-	Ports      map[string]int    `hcl:"ports,optional"`
-	Volumes    map[string]string `hcl:"volumes,optional"`
-	ShmMB      int               `hcl:"shm_mb,optional"`
+	Entrypoint   []string          `hcl:"entrypoint,optional"`
+	User         string            `hcl:"user,optional"`
+	DataDir      string            `hcl:"data_dir,optional"`
+	NoInit       bool              `hcl:"no_init,optional"`
+	Port         int               `hcl:"port,optional"`
+	Ports        map[string]int    `hcl:"ports,optional"`
+	Volumes      map[string]string `hcl:"volumes,optional"`
+	ShareVolumes bool              `hcl:"share_volumes,optional"`
+	ShmMB        int               `hcl:"shm_mb,optional"`
 }
 
 type deployBlock struct {

@@ -26,6 +26,8 @@ type Container struct {
 	Ports map[string]int `json:"ports,omitempty"`
 	// Volumes are the paths that each machine keeps across containers, by name. A new volume starts with the image's files.
 	Volumes map[string]string `json:"volumes,omitempty"`
+	// ShareVolumes says that several containers can safely use the volumes at once, so releases may overlap.
+	ShareVolumes bool `json:"share_volumes,omitempty"`
 	// ShmMB is the size of /dev/shm. Zero: 64.
 	ShmMB int `json:"shm_mb,omitempty"`
 }
@@ -45,12 +47,20 @@ const (
 )
 
 func (c *Container) usesLevel6Settings() bool {
-	return c != nil && (c.Port != 0 || len(c.Ports) > 0 || len(c.Volumes) > 0 || c.ShmMB != 0)
+	return c != nil && (c.Port != 0 || len(c.Ports) > 0 || len(c.Volumes) > 0 || c.ShareVolumes || c.ShmMB != 0)
 }
 
-// resemblesDatabase reports whether a single-process spec keeps paths of a container, and is not an HTTP service.
-func (d *DeploySpec) resemblesDatabase() bool {
-	return len(d.Container.keptPaths()) > 0 && (d.Health == nil || d.Health.HTTP == "")
+// exclusiveData says why a single-process spec's kept paths should have one container at a time, or returns "".
+// A server may hold its state in memory, and a PID file does not exclude a process of another container.
+func (d *DeploySpec) exclusiveData() string {
+	switch c := d.Container; {
+	case c == nil || c.ShareVolumes:
+	case len(c.Volumes) > 0:
+		return "the container has volumes, and share_volumes is not set"
+	case c.DataDir != "" && (d.Health == nil || d.Health.HTTP == ""):
+		return "the container has a data_dir, and no HTTP health check shows an HTTP service"
+	}
+	return ""
 }
 
 func (d *DeploySpec) validateContainer() error {

@@ -126,9 +126,9 @@ func hiddenDataWarnings(previous, next *Container) (out []string) {
 func sharedDataWarnings(spec *DeploySpec) (out []string) {
 	for _, p := range spec.Parts() {
 		switch {
-		case !p.Serves() || !p.Deploy.resemblesDatabase():
+		case !p.Serves() || p.Deploy.exclusiveData() == "":
 		case p.Copy == 2:
-			out = append(out, "the copies of process "+p.Process+" share their kept directories: a database such as Redis loses data unless count = 1")
+			out = append(out, "the copies of process "+p.Process+" share their kept directories: a database such as Redis loses data unless count = 1; if sharing is safe, set share_volumes = true")
 		case p.Copy == 1 && p.Deploy.SwitchPlan().Overlap:
 			out = append(out, "overlapping releases share container.data_dir: a database such as Redis loses data unless alone = true")
 		}

@@ -114,8 +114,8 @@ func (d *DeploySpec) overlapObstacle(method SwitchMethod) string {
 		return "switch is not set, and no HTTP health check shows an HTTP service"
 	case h != nil && !d.ChecksOwnPort():
 		return "the health check cannot be directed at the new release while the previous one runs"
-	case d.resemblesDatabase() && (d.EffectiveDefaults() >= Defaults4 || d.Container.usesLevel6Settings()):
-		return "the container keeps data, and no HTTP health check shows an HTTP service"
+	case d.exclusiveData() != "" && (d.EffectiveDefaults() >= Defaults4 || d.Container.usesLevel6Settings()):
+		return d.exclusiveData()
 	case d.namesCurrent():
 		return `the app file uses the link "current", which points to the previous release until the new one is healthy`
 	}

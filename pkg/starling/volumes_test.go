@@ -14,7 +14,8 @@ func TestDatabasesRunAloneOrGetAWarning(t *testing.T) {
 	}{
 		"no data":      {DeploySpec{Container: &Container{}}, true, ""},
 		"volume":       {DeploySpec{Container: &Container{Volumes: volumes}}, false, ""},
-		"HTTP service": {DeploySpec{Container: &Container{Volumes: volumes}, Health: &Health{HTTP: "http://localhost:$PORT"}}, true, ""},
+		"HTTP service": {DeploySpec{Container: &Container{Volumes: volumes}, Health: &Health{HTTP: "http://localhost:$PORT"}}, false, ""},
+		"shared":       {DeploySpec{Container: &Container{Volumes: volumes, ShareVolumes: true}}, true, ""},
 		"new app":      {DeploySpec{Container: &Container{DataDir: "/data"}, RecordedDefaults: Defaults4}, false, ""},
 		"earlier app":  {DeploySpec{Container: &Container{DataDir: "/data"}}, true, "alone = true"},
 		"copies":       {DeploySpec{Container: &Container{Volumes: volumes}, Processes: map[string]Process{"web": {Count: 3}}}, false, "count = 1"},

@@ -47,7 +47,7 @@ func (s *Store) Open(files, dataDir, volumesDir, secretsDir string, spec *starli
 	if c.user, err = s.lookUpAccount(layers, cmp.Or(spec.User, img.Config.User)); err != nil {
 		return c, err
 	}
-	c.order.Layers = layers
+	c.order.Layers, c.order.Declared = layers, declaredVolumes(img)
 	c.image, c.order.User, c.order.WorkDir = *img, c.user.User, filepath.Join("/", img.Config.WorkingDir)
 	return c, nil
 }

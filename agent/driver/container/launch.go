@@ -30,7 +30,8 @@ type order struct {
 	WorkDir   string            `json:"work_dir"`
 	DataDir   string            `json:"data_dir"`
 	DataMount string            `json:"data_mount,omitempty"`
-	Volumes   map[string]string `json:"volumes,omitempty"` // directories of the host, by path in the container
+	Volumes   map[string]string `json:"volumes,omitempty"`  // directories of the host, by path in the container
+	Declared  []string          `json:"declared,omitempty"` // the image's VOLUME paths
 	ShmMB     int               `json:"shm_mb,omitempty"`
 	Secrets   string            `json:"secrets,omitempty"` // a directory
 	Network   *netns.Config     `json:"network,omitempty"` // nil: the host's

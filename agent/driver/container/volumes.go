@@ -16,6 +16,7 @@ import (
 	securejoin "github.com/cyphar/filepath-securejoin"
 	"golang.org/x/sys/unix"
 
+	"github.com/starlingdeploy/starling/artifact/oci"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -28,6 +29,12 @@ func volumesOf(dir string, spec *starling.Container) map[string]string {
 		volumes[target] = filepath.Join(dir, name)
 	}
 	return volumes
+}
+
+func declaredVolumes(img *oci.Image) []string {
+	var declared starling.ImageDeclarations
+	declared.Add(slices.Collect(maps.Keys(img.Config.Volumes)), nil)
+	return declared.Volumes
 }
 
 // SharedDirs implements driver.Launcher.
@@ -59,7 +66,23 @@ func (m *mounter) keptData(o *order) {
 		}
 		mount(dir, "volume-"+filepath.Base(dir), target)
 	}
+	for _, target := range slices.AppendSeq(slices.Clone(o.Declared), maps.Keys(o.Volumes)) {
+		if dir, err := securejoin.SecureJoin(filepath.Join(m.dir, rootName), target); err == nil && m.err == nil { // an invalid VOLUME is ignored
+			m.err = makeMissing(dir)
+		}
+	}
 	slices.SortFunc(m.binds, func(a, b bind) int { return strings.Compare(a.target, b.target) }) // a parent would hide its children
+}
+
+// makeMissing creates a directory and its parents for the container's root user, unless something is there.
+func makeMissing(dir string) error {
+	if _, err := os.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err := makeMissing(filepath.Dir(dir)); err != nil {
+		return err
+	}
+	return makeRoot(dir)
 }
 
 // seedVolume creates dir as a copy of the directory from, or else adopts what is there. A crash never leaves a partial copy.

@@ -66,6 +66,14 @@ func containerFootprint(pids []int, dirs []string, hostNetwork bool) (*footprint
 		devices[st.Dev] = true
 		f.pidFiles = append(f.pidFiles, findPIDFiles(dir, pidFileDepth)...)
 	}
+	searched := map[[2]uint64]bool{}
+	for _, pid := range f.pids { // a database usually works in its data directory, however deep that is
+		var st unix.Stat_t
+		if cwd := proc.File(pid, "cwd"); unix.Stat(cwd, &st) == nil && devices[st.Dev] && !searched[[2]uint64{st.Dev, st.Ino}] {
+			searched[[2]uint64{st.Dev, st.Ino}] = true
+			f.pidFiles = append(f.pidFiles, findPIDFiles(cwd, 1)...)
+		}
+	}
 	f.data = func(path string) bool {
 		var st unix.Stat_t
 		dir, err := securejoin.SecureJoin(proc.File(first, "root"), filepath.Dir(path))
