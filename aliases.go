@@ -1096,7 +1096,7 @@ func ParseImageRef(field, text string) (ImageRef, error) { return starling.Parse
 // See [github.com/starlingdeploy/starling/pkg/starling.ImageInfo] for its definition and methods.
 type ImageInfo = starling.ImageInfo
 
-// ImageDeclarations are an image's VOLUME and EXPOSE instructions, sorted.
+// ImageDeclarations are an image's USER, VOLUME and EXPOSE instructions, sorted.
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.ImageDeclarations] for its definition and methods.
 type ImageDeclarations = starling.ImageDeclarations

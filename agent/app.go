@@ -226,6 +226,7 @@ func (p *app) steerRun() {
 	case want.IsZero():
 		p.startWithdrawal(g)
 	case running != nil && running.Generation == g.Generation:
+	case p.needsPreflight():
 	case p.rec.adoptable(g) && p.ails() == "":
 		p.log.Info("the goal's release is already running", "generation", g.Generation.String())
 		p.adopt(g)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/fault"
@@ -20,9 +21,19 @@ type imageStaging struct {
 }
 
 // staged reports whether the goal's release is ready to start.
-func (p *app) staged() bool {
+func (p *app) staged() bool { return p.rec.holds(p.rec.Goal.Artifact) && !p.needsPreflight() }
+
+// needsPreflight reports whether the goal has an image that has neither passed its check, nor runs with the same commands.
+func (p *app) needsPreflight() bool {
 	g := p.rec.Goal
-	return p.rec.holds(g.Artifact) && (g.Deploy.Container == nil || p.staging.passed == g.Generation || p.rec.adoptable(g))
+	if g.Deploy.Container == nil || p.staging.passed == g.Generation {
+		return false
+	}
+	if !p.rec.adoptable(g) {
+		return true
+	}
+	hooks := p.rec.Running.Deploy.Hooks
+	return !slices.Equal(hooks.Pre, g.Deploy.Hooks.Pre) || !slices.Equal(hooks.Post, g.Deploy.Hooks.Post)
 }
 
 // stageImage starts the check of the goal's image when it is due, and cancels that of an earlier goal.
@@ -65,6 +76,9 @@ func (o *operator) preflight(ctx context.Context, goal *starling.Goal) error {
 		ports := map[string]int{"": 1}
 		for name := range p.Goal.Deploy.Ports {
 			ports[name] = 1
+		}
+		if !p.Main {
+			p.Goal.Deploy.Hooks = starling.Hooks{} // they run in the main part's environment
 		}
 		env, err := p.EnvWith(ports)
 		if err == nil && p.Copy == 1 {

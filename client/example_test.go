@@ -299,3 +299,7 @@ func (b *stage) Deployment(id string) (*starling.Deployment, bool) {
 }
 
 func (b *stage) View() raftfsm.View { return b.fsm.View() }
+
+func (*stage) WithImage(d *starling.Deployment) *starling.Deployment { return d }
+
+func (*stage) Describe(_ context.Context, d *starling.Deployment) *starling.Deployment { return d }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"unicode/utf8"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -57,6 +58,8 @@ func (s *Service) setSecret(ctx context.Context, actor, app, name string, value 
 	}
 	if spec, ok := s.replica.App(app); ok && slices.Contains(spec.Deploy.Secrets, name) && bytes.IndexByte(value, 0) >= 0 {
 		return nil, starling.Invalidf("value", "contains a zero byte, which is not valid in an environment variable: list %s in secret_files", name)
+	} else if ok && altered(spec, name, value) {
+		return nil, starling.Invalidf("value", notText, name)
 	}
 	sealed, err := s.replica.Sealer.Seal(Subject(app, name), value)
 	if err != nil {
@@ -86,3 +89,11 @@ func (s *Service) DeleteSecret(ctx context.Context, actor, app, name string) err
 
 // Subject returns the name under which a secret's values are sealed.
 func Subject(app, name string) string { return "secret " + app + " " + name }
+
+const notText = "%s is not UTF-8, which a release's variable must be: encode it, or list it in secret_files"
+
+// altered reports whether machines would replace bytes of a variable, which keepers and container runtimes get as JSON.
+// Apps of earlier releases are exempt, because their data may depend on the replaced value.
+func altered(app *starling.App, name string, value []byte) bool {
+	return app.Deploy.EffectiveDefaults() >= starling.Defaults4 && slices.Contains(app.Deploy.Secrets, name) && !utf8.Valid(value)
+}

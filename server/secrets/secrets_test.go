@@ -193,6 +193,12 @@ func TestSecretsAreSealedAnew(t *testing.T) {
 	if err := submit(); !starling.IsInvalid(err) || !strings.Contains(err.Error(), "TOKEN") {
 		t.Errorf("a variable with a zero byte: %v", err)
 	}
+	b.App("shop", func(a *starling.App) { a.Deploy.Secrets, a.Deploy.Defaults = []string{"TOKEN"}, starling.Defaults3 })
+	set("a\xffb")
+	b.App("shop", func(a *starling.App) { a.Deploy.Secrets, a.Deploy.Defaults = []string{"TOKEN"}, starling.Defaults4 })
+	if err := submit(); !starling.IsInvalid(err) || !strings.Contains(err.Error(), "UTF-8") {
+		t.Errorf("a variable that is not text: %v", err)
+	}
 }
 
 // A region whose servers have the same seal key tells its machines the secrets of apps that are homed elsewhere while the home is

@@ -228,6 +228,9 @@ func (s *Service) CheckSealed(v raftfsm.View, name string) error {
 		if bytes.IndexByte(values[variable], 0) >= 0 {
 			return starling.Invalidf("deploy.secrets", "%s contains a zero byte, which is not valid in an environment variable: set it again, or list it in secret_files", variable)
 		}
+		if altered(app, variable, values[variable]) {
+			return starling.Invalidf("deploy.secrets", notText, variable)
+		}
 	}
 	return nil
 }

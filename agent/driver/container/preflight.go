@@ -41,7 +41,7 @@ func (c *Container) Preflight(ctx context.Context, d *starling.DeploySpec, searc
 	if c.isKept(o.WorkDir) { // the runtime would create it
 		o.WorkDir = "/"
 	}
-	argv := append(c.launch(proc.Command{}, o).Launcher.Argv, program, c.checkProgram(d, searchPath))
+	argv := slices.Concat(c.launch(proc.Command{}, o).Launcher.Argv, []string{program}, c.otherPrograms(d, searchPath))
 	// It is not interrupted, because a runtime that is killed during the start leaves a process that waits forever.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), preflightTimeout)
 	defer cancel()
@@ -61,16 +61,20 @@ func (c *Container) Preflight(ctx context.Context, d *starling.DeploySpec, searc
 	return fmt.Errorf("the image cannot start: %w", cmp.Or(ctx.Err(), err))
 }
 
-// checkProgram returns the program of an exec check if the image must have it, or "". An entrypoint could create it, so
-// this is required only of names without a path, and not of apps that earlier releases accepted.
-func (c *Container) checkProgram(d *starling.DeploySpec, searchPath string) string {
-	if d.Health == nil || len(d.Health.Exec) == 0 || d.EffectiveDefaults() < starling.Defaults4 {
-		return ""
+// otherPrograms returns those of hooks and checks that the image must have, each followed by the setting that names it.
+// Apps that earlier releases accepted have none.
+func (c *Container) otherPrograms(d *starling.DeploySpec, searchPath string) (pairs []string) {
+	require := func(argv []string, setting string) {
+		if len(argv) > 0 && d.EffectiveDefaults() >= starling.Defaults4 && c.inImage(argv[0], searchPath) {
+			pairs = append(pairs, argv[0], setting)
+		}
 	}
-	if name := d.Health.Exec[0]; !strings.Contains(name, "/") && c.inImage(name, searchPath) {
-		return name
+	require(d.Hooks.Pre, "hooks.pre")
+	require(d.Hooks.Post, "hooks.post")
+	if h := d.Health; h != nil && len(h.Exec) > 0 && !strings.Contains(h.Exec[0], "/") {
+		require(h.Exec, "health.exec: use another check, or the full path if the entrypoint installs it")
 	}
-	return ""
+	return pairs
 }
 
 // inImage reports whether a program must come from the image. A hook could create one in a kept directory.
@@ -92,16 +96,18 @@ func (c *Container) isKept(name string) bool {
 }
 
 // LoadProgram is process 1 of a preflight container. It executes args[0] as a traced child, which stops before its first instruction.
-// args[1] is the program of the health check. Either may be empty.
+// It may be empty. The remaining arguments are from otherPrograms.
 func LoadProgram(args []string) error {
-	if len(args) != 2 {
+	if len(args)%2 != 1 {
 		return errors.New("check a container: invalid arguments")
 	}
 	if err := os.Setenv("PATH", proc.ValueOf(proc.LaunchedEnv(), "PATH")); err != nil {
 		return err
 	}
-	if _, err := exec.LookPath(args[1]); args[1] != "" && errors.Is(err, exec.ErrNotFound) {
-		return fmt.Errorf("it has no %q for health.exec: use another check, or the full path if the entrypoint installs it", args[1])
+	for pair := range slices.Chunk(args[1:], 2) {
+		if _, err := exec.LookPath(pair[0]); err != nil && !errors.Is(err, exec.ErrDot) {
+			return fmt.Errorf("it has no executable %q for %s", pair[0], pair[1])
+		}
 	}
 	if args[0] == "" {
 		return nil
