@@ -21,7 +21,9 @@ func onlyFetch(g *starling.Goal) { g.Stage = starling.StageFetch }
 func TestAnImageThatCannotStartIsNeverStaged(t *testing.T) {
 	m := containerMachine(t)
 	files := helperImage(t, "v1", "ok", func(img *testimage.Image) {
-		img.Layers = append(img.Layers, testimage.Layer(testimage.Entry{Header: tar.Header{Name: "plain", Mode: 0o644}}), testimage.Files(map[string][]byte{
+		img.Config.Volumes = map[string]struct{}{"/opt/link": {}}
+		link := testimage.Entry{Header: tar.Header{Name: "opt/link", Typeflag: tar.TypeSymlink, Linkname: "/srv/data"}}
+		img.Layers = append(img.Layers, testimage.Layer(link, testimage.Entry{Header: tar.Header{Name: "plain", Mode: 0o644}}), testimage.Files(map[string][]byte{
 			"crlf": []byte("#!/bin/sh\r\n"), "foreign": []byte("\x7fELF\x00\x00"), "writes": []byte("#!/bin/sh\necho > /state/ran\n"),
 		}))
 	})
@@ -33,6 +35,8 @@ func TestAnImageThatCannotStartIsNeverStaged(t *testing.T) {
 		"another architecture": {Entrypoint: []string{"/foreign"}},
 		`user "nobody"`:        {User: "nobody"},
 		"container.data_dir":   {DataDir: "/plain"},
+		"would hide the other": {Volumes: map[string]string{"a": "/opt/link", "b": "/srv"}},
+		"which is not kept":    {Volumes: map[string]string{"a": "/opt"}},
 		"only directories":     {Volumes: map[string]string{"v": "/plain"}},
 	} {
 		if got := m.deploy(files, starling.MachineFailed, inContainer, onlyFetch, func(g *starling.Goal) { g.Deploy.Container = &c }).Reason; !strings.Contains(got, want) {

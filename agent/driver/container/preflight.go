@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -25,6 +26,8 @@ import (
 const PreflightArg = "--preflight"
 
 const preflightTimeout = 2 * time.Minute
+
+var runtimeWarningRE = regexp.MustCompile(`(?m)^time="[^"]*" level=warning .*\n`)
 
 // Preflight starts a container in which the kernel loads a process's program, and returns why that fails.
 // It runs no instruction of the image, and changes no data. searchPath is the process's PATH.
@@ -48,7 +51,7 @@ func (c *Container) Preflight(ctx context.Context, d *starling.DeploySpec, searc
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Env, cmd.WaitDelay = proc.HideEnv([]string{"PATH=" + searchPath}), time.Minute
 	out, err := cmd.CombinedOutput()
-	switch text := strings.TrimPrefix(strings.TrimSpace(string(out)), "starling: "); {
+	switch text := strings.TrimPrefix(strings.TrimSpace(runtimeWarningRE.ReplaceAllString(string(out), "")), "starling: "); {
 	case err == nil:
 		return nil
 	case strings.Contains(text, unix.ENOSPC.Error()):
@@ -92,7 +95,7 @@ func (c *Container) isKept(name string) bool {
 		name = filepath.Join(c.order.WorkDir, name)
 	}
 	kept := slices.AppendSeq([]string{c.order.DataDir, c.order.DataMount}, maps.Keys(c.order.Volumes))
-	return slices.ContainsFunc(kept, func(dir string) bool { return dir != "" && strings.HasPrefix(name+"/", dir+"/") })
+	return slices.ContainsFunc(kept, func(dir string) bool { return isWithin(name, dir) })
 }
 
 // LoadProgram is process 1 of a preflight container. It executes args[0] as a traced child, which stops before its first instruction.

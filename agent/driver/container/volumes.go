@@ -44,6 +44,9 @@ func (c *Container) SharedDirs() []string {
 
 // keptData mounts the data directory and the volumes. The overlay must be mounted.
 func (m *mounter) keptData(o *order) {
+	if o.Preflight && m.err == nil {
+		m.err = o.checkVolumeLinks(filepath.Join(m.dir, rootName))
+	}
 	mount := func(dir, name string, targets ...string) {
 		if _, err := os.Stat(dir); err == nil || !o.Preflight { // a preflight precedes their creation
 			m.bind(dir, name, 0, targets...)
