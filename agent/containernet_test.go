@@ -248,3 +248,11 @@ func TestStagingNamesWhatAPrivateNetworkLacks(t *testing.T) {
 		}
 	}
 }
+
+func TestAnImageKeepsItsOwnPortVariable(t *testing.T) {
+	needPrivateNetworks(t)
+	m := containerMachine(t)
+	files := helperImage(t, "v1", "ok", func(img *testimage.Image) { img.Config.Env = []string{"PORT=3000"} })
+	m.deploy(files, starling.MachineHealthy, fixedPort, entrypoint("echo $PORT > $STARLING_DATA_DIR/seen; exec helper helper-listen :80"), tcpCheck)
+	m.awaitData("seen", "3000\n")
+}

@@ -63,6 +63,8 @@ type Launcher interface {
 	OneOff(c proc.Command) proc.Command
 	// Beside runs the command in the container of the service whose first process is pid.
 	Beside(c proc.Command, pid int) proc.Command
+	// Env returns the variables that the image defines.
+	Env() map[string]string
 	// SharedDirs returns the directories of the host that its containers can write.
 	SharedDirs() []string
 	// ExposedPorts returns the TCP ports that the image declares, in ascending order.

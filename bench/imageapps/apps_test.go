@@ -85,7 +85,7 @@ var apps = []app{
 		readyLog: "listening", stopLog: []string{"closed after SIGTERM"},
 	},
 	{
-		name: "python", files: "usr/bin/python3 usr/lib/python3.*", command: "python3 -u server.py", port: 8000,
+		name: "python", files: "usr/bin/python3 usr/lib/python3.*", command: "python3 -u webapp.py", port: 8000,
 		check: httpCheck, count: 1, connect: connectHTTP,
 		readyLog: "listening", stopLog: []string{"closed after SIGTERM"},
 	},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -48,6 +49,9 @@ func (m *member) environments() (process, check proc.Env, err error) {
 		return check, check, err
 	}
 	ports, _ := m.containerPorts()
+	if own, err := strconv.Atoi(m.spec.Launcher.Env()["PORT"]); err == nil { // it may be that of an internal server
+		ports[""] = own
+	}
 	process, _ = m.part.EnvWith(ports) // environment has handled the same error
 	if h := m.part.Goal.Deploy.Health; h != nil && len(h.Exec) > 0 {
 		check = process
