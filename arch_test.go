@@ -43,6 +43,7 @@ var floors = map[string]int{
 	"server/rights":          1,
 	"internal/hclfile":       1,
 	"internal/scaffold":      0,
+	"internal/hostnet":       0,
 	"internal/hostaddr":      0,
 	"internal/mounts":        0,
 	"internal/operatorenv":   1,
@@ -100,18 +101,20 @@ var floors = map[string]int{
 	"bench/imageapps": 5, // for tests only
 	"bench/imagediff": 5, // for tests only
 
-	"bench/faults":  1,
-	"bench/vclock":  0,
-	"bench/lab":     2,
-	"bench/history": 2,
-	"bench/trial":   3,
-	"bench/sim":     4,
-	"bench/plane":   4,
-	"bench/day":     4,
-	"bench/chaos":   4,
-	"bench/update":  4,
-	"bench/soak":    4,
-	"bench":         5,
+	"bench/faults":   1,
+	"bench/vclock":   0,
+	"bench/memnet":   0,
+	"bench/fullcell": 6,
+	"bench/lab":      2,
+	"bench/history":  2,
+	"bench/trial":    3,
+	"bench/sim":      4,
+	"bench/plane":    4,
+	"bench/day":      4,
+	"bench/chaos":    4,
+	"bench/update":   4,
+	"bench/soak":     4,
+	"bench":          5,
 
 	"bench/switching": 5, // for tests only
 
@@ -120,7 +123,7 @@ var floors = map[string]int{
 	"e2e":                9,
 	"internal/appfile":   2,
 	"cmd/starling":       7,
-	"cmd/starling-bench": 6,
+	"cmd/starling-bench": 7,
 }
 
 // agentFloors orders the agent's own packages, which share its floor.

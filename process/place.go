@@ -275,7 +275,7 @@ func (pl *place) openCell(t rpc.Ticket, fresh bool) (*membership.Pool, error) {
 	dir := cellDir(p.cfg.dataDir, t.Cell)
 	pool, err := membership.Start(membership.Config{
 		Cluster: p.Credentials().Identity.Cluster, Cell: t.Cell, Node: pl.node, Reserved: map[string]string{rpc.TagVersion: Version},
-		Bind: net.JoinHostPort(p.cfg.bind, pl.port), Advertise: p.cfg.advertise,
+		Bind: net.JoinHostPort(p.cfg.bind, pl.port), Advertise: p.cfg.advertise, Network: p.cfg.embedding.Network,
 		Key: t.Key, Plaintext: len(t.Key) == 0, KeyringFile: filepath.Join(dir, "keyring.json"), Join: t.Seeds,
 		PeersFile: filepath.Join(dir, "peers.json"), Logger: p.log.With("part", "gossip", "cell", t.Cell),
 	})

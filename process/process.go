@@ -138,7 +138,7 @@ func (p *Process) openRegion(key []byte, roles ...starling.Role) (*membership.Po
 	}
 	return membership.Start(membership.Config{
 		Cluster: p.Credentials().Identity.Cluster, Node: p.node(roles...), Bind: p.cfg.gossipAddr, Advertise: p.cfg.advertise,
-		Key: key, KeyringFile: p.cfg.keyringFile(), Join: p.live.Load().join, Reserved: reserved,
+		Key: key, KeyringFile: p.cfg.keyringFile(), Join: p.live.Load().join, Reserved: reserved, Network: p.cfg.embedding.Network,
 		PeersFile: filepath.Join(p.cfg.dataDir, "peers.json"), Logger: p.log.With("part", "gossip"),
 	})
 }
@@ -167,7 +167,7 @@ func (p *Process) listenQUIC() (*transport.Endpoint, error) {
 		Bind: p.cfg.quicAddr, Advertise: p.cfg.advertise, Credentials: p.Credentials(), AwaitCredentials: p.cfg.enrols,
 		DisableGRO: p.cfg.disableGRO, ReceiveCoalesce: p.cfg.receiveCoalesce, MaxStreamWindowBytes: p.cfg.streamWindowBytes,
 		AdaptiveWindow: p.cfg.adaptiveWindow, TCP: p.cfg.tcp, MergeWrites: p.cfg.server == nil && !p.cfg.disableGRO,
-		Logger: p.log.With("part", "transport"),
+		Network: p.cfg.embedding.Network, Logger: p.log.With("part", "transport"),
 	}
 	if s := p.cfg.server; s != nil && s.enrolCertFile != "" {
 		conf.Enrolment = &transport.Enrolment{PerSecond: s.enrolPerSecond}

@@ -73,7 +73,7 @@ func (p *Process) runCache(ctx context.Context, g *errgroup.Group) error {
 		tasks.Run(ctx)
 		return errors.Join(parts.Wait(), store.Close())
 	})
-	if p.cfg.server == nil {
+	if p.cfg.server == nil && !p.cfg.embedded() {
 		g.Go(func() error { return keepHeapSmall(ctx) })
 	}
 	return p.metrics.Register(blobcache.Metrics(store, server))

@@ -17,6 +17,7 @@ import (
 
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/cell"
+	"github.com/starlingdeploy/starling/internal/hostnet"
 	"github.com/starlingdeploy/starling/internal/membership"
 	"github.com/starlingdeploy/starling/internal/metric"
 	"github.com/starlingdeploy/starling/internal/rpc"
@@ -135,7 +136,9 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 	}
 	p.apps.Handle(rpc.ViaServer+"/", server.AppIO.Handler())
 	g.Go(func() error { return serveHTTP(ctx, p.public, api, p.log) })
-	g.Go(func() error { return keepHeapRoomy(ctx) })
+	if !p.cfg.embedded() {
+		g.Go(func() error { return keepHeapRoomy(ctx) })
+	}
 	g.Go(func() error { p.confirmMembership(ctx, raft); return nil })
 	g.Go(func() error { return p.followRemovals(ctx) })
 	g.Go(func() error { // the process ends with the disk, and whoever restarts it has it look again
@@ -245,7 +248,7 @@ func (p *Process) dialControl(ctx context.Context, addr string) (net.Conn, error
 
 // listenHTTP opens the public API's port, with TLS unless the configuration says no.
 func (p *Process) listenHTTP() (net.Listener, error) {
-	l, err := net.Listen("tcp", p.cfg.httpAddr)
+	l, err := hostnet.OrSystem(p.cfg.embedding.Network).ListenTCP(p.cfg.httpAddr)
 	if err != nil {
 		return nil, fmt.Errorf("http: %w: set another port in ports { http = … }, or stop the process that is using it", err)
 	}

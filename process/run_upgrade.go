@@ -87,8 +87,8 @@ func (p *Process) runUpgrades(ctx context.Context, g *errgroup.Group) error {
 }
 
 func (p *Process) confirmTrial(ctx context.Context) error {
-	installer := upgrade.In(p.cfg.dataDir)
-	if s, err := installer.State(); err != nil || s.Trial == nil || !upgrade.Launched() {
+	installer := p.cfg.installer()
+	if s, err := installer.State(); err != nil || s.Trial == nil || !installer.Program.Launched {
 		return err
 	}
 	for since := time.Now(); time.Since(since) < upgradeHealthyFor; {
@@ -120,7 +120,7 @@ func (p *Process) healthy(ctx context.Context) error {
 
 // stageUpgrade returns the state for an attempt, after staging its binary from dir if that is still to do.
 func (p *Process) stageUpgrade(ctx context.Context, attempt string, dir func() (string, error)) (state rpc.UpgradeState, binary starling.Digest, err error) {
-	installer := upgrade.In(p.cfg.dataDir)
+	installer := p.cfg.installer()
 	switch s, err := installer.State(); {
 	case err != nil:
 		return rpc.UpgradeFailed, binary, err
@@ -130,7 +130,7 @@ func (p *Process) stageUpgrade(ctx context.Context, attempt string, dir func() (
 		return rpc.UpgradeTrial, binary, nil
 	}
 	keys, keyErr := p.cfg.upgradeKeys()
-	running, runningErr := upgrade.Running()
+	running, runningErr := installer.Program.Digest()
 	if err := errors.Join(keyErr, runningErr); err != nil {
 		return rpc.UpgradeFailed, binary, err
 	}
@@ -149,14 +149,14 @@ func (p *Process) stageUpgrade(ctx context.Context, attempt string, dir func() (
 
 // restartWith activates a binary and requests a restart. It returns when the process is stopping, or if activation fails.
 func (p *Process) restartWith(ctx context.Context, attempt string, binary starling.Digest) error {
-	if err := upgrade.In(p.cfg.dataDir).Activate(attempt, binary, p.cfg.upgradeTimeout); err != nil {
+	if err := p.cfg.installer().Activate(attempt, binary, p.cfg.upgradeTimeout); err != nil {
 		return err
 	}
 	p.log.Info("restarting with a new binary", "binary", binary.Short(), "attempt", attempt)
 	select {
 	case p.restart <- struct{}{}:
 	case <-ctx.Done(): // a newer goal has come
-		if err := upgrade.In(p.cfg.dataDir).Revert("the upgrade was interrupted"); err != nil {
+		if err := p.cfg.installer().Revert("the upgrade was interrupted"); err != nil {
 			return err
 		}
 	}

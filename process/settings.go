@@ -22,6 +22,8 @@ type settings struct {
 	dataDir                  string
 	logLevel                 slog.Level
 
+	embedding Embedding
+
 	bind, advertise string // IP addresses
 	advertiseFrom   string // auto, an interface or a subnet; empty: the address is fixed
 	advertiseErr    error  // why advertiseFrom gave no address

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 
+	"github.com/starlingdeploy/starling/internal/hostnet"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 )
@@ -28,6 +29,9 @@ type Config struct {
 	MaxStreamsPerConnection int   // that a far side may have open at a time
 	AcceptQueueStreams      int   // per kind, waiting for Accept
 	ReceiveBudgetBytes      int64 // unread received bytes of all connections, beyond initialConnectionWindowBytes each
+
+	// Network opens the UDP socket in place of the operating system. The settings for reads and writes then have no effect.
+	Network hostnet.Network
 
 	// Enrolment lets machines without a certificate in; nil: nobody.
 	Enrolment *Enrolment

@@ -108,7 +108,7 @@ func Listen(cfg Config) (*Endpoint, error) {
 		return nil, fmt.Errorf("listen on %s: this node's own certificate: %w", cfg.Bind, err)
 	}
 	for tries := 1; ; tries++ {
-		s, err := bind(&cfg)
+		s, err := openPort(&cfg)
 		if err != nil {
 			return nil, err
 		}

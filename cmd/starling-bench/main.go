@@ -18,6 +18,7 @@ import (
 	"github.com/starlingdeploy/starling/bench"
 	"github.com/starlingdeploy/starling/bench/chaos"
 	"github.com/starlingdeploy/starling/bench/faults"
+	"github.com/starlingdeploy/starling/bench/fullcell"
 	"github.com/starlingdeploy/starling/bench/soak"
 	"github.com/starlingdeploy/starling/bench/trial"
 	updatebench "github.com/starlingdeploy/starling/bench/update"
@@ -61,7 +62,7 @@ scenarios with repeats. Results can be kept, compared and drawn.`,
 	for _, s := range scenarios.All() {
 		root.AddCommand(newScenario(s, m))
 	}
-	root.AddCommand(newList(scenarios), newRun(scenarios, m), newCompare(), newReport(), newExecTrapped(), newAnswer())
+	root.AddCommand(newList(scenarios), newRun(scenarios, m), newCompare(), newReport(), newExecTrapped(), newAnswer(), newCellChild())
 	return root
 }
 
@@ -74,7 +75,12 @@ func registry(m *meter) trial.Registry {
 	env := bench.Env{Bin: besideMe("starling"), Self: self, Temp: os.TempDir(), Memory: memoryDir()}
 	return append(bench.Scenarios(env), func() *trial.Scenario {
 		return chaos.Scenario(chaos.Env{Bin: env.Bin, Self: self, Temp: env.Temp, Log: m.log()})
-	}, func() *trial.Scenario { return soak.Scenario(env.Bin, env.Temp) }, func() *trial.Scenario { return updatebench.Scenario(env.Bin, env.Temp) })
+	}, func() *trial.Scenario { return soak.Scenario(env.Bin, env.Temp) }, func() *trial.Scenario { return updatebench.Scenario(env.Bin, env.Temp) },
+		func() *trial.Scenario { return fullcell.Scenario(self, env.Temp) })
+}
+
+func newCellChild() *cobra.Command {
+	return &cobra.Command{Use: fullcell.ChildCommand, Hidden: true, Args: exactly(1), RunE: func(_ *cobra.Command, args []string) error { return fullcell.Child(args[0]) }}
 }
 
 // newExecTrapped starts a process of a chaos run.

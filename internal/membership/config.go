@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/serf/serf"
 
+	"github.com/starlingdeploy/starling/internal/hostnet"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -59,6 +60,8 @@ type Config struct {
 	PeersFile string
 	Profile   Profile // empty: ProfileCell in a cell, else ProfileRegion
 	Logger    *slog.Logger
+
+	Network hostnet.Network // nil: the operating system's
 }
 
 func (c *Config) check() error {

@@ -66,6 +66,8 @@ func (p *Pool) join(ctx context.Context, addrs []string) (int, error) {
 	if len(others) == 0 {
 		return 0, err // nil: there is nobody but this process to join
 	}
+	p.joinMu.Lock()
+	defer p.joinMu.Unlock()
 	return p.serf.Join(others, true)
 }
 

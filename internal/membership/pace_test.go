@@ -72,7 +72,7 @@ func TestPacerTellsGossipFromProbes(t *testing.T) {
 			var sent *classifier
 			var addrs []string
 			for i := range 2 {
-				sockets, err := bind(net.IPv4(127, 0, 0, 1), 0, slog.New(slog.DiscardHandler))
+				sockets, err := bind(nil, net.IPv4(127, 0, 0, 1), 0, slog.New(slog.DiscardHandler))
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -104,7 +104,7 @@ func TestPacerTellsGossipFromProbes(t *testing.T) {
 }
 
 func TestStreamsToLiveMembersGetAGrace(t *testing.T) {
-	sockets, err := bind(net.IPv4(127, 0, 0, 1), 0, slog.New(slog.DiscardHandler))
+	sockets, err := bind(nil, net.IPv4(127, 0, 0, 1), 0, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -147,7 +147,7 @@ func TestStallDoesNotEndADial(t *testing.T) {
 
 // Probes run one at a time, so a frozen member that got a grace each time would delay the detection of other failures.
 func TestFrozenMemberGetsOneGrace(t *testing.T) {
-	sockets, err := bind(net.IPv4(127, 0, 0, 1), 0, slog.New(slog.DiscardHandler))
+	sockets, err := bind(nil, net.IPv4(127, 0, 0, 1), 0, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/hashicorp/serf/serf"
 
 	"github.com/starlingdeploy/starling/internal/broadcast"
+	"github.com/starlingdeploy/starling/internal/hostnet"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -50,7 +51,8 @@ type Pool struct {
 	failed    chan struct{}
 	failure   error // set before failed is closed
 
-	tagMu    sync.Mutex    // held while an announcement waits to be sent
+	joinMu   ioLock
+	tagMu    ioLock        // held while an announcement waits to be sent
 	node     starling.Node // what is announced, beside reserved
 	reserved map[string]string
 }
@@ -68,6 +70,8 @@ func Start(conf Config) (*Pool, error) {
 func open(conf Config, sc *serf.Config) (*Pool, error) {
 	p := &Pool{
 		conf:      conf,
+		tagMu:     newIOLock(),
+		joinMu:    newIOLock(),
 		logger:    conf.Logger,
 		joined:    make(chan struct{}),
 		node:      conf.Node,
@@ -143,7 +147,7 @@ func (p *Pool) listen(ctx context.Context, sc *serf.Config) (*socketTransport, e
 	if ip == nil {
 		return nil, starling.Invalidf("bind", "%.100q: want an IP address and a port", p.conf.Bind)
 	}
-	t, err := bind(ip, port, p.logger)
+	t, err := bind(p.conf.Network, ip, port, p.logger)
 	if err != nil {
 		return nil, err
 	}
@@ -172,13 +176,13 @@ func (p *Pool) listen(ctx context.Context, sc *serf.Config) (*socketTransport, e
 	return t, nil
 }
 
-func bind(ip net.IP, port int, log *slog.Logger) (*socketTransport, error) {
+func bind(network hostnet.Network, ip net.IP, port int, log *slog.Logger) (*socketTransport, error) {
 	tries := 1
 	if port == 0 {
 		tries = maxBindTries
 	}
 	for {
-		t, err := listenSockets(ip, port, log)
+		t, err := listenSockets(hostnet.OrSystem(network), ip, port, log)
 		if err == nil {
 			return t, nil
 		}

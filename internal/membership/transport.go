@@ -16,6 +16,8 @@ import (
 
 	"github.com/hashicorp/go-sockaddr"
 	"github.com/hashicorp/memberlist"
+
+	"github.com/starlingdeploy/starling/internal/hostnet"
 )
 
 const (
@@ -30,8 +32,9 @@ const (
 // which allocates 64 KiB for every packet and keeps it until the packet has been handled. When many members
 // changed at once, that took a tenth of an agent's CPU time and up to 64 MiB.
 type socketTransport struct {
-	udp      *net.UDPConn
-	tcp      *net.TCPListener
+	network  hostnet.Network
+	udp      net.PacketConn
+	tcp      net.Listener
 	ip       net.IP // as configured
 	log      *slog.Logger
 	grace    time.Duration // see graceConn; 0: none
@@ -48,20 +51,22 @@ type socketTransport struct {
 }
 
 // listenSockets opens both ports. With port 0, the UDP port of the number that TCP was given may be in use.
-func listenSockets(ip net.IP, port int, log *slog.Logger) (*socketTransport, error) {
-	tcp, err := net.ListenTCP("tcp", &net.TCPAddr{IP: ip, Port: port})
+func listenSockets(network hostnet.Network, ip net.IP, port int, log *slog.Logger) (*socketTransport, error) {
+	tcp, err := network.ListenTCP((&net.TCPAddr{IP: ip, Port: port}).String())
 	if err != nil {
 		return nil, err
 	}
 	t := &socketTransport{
-		tcp: tcp, ip: ip, log: log, silences: make(chan time.Duration, 1),
+		network: network, tcp: tcp, ip: ip, log: log, silences: make(chan time.Duration, 1),
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), closed: make(chan struct{}),
 	}
-	if t.udp, err = net.ListenUDP("udp", &net.UDPAddr{IP: ip, Port: t.port()}); err != nil {
+	if t.udp, err = network.ListenUDP((&net.UDPAddr{IP: ip, Port: t.port()}).String()); err != nil {
 		return nil, errors.Join(err, tcp.Close())
 	}
-	if err := t.udp.SetReadBuffer(socketBufferBytes); err != nil {
-		log.Debug("the gossip socket keeps its default buffer", "error", err)
+	if udp, ok := t.udp.(*net.UDPConn); ok {
+		if err := udp.SetReadBuffer(socketBufferBytes); err != nil {
+			log.Debug("the gossip socket keeps its default buffer", "error", err)
+		}
 	}
 	t.readers.Go(t.readPackets)
 	t.readers.Go(t.acceptStreams)
@@ -151,7 +156,7 @@ func (t *socketTransport) WriteTo(b []byte, addr string) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, err
 	}
-	_, err = t.udp.WriteToUDPAddrPort(b, to)
+	_, err = t.udp.WriteTo(b, net.UDPAddrFromAddrPort(to))
 	sent := time.Now()
 	t.pacer.pause(b, t.closed)
 	return sent, err
@@ -160,11 +165,13 @@ func (t *socketTransport) WriteTo(b []byte, addr string) (time.Time, error) {
 // DialTimeout implements memberlist.Transport.
 func (t *socketTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	if t.grace == 0 {
-		return net.DialTimeout("tcp", addr, timeout)
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
+		defer cancel()
+		return t.network.DialTCP(ctx, addr)
 	}
 	ctx, cancel := withTickTimeout(max(timeout, minDialTimeout), time.After)
 	defer cancel()
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	conn, err := t.network.DialTCP(ctx, addr)
 	if err != nil {
 		return nil, err
 	}

@@ -52,11 +52,22 @@ type Failure struct {
 // Running returns the digest of this process's binary.
 var Running = sync.OnceValues(func() (starling.Digest, error) { return digestOf("/proc/self/exe", io.Discard) })
 
+// Program describes the running binary.
+type Program struct {
+	Digest   func() (starling.Digest, error)
+	Launched bool // by a Launcher
+}
+
 // Installer keeps the binaries and the state in a directory. One process uses it at a time.
-type Installer struct{ Dir string }
+type Installer struct {
+	Dir     string
+	Program Program
+}
 
 // In returns the installer of an agent's data directory.
-func In(dataDir string) Installer { return Installer{filepath.Join(dataDir, "upgrade")} }
+func In(dataDir string) Installer {
+	return Installer{filepath.Join(dataDir, "upgrade"), Program{Running, Launched()}}
+}
 
 // State reads the state, which is empty before the first upgrade.
 func (i Installer) State() (s State, _ error) {
@@ -144,12 +155,12 @@ func (i Installer) prune() error {
 
 // Activate makes a staged binary the one to try at the next start.
 func (i Installer) Activate(attempt string, binary starling.Digest, timeout time.Duration) error {
-	running, err := Running()
+	running, err := i.Program.Digest()
 	if err != nil {
 		return err
 	}
 	return i.change(func(s *State) {
-		if !Launched() {
+		if !i.Program.Launched {
 			s.Installed, s.Current = running, starling.Digest{}
 		}
 		s.Trial = &Trial{Attempt: attempt, Binary: binary, Timeout: starling.Duration(timeout)}

@@ -1,0 +1,104 @@
+// Package fullcell runs a whole cell of production agents in one process, with servers and caches, on virtual time.
+//
+// scenario.go has the parameters, and child.go starts the process that measures. cluster.go and host.go run the agents.
+// steps.go and faults.go are what happens to them. truth.go checks them against what the benchmark itself knows.
+package fullcell
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/starlingdeploy/starling/bench/trial"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// config is passed to the child process as JSON.
+type config struct {
+	Machines, RateMbit, Apps int
+	Bytes                    int64
+	Latency, FaultFor        time.Duration
+	Loss                     float64
+	Steps                    []string
+	Seed                     uint64
+	Dir, Logs                string
+}
+
+// Scenario returns the scenario for this program's path and a directory for temporary files.
+func Scenario(self, temp string) *trial.Scenario {
+	var c config
+	var loss string
+	s := trial.New("cell", "A whole cell of real agents in one process, on virtual time")
+	s.About = `Runs three servers, a cache and the machines with their production code, including Serf, QUIC and TLS.
+The network is in memory, computing takes no time, syncs to disk are skipped, and releases start no process.
+The cell always starts and gets a first deployment. --steps adds any of these, or all:
+` + strings.Join(stepNames(), ", ") + `.
+Each machine needs disk space for the artifact. A wrong result fails the run; a missed target is reported.`
+	p := s.Params
+	p.IntVar(&c.Machines, "machines", 150, "machines")
+	trial.BytesVar(p, &c.Bytes, "bytes", 20_000_000, "of the first deployment's artifact")
+	p.IntVar(&c.RateMbit, "rate", 100, "`Mbit/s` of each link; 0: unshaped")
+	p.DurationVar(&c.Latency, "latency", 500*time.Microsecond, "one-way `time` between hosts; packets are delivered once a millisecond")
+	p.StringVar(&loss, "loss", "0%", "`share` of the UDP packets that are lost")
+	p.StringSliceVar(&c.Steps, "steps", nil, "`names` of the steps after the first deployment, or all")
+	p.IntVar(&c.Apps, "apps", 20, "apps that the step apps deploys at once")
+	p.DurationVar(&c.FaultFor, "fault-for", 40*time.Second, "`time` for which a fault lasts")
+	p.Uint64Var(&c.Seed, "seed", 1, "of contents and lost packets; the agents have their own randomness")
+	p.StringVar(&c.Dir, "dir", temp, "the `folder` where the data goes")
+	p.StringVar(&c.Logs, "logs", "", "a `folder` for the agents' log and for profiles")
+	limit := p.Duration("duration", 3*time.Hour, "give up after this real `time`")
+	trial.Place(p, "dir", "logs")
+	s.Metrics = metrics()
+	s.Limit = func() time.Duration { return *limit }
+	s.Check = func() (err error) {
+		if c.Loss, err = starling.ParsePercent(loss); err != nil || c.Loss > maxLoss {
+			return starling.Invalidf("--loss", "%.40q is not between 0%% and %g%%", loss, 100*maxLoss)
+		}
+		return c.check()
+	}
+	s.Run = func(ctx context.Context, tell trial.Progress) (*trial.Outcome, error) {
+		res, err := c.runChild(ctx, self, tell)
+		if err != nil {
+			return nil, err
+		}
+		out := &trial.Outcome{Result: res, Notes: res.Missed}
+		if res.Error != "" {
+			out.Broken = errors.New(res.Error)
+		}
+		return out, nil
+	}
+	return s
+}
+
+const (
+	maxLoss     = 0.2
+	maxRateMbit = 100_000 // also that of unshaped links
+	minMachines = 4       // one more than the relays
+)
+
+func (c *config) check() error {
+	if slices.Equal(c.Steps, []string{"all"}) {
+		c.Steps = stepNames()
+	}
+	for i, name := range c.Steps {
+		if !slices.Contains(stepNames(), name) || slices.Contains(c.Steps[:i], name) {
+			return starling.Invalidf("--steps", "%.40q is unknown or repeated: use all, or some of %s", name, strings.Join(stepNames(), ", "))
+		}
+	}
+	return cmp.Or(
+		between("--machines", c.Machines, minMachines, starling.MaxCellMachines), between("--bytes", c.Bytes, 1, 10_000_000_000),
+		between("--rate", c.RateMbit, 0, maxRateMbit), between("--latency", c.Latency, 0, 100*time.Millisecond),
+		between("--apps", c.Apps, 1, 100), between("--fault-for", c.FaultFor, time.Second, 2*time.Hour))
+}
+
+func between[T cmp.Ordered](flag string, value, least, most T) error {
+	if value < least || value > most {
+		return starling.Invalidf(flag, "%v is not between %v and %v", value, least, most)
+	}
+	return nil
+}
+
+func (c *config) bitsPerSecond() int64 { return 1e6 * int64(cmp.Or(c.RateMbit, maxRateMbit)) }
