@@ -117,6 +117,9 @@ func (b *Brain) do(e Effect) { b.out = append(b.out, e) }
 // Next returns when a Tick is due; zero: not before another event.
 func (b *Brain) Next() time.Time {
 	var next time.Time
+	if b.place.Cell == "" { // Step does nothing yet
+		return next
+	}
 	for _, at := range [...]time.Time{b.pollAt(), b.askAt(), b.reportAt(), b.speakAt(), b.pullAt(), b.rotateAt(), b.moveAt} {
 		if !at.IsZero() && (next.IsZero() || at.Before(next)) {
 			next = at
