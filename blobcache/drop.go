@@ -19,6 +19,9 @@ import (
 // upload must record its artifact within that time.
 const MaxPromise = time.Hour
 
+// demoteIdleMS, as the idle time of opDrop, requests Store.Demote. An older cache reads it as 49 days, and keeps the upload.
+const demoteIdleMS = 1<<32 - 1
+
 // errKept reports that some blobs were not dropped.
 var errKept = errors.New("some blobs are pinned or needed by an upload")
 
@@ -26,6 +29,15 @@ var errKept = errors.New("some blobs are pinned or needed by an upload")
 // within idle, which is capped at MaxPromise. It fails if a blob was kept or a cache is unreachable, and can be
 // retried.
 func (r *Region) Drop(ctx context.Context, ds []starling.Digest, idle time.Duration) error {
+	return r.drop(ctx, ds, uint32(max(0, min(idle, MaxPromise)).Milliseconds()))
+}
+
+// Demote makes all caches evict the blobs of a refused upload first. They stay available to concurrent uploads.
+func (r *Region) Demote(ctx context.Context, ds []starling.Digest) error {
+	return r.drop(ctx, ds, demoteIdleMS)
+}
+
+func (r *Region) drop(ctx context.Context, ds []starling.Digest, idleMS uint32) error {
 	c, err := r.caches()
 	if err != nil {
 		return err
@@ -38,7 +50,7 @@ func (r *Region) Drop(ctx context.Context, ds []starling.Digest, idle time.Durat
 	}
 	if len(errs) < r.replicas { // else the caller may have missed a manifest that shares these chunks
 		for _, name := range c.Names {
-			if err := r.client.drop(ctx, c.Addrs[name], ds, idle); err != nil {
+			if err := r.client.drop(ctx, c.Addrs[name], ds, idleMS); err != nil {
 				errs[name] = err
 			}
 		}
@@ -49,9 +61,9 @@ func (r *Region) Drop(ctx context.Context, ds []starling.Digest, idle time.Durat
 	return nil
 }
 
-func (c *Client) drop(ctx context.Context, addr string, ds []starling.Digest, idle time.Duration) (failed error) {
+func (c *Client) drop(ctx context.Context, addr string, ds []starling.Digest, idleMS uint32) (failed error) {
 	for part := range slices.Chunk(ds, maxHasDigests) {
-		body := binary.BigEndian.AppendUint32(nil, uint32(max(0, min(idle, MaxPromise)).Milliseconds()))
+		body := binary.BigEndian.AppendUint32(nil, idleMS)
 		for _, d := range part {
 			body = append(body, d[:]...)
 		}
@@ -68,6 +80,10 @@ func (s *Server) drop(conn net.Conn, q request) error {
 	var refused error
 	since := time.Now().Add(-time.Duration(binary.BigEndian.Uint32(body)) * time.Millisecond)
 	for d := range slices.Chunk(body[idleBytes:], digestBytes) {
+		if binary.BigEndian.Uint32(body) == demoteIdleMS {
+			s.cfg.Store.Demote(starling.Digest(d))
+			continue
+		}
 		refused = cmp.Or(s.cfg.Store.Drop(starling.Digest(d), since), refused)
 	}
 	if refused != nil {
@@ -124,7 +140,12 @@ func (s *MemStore) Drop(d starling.Digest, since time.Time) error {
 
 func (x *index) promise(d starling.Digest) {
 	for _, k := range []key{{d, false}, {d, true}} {
-		x.note(k, func(b *blob) { b.promised, b.released = time.Now(), false })
+		x.note(k, func(b *blob) {
+			b.promised, b.released = time.Now(), false
+			if b.elem != nil {
+				x.lru.MoveToFront(b.elem)
+			}
+		})
 	}
 }
 
@@ -144,4 +165,21 @@ func (x *index) dropUnprotected(d starling.Digest, since time.Time) (victims []b
 		}
 	}
 	return victims, err
+}
+
+// Demote implements Store.
+func (s *DiskStore) Demote(d starling.Digest) { s.index.demote(d) }
+
+// Demote implements Store.
+func (s *MemStore) Demote(d starling.Digest) { s.index.demote(d) }
+
+func (x *index) demote(d starling.Digest) {
+	for _, k := range []key{{d, false}, {d, true}} {
+		x.note(k, func(b *blob) {
+			if b.elem != nil {
+				b.released = true
+				x.lru.MoveToBack(b.elem)
+			}
+		})
+	}
 }

@@ -25,7 +25,7 @@ type blob struct {
 	durable  bool          // survives a crash
 	touched  time.Time     // last use as noted on disk
 	promised time.Time     // when an uploader last sent it, or was told that it is here
-	released bool          // was pinned, and no uploader has asked for it since
+	released bool          // was pinned or demoted, and no uploader has asked for it since
 	elem     *list.Element // in lru; nil while pinned
 }
 

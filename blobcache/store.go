@@ -68,6 +68,8 @@ type Store interface {
 	Promise(d starling.Digest)
 	// Drop deletes the chunk or envelope of a digest. It fails if that is pinned, or was promised after since.
 	Drop(d starling.Digest, since time.Time) error
+	// Demote makes an unpinned chunk or envelope the next to be evicted, until it is used or promised again.
+	Demote(d starling.Digest)
 	// Holds reports whether a chunk is stored. Unlike Stat, it does not count as a use.
 	Holds(d starling.Digest) bool
 	Usage() Usage

@@ -54,6 +54,7 @@ import (
 // A has that names an artifact is a probe, and does not count as a use of the chunks.
 // The digests of a gete are artifacts whose manifests the caller holds.
 //
+// A drop with the largest idle time deletes nothing: see demoteIdleMS.
 // Commit 2effe5a knows neither getz, putz, putp nor drop, and closes the stream without an answer: see elders.
 // Releases up to commit df3a4fba do the same for hasm and gete.
 const (

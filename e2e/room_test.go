@@ -145,6 +145,10 @@ func (r *roomy) keepQuota() {
 	}
 	_, err = push(t, r.r1, "hello", filepath.Join(r.repo.dir, "src"))
 	testenv.WantError(t, err, nil, "more than the quota")
+	mustCLI(t, "app", "quota", "set", "hello", "--artifact-bytes", "1MB")
+	_, err = push(t, r.r1, "hello", filepath.Join(r.repo.dir, "src"))
+	testenv.WantError(t, err, nil, "nothing was uploaded")
+	refuses(t, "quota may have deleted it")(cli(t, "deploy", "hello", "--artifact", r.past[1].Artifact.String()))
 	m.run("starling app quota set hello --artifact-bytes 50GB --max-age 2160h")
 	if out := m.run("starling app quota show hello"); !strings.Contains(out, "50.0 GB") {
 		t.Error(out)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -28,7 +29,9 @@ func mergeClaims(have, more starling.Claims) (out starling.Claims, changed bool)
 	apps, room := slices.Concat(have.Apps, more.Apps), maxClaimBytes
 	slices.SortStableFunc(apps, func(a, b starling.Owner) int { return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.App, b.App)) })
 	for _, o := range apps {
-		if room > 0 && !slices.ContainsFunc(out.Apps, o.Same) {
+		if i := slices.IndexFunc(out.Apps, o.Same); i >= 0 {
+			out.Apps[i].PushedAt = latest(out.Apps[i].PushedAt, o.PushedAt)
+		} else if room > 0 {
 			out.Apps, room = append(out.Apps, o), room-claimBytes(o)
 		}
 	}
@@ -40,12 +43,12 @@ func mergeClaims(have, more starling.Claims) (out starling.Claims, changed bool)
 			out.Uploaders = append(out.Uploaders, u)
 		}
 	}
-	return out, !containsAll(have.Apps, out.Apps, samePermissions) ||
+	return out, !containsAll(have.Apps, out.Apps, sameClaim) ||
 		!containsAll(have.Uploaders, out.Uploaders, func(a, b starling.Uploader) bool { return a.Caller == b.Caller })
 }
 
-func samePermissions(a, b starling.Owner) bool {
-	return a.Same(b) && a.Targets == b.Targets && maps.Equal(a.Labels, b.Labels)
+func sameClaim(a, b starling.Owner) bool {
+	return a.Same(b) && a.Targets == b.Targets && maps.Equal(a.Labels, b.Labels) && a.PushedAt.Equal(b.PushedAt)
 }
 
 func containsAll[T any](have, want []T, equal func(a, b T) bool) bool {
@@ -86,7 +89,9 @@ func (t *tx) claim(d starling.Digest, more starling.Claims, announce bool) {
 // newClaims returns the claims that a push or a build makes: for its app or, without one, for the caller in by.
 func (t *tx) newClaims(app string, by []starling.Uploader) *starling.Claims {
 	if a, ok := (View{reader: t.reader}).App(app); ok {
-		return &starling.Claims{Creator: new(starling.IdentityOf(a)), Apps: []starling.Owner{starling.OwnerOf(a, t.now)}}
+		owner := starling.OwnerOf(a, t.now)
+		owner.PushedAt = t.now
+		return &starling.Claims{Creator: new(starling.IdentityOf(a)), Apps: []starling.Owner{owner}}
 	}
 	if len(by) == 0 || by[0].Caller == "" {
 		return nil
@@ -129,6 +134,17 @@ func (t *tx) mirrorClaims(_ string, a *starling.Artifact) {
 	}
 }
 
+// pushedAt returns when an artifact was last pushed or built for an app, or else when it was first stored.
+func pushedAt(app string, a *starling.Artifact) time.Time {
+	at := a.CreatedAt
+	for _, o := range claimsOf(a).Apps {
+		if o.App == app {
+			at = latest(at, o.PushedAt)
+		}
+	}
+	return at
+}
+
 // awaitedByAnother reports whether another app has claimed an artifact since its last release, and so may be about to deploy it.
 func (v View) awaitedByAnother(app string, a *starling.Artifact) bool {
 	return slices.ContainsFunc(claimsOf(a).Apps, func(o starling.Owner) bool {
@@ -139,7 +155,7 @@ func (v View) awaitedByAnother(app string, a *starling.Artifact) bool {
 }
 
 // ClaimMatters reports whether other regions must learn that an app, which may be "", pushes or deploys an artifact:
-// it would be a new owner, and a private app or a quota depends on that.
+// it would be a new owner, and a private app or a quota depends on that, or another region enforces a quota on the artifact.
 func (v View) ClaimMatters(app string, d starling.Digest) bool {
 	private := slices.ContainsFunc(v.Rules().Rules, func(r starling.Rule) bool { return r.Private })
 	artifact, known := v.Artifact(d)
@@ -148,7 +164,10 @@ func (v View) ClaimMatters(app string, d starling.Digest) bool {
 	case !known:
 		return private && !named
 	case named && slices.ContainsFunc(v.OwnersOf(d), starling.OwnerOf(a, v.Clock()).Same):
-		return false
+		return slices.ContainsFunc(v.OwnersOf(d), func(o starling.Owner) bool {
+			owner, ok := v.App(o.App)
+			return ok && owner.Home != v.Region() && limitsArtifacts(owner.Upkeep.Quota)
+		})
 	}
 	first, ok := v.App(artifact.App)
 	return private || ok && first.Upkeep.Quota != starling.Quota{}

@@ -205,7 +205,7 @@ func (t *tx) mayBeLost(a *starling.Artifact) bool {
 func (t *tx) submitArtifact(d *starling.Deployment, digest starling.Digest) error {
 	a := get[starling.Artifact](t.reader, tableArtifacts, byID, digKey(digest))
 	if a == nil {
-		return fmt.Errorf("%w: there is no artifact %s: push it first", starling.ErrNotFound, digest)
+		return View{reader: t.reader}.ExplainMissing(d.App, fmt.Errorf("%w: there is no artifact %s: push it first", starling.ErrNotFound, digest))
 	}
 	if why := t.overQuota(d.App, a.rec); why != "" {
 		return fmt.Errorf("%w: %s", starling.ErrConflict, why)

@@ -155,7 +155,7 @@ func (r reader) artifactsOf(app string) []*starling.Artifact {
 		}
 	}
 	slices.SortFunc(rows, func(a, b *row[starling.Artifact]) int {
-		return cmp.Or(a.rec.CreatedAt.Compare(b.rec.CreatedAt), cmp.Compare(a.seq, b.seq))
+		return cmp.Or(pushedAt(app, a.rec).Compare(pushedAt(app, b.rec)), cmp.Compare(a.seq, b.seq))
 	})
 	return records(slices.Values(rows))
 }
@@ -237,7 +237,7 @@ func listed[T any](all []T) []T { return all[:min(len(all), starling.MaxRetentio
 
 // retainArtifacts fills in the artifacts. The newest stays in any case: it may be about to be deployed.
 func (v View) retainArtifacts(r *starling.Retention, oldest time.Time) {
-	own, previous := v.artifactsOf(r.App), v.previousArtifact(r.App)
+	own, kept := v.artifactsOf(r.App), v.rollbackArtifacts(r.App)
 	r.Used.Artifacts = len(own)
 	for _, a := range own {
 		r.Used.ArtifactBytes += a.Bytes
@@ -245,7 +245,7 @@ func (v View) retainArtifacts(r *starling.Retention, oldest time.Time) {
 	for _, a := range own[:max(0, len(own)-1)] {
 		many := r.Quota.Artifacts > 0 && r.Used.Artifacts-r.Excess.Artifacts > r.Quota.Artifacts
 		large := r.Quota.ArtifactBytes > 0 && r.Used.ArtifactBytes-r.Excess.ArtifactBytes > r.Quota.ArtifactBytes
-		if (many || large || a.CreatedAt.Before(oldest)) && a.Digest != previous && !v.exemptFromQuota(r.App, a.Digest) && !v.awaitedByAnother(r.App, a) {
+		if (many || large || pushedAt(r.App, a).Before(oldest)) && !kept[a.Digest] && !v.exemptFromQuota(r.App, a.Digest) && !v.awaitedByAnother(r.App, a) {
 			r.Artifacts = append(r.Artifacts, a)
 			r.Excess.Artifacts++
 			r.Excess.ArtifactBytes += a.Bytes
@@ -253,17 +253,42 @@ func (v View) retainArtifacts(r *starling.Retention, oldest time.Time) {
 	}
 }
 
-// previousArtifact returns the artifact that a rollback from an app's newest release restores, or zero. Goal.Previous is
-// another one after a restart, a stop or a failed deployment.
-func (v View) previousArtifact(app string) (none starling.Digest) {
+// rollbackArtifacts returns the artifacts that a rollback would restore, now or after any outcome of the app's unfinished
+// deployments. It may omit those that neededBy protects.
+func (v View) rollbackArtifacts(app string) map[starling.Digest]bool {
 	newest := v.release(app)
 	if newest == nil {
-		return none
+		return nil
 	}
-	if rel, err := v.releaseBefore(app, &starling.Goal{Deployment: newest.Deployment, Artifact: newest.Artifact}, true); err == nil {
-		return rel.Artifact
+	kept := map[starling.Digest]bool{}
+	keep := func(rel *starling.Release, err error) {
+		if err == nil { // otherwise there is no earlier release
+			kept[rel.Artifact] = true
+		}
 	}
-	return none
+	keep(v.RollbackTarget(app))
+	keep(v.releaseBefore(app, &starling.Goal{Deployment: newest.Deployment, Artifact: newest.Artifact}, true))
+	for _, d := range v.ActiveOf(app) {
+		if rel := v.releaseOf(app, cmp.Or(d.RollbackOf, d.Repeats)); rel != nil {
+			kept[rel.Artifact] = true // a rollback that builds again does not name it
+			keep(v.releaseBefore(app, &starling.Goal{Deployment: rel.Deployment, Artifact: rel.Artifact}, true))
+		} else { // a build may produce the running artifact again
+			keep(v.releaseBefore(app, &starling.Goal{Generation: newest.Generation.Next(), Artifact: cmp.Or(d.Artifact, newest.Artifact), Deploy: d.Spec.Deploy}, true))
+		}
+	}
+	return kept
+}
+
+// ExplainMissing adds a hint to the error for an unknown artifact, if the app's quota may have deleted it.
+func (v View) ExplainMissing(app string, err error) error {
+	if a, ok := v.App(app); ok && limitsArtifacts(a.Upkeep.Quota) {
+		return starling.Advise(err, "the app's quota may have deleted it: see starling app quota show %s, and push it again", app)
+	}
+	return err
+}
+
+func limitsArtifacts(q starling.Quota) bool {
+	return q.Artifacts > 0 || q.ArtifactBytes > 0 || q.MaxAge > 0
 }
 
 // endedOf returns all ended deployments of an app, the oldest first.

@@ -38,6 +38,9 @@ func artifactPushCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if err := checkPushQuota(cmd.Context(), c, app, dirs); err != nil {
+				return err
+			}
 			record, sent, lost, err := push(cmd.Context(), c, app, dirs)
 			if err != nil {
 				return err

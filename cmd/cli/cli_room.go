@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -84,14 +85,14 @@ func quotaSetCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if r, err = c.SetQuota(cmd.Context(), args[0], q, true); err != nil {
+			if r, err = c.SetQuota(cmd.Context(), args[0], q, dryRun || !yes); err != nil {
 				return err
 			}
-			if err := showRetention(cmd, a, r); err != nil || dryRun {
+			if err := showRetention(cmd, a, r); err != nil || dryRun || yes {
 				return err
 			}
-			if !yes && r.Excess != (starling.Room{}) {
-				if err := askConfirmation(cmd, "Set this quota, and delete these permanently?"); err != nil {
+			if r.Excess != (starling.Room{}) {
+				if err := confirmQuota(cmd, c, r); err != nil {
 					return err
 				}
 			}
@@ -107,6 +108,18 @@ func quotaSetCommand() *cobra.Command {
 	f.BoolVar(&dryRun, "dry-run", false, "only show what it would delete")
 	f.BoolVar(&yes, "yes", false, "do not ask")
 	return c
+}
+
+// confirmQuota asks for confirmation, and fails if the quota would by then delete other artifacts than those shown.
+func confirmQuota(cmd *cobra.Command, c *client.Client, shown *starling.Retention) error {
+	if err := askConfirmation(cmd, "Set this quota, and delete these permanently?"); err != nil {
+		return err
+	}
+	now, err := c.SetQuota(cmd.Context(), shown.App, shown.Quota, true)
+	if err == nil && !slices.EqualFunc(shown.Artifacts, now.Artifacts, func(a, b *starling.Artifact) bool { return a.Digest == b.Digest }) {
+		return errors.New("the quota was not set, because the artifacts to delete have changed: run the command again")
+	}
+	return err
 }
 
 func showRetention(cmd *cobra.Command, a *apiFlags, r *starling.Retention) error {

@@ -13,6 +13,8 @@ type Owner struct {
 	LabelsAt time.Time         `json:"labels_at,omitzero"` // see App.LabelsAt
 	Targets  string            `json:"targets,omitempty"`
 	At       time.Time         `json:"at"` // when the app had these properties
+	// PushedAt, in Claims, is when the artifact was last pushed or built for the app.
+	PushedAt time.Time `json:"pushed_at,omitzero"`
 	// Unknown is true if only the name remains of a deleted app. It is never stored.
 	Unknown bool `json:"-"`
 }

@@ -2,6 +2,7 @@ package artifacts
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -98,6 +99,11 @@ func (s *Store) RegisterArtifact(ctx context.Context, actor, uploader, app strin
 		Digest: digest, App: app, Bytes: m.Bytes(), Files: files, Chunks: len(m.Chunks),
 		Region: s.replica.Region, Actor: actor, CreatedAt: s.replica.Now(), Claims: claims,
 	}})
+	if errors.Is(err, starling.ErrConflict) {
+		if err := s.demoteRefused(ctx, digest, m); err != nil {
+			s.replica.Logger.Warn("cannot mark a refused push for eviction", "artifact", digest.String(), "error", err)
+		}
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -14,9 +15,10 @@ import (
 
 // Bounds of a sweep.
 const (
-	sweepFor         = 24 * time.Hour // how long a deletion is retried; after that, caches evict the data when they need space
-	maxSweptChunks   = 1 << 18        // per sweep, rounded up to a whole artifact
-	sweepPauseFactor = 10             // pause after a sweep, as a multiple of the time spent reading retained manifests
+	sweepFor         = 24 * time.Hour   // how long a deletion is retried; after that, caches evict the data when they need space
+	demoteWithin     = 10 * time.Second // for which a refusal waits for demoteRefused
+	maxSweptChunks   = 1 << 18          // per sweep, rounded up to a whole artifact
+	sweepPauseFactor = 10               // pause after a sweep, as a multiple of the time spent reading retained manifests
 )
 
 func (s *Store) DeleteArtifact(ctx context.Context, actor string, d starling.Digest, force bool) error {
@@ -75,6 +77,30 @@ func (s *Store) Sweep(ctx context.Context, actor string, now func() time.Time) (
 		}
 	}
 	return errors.Join(failed, retry.Sleep(ctx, sweepPauseFactor*cost))
+}
+
+// demoter is implemented by Blobs that evict, such as *blobcache.Region.
+type demoter interface {
+	Demote(ctx context.Context, ds []starling.Digest) error
+}
+
+// demoteRefused makes the caches evict a refused push first, except for what it shares with registered artifacts.
+func (s *Store) demoteRefused(ctx context.Context, artifact starling.Digest, m *starling.Manifest) error {
+	v := s.replica.View()
+	caches, evicts := s.cfg.Blobs.(demoter)
+	if _, registered := v.Artifact(artifact); registered || !evicts {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, demoteWithin)
+	defer cancel()
+	unshared := map[starling.Digest]bool{artifact: true}
+	for _, d := range chunkDigests(m) {
+		unshared[d] = true
+	}
+	if err := s.excludeShared(ctx, v, unshared); err != nil {
+		return err
+	}
+	return caches.Demote(ctx, slices.Collect(maps.Keys(unshared)))
 }
 
 // excludeShared removes the chunks of all retained artifacts and logs from set.

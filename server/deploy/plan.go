@@ -88,7 +88,7 @@ func checkPlanned(v raftfsm.View, app *starling.App, req *starling.PlanRequest) 
 		return nil
 	}
 	if _, ok := v.Artifact(req.Artifact); !ok {
-		return fmt.Errorf("artifact %s: push it first: %w", req.Artifact, starling.ErrNotFound)
+		return v.ExplainMissing(req.App, fmt.Errorf("artifact %s: push it first: %w", req.Artifact, starling.ErrNotFound))
 	}
 	return nil
 }

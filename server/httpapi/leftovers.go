@@ -37,7 +37,8 @@ func (a *api) toUse(c *call, digest starling.Digest, wait time.Duration) ([]righ
 		case lacks != nil:
 			return []rights.Need{*lacks}, nil
 		default:
-			return nil, fmt.Errorf("%w: there is no artifact %s: push it first", starling.ErrNotFound, digest)
+			return nil, starling.Advise(fmt.Errorf("%w: there is no artifact %s: push it first", starling.ErrNotFound, digest),
+				"%s; if the app has a quota, that may have deleted it", notFoundHints["artifact"]) // the caller is not authorized yet
 		}
 	}
 }

@@ -1,0 +1,121 @@
+package raftfsm
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+func (d *driver) pushFor(app, content string) starling.Digest {
+	d.clock = d.clock.Add(time.Minute)
+	digest := starling.DigestOf([]byte(content))
+	d.must(d.cmd(TypeArtifactRegister, ArtifactRegister{starling.Artifact{Digest: digest, App: app}}))
+	return digest
+}
+
+func (d *driver) excess(q starling.Quota) []starling.Digest {
+	_, next, _ := d.fsm.View().Retention(d.web(), q, d.clock)
+	return next.Artifacts
+}
+
+// Nothing that a quota would delete during a deployment is a rollback's target at any later step of it.
+func TestQuotaKeepsRollbackTargetsOfAllOutcomes(t *testing.T) {
+	for seed := range uint64(30) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		east, _, _ := released(t, 4)
+		for i := range 10 {
+			id, releases := fmt.Sprint("d", i), east.fsm.View().Releases("web")
+			rel := releases[random.IntN(len(releases))]
+			sub := []Submit{
+				{Artifact: east.pushFor("web", id)},
+				{Artifact: rel.Artifact},
+				{Artifact: releases[0].Artifact},
+				{Rollback: true, Preempt: true},
+				{Rollback: true, Preempt: true, RollbackTo: rel.Generation.Sequence},
+				{Rollback: true, Stepwise: true, RollbackTo: rel.Generation.Sequence},
+				{Order: starling.OrderRestart},
+				{Order: starling.OrderStop},
+				{Order: starling.OrderStart},
+			}[random.IntN(9)]
+			sub.ID, sub.App = id, "web"
+			var deleted []starling.Digest
+			step := func(typ Type, payload any) {
+				if east.attempt(typ, payload) != nil { // not every step applies to every kind of deployment
+					return
+				}
+				deleted = append(deleted, east.excess(starling.Quota{Artifacts: 1})...)
+				if target, err := east.fsm.View().RollbackTarget("web"); err == nil && slices.Contains(deleted, target.Artifact) {
+					t.Fatalf("seed %d: after %s of %s, the target %s is deleted", seed, typ, id, target.Deployment)
+				}
+			}
+			step(TypeSubmit, sub)
+			step(TypeStart, Start{ID: id})
+			step(TypePlaced, Placed{ID: id, Placing: starling.Placing{Name: "east", Placed: true}})
+			phases := []starling.Phase{starling.PhaseReplicating, starling.PhaseStaging, starling.PhaseRollingOut, starling.PhaseSucceeded}
+			for p := range min(3, random.IntN(7)) {
+				step(TypeAdvance, Advance{ID: id, From: phases[p], To: phases[p+1]})
+			}
+			step(TypeFinish, Finish{ID: id, Reason: "test", Phase: []starling.Phase{starling.PhaseFailed, starling.PhaseCancelled}[random.IntN(2)]})
+		}
+	}
+}
+
+func TestQuotaCountsAgeFromTheLastPush(t *testing.T) {
+	for _, remote := range []bool{false, true} {
+		east, west, _ := released(t, 0)
+		a, b := east.pushFor("web", "A"), east.pushFor("web", "B")
+		exchange(east, west)
+		east.clock = east.clock.Add(2 * time.Hour)
+		at := east
+		if remote {
+			at, west.clock = west, east.clock
+		}
+		if at.fsm.View().ClaimMatters("web", a) {
+			t.Error("a push without a quota raises the level")
+		}
+		east.must(east.cmd(TypeQuotaSet, QuotaSet{App: "web", Quota: starling.Quota{Artifacts: 2}}))
+		exchange(east, west)
+		if at.fsm.View().ClaimMatters("web", a) {
+			at.must(at.cmd(TypeConvergenceEnable, ConvergenceEnable{}))
+		}
+		at.pushFor("web", "A")
+		exchange(east, west)
+		east.pushFor("web", "C")
+		for _, q := range []starling.Quota{{Artifacts: 2}, {MaxAge: starling.Duration(time.Hour)}} {
+			if got := east.excess(q); !slices.Equal(got, []starling.Digest{b}) {
+				t.Errorf("remote %t, %+v deletes %v, want B", remote, q, got)
+			}
+		}
+	}
+}
+
+func TestQuotaKeepsWhatAnotherAppPushesAgain(t *testing.T) {
+	east, _, _ := released(t, 0)
+	east.must(east.cmd(TypeAppApply, AppApply{App: starling.App{Name: "other"}}))
+	east.pushFor("web", "A")
+	east.pushFor("other", "A")
+	east.pushFor("web", "B")
+	east.release("other", "o1", starling.PhaseSucceeded)
+	east.pushFor("other", "A")
+	if got := east.excess(starling.Quota{Artifacts: 1}); len(got) > 0 {
+		t.Errorf("it deletes %v", got)
+	}
+}
+
+func TestQuotaIsNamedForAMissingArtifact(t *testing.T) {
+	east, _, _ := released(t, 0)
+	for _, q := range []starling.Quota{{Logs: 1}, {Artifacts: 1}} {
+		east.must(east.cmd(TypeQuotaSet, QuotaSet{App: "web", Quota: q}))
+		err := east.attempt(TypeSubmit, Submit{ID: "d", App: "web", Artifact: starling.DigestOf(nil)})
+		advised, ok := errors.AsType[*starling.Advised](err)
+		if named := ok && strings.Contains(advised.Hint, "quota"); named != (q.Artifacts > 0) || !errors.Is(err, starling.ErrNotFound) {
+			t.Errorf("%+v: %v, hint %t", q, err, named)
+		}
+	}
+}
