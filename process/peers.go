@@ -74,7 +74,7 @@ func sameNodes(a, b []starling.Node) bool {
 	})
 }
 
-// Members returns all members, each once, sorted by name. The caller owns the result.
+// Members returns all members, each once, sorted by name. The caller owns the slice, but not the nodes' tags and roles.
 func (s *peers) Members() []starling.Node {
 	s.mu.Lock()
 	region, cell, before := s.region, s.cell, s.before
@@ -83,25 +83,33 @@ func (s *peers) Members() []starling.Node {
 	if region != nil {
 		all = append(all, region.Members()...)
 	}
+	var machines []starling.Node // sorted already, and far more than the others
 	if cell != nil {
-		now := cell.Members()
-		all = append(all, now...)
-		before = slices.DeleteFunc(slices.Clone(before), func(n starling.Node) bool {
-			return slices.ContainsFunc(now, func(m starling.Node) bool { return m.Name == n.Name })
-		})
+		machines = cell.Members()
 	}
-	all = append(all, before...)
-	slices.SortStableFunc(all, func(a, b starling.Node) int {
-		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Addr, b.Addr))
-	})
-	out := all[:0]
-	for _, m := range all {
-		if n := len(out) - 1; n >= 0 && out[n].Name == m.Name && out[n].Addr == m.Addr {
-			out[n] = joined(out[n], m)
-			continue
+	for _, n := range before {
+		if _, found := slices.BinarySearchFunc(machines, n.Name, func(m starling.Node, name string) int { return strings.Compare(m.Name, name) }); !found {
+			all = append(all, n)
 		}
-		out = append(out, m)
 	}
+	order := func(a, b starling.Node) int {
+		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Addr, b.Addr))
+	}
+	slices.SortStableFunc(all, order)
+	out := make([]starling.Node, 0, len(all)+len(machines))
+	add := func(nodes []starling.Node) {
+		if n := len(out) - 1; n >= 0 && len(nodes) > 0 && order(out[n], nodes[0]) == 0 {
+			out[n], nodes = joined(out[n], nodes[0]), nodes[1:]
+		}
+		out = append(out, nodes...)
+	}
+	for i := range all {
+		lower, _ := slices.BinarySearchFunc(machines, all[i], order)
+		add(machines[:lower])
+		add(all[i : i+1])
+		machines = machines[lower:]
+	}
+	add(machines)
 	return out
 }
 

@@ -362,15 +362,7 @@ func (pl *place) keep(t rpc.Ticket) error {
 }
 
 // alone reports whether no other member of the cell is known to live.
-func (pl *place) alone() bool {
-	alive := 0
-	for _, n := range pl.cell.Members() {
-		if n.Alive {
-			alive++
-		}
-	}
-	return alive <= 1
-}
+func (pl *place) alone() bool { return !pl.cell.HasCompany() }
 
 // leave closes the cell's pool, without a word if silently, and returns the machines that were in it.
 func (pl *place) leave(silently bool) []starling.Node {

@@ -96,7 +96,7 @@ func (c *cluster) runStep(s step, send func(message)) error {
 	progress.Wait()
 	out.VirtualS = time.Since(began).Seconds()
 	out.CPUS = float64(after.Utime.Nano()+after.Stime.Nano()-before.Utime.Nano()-before.Stime.Nano()) / 1e9
-	out.FalseFailures, out.TrueFailures = c.truth.takeFailures()
+	c.truth.takeFailures(out)
 	c.result.FalseFailures += out.FalseFailures
 	figures, jsonErr := json.Marshal(out)
 	slog.New(c.log).Info("step ended", "step", s.name, "figures", string(figures), "peak_memory_kib", after.Maxrss)

@@ -28,10 +28,11 @@ type result struct {
 
 // stepResult has the figures that apply to a step. metrics describes them.
 type stepResult struct {
-	VirtualS      float64 `json:"virtual_s"`
-	CPUS          float64 `json:"cpu_s"`
-	FalseFailures int     `json:"false_failures"`
-	TrueFailures  int     `json:"true_failures,omitzero"`
+	VirtualS          float64 `json:"virtual_s"`
+	CPUS              float64 `json:"cpu_s"`
+	FalseFailures     int     `json:"false_failures"`
+	SerfFalseFailures int     `json:"serf_false_failures,omitzero"` // before the agents' own pings
+	TrueFailures      int     `json:"true_failures,omitzero"`
 
 	FetchedS     float64  `json:"fetched_s,omitzero"`
 	HealthyS     float64  `json:"healthy_s,omitzero"`

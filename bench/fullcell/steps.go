@@ -22,7 +22,7 @@ const (
 	smallAppBytes = 200_000
 	tinyAppBytes  = 20_000
 
-	idleAfter = 200 * time.Second // machines have left their swarms and closed unused connections
+	idleAfter = 4 * time.Minute // gossip has ended, and machines have closed unused connections
 	idleFor   = time.Minute
 )
 

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/membership"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -28,8 +29,9 @@ type truth struct {
 }
 
 type verdict struct {
-	subject *host
-	wrong   bool
+	subject   *host
+	wrong     bool
+	confirmed bool // by the agent, which acts on it; otherwise it is only Serf's
 }
 
 func (t *truth) set(h *host, off, away bool) {
@@ -42,7 +44,7 @@ func (t *truth) set(h *host, off, away bool) {
 }
 
 // declaredFailed records a verdict, and reports whether it is the first wrong one about its subject.
-func (t *truth) declaredFailed(observer *host, name string) bool {
+func (t *truth) declaredFailed(observer *host, name string, confirmed bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	subject := t.hosts[name]
@@ -50,25 +52,27 @@ func (t *truth) declaredFailed(observer *host, name string) bool {
 		return false
 	}
 	away := func(h *host) bool { return h.away || time.Since(h.returned) < countsRightWithin }
-	v := verdict{subject, !subject.off && away(subject) == away(observer)}
+	v := verdict{subject, !subject.off && away(subject) == away(observer), confirmed}
 	first := !t.failed[v]
 	t.failed[v] = true
 	return first && v.wrong
 }
 
-// takeFailures returns how many hosts were declared failed since the last call, wrongly and rightly.
-func (t *truth) takeFailures() (wrong, right int) {
+// takeFailures counts the hosts that were declared failed since the last call.
+func (t *truth) takeFailures(out *stepResult) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for v := range t.failed {
-		if v.wrong {
-			wrong++
-		} else {
-			right++
+		switch {
+		case v.wrong && v.confirmed:
+			out.FalseFailures++
+		case v.wrong:
+			out.SerfFalseFailures++
+		case v.confirmed:
+			out.TrueFailures++
 		}
 	}
 	clear(t.failed)
-	return wrong, right
 }
 
 // fetchTimes returns the seconds after began at which the hosts completed their downloads, sorted.
@@ -101,7 +105,14 @@ func (w logWatcher) WithAttrs(attrs []slog.Attr) slog.Handler {
 
 func (w logWatcher) Handle(ctx context.Context, r slog.Record) error {
 	if event, ok := strings.CutPrefix(r.Message, "serf: EventMember"); ok {
-		if !strings.HasPrefix(event, "Failed: ") || !w.truth.declaredFailed(w.host, strings.Fields(event)[1]) {
+		if !strings.HasPrefix(event, "Failed: ") || !w.truth.declaredFailed(w.host, strings.Fields(event)[1], w.host.role != starling.RoleMachine) {
+			return nil
+		}
+	}
+	if r.Message == membership.FailedMessage {
+		var name string
+		r.Attrs(func(a slog.Attr) bool { name = a.Value.String(); return a.Key != "member" })
+		if !w.truth.declaredFailed(w.host, name, true) {
 			return nil
 		}
 	}

@@ -150,6 +150,9 @@ func (b *Brain) enter(ev Placed) {
 
 // look takes in the pool.
 func (b *Brain) look(v *View) {
+	if v.alive > b.view.alive { // a partition may have healed
+		b.up.at = time.Time{}
+	}
 	b.view = v
 	b.rank = slices.Index(v.relays, b.node.Name)
 	switch {
@@ -189,6 +192,7 @@ func (b *Brain) accept(feed *rpc.Feed, signed json.RawMessage) bool {
 		return false
 	}
 	newReign := b.feed == nil || rpc.TermOf(feed.Reign) > rpc.TermOf(b.feed.Reign)
+	advanced := b.feed != nil && feed.Index > b.feed.Index
 	b.feed, b.signed = feed, signed
 	b.learnServers()
 	if feed.Index > b.heard {
@@ -209,6 +213,9 @@ func (b *Brain) accept(feed *rpc.Feed, signed json.RawMessage) bool {
 		b.speakWithin(b.bySize(stateWithin))
 	}
 	b.do(Accepted{feed, signed})
+	if advanced {
+		b.offerToChildren()
+	}
 	return true
 }
 

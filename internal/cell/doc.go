@@ -3,7 +3,7 @@
 // cell's relays and hold its connections to the servers; the first of them speaks for it.
 //
 // News come down: a relay is told the region's goals, signed by a server, and announces
-// their index in the pool; members fetch them from a relay, or from each other. Reports go
+// their index in the pool; members pass them down a tree, or fetch them from a relay. Reports go
 // up: each member tells the speaker, which counts (Tally) and tells the leader. The leader puts
 // the cells together and counts nobody twice (Merge).
 //
@@ -26,7 +26,11 @@
 // and to the speaker, one at a time, maxOffers offers, and maxPulls pulls in each pullEvery.
 package cell
 
-import "time"
+import (
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/rpc"
+)
 
 // Rhythms of a member.
 const (
@@ -53,21 +57,22 @@ const (
 
 // Bounds.
 const (
-	maxOffers         = 32      // members of a cell in which relays offer news to all
-	fewMembers        = 30      // below which fetchSpread and stateWithin get no shorter
-	manyMembers       = 1000    // from which they hold in full
-	muteFailures      = 4       // attempts in a row, at servers in turn, before a relay stands back
-	maxMuted          = 6       // members that stand back; with more it is the servers that are not there
-	peerTries         = 3       // members asked for news in a round
-	patientRounds     = 8       // of members that answer and have none, before a server is asked: about 6 s
-	maxServers        = 32      // of a region, that are remembered
-	maxStrayApps      = 256     // without a goal that the speaker knows, of which it keeps reports
-	maxReportsPerPost = 256     // to the speaker; further ones follow in the next post
-	maxKeptPerApp     = 64      // releases in one machine's report
-	maxUserBytes      = 32      // of a user's name
-	maxHeldPerApp     = 16      // releases in a cell's report
-	maxMachineBytes   = 1 << 44 // that a machine may say it moved for one goal
-	maxAccusedPerApp  = 256     // sources that machines distrust, counted one by one
-	recountMachines   = 2000    // whose counts may be recountAfter old
+	treeFanOut        = 32                            // members to which one offers news
+	maxOffers         = 2*treeFanOut + rpc.CellRelays // in flight
+	fewMembers        = 30                            // below which fetchSpread and stateWithin get no shorter
+	manyMembers       = 1000                          // from which they hold in full
+	muteFailures      = 4                             // attempts in a row, at servers in turn, before a relay stands back
+	maxMuted          = 6                             // members that stand back; with more it is the servers that are not there
+	peerTries         = 3                             // members asked for news in a round
+	patientRounds     = 8                             // of members that answer and have none, before a server is asked: about 6 s
+	maxServers        = 32                            // of a region, that are remembered
+	maxStrayApps      = 256                           // without a goal that the speaker knows, of which it keeps reports
+	maxReportsPerPost = 256                           // to the speaker; further ones follow in the next post
+	maxKeptPerApp     = 64                            // releases in one machine's report
+	maxUserBytes      = 32                            // of a user's name
+	maxHeldPerApp     = 16                            // releases in a cell's report
+	maxMachineBytes   = 1 << 44                       // that a machine may say it moved for one goal
+	maxAccusedPerApp  = 256                           // sources that machines distrust, counted one by one
+	recountMachines   = 2000                          // whose counts may be recountAfter old
 	recountAfter      = 500 * time.Millisecond
 )

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/broadcast"
@@ -94,6 +95,7 @@ type Member struct {
 	word    *Word            // to be said
 	saying  bool
 
+	joining  atomic.Bool
 	offering map[string]bool // members to which an offer is under way
 }
 
@@ -235,15 +237,14 @@ func (m *Member) until(l *looks) time.Duration {
 
 // look makes a view of the pool.
 func look(cell string, g Gossip, revoked []string) *View {
-	words, versions := map[string]Word{}, map[string]string{}
-	for name, tags := range g.Reserved() {
-		versions[name] = tags[rpc.TagVersion]
+	words, reserved := map[string]Word{}, g.Reserved()
+	for name, tags := range reserved {
 		if w := ParseWord(tags[wordTag]); w != (Word{}) {
 			words[name] = w
 		}
 	}
 	view := NewView(cell, g.Members(), words, barring(revoked)).WithLeft(g.Left())
-	view.versions = versions
+	view.reserved = reserved
 	return view
 }
 
@@ -375,8 +376,12 @@ func (m *Member) say() {
 }
 
 func (m *Member) join(e Join) {
+	if m.joining.Swap(true) { // the answer to the next report names the seeds again
+		return
+	}
 	gossip := m.gossip
 	m.owned.Go(func() {
+		defer m.joining.Store(false)
 		if n, err := gossip.Join(e.Seeds); n == 0 && err != nil {
 			m.log.Warn("another part of the cell is unreachable", "seeds", e.Seeds, "error", err)
 		}

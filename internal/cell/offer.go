@@ -3,33 +3,59 @@ package cell
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Gossip is only sent at intervals, and a follower learns of a commit up to 100 ms after the leader. So the first
-// relay to receive a new feed offers it to the other relays, and in a small cell to all members. An offer is an
-// ordinary feed request whose cursor shows that the caller is ahead. A member that misses it is notified by gossip.
+// Gossip is only sent at intervals, and has no room for announcements while many members change. So a new feed also
+// travels down a tree of the live members, in the order of their names, with the relays above its roots. A full cell
+// has three levels, and uses the same connections each time. An offer is an ordinary feed request whose cursor shows
+// that the caller is ahead. A member that misses it is notified by gossip.
 
-// offer notifies other members of the feed that this relay has just received from a server.
-func (b *Brain) offer() {
+// children returns the members below a position in the tree. Those below -1 are the roots.
+func (v *View) children(position int) []int32 {
+	first := min(treeFanOut*(position+1), len(v.tree))
+	return v.tree[first:min(first+treeFanOut, len(v.tree))]
+}
+
+// offerToRoots passes on a feed that this relay has received from a server. The other relays get it too, because
+// their servers may learn of a commit 100 ms later.
+func (b *Brain) offerToRoots() {
 	if b.rank < 0 {
 		return
 	}
-	for i := range b.view.nodes {
-		n := &b.view.nodes[i]
-		if n.Alive && n.Name != b.node.Name && (b.view.alive <= maxOffers || slices.Contains(b.view.relays, n.Name)) {
-			b.do(Offer{*n, b.cursor()})
+	for _, name := range b.view.relays {
+		b.offer(b.view.Node(name))
+	}
+	for _, i := range b.view.children(-1) {
+		if n := &b.view.nodes[i]; !slices.Contains(b.view.relays, n.Name) {
+			b.offer(n)
 		}
 	}
 }
 
-// offered schedules an immediate feed request to a relay that is ahead. The offered index is discarded afterwards,
+func (b *Brain) offerToChildren() {
+	v := b.view
+	if position, found := slices.BinarySearchFunc(v.tree, b.node.Name, func(i int32, name string) int { return strings.Compare(v.nodes[i].Name, name) }); found {
+		for _, i := range v.children(position) {
+			b.offer(&v.nodes[i])
+		}
+	}
+}
+
+func (b *Brain) offer(to *starling.Node) {
+	if to.Name != b.node.Name {
+		b.do(Offer{*to, b.cursor()})
+	}
+}
+
+// offered schedules an immediate feed request to a member that is ahead. The offered index is discarded afterwards,
 // so a wrong one costs one request.
 func (b *Brain) offered(ev Offered) {
-	if ev.Index > b.index() && slices.Contains(b.view.relays, ev.By) {
+	if ev.Index > b.index() && b.view.living(ev.By) != nil {
 		b.hear.offer = ev
 	}
 }
@@ -40,9 +66,9 @@ func (b *Brain) takeOffer() {
 	if h.asking || h.offer.Index <= b.index() {
 		return
 	}
-	if relay := b.view.living(h.offer.By); relay != nil {
+	if peer := b.view.living(h.offer.By); peer != nil {
 		h.asking = true
-		b.do(AskPeer{*relay, b.cursor()})
+		b.do(AskPeer{*peer, b.cursor()})
 	}
 	h.offer = Offered{}
 }
@@ -62,12 +88,16 @@ func (m *Member) offer(to starling.Node, have rpc.FeedCursor) {
 	m.offering[to.Name] = true
 	have.Changes = true // keeps the unused response small if the member is ahead
 	m.call(callWithin, func(ctx context.Context) Event {
-		if _, err := m.conf.Peers.Feed(ctx, to, have); err != nil {
+		_, err := m.conf.Peers.Feed(ctx, to, have)
+		if err != nil {
 			m.log.Debug("cannot offer new goals; gossip announces them", "to", to.Name, "error", err)
 		}
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		delete(m.offering, to.Name)
+		if err == nil && m.brain.index() > have.Index { // its offer was skipped
+			m.offer(to, m.brain.cursor())
+		}
 		return Tick{}
 	})
 }

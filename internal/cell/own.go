@@ -15,6 +15,7 @@ type reporting struct {
 	apps    map[string]*ownReport
 	speaker string
 	term    uint64    // of the speaker; 0: not known yet
+	tagTerm uint64    // in the speaker's tags, which may be older than its answers
 	at      time.Time // of the next post; zero: nothing to send
 	seq     uint64    // of the last post or answer to a pull
 	sending bool
@@ -81,8 +82,12 @@ func (b *Brain) chooseSpeaker() {
 	if speaker == b.node.Name {
 		term = b.word.Term
 	}
+	changed := term != b.own.tagTerm
+	b.own.tagTerm = term
 	if speaker == b.own.speaker {
-		b.heardTerm(term)
+		if changed {
+			b.heardTerm(term)
+		}
 		return
 	}
 	b.own.speaker, b.own.term, b.own.fails = speaker, term, 0

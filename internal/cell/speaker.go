@@ -178,7 +178,7 @@ func (b *Brain) countMembers() {
 		nodes = append(nodes, *n)
 		if n.Alive {
 			o.alive.Set(slot)
-			if v := b.view.versions[n.Name]; v != "" && (o.versions[v] > 0 || len(o.versions) < rpc.MaxCellVersions) {
+			if v := b.view.reserved[n.Name][rpc.TagVersion]; v != "" && (o.versions[v] > 0 || len(o.versions) < rpc.MaxCellVersions) {
 				o.versions[v]++
 			}
 			delete(o.suspected, n.Name)
@@ -366,7 +366,7 @@ func (b *Brain) Member(name string) (rpc.CellMember, bool) {
 	if n == nil {
 		return rpc.CellMember{}, false
 	}
-	m := rpc.CellMember{Node: *n, Version: b.view.versions[name]}
+	m := rpc.CellMember{Node: *n, Version: b.view.reserved[name][rpc.TagVersion]}
 	if o := b.speaker; o != nil && o.speaking {
 		m.Reports, m.SeenAt = o.tally.Last(name)
 	}

@@ -65,7 +65,7 @@ func (b *Brain) serverSaid(ev ServerSaid) {
 	had := b.index()
 	news := b.accept(ev.Feed, ev.Signed)
 	if had > 0 && b.index() > had {
-		b.offer()
+		b.offerToRoots()
 	}
 	if ev.Cell.Name == b.place.Cell {
 		news = b.learnRoster(&ev.Cell) || news

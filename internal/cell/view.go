@@ -30,6 +30,9 @@ func (w Word) String() string {
 
 // ParseWord reads what String wrote; anything else says nothing.
 func ParseWord(s string) Word {
+	if s == "" {
+		return Word{}
+	}
 	var w Word
 	var muted int
 	if n, err := fmt.Sscanf(s, "%x.%x.%d", &w.Term, &w.Moves, &muted); n != 3 || err != nil {
@@ -44,9 +47,10 @@ func ParseWord(s string) Word {
 type View struct {
 	nodes    []starling.Node // sorted by name
 	words    map[string]Word
-	relays   []string          // best first
-	left     []string          // members that announced their shutdown
-	versions map[string]string // by member
+	relays   []string                     // best first
+	left     []string                     // members that announced their shutdown
+	reserved map[string]map[string]string // tags by member
+	tree     []int32                      // indexes of the live nodes; see offer.go
 	alive    int
 	moves    uint64
 	muted    int
@@ -65,7 +69,7 @@ func (v View) WithLeft(names []string) *View {
 // barred, which excludes members whose certificates are void. Muted members relay only if all are.
 func NewView(cell string, nodes []starling.Node, words map[string]Word, barred func(name string) bool) *View {
 	v := &View{nodes: nodes, words: words}
-	var able, muted []string
+	able, muted := make([]string, 0, len(nodes)), []string(nil)
 	for i := range nodes {
 		name := nodes[i].Name
 		w := words[name]
@@ -73,6 +77,7 @@ func NewView(cell string, nodes []starling.Node, words map[string]Word, barred f
 			continue
 		}
 		v.alive++
+		v.tree = append(v.tree, int32(i))
 		v.moves = max(v.moves, w.Moves)
 		if w.Muted {
 			muted = append(muted, name)

@@ -163,11 +163,11 @@ func (p *Pool) answer(q *serf.Query) {
 	if q.Name != whereQuery || name == p.conf.Node.Name {
 		return
 	}
-	m, ok := p.member(name)
-	if !ok || stateOf(m.Status) != StateAlive {
+	m := p.members().get(name)
+	if !m.node.Alive {
 		return
 	}
-	if err := q.Respond([]byte(gossipAddr(&m))); err != nil {
+	if err := q.Respond([]byte(m.addr.String())); err != nil {
 		p.logger.Debug("answer where a member is", "error", err)
 	}
 }

@@ -17,9 +17,10 @@
 // The parts: pool.go (the pool, its members and their changes), join.go and peers.go (how a pool
 // finds together, and again after restarts), profile.go (Serf's timings), conflict.go (two members of
 // one name), transport.go (the sockets), pace.go (floods of gossip on busy hosts),
-// keyring.go and rotation.go (an operator's steps), tags.go, and news.go (how new a cell's goals are).
+// table.go and watch.go (a cell's members), verify.go and packet.go (pings that confirm failures), exchange.go (whole lists),
+// admission.go (who may join), keyring.go and rotation.go (an operator's steps), tags.go, and news.go (how new a cell's goals are).
 //
 // Long-lived goroutines, which Close ends: watch drains Serf's events, keepJoined joins and rejoins,
-// keepPeers keeps the file of members to come back to; in cells keepAnnouncing repeats the news
-// and watchDouble looks for another member of this name.
+// keepPeers keeps the file of members to come back to; in cells keepAnnouncing repeats the news,
+// keepInSync exchanges lists, and watchDouble looks for another member of this name.
 package membership

@@ -66,9 +66,13 @@ func (p *Pool) join(ctx context.Context, addrs []string) (int, error) {
 	if len(others) == 0 {
 		return 0, err // nil: there is nobody but this process to join
 	}
-	p.joinMu.Lock()
-	defer p.joinMu.Unlock()
-	return p.serf.Join(others, true)
+	if p.conf.Cell == "" {
+		return p.serf.Join(others, true)
+	}
+	// Serf's Join would gossip an intent as well, which doubles the messages. A member that had left sends one anyway.
+	n, err := p.serf.Memberlist().Join(others)
+	p.table.addMissing(p.serf.Members())
+	return n, err
 }
 
 // resolve returns the ip:port forms of addrs. The error is that of the last name that failed.
@@ -126,7 +130,7 @@ const (
 //
 // Gossip tells of somebody new a few times and then no more, and where hundreds join at
 // once, each knows few whom to tell: some are not heard of by all, and would not be until the next
-// of memberlist's exchanges, minutes later. So a cell's member compares its list with
+// periodic exchange, minutes later. So a cell's member compares its list with
 // another's a few times after it has come.
 func (p *Pool) keepJoined(ctx context.Context, remembered []string) {
 	inCell := p.conf.Cell != ""
@@ -224,7 +228,7 @@ func (p *Pool) absent(targets []string) []string {
 
 func (p *Pool) standing(targets []string) standing {
 	switch {
-	case !p.hasCompany():
+	case !p.HasCompany():
 		return alone
 	case len(targets) > 0 && len(p.absent(targets)) == len(targets):
 		return cutOff
@@ -245,20 +249,6 @@ func (p *Pool) joinAbsent(ctx context.Context, targets []string) {
 	}
 }
 
-// compare exchanges lists of members with one of those that are known, by chance. What the pool
-// has been told of late comes along.
-func (p *Pool) compare() (ok bool) {
-	peers, _ := p.choosePeers(nil)
-	if len(peers) == 0 {
-		return false
-	}
-	_, err := p.serf.Memberlist().Join(peers[:1])
-	if err != nil {
-		p.logger.Debug("a member does not compare lists", "peer", peers[0], "error", err)
-	}
-	return err == nil
-}
-
 func (p *Pool) markJoined() {
 	select {
 	case <-p.joined:
@@ -267,11 +257,10 @@ func (p *Pool) markJoined() {
 	}
 }
 
-func (p *Pool) hasCompany() bool {
-	for _, m := range p.serf.Members() {
-		if m.Name != p.conf.Node.Name && stateOf(m.Status) == StateAlive {
-			return true
-		}
+// HasCompany reports whether another member is alive.
+func (p *Pool) HasCompany() bool {
+	for range p.livePeers {
+		return true
 	}
 	return false
 }

@@ -191,11 +191,11 @@ func (p *Pool) Rotate(ctx context.Context, key []byte) error {
 	return nil
 }
 
-// rotateStep fails only if no member has taken the step.
+// rotateStep fails if most members have not taken the step: the next one would disconnect them.
 func (p *Pool) rotateStep(ctx context.Context, verb string, do func([]byte) (KeyReport, error), key []byte) error {
 	for try := 1; ; try++ {
 		r, err := do(key)
-		if err == nil || r.Answered == 0 {
+		if err == nil || r.Answered == 0 || try == rotateTries && 2*r.Answered < r.Members {
 			return err
 		}
 		p.logger.Warn("not all members completed a gossip key rotation step",

@@ -1,12 +1,8 @@
 package membership
 
 import (
-	"crypto/aes"
-	"crypto/cipher"
 	"sync"
 	"time"
-
-	"github.com/hashicorp/memberlist"
 )
 
 const (
@@ -19,23 +15,13 @@ const (
 	maxPause  = time.Second
 )
 
-// Message types of memberlist's protocol, which never change.
-const (
-	suspectMessage  = 3
-	aliveMessage    = 4
-	deadMessage     = 5
-	compoundMessage = 7
-	userMessage     = 8
-	checksumMessage = 12
-)
-
 // pacer slows a flood of gossip down while this host is short of CPU.
 //
 // When hundreds of members change at once, memberlist sends full packets at a fixed rate. On busy hosts that
 // delays probes, whose failures are more gossip: the pool never recovers. The pacer measures how late its own
 // sleeps end, and pauses memberlist's gossip goroutine in proportion. Probes and their answers never wait.
 type pacer struct {
-	ring *memberlist.Keyring // nil: plain text
+	packetCodec
 
 	mu         sync.Mutex
 	lateness   time.Duration // moving average
@@ -75,34 +61,6 @@ func (p *pacer) observe(lateness time.Duration) {
 // isBroadcast reports whether an outgoing packet contains only gossip. Gossip is also piggybacked on probes, so size
 // does not distinguish them. A packet that cannot be parsed counts as a probe.
 func (p *pacer) isBroadcast(packet []byte) bool {
-	const checksumBytes, compoundHeaderBytes, lengthBytes = 5, 2, 2
-	b := p.decrypt(packet)
-	if len(b) > checksumBytes && b[0] == checksumMessage {
-		b = b[checksumBytes:]
-	}
-	if len(b) < compoundHeaderBytes || b[0] != compoundMessage {
-		return false
-	}
-	first := compoundHeaderBytes + lengthBytes*int(b[1])
-	return first < len(b) && (b[first] == suspectMessage || b[first] == aliveMessage || b[first] == deadMessage || b[first] == userMessage)
-}
-
-// decrypt returns the content of a packet that is a version byte, a nonce and AES-GCM; nil if that fails.
-func (p *pacer) decrypt(packet []byte) []byte {
-	if p.ring == nil {
-		return packet
-	}
-	block, err := aes.NewCipher(p.ring.GetPrimaryKey())
-	if err != nil {
-		return nil
-	}
-	gcm, err := cipher.NewGCM(block)
-	if err != nil {
-		return nil
-	}
-	plain, err := gcm.Open(nil, packet[1:1+gcm.NonceSize()], packet[1+gcm.NonceSize():], nil)
-	if err != nil { // the key has just changed
-		return nil
-	}
-	return plain
+	b := p.firstMessage(packet)
+	return len(b) > 0 && (b[0] == suspectMessage || b[0] == aliveMessage || b[0] == deadMessage || b[0] == userMessage)
 }

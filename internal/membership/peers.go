@@ -8,11 +8,10 @@ import (
 	"io"
 	"io/fs"
 	"math/rand/v2"
-	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/google/renameio/v2"
@@ -92,27 +91,19 @@ func (p *Pool) keepPeers(ctx context.Context) {
 // choosePeers keeps those of old that live, fills up with others, and says whether that
 // is another list.
 func (p *Pool) choosePeers(old []string) (peers []string, news bool) {
-	var alive []string
-	for _, m := range p.serf.Members() {
-		if m.Name != p.conf.Node.Name && stateOf(m.Status) == StateAlive {
-			alive = append(alive, net.JoinHostPort(m.Addr.String(), strconv.Itoa(int(m.Port))))
-		}
-	}
-	slices.Sort(alive)
+	alive := slices.Collect(p.livePeers)
 	for _, a := range old {
-		if _, ok := slices.BinarySearch(alive, a); ok {
+		if addr, err := netip.ParseAddrPort(a); err == nil && slices.Contains(alive, addr) {
 			peers = append(peers, a)
 		}
 	}
 	news = len(peers) < len(old)
-	rand.Shuffle(len(alive), func(i, j int) { alive[i], alive[j] = alive[j], alive[i] })
-	for _, a := range alive {
-		if len(peers) >= maxPeers {
-			break
-		}
-		if !slices.Contains(peers, a) {
+	for ; len(alive) > 0 && len(peers) < maxPeers; alive = alive[1:] {
+		i := rand.IntN(len(alive))
+		if a := alive[i].String(); !slices.Contains(peers, a) {
 			peers, news = append(peers, a), true
 		}
+		alive[i] = alive[0]
 	}
 	return peers, news
 }

@@ -7,13 +7,11 @@ import (
 	"log/slog"
 	"maps"
 	"net"
-	"slices"
+	"net/netip"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
-	"time"
 
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/serf/serf"
@@ -33,6 +31,11 @@ type Pool struct {
 
 	ring *memberlist.Keyring // nil: plain text
 
+	// Of a cell.
+	table     table
+	events    atomic.Int64                     // about members, since keepInSync's last round
+	misjudged atomic.Pointer[[]netip.AddrPort] // members that answer pings, although Serf lists them as failed
+
 	stop   context.CancelFunc
 	owned  sync.WaitGroup // the pool's goroutines
 	joined chan struct{}  // closed once another member was reached
@@ -51,7 +54,6 @@ type Pool struct {
 	failed    chan struct{}
 	failure   error // set before failed is closed
 
-	joinMu   ioLock
 	tagMu    ioLock        // held while an announcement waits to be sent
 	node     starling.Node // what is announced, beside reserved
 	reserved map[string]string
@@ -71,7 +73,6 @@ func open(conf Config, sc *serf.Config) (*Pool, error) {
 	p := &Pool{
 		conf:      conf,
 		tagMu:     newIOLock(),
-		joinMu:    newIOLock(),
 		logger:    conf.Logger,
 		joined:    make(chan struct{}),
 		node:      conf.Node,
@@ -93,7 +94,8 @@ func open(conf Config, sc *serf.Config) (*Pool, error) {
 		return nil, err
 	}
 	sc.Tags = tags
-	sc.Merge = gate{cluster: conf.Cluster, region: conf.Node.Region, cell: conf.Cell, seen: p.noteDouble}
+	admission := newAdmission(gate{cluster: conf.Cluster, region: conf.Node.Region, cell: conf.Cell, seen: p.noteDouble}, conf.Node.Name)
+	sc.MemberlistConfig.Alive, sc.MemberlistConfig.Merge = admission, admission
 	sc.Logger = newLog(conf.Logger)
 	sc.MemberlistConfig.Logger = sc.Logger
 	if p.ring, err = openKeyring(&conf); err != nil {
@@ -122,8 +124,12 @@ func open(conf Config, sc *serf.Config) (*Pool, error) {
 	p.addr = net.JoinHostPort(local.Addr.String(), strconv.Itoa(int(local.Port)))
 	p.self.Store(&p.addr)
 	p.sockets = transport
-	p.owned.Go(func() { p.watch(events, &transport.pacer) })
+	p.owned.Go(func() { p.watch(events) })
+	if conf.Profile == ProfileCell {
+		p.owned.Go(func() { p.keepInSync(ctx) })
+	}
 	if conf.Cell != "" {
+		p.table.addMissing(p.serf.Members())
 		p.owned.Go(func() { p.keepAnnouncing(ctx) })
 		p.owned.Go(func() { p.watchDouble(ctx) })
 	}
@@ -197,106 +203,51 @@ func bind(network hostnet.Network, ip net.IP, port int, log *slog.Logger) (*sock
 	}
 }
 
-// watch drains Serf's events, which would stall it otherwise, and signals changes of members, at
-// most once every changeCoalesce, and less often during a flood on a busy host. It ends when Serf has shut down.
-func (p *Pool) watch(events <-chan serf.Event, pace *pacer) {
-	timer := time.NewTimer(changeCoalesce)
-	timer.Stop()
-	pending := false
-	for {
-		select {
-		case e := <-events:
-			switch e := e.(type) {
-			case serf.UserEvent:
-				p.hear(e)
-			case *serf.Query:
-				p.answer(e)
-			default:
-				if !pending {
-					pending = true
-					timer.Reset(max(changeCoalesce, pace.due()))
-				}
-			}
-		case <-timer.C:
-			pending = false
-			p.signal()
-		case <-p.serf.ShutdownCh():
-			timer.Stop()
-			p.signal()
-			return
-		}
-	}
-}
-
 func (p *Pool) signal() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.changed.Notify()
 }
 
-// Changed returns a channel that is closed at the next change of a member, a few
-// milliseconds after it, or when the pool is closed. Take it before reading Members.
+// Changed returns a channel that is closed at the next change of a member, at most
+// a second after it, or when the pool is closed. Take it before reading Members.
 func (p *Pool) Changed() <-chan struct{} {
 	return p.changed.Next()
 }
 
 // Members returns every member, sorted by name: this process, those alive, and those
-// that failed or left within the last hour, with Alive false. The caller owns the result.
+// that failed or left within the last hour, with Alive false. The caller owns the slice, but not the nodes' tags and roles.
 func (p *Pool) Members() []starling.Node {
-	members := p.serf.Members()
-	out := make([]starling.Node, 0, len(members))
-	for i := range members {
-		out = append(out, decodeNode(&members[i]))
+	t := p.members()
+	out := make([]starling.Node, 0, t.size())
+	for e := range t.all {
+		out = append(out, e.node)
 	}
-	slices.SortFunc(out, func(a, b starling.Node) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
 
-func (p *Pool) member(name string) (serf.Member, bool) {
-	for _, m := range p.serf.Members() {
-		if m.Name == name {
-			return m, true
-		}
-	}
-	return serf.Member{}, false
-}
-
 // State tells where a member is; it tells those that left from those that failed.
-func (p *Pool) State(node string) State {
-	m, ok := p.member(node)
-	if !ok {
-		return StateUnknown
-	}
-	return stateOf(m.Status)
-}
+func (p *Pool) State(node string) State { return p.members().get(node).state }
 
 // Left returns the members that announced their shutdown, as opposed to those that failed.
 func (p *Pool) Left() (names []string) {
-	for _, m := range p.serf.Members() {
-		if stateOf(m.Status) == StateLeft {
-			names = append(names, m.Name)
+	for e := range p.members().all {
+		if e.state == StateLeft {
+			names = append(names, e.node.Name)
 		}
 	}
 	return names
 }
 
 // Tag returns a reserved tag of a member, empty if it has none.
-func (p *Pool) Tag(node, key string) string {
-	m, _ := p.member(node)
-	return m.Tags[prefixOwned+key]
-}
+func (p *Pool) Tag(node, key string) string { return p.members().get(node).reserved[key] }
 
-// Reserved returns all reserved tags of every member by its name, in one consistent read.
+// Reserved returns all reserved tags of every member by its name, in one consistent read. They must not be modified.
 func (p *Pool) Reserved() map[string]map[string]string {
-	out := make(map[string]map[string]string)
-	for _, m := range p.serf.Members() {
-		tags := make(map[string]string)
-		for k, v := range m.Tags {
-			if k, ok := strings.CutPrefix(k, prefixOwned); ok {
-				tags[k] = v
-			}
-		}
-		out[m.Name] = tags
+	t := p.members()
+	out := make(map[string]map[string]string, t.size())
+	for e := range t.all {
+		out[e.node.Name] = e.reserved
 	}
 	return out
 }

@@ -32,7 +32,6 @@ const (
 // Timing of cells.
 const (
 	cellForgetAfter  = 15 * time.Minute       // reconnectTimeout and tombstoneTimeout of machines, which the roster knows
-	cellPushPull     = time.Minute            // times 7 with 1,500 members, see memberlist's pushPullScale: 4 kB/s for whole states of 450 kB
 	cellProbeGrace   = 20 * time.Second       // for a member that accepts a connection to answer a probe
 	cellEventBuffer  = 64                     // events and queries that are recognised when they come again; each push/pull carries them
 	cellRetransmit   = 6                      // RetransmitMult: memberlist's 4 leaves one in 160,000 untold, who polls for its goals up to 75 s later
@@ -65,7 +64,7 @@ func (p Profile) apply(conf *serf.Config) {
 		conf.TombstoneTimeout = cellForgetAfter
 		conf.EventBuffer = cellEventBuffer
 		conf.QueryBuffer = cellEventBuffer
-		ml.PushPullInterval = cellPushPull
+		ml.PushPullInterval = 0      // see keepInSync
 		ml.EnableCompression = false // LZW over small packets costs more than they do
 		ml.RetransmitMult = cellRetransmit
 	case ProfileLocal:

@@ -23,7 +23,8 @@ import (
 const (
 	maxDatagramBytes   = 64 << 10
 	socketBufferBytes  = 2 << 20
-	minDialTimeout     = time.Second // applies only if grace is set
+	minDialTimeout     = time.Second             // applies only if grace is set
+	maxDialTimeout     = 3500 * time.Millisecond // likewise; enough for three SYNs
 	dialTick           = 100 * time.Millisecond
 	socketFailurePause = 100 * time.Millisecond // after a failed read or accept
 )
@@ -46,6 +47,9 @@ type socketTransport struct {
 	once     sync.Once
 	readers  sync.WaitGroup
 
+	acks     chan uint32 // sequence numbers in answers to ping
+	wantAcks atomic.Bool
+
 	received atomic.Uint64                // packets
 	expired  atomic.Pointer[expiredGrace] // the latest
 }
@@ -57,7 +61,7 @@ func listenSockets(network hostnet.Network, ip net.IP, port int, log *slog.Logge
 		return nil, err
 	}
 	t := &socketTransport{
-		network: network, tcp: tcp, ip: ip, log: log, silences: make(chan time.Duration, 1),
+		network: network, tcp: tcp, ip: ip, log: log, silences: make(chan time.Duration, 1), acks: make(chan uint32, 2*maxPingsPerTick),
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), closed: make(chan struct{}),
 	}
 	if t.udp, err = network.ListenUDP((&net.UDPAddr{IP: ip, Port: t.port()}).String()); err != nil {
@@ -86,6 +90,7 @@ func (t *socketTransport) readPackets() {
 			continue
 		}
 		t.received.Add(1)
+		t.noteAck(buf[:n])
 		if silence := time.Since(last); silence >= minSilence && len(t.silences) == 0 { // this is the only sender
 			t.silences <- silence
 		}
@@ -169,7 +174,7 @@ func (t *socketTransport) DialTimeout(addr string, timeout time.Duration) (net.C
 		defer cancel()
 		return t.network.DialTCP(ctx, addr)
 	}
-	ctx, cancel := withTickTimeout(max(timeout, minDialTimeout), time.After)
+	ctx, cancel := withTickTimeout(min(max(timeout, minDialTimeout), maxDialTimeout), time.After)
 	defer cancel()
 	conn, err := t.network.DialTCP(ctx, addr)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"slices"
+	"strings"
 )
 
 // Rendezvous returns the n names that are responsible for key, best first, by
@@ -14,18 +15,25 @@ func Rendezvous(key Digest, names []string, n int) []string {
 		name   string
 		weight [sha256.Size]byte
 	}
-	all := make([]weighed, len(names))
-	buf := make([]byte, 0, len(key)+64)
-	for i, name := range names {
-		buf = append(append(buf[:0], key[:]...), name...)
-		all[i] = weighed{name, sha256.Sum256(buf)}
-	}
-	slices.SortFunc(all, func(a, b weighed) int {
+	heavier := func(a, b weighed) int {
 		if c := bytes.Compare(b.weight[:], a.weight[:]); c != 0 {
 			return c
 		}
-		return bytes.Compare([]byte(a.name), []byte(b.name))
-	})
+		return strings.Compare(a.name, b.name)
+	}
+	const few = 8 // are selected without sorting the rest
+	var all []weighed
+	buf := make([]byte, 0, len(key)+64)
+	for _, name := range names {
+		buf = append(append(buf[:0], key[:]...), name...)
+		w := weighed{name, sha256.Sum256(buf)}
+		if n > few {
+			all = append(all, w)
+		} else if i, _ := slices.BinarySearchFunc(all, w, heavier); i < n {
+			all = slices.Insert(all[:min(len(all), n-1)], i, w)
+		}
+	}
+	slices.SortFunc(all, heavier)
 	out := make([]string, 0, min(n, len(all)))
 	for _, w := range all[:min(n, len(all))] {
 		out = append(out, w.name)
