@@ -19,6 +19,7 @@ var floors = map[string]int{
 	"":                       1, // aliases for outside programs
 	"internal/fsutil":        0,
 	"internal/inflight":      0,
+	"internal/bufpool":       0,
 	"internal/input":         0,
 	"internal/metric":        0,
 	"internal/retry":         0,

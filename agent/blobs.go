@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/starlingdeploy/starling/blobcache"
@@ -23,7 +24,10 @@ type source struct {
 	spoiled func(r *release) // a chunk of r was found damaged
 }
 
-var _ blobcache.FrameSource = source{}
+var (
+	_ blobcache.FrameSource  = source{}
+	_ blobcache.StreamSource = source{}
+)
 
 // Stat implements blobcache.Source.
 func (s source) Stat(d starling.Digest) (int, bool) { return s.stat(d) }
@@ -57,6 +61,29 @@ func (s source) Stored(ctx context.Context, d starling.Digest, buf []byte) (data
 	}
 	data, err = s.Chunk(ctx, d, buf)
 	return data, false, err
+}
+
+// Stream implements blobcache.StreamSource.
+func (s source) Stream(d starling.Digest) iter.Seq2[[]byte, error] {
+	releases := s.all()
+	if slices.ContainsFunc(releases, func(r *release) bool { return r.frames.has(d) }) {
+		return nil
+	}
+	for _, r := range releases {
+		blocks := r.stream(d)
+		if blocks == nil {
+			continue
+		}
+		return func(yield func([]byte, error) bool) {
+			blocks(func(block []byte, err error) bool {
+				if errors.Is(err, starling.ErrCorrupt) {
+					s.spoiled(r)
+				}
+				return yield(block, err)
+			})
+		}
+	}
+	return nil
 }
 
 // Wait implements blobcache.Source. A machine does not wait: its peers hear from it

@@ -246,7 +246,7 @@ func TestBring(t *testing.T) {
 	overwrite(content, 6, 1000, 0)
 	rel, more := makeRelease(t, dir, content, false)
 	maps.Copy(chunks, more)
-	job := bringing{rel: rel, older: findOlder(rel, []*release{old}), pool: &buffers{}, patcher: blobcache.NewPatcher()}
+	job := bringing{rel: rel, older: findOlder(rel, []*release{old}), patcher: blobcache.NewPatcher()}
 	k := len(rel.manifest.Chunks) - 1
 
 	job.from = patching{chunks, func(p *blobcache.Patch) { p.Data = p.Data[:len(p.Data)-1] }}

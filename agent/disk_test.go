@@ -190,14 +190,3 @@ func TestAdoptable(t *testing.T) {
 		}
 	}
 }
-
-func TestBuffersFit(t *testing.T) {
-	var b buffers
-	for _, size := range []int{0, 1, minBufferBytes, minBufferBytes + 1, 1 << 20, starling.MaxChunkBytes - 1, starling.MaxChunkBytes} {
-		buf := b.get(size)
-		if len(buf) < size || len(buf) > max(minBufferBytes, 2*size) {
-			t.Errorf("%d bytes for %d", len(buf), size)
-		}
-		b.put(buf[:0])
-	}
-}

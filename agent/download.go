@@ -70,7 +70,7 @@ func (d *download) start() {
 		if err == nil {
 			var cloned int64
 			damaged := func() { d.f.run.post(offerDamaged{d: d}) }
-			if cloned, err = cloneChunks(ctx, rel, d.f.catalog, d.f.buffers, damaged); err != nil {
+			if cloned, err = cloneChunks(ctx, rel, d.f.catalog, damaged); err != nil {
 				err = errors.Join(err, rel.close())
 				rel = nil
 			}

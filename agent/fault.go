@@ -177,7 +177,7 @@ func (f *swarmRunner) reset() {
 	clear(f.parts)
 	clear(f.slots)
 	f.brain = f.newBrain()
-	f.step(swarm.Origins{Names: sortedKeys(f.caches)})
+	f.step(swarm.Origins{Names: f.caches.names()})
 }
 
 // aboutOf returns the artifact of an event, or zero if the event is not specific to one.

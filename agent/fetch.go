@@ -4,12 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/bits"
-	"sync"
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/fault"
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/internal/bufpool"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
 )
@@ -50,7 +49,7 @@ func (f *swarmRunner) fetch(e swarm.Fetch) {
 	if q.Origin {
 		nodes = f.caches
 	}
-	n, ok := nodes[q.From]
+	n, ok := nodes.find(q.From)
 	if !ok {
 		fail(swarm.ReasonGone)
 		return
@@ -62,7 +61,7 @@ func (f *swarmRunner) fetch(e swarm.Fetch) {
 	f.scheduleProgress()
 	d.workers++
 	d.fetching++
-	job := bringing{rel: d.rel, older: d.older, addr: n.Addr, wait: e.Wait, progress: &c.progress, pool: f.buffers, patcher: f.patcher}
+	job := bringing{rel: d.rel, older: d.older, addr: n.Addr, wait: e.Wait, progress: &c.progress, patcher: f.patcher}
 	f.run.work(func() {
 		defer cancel()
 		began, timed := f.meter.read(), &timedBlobs{blobs: f.blobs}
@@ -89,7 +88,6 @@ type bringing struct {
 	addr     string
 	wait     time.Duration
 	progress *blobcache.Progress
-	pool     *buffers
 	patcher  *blobcache.Patcher
 }
 
@@ -106,14 +104,14 @@ type brought struct {
 // wherever it belongs.
 func (b *bringing) bring(ctx context.Context, i int) (got brought, err error) {
 	c := b.rel.manifest.Chunks[i]
-	var taken [][]byte
+	var taken []*[]byte
 	take := func(n int) []byte {
-		taken = append(taken, b.pool.get(n))
-		return taken[len(taken)-1]
+		taken = append(taken, bufpool.Get(n))
+		return *taken[len(taken)-1]
 	}
 	defer func() {
 		for _, buf := range taken {
-			b.pool.put(buf)
+			bufpool.Put(buf)
 		}
 	}()
 	want := blobcache.Fetch{Digest: c.Digest, Artifact: b.rel.artifact, Wait: b.wait, Memory: take, Progress: b.progress}
@@ -248,32 +246,4 @@ func reasonOf(err error, remote bool) swarm.Reason {
 	default:
 		return swarm.ReasonGone
 	}
-}
-
-// Sizes of pooled buffers: powers of two from minBufferBytes to starling.MaxChunkBytes.
-const (
-	minBufferBits  = 16
-	maxBufferBits  = 22
-	minBufferBytes = 1 << minBufferBits
-)
-
-// buffers holds chunk buffers by size, for as long as the garbage collector lets it:
-// an idle machine has none.
-type buffers struct {
-	pools [maxBufferBits - minBufferBits + 1]sync.Pool
-}
-
-// get returns a buffer with room for size bytes, MaxChunkBytes at most.
-func (b *buffers) get(size int) []byte {
-	class := max(0, bits.Len(uint(max(size, 1)-1))-minBufferBits)
-	if p, ok := b.pools[class].Get().(*[]byte); ok {
-		return *p
-	}
-	return make([]byte, minBufferBytes<<class)
-}
-
-// put gives a buffer of get back.
-func (b *buffers) put(buf []byte) {
-	buf = buf[:cap(buf)]
-	b.pools[bits.Len(uint(len(buf)))-1-minBufferBits].Put(&buf)
 }

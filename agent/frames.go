@@ -94,6 +94,13 @@ func (f *frames) room(n int) (from int64, ok bool, err error) {
 	return from, true, nil
 }
 
+func (f *frames) has(d starling.Digest) bool {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	_, ok := f.at[d]
+	return ok
+}
+
 // read reads the frame of a chunk into buf, or into a larger one if buf is too short; false: it is not kept.
 func (f *frames) read(d starling.Digest, buf []byte) ([]byte, bool) {
 	f.mu.RLock()

@@ -46,7 +46,7 @@ func (f *swarmRunner) connect(peer string) {
 	if f.links[peer] != nil || f.dials[peer] != nil {
 		return
 	}
-	n, ok := f.machines[peer]
+	n, ok := f.machines.find(peer)
 	if !ok || f.distrusted[peer] {
 		f.step(swarm.PeerDown{Peer: peer})
 		return

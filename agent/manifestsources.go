@@ -33,31 +33,37 @@ func (d *download) manifestSources() []manifestSource {
 			idle[name] = true
 		}
 	}
-	var caches, machines []manifestSource
-	for _, n := range f.caches {
-		caches = append(caches, manifestSource{Node: n, cache: true})
-	}
-	fetching := []string{f.node.Name}
+	machines := make(nodeList, 0, len(f.machines))
+	fetching := append(make([]string, 0, len(f.machines)+1), f.node.Name)
 	for _, n := range f.machines {
-		if n.Name != f.node.Name && !f.distrusted[n.Name] && d.sel.Matches(&n) {
-			machines = append(machines, manifestSource{Node: n})
+		if n.Name != f.node.Name && !f.distrusted[n.Name] && d.sel.Matches(n) {
+			machines = append(machines, n)
 			if !idle[n.Name] {
 				fetching = append(fetching, n.Name)
 			}
 		}
 	}
-	for _, nodes := range [][]manifestSource{caches, machines} {
-		rand.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
-	}
 	// At most half of the slots go to caches, so that machines are tried if all caches are down.
-	out := append(caches[:min(len(caches), maxManifestSources/2)], machines...)
-	out = out[:min(len(out), maxManifestSources)]
+	caches := sampleSources(slices.Clone(f.caches), maxManifestSources/2, true)
+	out := slices.Concat(caches, sampleSources(machines, maxManifestSources-len(caches), false))
 	order := starling.Rendezvous(d.artifact, fetching, len(fetching))
 	if i := slices.Index(order, f.node.Name); i >= manifestRoots {
-		return slices.Insert(out, 0, manifestSource{Node: f.machines[order[(i-manifestRoots)/manifestChildren]], await: true})
+		parent, _ := f.machines.find(order[(i-manifestRoots)/manifestChildren])
+		return slices.Insert(out, 0, manifestSource{Node: parent, await: true})
 	}
 	if len(caches) > 0 { // it waits only if no cache has the manifest yet
-		return slices.Insert(out, min(len(caches), maxManifestSources/2), manifestSource{Node: caches[0].Node, cache: true, await: true})
+		return slices.Insert(out, len(caches), manifestSource{Node: caches[0].Node, cache: true, await: true})
+	}
+	return out
+}
+
+// sampleSources draws up to n nodes at random. It overwrites the list.
+func sampleSources(nodes nodeList, n int, cache bool) []manifestSource {
+	out := make([]manifestSource, min(n, len(nodes)))
+	for i := range out {
+		j := i + rand.IntN(len(nodes)-i)
+		out[i] = manifestSource{Node: *nodes[j], cache: cache}
+		nodes[j] = nodes[i]
 	}
 	return out
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/starlingdeploy/starling/internal/bufpool"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -18,9 +19,9 @@ func prepareRelease(ctx context.Context, d *download, sources []manifestSource) 
 		if !rel.perArch {
 			d.offer(rel.manifest)
 		}
-		buf := d.f.buffers.get(starling.MaxChunkBytes)
-		defer d.f.buffers.put(buf)
-		if err := rel.tree.Recover(ctx, buf); err != nil {
+		buf := bufpool.Get(starling.MaxChunkBytes)
+		defer bufpool.Put(buf)
+		if err := rel.tree.Recover(ctx, *buf); err != nil {
 			return nil, 0, errors.Join(err, rel.close())
 		}
 		return rel, 0, nil
@@ -45,11 +46,9 @@ func prepareRelease(ctx context.Context, d *download, sources []manifestSource) 
 
 // cloneChunks copies the chunks that other local releases hold, and returns their size in bytes. For a corrupt copy it
 // calls damaged, and leaves the chunk to the swarm.
-func cloneChunks(ctx context.Context, rel *release, c *catalog, pool *buffers, damaged func()) (int64, error) {
+func cloneChunks(ctx context.Context, rel *release, c *catalog, damaged func()) (int64, error) {
 	var local int64
 	others := c.all()
-	buf := pool.get(starling.MaxChunkBytes)
-	defer pool.put(buf)
 	for i, chunk := range rel.manifest.Chunks {
 		if err := ctx.Err(); err != nil {
 			return local, err
@@ -58,7 +57,7 @@ func cloneChunks(ctx context.Context, rel *release, c *catalog, pool *buffers, d
 			continue
 		}
 		for _, from := range others {
-			err := from.cloneInto(rel.tree, i, chunk.Digest, buf)
+			err := from.cloneInto(rel.tree, i, chunk.Digest)
 			if err == nil {
 				local += int64(chunk.Size)
 				break

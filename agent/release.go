@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"os"
 	"path/filepath"
 	"runtime"
 	"sync"
 
 	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/internal/bufpool"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -146,6 +148,30 @@ func (r *release) read(d starling.Digest, buf []byte) ([]byte, error) {
 	return r.tree.ReadChunk(i, buf)
 }
 
+// stream is read in blocks, or nil if the chunk cannot be read so. A slow consumer does not delay close, after which
+// the next block fails.
+func (r *release) stream(d starling.Digest) iter.Seq2[[]byte, error] {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	i, ok := r.find(d)
+	if !ok {
+		return nil
+	}
+	blocks := r.tree.StreamChunk(i)
+	if blocks == nil {
+		return nil
+	}
+	return func(yield func([]byte, error) bool) {
+		r.mu.RLock()
+		defer r.mu.RUnlock()
+		blocks(func(block []byte, err error) bool {
+			r.mu.RUnlock()
+			defer r.mu.RLock()
+			return yield(block, err)
+		})
+	}
+}
+
 // stat returns the size of a chunk; false if it is not held.
 func (r *release) stat(d starling.Digest) (bytes int, ok bool) {
 	r.mu.RLock()
@@ -175,14 +201,16 @@ func (r *release) find(d starling.Digest) (int, bool) {
 }
 
 // cloneInto fills chunk i of to from this release; ErrNotFound if it lacks the content.
-func (r *release) cloneInto(to *artifact.Tree, i int, d starling.Digest, buf []byte) error {
+func (r *release) cloneInto(to *artifact.Tree, i int, d starling.Digest) error {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	j, ok := r.find(d)
 	if !ok {
 		return starling.ErrNotFound
 	}
-	return to.CloneChunk(i, r.tree, j, buf)
+	buf := bufpool.Get(r.manifest.Chunks[j].Size)
+	defer bufpool.Put(buf)
+	return to.CloneChunk(i, r.tree, j, *buf)
 }
 
 // envelope returns the signed manifest.

@@ -15,6 +15,9 @@ const defaultRestAfter = time.Minute
 // dials nobody for its sake, and leaves its swarm some time later. Who needs the machine
 // dials it, which brings it back: see rouse.
 func (f *swarmRunner) rest(now time.Time) {
+	if len(f.downloads) == 0 {
+		clear(f.targetLists)
+	}
 	for artifact, p := range f.parts {
 		if p.queued {
 			f.begin(p.rel, p.sel)
@@ -30,7 +33,7 @@ func (f *swarmRunner) rest(now time.Time) {
 			f.tellMembers(artifact, p)
 		case !whole:
 		case p.whole.IsZero():
-			p.whole = now
+			p.whole, p.members = now, nil
 			f.step(swarm.Members{Artifact: artifact})
 		case now.Sub(p.whole) >= f.restAfter:
 			f.leave(p)

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"runtime"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/blobcache"
@@ -21,7 +20,6 @@ type swarmRunner struct {
 	run     *runner
 	dial    SwarmDial
 	blobs   blobs
-	buffers *buffers
 	patcher *blobcache.Patcher
 	fetched *sums[starling.SourceKind]
 
@@ -40,8 +38,8 @@ type swarmRunner struct {
 	barred map[starling.Digest]error // artifacts in whose swarms this machine takes no part, after a fault
 	off    error                     // why it takes part in none; nil: it does
 
-	machines   map[string]starling.Node  // live machines of the region, by name
-	caches     map[string]starling.Node  // live caches
+	machines   nodeList                  // live machines of the region, by name
+	caches     nodeList                  // live caches
 	parts      map[starling.Digest]*part // artifacts whose swarm the brain takes part in
 	slots      map[starling.Digest]bool  // see trackSlots
 	links      map[string]*link
@@ -54,6 +52,8 @@ type swarmRunner struct {
 	ledger     *ledger
 	meter      *meter
 	restAfter  time.Duration
+
+	targetLists map[string][]swarm.Member // results of targets by selector, until the members change or nothing is fetched
 }
 
 // step hands ev to the brain and executes the effects, until no event is left. A call
@@ -120,27 +120,6 @@ func (f *swarmRunner) distrust(e swarm.Distrust) {
 	f.disconnect(e.Peer)
 }
 
-// setMembers takes in the region's members.
-func (f *swarmRunner) setMembers(nodes []starling.Node) {
-	clear(f.machines)
-	clear(f.caches)
-	for _, n := range nodes {
-		if !n.Alive || n.Region != f.node.Region {
-			continue
-		}
-		if n.Has(starling.RoleMachine) {
-			f.machines[n.Name] = n
-		}
-		if n.Has(starling.RoleCache) {
-			f.caches[n.Name] = n
-		}
-	}
-	f.step(swarm.Origins{Names: sortedKeys(f.caches)})
-	for artifact, p := range f.parts {
-		f.tellMembers(artifact, p)
-	}
-}
-
 // part is this machine's in one artifact's swarm, and what the brain was told of that.
 type part struct {
 	rel     *release
@@ -156,7 +135,10 @@ func (f *swarmRunner) tellMembers(artifact starling.Digest, p *part) {
 	if !p.whole.IsZero() {
 		return
 	}
-	now := slices.DeleteFunc(f.targets(p.sel), func(m swarm.Member) bool { return !f.sharesChunks(artifact, m.Name) })
+	now := f.targets(p.sel)
+	if p.rel.perArch {
+		now = slices.DeleteFunc(slices.Clone(now), func(m swarm.Member) bool { return !f.sharesChunks(artifact, m.Name) })
+	}
 	if p.members == nil || !slices.Equal(now, p.members) {
 		p.members = now
 		f.step(swarm.Members{Artifact: artifact, Members: now})
@@ -165,8 +147,11 @@ func (f *swarmRunner) tellMembers(artifact starling.Digest, p *part) {
 
 // sharesChunks reports whether a peer has the same chunks for an artifact as this machine.
 func (f *swarmRunner) sharesChunks(artifact starling.Digest, peer string) bool {
-	p := f.parts[artifact]
-	return p == nil || !p.rel.perArch || f.machines[peer].Tags[starling.TagArch] == runtime.GOARCH
+	if p := f.parts[artifact]; p == nil || !p.rel.perArch {
+		return true
+	}
+	n, _ := f.machines.find(peer)
+	return n.Tags[starling.TagArch] == runtime.GOARCH
 }
 
 // begin has the brain take part in an artifact's swarm. The machines that sel
@@ -199,18 +184,6 @@ func (f *swarmRunner) end(artifact starling.Digest) {
 	}
 }
 
-// targets lists the live machines that sel chooses, sorted by name.
-func (f *swarmRunner) targets(sel starling.Selector) []swarm.Member {
-	out := make([]swarm.Member, 0, len(f.machines))
-	for _, n := range f.machines {
-		if sel.Matches(&n) {
-			out = append(out, swarm.Member{Name: n.Name, Zone: n.Zone, Rack: n.Rack})
-		}
-	}
-	slices.SortFunc(out, func(a, b swarm.Member) int { return strings.Compare(a.Name, b.Name) })
-	return out
-}
-
 func haveOf(r *release) swarm.Bitmap {
 	have := swarm.NewBitmap(len(r.manifest.Chunks))
 	for i := range r.manifest.Chunks {
@@ -233,12 +206,12 @@ func sortedKeys[V any](m map[string]V) []string {
 func newSwarmRunner(a *Agent, from blobs) *swarmRunner {
 	f := &swarmRunner{
 		fetched: &a.fetched,
-		node:    &a.conf.Node, log: a.log, run: a.run, dial: a.conf.DialSwarm, blobs: from, catalog: a.catalog, buffers: &buffers{}, patcher: blobcache.NewPatcher(),
+		node:    &a.conf.Node, log: a.log, run: a.run, dial: a.conf.DialSwarm, blobs: from, catalog: a.catalog, patcher: blobcache.NewPatcher(),
 		trace: a.conf.Trace, begun: time.Now(), wake: time.NewTimer(time.Hour), progress: time.NewTimer(time.Hour), barred: map[starling.Digest]error{},
 		newBrain: func() *swarm.Peer {
 			return swarm.New(swarm.Config{Self: a.conf.Node.Name, MaxInFlightBytes: maxInFlightBytes(a.download.Cap())})
 		},
-		machines: map[string]starling.Node{}, caches: map[string]starling.Node{}, parts: map[starling.Digest]*part{},
+		targetLists: map[string][]swarm.Member{}, parts: map[starling.Digest]*part{},
 		links: map[string]*link{}, dials: map[string]*dialing{}, fetches: map[swarm.Request]*chunkFetch{},
 		downloads: map[starling.Digest]*download{}, distrusted: map[string]bool{}, slots: map[starling.Digest]bool{},
 		accused: accused{}, ledger: &a.ledger, meter: a.meter, restAfter: cmp.Or(a.conf.restAfter, defaultRestAfter),

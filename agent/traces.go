@@ -25,8 +25,8 @@ func (p *app) beginTrace() {
 	}
 	sel, _ := starling.StoredSelector(g.Deploy.Targets) // cannot fail: the selector has matched this machine
 	targets := func(yield func(string) bool) {
-		for name, n := range p.a.swarm.machines {
-			if sel.Matches(&n) && !yield(name) {
+		for _, n := range p.a.swarm.machines {
+			if sel.Matches(n) && !yield(n.Name) {
 				return
 			}
 		}

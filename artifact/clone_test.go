@@ -20,7 +20,7 @@ func TestCloneHashesUnlessStampsAndChecksumMatch(t *testing.T) {
 	}{
 		{"untouched", "ext4", func(*Tree) error { return nil }, nil},
 		{"unreliable stamps", "tmpfs", func(*Tree) error { return nil }, starling.ErrCorrupt},
-		{"disk corruption", "ext4", func(from *Tree) error { from.sums[0]++; return nil }, starling.ErrCorrupt},
+		{"disk corruption", "ext4", func(from *Tree) error { from.sums[0][0]++; return nil }, starling.ErrCorrupt},
 		{"rewritten with the same checksum and mtime", "ext4", func(from *Tree) error {
 			name := filepath.Join(filesOf(from), "file")
 			info, err := os.Stat(name)

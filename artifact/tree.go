@@ -47,9 +47,9 @@ type Tree struct {
 
 	mu            sync.Mutex
 	have          bitset
-	fresh         bitset   // checked and written by this process, not yet open to the app's own writes
-	sums          []uint32 // CRC-32C of the chunks that this process wrote: a tenth of the digest's cost
-	held          int      // bits in have
+	fresh         bitset      // checked and written by this process, not yet open to the app's own writes
+	sums          []blockSums // CRC-32C of the chunks that this process wrote: a tenth of the digest's cost
+	held          int         // bits in have
 	finished      bool
 	dirty         map[int]struct{} // indices of files written since the last flush
 	unsyncedBytes int64
@@ -135,7 +135,7 @@ func newTree(dir *os.Root, artifact starling.Digest, m *starling.Manifest) *Tree
 		dir:      dir,
 		have:     newBitset(len(m.Chunks)),
 		fresh:    newBitset(len(m.Chunks)),
-		sums:     make([]uint32, len(m.Chunks)),
+		sums:     make([]blockSums, len(m.Chunks)),
 		dirty:    map[int]struct{}{},
 		warm:     warm{maxBytes: WarmBytes},
 		links:    links{files: newBitset(len(m.Files)), modified: newBitset(len(m.Files))},

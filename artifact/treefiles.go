@@ -6,9 +6,13 @@ import (
 	"fmt"
 	"os"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
+
+// idleFileTime is how long a finished tree keeps files open after its last read.
+const idleFileTime = time.Second
 
 // fileCache keeps the files of a tree that were used last open, MaxOpenFiles of
 // them and those in use, so that 100,000 files do not need 100,000 descriptors.
@@ -21,9 +25,10 @@ type fileCache struct {
 	flag  int       // os.O_RDWR or os.O_RDONLY
 	epoch int       // counts calls of reopen
 	open  map[int]*openFile
-	lru   list.List // of *openFile without users, most recent first
-	stale int       // files opened with an earlier flag that are still in use
-	err   error     // of closing stale files
+	lru   list.List   // of *openFile without users, most recent first
+	stale int         // files opened with an earlier flag that are still in use
+	err   error       // of closing stale files
+	timer *time.Timer // runs expire; nil before the first read-only use
 }
 
 type openFile struct {
@@ -98,6 +103,20 @@ func (c *fileCache) release(f *openFile) {
 	default:
 		f.elem = c.lru.PushFront(f)
 		c.trim()
+		if c.timer != nil {
+			c.timer.Reset(idleFileTime)
+		} else if c.flag == os.O_RDONLY {
+			c.timer = time.AfterFunc(idleFileTime, c.expire)
+		}
+	}
+}
+
+// expire closes the files without users.
+func (c *fileCache) expire() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for c.lru.Len() > 0 {
+		c.closeIdle(c.lru.Back())
 	}
 }
 

@@ -3,9 +3,8 @@ package artifact
 import (
 	"errors"
 	"fmt"
-	"hash/crc32"
-	"io"
 	"os"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -26,14 +25,14 @@ func (t *Tree) WriteChunk(i int, data []byte) error {
 	if held, err := t.writable(i); held || err != nil {
 		return err
 	}
-	if err := t.write(i, data, sumOf(data)); err != nil {
+	if err := t.write(i, data, sumsOf(data)); err != nil {
 		return fmt.Errorf("write chunk %d of %s: %w", i, t.artifact.Short(), err)
 	}
 	return nil
 }
 
 // write writes the checked bytes of chunk i where they belong.
-func (t *Tree) write(i int, data []byte, sum uint32) error {
+func (t *Tree) write(i int, data []byte, sum blockSums) error {
 	var room [4]starling.Extent
 	extents := t.layout.Extents(room[:0], i)
 	at := openat{root: t.root}
@@ -68,19 +67,10 @@ func (t *Tree) ReadChunk(i int, buf []byte) ([]byte, error) {
 		return nil, fmt.Errorf("read chunk %d of %s: %w", i, t.artifact.Short(), starling.ErrNotFound)
 	}
 	buf, err = t.read(i, c, buf)
-	switch {
-	case errors.Is(err, io.EOF), t.Finished() && isDamage(err):
-	case err != nil:
-		return nil, fmt.Errorf("read chunk %d of %s: %w", i, t.artifact.Short(), err)
-	case fresh && sumOf(buf) == sum, !fresh && starling.DigestOf(buf) == c.Digest:
+	if err == nil && (fresh && slices.Equal(sumsOf(buf), sum) || !fresh && starling.DigestOf(buf) == c.Digest) {
 		return buf, nil
 	}
-	t.forget(i)
-	err = starling.ErrCorrupt
-	if t.Finished() {
-		err = errors.Join(err, t.doubt(i))
-	}
-	return nil, fmt.Errorf("read chunk %d of %s: %w", i, t.artifact.Short(), err)
+	return nil, t.readFailure(i, err)
 }
 
 // isDamage reports whether a read failed because of the file, which an app or hook may have removed or replaced by
@@ -88,8 +78,6 @@ func (t *Tree) ReadChunk(i int, buf []byte) ([]byte, error) {
 func isDamage(err error) bool {
 	return err != nil && !errors.Is(err, unix.EMFILE) && !errors.Is(err, unix.ENFILE) && !errors.Is(err, unix.ENOMEM) && !errors.Is(err, os.ErrClosed)
 }
-
-func sumOf(data []byte) uint32 { return crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)) }
 
 // forget has chunk i not held any more.
 func (t *Tree) forget(i int) {
@@ -128,7 +116,7 @@ func (t *Tree) CloneChunk(i int, from *Tree, j int, buf []byte) error {
 	if buf, err = from.read(j, c, buf); err != nil && !isDamage(err) {
 		return fmt.Errorf("clone chunk %d of %s: %w", i, t.artifact.Short(), err)
 	}
-	sum := sumOf(buf)
+	sum := sumsOf(buf)
 	if err != nil || !from.unchanged(j, sum) && starling.DigestOf(buf) != c.Digest {
 		return fmt.Errorf("clone chunk %d of %s: %w", i, t.artifact.Short(), starling.ErrCorrupt)
 	}
@@ -140,11 +128,11 @@ func (t *Tree) CloneChunk(i int, from *Tree, j int, buf []byte) error {
 
 // unchanged reports whether chunk i, which has just been read with the given checksum, is still what this process verified
 // and wrote. The stamps detect writes, including those that keep the checksum, and the checksum detects disk corruption.
-func (t *Tree) unchanged(i int, sum uint32) bool {
+func (t *Tree) unchanged(i int, sum blockSums) bool {
 	t.mu.Lock()
 	stamps, written := t.finishStamps, t.sums[i]
 	t.mu.Unlock()
-	if stamps == nil || sum != written {
+	if stamps == nil || !slices.Equal(sum, written) {
 		return false
 	}
 	var room [4]starling.Extent
@@ -188,7 +176,7 @@ func (t *Tree) writable(i int) (held bool, err error) {
 }
 
 // mark counts chunk i, which has a checksum, as held, and flushes once enough is written.
-func (t *Tree) mark(i int, sum uint32, extents []starling.Extent) error {
+func (t *Tree) mark(i int, sum blockSums, extents []starling.Extent) error {
 	t.mu.Lock()
 	if !t.have.get(i) {
 		t.have.set(i)
@@ -233,13 +221,9 @@ func (t *Tree) read(i int, c starling.Chunk, buf []byte) ([]byte, error) {
 		buf = make([]byte, c.Size)
 	}
 	buf = buf[:c.Size]
-	rest := buf
 	var room [4]starling.Extent
-	for _, e := range t.layout.Extents(room[:0], i) {
-		if err := t.readExtent(e, rest[:e.Length]); err != nil {
-			return nil, err
-		}
-		rest = rest[e.Length:]
+	if _, err := t.readBlock(t.layout.Extents(room[:0], i), buf); err != nil {
+		return nil, err
 	}
 	return buf, nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/starlingdeploy/starling/internal/bufpool"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -33,9 +34,6 @@ var (
 // maxFrameContent bounds the uncompressed size of a frame, which holds a chunk or a patch.
 const maxFrameContent = starling.MaxChunkBytes
 
-// between pools the temporary buffers for compressing, decompressing and patching chunks.
-var between pools
-
 func must[T any](v T, err error) T {
 	if err != nil { // only invalid options fail, and they are constants
 		panic(err)
@@ -49,8 +47,8 @@ func compress(data []byte) (frame []byte, done func()) {
 	if len(data) < minFrameContent || len(data) > 4*sampleBytes && !sampleSaves(data[:sampleBytes]) && !sampleSaves(data[len(data)/2:][:sampleBytes]) {
 		return nil, func() {}
 	}
-	buf := between.get(max(len(data)/2, 1)) // usually enough; otherwise the encoder allocates
-	done = func() { between.put(buf) }
+	buf := bufpool.Get(max(len(data)/2, 1)) // usually enough; otherwise the encoder allocates
+	done = func() { bufpool.Put(buf) }
 	if frame = encoder().EncodeAll(data, (*buf)[:0]); !saves(len(frame), len(data)) {
 		done()
 		return nil, func() {}
@@ -59,8 +57,8 @@ func compress(data []byte) (frame []byte, done func()) {
 }
 
 func sampleSaves(data []byte) bool {
-	buf := between.get(len(data))
-	defer between.put(buf)
+	buf := bufpool.Get(len(data))
+	defer bufpool.Put(buf)
 	return saves(len(encoder().EncodeAll(data, (*buf)[:0])), len(data))
 }
 

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/starlingdeploy/starling/internal/bufpool"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -48,8 +49,8 @@ func (s *DiskStore) Chunk(ctx context.Context, d starling.Digest, buf []byte) ([
 		data, _, err := s.Stored(ctx, d, buf)
 		return data, err
 	}
-	other := between.get(int(b.bytes))
-	defer between.put(other)
+	other := bufpool.Get(int(b.bytes))
+	defer bufpool.Put(other)
 	frame, _, err := s.Stored(ctx, d, *other)
 	if err != nil {
 		return nil, err
@@ -87,8 +88,8 @@ func isChunk(b blob, data []byte) bool {
 	if b.content == 0 {
 		return starling.DigestOf(data) == b.key.digest
 	}
-	content := between.get(b.content)
-	defer between.put(content)
+	content := bufpool.Get(b.content)
+	defer bufpool.Put(content)
 	chunk, err := decompress(*content, data, b.content)
 	return err == nil && starling.DigestOf(chunk) == b.key.digest
 }
@@ -115,8 +116,8 @@ func (s *DiskStore) Put(_ context.Context, d starling.Digest, data []byte) error
 // PutFrame implements Store.
 func (s *DiskStore) PutFrame(_ context.Context, d starling.Digest, frame []byte) error {
 	size, _ := contentBytes(frame)
-	content := between.get(size)
-	defer between.put(content)
+	content := bufpool.Get(size)
+	defer bufpool.Put(content)
 	chunk, err := openFrame(*content, d, frame)
 	if err != nil {
 		return fmt.Errorf("put: %w", err)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/delta"
+	"github.com/starlingdeploy/starling/internal/bufpool"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -56,8 +57,8 @@ func (c *Client) Fetch(ctx context.Context, addr string, f Fetch, buf []byte) ([
 		return nil, err
 	}
 	if buf = p.Data; p.Frame {
-		content := between.get(p.ContentBytes())
-		defer between.put(content)
+		content := bufpool.Get(p.ContentBytes())
+		defer bufpool.Put(content)
 		var chunk []byte
 		if chunk, err = openFrame(*content, f.Digest, p.Data); err == nil {
 			buf = append(buf[:0], chunk...)

@@ -6,6 +6,7 @@ import (
 	"net"
 
 	"github.com/starlingdeploy/starling/delta"
+	"github.com/starlingdeploy/starling/internal/bufpool"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -66,8 +67,8 @@ func (s *Server) makePatch(ctx context.Context, q request, stored []byte, frame 
 		whole = len(stored)
 	}
 	if frame {
-		content := between.get(size)
-		defer between.put(content)
+		content := bufpool.Get(size)
+		defer bufpool.Put(content)
 		if chunk, err = decompress(*content, stored, size); err != nil {
 			return patch{}, 0, err
 		}
@@ -111,6 +112,13 @@ type reply struct {
 
 // send sends a patch against the used bases, or with none a chunk.
 func (r reply) send(ctx context.Context, used byte, frame bool, data []byte) error {
+	if err := r.sendHeader(ctx, used, frame, len(data)); err != nil {
+		return err
+	}
+	return r.s.transmit(ctx, r.conn, r.peer, r.q, r.t, data)
+}
+
+func (r reply) sendHeader(ctx context.Context, used byte, frame bool, size int) error {
 	if err := r.s.deadline(ctx, r.conn, transferTimeout); err != nil {
 		return err
 	}
@@ -121,15 +129,18 @@ func (r reply) send(ctx context.Context, used byte, frame bool, data []byte) err
 			form[1] = 1
 		}
 	}
-	head := response{status: statusOK, size: uint32(len(form) + len(data))}.encode()
-	if _, err := r.conn.Write(append(head[:], form...)); err != nil {
-		return err
-	}
-	return r.s.transmit(ctx, r.conn, r.peer, r.q, r.t, data)
+	head := response{status: statusOK, size: uint32(len(form) + size)}.encode()
+	_, err := r.conn.Write(append(head[:], form...))
+	return err
 }
 
 // sendStored sends a chunk of size bytes, to those who know frames as it is kept.
 func (s *Server) sendStored(ctx context.Context, to reply, size int) error {
+	if source, ok := s.cfg.Source.(StreamSource); ok {
+		if blocks := source.Stream(to.q.digest); blocks != nil {
+			return to.sendBlocks(ctx, blocks, size)
+		}
+	}
 	return s.withStored(ctx, to, size, func(data []byte, frame bool) error { return to.send(ctx, 0, frame, data) })
 }
 

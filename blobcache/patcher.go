@@ -49,8 +49,7 @@ func (read ReadChunk) OrElse(other ReadChunk) ReadChunk {
 // late, those made here and those had from others: so in a swarm each is made about
 // once, and passed on by all. Safe for concurrent use.
 type Patcher struct {
-	slots   *semaphore.Weighted
-	benches sync.Pool // of *bench
+	slots *semaphore.Weighted
 
 	manifestSlot *semaphore.Weighted // see encodeManifest
 
@@ -68,6 +67,8 @@ type bench struct {
 	patch   []byte
 }
 
+var benches = sync.Pool{New: func() any { return &bench{} }}
+
 type patch struct {
 	key   starling.Digest
 	data  []byte // nil: none is worth it
@@ -78,7 +79,7 @@ type patch struct {
 // NewPatcher returns a patcher that knows no patch.
 func NewPatcher() *Patcher {
 	return &Patcher{
-		slots: semaphore.NewWeighted(patchBenches), benches: sync.Pool{New: func() any { return &bench{} }},
+		slots: semaphore.NewWeighted(patchBenches),
 		known: map[starling.Digest]*list.Element{}, manifestSlot: semaphore.NewWeighted(1),
 	}
 }
@@ -223,11 +224,11 @@ func (p *Patcher) enter(ctx context.Context) (*bench, error) {
 	if err := p.slots.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
-	return p.benches.Get().(*bench), nil
+	return benches.Get().(*bench), nil
 }
 
 func (p *Patcher) leave(b *bench) {
-	p.benches.Put(b)
+	benches.Put(b)
 	p.slots.Release(1)
 }
 

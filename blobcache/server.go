@@ -300,8 +300,16 @@ func (s *Server) withChunk(ctx context.Context, conn net.Conn, q request, size i
 
 // transmit sends the body of an answer to a get, within the cap on uploads.
 func (s *Server) transmit(ctx context.Context, conn net.Conn, peer starling.Identity, q request, t *turn, data []byte) error {
-	regional := s.limitTo(peer.Region)
 	t.resize(len(data))
+	if err := s.writeCapped(ctx, conn, peer, t, data); err != nil {
+		return err
+	}
+	s.traffic.count(peer, q, len(data))
+	return nil
+}
+
+func (s *Server) writeCapped(ctx context.Context, conn net.Conn, peer starling.Identity, t *turn, data []byte) error {
+	regional := s.limitTo(peer.Region)
 	for piece := range slices.Chunk(data, sendPieceBytes) {
 		if err := regional.wait(ctx, len(piece)); err != nil {
 			return err
@@ -311,7 +319,6 @@ func (s *Server) transmit(ctx context.Context, conn net.Conn, peer starling.Iden
 		}
 		t.progress(len(piece))
 	}
-	s.traffic.count(peer, q, len(data))
 	return nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/starlingdeploy/starling/delta"
+	"github.com/starlingdeploy/starling/internal/bufpool"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -128,8 +129,8 @@ func (s *Server) putPatch(ctx context.Context, conn net.Conn, q request) error {
 	}
 	defer s.buffers.unreserve(putPatchBytes)
 	head := make([]byte, int(q.bases)*digestBytes+patchFormBytes)
-	data := between.get(int(q.arg))
-	defer between.put(data)
+	data := bufpool.Get(int(q.arg))
+	defer bufpool.Put(data)
 	if _, err := io.ReadFull(conn, head); err != nil {
 		return fmt.Errorf("upload of a patch for %s was interrupted: %w", q.digest.Short(), err)
 	}
@@ -145,8 +146,8 @@ func (s *Server) putPatch(ctx context.Context, conn net.Conn, q request) error {
 	if size == 0 || size > starling.MaxChunkBytes || head[0] > 1 {
 		return s.answerPut(ctx, conn, q, fmt.Errorf("patch for %s: %w: invalid format or size", q.digest.Short(), starling.ErrCorrupt))
 	}
-	chunk := between.get(int(size))
-	defer between.put(chunk)
+	chunk := bufpool.Get(int(size))
+	defer bufpool.Put(chunk)
 	read := ReadChunk(s.cfg.Source.Chunk).OrElse(s.cfg.ReadBase)
 	made, sound, err := s.cfg.Patcher.Apply(ctx, read, starling.Chunk{Digest: q.digest, Size: int(size)}, p, *chunk)
 	if err != nil && !sound {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 
+	"github.com/starlingdeploy/starling/internal/bufpool"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -92,12 +93,16 @@ func (c *Conn) Write(p []byte) (int, error) {
 // ReadFrom implements io.ReaderFrom in pieces of copyBufferBytes: each Write waits
 // for room in the congestion window, so large ones cost fewer wake-ups.
 func (c *Conn) ReadFrom(r io.Reader) (int64, error) {
-	return io.CopyBuffer(struct{ io.Writer }{c}, struct{ io.Reader }{r}, make([]byte, copyBufferBytes))
+	buf := bufpool.Get(copyBufferBytes)
+	defer bufpool.Put(buf)
+	return io.CopyBuffer(struct{ io.Writer }{c}, struct{ io.Reader }{r}, *buf)
 }
 
 // WriteTo implements io.WriterTo in pieces of up to copyBufferBytes.
 func (c *Conn) WriteTo(w io.Writer) (int64, error) {
-	return io.CopyBuffer(struct{ io.Writer }{w}, struct{ io.Reader }{c}, make([]byte, copyBufferBytes))
+	buf := bufpool.Get(copyBufferBytes)
+	defer bufpool.Put(buf)
+	return io.CopyBuffer(struct{ io.Writer }{w}, struct{ io.Reader }{c}, *buf)
 }
 
 // CloseWrite ends this side's data; the far side reads io.EOF after the last byte.
