@@ -19,6 +19,7 @@ type Fetch struct {
 	Artifact starling.Digest // the artifact that needs the chunk; optional
 	Wait     time.Duration   // how long the peer may wait for the chunk to arrive, 30 s at most
 	// Memory, if not nil, allocates at least n bytes for the response when the caller's buffer is too small.
+	// It is called once the response has arrived.
 	Memory func(n int) []byte
 	// Answered, if not nil, is set to the time at which the first bytes of the chunk came.
 	Answered *time.Time
@@ -114,15 +115,9 @@ func (c *Client) patch(ctx context.Context, addr string, f Fetch, q request, bas
 		if _, err := io.ReadFull(r, form); err != nil {
 			return err
 		}
-		switch size -= len(form); {
-		case cap(buf) >= size:
-		case f.Memory != nil:
-			buf = f.Memory(size)
-		default:
-			buf = make([]byte, size)
-		}
-		buf = buf[:size]
-		return f.receive(r, buf)
+		var err error
+		buf, err = f.receive(r, buf, size-len(form))
+		return err
 	})
 	if err != nil {
 		return Patch{}, err
@@ -140,11 +135,44 @@ func (c *Client) patch(ctx context.Context, addr string, f Fetch, q request, bas
 	return p, nil
 }
 
-// receive fills buf from r, and records the time of the first bytes and the progress.
-func (f *Fetch) receive(r io.Reader, buf []byte) error {
+// receiveBlockBytes is the step in which an incomplete response takes memory.
+const receiveBlockBytes = 128 << 10
+
+// receive reads a response of size bytes, into buf if that is large enough. Otherwise it takes memory only as bytes
+// arrive, so slow and cancelled transfers cost little.
+func (f *Fetch) receive(r io.Reader, buf []byte, size int) ([]byte, error) {
+	if cap(buf) >= size {
+		return buf[:size], f.fill(r, buf[:size], 0, size)
+	}
+	var blocks []*[]byte
+	defer func() {
+		for _, block := range blocks {
+			bufpool.Put(block)
+		}
+	}()
+	for offset := 0; offset < size; offset += receiveBlockBytes {
+		block := bufpool.Get(min(receiveBlockBytes, size-offset))
+		blocks = append(blocks, block)
+		if err := f.fill(r, *block, offset, size); err != nil {
+			return buf, err
+		}
+	}
+	if f.Memory != nil {
+		buf = f.Memory(size)[:0]
+	} else {
+		buf = make([]byte, 0, size)
+	}
+	for _, block := range blocks {
+		buf = append(buf, *block...)
+	}
+	return buf, nil
+}
+
+// fill reads the part of a response that begins at offset, and records the time of the first bytes and the progress.
+func (f *Fetch) fill(r io.Reader, buf []byte, offset, size int) error {
 	for done := 0; done < len(buf); {
 		n, err := io.ReadAtLeast(r, buf[done:], 1)
-		if done == 0 && f.Answered != nil {
+		if offset+done == 0 && f.Answered != nil {
 			*f.Answered = time.Now()
 		}
 		if errors.Is(err, io.EOF) {
@@ -153,8 +181,8 @@ func (f *Fetch) receive(r io.Reader, buf []byte) error {
 			return err
 		}
 		if done += n; f.Progress != nil {
-			f.Progress.Total.Store(int64(len(buf)))
-			f.Progress.Bytes.Store(int64(done))
+			f.Progress.Total.Store(int64(size))
+			f.Progress.Bytes.Store(int64(offset + done))
 		}
 	}
 	return nil
