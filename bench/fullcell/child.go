@@ -30,9 +30,11 @@ import (
 const ChildCommand = "cell-child"
 
 const (
-	memoryLimitBytes = 14_500_000_000 // for the garbage collector
-	filesPerMachine  = 100
-	stallAfter       = 5 * time.Minute // of real time in which virtual time does not advance
+	memoryLimitBytes    = 14_500_000_000 // for the garbage collector
+	gcPercent           = 300
+	heapBytesPerMachine = 25_000_000
+	filesPerMachine     = 100
+	stallAfter          = 5 * time.Minute // of real time in which virtual time does not advance
 )
 
 // message is a line of the child's output.
@@ -103,9 +105,7 @@ func Child(argument string) error {
 	if err := cmp.Or(faults.SkipSyncs(), raiseFileLimit(uint64(filesPerMachine*c.Machines))); err != nil {
 		return err
 	}
-	if os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(memoryLimitBytes)
-	}
+	tuneHeap(c.Machines)
 	log, stopProfile, err := c.openLogs()
 	if err != nil {
 		return err
@@ -133,6 +133,17 @@ func Child(argument string) error {
 		})
 	}}}, nil, nil)
 	return nil
+}
+
+// tuneHeap trades memory for speed: it collects garbage rarely, and asks for huge pages in the range that the heap will use.
+func tuneHeap(machines int) {
+	space := make([]byte, min(int64(machines)*heapBytesPerMachine, memoryLimitBytes))
+	_ = unix.Madvise(space, unix.MADV_HUGEPAGE) // only a hint
+	debug.FreeOSMemory()
+	if os.Getenv("GOMEMLIMIT")+os.Getenv("GOGC") == "" {
+		debug.SetMemoryLimit(memoryLimitBytes)
+		debug.SetGCPercent(gcPercent)
+	}
 }
 
 // raiseFileLimit does nothing without the right to. Most runs need fewer files, and the others fail with EMFILE.
