@@ -7,7 +7,7 @@ import "time"
 // A chunk can be passed on only when it is complete, so each concurrent or queued upload delays every
 // hop through the swarm by one chunk's transfer time. That dominates the time of a small artifact. For a
 // large one it is negligible, and a deep queue keeps the link busy. The permitted backlog therefore starts
-// at a third of a chunk, and grows with the number of uploads since it was last idle.
+// at a twentieth of a chunk, and grows with the number of uploads since it was last idle.
 //
 // A cache lets a request that is not admitted wait. A machine should answer busy with [Backlog.RetryAfter],
 // so that the requester can choose a neighbour that is free. The zero value is ready for use.
@@ -18,6 +18,11 @@ type Admission struct {
 
 const (
 	firstBacklogChunks = 1.0 / 3
+	// The first uploads overlap only by serialBacklogChunks. They are fewer for a server with more than
+	// UploadSlots, because a cache is often faster than its receivers.
+	serialUploads       = 24
+	cacheSerialUploads  = 4
+	serialBacklogChunks = 1.0 / 20
 	// rampUploads is the number of uploads after which the backlog has grown by one chunk for each slot.
 	rampUploads = 128
 	// rampResetAfter is the idle time after which the backlog starts small again.
@@ -44,6 +49,9 @@ func (a *Admission) Admits(now time.Duration, slots int, b Backlog, size int64) 
 		a.completed = 0
 	}
 	chunks := firstBacklogChunks + float64(a.completed*slots)/rampUploads
+	if a.completed < cacheSerialUploads || slots <= UploadSlots && a.completed < serialUploads {
+		chunks = serialBacklogChunks
+	}
 	return float64(b.bytes) <= chunks*float64(size) || b.uploads == 1 && b.lagging
 }
 
@@ -70,8 +78,8 @@ func (b *Backlog) AddRunning(pace *SendPace, size, sent int64, elapsed time.Dura
 		perByte = elapsed.Seconds() / float64(sent)
 	}
 	after := elapsed
-	if perByte > 0 { // half a chunk's time at least, which bounds the number of refused requests
-		after = time.Duration(perByte * float64(max(size-sent, size/2)) * float64(time.Second))
+	if perByte > 0 { // an eighth of a chunk's time at least, which bounds the number of refused requests
+		after = time.Duration(perByte * float64(max(size-sent, size/8)) * float64(time.Second))
 	}
 	if after = min(max(after, minRetryAfter), maxRetryAfter); b.retryAfter == 0 || after < b.retryAfter {
 		b.retryAfter = after

@@ -20,7 +20,8 @@ func TestAdmission(t *testing.T) {
 	}{
 		"idle":                    {Backlog{}, true},
 		"an upload has begun":     {running(size, size/4, 200*time.Millisecond), false},
-		"an upload is nearly out": {running(size, size*3/4, 600*time.Millisecond), true},
+		"a quarter is left":       {running(size, size*3/4, 600*time.Millisecond), false},
+		"an upload is nearly out": {running(size, size*31/32, 600*time.Millisecond), true},
 		"its receiver is dead":    {running(size, 0, AdmissionEvery), true},
 		"its receiver is slow":    {running(size, 100_000, time.Second), true},
 	} {
@@ -55,7 +56,7 @@ func TestAdmissionGrowsAndStartsOver(t *testing.T) {
 func TestRetryAfterIsTheRemainingTime(t *testing.T) {
 	for want, b := range map[time.Duration]Backlog{
 		3 * time.Second:        running(1000, 250, time.Second),
-		500 * time.Millisecond: running(1000, 900, 900*time.Millisecond),
+		125 * time.Millisecond: running(1000, 900, 900*time.Millisecond),
 		minRetryAfter:          running(1000, 0, 0),
 		maxRetryAfter:          running(1000, 1, time.Minute),
 	} {

@@ -25,7 +25,7 @@ type dealt struct {
 // order. If self is no member, it has no share.
 func share(seed uint64, self string, members []Member, chunks []starling.Chunk) []uint32 {
 	me := mix(hashName(self) ^ seed)
-	hashes := make([]uint64, 0, len(members))
+	hashes := make([]uint64, 0, starling.MaxCellMachines) // a constant capacity stays on the stack
 	member := false
 	for i := range members {
 		member = member || members[i].Name == self

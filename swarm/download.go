@@ -29,6 +29,8 @@ type download struct {
 	mean     int64 // bytes of a chunk
 	bytes    int64 // credit for fairness: what was fetched, or what the others had at Begin
 
+	bestPace float64 // seconds per byte of the fastest transfer; 0: none yet
+
 	held bitset
 	// avail counts the linked peers that hold a chunk. level[k] holds the chunks
 	// that are wanted (neither held nor in flight) with avail k, so that the rarest
@@ -41,6 +43,7 @@ type download struct {
 	fresh             []uint32 // held since the last announcements
 
 	members []Member
+	roster  *roster // nil before the first Members
 
 	// The part that is asked of the caches: the share that the deal gives, plus what
 	// the fall-back opens, less what is deferred.

@@ -39,7 +39,7 @@ type Member struct {
 // Members says which live machines take part in the swarm of an artifact that has
 // begun (those the goal targets), self included if it is to fetch a share from the
 // caches. Each such event replaces the one before. The peer keeps the slice: it must
-// not change.
+// not change. Giving the same slice to several artifacts saves work.
 type Members struct {
 	Artifact starling.Digest
 	Members  []Member

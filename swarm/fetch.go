@@ -149,7 +149,7 @@ func (p *Peer) unstick() {
 
 // fillPeer asks the peer that should finish first for the rarest chunk that it holds.
 func (p *Peer) fillPeer(d *download) bool {
-	if d.wants == 0 || d.stuck {
+	if d.wants == 0 || d.stuck || p.awaitsTransfer(d) {
 		return false
 	}
 	for {

@@ -7,22 +7,15 @@ import (
 
 // overlay computes anew whom to be linked to.
 func (p *Peer) overlay() {
+	var avoided []string
 	for _, s := range p.sources {
 		s.wanted = false
-	}
-	avoid := func(name string) bool {
-		s := p.peers[name]
-		return s != nil && (s.distrusted || !s.up && p.now < s.avoidTill)
+		if s.distrusted || !s.up && p.now < s.avoidTill {
+			avoided = append(avoided, s.name)
+		}
 	}
 	for _, d := range p.downloads {
-		self := Member{Name: p.cfg.Self}
-		for i := range d.members {
-			if d.members[i].Name == p.cfg.Self {
-				self = d.members[i]
-				break
-			}
-		}
-		for _, name := range neighbours(self, d.members, avoid) {
+		for _, name := range d.neighboursWithout(p.cfg.Self, avoided) {
 			s := p.source(name, false)
 			s.wanted = true
 			if !s.up && !s.dialing && s.dialFails == 0 && s.dialAt == 0 {

@@ -160,9 +160,7 @@ func (p *Peer) apply(ev Event) {
 		p.end(ev.Artifact)
 	case Members:
 		if d := p.download(ev.Artifact); d != nil {
-			d.members = ev.Members
-			d.redeal(p.cfg.Self)
-			p.rewire = true
+			p.setMembers(d, ev.Members)
 		}
 	case Origins:
 		p.setOrigins(ev.Names)
@@ -291,6 +289,9 @@ func (p *Peer) got(ev Got) {
 
 // measure learns the pace of the whole from a chunk that took so long.
 func (p *Peer) measure(s *source, f *fetch, took time.Duration) {
+	if pace := took.Seconds() / float64(f.size); f.d.bestPace == 0 || pace < f.d.bestPace {
+		f.d.bestPace = pace
+	}
 	x := took.Seconds() / float64(f.ahead)
 	if p.took == 0 {
 		p.took, p.pace, p.base = took, x, took

@@ -86,7 +86,7 @@ func (p *Peer) hedgeOne(s *source, f *fetch) {
 	if remaining < 0 {
 		remaining = -remaining // overdue: it may well take as long again
 	}
-	if f.flow.bytes > 0 {
+	if f.flow.bytes > 0 && p.now-f.flow.startedAt >= 2*ProgressEvery { // the first report may cover only an instant of the transfer
 		remaining = f.flow.remaining + 2*(p.now-f.flow.latestAt)
 	}
 	var best *source

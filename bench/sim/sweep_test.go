@@ -46,13 +46,7 @@ func sweepPoint(t *testing.T, cfg Config, seeds int) (ratio, wasted float64) {
 	return ratios[seeds/2], wastes[seeds/2]
 }
 
-// sweepLimit is 1.5, except where docs/performance.md lists a shortfall: on slow links, for two chunks or many machines.
-func sweepLimit(cfg Config) float64 {
-	if cfg.UpRate <= 10*mbit && (cfg.Chunks == 2 && cfg.Machines > 40 || cfg.Machines >= 100 && cfg.UpRate <= 5*mbit) {
-		return 1.75
-	}
-	return 1.5
-}
+const sweepLimit = 1.5
 
 // Every point is within sweepLimit times the bound plus 0.5 s, with at most 5% of the bytes wasted.
 func TestSweep(t *testing.T) {
@@ -71,8 +65,8 @@ func TestSweep(t *testing.T) {
 					}
 					ratio, wasted := sweepPoint(t, cfg, seeds)
 					t.Logf("%.2f times the bound, %.1f%% wasted", ratio, 100*wasted)
-					if most := sweepLimit(cfg); ratio > most || wasted > 0.05 {
-						t.Errorf("want %.1f times the bound and 5%% wasted at most", most)
+					if ratio > sweepLimit || wasted > 0.05 {
+						t.Errorf("want %.1f times the bound and 5%% wasted at most", sweepLimit)
 					}
 				})
 			}
