@@ -42,10 +42,16 @@ the links are not. All but wall_s, cpu_s and rss_mb is the same for the same par
 	p.IntVar(&c.Sample, "sample", 0, "simulate so many cells of each region only, for a quick look; 0: all")
 	p.BoolVar(&c.SlowestRegion, "slowest-region", false, "simulate machines only in the region whose caches are filled last")
 	p.BoolVar(&c.Together, "together", false, "simulate cells of a region in one world: slower by far, and hardly different")
+	p.BoolVar(&c.Startup, "startup", false, "include the delivery of the goal and the manifest, and handshakes")
+	p.IntVar(&c.Rollout.Waves, "waves", 0, "waves after the transfer, for healthy_s; 0: none")
+	p.DurationVar(&c.Rollout.Unpack, "unpack", 0, "`time` that a machine needs to stage the release, with --waves")
+	p.DurationVar(&c.Rollout.Health, "wave-health", time.Second, "`time` from a machine's switch until it is healthy, with --waves")
+	p.DurationVar(&c.Rollout.Report, "wave-report", 300*time.Millisecond, "`time` for a wave's goal and reports within a region, with --waves")
 	p.IntVar(&c.Parallelism, "parallel", runtime.GOMAXPROCS(0), "worlds simulated at once")
 	p.Uint64Var(&c.Seed, "seed", 1, "of all randomness")
 	trial.Place(p, "parallel") // changes no result
-	trial.Optional(p, "wan-loss", "uplink", "cpu-per-gb", "cores", "cache-cores", "slowest-region")
+	trial.Optional(p, "wan-loss", "uplink", "cpu-per-gb", "cores", "cache-cores", "slowest-region",
+		"startup", "waves", "unpack", "wave-health", "wave-report")
 	s.Check = func() (err error) {
 		if c.Faults.Slow, err = starling.ParsePercent(slow); err != nil {
 			return starling.Invalidf("--slow", "%s", err)
@@ -61,6 +67,7 @@ the links are not. All but wall_s, cpu_s and rss_mb is the same for the same par
 	}
 	s.Metrics = []trial.Metric{
 		{Name: "last_s", Unit: "s", Better: trial.Lower, Exact: true, Help: "until the last sound machine holds every byte"},
+		{Name: "healthy_s", Unit: "s", Better: trial.Lower, Exact: true, Help: "until the last wave has ended, with --waves"},
 		{Name: "median_s", Unit: "s", Better: trial.Lower, Exact: true, Help: "until half of the sound machines do"},
 		{Name: "bound_s", Unit: "s", Exact: true, Help: "the least possible"},
 		{Name: "last_over_bound", Unit: "× bound", Better: trial.Lower, Exact: true, Help: "of the worst region"},

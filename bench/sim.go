@@ -35,6 +35,8 @@ type SimConfig struct {
 	SlowestRegion     bool          // likewise
 	Sample            int           // likewise; 0: all cells
 	Parallelism       int           // worlds simulated at once; 0: 1
+	Startup           bool          // see sim.Config
+	Rollout           SimRollout
 	Seed              uint64
 	Faults            sim.Faults
 	Tell              trial.Progress
@@ -51,20 +53,21 @@ type SimResult struct {
 	CellSize    int     `json:"cell_machines"`
 	RateMbit    int     `json:"rate_mbit"`
 	WANMbit     int     `json:"wan_mbit"`
-	BoundS      float64 `json:"bound_s"`         // the least possible, see sim.FleetResult
-	LastS       float64 `json:"last_s"`          // the last sound machine holds every byte
-	MedianS     float64 `json:"median_s"`        // of the sound machines, of the median region
-	LastOver    float64 `json:"last_over_bound"` // the worst region's
-	SlowLastS   float64 `json:"slow_last_s"`     // the last slow machine; 0: there is none
-	WANCopies   float64 `json:"wan_copies"`      // that crossed to a region, at most
-	HomeCopies  float64 `json:"home_copies"`     // that left the home for other regions
-	CacheCopies float64 `json:"cache_copies"`    // that left a region's caches for machines, per cell, at most
-	Unfinished  int     `json:"unfinished"`      // machines that could finish and did not
-	Accused     int     `json:"accused"`         // machines that others distrust
-	Steps       int64   `json:"steps"`           // of all brains
-	WallS       float64 `json:"wall_s"`          // that the simulation took
-	CPUS        float64 `json:"cpu_s"`           // likewise
-	RSSMB       float64 `json:"rss_mb"`          // the largest that the process was
+	BoundS      float64 `json:"bound_s"`            // the least possible, see sim.FleetResult
+	LastS       float64 `json:"last_s"`             // the last sound machine holds every byte
+	HealthyS    float64 `json:"healthy_s,omitzero"` // the last wave has ended; 0: no waves
+	MedianS     float64 `json:"median_s"`           // of the sound machines, of the median region
+	LastOver    float64 `json:"last_over_bound"`    // the worst region's
+	SlowLastS   float64 `json:"slow_last_s"`        // the last slow machine; 0: there is none
+	WANCopies   float64 `json:"wan_copies"`         // that crossed to a region, at most
+	HomeCopies  float64 `json:"home_copies"`        // that left the home for other regions
+	CacheCopies float64 `json:"cache_copies"`       // that left a region's caches for machines, per cell, at most
+	Unfinished  int     `json:"unfinished"`         // machines that could finish and did not
+	Accused     int     `json:"accused"`            // machines that others distrust
+	Steps       int64   `json:"steps"`              // of all brains
+	WallS       float64 `json:"wall_s"`             // that the simulation took
+	CPUS        float64 `json:"cpu_s"`              // likewise
+	RSSMB       float64 `json:"rss_mb"`             // the largest that the process was
 
 	Regions []SimRegion `json:"regions"`
 }
@@ -153,7 +156,7 @@ func (c SimConfig) Check() error {
 	if f := c.fleet(); c.Sample < 0 || c.Sample > f.Cells || c.Together && c.Sample > 0 {
 		return starling.Invalidf("sample", "%d of %d cells; and not together", c.Sample, f.Cells)
 	}
-	return nil
+	return c.Rollout.check()
 }
 
 // fleet is what is simulated.
@@ -167,7 +170,7 @@ func (c *SimConfig) fleet() sim.Fleet {
 		MachineRate: int64(c.RateMbit) * bytesPerMbit, CacheRate: int64(c.CacheMbit) * bytesPerMbit,
 		RackRate: int64(c.RackMbit) * bytesPerMbit, WANRate: int64(c.WANMbit) * bytesPerMbit, WANLatency: c.WANLatency,
 		WANLoss: c.WANLoss, HomeRate: int64(c.UplinkMbit) * bytesPerMbit, CPUPerGB: c.CPUPerGB, Cores: c.Cores, CacheCores: c.CacheCores,
-		Faults: c.Faults, Parallel: c.Parallelism, Together: c.Together, Sample: c.Sample, SlowestRegion: c.SlowestRegion,
+		Startup: c.Startup, Faults: c.Faults, Parallel: c.Parallelism, Together: c.Together, Sample: c.Sample, SlowestRegion: c.SlowestRegion,
 		Progress: func(done, total float64) { c.Tell.Tell("simulating", done, total, "chunks") },
 	}
 }
@@ -203,6 +206,7 @@ func (c SimConfig) Run(ctx context.Context) (*SimResult, error) {
 		WANCopies: r.WANCopies, HomeCopies: r.HomeCopies, CacheCopies: r.Copies, Unfinished: r.Unfinished, Accused: r.Accused, Steps: r.Steps,
 		WallS: time.Since(began).Seconds(), CPUS: (after.cpu - before.cpu).Seconds(), RSSMB: after.rssMB,
 	}
+	out.HealthyS = c.Rollout.healthy(r).Seconds()
 	for _, g := range r.Regions {
 		out.Regions = append(out.Regions, SimRegion{
 			Number: g.Number, BoundS: g.Bound.Seconds(), LastS: g.Last.Seconds(), MedianS: g.Median.Seconds(), LastOver: g.Last.Seconds() / g.Bound.Seconds(),

@@ -20,10 +20,8 @@ type SimulatedResult struct {
 
 // What the simulator is told of hosts in network namespaces.
 const (
-	simulatedSeeds = 5
-	// Of a link's bytes, 5.4 % are headers of quic-go's packets of 1,452 bytes, and 1.4 %
-	// acknowledgements, measured at 50 Mbit/s. The simulator knows chunks only.
-	payloadShare      = 1 - 0.054 - 0.014
+	simulatedSeeds    = 5
+	payloadShare      = sim.QUICPayloadShare
 	simulatedChunk    = 1_206_000             // bytes, the mean that artifact's cutting gives
 	simulatedLatency  = 50 * time.Microsecond // of a pair of virtual interfaces and two hosts' stacks, one way
 	simulatedUploads  = 8                     // as blobcache.Server has

@@ -89,7 +89,7 @@ func (q *turns) refusal(t *turn, artifact starling.Digest) error {
 	for _, waiting := range l.waiting {
 		b.AddWaiting(waiting.bytes)
 	}
-	if q.admits(l, t, b) {
+	if !q.admissionOf(artifact).Refuses(time.Since(q.epoch), q.slots, b, t.bytes) {
 		return nil
 	}
 	return &BusyError{After: b.RetryAfter().Round(time.Millisecond)}

@@ -18,11 +18,10 @@ type Admission struct {
 
 const (
 	firstBacklogChunks = 1.0 / 3
-	// The first uploads overlap only by serialBacklogChunks. They are fewer for a server with more than
-	// UploadSlots, because a cache is often faster than its receivers.
-	serialUploads       = 24
-	cacheSerialUploads  = 4
-	serialBacklogChunks = 1.0 / 20
+	// The first serialUploads overlap only by serialBacklogChunks, because most later copies descend from them.
+	serialUploads        = 4
+	machineSerialUploads = 24
+	serialBacklogChunks  = 1.0 / 20
 	// rampUploads is the number of uploads after which the backlog has grown by one chunk for each slot.
 	rampUploads = 128
 	// rampResetAfter is the idle time after which the backlog starts small again.
@@ -45,11 +44,24 @@ func (a *Admission) Completed(now time.Duration) {
 // Admits reports whether a server with the given number of upload slots and backlog b should accept another upload of
 // size bytes. now is on the same clock as for [Admission.Completed].
 func (a *Admission) Admits(now time.Duration, slots int, b Backlog, size int64) bool {
+	return a.admits(now, slots, b, size, serialUploads)
+}
+
+// Refuses reports whether a machine should answer a request with busy. For the first uploads it is stricter than
+// [Admission.Admits], because the requester has other neighbours, while a cache's link must never idle.
+func (a *Admission) Refuses(now time.Duration, slots int, b Backlog, size int64) bool {
+	if b.RetryAfter() <= minRetryAfter { // the link would idle until the requester returns
+		return !a.Admits(now, slots, b, size)
+	}
+	return !a.admits(now, slots, b, size, machineSerialUploads)
+}
+
+func (a *Admission) admits(now time.Duration, slots int, b Backlog, size int64, serial int) bool {
 	if b.uploads == 0 && now-a.latestAt > rampResetAfter {
 		a.completed = 0
 	}
 	chunks := firstBacklogChunks + float64(a.completed*slots)/rampUploads
-	if a.completed < cacheSerialUploads || slots <= UploadSlots && a.completed < serialUploads {
+	if a.completed < serial {
 		chunks = serialBacklogChunks
 	}
 	return float64(b.bytes) <= chunks*float64(size) || b.uploads == 1 && b.lagging

@@ -24,9 +24,9 @@ const (
 )
 
 type release struct {
-	artifact starling.Digest
-	chunks   int
-	sums     map[string]uint32 // of the files
+	artifact   starling.Digest
+	chunkSizes []int
+	sums       map[string]uint32 // of the files
 }
 
 // newRelease pushes an app's next release, and creates the app if necessary.
@@ -91,7 +91,7 @@ func (c *cluster) push(app, dir string) (release, error) {
 	}
 	record, err := c.api.RegisterArtifact(c.ctx, app, encoded)
 	if err == nil {
-		r.artifact, r.chunks = record.Digest, len(manifest.Chunks)
+		r.artifact, r.chunkSizes = record.Digest, chunkSizes(manifest)
 	}
 	return r, err
 }

@@ -20,6 +20,9 @@ type result struct {
 	FalseFailures int     `json:"false_failures"`
 	PeakMemoryMB  float64 `json:"peak_memory_mb"`
 
+	ChunkSizes []int      `json:"chunk_sizes,omitempty"` // only from the child to its parent
+	Simulated  *simulated `json:"simulated,omitempty"`
+
 	Steps    map[string]*stepResult `json:"steps"`
 	Missed   []string               `json:"missed,omitempty"` // targets
 	Error    string                 `json:"error,omitempty"`  // why the run ended early
@@ -55,6 +58,8 @@ func metrics() []trial.Metric {
 		lower("last_s", "s", "from the first deployment's submission until the last machine holds every byte"),
 		lower("median_s", "s", "until half of the machines do"),
 		{Name: "bound_s", Unit: "s", Exact: true, Help: "the least possible time for equal chunks (Mundinger, Weber and Weiss)"},
+		{Name: "simulated.last_s", Unit: "s", Help: "the simulator's prediction of last_s"},
+		{Name: "simulated.last_off", Unit: "share", Help: "last_s over that prediction, less 1"},
 		{Name: "healthy", Unit: "machines", Better: trial.Higher, Help: "whose current release has the right content"},
 		lower("cache_copies", "copies", "of the artifact that left the cache, with headers"),
 		lower("false_failures", "machines", "declared failed by a machine that could reach them, summed over the steps"),

@@ -64,7 +64,7 @@ Each machine needs disk space for the artifact. A wrong result fails the run; a 
 		if err != nil {
 			return nil, err
 		}
-		out := &trial.Outcome{Result: res, Notes: res.Missed}
+		out := &trial.Outcome{Result: res, Notes: res.Missed, Broken: c.simulate(res)}
 		if res.Error != "" {
 			out.Broken = errors.New(res.Error)
 		}

@@ -58,7 +58,8 @@ func (c *cluster) first(out *stepResult) error {
 	after, _ := traffic(c.cache)
 	res := &c.result
 	res.Healthy, res.LastS, res.MedianS = len(fetched), out.FetchedS, fetched[len(fetched)/2]
-	res.Chunks, res.BoundS, res.CacheCopies = r.chunks, bound(c.Machines, r.chunks, c.Bytes, c.bitsPerSecond()), (after-before)/float64(c.Bytes)
+	res.Chunks, res.ChunkSizes = len(r.chunkSizes), r.chunkSizes
+	res.BoundS, res.CacheCopies = bound(c.Machines, res.Chunks, c.Bytes, c.bitsPerSecond()), (after-before)/float64(c.Bytes)
 	return nil
 }
 

@@ -1,4 +1,5 @@
 # 10 GB to 100,000 machines in ten regions, simulated with packet loss, a shared home uplink and CPU limits.
+# docs/performance.md gives the sources of the times for unpacking and waves.
 # About three minutes of one core. Without `sample` and `slowest-region`, all 80 cells run, which takes hours.
 
 scenario "sim" "300 Mbit/s" {
@@ -9,6 +10,10 @@ scenario "sim" "300 Mbit/s" {
   uplink         = 300
   wan-loss       = "0.1%"
   cpu-per-gb     = 14
+  startup        = true
+  unpack         = "30s"
+  waves          = 3
+  wave-report    = "300ms"
   sample         = 1
   slowest-region = true
   duration       = "4h"
@@ -22,6 +27,27 @@ scenario "sim" "2000 Mbit/s" {
   uplink         = 2000
   wan-loss       = "0.1%"
   cpu-per-gb     = 14
+  startup        = true
+  unpack         = "30s"
+  waves          = 3
+  wave-report    = "300ms"
+  sample         = 1
+  slowest-region = true
+  duration       = "4h"
+}
+
+scenario "sim" "small update" {
+  bytes          = "15kB"
+  machines       = 100000
+  regions        = 10
+  wan-rate       = 300
+  uplink         = 300
+  wan-loss       = "0.1%"
+  cpu-per-gb     = 14
+  startup        = true
+  unpack         = "1100ms"
+  waves          = 3
+  wave-report    = "300ms"
   sample         = 1
   slowest-region = true
   duration       = "4h"

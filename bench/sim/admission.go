@@ -73,7 +73,7 @@ func (w *world) refuses(p *port, f *fetch) bool {
 			backlog.AddWaiting(o.size)
 		}
 	}
-	if p.frozen || w.admits(p, f, backlog) {
+	if p.frozen || !w.admissionOf(p, f.job).Refuses(w.clock.now, p.slots, backlog, f.size) {
 		return false
 	}
 	f.retryAfter = backlog.RetryAfter()

@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/starlingdeploy/starling/swarm"
@@ -20,6 +21,8 @@ type Config struct {
 	VarySizes bool
 	// CutSizes draws the sizes as package artifact cuts random data, which varies them less. It overrides VarySizes.
 	CutSizes bool
+	// Sizes, if given, are those of the first artifact's chunks. They override Chunks and the drawn sizes.
+	Sizes    []int
 	Priority int   // of the artifact
 	Also     []Job // artifacts beside the first, for the same machines
 	Cells    int   // swarms of their own that share the caches; machines are dealt out evenly; default 1
@@ -52,6 +55,8 @@ type Config struct {
 	// the queue of an uplink.
 	UrgentFirst bool
 
+	// Startup delays each machine until the goal and the manifest would have reached it: see startup.go.
+	Startup     bool
 	StartSpread time.Duration // machines begin evenly within it; default 0
 	Held        float64       // share of the chunks that every machine has already
 	// DetectAfter is how long links to a dead machine seem to stand; default 6 s, as
@@ -127,6 +132,9 @@ func def[T int | int64 | float64 | time.Duration](p *T, v T) {
 }
 
 func (c *Config) setDefaults() {
+	if len(c.Sizes) > 0 {
+		c.Chunks = len(c.Sizes)
+	}
 	def(&c.Machines, 8)
 	def(&c.Chunks, 500)
 	def(&c.ChunkBytes, 1<<20)
@@ -163,6 +171,8 @@ func (c *Config) validate() error {
 		return fmt.Errorf("sim: %d machines: want 1 to %d", c.Machines, MaxMachines)
 	case c.Chunks < 1 || c.ChunkBytes < 16:
 		return errors.New("sim: want at least one chunk of 16 bytes")
+	case len(c.Sizes) > 0 && slices.Min(c.Sizes) < 1:
+		return errors.New("sim: a chunk is empty")
 	case c.Cells < 1 || c.Cells > c.Machines:
 		return fmt.Errorf("sim: %d cells of %d machines", c.Cells, c.Machines)
 	case c.Caches > maxCaches:

@@ -52,6 +52,7 @@ type Fleet struct {
 	WANLatency time.Duration
 	WANLoss    float64 // probability for each packet, up to MaxLoss
 
+	Startup  bool // see Config
 	Faults   Faults
 	Limit    time.Duration // of virtual time; default 24 h
 	Parallel int           // cells or regions simulated at once, each by one goroutine; default 1
@@ -130,7 +131,7 @@ func (f *Fleet) world(seed uint64, cells int) Config {
 		Chunks: f.Chunks, ChunkBytes: f.ChunkBytes, VarySizes: true,
 		UpRate: machine, DownRate: machine, Caches: f.Caches, CacheRate: f.cpuLimited(f.CacheRate, f.CacheCores), RackRate: f.RackRate,
 		Replicas: f.Replicas, CacheSlots: fleetCacheSlots, CacheQueue: fleetCacheQueue,
-		QuantumBytes: max(quantumLeast, f.ChunkBytes/quanta), Faults: f.Faults, Limit: f.Limit,
+		QuantumBytes: max(quantumLeast, f.ChunkBytes/quanta), Faults: f.Faults, Limit: f.Limit, Startup: f.Startup,
 	}
 	cfg.setDefaults()
 	return cfg

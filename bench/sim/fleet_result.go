@@ -14,6 +14,7 @@ type FleetResult struct {
 	Bound      time.Duration // the longest of the regions', or the home's caches' for all copies that leave them
 	Last       time.Duration // the last sound machine of all
 	Median     time.Duration // of the regions' medians
+	Farthest   time.Duration // the latency from the home to the farthest region
 	Over       float64       // the worst region's Last over its Bound
 	SlowLast   time.Duration // the last slow machine
 	Unfinished int           // machines that can finish and have not
@@ -117,6 +118,9 @@ func (r *fleetRun) result() FleetResult {
 	bytes := r.parts[r.regions[0]][0].fresh
 	out := FleetResult{Machines: len(r.regions) * r.Sample * r.CellMachines, Bytes: bytes, HomeCopies: float64(r.wan.Sent[0]) / float64(bytes)}
 	out.Bound = span(bytes*int64(r.Cells+min(1, r.Regions-1)), r.CacheRate*int64(r.Caches))
+	if r.Regions > 1 {
+		out.Farthest = r.WANLatency
+	}
 	var medians []time.Duration
 	for _, n := range r.regions {
 		g := r.region(n)

@@ -105,7 +105,7 @@ func (m *machine) do(e swarm.Effect) {
 	switch e := e.(type) {
 	case swarm.Connect:
 		o := w.named(e.Peer)
-		m.later(3*w.latency(m.index, o), event{kind: handshake, b: o})
+		m.later(w.connectTime(m.index, o), event{kind: handshake, b: o})
 	case swarm.Disconnect:
 		m.unlink(w.named(e.Peer), 0)
 	case swarm.Fetch:

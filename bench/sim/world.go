@@ -205,11 +205,15 @@ func (w *world) newJob(i int, c Job) job {
 	j := job{artifact: starling.DigestOf(name), at: c.At, priority: c.Priority}
 	j.chunks = make([]starling.Chunk, c.Chunks)
 	j.have = swarm.NewBitmap(c.Chunks)
+	given := i == 0 && len(w.cfg.Sizes) > 0
 	for i := range j.chunks {
 		size := c.ChunkBytes
-		if w.cfg.CutSizes {
+		switch {
+		case given:
+			size = w.cfg.Sizes[i]
+		case w.cfg.CutSizes:
 			size = cutSize(size, w.contentDraw(1, uint64(i)))
-		} else if w.cfg.VarySizes { // an eighth to 15 eighths, 1 on average
+		case w.cfg.VarySizes: // an eighth to 15 eighths, 1 on average
 			size = max(1, size/8+int(w.contentDraw(1, uint64(i))%uint64(size*7/4)))
 		}
 		d := starling.DigestOf(binary.BigEndian.AppendUint64(j.artifact[:], uint64(i)))
@@ -254,6 +258,11 @@ func (w *world) start() {
 			m.startsAt = time.Duration(w.draw(6, uint64(i)) % uint64(w.cfg.StartSpread))
 		}
 		w.clock.at(0, event{kind: boot, a: int32(i)})
+	}
+	if w.cfg.Startup {
+		for _, c := range w.cells {
+			w.delayStarts(c)
+		}
 	}
 }
 

@@ -1,0 +1,57 @@
+package fullcell
+
+import (
+	"fmt"
+
+	"github.com/starlingdeploy/starling/bench/memnet"
+	"github.com/starlingdeploy/starling/bench/sim"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// simulated is package sim's prediction for the first deployment: the mean of simulatedSeeds runs, without packet loss.
+type simulated struct {
+	LastS   float64 `json:"last_s"`
+	MedianS float64 `json:"median_s"`
+	LastOff float64 `json:"last_off"` // measured over simulated, less 1
+}
+
+const (
+	simulatedSeeds = 3
+	cacheUploads   = 8        // as in blobcache.Server
+	sendPieceBytes = 64 << 10 // likewise
+)
+
+func chunkSizes(m *starling.Manifest) (sizes []int) {
+	for _, chunk := range m.Chunks {
+		sizes = append(sizes, chunk.Size)
+	}
+	return sizes
+}
+
+// simulate replaces a result's chunk sizes by the prediction. It does nothing if the first deployment failed.
+func (c *config) simulate(res *result) error {
+	if len(res.ChunkSizes) == 0 {
+		return nil
+	}
+	rate := int64(float64(c.bitsPerSecond()) / 8 * sim.QUICPayloadShare)
+	latency := c.Latency.Truncate(memnet.Tick) + memnet.Tick // a packet is delivered at the next tick
+	out := &simulated{}
+	for i := range uint64(simulatedSeeds) {
+		r, err := sim.Run(sim.Config{
+			Seed: c.Seed + i, Machines: c.Machines, Sizes: res.ChunkSizes, Startup: true,
+			Zones: 1, RackMachines: min(rackMachines, c.Machines/minMachines), RackLatency: latency, ZoneLatency: latency,
+			UpRate: rate, DownRate: rate, CacheSlots: cacheUploads, QuantumBytes: sendPieceBytes,
+		})
+		if err != nil {
+			return err
+		}
+		if r.Unfinished > 0 {
+			return fmt.Errorf("%d simulated machines did not finish", r.Unfinished)
+		}
+		out.LastS += r.Last.Seconds() / simulatedSeeds
+		out.MedianS += r.Median.Seconds() / simulatedSeeds
+	}
+	out.LastOff = res.LastS/out.LastS - 1
+	res.Simulated, res.ChunkSizes = out, nil
+	return nil
+}
