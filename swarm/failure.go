@@ -35,7 +35,7 @@ func (p *Peer) failed(ev Failed) {
 		if !s.origin && p.took > 0 && ev.After > max(longBusyTooks*p.took, minDoubt, p.slack()) {
 			p.doubt(s)
 		}
-		s.rest(p.now, min(max(ev.After, p.response), maxPause), p.draw())
+		s.rest(p.now, min(max(ev.After, p.response), maxPause), d.jitterParts(), p.draw())
 	} else {
 		p.blame(s, f, ev.Reason)
 	}

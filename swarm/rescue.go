@@ -86,7 +86,8 @@ func (p *Peer) hedgeOne(s *source, f *fetch) {
 	if remaining < 0 {
 		remaining = -remaining // overdue: it may well take as long again
 	}
-	if f.flow.bytes > 0 && p.now-f.flow.startedAt >= 2*ProgressEvery { // the first report may cover only an instant of the transfer
+	// The first report may cover only an instant of the transfer. With few chunks, a needless hedge costs more than a late one.
+	if f.flow.bytes > 0 && (!f.d.serial() || p.now-f.flow.startedAt >= 2*ProgressEvery) {
 		remaining = f.flow.remaining + 2*(p.now-f.flow.latestAt)
 	}
 	var best *source

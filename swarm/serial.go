@@ -17,6 +17,14 @@ func (d *download) serial() bool {
 	return d.n <= maxSerialChunks && d.mean >= minSerialChunkBytes && d.hops() > 0
 }
 
+// jitterParts divides the wait after a busy answer to give its jitter. Without a queue, the source idles for that time.
+func (d *download) jitterParts() uint64 {
+	if d.serial() {
+		return 16
+	}
+	return 4
+}
+
 // awaitsTransfer reports whether the next request to a peer must wait for a transfer that probably fills the downlink.
 func (p *Peer) awaitsTransfer(d *download) bool {
 	if !d.serial() || p.extraBytes >= d.mean || d.bestPace == 0 && d.wants-d.counts[0] > maxOfferedChunks {

@@ -196,9 +196,9 @@ func (s *source) pause(now, base time.Duration, spread uint64) {
 	s.strikes++
 }
 
-// rest leaves the source alone for as long as it asks for, and up to a sixteenth more.
-func (s *source) rest(now, d time.Duration, spread uint64) {
-	s.pausedTo = max(s.pausedTo, now+d+time.Duration(spread%uint64(d/16+1)))
+// rest leaves the source alone for as long as it asks for, and up to 1/parts more.
+func (s *source) rest(now, d time.Duration, parts, spread uint64) {
+	s.pausedTo = max(s.pausedTo, now+d+time.Duration(spread%(uint64(d)/parts+1)))
 }
 
 func abs(x float64) float64 {

@@ -16,9 +16,10 @@ type simulated struct {
 }
 
 const (
-	simulatedSeeds = 3
-	cacheUploads   = 8        // as in blobcache.Server
-	sendPieceBytes = 64 << 10 // likewise
+	simulatedSeeds    = 3
+	cacheUploads      = 8         // as in blobcache.Server
+	sendPieceBytes    = 64 << 10  // likewise
+	streamWindowBytes = 128 << 10 // as in package process
 )
 
 func chunkSizes(m *starling.Manifest) (sizes []int) {
@@ -34,13 +35,14 @@ func (c *config) simulate(res *result) error {
 		return nil
 	}
 	rate := int64(float64(c.bitsPerSecond()) / 8 * sim.QUICPayloadShare)
-	latency := c.Latency.Truncate(memnet.Tick) + memnet.Tick // a packet is delivered at the next tick
+	latency := c.Latency.Truncate(memnet.Tick) + memnet.Tick                         // a packet is delivered at the next tick
+	queueBytes := max(0, streamWindowBytes-int64(2*latency.Seconds()*float64(rate))) // the part of the window that the path does not hold
 	out := &simulated{}
 	for i := range uint64(simulatedSeeds) {
 		r, err := sim.Run(sim.Config{
 			Seed: c.Seed + i, Machines: c.Machines, Sizes: res.ChunkSizes, Startup: true,
 			Zones: 1, RackMachines: min(rackMachines, c.Machines/minMachines), RackLatency: latency, ZoneLatency: latency,
-			UpRate: rate, DownRate: rate, CacheSlots: cacheUploads, QuantumBytes: sendPieceBytes,
+			UpRate: rate, DownRate: rate, CacheSlots: cacheUploads, QuantumBytes: sendPieceBytes, QueueBytes: queueBytes,
 		})
 		if err != nil {
 			return err

@@ -51,6 +51,8 @@ type Config struct {
 	Replicas     int
 	UploadQueue  int // requests that wait before one is told busy, at machines; default swarm.UploadQueueChunks
 	QuantumBytes int // default 128 KiB
+	// QueueBytes is what an upload keeps queued on its uplink. Requests, refusals and announcements wait behind it. Default 0.
+	QueueBytes int64
 	// UrgentFirst lets requests for artifacts of higher priority overtake others in
 	// the queue of an uplink.
 	UrgentFirst bool

@@ -30,6 +30,7 @@ type port struct {
 	pace       swarm.SendPace
 	admissions []swarm.Admission // by job
 	downFree   time.Duration     // when the downlink will have taken in all that was sent
+	messageAt  time.Duration     // when the latest small message leaves
 	sent       int64
 }
 
@@ -90,6 +91,15 @@ func (w *world) latency(a, b int32) time.Duration {
 		return w.cfg.ZoneLatency
 	}
 	return w.cfg.RackLatency
+}
+
+// sendMessage returns how long a small message takes. Those of one port leave in order.
+func (w *world) sendMessage(from, to int32) time.Duration {
+	p := &w.ports[from]
+	if p.sending {
+		p.messageAt = w.clock.now + span(w.cfg.QueueBytes, p.up)
+	}
+	return max(p.messageAt-w.clock.now, 0) + w.latency(from, to)
 }
 
 // newFetch returns an empty record's number.

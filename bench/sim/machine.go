@@ -198,7 +198,7 @@ func (m *machine) announce(e swarm.Announce) {
 		w.news = append(w.news, announcement{})
 	}
 	w.news[i] = announcement{from: m.index, to: o, say: e}
-	w.clock.after(w.latency(m.index, o), event{kind: heard, a: i, life: w.machines[o].life})
+	w.clock.after(w.sendMessage(m.index, o), event{kind: heard, a: i, life: w.machines[o].life})
 }
 
 func (m *machine) fetch(e *swarm.Fetch) {
@@ -210,7 +210,7 @@ func (m *machine) fetch(e *swarm.Fetch) {
 	f.size = int64(w.jobs[f.job].chunks[f.chunk].Size)
 	m.open = append(m.open, i)
 	m.scheduleProgress()
-	w.clock.after(w.latency(m.index, f.from), event{kind: asked, a: i, life: f.gen})
+	w.clock.after(w.sendMessage(m.index, f.from), event{kind: asked, a: i, life: f.gen})
 }
 
 // find takes the fetch of a request out of the open ones and returns it, or -1.
@@ -279,7 +279,7 @@ func (w *world) request(i int32) {
 	if f.peer {
 		o = &w.machines[f.from]
 	}
-	back := w.latency(f.from, f.m)
+	back := w.sendMessage(f.from, f.m)
 	switch {
 	case p.dead || o != nil && o.peer == nil:
 		answer(failGone, w.cfg.DetectAfter)
