@@ -184,7 +184,7 @@ func (t *Tree) check(ctx context.Context, anew bool) (*Damage, error) {
 	if !t.Finished() { // its files may have the right sizes but no content yet
 		return nil, fmt.Errorf("the download has not finished: %w", starling.ErrNotFound)
 	}
-	if top, err := t.dir.Lstat(FilesDir); err == nil && top.IsDir() && top.Mode()&0o500 != 0o500 {
+	if top, err := t.dir.Lstat(FilesDir); err == nil && top.IsDir() && (top.Mode()&0o500 != 0o500 || anew && top.Mode().Perm() != doneDirMode) {
 		if err := t.dir.Chmod(FilesDir, doneDirMode); err != nil {
 			return nil, err
 		}

@@ -392,3 +392,19 @@ func TestUnfinishedTreeIsNotChecked(t *testing.T) {
 		t.Errorf("when finished: %+v, %v", d, err)
 	}
 }
+
+func TestActivationRestoresTheModeOfTheTopDirectory(t *testing.T) {
+	tree, dir, _ := finished(t, sample(t))
+	fresh, err := os.Stat(dir)
+	must(t, err)
+	for _, mode := range []os.FileMode{0o700, 0o777} {
+		must(t, os.Chmod(dir, mode))
+		_, err := tree.Check(t.Context(), true)
+		must(t, err)
+		now, err := os.Stat(dir)
+		must(t, err)
+		if now.Mode() != fresh.Mode() {
+			t.Errorf("the mode is %v, want %v", now.Mode(), fresh.Mode())
+		}
+	}
+}

@@ -98,7 +98,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 		CA: func() starling.Digest { return pki.Fingerprint(p.Credentials().Root()) }, Renew: p.signMember, Expiries: p.knownExpiries,
 		History: cfg.history, Replicas: p.cfg.replicas, TakeoverAfter: cfg.takeoverAfter,
 		Probe: blobcache.Prober{Client: p.blobs, Verify: p.verifiedManifest}.Complete,
-		Drop:  p.Caches.Drop, VerifyAttestation: p.verifyAttestation, ResetFile: filepath.Join(p.cfg.dataDir, starling.ResetFile),
+		Drop:  p.Caches.Drop, Demote: p.Caches.Demote, VerifyAttestation: p.verifyAttestation, ResetFile: filepath.Join(p.cfg.dataDir, starling.ResetFile),
 		Credentials: p.Credentials, AuditDir: filepath.Join(p.cfg.dataDir, "audit"),
 		TotalsFile: filepath.Join(p.cfg.dataDir, "region-totals.json"),
 		CellMax:    cfg.cellMax, CellQuiet: cfg.cellQuiet, CellKey: p.cellKey, DialCell: p.dialCell, DialApp: p.dialApp, SignFeed: p.signFeed,

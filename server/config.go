@@ -111,6 +111,8 @@ type Config struct {
 	History archive.History
 	// Probe is blobcache.Prober.Complete. Nil: every artifact is assumed to be available.
 	Probe func(ctx context.Context, addrs []string, artifact starling.Digest) (bool, error)
+	// Demote makes the caches evict blobs before others. It may be nil.
+	Demote func(ctx context.Context, ds []starling.Digest) error
 	// Drop deletes blobs from the region's caches, as blobcache.Region.Drop does. Nil: they stay until they are evicted.
 	Drop func(ctx context.Context, ds []starling.Digest, idle time.Duration) error
 	// ResetFile is the path of this server's starling.ResetFile. Empty: there is no reset here.

@@ -39,7 +39,7 @@ func (s *Server) wireParts() {
 		Committed: s.metrics.committed, Logger: cfg.Logger, Now: cfg.Now, Rand: cfg.Rand,
 	})
 	s.Replica, s.Caches, s.Canary, s.Sinks = r, caches.New(r), canary.New(r), sinks.New(r)
-	blobs := artifacts.Config{Blobs: cfg.Blobs, Sign: cfg.Sign, VerifyAttestation: cfg.VerifyAttestation, Drop: cfg.Drop}
+	blobs := artifacts.Config{Blobs: cfg.Blobs, Sign: cfg.Sign, VerifyAttestation: cfg.VerifyAttestation, Drop: cfg.Drop, Demote: cfg.Demote}
 	if cfg.Backup.Bucket != nil {
 		blobs.StoredManifest = cfg.Backup.NewReader().Manifest
 	}

@@ -33,7 +33,6 @@ const (
 	memoryLimitBytes    = 14_500_000_000 // for the garbage collector
 	gcPercent           = 300
 	heapBytesPerMachine = 25_000_000
-	filesPerMachine     = 100
 	stallAfter          = 5 * time.Minute // of real time in which virtual time does not advance
 )
 
@@ -49,7 +48,7 @@ func (c config) runChild(ctx context.Context, self string, tell trial.Progress) 
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(c.Dir)) }()
-	if err := c.checkSpace(); err != nil {
+	if err := cmp.Or(c.checkSpace(), c.checkFileLimit()); err != nil {
 		return nil, err
 	}
 	text, err := json.Marshal(c)
@@ -96,13 +95,29 @@ func (c *config) checkSpace() error {
 	return nil
 }
 
+// checkFileLimit estimates the open files: a machine has two locks, two directories for each release, and two files for each download.
+func (c *config) checkFileLimit() error {
+	each := 6
+	for _, name := range c.Steps {
+		each += map[string]int{"update": 4, "rollback": 2, "replace": 2, "upgrade": 2, "apps": 4 * c.Apps}[name]
+	}
+	var limit syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
+		return err
+	}
+	if need := uint64(each * c.Machines); need > limit.Max {
+		return starling.Invalidf("--machines", "%d need about %d open files for these steps, but `ulimit -Hn` is %d", c.Machines, need, limit.Max)
+	}
+	return nil
+}
+
 // Child measures what its argument describes, and exits without stopping the agents. It returns only if it cannot start.
 func Child(argument string) error {
 	var c config
 	if err := json.Unmarshal([]byte(argument), &c); err != nil {
 		return err
 	}
-	if err := cmp.Or(faults.SkipSyncs(), raiseFileLimit(uint64(filesPerMachine*c.Machines))); err != nil {
+	if err := faults.SkipSyncs(); err != nil {
 		return err
 	}
 	tuneHeap(c.Machines)
@@ -144,18 +159,6 @@ func tuneHeap(machines int) {
 		debug.SetMemoryLimit(memoryLimitBytes)
 		debug.SetGCPercent(gcPercent)
 	}
-}
-
-// raiseFileLimit does nothing without the right to. Most runs need fewer files, and the others fail with EMFILE.
-func raiseFileLimit(files uint64) error {
-	var limit syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil || limit.Max >= files {
-		return err
-	}
-	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: files, Max: files}); !errors.Is(err, syscall.EPERM) {
-		return err
-	}
-	return nil
 }
 
 // openLogs opens the agents' log and starts profiling, if they are wanted.

@@ -36,7 +36,7 @@ type host struct {
 	fetchedAt time.Time
 }
 
-// addHost writes a new host's certificate and agent file.
+// addHost writes a new host's certificate and keys.
 func (c *cluster) addHost(role starling.Role, rack int) (*host, error) {
 	c.lastIP = c.lastIP.Next()
 	c.added[role]++
@@ -113,7 +113,7 @@ func (c *cluster) runAgent(ctx context.Context, h *host, network *memnet.Host) e
 	}
 	program := upgrade.Program{Digest: func() (starling.Digest, error) { return state.Current, nil }, Launched: !state.Current.IsZero()}
 	conf.Embed(process.Embedding{Network: network, Program: program})
-	return process.Run(ctx, conf, slog.New(logWatcher{c.log, &c.truth, h}).With("host", h.name), nil)
+	return process.Run(ctx, conf, slog.New(logWatcher{c.log, &c.truth, h, ctx}).With("host", h.name), nil)
 }
 
 // powerOff disconnects hosts before it stops their agents, so that no peer hears of it.

@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -67,6 +68,8 @@ Each machine needs disk space for the artifact. A wrong result fails the run; a 
 		out := &trial.Outcome{Result: res, Notes: res.Missed, Broken: c.simulate(res)}
 		if res.Error != "" {
 			out.Broken = errors.New(res.Error)
+		} else if res.FalseFailures > 0 {
+			out.Broken = fmt.Errorf("%d live machines were declared failed", res.FalseFailures)
 		}
 		return out, nil
 	}

@@ -94,9 +94,12 @@ type logWatcher struct {
 	slog.Handler
 	truth *truth
 	host  *host
+	boot  context.Context // ends with the power; memberlist's timers outlive it
 }
 
-func (w logWatcher) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelInfo }
+func (w logWatcher) Enabled(_ context.Context, level slog.Level) bool {
+	return level >= slog.LevelInfo && w.boot.Err() == nil
+}
 
 func (w logWatcher) WithAttrs(attrs []slog.Attr) slog.Handler {
 	w.Handler = w.Handler.WithAttrs(attrs)

@@ -31,7 +31,7 @@ func TestASmallCellWaitsForNoGossip(t *testing.T) {
 	})
 }
 
-func TestOffersCostALargeCellLittle(t *testing.T) {
+func TestOffersReachALargeCellWithTwoCallsEach(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
@@ -58,8 +58,16 @@ func TestOffersCostALargeCellLittle(t *testing.T) {
 				t.Errorf("a wrong offer of %s costs %d questions, want %d", by, n, want)
 			}
 		}
-		if n := asksOf(func() { w.tell(12, "s1/1", goalOf("web", 2)) }); n > rpc.CellRelays*rpc.CellRelays {
-			t.Errorf("%d calls ahead of the gossip", n)
+		if n := asksOf(func() { w.tell(12, "s1/1", goalOf("web", 2)) }); n > 2*len(all)+rpc.CellRelays*(treeFanOut+rpc.CellRelays) || !knows(all, 12) {
+			t.Errorf("%d calls ahead of the gossip; all have the goals: %t", n, knows(all, 12))
 		}
 	})
+}
+
+func TestMemberWithoutACellSchedulesNothing(t *testing.T) {
+	b := NewBrain(starling.Node{Name: "m"}, 1, nil, nil)
+	b.Step(time.Now(), Reported{[]starling.MachineReport{{App: "web", Node: "m"}}})
+	if next := b.Next(); !next.IsZero() {
+		t.Errorf("a tick is due at %s, and would do nothing", next)
+	}
 }

@@ -180,8 +180,8 @@ func TestReturnAtAnotherAddressIsNoClone(t *testing.T) {
 	}
 	again := start(t, cellConfig("m2", pools[0].Addr()))
 	awaitPool(t, pools[0], "m2 at its new address", func() bool {
-		m, ok := pools[0].member("m2")
-		return ok && stateOf(m.Status) == StateAlive && gossipAddr(&m) == again.Addr()
+		m := pools[0].members().get("m2")
+		return m.state == StateAlive && m.addr.String() == again.Addr()
 	})
 	if _, elsewhere := again.askWitnesses(t.Context()); elsewhere {
 		t.Error("others see it elsewhere")

@@ -14,12 +14,13 @@ import (
 // ManifestWithin is how long the caches may take to return a manifest.
 const ManifestWithin = 5 * time.Second
 
-// Config holds the dependencies of a Store. Sign, VerifyAttestation and Drop are described in server.Config.
+// Config holds the dependencies of a Store. Sign, VerifyAttestation, Drop and Demote are described in server.Config.
 type Config struct {
 	Blobs             Blobs
 	Sign              func(manifest []byte) (envelope []byte, err error)
 	VerifyAttestation func(attestation []byte, artifact starling.Digest) (*starling.Attestation, error)
 	Drop              func(ctx context.Context, ds []starling.Digest, idle time.Duration) error
+	Demote            func(ctx context.Context, ds []starling.Digest) error
 	StoredManifest    func(ctx context.Context, artifact starling.Digest) (envelope []byte, err error) // nil: no object store
 }
 

@@ -79,16 +79,10 @@ func (s *Store) Sweep(ctx context.Context, actor string, now func() time.Time) (
 	return errors.Join(failed, retry.Sleep(ctx, sweepPauseFactor*cost))
 }
 
-// demoter is implemented by Blobs that evict, such as *blobcache.Region.
-type demoter interface {
-	Demote(ctx context.Context, ds []starling.Digest) error
-}
-
 // demoteRefused makes the caches evict a refused push first, except for what it shares with registered artifacts.
 func (s *Store) demoteRefused(ctx context.Context, artifact starling.Digest, m *starling.Manifest) error {
 	v := s.replica.View()
-	caches, evicts := s.cfg.Blobs.(demoter)
-	if _, registered := v.Artifact(artifact); registered || !evicts {
+	if _, registered := v.Artifact(artifact); registered || s.cfg.Demote == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, demoteWithin)
@@ -100,7 +94,7 @@ func (s *Store) demoteRefused(ctx context.Context, artifact starling.Digest, m *
 	if err := s.excludeShared(ctx, v, unshared); err != nil {
 		return err
 	}
-	return caches.Demote(ctx, slices.Collect(maps.Keys(unshared)))
+	return s.cfg.Demote(ctx, slices.Collect(maps.Keys(unshared)))
 }
 
 // excludeShared removes the chunks of all retained artifacts and logs from set.

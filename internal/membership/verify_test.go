@@ -1,0 +1,111 @@
+package membership
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"testing"
+	"time"
+
+	"github.com/armon/go-metrics"
+
+	"github.com/starlingdeploy/starling/bench/memnet"
+	"github.com/starlingdeploy/starling/internal/bubble"
+)
+
+// virtualCell runs a test on a cell with production timings.
+func virtualCell(t *testing.T, size int, test func(t *testing.T, pools []*Pool, hosts []*memnet.Host)) {
+	if _, err := metrics.NewGlobal(&metrics.Config{}, &metrics.BlackholeSink{}); err != nil { // another test's sink has channels
+		t.Fatal(err)
+	}
+	bubble.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(5 * time.Minute) }) // for streams to time out
+		network := memnet.New(memnet.Config{BitsPerSecond: 1e8})
+		pools, hosts := make([]*Pool, size), make([]*memnet.Host, size)
+		for i := range pools {
+			ip := netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)})
+			hosts[i] = network.Boot(ip)
+			conf := cellConfig(fmt.Sprint("m", i), "10.0.0.1")
+			conf.Profile, conf.Bind, conf.Network, conf.Logger = ProfileCell, ip.String(), hosts[i], slog.New(slog.DiscardHandler)
+			pools[i] = start(t, conf)
+		}
+		time.Sleep(time.Minute)
+		test(t, pools, hosts)
+	})
+}
+
+// The partition heals before, while and after its sides declare each other dead.
+func TestHealingPartitionFailsNoReachableMember(t *testing.T) {
+	for _, lasts := range []time.Duration{7 * time.Second, 10 * time.Second, 20 * time.Second, 3 * time.Minute} {
+		virtualCell(t, 12, func(t *testing.T, pools []*Pool, hosts []*memnet.Host) {
+			for i, h := range hosts {
+				h.SetSide(i % 2)
+			}
+			time.Sleep(lasts)
+			if n := alive(pools[0]); lasts > time.Minute && n != len(pools)/2 {
+				t.Errorf("%d members are alive during the partition", n)
+			}
+			for _, h := range hosts {
+				h.SetSide(0)
+			}
+			for since := time.Duration(0); since < 30*time.Second; since += 100 * time.Millisecond {
+				for i, p := range pools {
+					for j := range pools {
+						if (i%2 == j%2 || since >= 10*time.Second) && p.State(fmt.Sprint("m", j)) != StateAlive {
+							t.Fatalf("%s after a partition of %s, m%d lists m%d as failed", since, lasts, i, j)
+						}
+					}
+				}
+				time.Sleep(100 * time.Millisecond)
+			}
+		})
+	}
+}
+
+func TestPingIsAnsweredOnlyByTheNamedMember(t *testing.T) {
+	virtualCell(t, 1, func(t *testing.T, pools []*Pool, hosts []*memnet.Host) {
+		sockets, err := bind(hosts[0], net.IPv4(10, 0, 0, 1), 1, pools[0].logger)
+		if err != nil {
+			t.Fatal(err)
+		}
+		sockets.pacer.ring = pools[0].ring
+		sockets.wantAcks.Store(true)
+		for i, name := range []string{"former", "m0"} {
+			err = errors.Join(err, sockets.ping(netip.MustParseAddrPort(pools[0].Addr()), name, firstPingSeq+uint32(i)))
+		}
+		time.Sleep(time.Second)
+		if err := errors.Join(err, sockets.Shutdown()); err != nil || len(sockets.acks) != 1 || <-sockets.acks != firstPingSeq+1 {
+			t.Errorf("wrong answers; error %v", err)
+		}
+	})
+}
+
+func TestMemberThatStopsAnsweringFailsAfterAll(t *testing.T) {
+	v, began := newVerifier(), time.Now()
+	v.accuse("m", netip.AddrPort{}, began)
+	for since := time.Duration(0); since < time.Minute+verifyAgain+time.Second; since += verifyTick {
+		ping, failed, _ := v.tick(began.Add(since))
+		switch {
+		case len(failed) > 0 && since < time.Minute:
+			t.Fatalf("it failed after %s, while it answered", since)
+		case len(failed) > 0:
+			return
+		case len(ping) > 0 && since < time.Minute:
+			v.answer(ping[0].seq, began.Add(since))
+		}
+	}
+	t.Error("it never failed")
+}
+
+func TestRotationStopsWithoutAMajority(t *testing.T) {
+	virtualCell(t, 12, func(t *testing.T, pools []*Pool, hosts []*memnet.Host) {
+		old := pools[0].OwnKeys()[0]
+		hosts[0].SetSide(1)
+		if err := pools[0].Rotate(t.Context(), bytes.Repeat([]byte{99}, 32)); err == nil || !bytes.Equal(pools[0].OwnKeys()[0], old) {
+			t.Errorf("a member that reached nobody changed its key; error %v", err)
+		}
+	})
+}
