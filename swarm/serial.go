@@ -26,8 +26,9 @@ func (d *download) jitterParts() uint64 {
 }
 
 // awaitsTransfer reports whether the next request to a peer must wait for a transfer that probably fills the downlink.
+// It does not wait beside downloads of another priority, whose transfers share the links.
 func (p *Peer) awaitsTransfer(d *download) bool {
-	if !d.serial() || p.extraBytes >= d.mean || d.bestPace == 0 && d.wants-d.counts[0] > maxOfferedChunks {
+	if !d.serial() || p.mixed || p.extraBytes >= d.mean || d.bestPace == 0 && d.wants-d.counts[0] > maxOfferedChunks {
 		return false
 	}
 	for _, s := range p.sources {
