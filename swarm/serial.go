@@ -51,7 +51,7 @@ func (p *Peer) exclusiveUntil(s *source, f *fetch) time.Duration {
 	if s.origin {
 		began = f.flow.startedAt
 	}
-	seconds := AdmissionEvery.Seconds() + float64(f.flow.bytes)/minSoloRate
+	seconds := AdmissionEvery.Seconds() + serialChunkTimes*float64(f.flow.bytes)/minSoloRate
 	if f.d.bestPace > 0 {
 		seconds = min(seconds, serialChunkTimes*f.d.bestPace*float64(f.size))
 	}
