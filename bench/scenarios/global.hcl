@@ -1,4 +1,4 @@
-# 10 GB to 100,000 machines in ten regions, simulated with packet loss, a shared home uplink and CPU limits.
+# 10 GB and a small update to 100,000 machines in ten regions, simulated with packet loss, a shared home uplink and CPU limits.
 # docs/performance.md gives the sources of the times for unpacking and waves.
 # About three minutes of one core. Without `sample` and `slowest-region`, all 80 cells run, which takes hours.
 
