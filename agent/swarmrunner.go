@@ -169,6 +169,9 @@ func (f *swarmRunner) begin(r *release, sel starling.Selector) {
 	}
 	damaged := f.downloads[r.artifact] == nil && !r.tree.Complete() // nobody fetches what it lacks, so the brain must not ask for it
 	f.step(swarm.Begin{Artifact: r.artifact, Chunks: r.manifest.Chunks, Have: haveOf(r), Priority: u.Priority, Seed: damaged})
+	if f.downloads[r.artifact] == nil && !damaged { // a restart or rollback of a whole cell must not open links everywhere
+		p.whole = time.Now()
+	}
 	f.tellMembers(r.artifact, p)
 }
 

@@ -69,7 +69,7 @@ func (t *tx) rollbackTarget(app string, p *Submit) (*starling.Release, error) {
 		}
 	}
 	if to != 0 {
-		return nil, fmt.Errorf("%w: app %s has no release %d among its last %d", starling.ErrNotFound, app, to, MaxReleasesPerApp)
+		return nil, View{reader: t.reader}.ExplainMissing(app, fmt.Errorf("%w: app %s has no release %d among its last %d", starling.ErrNotFound, app, to, MaxReleasesPerApp))
 	}
 	return nil, fmt.Errorf("%w: app %s has no earlier release to go back to", starling.ErrConflict, app)
 }

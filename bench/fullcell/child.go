@@ -30,7 +30,7 @@ import (
 const ChildCommand = "cell-child"
 
 const (
-	memoryLimitBytes    = 14_500_000_000 // for the garbage collector
+	memoryLimitBytes    = 15_000_000_000 // for the garbage collector
 	gcPercent           = 300
 	heapBytesPerMachine = 25_000_000
 	stallAfter          = 5 * time.Minute // of real time in which virtual time does not advance
@@ -97,10 +97,11 @@ func (c *config) checkSpace() error {
 
 // checkFileLimit estimates the open files: a machine has two locks, two directories for each release, and two files for each download.
 func (c *config) checkFileLimit() error {
-	each := 6
+	releases := map[string]int{} // by step
 	for _, name := range c.Steps {
-		each += map[string]int{"update": 4, "rollback": 2, "replace": 2, "upgrade": 2, "apps": 4 * c.Apps}[name]
+		releases[name] = map[string]int{"update": 2, "rollback": 2, "replace": 1, "upgrade": 1, "apps": 2 * c.Apps}[name]
 	}
+	each := 6 + 2*(max(releases["update"], releases["rollback"])+releases["replace"]+releases["upgrade"]+releases["apps"])
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
 		return err

@@ -28,7 +28,7 @@ import (
 const (
 	region       = "r1"
 	serverCount  = 3
-	rackMachines = 40
+	rackMachines = 50 // a cell takes at most 32 racks
 	bootSpread   = time.Second
 	pollEvery    = 250 * time.Millisecond
 	giveUpAfter  = 5 * time.Minute // of virtual time, for anything but a deployment
@@ -99,7 +99,7 @@ func (c *cluster) runStep(s step, send func(message)) error {
 	c.truth.takeFailures(out)
 	c.result.FalseFailures += out.FalseFailures
 	figures, jsonErr := json.Marshal(out)
-	slog.New(c.log).Info("step ended", "step", s.name, "figures", string(figures), "peak_memory_kib", after.Maxrss)
+	slog.New(c.log).Info("step ended", "step", s.name, "figures", string(figures), "cache_copies", c.result.CacheCopies, "peak_memory_kib", after.Maxrss)
 	return errors.Join(err, jsonErr)
 }
 

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/starlingdeploy/starling/bench/memnet"
@@ -55,9 +56,11 @@ func (c *cluster) addHost(role starling.Role, rack int) (*host, error) {
 func (c *cluster) agentConfig(h *host) *process.Config {
 	file := func(name string) string { return filepath.Join(h.dir, name) }
 	conf := &process.Config{
-		Name: h.name, Region: region, Zone: "a", Rack: fmt.Sprint("rack-", h.rack), DataDir: file("data"), Bind: h.ip.String(),
-		TLS:     &process.TLSBlock{CA: file("ca.pem"), Cert: file("node.pem"), Key: file("node-key.pem")},
-		Upgrade: &process.UpgradeBlock{PublicKey: file("upgrade.pem")},
+		Name: h.name, Region: region, Rack: fmt.Sprint("rack-", h.rack), DataDir: file("data"), Bind: h.ip.String(),
+		TLS: &process.TLSBlock{CA: file("ca.pem"), Cert: file("node.pem"), Key: file("node-key.pem")},
+	}
+	if slices.Contains(c.Steps, "upgrade") { // it adds a ninth gossip tag, which doubles Serf's map for each member
+		conf.Upgrade = &process.UpgradeBlock{PublicKey: file("upgrade.pem")}
 	}
 	var servers []string
 	for _, s := range c.servers {
@@ -65,13 +68,13 @@ func (c *cluster) agentConfig(h *host) *process.Config {
 	}
 	switch h.role {
 	case starling.RoleMachine:
-		conf.Machine = &process.MachineBlock{Enabled: true, Tags: map[string]string{"role": "web"}}
+		conf.Machine = &process.MachineBlock{Enabled: true}
 		for _, s := range servers {
 			conf.Servers = append(conf.Servers, s+":7471")
 		}
 		return conf
 	case starling.RoleServer:
-		conf.Server = &process.ServerBlock{Enabled: true, BootstrapExpect: len(servers)}
+		conf.Server = &process.ServerBlock{Enabled: true, BootstrapExpect: len(servers), Cells: &process.CellsBlock{Quiet: "24h"}} // or a full cell is split
 		conf.HTTP = &process.HTTPBlock{Bind: "127.0.0.1", TLS: new(false), ACL: new(false)}
 	default:
 		conf.Cache = &process.CacheBlock{Enabled: true}

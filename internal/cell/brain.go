@@ -175,6 +175,8 @@ func (b *Brain) look(v *View) {
 			b.becomeSpeaker()
 		case b.rank > 0 && o.speaking:
 			o.speaking, o.tally, b.word.Term = false, nil, 0
+		case o.speaking:
+			b.speakWithin(stateWithin)
 		}
 	}
 	if v.moves > b.hear.moves {

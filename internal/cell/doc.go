@@ -57,22 +57,22 @@ const (
 
 // Bounds.
 const (
-	treeFanOut        = 32                            // members to which one offers news
-	maxOffers         = 2*treeFanOut + rpc.CellRelays // in flight
-	fewMembers        = 30                            // below which fetchSpread and stateWithin get no shorter
-	manyMembers       = 1000                          // from which they hold in full
-	muteFailures      = 4                             // attempts in a row, at servers in turn, before a relay stands back
-	maxMuted          = 6                             // members that stand back; with more it is the servers that are not there
-	peerTries         = 3                             // members asked for news in a round
-	patientRounds     = 8                             // of members that answer and have none, before a server is asked: about 6 s
-	maxServers        = 32                            // of a region, that are remembered
-	maxStrayApps      = 256                           // without a goal that the speaker knows, of which it keeps reports
-	maxReportsPerPost = 256                           // to the speaker; further ones follow in the next post
-	maxKeptPerApp     = 64                            // releases in one machine's report
-	maxUserBytes      = 32                            // of a user's name
-	maxHeldPerApp     = 16                            // releases in a cell's report
-	maxMachineBytes   = 1 << 44                       // that a machine may say it moved for one goal
-	maxAccusedPerApp  = 256                           // sources that machines distrust, counted one by one
-	recountMachines   = 2000                          // whose counts may be recountAfter old
+	treeFanOut        = 32                                       // members to which one offers news
+	maxOffers         = 2*treeFanOut + rpc.CellRelays + maxPulls // in flight
+	fewMembers        = 30                                       // below which fetchSpread and stateWithin get no shorter
+	manyMembers       = 1000                                     // from which they hold in full
+	muteFailures      = 4                                        // attempts in a row, at servers in turn, before a relay stands back
+	maxMuted          = 6                                        // members that stand back; with more it is the servers that are not there
+	peerTries         = 3                                        // members asked for news in a round
+	patientRounds     = 8                                        // of members that answer and have none, before a server is asked: about 6 s
+	maxServers        = 32                                       // of a region, that are remembered
+	maxStrayApps      = 256                                      // without a goal that the speaker knows, of which it keeps reports
+	maxReportsPerPost = 256                                      // to the speaker; further ones follow in the next post
+	maxKeptPerApp     = 64                                       // releases in one machine's report
+	maxUserBytes      = 32                                       // of a user's name
+	maxHeldPerApp     = 16                                       // releases in a cell's report
+	maxMachineBytes   = 1 << 44                                  // that a machine may say it moved for one goal
+	maxAccusedPerApp  = 256                                      // sources that machines distrust, counted one by one
+	recountMachines   = 2000                                     // whose counts may be recountAfter old
 	recountAfter      = 500 * time.Millisecond
 )

@@ -35,7 +35,7 @@ func TestOffersReachALargeCellWithTwoCallsEach(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
-		all := w.add("c1", 2*maxOffers)
+		all := w.add("c1", 4*treeFanOut)
 		w.tell(11, "s1/1", goalOf("web", 1))
 		time.Sleep(10 * time.Second)
 		asksOf := func(do func()) int {

@@ -106,6 +106,9 @@ func (b *Brain) pull() {
 				continue
 			}
 			members = append(members, n)
+			if o.tally.apps[r.app].since.After(later(r.at, r.pulledAt)) { // it may have missed the goal
+				b.offer(n)
+			}
 		}
 		if len(apps[r.node]) < maxAppsPerPull {
 			apps[r.node] = append(apps[r.node], r.app)

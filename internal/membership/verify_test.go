@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/armon/go-metrics"
+	"github.com/hashicorp/go-metrics"
 
 	"github.com/starlingdeploy/starling/bench/memnet"
 	"github.com/starlingdeploy/starling/internal/bubble"

@@ -11,7 +11,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"syscall"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -92,9 +91,6 @@ func Bundle(dir, file string, key ed25519.PrivateKey) (platform string, err erro
 
 // copyBinary copies a file, syncs the copy, and returns its digest.
 func copyBinary(to, from string) (starling.Digest, error) {
-	// A child that is forked meanwhile would keep the file open for writing, and running it would fail with ETXTBSY.
-	syscall.ForkLock.RLock()
-	defer syscall.ForkLock.RUnlock()
 	out, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o755)
 	if err != nil {
 		return starling.Digest{}, err

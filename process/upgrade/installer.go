@@ -14,11 +14,13 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/google/renameio/v2"
 
 	"github.com/starlingdeploy/starling/internal/fsutil"
+	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -130,7 +132,13 @@ func (i Installer) Stage(ctx context.Context, artifactDir string, keys []ed25519
 	}
 	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
 	defer cancel()
-	if err := exec.CommandContext(ctx, i.path(binary), "--version").Run(); err != nil {
+	for {
+		// A child that was forked during the copy holds the file open for writing until it has started its own program.
+		if err = exec.CommandContext(ctx, i.path(binary), "--version").Run(); !errors.Is(err, syscall.ETXTBSY) || retry.Sleep(ctx, 10*time.Millisecond) != nil {
+			break
+		}
+	}
+	if err != nil {
 		return binary, fmt.Errorf("the new binary does not run on this host: %w", err)
 	}
 	return binary, nil
