@@ -189,11 +189,10 @@ chaos: tools build
 chaos-short: tools build
 	bin/starling-bench chaos --seed $(SEED) --duration 60s --json
 
-# A whole cell of real agents on virtual time: docs/full-cell.md. The full run needs 16 GB of memory and 35 GB of disk.
+# A whole cell of real agents on virtual time: docs/full-cell.md. The full run needs 16 GB of memory and 25 GB of disk.
 .PHONY: cell cell-short
 cell: build
-	bin/starling-bench cell --machines 1500 --steps update,rollback
-	bin/starling-bench cell --machines 1500 --bytes 100kB --steps partition,power,upgrade,idle,rack,relays,rotate,replace
+	bin/starling-bench cell --machines 1000 --steps update,rollback,power,partition,upgrade,idle,rack,relays,rotate,replace
 cell-short: build
 	bin/starling-bench run bench/scenarios/cell.hcl
 

@@ -11,30 +11,21 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"runtime/debug"
 	"runtime/pprof"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/starlingdeploy/starling/bench/faults"
 	"github.com/starlingdeploy/starling/bench/trial"
-	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // ChildCommand is the hidden command that calls Child. The measurement needs its own process, because only package
 // testing can start virtual time, and skipping syncs cannot be undone.
 const ChildCommand = "cell-child"
 
-const (
-	memoryLimitBytes    = 15_000_000_000 // for the garbage collector
-	gcPercent           = 300
-	heapBytesPerMachine = 25_000_000
-	stallAfter          = 5 * time.Minute // of real time in which virtual time does not advance
-)
+const stallAfter = 10 * time.Minute // of real time in which virtual time does not advance
 
 // message is a line of the child's output.
 type message struct {
@@ -48,7 +39,7 @@ func (c config) runChild(ctx context.Context, self string, tell trial.Progress) 
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(c.Dir)) }()
-	if err := cmp.Or(c.checkSpace(), c.checkFileLimit()); err != nil {
+	if err := cmp.Or(c.checkSpace(), c.checkMemory(), c.checkFileLimit()); err != nil {
 		return nil, err
 	}
 	text, err := json.Marshal(c)
@@ -82,36 +73,6 @@ func (c config) runChild(ctx context.Context, self string, tell trial.Progress) 
 	return m.Result, nil
 }
 
-func (c *config) checkSpace() error {
-	var fs unix.Statfs_t
-	if err := unix.Statfs(c.Dir, &fs); err != nil {
-		return err
-	}
-	const otherBytes = 2_000_000 // of a machine
-	need, free := int64(c.Machines+2)*(c.Bytes+otherBytes), int64(fs.Bavail)*fs.Bsize
-	if need > free {
-		return starling.Invalidf("--dir", "has %d MB free, but %d machines need %d MB", free/1e6, c.Machines, need/1e6)
-	}
-	return nil
-}
-
-// checkFileLimit estimates the open files: a machine has two locks, two directories for each release, and two files for each download.
-func (c *config) checkFileLimit() error {
-	releases := map[string]int{} // by step
-	for _, name := range c.Steps {
-		releases[name] = map[string]int{"update": 2, "rollback": 2, "replace": 1, "upgrade": 1, "apps": 2 * c.Apps}[name]
-	}
-	each := 6 + 2*(max(releases["update"], releases["rollback"])+releases["replace"]+releases["upgrade"]+releases["apps"])
-	var limit syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
-		return err
-	}
-	if need := uint64(each * c.Machines); need > limit.Max {
-		return starling.Invalidf("--machines", "%d need about %d open files for these steps, but `ulimit -Hn` is %d", c.Machines, need, limit.Max)
-	}
-	return nil
-}
-
 // Child measures what its argument describes, and exits without stopping the agents. It returns only if it cannot start.
 func Child(argument string) error {
 	var c config
@@ -121,7 +82,7 @@ func Child(argument string) error {
 	if err := faults.SkipSyncs(); err != nil {
 		return err
 	}
-	tuneHeap(c.Machines)
+	c.tuneHeap()
 	log, stopProfile, err := c.openLogs()
 	if err != nil {
 		return err
@@ -149,17 +110,6 @@ func Child(argument string) error {
 		})
 	}}}, nil, nil)
 	return nil
-}
-
-// tuneHeap trades memory for speed: it collects garbage rarely, and asks for huge pages in the range that the heap will use.
-func tuneHeap(machines int) {
-	space := make([]byte, min(int64(machines)*heapBytesPerMachine, memoryLimitBytes))
-	_ = unix.Madvise(space, unix.MADV_HUGEPAGE) // only a hint
-	debug.FreeOSMemory()
-	if os.Getenv("GOMEMLIMIT")+os.Getenv("GOGC") == "" {
-		debug.SetMemoryLimit(memoryLimitBytes)
-		debug.SetGCPercent(gcPercent)
-	}
 }
 
 // openLogs opens the agents' log and starts profiling, if they are wanted.
