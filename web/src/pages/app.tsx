@@ -74,7 +74,7 @@ function Releases({ app, goal }: { app: string; goal: Goal | null }) {
                 <td class="what"><CommitOf d={{ ...r, id: r.deployment }} stacked /></td>
                 <td class="held"><Held r={r.readiness} /></td>
                 <td class="num dim" title={day(r.at)}>{ago(r.at, now.value)}</td>
-                <td>{!here && r.copies?.state !== 'lost' && allowed?.includes('rollback-app') && <button type="button" class="button quiet" aria-label={`Roll back to release ${release(r.generation)}`} onClick={() => setBack(r)}>Roll back…</button>}</td>
+                <td>{!here && r.readiness?.copies?.state !== 'lost' && allowed?.includes('rollback-app') && <button type="button" class="button quiet" aria-label={`Roll back to release ${release(r.generation)}`} onClick={() => setBack(r)}>Roll back…</button>}</td>
               </tr>
             )
           })}
