@@ -106,6 +106,10 @@ func (p *Process) newMember(node starling.Node, moved func()) (*cell.Member, err
 				log.Warn("cannot save goals; until a retry succeeds, a restart without servers and peers uses older ones", "error", err)
 			}
 		},
+		Isolated: func() bool {
+			pool := p.peers.cellPool()
+			return pool != nil && pool.Isolated()
+		},
 		Moved: moved, Logger: log,
 	}), nil
 }

@@ -39,12 +39,12 @@ The cell always starts and gets a first deployment. --steps adds any of these, o
 ` + strings.Join(stepNames(), ", ") + `.
 Each machine needs disk space for the artifact. A wrong result fails the run; a missed target is reported.`
 	p := s.Params
-	p.IntVar(&c.Machines, "machines", 150, "machines")
+	p.IntVar(&c.Machines, "machines", 150, "machines, 4 to 1,500")
 	trial.BytesVar(p, &c.Bytes, "bytes", 20_000_000, "of the first deployment's artifact")
 	p.IntVar(&c.RateMbit, "rate", 100, "`Mbit/s` of each link; 0: unshaped")
-	p.DurationVar(&c.Latency, "latency", 500*time.Microsecond, "one-way `time` between hosts; packets are delivered once a millisecond")
-	p.StringVar(&loss, "loss", "0%", "`share` of the UDP packets that are lost")
-	p.StringSliceVar(&c.Steps, "steps", nil, "`names` of the steps after the first deployment, or all")
+	p.DurationVar(&c.Latency, "latency", 500*time.Microsecond, "one-way `time` between hosts, up to 100ms; packets are delivered once a millisecond")
+	p.StringVar(&loss, "loss", "0%", "`share` of the UDP packets that are lost, up to 20%")
+	p.StringSliceVar(&c.Steps, "steps", nil, "`names` of the steps after the first deployment, each once, or all")
 	p.IntVar(&c.Apps, "apps", 20, "apps that the step apps deploys at once")
 	p.DurationVar(&c.FaultFor, "fault-for", 40*time.Second, "`time` for which a fault lasts")
 	p.Uint64Var(&c.Seed, "seed", 1, "of contents and lost packets; the agents have their own randomness")

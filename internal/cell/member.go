@@ -69,6 +69,8 @@ type Config struct {
 	Keep   func(signed json.RawMessage) // puts the newest feed on disk; called by Run
 	Moved  func()                       // the machine is to register again and Enter its new cell; must not wait long
 	Logger *slog.Logger
+
+	Isolated func() bool // reports that no gossip arrives; may be nil
 }
 
 // Member is a machine's part in its cell. It implements agent.Leader: goals are had from the
@@ -314,6 +316,7 @@ func (m *Member) perform(e Effect) {
 		})
 	case SendCell:
 		m.call(sendWithin, func(ctx context.Context) Event {
+			e.Report.Isolated = m.conf.Isolated != nil && m.conf.Isolated()
 			r, err := m.conf.Servers.Report(ctx, e.Server, e.Report)
 			return CellTaken{e, r, err}
 		})

@@ -197,7 +197,7 @@ func (w *world) parts(cell string) int {
 	defer w.mu.Unlock()
 	var said []Said
 	for name, k := range w.reports[cell] {
-		said = append(said, Said{name, k.r.Alive, k.at})
+		said = append(said, Said{name, k.r.Alive, k.at, k.r.Isolated})
 	}
 	return len(Merge(cell, said, time.Now()))
 }

@@ -20,12 +20,14 @@ type Said struct {
 	Relay string
 	Alive starling.Slots
 	At    time.Time
+
+	Isolated bool // see rpc.CellReport
 }
 
 // Merge returns the places in said of those to believe, the first one first. A cell may have
 // several speakers at a time, when its members do not all see each other. What was said
 // CellSilentAfter ago says nothing. The one that is first by the hash that members elect by is
-// believed before the others, unless it is late; each further one only if it speaks of no
+// believed before the others, unless it is late or isolated; each further one only if it speaks of no
 // machine that one before it speaks of. So two halves that do not see each other both count,
 // and one who does not know yet that another speaks in its place does not.
 func Merge(cell string, said []Said, now time.Time) []int {
@@ -39,7 +41,7 @@ func Merge(cell string, said []Said, now time.Time) []int {
 	}
 	order := Rank(cell, names, len(names))
 	late := func(name string) int {
-		if now.Sub(said[place[name]].At) > lateAfter {
+		if s := said[place[name]]; s.Isolated || now.Sub(s.At) > lateAfter {
 			return 1
 		}
 		return 0

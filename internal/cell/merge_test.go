@@ -26,15 +26,15 @@ func TestMergeCountsNobodyTwice(t *testing.T) {
 		said []Said
 		want []string
 	}{
-		"one":              {[]Said{{second, slots(0, 1, 2), now}}, []string{second}},
+		"one":              {[]Said{{second, slots(0, 1, 2), now, false}}, []string{second}},
 		"nobody":           {nil, nil},
-		"silent for long":  {[]Said{{second, slots(0), now.Add(-rpc.CellSilentAfter)}}, nil},
-		"two halves":       {[]Said{{second, slots(2, 3), now}, {first, slots(0, 1), now}}, []string{first, second}},
-		"deposed, unaware": {[]Said{{second, slots(1, 2, 3), now}, {first, slots(0, 1, 2, 3), now}}, []string{first}},
-		"dead, replaced":   {[]Said{{second, slots(1, 2, 3), now}, {first, slots(0, 1, 2, 3), now.Add(-4 * time.Second)}}, []string{second}},
-		"slow, alone":      {[]Said{{first, slots(0, 1), now.Add(-4 * time.Second)}}, []string{first}},
+		"silent for long":  {[]Said{{second, slots(0), now.Add(-rpc.CellSilentAfter), false}}, nil},
+		"two halves":       {[]Said{{second, slots(2, 3), now, false}, {first, slots(0, 1), now, false}}, []string{first, second}},
+		"deposed, unaware": {[]Said{{second, slots(1, 2, 3), now, false}, {first, slots(0, 1, 2, 3), now, false}}, []string{first}},
+		"dead, replaced":   {[]Said{{second, slots(1, 2, 3), now, false}, {first, slots(0, 1, 2, 3), now.Add(-4 * time.Second), false}}, []string{second}},
+		"slow, alone":      {[]Said{{first, slots(0, 1), now.Add(-4 * time.Second), false}}, []string{first}},
 		"halves and a stale word": {[]Said{
-			{third, slots(4), now.Add(-6 * time.Second)}, {first, slots(0, 1), now}, {second, slots(2, 3), now},
+			{third, slots(4), now.Add(-6 * time.Second), false}, {first, slots(0, 1), now, false}, {second, slots(2, 3), now, false},
 		}, []string{first, second, third}},
 	} {
 		var got []string
@@ -86,5 +86,13 @@ func TestAddApps(t *testing.T) {
 	if sum.Revision != 2 || sum.Counts.Target != 5 || sum.Counts.Healthy != 4 || sum.Unheard != 1 || sum.Bytes != (starling.Bytes{Artifact: 10, Peer: 3}) ||
 		sum.Held["x"] != 3 || sum.Held["y"] != 1 || sum.Users["root"] != 3 || sum.Users[starling.OwnUser] != 1 || a.Users["root"] != 1 || sum.Progress[10] != 2 || a.Held["x"] != 1 {
 		t.Errorf("%+v", sum)
+	}
+}
+
+func TestIsolatedSpeakerGivesWay(t *testing.T) {
+	now, order := time.Now(), Rank("c1", []string{"a", "b"}, 2)
+	said := []Said{{Relay: order[0], Alive: starling.Slots{7}, At: now, Isolated: true}, {Relay: order[1], Alive: starling.Slots{6}, At: now}}
+	if both, alone := Merge("c1", said, now), Merge("c1", said[:1], now); !slices.Equal(both, []int{1}) || len(alone) != 1 {
+		t.Errorf("believed %v of both, and %v of the isolated one alone", both, alone)
 	}
 }

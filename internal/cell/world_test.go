@@ -492,7 +492,7 @@ func (w *world) picture(app string) (sum rpc.CellApp, alive int) {
 	for cell, relays := range w.reports {
 		var said []Said
 		for name, k := range relays {
-			said = append(said, Said{name, k.r.Alive, k.at})
+			said = append(said, Said{name, k.r.Alive, k.at, k.r.Isolated})
 		}
 		for _, i := range Merge(cell, said, time.Now()) {
 			k := relays[said[i].Relay]

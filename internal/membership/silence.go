@@ -32,3 +32,9 @@ func (p *Pool) resyncAfterSilence(ctx context.Context) {
 		}
 	}
 }
+
+// Isolated reports whether gossip has stopped arriving. On its own, a member takes seconds to declare each of the others dead.
+func (p *Pool) Isolated() bool {
+	last := p.sockets.lastPacket.Load()
+	return last == nil || time.Since(*last) > minSilence
+}

@@ -50,8 +50,9 @@ type socketTransport struct {
 	acks     chan uint32 // sequence numbers in answers to ping
 	wantAcks atomic.Bool
 
-	received atomic.Uint64                // packets
-	expired  atomic.Pointer[expiredGrace] // the latest
+	received   atomic.Uint64                // packets
+	lastPacket atomic.Pointer[time.Time]    // nil: none yet
+	expired    atomic.Pointer[expiredGrace] // the latest
 }
 
 // listenSockets opens both ports. With port 0, the UDP port of the number that TCP was given may be in use.
@@ -95,6 +96,7 @@ func (t *socketTransport) readPackets() {
 			t.silences <- silence
 		}
 		last = time.Now()
+		t.lastPacket.Store(new(last))
 		select {
 		case t.packets <- &memberlist.Packet{Buf: bytes.Clone(buf[:n]), From: from, Timestamp: time.Now()}:
 			runtime.Gosched() // on one core, memberlist's handler would otherwise fall behind and drop messages

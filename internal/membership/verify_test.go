@@ -109,3 +109,15 @@ func TestRotationStopsWithoutAMajority(t *testing.T) {
 		}
 	})
 }
+
+func TestMemberNoticesThatItIsIsolated(t *testing.T) {
+	virtualCell(t, 4, func(t *testing.T, pools []*Pool, hosts []*memnet.Host) {
+		for _, side := range []int{0, 1, 0} {
+			hosts[0].SetSide(side)
+			time.Sleep(20 * time.Second)
+			if pools[0].Isolated() != (side == 1) || pools[1].Isolated() {
+				t.Errorf("with m0 on side %d, isolated: m0 %t, m1 %t", side, pools[0].Isolated(), pools[1].Isolated())
+			}
+		}
+	})
+}

@@ -194,6 +194,8 @@ type CellReport struct {
 	Base uint64 `json:"base,omitempty"`
 	// Gone are apps of the earlier report that have no goal any more.
 	Gone []string `json:"gone,omitempty"`
+	// Isolated says that the speaker receives no gossip, so Alive may be long out of date.
+	Isolated bool `json:"isolated,omitempty"`
 	// Suspected are members that gossip declared dead within SuspectGrace. Left are those that announced their shutdown.
 	Suspected starling.Slots `json:"suspected,omitempty"`
 	Left      starling.Slots `json:"left,omitempty"`

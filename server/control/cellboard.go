@@ -293,7 +293,7 @@ func (b *CellBoard) accept(c *cellState, now time.Time, news bool) {
 			delete(c.reports, name)
 			continue
 		}
-		said = append(said, cell.Said{Relay: name, Alive: e.Alive, At: e.at})
+		said = append(said, cell.Said{Relay: name, Alive: e.Alive, At: e.at, Isolated: e.Isolated})
 	}
 	var accepted []*cellEntry
 	for _, i := range cell.Merge(c.cell.Name, said, now) {
