@@ -50,6 +50,8 @@ func runSteps(t *testing.T, c *cluster, a app) {
 
 func (d *deployed) play(t *testing.T, s step) {
 	l := startLoad(t, d.app, d.public)
+	// `logs --since` has a resolution of one second, which this step must not share with the previous one.
+	time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 	began, old := time.Now(), d.servers(t, d.app)
 	if s.graceful() {
 		d.starling(t, s.args...)
