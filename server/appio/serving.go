@@ -39,15 +39,21 @@ type servingCache struct {
 type appServing struct {
 	usedAt time.Time // guarded by the board
 
-	mu          sync.Mutex        // held while querying cells, so concurrent callers share the result
-	told        map[string]uint64 // last applied CellServing.Serving, by speaker
-	heard       map[string]bool   // cells that have answered
+	mu          sync.Mutex                // held while querying cells, so concurrent callers share the result
+	told        map[string]servingVersion // last applied, by speaker
+	heard       map[string]bool           // cells that have answered
 	machines    map[string]*servingMachine
 	sum         uint64
 	out         rpc.Endpoints
 	refreshedAt time.Time
 	rest        time.Duration // delay until the next refresh
 	since       time.Time
+}
+
+// servingVersion identifies a speaker's answer, and which part of it was applied.
+type servingVersion struct {
+	sum    uint64 // CellServing.Serving
+	others string // ServingSpeaker.Others
 }
 
 // servingMachine is a machine that serves an app, as last reported by its cell.
@@ -71,7 +77,7 @@ func (b *servingCache) of(app string, now time.Time) *appServing {
 				return cmp.Or(b.apps[x].usedAt.Compare(b.apps[y].usedAt), cmp.Compare(x, y))
 			}))
 		}
-		a = &appServing{told: map[string]uint64{}, heard: map[string]bool{}, machines: map[string]*servingMachine{}, since: now}
+		a = &appServing{told: map[string]servingVersion{}, heard: map[string]bool{}, machines: map[string]*servingMachine{}, since: now}
 		b.apps[app] = a
 	}
 	a.usedAt = now
@@ -119,11 +125,11 @@ func (t *Term) askServing(ctx context.Context, v raftfsm.View, app string, a *ap
 		speaker control.ServingSpeaker
 	}
 	var open []question
-	told := map[string]uint64{}
+	told := map[string]servingVersion{}
 	for name, c := range cells {
 		for _, speaker := range c.Speakers {
-			if speaker.Serving == 0 || a.told[speaker.Name] == speaker.Serving {
-				told[speaker.Name] = speaker.Serving
+			if version := (servingVersion{speaker.Serving, string(speaker.Others)}); speaker.Serving == 0 || a.told[speaker.Name] == version {
+				told[speaker.Name] = version
 				a.heard[name] = a.heard[name] || speaker.Serving != 0 || speaker.Unheard == 0
 			} else {
 				open = append(open, question{name, speaker})
@@ -149,8 +155,8 @@ func (t *Term) askServing(ctx context.Context, v raftfsm.View, app string, a *ap
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			a.take(v, q.cell, &said, t.now())
-			a.heard[q.cell], a.told[q.speaker.Name] = true, said.Serving
+			a.take(v, q.cell, &said, q.speaker.Others, t.now())
+			a.heard[q.cell], a.told[q.speaker.Name] = true, servingVersion{said.Serving, string(q.speaker.Others)}
 			return nil
 		})
 	}
@@ -158,11 +164,15 @@ func (t *Term) askServing(ctx context.Context, v raftfsm.View, app string, a *ap
 }
 
 // take applies a speaker's report on its cell. Members that have not reported to the speaker keep their previous
-// state for ServeSilentFor.
-func (a *appServing) take(v raftfsm.View, cell string, said *rpc.CellServing, now time.Time) {
+// state for ServeSilentFor. The machines in others are left to their own speakers.
+func (a *appServing) take(v raftfsm.View, cell string, said *rpc.CellServing, others starling.Slots, now time.Time) {
+	elsewhere := func(name string) bool {
+		m, ok := v.Machine(name)
+		return ok && others.Has(m.Slot)
+	}
 	serves := make(map[string]bool, len(said.Servers))
 	for _, s := range said.Servers[:min(len(said.Servers), starling.MaxCellMachines)] {
-		if plain := s.Serving.Plain(); plain != nil {
+		if plain := s.Serving.Plain(); plain != nil && !elsewhere(s.Name) {
 			serves[s.Name] = true
 			var stale time.Time // a speaker also lists dead members
 			if old := a.machines[s.Name]; old != nil {
@@ -172,7 +182,7 @@ func (a *appServing) take(v raftfsm.View, cell string, said *rpc.CellServing, no
 		}
 	}
 	for name, s := range a.machines {
-		if s.cell != cell || serves[name] {
+		if s.cell != cell || serves[name] || elsewhere(name) {
 			continue
 		}
 		if m, ok := v.Machine(name); !ok || said.Heard.Has(m.Slot) {

@@ -17,6 +17,8 @@ type ServingSpeaker struct {
 	starling.Node
 	Serving uint64 // 0 if no machine has reported to the speaker, or the speaker omits the field
 	Unheard int    // targets that have not reported to it yet
+	// Others holds the machines that the cell's other speakers see alive. This speaker's reports on them are outdated.
+	Others starling.Slots
 }
 
 // Serving returns an app's serving state in every cell, by cell name.
@@ -30,6 +32,11 @@ func (b *CellBoard) Serving(app string) map[string]ServingCell {
 			said := ServingSpeaker{Node: e.Relay}
 			if i := slices.IndexFunc(e.Apps, func(a rpc.CellApp) bool { return a.App == app }); i >= 0 {
 				said.Serving, said.Unheard = e.Apps[i].Serving, e.Apps[i].Unheard
+			}
+			for _, other := range c.accepted {
+				if other.Relay.Name != e.Relay.Name {
+					said.Others = said.Others.Union(other.Alive)
+				}
 			}
 			s.Speakers[e.Relay.Name] = said
 		}
