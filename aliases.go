@@ -2391,6 +2391,27 @@ const (
 	MomentEnded        = starling.MomentEnded
 )
 
+// TrafficAnalysis compares the requests that the new release answers in each wave with those of the previous release.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.TrafficAnalysis] for its definition and methods.
+type TrafficAnalysis = starling.TrafficAnalysis
+
+// TrafficCounts counts HTTP requests. Its methods never modify their operands.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.TrafficCounts] for its definition and methods.
+type TrafficCounts = starling.TrafficCounts
+
+// ReleaseTraffic is the traffic of the machines that run one release.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.ReleaseTraffic] for its definition and methods.
+type ReleaseTraffic = starling.ReleaseTraffic
+
+// TrafficReport is the traffic of an app on a machine, in a cell or in a region. It is never modified once it is shared.
+// Nil means that there is no data.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.TrafficReport] for its definition and methods.
+type TrafficReport = starling.TrafficReport
+
 // TagSelfUpgrade is "true" on processes whose agent file has an upgrade block.
 const TagSelfUpgrade = starling.TagSelfUpgrade
 

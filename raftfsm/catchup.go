@@ -100,7 +100,7 @@ func (t *tx) catchUpBegin(p *CatchUpBegin) (Result, error) {
 	d.Spec.Upkeep, d.Spec.Deploy = starling.Upkeep{}, rel.Deploy
 	d.Spec.Deploy.Hooks.Region = cmp.Or(t.regionHooksOf(rel).Region, rel.Deploy.Hooks.Region)
 	s := &d.Spec.Deploy.Strategy
-	s.Waves, s.Regions, s.Freeze, s.Metrics = []string{"100%"}, nil, nil, nil
+	s.Waves, s.Regions, s.Freeze, s.Metrics, s.Traffic = []string{"100%"}, nil, nil, nil, nil
 	if h, _ := v.MissedHook(p.App, p.Region); !h.Post {
 		d.Hooks = []starling.HookRun{h}
 	}

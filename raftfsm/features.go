@@ -82,6 +82,8 @@ const (
 	LevelReplacement = 6
 	// LevelSealedSource covers a source.git with SealedSourcePrefix, which an older server could not build from.
 	LevelSealedSource = 6
+	// LevelTraffic covers traffic analysis. An older server would drop it and continue the roll-out.
+	LevelTraffic = 6
 )
 
 // levelHookCause is the level from which causedByHook uses hook states and labels. No command raises the level for it.
@@ -185,6 +187,10 @@ var features = []feature{
 		inReleases(func(r *starling.Release) bool { return len(r.MissedHooks) > 0 }),
 	)},
 	{"sealed source", LevelSealedSource, inPayload(func(p AppApply) bool { return strings.Contains(p.App.Source.Git, SealedSourcePrefix) })},
+	{"traffic analysis", LevelTraffic, anyOf(
+		inSpecs(func(s *starling.DeploySpec) bool { return s.Strategy.Traffic != nil }),
+		inDeployments(func(d *starling.Deployment) bool { return d.Spec.Deploy.Strategy.Traffic != nil }),
+	)},
 	{"replaced machine", LevelReplacement, inPayload(func(p MachineRemove) bool { return p.Replaced })},
 }
 

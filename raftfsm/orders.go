@@ -11,7 +11,7 @@ import (
 func (t *tx) submitOrder(d *starling.Deployment, p *Submit) error {
 	d.Order, d.AllowEmpty = p.Order, stopsApp(p.Order)
 	s := &d.Spec.Deploy.Strategy
-	s.Freeze, s.Metrics = nil, nil
+	s.Freeze, s.Metrics, s.Traffic = nil, nil, nil
 	if d.Order != starling.OrderStop || s.Approvers == nil || !s.Approvers.Stop {
 		s.Approval, s.Approvers = false, nil
 	}

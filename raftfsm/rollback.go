@@ -34,7 +34,7 @@ func (t *tx) submitRollback(d *starling.Deployment, p *Submit) error {
 	d.Spec.Deploy.Hooks, d.SkippedHooks = d.Spec.Deploy.Hooks.ForRollback(&current, p.SkipHooks)
 	s := &d.Spec.Deploy.Strategy
 	s.Waves, s.Regions, s.Bake, s.Approval, s.Approvers = []string{"100%"}, nil, 0, approvers != nil, approvers
-	s.Freeze, s.Metrics, s.MinHealthyTime = nil, nil, 0 // only approval may delay a rollback
+	s.Freeze, s.Metrics, s.Traffic, s.MinHealthyTime = nil, nil, nil, 0 // only approval may delay a rollback
 	if p.BuildAgain != nil {
 		d.Artifact, d.Spec.Build, d.Rebuild, d.Spec.Deploy.Attestation = starling.Digest{}, p.BuildAgain, true, ""
 	}

@@ -144,6 +144,7 @@ type strategyBlock struct {
 
 	Approvers *approversBlock `hcl:"approvers,block"`
 	Metrics   []metricBlock   `hcl:"metric,block"`
+	Traffic   *trafficBlock   `hcl:"traffic,block"`
 }
 
 type approversBlock struct {
@@ -281,7 +282,7 @@ func (s *strategyBlock) strategy(d *durations) starling.Strategy {
 		Queue:            starling.Queue(cmp.Or(s.Queue, string(starling.QueueLatest))), AutoRevert: s.AutoRevert == nil || *s.AutoRevert, Approval: s.Approval, ApprovalPlan: s.ApprovalPlan,
 		Approvers: (*starling.Approvers)(s.Approvers),
 	}
-	out.Metrics = metricsOfBlocks(s.Metrics, d)
+	out.Metrics, out.Traffic = metricsOfBlocks(s.Metrics, d), s.Traffic.analysis(d)
 	for _, f := range s.Freeze {
 		out.Freeze = append(out.Freeze, starling.Freeze(f))
 	}

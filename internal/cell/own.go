@@ -2,12 +2,16 @@ package cell
 
 import (
 	"maps"
+	"reflect"
 	"slices"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
+
+// maxTrafficPosts bounds the posts per second with which all members together send request counts.
+const maxTrafficPosts = 1000
 
 // reporting is what a member has to tell the speaker. It keeps the latest report of each
 // app, never a queue: what is sent again is always the newest.
@@ -45,21 +49,25 @@ func (b *Brain) ownReports(reports []starling.MachineReport) {
 		at := b.now
 		if old != nil && onlyProgress(old.report, r) {
 			at = later(at, b.own.progressAt)
+			if r.Traffic != nil && b.view != nil {
+				at = later(at, b.own.sentAt.Add(time.Duration(len(b.view.nodes))*time.Second/maxTrafficPosts))
+			}
 		}
 		b.own.at = sooner(b.own.at, at)
 	}
 }
 
-// onlyProgress reports whether next differs from old in nothing but the numbers of a fetch.
+// onlyProgress reports whether next differs from old in nothing but the numbers of a fetch or of requests.
 func onlyProgress(old starling.MachineReport, next *starling.MachineReport) bool {
 	old.ChunksDone, old.Bytes, old.FetchMS, old.Bound = next.ChunksDone, next.Bytes, next.FetchMS, next.Bound
+	old.Traffic = next.Traffic
 	return sameReport(&old, next)
 }
 
 func sameReport(a, b *starling.MachineReport) bool {
 	return a.Generation == b.Generation && a.State == b.State && a.Running == b.Running && a.ChunksDone == b.ChunksDone &&
 		a.ChunksTotal == b.ChunksTotal && a.Bytes == b.Bytes && a.Reason == b.Reason && a.Ailing == b.Ailing && a.FetchMS == b.FetchMS && a.Bound == b.Bound && a.Serves.Equal(b.Serves) &&
-		a.RunningDeployment == b.RunningDeployment && a.RunningRestart == b.RunningRestart &&
+		a.RunningDeployment == b.RunningDeployment && a.RunningRestart == b.RunningRestart && reflect.DeepEqual(a.Traffic, b.Traffic) &&
 		a.ProxyErrors == b.ProxyErrors && a.ProxyErrorText == b.ProxyErrorText && a.Leaving == b.Leaving && a.User == b.User && a.RankLimits == b.RankLimits && slices.Equal(a.Kept, b.Kept) && slices.Equal(a.Distrusted, b.Distrusted)
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/traffic"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -43,6 +44,8 @@ type appTally struct {
 	absent  int
 	joining int
 	missing []starling.MachineName
+
+	traffic traffic.Merger
 
 	fresh     bool // merged holds every report
 	countedAt time.Time
@@ -206,7 +209,7 @@ func clean(r *starling.MachineReport) {
 	}
 	r.FetchMS = max(0, r.FetchMS)
 	r.ProxyErrorText = starling.Clip(r.ProxyErrorText, starling.MaxReasonBytes)
-	r.Serves = r.Serves.Plain()
+	r.Serves, r.Traffic = r.Serves.Plain(), r.Traffic.Checked(1)
 	r.RunningDeployment = starling.Clip(r.RunningDeployment, maxDeploymentIDBytes)
 	r.User = starling.Clip(r.User, maxUserBytes)
 	if !r.Bound.Valid() {
@@ -257,6 +260,7 @@ func (t *Tally) Count(goal *starling.Goal, now time.Time) (merged rpc.CellApp, s
 		a.countLeavers(t.region, now)
 		a.noteWaveSupport(t.nodes)
 		a.merged.LastKnown = a.lastKnown(t.slots)
+		a.merged.Traffic = a.mergeTraffic(now)
 		a.merged.Inventory = t.inventory(a)
 		a.fresh, a.countedAt = true, now
 		if !reflect.DeepEqual(before, a.merged) {

@@ -227,6 +227,8 @@ type CellApp struct {
 	Ailing *starling.Ailing `json:"ailing,omitempty"`
 	// ProxyErrors are those of the targets, whichever release they run.
 	ProxyErrors *starling.ProxyErrors `json:"proxy_errors,omitempty"`
+	// Traffic is that of the live targets. A traffic.Merger merges it; cell.AddApps does not.
+	Traffic *starling.TrafficReport `json:"traffic,omitempty"`
 	// Serving changes when what machines serve does; 0: none has reported, or the speaker does not tell.
 	Serving uint64 `json:"serving,omitempty"`
 	// RankLimits says that the speaker and all counted machines follow Goal.RankLimits. Zoneless says that

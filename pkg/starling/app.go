@@ -240,6 +240,7 @@ func (a *App) SetDefaults() {
 		s.Approvers.Count = 1
 	}
 	s.setMetricDefaults()
+	s.Traffic = s.Traffic.WithDefaults()
 	if s.Gate == "" {
 		s.Gate = GateAllRegions
 	}
@@ -342,6 +343,9 @@ func (d *DeploySpec) validate() error {
 		return err
 	}
 	if err := d.Strategy.validate(); err != nil {
+		return err
+	}
+	if err := d.checkTraffic(); err != nil {
 		return err
 	}
 	if err := d.checkMetrics(); err != nil {

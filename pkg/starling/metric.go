@@ -156,11 +156,12 @@ func (m *Metric) checkBounds(field string) error {
 }
 
 func (m *Metric) checkTimes(field string) error {
-	within := func(name string, d *Duration, least time.Duration) error {
-		if d != nil && (d.D() < least || d.D() > MaxDeadline) {
-			return Invalidf(field+"."+name, "%s is not between %s and %s", d, least, MaxDeadline)
-		}
-		return nil
+	return cmp.Or(checkPeriod(field+".window", &m.Window, time.Second), checkPeriod(field+".delay", m.Delay, 0), checkPeriod(field+".patience", &m.Patience, time.Second))
+}
+
+func checkPeriod(field string, d *Duration, least time.Duration) error {
+	if d != nil && (d.D() < least || d.D() > MaxDeadline) {
+		return Invalidf(field, "%s is not between %s and %s", d, least, MaxDeadline)
 	}
-	return cmp.Or(within("window", &m.Window, time.Second), within("delay", m.Delay, 0), within("patience", &m.Patience, time.Second))
+	return nil
 }

@@ -46,6 +46,8 @@ type MachineReport struct {
 	// ProxyErrors counts the errors that the app's proxies have recently returned themselves. ProxyErrorText describes them.
 	ProxyErrors    int64  `json:"proxy_errors,omitempty"`
 	ProxyErrorText string `json:"proxy_error_text,omitempty"`
+	// Traffic is nil without the HTTP proxy, and from agents of earlier releases.
+	Traffic *TrafficReport `json:"traffic,omitempty"`
 	// RunningDeployment is the deployment of the current release. It is empty if nothing runs, and from agents of earlier releases.
 	RunningDeployment string `json:"running_deployment,omitempty"`
 	// RunningRestart is that deployment's generation if it was a restart.
@@ -159,6 +161,7 @@ type RegionReport struct {
 	Ailing     *Ailing     `json:"ailing,omitempty"`   // machines where a release was well and is not any more
 	Pools      []WavePool  `json:"pools,omitempty"`    // while a wave selects only some machines
 
+	Traffic  *TrafficReport `json:"traffic,omitempty"`
 	Upgrades MemberUpgrades `json:"upgrades,omitzero"`
 	// CaughtUp says that the machines run the release before this goal, whose post hook the region has missed.
 	CaughtUp bool `json:"caught_up,omitempty"`

@@ -54,6 +54,7 @@ type Strategy struct {
 	Approvers    *Approvers `json:"approvers,omitempty"` // nil: one who may approve
 
 	Metrics map[string]Metric `json:"metric,omitempty"` // by name; each step must pass them all
+	Traffic *TrafficAnalysis  `json:"traffic,omitempty"`
 }
 
 // Bounds of a strategy.

@@ -73,7 +73,11 @@ func (d *Deployment) OpenMetrics() (names []string) {
 	if d.IgnoreMetrics != nil {
 		return nil
 	}
-	for _, name := range d.Spec.Deploy.Strategy.MetricNames() {
+	all := d.Spec.Deploy.Strategy.MetricNames()
+	if d.Spec.Deploy.Strategy.Traffic != nil {
+		all = append(all, TrafficMetric)
+	}
+	for _, name := range all {
 		if v, _ := d.Verdict(name); !v.State.Clears() {
 			names = append(names, name)
 		}

@@ -98,7 +98,7 @@ func (s *Service) IgnoreMetrics(ctx context.Context, actor, id string, a starlin
 		return starling.Invalidf("ignore_metrics", "is only valid with resume")
 	case strings.TrimSpace(reason) == "" || len(reason) > starling.MaxReasonBytes:
 		return starling.Invalidf("ignore_metrics", "requires a reason of 1 to %d bytes", starling.MaxReasonBytes)
-	case !ok || len(d.Spec.Deploy.Strategy.Metrics) == 0:
+	case !ok || len(d.Spec.Deploy.Strategy.Metrics) == 0 && d.Spec.Deploy.Strategy.Traffic == nil:
 		return fmt.Errorf("%w: deployment %.80q has no canary analysis metrics", starling.ErrConflict, id)
 	}
 	_, err := s.replica.Propose(ctx, actor, raftfsm.TypeIgnoreMetrics, raftfsm.IgnoreMetrics{ID: id, Reason: reason})

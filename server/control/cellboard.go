@@ -10,6 +10,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/traffic"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -32,7 +33,8 @@ type CellBoard struct {
 	liveness uint64               // grows when machines appear in reports or disappear
 	pools    map[string]poolCache // by app
 	tallies  map[countKey]*regionTally
-	heard    int // reports taken in this term
+	traffic  map[string]*traffic.Merger // by app
+	heard    int                        // reports taken in this term
 
 	unreachable map[string]time.Time   // by machine: when it last said that its peers cannot reach it
 	unreported  map[string]time.Time   // by app: see rpc.RegionInventory.UnreportedSince
@@ -94,7 +96,7 @@ type regionTally struct {
 }
 
 func newCellBoard(region string, since time.Time) *CellBoard {
-	return &CellBoard{region: region, since: since, cells: map[string]*cellState{}, tallies: map[countKey]*regionTally{}, pools: map[string]poolCache{}, unreachable: map[string]time.Time{}}
+	return &CellBoard{region: region, since: since, cells: map[string]*cellState{}, tallies: map[countKey]*regionTally{}, traffic: map[string]*traffic.Merger{}, pools: map[string]poolCache{}, unreachable: map[string]time.Time{}}
 }
 
 // look takes in who belongs to which cell, forgets what has fallen silent, and drops the
@@ -136,6 +138,7 @@ func (b *CellBoard) keepApps(goals []*starling.Goal) {
 	}
 	gone := func(app string) bool { return !have[app] }
 	maps.DeleteFunc(b.pools, func(app string, _ poolCache) bool { return gone(app) })
+	maps.DeleteFunc(b.traffic, func(app string, _ *traffic.Merger) bool { return gone(app) })
 	maps.DeleteFunc(b.tallies, func(k countKey, _ *regionTally) bool { return gone(k.app) })
 	for _, c := range b.cells {
 		maps.DeleteFunc(c.counts, func(k countKey, _ *cellCount) bool { return gone(k.app) })

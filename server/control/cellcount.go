@@ -51,6 +51,7 @@ func (b *CellBoard) count(g *starling.Goal, grace time.Duration, now time.Time) 
 			t.until = n.until
 		}
 	}
+	t.merged.Traffic = b.mergeTraffic(g, now)
 	b.tallies[countKey{g.App, grace}] = t
 	return t.merged
 }

@@ -37,7 +37,7 @@ func checkCellReport(r *rpc.CellReport, region string) error {
 	for i := range r.Apps {
 		a := &r.Apps[i]
 		boundSlots(&a.LastKnown.Staged, &a.LastKnown.Healthy, &a.LastKnown.Failed)
-		a.Inventory = boundInventory(a.Inventory)
+		a.Inventory, a.Traffic = boundInventory(a.Inventory), a.Traffic.Checked(starling.MaxCellMachines)
 		if err := checkCounts(&a.Counts, region); err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/traffic"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -50,9 +51,10 @@ type Observations struct {
 type Decider struct {
 	Baked    map[string]bake
 	advanced map[string]progress
-	Kept     map[string]time.Time // last checkpoint proposed, by deployment
-	empty    map[string]time.Time // since when its targets choose no machine, by deployment
-	rolling  map[string]time.Time // when a roll-out was last seen, by app
+	Kept     map[string]time.Time         // last checkpoint proposed, by deployment
+	empty    map[string]time.Time         // since when its targets choose no machine, by deployment
+	rolling  map[string]time.Time         // when a roll-out was last seen, by app
+	analyses map[string]*traffic.Analysis // by deployment
 
 	questions []Question // of the last Decide
 }
@@ -65,7 +67,7 @@ type bake struct {
 
 // NewDecider returns a decider that remembers nothing.
 func NewDecider() *Decider {
-	return &Decider{Baked: map[string]bake{}, advanced: map[string]progress{}, Kept: map[string]time.Time{}, empty: map[string]time.Time{}, rolling: map[string]time.Time{}}
+	return &Decider{Baked: map[string]bake{}, advanced: map[string]progress{}, Kept: map[string]time.Time{}, empty: map[string]time.Time{}, rolling: map[string]time.Time{}, analyses: map[string]*traffic.Analysis{}}
 }
 
 // Decide returns what should be proposed now, oldest deployment first. Decisions
@@ -104,7 +106,7 @@ func (d *Decider) Decide(v raftfsm.View, o Observations) []Decision {
 
 // forget drops what is remembered of deployments that have ended.
 func (d *Decider) forget(active []*starling.Deployment) {
-	if len(d.Baked)+len(d.advanced)+len(d.Kept)+len(d.empty) == 0 {
+	if len(d.Baked)+len(d.advanced)+len(d.Kept)+len(d.empty)+len(d.analyses) == 0 {
 		return
 	}
 	ids := make(map[string]bool, len(active))
@@ -114,6 +116,7 @@ func (d *Decider) forget(active []*starling.Deployment) {
 	maps.DeleteFunc(d.Baked, func(id string, _ bake) bool { return !ids[id] })
 	maps.DeleteFunc(d.advanced, func(id string, _ progress) bool { return !ids[id] })
 	maps.DeleteFunc(d.Kept, func(id string, _ time.Time) bool { return !ids[id] })
+	maps.DeleteFunc(d.analyses, func(id string, _ *traffic.Analysis) bool { return !ids[id] })
 	maps.DeleteFunc(d.empty, func(id string, _ time.Time) bool { return !ids[id] })
 }
 

@@ -86,6 +86,7 @@ func CheckReport(r *starling.RegionReport) error {
 		return err
 	}
 	r.Upgrades.Waiting, r.Upgrades.Failed = starling.Clip(r.Upgrades.Waiting, starling.MaxReasonBytes), starling.Clip(r.Upgrades.Failed, starling.MaxReasonBytes)
+	r.Traffic = r.Traffic.Checked(math.MaxInt32)
 	if a := r.Ailing; a != nil {
 		r.Ailing = &starling.Ailing{Machines: max(0, a.Machines), Samples: boundSamples(a.Samples, r.Region, starling.MaxReasonBytes)}
 	}

@@ -46,12 +46,13 @@ func (c *Deciding) measure(settled, baked bool) (failure string) {
 		return ""
 	}
 	for _, name := range c.Dep.OpenMetrics() {
-		m := c.Dep.Spec.Deploy.Strategy.Metrics[name]
+		m, queried := c.Dep.Spec.Deploy.Strategy.Metrics[name]
 		v, begun := c.Dep.Verdict(name)
 		regions, _ := c.switched()
 		switch {
 		case v.State == starling.VerdictFailed:
 			return "metric " + c.Dep.VerdictText(v)
+		case !queried: // see analyseTraffic
 		case begun:
 			if c.Obs.Now.Sub(v.At) >= nextCheckDelay(&m, v.State, baked) {
 				c.decider.questions = append(c.decider.questions, c.question(m, v, baked))
@@ -155,8 +156,9 @@ func (c *Deciding) whyMetrics() (out []string) {
 			continue
 		}
 		text := "Metric " + c.Dep.VerdictText(v) + "."
-		if v.State == starling.VerdictUnknown {
-			m := c.Dep.Spec.Deploy.Strategy.Metrics[name]
+		if m, queried := c.Dep.Spec.Deploy.Strategy.Metrics[name]; v.State == starling.VerdictUnknown && !queried {
+			text += c.whyTrafficWaits()
+		} else if v.State == starling.VerdictUnknown {
 			left := m.Patience.D() - time.Duration(v.UnknownMS)*time.Millisecond
 			text += fmt.Sprintf(" If this continues, the deployment fails in %s, unless an approver runs `starling resume %s --ignore-metrics REASON`. Query: `%s`",
 				Brief(left.Round(time.Second)), c.Dep.ID, strings.Join(strings.Fields(c.question(m, v, false).New), " "))

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -61,7 +62,8 @@ func (c *Deciding) rollingOut() {
 	// The next group of regions waits for those of this one that still lack the artifact.
 	early := more && next.Group != c.Dep.Step().Group && t.behind > 0
 	complete := settled && !early && (!last || t.stragglers == 0)
-	failure := c.measure(complete, complete && (last || baked))
+	over := complete && (last || baked)
+	failure := cmp.Or(c.analyseTraffic(complete, over), c.measure(complete, over))
 	switch {
 	case c.Dep.Paused:
 		c.checkpoint(t)

@@ -97,6 +97,11 @@ func (s *Service) checkSpec(ctx context.Context, app *starling.App) error {
 			return fmt.Errorf("%w: defaults, trusted and buffer_requests can be used %v", starling.ErrConflict, err)
 		}
 	}
+	if app.Deploy.Strategy.Traffic != nil && before.App.Deploy.Strategy.Traffic == nil {
+		if err := s.replica.AllRegionsAt(ctx, raftfsm.LevelTraffic, app.Name); err != nil {
+			return fmt.Errorf("%w: traffic analysis can be used %v", starling.ErrConflict, err)
+		}
+	}
 	if err := s.replica.CheckTeams(ctx, before, raftfsm.AppApply{App: *app}); err != nil {
 		return err
 	}

@@ -182,7 +182,7 @@ func (r schemas) explainApp() {
 	app := starling.App{Build: &starling.BuildSpec{}, Deploy: starling.DeploySpec{
 		Health:   &starling.Health{},
 		Hooks:    starling.Hooks{Deployment: &starling.OnceHooks{}},
-		Strategy: starling.Strategy{Approvers: &starling.Approvers{}, Metrics: map[string]starling.Metric{"any": {}}},
+		Strategy: starling.Strategy{Approvers: &starling.Approvers{}, Metrics: map[string]starling.Metric{"any": {}}, Traffic: &starling.TrafficAnalysis{}},
 	}}
 	app.SetDefaults()
 	r.explain(r.ofRequest(app), reflect.ValueOf(app), "")

@@ -1,0 +1,91 @@
+package traffic
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// Analysis follows the traffic of one deployment through its waves and its watch period. It is for one goroutine at a time.
+//
+// Each region is tested for harm by itself, so that neither its outages nor its faults are mixed with the traffic of others.
+// A wave passes on the sum of its regions.
+type Analysis struct {
+	deployment string
+	settings   *starling.TrafficAnalysis
+	reports    map[string]*starling.TrafficReport // the last of each region
+	regions    map[string]*comparison
+	wave       wave
+}
+
+// NewAnalysis returns an analysis without evidence.
+func NewAnalysis(deployment string, settings *starling.TrafficAnalysis) *Analysis {
+	return &Analysis{deployment: deployment, settings: settings.WithDefaults(), regions: map[string]*comparison{}}
+}
+
+// Observe takes the present report of each region, and keeps the map. Reports may be nil or repeated.
+func (a *Analysis) Observe(reports map[string]*starling.TrafficReport, now time.Time) {
+	readings := make(map[string]reading, len(reports))
+	var everywhere starling.ReleaseTraffic
+	var ofWave reading
+	for region, report := range reports {
+		var r reading
+		for _, t := range increments(report, a.reports[region]) {
+			if t.Deployment == a.deployment {
+				r.fresh = t
+			} else {
+				r.baseline = Add(r.baseline, t)
+			}
+		}
+		readings[region], everywhere = r, Add(everywhere, r.baseline)
+		if slices.Contains(a.wave.Regions, region) {
+			ofWave = reading{Add(ofWave.fresh, r.fresh), Add(ofWave.baseline, r.baseline)}
+		}
+	}
+	a.reports = reports
+	for region, r := range readings {
+		if r.fresh.Machines == 0 {
+			delete(a.regions, region)
+			continue
+		}
+		if r.baseline.Machines == 0 {
+			r.baseline = everywhere
+			if r.fresh.Before.Requests < minTimedHistory {
+				r.baseline.Before.Latency = nil // another region's latency is no reference for this one
+			}
+		}
+		if a.regions[region] == nil {
+			a.regions[region] = newComparison()
+		}
+		a.regions[region].observe(&r, a.settings.WarmUp.D(), now)
+	}
+	a.wave.observe(&ofWave, now)
+}
+
+// Harm describes how the release is worse than the previous one, or returns "" if that has not been shown.
+func (a *Analysis) Harm() string {
+	reason, _ := a.harm()
+	return reason
+}
+
+func (a *Analysis) harm() (string, *reading) {
+	for _, region := range slices.Sorted(maps.Keys(a.regions)) {
+		if c := a.regions[region]; c.suspect() {
+			if reason := c.harm(falseAlarmRate / float64(testsPerRegion*len(a.reports))); reason != "" {
+				return "in region " + region + ", " + reason, &c.suspected
+			}
+		}
+	}
+	return "", nil
+}
+
+func (a *Analysis) suspect() bool {
+	for _, c := range a.regions {
+		if c.suspect() {
+			return true
+		}
+	}
+	return false
+}

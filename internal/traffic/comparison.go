@@ -1,0 +1,146 @@
+package traffic
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+const (
+	falseAlarmRate = 0.01 // of a deployment, split evenly among its regions and their tests
+	testsPerRegion = 4
+	missRate       = 0.02 // of a wave: a harmful rate passes
+
+	// A streak is a period in which nearly all requests fail. One that began with the release only has to outlast the delay of the
+	// baseline's reports. A later one must also outlast a burst.
+	streakErrorRate    = 0.9
+	streakBaselineRate = 0.25
+	streakErrors       = 10 // three times as many for a later one
+	firstStreakLength  = 750 * time.Millisecond
+	laterStreakLength  = 10 * time.Second
+)
+
+// reading is the traffic since the previous one, on the new release and on all others.
+type reading struct{ fresh, baseline starling.ReleaseTraffic }
+
+// history returns the earlier traffic of the machines that have switched or, if they had too little, that of the others too.
+func (r *reading) history() counts { return longEnough(r.fresh.Before, r.baseline.Before) }
+
+func longEnough(own, other counts) counts {
+	if own.Requests < minTimedHistory {
+		return own.Add(other)
+	}
+	return own
+}
+
+func (r *reading) accumulate(in *reading) {
+	fresh, baseline := r.fresh.Total.Add(in.fresh.Total), r.baseline.Total.Add(in.baseline.Total)
+	*r = *in
+	r.fresh.Total, r.baseline.Total = fresh, baseline
+}
+
+// comparison holds the tests of one set of machines.
+type comparison struct {
+	signals    [3]signal // errors first
+	machines   int       // on the new release at switchedAt
+	switchedAt time.Time
+
+	sum, suspected       reading // since the start, and since nothing last looked wrong
+	streak               reading
+	streakFrom, streakTo time.Time
+}
+
+func newComparison() *comparison {
+	return &comparison{signals: [3]signal{{}, {quantile: 0.5}, {quantile: 0.9}}}
+}
+
+func (c *comparison) observe(in *reading, warmUp time.Duration, now time.Time) {
+	if n := in.fresh.Machines; n > c.machines+c.machines/10 {
+		c.machines, c.switchedAt = n, now
+	}
+	if !c.suspect() && c.signals[0].fresh.trials == 0 {
+		c.suspected = reading{}
+	}
+	for i := range c.signals {
+		c.signals[i].observe(in, now.Sub(c.switchedAt) >= warmUp, now)
+	}
+	c.sum.accumulate(in)
+	c.suspected.accumulate(in)
+	if in.fresh.Total.Errors > 0 {
+		if c.streakTo = now; c.streak.fresh.Total.Errors == 0 {
+			c.streakFrom = now
+		}
+	}
+	if c.streak.accumulate(in); c.streak.fresh.Total.ErrorRate() < streakErrorRate {
+		c.streak = reading{}
+	}
+}
+
+// suspect reports whether the evidence so far points to harm.
+func (c *comparison) suspect() bool {
+	return c.streak.fresh.Total.Errors > 1 || slices.ContainsFunc(c.signals[:], func(s signal) bool { return s.exceeds.value() > 1 })
+}
+
+func (c *comparison) harmless() bool {
+	return !slices.ContainsFunc(c.signals[:], func(s signal) bool { return !s.untestable && s.harmless.value() < 1/missRate })
+}
+
+// harm describes what a test has shown at the level alpha, or returns "".
+func (c *comparison) harm(alpha float64) string {
+	if c.streakShowsHarm(alpha) {
+		return "nearly every request fails: " + c.streak.String()
+	}
+	for i, what := range []string{"errors have risen", "the median latency has risen", "the slowest requests have become slower"} {
+		if s := &c.signals[i]; min(s.differs.value(), s.exceeds.value()) >= 1/alpha {
+			return what + ": " + c.suspected.String()
+		}
+	}
+	return ""
+}
+
+func (c *comparison) streakShowsHarm(alpha float64) bool {
+	errors := func(c counts) sample { return sample{float64(c.Errors), float64(c.Requests)} }
+	fresh, baseline, history := errors(c.streak.fresh.Total), errors(c.streak.baseline.Total), errors(c.streak.history())
+	length, least := firstStreakLength, float64(streakErrors)
+	if c.sum.fresh.Total.ErrorRate() < streakErrorRate {
+		length, least = laterStreakLength, 3*streakErrors
+	}
+	if c.streakTo.Sub(c.streakFrom) < length || fresh.events < least {
+		return false
+	}
+	others := c.signals[0].shared
+	if hasBaseline(fresh, baseline) {
+		others = baseline.rate()
+	}
+	const factor = 32
+	tested, rate := difference(fresh, baseline, history)
+	return others < streakBaselineRate && min(tested.logRatio(rate, factor), fresh.logRatio(errorLimits(history.upperRate()).tolerated, factor)) >= -math.Log(alpha)
+}
+
+// compared returns the traffic that the new release's is compared with, and what it is.
+func (r *reading) compared() (counts, string) {
+	if r.baseline.Total.Requests >= max(1, r.fresh.Total.Requests/10) {
+		return r.baseline.Total, "previous release"
+	}
+	return r.history(), "before the switch"
+}
+
+func (r *reading) String() string {
+	old, what := r.compared()
+	return fmt.Sprintf("%s (%s: %s)", Describe(r.fresh.Total), what, Describe(old))
+}
+
+// Describe summarizes counts for people.
+func Describe(c starling.TrafficCounts) string {
+	if c.Requests == 0 {
+		return "no requests"
+	}
+	text := fmt.Sprintf("%d of %d requests failed", c.Errors, c.Requests)
+	if c.Timed() > 0 {
+		text += fmt.Sprintf(", median %.1f ms, p90 %.1f ms", 1000*c.Quantile(0.5).Seconds(), 1000*c.Quantile(0.9).Seconds())
+	}
+	return text
+}

@@ -1,0 +1,13 @@
+// Package traffic decides from request counts whether a release is worse than the previous one. It does no I/O and reads no clock.
+//
+//   - meter.go: a machine's counts and their history. pace.go: how often it reports them.
+//   - merge.go: one report from those of many machines or cells.
+//   - evidence.go: the sequential test. signal.go: the test of one rate, such as that of errors.
+//   - comparison.go: all tests of one region. analysis.go: all regions of one deployment. verdict.go: when a wave may end.
+//
+// Reports carry growing totals, so a lost or repeated report changes no count. bench/rollouts measures the decisions.
+package traffic
+
+import "github.com/starlingdeploy/starling/pkg/starling"
+
+type counts = starling.TrafficCounts

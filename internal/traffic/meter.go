@@ -1,0 +1,123 @@
+package traffic
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+const (
+	slotLength      = 5 * time.Second
+	slotRequests    = 20 // a slot of history stays open until it has so many, so a quiet machine remembers longer
+	historySlots    = 60
+	meteredReleases = 3
+)
+
+// Meter keeps the traffic of one app on one machine. It is for one goroutine at a time.
+type Meter struct {
+	stream   uint64
+	releases []*meteredRelease // the last one runs
+	before   counts
+	previous string
+}
+
+type meteredRelease struct {
+	deployment      string
+	total           counts
+	recent, history []slot // oldest first
+}
+
+type slot struct {
+	counts
+	start time.Time
+}
+
+// NewMeter returns an empty meter.
+func NewMeter(now time.Time) *Meter { return &Meter{stream: streamAt(now)} }
+
+func streamAt(now time.Time) uint64 { return uint64(max(1, now.UnixMicro())) }
+
+// Run notes which release answers from now on. It does nothing if that one already does.
+func (m *Meter) Run(deployment string) {
+	r := &meteredRelease{deployment: deployment}
+	i := m.find(deployment)
+	if i >= 0 && i == len(m.releases)-1 {
+		return
+	}
+	m.BeginRollout()
+	if i >= 0 { // a revert: the release keeps its history
+		r.history = m.releases[i].history
+		m.releases = slices.Delete(m.releases, i, i+1)
+	}
+	m.releases = append(m.releases[max(0, len(m.releases)+1-meteredReleases):], r)
+}
+
+func (m *Meter) find(deployment string) int {
+	return slices.IndexFunc(m.releases, func(r *meteredRelease) bool { return r.deployment == deployment })
+}
+
+// BeginRollout notes that machines have begun to switch to another release than the one that runs here.
+func (m *Meter) BeginRollout() {
+	if len(m.releases) > 0 {
+		r := m.releases[len(m.releases)-1]
+		m.before, m.previous = steadyHistory(r.history), r.deployment
+	}
+}
+
+// Add counts requests that a release has answered since the last call. It ignores releases that were not passed to Run.
+func (m *Meter) Add(deployment string, c starling.TrafficCounts, now time.Time) {
+	if i := m.find(deployment); i >= 0 && c.Requests > 0 {
+		r := m.releases[i]
+		r.total = r.total.Add(c)
+		r.recent = addToSlots(r.recent, slot{c, now}, 0, int(starling.RecentTraffic/slotLength))
+		r.history = addToSlots(r.history, slot{c, now}, slotRequests, historySlots)
+	}
+}
+
+func addToSlots(slots []slot, s slot, minRequests int64, keep int) []slot {
+	if i := len(slots) - 1; i >= 0 && (s.start.Sub(slots[i].start) < slotLength || slots[i].Requests < minRequests) {
+		slots[i].counts = slots[i].Add(s.counts)
+		return slots
+	}
+	return append(slots[max(0, len(slots)+1-keep):], s)
+}
+
+// steadyHistory sums the slots whose error rate resembles the present one. An outage that has ended therefore does not
+// excuse the next release, and one that continues does.
+func steadyHistory(slots []slot) (sum counts) {
+	for _, s := range slices.Backward(slots) {
+		if sum.Requests < slotRequests/2 || !Worse(s.counts, sum) && !Worse(sum, s.counts) {
+			sum = sum.Add(s.counts)
+		}
+	}
+	return sum
+}
+
+// Worse reports whether the error rate of a is harmfully above that of b, by at least four standard deviations and five errors.
+func Worse(a, b starling.TrafficCounts) bool {
+	if a.Errors < 5 || b.Requests == 0 || a.ErrorRate() <= errorLimits(b.ErrorRate()).harmful {
+		return false
+	}
+	pooled := float64(a.Errors+b.Errors) / float64(a.Requests+b.Requests)
+	return a.ErrorRate()-b.ErrorRate() > 4*math.Sqrt(pooled*(1-pooled)*(1/float64(a.Requests)+1/float64(b.Requests)))
+}
+
+// Report returns the traffic of the running release, or nil before the first Run.
+func (m *Meter) Report(now time.Time, crashed bool) *starling.TrafficReport {
+	if len(m.releases) == 0 {
+		return nil
+	}
+	r := m.releases[len(m.releases)-1]
+	t := starling.ReleaseTraffic{Deployment: r.deployment, Machines: 1, Total: r.total, Before: m.before, Previous: m.previous}
+	for _, s := range r.recent {
+		if now.Sub(s.start) < starling.RecentTraffic {
+			t.Recent = t.Recent.Add(s.counts)
+		}
+	}
+	if crashed {
+		t.Crashed = 1
+	}
+	return &starling.TrafficReport{Stream: m.stream, Releases: []starling.ReleaseTraffic{t}}
+}

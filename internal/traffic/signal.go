@@ -1,0 +1,102 @@
+package traffic
+
+import "time"
+
+const (
+	blockLength = 2 * time.Second // at least; it covers the differing delays of reports
+	blockEvents = 4               // close a block before it has all its trials
+
+	slowdown         = 1.4 // a request is slow if it takes this many times a quantile from before the rollout
+	baselineSlowdown = 1.2 // the same for the previous release: lower, so that a shared slowdown always shows there first
+	minSlowdown      = 5 * time.Millisecond
+	minTimedHistory  = 20
+)
+
+// limits separate the rates that must pass from those that must not. A rate between them may do either.
+type limits struct{ tolerated, harmful float64 }
+
+func errorLimits(base float64) limits {
+	return limits{min(1.5*base+0.005, base+(1-base)/3), min(2*base+0.015, base+(1-base)/2)}
+}
+
+// signal tests one rate: that of errors or, with a quantile, that of slow requests.
+type signal struct {
+	quantile float64
+
+	opened          time.Time
+	fresh, baseline sample // of the open block: the new release, and the previous one at the same time
+	// shared is the previous release's last rate, for as long as the new one's stays raised. It excuses an outage that outlasts
+	// the last machine with the previous release.
+	shared float64
+
+	differs, exceeds evidence // the rate is above the baseline's, and by more than is tolerated
+	harmless         evidence
+	untestable       bool // there is no earlier latency to compare with
+}
+
+func (s *signal) limits(base float64) limits {
+	if s.quantile == 0 {
+		return errorLimits(base)
+	}
+	tolerated := min(1, max(1-s.quantile, base+0.1))
+	return limits{tolerated, min(1, tolerated+0.08)}
+}
+
+// measure counts the events in c. Each group of machines has its own reference, so their different speeds do not matter.
+func (s *signal) measure(c, reference counts, factor float64) sample {
+	switch {
+	case s.quantile == 0:
+		return sample{float64(c.Errors), float64(c.Requests)}
+	case c.Requests == 0:
+		return sample{}
+	}
+	usual := reference.Quantile(s.quantile + quantileMargin(s.quantile, reference.Timed()))
+	extra := (factor - 1) * max(float64(usual), float64(minSlowdown)/(slowdown-1))
+	return sample{c.SlowerThan(usual + time.Duration(extra)), float64(c.Timed())}
+}
+
+func (s *signal) observe(in *reading, warm bool, now time.Time) {
+	history := in.history()
+	if s.untestable = s.quantile > 0 && history.Timed() < minTimedHistory; s.untestable {
+		return
+	}
+	if s.opened.IsZero() {
+		s.opened = now
+	}
+	s.fresh = s.fresh.add(s.measure(in.fresh.Total, history, slowdown))
+	s.baseline = s.baseline.add(s.measure(in.baseline.Total, longEnough(in.baseline.Before, history), baselineSlowdown))
+	full := s.fresh.trials >= 50 || s.quantile == 0 && s.fresh.events >= blockEvents || s.quantile > 0 && s.fresh.events >= 5*blockEvents
+	if full && now.Sub(s.opened) >= blockLength {
+		s.closeBlock(s.measure(history, history, slowdown), warm || s.quantile == 0)
+		s.opened, s.fresh, s.baseline = now, sample{}, sample{}
+	}
+}
+
+// closeBlock adds the open block to the evidence. Unless it is decisive, it can delay a wave but not fail it.
+func (s *signal) closeBlock(history sample, decisive bool) {
+	usual := s.limits(history.rate())
+	if hasBaseline(s.fresh, s.baseline) {
+		s.shared = s.baseline.lowerRate()
+	} else if s.fresh.rate() <= usual.tolerated {
+		s.shared = 0
+	}
+	if decisive {
+		tested, rate := difference(s.fresh, s.baseline, history)
+		s.differs.observe(higher(), tested, rate)
+	}
+	s.exceeds.observe(higher(), s.fresh, s.limits(max(history.rate(), s.shared)).tolerated)
+	s.harmless.observe(lower(), s.fresh, usual.harmful) // not relative to shared: an outage shows nothing about a release
+}
+
+// hasBaseline reports whether the previous release has enough of the traffic to be compared with.
+func hasBaseline(fresh, baseline sample) bool { return baseline.trials >= max(1, fresh.trials/10) }
+
+// difference returns a sample and the rate that it has if the releases are alike. With a baseline, each event belongs to the new release
+// with the probability of its share of the trials, whatever the common rate is and however it changes.
+func difference(fresh, baseline, history sample) (sample, float64) {
+	if !hasBaseline(fresh, baseline) {
+		return fresh, history.upperRate()
+	}
+	both := fresh.add(baseline)
+	return sample{fresh.events, both.events}, fresh.trials / both.trials
+}

@@ -1,0 +1,117 @@
+package traffic
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// A wave does not use up its patience if no machine gets a request for this long.
+const (
+	quietIfUnused = 2 * time.Second // there was no traffic before the rollout either
+	quietIfUsed   = 15 * time.Second
+)
+
+// Step is the state of a deployment's current wave.
+type Step struct {
+	Index   int
+	Regions []string
+	Healthy int  // machines of these regions that run the release
+	Settled bool // all machines of the wave have switched
+	Baked   bool
+}
+
+// wave is the evidence since the last step that has added machines settled.
+type wave struct {
+	Step
+	*comparison
+	began, lastRequest time.Time
+	passed             bool
+}
+
+func (w *wave) observe(in *reading, now time.Time) {
+	if w.comparison == nil {
+		return
+	}
+	w.comparison.observe(in, 0, now)
+	if in.fresh.Total.Requests+in.baseline.Total.Requests > 0 {
+		w.lastRequest = now
+	}
+}
+
+// longestWait bounds a wave with LowTrafficContinue whose evidence points to harm without showing it.
+func longestWait(t *starling.TrafficAnalysis) time.Duration {
+	return t.WarmUp.D() + 3*max(t.Patience.D(), 10*time.Second)
+}
+
+// Verdict returns the state, reason and error rates of the current wave.
+func (a *Analysis) Verdict(s Step, now time.Time) starling.MetricVerdict {
+	if reason, r := a.harm(); r != nil {
+		return verdict(starling.VerdictFailed, reason, r)
+	}
+	w := &a.wave
+	if !s.Settled {
+		return starling.MetricVerdict{State: starling.VerdictMeasuring, Reason: "machines are switching"}
+	}
+	if w.comparison == nil || s.Index != w.Index && (s.Healthy != w.Healthy || !slices.Equal(s.Regions, w.Regions)) {
+		*w = wave{Step: s, comparison: newComparison(), began: now, lastRequest: now}
+		a.Observe(a.reports, now)
+	}
+	w.Step = s
+	w.passed = w.passed || w.harmless()
+	state, reason := a.progress(now)
+	if !s.Baked && state == starling.VerdictPassed {
+		state = starling.VerdictGood
+	} else if !s.Baked && state == starling.VerdictSkipped {
+		state = starling.VerdictUnknown
+	}
+	if missing := s.Healthy - w.sum.fresh.Machines; missing > 0 && state != starling.VerdictMeasuring {
+		reason += fmt.Sprintf("; no data from %d of %d machines, whose agent or cell speaker may be too old", missing, s.Healthy)
+	}
+	return verdict(state, reason, &w.sum)
+}
+
+// progress returns the state of a settled wave without harm, as if its bake were over.
+func (a *Analysis) progress(now time.Time) (starling.VerdictState, string) {
+	w := &a.wave
+	waited, quiet := now.Sub(w.began), quietIfUsed
+	if w.lastRequest.Equal(w.began) && w.sum.history().Requests < minTimedHistory && w.sum.fresh.Recent.Requests == 0 {
+		quiet = quietIfUnused
+	}
+	over, why := waited >= a.settings.Patience.D() || now.Sub(w.lastRequest) >= quiet, "too little traffic: "+w.sum.String()
+	switch {
+	case w.Healthy == 0:
+		return starling.VerdictSkipped, "no machine of this wave runs the release"
+	case a.suspect():
+		over, why = waited >= longestWait(a.settings), "it may be worse, but the evidence is too weak: "+w.sum.String()
+	case w.passed:
+		return starling.VerdictPassed, w.sum.String()
+	case w.sum.fresh.Machines == 0:
+		why = "no request counts"
+	case Worse(w.sum.baseline.Total, w.sum.baseline.Before), w.sum.history().ErrorRate() > streakBaselineRate:
+		why = "the previous release has errors too: " + w.sum.String()
+	case w.signals[0].harmless.blocks >= 20:
+		why = "no clear result: " + w.sum.String()
+	}
+	switch {
+	case !over:
+		return starling.VerdictMeasuring, "comparing its requests with those of the previous release"
+	case a.settings.LowTraffic == starling.LowTrafficWait:
+		return starling.VerdictUnknown, why
+	}
+	return starling.VerdictSkipped, why
+}
+
+func verdict(state starling.VerdictState, reason string, r *reading) starling.MetricVerdict {
+	rate := func(c counts) string {
+		if c.Requests == 0 || state == starling.VerdictMeasuring {
+			return ""
+		}
+		return strconv.FormatFloat(c.ErrorRate(), 'g', 3, 64)
+	}
+	old, _ := r.compared()
+	return starling.MetricVerdict{State: state, Reason: reason, Value: rate(r.fresh.Total), Old: rate(old)}
+}

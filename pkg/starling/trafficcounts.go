@@ -1,0 +1,154 @@
+package starling
+
+import (
+	"math"
+	"slices"
+	"time"
+)
+
+// Sizes of traffic reports.
+const (
+	LatencyBuckets     = 73 // four for each doubling, from 250 µs to about a minute
+	MaxTrafficReleases = 4
+	RecentTraffic      = time.Minute // the period of ReleaseTraffic.Recent
+
+	firstLatencyBound  = 250 * time.Microsecond
+	bucketsPerDoubling = 4
+	maxTrafficCount    = 1 << 50 // keeps sums from overflowing
+)
+
+// LatencyBucket returns the index of a latency in TrafficCounts.Latency.
+func LatencyBucket(d time.Duration) int {
+	if d <= firstLatencyBound {
+		return 0
+	}
+	return min(int(math.Ceil(bucketPosition(d))), LatencyBuckets-1)
+}
+
+func bucketPosition(d time.Duration) float64 {
+	return bucketsPerDoubling * math.Log2(float64(d)/float64(firstLatencyBound))
+}
+
+// LatencyBound returns the upper bound of a bucket. Fractions interpolate.
+func LatencyBound(bucket float64) time.Duration {
+	return time.Duration(float64(firstLatencyBound) * math.Exp2(bucket/bucketsPerDoubling))
+}
+
+// TrafficCounts counts HTTP requests. Its methods never modify their operands.
+type TrafficCounts struct {
+	Requests int64 `json:"requests"`
+	Errors   int64 `json:"errors,omitempty"`
+	// Latency counts the requests without an error. Bucket i ends at 250 µs × 2^(i/4). Trailing zeros may be omitted.
+	Latency []int64 `json:"latency,omitempty"`
+}
+
+// Add returns the sum of two counts.
+func (c TrafficCounts) Add(o TrafficCounts) TrafficCounts { return c.combine(o, 1) }
+
+// Since returns what a counter has counted since an earlier reading, or nothing if it was reset in between.
+func (c TrafficCounts) Since(earlier TrafficCounts) TrafficCounts {
+	if d := c.combine(earlier, -1); d.Requests > 0 && d.valid() {
+		return d
+	}
+	return TrafficCounts{}
+}
+
+func (c TrafficCounts) combine(o TrafficCounts, sign int64) TrafficCounts {
+	if len(o.Latency) > 0 {
+		sum := make([]int64, max(len(c.Latency), len(o.Latency)))
+		copy(sum, c.Latency)
+		for i, n := range o.Latency {
+			sum[i] += sign * n
+		}
+		c.Latency = sum
+	}
+	return TrafficCounts{c.Requests + sign*o.Requests, c.Errors + sign*o.Errors, c.Latency}
+}
+
+func (c TrafficCounts) valid() bool {
+	return 0 <= c.Errors && c.Errors <= c.Requests && c.Requests <= maxTrafficCount && len(c.Latency) <= LatencyBuckets &&
+		!slices.ContainsFunc(c.Latency, func(n int64) bool { return n < 0 || n > c.Requests })
+}
+
+// ErrorRate returns the share of requests that failed, or 0 if there were none.
+func (c TrafficCounts) ErrorRate() float64 { return float64(c.Errors) / float64(max(1, c.Requests)) }
+
+// Timed returns the number of requests in Latency.
+func (c TrafficCounts) Timed() (sum int64) {
+	for _, n := range c.Latency {
+		sum += n
+	}
+	return sum
+}
+
+// Quantile estimates the latency within which a share q of the timed requests were answered, or returns 0 if there were none.
+func (c TrafficCounts) Quantile(q float64) time.Duration {
+	rest := min(q, 1) * float64(c.Timed())
+	for i, n := range c.Latency {
+		if n > 0 && rest <= float64(n) {
+			return LatencyBound(float64(i-1) + rest/float64(n))
+		}
+		rest -= float64(n)
+	}
+	return 0
+}
+
+// SlowerThan estimates how many of the timed requests took longer than d.
+func (c TrafficCounts) SlowerThan(d time.Duration) (sum float64) {
+	position := bucketPosition(d)
+	for i, n := range c.Latency {
+		sum += float64(n) * min(1, max(0, float64(i)-position))
+	}
+	return sum
+}
+
+// ReleaseTraffic is the traffic of the machines that run one release.
+type ReleaseTraffic struct {
+	Deployment string `json:"deployment"`
+	Machines   int    `json:"machines"`          // that count requests
+	Crashed    int    `json:"crashed,omitempty"` // those on which a process of this release has exited unexpectedly
+	// Total only grows within one TrafficReport.Stream. Only its differences have a meaning.
+	Total  TrafficCounts `json:"total"`
+	Recent TrafficCounts `json:"recent"` // in the last minute
+	// Before is the last traffic of these machines before they switched, or before the rollout if they have yet to.
+	// Previous is the deployment that answered it.
+	Before   TrafficCounts `json:"before"`
+	Previous string        `json:"previous,omitempty"`
+}
+
+// TrafficReport is the traffic of an app on a machine, in a cell or in a region. It is never modified once it is shared.
+// Nil means that there is no data.
+type TrafficReport struct {
+	Stream   uint64           `json:"stream"`   // changes when the reporter loses its totals
+	Releases []ReleaseTraffic `json:"releases"` // that machines run now
+}
+
+// Of returns the traffic of a release, which is empty if no machine reports it. r may be nil.
+func (r *TrafficReport) Of(deployment string) ReleaseTraffic {
+	for _, t := range r.All() {
+		if t.Deployment == deployment {
+			return t
+		}
+	}
+	return ReleaseTraffic{}
+}
+
+// All returns the releases of r, which may be nil.
+func (r *TrafficReport) All() []ReleaseTraffic {
+	if r == nil {
+		return nil
+	}
+	return r.Releases
+}
+
+// Checked returns r, or nil if it exceeds a bound or has impossible counts.
+func (r *TrafficReport) Checked(maxMachines int) *TrafficReport {
+	const maxIDBytes = 128
+	if len(r.All()) > MaxTrafficReleases || slices.ContainsFunc(r.All(), func(t ReleaseTraffic) bool {
+		return max(len(t.Deployment), len(t.Previous)) > maxIDBytes || t.Crashed < 0 || t.Crashed > t.Machines || t.Machines > maxMachines ||
+			!t.Total.valid() || !t.Recent.valid() || !t.Before.valid()
+	}) {
+		return nil
+	}
+	return r
+}

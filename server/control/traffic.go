@@ -1,0 +1,84 @@
+package control
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/traffic"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// A traffic verdict that is not final is replaced by another such verdict at most this often, so that the log does not grow with traffic.
+const (
+	trafficVerdictRest = 5 * time.Second
+	maxTrafficVerdicts = 6 // in one wave
+)
+
+// mergeTraffic merges the request counts of all cells. The caller holds b.mu.
+func (b *CellBoard) mergeTraffic(g *starling.Goal, now time.Time) *starling.TrafficReport {
+	reports := map[string]*starling.TrafficReport{}
+	for _, c := range b.cells {
+		for _, e := range c.accepted {
+			if a := e.app(g.App); a != nil && a.Traffic != nil {
+				reports[e.Relay.Name] = a.Traffic
+			}
+		}
+	}
+	if b.traffic[g.App] == nil {
+		b.traffic[g.App] = new(traffic.Merger)
+	}
+	return b.traffic[g.App].Merge(reports, g.Deployment, now)
+}
+
+// observeTraffic passes the regions' reports to the deployment's analysis, and returns it. After an election it starts without evidence.
+func (c *Deciding) observeTraffic() *traffic.Analysis {
+	a := c.decider.analyses[c.Dep.ID]
+	if a == nil {
+		a = traffic.NewAnalysis(c.Dep.ID, c.Dep.Spec.Deploy.Strategy.Traffic)
+		c.decider.analyses[c.Dep.ID] = a
+	}
+	reports := map[string]*starling.TrafficReport{}
+	for _, p := range c.Dep.Regions {
+		reports[p.Name] = nil
+		if r, ok := c.report(p.Name); ok && c.Obs.since(r.At) < RegionSeenWithin {
+			reports[p.Name] = r.Traffic
+		}
+	}
+	a.Observe(reports, c.Obs.Now)
+	return a
+}
+
+// analyseTraffic advances the current step's traffic verdict, and returns the reason if the release does harm.
+func (c *Deciding) analyseTraffic(settled, baked bool) (failure string) {
+	d := c.Dep
+	if d.Spec.Deploy.Strategy.Traffic == nil || d.IgnoreMetrics != nil || d.Paused {
+		delete(c.decider.analyses, d.ID)
+		return ""
+	}
+	step := traffic.Step{Index: d.Wave, Regions: d.Step().Regions, Settled: settled, Baked: baked}
+	for _, region := range step.Regions {
+		if r, ok := c.report(region); ok {
+			step.Healthy += r.Counts.Healthy
+		}
+	}
+	last, begun := d.Verdict(starling.TrafficMetric)
+	v := c.observeTraffic().Verdict(step, c.Obs.Now)
+	v.Metric, v.Wave, v.Looks = last.Metric, last.Wave, last.Looks+1
+	changed := settled && v.State != last.State && (!begun || c.Obs.Now.Sub(last.At) >= trafficVerdictRest && last.Looks < maxTrafficVerdicts)
+	if !last.State.Final() && (v.State.Final() || changed) {
+		c.propose(raftfsm.TypeJudge, raftfsm.Judge{ID: d.ID, Verdict: v})
+	}
+	if v.State == starling.VerdictFailed { // also after the wave has passed, while something else holds the deployment
+		return "metric " + d.VerdictText(v)
+	}
+	return ""
+}
+
+// whyTrafficWaits continues the text of an unknown traffic verdict.
+func (c *Deciding) whyTrafficWaits() string {
+	if c.Dep.Spec.Deploy.Strategy.Traffic.LowTraffic != starling.LowTrafficWait {
+		return " The wave continues after its bake."
+	}
+	return fmt.Sprintf(" With low_traffic = \"wait\", the deployment waits for a result until its deadline, unless an approver runs `starling resume %s --ignore-metrics REASON`.", c.Dep.ID)
+}
