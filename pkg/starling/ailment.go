@@ -36,7 +36,7 @@ func firstSamples(a, b []FailureSample) []FailureSample {
 }
 
 // Ailment describes an app that is unhealthy on machines of one region after a successful deployment there: its
-// release crashes, fails its health check, or is no longer restarted.
+// release crashes, fails its health check or its requests, or is no longer restarted.
 type Ailment struct {
 	App        string          `json:"app"`
 	Region     string          `json:"region"`
@@ -47,6 +47,8 @@ type Ailment struct {
 	Targets    int             `json:"targets"`           // machines that should run the app
 	Since      time.Time       `json:"since"`             // when the region's leader first noticed, by its clock
 	Samples    []FailureSample `json:"samples,omitempty"` // some of the machines, with the reason
+	// Rollback is the command that restores the previous release. It is empty if there is none, or a rollback is in progress.
+	Rollback string `json:"rollback,omitempty"`
 	// Privacy is set only between regions, for a private app. They use it to check that they agree on its permissions.
 	Privacy string `json:"privacy,omitempty"`
 }

@@ -142,6 +142,10 @@ type Deployment struct {
 	// Verdicts are those of its strategy's metrics, oldest first; of very many steps, the last.
 	Verdicts      []MetricVerdict `json:"verdicts,omitempty"`
 	IgnoreMetrics *Waiver         `json:"ignore_metrics,omitempty"`
+	// WatchEnd is set when it succeeds with strategy.traffic.watch. See WatchedUntil.
+	WatchEnd time.Time `json:"watched_until,omitzero"`
+	// RevertedBy is the ID of the automatic rollback that its watch started.
+	RevertedBy string `json:"reverted_by,omitempty"`
 
 	Timings  Timings       `json:"timings"`
 	AppTime  AppTime       `json:"app_time,omitzero"`
@@ -157,6 +161,10 @@ type Deployment struct {
 	// has them all. Those about a container's volumes and ports are also added when one deployment is read.
 	Warnings []string `json:"warnings,omitempty"`
 }
+
+// WatchedUntil returns the end of the period in which a failing release is rolled back, or zero if there is no such period.
+// The watch also ends as soon as the app's goal has another generation than d.
+func (d *Deployment) WatchedUntil() time.Time { return d.WatchEnd }
 
 // GateOpen reports whether enough regions are committed as holding the artifact for machines to begin.
 func (d *Deployment) GateOpen() bool {

@@ -9,6 +9,8 @@ type RollbackSummary struct {
 	To   PlanRelease `json:"to"`
 	// Cancelled are the IDs of the unfinished deployments that it cancelled, the one in progress first.
 	Cancelled []string `json:"cancelled,omitempty"`
+	// Reason is set only on an automatic rollback. It says how the watched release failed.
+	Reason string `json:"reason,omitempty"`
 }
 
 // IsRevert reports whether a goal restores the newest release after a deployment failed or was cancelled.
