@@ -140,6 +140,7 @@ var agentFloors = map[string]int{
 	"agent/health":           3,
 	"agent/vault":            3,
 	"agent/proxy":            3,
+	"agent/requests":         4,
 	"agent/netns":            4,
 	"agent/driver":           4,
 	"agent/driver/native":    5,

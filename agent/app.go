@@ -52,6 +52,8 @@ type app struct {
 
 	trace goalTrace
 
+	reassigning int // see reassignRequests
+
 	attested starling.Generation // whose provenance was found good
 }
 
@@ -164,6 +166,7 @@ func (p *app) reconcile() {
 	if p.rec.Goal == nil || p.broken != nil || p.cleared {
 		return
 	}
+	p.ops.native.Requests().Follow(p.rec.Goal)
 	p.enforceProvenance()
 	p.steerDownload()
 	p.stageImage()
@@ -239,6 +242,7 @@ func (p *app) steerRun() {
 func (p *app) adopt(g *starling.Goal) {
 	p.rec.Since = cmp.Or(p.rec.Since, p.rec.Running.Generation)
 	p.now.goal, p.rec.Running = g, g
+	p.reassignRequests(g)
 	p.changedRecord()
 }
 

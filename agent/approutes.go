@@ -167,7 +167,8 @@ func (d *appRoutes) output(w http.ResponseWriter, r *http.Request, g *appSnapsho
 	if err != nil || n < 0 || n > starling.MaxTailLines {
 		return starling.Invalidf("tail", "%.40q: want 0 to %d lines", q.Get("tail"), starling.MaxTailLines)
 	}
-	in := &applog.Reader{Path: g.app.dir.join(outputName), Only: q.Get("process"), Stamp: q.Get("timestamps") == "true"}
+	in := g.logReader(q.Get("process"))
+	in.Stamp = q.Get("timestamps") == "true"
 	if since, err := strconv.ParseInt(q.Get("since"), 10, 64); err == nil {
 		in.Since = time.Unix(since, 0)
 	}

@@ -44,6 +44,7 @@ func (a *Agent) Metrics() prometheus.Collector {
 			out.Gauge("starling_app_state", "1 for the app's current state on this machine: fetching, staged, activating, healthy, failed.", 1, "app", m.App, "state", string(m.State))
 			out.Counter("starling_app_crashes_total", "Number of times a release exited unexpectedly after being healthy.", float64(crashes[m.App]), "app", m.App)
 			if d, ok := a.drivers.Load(m.App); ok {
+				d.(*native.Driver).Requests().Export(out, m.App)
 				for e, n := range d.(*native.Driver).ProxyErrorTotals() {
 					out.Counter("starling_proxy_errors_total", "Errors that the app's proxies have returned themselves.", float64(n), "app", m.App, "kind", e.Kind, "status", e.Outcome)
 				}

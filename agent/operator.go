@@ -43,13 +43,14 @@ type operator struct {
 	node      func() *starling.Node
 	env       map[string]string
 	out       *applog.File
+	access    *applog.File
 	native    *native.Driver
 	systemd   systemd.Driver
 	images    *container.Store
 	vault     *vault.Vault
 	log       *slog.Logger
 	notify    func()                                  // a service's status has changed
-	crashed   func()                                  // an accepted release has exited unexpectedly
+	crashed   func(*starling.Goal)                    // an accepted release has exited unexpectedly
 	serves    func(*starling.Goal, driver.Conditions) // reports which release has the clients; nil arguments: the running one is about to stop
 	mender    *mender
 	repairing sync.Mutex // held while a release is verified before a restart
@@ -86,7 +87,7 @@ func (o *operator) specOf(goal *starling.Goal, secrets map[string]string) (*driv
 	parts, err := o.partsOf(goal, secrets)
 	spec := &driver.Spec{
 		Goal: goal, Parts: parts, Dir: o.dir.tree(goal.Artifact), User: o.userOf(&goal.Deploy), Literal: o.literal,
-		Output: o.out, Log: o.log, Secrets: o.vault.SecretLines, Changed: o.notify, Crashed: o.crashed,
+		Output: o.out, Log: o.log, Secrets: o.vault.SecretLines, Changed: o.notify, Crashed: func() { o.crashed(goal) },
 		Verify: func(ctx context.Context) error {
 			o.repairing.Lock() // several parts may start again at once
 			defer o.repairing.Unlock()
@@ -108,6 +109,9 @@ func (o *operator) boundOutput(goal *starling.Goal) {
 	if goal.Deploy.Supervised() {
 		bounds := goal.Deploy.LogsOrDefault()
 		o.out.Bound(int64(bounds.MaxMB)<<20, bounds.Files)
+		if goal.Deploy.HasAccessLog() {
+			o.access.Bound(int64(bounds.MaxMB)<<20, bounds.Files)
+		}
 	}
 }
 

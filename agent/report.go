@@ -64,6 +64,9 @@ func (r *reporter) put(m starling.MachineReport) {
 	if now := time.Now(); isOutcome(&e.latest, &m) && now.Sub(e.told) >= reportCoalesce { // an app that flaps gains nothing
 		e.due, e.told = now.Add(reportOutcome), now
 	}
+	if !e.urgent && e.latest.Traffic != m.Traffic { // the tracker paces these
+		e.urgent, e.due = true, time.Now().Add(reportOutcome)
+	}
 	e.fresh = e.fresh || e.urgent || e.latest.ChunksDone != m.ChunksDone || e.latest.Bytes != m.Bytes
 	e.latest, e.final = m, false
 	if e.fresh {

@@ -21,7 +21,7 @@ var specDecisions = map[string]string{
 		EnvFor.Targets EnvFor.Env Limits.MemoryMB Limits.CPU Limits.OpenFiles
 		Health.HTTP Health.TCP Health.Exec Health.Interval Health.Timeout Health.HealthyAfter Health.Deadline Health.Headers Health.RestartAfter
 		DeploySpec.Switch DeploySpec.ListenAddress DeploySpec.StopScope Proxy.Protocol Proxy.ProxyProtocol
-		Proxy.Trusted Proxy.AcceptProxyProtocol Proxy.BufferRequests Proxy.MaxRequestMB DeploySpec.Defaults
+		Proxy.Trusted Proxy.AcceptProxyProtocol Proxy.BufferRequests Proxy.MaxRequestMB Proxy.AccessLog Proxy.AccessLogQuery DeploySpec.Defaults
 		Process.Switch Process.ListenAddress Process.StopScope Container.Entrypoint Container.User Container.DataDir Container.NoInit
 		Container.Port Container.Ports Container.Volumes Container.ShmMB`,
 	"neither": `App.ID App.FirstHome App.Displaced App.Stub App.LabelsAt App.Home App.Epoch App.Line App.Revision App.DeletedAt App.Deleted App.Labels SourceSpec.Branch
@@ -38,7 +38,7 @@ var specDecisions = map[string]string{
 		Freeze.Name Freeze.Days Freeze.From Freeze.To Freeze.Zone Freeze.Until
 		Approvers.Count Approvers.Groups Approvers.Submitter Approvers.ExcludePusher Approvers.Stop
 		Metric.Source Metric.Query Metric.Window Metric.Delay Metric.Min Metric.Max Metric.MinRatio Metric.MaxRatio Metric.Margin
-		Metric.Failures Metric.Patience`,
+		Metric.Failures Metric.Patience TrafficAnalysis.LowTraffic TrafficAnalysis.Patience TrafficAnalysis.WarmUp TrafficAnalysis.Watch`,
 }
 
 // Each field is changed alone, and the build key and the agent must react as specDecisions says.

@@ -10,7 +10,7 @@ import (
 // publish hands the reporter where this machine stands with the goal.
 func (p *app) publish() {
 	g := p.rec.Goal
-	if g == nil || p.broken != nil || p.cleared {
+	if g == nil || p.broken != nil || p.cleared || p.reassigning > 0 {
 		return
 	}
 	p.notePortUse()
@@ -39,6 +39,7 @@ func (p *app) publish() {
 		Ailing: ailing, Serves: p.serving(), User: p.a.runsApps, RankLimits: true,
 	}
 	m.ProxyErrors, m.ProxyErrorText = p.ops.native.ProxyErrors()
+	m.Traffic = p.ops.native.Requests().Report()
 	setRunning(&m, p.rec.Running)
 	rel := p.releases[g.Artifact]
 	if d := p.download; d != nil && d.artifact == g.Artifact {

@@ -8,18 +8,18 @@ import (
 	"path/filepath"
 	"slices"
 	"sort"
+	"strings"
 	"time"
 )
 
 // A log file holds exactly what the app printed. Times are in an index for each file, named by fileID so that it survives rotation.
 // A record is added for the first write in each second: the offset and the Unix time, as big-endian 64-bit numbers.
-const (
-	timesDir        = "output-times"
-	timeRecordBytes = 16
-)
+const timeRecordBytes = 16
+
+func timesDir(log string) string { return strings.TrimSuffix(log, ".log") + "-times" }
 
 func timesPath(log string, f *os.File) string {
-	return filepath.Join(filepath.Dir(log), timesDir, fileID(f))
+	return filepath.Join(timesDir(log), fileID(f))
 }
 
 // noteTime records that the next bytes are written now.
@@ -45,7 +45,7 @@ func (l *File) noteTime(now time.Time) error {
 
 // pruneTimes removes the indexes of log files that are gone.
 func pruneTimes(log string) error {
-	dir := filepath.Join(filepath.Dir(log), timesDir)
+	dir := timesDir(log)
 	indexes, err := os.ReadDir(dir) // first, so that a log that is created meanwhile keeps its index
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

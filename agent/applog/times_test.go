@@ -48,7 +48,7 @@ func TestTimesSurviveRotation(t *testing.T) {
 		if got := readWith(t, &Reader{Path: path, Since: time.Now().Add(-2 * time.Minute)}); got != "eeeeeee\nffffffff\n" {
 			t.Errorf("got %q", got)
 		}
-		indexes, listErr := os.ReadDir(filepath.Join(filepath.Dir(path), timesDir))
+		indexes, listErr := os.ReadDir(timesDir(path))
 		if err := errors.Join(err, listErr, f.Close()); err != nil || len(indexes) != 2 {
 			t.Errorf("%d indexes for 2 files: %v", len(indexes), err)
 		}

@@ -66,7 +66,12 @@ func (s *server) answer(life context.Context, c *net.UnixConn) {
 		s.finish()
 		s.close()
 	}
-	answer, _ := json.Marshal(s.status()) // plain data
+	status := s.status()
+	if req.Traffic {
+		status.Traffic = s.counter.take()
+		_ = c.SetWriteDeadline(time.Now().Add(controlTimeout)) // fails only if the write does
+	}
+	answer, _ := json.Marshal(status) // plain data
 	if !req.Listener || s.sendListener(c, answer) != nil {
 		_, _ = c.Write(answer) // fails only if the agent is gone
 	}

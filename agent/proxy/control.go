@@ -24,6 +24,7 @@ import (
 
 const (
 	maxMessageBytes = 64 << 10
+	maxAnswerBytes  = maxMessageBytes + 2*maxAccessLogBytes
 	controlTimeout  = time.Minute // a busy machine takes long to load the program
 )
 
@@ -47,6 +48,11 @@ type Routes struct {
 	BufferBytes int64 `json:"buffer_bytes,omitempty"`
 	// Normalize rewrites HTTP/1 headers as the proxy of release df3a4fba did, for apps that may rely on that.
 	Normalize bool `json:"normalize,omitempty"`
+
+	// Release is the deployment for which HTTP requests are counted. Empty: they are not.
+	Release        string `json:"release,omitempty"`
+	AccessLog      bool   `json:"access_log,omitempty"`
+	AccessLogQuery bool   `json:"access_log_query,omitempty"`
 }
 
 // request has at most one field set. An empty one only asks for the Status.
@@ -58,6 +64,7 @@ type request struct {
 	Retire   bool    `json:"retire,omitempty"`
 	Finish   bool    `json:"finish,omitempty"`
 	Listener bool    `json:"listener,omitempty"` // the answer carries the public socket
+	Traffic  bool    `json:"traffic,omitempty"`
 }
 
 // Status is the answer to every request.
@@ -72,6 +79,7 @@ type Status struct {
 	Problem        string       `json:"problem,omitempty"`         // why it accepts no connections
 	UnopenedCopies []int        `json:"unopened_copies,omitempty"` // ports of Routes.Copies; the next Route tries them again
 	Errors         []ErrorCount `json:"errors,omitempty"`
+	Traffic        *Traffic     `json:"traffic,omitempty"` // only for TakeTraffic
 }
 
 // Client controls the proxy whose control socket has this path.
@@ -79,6 +87,12 @@ type Client string
 
 // Status fails if the proxy does not run, or does not answer before ctx ends.
 func (c Client) Status(ctx context.Context) (Status, error) { return c.call(ctx, request{}, nil) }
+
+// TakeTraffic returns the proxy's counts and resets them. The result is nil if the proxy is too old to count.
+func (c Client) TakeTraffic(ctx context.Context) (*Traffic, error) {
+	status, err := c.call(ctx, request{Traffic: true}, nil)
+	return status.Traffic, err
+}
 
 // Route replaces the routes. When it returns, new requests go only to the new backends.
 func (c Client) Route(r Routes) error {
@@ -144,7 +158,7 @@ func (c Client) call(ctx context.Context, req request, passed **os.File) (status
 		start, *passed, err = receiveFile(conn.(*net.UnixConn))
 	}
 	if err == nil {
-		err = json.NewDecoder(io.MultiReader(bytes.NewReader(start), io.LimitReader(conn, maxMessageBytes))).Decode(&status)
+		err = json.NewDecoder(io.MultiReader(bytes.NewReader(start), io.LimitReader(conn, maxAnswerBytes))).Decode(&status)
 	}
 	if err != nil {
 		return status, fmt.Errorf("the proxy did not answer: %w", cmp.Or(ctx.Err(), err))

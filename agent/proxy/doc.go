@@ -15,6 +15,7 @@
 //   - http2.go: a client's HTTP/2 connection and its routing. http2peer.go: frames. http2stream.go: flow control.
 //   - origin.go: the client's address, forwarding headers and the PROXY protocol.
 //   - failures.go: the errors that the proxy itself returns.
+//   - record.go: the outcome of a request. counter.go, accesslog.go: counts and log lines, until the agent takes them.
 //
 // The process has one goroutine for each listener, one or two for each TCP or HTTP/1 client, and two for each
 // HTTP/2 connection on either side.

@@ -81,8 +81,10 @@ func (s *http1Session) serveRequest() bool {
 	x.spool.close()
 	f, refused := errors.AsType[*failure](err)
 	if refused {
+		x.record.proxyFailed(f)
 		s.answer(f, x.request)
 	}
+	x.record.clientLeft()
 	if s.server.busy.Add(-1); refused {
 		s.linger()
 	} else if err == errHTTP2 {
@@ -104,12 +106,14 @@ func (x *exchange) prepare() error {
 		return errHTTP2
 	}
 	x.readUntil(time.Time{})
-	bufferBytes := x.pool.currentRoutes().BufferBytes
+	routes := x.pool.currentRoutes()
+	bufferBytes := routes.BufferBytes
 	var f *failure
 	if x.request, f = parseRequest(head, x.forwarding(), bufferBytes > 0); f != nil {
 		return f
 	}
-	if x.pool.currentRoutes().Normalize {
+	x.record.begin(x.client, routes, x.request.traits, x.request.body.kind == counted && x.request.body.left <= int64(len(x.unread)))
+	if routes.Normalize {
 		x.request.head = normalizeRequest(x.request.head, x.request.method)
 	}
 	if bufferBytes > 0 && !x.request.body.done() {
@@ -117,8 +121,9 @@ func (x *exchange) prepare() error {
 		if err := x.bufferBody(); err != nil {
 			return err
 		}
+		x.record.received()
 	}
-	if x.app, f = x.connect(true); f != nil {
+	if x.app, f = x.connect(&x.record, true); f != nil {
 		return f
 	}
 	return nil
@@ -149,9 +154,9 @@ func (x *exchange) bufferBody() error {
 }
 
 // connect returns a connection to the backend whose turn it is. It returns nothing if the client has gone meanwhile.
-func (s *http1Session) connect(reuse bool) (u *upstream, f *failure) {
+func (s *http1Session) connect(r *record, reuse bool) (u *upstream, f *failure) {
 	began := time.Now()
-	b, f := s.pool.use(func(b *backend) error {
+	b, f := s.pool.use(r, func(b *backend) error {
 		s.closeIdle(s.server.appIdle)
 		if i := slices.IndexFunc(s.idle, func(u *upstream) bool { return u.backend == b }); i >= 0 {
 			u = s.idle[i]

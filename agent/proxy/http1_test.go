@@ -42,7 +42,7 @@ type oneByteReader struct{ io.Reader }
 func (r oneByteReader) Read(b []byte) (int, error) { return r.Reader.Read(b[:1]) }
 
 // response returns the next response's status and body.
-func response(t *testing.T, in *bufio.Reader) string {
+func response(t testing.TB, in *bufio.Reader) string {
 	t.Helper()
 	res, err := http.ReadResponse(in, nil)
 	if err != nil {

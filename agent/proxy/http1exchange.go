@@ -22,6 +22,7 @@ type exchange struct {
 	*http1Session
 	request *request1
 	spool   *spool // nil: the body comes from the client
+	record  record
 
 	sent     chan struct{} // closed when the request is forwarded as far as it can be
 	complete bool          // all of it was; read after sent
@@ -78,6 +79,9 @@ func (x *exchange) sendRequest(app *upstream) (err error) {
 	} else {
 		body := x.request.body
 		err = copyBody(app, x.conn, x.request.head, &body)
+	}
+	if err == nil {
+		x.record.received()
 	}
 	x.mu.Lock()
 	x.complete = err == nil || isWriteError(err) && x.request.repeatable()
@@ -151,6 +155,7 @@ func (x *exchange) endRequest(how error) {
 	if isTimeout(how) { // set by endDirection
 		return
 	}
+	x.record.clientLeft()
 	x.mu.Lock()
 	x.clientEnded = how
 	app := x.app
@@ -175,11 +180,20 @@ func (x *exchange) respond(app *upstream) {
 		x.fail(app, err)
 		return
 	}
+	x.record.responded(x.response.status, x.response.tunnel || x.response.events)
+	if x.response.grpcFailed {
+		x.record.end(failed)
+	}
 	rest := x.response.body
 	if rest.kind == untilClose {
 		x.resetOnClose(true)
 	}
 	err = copyBody(x.conn, app.conn, head, &rest)
+	if err == nil || isWriteError(err) || err == io.EOF && rest.kind == untilClose {
+		x.record.end(succeeded)
+	} else {
+		x.record.end(cutOff)
+	}
 	if x.kept = err == nil && x.response.persistent && x.awaitRequestEnd(app); x.kept {
 		return
 	}
@@ -199,6 +213,7 @@ func (x *exchange) respond(app *upstream) {
 // abort lets the request's goroutine deliver what the client had sent, and then reset the app's connection.
 func (x *exchange) abort(app *upstream) {
 	x.aborted = true
+	x.record.clientLeft()
 	app.writeUntil(time.Now().Add(lingerTimeout))
 }
 
@@ -243,7 +258,7 @@ func (x *exchange) clientError() error {
 // repeat sends the request on a new connection, because the app has closed an idle one just as it was used.
 func (x *exchange) repeat(old *upstream) (*upstream, error) {
 	<-x.sent
-	app, f := x.connect(false)
+	app, f := x.connect(&x.record, false)
 	if f != nil {
 		return old, f
 	} else if app == nil {
@@ -278,6 +293,7 @@ func (x *exchange) fail(app *upstream, err error) {
 		f = errNoResponse
 	}
 	app.close()
+	x.record.proxyFailed(f)
 	x.answer(f, x.request)
 	x.closeWrite()
 }

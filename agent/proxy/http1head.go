@@ -135,8 +135,8 @@ func (f *framing) persistent(version string) bool {
 
 // request1 is the head of an HTTP/1 request.
 type request1 struct {
+	traits
 	head       []byte // as the app gets it
-	method     string
 	body       body
 	persistent bool
 	upgrade    bool // the connection may become a tunnel
@@ -156,6 +156,7 @@ func parseRequest(head []byte, forwarded forwarding, answerExpect bool) (*reques
 	r := &request1{head: make([]byte, 0, len(head)+64)}
 	r.method, _, _ = strings.Cut(first, " ")
 	version := first[strings.LastIndexByte(first, ' ')+1:]
+	r.target = strings.TrimSpace(strings.TrimSuffix(first[len(r.method):], version))
 	var f framing
 	var h2c bool
 	for h := range fields {
@@ -165,6 +166,7 @@ func parseRequest(head []byte, forwarded forwarding, answerExpect bool) (*reques
 			return r, errBadRequest
 		}
 		f.add(h)
+		r.add(h.name, h.value)
 		h2c = h2c || h.name == "upgrade" && hasToken(h.value, "h2c")
 	}
 	var ok bool
@@ -199,10 +201,12 @@ func appendLines(b []byte, text string) []byte {
 
 // response1 is the head of an HTTP/1 response.
 type response1 struct {
-	interim    bool
-	tunnel     bool
-	body       body
-	persistent bool
+	status             int
+	events, grpcFailed bool
+	interim            bool
+	tunnel             bool
+	body               body
+	persistent         bool
 }
 
 // parseResponse returns false without a status code. If it cannot tell where the body ends, it lets the client decide:
@@ -216,9 +220,12 @@ func parseResponse(head []byte, to *request1) (r response1, ok bool) {
 		return r, false
 	}
 	var f framing
+	var t traits
 	for h := range fields {
 		f.add(h)
+		t.add(h.name, h.value)
 	}
+	r.status, r.events, r.grpcFailed = status, t.events, blamesServer(t.grpcStatus)
 	delimited := true
 	switch {
 	case status == 101, to.method == "CONNECT" && status/100 == 2:

@@ -110,6 +110,7 @@ func (s *http2Session) open(f *http2.MetaHeadersFrame) {
 	s.lastID = f.StreamID
 	forwarded := s.forwarding()
 	st := newStream(s, f.PseudoValue("method") == "HEAD")
+	st.record.begin(s.client, s.pool.currentRoutes(), traitsOf(f.Fields), f.StreamEnded())
 	fields := slices.DeleteFunc(f.Fields, func(h hpack.HeaderField) bool { return !forwarded.keep(h.Name, h.Value) })
 	request := frame{fields: append(fields, hpack.HeaderField{Name: forwardedFor, Value: forwarded.chain()}), end: f.StreamEnded()}
 	if request.end && request.headerBytes() <= maxFrameBytes {
@@ -286,6 +287,7 @@ func (s *http2Session) appLost(app *peer, err error) {
 
 // fail ends a stream that the app will not finish.
 func (st *stream) fail(f *failure) {
+	st.record.proxyFailed(f)
 	complete := st.app.received
 	st.app.close()
 	code := http2.ErrCodeNo // tells the client to stop sending

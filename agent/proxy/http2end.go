@@ -23,6 +23,9 @@ func (s *http2Session) clientEnded(err error) {
 		if s.ending, s.leaving = end, true; s.front.writeFailed {
 			end.gone = true
 		}
+		for _, e := range s.front.streams {
+			e.stream.record.clientLeft()
+		}
 		if code, ok := violation(err); ok {
 			s.server.failures.add(errFlood)
 			s.front.goAway(s.lastID, code)

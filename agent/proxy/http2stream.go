@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 
 	"golang.org/x/net/http2"
@@ -33,6 +34,7 @@ func (f *frame) headerBytes() (n int) {
 type stream struct {
 	session     *http2Session
 	client, app streamEnd
+	record      record
 
 	request     frame // a small one without a body, while it can be routed again after a GOAWAY
 	attempt     attempt
@@ -45,6 +47,7 @@ type stream struct {
 func newStream(s *http2Session, headRequest bool) *stream {
 	st := &stream{session: s, headRequest: headRequest}
 	st.client, st.app = streamEnd{stream: st, other: &st.app}, streamEnd{stream: st, other: &st.client}
+	st.attempt.record = &st.record
 	return st
 }
 
@@ -145,6 +148,11 @@ func (e *streamEnd) receive(f frame) {
 		st.grpc = slices.ContainsFunc(f.fields, func(h hpack.HeaderField) bool {
 			return h.Name == "content-type" && strings.HasPrefix(h.Value, "application/grpc")
 		})
+		status, _ := strconv.Atoi(f.fields[0].Value) // the client judges an invalid one
+		st.record.responded(status, traitsOf(f.fields).events)
+	}
+	if f.end {
+		e.recordEnd(f.fields)
 	}
 	f.source, e.received = e.peer, f.end
 	if e.other.enqueue(f); e.received && e.sent {
@@ -152,7 +160,33 @@ func (e *streamEnd) receive(f frame) {
 	}
 }
 
+func traitsOf(fields []hpack.HeaderField) (t traits) {
+	for _, h := range fields {
+		t.add(h.Name, h.Value)
+	}
+	return t
+}
+
+func (e *streamEnd) recordEnd(trailers []hpack.HeaderField) {
+	switch st := e.stream; {
+	case e == &st.client:
+		st.record.received()
+	case blamesServer(traitsOf(trailers).grpcStatus):
+		st.record.end(failed)
+	default:
+		st.record.end(succeeded)
+	}
+}
+
 func (e *streamEnd) receiveReset(code http2.ErrCode) {
+	switch st := e.stream; {
+	case e == &st.client, code == http2.ErrCodeCancel && st.record.request.deadline: // a gRPC server enforces the client's deadline
+		st.record.clientLeft()
+	case code == http2.ErrCodeRefusedStream:
+		st.record.end(rejected)
+	default:
+		st.record.end(cutOff)
+	}
 	e.close()
 	e.other.sendReset(code)
 }

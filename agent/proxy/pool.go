@@ -71,6 +71,7 @@ func (p *pool) route(r Routes) {
 
 // attempt is one request's search for a backend.
 type attempt struct {
+	record   *record // nil for a TCP connection
 	refused  []*backend
 	deadline time.Time // zero until it first waits
 	changed  <-chan struct{}
@@ -81,6 +82,7 @@ func (p *pool) acquire(a *attempt) (best *backend) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.next++
+	a.record.routed(p.routes)
 	for i := range p.backends {
 		b := p.backends[(p.next+i)%len(p.backends)]
 		if !slices.Contains(a.refused, b) && (best == nil || b.active < best.active) {
@@ -105,8 +107,8 @@ func (p *pool) release(b *backend) {
 
 // use calls connect with one backend after another until it succeeds, and waits up to HoldTimeout while it does not.
 // On success the caller must release the backend.
-func (p *pool) use(connect func(*backend) error) (*backend, *failure) {
-	for a := new(attempt); ; {
+func (p *pool) use(r *record, connect func(*backend) error) (*backend, *failure) {
+	for a := (&attempt{record: r}); ; {
 		b := p.acquire(a)
 		if b == nil {
 			if f := p.wait(context.Background(), a); f != nil {

@@ -31,7 +31,7 @@ func must[T any](v T, err error) T {
 // running is a proxy in this process.
 type running struct {
 	Client
-	t       *testing.T
+	t       testing.TB
 	address string
 }
 
@@ -41,7 +41,7 @@ func start(t *testing.T, edits ...func(*server)) *running {
 	return serveOn(t, must(net.Listen("tcp", "127.0.0.1:0")), edits...)
 }
 
-func serveOn(t *testing.T, public net.Listener, edits ...func(*server)) *running {
+func serveOn(t testing.TB, public net.Listener, edits ...func(*server)) *running {
 	p := &running{Client: Client(filepath.Join(t.TempDir(), "c")), t: t, address: public.Addr().String()}
 	control := must(net.Listen("unix", string(p.Client)))
 	var serving sync.WaitGroup
@@ -92,7 +92,7 @@ func (p *running) post(client *http.Client) string {
 	return fmt.Sprint(res.StatusCode, " ", string(body), errors.Join(err))
 }
 
-func backendOf(t *testing.T, handler http.HandlerFunc) (address string, port int) {
+func backendOf(t testing.TB, handler http.HandlerFunc) (address string, port int) {
 	server := httptest.NewUnstartedServer(handler)
 	server.Config.Protocols = new(http.Protocols)
 	server.Config.Protocols.SetHTTP1(true)
@@ -259,7 +259,7 @@ func TestWaitingIsBounded(t *testing.T) {
 		waited := make(chan time.Duration)
 		for range maxWaiting + 1 {
 			go func() {
-				if _, f := p.use(nil); f == nil || f.status != http.StatusServiceUnavailable {
+				if _, f := p.use(nil, nil); f == nil || f.status != http.StatusServiceUnavailable {
 					t.Error(f)
 				}
 				waited <- time.Since(began)

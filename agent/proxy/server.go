@@ -40,6 +40,7 @@ type server struct {
 	address  string // as in Launch
 	program  string // see Status
 	failures *failureLog
+	counter  *counter
 	public   *listener
 
 	retiring      context.Context // ends when it stops accepting connections
@@ -79,7 +80,7 @@ func newServer(address string, public net.Listener, log *slog.Logger) *server {
 	files := unix.Rlimit{Cur: 1024}
 	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &files) // Go has raised it to the hard limit
 	return &server{
-		address: address, program: programID("/proc/self/exe"), failures: newFailureLog(log),
+		address: address, program: programID("/proc/self/exe"), failures: newFailureLog(log), counter: &counter{began: time.Now()},
 		public: &listener{Listener: public, pool: newPool()}, maxClients: max(1, (int(min(files.Cur, 1<<30))-reservedFiles)/2),
 		clients: map[*client]bool{}, copies: map[int]*listener{}, appIdle: appIdleTimeout,
 	}
@@ -116,6 +117,7 @@ func (s *server) run(ctx context.Context, control net.Listener) {
 	accepting.Wait()
 	s.awaitClients(closing)
 	s.failures.flush()
+	s.counter.awaitTaken(closing)
 }
 
 // stopListening frees the ports. Closing a listener fails only if it is closed.

@@ -33,6 +33,8 @@ type proxyBlock struct {
 	AcceptProxyProtocol bool      `hcl:"accept_proxy_protocol,optional"`
 	BufferRequests      bool      `hcl:"buffer_requests,optional"`
 	MaxRequestMB        int64     `hcl:"max_request_mb,optional"`
+	AccessLog           bool      `hcl:"access_log,optional"`
+	AccessLogQuery      bool      `hcl:"access_log_query,optional"`
 }
 
 type hooksBlock struct {

@@ -59,4 +59,4 @@ func (d *DeploySpec) UsesLevel6Settings() bool {
 }
 
 // needsLevel6Settings is the guard command for UsesLevel6Settings; see needsNewAgent.
-const needsLevel6Settings = "this machine's agent, or a server of its region, is too old for defaults, a proxy's trusted and buffer_requests, or a container's port, volumes and shm_mb: upgrade it, and deploy again"
+const needsLevel6Settings = "this machine's agent, or a server of its region, is too old for defaults, a proxy's trusted, buffer_requests and access_log, or a container's port, volumes and shm_mb: upgrade it, and deploy again"

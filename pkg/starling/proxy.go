@@ -23,6 +23,9 @@ type Proxy struct {
 	BufferRequests bool `json:"buffer_requests,omitempty"`
 	// MaxRequestMB is the largest body that is buffered, in MiB. Zero: 100.
 	MaxRequestMB int64 `json:"max_request_mb,omitempty"`
+	// AccessLog logs each HTTP request to $PORT. AccessLogQuery includes query strings, which may hold credentials.
+	AccessLog      bool `json:"access_log,omitempty"`
+	AccessLogQuery bool `json:"access_log_query,omitempty"`
 }
 
 // Values of Proxy.Protocol.
@@ -71,6 +74,11 @@ func (p Proxy) TrustedNetworks() ([]netip.Prefix, error) {
 	return networks, nil
 }
 
+// HasAccessLog reports whether the proxy of any process logs requests.
+func (d *DeploySpec) HasAccessLog() bool {
+	return slices.ContainsFunc(d.Parts(), func(p Part) bool { return p.Deploy.Proxy != nil && p.Deploy.Proxy.AccessLog })
+}
+
 func (p *Proxy) usesLevel6Settings() bool {
 	return p != nil && *p != Proxy{Protocol: p.Protocol, ProxyProtocol: p.ProxyProtocol}
 }
@@ -93,6 +101,10 @@ func (p Proxy) validate() error {
 		return Invalidf("deploy.proxy.trusted", `has no effect with protocol = "tcp" unless accept_proxy_protocol is set: it does not restrict who may connect`)
 	case p.BufferRequests && p.Protocol != ProxyHTTP:
 		return Invalidf("deploy.proxy.buffer_requests", `needs protocol = "http"`)
+	case p.AccessLog && p.Protocol != ProxyHTTP:
+		return Invalidf("deploy.proxy.access_log", `needs protocol = "http"`)
+	case p.AccessLogQuery && !p.AccessLog:
+		return Invalidf("deploy.proxy.access_log_query", "needs access_log = true")
 	case p.MaxRequestMB != 0 && !p.BufferRequests:
 		return Invalidf("deploy.proxy.max_request_mb", "needs buffer_requests = true")
 	case p.MaxRequestMB < 0 || p.MaxRequestMB > maxMaxRequestMB:

@@ -94,7 +94,7 @@ func (s *Service) checkSpec(ctx context.Context, app *starling.App) error {
 	}
 	if app.Deploy.UsesLevel6Settings() && !before.App.Deploy.UsesLevel6Settings() {
 		if err := s.replica.AllRegionsAt(ctx, raftfsm.LevelDefaults, app.Name); err != nil {
-			return fmt.Errorf("%w: defaults, trusted and buffer_requests can be used %v", starling.ErrConflict, err)
+			return fmt.Errorf("%w: defaults, trusted, buffer_requests and access_log can be used %v", starling.ErrConflict, err)
 		}
 	}
 	if app.Deploy.Strategy.Traffic != nil && before.App.Deploy.Strategy.Traffic == nil {

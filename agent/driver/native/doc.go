@@ -7,7 +7,7 @@
 //     conflicts.go: what a running process holds that a second copy could not share.
 //     current.go: a new process that reaches the previous release's files.
 //   - proxies.go: the routes of switch = "proxy". readiness.go: which processes get clients.
-//     proxywatch.go: restarting and replacing proxies. proxyhealth.go: their problems and errors.
+//     proxywatch.go: restarting and replacing proxies. proxyhealth.go: their problems and errors. proxytraffic.go: their request counts.
 //   - sharedport.go: two releases on one port. standby.go: where connections wait while no release listens.
 //
 // Long-lived goroutines: two for each process (its supervisor and its health checks), one for each proxy,

@@ -25,8 +25,10 @@ type Config struct {
 	KeeperEnv []string
 	Scope     proc.ScopeFunc // for keepers and proxies; nil: they get none
 	Private   PrivatePorts
-	// Changed is called when the proxies' health or errors have changed. It may be nil.
+	// Changed is called when the proxies' health, errors or request counts have changed. It may be nil.
 	Changed func()
+	// AccessLog stores lines of the proxies' access log. Nil: they are dropped.
+	AccessLog func(lines []byte)
 	// StandbyWithoutCheck is how long connections wait for a process without a health check to listen. Zero: one minute.
 	StandbyWithoutCheck time.Duration
 	Log                 *slog.Logger

@@ -13,9 +13,11 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/proxy"
+	"github.com/starlingdeploy/starling/agent/requests"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -28,6 +30,9 @@ type proxies struct {
 	conf   Config
 	health *proxyHealth
 
+	requests   *requests.Tracker
+	reassigned atomic.Pointer[starling.Goal] // see Driver.Reassign
+
 	mu     sync.Mutex
 	ports  map[uint16]*publicPort
 	routed map[*member]bool // the processes of the release that has the traffic, whether or not they can serve now
@@ -38,14 +43,17 @@ type publicPort struct {
 	client  proxy.Client
 	launch  proxy.Launch
 	routes  proxy.Routes
-	sent    bool // the proxy has routes
-	adopted bool // it still has the routes of the previous agent
-	current bool // it runs this agent's program
+	release *starling.Goal // that was last routed to; nil: none yet
+	sent    bool           // the proxy has routes
+	adopted bool           // it still has the routes of the previous agent
+	current bool           // it runs this agent's program
 	unwatch context.CancelFunc
 }
 
 func newProxies(conf Config) *proxies {
-	return &proxies{conf: conf, health: newProxyHealth(conf), ports: map[uint16]*publicPort{}, routed: map[*member]bool{}}
+	s := &proxies{conf: conf, health: newProxyHealth(conf), ports: map[uint16]*publicPort{}, routed: map[*member]bool{}}
+	s.requests = requests.New(requests.Config{Take: s.takeTraffic, AccessLog: conf.AccessLog, Changed: s.health.changed})
+	return s
 }
 
 func (s *proxies) client(port uint16) proxy.Client {
@@ -113,7 +121,7 @@ func routesOf(p *driver.Part, port string) proxy.Routes {
 	return proxy.Routes{
 		Protocol: how.Protocol, ProxyProtocol: how.ProxyProtocol,
 		Trusted: trusted, AcceptProxyProtocol: how.AcceptProxyProtocol, BufferBytes: how.BufferBytes(),
-		Normalize: p.Goal.Deploy.EffectiveDefaults() < starling.Defaults4,
+		Normalize: p.Goal.Deploy.EffectiveDefaults() < starling.Defaults4, AccessLog: how.AccessLog, AccessLogQuery: how.AccessLogQuery,
 	}
 }
 
@@ -129,11 +137,13 @@ func (s *proxies) forget(port uint16) {
 // close ends the proxies of a port, if there are any. The caller holds mu.
 func (s *proxies) close(port uint16) {
 	s.forget(port)
+	s.trackRelease()
 	for _, socket := range s.sockets() {
 		if socket.port != port {
 			continue
 		}
 		if _, err := s.awaitAnswer(socket.Client, port); err == nil {
+			s.requests.Collect()
 			s.logUnlessGone(socket.Close())
 		}
 		if err := os.Remove(string(socket.Client)); !errors.Is(err, fs.ErrNotExist) {
@@ -179,6 +189,7 @@ func (s *proxies) leave() {
 		s.forget(port)
 	}
 	clear(s.routed)
+	s.trackRelease()
 }
 
 // swap is trySwap for callers that cannot undo anything. The watcher repairs a proxy that has died.
@@ -197,6 +208,7 @@ func (s *proxies) trySwap(from, to members) (err error) {
 	for _, public := range s.ports {
 		err = errors.Join(err, s.send(public))
 	}
+	s.trackRelease()
 	return err
 }
 
@@ -213,13 +225,16 @@ func (s *proxies) distrustRoutes() {
 }
 
 // routesFor decides who gets the clients of a port, and says whether each of its processes has been checked. The caller holds mu.
-func (s *proxies) routesFor(public *publicPort) (_ proxy.Routes, known bool) {
+func (s *proxies) routesFor(public *publicPort) (_ proxy.Routes, release *starling.Goal, known bool) {
 	routes, backends, copies := public.routes, map[readiness][]string{}, map[int]string{}
 	var restarting []string
 	for m := range s.routed {
 		for name, number := range m.part.Ports {
 			if uint16(number) != public.number {
 				continue
+			}
+			if g := s.releaseOf(m.spec.Goal); g.Supersedes(release) {
+				release = g
 			}
 			state, addresses := m.readiness()
 			routes, backends[state] = routesOf(&m.part, name), append(backends[state], addresses[name])
@@ -241,12 +256,19 @@ func (s *proxies) routesFor(public *publicPort) (_ proxy.Routes, known bool) {
 	if routes.Copies = nil; len(copies) > 0 {
 		routes.Copies = copies
 	}
-	return routes, len(backends) > 0 && len(backends[unchecked]) == 0
+	if len(routes.Backends) == 0 && !routes.FailFast { // a release that is starting has no traffic yet
+		release = public.release
+	}
+	if release != nil {
+		routes.Release = release.Deployment
+	}
+	return routes, release, len(backends) > 0 && len(backends[unchecked]) == 0
 }
 
 // send tells a port's proxies their routes if those have changed. The caller holds mu.
 func (s *proxies) send(public *publicPort) error {
-	routes, known := s.routesFor(public)
+	routes, release, known := s.routesFor(public)
+	public.release = release
 	if public.adopted = public.adopted && !known; public.adopted || public.sent && reflect.DeepEqual(routes, public.routes) {
 		return nil
 	}

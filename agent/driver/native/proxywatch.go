@@ -187,6 +187,7 @@ func (s *proxies) watch(ctx context.Context, public *publicPort) {
 		s.mu.Lock()
 		if ctx.Err() == nil {
 			s.tend(public, status, err, &renewAt)
+			s.trackRelease()
 		}
 		s.mu.Unlock()
 		next, cancel := context.WithTimeout(ctx, proxyPollPause)

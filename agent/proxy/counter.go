@@ -1,0 +1,91 @@
+package proxy
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+const (
+	maxCountedReleases = 16 // in one Traffic; the agent takes one at each switch
+	// collectTimeout is how long a replaced proxy waits for the agent to take its last counts.
+	collectTimeout = 15 * time.Second
+)
+
+// Traffic is what a proxy has counted and logged since it was last asked.
+type Traffic struct {
+	Releases  map[string]*starling.TrafficCounts `json:"releases,omitempty"` // by Routes.Release
+	Age       time.Duration                      `json:"age,omitempty"`      // of the first count
+	AccessLog []byte                             `json:"access_log,omitempty"`
+}
+
+// counter holds the outcomes of requests until the agent takes them.
+type counter struct {
+	began time.Time
+	log   accessLog
+
+	mu       sync.Mutex
+	releases map[string]*starling.TrafficCounts
+	first    time.Duration
+}
+
+// now is cheaper than time.Now, which reads two clocks.
+func (c *counter) now() time.Duration { return time.Since(c.began) }
+
+func (c *counter) add(r *record, o outcome) {
+	if r.routes.AccessLog {
+		defer c.log.add(r, o) // last, so that a logged request is also counted
+	}
+	if o == canceled || o == rejected || r.routes.Release == "" {
+		return
+	}
+	bucket := starling.LatencyBucket(r.latency)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.releases == nil {
+		c.releases, c.first = map[string]*starling.TrafficCounts{}, c.now()
+	}
+	counts := c.releases[r.routes.Release]
+	if counts == nil {
+		if len(c.releases) == maxCountedReleases {
+			return
+		}
+		counts = new(starling.TrafficCounts)
+		c.releases[r.routes.Release] = counts
+	}
+	if counts.Requests++; o != succeeded {
+		counts.Errors++
+	} else if !r.request.events { // some servers send the head only with the first event
+		for len(counts.Latency) <= bucket {
+			counts.Latency = append(counts.Latency, 0)
+		}
+		counts.Latency[bucket]++
+	}
+}
+
+func (c *counter) take() *Traffic {
+	t := &Traffic{AccessLog: c.log.take()}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if t.Releases, c.releases = c.releases, nil; t.Releases != nil {
+		t.Age = c.now() - c.first
+	}
+	return t
+}
+
+// awaitTaken returns when no counts are left, after collectTimeout, or when ctx ends.
+func (c *counter) awaitTaken(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, collectTimeout)
+	defer cancel()
+	for !c.empty() && retry.Sleep(ctx, exitPoll) == nil {
+	}
+}
+
+func (c *counter) empty() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.releases == nil
+}

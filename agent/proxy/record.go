@@ -1,0 +1,173 @@
+package proxy
+
+import (
+	"net/netip"
+	"strings"
+	"sync"
+	"time"
+)
+
+// abandonedAfter is how long a client must have waited for a response head for its leaving to be the app's error.
+const abandonedAfter = time.Second
+
+// outcome is how a request is counted. The values appear in the access log.
+type outcome string
+
+const (
+	succeeded outcome = "ok"
+	failed    outcome = "error"
+	cutOff    outcome = "cut_off"
+	abandoned outcome = "abandoned"
+	canceled  outcome = "canceled" // not counted: the client left early
+	rejected  outcome = "rejected" // not counted: the request is invalid, or the client is asked to repeat it
+)
+
+// traits is what the head or the trailers of a message say about how to count it.
+type traits struct {
+	method, target string
+	grpcStatus     string
+	healthCheck    bool
+	deadline       bool // of a gRPC call
+	events         bool // server-sent events
+}
+
+// add takes a header whose name is in lower case.
+func (t *traits) add(name, value string) {
+	switch name {
+	case ":method":
+		t.method = value
+	case ":path":
+		t.target = value
+	case "grpc-timeout":
+		t.deadline = true
+	case "grpc-status":
+		t.grpcStatus = value
+	case "accept", "content-type":
+		t.events = t.events || value == "text/event-stream" || strings.HasPrefix(value, "text/event-stream;")
+	case "user-agent":
+		for _, prefix := range [...]string{"ELB-HealthChecker/", "GoogleHC/", "Envoy/HC", "Consul Health Check"} {
+			t.healthCheck = t.healthCheck || strings.HasPrefix(value, prefix)
+		}
+	}
+}
+
+// blamesServer follows OpenTelemetry's conventions for gRPC servers.
+func blamesServer(grpcStatus string) bool {
+	switch grpcStatus {
+	case "2", "4", "12", "13", "14", "15": // UNKNOWN, DEADLINE_EXCEEDED, UNIMPLEMENTED, INTERNAL, UNAVAILABLE, DATA_LOSS
+		return true
+	}
+	return false
+}
+
+// record follows one request. The first event that decides its outcome counts it, and later ones do nothing.
+// The methods of a record that has not begun do nothing either.
+type record struct {
+	counter *counter
+	client  netip.Addr
+	request traits
+
+	mu      sync.Mutex
+	routes  *Routes       // by which it was last routed
+	since   time.Duration // on the counter's clock: the start of the wait for a response
+	latency time.Duration
+	status  int // zero until the final response begins
+	sent    bool
+	ended   bool
+}
+
+// begin follows the request's head. sent says whether its body has arrived too.
+func (r *record) begin(c *client, routes *Routes, request traits, sent bool) {
+	if c.pool != c.server.public.pool || routes.Release == "" && len(routes.Backends) > 0 || request.healthCheck {
+		return
+	}
+	r.counter, r.client, r.request, r.routes, r.sent = c.server.counter, c.origin.from.Addr(), request, routes, sent
+	r.since = r.counter.now()
+}
+
+// update calls change unless the outcome is decided. change returns the outcome, or "" if it is still open.
+func (r *record) update(change func() outcome) {
+	if r == nil || r.counter == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.ended {
+		return
+	}
+	if o := change(); o != "" {
+		if r.ended = true; r.status == 0 {
+			r.latency = r.waited()
+		}
+		r.counter.add(r, o)
+	}
+}
+
+func (r *record) waited() time.Duration {
+	if !r.sent {
+		return 0
+	}
+	return r.counter.now() - r.since
+}
+
+// routed gives the request to a release, which is not charged with the wait for the switch to it.
+func (r *record) routed(routes *Routes) {
+	r.update(func() outcome {
+		if routes.Release != r.routes.Release {
+			r.since = r.counter.now()
+		}
+		r.routes = routes
+		return ""
+	})
+}
+
+// received follows the end of the request's body.
+func (r *record) received() {
+	r.update(func() outcome {
+		if !r.sent {
+			r.sent, r.since = true, r.counter.now()
+		}
+		return ""
+	})
+}
+
+// responded follows the final response's head. A stream that has no regular end has succeeded once it is open.
+func (r *record) responded(status int, endless bool) {
+	r.update(func() outcome {
+		switch r.status, r.latency = status, r.waited(); {
+		case status/100 == 5:
+			return failed
+		case endless:
+			return succeeded
+		}
+		return ""
+	})
+}
+
+// clientLeft follows the client's close or cancellation. How the app reacts to that is not counted.
+func (r *record) clientLeft() {
+	r.update(func() outcome {
+		switch {
+		case r.status != 0:
+			return succeeded
+		case r.waited() >= abandonedAfter && !r.request.events:
+			return abandoned
+		}
+		return canceled
+	})
+}
+
+// proxyFailed follows an error of the proxy's own.
+func (r *record) proxyFailed(f *failure) {
+	r.update(func() outcome {
+		if r.status != 0 {
+			return cutOff
+		}
+		if r.status, r.latency = f.status, r.waited(); f.status/100 == 4 {
+			return rejected
+		}
+		return failed
+	})
+}
+
+func (r *record) end(o outcome) { r.update(func() outcome { return o }) }

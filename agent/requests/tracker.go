@@ -1,0 +1,198 @@
+// Package requests collects the request counts and access log lines of one app's proxies, for reports and metrics.
+// It has no goroutine, and a timer only while a release is behind an HTTP proxy.
+package requests
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/starlingdeploy/starling/agent/proxy"
+	"github.com/starlingdeploy/starling/internal/traffic"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+const accessLogInterval = time.Second
+
+// Config connects a Tracker to its app.
+type Config struct {
+	// Take returns the answers of the app's proxies. A nil one is from a proxy that cannot count.
+	Take      func() []*proxy.Traffic
+	AccessLog func(lines []byte) // may be nil
+	Changed   func()             // the report has changed
+}
+
+// Tracker is safe for concurrent use. Only Serve and Collect wait for the proxies.
+type Tracker struct {
+	conf  Config
+	began time.Time
+
+	collecting sync.Mutex // held during I/O, and taken before mu
+
+	mu       sync.Mutex
+	meter    *traffic.Meter
+	goal     *starling.Goal
+	serving  *starling.Goal      // nil: no release is behind an HTTP proxy
+	rollout  starling.Generation // of the last BeginRollout
+	crashed  map[starling.Generation]bool
+	counting bool // the proxies can count
+	totals   []releaseTotal
+	report   *starling.TrafficReport
+	timer    *time.Timer
+
+	changedAt time.Time // of goal or serving
+	reportDue time.Time
+}
+
+// New returns a tracker that does nothing until Serve.
+func New(conf Config) *Tracker {
+	now := time.Now()
+	return &Tracker{conf: conf, began: now, meter: traffic.NewMeter(now), crashed: map[starling.Generation]bool{}}
+}
+
+// Report returns nil if there is no data, and the same pointer until something changes.
+func (t *Tracker) Report() *starling.TrafficReport {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.report
+}
+
+// Follow sets the app's newest goal, which decides how often counts are reported.
+func (t *Tracker) Follow(goal *starling.Goal) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if goal.Supersedes(t.goal) {
+		t.goal, t.changedAt, t.reportDue = goal, time.Now(), time.Time{}
+		t.schedule(0)
+	}
+}
+
+// Crashed notes that a process of a release has exited unexpectedly.
+func (t *Tracker) Crashed(release *starling.Goal) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.serving != nil {
+		t.crashed[release.Generation] = true
+		t.publish(time.Now())
+	}
+}
+
+// Serve sets the release that the proxies route to, or nil. When it returns, Report is about that release.
+func (t *Tracker) Serve(release *starling.Goal) {
+	t.mu.Lock()
+	settled := release == t.serving && (release == nil || t.counting)
+	t.mu.Unlock()
+	if !settled {
+		t.collecting.Lock()
+		defer t.collecting.Unlock()
+		t.collect(release)
+	}
+}
+
+// Collect takes what the proxies have now.
+func (t *Tracker) Collect() {
+	t.collecting.Lock()
+	defer t.collecting.Unlock()
+	t.collect(t.serving) // serving changes only under both locks
+}
+
+func (t *Tracker) tick() {
+	t.collecting.Lock()
+	defer t.collecting.Unlock()
+	if t.serving != nil {
+		t.collect(t.serving)
+	}
+}
+
+func (t *Tracker) collect(release *starling.Goal) {
+	answers := t.conf.Take()
+	t.apply(release, answers, time.Now())
+	for _, a := range answers {
+		if a != nil && len(a.AccessLog) > 0 && t.conf.AccessLog != nil {
+			t.conf.AccessLog(a.AccessLog)
+		}
+	}
+}
+
+func (t *Tracker) apply(release *starling.Goal, answers []*proxy.Traffic, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if counting := !slices.Contains(answers, nil); len(answers) > 0 && counting != t.counting {
+		t.counting, t.reportDue = counting, now
+	}
+	t.count(release, answers, now)
+	if old := t.serving; release != old {
+		maps.DeleteFunc(t.crashed, func(g starling.Generation, _ bool) bool {
+			return release == nil || g != release.Generation && g != old.Generation // a failed switch returns to old
+		})
+		t.serving, t.changedAt, t.reportDue = release, now, now
+	}
+	if g := t.goal; g != nil && release != nil && g.Stage.AtLeast(starling.StageActivate) && g.Generation != t.rollout {
+		if t.rollout = g.Generation; g.Deployment != release.Deployment {
+			t.meter.BeginRollout()
+		}
+	}
+	if !now.Before(t.reportDue) {
+		t.reportDue = now.Add(traffic.Interval(t.goal, t.changedAt, now))
+		t.publish(now)
+	}
+	pause := t.reportDue.Sub(now)
+	if release != nil && release.Deploy.HasAccessLog() {
+		pause = min(pause, accessLogInterval)
+	}
+	t.schedule(pause)
+}
+
+// count feeds the meter. The previous release's last requests come first, so that they are part of the new one's Before.
+func (t *Tracker) count(release *starling.Goal, answers []*proxy.Traffic, now time.Time) {
+	var own, inherited starling.TrafficCounts
+	for _, a := range answers {
+		if a == nil {
+			continue
+		}
+		for deployment, c := range a.Releases {
+			switch current, old := release != nil && deployment == release.Deployment, a.Age > now.Sub(t.began); {
+			case c == nil:
+			case current && old:
+				inherited = inherited.Add(*c)
+			case current:
+				own = own.Add(*c)
+			default:
+				t.meter.Add(deployment, *c, now)
+				t.addTotal(deployment, *c)
+			}
+		}
+	}
+	if release == nil {
+		return
+	}
+	t.meter.Run(release.Deployment)
+	if len(t.totals) == 0 { // counts from before the agent started are of any age, so they can only begin the history
+		t.meter.Add(release.Deployment, inherited, now.Add(-starling.RecentTraffic))
+	}
+	t.meter.Add(release.Deployment, own, now)
+	t.keepTotal(release.Deployment)
+	t.addTotal(release.Deployment, own)
+}
+
+func (t *Tracker) publish(now time.Time) {
+	var report *starling.TrafficReport
+	if t.serving != nil && t.counting {
+		report = t.meter.Report(now, t.crashed[t.serving.Generation])
+	}
+	if !reflect.DeepEqual(report, t.report) {
+		t.report = report
+		go t.conf.Changed() // the agent's loop may be waiting for mu
+	}
+}
+
+func (t *Tracker) schedule(pause time.Duration) {
+	if t.timer != nil {
+		t.timer.Stop()
+	}
+	if t.timer = nil; t.serving != nil {
+		t.timer = time.AfterFunc(pause, t.tick)
+	}
+}
