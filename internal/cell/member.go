@@ -291,6 +291,9 @@ func (m *Member) perform(e Effect) {
 	case Offer:
 		m.offer(e.To, e.Have)
 	case Say:
+		if e.Word.Delivery != Delivered {
+			m.log.Warn("reports do not reach the cell's speaker: check that the QUIC port is open between machines")
+		}
 		m.word = &e.Word
 		m.say()
 	case Moved:

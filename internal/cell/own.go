@@ -25,13 +25,15 @@ type reporting struct {
 	sending bool
 	fails   int
 
-	sentAt     time.Time // of the last post
-	progressAt time.Time // a report of progress alone is not posted earlier
+	failingSince time.Time // zero after a post was taken
+	sentAt       time.Time // of the last post
+	progressAt   time.Time // a report of progress alone is not posted earlier
 }
 
 type ownReport struct {
 	report starling.MachineReport
-	fresh  bool // the speaker has not had it
+	fresh  bool                    // the speaker has not had it
+	taken  *starling.MachineReport // the last one that a speaker took
 }
 
 // ownReports takes what this machine has to say.
@@ -45,7 +47,10 @@ func (b *Brain) ownReports(reports []starling.MachineReport) {
 		if len(b.own.apps) >= rpc.MaxCellApps && b.own.apps[r.App] == nil {
 			continue
 		}
-		b.own.apps[r.App] = &ownReport{*r, true}
+		b.own.apps[r.App] = &ownReport{report: *r, fresh: true}
+		if old != nil {
+			b.own.apps[r.App].taken = old.taken
+		}
 		at := b.now
 		if old != nil && onlyProgress(old.report, r) {
 			at = later(at, b.own.progressAt)
@@ -99,6 +104,7 @@ func (b *Brain) chooseSpeaker() {
 		return
 	}
 	b.own.speaker, b.own.term, b.own.fails = speaker, term, 0
+	b.postTaken(nil) // the new speaker has no outdated reports
 	b.tellAll()
 }
 
@@ -195,11 +201,13 @@ func (b *Brain) reportsTaken(ev ReportsTaken) {
 	case ev.Sent.To.Name != w.speaker: // the new one is told everything
 	case ev.Err != nil:
 		b.sendAgain(ev.Sent.Reports)
+		b.postFailed()
 	case ev.Response.Newer != 0: // a pull overtook the post, or the clock was set back across a restart
 		w.seq = max(w.seq, min(ev.Response.Newer, 1<<62)) // leaves room to count on, whatever the speaker says
 		b.sendAgain(ev.Sent.Reports)
 	default:
 		w.fails = 0
+		b.postTaken(ev.Sent.Reports)
 		b.heardTerm(ev.Response.Term)
 	}
 }

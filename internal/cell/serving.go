@@ -30,7 +30,7 @@ func (b *Brain) Serving(app string) (rpc.CellServing, error) {
 		out.Heard.Set(o.slots[n.Name])
 		host, _, err := net.SplitHostPort(n.Addr)
 		if err == nil && e.report.Serves != nil {
-			out.Servers = append(out.Servers, rpc.CellServer{Name: n.Name, Host: host, Serving: *e.report.Serves})
+			out.Servers = append(out.Servers, rpc.CellServer{Name: n.Name, Host: host, Serving: *e.serving()})
 		}
 	}
 	return out, nil

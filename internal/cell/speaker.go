@@ -186,6 +186,7 @@ func (b *Brain) countMembers() {
 			o.suspected[n.Name] = b.now
 		}
 	}
+	o.tally.words, o.tally.speaker = b.view.words, b.node.Name
 	o.tally.SetSlots(o.slots)
 	o.tally.SetMembers(nodes)
 }

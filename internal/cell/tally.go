@@ -16,10 +16,12 @@ import (
 // Tally holds the last report of each machine on each app and merges them with the
 // membership. It is for one goroutine at a time.
 type Tally struct {
-	region string
-	nodes  []starling.Node // sorted by name
-	slots  map[string]int  // of the roster, for rpc.LastKnown
-	barred map[string]bool // machines that no goal targets
+	region  string
+	nodes   []starling.Node // sorted by name
+	slots   map[string]int  // of the roster, for rpc.LastKnown
+	words   map[string]Word // by member; set before SetMembers
+	speaker string
+	barred  map[string]bool // machines that no goal targets
 	// version counts changes of who is there, stamp those of anything that is counted.
 	version, stamp uint64
 	apps           map[string]*appTally
@@ -59,6 +61,7 @@ type entry struct {
 	node     string
 	seq      uint64 // of report
 	pulledAt time.Time
+	delivery Delivery
 	report   starling.MachineReport
 	at       time.Time
 	aimed    *starling.Goal // that the machine was last counted for
@@ -189,7 +192,7 @@ func (t *Tally) record(r starling.MachineReport, seq uint64, at time.Time) (Chan
 // sumServing updates the checksum by which the leader notices that endpoints have changed.
 func (a *appTally) sumServing(e *entry, addr string) {
 	a.serving -= e.serves // entries may come and go in any order
-	e.addr, e.serves = addr, e.report.Serves.Sum(e.node+" "+addr)
+	e.addr, e.serves = addr, e.serving().Sum(e.node+" "+addr)
 	a.serving += e.serves
 }
 
@@ -256,7 +259,9 @@ func (t *Tally) Count(goal *starling.Goal, now time.Time) (merged rpc.CellApp, s
 	}
 	if !a.fresh && (a.countedAt.IsZero() || len(a.targets) < recountMachines || now.Sub(a.countedAt) >= recountAfter) {
 		before := a.merged
+		t.noteDeliveries(a)
 		a.recount(t.region)
+		t.addUndelivered(a)
 		a.countLeavers(t.region, now)
 		a.noteWaveSupport(t.nodes)
 		a.merged.LastKnown = a.lastKnown(t.slots)

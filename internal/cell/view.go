@@ -14,6 +14,8 @@ type Word struct {
 	Term  uint64 // of a speaker: what members told another term is forgotten; 0: it does not speak
 	Moves uint64 // of a relay: the newest roster in which members were missing
 	Muted bool   // it reaches no server, and stands back from relaying
+
+	Delivery Delivery
 }
 
 // String encodes a word in 40 bytes at most, for a tag; empty if it says nothing.
@@ -25,7 +27,11 @@ func (w Word) String() string {
 	if w.Muted {
 		muted = 1
 	}
-	return fmt.Sprintf("%x.%x.%d", w.Term, w.Moves, muted)
+	s := fmt.Sprintf("%x.%x.%d", w.Term, w.Moves, muted)
+	if w.Delivery != Delivered { // earlier releases ignore the suffix
+		s += fmt.Sprintf(".%d", w.Delivery)
+	}
+	return s
 }
 
 // ParseWord reads what String wrote; anything else says nothing.
@@ -35,7 +41,7 @@ func ParseWord(s string) Word {
 	}
 	var w Word
 	var muted int
-	if n, err := fmt.Sscanf(s, "%x.%x.%d", &w.Term, &w.Moves, &muted); n != 3 || err != nil {
+	if n, _ := fmt.Sscanf(s, "%x.%x.%d.%1d", &w.Term, &w.Moves, &muted, &w.Delivery); n < 3 { // the last field is optional
 		return Word{}
 	}
 	w.Muted = muted == 1

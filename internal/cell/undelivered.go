@@ -1,0 +1,90 @@
+package cell
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// Members post only changes, so the speaker cannot tell an idle member from one that a firewall keeps from posting. A member
+// whose posts keep failing therefore says so in gossip. It stays a target, and its endpoints stay healthy while its apps are,
+// because the fault may be the speaker's.
+
+// undeliveredAfter is longer than gossip takes to find a dead speaker.
+const undeliveredAfter = 35 * time.Second
+
+// Delivery says whether a member's reports reach the speaker.
+type Delivery int
+
+// The values of Delivery.
+const (
+	Delivered         Delivery = iota
+	Undelivered                // a change of state is missing
+	UndeliveredAiling          // and an app has become unhealthy
+)
+
+// postFailed updates the member's Delivery.
+func (b *Brain) postFailed() {
+	w := &b.own
+	if w.failingSince = cmp.Or(w.failingSince, b.now); b.now.Sub(w.failingSince) < undeliveredAfter {
+		return
+	}
+	b.word.Delivery = Delivered
+	for _, r := range w.apps {
+		switch {
+		case !r.fresh || r.taken != nil && onlyProgress(*r.taken, &r.report):
+		case r.report.Ailing || r.taken != nil && r.taken.Serves != nil && r.report.Serves == nil:
+			b.word.Delivery = UndeliveredAiling
+		default:
+			b.word.Delivery = max(b.word.Delivery, Undelivered)
+		}
+	}
+}
+
+// postTaken notes reports that the speaker has.
+func (b *Brain) postTaken(reports []starling.MachineReport) {
+	b.own.failingSince, b.word.Delivery = time.Time{}, Delivered
+	for _, sent := range reports {
+		if r := b.own.apps[sent.App]; r != nil {
+			r.taken = &sent
+		}
+	}
+}
+
+// noteDeliveries marks the targets whose reports are outdated.
+func (t *Tally) noteDeliveries(a *appTally) {
+	for _, m := range a.targets {
+		if e := m.entry; e.delivery != t.words[e.node].Delivery {
+			if e.delivery = t.words[e.node].Delivery; e.serves != 0 {
+				a.sumServing(e, e.addr)
+			}
+		}
+	}
+}
+
+// addUndelivered counts those targets as ailing.
+func (t *Tally) addUndelivered(a *appTally) {
+	for _, m := range a.targets {
+		e := m.entry
+		counted := e.report.Generation == a.goal.Generation && (e.report.Ailing || e.report.State == starling.MachineFailed)
+		if e.delivery != Delivered && !counted {
+			reason := "its state is unknown, because its reports do not reach " + t.speaker + ": open the QUIC port (UDP) between them"
+			a.merged.Ailing = a.merged.Ailing.Add(&starling.Ailing{Machines: 1, Samples: []starling.FailureSample{{Node: e.node, Region: t.region, Reason: reason}}})
+		}
+	}
+}
+
+// serving returns what the machine serves, or nil.
+func (e *entry) serving() *starling.Serving {
+	if e.delivery != UndeliveredAiling || e.report.Serves == nil {
+		return e.report.Serves
+	}
+	s := *e.report.Serves
+	s.Ailing, s.Processes = true, slices.Clone(s.Processes)
+	for i := range s.Processes {
+		s.Processes[i].Ailing = true
+	}
+	return &s
+}

@@ -1,0 +1,59 @@
+package cell
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+func TestMemberThatGossipsButCannotReport(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		defer w.close()
+		all, g := rollout(w, "c1", 3)
+		speaker := w.speaker("c1")
+		m := all[slices.IndexFunc(all, func(m *machine) bool { return m != speaker })]
+		report := starling.MachineReport{Node: m.node.Name, App: g.App, Generation: g.Generation, State: starling.MachineHealthy}
+		var sum uint64
+		var wasAiling bool
+		for i, step := range []struct {
+			name                                 string
+			side                                 int
+			release                              string
+			crashed, wantWarning, endpointAiling bool
+		}{
+			{"connected", 0, "d1", false, false, false},
+			{"only numbers are undelivered", 1, "d1", false, false, false},
+			{"a switch is undelivered", 1, "d2", false, true, false},
+			{"a crash is undelivered", 1, "d2", true, true, true},
+			{"connected again", 0, "d2", false, false, false},
+		} {
+			w.mu.Lock()
+			w.cutOff[m.node.Name] = step.side // gossip does not notice
+			w.mu.Unlock()
+			report.ChunksDone, report.Ailing = i, step.crashed
+			report.Serves = &starling.Serving{Deployment: step.release, Ports: map[string]int{"": 80}, Ailing: step.crashed}
+			if err := m.ReportMachine(t.Context(), []starling.MachineReport{report}); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(50 * time.Second)
+			got, _ := w.picture(g.App)
+			if warned := got.Ailing != nil && strings.Contains(got.Ailing.Samples[0].Reason, speaker.node.Name); warned != step.wantWarning {
+				t.Errorf("%s: ailing = %+v", step.name, got.Ailing)
+			}
+			speaker.mu.Lock()
+			serving, err := speaker.brain.Serving(g.App)
+			speaker.mu.Unlock()
+			ailing := slices.ContainsFunc(serving.Servers, func(s rpc.CellServer) bool { return s.Ailing })
+			if err != nil || ailing != step.endpointAiling || ailing != wasAiling && got.Serving == sum {
+				t.Errorf("%s: %+v, %v", step.name, serving, err)
+			}
+			sum, wasAiling = got.Serving, ailing
+		}
+	})
+}
