@@ -112,6 +112,7 @@ var floors = map[string]int{
 	"bench/trial":    3,
 	"bench/sim":      4,
 	"bench/plane":    4,
+	"bench/rollouts": 4,
 	"bench/day":      4,
 	"bench/chaos":    4,
 	"bench/update":   4,

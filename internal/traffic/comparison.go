@@ -10,9 +10,11 @@ import (
 )
 
 const (
-	falseAlarmRate = 0.01 // of a deployment, split evenly among its regions and their tests
-	testsPerRegion = 4
-	missRate       = 0.02 // of a wave: a harmful rate passes
+	falseAlarmRate  = 0.01 // of a deployment, split evenly among its regions and their tests
+	testsPerRegion  = 4
+	outageRate      = 0.1  // with so many more errors on the previous release, latency shows nothing
+	smallEffectRate = 0.05 // of a test: a real but tolerated difference fails the release
+	missRate        = 0.02 // of a wave: a harmful rate passes
 
 	// A streak is a period in which nearly all requests fail. One that began with the release only has to outlast the delay of the
 	// baseline's reports. A later one must also outlast a burst.
@@ -50,6 +52,7 @@ type comparison struct {
 
 	sum, suspected       reading // since the start, and since nothing last looked wrong
 	streak               reading
+	streakHistory        counts
 	streakFrom, streakTo time.Time
 }
 
@@ -64,14 +67,15 @@ func (c *comparison) observe(in *reading, warmUp time.Duration, now time.Time) {
 	if !c.suspect() && c.signals[0].fresh.trials == 0 {
 		c.suspected = reading{}
 	}
+	timed := now.Sub(c.switchedAt) >= warmUp && c.signals[0].sharedRise < outageRate
 	for i := range c.signals {
-		c.signals[i].observe(in, now.Sub(c.switchedAt) >= warmUp, now)
+		c.signals[i].observe(in, i == 0 || timed, now)
 	}
 	c.sum.accumulate(in)
 	c.suspected.accumulate(in)
 	if in.fresh.Total.Errors > 0 {
 		if c.streakTo = now; c.streak.fresh.Total.Errors == 0 {
-			c.streakFrom = now
+			c.streakFrom, c.streakHistory = now, in.history()
 		}
 	}
 	if c.streak.accumulate(in); c.streak.fresh.Total.ErrorRate() < streakErrorRate {
@@ -94,7 +98,7 @@ func (c *comparison) harm(alpha float64) string {
 		return "nearly every request fails: " + c.streak.String()
 	}
 	for i, what := range []string{"errors have risen", "the median latency has risen", "the slowest requests have become slower"} {
-		if s := &c.signals[i]; min(s.differs.value(), s.exceeds.value()) >= 1/alpha {
+		if s := &c.signals[i]; s.differs.value() >= 1/alpha && s.exceeds.value() >= 1/smallEffectRate {
 			return what + ": " + c.suspected.String()
 		}
 	}
@@ -103,7 +107,7 @@ func (c *comparison) harm(alpha float64) string {
 
 func (c *comparison) streakShowsHarm(alpha float64) bool {
 	errors := func(c counts) sample { return sample{float64(c.Errors), float64(c.Requests)} }
-	fresh, baseline, history := errors(c.streak.fresh.Total), errors(c.streak.baseline.Total), errors(c.streak.history())
+	fresh, baseline, history := errors(c.streak.fresh.Total), errors(c.streak.baseline.Total), errors(c.streakHistory)
 	length, least := firstStreakLength, float64(streakErrors)
 	if c.sum.fresh.Total.ErrorRate() < streakErrorRate {
 		length, least = laterStreakLength, 3*streakErrors
@@ -111,7 +115,7 @@ func (c *comparison) streakShowsHarm(alpha float64) bool {
 	if c.streakTo.Sub(c.streakFrom) < length || fresh.events < least {
 		return false
 	}
-	others := c.signals[0].shared
+	others := c.signals[0].shared.rate()
 	if hasBaseline(fresh, baseline) {
 		others = baseline.rate()
 	}

@@ -87,6 +87,9 @@ func addToSlots(slots []slot, s slot, minRequests int64, keep int) []slot {
 // steadyHistory sums the slots whose error rate resembles the present one. An outage that has ended therefore does not
 // excuse the next release, and one that continues does.
 func steadyHistory(slots []slot) (sum counts) {
+	if n := len(slots); n > 2 && slots[n-1].ErrorRate() < streakBaselineRate && Worse(slots[n-1].counts, slots[n-3].counts) {
+		slots = slots[:n-2] // probably a burst
+	}
 	for _, s := range slices.Backward(slots) {
 		if sum.Requests < slotRequests/2 || !Worse(s.counts, sum) && !Worse(sum, s.counts) {
 			sum = sum.Add(s.counts)

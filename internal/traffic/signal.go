@@ -25,9 +25,10 @@ type signal struct {
 
 	opened          time.Time
 	fresh, baseline sample // of the open block: the new release, and the previous one at the same time
-	// shared is the previous release's last rate, for as long as the new one's stays raised. It excuses an outage that outlasts
-	// the last machine with the previous release.
-	shared float64
+	// shared is the previous release's last blocks, and sharedRise how far their rate is above its own history. They are kept while the
+	// new release's rate stays as high, to excuse an outage that outlasts the last machine with the previous release.
+	shared     sample
+	sharedRise float64
 
 	differs, exceeds evidence // the rate is above the baseline's, and by more than is tolerated
 	harmless         evidence
@@ -55,7 +56,7 @@ func (s *signal) measure(c, reference counts, factor float64) sample {
 	return sample{c.SlowerThan(usual + time.Duration(extra)), float64(c.Timed())}
 }
 
-func (s *signal) observe(in *reading, warm bool, now time.Time) {
+func (s *signal) observe(in *reading, decisive bool, now time.Time) {
 	history := in.history()
 	if s.untestable = s.quantile > 0 && history.Timed() < minTimedHistory; s.untestable {
 		return
@@ -64,28 +65,37 @@ func (s *signal) observe(in *reading, warm bool, now time.Time) {
 		s.opened = now
 	}
 	s.fresh = s.fresh.add(s.measure(in.fresh.Total, history, slowdown))
-	s.baseline = s.baseline.add(s.measure(in.baseline.Total, longEnough(in.baseline.Before, history), baselineSlowdown))
+	theirs := longEnough(in.baseline.Before, history)
+	s.baseline = s.baseline.add(s.measure(in.baseline.Total, theirs, baselineSlowdown))
 	full := s.fresh.trials >= 50 || s.quantile == 0 && s.fresh.events >= blockEvents || s.quantile > 0 && s.fresh.events >= 5*blockEvents
 	if full && now.Sub(s.opened) >= blockLength {
-		s.closeBlock(s.measure(history, history, slowdown), warm || s.quantile == 0)
+		s.followBaseline(s.measure(theirs, theirs, baselineSlowdown))
+		s.closeBlock(s.measure(history, history, slowdown), decisive)
 		s.opened, s.fresh, s.baseline = now, sample{}, sample{}
+	}
+}
+
+// followBaseline updates shared with the open block.
+func (s *signal) followBaseline(baselineHistory sample) {
+	const remembered = 50 // trials of earlier blocks
+	switch {
+	case hasBaseline(s.fresh, s.baseline):
+		earlier := min(s.shared.trials, remembered)
+		s.shared = s.baseline.add(sample{earlier * s.shared.rate(), earlier})
+		s.sharedRise = max(0, s.shared.lowerRate()-baselineHistory.rate())
+	case s.fresh.rate() < s.shared.rate()/8:
+		s.shared, s.sharedRise = sample{}, 0
 	}
 }
 
 // closeBlock adds the open block to the evidence. Unless it is decisive, it can delay a wave but not fail it.
 func (s *signal) closeBlock(history sample, decisive bool) {
-	usual := s.limits(history.rate())
-	if hasBaseline(s.fresh, s.baseline) {
-		s.shared = s.baseline.lowerRate()
-	} else if s.fresh.rate() <= usual.tolerated {
-		s.shared = 0
-	}
-	if decisive {
+	if decisive && (hasBaseline(s.fresh, s.baseline) || s.shared.rate() <= s.limits(history.rate()).harmful) {
 		tested, rate := difference(s.fresh, s.baseline, history)
 		s.differs.observe(higher(), tested, rate)
 	}
-	s.exceeds.observe(higher(), s.fresh, s.limits(max(history.rate(), s.shared)).tolerated)
-	s.harmless.observe(lower(), s.fresh, usual.harmful) // not relative to shared: an outage shows nothing about a release
+	s.exceeds.observe(higher(), s.fresh, s.limits(min(1, max(history.rate()+s.sharedRise, s.shared.lowerRate()))).tolerated)
+	s.harmless.observe(lower(), s.fresh, s.limits(history.rate()).harmful) // not relative to shared: an outage shows nothing about a release
 }
 
 // hasBaseline reports whether the previous release has enough of the traffic to be compared with.
