@@ -31,6 +31,7 @@ func TestScaffoldedAppFiles(t *testing.T) {
 		{map[string]string{"pyproject.toml": "", "shop/wsgi.py": "get_wsgi_application()"}, []string{`install . gunicorn`, `"shop.wsgi"]`}},
 		{map[string]string{"Gemfile": "gem 'puma'", "config.ru": ""}, []string{`"puma","--port","$PORT"]`}},
 		{map[string]string{"Gemfile": "", "bin/rails": ""}, []string{`"secrets":["SECRET_KEY_BASE"]`}},
+		{map[string]string{"Procfile": "jobs: ./work"}, []string{`"jobs":{"run":["./work"]`}},
 		{map[string]string{"public/index.html": ""}, []string{`"output":"public"`, `"network":false`}},
 		{
 			map[string]string{"Procfile": "web: ./serve -p ${PORT:-5000} \"a b\"\r\nMail_Worker: ./work\r\nrelease: ./migrate\r\n"},
@@ -48,6 +49,9 @@ func TestScaffoldedAppFiles(t *testing.T) {
 		text := detected.File(scaffold.Name("My_Shop!"), "https://git.example/shop", "")
 		apps, err := appfile.Parse("starling.hcl", text)
 		got, marshalErr := json.Marshal(apps)
+		if strings.Contains(string(got), `"traffic":`) != strings.Contains(string(got), `"switch":"proxy"`) {
+			t.Errorf("want traffic analysis exactly for apps behind the proxy:\n%s", text)
+		}
 		for _, want := range append(c.want, `"name":"my-shop"`) {
 			if err := errors.Join(err, marshalErr); err != nil || !strings.Contains(string(got), want) {
 				t.Errorf("want %s: %v\n%s", want, err, text)

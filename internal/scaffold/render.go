@@ -43,7 +43,11 @@ func (a *App) File(name, url, dir string) []byte {
 	if a.release != "" {
 		line("\nhooks {\ndeployment {\npre = %s # runs once, before any machine switches\n}\n}", command(a.release))
 	}
-	line("\nstrategy {\nwaves = [\"1\", \"100%%\"] # one machine first; a failure reverts the deployment\n}\n}\n}")
+	line("\nstrategy {\nwaves = [\"1\", \"100%%\"] # one machine first; a failure reverts the deployment")
+	if a.web != "" && a.fixedPort == "" {
+		line("traffic {} # also revert if requests fail or slow down; needs the HTTP proxy")
+	}
+	line("}\n}\n}")
 	return hclwrite.Format([]byte(b.String()))
 }
 
@@ -69,7 +73,7 @@ func (a *App) writeWeb(line func(string, ...any)) {
 		line("# port = 8080 # where clients connect; by default each machine picks a free port")
 		line("switch = \"proxy\" # a new release gets traffic only when it is healthy")
 		if a.health == "" {
-			line("proxy { protocol = \"http\" } # use \"tcp\" if the program does not speak plain HTTP")
+			line("proxy { protocol = \"http\" } # if the program does not speak plain HTTP, use \"tcp\" and remove the traffic block")
 		}
 	}
 	if a.health != "" {
