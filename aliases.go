@@ -165,7 +165,7 @@ const MaxAilments = starling.MaxAilments
 type Ailing = starling.Ailing
 
 // Ailment describes an app that is unhealthy on machines of one region after a successful deployment there: its
-// release crashes, fails its health check, or is no longer restarted.
+// release crashes, fails its health check or its requests, or is no longer restarted.
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.Ailment] for its definition and methods.
 type Ailment = starling.Ailment
@@ -433,6 +433,16 @@ type AppRegion = starling.AppRegion
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.DeploymentBrief] for its definition and methods.
 type DeploymentBrief = starling.DeploymentBrief
+
+// AppTraffic summarizes the HTTP requests that an app's proxies have counted.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.AppTraffic] for its definition and methods.
+type AppTraffic = starling.AppTraffic
+
+// TrafficSummary is the traffic of one release in the last minute, or before it was replaced.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.TrafficSummary] for its definition and methods.
+type TrafficSummary = starling.TrafficSummary
 
 // TagArch is the tag in which machines and workers report their architecture, as GOARCH names it.
 const TagArch = starling.TagArch

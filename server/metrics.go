@@ -36,11 +36,12 @@ type metrics struct {
 	outcomes             outcomes
 	links                linkMetrics
 	census               censusMetrics
+	traffic              trafficMetrics
 }
 
 func newMetrics(s *Server, registry prometheus.Registerer) *metrics {
 	m := &metrics{
-		s: s, registry: registry, outcomes: newOutcomes(), links: newLinkMetrics(), census: newCensusMetrics(),
+		s: s, registry: registry, outcomes: newOutcomes(), links: newLinkMetrics(), census: newCensusMetrics(), traffic: newTrafficMetrics(),
 		absent: prometheus.NewDesc("starling_machines_absent",
 			"Missing machines, excluding those that are drained or still joining; from the leader only.", nil, nil),
 		seen: prometheus.NewDesc("starling_region_seen",
@@ -139,6 +140,7 @@ func (m *metrics) Describe(out chan<- *prometheus.Desc) {
 	out <- m.agents
 	out <- m.seen
 	m.census.describe(out)
+	m.traffic.describe(out)
 	m.links.describe(out)
 	m.outcomes.took.Describe(out)
 	m.outcomes.moved.Describe(out)
@@ -184,6 +186,7 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 		m.collectCells(out, t.State.Cells.Sums(now))
 		m.collectAbsent(out, t, v)
 		m.census.collect(out, v, m.s.Status.LastStatuses())
+		m.traffic.collect(out, t, v)
 		m.links.collect(out, t.State.Caches.Links(m.s.cfg.Region, now))
 		for _, a := range t.State.OwnAilments(v, now) {
 			out <- prometheus.MustNewConstMetric(m.ailing, prometheus.GaugeValue, float64(a.Machines), a.App)

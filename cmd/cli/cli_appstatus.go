@@ -109,7 +109,7 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 		if d != nil {
 			fmt.Fprintf(&b, "  %s: %s, %s, %s since %s, by %s\n", []string{label, "next", "last attempt"}[i],
 				d.ID, describeVersion(d), d.Phase, d.PhaseAt.Local().Format(time.DateTime), orDash(oneLine(d.Actor)))
-			if line := imageLine(d.Image, d.ImageDigest); line != "" {
+			for line := range strings.Lines(imageLine(d.Image, d.ImageDigest) + watchLine(d.WatchedUntil) + automaticRollbackLine(d.RollbackReason)) {
 				b.WriteString("  " + line)
 			}
 		}
@@ -123,7 +123,7 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 	for _, region := range list.Unheard {
 		fmt.Fprintf(&b, "  region %s: unreachable\n", region)
 	}
-	b.WriteString(censusLines("machines", s.Census))
+	b.WriteString(censusLines("machines", s.Census) + trafficLines(s.Traffic))
 	_, err = fmt.Fprint(cmd.OutOrStdout(), b.String())
 	return errors.Join(err, showImageWarnings(cmd, c, s.Release), showAilments(cmd, c, func(x *starling.Ailment) bool { return x.App == app }))
 }

@@ -205,6 +205,8 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 		}
 	} else if err := printResult(cmd, c, end); err != nil {
 		return err
+	} else if end.RevertedBy == "" {
+		fmt.Fprint(cmd.OutOrStdout(), watchLine(end.WatchedUntil()))
 	}
 	switch end.Phase {
 	case starling.PhaseSucceeded:
@@ -300,7 +302,7 @@ func statusCommand() *cobra.Command {
 				if a.json {
 					return printJSON(cmd.OutOrStdout(), d)
 				}
-				if err := errors.Join(printResult(cmd, c, d), printWarnings(cmd.ErrOrStderr(), d.Warnings), showAilments(cmd, c, func(x *starling.Ailment) bool { return x.Deployment == d.ID })); err != nil || !timeline {
+				if err := errors.Join(printResult(cmd, c, d), showTraffic(cmd, c, d), printWarnings(cmd.ErrOrStderr(), d.Warnings), showAilments(cmd, c, func(x *starling.Ailment) bool { return x.Deployment == d.ID })); err != nil || !timeline {
 					return err
 				}
 				return printTimeline(cmd.OutOrStdout(), d, time.Now())

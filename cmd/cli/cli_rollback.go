@@ -30,7 +30,7 @@ func rollbackLines(d *starling.Deployment, indent string) string {
 	if len(r.Cancelled) > 0 {
 		text += indent + "cancelled: " + strings.Join(r.Cancelled, ", ") + "\n"
 	}
-	return text
+	return text + automaticRollbackLine(r.Reason)
 }
 
 func releaseLabel(r starling.PlanRelease) string {

@@ -18,5 +18,5 @@ func verdictLines(d *starling.Deployment) string {
 	if w := d.IgnoreMetrics; w != nil {
 		fmt.Fprintf(&b, "  metrics are ignored by %s: %s\n", w.By, oneLine(w.Reason))
 	}
-	return b.String()
+	return b.String() + untestedWavesLine(d)
 }

@@ -111,7 +111,7 @@ func printWhy(out io.Writer, y *starling.Why) error {
 	for _, sentence := range y.Answer {
 		fmt.Fprintln(out, "  "+oneLine(sentence))
 	}
-	fmt.Fprintln(out)
+	fmt.Fprintln(out, trafficLines(y.Traffic))
 	if err := printBytes(out, y.Bytes, "between regions", humanBytes(y.Bytes.WAN), "artifact", humanBytes(y.Bytes.Artifact)); err != nil {
 		return err
 	}

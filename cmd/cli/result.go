@@ -12,7 +12,11 @@ import (
 
 // printResult prints a deployment's summary, and how far its revert has come.
 func printResult(cmd *cobra.Command, c *client.Client, d *starling.Deployment) error {
-	if err := printSummary(cmd.OutOrStdout(), d); err != nil || d.RevertedTo.IsZero() {
+	if err := printSummary(cmd.OutOrStdout(), d); err != nil {
+		return err
+	}
+	if d.RevertedTo.IsZero() {
+		_, err := fmt.Fprint(cmd.OutOrStdout(), revertedLine(cmd, c, d))
 		return err
 	}
 	text := "the goal was set back to the previous release: " + d.RevertedTo.Short() + "; `starling status " + d.App + "` shows what machines run"

@@ -13,6 +13,8 @@ type AppCount struct {
 	Frozen      string    `json:"frozen,omitempty"` // the freeze that blocks its deployment; reported by its home region
 	// Inventory is nil from regions of earlier releases.
 	Inventory *RegionInventory `json:"inventory,omitempty"`
+	// ReleaseTraffic has no totals. The server that asks derives AppRegion.Traffic from it.
+	ReleaseTraffic []starling.ReleaseTraffic `json:"release_traffic,omitempty"`
 }
 
 // RegionInventory says what a region's machines run of one app.

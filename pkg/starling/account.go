@@ -322,6 +322,8 @@ type Why struct {
 	Account  *Account    `json:"account,omitempty"`  // of the machine that was asked for
 	// Links are the latest measurements of the links into Regions. They include the traffic of other deployments.
 	Links []RegionLink `json:"links,omitempty"`
+	// Traffic is the app's, while the deployment's release runs or is the previous one.
+	Traffic *AppTraffic `json:"traffic,omitempty"`
 }
 
 // RegionWhy is one region's part in a deployment.

@@ -36,6 +36,8 @@ type AppStatus struct {
 
 	// Census says what the machines run. Servers of earlier releases omit it.
 	Census *AppCensus `json:"census,omitempty"`
+	// Traffic is the sum of the regions. It is nil without the HTTP proxy.
+	Traffic *AppTraffic `json:"traffic,omitempty"`
 
 	Release *DeploymentBrief `json:"release,omitempty"` // the deployment of the newest release
 	Next    *DeploymentBrief `json:"next,omitempty"`    // under way, or first in the queue
@@ -52,6 +54,7 @@ type AppRegion struct {
 	Absent   int    `json:"absent,omitempty"`
 
 	ProxyErrors *ProxyErrors `json:"proxy_errors,omitempty"`
+	Traffic     *AppTraffic  `json:"traffic,omitempty"`
 }
 
 // DeploymentBrief is the summary of a deployment in an AppStatus.
@@ -71,4 +74,7 @@ type DeploymentBrief struct {
 	Artifact    Digest    `json:"artifact,omitzero"`
 	RollbackOf  string    `json:"rollback_of,omitempty"`
 	Order       Order     `json:"order,omitempty"`
+
+	WatchedUntil   time.Time `json:"watched_until,omitzero"`    // only while it is being watched
+	RollbackReason string    `json:"rollback_reason,omitempty"` // only of an automatic rollback
 }

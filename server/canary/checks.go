@@ -65,6 +65,7 @@ func (s *Service) PlanMetrics(ctx context.Context, v raftfsm.View, d *starling.D
 	if d.Phase.Terminal() || d.IgnoreMetrics != nil {
 		return
 	}
+	planTraffic(d, p)
 	app, known := v.App(d.App)
 	var applied []string // only applied queries run: permission to plan must not allow arbitrary ones
 	for _, name := range d.Spec.Deploy.Strategy.MetricNames() {

@@ -45,6 +45,10 @@ func (r *LeaderState) AppCounts(v raftfsm.View, now time.Time) (map[string]rpc.A
 		}
 		n.Healthy = max(0, min(n.Healthy, n.Machines-n.Ailing))
 		count := rpc.AppCount{AppRegion: n, AilingSince: since[g.App], Inventory: inv}
+		for _, t := range fleet.Traffic.All() {
+			t.Total = starling.TrafficCounts{}
+			count.ReleaseTraffic = append(count.ReleaseTraffic, t)
+		}
 		if d, ok := v.UnderWay(g.App); ok {
 			count.Frozen = r.Frozen(v, d, now)
 		}

@@ -46,6 +46,7 @@ func (s *Service) AppStatuses(ctx context.Context, app string) (*starling.AppSta
 	active := activeByApp(v, app)
 	for i := range out.Apps {
 		s.addDeployments(v, &out.Apps[i], active[out.Apps[i].Name])
+		addTraffic(v, &out.Apps[i], b.regions)
 	}
 	return out, nil
 }
@@ -103,6 +104,7 @@ func (s *Service) briefOf(v raftfsm.View, d *starling.Deployment) *starling.Depl
 	return &starling.DeploymentBrief{
 		ID: d.ID, Phase: d.Phase, PhaseAt: d.PhaseAt, Paused: d.Paused, Actor: d.Actor, Container: d.Spec.Deploy.Container != nil,
 		SHA: d.SHA, Ref: d.Ref, Image: d.Image, ImageDigest: d.ImageDigest, Commit: deploy.RecordedCommit(v, d), Artifact: d.Artifact, RollbackOf: d.RollbackOf, Order: d.Order,
+		WatchedUntil: s.watchedUntil(v, d), RollbackReason: rollbackReason(d),
 	}
 }
 

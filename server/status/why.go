@@ -47,8 +47,9 @@ func (s *Service) Why(ctx context.Context, id, machine, region string) (*starlin
 	default:
 		w.Answer = s.lastKnown(d)
 	}
+	s.explainWatch(d, w)
 	s.explainAilments(w)
-	s.explainProxyErrors(ctx, d, w)
+	s.explainProxies(ctx, d, w)
 	if machine == "" {
 		return w, nil
 	}
@@ -70,8 +71,8 @@ func (s *Service) explainAilments(w *starling.Why) {
 	}
 }
 
-// explainProxyErrors adds the errors that the app's proxies have recently returned, whichever release ran.
-func (s *Service) explainProxyErrors(ctx context.Context, d *starling.Deployment, w *starling.Why) {
+// explainProxies adds the app's traffic, and the errors that its proxies have recently returned, whichever release ran.
+func (s *Service) explainProxies(ctx context.Context, d *starling.Deployment, w *starling.Why) {
 	if !slices.ContainsFunc(d.Spec.Deploy.Parts(), func(p starling.Part) bool { return p.Deploy.Switch == starling.SwitchProxy }) {
 		return
 	}
@@ -79,6 +80,7 @@ func (s *Service) explainProxyErrors(ctx context.Context, d *starling.Deployment
 	if err != nil {
 		return // the app is deleted
 	}
+	w.Traffic = list.Apps[0].TrafficFor(d.ID)
 	for _, r := range list.Apps[0].Regions {
 		if r.ProxyErrors != nil {
 			w.Answer = append(w.Answer, fmt.Sprintf("In region %s, %s.", r.Name, r.ProxyErrors))

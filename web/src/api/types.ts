@@ -55,10 +55,13 @@ export interface Generation { epoch: number; sequence: number }
 export interface Metric { query: string; window: string; min?: number; max?: number; min_ratio?: number; max_ratio?: number; margin?: number }
 export interface MetricVerdict { metric: string; wave: number; reason: string; state: 'measuring' | 'good' | 'breached' | 'unknown' | 'passed' | 'failed' | 'skipped' }
 
+export interface TrafficSummary { deployment: string; machines: number; replaced?: boolean; requests: number; errors: number; median_ms?: number; p99_ms?: number }
+export interface AppTraffic { releases: TrafficSummary[]; no_data: number; unheard?: string[] }
+
 export interface Strategy {
   gate: string; waves: string[]; regions?: string[][]; bake: string; max_failed: string; auto_revert: boolean; approval: boolean
   approvers?: { count: number; groups?: string[] }
-  metric?: Record<string, Metric>
+  metric?: Record<string, Metric>; traffic?: { low_traffic: string; watch?: string }
 }
 export interface Approval { by: string; at: string; emergency?: string }
 export interface AppSpec {
@@ -81,6 +84,7 @@ export interface Deployment extends Brought {
   promotion?: Promotion
   id: string; app: string; home: string; sha: string; artifact: string; rollback_of?: string
   priority: number; actor: string; spec: AppSpec; generation: Generation
+  reverted_by?: string; rollback?: { reason?: string }
   verdicts?: MetricVerdict[]; ignore_metrics?: { by: string; reason: string }
   phase: Phase; reason: string; created_at: string; deadline: string; ended_at?: string; phase_at: string
   attempt: number; worker?: string; cache_hit: boolean; sandboxed: boolean; reverted_to?: string; unreachable_regions?: string[]
@@ -98,7 +102,7 @@ export interface Deployment extends Brought {
 export interface RegionWhy extends Placing {
   heard: boolean; silent_ms: number; bytes: Bytes; target: number; staged: number; healthy: number; failed: number
 }
-export interface Why { phase_ms: number; waits_for: string[]; answer?: string[]; regions: RegionWhy[] }
+export interface Why { traffic?: AppTraffic; phase_ms: number; waits_for: string[]; answer?: string[]; regions: RegionWhy[] }
 
 export interface CellProgress {
   region: string; cell: string; zone?: string; machines: number; alive: number; silent_ms: number

@@ -19,6 +19,7 @@ import { Output } from '../parts/output'
 import { Missing } from '../parts/missing'
 import { Empty, Panel } from '../parts/panel'
 import { PhaseBadge } from '../parts/phase'
+import { AutomaticRollback, Traffic } from '../parts/traffic'
 import { Link } from '../route'
 import { ailments, list, now, touched } from '../store'
 import { useRead } from '../use'
@@ -177,12 +178,14 @@ export function AppPage({ name }: { name: string }) {
       </header>
       <Unheard regions={status?.unheard ?? []} />
       {standing && <Divergence a={standing} />}
+      {[standing?.release, standing?.next, standing?.failed].map((b) => b?.rollback_reason && <AutomaticRollback key={b.id} id={b.id} reason={b.rollback_reason} />)}
       {standing && <Running a={standing} />}
       <Ailing of={ailments.value.filter((a) => a.app === name)} />
       {app.value.environment && <Environments app={name} family={app.value.environment.family} changes={n} />}
       {flying.length > 0 && <Panel title="In progress"><ul class="flights">{flying.map((d) => <Flight key={d.id} d={d} />)}</ul></Panel>}
       <div class="two">
         <div class="stack">
+          {standing && <Traffic a={standing} />}
           <Releases app={name} goal={goal.value} />
           {goal.value?.artifact && <Output app={name} />}
           <Panel title="History"><History app={name} /></Panel>

@@ -21,6 +21,7 @@ import { Missing } from '../parts/missing'
 import { Panel } from '../parts/panel'
 import { PhaseBadge } from '../parts/phase'
 import { Sources } from '../parts/sources'
+import { AutomaticRollback, DeploymentTraffic, RevertedBy } from '../parts/traffic'
 import { nextOf, Verdict } from '../parts/verdict'
 import { Waves } from '../parts/waves'
 import { Link } from '../route'
@@ -218,12 +219,15 @@ export function DeploymentPage({ id }: { id: string }) {
         <Emergency d={d} />
         <Others c={d.machines} />
       </section>
+      {d.reverted_by && <RevertedBy id={d.reverted_by} />}
+      {d.rollback?.reason && <AutomaticRollback id={d.id} reason={d.rollback.reason} />}
       <Ailing of={ailing} />
       <Failing d={d} />
       <div class="two">
         <div class="stack">
           {under && <Panel title="Next steps" class="next"><Waits why={why.value} d={d} /><p class="then">Then {nextOf(d)}.</p><Waves d={d} now={now.value} /></Panel>}
           {!under && d.timings.rollout_ms > 0 && <Panel title="Waves"><Waves d={d} now={now.value} /></Panel>}
+          {why.value?.traffic && <DeploymentTraffic d={d} />}
           <Metrics d={d} />
           {spreads && <Panel title="Regions and stages"><Matrix d={d} why={why.value?.regions ?? []} /></Panel>}
           {spreads && <Swarm d={d} />}

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import type { Brought, Phase } from '../api/types'
+import type { AppTraffic, Brought, Phase } from '../api/types'
 import { age, count } from '../format'
 import { now } from '../store'
 import { PhaseIcon } from './phase'
@@ -10,13 +10,13 @@ const looks = {
   updating: ['rolling_out', 'updating'], healthy: ['succeeded', 'healthy'], stopped: ['cancelled', 'stopped'], undeployed: ['queued', 'not deployed'],
 } satisfies Record<string, [Phase, string]>
 
-export interface Brief extends Brought { phase: Phase; phase_at: string; paused?: boolean; frozen?: string; actor?: string }
-export interface AppRegion { name: string; machines: number; healthy: number; ailing?: number; absent?: number }
+export interface Brief extends Brought { phase: Phase; phase_at: string; paused?: boolean; frozen?: string; actor?: string; watched_until?: string; rollback_reason?: string }
+export interface AppRegion { name: string; machines: number; healthy: number; ailing?: number; absent?: number; traffic?: AppTraffic }
 export interface CensusCounts { total: number; wanted: number; other: number; unknown: number }
 export interface Census extends CensusCounts { regions: (CensusCounts & { name: string; silent?: boolean })[]; converged: boolean; problems?: string[] }
 export interface AppStatus {
   name: string; environment?: { name: string }; condition: keyof typeof looks; ailing_since?: string; regions: AppRegion[]
-  release?: Brief; next?: Brief; behind?: number; failed?: Brief; census?: Census
+  release?: Brief; next?: Brief; behind?: number; failed?: Brief; census?: Census; traffic?: AppTraffic
 }
 export interface AppStatusList { apps: AppStatus[]; unheard: string[]; deleted?: AppStatus[] }
 

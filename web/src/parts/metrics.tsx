@@ -62,18 +62,26 @@ function Row({ d, v }: { d: Deployment; v: MetricVerdict }): VNode {
 /** What each metric demands, and what it has said of each wave. */
 export function Metrics({ d }: { d: Deployment }): VNode | null {
   const metrics = Object.entries(d.spec.deploy.strategy.metric ?? {})
+  const { traffic } = d.spec.deploy.strategy
+  const verdicts = (name: string): VNode => <ol>{d.verdicts?.filter((v) => v.metric === name).map((v) => <Row key={v.wave} d={d} v={v} />)}</ol>
   const over = terminal(d.phase)
-  if (metrics.length === 0 || (over && !d.verdicts && !d.ignore_metrics)) return null
+  if ((metrics.length === 0 && !traffic) || (over && !d.verdicts && !d.ignore_metrics)) return null
   return (
     <Panel title="Metrics" class="metrics" aside={!over && !d.ignore_metrics && <Ignore d={d} />}>
       {d.ignore_metrics && <p class="metric warn">Ignored by {who(d.ignore_metrics.by)}: {d.ignore_metrics.reason}</p>}
+      {traffic && (
+        <div class="metric">
+          <p><b>traffic</b> <span class="dim">errors and latency, compared with the previous release; with too little traffic a wave {traffic.low_traffic}s</span></p>
+          {verdicts('traffic')}
+        </div>
+      )}
       {metrics.map(([name, m]) => (
         <div key={name} class="metric">
           <details>
             <summary><b>{name}</b> <span class="dim num">{bounds(m)}, over {m.window.replace(/m0s$/, 'm')}</span></summary>
             <pre>{m.query}</pre>
           </details>
-          <ol>{d.verdicts?.filter((v) => v.metric === name).map((v) => <Row key={v.wave} d={d} v={v} />)}</ol>
+          {verdicts(name)}
         </div>
       ))}
     </Panel>

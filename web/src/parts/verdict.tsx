@@ -27,6 +27,7 @@ function judge(d: Deployment, why: Why | null, ailing: Ailment[]): [tone: string
   const ill = ailing.reduce((n, a) => n + a.machines, 0)
   const failed = c.failed + (c.leaving?.failed ?? 0)
   if (d.phase === 'succeeded') {
+    if (d.reverted_by) return ['bad', 'Failed while watched', 'the deployment succeeded, but its release then failed and a rollback was started']
     if (ill > 0) return ['bad', 'Unhealthy', `the deployment succeeded, but the app is now unhealthy on ${machines(ill)}`]
     if (d.unreachable_regions?.length) return ['warn', `Not confirmed by ${d.unreachable_regions.join(', ')}`, `confirmed by ${machines(c.healthy + (c.leaving?.stopped ?? 0))}; unreachable regions follow when they return`]
     if (d.order === 'stop' || d.order === 'delete') return ['good', 'Succeeded', 'the app was stopped on its machines']
