@@ -1,0 +1,87 @@
+package requests
+
+import (
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/starlingdeploy/starling/agent/proxy"
+	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/metric"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+func goal(n, revision uint64, stage starling.Stage) *starling.Goal {
+	g := &starling.Goal{Generation: starling.Generation{Epoch: 1, Sequence: n}, Deployment: fmt.Sprint("d", n), Stage: stage}
+	g.Revision, g.Deploy.Strategy.Traffic, g.Deadline = revision, &starling.TrafficAnalysis{}, time.Now().Add(time.Hour)
+	return g
+}
+
+func answer(deployment string, c starling.TrafficCounts) []*proxy.Traffic {
+	return []*proxy.Traffic{{Releases: map[string]*starling.TrafficCounts{deployment: &c}}}
+}
+
+func TestPaceAndBaselineFollowTheGoal(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var reads, changes, pending atomic.Int64
+		tracker := New(Config{Changed: func() { changes.Add(1) }, Take: func() []*proxy.Traffic {
+			reads.Add(1)
+			return answer("d1", starling.TrafficCounts{Requests: pending.Swap(0)})
+		}})
+		expect := func(within time.Duration, wantReads, wantChanges, wantBefore int64) {
+			t.Helper()
+			time.Sleep(within + time.Millisecond)
+			got := [3]int64{reads.Swap(0), changes.Swap(0), tracker.Report().Of("d1").Before.Requests}
+			if want := [3]int64{wantReads, wantChanges, wantBefore}; got != want {
+				t.Errorf("reads, changes and requests before the rollout: got %v, want %v", got, want)
+			}
+		}
+		tracker.Follow(goal(2, 1, starling.StageFetch))
+		expect(time.Hour, 0, 0, 0)
+		tracker.Serve(goal(1, 1, starling.StageActivate))
+		expect(time.Minute, 7, 1, 0)
+		for revision := range uint64(2) {
+			pending.Store(30)
+			tracker.Follow(goal(2, 2+revision, starling.StageActivate))
+			expect(time.Second, 5, 1, 30)
+		}
+		tracker.Serve(nil)
+		expect(time.Hour, 1, 1, 0)
+	})
+}
+
+func TestOlderProxyGivesNoData(t *testing.T) {
+	tracker := New(Config{Changed: func() {}, Take: func() []*proxy.Traffic { return []*proxy.Traffic{{}, nil} }})
+	defer tracker.Serve(nil)
+	if tracker.Serve(goal(1, 1, starling.StageActivate)); tracker.Report() != nil {
+		t.Errorf("got %+v", tracker.Report())
+	}
+}
+
+func TestMetricsKeepTwoReleases(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		counts := starling.TrafficCounts{Requests: 3, Errors: 1, Latency: make([]int64, starling.LatencyBuckets)}
+		counts.Latency[starling.LatencyBucket(3*time.Millisecond)], counts.Latency[starling.LatencyBucket(time.Hour)] = 1, 1
+		var g *starling.Goal
+		tracker := New(Config{Changed: func() {}, Take: func() []*proxy.Traffic { return answer(g.Deployment, counts) }})
+		defer tracker.Serve(nil)
+		for n := range uint64(9) {
+			g = goal(n, 1, starling.StageActivate)
+			tracker.Serve(g)
+		}
+		registry := prometheus.NewRegistry()
+		registry.MustRegister(metric.Readings(func(out metric.Out) { tracker.Export(out, "web") }))
+		all, err := registry.Gather() // errors, seconds, requests
+		if err != nil || len(all) != 3 || len(all[0].Metric) != 2 || all[0].Metric[1].Counter.GetValue() != 1 || all[2].Metric[0].Counter.GetValue() != 3 {
+			t.Fatal(all, err)
+		}
+		for _, b := range all[1].Metric[0].Histogram.Bucket {
+			if (b.GetCumulativeCount() == 1) != (b.GetUpperBound() >= 0.003) {
+				t.Error(b)
+			}
+		}
+	})
+}
