@@ -163,6 +163,8 @@ type Submit struct {
 
 	// BuildAgain makes a rollback build its release's commit with these settings, because the artifact is gone.
 	BuildAgain *starling.BuildSpec `json:"build_again,omitempty"`
+	// Revert makes a preempting rollback automatic; see watch.go.
+	Revert *Revert `json:"revert,omitempty"`
 }
 
 // Start moves a queued deployment that has its artifact to replicating. Refused

@@ -36,6 +36,8 @@ var commands = map[Type]struct {
 	TypeIgnoreFreeze:      {FirstLevel, on((*tx).ignoreFreeze)},
 	TypeJudge:             {LevelMetrics, on((*tx).judge)},
 	TypeIgnoreMetrics:     {LevelMetrics, on((*tx).ignoreMetrics)},
+	TypeWatchFail:         {LevelTraffic, on((*tx).watchFail)},
+	TypeUnhealthy:         {LevelTraffic, on((*tx).unhealthy)},
 	TypeJobLease:          {1, on((*tx).jobLease)},
 	TypeJobRequeue:        {1, on((*tx).jobRequeue)},
 	TypeJobComplete:       {1, on((*tx).jobComplete)},

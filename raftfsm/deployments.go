@@ -55,6 +55,8 @@ func (t *tx) submit(p *Submit) (Result, error) {
 	switch {
 	case p.Order != "":
 		err = t.submitOrder(d, p)
+	case p.Revert != nil:
+		err = t.submitRevert(d, p)
 	case p.Rollback:
 		err = t.submitRollback(d, p)
 	case p.Image != "":
@@ -90,7 +92,11 @@ func (t *tx) submit(p *Submit) (Result, error) {
 		}
 	}
 	t.putDeployment(nil, d)
-	t.emitFor(starling.EventDeploymentQueued, d, "")
+	var detail string
+	if d.Rollback != nil && d.Rollback.Reason != "" {
+		detail = "automatic rollback: " + d.Rollback.Reason
+	}
+	t.emitFor(starling.EventDeploymentQueued, d, detail)
 	if p.Preempt {
 		if d, err = t.preempt(d); err != nil {
 			return Result{}, err

@@ -191,6 +191,12 @@ var features = []feature{
 		inSpecs(func(s *starling.DeploySpec) bool { return s.Strategy.Traffic != nil }),
 		inDeployments(func(d *starling.Deployment) bool { return d.Spec.Deploy.Strategy.Traffic != nil }),
 	)},
+	{"watch", LevelTraffic, anyOf(
+		inPayload(func(p Submit) bool { return p.Revert != nil }),
+		inDeployments(usesWatch),
+		inPayload(func(p HistoryImport) bool { return anyRecord(p.Deployments, usesWatch) }),
+	)},
+	{"unhealthy notice", LevelTraffic, inPayload(func(p SinkCreate) bool { return slices.Contains(p.Sink.Notices, starling.NoticeUnhealthy) })},
 	{"replaced machine", LevelReplacement, inPayload(func(p MachineRemove) bool { return p.Replaced })},
 }
 
@@ -219,6 +225,10 @@ func NeedsTeams(payload any) bool {
 			return approvers != nil && (approvers.ExcludePusher || approvers.Stop)
 		}),
 	)(payload)
+}
+
+func usesWatch(d *starling.Deployment) bool {
+	return !d.WatchEnd.IsZero() || d.RevertedBy != "" || d.Rollback != nil && d.Rollback.Reason != ""
 }
 
 func hasQuotedSelector(a *starling.App) bool {

@@ -37,6 +37,8 @@ var emptyPayloads = map[Type]any{
 	TypeIgnoreFreeze:      IgnoreFreeze{},
 	TypeJudge:             Judge{},
 	TypeIgnoreMetrics:     IgnoreMetrics{},
+	TypeWatchFail:         Revert{},
+	TypeUnhealthy:         Unhealthy{},
 	TypeJobLease:          JobLease{},
 	TypeJobRequeue:        JobRequeue{},
 	TypeJobComplete:       JobComplete{},
@@ -106,6 +108,7 @@ var emptyPayloads = map[Type]any{
 // specialValues lists, by field name, the strings whose content can affect the level.
 var specialValues = map[string][]string{
 	"Targets": {"pair == 'a,b'"},
+	"Notices": {string(starling.NoticeUnhealthy)},
 	"Waves":   {"3", "50%"},
 	"Acts":    {string(starling.ActInspect)},
 }

@@ -148,7 +148,8 @@ func (t *tx) newer(old *row[starling.Deployment], d *starling.Deployment) bool {
 	case c != 0:
 		return c > 0
 	default:
-		return old.rec.Home == d.Home && !old.rec.Phase.Terminal()
+		watchEnded := !d.WatchEnd.IsZero() && d.WatchEnd.Before(old.rec.WatchEnd) // the only change after the end
+		return old.rec.Home == d.Home && (!old.rec.Phase.Terminal() || watchEnded)
 	}
 }
 

@@ -72,6 +72,7 @@ func (t *tx) advance(p *Advance) (Result, error) {
 		if d.Order == starling.OrderDelete {
 			t.bury(&d)
 		} else {
+			t.beginWatch(&d)
 			t.addRelease(&d, g.rec)
 		}
 		if d.Order == "" {

@@ -41,7 +41,7 @@ func printAilments(out io.Writer, all []starling.Ailment, choose func(*starling.
 	if _, err := fmt.Fprintln(out, "\nNot well now:"); err != nil {
 		return err
 	}
-	return printTable(out, "APP\tREGION\tMACHINES\tFOR\tDEPLOYMENT\tREASON", func(row func(...any)) {
+	err := printTable(out, "APP\tREGION\tMACHINES\tFOR\tDEPLOYMENT\tREASON", func(row func(...any)) {
 		for _, a := range some {
 			example := ""
 			if len(a.Samples) > 0 {
@@ -50,6 +50,12 @@ func printAilments(out io.Writer, all []starling.Ailment, choose func(*starling.
 			row(a.App, a.Region, fmt.Sprintf("%d/%d", a.Machines, a.Targets), max(0, now.Sub(a.Since)).Truncate(time.Second), a.Deployment, example)
 		}
 	})
+	for i, a := range some {
+		if err == nil && a.Rollback != "" && (i == 0 || some[i-1].App != a.App) {
+			_, err = fmt.Fprintf(out, "The release of %s became unhealthy. To roll back, run: %s\n", a.App, a.Rollback)
+		}
+	}
+	return err
 }
 
 // whyOf explains the named deployment. If name is an app, it explains the deployment of its unhealthy release, or else

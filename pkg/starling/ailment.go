@@ -9,6 +9,12 @@ import (
 // MaxAilments bounds the ailments that one region reports to the others.
 const MaxAilments = 256
 
+// Event types about a release after its deployment has ended.
+const (
+	EventDeploymentUnhealthy = "deployment.unhealthy" // nothing reverts it; Detail: why, and the rollback command
+	EventDeploymentReverted  = "deployment.reverted"  // its watch has started a rollback; Detail: which, and why
+)
+
 // Ailing counts the machines on which a release has turned unhealthy but has not yet been declared failed.
 type Ailing struct {
 	Machines int             `json:"machines"`

@@ -27,7 +27,8 @@ const (
 	NoticeSubmitted Notice = "submitted"
 	NoticePaused    Notice = "paused"
 	NoticeResumed   Notice = "resumed"
-	NoticeReverted  Notice = "reverted" // it failed, and its app went back to the release before
+	NoticeReverted  Notice = "reverted"  // it failed, and its app went back to the release before
+	NoticeUnhealthy Notice = "unhealthy" // its release became unhealthy after it had ended
 )
 
 // Notices lists all that a sink can be told of.
@@ -35,6 +36,7 @@ func Notices() []Notice {
 	return []Notice{
 		NoticeSubmitted, Notice(PhaseBuilding), Notice(PhaseReplicating), Notice(PhaseStaging), Notice(PhaseAwaitingApproval),
 		Notice(PhaseRollingOut), NoticePaused, NoticeResumed, Notice(PhaseSucceeded), Notice(PhaseFailed), NoticeReverted, Notice(PhaseCancelled),
+		NoticeUnhealthy,
 	}
 }
 

@@ -28,7 +28,7 @@ type ailmentBoard struct {
 // list is derived from machine reports and never committed to the log.
 func (r *LeaderState) OwnAilments(v raftfsm.View, now time.Time) []starling.Ailment {
 	var out []starling.Ailment
-	for _, app := range r.Cells.unhealthyApps() {
+	for _, app := range r.Cells.unhealthyApps(r.requests.apps(v)) {
 		g, ok := v.Goal(app)
 		if !ok || g.Artifact.IsZero() || len(out) >= starling.MaxAilments {
 			continue
@@ -40,7 +40,7 @@ func (r *LeaderState) OwnAilments(v raftfsm.View, now time.Time) []starling.Ailm
 		if d, ok := v.Deployment(g.Deployment); fleet.Counts.Failed > 0 && (!ok || d.Phase.Terminal()) {
 			sick = sick.Add(&starling.Ailing{Machines: fleet.Counts.Failed, Samples: fleet.Counts.Samples})
 		}
-		if sick == nil {
+		if sick = cmp.Or(sick, r.requests.check(v, g, fleet.Traffic, now)); sick == nil {
 			continue
 		}
 		out = append(out, starling.Ailment{
@@ -80,6 +80,19 @@ func (r *LeaderState) ToldAilments(v raftfsm.View, now time.Time) []starling.Ail
 
 // AllAilments lists the ailments of all regions, sorted by app and region.
 func (r *LeaderState) AllAilments(v raftfsm.View, now time.Time) []starling.Ailment {
+	out := r.mergedAilments(v, now)
+	for i := range out {
+		if i > 0 && out[i-1].App == out[i].App {
+			out[i].Rollback = out[i-1].Rollback
+		} else {
+			out[i].Rollback = v.RollbackCommand(out[i].App)
+		}
+	}
+	return out
+}
+
+// mergedAilments is AllAilments without the rollback commands.
+func (r *LeaderState) mergedAilments(v raftfsm.View, now time.Time) []starling.Ailment {
 	out := append(r.OwnAilments(v, now), ofCurrentApps(v, r.Dirs.ailments(now))...)
 	slices.SortFunc(out, func(a, b starling.Ailment) int {
 		return cmp.Or(cmp.Compare(a.App, b.App), cmp.Compare(a.Region, b.Region))
@@ -87,15 +100,19 @@ func (r *LeaderState) AllAilments(v raftfsm.View, now time.Time) []starling.Ailm
 	return out
 }
 
-// unhealthyApps returns the sorted names of apps with unhealthy or failed machines in any accepted report.
-func (b *CellBoard) unhealthyApps() []string {
+// unhealthyApps returns the sorted names of apps with unhealthy or failed machines or failed requests in any accepted report,
+// together with others.
+func (b *CellBoard) unhealthyApps(others []string) []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	found := map[string]bool{}
+	for _, app := range others {
+		found[app] = true
+	}
 	for _, c := range b.cells {
 		for _, e := range c.accepted {
 			for i := range e.Apps {
-				if a := &e.Apps[i]; a.Ailing != nil || a.Counts.Failed > 0 {
+				if a := &e.Apps[i]; a.Ailing != nil || a.Counts.Failed > 0 || hasErrors(a.Traffic) {
 					found[a.App] = true
 				}
 			}

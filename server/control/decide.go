@@ -41,7 +41,8 @@ type Observations struct {
 	dirs      *Directories   // which regions are reachable; nil: none
 	conflicts *ConflictBoard // nil: none
 
-	fullWorkers []starling.Warning // of this region
+	fullWorkers []starling.Warning     // of this region
+	watched     []*starling.Deployment // homed here
 }
 
 // Decider turns committed state and observations into decisions. It reads no clock
@@ -74,7 +75,7 @@ func NewDecider() *Decider {
 // are idempotent in effect: the state machine refuses one that came too late.
 func (d *Decider) Decide(v raftfsm.View, o Observations) []Decision {
 	active := v.Active()
-	d.forget(active)
+	d.forget(slices.Concat(active, o.watched))
 	d.noteRollouts(active, o.Now)
 	d.questions = nil
 	out := absenceDecisions(v, &o)
@@ -104,7 +105,7 @@ func (d *Decider) Decide(v raftfsm.View, o Observations) []Decision {
 	return out
 }
 
-// forget drops what is remembered of deployments that have ended.
+// forget drops what is remembered of deployments that have ended and are not watched.
 func (d *Decider) forget(active []*starling.Deployment) {
 	if len(d.Baked)+len(d.advanced)+len(d.Kept)+len(d.empty)+len(d.analyses) == 0 {
 		return

@@ -18,6 +18,8 @@
 //   - waves.go: whether a wave is full and has evidence. wavepools.go: the machines that a region offers for it.
 //     wavesize.go: how many the home takes from each zone.
 //   - questions.go: when Prometheus is asked about a wave, and what. verdict.go: what its answer means.
+//   - traffic.go: a wave's traffic verdict. watch.go: when a release is reverted after its deployment.
+//     failingrequests.go, unhealthy.go: when it is reported as unhealthy instead.
 //   - leasequeue.go, jobline.go, signers.go: which worker gets which job. jobs.go, hookboard.go, joblog.go:
 //     heartbeats and logs of builds and hooks.
 //   - claims.go, wants.go, drafts.go, caches.go: what caches are to hold, and do.

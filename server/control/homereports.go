@@ -52,18 +52,22 @@ func (b *homeBoard) Of(app string) map[string]Report {
 	return maps.Clone(b.Reports[app])
 }
 
-// keep forgets apps without an active deployment and returns a copy of the rest.
-func (b *homeBoard) keep(active []*starling.Deployment) map[string]map[string]Report {
+// keep forgets apps without an active or watched deployment, and returns a copy of the reports on the active ones.
+func (b *homeBoard) keep(active []*starling.Deployment, watched ...*starling.Deployment) map[string]map[string]Report {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	out := make(map[string]map[string]Report, len(b.Reports))
+	out := make(map[string]map[string]Report, min(len(active), len(b.Reports)))
 	for _, d := range active {
 		if r := b.Reports[d.App]; r != nil && out[d.App] == nil {
 			out[d.App] = maps.Clone(r)
 		}
 	}
+	kept := make(map[string]bool, len(watched))
+	for _, d := range watched {
+		kept[d.App] = true
+	}
 	for app := range b.Reports {
-		if out[app] == nil {
+		if out[app] == nil && !kept[app] {
 			delete(b.Reports, app)
 		}
 	}

@@ -63,6 +63,9 @@ type LeaderState struct {
 	BuildCaches *BuildCacheBoard
 	Cells       *CellBoard
 	ailments    ailmentBoard
+	requests    requestBoard
+	watcher     watcher
+	announcer   announcer
 	Caches      *CacheBoard
 	marks       *markBoard
 	HomeReports *homeBoard
@@ -130,6 +133,8 @@ func NewLeaderState(conf LeaderConfig, since time.Time) *LeaderState {
 		Decider:     NewDecider(),
 		keeper:      cellKeeper{most: cmp.Or(conf.CellMax, starling.MaxCellMachines), quiet: cmp.Or(conf.CellQuiet, CellQuiet)},
 		Election:    NewElection(conf.Region, conf.Term, conf.TakeoverAfter, since),
+		requests:    requestBoard{failing: map[string]failingRequests{}},
+		announcer:   announcer{last: map[string]starling.Event{}},
 		Refusals:    map[string]time.Time{},
 	}
 }
@@ -171,17 +176,19 @@ func (r *LeaderState) Decide(v raftfsm.View, now time.Time) []Decision {
 	r.WantList.Update(v, r.Dirs, &r.Stored, r.Conf.Region, min(r.Conf.Replicas, r.Caches.count()))
 	out := append(r.regional(v, now), r.Election.decisions(v)...)
 	out = append(out, r.keeper.decide(v, now)...)
-	obs := r.observe(v, now)
+	obs := r.observe(v, watchedOf(v, goals, now), now)
 	if r.Election.Supported(v, now) != nil {
 		// What ends here now might end otherwise where the apps are taken over, and nobody
 		// would see it: the deadline waits until a majority of regions can be heard.
 		return out
 	}
+	r.checkWatches(v, obs)
+	out = append(out, r.announceUnhealthy(v, now)...)
 	return append(out, r.Decider.Decide(v, obs)...)
 }
 
 // observe gathers what the decider needs, this region's own reports included.
-func (r *LeaderState) observe(v raftfsm.View, now time.Time) Observations {
+func (r *LeaderState) observe(v raftfsm.View, watched []*starling.Deployment, now time.Time) Observations {
 	active := v.Active()
 	for _, d := range active {
 		catchUp := d.Order == starling.OrderCatchUp
@@ -194,7 +201,7 @@ func (r *LeaderState) observe(v raftfsm.View, now time.Time) Observations {
 		}
 	}
 	r.Drafts.keep(active, now)
-	reports := r.HomeReports.keep(active)
+	reports := r.HomeReports.keep(active, watched...)
 	for _, d := range active {
 		r.Curves.note(d, reports[d.App], now)
 	}
@@ -205,6 +212,7 @@ func (r *LeaderState) observe(v raftfsm.View, now time.Time) Observations {
 		Reports:   reports,
 		Workers:   r.LiveWorkers(),
 		Zone:      r.zones.find,
+		watched:   watched,
 		dirs:      r.Dirs,
 		conflicts: r.Conflicts,
 		stalls:    r.Stalls.all(),
@@ -315,28 +323,36 @@ func (r *LeaderState) RegionReports(v raftfsm.View, reports []starling.RegionRep
 			return err
 		}
 		_, catchingUp := v.MissedHook(report.App, report.Region)
-		if d, ok := v.UnderWay(report.App); catchingUp || ok && (TakesPart(d, report.Region) || slices.Contains(d.LeavingRegions, report.Region)) {
+		g, _ := v.Goal(report.App)
+		watched, watching := v.Watched(g, now)
+		watching = watching && TakesPart(watched, report.Region)
+		if d, ok := v.UnderWay(report.App); catchingUp || watching || ok && (TakesPart(d, report.Region) || slices.Contains(d.LeavingRegions, report.Region)) {
 			r.HomeReports.Record(report, now)
 		}
 	}
 	return nil
 }
 
-// ReportsFor lists this region's reports on the unsettled goals of a home.
+// ReportsFor lists this region's reports on the unsettled goals of a home and then, as far as there is room, on the watched ones.
 func (r *LeaderState) ReportsFor(v raftfsm.View, home string, now time.Time) []starling.RegionReport {
-	var out []starling.RegionReport
+	var out, watched []starling.RegionReport
 	for _, g := range v.Goals() {
 		if g.Home != home || len(out) == rpc.MaxReports {
 			continue
 		}
 		if d, ok := v.Deployment(g.Deployment); ok && (d.Phase.Terminal() || slices.Contains(d.ExcludedRegions, r.Conf.Region)) && !awaitsPostHook(v, g) {
+			if d.Generation == g.Generation && now.Before(d.WatchedUntil().Add(watchReportMargin)) && TakesPart(d, r.Conf.Region) {
+				if report, ok := r.watchReport(g, now); ok {
+					watched = append(watched, report)
+				}
+			}
 			continue
 		}
 		if report, ok := r.ReportOn(v, g.App, now); ok {
 			out = append(out, report)
 		}
 	}
-	return out
+	return append(out, watched[:min(len(watched), rpc.MaxReports-len(out))]...)
 }
 
 // Batch is what another region gets that has seen this one's changes up to index.

@@ -119,14 +119,19 @@ func (t *tally) tooManyFailed() bool {
 	if !t.known || failed == 0 {
 		return false
 	}
-	allowed, err := starling.ParseAllowance(t.dep.Spec.Deploy.Strategy.MaxFailed)
-	if err != nil { // validated at submission
-		allowed = starling.Allowance{}
-	}
+	allowed := allowanceOf(t.dep)
 	if !t.all { // the last checkpoint includes the machines of unreachable regions
 		all = max(all, t.dep.Machines.Target+t.dep.Machines.Leaving.Target)
 	}
 	return (!t.pending || allowed.Machines >= 0 || allowed.Share == 0) && allowed.Exceeded(failed, max(all, t.fleet))
+}
+
+func allowanceOf(d *starling.Deployment) starling.Allowance {
+	allowed, err := starling.ParseAllowance(d.Spec.Deploy.Strategy.MaxFailed)
+	if err != nil { // validated at submission
+		return starling.Allowance{}
+	}
+	return allowed
 }
 
 // failed counts the machines that failed, by whatever they were to do, and all that have to do with

@@ -4,7 +4,7 @@
 //   - targets.go, portclash.go, scope.go, waves.go, rebuild.go, lostfiles.go: checks and choices at submission.
 //   - plan.go, planned.go, planlinks.go: plans and approvals. readiness.go: queries to regions.
 //   - environments.go, promotion.go: app families. quotas.go, lostwhileactive.go: retention.
-//   - images.go: the origin of a deployment's image, and warnings about it.
+//   - images.go: the origin of a deployment's image, and warnings about it. watch.go: automatic rollbacks.
 package deploy
 
 import (
@@ -68,8 +68,9 @@ func (s *Service) Routes() []rpcapi.Handler {
 	}
 }
 
-// Lead enforces quotas, and ends deployments whose files are lost.
+// Lead enforces quotas, reverts watched releases that fail, and ends deployments whose files are lost.
 func (s *Service) Lead(ctx context.Context, t *replica.Term) error {
 	return t.RunAll(ctx, replica.Repeated("cannot delete data that exceeds a quota; retrying", s.quotaJob()),
+		replica.Repeated("cannot roll back a failing release; retrying", s.RevertWatched),
 		replica.Repeated("cannot end a deployment whose files are lost; retrying", s.failLost()))
 }

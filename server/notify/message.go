@@ -36,6 +36,8 @@ type Data struct {
 	Emergency  string          `json:"emergency,omitempty"` // who has let it roll out without approvals, and why
 	// UnreachableRegions have not confirmed the result.
 	UnreachableRegions []string `json:"unreachable_regions,omitempty"`
+	RollbackReason     string   `json:"rollback_reason,omitempty"` // why an automatic rollback was started
+	RevertedBy         string   `json:"reverted_by,omitempty"`     // the automatic rollback of this deployment
 }
 
 // NoticeOf returns what an event tells, empty if nothing that sinks could be told.
@@ -47,6 +49,10 @@ func NoticeOf(e *starling.Event) starling.Notice {
 		return starling.NoticePaused
 	case starling.EventDeploymentResumed:
 		return starling.NoticeResumed
+	case starling.EventDeploymentUnhealthy:
+		return starling.NoticeUnhealthy
+	case starling.EventDeploymentReverted:
+		return starling.NoticeReverted
 	case starling.EventDeploymentPhase:
 		if n := starling.Notice(e.Phase); slices.Contains(starling.Notices(), n) {
 			return n
@@ -68,14 +74,18 @@ func For(k *starling.Sink, e *starling.Event, d *starling.Deployment) *Message {
 	if d.SHA == "" && ofCommits(k) {
 		return nil // a prebuilt artifact is no commit's
 	}
-	m := &Message{
+	m := messageOf(e, notice)
+	m.about(d, e.Phase)
+	m.Text = m.sentence(notice)
+	return m
+}
+
+func messageOf(e *starling.Event, notice starling.Notice) *Message {
+	return &Message{
 		ID:   fmt.Sprintf("evt_%s_%d_%d", e.Region, e.Index, e.N),
 		Type: "deployment." + string(notice), Timestamp: e.At,
 		Data: Data{Region: e.Region, Actor: e.Actor},
 	}
-	m.about(d, e.Phase)
-	m.Text = m.sentence(notice)
-	return m
 }
 
 // Trial returns a message by which a sink is tried. It tells how the newest of ds stands that
@@ -116,9 +126,26 @@ func (m *Message) about(d *starling.Deployment, p starling.Phase) {
 	if a := d.Approval; a != nil && a.Emergency != "" {
 		m.Data.Emergency = a.By + ": " + a.Emergency
 	}
+	if d.Rollback != nil {
+		m.Data.RollbackReason = d.Rollback.Reason
+	}
 	if p.Terminal() {
 		m.Data.Reason, m.Data.RevertedTo, m.Data.UnreachableRegions = d.Reason, d.RevertedTo, d.UnreachableRegions
 	}
+}
+
+// subject names the deployment in a sentence.
+func (m *Message) subject() string {
+	text := m.Data.App
+	if m.Data.SHA != "" {
+		text += " " + m.Data.SHA[:min(12, len(m.Data.SHA))]
+	}
+	if m.Data.RollbackReason != "" {
+		text += " (automatic rollback)"
+	} else if m.Data.RollbackOf != "" {
+		text += " (rollback)"
+	}
+	return text
 }
 
 // sentence tells it to people.
@@ -136,13 +163,7 @@ func (m *Message) sentence(notice starling.Notice) string {
 		starling.Notice(starling.PhaseFailed):           "failed",
 		starling.Notice(starling.PhaseCancelled):        "was cancelled",
 	}[notice]
-	text := m.Data.App
-	if m.Data.SHA != "" {
-		text += " " + m.Data.SHA[:min(12, len(m.Data.SHA))]
-	}
-	if m.Data.RollbackOf != "" {
-		text += " (rollback)"
-	}
+	text := m.subject()
 	if m.Data.Emergency != "" {
 		text += " (EMERGENCY by " + starling.Clip(m.Data.Emergency, maxReasonBytes) + ")"
 	}
@@ -155,6 +176,9 @@ func (m *Message) sentence(notice starling.Notice) string {
 	}
 	if m.Data.Reason != "" {
 		text += ": " + starling.Clip(strings.TrimSpace(m.Data.Reason), maxReasonBytes)
+	}
+	if m.Data.RollbackReason != "" {
+		text += ". It was started because " + starling.Clip(m.Data.RollbackReason, maxReasonBytes)
 	}
 	return text
 }

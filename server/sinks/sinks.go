@@ -109,6 +109,10 @@ func (s *Service) message(v raftfsm.View, k *starling.Sink, e *starling.Event) *
 	if !ok {
 		return nil
 	}
+	if e.Type == starling.EventDeploymentUnhealthy || e.Type == starling.EventDeploymentReverted {
+		app, exists := v.App(e.App)
+		return notify.ForHealth(k, e, d, d.Spec.Deploy.Strategy.Traffic != nil || exists && app.Deploy.Strategy.Traffic != nil)
+	}
 	return notify.For(k, e, d)
 }
 

@@ -1,0 +1,85 @@
+package control
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/traffic"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// When the requests of a release count as failing. They recover at lower rates and after a delay, so the state does not flap.
+const (
+	failingRate         = 0.05
+	mostlyFailingRate   = 0.5
+	mostlyFailingErrors = 10
+	recoveredAfter      = 30 * time.Second
+)
+
+// requestsSample takes the place of a machine's name in the sample of failing requests.
+const requestsSample = "(proxy)"
+
+// requestBoard remembers the apps whose requests fail in this region.
+type requestBoard struct {
+	mu      sync.Mutex
+	failing map[string]failingRequests // by app
+}
+
+type failingRequests struct {
+	release string                 // the deployment that brought it, which a restart does not change
+	before  starling.TrafficCounts // kept, because after a restart machines report the failing traffic as Before
+	at      time.Time              // when they last failed
+}
+
+// analysesTraffic reports whether an app's spec has the traffic block. The goals of restarts and rollbacks never have it.
+func analysesTraffic(v raftfsm.View, app string) bool {
+	a, ok := v.App(app)
+	return ok && a.Deploy.Strategy.Traffic != nil
+}
+
+// apps lists the apps whose requests were failing, and forgets those that are no longer analysed.
+func (b *requestBoard) apps(v raftfsm.View) []string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	maps.DeleteFunc(b.failing, func(app string, _ failingRequests) bool { return !analysesTraffic(v, app) })
+	return slices.Collect(maps.Keys(b.failing))
+}
+
+// check returns the machines of the running release if its requests fail, or else nil. A rollout has verdicts instead.
+func (b *requestBoard) check(v raftfsm.View, g *starling.Goal, report *starling.TrafficReport, now time.Time) *starling.Ailing {
+	release, ok := v.Release(g.App)
+	if !ok || !analysesTraffic(v, g.App) || switching(v, g) {
+		return nil
+	}
+	var t starling.ReleaseTraffic
+	if all := report.All(); len(all) > 0 {
+		t = all[0] // the goal's release, or else the one with the most machines
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	f := b.failing[g.App]
+	known, rate := f.release == release.Deployment, t.Recent.ErrorRate()
+	if !known {
+		f = failingRequests{release: release.Deployment, before: t.Before}
+	}
+	if rate >= failingRate && traffic.Worse(t.Recent, f.before) || rate >= mostlyFailingRate && t.Recent.Errors >= mostlyFailingErrors ||
+		known && rate >= min(mostlyFailingRate/2, failingRate/2+f.before.ErrorRate()) {
+		f.at = now
+	}
+	if t.Machines == 0 || now.Sub(f.at) >= recoveredAfter {
+		delete(b.failing, g.App)
+		return nil
+	}
+	b.failing[g.App] = f
+	reason := fmt.Sprintf("%d of %d requests failed in the last minute (before this release: %d of %d)", t.Recent.Errors, t.Recent.Requests, f.before.Errors, f.before.Requests)
+	return &starling.Ailing{Machines: t.Machines, Samples: []starling.FailureSample{{Node: requestsSample, Region: v.Region(), Reason: reason}}}
+}
+
+// hasErrors reports whether a cell's error rate is high enough that its region's may be failing.
+func hasErrors(report *starling.TrafficReport) bool {
+	return slices.ContainsFunc(report.All(), func(t starling.ReleaseTraffic) bool { return t.Recent.ErrorRate() >= failingRate })
+}

@@ -1,0 +1,184 @@
+package deploy_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
+)
+
+// secondRollout returns a cluster in which v1 has succeeded and v2, with a changed strategy, is submitted.
+func secondRollout(t *testing.T, change func(*starling.Strategy)) *servertest.Serving {
+	t.Helper()
+	s := servertest.NewServing(t, nil, unchanged)
+	s.Release("v1")
+	s.Edit(func(d *starling.DeploySpec) { change(&d.Strategy) })
+	s.Begin("v2")
+	return s
+}
+
+func unchanged(*starling.Strategy) {}
+
+func waitForTraffic(s *starling.Strategy) {
+	s.Traffic = &starling.TrafficAnalysis{LowTraffic: starling.LowTrafficWait}
+}
+
+func bakeOneMinute(s *starling.Strategy) { s.Bake = starling.Duration(time.Minute) }
+
+func wantVerdict(t *testing.T, d *starling.Deployment, wave int, state starling.VerdictState, parts ...string) {
+	t.Helper()
+	v, _ := d.Verdict(starling.TrafficMetric)
+	if d.Wave != wave || v.State != state {
+		t.Fatalf("wave %d has %+v, want wave %d %s", d.Wave, d.Verdicts, wave, state)
+	}
+	servertest.Contains(t, v.Reason, parts...)
+}
+
+func wantEverywhere(t *testing.T, s *servertest.Serving, name string) {
+	t.Helper()
+	if !s.Until(5*time.Second, func() bool { return s.Running(name) == 12 }) {
+		t.Fatalf("%d of 12 machines run %s", s.Running(name), name)
+	}
+}
+
+func TestTrafficPassesWithTheSameLogAtAnyRate(t *testing.T) {
+	entries := map[uint64]bool{}
+	for _, requests := range []int64{1000, 1_000_000} {
+		s := secondRollout(t, unchanged)
+		s.Requests = requests
+		from := s.Raft.Index
+		d := s.Await("v2", starling.PhaseSucceeded)
+		wantVerdict(t, d, 1, starling.VerdictPassed)
+		if own := d.Timings.RolloutMS - d.AppTime.Windows.WindowsMS; own < 0 || own > 4000 { // four ticks for each wave
+			t.Errorf("%d ms of the rollout's %d ms count as the app's time", d.AppTime.Windows.WindowsMS, d.Timings.RolloutMS)
+		}
+		entries[s.Raft.Index-from] = true
+	}
+	if len(entries) != 1 {
+		t.Errorf("log entries differ: %v", entries)
+	}
+}
+
+func TestTrafficFailsTheFirstWave(t *testing.T) {
+	for _, rate := range []float64{1, 0.05} {
+		for _, election := range []bool{false, true} {
+			s := secondRollout(t, unchanged)
+			s.Faults["v2"] = onlyIn("eu", 4, servertest.Fault{ErrorRate: rate})
+			s.Await("v2", starling.PhaseRollingOut)
+			if s.For(time.Second); election {
+				s.Reelect()
+				s.Regions[1].Reelect()
+			}
+			wantVerdict(t, s.Await("v2", starling.PhaseFailed), 0, starling.VerdictFailed, "region eu")
+			wantEverywhere(t, s, "v1")
+		}
+	}
+}
+
+func TestTrafficWithoutData(t *testing.T) {
+	for reason, silence := range map[string]func(*servertest.Serving){
+		"too little traffic": func(s *servertest.Serving) { s.Requests = 0 },
+		"no data from":       func(s *servertest.Serving) { s.OldAgents = true },
+	} {
+		s := secondRollout(t, unchanged)
+		silence(s)
+		wantVerdict(t, s.Await("v2", starling.PhaseSucceeded), 1, starling.VerdictSkipped, reason)
+
+		s = secondRollout(t, waitForTraffic)
+		silence(s)
+		s.For(2 * time.Minute)
+		wantVerdict(t, s.Deployment("v2"), 0, starling.VerdictUnknown, reason)
+		s.Requests, s.OldAgents = 100, false
+		wantVerdict(t, s.Await("v2", starling.PhaseSucceeded), 1, starling.VerdictPassed)
+	}
+}
+
+func TestTrafficVerdictsAreBoundedAcrossElections(t *testing.T) {
+	s := secondRollout(t, waitForTraffic)
+	s.Requests = 0
+	from := s.Raft.Written(raftfsm.TypeJudge)
+	for range 10 {
+		s.Reelect()
+		s.For(25 * time.Second)
+	}
+	wantVerdict(t, s.Deployment("v2"), 0, starling.VerdictUnknown)
+	if n := s.Raft.Written(raftfsm.TypeJudge) - from; n > 6 {
+		t.Errorf("%d verdicts in one wave", n)
+	}
+}
+
+func TestTrafficIsJudgedThroughoutTheBake(t *testing.T) {
+	s := secondRollout(t, bakeOneMinute)
+	s.For(30 * time.Second)
+	wantVerdict(t, s.Deployment("v2"), 0, starling.VerdictGood)
+	s.Break("v2", servertest.Fault{ErrorRate: 1})
+	wantVerdict(t, s.Await("v2", starling.PhaseFailed), 0, starling.VerdictFailed)
+}
+
+func TestTrafficDecidesNothingWhilePaused(t *testing.T) {
+	for rate, want := range map[float64]starling.Phase{0: starling.PhaseSucceeded, 1: starling.PhaseFailed} {
+		s := secondRollout(t, unchanged)
+		s.Break("v2", servertest.Fault{ErrorRate: 1})
+		s.Await("v2", starling.PhaseRollingOut)
+		s.Must(raftfsm.TypePause, raftfsm.Pause{ID: "v2", Paused: true})
+		s.For(30 * time.Second)
+		s.Break("v2", servertest.Fault{ErrorRate: rate})
+		s.Must(raftfsm.TypePause, raftfsm.Pause{ID: "v2"})
+		s.Await("v2", want)
+	}
+}
+
+// The errors of a promoted wave are overruled, however close they came to failing it. The last wave is judged by its own requests.
+func TestTrafficOfAPromotedWaveIsForgotten(t *testing.T) {
+	faulty := func() *servertest.Serving {
+		s := secondRollout(t, unchanged)
+		s.Break("v2", servertest.Fault{ErrorRate: 0.2})
+		return s
+	}
+	failsAfter := time.Duration(faulty().Await("v2", starling.PhaseFailed).Timings.RolloutMS) * time.Millisecond
+	for rate, want := range map[float64]starling.Phase{0: starling.PhaseSucceeded, 0.2: starling.PhaseFailed} {
+		s := faulty()
+		s.Await("v2", starling.PhaseRollingOut)
+		s.For(failsAfter - time.Second/2)
+		s.Must(raftfsm.TypePromote, raftfsm.Promote{ID: "v2", All: true})
+		s.Break("v2", servertest.Fault{ErrorRate: rate})
+		s.Await("v2", want)
+	}
+}
+
+func TestTrafficIsIgnoredOnRequest(t *testing.T) {
+	s := secondRollout(t, watchOneMinute)
+	s.Break("v2", servertest.Fault{ErrorRate: 1})
+	s.Await("v2", starling.PhaseRollingOut)
+	s.Must(raftfsm.TypeIgnoreMetrics, raftfsm.IgnoreMetrics{ID: "v2", Reason: "maintenance page"})
+	s.Await("v2", starling.PhaseSucceeded)
+	wantNoRevert(t, s, "v2")
+}
+
+func TestTrafficTogetherWithPrometheus(t *testing.T) {
+	for _, c := range []struct {
+		value, errorRate float64
+		want             starling.Phase
+		reason           string
+	}{{1, 0, starling.PhaseSucceeded, ""}, {9, 0, starling.PhaseFailed, "metric queue"}, {1, 1, starling.PhaseFailed, "metric traffic"}} {
+		s := secondRollout(t, func(s *starling.Strategy) {
+			s.Metrics = map[string]starling.Metric{"queue": {Source: "main", Query: "max(queue{$machines})", Max: new(5.0), Failures: 1, Window: starling.Duration(time.Minute)}}
+		})
+		s.For(20 * time.Second)
+		wantVerdict(t, s.Deployment("v2"), 0, starling.VerdictPassed)
+		s.Break("v2", servertest.Fault{ErrorRate: c.errorRate})
+		s.Until(5*time.Minute, func() bool {
+			for _, q := range s.Term.State.Questions() {
+				s.Must(raftfsm.TypeJudge, raftfsm.Judge{ID: "v2", Verdict: q.Judge(&control.Reading{New: []starling.Sample{{Value: c.value}}}, s.Term.Now())})
+			}
+			return s.Deployment("v2").Phase.Terminal()
+		})
+		d := s.Await("v2", c.want)
+		if servertest.Contains(t, d.Reason, c.reason); c.errorRate > 0 {
+			wantVerdict(t, d, 0, starling.VerdictFailed)
+		}
+	}
+}

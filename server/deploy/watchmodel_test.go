@@ -1,0 +1,146 @@
+package deploy_test
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
+)
+
+// watchModel follows the deployments' records, and knows nothing of goals.
+type watchModel struct {
+	*servertest.Serving
+	rng                        *rand.Rand
+	phases                     map[string]starling.Phase
+	watched, previous, current string // deployments; current is empty while the app is stopped
+	until                      time.Time
+	reverts                    int
+}
+
+func (m *watchModel) mayRevert(id string) bool {
+	for _, p := range m.phases {
+		if !p.Terminal() {
+			return false
+		}
+	}
+	return id == m.watched && m.previous != "" && m.Clock.Now().Before(m.until)
+}
+
+// follow takes in the changes since its last call, and checks each new automatic rollback.
+func (m *watchModel) follow() bool {
+	for _, d := range m.FSM.View().Deployments(starling.DeploymentFilter{}) {
+		if m.phases[d.ID] == d.Phase {
+			continue
+		}
+		if r := d.Rollback; m.phases[d.ID] == "" && r != nil && r.Reason != "" {
+			if m.reverts++; !m.mayRevert(r.From.Deployment) || d.RollbackOf != m.previous || len(r.Cancelled) > 0 {
+				m.T.Fatalf("automatic rollback %+v in the state %+v", r, m)
+			}
+		}
+		if m.phases[d.ID] = d.Phase; !d.Generation.IsZero() {
+			m.watched = ""
+		}
+		switch {
+		case d.Phase != starling.PhaseSucceeded, d.Order == starling.OrderRestart:
+		case d.Order == starling.OrderStop:
+			m.current = ""
+		case d.Order == "" && d.RollbackOf == "":
+			m.watched, m.previous, m.current, m.until = d.ID, m.current, d.ID, d.EndedAt.Add(time.Minute)
+		default:
+			m.current = d.ID
+		}
+	}
+	return false
+}
+
+// try proposes a command that the state may refuse, and reports whether it was applied.
+func (m *watchModel) try(kind raftfsm.Type, payload any) bool {
+	_, err := m.Server.Replica.Propose(m.T.Context(), "ann", kind, payload)
+	if err != nil && !errors.Is(err, starling.ErrConflict) && !errors.Is(err, starling.ErrFenced) {
+		m.T.Fatal(err)
+	}
+	m.follow()
+	return err == nil
+}
+
+func (m *watchModel) act(id, newest string) {
+	sub := raftfsm.Submit{ID: id, App: "web", Regions: []string{"us", "eu", "ap"}}
+	switch m.rng.IntN(10) {
+	case 0:
+		sub.Rollback, sub.Preempt = true, true
+		m.try(raftfsm.TypeSubmit, sub)
+	case 1:
+		sub.Order = []starling.Order{starling.OrderRestart, starling.OrderStop, starling.OrderStart}[m.rng.IntN(3)]
+		m.try(raftfsm.TypeSubmit, sub)
+	case 2:
+		m.Submit(id, "web", starling.Digest{}) // stays queued, because there is no worker
+	case 3:
+		m.endAll()
+	case 4:
+		m.Regions[m.rng.IntN(3)].Reelect()
+	case 5: // a late or repeated decision
+		sub.Rollback, sub.Preempt, sub.Revert = true, true, &raftfsm.Revert{Deployment: newest, Reason: "late"}
+		if want := m.mayRevert(newest); m.try(raftfsm.TypeSubmit, sub) != want {
+			m.T.Fatalf("the revert of %s should have been applied: %v", newest, want)
+		}
+	case 6:
+		m.changeHome()
+	default:
+		m.Break(newest, servertest.Fault{Crashed: true})
+	}
+}
+
+func (m *watchModel) endAll() {
+	for _, d := range m.FSM.View().Active() {
+		m.try(raftfsm.TypeFinish, raftfsm.Finish{ID: d.ID, Phase: []starling.Phase{starling.PhaseCancelled, starling.PhaseFailed}[m.rng.IntN(2)]})
+	}
+}
+
+func (m *watchModel) changeHome() {
+	to := m.Regions[1]
+	if m.Name != "us" {
+		return
+	}
+	m.Until(time.Second, m.follow)
+	if m.rng.IntN(2) == 0 && m.try(raftfsm.TypeAppLeave, raftfsm.AppLeave{App: "web", To: to.Name}) {
+		m.watched = ""
+		m.Until(2*time.Second, m.follow)
+		app, _ := m.FSM.View().App("web")
+		to.Must(raftfsm.TypeAppArrive, raftfsm.AppArrive{App: "web", Epoch: app.Upkeep.Move.Epoch})
+	} else {
+		to.Must(raftfsm.TypeTakeover, raftfsm.Takeover{From: "us", Epoch: to.FSM.View().NextEpoch("us")})
+	}
+	m.ServingRegion, m.watched = to, ""
+}
+
+func TestWatchAgainstAModel(t *testing.T) {
+	testenv.Slow(t)
+	reverts := 0
+	for seed := range uint64(100) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			m := &watchModel{Serving: servertest.NewServing(t, nil, watchOneMinute), rng: rand.New(rand.NewPCG(seed, 0)), phases: map[string]starling.Phase{}}
+			for round := range 5 {
+				name := fmt.Sprint("v", round)
+				m.endAll()
+				m.Begin(name)
+				m.Until(2*time.Minute, func() bool { return m.follow() || m.phases[name].Terminal() })
+				m.Until(time.Duration(m.rng.IntN(8)/7)*58*time.Second, m.follow) // sometimes to the end of the watch
+				for i := range 3 * round {
+					m.act(fmt.Sprint(name, "-", i), name)
+					m.Until(time.Duration(m.rng.IntN(4))*time.Second/2, m.follow)
+				}
+				if m.Until(3*time.Second, m.follow); m.Faults[name] != nil && m.mayRevert(name) {
+					t.Fatalf("%s has crashed and was not reverted", name)
+				}
+			}
+			reverts += m.reverts
+		})
+	}
+	t.Log(reverts, "automatic rollbacks")
+}

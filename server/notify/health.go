@@ -1,0 +1,27 @@
+package notify
+
+import (
+	"slices"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// ForHealth returns a sink's message about a release that became unhealthy or was reverted after its deployment had ended,
+// or nil. If its app analyses traffic, sinks for failed deployments get it too. A commit's status stays as it is.
+func ForHealth(k *starling.Sink, e *starling.Event, d *starling.Deployment, analysed bool) *Message {
+	notice := NoticeOf(e)
+	wanted := slices.Contains(k.Notices, notice) || analysed && slices.Contains(k.Notices, starling.Notice(starling.PhaseFailed))
+	if !wanted || ofCommits(k) || len(k.Apps) > 0 && !slices.Contains(k.Apps, e.App) {
+		return nil
+	}
+	m := messageOf(e, notice)
+	m.about(d, d.Phase)
+	m.Data.Reason, m.Data.RevertedBy = e.Detail, d.RevertedBy
+	m.phase = starling.PhaseFailed // selects Slack's icon
+	what := " became unhealthy: "
+	if notice == starling.NoticeReverted {
+		what = " became unhealthy and is being reverted by "
+	}
+	m.Text = m.subject() + what + e.Detail
+	return m
+}
