@@ -40,7 +40,10 @@ func (t *tx) judge(p *Judge) (Result, error) {
 	}
 	d, v := *r.rec, p.Verdict
 	was, begun := d.Verdict(v.Metric)
-	if v.Wave != d.Wave || !slices.Contains(d.OpenMetrics(), v.Metric) || was.State.Final() || begun && v.Looks != was.Looks+1 {
+	open := slices.Contains(d.OpenMetrics(), v.Metric) && !was.State.Final()
+	// Traffic can still fail a wave that it has passed, while something else holds the deployment.
+	lateHarm := d.Spec.Deploy.Strategy.Traffic != nil && d.IgnoreMetrics == nil && v.Metric == starling.TrafficMetric && was.State.Clears() && v.State == starling.VerdictFailed
+	if v.Wave != d.Wave || !open && !lateHarm || begun && v.Looks != was.Looks+1 {
 		return Result{}, fmt.Errorf("%w: deployment %s is not waiting for this check of metric %.80q", starling.ErrConflict, d.ID, v.Metric)
 	}
 	t.setVerdict(&d, v)

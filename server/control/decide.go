@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
-	"github.com/starlingdeploy/starling/internal/traffic"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -52,10 +51,10 @@ type Observations struct {
 type Decider struct {
 	Baked    map[string]bake
 	advanced map[string]progress
-	Kept     map[string]time.Time         // last checkpoint proposed, by deployment
-	empty    map[string]time.Time         // since when its targets choose no machine, by deployment
-	rolling  map[string]time.Time         // when a roll-out was last seen, by app
-	analyses map[string]*traffic.Analysis // by deployment
+	Kept     map[string]time.Time // last checkpoint proposed, by deployment
+	empty    map[string]time.Time // since when its targets choose no machine, by deployment
+	rolling  map[string]time.Time // when a roll-out was last seen, by app
+	analyses map[string]*analysis // by deployment
 
 	questions []Question // of the last Decide
 }
@@ -68,7 +67,7 @@ type bake struct {
 
 // NewDecider returns a decider that remembers nothing.
 func NewDecider() *Decider {
-	return &Decider{Baked: map[string]bake{}, advanced: map[string]progress{}, Kept: map[string]time.Time{}, empty: map[string]time.Time{}, rolling: map[string]time.Time{}, analyses: map[string]*traffic.Analysis{}}
+	return &Decider{Baked: map[string]bake{}, advanced: map[string]progress{}, Kept: map[string]time.Time{}, empty: map[string]time.Time{}, rolling: map[string]time.Time{}, analyses: map[string]*analysis{}}
 }
 
 // Decide returns what should be proposed now, oldest deployment first. Decisions
@@ -117,7 +116,7 @@ func (d *Decider) forget(active []*starling.Deployment) {
 	maps.DeleteFunc(d.Baked, func(id string, _ bake) bool { return !ids[id] })
 	maps.DeleteFunc(d.advanced, func(id string, _ progress) bool { return !ids[id] })
 	maps.DeleteFunc(d.Kept, func(id string, _ time.Time) bool { return !ids[id] })
-	maps.DeleteFunc(d.analyses, func(id string, _ *traffic.Analysis) bool { return !ids[id] })
+	maps.DeleteFunc(d.analyses, func(id string, _ *analysis) bool { return !ids[id] })
 	maps.DeleteFunc(d.empty, func(id string, _ time.Time) bool { return !ids[id] })
 }
 

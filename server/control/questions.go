@@ -170,6 +170,11 @@ func (c *Deciding) whyMetrics() (out []string) {
 
 // measured returns the longest measurement time among the step's metrics that have been checked.
 func (c *Deciding) measured() (longest time.Duration) {
+	if v, judged := c.Dep.Verdict(starling.TrafficMetric); judged && c.Dep.Spec.Deploy.Strategy.Traffic != nil {
+		if settled, ok := c.decider.Baked[c.Dep.ID]; ok {
+			longest = max(0, v.At.Sub(settled.since))
+		}
+	}
 	for name, m := range c.Dep.Spec.Deploy.Strategy.Metrics {
 		if v, _ := c.Dep.Verdict(name); v.Looks > 0 {
 			longest = max(longest, m.Takes())

@@ -31,11 +31,19 @@ func (b *CellBoard) mergeTraffic(g *starling.Goal, now time.Time) *starling.Traf
 	return b.traffic[g.App].Merge(reports, g.Deployment, now)
 }
 
+// analysis is a deployment's traffic analysis, and what it last said about a wave.
+type analysis struct {
+	*traffic.Analysis
+	wave     int
+	cleared  bool // it has let that wave end
+	promoted bool // it holds evidence from a wave that a person has overruled
+}
+
 // observeTraffic passes the regions' reports to the deployment's analysis, and returns it. After an election it starts without evidence.
-func (c *Deciding) observeTraffic() *traffic.Analysis {
+func (c *Deciding) observeTraffic() *analysis {
 	a := c.decider.analyses[c.Dep.ID]
 	if a == nil {
-		a = traffic.NewAnalysis(c.Dep.ID, c.Dep.Spec.Deploy.Strategy.Traffic)
+		a = &analysis{Analysis: traffic.NewAnalysis(c.Dep.ID, c.Dep.Spec.Deploy.Strategy.Traffic), wave: c.Dep.Wave}
 		c.decider.analyses[c.Dep.ID] = a
 	}
 	reports := map[string]*starling.TrafficReport{}
@@ -63,10 +71,18 @@ func (c *Deciding) analyseTraffic(settled, baked bool) (failure string) {
 		}
 	}
 	last, begun := d.Verdict(starling.TrafficMetric)
-	v := c.observeTraffic().Verdict(step, c.Obs.Now)
+	a := c.observeTraffic()
+	a.promoted = a.promoted || a.wave != d.Wave && !a.cleared
+	a.wave, a.cleared = d.Wave, last.State.Clears()
+	v := a.Verdict(step, c.Obs.Now)
+	if v.State == starling.VerdictFailed && a.promoted {
+		// Harm must be shown again without the overruled evidence. Dropping it earlier would also drop the baseline of a shared outage.
+		delete(c.decider.analyses, d.ID)
+		return ""
+	}
 	v.Metric, v.Wave, v.Looks = last.Metric, last.Wave, last.Looks+1
 	changed := settled && v.State != last.State && (!begun || c.Obs.Now.Sub(last.At) >= trafficVerdictRest && last.Looks < maxTrafficVerdicts)
-	if !last.State.Final() && (v.State.Final() || changed) {
+	if !last.State.Final() && (v.State.Final() || changed) || last.State.Clears() && v.State == starling.VerdictFailed {
 		c.propose(raftfsm.TypeJudge, raftfsm.Judge{ID: d.ID, Verdict: v})
 	}
 	if v.State == starling.VerdictFailed { // also after the wave has passed, while something else holds the deployment

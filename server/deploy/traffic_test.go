@@ -149,6 +149,16 @@ func TestTrafficOfAPromotedWaveIsForgotten(t *testing.T) {
 	}
 }
 
+func TestTrafficPromotedDuringASharedOutage(t *testing.T) {
+	s := secondRollout(t, bakeOneMinute)
+	s.For(10 * time.Second)
+	s.Break("v1", servertest.Fault{ErrorRate: 0.5})
+	s.Break("v2", servertest.Fault{ErrorRate: 0.5})
+	s.For(10 * time.Second)
+	s.Must(raftfsm.TypePromote, raftfsm.Promote{ID: "v2"})
+	s.Await("v2", starling.PhaseSucceeded)
+}
+
 func TestTrafficIsIgnoredOnRequest(t *testing.T) {
 	s := secondRollout(t, watchOneMinute)
 	s.Break("v2", servertest.Fault{ErrorRate: 1})

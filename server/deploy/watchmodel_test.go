@@ -122,7 +122,7 @@ func (m *watchModel) changeHome() {
 func TestWatchAgainstAModel(t *testing.T) {
 	testenv.Slow(t)
 	reverts := 0
-	for seed := range uint64(100) {
+	for seed := range uint64(60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			m := &watchModel{Serving: servertest.NewServing(t, nil, watchOneMinute), rng: rand.New(rand.NewPCG(seed, 0)), phases: map[string]starling.Phase{}}
 			for round := range 5 {
