@@ -2216,7 +2216,8 @@ const (
 	NoticeSubmitted Notice = starling.NoticeSubmitted
 	NoticePaused    Notice = starling.NoticePaused
 	NoticeResumed   Notice = starling.NoticeResumed
-	NoticeReverted  Notice = starling.NoticeReverted // it failed, and its app went back to the release before
+	NoticeReverted  Notice = starling.NoticeReverted  // it failed, and its app went back to the release before
+	NoticeUnhealthy Notice = starling.NoticeUnhealthy // its release became unhealthy after it had ended
 )
 
 // Notices lists all that a sink can be told of.
