@@ -83,7 +83,7 @@ func untestedWavesLine(d *starling.Deployment) string {
 	if skipped == 0 || d.Spec.Deploy.Strategy.Traffic == nil || d.IgnoreMetrics != nil {
 		return ""
 	}
-	return fmt.Sprintf("  warning: %d of %d waves continued without a result from traffic analysis, for the reasons above\n", skipped, len(waves))
+	return fmt.Sprintf("  warning: %d of %d waves continued without passing traffic analysis, for the reasons above\n", skipped, len(waves))
 }
 
 func watchLine(until time.Time) string {
