@@ -29,7 +29,7 @@ export interface FailureSample { node: string; region: string; reason: string }
 /** An app that is not well on machines of a region, though its deployment went well there. */
 export interface Ailment {
   app: string; region: string; deployment: string; generation: Generation; artifact?: string
-  machines: number; targets: number; since: string; samples?: FailureSample[]
+  machines: number; targets: number; since: string; samples?: FailureSample[]; rollback?: string
 }
 export interface SlowMachine { node: string; region: string; fetch_ms: number; bound: string }
 

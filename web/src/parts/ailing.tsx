@@ -17,6 +17,7 @@ export function Ailing({ of }: { of: Ailment[] }): VNode | null {
           <li key={`${a.app} ${a.region} ${a.deployment}`}>
             <b><span class="bad">✕</span> <Link to={`/apps/${a.app}`}>{a.app}</Link></b> on {count(a.machines)} of {count(a.targets)} machines in {a.region} for <span class="num">{age(a.since, now.value)}</span>: <Link to={`/deployments/${a.deployment}`}>release {release(a.generation)}</Link>
             {(a.samples ?? []).slice(0, 1).map((s) => <pre key={s.node} tabIndex={0}><b>{s.region}/{s.node}</b> {s.reason}</pre>)}
+            {a.rollback && <p class="dim">To restore the previous release: <code>{a.rollback}</code></p>}
           </li>
         ))}
         {of.length > shown && <li class="dim">and {count(of.length - shown)} more: <code>starling status</code></li>}
