@@ -214,5 +214,10 @@ func hints() map[string]string {
 		"allow_empty":                       "true to allow changed targets to stop the app on every machine that runs it",
 		"rebuild":                           "true to build the commit even if it was built before; needs sha or ref",
 		"ignore_freeze":                     "true to roll out despite freeze windows",
+
+		"deploy.strategy.traffic.low_traffic": "continue or wait: what a wave does if it has no result after patience",
+		"deploy.strategy.traffic.patience":    "how long a wave collects requests before low_traffic applies, e.g. 2m",
+		"deploy.strategy.traffic.warm_up":     "how long after a switch slow answers do not fail the release, e.g. 30s",
+		"deploy.strategy.traffic.watch":       "how long after the deployment a failing release is rolled back, e.g. 10m; needs auto_revert",
 	}
 }
