@@ -36,7 +36,8 @@ func (t *Tally) inventory(a *appTally) *rpc.Inventory {
 		n := &t.nodes[i]
 		e, barred := a.entries[n.Name], t.barred[n.Name]
 		s := rpc.RunState{Reason: starling.CensusUnreported}
-		reported := e != nil && e.report.State != "" && (!n.Alive || t.words[n.Name].Delivery == Delivered) && !abandoned(&e.report, a.goal, barred || a.selectors[i]&1 != 0)
+		outdated := n.Alive && a.selectors[i]&1 != 0 && t.words[n.Name].Delivery != Delivered // other machines count by what they last ran
+		reported := e != nil && e.report.State != "" && !outdated && !abandoned(&e.report, a.goal, barred || a.selectors[i]&1 != 0)
 		if reported {
 			s = runState(&e.report, a.goal)
 		}

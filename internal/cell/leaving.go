@@ -33,6 +33,9 @@ func (a *appTally) countLeavers(region string, now time.Time) {
 		heard := r.Leaving && r.Generation == a.goal.Generation
 		silent := !heard && r.Generation.Compare(a.goal.Generation) <= 0 // a machine with a newer goal ignores this one
 		if end := a.since.Add(leaverReportTimeout); silent && !now.Before(end) {
+			if r.RankLimits || r.State == "" { // it is not known to be that old, so it may have missed the goal
+				c.AbsentLeaving++
+			}
 			continue
 		} else if silent {
 			a.until = end

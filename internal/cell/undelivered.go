@@ -53,9 +53,9 @@ func (b *Brain) postTaken(reports []starling.MachineReport) {
 	}
 }
 
-// noteDeliveries marks the targets whose reports are outdated.
+// noteDeliveries marks the machines whose reports are outdated.
 func (t *Tally) noteDeliveries(a *appTally) {
-	for _, m := range a.targets {
+	for _, m := range slices.Concat(a.targets, a.leavers) {
 		if e := m.entry; e.delivery != t.words[e.node].Delivery {
 			if e.delivery = t.words[e.node].Delivery; e.serves != 0 {
 				a.sumServing(e, e.addr)
@@ -64,9 +64,9 @@ func (t *Tally) noteDeliveries(a *appTally) {
 	}
 }
 
-// addUndelivered counts those targets as ailing.
+// addUndelivered counts those machines as ailing.
 func (t *Tally) addUndelivered(a *appTally) {
-	for _, m := range a.targets {
+	for _, m := range slices.Concat(a.targets, a.leavers) {
 		e := m.entry
 		counted := e.report.Generation == a.goal.Generation && (e.report.Ailing || e.report.State == starling.MachineFailed)
 		if e.delivery != Delivered && !counted {

@@ -57,3 +57,33 @@ func TestMemberThatGossipsButCannotReport(t *testing.T) {
 		}
 	})
 }
+
+// A stop does not wait for a silent machine, but neither its result nor the inventory may omit it.
+func TestSilentMachineMayStillRunAStoppedApp(t *testing.T) {
+	ta, at := NewTally("us"), time.Unix(100, 0)
+	ta.words = map[string]Word{"m0000": {Delivery: Undelivered}}
+	ta.SetMembers(machines(3))
+	before, stop := goalOf("web", 1), goalOf("web", 2)
+	stop.Generation.Sequence++
+	stop.Deploy.Targets, stop.Former = starling.StoppedTargets, []string{"role == web"}
+	for node, deployment := range map[string]string{"m0000": "d1", "m0001": "d1", "m0002": ""} { // the last is too old to report a stop
+		r := starling.MachineReport{
+			Node: node, App: "web", Generation: before.Generation, State: starling.MachineHealthy, Running: starling.Digest{1},
+			RunningDeployment: deployment, RankLimits: deployment != "",
+		}
+		if _, err := ta.Record(r, at); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ta.Count(stop, at)
+	got, _ := ta.Count(stop, at.Add(leaverReportTimeout))
+	running := 0
+	for _, g := range got.Inventory.Groups {
+		if !g.Artifact.IsZero() {
+			running += g.Machines
+		}
+	}
+	if !got.Counts.Settled() || got.Counts.AbsentLeaving != 2 || running != 2 || got.Ailing == nil {
+		t.Errorf("%d run it: %+v", running, got)
+	}
+}

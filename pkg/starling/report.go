@@ -108,7 +108,7 @@ type Counts struct {
 	Leaving       Leaving       `json:"leaving,omitzero"` // none of them is in Target
 	// Joining are those of Target that the app's former targets did not choose, where there were others.
 	Joining int `json:"joining,omitempty"`
-	// AbsentLeaving counts the absent machines that are no longer targets, and may still run the app. Cordoned counts the
+	// AbsentLeaving counts the absent or silent machines that are no longer targets, and may still run the app. Cordoned counts the
 	// other cordoned machines among present and former targets. Neither is in another count.
 	AbsentLeaving int `json:"absent_leaving,omitempty"`
 	Cordoned      int `json:"cordoned,omitempty"`

@@ -44,7 +44,7 @@ func checkCellReport(r *rpc.CellReport, region string) error {
 		if a.Unheard < 0 || !sound(a.Progress) || !sound(a.Fetch) {
 			return starling.Invalidf("apps", "invalid count for app %.80q", a.App)
 		}
-		a.Counts.Absent, a.Counts.AbsentLeaving, a.Counts.Cordoned, a.Counts.AbsentSamples = 0, 0, 0, nil // not a cell's to say
+		a.Counts.Absent, a.Counts.Cordoned, a.Counts.AbsentSamples = 0, 0, nil // not a cell's to say
 		if a.Ailing != nil {
 			if a.Ailing.Machines <= 0 || a.Ailing.Machines > starling.MaxCellMachines {
 				return starling.Invalidf("apps", "%d is not a valid count of unhealthy machines for app %.80q", a.Ailing.Machines, a.App)
