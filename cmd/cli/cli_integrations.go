@@ -83,7 +83,7 @@ func notifyCommand() *cobra.Command {
 	f.StringVar(&kind, "kind", "webhook", "webhook, slack, github or gitlab")
 	f.StringVar(&n.URL, "url", "", "destination; the default for github and gitlab is the commit status API of github.com or gitlab.com")
 	f.StringVar(&n.Template, "template", "", "JSON to post to github or gitlab; default: a commit status")
-	f.StringSliceVar(&n.Notices, "on", nil, "events to send: submitted, building, …, awaiting_approval, succeeded, failed, reverted, cancelled (default: depends on the kind)")
+	f.StringSliceVar(&n.Notices, "on", nil, "events to send: submitted, building, …, awaiting_approval, succeeded, failed, reverted, cancelled, unhealthy (default: depends on the kind)")
 	f.StringSliceVar(&n.Apps, "app", nil, "only this app; may be repeated (default: all apps whose home is this region)")
 	create.Long = "Sends deployment events to a webhook, Slack, GitHub or GitLab. A GitHub or GitLab token is read from " + envSecret +
 		" in the environment; a webhook's signing secret is read from there too, or else generated and printed."

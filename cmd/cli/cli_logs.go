@@ -54,7 +54,7 @@ func logsCommand() *cobra.Command {
 	c.Flags().StringVar(&from, "from", "", "resume a deployment's log at the position that an interrupted call printed")
 	c.Flags().IntVar(&q.Tail, "tail", starling.DefaultTailLines, "number of recent lines from each machine")
 	c.Flags().StringVar(&q.Machine, "node", "", "only output from this machine")
-	c.Flags().StringVar(&q.Process, "process", "", "only output from this process or copy, such as web or web.2")
+	c.Flags().StringVar(&q.Process, "process", "", "only output from this process or copy, such as web or web.2; access selects the proxy's access log")
 	c.Flags().StringVar(&q.Region, "region", "", "only output from this region")
 	c.Flags().BoolVar(&q.Timestamps, "timestamps", false, "start each line with its time, in UTC")
 	c.Flags().StringVar(&since, "since", "", "only lines after this time, such as 15m or 2026-12-24T18:00:00Z; raises the default of --tail to 10000")

@@ -14,9 +14,9 @@ func (r *LeaderState) AppCounts(v raftfsm.View, now time.Time) (map[string]rpc.A
 	if now.Before(r.Conf.Settled) || !r.Cells.Known(now) {
 		return nil, fmt.Errorf("the leader of region %s has not heard from all its machines yet: %w", r.Conf.Region, starling.ErrUnavailable)
 	}
-	since := map[string]time.Time{}
+	ailments := map[string]starling.Ailment{}
 	for _, a := range r.OwnAilments(v, now) {
-		since[a.App] = a.Since
+		ailments[a.App] = a
 	}
 	out := map[string]rpc.AppCount{}
 	inventories := r.Cells.inventories(v, now)
@@ -40,11 +40,12 @@ func (r *LeaderState) AppCounts(v raftfsm.View, now time.Time) (map[string]rpc.A
 		if d, ok := v.Deployment(g.Deployment); !ok || d.Phase.Terminal() {
 			n.Ailing += c.Failed
 		}
-		if !g.Previous.IsZero() { // machines of later waves are healthy if they report so, whichever release they run
+		n.Ailing = max(n.Ailing, ailments[g.App].Machines) // includes those whose requests fail
+		if !g.Previous.IsZero() {                          // machines of later waves are healthy if they report so, whichever release they run
 			n.Healthy += max(0, min(c.Target-c.Due-c.Joining, runningWell(inv)-c.Healthy))
 		}
 		n.Healthy = max(0, min(n.Healthy, n.Machines-n.Ailing))
-		count := rpc.AppCount{AppRegion: n, AilingSince: since[g.App], Inventory: inv}
+		count := rpc.AppCount{AppRegion: n, AilingSince: ailments[g.App].Since, Inventory: inv}
 		for _, t := range fleet.Traffic.All() {
 			t.Total = starling.TrafficCounts{}
 			count.ReleaseTraffic = append(count.ReleaseTraffic, t)

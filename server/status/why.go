@@ -69,6 +69,9 @@ func (s *Service) explainAilments(w *starling.Why) {
 			w.Answer = append(w.Answer, ailmentText(&a, s.replica.Now()))
 		}
 	}
+	if len(w.Ailments) > 0 && w.Ailments[0].Rollback != "" {
+		w.Answer = append(w.Answer, "To roll back, run `"+w.Ailments[0].Rollback+"`.")
+	}
 }
 
 // explainProxies adds the app's traffic, and the errors that its proxies have recently returned, whichever release ran.
