@@ -18,6 +18,7 @@ const (
 // Traffic is what a proxy has counted and logged since it was last asked.
 type Traffic struct {
 	Releases  map[string]*starling.TrafficCounts `json:"releases,omitempty"` // by Routes.Release
+	Waiting   map[string]int64                   `json:"waiting,omitempty"`  // see starling.ReleaseTraffic
 	Age       time.Duration                      `json:"age,omitempty"`      // of the first count
 	AccessLog []byte                             `json:"access_log,omitempty"`
 }
@@ -30,6 +31,7 @@ type counter struct {
 	mu       sync.Mutex
 	releases map[string]*starling.TrafficCounts
 	first    time.Duration
+	open     map[*record]struct{} // see waiting.go
 }
 
 // now is cheaper than time.Now, which reads two clocks.
@@ -39,13 +41,19 @@ func (c *counter) add(r *record, o outcome) {
 	if r.routes.AccessLog {
 		defer c.log.add(r, o) // last, so that a logged request is also counted
 	}
-	if o == canceled || o == rejected || r.routes.Release == "" {
-		return
-	}
+	c.count(r, o)
+}
+
+// count counts a request, once. The caller holds r.mu.
+func (c *counter) count(r *record, o outcome) {
 	bucket := starling.LatencyBucket(r.latency)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.releases == nil {
+	delete(c.open, r)
+	if r.counted || o == rejected || o == canceled && !r.sent || r.routes.Release == "" {
+		return
+	}
+	if r.counted = true; c.releases == nil {
 		c.releases, c.first = map[string]*starling.TrafficCounts{}, c.now()
 	}
 	counts := c.releases[r.routes.Release]
@@ -56,9 +64,13 @@ func (c *counter) add(r *record, o outcome) {
 		counts = new(starling.TrafficCounts)
 		c.releases[r.routes.Release] = counts
 	}
-	if counts.Requests++; o != succeeded {
+	if counts.Requests++; o == canceled || o == incomplete {
+		counts.Canceled++
+	} else if o != succeeded {
 		counts.Errors++
-	} else if !r.request.events { // some servers send the head only with the first event
+		return
+	}
+	if o != canceled && !r.request.events { // some servers send the head only with the first event
 		for len(counts.Latency) <= bucket {
 			counts.Latency = append(counts.Latency, 0)
 		}
@@ -67,7 +79,7 @@ func (c *counter) add(r *record, o outcome) {
 }
 
 func (c *counter) take() *Traffic {
-	t := &Traffic{AccessLog: c.log.take()}
+	t := &Traffic{AccessLog: c.log.take(), Waiting: c.checkWaiting()}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if t.Releases, c.releases = c.releases, nil; t.Releases != nil {

@@ -152,6 +152,9 @@ func TestOwnErrorsAndHangsAreCounted(t *testing.T) {
 		<-arrived
 		p.release("next")
 		time.Sleep(abandonedAfter)
+		if got := must(p.TakeTraffic(t.Context())).Waiting; got["hangs"] != 1 {
+			t.Errorf("waiting: %v", got)
+		}
 		leaveComplete()
 		p.expectOne("hangs", abandoned, 1, 1)
 		upload.CloseWithError(context.Canceled)
@@ -185,9 +188,9 @@ func TestLatencyExcludesUploadsAndStreams(t *testing.T) {
 			}
 			<-headed
 			most := time.Since(began)
-			time.Sleep(10 * work)
+			time.Sleep(2 * incompleteAfter)
 			leave()
-			if got := slices.Index(p.expectOne("v1", succeeded, 1, 0).Latency, 1); got < starling.LatencyBucket(least) || got > starling.LatencyBucket(most) {
+			if got := slices.Index(p.expectOne("v1", incomplete, 1, 0).Latency, 1); got < starling.LatencyBucket(least) || got > starling.LatencyBucket(most) {
 				t.Errorf("the latency is about %v, want %v to %v", starling.LatencyBound(float64(got)), least, most)
 			}
 		}
@@ -299,4 +302,17 @@ func (p *running) timeRound(clients []*http.Client) time.Duration {
 	}
 	sending.Wait()
 	return time.Since(began)
+}
+
+func TestUnansweredRequestIsOneError(t *testing.T) {
+	c := &counter{began: time.Now().Add(-unansweredAfter)}
+	r := &record{counter: c, routes: &Routes{Release: "v1", AccessLog: true}, sent: true}
+	c.await(r)
+	if got := c.take(); got.Releases["v1"] == nil || got.Releases["v1"].Errors != 1 || len(got.AccessLog) > 0 {
+		t.Errorf("while it waits: %+v", got)
+	}
+	r.responded(200, true)
+	if got := c.take(); len(got.Releases)+len(c.open) > 0 || !strings.Contains(string(got.AccessLog), "status=200") {
+		t.Errorf("after its response: %+v", got)
+	}
 }

@@ -10,16 +10,20 @@ import (
 // abandonedAfter is how long a client must have waited for a response head for its leaving to be the app's error.
 const abandonedAfter = time.Second
 
+// incompleteAfter follows a response's head. A client that leaves sooner may have read all of it before the proxy has noted its end.
+const incompleteAfter = 200 * time.Millisecond
+
 // outcome is how a request is counted. The values appear in the access log.
 type outcome string
 
 const (
-	succeeded outcome = "ok"
-	failed    outcome = "error"
-	cutOff    outcome = "cut_off"
-	abandoned outcome = "abandoned"
-	canceled  outcome = "canceled" // not counted: the client left early
-	rejected  outcome = "rejected" // not counted: the request is invalid, or the client is asked to repeat it
+	succeeded  outcome = "ok"
+	failed     outcome = "error"
+	cutOff     outcome = "cut_off"
+	abandoned  outcome = "abandoned"
+	canceled   outcome = "canceled"   // the client left early; not counted during its upload
+	incomplete outcome = "incomplete" // the client left during the response; counted as canceled
+	rejected   outcome = "rejected"   // not counted: the request is invalid, or the client is asked to repeat it
 )
 
 // traits is what the head or the trailers of a message say about how to count it.
@@ -27,6 +31,7 @@ type traits struct {
 	method, target string
 	grpcStatus     string
 	healthCheck    bool
+	grpc           bool
 	deadline       bool // of a gRPC call
 	events         bool // server-sent events
 }
@@ -43,6 +48,7 @@ func (t *traits) add(name, value string) {
 	case "grpc-status":
 		t.grpcStatus = value
 	case "accept", "content-type":
+		t.grpc = t.grpc || strings.HasPrefix(value, "application/grpc")
 		t.events = t.events || value == "text/event-stream" || strings.HasPrefix(value, "text/event-stream;")
 	case "user-agent":
 		for _, prefix := range [...]string{"ELB-HealthChecker/", "GoogleHC/", "Envoy/HC", "Consul Health Check"} {
@@ -74,6 +80,7 @@ type record struct {
 	status  int // zero until the final response begins
 	sent    bool
 	ended   bool
+	counted bool
 }
 
 // begin follows the request's head. sent says whether its body has arrived too.
@@ -83,6 +90,7 @@ func (r *record) begin(c *client, routes *Routes, request traits, sent bool) {
 	}
 	r.counter, r.client, r.request, r.routes, r.sent = c.server.counter, c.origin.from.Addr(), request, routes, sent
 	r.since = r.counter.now()
+	r.counter.await(r)
 }
 
 // update calls change unless the outcome is decided. change returns the outcome, or "" if it is still open.
@@ -148,6 +156,8 @@ func (r *record) responded(status int, endless bool) {
 func (r *record) clientLeft() {
 	r.update(func() outcome {
 		switch {
+		case r.status != 0 && r.waited()-r.latency >= incompleteAfter:
+			return incomplete
 		case r.status != 0:
 			return succeeded
 		case r.waited() >= abandonedAfter && !r.request.events:

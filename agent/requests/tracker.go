@@ -148,9 +148,13 @@ func (t *Tracker) apply(release *starling.Goal, answers []*proxy.Traffic, now ti
 // count feeds the meter. The previous release's last requests come first, so that they are part of the new one's Before.
 func (t *Tracker) count(release *starling.Goal, answers []*proxy.Traffic, now time.Time) {
 	var own, inherited starling.TrafficCounts
+	t.meter.Waiting = 0
 	for _, a := range answers {
 		if a == nil {
 			continue
+		}
+		if release != nil {
+			t.meter.Waiting += a.Waiting[release.Deployment]
 		}
 		for deployment, c := range a.Releases {
 			switch current, old := release != nil && deployment == release.Deployment, a.Age > now.Sub(t.began); {

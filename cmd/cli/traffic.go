@@ -46,6 +46,9 @@ func trafficText(r *starling.TrafficSummary) string {
 		return "no requests"
 	}
 	text := fmt.Sprintf("%d requests, %d failed (%.2f %%)", r.Requests, r.Errors, 100*float64(r.Errors)/float64(r.Requests))
+	if r.Canceled > 0 {
+		text += fmt.Sprintf(", %d canceled by clients", r.Canceled)
+	}
 	if r.MedianMS > 0 {
 		text += fmt.Sprintf(", median %.1f ms, p99 %.1f ms", r.MedianMS, r.P99MS)
 	}

@@ -11,7 +11,7 @@ import (
 
 const (
 	falseAlarmRate  = 0.01 // of a deployment, split evenly among its regions and their tests
-	testsPerRegion  = 4
+	testsPerRegion  = 5
 	outageRate      = 0.1  // with so many more errors on the previous release, latency shows nothing
 	smallEffectRate = 0.05 // of a test: a real but tolerated difference fails the release
 	missRate        = 0.02 // of a wave: a harmful rate passes
@@ -46,7 +46,7 @@ func (r *reading) accumulate(in *reading) {
 
 // comparison holds the tests of one set of machines.
 type comparison struct {
-	signals    [3]signal // errors first
+	signals    [4]signal // errors first
 	machines   int       // on the new release at switchedAt
 	switchedAt time.Time
 
@@ -57,7 +57,12 @@ type comparison struct {
 }
 
 func newComparison() *comparison {
-	return &comparison{signals: [3]signal{{}, {quantile: 0.5}, {quantile: 0.9}}}
+	return &comparison{signals: [4]signal{
+		{harm: "errors have risen"},
+		{harm: "more clients give up", canceled: true},
+		{harm: "the median latency has risen", quantile: 0.5},
+		{harm: "the slowest requests have become slower", quantile: 0.9},
+	}}
 }
 
 func (c *comparison) observe(in *reading, warmUp time.Duration, now time.Time) {
@@ -69,7 +74,7 @@ func (c *comparison) observe(in *reading, warmUp time.Duration, now time.Time) {
 	}
 	timed := now.Sub(c.switchedAt) >= warmUp && c.signals[0].sharedRise < outageRate
 	for i := range c.signals {
-		c.signals[i].observe(in, i == 0 || timed, now)
+		c.signals[i].observe(in, c.signals[i].quantile == 0 || timed, now)
 	}
 	c.sum.accumulate(in)
 	c.suspected.accumulate(in)
@@ -85,7 +90,18 @@ func (c *comparison) observe(in *reading, warmUp time.Duration, now time.Time) {
 
 // suspect reports whether the evidence so far points to harm.
 func (c *comparison) suspect() bool {
-	return c.streak.fresh.Total.Errors > 1 || slices.ContainsFunc(c.signals[:], func(s signal) bool { return s.exceeds.value() > 1 })
+	return c.streak.fresh.Total.Errors > 1 || c.hangs() || slices.ContainsFunc(c.signals[:], func(s signal) bool { return s.exceeds.value() > 1 })
+}
+
+// hangs reports whether far more requests are waiting than the history explains. They are counted only when they end or time
+// out, so the wave must not pass on the others.
+func (c *comparison) hangs() bool {
+	fresh, history := &c.sum.fresh, c.sum.history()
+	if fresh.Waiting < blockEvents || history.Requests < minTimedHistory {
+		return false
+	}
+	usual := (history.SlowerThan(starling.SlowResponse) + float64(history.Errors+history.Canceled)) / float64(history.Requests)
+	return float64(fresh.Waiting)/float64(fresh.Waiting+fresh.Recent.Requests) > errorLimits(5*usual).harmful && 5*usual < 1
 }
 
 func (c *comparison) harmless() bool {
@@ -97,9 +113,9 @@ func (c *comparison) harm(alpha float64) string {
 	if c.streakShowsHarm(alpha) {
 		return "nearly every request fails: " + c.streak.String()
 	}
-	for i, what := range []string{"errors have risen", "the median latency has risen", "the slowest requests have become slower"} {
+	for i := range c.signals {
 		if s := &c.signals[i]; s.differs.value() >= 1/alpha && s.exceeds.value() >= 1/smallEffectRate {
-			return what + ": " + c.suspected.String()
+			return s.harm + ": " + c.suspected.String()
 		}
 	}
 	return ""
@@ -134,15 +150,22 @@ func (r *reading) compared() (counts, string) {
 
 func (r *reading) String() string {
 	old, what := r.compared()
-	return fmt.Sprintf("%s (%s: %s)", Describe(r.fresh.Total), what, Describe(old))
+	text := describe(r.fresh.Total)
+	if r.fresh.Waiting > 0 {
+		text += fmt.Sprintf(", %d more still unanswered", r.fresh.Waiting)
+	}
+	return fmt.Sprintf("%s (%s: %s)", text, what, describe(old))
 }
 
-// Describe summarizes counts for people.
-func Describe(c starling.TrafficCounts) string {
+// describe summarizes counts for people.
+func describe(c starling.TrafficCounts) string {
 	if c.Requests == 0 {
 		return "no requests"
 	}
 	text := fmt.Sprintf("%d of %d requests failed", c.Errors, c.Requests)
+	if c.Canceled > 0 {
+		text += fmt.Sprintf(", %d canceled", c.Canceled)
+	}
 	if c.Timed() > 0 {
 		text += fmt.Sprintf(", median %.1f ms, p90 %.1f ms", 1000*c.Quantile(0.5).Seconds(), 1000*c.Quantile(0.9).Seconds())
 	}

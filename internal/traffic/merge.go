@@ -96,6 +96,6 @@ func medianHistory(group []starling.ReleaseTraffic) counts {
 func Add(a, b starling.ReleaseTraffic) starling.ReleaseTraffic {
 	return starling.ReleaseTraffic{
 		Deployment: cmp.Or(a.Deployment, b.Deployment), Previous: cmp.Or(a.Previous, b.Previous), Machines: a.Machines + b.Machines, Crashed: a.Crashed + b.Crashed,
-		Total: a.Total.Add(b.Total), Recent: a.Recent.Add(b.Recent), Before: a.Before.Add(b.Before),
+		Waiting: a.Waiting + b.Waiting, Total: a.Total.Add(b.Total), Recent: a.Recent.Add(b.Recent), Before: a.Before.Add(b.Before),
 	}
 }

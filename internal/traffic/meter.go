@@ -21,6 +21,8 @@ type Meter struct {
 	releases []*meteredRelease // the last one runs
 	before   counts
 	previous string
+
+	Waiting int64 // of the running release, for the next Report
 }
 
 type meteredRelease struct {
@@ -113,7 +115,7 @@ func (m *Meter) Report(now time.Time, crashed bool) *starling.TrafficReport {
 		return nil
 	}
 	r := m.releases[len(m.releases)-1]
-	t := starling.ReleaseTraffic{Deployment: r.deployment, Machines: 1, Total: r.total, Before: m.before, Previous: m.previous}
+	t := starling.ReleaseTraffic{Deployment: r.deployment, Machines: 1, Waiting: m.Waiting, Total: r.total, Before: m.before, Previous: m.previous}
 	for _, s := range r.recent {
 		if now.Sub(s.start) < starling.RecentTraffic {
 			t.Recent = t.Recent.Add(s.counts)

@@ -19,8 +19,10 @@ func errorLimits(base float64) limits {
 	return limits{min(1.5*base+0.005, base+(1-base)/3), min(2*base+0.015, base+(1-base)/2)}
 }
 
-// signal tests one rate: that of errors or, with a quantile, that of slow requests.
+// signal tests one rate: that of errors, of canceled requests or, with a quantile, that of slow requests.
 type signal struct {
+	harm     string // describes a rise
+	canceled bool
 	quantile float64
 
 	opened          time.Time
@@ -32,10 +34,13 @@ type signal struct {
 
 	differs, exceeds evidence // the rate is above the baseline's, and by more than is tolerated
 	harmless         evidence
-	untestable       bool // there is no earlier latency to compare with
+	untestable       bool // there is no usable history to compare with
 }
 
 func (s *signal) limits(base float64) limits {
+	if s.canceled { // clients also leave for their own reasons
+		return errorLimits(base + 0.05*(1-base))
+	}
 	if s.quantile == 0 {
 		return errorLimits(base)
 	}
@@ -46,6 +51,8 @@ func (s *signal) limits(base float64) limits {
 // measure counts the events in c. Each group of machines has its own reference, so their different speeds do not matter.
 func (s *signal) measure(c, reference counts, factor float64) sample {
 	switch {
+	case s.canceled:
+		return sample{float64(c.Canceled), float64(c.Requests)}
 	case s.quantile == 0:
 		return sample{float64(c.Errors), float64(c.Requests)}
 	case c.Requests == 0:
@@ -58,7 +65,7 @@ func (s *signal) measure(c, reference counts, factor float64) sample {
 
 func (s *signal) observe(in *reading, decisive bool, now time.Time) {
 	history := in.history()
-	if s.untestable = s.quantile > 0 && history.Timed() < minTimedHistory; s.untestable {
+	if s.untestable = s.quantile > 0 && history.Timed() < minTimedHistory || s.canceled && (history.Requests < minTimedHistory || 2*history.Canceled > history.Requests); s.untestable {
 		return
 	}
 	if s.opened.IsZero() {

@@ -42,9 +42,10 @@ func (w *wave) observe(in *reading, now time.Time) {
 	}
 }
 
-// longestWait bounds a wave with LowTrafficContinue whose evidence points to harm without showing it.
+// longestWait bounds a wave with LowTrafficContinue whose evidence points to harm without showing it. It outlasts the minute after which
+// the proxy counts an unanswered request as an error.
 func longestWait(t *starling.TrafficAnalysis) time.Duration {
-	return t.WarmUp.D() + 3*max(t.Patience.D(), 10*time.Second)
+	return t.WarmUp.D() + 3*max(t.Patience.D(), 30*time.Second)
 }
 
 // Verdict returns the state, reason and error rates of the current wave.

@@ -10,6 +10,7 @@ import (
 const (
 	LatencyBuckets     = 73 // four for each doubling, from 250 µs to about a minute
 	MaxTrafficReleases = 4
+	SlowResponse       = time.Second
 	RecentTraffic      = time.Minute // the period of ReleaseTraffic.Recent
 
 	firstLatencyBound  = 250 * time.Microsecond
@@ -38,7 +39,9 @@ func LatencyBound(bucket float64) time.Duration {
 type TrafficCounts struct {
 	Requests int64 `json:"requests"`
 	Errors   int64 `json:"errors,omitempty"`
-	// Latency counts the requests without an error. Bucket i ends at 250 µs × 2^(i/4). Trailing zeros may be omitted.
+	// Canceled are the other requests whose client left before the end of the response.
+	Canceled int64 `json:"canceled,omitempty"`
+	// Latency counts the responses without an error. Bucket i ends at 250 µs × 2^(i/4). Trailing zeros may be omitted.
 	Latency []int64 `json:"latency,omitempty"`
 }
 
@@ -62,11 +65,11 @@ func (c TrafficCounts) combine(o TrafficCounts, sign int64) TrafficCounts {
 		}
 		c.Latency = sum
 	}
-	return TrafficCounts{c.Requests + sign*o.Requests, c.Errors + sign*o.Errors, c.Latency}
+	return TrafficCounts{c.Requests + sign*o.Requests, c.Errors + sign*o.Errors, c.Canceled + sign*o.Canceled, c.Latency}
 }
 
 func (c TrafficCounts) valid() bool {
-	return 0 <= c.Errors && c.Errors <= c.Requests && c.Requests <= maxTrafficCount && len(c.Latency) <= LatencyBuckets &&
+	return 0 <= c.Errors && c.Errors <= c.Requests && 0 <= c.Canceled && c.Canceled <= c.Requests && c.Requests <= maxTrafficCount && len(c.Latency) <= LatencyBuckets &&
 		!slices.ContainsFunc(c.Latency, func(n int64) bool { return n < 0 || n > c.Requests })
 }
 
@@ -107,6 +110,7 @@ type ReleaseTraffic struct {
 	Deployment string `json:"deployment"`
 	Machines   int    `json:"machines"`          // that count requests
 	Crashed    int    `json:"crashed,omitempty"` // those on which a process of this release has exited unexpectedly
+	Waiting    int64  `json:"waiting,omitempty"` // open requests that have had no response for SlowResponse
 	// Total only grows within one TrafficReport.Stream. Only its differences have a meaning.
 	Total  TrafficCounts `json:"total"`
 	Recent TrafficCounts `json:"recent"` // in the last minute
@@ -146,7 +150,7 @@ func (r *TrafficReport) Checked(maxMachines int) *TrafficReport {
 	const maxIDBytes = 128
 	if len(r.All()) > MaxTrafficReleases || slices.ContainsFunc(r.All(), func(t ReleaseTraffic) bool {
 		return max(len(t.Deployment), len(t.Previous)) > maxIDBytes || t.Crashed < 0 || t.Crashed > t.Machines || t.Machines > maxMachines ||
-			!t.Total.valid() || !t.Recent.valid() || !t.Before.valid()
+			t.Waiting < 0 || t.Waiting > maxTrafficCount || !t.Total.valid() || !t.Recent.valid() || !t.Before.valid()
 	}) {
 		return nil
 	}

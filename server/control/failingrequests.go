@@ -66,7 +66,7 @@ func (b *requestBoard) check(v raftfsm.View, g *starling.Goal, report *starling.
 	if !known {
 		f = failingRequests{release: release.Deployment, before: t.Before}
 	}
-	if rate >= failingRate && traffic.Worse(t.Recent, f.before) || rate >= mostlyFailingRate && t.Recent.Errors >= mostlyFailingErrors ||
+	if rate >= failingRate && traffic.Worse(t.Recent, f.before) || mostlyFails(t.Recent) ||
 		known && rate >= min(mostlyFailingRate/2, failingRate/2+f.before.ErrorRate()) {
 		f.at = now
 	}
@@ -77,6 +77,10 @@ func (b *requestBoard) check(v raftfsm.View, g *starling.Goal, report *starling.
 	b.failing[g.App] = f
 	reason := fmt.Sprintf("%d of %d requests failed in the last minute (before this release: %d of %d)", t.Recent.Errors, t.Recent.Requests, f.before.Errors, f.before.Requests)
 	return &starling.Ailing{Machines: t.Machines, Samples: []starling.FailureSample{{Node: requestsSample, Region: v.Region(), Reason: reason}}}
+}
+
+func mostlyFails(c starling.TrafficCounts) bool {
+	return c.ErrorRate() >= mostlyFailingRate && c.Errors >= mostlyFailingErrors
 }
 
 // hasErrors reports whether a cell's error rate is high enough that its region's may be failing.

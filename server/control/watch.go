@@ -27,6 +27,8 @@ type watcher struct {
 type watch struct {
 	ailingSince time.Time // since when too many machines have been unhealthy
 	failure     string    // kept until the rollback is submitted
+
+	previousFailed bool // kept, because a restarted agent forgets its history
 }
 
 // DueReverts lists the watched deployments that must be rolled back. The server submits the rollbacks, because that needs I/O.
@@ -77,8 +79,9 @@ func (r *LeaderState) checkWatches(v raftfsm.View, o Observations) {
 		}
 		o.Reports[d.App] = r.HomeReports.Of(d.App)
 		w := r.watcher.watches[d.ID]
+		w.previousFailed = w.previousFailed || c.previousFailed()
 		machines := c.failingMachines(&w)
-		if w.failure = cmp.Or(w.failure, machines, c.observeTraffic().Harm()); w.failure != "" && v.MayRevert(d, o.Now) {
+		if w.failure = cmp.Or(w.failure, machines, c.observeTraffic().Harm()); w.failure != "" && !w.previousFailed && v.MayRevert(d, o.Now) {
 			due = append(due, raftfsm.Revert{Deployment: d.ID, Reason: w.failure})
 		} else {
 			w.failure = ""
@@ -87,6 +90,15 @@ func (r *LeaderState) checkWatches(v raftfsm.View, o Observations) {
 	}
 	r.watcher.at, r.watcher.watches = o.Now, watches
 	r.watcher.due.Store(&due)
+}
+
+// previousFailed reports whether most requests failed before the switch. A rollback would restore that outage.
+func (c *Deciding) previousFailed() bool {
+	var before starling.TrafficCounts
+	for _, r := range c.Obs.Reports[c.Dep.App] {
+		before = before.Add(r.Traffic.Of(c.Dep.ID).Before)
+	}
+	return mostlyFails(before)
 }
 
 // failingMachines returns a reason if more machines than max_failed allows have crashed, failed or stayed unhealthy.

@@ -59,6 +59,17 @@ func TestUnhealthyRequestsAreReportedOnceAndClear(t *testing.T) {
 	}
 }
 
+func TestFailingRequestsMakeTheAppUnhealthy(t *testing.T) {
+	s := secondRollout(t, unchanged)
+	s.Await("v2", starling.PhaseSucceeded)
+	s.Break("v2", servertest.Fault{ErrorRate: 1})
+	s.For(30 * time.Second)
+	list, err := s.Server.Status.AppStatuses(t.Context(), "web")
+	if err != nil || list.Apps[0].Condition != starling.ConditionAiling {
+		t.Errorf("%+v, %v", list, err)
+	}
+}
+
 func TestUnhealthyWithoutTheTrafficBlock(t *testing.T) {
 	s := servertest.NewServing(t, nil, func(s *starling.Strategy) { s.Traffic = nil })
 	s.Release("v1")

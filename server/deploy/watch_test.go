@@ -138,3 +138,23 @@ func TestWatchReportsARefusedRollback(t *testing.T) {
 		wantAnnounced(t, s, 1, "out of memory", "rollback was refused", reason)
 	}
 }
+
+func TestWatchDoesNotRestoreAnOutage(t *testing.T) {
+	s := servertest.NewServing(t, nil, watchOneMinute)
+	s.Release("v1")
+	s.Break("v1", servertest.Fault{ErrorRate: 1})
+	s.For(30 * time.Second)
+	s.Release("v2")
+	s.Break("v2", servertest.Fault{Crashed: true})
+	wantNoRevert(t, s, "v2")
+}
+
+func TestSubmissionWarnsThatItEndsAWatch(t *testing.T) {
+	s := servertest.NewServing(t, nil, watchOneMinute)
+	s.Release("v1", "v2")
+	d, _, err := s.Server.Deploy.Order(t.Context(), "ann", "web", starling.OrderRestart, starling.OrderOptions{}, "", starling.Origin{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	servertest.Contains(t, fmt.Sprint(d.Warnings), "ends the watch period of v2")
+}

@@ -74,6 +74,7 @@ func summarize(deployment string, machines int, c starling.TrafficCounts) starli
 		return float64(c.Quantile(q).Round(time.Microsecond)) / float64(time.Millisecond)
 	}
 	return starling.TrafficSummary{
-		Deployment: deployment, Machines: machines, Replaced: machines == 0, Requests: c.Requests, Errors: c.Errors, MedianMS: ms(0.5), P99MS: ms(0.99),
+		Deployment: deployment, Machines: machines, Replaced: machines == 0, Requests: c.Requests, Errors: c.Errors, Canceled: c.Canceled,
+		MedianMS: ms(0.5), P99MS: ms(0.99),
 	}
 }

@@ -1,0 +1,5 @@
+# Traffic analysis on simulated rollouts: docs/traffic-analysis.md.
+
+scenario "traffic" {
+  rollouts = 2000
+}

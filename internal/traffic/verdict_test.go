@@ -1,0 +1,64 @@
+package traffic
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// second is what a machine counts, and how many requests are waiting, in one second since its release started.
+type second func(elapsed int64) (c counts, waiting int64)
+
+func answered(n int64, latency time.Duration) counts {
+	c := counts{Requests: n, Latency: make([]int64, starling.LatencyBuckets)}
+	c.Latency[starling.LatencyBucket(latency)] = n
+	return c
+}
+
+func TestReleasesThatHang(t *testing.T) {
+	fine := func(int64) (counts, int64) { return answered(30, time.Millisecond), 0 }
+	longPolls := func(s int64) (counts, int64) {
+		if s < 20 {
+			return answered(30, time.Millisecond), 3 * s
+		}
+		return answered(30, time.Millisecond).Add(answered(3, 20*time.Second)), 60
+	}
+	impatient := func(int64) (counts, int64) {
+		return answered(24, time.Millisecond).Add(counts{Requests: 6, Canceled: 6}), 0
+	}
+	for _, c := range []struct {
+		name, want string
+		old, fresh second
+	}{
+		{"clients that always wait", "passed", longPolls, longPolls},
+		{"clients that always leave", "passed", impatient, impatient},
+		{"all clients give up", "failed: in region eu, more clients give up", fine, func(int64) (counts, int64) { return counts{Requests: 30, Canceled: 30}, 0 }},
+		{"a tenth is never answered", "failed: in region eu, errors have risen", fine, func(s int64) (counts, int64) {
+			timedOut := 3 * min(1, s/60)
+			return answered(27, time.Millisecond).Add(counts{Requests: timedOut, Errors: timedOut}), 3 * min(s, 60)
+		}},
+	} {
+		const switchAt = 100
+		now := time.Unix(1e9, 0)
+		m, a := NewMeter(now), NewAnalysis("new", &starling.TrafficAnalysis{})
+		var v starling.MetricVerdict
+		for s := int64(0); !v.State.Final() && s < 1000; s++ {
+			release, serve, elapsed := "old", c.old, s
+			if s >= switchAt {
+				release, serve, elapsed = "new", c.fresh, s-switchAt
+			}
+			now = now.Add(time.Second)
+			m.Run(release)
+			var n counts
+			n, m.Waiting = serve(elapsed)
+			m.Add(release, n, now)
+			a.Observe(map[string]*starling.TrafficReport{"eu": m.Report(now, false)}, now)
+			v = a.Verdict(Step{Regions: []string{"eu"}, Healthy: 1, Settled: s > switchAt, Baked: true}, now)
+		}
+		if got := string(v.State) + ": " + v.Reason; !strings.HasPrefix(got, c.want) {
+			t.Errorf("%s: %s; want %s", c.name, got, c.want)
+		}
+	}
+}
