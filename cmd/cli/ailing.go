@@ -51,7 +51,7 @@ func printAilments(out io.Writer, all []starling.Ailment, choose func(*starling.
 		}
 	})
 	for i, a := range some {
-		if err == nil && a.Rollback != "" && (i == 0 || some[i-1].App != a.App) {
+		if err == nil && a.Rollback != "" && (i == 0 || some[i-1].Rollback != a.Rollback) {
 			_, err = fmt.Fprintf(out, "The release of %s became unhealthy. To roll back, run: %s\n", a.App, a.Rollback)
 		}
 	}

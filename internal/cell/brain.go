@@ -41,6 +41,8 @@ type Brain struct {
 
 	now time.Time
 	out []Effect
+
+	resignedUntil time.Time // see resignIfUnreachable
 }
 
 // NewBrain returns one that has no cell yet. The seed and the node's name give its choices.
@@ -102,6 +104,7 @@ func (b *Brain) act() {
 	b.pull()
 	b.report()
 	b.rotate()
+	b.resignIfUnreachable()
 	if !b.moveAt.IsZero() && !b.now.Before(b.moveAt) {
 		b.moveAt = b.now.Add(moveAgain)
 		b.do(Moved{})

@@ -33,7 +33,7 @@ type reporting struct {
 type ownReport struct {
 	report starling.MachineReport
 	fresh  bool                    // the speaker has not had it
-	taken  *starling.MachineReport // the last one that a speaker took
+	taken  *starling.MachineReport // the last one that this speaker took
 }
 
 // ownReports takes what this machine has to say.
@@ -122,7 +122,7 @@ func (b *Brain) heardTerm(term uint64) {
 
 func (b *Brain) tellAll() {
 	for _, r := range b.own.apps {
-		r.fresh = true
+		r.fresh, r.taken = true, nil
 	}
 	if len(b.own.apps) == 0 {
 		return

@@ -20,6 +20,7 @@ type speakerState struct {
 	epoch   uint64 // of key
 
 	speaking    bool
+	since       time.Time // of speaking
 	tally       *Tally
 	stale       bool // the tally's members and goals are not the present ones
 	alive       starling.Slots
@@ -48,7 +49,7 @@ type speakerState struct {
 // becomeSpeaker begins a new term, to which all members send a full report: a new speaker starts with none.
 func (b *Brain) becomeSpeaker() {
 	o := b.speaker
-	o.speaking, o.stale = true, true
+	o.speaking, o.stale, o.since = true, true, b.now
 	o.tally = NewTally(b.node.Region)
 	o.countedView, o.suspected = nil, map[string]time.Time{}
 	o.posting = false // a report under way has the stamps of another tally: ignore its answer

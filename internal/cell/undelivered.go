@@ -3,6 +3,7 @@ package cell
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -14,6 +15,26 @@ import (
 
 // undeliveredAfter is longer than gossip takes to find a dead speaker.
 const undeliveredAfter = 35 * time.Second
+
+// resignFor is how long a speaker that its members cannot reach stays out of elections. It cannot test whether they can again.
+const resignFor = time.Hour
+
+const undeliveredReason = "its state is unknown, because its reports do not reach "
+
+// OnlyUndelivered reports whether all samples of an ailment are about missing reports, and none about the release.
+func OnlyUndelivered(samples []starling.FailureSample) bool {
+	return len(samples) > 0 && !slices.ContainsFunc(samples, func(s starling.FailureSample) bool { return !strings.HasPrefix(s.Reason, undeliveredReason) })
+}
+
+// resignIfUnreachable makes the speaker give up its role if most members cannot post to it, or if any cannot and it is cordoned.
+func (b *Brain) resignIfUnreachable() {
+	if b.speaker == nil || !b.speaker.speaking || b.feed == nil || b.word.Muted || b.now.Sub(b.speaker.since) < undeliveredAfter {
+		return // until then, members complain about the previous speaker
+	}
+	if n := b.view.undelivered; 2*n > b.view.alive || n > 0 && slices.Contains(b.feed.Cordoned, b.node.Name) {
+		b.word.Muted, b.resignedUntil = true, b.now.Add(resignFor)
+	}
+}
 
 // Delivery says whether a member's reports reach the speaker.
 type Delivery int
@@ -70,7 +91,7 @@ func (t *Tally) addUndelivered(a *appTally) {
 		e := m.entry
 		counted := e.report.Generation == a.goal.Generation && (e.report.Ailing || e.report.State == starling.MachineFailed)
 		if e.delivery != Delivered && !counted {
-			reason := "its state is unknown, because its reports do not reach " + t.speaker + ": open the QUIC port (UDP) between them"
+			reason := undeliveredReason + t.speaker + ": open the QUIC port (UDP) between them"
 			a.merged.Ailing = a.merged.Ailing.Add(&starling.Ailing{Machines: 1, Samples: []starling.FailureSample{{Node: e.node, Region: t.region, Reason: reason}}})
 		}
 	}

@@ -87,3 +87,28 @@ func TestSilentMachineMayStillRunAStoppedApp(t *testing.T) {
 		t.Errorf("%d run it: %+v", running, got)
 	}
 }
+
+func TestSpeakerThatMembersCannotReachIsReplaced(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		defer w.close()
+		all, g := rollout(w, "c1", 5)
+		speaker := w.speaker("c1")
+		w.mu.Lock()
+		for _, m := range all {
+			if m != speaker {
+				w.cutOff[m.node.Name] = 1 // gossip does not notice
+			}
+		}
+		w.mu.Unlock()
+		say(g, starling.MachineStaged, all...)
+		time.Sleep(time.Minute)
+		for range 20 {
+			time.Sleep(30 * time.Second)
+			got, _ := w.picture(g.App)
+			if got.Counts.Staged != 4 || got.Counts.Healthy != 0 || got.Ailing == nil || got.Ailing.Machines != 1 || got.Ailing.Samples[0].Node != speaker.node.Name {
+				t.Fatalf("%+v, ailing: %+v", got.Counts, got.Ailing)
+			}
+		}
+	})
+}

@@ -61,7 +61,7 @@ func (b *Brain) serverSaid(ev ServerSaid) {
 		b.serverFailed()
 		return
 	}
-	u.fails, u.since, b.word.Muted = 0, time.Time{}, false
+	u.fails, u.since, b.word.Muted = 0, time.Time{}, b.now.Before(b.resignedUntil)
 	had := b.index()
 	news := b.accept(ev.Feed, ev.Signed)
 	if had > 0 && b.index() > had {
@@ -76,6 +76,9 @@ func (b *Brain) serverSaid(ev ServerSaid) {
 	u.at = b.now
 	if !news && b.now.Sub(u.asked) < backoffMin { // the server does not wait: spare it
 		u.at = b.now.Add(backoffMin)
+	}
+	if b.word.Muted {
+		u.at = b.now.Add(probeEvery)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 type Word struct {
 	Term  uint64 // of a speaker: what members told another term is forgotten; 0: it does not speak
 	Moves uint64 // of a relay: the newest roster in which members were missing
-	Muted bool   // it reaches no server, and stands back from relaying
+	Muted bool   // it reaches no server, or members do not reach it, and it stands back from relaying
 
 	Delivery Delivery
 }
@@ -60,6 +60,8 @@ type View struct {
 	alive    int
 	moves    uint64
 	muted    int
+
+	undelivered int // live members whose posts fail
 }
 
 // WithLeft returns the view with the members that announced their shutdown.
@@ -85,6 +87,9 @@ func NewView(cell string, nodes []starling.Node, words map[string]Word, barred f
 		v.alive++
 		v.tree = append(v.tree, int32(i))
 		v.moves = max(v.moves, w.Moves)
+		if w.Delivery != Delivered {
+			v.undelivered++
+		}
 		if w.Muted {
 			muted = append(muted, name)
 		} else {

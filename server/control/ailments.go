@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -82,9 +83,7 @@ func (r *LeaderState) ToldAilments(v raftfsm.View, now time.Time) []starling.Ail
 func (r *LeaderState) AllAilments(v raftfsm.View, now time.Time) []starling.Ailment {
 	out := r.mergedAilments(v, now)
 	for i := range out {
-		if i > 0 && out[i-1].App == out[i].App {
-			out[i].Rollback = out[i-1].Rollback
-		} else {
+		if !cell.OnlyUndelivered(out[i].Samples) {
 			out[i].Rollback = v.RollbackCommand(out[i].App)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -112,6 +113,9 @@ func (c *Deciding) failingMachines(w *watch) string {
 		}
 		// A crashed machine may also be failed or ailing, so the counts are not added.
 		crashed, ailing := r.Traffic.Of(c.Dep.ID).Crashed, cmp.Or(r.Ailing, &starling.Ailing{})
+		if cell.OnlyUndelivered(ailing.Samples) {
+			ailing = &starling.Ailing{}
+		}
 		targets += r.Counts.Target
 		failed += max(crashed, r.Counts.Failed)
 		unhealthy += max(crashed, r.Counts.Failed+ailing.Machines)
