@@ -121,3 +121,17 @@ func TestAccessLogSurvivesAFullDiskAndIsRemovedWithTheApp(t *testing.T) {
 	m.r.leader.setGoal(goal(2, starling.Digest{}, func(g *starling.Goal) { g.Deleted, g.Wipe = true, true }))
 	m.until("the app's directory is gone", func() bool { _, err := os.Stat(m.app()); return os.IsNotExist(err) })
 }
+
+func TestTrafficBeforeTheSwitchSurvivesARestart(t *testing.T) {
+	_, m := sharing(t)
+	m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, analysed)
+	m.send("/fail", 3)
+	m.awaitTotal("d1", 3, 3)
+	m.deploy(smallFiles("v2", "ok"), starling.MachineHealthy, analysed)
+	m.stop()
+	m.send("/version", 1)
+	m.start()
+	if got := m.awaitTotal("d2", 1, 0); got.Before.Errors != 3 || got.Previous != "d1" {
+		t.Errorf("%+v", got)
+	}
+}

@@ -26,9 +26,9 @@ type trafficShop struct {
 	clients *shopClients
 }
 
+// It does not run in parallel, because the load of other tests would change the latencies that are compared.
 func TestTrafficCatchesBadReleases(t *testing.T) {
 	testenv.Slow(t)
-	t.Parallel()
 	s := &trafficShop{dir: t.TempDir()}
 	if out, err := exec.Command("go", "build", "-ldflags=-s", "-o", s.dir, "./testdata/shop").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

@@ -8,7 +8,7 @@ flags=(-vet=off -timeout 20m "$@")
 export GORACE=atexit_sleep_ms=0
 
 # State machines, simulators and the API tour run without the race detector. Their concurrent tests are in $raced.
-sequential='/(pkg/starling|raftfsm|swarm|delta|server/(control|rights|httpapi/conformance)|bench/(sim|plane|day))$'
+sequential='/(pkg/starling|raftfsm|swarm|delta|server/(control|rights|httpapi/conformance)|bench/(sim|plane|day|rollouts))$'
 
 # The slow tier runs these tests again under the race detector, which in e2e covers every process of a cluster.
 raced='^Test(ReadersBesideTheLog|UnderRaft|FleetIsItsSeeds|WorkersBreakFirst|EveryOperationIsAsDescribed'

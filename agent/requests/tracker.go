@@ -3,6 +3,7 @@
 package requests
 
 import (
+	"log/slog"
 	"maps"
 	"reflect"
 	"slices"
@@ -22,6 +23,9 @@ type Config struct {
 	Take      func() []*proxy.Traffic
 	AccessLog func(lines []byte) // may be nil
 	Changed   func()             // the report has changed
+
+	BaselineFile string       // empty: none; see baseline.go
+	Log          *slog.Logger // for errors of that file
 }
 
 // Tracker is safe for concurrent use. Only Serve and Collect wait for the proxies.
@@ -29,7 +33,8 @@ type Tracker struct {
 	conf  Config
 	began time.Time
 
-	collecting sync.Mutex // held during I/O, and taken before mu
+	collecting sync.Mutex              // held during I/O, and taken before mu
+	stored     *starling.TrafficReport // in BaselineFile; guarded by collecting
 
 	mu       sync.Mutex
 	meter    *traffic.Meter
@@ -108,7 +113,11 @@ func (t *Tracker) tick() {
 
 func (t *Tracker) collect(release *starling.Goal) {
 	answers := t.conf.Take()
+	if t.serving == nil && release != nil {
+		t.stored = t.loadBaseline()
+	}
 	t.apply(release, answers, time.Now())
+	t.saveBaseline()
 	for _, a := range answers {
 		if a != nil && len(a.AccessLog) > 0 && t.conf.AccessLog != nil {
 			t.conf.AccessLog(a.AccessLog)
@@ -174,6 +183,7 @@ func (t *Tracker) count(release *starling.Goal, answers []*proxy.Traffic, now ti
 	}
 	t.meter.Run(release.Deployment)
 	if len(t.totals) == 0 { // counts from before the agent started are of any age, so they can only begin the history
+		t.meter.RestoreBefore(t.stored.Of(release.Deployment))
 		t.meter.Add(release.Deployment, inherited, now.Add(-starling.RecentTraffic))
 	}
 	t.meter.Add(release.Deployment, own, now)

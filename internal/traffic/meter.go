@@ -68,6 +68,9 @@ func (m *Meter) BeginRollout() {
 	}
 }
 
+// RestoreBefore takes Before and Previous from an earlier meter's report on the running release.
+func (m *Meter) RestoreBefore(t starling.ReleaseTraffic) { m.before, m.previous = t.Before, t.Previous }
+
 // Add counts requests that a release has answered since the last call. It ignores releases that were not passed to Run.
 func (m *Meter) Add(deployment string, c starling.TrafficCounts, now time.Time) {
 	if i := m.find(deployment); i >= 0 && c.Requests > 0 {

@@ -88,6 +88,8 @@ func (a *Analysis) progress(now time.Time) (starling.VerdictState, string) {
 		return starling.VerdictSkipped, "no machine of this wave runs the release"
 	case a.suspect():
 		over, why = waited >= longestWait(a.settings), "it may be worse, but the evidence is too weak: "+w.sum.String()
+	case w.passed && w.sum.history().Timed() < minTimedHistory:
+		return starling.VerdictPassed, w.sum.String() + "; latency was not judged, because there is none to compare with"
 	case w.passed:
 		return starling.VerdictPassed, w.sum.String()
 	case w.sum.fresh.Machines == 0:

@@ -111,7 +111,7 @@ type ReleaseTraffic struct {
 	Machines   int    `json:"machines"`          // that count requests
 	Crashed    int    `json:"crashed,omitempty"` // those on which a process of this release has exited unexpectedly
 	Waiting    int64  `json:"waiting,omitempty"` // open requests that have had no response for SlowResponse
-	// Total only grows within one TrafficReport.Stream. Only its differences have a meaning.
+	// Total grows while the release stays in the reports of one TrafficReport.Stream. Only its differences have a meaning.
 	Total  TrafficCounts `json:"total"`
 	Recent TrafficCounts `json:"recent"` // in the last minute
 	// Before is the last traffic of these machines before they switched, or before the rollout if they have yet to.

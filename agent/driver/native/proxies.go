@@ -52,7 +52,9 @@ type publicPort struct {
 
 func newProxies(conf Config) *proxies {
 	s := &proxies{conf: conf, health: newProxyHealth(conf), ports: map[uint16]*publicPort{}, routed: map[*member]bool{}}
-	s.requests = requests.New(requests.Config{Take: s.takeTraffic, AccessLog: conf.AccessLog, Changed: s.health.changed})
+	s.requests = requests.New(requests.Config{
+		Take: s.takeTraffic, AccessLog: conf.AccessLog, Changed: s.health.changed, BaselineFile: filepath.Join(conf.AppDir, "traffic.json"), Log: conf.Log,
+	})
 	return s
 }
 
