@@ -28,8 +28,11 @@ func OnlyUndelivered(samples []starling.FailureSample) bool {
 
 // resignIfUnreachable makes the speaker give up its role if most members cannot post to it, or if any cannot and it is cordoned.
 func (b *Brain) resignIfUnreachable() {
-	if b.speaker == nil || !b.speaker.speaking || b.feed == nil || b.word.Muted || b.now.Sub(b.speaker.since) < undeliveredAfter {
+	if b.speaker == nil || !b.speaker.speaking || b.speaker.slots == nil || b.feed == nil || b.word.Muted || b.now.Sub(b.speaker.since) < undeliveredAfter {
 		return // until then, members complain about the previous speaker
+	}
+	if b.view.muted+1 >= min(maxMuted, b.view.alive) {
+		return // other speakers have not helped
 	}
 	if n := b.view.undelivered; 2*n > b.view.alive || n > 0 && slices.Contains(b.feed.Cordoned, b.node.Name) {
 		b.word.Muted, b.resignedUntil = true, b.now.Add(resignFor)
@@ -53,6 +56,9 @@ func (b *Brain) postFailed() {
 		return
 	}
 	b.word.Delivery = Delivered
+	if b.view.muted >= min(maxMuted, b.view.alive) {
+		return // no relay reaches a server, and a speaker without a roster refuses all posts
+	}
 	for _, r := range w.apps {
 		switch {
 		case !r.fresh || r.taken != nil && onlyProgress(*r.taken, &r.report):
