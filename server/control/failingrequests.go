@@ -49,11 +49,14 @@ func (b *requestBoard) apps(v raftfsm.View) []string {
 	return slices.Collect(maps.Keys(b.failing))
 }
 
-// check returns the machines of the running release if its requests fail, or else nil. A rollout has verdicts instead.
+// check returns the machines of the running release if its requests fail, or else nil.
 func (b *requestBoard) check(v raftfsm.View, g *starling.Goal, report *starling.TrafficReport, now time.Time) *starling.Ailing {
 	release, ok := v.Release(g.App)
-	if !ok || !analysesTraffic(v, g.App) || switching(v, g) {
+	if !ok || !analysesTraffic(v, g.App) {
 		return nil
+	}
+	if switching(v, g) {
+		return failingInRollout(report, v.Region())
 	}
 	var t starling.ReleaseTraffic
 	if all := report.All(); len(all) > 0 {
@@ -66,8 +69,7 @@ func (b *requestBoard) check(v raftfsm.View, g *starling.Goal, report *starling.
 	if !known {
 		f = failingRequests{release: release.Deployment, before: t.Before}
 	}
-	if rate >= failingRate && traffic.Worse(t.Recent, f.before) || mostlyFails(t.Recent) ||
-		known && rate >= min(mostlyFailingRate/2, failingRate/2+f.before.ErrorRate()) {
+	if requestsFail(t.Recent, f.before) || known && rate >= min(mostlyFailingRate/2, failingRate/2+f.before.ErrorRate()) {
 		f.at = now
 	}
 	if t.Machines == 0 || now.Sub(f.at) >= recoveredAfter {
@@ -77,6 +79,22 @@ func (b *requestBoard) check(v raftfsm.View, g *starling.Goal, report *starling.
 	b.failing[g.App] = f
 	reason := fmt.Sprintf("%d of %d requests failed in the last minute (before this release: %d of %d)", t.Recent.Errors, t.Recent.Requests, f.before.Errors, f.before.Requests)
 	return &starling.Ailing{Machines: t.Machines, Samples: []starling.FailureSample{{Node: requestsSample, Region: v.Region(), Reason: reason}}}
+}
+
+// failingInRollout returns the machines of all releases whose requests fail, as in a paused or waiting deployment. It remembers
+// nothing, so a revert clears it at once.
+func failingInRollout(report *starling.TrafficReport, region string) (out *starling.Ailing) {
+	for _, t := range report.All() {
+		if requestsFail(t.Recent, t.Before) {
+			reason := fmt.Sprintf("%d of %d requests to %s failed in the last minute", t.Recent.Errors, t.Recent.Requests, t.Deployment)
+			out = out.Add(&starling.Ailing{Machines: t.Machines, Samples: []starling.FailureSample{{Node: requestsSample, Region: region, Reason: reason}}})
+		}
+	}
+	return out
+}
+
+func requestsFail(recent, before starling.TrafficCounts) bool {
+	return recent.ErrorRate() >= failingRate && traffic.Worse(recent, before) || mostlyFails(recent)
 }
 
 func mostlyFails(c starling.TrafficCounts) bool {

@@ -87,3 +87,17 @@ func TestUnhealthyWithoutTheTrafficBlock(t *testing.T) {
 		t.Errorf("there is no earlier release: %s", text)
 	}
 }
+
+func TestPausedRolloutShowsFailingRequests(t *testing.T) {
+	s := secondRollout(t, func(s *starling.Strategy) { s.Bake = starling.Duration(5 * time.Minute) })
+	s.For(20 * time.Second)
+	s.Must(raftfsm.TypePause, raftfsm.Pause{ID: "v2", Paused: true})
+	s.Break("v2", servertest.Fault{ErrorRate: 0.25})
+	s.For(30 * time.Second)
+	servertest.Contains(t, servertest.Text(t, s.Server.Status.Ailments()), "requests to v2 failed")
+	s.Must(raftfsm.TypePause, raftfsm.Pause{ID: "v2"})
+	s.Await("v2", starling.PhaseFailed)
+	if s.For(5 * time.Second); len(s.Server.Status.Ailments()) > 0 {
+		t.Errorf("after the revert: %+v", s.Server.Status.Ailments())
+	}
+}
