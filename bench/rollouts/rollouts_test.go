@@ -11,10 +11,7 @@ func TestDecisionsMeetTheirTargets(t *testing.T) {
 	testenv.Slow(t)
 	for _, c := range Cases() {
 		r, err := Run(t.Context(), c, 200, 1)
-		if err == nil && c == AllFail && r.Reverted == 1 && r.Correct < c.Target() {
-			// A known miss, which the benchmark and docs/traffic-analysis.md report: all are reverted, but not all in time.
-			t.Logf("%s misses its target: %.3f in time, want %.2f", c, r.Correct, c.Target())
-		} else if err != nil || r.Correct < c.Target() {
+		if err != nil || r.Correct < c.Target() {
 			t.Errorf("%s: %.3f correct, want %.2f: %+v, %v", c, r.Correct, c.Target(), r.Misses, err)
 		}
 	}
