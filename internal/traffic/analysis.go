@@ -50,7 +50,7 @@ func (a *Analysis) Observe(reports map[string]*starling.TrafficReport, now time.
 			delete(a.regions, region)
 			continue
 		}
-		if r.baseline.Machines == 0 {
+		if r.baseline.Machines == 0 || r.baselineIsBroken() && r.baseline.Before.ErrorRate() > maxBaselineRate {
 			r.baseline = everywhere
 			if r.fresh.Before.Requests < minTimedHistory {
 				r.baseline.Before.Latency = nil // another region's latency is no reference for this one
@@ -71,9 +71,13 @@ func (a *Analysis) Harm() string {
 }
 
 func (a *Analysis) harm() (string, *reading) {
+	var release counts
+	for _, c := range a.regions {
+		release = release.Add(c.sum.fresh.Total)
+	}
 	for _, region := range slices.Sorted(maps.Keys(a.regions)) {
 		if c := a.regions[region]; c.suspect() {
-			if reason := c.harm(falseAlarmRate / float64(testsPerRegion*len(a.reports))); reason != "" {
+			if reason := c.harm(falseAlarmRate/float64(testsPerRegion*len(a.reports)), release); reason != "" {
 				return "in region " + region + ", " + reason, &c.suspected
 			}
 		}

@@ -2,7 +2,6 @@ package traffic
 
 import (
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -13,16 +12,9 @@ const (
 	falseAlarmRate  = 0.01 // of a deployment, split evenly among its regions and their tests
 	testsPerRegion  = 5
 	outageRate      = 0.1  // with so many more errors on the previous release, latency shows nothing
+	maxBaselineRate = 0.5  // of errors before the rollout: such a baseline cannot show an outage, so other regions are added
 	smallEffectRate = 0.05 // of a test: a real but tolerated difference fails the release
 	missRate        = 0.02 // of a wave: a harmful rate passes
-
-	// A streak is a period in which nearly all requests fail. One that began with the release only has to outlast the delay of the
-	// baseline's reports. A later one must also outlast a burst.
-	streakErrorRate    = 0.9
-	streakBaselineRate = 0.25
-	streakErrors       = 10 // three times as many for a later one
-	firstStreakLength  = 750 * time.Millisecond
-	laterStreakLength  = 10 * time.Second
 )
 
 // reading is the traffic since the previous one, on the new release and on all others.
@@ -30,6 +22,9 @@ type reading struct{ fresh, baseline starling.ReleaseTraffic }
 
 // history returns the earlier traffic of the machines that have switched or, if they had too little, that of the others too.
 func (r *reading) history() counts { return longEnough(r.fresh.Before, r.baseline.Before) }
+
+// baselineIsBroken reports whether the machines with the previous release had errors before the rollout that the switched ones did not have.
+func (r *reading) baselineIsBroken() bool { return Worse(r.baseline.Before, r.fresh.Before) }
 
 func longEnough(own, other counts) counts {
 	if own.Requests < minTimedHistory {
@@ -50,10 +45,8 @@ type comparison struct {
 	machines   int       // on the new release at switchedAt
 	switchedAt time.Time
 
-	sum, suspected       reading // since the start, and since nothing last looked wrong
-	streak               reading
-	streakHistory        counts
-	streakFrom, streakTo time.Time
+	sum, suspected reading // since the start, and since nothing last looked wrong
+	streak         streak
 }
 
 func newComparison() *comparison {
@@ -78,14 +71,7 @@ func (c *comparison) observe(in *reading, warmUp time.Duration, now time.Time) {
 	}
 	c.sum.accumulate(in)
 	c.suspected.accumulate(in)
-	if in.fresh.Total.Errors > 0 {
-		if c.streakTo = now; c.streak.fresh.Total.Errors == 0 {
-			c.streakFrom, c.streakHistory = now, in.history()
-		}
-	}
-	if c.streak.accumulate(in); c.streak.fresh.Total.ErrorRate() < streakErrorRate {
-		c.streak = reading{}
-	}
+	c.streak.observe(in, now)
 }
 
 // suspect reports whether the evidence so far points to harm.
@@ -108,10 +94,10 @@ func (c *comparison) harmless() bool {
 	return !slices.ContainsFunc(c.signals[:], func(s signal) bool { return !s.untestable && s.harmless.value() < 1/missRate })
 }
 
-// harm describes what a test has shown at the level alpha, or returns "".
-func (c *comparison) harm(alpha float64) string {
-	if c.streakShowsHarm(alpha) {
-		return "nearly every request fails: " + c.streak.String()
+// harm describes what a test has shown at the level alpha, or returns "". release is the new release's traffic in all regions.
+func (c *comparison) harm(alpha float64, release counts) string {
+	if reason := c.streakHarm(alpha, release); reason != "" {
+		return reason
 	}
 	for i := range c.signals {
 		if s := &c.signals[i]; s.differs.value() >= 1/alpha && s.exceeds.value() >= 1/smallEffectRate {
@@ -119,25 +105,6 @@ func (c *comparison) harm(alpha float64) string {
 		}
 	}
 	return ""
-}
-
-func (c *comparison) streakShowsHarm(alpha float64) bool {
-	errors := func(c counts) sample { return sample{float64(c.Errors), float64(c.Requests)} }
-	fresh, baseline, history := errors(c.streak.fresh.Total), errors(c.streak.baseline.Total), errors(c.streakHistory)
-	length, least := firstStreakLength, float64(streakErrors)
-	if c.sum.fresh.Total.ErrorRate() < streakErrorRate {
-		length, least = laterStreakLength, 3*streakErrors
-	}
-	if c.streakTo.Sub(c.streakFrom) < length || fresh.events < least {
-		return false
-	}
-	others := c.signals[0].shared.rate()
-	if hasBaseline(fresh, baseline) {
-		others = baseline.rate()
-	}
-	const factor = 32
-	tested, rate := difference(fresh, baseline, history)
-	return others < streakBaselineRate && min(tested.logRatio(rate, factor), fresh.logRatio(errorLimits(history.upperRate()).tolerated, factor)) >= -math.Log(alpha)
 }
 
 // compared returns the traffic that the new release's is compared with, and what it is.

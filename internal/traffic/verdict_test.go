@@ -62,3 +62,42 @@ func TestReleasesThatHang(t *testing.T) {
 		}
 	}
 }
+
+// Each region has a first-wave machine or a baseline machine, or both. Rates are errors per 100 requests.
+func TestTotalFailureBesideBrokenMachines(t *testing.T) {
+	type machine struct {
+		region        string
+		switches      bool
+		before, after int64
+	}
+	for _, c := range []struct {
+		name     string
+		machines []machine
+		harm     string
+	}{
+		{"broken first wave", []machine{{"eu", true, 99, 100}, {"eu", false, 0, 0}}, "no request has succeeded"},
+		{"broken baseline", []machine{{"eu", true, 0, 100}, {"eu", false, 40, 40}}, "nearly every request fails"},
+		{"dead baseline", []machine{{"eu", true, 0, 100}, {"eu", false, 100, 100}, {"us", false, 0, 0}}, "nearly every request fails"},
+		{"dead machine, release works elsewhere", []machine{{"eu", true, 100, 100}, {"eu", false, 0, 0}, {"us", true, 0, 0}}, ""},
+		{"outage since before the rollout", []machine{{"eu", true, 100, 100}, {"eu", false, 100, 100}}, ""},
+		{"outage with a broken baseline", []machine{{"eu", true, 0, 100}, {"eu", false, 40, 100}}, ""},
+	} {
+		now := time.Unix(1e9, 0)
+		a := NewAnalysis("new", &starling.TrafficAnalysis{})
+		for s := range int64(3) {
+			reports := map[string]*starling.TrafficReport{"eu": {Stream: 1}, "us": {Stream: 1}}
+			for _, m := range c.machines {
+				r := starling.ReleaseTraffic{Deployment: "old", Machines: 1, Before: counts{Requests: 1000, Errors: 10 * m.before}, Total: counts{Requests: 100 * s, Errors: m.after * s}}
+				if m.switches {
+					r.Deployment = "new"
+				}
+				reports[m.region].Releases = append(reports[m.region].Releases, r)
+			}
+			now = now.Add(time.Second)
+			a.Observe(reports, now)
+		}
+		if got := a.Harm(); !strings.Contains(got, c.harm) || c.harm == "" && got != "" {
+			t.Errorf("%s: harm after 2 s is %q, want %q", c.name, got, c.harm)
+		}
+	}
+}
