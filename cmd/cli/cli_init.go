@@ -11,13 +11,18 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/appfile"
 	"github.com/starlingdeploy/starling/internal/scaffold"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
 )
+
+const levelQueryTimeout = 3 * time.Second
 
 type initFlags struct {
 	name, git string
@@ -29,7 +34,7 @@ func initCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "init [DIR]", Short: "Write an app file for the code in a directory", Args: atMostOneArg,
 		Long: "Detects a Go, Node.js, Python or Ruby app, a static site or a Procfile, and writes a commented " + appFileName + ".\n" +
-			"It runs none of the app's code and needs no cluster.",
+			"It runs none of the app's code and needs no cluster. If STARLING_ADDR is set, it writes only settings that this cluster supports.",
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, append(args, ".")[0]) },
 	}
 	c.Flags().StringVar(&f.name, "name", "", "name of the app (default: that of the directory)")
@@ -60,6 +65,9 @@ func (f *initFlags) run(cmd *cobra.Command, dir string) error {
 	if root == "" {
 		app.Notes = append(app.Notes, "Starling builds commits: run git init and commit the code first.")
 	}
+	if app.OldCluster = clusterIsOld(cmd); app.OldCluster {
+		app.Notes = append(app.Notes, "The cluster at STARLING_ADDR has servers of an earlier release, so this file omits the settings that they refuse.")
+	}
 	name := cmp.Or(f.name, scaffold.Name(filepath.Base(absolute)))
 	text := app.File(name, source, strings.TrimSuffix(gitOutput(cmd.Context(), dir, "rev-parse", "--show-prefix"), "/"))
 	if _, err := appfile.Parse(path, text); err != nil {
@@ -75,6 +83,20 @@ func (f *initFlags) run(cmd *cobra.Command, dir string) error {
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s\nTo deploy it:\n\n  starling app apply %s\n  starling deploy %s\n  starling app endpoints %s\n", b.String(), path, name, name)
 	return err
+}
+
+// clusterIsOld reports whether STARLING_ADDR names a cluster that would refuse the newest settings. If there is none, or it does
+// not answer, init writes the file for this release.
+func clusterIsOld(cmd *cobra.Command) bool {
+	cfg := envOf(cmd.Context()).clientConfig()
+	c, err := client.New(cfg)
+	if cfg.Addr == "" || err != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), levelQueryTimeout)
+	defer cancel()
+	status, err := c.Leader(ctx)
+	return err == nil && status.Level < raftfsm.LevelTraffic
 }
 
 // gitOutput returns what git prints, or nothing if it fails.

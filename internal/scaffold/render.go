@@ -44,7 +44,7 @@ func (a *App) File(name, url, dir string) []byte {
 		line("\nhooks {\ndeployment {\npre = %s # runs once, before any machine switches\n}\n}", command(a.release))
 	}
 	line("\nstrategy {\nwaves = [\"1\", \"100%%\"] # one machine first; a failure reverts the deployment")
-	if a.web != "" && a.fixedPort == "" {
+	if a.web != "" && a.fixedPort == "" && !a.OldCluster {
 		line("traffic {} # also revert if requests fail or slow down; needs the HTTP proxy")
 	}
 	line("}\n}\n}")

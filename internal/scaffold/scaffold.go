@@ -22,6 +22,8 @@ type App struct {
 	Kind string // such as "Go" or "Next.js"
 	// Notes say what the user has to check or change.
 	Notes []string
+	// OldCluster limits the file to settings that servers of earlier releases accept.
+	OldCluster bool
 
 	build     []string // shell commands
 	offline   bool     // the build downloads nothing

@@ -174,6 +174,8 @@ type LeaderStatus struct {
 	Index  uint64 `json:"index"` // last applied
 	// SilentMS is how long ago a server without a leader last heard one; 0 if it has not since it started.
 	SilentMS int64 `json:"silent_ms,omitempty"`
+	// Level is the compatibility level that all servers of the region support. Events omit it, and so do servers below level 6.
+	Level int `json:"level,omitempty"`
 }
 
 // RaftPeer is one server of the Raft configuration.

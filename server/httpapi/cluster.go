@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
@@ -115,6 +116,9 @@ func (a *api) registerOpen() {
 		demand: public(),
 	}, func(context.Context, *none) (*answer[starling.LeaderStatus], error) {
 		l := a.State.Leader()
+		if peers, err := a.Operator.RaftPeers(); err == nil && len(peers) > 0 { // a server that has not joined yet still answers
+			l.Level = slices.MinFunc(peers, func(a, b starling.RaftPeer) int { return a.Level - b.Level }).Level
+		}
 		return &answer[starling.LeaderStatus]{l.Index, l}, nil
 	})
 	register(a, route{
