@@ -50,7 +50,7 @@ func (a *Analysis) Observe(reports map[string]*starling.TrafficReport, now time.
 			delete(a.regions, region)
 			continue
 		}
-		if r.baseline.Machines == 0 || r.baselineIsBroken() && r.baseline.Before.ErrorRate() > maxBaselineRate {
+		if r.baseline.Machines == 0 || r.brokenErrorRate() > maxBaselineRate {
 			r.baseline = everywhere
 			if r.fresh.Before.Requests < minTimedHistory {
 				r.baseline.Before.Latency = nil // another region's latency is no reference for this one
@@ -66,18 +66,20 @@ func (a *Analysis) Observe(reports map[string]*starling.TrafficReport, now time.
 
 // Harm describes how the release is worse than the previous one, or returns "" if that has not been shown.
 func (a *Analysis) Harm() string {
-	reason, _ := a.harm()
+	reason, _ := a.harm(false)
 	return reason
 }
 
-func (a *Analysis) harm() (string, *reading) {
+// harm takes whether all machines of the wave have switched. Until then, a broken machine may merely have been the first.
+func (a *Analysis) harm(settled bool) (string, *reading) {
 	var release counts
 	for _, c := range a.regions {
 		release = release.Add(c.sum.fresh.Total)
 	}
+	neverServed := settled && release.Errors == release.Requests && release.Errors >= totalFailureErrors
 	for _, region := range slices.Sorted(maps.Keys(a.regions)) {
 		if c := a.regions[region]; c.suspect() {
-			if reason := c.harm(falseAlarmRate/float64(testsPerRegion*len(a.reports)), release); reason != "" {
+			if reason := c.harm(falseAlarmRate/float64(testsPerRegion*len(a.reports)), neverServed); reason != "" {
 				return "in region " + region + ", " + reason, &c.suspected
 			}
 		}

@@ -23,9 +23,6 @@ type reading struct{ fresh, baseline starling.ReleaseTraffic }
 // history returns the earlier traffic of the machines that have switched or, if they had too little, that of the others too.
 func (r *reading) history() counts { return longEnough(r.fresh.Before, r.baseline.Before) }
 
-// baselineIsBroken reports whether the machines with the previous release had errors before the rollout that the switched ones did not have.
-func (r *reading) baselineIsBroken() bool { return Worse(r.baseline.Before, r.fresh.Before) }
-
 func longEnough(own, other counts) counts {
 	if own.Requests < minTimedHistory {
 		return own.Add(other)
@@ -94,9 +91,9 @@ func (c *comparison) harmless() bool {
 	return !slices.ContainsFunc(c.signals[:], func(s signal) bool { return !s.untestable && s.harmless.value() < 1/missRate })
 }
 
-// harm describes what a test has shown at the level alpha, or returns "". release is the new release's traffic in all regions.
-func (c *comparison) harm(alpha float64, release counts) string {
-	if reason := c.streakHarm(alpha, release); reason != "" {
+// harm describes what a test has shown at the level alpha, or returns "". neverServed: see totalFailureErrors.
+func (c *comparison) harm(alpha float64, neverServed bool) string {
+	if reason := c.streakHarm(alpha, neverServed); reason != "" {
 		return reason
 	}
 	for i := range c.signals {
@@ -120,6 +117,9 @@ func (r *reading) String() string {
 	text := describe(r.fresh.Total)
 	if r.fresh.Waiting > 0 {
 		text += fmt.Sprintf(", %d more still unanswered", r.fresh.Waiting)
+	}
+	if r.fresh.BrokenBefore.Requests > 0 {
+		text += ", without machines that already had errors"
 	}
 	return fmt.Sprintf("%s (%s: %s)", text, what, describe(old))
 }

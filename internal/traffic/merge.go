@@ -55,7 +55,7 @@ func (m *Merger) Merge(sources map[string]*starling.TrafficReport, newest string
 		typical := medianHistory(group)
 		for _, t := range group {
 			if t.Machines == 1 && Worse(t.Before, typical) {
-				t.Total, t.Before = counts{}, counts{}
+				t.Total, t.Before, t.BrokenBefore = counts{}, counts{}, t.AllBefore()
 			}
 			sum = Add(sum, t)
 		}
@@ -97,5 +97,6 @@ func Add(a, b starling.ReleaseTraffic) starling.ReleaseTraffic {
 	return starling.ReleaseTraffic{
 		Deployment: cmp.Or(a.Deployment, b.Deployment), Previous: cmp.Or(a.Previous, b.Previous), Machines: a.Machines + b.Machines, Crashed: a.Crashed + b.Crashed,
 		Waiting: a.Waiting + b.Waiting, Total: a.Total.Add(b.Total), Recent: a.Recent.Add(b.Recent), Before: a.Before.Add(b.Before),
+		BrokenBefore: a.BrokenBefore.Add(b.BrokenBefore),
 	}
 }

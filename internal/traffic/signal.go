@@ -26,7 +26,8 @@ type signal struct {
 	quantile float64
 
 	opened          time.Time
-	fresh, baseline sample // of the open block: the new release, and the previous one at the same time
+	fresh, baseline sample  // of the open block: the new release, and the previous one at the same time
+	broken          float64 // the highest brokenRate in the open block
 	// shared is the previous release's last blocks, and sharedRise how far their rate is above its own history. They are kept while the
 	// new release's rate stays as high, to excuse an outage that outlasts the last machine with the previous release.
 	shared     sample
@@ -74,8 +75,12 @@ func (s *signal) observe(in *reading, decisive bool, now time.Time) {
 	s.fresh = s.fresh.add(s.measure(in.fresh.Total, history, slowdown))
 	theirs := longEnough(in.baseline.Before, history)
 	s.baseline = s.baseline.add(s.measure(in.baseline.Total, theirs, baselineSlowdown))
+	if s.quantile == 0 {
+		s.broken = max(s.broken, brokenRate(s.measure(in.baseline.Before, theirs, 1), s.measure(in.fresh.Before, history, 1)))
+	}
 	full := s.fresh.trials >= 50 || s.quantile == 0 && s.fresh.events >= blockEvents || s.quantile > 0 && s.fresh.events >= 5*blockEvents
 	if full && now.Sub(s.opened) >= blockLength {
+		s.baseline, s.broken = withoutBroken(s.baseline, s.broken), 0
 		s.followBaseline(s.measure(theirs, theirs, baselineSlowdown))
 		s.closeBlock(s.measure(history, history, slowdown), decisive)
 		s.opened, s.fresh, s.baseline = now, sample{}, sample{}

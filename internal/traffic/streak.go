@@ -24,6 +24,7 @@ const (
 type streak struct {
 	reading
 	before   counts
+	broken   float64 // the highest brokenRate
 	from, to time.Time
 }
 
@@ -33,15 +34,16 @@ func (s *streak) observe(in *reading, now time.Time) {
 			s.from, s.before = now, in.history()
 		}
 	}
+	s.broken = max(s.broken, in.brokenErrorRate())
 	if s.accumulate(in); s.fresh.Total.ErrorRate() < streakErrorRate {
-		s.reading = reading{}
+		s.reading, s.broken = reading{}, 0
 	}
 }
 
-// streakHarm describes what the streak shows at the level alpha, or returns "". release is the new release's traffic in all regions.
-func (c *comparison) streakHarm(alpha float64, release counts) string {
+// streakHarm describes what the streak shows at the level alpha, or returns "". neverServed: see totalFailureErrors.
+func (c *comparison) streakHarm(alpha float64, neverServed bool) string {
 	s := &c.streak
-	fresh, baseline, history := errorsOf(s.fresh.Total), s.baselineErrors(), errorsOf(s.before)
+	fresh, baseline, history := errorsOf(s.fresh.Total), withoutBroken(errorsOf(s.baseline.Total), s.broken), errorsOf(s.before)
 	length, least := firstStreakLength, float64(streakErrors)
 	if c.sum.fresh.Total.ErrorRate() < streakErrorRate {
 		length, least = laterStreakLength, 3*streakErrors
@@ -56,21 +58,10 @@ func (c *comparison) streakHarm(alpha float64, release counts) string {
 		return ""
 	case exceeds(fresh, errorLimits(history.upperRate()).tolerated):
 		return "nearly every request fails: " + s.String()
-	case release.Errors == release.Requests && release.Errors >= totalFailureErrors:
+	case neverServed:
 		return "no request has succeeded: " + s.String() + "; check these machines too, because before the switch " + describe(s.before)
 	}
 	return ""
-}
-
-// baselineErrors returns the previous release's errors, without the requests that its broken machines would have failed anyway.
-func (s *streak) baselineErrors() sample {
-	all := errorsOf(s.baseline.Total)
-	if !s.baselineIsBroken() {
-		return all
-	}
-	rate := s.baseline.Before.ErrorRate()
-	usual := min(all.events, all.trials*rate+math.Sqrt(all.trials*rate*(1-rate)))
-	return sample{all.events - usual, all.trials - usual}
 }
 
 func errorsOf(c counts) sample { return sample{float64(c.Errors), float64(c.Requests)} }

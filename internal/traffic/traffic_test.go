@@ -12,6 +12,19 @@ import (
 )
 
 // Machines and two levels of mergers repeat and skip reports, and machines switch. The top must count each reported request once.
+func TestMergedHistoryCoversBrokenMachines(t *testing.T) {
+	report := func(errors int64) *starling.TrafficReport {
+		c := counts{Requests: 500, Errors: errors}
+		return &starling.TrafficReport{Stream: 1, Releases: []starling.ReleaseTraffic{{Deployment: "new", Machines: 1, Recent: c, Before: c}}}
+	}
+	var cell, region Merger
+	merged := cell.Merge(map[string]*starling.TrafficReport{"a": report(0), "b": report(300)}, "new", time.Now())
+	got := region.Merge(map[string]*starling.TrafficReport{"cell": merged}, "new", time.Now()).Of("new")
+	if got.Before.Errors != 0 || got.AllBefore().ErrorRate() != 0.3 || got.Recent.ErrorRate() != 0.3 {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestMergedTotalsEqualTheRequests(t *testing.T) {
 	rng, now := rand.New(rand.NewPCG(1, 2)), time.Unix(1e9, 0)
 	var cell, region Merger

@@ -50,7 +50,7 @@ func longestWait(t *starling.TrafficAnalysis) time.Duration {
 
 // Verdict returns the state, reason and error rates of the current wave.
 func (a *Analysis) Verdict(s Step, now time.Time) starling.MetricVerdict {
-	if reason, r := a.harm(); r != nil {
+	if reason, r := a.harm(s.Settled); r != nil {
 		return verdict(starling.VerdictFailed, reason, r)
 	}
 	w := &a.wave

@@ -96,8 +96,41 @@ func TestTotalFailureBesideBrokenMachines(t *testing.T) {
 			now = now.Add(time.Second)
 			a.Observe(reports, now)
 		}
-		if got := a.Harm(); !strings.Contains(got, c.harm) || c.harm == "" && got != "" {
+		if got, _ := a.harm(true); !strings.Contains(got, c.harm) || c.harm == "" && got != "" {
 			t.Errorf("%s: harm after 2 s is %q, want %q", c.name, got, c.harm)
+		}
+	}
+}
+
+// A machine that fails on both releases must not hide the new errors of another, whenever it switches.
+func TestBrokenMachineHidesNoErrors(t *testing.T) {
+	const switchAt = 30
+	for _, brokenErrors := range []int64{6, 12, 20} {
+		for _, delay := range []int64{-3, 0, 3, 100} {
+			for _, newErrors := range []int64{0, 5} {
+				now := time.Unix(1e9, 0)
+				var merger Merger
+				broken, sound, a := NewMeter(now), NewMeter(now), NewAnalysis("new", &starling.TrafficAnalysis{})
+				for s := int64(0); s < switchAt+40 && a.Harm() == ""; s++ {
+					now = now.Add(time.Second)
+					serve := func(m *Meter, switches, before, after int64) *starling.TrafficReport {
+						release, errors := "old", before
+						if s >= switches {
+							release, errors = "new", after
+						}
+						if m.Run(release); s == switchAt-5 {
+							m.BeginRollout()
+						}
+						m.Add(release, answered(20-errors, time.Millisecond).Add(counts{Requests: errors, Errors: errors}), now)
+						return m.Report(now, false)
+					}
+					reports := map[string]*starling.TrafficReport{"a": serve(broken, switchAt+delay, brokenErrors, brokenErrors), "b": serve(sound, switchAt, 0, newErrors)}
+					a.Observe(map[string]*starling.TrafficReport{"eu": merger.Merge(reports, "new", now)}, now)
+				}
+				if got := a.Harm(); (got != "") != (newErrors > 0) {
+					t.Errorf("broken %d of 20, delay %d s, %d new errors: harm is %q", brokenErrors, delay, newErrors, got)
+				}
+			}
 		}
 	}
 }

@@ -118,7 +118,12 @@ type ReleaseTraffic struct {
 	// Previous is the deployment that answered it.
 	Before   TrafficCounts `json:"before"`
 	Previous string        `json:"previous,omitempty"`
+	// BrokenBefore is the earlier traffic of machines that Total and Before omit, because they had far more errors than their peers.
+	BrokenBefore TrafficCounts `json:"broken_before,omitzero"`
 }
+
+// AllBefore returns the earlier traffic of all the machines that Recent covers.
+func (t ReleaseTraffic) AllBefore() TrafficCounts { return t.Before.Add(t.BrokenBefore) }
 
 // TrafficReport is the traffic of an app on a machine, in a cell or in a region. It is never modified once it is shared.
 // Nil means that there is no data.
@@ -150,7 +155,7 @@ func (r *TrafficReport) Checked(maxMachines int) *TrafficReport {
 	const maxIDBytes = 128
 	if len(r.All()) > MaxTrafficReleases || slices.ContainsFunc(r.All(), func(t ReleaseTraffic) bool {
 		return max(len(t.Deployment), len(t.Previous)) > maxIDBytes || t.Crashed < 0 || t.Crashed > t.Machines || t.Machines > maxMachines ||
-			t.Waiting < 0 || t.Waiting > maxTrafficCount || !t.Total.valid() || !t.Recent.valid() || !t.Before.valid()
+			t.Waiting < 0 || t.Waiting > maxTrafficCount || !t.Total.valid() || !t.Recent.valid() || !t.Before.valid() || !t.BrokenBefore.valid()
 	}) {
 		return nil
 	}

@@ -67,12 +67,13 @@ func (b *requestBoard) check(v raftfsm.View, g *starling.Goal, report *starling.
 	f := b.failing[g.App]
 	known, rate := f.release == release.Deployment, t.Recent.ErrorRate()
 	if !known {
-		f = failingRequests{release: release.Deployment, before: t.Before}
+		f = failingRequests{release: release.Deployment, before: t.AllBefore()}
 	}
 	if requestsFail(t.Recent, f.before) || known && rate >= min(mostlyFailingRate/2, failingRate/2+f.before.ErrorRate()) {
 		f.at = now
 	}
-	if t.Machines == 0 || now.Sub(f.at) >= recoveredAfter {
+	clean := t.Recent.Errors == 0 && t.Recent.Requests >= mostlyFailingErrors // as after a revert
+	if t.Machines == 0 || clean || now.Sub(f.at) >= recoveredAfter {
 		delete(b.failing, g.App)
 		return nil
 	}
@@ -85,7 +86,7 @@ func (b *requestBoard) check(v raftfsm.View, g *starling.Goal, report *starling.
 // nothing, so a revert clears it at once.
 func failingInRollout(report *starling.TrafficReport, region string) (out *starling.Ailing) {
 	for _, t := range report.All() {
-		if requestsFail(t.Recent, t.Before) {
+		if requestsFail(t.Recent, t.AllBefore()) {
 			reason := fmt.Sprintf("%d of %d requests to %s failed in the last minute", t.Recent.Errors, t.Recent.Requests, t.Deployment)
 			out = out.Add(&starling.Ailing{Machines: t.Machines, Samples: []starling.FailureSample{{Node: requestsSample, Region: region, Reason: reason}}})
 		}

@@ -62,8 +62,8 @@ func summarizeReleases(v raftfsm.View, reported []starling.ReleaseTraffic) []sta
 		t := running[id]
 		out = append(out, summarize(id, t.Machines, t.Recent))
 		// After a revert, Previous is the newer release, and Before mixes the requests of both.
-		if _, runs := running[t.Previous]; i == 0 && !runs && t.Before.Requests > 0 && number(t.Previous) < number(id) {
-			out = append(out, summarize(t.Previous, 0, t.Before))
+		if _, runs := running[t.Previous]; i == 0 && !runs && t.AllBefore().Requests > 0 && number(t.Previous) < number(id) {
+			out = append(out, summarize(t.Previous, 0, t.AllBefore()))
 		}
 	}
 	return out

@@ -1,0 +1,26 @@
+package traffic
+
+import "math"
+
+// brokenRate returns the baseline's rate before the rollout if it was clearly above that of the switched machines, or else 0.
+func brokenRate(baseline, switched sample) float64 {
+	asErrors := func(s sample) counts { return counts{Requests: int64(s.trials), Errors: int64(s.events)} }
+	if Worse(asErrors(baseline), asErrors(switched)) {
+		return baseline.rate()
+	}
+	return 0
+}
+
+func (r *reading) brokenErrorRate() float64 {
+	return brokenRate(errorsOf(r.baseline.Before), errorsOf(r.fresh.Before))
+}
+
+// withoutBroken removes a baseline's events if its brokenRate explains them. They are no sign of an outage, so they must not
+// excuse the new release.
+func withoutBroken(baseline sample, rate float64) sample {
+	explained := baseline.trials*errorLimits(rate).tolerated + 1.5*math.Sqrt(baseline.trials*rate*(1-rate))
+	if rate == 0 || baseline.events > explained {
+		return baseline
+	}
+	return sample{0, baseline.trials - baseline.events}
+}
