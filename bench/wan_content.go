@@ -58,27 +58,29 @@ func (r *wanRun) preparePush(ctx context.Context) (starling.Submission, error) {
 // and random bytes for the rest.
 func (r *wanRun) prepareCommit(ctx context.Context) (starling.Submission, error) {
 	s := starling.Submission{App: bulkApp}
-	server, err := os.Stat(r.Self)
+	server, err := r.serverProgram()
 	if err != nil {
 		return s, err
 	}
-	if r.Bytes < server.Size() {
-		return s, starling.Invalidf("--bytes", "--build needs at least %d, the size of the app's server", server.Size())
+	serverBytes := int64(len(server))
+	if r.Bytes < serverBytes {
+		return s, starling.Invalidf("--bytes", "--build needs at least %d, the size of the app's server", serverBytes)
 	}
-	programs, programBytes, err := installedPrograms(r.Bytes/4 - server.Size())
+	programs, programBytes, err := installedPrograms(r.Bytes/4 - serverBytes)
 	if err != nil {
 		return s, err
 	}
 	repo := filepath.Join(r.world.Dir, "repo")
-	if err := errors.Join(os.Mkdir(repo, 0o755), os.WriteFile(filepath.Join(repo, "programs"), programs, 0o644)); err != nil {
+	if err := errors.Join(os.Mkdir(repo, 0o755), os.WriteFile(filepath.Join(repo, "programs"), programs, 0o644),
+		os.WriteFile(filepath.Join(repo, "server"), server, 0o755)); err != nil {
 		return s, err
 	}
-	s.SHA, err = runScript(ctx, repo, `cp "$1" server; git init -q --initial-branch=main; git config core.compression 0; git add --all
-git -c user.name=Bench -c user.email=bench@starling.example commit -qm release; git rev-parse HEAD`, r.Self)
+	s.SHA, err = runScript(ctx, repo, `git init -q --initial-branch=main; git config core.compression 0; git add --all
+git -c user.name=Bench -c user.email=bench@starling.example commit -qm release; git rev-parse HEAD`)
 	if err != nil {
 		return s, fmt.Errorf("make the commit: %w", err)
 	}
-	script := fmt.Sprintf(wanBuildScript, r.Bytes-server.Size()-programBytes)
+	script := fmt.Sprintf(wanBuildScript, r.Bytes-serverBytes-programBytes)
 	return s, r.apply(ctx, starling.App{
 		Name: bulkApp, Source: starling.SourceSpec{Git: repo},
 		Build: &starling.BuildSpec{Command: []string{"sh", "-ec", script}, Output: "out"},
@@ -89,6 +91,15 @@ git -c user.name=Bench -c user.email=bench@starling.example commit -qm release; 
 			},
 		},
 	})
+}
+
+// serverProgram returns this program or, if the artifact is too small for it, a script that starts it.
+func (r *wanRun) serverProgram() ([]byte, error) {
+	program, err := os.ReadFile(r.Self)
+	if err != nil || int64(len(program)) <= r.Bytes {
+		return program, err
+	}
+	return fmt.Appendf(nil, "#!/bin/sh\nexec '%s' \"$@\"\n", strings.ReplaceAll(r.Self, "'", `'\''`)), nil
 }
 
 // installedPrograms lists executables and shared libraries that a build can read, up to a total size.
