@@ -34,7 +34,7 @@ func increments(r, earlier *starling.TrafficReport) []starling.ReleaseTraffic {
 // release of the deployment newest, and those with the most machines.
 //
 // A machine that had far more errors than its peers before the rollout is left out of Total and Before. Its errors would
-// hide those of a release.
+// hide those of a release. It counts again if the newest release makes it clearly worse.
 func (m *Merger) Merge(sources map[string]*starling.TrafficReport, newest string, now time.Time) *starling.TrafficReport {
 	groups := map[string][]starling.ReleaseTraffic{}
 	for _, name := range slices.Sorted(maps.Keys(sources)) {
@@ -54,7 +54,8 @@ func (m *Merger) Merge(sources map[string]*starling.TrafficReport, newest string
 		sum := starling.ReleaseTraffic{Deployment: deployment, Total: m.merged.Of(deployment).Total}
 		typical := medianHistory(group)
 		for _, t := range group {
-			if t.Machines == 1 && Worse(t.Before, typical) {
+			worsened := deployment == newest && Worse(t.Recent, t.Before)
+			if t.Machines == 1 && Worse(t.Before, typical) && !worsened {
 				t.Total, t.Before, t.BrokenBefore = counts{}, counts{}, t.AllBefore()
 			}
 			sum = Add(sum, t)

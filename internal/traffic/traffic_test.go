@@ -11,7 +11,6 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Machines and two levels of mergers repeat and skip reports, and machines switch. The top must count each reported request once.
 func TestMergedHistoryCoversBrokenMachines(t *testing.T) {
 	report := func(errors int64) *starling.TrafficReport {
 		c := counts{Requests: 500, Errors: errors}
@@ -25,6 +24,7 @@ func TestMergedHistoryCoversBrokenMachines(t *testing.T) {
 	}
 }
 
+// Machines and two levels of mergers repeat and skip reports, and machines switch. The top must count each reported request once.
 func TestMergedTotalsEqualTheRequests(t *testing.T) {
 	rng, now := rand.New(rand.NewPCG(1, 2)), time.Unix(1e9, 0)
 	var cell, region Merger

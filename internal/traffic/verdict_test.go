@@ -134,3 +134,28 @@ func TestBrokenMachineHidesNoErrors(t *testing.T) {
 		}
 	}
 }
+
+func TestBrokenMachineThatGetsWorseFailsTheRelease(t *testing.T) {
+	const switchAt = 30
+	for _, errors := range [][2]int64{{1, 20}, {1, 10}, {2, 16}, {6, 20}, {6, 6}} { // of 20 requests, before and after
+		now := time.Unix(1e9, 0)
+		var merger Merger
+		var v starling.MetricVerdict
+		meters, a := map[string]*Meter{"broken": NewMeter(now), "sound": NewMeter(now)}, NewAnalysis("new", &starling.TrafficAnalysis{})
+		for s := 0; s < 1000 && !v.State.Final(); s++ {
+			now = now.Add(time.Second)
+			phase, reports := min(1, s/switchAt), map[string]*starling.TrafficReport{}
+			for name, failed := range map[string]int64{"broken": errors[phase], "sound": 0} {
+				m, release := meters[name], []string{"old", "new"}[phase]
+				m.Run(release)
+				m.Add(release, answered(20-failed, time.Millisecond).Add(counts{Requests: failed, Errors: failed}), now)
+				reports[name] = m.Report(now, false)
+			}
+			a.Observe(map[string]*starling.TrafficReport{"eu": merger.Merge(reports, "new", now)}, now)
+			v = a.Verdict(Step{Regions: []string{"eu"}, Healthy: 2, Settled: s > switchAt, Baked: true}, now)
+		}
+		if (v.State == starling.VerdictFailed) != (errors[1] > errors[0]) {
+			t.Errorf("%v: %s: %s", errors, v.State, v.Reason)
+		}
+	}
+}
