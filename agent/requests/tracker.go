@@ -70,8 +70,16 @@ func (t *Tracker) Follow(goal *starling.Goal) {
 	defer t.mu.Unlock()
 	if goal.Supersedes(t.goal) {
 		t.goal, t.changedAt, t.reportDue = goal, time.Now(), time.Time{}
+		if t.serving != nil && rejects(goal, t.serving) {
+			t.meter.Reject(t.serving.Deployment)
+		}
 		t.schedule(0)
 	}
+}
+
+// rejects reports whether a goal shows that the serving release is not the app's last successful one.
+func rejects(goal, serving *starling.Goal) bool {
+	return goal.Deployment != serving.Deployment && (goal.IsRevert() || !goal.Previous.IsZero() && goal.Previous != serving.Artifact)
 }
 
 // Crashed notes that a process of a release has exited unexpectedly.

@@ -85,3 +85,42 @@ func TestMetricsKeepTwoReleases(t *testing.T) {
 		}
 	})
 }
+
+// The next deployment can arrive before the machine has reverted, with or without the revert's goal.
+func TestRejectedReleaseIsNoBaseline(t *testing.T) {
+	for name, want := range map[string]string{"accepted": "d2", "rejected artifact": "d1", "rejected settings": "d1"} {
+		bubble.Test(t, func(t *testing.T) {
+			var current atomic.Pointer[starling.Goal]
+			tracker := New(Config{Changed: func() {}, Take: func() []*proxy.Traffic {
+				return answer(current.Load().Deployment, starling.TrafficCounts{Requests: 100})
+			}})
+			defer tracker.Serve(nil)
+			deploy := func(n uint64, artifact, previous byte) {
+				g := goal(n, 1, starling.StageActivate)
+				g.Artifact, g.Previous = starling.Digest{artifact}, starling.Digest{previous}
+				current.Store(g)
+				tracker.Follow(g)
+				tracker.Serve(g)
+				time.Sleep(time.Second + time.Millisecond)
+			}
+			deploy(1, 1, 0)
+			switch name {
+			case "accepted":
+				deploy(2, 2, 1)
+				deploy(4, 3, 2)
+			case "rejected artifact":
+				deploy(2, 2, 1)
+				deploy(4, 2, 1)
+			case "rejected settings":
+				deploy(2, 1, 1)
+				revert := *current.Load()
+				revert.Generation.Sequence, revert.Deployment, revert.Priority, revert.Deadline = 3, "d1", starling.MaxPriority, time.Time{}
+				tracker.Follow(&revert)
+				deploy(4, 1, 1)
+			}
+			if got := tracker.Report().Of("d4"); got.Previous != want || got.Before.Requests == 0 {
+				t.Errorf("%s: compared with %q (%d requests), want %s", name, got.Previous, got.Before.Requests, want)
+			}
+		})
+	}
+}

@@ -29,6 +29,7 @@ type meteredRelease struct {
 	deployment      string
 	total           counts
 	recent, history []slot // oldest first
+	rejected        bool
 }
 
 type slot struct {
@@ -62,9 +63,16 @@ func (m *Meter) find(deployment string) int {
 
 // BeginRollout notes that machines have begun to switch to another release than the one that runs here.
 func (m *Meter) BeginRollout() {
-	if len(m.releases) > 0 {
-		r := m.releases[len(m.releases)-1]
+	if n := len(m.releases); n > 0 && !m.releases[n-1].rejected {
+		r := m.releases[n-1]
 		m.before, m.previous = steadyHistory(r.history), r.deployment
+	}
+}
+
+// Reject notes that a release's deployment did not succeed. The next release is compared with the one before it.
+func (m *Meter) Reject(deployment string) {
+	if i := m.find(deployment); i >= 0 {
+		m.releases[i].rejected = true
 	}
 }
 
