@@ -19,7 +19,6 @@ import (
 	"github.com/starlingdeploy/starling/internal/appfile"
 	"github.com/starlingdeploy/starling/internal/scaffold"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/raftfsm"
 )
 
 const levelQueryTimeout = 3 * time.Second
@@ -96,7 +95,7 @@ func clusterIsOld(cmd *cobra.Command) bool {
 	ctx, cancel := context.WithTimeout(cmd.Context(), levelQueryTimeout)
 	defer cancel()
 	status, err := c.Leader(ctx)
-	return err == nil && status.Level < raftfsm.LevelTraffic
+	return err == nil && status.Level < scaffold.Level
 }
 
 // gitOutput returns what git prints, or nothing if it fails.

@@ -17,6 +17,9 @@ const (
 	maxSourceBytes = 256 << 10 // of one file
 )
 
+// Level is the compatibility level that a cluster needs for an app file, unless OldCluster is set.
+const Level = 6
+
 // App describes how to build and run a detected app.
 type App struct {
 	Kind string // such as "Go" or "Next.js"
