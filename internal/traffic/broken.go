@@ -1,6 +1,11 @@
 package traffic
 
-import "math"
+import (
+	"math"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
 
 // brokenRate returns the baseline's rate before the rollout if it was clearly above that of the switched machines, or else 0.
 func brokenRate(baseline, switched sample) float64 {
@@ -23,4 +28,24 @@ func withoutBroken(baseline sample, rate float64) sample {
 		return baseline
 	}
 	return sample{0, baseline.trials - baseline.events}
+}
+
+// omitBroken removes a broken machine's requests from Total and Before. With keepLatency, its successful ones stay.
+func omitBroken(t starling.ReleaseTraffic, keepLatency bool) starling.ReleaseTraffic {
+	kept := func(c counts) counts {
+		if !keepLatency {
+			return counts{}
+		}
+		return counts{Requests: c.Timed(), Latency: c.Latency}
+	}
+	t.Total, t.Before, t.BrokenBefore = kept(t.Total), kept(t.Before), t.AllBefore().Since(kept(t.Before))
+	return t
+}
+
+// slower reports whether the median or the 90th percentile of a exceeds what is tolerated after b.
+func slower(a, b counts) bool {
+	exceeds := func(q float64) bool {
+		return a.Quantile(q) > max(time.Duration(slowdown*float64(b.Quantile(q))), b.Quantile(q)+minSlowdown)
+	}
+	return min(a.Timed(), b.Timed()) >= minTimedHistory && (exceeds(0.5) || exceeds(0.9))
 }

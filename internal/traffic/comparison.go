@@ -106,7 +106,7 @@ func (c *comparison) harm(alpha float64, neverServed bool) string {
 
 // compared returns the traffic that the new release's is compared with, and what it is.
 func (r *reading) compared() (counts, string) {
-	if r.baseline.Total.Requests >= max(1, r.fresh.Total.Requests/10) {
+	if r.baseline.Total.Requests >= max(1, r.fresh.Total.Requests/10) && r.brokenErrorRate() == 0 {
 		return r.baseline.Total, "previous release"
 	}
 	return r.history(), "before the switch"

@@ -56,7 +56,7 @@ func (m *Merger) Merge(sources map[string]*starling.TrafficReport, newest string
 		for _, t := range group {
 			worsened := deployment == newest && Worse(t.Recent, t.Before)
 			if t.Machines == 1 && Worse(t.Before, typical) && !worsened {
-				t.Total, t.Before, t.BrokenBefore = counts{}, counts{}, t.AllBefore()
+				t = omitBroken(t, deployment == newest && slower(t.Recent, t.Before))
 			}
 			sum = Add(sum, t)
 		}

@@ -137,7 +137,7 @@ func TestBrokenMachineHidesNoErrors(t *testing.T) {
 
 func TestBrokenMachineThatGetsWorseFailsTheRelease(t *testing.T) {
 	const switchAt = 30
-	for _, errors := range [][2]int64{{1, 20}, {1, 10}, {2, 16}, {6, 20}, {6, 6}} { // of 20 requests, before and after
+	for _, errors := range [][3]int64{{1, 20}, {1, 10}, {2, 16}, {6, 20}, {6, 6}, {6, 6, 100}} { // of 20 requests, before and after; added milliseconds
 		now := time.Unix(1e9, 0)
 		var merger Merger
 		var v starling.MetricVerdict
@@ -148,13 +148,17 @@ func TestBrokenMachineThatGetsWorseFailsTheRelease(t *testing.T) {
 			for name, failed := range map[string]int64{"broken": errors[phase], "sound": 0} {
 				m, release := meters[name], []string{"old", "new"}[phase]
 				m.Run(release)
-				m.Add(release, answered(20-failed, time.Millisecond).Add(counts{Requests: failed, Errors: failed}), now)
+				latency := time.Millisecond
+				if name == "broken" && release == "new" {
+					latency += time.Duration(errors[2]) * time.Millisecond
+				}
+				m.Add(release, answered(20-failed, latency).Add(counts{Requests: failed, Errors: failed}), now)
 				reports[name] = m.Report(now, false)
 			}
 			a.Observe(map[string]*starling.TrafficReport{"eu": merger.Merge(reports, "new", now)}, now)
 			v = a.Verdict(Step{Regions: []string{"eu"}, Healthy: 2, Settled: s > switchAt, Baked: true}, now)
 		}
-		if (v.State == starling.VerdictFailed) != (errors[1] > errors[0]) {
+		if (v.State == starling.VerdictFailed) != (errors[1] > errors[0] || errors[2] > 0) {
 			t.Errorf("%v: %s: %s", errors, v.State, v.Reason)
 		}
 	}
