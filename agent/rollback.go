@@ -24,9 +24,12 @@ func (p *app) interrupt() {
 }
 
 // revertApplies reports whether old is a revert that holds although a newer goal has replaced it.
-// Without it the machine would run the failed release until its next wave.
+// Without it the machine would run the failed release until the next one is healthy, or for longer if that fails too.
+// A rollback or stop does not wait for it.
 func (p *app) revertApplies(old *starling.Goal) bool {
-	return old.IsRevert() && old.Artifact == p.rec.Goal.Previous && !p.due() && !p.rec.Drained
+	g := p.rec.Goal
+	runsFailed := p.rec.Running != nil && !p.rec.adoptable(old)
+	return old.IsRevert() && old.Artifact == g.Previous && !p.rec.Drained && (!p.due() || runsFailed && g.Priority < starling.MaxPriority)
 }
 
 func (p *app) revertPending() bool { return p.revert != nil && p.revertApplies(p.revert.goal) }

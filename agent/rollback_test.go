@@ -60,10 +60,21 @@ func TestRollbackInterruptsTheBadRelease(t *testing.T) {
 }
 
 func TestRevertFinishesWhileTheNextDeploymentWaits(t *testing.T) {
+	revertFinishes(t, func(g *starling.Goal) { g.Stage, g.Cutoff = starling.StageFetch, 0 })
+}
+
+func TestRevertFinishesBeforeASlowDeploymentSwitches(t *testing.T) {
+	revertFinishes(t, func(g *starling.Goal) {
+		g.Deploy.Hooks.Pre, g.Deploy.Hooks.Timeout = []string{"sleep", "3600"}, testapp.Dur(time.Hour)
+	})
+}
+
+func revertFinishes(t *testing.T, next func(*starling.Goal)) {
+	t.Helper()
 	r, m := sharing(t)
 	good := r.push(versionFiles("v1", "ok"))
-	waiting := goal(3, r.push(versionFiles("v3", "ok")), running(t))
-	waiting.Stage, waiting.Cutoff, waiting.Previous = starling.StageFetch, 0, good
+	waiting := goal(3, r.push(versionFiles("v3", "ok")), running(t), next)
+	waiting.Previous = good
 	r.leader.setGoal(goal(1, r.push(versionFiles("v2", "ok")), running(t)))
 	m.await(1, starling.MachineHealthy)
 	started := filepath.Join(t.TempDir(), "started")
