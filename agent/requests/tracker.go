@@ -190,6 +190,9 @@ func (t *Tracker) count(release *starling.Goal, answers []*proxy.Traffic, now ti
 		return
 	}
 	t.meter.Run(release.Deployment)
+	if t.goal != nil && rejects(t.goal, release) { // the goal came first, as after a restart
+		t.meter.Reject(release.Deployment)
+	}
 	if len(t.totals) == 0 { // counts from before the agent started are of any age, so they can only begin the history
 		t.meter.RestoreBefore(t.stored.Of(release.Deployment))
 		t.meter.Add(release.Deployment, inherited, now.Add(-starling.RecentTraffic))

@@ -88,13 +88,14 @@ func TestMetricsKeepTwoReleases(t *testing.T) {
 
 // The next deployment can arrive before the machine has reverted, with or without the revert's goal.
 func TestRejectedReleaseIsNoBaseline(t *testing.T) {
-	for name, want := range map[string]string{"accepted": "d2", "rejected artifact": "d1", "rejected settings": "d1"} {
+	for name, want := range map[string]string{"accepted": "d2", "rejected artifact": "d1", "rejected settings": "d1", "restart": "d1"} {
 		bubble.Test(t, func(t *testing.T) {
 			var current atomic.Pointer[starling.Goal]
-			tracker := New(Config{Changed: func() {}, Take: func() []*proxy.Traffic {
+			conf := Config{BaselineFile: t.TempDir() + "/traffic.json", Changed: func() {}, Take: func() []*proxy.Traffic {
 				return answer(current.Load().Deployment, starling.TrafficCounts{Requests: 100})
-			}})
-			defer tracker.Serve(nil)
+			}}
+			tracker := New(conf)
+			defer func() { tracker.Serve(nil) }()
 			deploy := func(n uint64, artifact, previous byte) {
 				g := goal(n, 1, starling.StageActivate)
 				g.Artifact, g.Previous = starling.Digest{artifact}, starling.Digest{previous}
@@ -110,6 +111,15 @@ func TestRejectedReleaseIsNoBaseline(t *testing.T) {
 				deploy(4, 3, 2)
 			case "rejected artifact":
 				deploy(2, 2, 1)
+				deploy(4, 2, 1)
+			case "restart":
+				deploy(2, 2, 1)
+				tracker.Serve(nil)
+				tracker = New(conf)
+				retry := goal(4, 1, starling.StageActivate)
+				retry.Artifact, retry.Previous = starling.Digest{2}, starling.Digest{1}
+				tracker.Follow(retry)
+				tracker.Serve(current.Load())
 				deploy(4, 2, 1)
 			case "rejected settings":
 				deploy(2, 1, 1)

@@ -83,7 +83,7 @@ func untestedWavesLine(d *starling.Deployment) string {
 			skipped++
 		}
 	}
-	if skipped == 0 || d.Spec.Deploy.Strategy.Traffic == nil || d.IgnoreMetrics != nil {
+	if skipped == 0 || d.Phase == starling.PhaseFailed || d.Spec.Deploy.Strategy.Traffic == nil || d.IgnoreMetrics != nil {
 		return ""
 	}
 	return fmt.Sprintf("  warning: %d of %d waves continued without passing traffic analysis, for the reasons above\n", skipped, len(waves))

@@ -65,7 +65,10 @@ func (m *Meter) find(deployment string) int {
 func (m *Meter) BeginRollout() {
 	if n := len(m.releases); n > 0 && !m.releases[n-1].rejected {
 		r := m.releases[n-1]
-		m.before, m.previous = steadyHistory(r.history), r.deployment
+		// After a revert and a restart, before may be all that is known of this release.
+		if history := steadyHistory(r.history); m.previous != r.deployment || history.Requests >= min(slotRequests, m.before.Requests) {
+			m.before, m.previous = history, r.deployment
+		}
 	}
 }
 

@@ -62,6 +62,9 @@ func (b *requestBoard) check(v raftfsm.View, g *starling.Goal, report *starling.
 	if all := report.All(); len(all) > 0 {
 		t = all[0] // the goal's release, or else the one with the most machines
 	}
+	if g.IsRevert() && t.Machines > 0 && t.Deployment != g.Deployment {
+		return failingInRollout(report, v.Region())
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	f := b.failing[g.App]
