@@ -3,7 +3,7 @@ GOFLAGS  += -tags=hashicorpmetrics
 # As in the programs, so that tests and linters find their packages compiled.
 GOFLAGS  += -trimpath
 export GOFLAGS
-VERSION  ?= $(shell git describe --always --dirty 2>/dev/null || echo dev)
+VERSION  ?= $(shell packaging/version.sh)
 LDFLAGS  := -X main.version=$(VERSION)
 
 .PHONY: histories build release test-package web test-web test demo bench chaos chaos-short lint fuzz model soak clean tools

@@ -76,7 +76,7 @@ var floors = map[string]int{
 	"server/httpapi":         3,
 	"server":                 4,
 	"process":                5,
-	"packaging":              6,
+	"packaging":              0,
 
 	// Above the programs, which must not link a provider.
 	"server/signin/signintest":          7,

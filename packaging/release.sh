@@ -7,18 +7,7 @@ out=${OUT:-bin/release}
 archs=${ARCHS:-amd64 arm64}
 nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0 # 2.49 needs Go 1.27
 
-# The tag v1.2.0 gives 1.2.0, and later commits 1.2.0+COMMITS.gHASH, which package managers put in order.
-describe() {
-	local tag version
-	tag=$(git describe --tags --abbrev=0 --match 'v[0-9]*' 2>/dev/null) || tag=
-	version=${tag:-0.0.0}
-	if [ -z "$tag" ] || [ "$(git rev-list --count "$tag..HEAD")" != 0 ]; then
-		version+=+$(git rev-list --count "${tag:+$tag..}HEAD").g$(git rev-parse --short HEAD)
-	fi
-	git diff --quiet HEAD || version+=.dirty
-	echo "$version"
-}
-version=${VERSION:-$(describe)}
+version=${VERSION:-$(packaging/version.sh)}
 version=${version#v}
 if [[ ! $version =~ ^[0-9]+\.[0-9]+\.[0-9]+[-+.0-9A-Za-z]*$ ]]; then
 	echo "VERSION=$version: want one like 1.2.0 or 1.2.0-rc1" >&2

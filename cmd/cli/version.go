@@ -2,10 +2,13 @@ package cli
 
 import (
 	"fmt"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling/packaging"
 )
 
 // version is set by Main.
@@ -16,10 +19,22 @@ func programVersion() string {
 	if version != "" {
 		return version
 	}
-	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" && info.Main.Version != "(devel)" {
-		return info.Main.Version
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return packaging.DevelopmentVersion()
 	}
-	return "dev"
+	return moduleVersion(info.Main.Version)
+}
+
+// moduleVersion keeps a release's version, and replaces the pseudo-version of an untagged commit.
+func moduleVersion(recorded string) string {
+	if recorded == "" || recorded == "(devel)" {
+		return packaging.DevelopmentVersion()
+	}
+	if m := regexp.MustCompile(`\d{14}-(\w{8})\w{4}(.*)`).FindStringSubmatch(recorded); m != nil {
+		return packaging.DevelopmentVersion() + ".g" + m[1] + m[2]
+	}
+	return recorded
 }
 
 func versionCommand() *cobra.Command {

@@ -1,4 +1,4 @@
-// Package released gives tests the releases that packaging/previous lists: one commit and its level on each line, oldest first.
+// Package released gives tests the releases that packaging/previous lists: a commit, its level and its version on each line, oldest first.
 package released
 
 import (
