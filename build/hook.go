@@ -236,6 +236,9 @@ func (w *Worker) hookEnv(job *rpc.HookJob, hooks *starling.OnceHooks, root *hook
 		told["STARLING_"+k] = v
 	}
 	base := maps.Clone(told)
+	if root == nil { // for PATH = "bin:$PATH"
+		base["PATH"] = cmp.Or(w.cfg.Env["PATH"], w.box.path)
+	}
 	if err := addSecrets(base, hooks.Secrets, job.Secrets); err != nil {
 		return nil, err
 	}

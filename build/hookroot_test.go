@@ -67,3 +67,11 @@ func TestAHooksVariablesCanReferToThoseOfTheImage(t *testing.T) {
 		t.Errorf("PATH is %q: %v", env["PATH"], err)
 	}
 }
+
+func TestHookExtendsTheWorkersPath(t *testing.T) {
+	w := Worker{box: &box{path: "/usr/bin"}}
+	job := &rpc.HookJob{App: starling.App{Deploy: starling.DeploySpec{Env: map[string]string{"PATH": ".venv/bin:$PATH"}}}}
+	if env, err := w.hookEnv(job, &starling.OnceHooks{}, nil); err != nil || env["PATH"] != ".venv/bin:/usr/bin" {
+		t.Errorf("PATH is %q: %v", env["PATH"], err)
+	}
+}
