@@ -64,9 +64,7 @@ func (f *initFlags) run(cmd *cobra.Command, dir string) error {
 	if root == "" {
 		app.Notes = append(app.Notes, "Starling builds commits: run git init and commit the code first.")
 	}
-	if app.OldCluster = clusterIsOld(cmd); app.OldCluster {
-		app.Notes = append(app.Notes, "The cluster at STARLING_ADDR has servers of an earlier release, so this file omits the settings that they refuse.")
-	}
+	app.OldCluster = clusterIsOld(cmd)
 	name := cmp.Or(f.name, scaffold.Name(filepath.Base(absolute)))
 	text := app.File(name, source, strings.TrimSuffix(gitOutput(cmd.Context(), dir, "rev-parse", "--show-prefix"), "/"))
 	if _, err := appfile.Parse(path, text); err != nil {
@@ -77,7 +75,7 @@ func (f *initFlags) run(cmd *cobra.Command, dir string) error {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "Wrote %s (%s).\n", path, app.Kind)
-	for _, note := range app.Notes {
+	for _, note := range app.AllNotes() {
 		fmt.Fprintf(&b, "  - %s\n", note)
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s\nTo deploy it:\n\n  starling app apply %s\n  starling deploy %s\n  starling app endpoints %s\n", b.String(), path, name, name)

@@ -18,7 +18,7 @@ func (a *App) File(name, url, dir string) []byte {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
 	line("# %s app. Apply changes with: starling app apply starling.hcl", a.Kind)
-	for _, note := range a.Notes {
+	for _, note := range a.AllNotes() {
 		line("# %s", note)
 	}
 	line("\napp %s {\nsource {\ngit = %s", quote(name), quote(url))
@@ -33,6 +33,9 @@ func (a *App) File(name, url, dir string) []byte {
 	line("network = %t # whether the build can download dependencies", !a.offline)
 	writeEnv(line, a.buildEnv)
 	line("}\n\ndeploy {\n# targets = \"role == web\" # without targets, every machine runs the app")
+	if !a.onlyServesFiles() {
+		line("# Only files in $STARLING_DATA_DIR are kept across releases. In env, write for example DB_PATH = \"$STARLING_DATA_DIR/app.db\".")
+	}
 	writeEnv(line, a.env)
 	if len(a.secrets) > 0 {
 		line("secrets = %s", list(a.secrets))
@@ -41,10 +44,14 @@ func (a *App) File(name, url, dir string) []byte {
 	}
 	a.writeProcesses(line)
 	if a.release != "" {
-		line("\nhooks {\ndeployment {\npre = %s # runs once, before any machine switches\n}\n}", command(a.release))
+		line("\nhooks {\ndeployment {\npre = %s # runs once, before any machine switches", command(a.release))
+		if search := a.env["PATH"]; a.OldCluster && search != "" { // earlier workers do not expand $PATH
+			writeEnv(line, map[string]string{"PATH": strings.Replace(search, "$PATH", "/usr/local/bin:/usr/bin:/bin", 1)})
+		}
+		line("}\n}")
 	}
 	line("\nstrategy {\nwaves = [\"1\", \"100%%\"] # one machine first; a failure reverts the deployment")
-	if a.web != "" && a.fixedPort == "" && !a.OldCluster {
+	if a.webCommand() != "" && a.fixedPort == "" && !a.OldCluster {
 		line("traffic {} # also revert if requests fail or slow down; needs the HTTP proxy")
 	}
 	line("}\n}\n}")
@@ -52,11 +59,11 @@ func (a *App) File(name, url, dir string) []byte {
 }
 
 func (a *App) writeProcesses(line func(string, ...any)) {
-	if a.web != "" && len(a.workers) > 0 {
+	if a.webCommand() != "" && len(a.workers) > 0 {
 		line("\nprocess \"web\" {")
 		a.writeWeb(line)
 		line("}")
-	} else if a.web != "" {
+	} else if a.webCommand() != "" {
 		line("")
 		a.writeWeb(line)
 	}
@@ -66,7 +73,7 @@ func (a *App) writeProcesses(line func(string, ...any)) {
 }
 
 func (a *App) writeWeb(line func(string, ...any)) {
-	line("run = %s", command(a.web))
+	line("run = %s", a.webCommand())
 	if a.fixedPort != "" {
 		line("port = %s\nswitch = \"stop-first\" # the previous release stops before the next one starts", a.fixedPort)
 	} else {

@@ -4,6 +4,7 @@ package scaffold
 import (
 	"cmp"
 	"errors"
+	"io"
 	"io/fs"
 	"path"
 	"regexp"
@@ -35,6 +36,8 @@ type App struct {
 	env       map[string]string
 	secrets   []string
 	web       string            // shell command
+	script    string            // the package scripts that web runs
+	site      *site             // instead of web
 	workers   map[string]string // shell commands by name
 	release   string            // shell command that runs once before each deployment
 	usesPort  bool              // the web command is known to listen on $PORT
@@ -50,12 +53,25 @@ func (r repo) has(name string) bool {
 	return err == nil
 }
 
-// read returns a file's text, or nothing if it is missing, large or no regular file.
+// first returns the first of the names that exists.
+func (r repo) first(names ...string) string {
+	if i := slices.IndexFunc(names, r.has); i >= 0 {
+		return names[i]
+	}
+	return ""
+}
+
+// read returns up to maxSourceBytes of a file, or nothing if it is missing or no regular file.
 func (r repo) read(name string) string {
-	if info, err := fs.Stat(r.FS, name); err != nil || !info.Mode().IsRegular() || info.Size() > maxSourceBytes {
+	if info, err := fs.Stat(r.FS, name); err != nil || !info.Mode().IsRegular() {
 		return ""
 	}
-	text, _ := fs.ReadFile(r.FS, name) // an unreadable file only makes the detection less precise
+	f, err := r.Open(name)
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	text, _ := io.ReadAll(io.LimitReader(f, maxSourceBytes)) // an unreadable file only makes the detection less precise
 	return strings.ReplaceAll(strings.TrimPrefix(string(text), "\ufeff"), "\r\n", "\n")
 }
 
@@ -100,6 +116,8 @@ func Detect(dir fs.FS) (*App, error) {
 	r, a := repo{dir}, &App{buildEnv: map[string]string{}, env: map[string]string{}, workers: map[string]string{}}
 	a.readProcfile(r)
 	switch {
+	case a.web == "" && r.isJekyll():
+		a.detectJekyll(r)
 	case r.has("go.mod"):
 		a.detectGo(r)
 	case r.has("Gemfile") && (r.has("config.ru") || !r.has("package.json")):
@@ -113,18 +131,18 @@ func Detect(dir fs.FS) (*App, error) {
 	case a.web != "" || len(a.workers) > 0:
 		a.Kind, a.offline = "Procfile", true
 	default:
-		i := slices.IndexFunc(siteDirs, func(dir string) bool { return r.has(path.Join(dir, "index.html")) })
-		if i < 0 {
+		if r.siteDir() == "" {
 			return nil, ErrUnknown
 		}
 		a.offline = true
-		a.serveFiles(siteDirs[i])
+		a.serveFiles(r.siteDir(), "")
 	}
-	a.inspectServer(r)
+	if a.site == nil {
+		a.inspectServer(r)
+	}
+	a.noteRequirements(r)
 	return a, nil
 }
-
-var siteDirs = []string{".", "public", "dist", "site", "docs"}
 
 var procfileRE = regexp.MustCompile(`(?m)^([A-Za-z][\w-]{0,31}):[ \t]*(\S.*?)\s*$`)
 
@@ -141,29 +159,36 @@ func (a *App) readProcfile(r repo) {
 	}
 }
 
-func (a *App) serveFiles(dir string) {
-	a.Kind, a.output, a.web, a.usesPort, a.health = "static site", dir, "python3 -m http.server $PORT", true, "/"
-	a.Notes = append(a.Notes, "Machines need python3, whose simple web server serves the files. For production, run nginx or Caddy instead.")
-}
-
 // inspectServer looks for the port and the health endpoint in the source code.
 func (a *App) inspectServer(r repo) {
 	if a.web == "" && len(a.workers) == 0 {
 		a.web, a.usesPort = "./start", true
 		a.Notes = append(a.Notes, "No start command was found. Set deploy.run to the command that starts the server on $PORT.")
 	}
-	if a.web == "" || a.health != "" {
+	if a.web == "" {
 		return
 	}
 	code := r.sources(".go", ".js", ".mjs", ".cjs", ".ts", ".py", ".rb", "")
 	_, a.health = r.find(code, `(?i:get|route|handle(?:func)?)[( ]+["'`+"`"+`](?:GET )?(/(?:healthz|health|up))["'`+"`"+`]`)
-	if reads, _ := r.find(code, `\bPORT\b`); a.usesPort || reads != "" || strings.Contains(a.web, "PORT") {
+	if m := scriptPortRE.FindStringSubmatch(a.script); m != nil {
+		a.useFixedPort(m[1])
 		return
 	}
-	if _, a.fixedPort = r.find(code, `(?:"(?:0\.0\.0\.0|localhost)?:|\.listen\( *|\b(?i:port) *= *)([1-9]\d{3})\b`); a.fixedPort == "" {
+	if reads, _ := r.find(code, `\bPORT\b`); a.usesPort || reads != "" || strings.Contains(a.web+a.script, "PORT") {
+		return
+	}
+	_, port := r.find(code, `(?:"(?:0\.0\.0\.0|localhost)?:|\.listen\( *|\b(?i:port) *= *)([1-9]\d{3})\b`)
+	if port == "" {
 		a.Notes = append(a.Notes, "The code does not seem to read PORT. Make the server listen on $PORT, or set deploy.port and switch = \"stop-first\".")
 		return
 	}
+	a.useFixedPort(port)
+}
+
+var scriptPortRE = regexp.MustCompile(`(?:\bPORT=| -p | --port[ =])([1-9]\d{3})\b`)
+
+func (a *App) useFixedPort(port string) {
+	a.fixedPort = port
 	a.Notes = append(a.Notes, "The server listens on port "+a.fixedPort+". If it listened on $PORT, switch = \"proxy\" would deploy it without downtime.")
 }
 

@@ -2,7 +2,6 @@ package scaffold
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"path"
 	"regexp"
@@ -25,8 +24,10 @@ func (a *App) detectGo(r repo) {
 	if !strings.Contains(module, "mattn/go-sqlite3") {
 		a.buildEnv["CGO_ENABLED"] = "0"
 	}
-	if a.web != "" { // a Procfile names the programs as go install does
+	if r.has("Procfile") { // it names the programs as go install does
 		a.build, a.env["PATH"] = []string{"go build -o bin/ ./..."}, "bin:$PATH"
+	}
+	if a.web != "" {
 		return
 	}
 	var programs []string
@@ -43,92 +44,10 @@ func (a *App) detectGo(r repo) {
 	if len(programs) > 1 {
 		a.Notes = append(a.Notes, fmt.Sprintf("The repository has %d programs, and the one in %q was chosen. Change build.command for another.", len(programs), main))
 	}
-	a.build, a.web = []string{"go build -o bin/app " + shellQuote(strings.TrimSuffix("./"+main, "/."))}, "bin/app"
+	a.build, a.web = append(a.build, "go build -o bin/app "+shellQuote(strings.TrimSuffix("./"+main, "/."))), "bin/app"
 	if defaulted, _ := r.find(r.sources(".go"), `\.Run\(\)`); defaulted != "" && strings.Contains(module, "gin-gonic/gin") {
 		a.usesPort = true
 	}
-}
-
-type packageJSON struct {
-	Main            string
-	PackageManager  string
-	Scripts         map[string]string
-	Dependencies    map[string]string
-	DevDependencies map[string]string
-}
-
-func (p *packageJSON) uses(name string) bool {
-	return p.Dependencies[name]+p.DevDependencies[name] != ""
-}
-
-// manager returns the command of the project's package manager, and the arguments that install what its lock file says.
-// npx fetches pnpm and yarn, so that workers need only Node.
-func (p *packageJSON) manager(r repo) (command, install string) {
-	pinned, _, _ := strings.Cut(p.PackageManager, "+")
-	version := func(name, otherwise string) string {
-		if strings.HasPrefix(pinned, name+"@") {
-			return shellQuote(pinned)
-		}
-		return name + "@" + otherwise
-	}
-	switch {
-	case r.has("pnpm-lock.yaml") && strings.Contains(r.read("pnpm-lock.yaml"), "lockfileVersion: '6"):
-		return "npx --yes " + version("pnpm", "8"), "install --frozen-lockfile"
-	case r.has("pnpm-lock.yaml"):
-		return "npx --yes " + version("pnpm", "10"), "install --frozen-lockfile"
-	case r.has("yarn.lock") && r.has(".yarnrc.yml"):
-		a := strings.Replace(version("yarn", "4"), "yarn@", "@yarnpkg/cli-dist@", 1)
-		return "npx --yes --package " + a + " yarn", "install --immutable"
-	case r.has("yarn.lock") && !r.has("package-lock.json"):
-		return "npx --yes yarn@1", "install --frozen-lockfile --ignore-engines"
-	case r.has("package-lock.json"):
-		return "npm", "ci"
-	}
-	return "npm", "install"
-}
-
-// developmentServerRE matches start scripts of tools whose build output is a static site.
-var developmentServerRE = regexp.MustCompile(`^(|vite.*|astro dev.*|react-scripts start.*|vue-cli-service serve.*|webpack.*|parcel.*)$`)
-
-func (a *App) detectNode(r repo) error {
-	var p packageJSON
-	if err := json.Unmarshal([]byte(r.read("package.json")), &p); err != nil {
-		return fmt.Errorf("package.json: %w", err)
-	}
-	manager, install := p.manager(r)
-	a.Kind, a.build = "Node.js", []string{manager + " " + install}
-	if strings.Contains(install, "--immutable") { // plain node cannot load Plug'n'Play packages
-		a.buildEnv["YARN_NODE_LINKER"] = "node-modules"
-	}
-	if p.Scripts["build"] != "" {
-		a.build = append(a.build, manager+" run build")
-	}
-	start := p.Scripts["start"]
-	entry := slices.IndexFunc([]string{p.Main, "server.js", "app.js", "index.js"}, func(name string) bool { return name != "" && r.has(path.Clean(name)) })
-	isSite := p.Scripts["build"] != "" && developmentServerRE.MatchString(start) &&
-		slices.ContainsFunc([]string{"vite", "astro", "react-scripts", "@vue/cli-service", "webpack", "parcel"}, p.uses)
-	exported, _ := r.find([]string{"next.config.js", "next.config.mjs", "next.config.ts"}, `output: *["']export`)
-	switch {
-	case a.web != "":
-	case p.uses("next") && exported != "":
-		a.serveFiles("out")
-		return nil
-	case p.uses("next"):
-		a.Kind, a.web, a.usesPort = "Next.js", "next start", true
-	case isSite && p.uses("react-scripts"):
-		a.serveFiles("build")
-		return nil
-	case isSite:
-		a.serveFiles("dist")
-		return nil
-	case start != "":
-		a.web = start
-	case entry >= 0:
-		a.web = "node " + shellQuote([]string{p.Main, "server.js", "app.js", "index.js"}[entry])
-	}
-	a.env["NODE_ENV"], a.env["PATH"] = "production", "node_modules/.bin:$PATH"
-	a.Notes = append(a.Notes, "Machines need Node.js, in the same major version as the workers.")
-	return nil
 }
 
 func (a *App) detectPython(r repo) {
@@ -168,6 +87,9 @@ func (a *App) detectPython(r repo) {
 func (a *App) detectRuby(r repo) {
 	a.Kind, a.build = "Ruby", []string{"bundle config set --local path vendor/bundle", "bundle config set --local without development:test", "bundle install"}
 	a.env["RACK_ENV"] = "production"
+	if r.has("Procfile") { // its commands may name a gem's program without bundle exec
+		a.build, a.env["PATH"] = append(a.build, "bundle config set --local bin vendor/bundle/bin", "bundle binstubs --all"), "bin:vendor/bundle/bin:$PATH"
+	}
 	server := "bundle exec rackup --port $PORT"
 	switch {
 	case r.has("bin/rails"):

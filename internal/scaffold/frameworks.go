@@ -1,0 +1,145 @@
+package scaffold
+
+import (
+	"cmp"
+	"path"
+	"strings"
+)
+
+// config returns the first group of a pattern in a tool's JavaScript configuration.
+func (r repo) config(tool, pattern string) string {
+	names := []string{"." + tool + ".js"}
+	for _, extension := range []string{"js", "mjs", "cjs", "ts", "mts"} {
+		names = append(names, tool+".config."+extension)
+	}
+	_, group := r.find(names, pattern)
+	return group
+}
+
+// setting returns a key's value in a tool's configuration, if it is a literal string.
+func (r repo) setting(tool, key string) string {
+	return r.config(tool, `\b`+key+`["']?: *["']([\w./-]+)["']`)
+}
+
+// detectFramework decides how the output of a JavaScript framework is served.
+func (a *App) detectFramework(r repo, p *packageJSON) {
+	switch {
+	case p.uses("next") && (r.setting("next", "output") == "export" || strings.Contains(p.Scripts["build"], "next export")):
+		a.serveFiles(cmp.Or(r.setting("next", "distDir"), "out"), "")
+	case p.uses("next"):
+		a.useServer("Next.js", "next start")
+	case p.uses("@sveltejs/kit"):
+		a.detectSvelteKit(r, p)
+	case p.uses("astro"):
+		a.detectAstro(r, p)
+	case p.olderThan("nuxt", 3):
+		a.useServer("Nuxt", "nuxt start")
+	case p.uses("nuxt") && (strings.Contains(p.Scripts["build"], "nuxt generate") || strings.Contains(p.Scripts["build"], "nuxi generate")):
+		a.serveFiles(".output/public", "200.html")
+	case p.uses("nuxt"):
+		a.buildEnv["NITRO_PRESET"] = "node-server"
+		a.useServer("Nuxt", "node .output/server/index.mjs")
+	case p.uses("@remix-run/dev"):
+		a.detectRemix(r, p, "Remix", "@remix-run/serve", "remix-serve")
+	case p.uses("@react-router/dev"):
+		a.detectRemix(r, p, "React Router", "@react-router/serve", "react-router-serve")
+	case a.web == "" && p.Scripts["build"] != "":
+		a.detectSiteBuilder(r, p)
+	}
+	prefix := cmp.Or(r.setting("vite", "base"), r.setting("astro", "base"), r.setting("svelte", "base"), r.setting("next", "basePath"),
+		r.setting("vue", "publicPath"), r.setting("docusaurus", "baseUrl"))
+	if a.site != nil && strings.Trim(prefix, "./") != "" {
+		a.notef("The site is built for the path %s but served at /, so its scripts and styles will not load. Remove that path from the build's configuration.", prefix)
+	}
+}
+
+// useServer starts a framework's server, which reads PORT, unless the start script runs another.
+func (a *App) useServer(kind, command string) {
+	if a.Kind = kind; a.web == "" || strings.HasPrefix(strings.Replace(a.web, " ./", " ", 1), command) {
+		a.web, a.usesPort = cmp.Or(a.web, command), true
+	}
+}
+
+func (a *App) detectSvelteKit(r repo, p *packageJSON) {
+	imported := r.config("svelte", `adapter-(\w+)["']`)
+	uses := func(adapter string) bool {
+		return imported == adapter || imported == "" && p.uses("@sveltejs/adapter-"+adapter)
+	}
+	switch {
+	case uses("node") || a.web != "":
+		a.useServer("SvelteKit", "node "+cmp.Or(r.setting("svelte", "out"), "build"))
+		a.notef("Set ORIGIN in deploy.env to the site's public URL, or SvelteKit may refuse form submissions.")
+	case uses("static"):
+		a.serveFiles(cmp.Or(r.setting("svelte", "pages"), "build"), r.setting("svelte", "fallback"))
+	default:
+		a.useServer("SvelteKit", "vite preview --host 127.0.0.1 --port $PORT")
+		a.notef("The app's adapter builds no Node.js server, so this file runs Vite's preview server. " +
+			"For production, use @sveltejs/adapter-node in svelte.config.js and run starling init --force.")
+	}
+}
+
+func (a *App) detectAstro(r repo, p *packageJSON) {
+	dir := cmp.Or(r.setting("astro", "outDir"), "dist")
+	if !p.uses("@astrojs/node") && r.config("astro", `\badapter *:`) == "" {
+		if a.web == "" {
+			a.serveFiles(dir, "")
+		}
+		return
+	}
+	if a.web == "" && (!p.uses("@astrojs/node") || r.setting("astro", "mode") == "middleware") {
+		a.notef("The app's adapter builds no server that starts by itself. Before you deploy, run npx astro add node, and use its standalone mode.")
+	}
+	a.env["HOST"] = "127.0.0.1" // the default, localhost, may be IPv6 only
+	a.useServer("Astro", "node "+path.Join(dir, "server/entry.mjs"))
+}
+
+// detectRemix handles Remix and its successor, React Router's framework mode.
+func (a *App) detectRemix(r repo, p *packageJSON, kind, serverPackage, server string) {
+	const clientOnly = `\bssr: *false`
+	if r.config("react-router", clientOnly)+r.config("vite", clientOnly) != "" {
+		a.serveFiles("build/client", indexPage)
+		return
+	}
+	if a.web == "" && !p.uses(serverPackage) {
+		a.notef("The app has no Node.js server. Install %s and remove any hosting provider's adapter before you deploy.", serverPackage)
+	}
+	a.useServer(kind, server+" build/server/index.js")
+}
+
+// detectSiteBuilder handles tools that build only files. Site generators come first, because they use the bundlers.
+func (a *App) detectSiteBuilder(r repo, p *packageJSON) {
+	_, vitepressRoot := r.find([]string{"package.json"}, `vitepress build (\w[\w/-]*)`)
+	for _, tool := range []struct{ name, dir, fallback string }{
+		{"@11ty/eleventy", cmp.Or(r.setting("eleventy", "output"), "_site"), ""},
+		{"@docusaurus/core", "build", ""},
+		{"gatsby", "public", ""},
+		{"hexo", "public", ""},
+		{"vitepress", path.Join(vitepressRoot, ".vitepress/dist"), ""},
+		{"@angular/cli", r.angularOutput(), indexPage},
+		{"react-scripts", "build", indexPage},
+		{"@vue/cli-service", cmp.Or(r.setting("vue", "outputDir"), "dist"), indexPage},
+		{"vite", path.Join(r.setting("vite", "root"), cmp.Or(r.setting("vite", "outDir"), "dist")), indexPage},
+		{"parcel", "dist", indexPage},
+		{"parcel-bundler", "dist", indexPage},
+		{"webpack", cmp.Or(r.config("webpack", `\bpath: *[\w.]+\(__dirname, *["']([\w./-]+)["']\)`), "dist"), indexPage},
+	} {
+		if p.uses(tool.name) {
+			a.serveFiles(tool.dir, tool.fallback)
+			if server, _ := r.find(r.sources(".js", ".mjs", ".ts"), `\b(?:app|server)\.listen\(`); server != "" {
+				a.notef("Only the built files are served. If the site needs the server in %s, add a start script and run starling init --force.", server)
+			}
+			return
+		}
+	}
+}
+
+func (r repo) angularOutput() string {
+	workspace := []string{"angular.json"}
+	_, project := r.find(workspace, `"projects":\s*\{\s*"([^"]+)"`)
+	_, dir := r.find(workspace, `"outputPath":\s*(?:\{\s*"base":\s*)?"([^"]+)"`)
+	dir = cmp.Or(dir, path.Join("dist", project))
+	if text := r.read(workspace[0]); strings.Contains(text, `:application"`) && !strings.Contains(text, `"browser": ""`) {
+		return path.Join(dir, "browser")
+	}
+	return dir
+}

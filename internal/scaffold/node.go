@@ -1,0 +1,161 @@
+package scaffold
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+type packageJSON struct {
+	Main            string
+	PackageManager  string
+	Scripts         map[string]string
+	Dependencies    map[string]string
+	DevDependencies map[string]string
+}
+
+func (p *packageJSON) uses(name string) bool {
+	return p.Dependencies[name]+p.DevDependencies[name] != ""
+}
+
+// manager returns the command of the project's package manager, and the arguments that install what its lock file says.
+// npx fetches pnpm and yarn, so that workers need only Node.
+func (p *packageJSON) manager(r repo) (command, install string) {
+	pinned, _, _ := strings.Cut(p.PackageManager, "+")
+	version := func(name, otherwise string) string {
+		if strings.HasPrefix(pinned, name+"@") {
+			return shellQuote(pinned)
+		}
+		return name + "@" + otherwise
+	}
+	switch {
+	case r.has("pnpm-lock.yaml") && strings.Contains(r.read("pnpm-lock.yaml"), "lockfileVersion: '6"):
+		return "npx --yes " + version("pnpm", "8"), "install --frozen-lockfile"
+	case r.has("pnpm-lock.yaml"):
+		return "npx --yes " + version("pnpm", "10"), "install --frozen-lockfile"
+	case r.has("yarn.lock") && r.has(".yarnrc.yml"):
+		a := strings.Replace(version("yarn", "4"), "yarn@", "@yarnpkg/cli-dist@", 1)
+		return "npx --yes --package " + a + " yarn", "install --immutable"
+	case r.has("yarn.lock") && !r.has("package-lock.json"):
+		return "npx --yes yarn@1", "install --frozen-lockfile --ignore-engines"
+	case r.has("package-lock.json"):
+		return "npm", "ci"
+	}
+	return "npm", "install"
+}
+
+// olderThan reports whether the project depends on a package in a major version below the given one.
+func (p *packageJSON) olderThan(name string, major int) bool {
+	first, _, _ := strings.Cut(strings.TrimLeft(cmp.Or(p.Dependencies[name], p.DevDependencies[name]), "^~=v"), ".")
+	n, err := strconv.Atoi(first)
+	return err == nil && n < major
+}
+
+// script returns the first of the names that is a script.
+func (p *packageJSON) script(names ...string) string {
+	for _, name := range names {
+		if p.Scripts[name] != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+var (
+	developmentServerRE = regexp.MustCompile(`(?:^|[ /])(?:vite|vitepress|astro|parcel|webpack|webpack-dev-server|eleventy|gatsby|docusaurus|hexo|wrangler|live-server|` +
+		`(?:react-scripts|react-app-rewired|craco)(?: --\S+)* start|(?:ng|vue-cli-service) serve|(?:next|nuxt|nuxi) (?:dev|preview)|(?:next|nuxt)$)(?: |$)`)
+	scriptAliasRE  = regexp.MustCompile(`^(?:npm|pnpm|yarn)(?: run)? ([\w:-]+)$`)
+	portOptionRE   = regexp.MustCompile(`( (?:-p|--port)[ =])\d+\b`)
+	knownServerRE  = regexp.MustCompile(`\b(?:(?:next|nuxt|fastify) start|remix-serve|react-router-serve|http-server|sirv)\b|^serve\b`)
+	otherRuntimeRE = regexp.MustCompile(`\b(?:yarn|pnpm|bun|deno)\b`)
+)
+
+func (a *App) detectNode(r repo) error {
+	var p packageJSON
+	if err := json.Unmarshal([]byte(r.read("package.json")), &p); err != nil {
+		return fmt.Errorf("package.json: %w", err)
+	}
+	a.Kind = "Node.js"
+	a.buildNode(r, &p)
+	if a.web == "" {
+		a.useStartScript(r, &p)
+		a.detectFramework(r, &p)
+	}
+	if a.web == "" && a.site == nil {
+		a.findEntry(r, &p)
+	}
+	if a.onlyServesFiles() {
+		return nil
+	}
+	a.env["NODE_ENV"], a.env["PATH"] = "production", "node_modules/.bin:$PATH"
+	a.notef("Machines need Node.js, in the same major version as the workers.")
+	if tool := otherRuntimeRE.FindString(strings.Join([]string{a.web, a.release, a.script}, " ")); tool != "" {
+		a.notef("Machines and workers need %s, which the app's commands call.", tool)
+	}
+	return nil
+}
+
+func (a *App) buildNode(r repo, p *packageJSON) {
+	manager, install := p.manager(r)
+	a.build = []string{manager + " " + install}
+	if strings.Contains(install, "--immutable") { // plain node cannot load Plug'n'Play packages
+		a.buildEnv["YARN_NODE_LINKER"] = "node-modules"
+	}
+	if name := p.script("heroku-postbuild", "build"); name != "" {
+		a.build = append(a.build, manager+" run "+name)
+	}
+	if p.uses("react-scripts") { // it fails on warnings in CI, and takes its URL prefix from "homepage"
+		a.buildEnv["CI"], a.buildEnv["PUBLIC_URL"] = "false", "/"
+	}
+	if p.olderThan("webpack", 5) || p.olderThan("react-scripts", 5) || p.olderThan("@vue/cli-service", 5) { // webpack 4 hashes with MD4
+		a.buildEnv["NODE_OPTIONS"] = "--openssl-legacy-provider"
+	}
+	if _, version := r.find([]string{"package.json"}, `"engines"\s*:\s*\{[^}]*"node"\s*:\s*"([^"]+)"`); version != "" {
+		a.notef("package.json asks for Node.js %s. Starling uses the version that is installed.", version)
+	}
+}
+
+// useStartScript takes the web command from the package's scripts, unless they start a development server.
+// A plain command runs without npm, which would stay in memory and repeat the stop signal.
+func (a *App) useStartScript(r repo, p *packageJSON) {
+	name := p.script("start:prod", "start")
+	script := p.Scripts[name]
+	resolved := script
+	if m := scriptAliasRE.FindStringSubmatch(script); m != nil {
+		resolved = p.Scripts[m[1]]
+	}
+	last := resolved[strings.LastIndexAny(resolved, "&;")+1:]
+	if name == "" || developmentServerRE.MatchString(last) {
+		return
+	}
+	a.script, a.usesPort = p.Scripts["pre"+name]+" "+script+" "+resolved, knownServerRE.MatchString(resolved)
+	readsNPM, _ := r.find(r.sources(".js", ".mjs", ".cjs", ".ts"), `\bnpm_(?:package|config|lifecycle)_`)
+	switch {
+	case needsNoShellRE.MatchString(script) && p.script("pre"+name, "post"+name) == "" && readsNPM == "":
+		if a.web = portOptionRE.ReplaceAllString(script, "${1}$$PORT"); a.web != script {
+			a.script = a.web
+		}
+	case name == "start":
+		a.web = "npm start"
+	default:
+		a.web = "npm run " + name
+	}
+}
+
+// findEntry handles a package without a start script or a framework.
+func (a *App) findEntry(r repo, p *packageJSON) {
+	entries := []string{strings.TrimPrefix(p.Main, "./"), "server.js", "app.js", "index.js"}
+	server, _ := r.find(entries, `\.listen\(`)
+	if dir := r.siteDir(); server == "" && dir != "" && len(a.workers) == 0 {
+		if a.serveFiles(dir, ""); p.Scripts["build"] != "" {
+			a.notef("The build tool is unknown. Check that build.output is the directory of the built site.")
+		} else if len(p.Dependencies) == 0 && a.onlyServesFiles() {
+			a.build, a.offline = nil, true
+		}
+	} else if entry := cmp.Or(server, r.first(entries...)); entry != "" {
+		a.web = "node " + shellQuote(entry)
+	}
+}

@@ -1,0 +1,80 @@
+package scaffold
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// notef adds a note, on one line because it becomes a comment.
+func (a *App) notef(format string, args ...any) {
+	a.Notes = append(a.Notes, strings.Join(strings.Fields(fmt.Sprintf(format, args...)), " "))
+}
+
+// AllNotes returns Notes, and those that follow from OldCluster.
+func (a *App) AllNotes() []string {
+	notes := slices.Clone(a.Notes)
+	if a.OldCluster {
+		notes = append(notes, "The cluster at STARLING_ADDR has servers of an earlier release, so this file omits the settings that they refuse.")
+	}
+	if a.OldCluster && a.site != nil {
+		notes = append(notes, "Machines need python3 to serve the site. It publishes every file in the site's directory, including .env and starling.hcl, "+
+			"and answers 404 for client-side routes. After the upgrade, run starling init --force to use the built-in server.")
+	}
+	return notes
+}
+
+var manifests = []string{"go.mod", "package.json", "requirements.txt", "pyproject.toml", "Gemfile"}
+
+// noteLocalState warns of data that the app may keep beside its code.
+func (a *App) noteLocalState(r repo) {
+	var found []string
+	names := append(r.sources(".go", ".js", ".mjs", ".cjs", ".ts", ".py", ".rb", ".prisma"), manifests...)
+	for _, kind := range []struct{ name, pattern string }{
+		{"SQLite", `["'/:.-]sqlite3?\b|import sqlite3|aiosqlite|@libsql/`},
+		{"an embedded database", `\b(?:bbolt|boltdb|dgraph-io/badger|goleveldb|pocketbase/pocketbase|lowdb|nedb|tinydb)\b`},
+		{"uploads", `\b(?:multer|formidable|express-fileupload|FormFile|MEDIA_ROOT|UPLOAD_(?:FOLDER|DIR)|UploadFile|carrierwave|has_(?:one|many)_attached)\b`},
+	} {
+		if name, _ := r.find(names, kind.pattern); name != "" {
+			found = append(found, kind.name+" ("+name+")")
+		}
+	}
+	if len(found) == 0 {
+		return
+	}
+	a.notef("The app seems to use %s. Files beside the code are lost at the next deployment or restart: keep them in $STARLING_DATA_DIR. "+
+		"Each machine has its own, so set deploy.targets to one machine.", strings.Join(found, " and "))
+	if a.release != "" {
+		a.notef("The release command runs on a worker, which has no $STARLING_DATA_DIR. If it changes local data, move it to deploy.hooks.pre.")
+	}
+}
+
+// noteServices names the database servers for which the app has a client library.
+func (a *App) noteServices(r repo) {
+	var found []string
+	for _, service := range []struct{ name, pattern string }{
+		{"PostgreSQL", `["'](?:pg|postgres)["']|lib/pq|jackc/pgx|psycopg|asyncpg`},
+		{"MySQL", `(?i)mysql`},
+		{"MongoDB", `mongo`},
+		{"Redis", `redis\b`},
+	} {
+		if name, _ := r.find(manifests, service.pattern); name != "" {
+			found = append(found, service.name)
+		}
+	}
+	if len(found) > 0 {
+		a.notef("The app has a client for %s. This file starts no database: pass its address in deploy.env or deploy.secrets.", strings.Join(found, ", "))
+	}
+}
+
+func (a *App) noteRequirements(r repo) {
+	block := "build"
+	if !a.onlyServesFiles() {
+		block = "deploy"
+		a.noteLocalState(r)
+		a.noteServices(r)
+	}
+	if name := r.first(".env.example", ".env.sample", ".env.template", ".env.local.example", ".env"); name != "" && len(a.build) > 0 {
+		a.notef("Starling does not read %s. Set the variables that the app needs in %s.env or %[2]s.secrets.", name, block)
+	}
+}

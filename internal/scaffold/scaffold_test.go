@@ -1,0 +1,86 @@
+package scaffold
+
+import (
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+type files map[string]string
+
+// nodeApp returns a package with a build script, further scripts as JSON members, dependencies, and pairs of file names and texts.
+func nodeApp(scripts, dependencies string, more ...string) files {
+	f := files{"package.json": `{"scripts": {` + strings.TrimSuffix(`"build": "x",`+scripts, ",") + `}, "dependencies": {"` +
+		strings.ReplaceAll(dependencies, " ", `": "^3.0.0", "`) + `": "^3.0.0"}}`}
+	for i := 0; i < len(more); i += 2 {
+		f[more[i]] = more[i+1]
+	}
+	return f
+}
+
+// expect checks the app file for phrases, separated by semicolons. One that starts with "!" must be absent.
+func expect(t *testing.T, f files, oldCluster bool, phrases string) {
+	t.Helper()
+	dir := fstest.MapFS{}
+	for name, text := range f {
+		dir[name] = &fstest.MapFile{Data: []byte(text)}
+	}
+	a, err := Detect(dir)
+	if err != nil {
+		t.Error(err)
+		return
+	}
+	a.OldCluster = oldCluster
+	text := string(a.File("shop", "https://git.example/shop", ""))
+	for phrase := range strings.SplitSeq(phrases, "; ") {
+		want, absent := strings.CutPrefix(phrase, "!")
+		if strings.Contains(strings.Join(strings.Fields(text), " "), want) == absent {
+			t.Errorf("want %s in:\n%s", phrase, text)
+		}
+	}
+}
+
+func TestPackageScripts(t *testing.T) {
+	expect(t, nodeApp(`"prestart": "knex migrate:latest", "start": "node a.js"`, "knex"), false, `["npm", "start"]; protocol = "http"`)
+	expect(t, nodeApp(`"start": "node a.js"`, "koa", "a.js", "process.env.npm_package_version"), false, `["npm", "start"]`)
+	expect(t, nodeApp(`"start": "cd api && tsx a.ts"`, "tsx"), false, `["npm", "start"]`)
+	expect(t, nodeApp(`"start": "nest start", "start:prod": "node dist/main"`, "@nestjs/core"), false, `["node", "dist/main"]`)
+	expect(t, nodeApp(`"start": "node server.js"`, "next"), false, `["node", "server.js"]`)
+	expect(t, nodeApp(`"start": "next start -p 4000"`, "next"), false, `"-p", "$PORT"]`)
+	expect(t, nodeApp(`"start": "yarn serve", "heroku-postbuild": "x"`, "koa"), false, `need yarn; run heroku-postbuild`)
+	expect(t, nodeApp("", "koa", "pnpm-lock.yaml", "lockfileVersion: '6.0'"+strings.Repeat("\n", maxSourceBytes)), false, `pnpm@8`)
+}
+
+func TestServerAdapters(t *testing.T) {
+	expect(t, nodeApp("", "vite @sveltejs/kit @sveltejs/adapter-node"), false, `["node", "build"]; ORIGIN; !read PORT`)
+	expect(t, nodeApp("", "vite @sveltejs/kit @sveltejs/adapter-node", "svelte.config.js", `import a from '@sveltejs/adapter-auto'`), false, `"preview"; adapter-node`)
+	expect(t, nodeApp("", "vite @sveltejs/kit @sveltejs/adapter-static", "svelte.config.js", `fallback: '200.html'`), false, `"--fallback", "200.html"; output = "build"`)
+	expect(t, nodeApp(`"start": "astro dev"`, "astro @astrojs/node"), false, `["node", "dist/server/entry.mjs"]`)
+	expect(t, nodeApp("", "astro", "astro.config.mjs", `adapter: vercel()`), false, `astro add node`)
+	expect(t, nodeApp("", "nuxt vite"), false, `["node", ".output/server/index.mjs"]`)
+	expect(t, nodeApp(`"start": "remix-serve build/index.js"`, "vite @remix-run/dev"), false, `["remix-serve", "build/index.js"]; !read PORT`)
+	expect(t, nodeApp(`"start": "wrangler dev"`, "vite @react-router/dev"), false, `Install @react-router/serve`)
+	expect(t, nodeApp("", "vite @react-router/dev", "react-router.config.ts", "ssr: false"), false, `output = "build/client"; "--fallback"`)
+}
+
+func TestStaticSites(t *testing.T) {
+	expect(t, files{"index.html": ""}, false, `run = ["$STARLING_BIN", "serve", "."]; !python`)
+	expect(t, files{"index.html": "", "package.json": "{}"}, false, `"serve"; !npm`)
+	expect(t, files{"index.html": "---\n", "_config.yml": ""}, false, `["jekyll", "build"]; output = "_site"`)
+	expect(t, nodeApp("", "vite", "vite.config.ts", `base: '/shop/', outDir: "www"`), false, `"--fallback", "index.html"]; output = "www"; /shop/`)
+	expect(t, nodeApp("", "vite", "Procfile", "release: migrate"), false, `"serve", "dist"; output = "."; node_modules/.bin`)
+	expect(t, nodeApp("", "astro"), false, `"serve", "."]`)
+	expect(t, nodeApp(`"start": "ng serve"`, "@angular/cli", "angular.json", `{"projects": {"a": {"builder": "@angular/build:application"}}}`), false, `"dist/a/browser"`)
+}
+
+func TestOldClusters(t *testing.T) {
+	expect(t, nodeApp("", "vite"), true, `"http.server"; .env; routes; !STARLING_BIN`)
+	expect(t, nodeApp("", "knex", "Procfile", "web: a\nrelease: knex"), true, `node_modules/.bin:/usr/local/bin`)
+}
+
+func TestLocalStateAndServices(t *testing.T) {
+	expect(t, files{"go.mod": "require modernc.org/sqlite v1"}, false, `SQLite (go.mod); $STARLING_DATA_DIR`)
+	expect(t, files{"requirements.txt": "", "a.py": "import sqlite3", "Procfile": "web: a\nrelease: b"}, false, `SQLite (a.py); deploy.hooks.pre`)
+	expect(t, nodeApp("", "multer"), false, `uploads (package.json)`)
+	expect(t, nodeApp("", "mongoose", ".env.example", "URL=secret-value"), false, `MongoDB; .env.example; !secret-value; !SQLite`)
+}
