@@ -30,7 +30,7 @@ test-package:
 	packaging/debian-root.sh $(DEBIAN_ROOT)
 	STARLING_DEBIAN_ROOT=$(abspath $(DEBIAN_ROOT)) go test ./packaging -v -count=1 -timeout 30m -skip TestCampaign
 
-# Faults of hosts with systemd, and a restore from the backup: docs/testing.md. It needs root. HOST_FAULTS=0 plays each kind once.
+# Faults of hosts with systemd, and a restore from the backup: docs/contributing/testing.md. It needs root. HOST_FAULTS=0 plays each kind once.
 HOST_FAULTS ?= 0
 .PHONY: test-hosts test-hosts-short
 test-hosts:
@@ -78,7 +78,7 @@ test-clients: tools
 	go build -trimpath -ldflags "$(LDFLAGS)" -o bin/ ./cmd/starling
 	node --test --test-reporter=spec examples/clients/clients.test.mjs
 
-# Real servers under each switch method: docs/switching-results.md. It needs root. ONLY=puma-proxy runs fewer cases.
+# Real servers under each switch method: docs/contributing/switching-results.md. It needs root. ONLY=puma-proxy runs fewer cases.
 .PHONY: test-switching
 test-switching: build
 	@packaging/need.sh gunicorn puma /usr/sbin/nginx:nginx-light node:nodejs redis-server setpriv:util-linux
@@ -90,7 +90,7 @@ test-switching: build
 test-switching-short:
 	$(MAKE) test-switching ONLY='-proxy-root$$$$|^(gunicorn-(proxy-user|sockets-user|unset-root)|redis-stop-first-root)$$$$'
 
-# Generated images under Starling and podman, and images like those of popular servers under load: docs/testing.md. Both need root.
+# Generated images under Starling and podman, and images like those of popular servers under load: docs/contributing/testing.md. Both need root.
 .PHONY: test-imagediff test-imageapps
 test-imagediff: tools build
 	@packaging/need.sh podman runc crun slirp4netns gcc
@@ -99,7 +99,7 @@ test-imageapps: build
 	@packaging/need.sh runc slirp4netns
 	go test ./bench/imageapps -v -count=1 -parallel 7 -timeout 30m -imageapps.bin $(CURDIR)/bin/starling -imageapps.only '$(ONLY)'
 
-# The Go API, flags and OpenAPI document against those of each release in packaging/previous: docs/testing.md.
+# The Go API, flags and OpenAPI document against those of each release in packaging/previous: docs/contributing/testing.md.
 .PHONY: compat
 compat: build
 	go test ./packaging/compat -count=1 -bin $(realpath .)/bin
@@ -108,7 +108,7 @@ compat: build
 demo: tools build
 	bin/starling dev --regions 2 --servers 3 --machines 8 --once
 
-# The three test tiers: docs/testing.md. TESTFLAGS=-count=1 ignores cached results.
+# The three test tiers: docs/contributing/testing.md. TESTFLAGS=-count=1 ignores cached results.
 .PHONY: test-unit test-slow test-tools generate
 test-unit:
 	packaging/test.sh unit $(TESTFLAGS)
@@ -183,13 +183,13 @@ bench-update-short: tools build
 	@packaging/need.sh ip:iproute2 rsync
 	bin/starling-bench run bench/scenarios/update.hcl
 
-# Processes, disks, links and clocks fail while deployments go on: docs/testing.md. It needs root.
+# Processes, disks, links and clocks fail while deployments go on: docs/contributing/testing.md. It needs root.
 chaos: tools build
 	bin/starling-bench chaos --seed $(SEED)
 chaos-short: tools build
 	bin/starling-bench chaos --seed $(SEED) --duration 60s --json
 
-# A whole cell of real agents on virtual time: docs/full-cell.md. The full run needs 16 GB of memory and 25 GB of disk.
+# A whole cell of real agents on virtual time: docs/contributing/full-cell.md. The full run needs 16 GB of memory and 25 GB of disk.
 .PHONY: cell cell-short
 cell: build
 	bin/starling-bench cell --machines 1000 --steps update,rollback,power,partition,upgrade,idle,rack,relays,rotate,replace

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# test.sh unit|default|slow [FLAG...]: runs one tier of tests, as docs/testing.md describes. Flags go to `go test`.
+# test.sh unit|default|slow [FLAG...]: runs one tier of tests, as docs/contributing/testing.md describes. Flags go to `go test`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 tier=$1

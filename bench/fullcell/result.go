@@ -82,7 +82,7 @@ func bound(machines, chunks int, bytes, bitsPerSecond int64) float64 {
 	return 8 * float64(bytes) / float64(bitsPerSecond) * (1 + float64(bits.Len(uint(machines))-1)/float64(chunks))
 }
 
-// noteMisses compares the figures with the targets in docs/full-cell.md.
+// noteMisses compares the figures with the targets in docs/contributing/full-cell.md.
 func (r *result) noteMisses() {
 	check := func(name string, value, limit float64) {
 		if value > limit {
