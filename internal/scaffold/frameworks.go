@@ -18,7 +18,7 @@ func (r repo) config(tool, pattern string) string {
 
 // setting returns a key's value in a tool's configuration, if it is a literal string.
 func (r repo) setting(tool, key string) string {
-	return r.config(tool, `\b`+key+`["']?: *["']([\w./-]+)["']`)
+	return r.config(tool, `\b`+key+`["']?: *["']([\w.:/-]+)["']`)
 }
 
 // detectFramework decides how the output of a JavaScript framework is served.
@@ -46,10 +46,22 @@ func (a *App) detectFramework(r repo, p *packageJSON) {
 	case a.web == "" && p.Scripts["build"] != "":
 		a.detectSiteBuilder(r, p)
 	}
+}
+
+// checkBaseURL handles a site that is configured for another address, as is usual for GitHub Pages.
+func (a *App) checkBaseURL(r repo, p *packageJSON) {
 	prefix := cmp.Or(r.setting("vite", "base"), r.setting("astro", "base"), r.setting("svelte", "base"), r.setting("next", "basePath"),
 		r.setting("vue", "publicPath"), r.setting("docusaurus", "baseUrl"))
-	if a.site != nil && strings.Trim(prefix, "./") != "" {
-		a.notef("The site is built for the path %s but served at /, so its scripts and styles will not load. Remove that path from the build's configuration.", prefix)
+	switch last := len(a.build) - 1; {
+	case strings.Trim(prefix, "./") == "":
+	case prefix == r.setting("vite", "base") && strings.HasSuffix(p.Scripts[p.buildScript()], "vite build"):
+		if strings.HasPrefix(a.build[last], "npm ") {
+			a.build[last] += " --"
+		}
+		a.build[last] += " --base=/"
+		a.notef("The site is served at /, so build.command overrides Vite's base, %s.", prefix)
+	default:
+		a.notef("The site is built for %s but served at /, so its scripts and styles will not load. Remove that prefix from the build's configuration.", prefix)
 	}
 }
 

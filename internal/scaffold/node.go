@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -64,6 +65,8 @@ func (p *packageJSON) script(names ...string) string {
 	return ""
 }
 
+func (p *packageJSON) buildScript() string { return p.script("heroku-postbuild", "build") }
+
 var (
 	developmentServerRE = regexp.MustCompile(`(?:^|[ /])(?:vite|vitepress|astro|parcel|webpack|webpack-dev-server|eleventy|gatsby|docusaurus|hexo|wrangler|live-server|` +
 		`(?:react-scripts|react-app-rewired|craco)(?: --\S+)* start|(?:ng|vue-cli-service) serve|(?:next|nuxt|nuxi) (?:dev|preview)|(?:next|nuxt)$)(?: |$)`)
@@ -87,6 +90,9 @@ func (a *App) detectNode(r repo) error {
 	if a.web == "" && a.site == nil {
 		a.findEntry(r, &p)
 	}
+	if a.site != nil {
+		a.checkBaseURL(r, &p)
+	}
 	if a.onlyServesFiles() {
 		return nil
 	}
@@ -104,7 +110,7 @@ func (a *App) buildNode(r repo, p *packageJSON) {
 	if strings.Contains(install, "--immutable") { // plain node cannot load Plug'n'Play packages
 		a.buildEnv["YARN_NODE_LINKER"] = "node-modules"
 	}
-	if name := p.script("heroku-postbuild", "build"); name != "" {
+	if name := p.buildScript(); name != "" {
 		a.build = append(a.build, manager+" run "+name)
 	}
 	if p.uses("react-scripts") { // it fails on warnings in CI, and takes its URL prefix from "homepage"
@@ -128,7 +134,7 @@ func (a *App) useStartScript(r repo, p *packageJSON) {
 		resolved = p.Scripts[m[1]]
 	}
 	last := resolved[strings.LastIndexAny(resolved, "&;")+1:]
-	if name == "" || developmentServerRE.MatchString(last) {
+	if name == "" || developmentServerRE.MatchString(last) || p.onlyPreviews(r) {
 		return
 	}
 	a.script, a.usesPort = p.Scripts["pre"+name]+" "+script+" "+resolved, knownServerRE.MatchString(resolved)
@@ -143,6 +149,15 @@ func (a *App) useStartScript(r repo, p *packageJSON) {
 	default:
 		a.web = "npm run " + name
 	}
+}
+
+// onlyPreviews reports whether a package is a site whose only server is one for live reloading.
+func (p *packageJSON) onlyPreviews(r repo) bool {
+	if !slices.ContainsFunc([]string{"browser-sync", "lite-server", "live-server", "gulp-connect"}, p.uses) || r.siteDir() == "" {
+		return false
+	}
+	server, _ := r.find(r.sources(".js", ".mjs", ".cjs", ".ts", ""), `\.listen\(`)
+	return server == ""
 }
 
 // findEntry handles a package without a start script or a framework.

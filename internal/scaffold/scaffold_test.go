@@ -84,3 +84,23 @@ func TestLocalStateAndServices(t *testing.T) {
 	expect(t, nodeApp("", "multer"), false, `uploads (package.json)`)
 	expect(t, nodeApp("", "mongoose", ".env.example", "URL=secret-value"), false, `MongoDB; .env.example; !secret-value; !SQLite`)
 }
+
+func TestSitesBuiltForAnotherAddress(t *testing.T) {
+	const config = `base: "https://pages.example/shop/"`
+	expect(t, nodeApp(`"build": "tsc && vite build"`, "vite", "vite.config.js", config), false, `npm run build -- --base=/`)
+	expect(t, nodeApp(`"build": "vite build"`, "vite", "vite.config.js", config, "yarn.lock", ""), false, `run build --base=/`)
+	expect(t, nodeApp("", "vite", "vite.config.js", config), false, `built for https://pages.example/shop/; !--base`)
+}
+
+func TestLiveReloadServersAreNotStarted(t *testing.T) {
+	expect(t, nodeApp(`"start": "gulp watch"`, "browser-sync", "dist/index.html", ""), false, `"serve"; output = "dist"`)
+	expect(t, nodeApp(`"start": "node bin/www"`, "browser-sync", "public/index.html", "", "bin/www", "s.listen(PORT)"), false, `["node", "bin/www"]`)
+}
+
+func TestGoPortFlags(t *testing.T) {
+	const main = "package main\nfunc main() {"
+	expect(t, files{"go.mod": "", "a.go": main + `flag.StringVar(&p, "port", env("P", "80"), "")`}, false, `["bin/app", "--port", "$PORT"]`)
+	expect(t, files{"go.mod": "", "a.go": main + `flag.String("port", ":80", "")`}, false, `"--port", "127.0.0.1:$PORT"]`)
+	expect(t, files{"go.mod": "", "a.go": main + `flag.String("addr", ":4000", "")`}, false, `"--addr", "127.0.0.1:$PORT"]; switch = "proxy"`)
+	expect(t, files{"go.mod": "", "a.go": main, "tool/a.go": `flag.Int("port", 80, "")`}, false, `["bin/app"]`)
+}

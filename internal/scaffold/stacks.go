@@ -44,10 +44,23 @@ func (a *App) detectGo(r repo) {
 	if len(programs) > 1 {
 		a.Notes = append(a.Notes, fmt.Sprintf("The repository has %d programs, and the one in %q was chosen. Change build.command for another.", len(programs), main))
 	}
-	a.build, a.web = append(a.build, "go build -o bin/app "+shellQuote(strings.TrimSuffix("./"+main, "/."))), "bin/app"
+	a.build, a.web = append(a.build, "go build -o bin/app "+shellQuote(strings.TrimSuffix("./"+main, "/."))), "bin/app"+r.goPortFlag(main)
 	if defaulted, _ := r.find(r.sources(".go"), `\.Run\(\)`); defaulted != "" && strings.Contains(module, "gin-gonic/gin") {
 		a.usesPort = true
 	}
+}
+
+// goPortFlag returns the arguments that pass $PORT to the program in dir, if it declares a flag for that.
+func (r repo) goPortFlag(dir string) string {
+	const declaration = `flag\.(?:String|Int|Uint)(?:\(|Var\([^,]+, *)`
+	code := slices.DeleteFunc(r.sources(".go"), func(name string) bool { return path.Dir(name) != dir })
+	if _, name := r.find(code, declaration+`"(addr|address|listen|bind|http|port)", *"[\w.]*:\d+"`); name != "" {
+		return " --" + name + " 127.0.0.1:$PORT"
+	}
+	if file, _ := r.find(code, declaration+`"port",`); file != "" {
+		return " --port $PORT"
+	}
+	return ""
 }
 
 func (a *App) detectPython(r repo) {
