@@ -146,7 +146,7 @@ HISTORY ?= 10m
 histories:
 	go test ./process ./e2e -run TestHistories -v -timeout 0 -history.for=$(HISTORY) -history.seed=$(SEED)
 
-# The README's figures, then the main ones of docs/performance.md. It needs root.
+# The main figures of docs/performance.md. It needs root.
 bench: demo
 	@packaging/need.sh ip:iproute2 zstd aria2c:aria2 opentracker
 	@/usr/bin/python3 -c 'import libtorrent' 2>/dev/null || packaging/need.sh python3-libtorrent
@@ -173,7 +173,7 @@ bench: demo
 bench-refill:
 	rclone=$$(packaging/rclone.sh) && STARLING_TEST_RCLONE=$$rclone go test ./e2e -v -count=1 -timeout 30m -run TestRefillSpeed -refill.bytes 2000000000
 
-# One changed line in large releases, beside rsync: docs/performance.md. It needs root, and 50 GB of disk.
+# One changed line in large releases, beside rsync: docs/contributing/benchmarks.md. It needs root, and 50 GB of disk.
 .PHONY: bench-update bench-update-short
 bench-update: tools build
 	@packaging/need.sh ip:iproute2 rsync npm
@@ -196,14 +196,14 @@ cell: build
 cell-short: build
 	bin/starling-bench run bench/scenarios/cell.hcl
 
-# Growth over 5,000 deployments: docs/performance.md. It needs root. The short run checks only the outcomes.
+# Growth over 5,000 deployments: docs/contributing/benchmarks.md. It needs root. The short run checks only the outcomes.
 .PHONY: growth growth-short
 growth: tools build
 	bin/starling-bench soak
 growth-short: tools build
 	bin/starling-bench run bench/scenarios/soak.hcl
 
-# Replication over emulated long links: docs/performance.md. It needs root. The short run fails on wrong results, not on timing.
+# Replication over emulated long links: docs/contributing/benchmarks.md. It needs root. The short run fails on wrong results, not on timing.
 .PHONY: wan wan-short
 wan: build
 	@packaging/need.sh ip:iproute2

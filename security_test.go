@@ -8,8 +8,34 @@ import (
 	"testing"
 )
 
-func TestEachSentenceOnSecurityNamesItsTest(t *testing.T) {
+const securityClaims = "docs/contributing/security-tests.md"
+
+func TestSecurityPageMakesOnlyTestedClaims(t *testing.T) {
 	page, err := os.ReadFile("docs/security.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	claims, err := os.ReadFile(securityClaims)
+	if err != nil {
+		t.Fatal(err)
+	}
+	rows, begun := strings.ReplaceAll(string(claims), "](../", "]("), false
+	for i, line := range strings.Split(string(page), "\n") {
+		heading := strings.HasPrefix(line, "## ")
+		if begun = begun || heading; !begun || heading || line == "" {
+			continue
+		}
+		if !strings.Contains(rows, "\n| "+strings.TrimLeft(line, "- ")+" | `") {
+			t.Errorf("docs/security.md:%d: %s has no row with this statement", i+1, securityClaims)
+		}
+	}
+	if !begun {
+		t.Error("docs/security.md has no sections")
+	}
+}
+
+func TestEachSentenceOnSecurityNamesItsTest(t *testing.T) {
+	page, err := os.ReadFile(securityClaims)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -22,7 +48,7 @@ func TestEachSentenceOnSecurityNamesItsTest(t *testing.T) {
 		}
 		cells := row.FindStringSubmatch(line)
 		if cells == nil {
-			t.Errorf("docs/security.md:%d: want a row with a claim and its tests", i+1)
+			t.Errorf("%s:%d: want a row with a claim and its tests", securityClaims, i+1)
 			continue
 		}
 		for test := range strings.FieldsSeq(strings.ReplaceAll(cells[2], "`", "")) {
@@ -31,7 +57,7 @@ func TestEachSentenceOnSecurityNamesItsTest(t *testing.T) {
 				sources[dir] = testsIn(t, dir)
 			}
 			if !strings.Contains(sources[dir], "\nfunc "+name+"(") {
-				t.Errorf("docs/security.md:%d: there is no %s", i+1, test)
+				t.Errorf("%s:%d: there is no %s", securityClaims, i+1, test)
 			}
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// The model's figures. Measured: docs/performance.md. Simulated: starling-bench sim.
+// The model's figures. Measured: docs/contributing/benchmarks.md. Simulated: starling-bench sim.
 // Assumed: what a company with a fleet of this size might see; nobody's log.
 const (
 	// Builds. Assumed: log-normal, cut off at the default time-out of a build.

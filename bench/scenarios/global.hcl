@@ -1,5 +1,5 @@
 # 10 GB and a small update to 100,000 machines in ten regions, simulated with packet loss, a shared home uplink and CPU limits.
-# docs/performance.md gives the sources of the times for unpacking and waves.
+# docs/contributing/benchmarks.md gives the sources of the times for unpacking and waves.
 # About three minutes of one core. Without `sample` and `slowest-region`, all 80 cells run, which takes hours.
 
 scenario "sim" "300 Mbit/s" {
