@@ -47,6 +47,7 @@ type Agent struct {
 	meter     *meter
 	ports     *portBook
 	images    *container.Store
+	binary    *binaryCopy
 	users     *userBook // nil: apps run as this agent's user
 	appRoutes *appRoutes
 	crashes   sums[string]              // by app
@@ -107,6 +108,7 @@ func New(conf Config) (*Agent, error) {
 	a := &Agent{conf: conf, log: conf.Logger, apps: map[string]*app{}, catalog: &catalog{}, ports: &portBook{log: conf.Logger},
 		meter: newMeter(conf.DownloadBytesPerSecond), runsApps: proc.UserName(os.Geteuid())}
 	a.images = &container.Store{Dir: filepath.Join(conf.DataDir, containersDir), Runtime: conf.ContainerRuntime, Keeper: conf.Keeper, Log: a.log}
+	a.binary = newBinaryCopy(conf.DataDir)
 	a.reports = newReporter(conf.Leader, a.log)
 	a.upload, a.download = blobcache.NewAdjustableLimit(conf.UploadBytesPerSecond), blobcache.NewAdjustableLimit(conf.DownloadBytesPerSecond)
 	a.retagged = make(chan struct{}, 1)
@@ -267,7 +269,7 @@ func (a *Agent) app(name string) *app {
 		rec: &record{Version: recordVersion, Inherited: &inherited{}}, releases: map[starling.Digest]*release{}, removing: map[starling.Digest]bool{},
 	}
 	p.ops = operator{
-		dir: p.dir, root: a.conf.Root, node: a.node, env: a.conf.Env, keeper: a.conf.Keeper, scopes: a.conf.Systemd, ports: a.ports, users: a.users, log: p.log, upgrade: a.conf.Upgrade, images: a.images,
+		dir: p.dir, root: a.conf.Root, node: a.node, env: a.conf.Env, keeper: a.conf.Keeper, scopes: a.conf.Systemd, ports: a.ports, users: a.users, log: p.log, upgrade: a.conf.Upgrade, images: a.images, binary: a.binary,
 		out:     applog.NewFile(p.dir.join(outputName), starling.DefaultLogMB<<20, starling.DefaultLogFiles, p.log),
 		access:  applog.NewFile(p.dir.join(accessLogName), starling.DefaultLogMB<<20, starling.DefaultLogFiles, p.log),
 		systemd: systemd.Driver{Bus: systemd.Bus{Address: a.conf.SystemBus}},

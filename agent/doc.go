@@ -21,7 +21,7 @@
 //   - parts.go, ports.go, machineport.go, proxyports.go, user.go, users.go: a release's processes, ports and user.
 //   - host.go: scopes of systemd, and the host's shutdown. passwd.go: accounts for the users of apps.
 //   - upgrade.go: the behaviour of earlier agents that apps keep.
-//   - environ.go: variables. Secrets are in package vault.
+//   - environ.go: variables. binary.go: the program behind $STARLING_BIN. Secrets are in package vault.
 //   - approutes.go, runonce.go: what apps print, and commands beside them.
 //   - report.go, status.go, fulldisk.go: reports. downloadstats.go, meter.go, account.go: where chunks came from, and
 //     what limited their pace.

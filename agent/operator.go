@@ -47,6 +47,7 @@ type operator struct {
 	native    *native.Driver
 	systemd   systemd.Driver
 	images    *container.Store
+	binary    *binaryCopy
 	vault     *vault.Vault
 	log       *slog.Logger
 	notify    func()                                  // a service's status has changed
@@ -158,6 +159,9 @@ func (o *operator) resume(goal *starling.Goal, secrets map[string]string) (*driv
 	}
 	if err != nil {
 		o.log.Error("the release's data directory may be missing", "error", err) // it had one when it was activated
+	}
+	if err := o.provideBinary(&goal.Deploy); err != nil {
+		o.log.Error("the release may be unable to start", "error", err)
 	}
 	spec, err := o.specOf(goal, secrets)
 	if err != nil {

@@ -40,6 +40,9 @@ func (o *operator) baseOf(goal *starling.Goal, secrets map[string]string) map[st
 	if user := o.userOf(&goal.Deploy); user != "" && base["HOME"] == "" {
 		base["HOME"] = cmp.Or(proc.HomeOf(user), o.dir.data())
 	}
+	if o.usesBinary(&goal.Deploy) {
+		base[envBinary] = o.binary.path
+	}
 	login := o.loginOf(o.userOf(&goal.Deploy))
 	for _, name := range []string{"USER", "LOGNAME"} {
 		if _, set := base[name]; !set {

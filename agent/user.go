@@ -93,6 +93,9 @@ func (o *operator) makeRoom(goal *starling.Goal, was standing) (succession, erro
 	if err := o.dir.makeData(); err != nil {
 		return s, err
 	}
+	if err := o.provideBinary(&goal.Deploy); err != nil {
+		return s, err
+	}
 	if err := o.admit(o.userOf(&goal.Deploy)); err != nil {
 		return s, err
 	}

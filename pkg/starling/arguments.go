@@ -68,7 +68,7 @@ func (d *DeploySpec) EscapeLiterals(argv []string, wasLiteral map[string]bool) [
 }
 
 // ArgumentWarnings describes the arguments of a stored spec that releases read differently. It does not quote them,
-// because they may be passwords. $PORT is the documented way to pass the port, and gets no warning.
+// because they may be passwords. $PORT and $STARLING_BIN, which `starling init` writes, get no warning.
 func (d *DeploySpec) ArgumentWarnings() []string {
 	const where, advice = "in run, a hook or a health check", `; a script in ["sh", "-c", "…"] means the same in every release`
 	var out []string
@@ -82,7 +82,7 @@ func (d *DeploySpec) ArgumentWarnings() []string {
 		return out
 	}
 	for _, arg := range args {
-		if _, name := Expand(arg, func(name string) (string, bool) { return "", name == "PORT" }); name != "" {
+		if _, name := Expand(arg, func(name string) (string, bool) { return "", name == "PORT" || name == "STARLING_BIN" }); name != "" {
 			return append(out, "$NAME "+where+" is replaced if the variable is set, but the first release (2effe5a) passed it literally"+advice)
 		}
 	}

@@ -1,0 +1,49 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"net"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling/internal/static"
+)
+
+func serveCommand() *cobra.Command {
+	var conf static.Config
+	var bind string
+	c := &cobra.Command{
+		Use:   "serve DIR",
+		Short: "Serve a static site on $PORT",
+		Long: `Serve the files in DIR over HTTP on $PORT, except dot files and app files. In an app file:
+
+  run = ["$STARLING_BIN", "serve", "."]`,
+		Example: "  PORT=8080 starling serve dist --fallback index.html --bind 127.0.0.1",
+		Args:    exactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			port := envOf(cmd.Context())("PORT")
+			if _, err := strconv.ParseUint(port, 10, 16); err != nil {
+				return usageError{fmt.Errorf("$PORT is %s: set it to a port number, such as PORT=8080", cmp.Or(port, "not set"))}
+			}
+			conf.Dir, conf.Log = args[0], slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
+			site, err := static.Open(conf)
+			if err != nil {
+				return usageError{err}
+			}
+			defer site.Close()
+			ln, err := net.Listen("tcp", net.JoinHostPort(bind, port))
+			if err != nil {
+				return err
+			}
+			fmt.Fprintf(cmd.OutOrStdout(), "serving %s at http://%s\n", conf.Dir, ln.Addr())
+			return site.Serve(cmd.Context(), ln)
+		},
+	}
+	c.Flags().StringVar(&conf.Fallback, "fallback", "", "page in DIR that answers client-side routes, e.g. index.html")
+	c.Flags().StringSliceVar(&conf.Immutable, "immutable", []string{"_app/immutable", "_astro", "_next/static"}, "directories in DIR whose files browsers may cache for a year")
+	c.Flags().StringVar(&bind, "bind", "", "IP address to listen on (default: all)")
+	return c
+}
