@@ -116,6 +116,7 @@ test: test-tools
 	packaging/test.sh default $(TESTFLAGS)
 test-slow: test-tools
 	@packaging/need.sh node:nodejs npm $(OPTIONAL) # for npm's oidc-provider
+	@packaging/need.sh --unpack caddy:caddy $(OPTIONAL) # for docs/tls.md
 	rclone=$$(packaging/rclone.sh) && STARLING_TEST_RCLONE=$$rclone packaging/test.sh slow $(TESTFLAGS)
 
 # Programs that some tests need. A user who is not root and cannot install one skips its tests.
