@@ -29,7 +29,7 @@ func (s *Service) History(f starling.DeploymentFilter) ([]starling.HistoryEntry,
 	if _, ok := v.App(f.App); !ok && len(ds) == 0 { // of a deleted app it stays
 		return nil, fmt.Errorf("app %.80q: %w", f.App, starling.ErrNotFound)
 	}
-	out := []starling.HistoryEntry{}
+	out, specs := []starling.HistoryEntry{}, s.newSpecComparer(v, ds...)
 	for i, d := range ds[:min(len(ds), limit)] {
 		d = s.cfg.Deploy.WithImage(d)
 		e := starling.HistoryEntry{
@@ -37,8 +37,8 @@ func (s *Service) History(f starling.DeploymentFilter) ([]starling.HistoryEntry,
 			SHA: d.SHA, Ref: d.Ref, Image: d.Image, ImageDigest: d.ImageDigest, Artifact: d.Artifact, Generation: d.Generation, Release: d.Generation.Number(), RollbackOf: d.RollbackOf, Order: d.Order, Revision: d.Spec.Revision,
 			Approval: d.Approval, ApprovedBy: d.ApprovedBy(), Commits: d.Commits, Promotion: d.Promotion, Changes: []starling.FieldChange{},
 		}
-		if i+1 < len(ds) && raftfsm.DeploymentOwner(d).Same(raftfsm.DeploymentOwner(ds[i+1])) {
-			e.Changes = starling.DiffSpecs(&ds[i+1].Spec, &d.Spec)
+		if d.Order == "" && i+1 < len(ds) && raftfsm.DeploymentOwner(d).Same(raftfsm.DeploymentOwner(ds[i+1])) {
+			e.Changes = specs.changes(ds[i+1], d)
 		}
 		out = append(out, e)
 	}
@@ -57,7 +57,7 @@ func (s *Service) Diff(app, from, to string) (*starling.DeploymentDiff, error) {
 	}
 	out := &starling.DeploymentDiff{
 		App: app, From: from, To: to, SHAs: [2]string{a.SHA, b.SHA},
-		Changes: starling.DiffSpecs(&a.Spec, &b.Spec), Commits: []starling.Commit{},
+		Changes: s.newSpecComparer(v, a, b).changes(a, b), Commits: []starling.Commit{},
 	}
 	if a.Image != "" || b.Image != "" {
 		out.Images = []string{a.Image, b.Image}
