@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -69,6 +70,9 @@ func decodeError(res *http.Response) error {
 	b, err := io.ReadAll(io.LimitReader(res.Body, maxProblemBytes))
 	if err != nil || json.Unmarshal(b, e) != nil {
 		e.Detail = fmt.Sprintf("the server answered %s: %q", res.Status, starling.Clip(string(b), maxShownBytes))
+		if res.StatusCode == http.StatusBadRequest && res.Request != nil && res.Request.URL.Scheme == "http" && bytes.Contains(b, []byte("HTTPS")) { // as Go and nginx answer
+			e.Hint = "this server uses TLS: set STARLING_ADDR or --addr to https://" + res.Request.URL.Host + ", and STARLING_CACERT or --ca-cert to the cluster's ca.pem"
+		}
 	}
 	e.Status = res.StatusCode
 	if seconds, err := strconv.ParseUint(res.Header.Get("Retry-After"), 10, 31); err == nil {

@@ -17,7 +17,7 @@ func TestSummaryNamesMachinesThatAreAway(t *testing.T) {
 		},
 	} {
 		var out strings.Builder
-		if err := printSummary(&out, &starling.Deployment{Machines: n}); err != nil || !strings.Contains(out.String(), "machines: "+want+"; bytes") {
+		if err := printSummary(&out, &starling.Deployment{Machines: n}, true); err != nil || !strings.Contains(out.String(), "machines: "+want+"; bytes") {
 			t.Errorf("%s\nwant %s", out.String(), want)
 		}
 	}

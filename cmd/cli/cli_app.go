@@ -82,6 +82,7 @@ func orderCommand(order starling.Order, short string) *cobra.Command {
 		c.Flags().BoolVar(&o.Data, "data", false, "also delete the app's data directory on its machines")
 	}
 	c.Flags().BoolVar(&detach, "detach", false, "return without waiting for the result")
+	addVerboseFlag(c)
 	return c
 }
 

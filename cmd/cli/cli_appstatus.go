@@ -102,7 +102,10 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: %s; %s machines are healthy%s\n", s.Name, conditionText(s.Condition), healthyOf(s.Regions...), censusCaveat(s))
 	label := "running"
-	if s.Census != nil && s.Census.Other > 0 {
+	unreverted := unrevertedLine(&s)
+	if unreverted != "" {
+		label = "last successful release"
+	} else if s.Census != nil && s.Census.Other > 0 {
 		label = "newest release"
 	}
 	for i, d := range []*starling.DeploymentBrief{s.Release, s.Next, s.Failed} {
@@ -114,6 +117,7 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 			}
 		}
 	}
+	b.WriteString(unreverted)
 	for _, r := range s.Regions {
 		fmt.Fprintf(&b, "  region %s: %s healthy, %d unhealthy, %d absent\n", r.Name, healthyOf(r), r.Ailing, r.Absent)
 		if r.ProxyErrors != nil {
@@ -126,6 +130,21 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 	b.WriteString(censusLines("machines", s.Census) + trafficLines(s.Traffic))
 	_, err = fmt.Fprint(cmd.OutOrStdout(), b.String())
 	return errors.Join(err, showImageWarnings(cmd, c, s.Release), showAilments(cmd, c, func(x *starling.Ailment) bool { return x.App == app }))
+}
+
+// unrevertedLine says how many machines run a failed deployment that is still the app's goal. It is empty if there is none.
+func unrevertedLine(s *starling.AppStatus) string {
+	c, mixed := s.Census, s.Condition == starling.ConditionMixed
+	switch {
+	case c == nil || c.Deployment == "":
+		if mixed {
+			return "  a deployment failed and was not reverted: machines may run it\n"
+		}
+	case s.Release != nil && s.Release.ID == c.Deployment:
+	case mixed, s.Failed != nil && s.Failed.ID == c.Deployment:
+		return fmt.Sprintf("  %s failed and was not reverted: %d of %d machines run it; deploy again or roll back\n", c.Deployment, c.Wanted, c.Total)
+	}
+	return ""
 }
 
 // showImageWarnings prints the warnings of a container's release, which may be nil. It does not need the app's home.

@@ -55,7 +55,11 @@ func deployCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := printWarnings(cmd.ErrOrStderr(), append(d.Warnings, unappliedChanges(cmd.Context(), c, sub.App)...)); err != nil {
+			local := unappliedChanges(cmd.Context(), c, sub.App)
+			if !current {
+				local = append(local, uncommittedChanges(cmd.Context(), sub.SHA, sub.Ref)...)
+			}
+			if err := printWarnings(cmd.ErrOrStderr(), append(d.Warnings, local...)); err != nil {
 				return err
 			}
 			return follow(cmd, c, a, d, after, detach)
@@ -72,6 +76,7 @@ func deployCommand() *cobra.Command {
 	f.BoolVar(&current, "current", false, "redeploy the running release with the current settings and secrets; rebuilds only if the build block or a build secret changed")
 	f.BoolVar(&sub.Rebuild, "rebuild", false, "build the commit even if it was built before")
 	f.BoolVar(&detach, "detach", false, "return without waiting for the result")
+	addVerboseFlag(c)
 	return c
 }
 
@@ -119,6 +124,7 @@ func rollbackCommand() *cobra.Command {
 	c.Flags().BoolVar(&o.SkipHooks, "skip-hooks", false, "run none of that release's hooks, on workers or on machines")
 	c.Flags().Uint64Var(&o.To, "to", 0, "release number, as starling app show lists them (default: the previous release)")
 	c.Flags().BoolVar(&detach, "detach", false, "return without waiting for the result")
+	addVerboseFlag(c)
 	return c
 }
 
@@ -189,7 +195,7 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 	}
 	f := &follower{client: c, id: d.ID, after: after, story: newStory(d), screen: &lineScreen{cmd.ErrOrStderr()}}
 	if stderr, ok := cmd.ErrOrStderr().(*os.File); ok && canDraw(stderr) && !a.json {
-		f.screen = newLiveScreen(stderr)
+		f.screen = newLiveScreen(stderr, isVerbose(cmd))
 	}
 	end, err := f.run(cmd.Context(), d)
 	f.screen.close()
@@ -219,6 +225,9 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 		if unconfirmed(end) {
 			return &exitError{exitFailed, "no machine confirmed " + end.ID + ", because these regions are unreachable: " + strings.Join(end.UnreachableRegions, ", ")}
 		}
+		if !a.json { // on standard error, because scripts read the last line of standard output
+			cmd.PrintErr(addressesText(cmd, c, end))
+		}
 		return nil
 	case starling.PhaseCancelled:
 		return &exitError{exitCancelled, ""}
@@ -227,18 +236,21 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 	}
 }
 
-func printSummary(w io.Writer, d *starling.Deployment) error {
+func printSummary(w io.Writer, d *starling.Deployment, verbose bool) error {
 	took := d.Timings.TotalMS
 	if !d.Phase.Terminal() && !d.CreatedAt.IsZero() { // the total is recorded at the end
 		took = max(0, time.Since(d.CreatedAt).Milliseconds())
 	}
-	_, err := fmt.Fprintf(w, "%s %s in %s: %s\n"+
-		"  machines: %s; bytes: artifact %s, new %s, between regions %s, from caches %s, between machines %s, reused on disk %s\n",
-		d.ID, paletteOf(w).value(d.Phase), ms(took), stagesOf(d.Took()),
-		machinesText(&d.Machines), humanBytes(d.Bytes.Artifact), humanBytes(d.Bytes.New),
-		humanBytes(d.Bytes.WAN), humanBytes(d.Bytes.CacheOut), humanBytes(d.Bytes.Peer), humanBytes(d.Bytes.Local))
+	var stages, transfers, overhead string
+	if verbose {
+		stages, overhead = ": "+stagesOf(d.Took()), overheadLine(d)
+		transfers = fmt.Sprintf("; bytes: artifact %s, new %s, between regions %s, from caches %s, between machines %s, reused on disk %s",
+			humanBytes(d.Bytes.Artifact), humanBytes(d.Bytes.New),
+			humanBytes(d.Bytes.WAN), humanBytes(d.Bytes.CacheOut), humanBytes(d.Bytes.Peer), humanBytes(d.Bytes.Local))
+	}
+	_, err := fmt.Fprintf(w, "%s %s in %s%s\n  machines: %s%s\n", d.ID, paletteOf(w).value(d.Phase), ms(took), stages, machinesText(&d.Machines), transfers)
 	if err == nil {
-		_, err = io.WriteString(w, imageLine(d.Image, d.ImageDigest)+overheadLine(d)+rollbackLines(d, "  ")+unreachableLine(d)+verdictLines(d))
+		_, err = io.WriteString(w, imageLine(d.Image, d.ImageDigest)+overhead+rollbackLines(d, "  ")+unreachableLine(d)+verdictLines(d))
 	}
 	if err == nil {
 		err = printHooks(w, d)
@@ -246,7 +258,7 @@ func printSummary(w io.Writer, d *starling.Deployment) error {
 	if err == nil && d.Reason != "" {
 		_, err = fmt.Fprintln(w, "  reason: "+d.Reason)
 	}
-	if err == nil && d.Fence != nil {
+	if err == nil && verbose && d.Fence != nil {
 		_, err = fmt.Fprintln(w, "  "+fenceText(d.Fence))
 	}
 	return err
@@ -338,6 +350,7 @@ func actionCommand(action starling.Action, short string) *cobra.Command {
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			return act(cmd, c, a, args[0], action, o)
 		})
+	addVerboseFlag(c)
 	f := c.Flags()
 	if action == starling.ActionResume {
 		f.StringVar(&o.IgnoreMetrics, "ignore-metrics", "", "continue without canary analysis, and record this `reason`")
@@ -359,11 +372,11 @@ func act(cmd *cobra.Command, c *client.Client, a *apiFlags, id string, action st
 	if a.json {
 		return printJSON(cmd.OutOrStdout(), d)
 	}
-	return printActed(cmd.OutOrStdout(), d)
+	return printActed(cmd.OutOrStdout(), d, isVerbose(cmd))
 }
 
 // printActed says where a deployment stands after an action, and what can no longer move it.
-func printActed(w io.Writer, d *starling.Deployment) error {
+func printActed(w io.Writer, d *starling.Deployment, verbose bool) error {
 	text := fmt.Sprintf("%s is %s\n", d.ID, d.Phase)
 	switch {
 	case d.Paused:
@@ -371,10 +384,10 @@ func printActed(w io.Writer, d *starling.Deployment) error {
 	case d.Phase == starling.PhaseRollingOut:
 		text = fmt.Sprintf("%s is %s, %s: %s\n", d.ID, d.Phase, d.StepText(), d.Step().Share)
 	}
-	if d.Fence != nil {
+	if verbose && d.Fence != nil {
 		text += "  " + fenceText(d.Fence) + "\n"
 	}
-	if d.Hold != nil {
+	if verbose && d.Hold != nil {
 		text += "  " + holdText(d.Hold) + "\n"
 	}
 	text += unreachableLine(d) + approvalLines(d) + verdictLines(d)

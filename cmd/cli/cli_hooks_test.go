@@ -15,7 +15,7 @@ func TestSummaryShowsHooks(t *testing.T) {
 		{Scope: starling.HookRegion, Region: "eu", State: starling.HookDropped},
 	}}
 	var out strings.Builder
-	if err := printSummary(&out, d); err != nil {
+	if err := printSummary(&out, d, true); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"  hook pre.deployment done on worker w1 of us in 1.5s (attempt 2)\n", "  hook pre.region.eu dropped\n"} {

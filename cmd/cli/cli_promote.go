@@ -50,6 +50,7 @@ func promoteCommand() *cobra.Command {
 	f.IntVar(&sub.Priority, "priority", 0, "0 to 100; higher goes first")
 	f.StringVar(&sub.IdempotencyKey, "idempotency-key", "", "makes a retry of this command safe")
 	f.BoolVar(&detach, "detach", false, "return without waiting for the result")
+	addVerboseFlag(c)
 	return c
 }
 

@@ -119,6 +119,7 @@ func upgradeCommand() *cobra.Command {
 	f.DurationVar(&deadline, "deadline", 2*time.Hour, "time after which the upgrade fails")
 	f.BoolVar(&plan, "plan", false, "only show what would happen")
 	f.BoolVar(&detach, "detach", false, "return without waiting for the result")
+	addVerboseFlag(c)
 	return c
 }
 

@@ -124,6 +124,7 @@ func newRoot() *cobra.Command {
 		tlsCommand(), aclCommand(), secretCommand(), webhookCommand(), notifyCommand(),
 	)
 	cmdline.Walk(root, takeEnvironment)
+	groupCommands(root)
 	return root
 }
 

@@ -41,6 +41,7 @@ type liveScreen struct {
 	pool    *mpb.Progress
 	columns func() int
 	colours palette
+	verbose bool // the frame stays after the end
 	now     atomic.Pointer[standNow]
 	rows    []*mpb.Bar // there are never fewer than before
 }
@@ -51,11 +52,12 @@ type standNow struct {
 	heard time.Time
 }
 
-func newLiveScreen(f *os.File) *liveScreen {
+func newLiveScreen(f *os.File, verbose bool) *liveScreen {
 	return &liveScreen{
 		pool:    mpb.New(mpb.WithOutput(f), mpb.WithWidth(80), mpb.WithRefreshRate(screenEvery)),
 		columns: func() int { return columnsOf(f) },
 		colours: paletteOf(f),
+		verbose: verbose,
 	}
 }
 
@@ -99,7 +101,7 @@ func (s *liveScreen) drawn() []string {
 
 func (s *liveScreen) close() {
 	for _, b := range s.rows {
-		b.Abort(false)
+		b.Abort(!s.verbose)
 	}
 	s.pool.Wait()
 }

@@ -12,7 +12,7 @@ import (
 
 // printResult prints a deployment's summary, and how far its revert has come.
 func printResult(cmd *cobra.Command, c *client.Client, d *starling.Deployment) error {
-	if err := printSummary(cmd.OutOrStdout(), d); err != nil {
+	if err := printSummary(cmd.OutOrStdout(), d, isVerbose(cmd)); err != nil {
 		return err
 	}
 	if d.RevertedTo.IsZero() {

@@ -62,7 +62,7 @@ func TestSummaryTellsTheOverhead(t *testing.T) {
 		AppTime: starling.AppTime{CommandMS: 4000, Windows: starling.Windows{WindowsMS: 2000, Healthy: 8}},
 	}
 	var b strings.Builder
-	if err := printSummary(&b, d); err != nil || !strings.Contains(b.String(), "  overhead: 700ms, excluding build command 4s, health windows 2s\n") {
+	if err := printSummary(&b, d, true); err != nil || !strings.Contains(b.String(), "  overhead: 700ms, excluding build command 4s, health windows 2s\n") {
 		t.Errorf("%q, %v", b.String(), err)
 	}
 }

@@ -198,7 +198,7 @@ func (t *tour) deploy(ctx context.Context, what, version string, seed uint64) (*
 func (t *tour) follow(ctx context.Context, what string, d *starling.Deployment) (*starling.Deployment, error) {
 	f := &follower{client: t.api, id: d.ID, story: newStory(d), screen: &lineScreen{t.out}}
 	if file, ok := t.out.(*os.File); ok && canDraw(file) {
-		f.screen = newLiveScreen(file)
+		f.screen = newLiveScreen(file, true)
 	}
 	end, err := f.run(ctx, d)
 	f.screen.close()

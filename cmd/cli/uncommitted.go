@@ -1,0 +1,25 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"strings"
+)
+
+// uncommittedChanges warns of changed and untracked files if the deployment is of the commit or branch that is checked
+// out in this directory. App files do not count, because they are applied, not built. A failure of git gives no warning.
+func uncommittedChanges(ctx context.Context, sha, ref string) []string {
+	checkedOut := sha != "" && sha == gitOutput(ctx, ".", "rev-parse", "--verify", "HEAD") ||
+		ref != "" && ref == gitOutput(ctx, ".", "symbolic-ref", "--short", "HEAD")
+	if !checkedOut {
+		return nil
+	}
+	status := gitOutput(ctx, ".", "--no-optional-locks", "status", "--porcelain", "--no-renames", "--", ":/", ":(top,exclude,glob)**/"+appFileName)
+	if status == "" {
+		return nil
+	}
+	first, _, _ := strings.Cut(status, "\n")
+	_, path, _ := strings.Cut(first, " ")
+	return []string{fmt.Sprintf("uncommitted changes are not deployed (%s%s): to include them, commit them and deploy again",
+		strings.TrimSpace(path), andMore(strings.Count(status, "\n")))}
+}

@@ -1,0 +1,26 @@
+package cli
+
+import (
+	"os"
+
+	"github.com/spf13/cobra"
+)
+
+// addVerboseFlag gives a command a short form of its result. See isVerbose.
+func addVerboseFlag(c *cobra.Command) {
+	c.Flags().Bool("verbose", false, "show timings, transferred bytes and log indexes, as when the output is not a terminal")
+}
+
+// isVerbose reports whether a result includes timings, transferred bytes and log indexes. Scripts parse those, so they
+// are left out only on a terminal or with --verbose=false, and never by a command without the flag.
+func isVerbose(cmd *cobra.Command) bool {
+	flag := cmd.Flags().Lookup("verbose")
+	if flag == nil {
+		return true
+	}
+	if flag.Changed {
+		return flag.Value.String() == "true"
+	}
+	out, ok := cmd.OutOrStdout().(*os.File)
+	return !ok || !isTerminal(out)
+}
