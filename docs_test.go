@@ -4,8 +4,11 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/starlingdeploy/starling/packaging/released"
 )
 
 func TestManualLinksResolveAndEveryPageIsInTheIndex(t *testing.T) {
@@ -26,7 +29,11 @@ func TestManualLinksResolveAndEveryPageIsInTheIndex(t *testing.T) {
 		}
 	}
 	link, heading, dropped := regexp.MustCompile(`\]\(([^:)#]*)(?:#([^)]*))?\)`), regexp.MustCompile(`(?m)^#+ (.*)$`), regexp.MustCompile(`[^\w -]`)
-	for _, page := range append(pages, "docs/ui/README.md", "README.md", "ARCHITECTURE.md", "CONTRIBUTING.md") {
+	contributing, err := filepath.Glob("docs/contributing/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, page := range append(slices.Concat(pages, contributing), "docs/ui/README.md", "README.md", "ARCHITECTURE.md", "CONTRIBUTING.md") {
 		for _, m := range link.FindAllStringSubmatch(read(page), -1) {
 			target := page
 			if m[1] != "" {
@@ -42,6 +49,30 @@ func TestManualLinksResolveAndEveryPageIsInTheIndex(t *testing.T) {
 			if !found {
 				t.Errorf("%s: broken link %s", page, m[0])
 			}
+		}
+	}
+}
+
+func TestManualNamesNoCommitsTestsOrLevels(t *testing.T) {
+	pages, err := filepath.Glob("docs/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	internal := `\bTest[A-Z]\w+|_test\.go`
+	for _, r := range released.All(t) {
+		internal += "|" + r.Commit
+	}
+	for _, page := range append(pages, "docs/ui/README.md", "README.md") {
+		text, err := os.ReadFile(page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		pattern := internal
+		if page != "docs/upgrade.md" {
+			pattern += `|\blevel \d|compatibility level`
+		}
+		if found := regexp.MustCompile(pattern).FindAll(text, -1); found != nil {
+			t.Errorf("%s names %q", page, found)
 		}
 	}
 }

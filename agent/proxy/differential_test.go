@@ -18,7 +18,7 @@ import (
 )
 
 // The differential tests play each generated script twice, directly and through the proxy, and compare what the client and
-// the app saw. The direct run is the source of truth. The only differences allowed are those in docs/proxy.md.
+// the app saw. The direct run is the source of truth. The only differences allowed are those in PROTOCOL.md.
 
 var (
 	seedCount = flag.Int("seeds", 150, "scripts for each protocol in the differential tests")

@@ -1,7 +1,7 @@
 // Package proxy owns one public port of an app and forwards to the private ports of its releases.
 // It runs as a process of its own, so it keeps serving while the agent is stopped or upgraded.
 //
-// An app and its client must see the same bytes, order and errors as on a direct connection; docs/proxy.md lists the
+// An app and its client must see the same bytes, order and errors as on a direct connection; PROTOCOL.md lists the
 // exceptions, and the differential tests check the rule. net/http rewrites messages, so this package does not use it:
 // it finds where HTTP/1 messages end and forwards their bytes, and it forwards HTTP/2 frame by frame.
 // A connection to the app is never shared between clients.

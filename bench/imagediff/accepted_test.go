@@ -17,7 +17,7 @@ type difference struct {
 
 type rule func(difference) bool
 
-// accepted lists every known difference from Docker. docs/containers.md has the same table.
+// accepted lists every known difference from Docker. docs/containers.md summarizes them.
 var accepted = []struct {
 	difference, reason string
 	rules              []rule

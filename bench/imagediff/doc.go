@@ -4,5 +4,5 @@
 //
 //   - generate_test.go: the images. testdata/probe.c: the program.
 //   - starling_test.go and podman_test.go: the two ways to run it.
-//   - compare_test.go: the test. accepted_test.go: the differences that docs/containers.md lists.
+//   - compare_test.go: the test. accepted_test.go: the differences that docs/containers.md summarizes.
 package imagediff

@@ -46,9 +46,9 @@ func read(t *testing.T, path string) string {
 }
 
 // accepted returns the patterns in the manual's table rows for a release.
-func accepted(manual, commit string) (patterns []string) {
+func accepted(manual, version string) (patterns []string) {
 	for line := range strings.Lines(manual) {
-		if cells := strings.Split(line, "|"); len(cells) > 3 && strings.Contains(cells[1], commit) {
+		if cells := strings.Split(line, "|"); len(cells) > 3 && strings.Contains(cells[1], version) {
 			for _, m := range regexp.MustCompile("`((?:go|cli|http|schema) [^`]+)`").FindAllStringSubmatch(cells[2], -1) {
 				patterns = append(patterns, m[1])
 			}
@@ -83,7 +83,7 @@ func TestReleasedInterfaces(t *testing.T) {
 	}
 	now, manual := describe(t, testenv.Root(t)), read(t, "../../docs/upgrade.md")
 	released.Each(t, func(t *testing.T, r released.Release) {
-		broken, unused := compare(strings.Split(read(t, filepath.Join("testdata", r.Commit+".txt")), "\n"), now, accepted(manual, r.Commit))
+		broken, unused := compare(strings.Split(read(t, filepath.Join("testdata", r.Commit+".txt")), "\n"), now, accepted(manual, r.Version))
 		if len(broken) > 0 {
 			t.Errorf("no longer true; restore it, or list it in docs/upgrade.md:\n%s", strings.Join(broken, "\n"))
 		}

@@ -14,8 +14,9 @@ import (
 
 // Release is a version that this one must stay compatible with.
 type Release struct {
-	Commit string
-	Level  int // compatibility level of its state machine
+	Commit  string
+	Version string
+	Level   int // compatibility level of its state machine
 }
 
 // All returns the releases, oldest first.
@@ -28,7 +29,7 @@ func All(t *testing.T) []Release {
 	var all []Release
 	for line := range strings.Lines(string(b)) {
 		var r Release
-		if _, err := fmt.Sscan(line, &r.Commit, &r.Level); err != nil {
+		if _, err := fmt.Sscan(line, &r.Commit, &r.Level, &r.Version); err != nil {
 			t.Fatalf("packaging/previous: %q: %v", line, err)
 		}
 		all = append(all, r)
