@@ -289,10 +289,11 @@ func (l *File) Close() error {
 	return err
 }
 
-// Tail is an io.Writer that keeps the last maxTailBytes.
+// Tail is an io.Writer that keeps the last maxTailBytes, and the lines that most likely explain a failure.
 type Tail struct {
 	mu   sync.Mutex
 	buf  []byte
+	errs errorLines
 	from func() string // returns the lines if another process has them; nil: buf does
 }
 
@@ -307,6 +308,7 @@ func (t *Tail) SetSource(source func() string) {
 func (t *Tail) Write(b []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.errs.write(b, time.Now())
 	n := len(b)
 	if len(b) > maxTailBytes {
 		b = b[len(b)-maxTailBytes:]
@@ -322,7 +324,7 @@ func (t *Tail) Write(b []byte) (int, error) {
 func (t *Tail) Clear() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.buf = nil
+	t.buf, t.errs = nil, errorLines{}
 }
 
 // Lines returns the last maxTailLines lines, made printable.
@@ -334,7 +336,19 @@ func (t *Tail) Lines() string {
 	}
 	all := bytes.Split(bytes.TrimSpace(t.buf), []byte("\n"))
 	all = all[max(0, len(all)-maxTailLines):]
-	s := strings.ToValidUTF8(string(bytes.Join(all, []byte("\n"))), "?")
+	return printable(bytes.Join(all, []byte("\n")))
+}
+
+// Summary returns the last lines, followed by earlier ones that look like the error.
+func (t *Tail) Summary() string {
+	last := t.Lines()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.errs.appendTo(last, time.Now())
+}
+
+func printable(b []byte) string {
+	s := strings.ToValidUTF8(string(b), "?")
 	return strings.Map(func(r rune) rune {
 		if r < ' ' && r != '\n' && r != '\t' {
 			return -1
@@ -345,7 +359,7 @@ func (t *Tail) Lines() string {
 
 // WithOutput adds what a command printed last to the reason of its failure.
 func WithOutput(err error, t *Tail) error {
-	if s := t.Lines(); s != "" {
+	if s := t.Summary(); s != "" {
 		return fmt.Errorf("%w; its last output:\n%s", err, s)
 	}
 	return err

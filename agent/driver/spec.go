@@ -115,7 +115,7 @@ func (s *Spec) Checker(p *Part, env proc.Env) *health.Checker {
 	if d.Health != nil {
 		check := *d.Health
 		check.Exec = d.EscapeLiterals(check.Exec, s.Literal)
-		return &health.Checker{Spec: check, Dir: s.Dir, Env: env, User: s.User, Owner: &health.PortOwnerCheck{Env: env}}
+		return &health.Checker{Spec: check, Dir: s.Dir, Env: env, User: s.User, Secrets: s.Secrets(), Owner: &health.PortOwnerCheck{Env: env}}
 	}
 	if least := d.Strategy.MinHealthyTime; least.D() > health.SettleTime {
 		return health.Running(least)

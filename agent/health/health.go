@@ -41,6 +41,8 @@ type Checker struct {
 	Owner *PortOwnerCheck // nil: whoever answers will do
 	note  string          // of the last check that passed: what is to be known though it is well
 
+	// Secrets are masked in the output of an exec check, before it is shortened.
+	Secrets []byte
 	// Wrap changes the command of an exec check. Nil: it runs as it is.
 	Wrap func(proc.Command) proc.Command
 	// PrivateNetwork is set if an exec check runs in a network that only the release uses.
@@ -218,7 +220,7 @@ func (c *Checker) probe(ctx context.Context) error {
 		return nil
 	default:
 		argv, _ := c.Env.Argv(c.Spec.Exec) // names that are not set were refused, or are meant so
-		cmd := proc.Command{Argv: argv, Dir: c.Dir, Env: c.Env.List(), User: c.User}
+		cmd := proc.Command{Argv: argv, Dir: c.Dir, Env: c.Env.List(), User: c.User, Secrets: c.Secrets}
 		if c.Wrap != nil {
 			cmd = c.Wrap(cmd)
 		}

@@ -173,7 +173,7 @@ func (k *releaseKeeper) ended(e *keptEnding) {
 	if k.over {
 		return
 	}
-	e.Tail = k.last.Lines()
+	e.Tail = k.last.Summary()
 	k.p, k.ending = nil, e
 	if k.agent != nil || k.ordered {
 		k.finish()
@@ -258,7 +258,7 @@ func (k *releaseKeeper) send(w keeperMessage) {
 
 func (k *releaseKeeper) handleRequest(ask keeperRequest) {
 	if ask.Tail {
-		text := k.last.Lines()
+		text := k.last.Summary()
 		k.send(keeperMessage{Tail: &text})
 	}
 	if ask.Bind != nil {

@@ -160,7 +160,7 @@ func startOnce(c Command) (*Process, error) {
 		close(p.Done)
 	}()
 	if err := <-started; err != nil {
-		return nil, c.explain(fmt.Errorf("start %s: %w", c.Argv[0], err))
+		return nil, c.explain(fmt.Errorf("start %s: %w", c.Argv[0], c.explainStart(err)))
 	}
 	return p, nil
 }

@@ -152,11 +152,11 @@ func (t *tally) failedReason() string {
 		b.WriteString(", and none runs it")
 	}
 	for i, f := range t.counts.Samples {
-		sep := "; "
-		if i == 0 {
-			sep = ": "
+		sep, limit := "; ", 300
+		if i == 0 { // room for the app's error and the likely cause
+			sep, limit = ": ", max(limit, min(900, 1700-limit*(len(t.counts.Samples)-1)))
 		}
-		fmt.Fprintf(&b, "%s%s/%s: %s", sep, f.Region, f.Node, starling.Clip(f.Reason, 300))
+		fmt.Fprintf(&b, "%s%s/%s: %s", sep, f.Region, f.Node, starling.Clip(f.Reason, limit))
 	}
 	return b.String()
 }

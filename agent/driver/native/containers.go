@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/proc"
@@ -77,7 +76,7 @@ func (m *member) followHost() {
 	}
 }
 
-// portAdvice implements portHandler.
+// portAdvice says what to change if a container's ports explain a failed trial.
 func (m *member) portAdvice(failure error) string {
 	if m.spec.Launcher == nil || !m.part.Serves {
 		return ""
@@ -103,12 +102,7 @@ func (m *member) forwardingAdvice() string {
 	if err != nil {
 		return "" // it has exited
 	}
-	var addresses []string
-	for _, l := range all {
-		addresses = append(addresses, l.At.String())
-	}
-	addresses = slices.Compact(slices.Sorted(slices.Values(addresses)))
-	where := cmp.Or(strings.Join(addresses[:min(len(addresses), maxNamedSockets)], ", "), "no TCP port")
+	where := cmp.Or(addressList(all), "no TCP port")
 	_, forward := m.containerPorts()
 	for _, port := range []uint16{m.mainPort(), cmp.Or(m.checked, m.mainPort())} {
 		if groups, err := sockets.GroupsOf(p.Pids(), []uint16{port}); err == nil && len(groups) == 0 {

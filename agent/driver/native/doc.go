@@ -2,7 +2,7 @@
 //
 //   - driver.go: Start and Cleanup. adopt.go: after a restart of the agent, also in the middle of a switch.
 //   - group.go: all processes of a release. member.go: one process and its ports. service.go: its supervision.
-//     check.go: its health check. stop.go: draining and stopping it.
+//     check.go: its health check. stop.go: draining and stopping it. causes.go: why it may have failed.
 //   - replace.go: the steps of a switch with overlap. overlap.go: which processes may overlap.
 //     conflicts.go: what a running process holds that a second copy could not share.
 //     current.go: a new process that reaches the previous release's files.

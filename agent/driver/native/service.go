@@ -57,8 +57,8 @@ type portHandler interface {
 	finishRequests(ctx context.Context) // before a stop because of restart_after
 	crashed(pause time.Duration)        // it will be started again after the pause
 	givenUp()
-	checkNamedPorts() error          // at the end of a trial
-	portAdvice(failure error) string // what to change if its ports explain a failed trial, or ""
+	checkNamedPorts() error           // at the end of a trial
+	likelyCause(failure error) string // of a failed trial, or ""
 }
 
 // unhealthyPoll is how often a process with restart_after is looked at.
@@ -408,14 +408,16 @@ func (s *service) AwaitTrial(ctx context.Context) error {
 	}
 }
 
-// trialFailure adds advice and the last output to the reason for a failed trial.
+// trialFailure adds the last output and the likely cause to the reason for a failed trial. The cause goes at the end,
+// which starling.Clip keeps.
 func (s *service) trialFailure(err error) error {
+	err = applog.WithOutput(err, s.last)
 	if err != nil && s.ports != nil {
-		if advice := s.ports.portAdvice(applog.WithOutput(err, s.last)); advice != "" {
-			err = fmt.Errorf("%w; %s", err, advice)
+		if cause := s.ports.likelyCause(err); cause != "" {
+			return fmt.Errorf("%w\nlikely cause: %s", err, cause)
 		}
 	}
-	return applog.WithOutput(err, s.last)
+	return err
 }
 
 // overseen runs a child's supervisor. After a fault in it the child is stopped, since nobody looks after it.

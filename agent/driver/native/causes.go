@@ -1,0 +1,93 @@
+package native
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/agent/sockets"
+)
+
+// likelyCause implements portHandler.
+func (m *member) likelyCause(failure error) string {
+	if advice := m.portAdvice(failure); advice != "" || m.forwarded() {
+		return advice
+	}
+	if m.running() {
+		return m.listenerAdvice(failure)
+	}
+	switch text := strings.ToLower(failure.Error()); { // a keeper passes on only the text
+	case strings.Contains(text, "address already in use") && m.mainPort() != 0:
+		return fmt.Sprintf("another process has its port; check that it uses $PORT (%d)", m.mainPort())
+	case strings.Contains(text, "exit status 127"):
+		return "a program or library that it needs is not installed, or not in its PATH"
+	}
+	return ""
+}
+
+// listenerAdvice says where a running process listens, if that is not where its check or its clients go.
+func (m *member) listenerAdvice(failure error) string {
+	host, port := m.checkTarget()
+	refused := errors.Is(failure, syscall.ECONNREFUSED)
+	if strings.Contains(failure.Error(), "listen on $PORT") {
+		host, port = netip.Addr{}, m.mainPort()
+	}
+	if port == 0 || !refused && !slices.Contains(m.listens, port) {
+		return ""
+	}
+	own, known := listenersOf(members{m}.pids())
+	onPort := slices.DeleteFunc(slices.Clone(own), func(l sockets.Listener) bool { return l.At.Port() != port })
+	reachable := slices.ContainsFunc(sockets.Receivers(onPort, host), func(l sockets.Listener) bool { return !l.V6Only || host.Is6() })
+	switch {
+	case !known, len(own) == 0 && !refused:
+	case len(own) == 0:
+		return "it listens on no TCP port: it is not a server, or needs a longer health.deadline"
+	case len(onPort) == 0 && port == m.mainPort():
+		return fmt.Sprintf("it listens on %s, not on $PORT (%d): make it use $PORT", addressList(own), port)
+	case len(onPort) == 0:
+		return fmt.Sprintf("it listens on %s, but the health check uses port %d", addressList(own), port)
+	case host.IsValid() && !host.IsUnspecified() && !reachable:
+		return fmt.Sprintf("it listens only on %s, but the health check connects to %s", addressList(onPort), host)
+	}
+	return ""
+}
+
+// checkTarget returns the local port of the health check, or 0. host is valid if the check names an IP address.
+func (m *member) checkTarget() (host netip.Addr, port uint16) {
+	if m.check == nil {
+		return host, 0
+	}
+	spec := &m.check.Spec
+	if proc.AsksForPort(spec.Exec) {
+		return host, m.mainPort()
+	}
+	address, _ := m.check.Env.Expand(cmp.Or(spec.HTTP, "//"+spec.TCP)) // the check itself reports an error
+	if u, err := url.Parse(address); err == nil {
+		host, _ = netip.ParseAddr(u.Hostname()) // stays invalid for a name
+	}
+	return host, m.check.CheckedPort(context.Background())
+}
+
+// listenersOf returns the TCP listeners of processes. known is false if the agent cannot inspect all of them.
+func listenersOf(pids []int) (own []sockets.Listener, known bool) {
+	all, err := sockets.Listeners(0)
+	_, hidden := sockets.Find(pids, 0)
+	held := sockets.HeldBy(pids)
+	return slices.DeleteFunc(all, func(l sockets.Listener) bool { return held[l.Inode] == "" }), err == nil && !hidden
+}
+
+func addressList(all []sockets.Listener) string {
+	var addresses []string
+	for _, l := range all {
+		addresses = append(addresses, l.At.String())
+	}
+	addresses = slices.Compact(slices.Sorted(slices.Values(addresses)))
+	return strings.Join(addresses[:min(len(addresses), maxNamedSockets)], ", ")
+}
