@@ -2604,3 +2604,9 @@ type PushOutcome = starling.PushOutcome
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.PushDeployment] for its definition and methods.
 type PushDeployment = starling.PushDeployment
+
+// WrittenFiles describes the files that a release has created or changed in its own directory on one machine.
+// Other releases do not have them.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.WrittenFiles] for its definition and methods.
+type WrittenFiles = starling.WrittenFiles

@@ -128,6 +128,7 @@ func (a *activation) preHook(ctx context.Context) error {
 	if err := a.driver.Exec(ctx, a.spec, driver.Hook{Name: "pre-hook", Argv: goal.Deploy.Hooks.Pre, Tree: a.spec.Tree}); err != nil {
 		return err
 	}
+	a.markPrepared()
 	names, err := rel.tree.Exempt(found)
 	if len(names) > 0 {
 		a.log.Info("the pre-hook modified release files: the changes remain until the release is activated again", "files", someOf(names))

@@ -24,14 +24,15 @@ const (
 
 // appRoutes serves the user requests that servers forward to this machine: an app's state, its output, and one-off commands.
 type appRoutes struct {
-	a       *Agent
-	ready   chan struct{} // closed once events can be posted to the agent's loop
-	readers chan struct{} // semaphore for output readers
-	runs    chan struct{} // semaphore for one-off commands
+	a        *Agent
+	ready    chan struct{} // closed once events can be posted to the agent's loop
+	readers  chan struct{} // semaphore for output readers
+	runs     chan struct{} // semaphore for one-off commands
+	searches chan struct{} // semaphore for searches for written files
 }
 
 func newAppRoutes(a *Agent) *appRoutes {
-	return &appRoutes{a: a, ready: make(chan struct{}), readers: make(chan struct{}, maxOutputReaders), runs: make(chan struct{}, maxRuns)}
+	return &appRoutes{a: a, ready: make(chan struct{}), readers: make(chan struct{}, maxOutputReaders), runs: make(chan struct{}, maxRuns), searches: make(chan struct{}, maxSearches)}
 }
 
 // AppHandler answers the servers of the region about this machine's apps. The caller's identity must be in the request's context.
@@ -135,11 +136,17 @@ func (d *appRoutes) look(ctx context.Context, name string) (*appSnapshot, error)
 	}
 }
 
-func (d *appRoutes) state(w http.ResponseWriter, _ *http.Request, g *appSnapshot) error {
+func (d *appRoutes) state(w http.ResponseWriter, r *http.Request, g *appSnapshot) error {
 	s := rpc.AppState{Well: g.well, Reason: starling.Clip(g.app.ops.vault.Mask(g.reason), starling.MaxReasonBytes)}
 	s.SeparatesApps = !g.asked.Deleted.IsZero()
 	if g.running != nil {
 		s.Deployment = g.running.Deployment
+	}
+	if q := r.URL.Query(); q.Has(rpc.WrittenBefore) {
+		var err error
+		if s.Written, err = d.written(r.Context(), g, q.Get(rpc.WrittenBefore)); err != nil {
+			return err
+		}
 	}
 	_ = rpc.WriteLines(w).Write(s) // fails only if the caller has disconnected
 	return nil

@@ -30,6 +30,7 @@ import (
 //	  manifest.dsse                     its signed envelope, as other machines get it
 //	  account.json                      how it came here (starling.Account), for servers that ask
 //	  have                              which chunks are on disk (package artifact)
+//	  prepared                          marks the end of the pre-hook, see written.go
 //	  files/                            the tree, written in place
 //
 // Order of writes, so that power loss at any instant leaves one whole release:

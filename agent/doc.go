@@ -22,7 +22,7 @@
 //   - host.go: scopes of systemd, and the host's shutdown. passwd.go: accounts for the users of apps.
 //   - upgrade.go: the behaviour of earlier agents that apps keep.
 //   - environ.go: variables. binary.go: the program behind $STARLING_BIN. Secrets are in package vault.
-//   - approutes.go, runonce.go: what apps print, and commands beside them.
+//   - approutes.go, runonce.go: what apps print, and commands beside them. written.go: files that they write beside their code.
 //   - report.go, status.go, fulldisk.go: reports. downloadstats.go, meter.go, account.go: where chunks came from, and
 //     what limited their pace.
 //

@@ -62,6 +62,7 @@ func deployCommand() *cobra.Command {
 			if err := printWarnings(cmd.ErrOrStderr(), append(d.Warnings, local...)); err != nil {
 				return err
 			}
+			defer warnOfWrittenFiles(cmd, c, d)()
 			return follow(cmd, c, a, d, after, detach)
 		})
 	f := c.Flags()

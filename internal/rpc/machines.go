@@ -50,7 +50,12 @@ type AppState struct {
 	Reason     string `json:"reason,omitempty"` // why Well is false
 	// SeparatesApps is set if the machine omits output from before the request's AppRef.Deleted.
 	SeparatesApps bool `json:"separates_apps,omitempty"`
+	// Written answers WrittenBefore. It is nil if there are no such files, and from agents of earlier releases.
+	Written *starling.WrittenFiles `json:"written,omitempty"`
 }
+
+// WrittenBefore is the parameter of RouteMachineApp that asks for AppState.Written. Its value is empty or a deployment's ID.
+const WrittenBefore = "written_before"
 
 // OutputPart is a piece of an app's output on a machine. A part without text or note is a keep-alive.
 type OutputPart struct {

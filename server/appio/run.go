@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net/url"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -99,8 +100,12 @@ func (s *Service) chooseMachine(ctx context.Context, app *subject, found []machi
 }
 
 func (s *Service) appState(ctx context.Context, app *subject, at machineRef) (rpc.AppState, error) {
+	return s.queryState(ctx, app, at, rpc.MachineQuery(at.machine, app.name))
+}
+
+func (s *Service) queryState(ctx context.Context, app *subject, at machineRef, q url.Values) (rpc.AppState, error) {
 	var state rpc.AppState
-	lines, err := s.askMachine(ctx, app, at, rpc.RouteMachineApp, rpc.MachineQuery(at.machine, app.name), nil)
+	lines, err := s.askMachine(ctx, app, at, rpc.RouteMachineApp, q, nil)
 	if err != nil {
 		return state, err
 	}

@@ -123,6 +123,7 @@ func (a *api) registerApps() {
 		demand: needsInspect((*api).onApp),
 	}, a.getGoal)
 	a.registerEndpoints()
+	a.registerWrittenFiles()
 	a.registerEnvironments()
 	register(a, route{
 		method: http.MethodPost, path: "/v1/apps/{app}/rollback", id: "rollback-app", summary: "Deploy an earlier release again",

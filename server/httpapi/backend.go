@@ -282,6 +282,8 @@ type AppIO interface {
 	AppOutput(ctx context.Context, q starling.OutputQuery) (read func(tell func(starling.Output) error) error, err error)
 	// RunBeside has a command run once. What it returns calls tell likewise, until the command has ended; it ends with ctx.
 	RunBeside(ctx context.Context, actor, app string, ask starling.RunRequest, stdin io.Reader) (read func(tell func(starling.RunEvent) error) error, err error)
+	// WrittenFiles asks a sample of machines which files the release has written beside its code.
+	WrittenFiles(ctx context.Context, app, before string) ([]starling.WrittenFiles, error)
 	// MaskedCommand returns a command line as the audit trail may hold it.
 	MaskedCommand(ctx context.Context, app string, command []string) string
 	// Endpoints tells who serves an app in all regions, or in one, as soon as that is not what index stands for, or

@@ -50,6 +50,13 @@ func (b *backend) RunBeside(_ context.Context, actor, app string, ask starling.R
 	}, nil
 }
 
+func (b *backend) WrittenFiles(_ context.Context, app, _ string) ([]starling.WrittenFiles, error) {
+	if _, ok := b.fsm.View().App(app); !ok {
+		return nil, fmt.Errorf("app %s: %w", app, starling.ErrNotFound)
+	}
+	return []starling.WrittenFiles{}, nil
+}
+
 func TestAppOutput(t *testing.T) {
 	b := newBackend("us")
 	srv := serve(t, Config{Services: servicesOf(b)})

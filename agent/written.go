@@ -1,0 +1,93 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+const (
+	maxSearches      = 4 // concurrent searches for written files
+	searchTimeout    = time.Second
+	maxWrittenPaths  = 5
+	maxWrittenLength = 200 // bytes of a reported path
+	// preparedName is an empty file in a release's directory, written when its pre-hook has ended.
+	preparedName = "prepared"
+)
+
+// disposable reports whether a file or directory holds caches, dependencies or logs, judging by its name.
+func disposable(name string) bool {
+	switch name {
+	case "__pycache__", "cache", ".cache", "node_modules", "site-packages", ".npm", ".next", ".nuxt":
+		return true
+	}
+	return slices.Contains([]string{".pyc", ".pid", ".lock", ".log", ".tmp"}, filepath.Ext(name)) || strings.HasSuffix(name, "-shm")
+}
+
+// markPrepared keeps the pre-hook's files from being reported as written: the next release's hook creates them again.
+func (a *activation) markPrepared() {
+	if a.inUse { // the app may have written files already
+		return
+	}
+	if err := os.WriteFile(filepath.Join(a.dir.release(a.spec.Goal.Artifact), preparedName), nil, 0o600); err != nil {
+		a.log.Warn("cannot record the end of the pre-hook", "error", err)
+	}
+}
+
+// written returns what the running release has written to its own directory, or nil. If the deployment before has
+// already been activated, it searches the previous release.
+func (d *appRoutes) written(ctx context.Context, g *appSnapshot, before string) (*starling.WrittenFiles, error) {
+	if g.running == nil || g.running.Deploy.Container != nil {
+		return nil, nil
+	}
+	dir := g.app.dir.release(g.running.Artifact)
+	if g.running.Deployment == before {
+		dir = g.app.dir.release(g.running.Previous)
+	}
+	releases := g.app.ops.mender.catalog.all()
+	i := slices.IndexFunc(releases, func(r *release) bool { return r.root.Name() == dir })
+	if i < 0 {
+		return nil, nil
+	}
+	leave, err := enter(d.searches, "searches for written files")
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
+	var since time.Time
+	if info, err := os.Lstat(filepath.Join(dir, preparedName)); err == nil {
+		since = info.ModTime()
+	}
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
+	paths, complete, err := releases[i].tree.Written(ctx, since, disposable)
+	if len(paths) == 0 {
+		return nil, err
+	}
+	out := &starling.WrittenFiles{Dir: dir, Count: len(paths), Partial: !complete}
+	for _, path := range examplePaths(paths) {
+		out.Paths = append(out.Paths, starling.Clip(g.app.ops.vault.Mask(path), maxWrittenLength))
+	}
+	return out, nil
+}
+
+// examplePaths prefers different top-level entries and file types, so that many uploads do not hide one database.
+func examplePaths(paths []string) []string {
+	seen, position := map[[2]string]int{}, map[string]int{}
+	for _, path := range paths {
+		top, _, _ := strings.Cut(filepath.Dir(path), "/")
+		kind := [2]string{top, filepath.Ext(path)}
+		position[path] = seen[kind]
+		seen[kind]++
+	}
+	slices.SortStableFunc(paths, func(a, b string) int {
+		return cmp.Or(position[a]-position[b], strings.Count(a, "/")-strings.Count(b, "/"))
+	})
+	return paths[:min(len(paths), maxWrittenPaths)]
+}

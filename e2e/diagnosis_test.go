@@ -1,0 +1,140 @@
+package e2e
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/world"
+)
+
+// pushScript applies an app with the secret TOKEN, and pushes a release with run.sh and seed.json.
+func (c *cluster) pushScript(t *testing.T, api *client.Client, name, script string, deploy starling.DeploySpec) starling.Digest {
+	t.Helper()
+	dir := t.TempDir()
+	for file, text := range map[string]string{"run.sh": script, "seed.json": "[1]"} {
+		if err := os.WriteFile(filepath.Join(dir, file), []byte(text), 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	deploy.Secrets = []string{"TOKEN"}
+	app := starling.App{Name: name, Deploy: deploy}
+	app.SetDefaults()
+	c.apply(api, app)
+	if _, err := api.SetSecret(t.Context(), name, "TOKEN", []byte("correct-horse")); err != nil {
+		t.Fatal(err)
+	}
+	record, err := push(t, api, name, dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return record.Digest
+}
+
+func TestDeployWarnsOfWrittenFiles(t *testing.T) {
+	t.Parallel()
+	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 2})
+	api := c.client(c.w.Procs[0])
+	setenv(t, "STARLING_ADDR", api.Origins()[0])
+	spec := starling.DeploySpec{Run: []string{"./run.sh"}, Hooks: starling.Hooks{Pre: []string{"touch", "generated.css", "notes.db"}}}
+	version := 0
+	deploy := func(writes string) string {
+		if writes != "" {
+			mustCLI(t, "run", "notes", "--node", "r2-machine-1", "--", "sh", "-c", writes)
+		}
+		version++
+		digest := c.pushScript(t, api, "notes", fmt.Sprintf("#!/bin/sh\nexec sleep 1000%d\n", version), spec)
+		_, stderr, code := cli(t, "deploy", "notes", "--artifact", digest.String())
+		if code != 0 {
+			t.Fatal(stderr)
+		}
+		return stderr
+	}
+	text := deploy("") + deploy(`mkdir __pycache__ empty; touch __pycache__/a app.log "$STARLING_DATA_DIR/db"; ln -s "$STARLING_DATA_DIR" data`)
+	if strings.Contains(text, "beside its code") {
+		t.Errorf("a warning without written files: %s", text)
+	}
+	c.eventually(2*time.Minute, func() error { // deploy does not wait for an overloaded machine
+		text = deploy(`echo rows >notes.db; printf '[2]' >seed.json; touch "$TOKEN.key"; mkdir images; cd images; touch $(seq 20)`)
+		if !strings.Contains(text, "beside its code") {
+			return fmt.Errorf("no warning: %s", text)
+		}
+		return nil
+	})
+	for _, want := range []string{"notes.db", "seed.json", "images/1", "and 18 more", "on r2/r2-machine-1 until", "$STARLING_DATA_DIR"} {
+		if !strings.Contains(text, want) || strings.Contains(text, "correct-horse") {
+			t.Errorf("want %q and no secret: %s", want, text)
+		}
+	}
+	_, rest, _ := strings.Cut(text, "remain below ")
+	dir, _, _ := strings.Cut(rest, " on ")
+	if b, err := os.ReadFile(filepath.Join(dir, "files", "notes.db")); string(b) != "rows\n" {
+		t.Errorf("the database is not where the warning says: %q, %v", b, err)
+	}
+	goal, err := api.Goal(t.Context(), "notes")
+	if err != nil {
+		t.Fatal(err)
+	}
+	finds := func(before string, want func(starling.WrittenFiles) bool) {
+		c.eventually(time.Minute, func() error {
+			all, err := api.WrittenFiles(t.Context(), "notes", before)
+			if err == nil && (len(all) != 1 || !want(all[0])) {
+				return fmt.Errorf("before %q: %+v", before, all)
+			}
+			return err
+		})
+	}
+	finds(goal.Deployment, func(w starling.WrittenFiles) bool { return w.Dir == dir })
+	mustCLI(t, "run", "notes", "--node", "r1-machine-1", "--", "sh", "-c", "touch $(seq 3000)")
+	finds("", func(w starling.WrittenFiles) bool { return w.Partial && w.Count < 3000 && len(w.Paths) == 5 })
+}
+
+func TestFailureNamesItsCause(t *testing.T) {
+	t.Parallel()
+	testenv.Slow(t)
+	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
+	api := c.client(c.w.Procs[0])
+	listen := func(where string) string {
+		return "#!/bin/sh\nexec node -e \"require('http').createServer((q, r) => r.end()).listen(" + where + ")\"\n"
+	}
+	for _, tt := range []struct{ name, run, script, want string }{
+		{"port", "./run.sh", listen("0, '127.0.0.1'"), "likely cause: it listens on 127.0.0.1:"},
+		{"family", "./run.sh", listen("$PORT, '::1'"), "likely cause: it listens only on [::1]:"},
+		{"idle", "./run.sh", "#!/bin/sh\nexec sleep 1000\n", "it listens on no TCP port"},
+		{"program", "no-such-program", "", "install it on the machine"},
+		{"path", "./out/run.sh", "", "relative to the build's output"},
+		{"interpreter", "./run.sh", "#!/bin/sh\r\n", "lacks its interpreter"},
+		{"tool", "./run.sh", "#!/bin/sh\nno-such-tool\n", "is not installed"},
+		{"buried", "./run.sh", "#!/bin/sh\necho \"Error: $TOKEN was rejected\"; seq -f '    at frame %g' 500; exit 1\n", "was rejected"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			if _, err := exec.LookPath("node"); err != nil && strings.Contains(tt.script, "node") {
+				t.Skip(err)
+			}
+			if l, err := net.Listen("tcp", "[::1]:0"); err == nil {
+				l.Close()
+			} else if tt.name == "family" {
+				t.Skip(err)
+			}
+			var reason string
+			for deadline := 3 * time.Second; deadline < time.Minute && !strings.Contains(reason, tt.want); deadline *= 3 { // a busy host starts it late
+				digest := c.pushScript(t, api, "web", tt.script, starling.DeploySpec{
+					Run: []string{tt.run}, Switch: starling.SwitchProxy, ListenAddress: "127.0.0.1",
+					Health: &starling.Health{HTTP: "http://127.0.0.1:$PORT/", HealthyAfter: starling.Duration(time.Second), Deadline: starling.Duration(deadline)},
+				})
+				reason = c.wait(api, c.submit(api, starling.Submission{App: "web", Artifact: digest})).Reason
+			}
+			if t.Log(reason); !strings.Contains(reason, tt.want) || strings.Contains(reason, "correct-horse") {
+				t.Errorf("want %q and no secret", tt.want)
+			}
+		})
+	}
+}
