@@ -47,6 +47,9 @@ func nodeQuery(f starling.NodeFilter) string {
 	if f.Limit > 0 {
 		q.Set("limit", strconv.Itoa(f.Limit))
 	}
+	if f.Disk {
+		q.Set("disk", "true")
+	}
 	if len(q) == 0 {
 		return ""
 	}

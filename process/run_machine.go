@@ -90,7 +90,7 @@ func (p *Process) newMember(node starling.Node, moved func()) (*cell.Member, err
 		last = nil // the cell has them
 	}
 	return cell.New(cell.Config{
-		Node: node,
+		Node: node, DataDir: p.cfg.dataDir,
 		Servers: cell.ServerClients(func(addr string) *rpc.Client {
 			return &rpc.Client{HTTP: &http.Client{Transport: followNames{p, addr}}}
 		}),

@@ -215,7 +215,10 @@ func runsAs(p *starling.Plan) string {
 }
 
 func printStages(w io.Writer, p *starling.Plan) error {
-	words := map[string]string{"app": "the app's last %d", "all": "the last %d of all apps", "spec": "the spec", "links": "measured throughput", "none": "no data"}
+	words := map[string]string{
+		"app": "the app's last %d", "all": "the last %d of all apps", "spec": "the spec", "links": "measured throughput",
+		"queue": "the builds ahead of it", "none": "no data",
+	}
 	return printTable(w, "STAGE\tABOUT\tFROM", func(row func(...any)) {
 		for _, s := range p.Stages {
 			from := words[s.Basis]

@@ -71,6 +71,7 @@ type Config struct {
 	Logger *slog.Logger
 
 	Isolated func() bool // reports that no gossip arrives; may be nil
+	DataDir  string      // servers may ask for its free space
 }
 
 // Member is a machine's part in its cell. It implements agent.Leader: goals are had from the

@@ -229,6 +229,9 @@ type NodeStatus struct {
 	Running  map[string]Digest `json:"running,omitempty"`  // by app
 	Problem  string            `json:"problem,omitempty"`
 	SeenAt   time.Time         `json:"seen_at,omitzero"`
+
+	// DiskFreeBytes is the free space in a machine's data directory. It is nil without NodeFilter.Disk, or if the machine did not answer.
+	DiskFreeBytes *int64 `json:"disk_free_bytes,omitempty"`
 }
 
 // NewToken asks for a token.

@@ -13,6 +13,7 @@ type NodeFilter struct {
 	State string // alive, dead, or a standing
 	After string // of those whose names come after this one
 	Limit int    // 1 to MaxListedNodes; 0: as many
+	Disk  bool   // also ask the first 200 live machines of each page for their free disk space
 }
 
 // The states that a filter knows beside the standings.

@@ -96,7 +96,7 @@ type StageEstimate struct {
 	Stage string `json:"stage"`
 	MS    int64  `json:"ms"`
 	Of    int    `json:"of"`    // deployments that the median is of; 0: there are none to judge by
-	Basis string `json:"basis"` // "app": of the same app, "all": of all apps, "none", or "spec": what the spec demands
+	Basis string `json:"basis"` // "app": of the same app, "all": of all apps, "none", "queue": from the builds ahead, or "spec": what the spec demands
 }
 
 // The stages of an estimate, in the order of Timings.

@@ -27,6 +27,7 @@
 //     them. cells.go: when a cell is split or merged.
 //   - cellroster.go: reports counted by an older roster. cellsuspects.go: the grace period of suspected machines.
 //   - regional.go, homereports.go, directory.go: what regions tell each other.
+//   - workerwait.go: how long a queued build will wait for a worker.
 //   - links.go: round trip, loss and throughput between regions. replication.go: transfer times estimated from them.
 //   - scope.go: what a region that an app's targets exclude holds, and when it is awaited.
 //   - unreachable.go, catchup.go: regions that are away, and their return. conflicts.go: names with two homes.

@@ -84,6 +84,8 @@ type LeaderState struct {
 
 	Stored StoredBoard
 
+	IdleSlots atomic.Int64 // the last result of LeaseQueue.IdleSlots
+
 	certificates certificateBoard
 	upgrades     upgradeBoard
 	workerDisks  workerDisks

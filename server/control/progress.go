@@ -75,17 +75,14 @@ func (r *LeaderState) lookAtProgress(v raftfsm.View, now time.Time) {
 	for _, a := range r.AllAilments(v, now) {
 		ill[a.Deployment] = append(ill[a.Deployment], a)
 	}
-	estimates := 0
+	deployments := v.Active()
+	b.estimateStages(v, deployments)
+	queue := r.forecastBuilds(v, now, func(d *starling.Deployment) []starling.StageEstimate { return b.Stages[d.ID] })
 	disks := &Observations{Now: now, dirs: r.Dirs, fullWorkers: r.WorkerWarnings(now)}
-	for _, d := range v.Active() {
+	for _, d := range deployments {
 		active[d.ID] = true
 		p := r.progressOf(v, d, now)
-		if _, known := b.Stages[d.ID]; !known && estimates < maxEstimates {
-			before := PastOf(v, d.App)
-			b.Stages[d.ID], _ = before.Stages(d)
-			estimates++
-		}
-		p.EndsAt = endsAt(&p, b.Stages[d.ID])
+		p.EndsAt = endsAt(&p, queue.revise(d, b.Stages[d.ID]))
 		p.Ailments, p.Obstacle = ill[d.ID], (&Deciding{Dep: d, Obs: disks}).obstacle()
 		b.take(p)
 	}
@@ -110,12 +107,24 @@ func (r *LeaderState) lookAtProgress(v raftfsm.View, now time.Time) {
 	}
 }
 
+// estimateStages estimates up to maxEstimates deployments that have no estimate yet.
+func (b *progressBoard) estimateStages(v raftfsm.View, deployments []*starling.Deployment) {
+	estimates := 0
+	for _, d := range deployments {
+		if _, known := b.Stages[d.ID]; !known && estimates < maxEstimates {
+			before := PastOf(v, d.App)
+			b.Stages[d.ID], _ = before.Stages(d)
+			estimates++
+		}
+	}
+}
+
 // take keeps a word if it is news.
 func (b *progressBoard) take(p starling.DeploymentProgress) {
 	if old := b.Told[p.Deployment]; old != nil {
 		same := p
 		same.At, same.LeftMS, same.EndsAt = old.At, old.LeftMS, old.EndsAt
-		if reflect.DeepEqual(&same, &old.DeploymentProgress) {
+		if reflect.DeepEqual(&same, &old.DeploymentProgress) && !queuedEndMoved(&p, old.EndsAt) {
 			return
 		}
 	}

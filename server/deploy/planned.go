@@ -52,6 +52,9 @@ func (s *Service) fillPlan(ctx context.Context, v raftfsm.View, d *starling.Depl
 	s.planImage(ctx, v, d, p)
 	before := control.PastOf(v, d.App)
 	p.Stages, p.TotalMS = before.Stages(d)
+	if t := s.replica.LeaderTerm(); t != nil {
+		t.State.PlanWorkerWait(v, d, p, t.Now())
+	}
 	p.Bytes = s.plannedBytes(ctx, v, d, p, &before)
 	s.planReplication(v, d, p, &before, said)
 	p.WaitsFor = s.waits(v, d, p)

@@ -30,6 +30,9 @@ func (s *Service) Nodes(ctx context.Context, f starling.NodeFilter) []starling.N
 	}
 	if t := s.replica.LeaderTerm(); t != nil {
 		s.fill(ctx, t, out)
+		if f.Disk {
+			s.addFreeDisk(ctx, out)
+		}
 		s.markUnreachable(t, out)
 		for i := range out {
 			s.cfg.Jobs.AnnotateWorker(t, &out[i])

@@ -18,6 +18,7 @@ type (
 		State string `query:"state" doc:"alive, dead, active, draining or revoked"`
 		After string `query:"after" doc:"Continue the list after this name, the last one on the previous page"`
 		Limit int    `query:"limit" doc:"Maximum number of results, 1 to 1000. Defaults to 1000"`
+		Disk  bool   `query:"disk" doc:"Ask the first 200 live machines for their free disk space. Filter by cell if the list spans more than four cells"`
 	}
 	nodeName struct {
 		Name string `path:"name" doc:"Name of the node"`
@@ -80,7 +81,7 @@ func (a *api) registerNodes() {
 		role: starling.ACLViewer, place: atLeader,
 		demand: needsRead(),
 	}, func(ctx context.Context, in *nodeList) (*answer[[]starling.NodeStatus], error) {
-		f := starling.NodeFilter{Role: starling.Role(in.Role), Cell: in.Cell, Zone: in.Zone, State: in.State, After: in.After, Limit: in.Limit}
+		f := starling.NodeFilter{Role: starling.Role(in.Role), Cell: in.Cell, Zone: in.Zone, State: in.State, After: in.After, Limit: in.Limit, Disk: in.Disk}
 		if err := f.Check(); err != nil {
 			return nil, err
 		}

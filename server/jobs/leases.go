@@ -45,6 +45,7 @@ func (s *Service) GrantLoop(ctx context.Context, t *replica.Term) error {
 				changed = s.replica.FSM.Changed(v.Index())
 			}
 		}
+		t.State.IdleSlots.Store(queue.IdleSlots())
 		select {
 		case a := <-stateOf(t).asks:
 			queue.Add(a)

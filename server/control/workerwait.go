@@ -1,0 +1,117 @@
+package control
+
+import (
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+const (
+	// maxPlannedBuilds bounds the builds whose own history a plan reads. The rest use the median of all apps.
+	maxPlannedBuilds = 32
+	// minEndShift is the smallest change of a queued deployment's estimated end that is sent to followers.
+	minEndShift = 5 * time.Second
+)
+
+// IdleSlots counts the worker slots that wait for a job or are about to get one.
+func (d *LeaseQueue) IdleSlots() int64 {
+	n := int64(d.UnderWay)
+	for _, a := range d.Waiting {
+		if !a.taken.Load() {
+			n++
+		}
+	}
+	return n
+}
+
+// buildForecast predicts when queued builds get a worker: by priority, then by submission, each takes the slot that is free first.
+// It ignores deadlines and architectures, which can change that order. The zero value predicts nothing.
+type buildForecast struct {
+	now      time.Time
+	jobs     []*starling.Deployment
+	position map[string]int  // in jobs, by ID
+	waits    []time.Duration // from now, for each job and for one more after the last
+}
+
+func (r *LeaderState) forecastBuilds(v raftfsm.View, now time.Time, stagesOf func(*starling.Deployment) []starling.StageEstimate) buildForecast {
+	slots := make([]time.Duration, r.IdleSlots.Load()) // the time until each is free
+	for _, d := range v.Active() {
+		if d.Phase == starling.PhaseBuilding {
+			usual := buildTime(stagesOf(d))
+			slots = append(slots, max(usual-now.Sub(d.PhaseAt), usual/10)) // a late build still holds its slot
+		}
+	}
+	if len(slots) == 0 {
+		return buildForecast{}
+	}
+	slices.Sort(slots)
+	f := buildForecast{now: now, jobs: v.Buildable(), position: map[string]int{}, waits: []time.Duration{slots[0]}}
+	for i, d := range f.jobs {
+		end := slots[0] + buildTime(stagesOf(d))
+		at, _ := slices.BinarySearch(slots[1:], end)
+		slots = slices.Insert(slots[1:], at, end)
+		f.position[d.ID], f.waits = i, append(f.waits, slots[0])
+	}
+	return f
+}
+
+func buildTime(stages []starling.StageEstimate) time.Duration {
+	for _, e := range stages {
+		if e.Stage == starling.StageBuild {
+			return time.Duration(e.MS) * time.Millisecond
+		}
+	}
+	return 0
+}
+
+func needsWorker(d *starling.Deployment) bool {
+	return d.Phase == starling.PhaseQueued && d.Artifact.IsZero()
+}
+
+// revise returns the stages of d, in which the first is the predicted wait if d finds no free worker.
+func (f *buildForecast) revise(d *starling.Deployment, stages []starling.StageEstimate) []starling.StageEstimate {
+	if !needsWorker(d) || len(f.waits) == 0 || len(stages) == 0 {
+		return stages
+	}
+	at, listed := f.position[d.ID]
+	if !listed {
+		if d.ID != "" {
+			return stages // it waits for something else, such as another deployment of its app
+		}
+		at = sort.Search(len(f.jobs), func(i int) bool { return f.jobs[i].Priority < d.Priority })
+	}
+	wait := f.waits[at]
+	if wait == 0 {
+		return stages
+	}
+	if listed {
+		wait += f.now.Sub(d.PhaseAt) // a stage counts from its start
+	}
+	return append([]starling.StageEstimate{{Stage: starling.StageQueued, MS: wait.Milliseconds(), Basis: "queue"}}, stages[1:]...)
+}
+
+// PlanWorkerWait revises p, the plan of d, with the time that d would wait for a worker.
+func (r *LeaderState) PlanWorkerWait(v raftfsm.View, d *starling.Deployment, p *starling.Plan, now time.Time) {
+	if !needsWorker(d) {
+		return
+	}
+	general, read := Past{all: PastOf(v, d.App).all}, 0
+	f := r.forecastBuilds(v, now, func(other *starling.Deployment) []starling.StageEstimate {
+		past := general
+		if read++; read <= maxPlannedBuilds {
+			past = PastOf(v, other.App)
+		}
+		stages, _ := past.Stages(other)
+		return stages
+	})
+	revised := f.revise(d, p.Stages)
+	p.Stages, p.TotalMS = revised, p.TotalMS+revised[0].MS-p.Stages[0].MS
+}
+
+// queuedEndMoved reports whether followers need a new estimate. Nothing else changes in a queued deployment that would carry one to them.
+func queuedEndMoved(p *starling.DeploymentProgress, sent time.Time) bool {
+	return p.Phase == starling.PhaseQueued && p.EndsAt.Sub(sent).Abs() > max(minEndShift, p.EndsAt.Sub(p.At)/10)
+}
