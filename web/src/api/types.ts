@@ -117,6 +117,7 @@ export interface Release { app: string; home: string; generation: Generation; de
 export interface Node {
   name: string; region: string; zone?: string; rack?: string; roles: string[]; alive: boolean; addr: string; http?: string
   version?: string; cell?: string; standing?: string; running?: Record<string, string>; problem?: string; tags?: Record<string, string>
+  disk_free_bytes?: number
 }
 export interface Cell { name: string; zone?: string; machines: number; racks: number; alive: number; silent_ms: number; speakers?: string[] }
 export interface Cache {

@@ -8,6 +8,7 @@ import { Ailing } from '../parts/ailing'
 import { Life } from '../parts/life'
 import { Secrets } from '../parts/secrets'
 import { Serving } from '../parts/serving'
+import { Spec } from '../parts/spec'
 import { censusText, Divergence } from '../parts/census'
 import { CommitOf, News } from '../parts/commit'
 import { Condition, machinesText, statusEveryMS, Unheard, type AppStatus, type AppStatusList } from '../parts/condition'
@@ -135,22 +136,6 @@ function Running({ a }: { a: AppStatus }): VNode | null {
       </dl>
     </section>
   )
-}
-
-/** What the spec says, without what it does not set. */
-function Spec({ app }: { app: AppSpec }) {
-  const rows: [string, string][] = []
-  const walk = (prefix: string, v: unknown): void => {
-    if (v === null || v === undefined || v === '') return
-    if (typeof v === 'object' && !Array.isArray(v)) {
-      for (const [k, x] of Object.entries(v)) walk(prefix ? `${prefix}.${k}` : k, x)
-      return
-    }
-    rows.push([prefix, Array.isArray(v) ? v.map((x) => (typeof x === 'object' ? JSON.stringify(x) : String(x))).join(' ') : String(v)])
-  }
-  const { name: _name, revision: _revision, ...rest } = app
-  walk('', rest)
-  return <dl class="spec">{rows.map(([k, v]) => <div key={k}><dt class="mono">{k}</dt><dd class="mono">{v}</dd></div>)}</dl>
 }
 
 export function AppPage({ name }: { name: string }) {

@@ -1,4 +1,4 @@
-import { useEffect } from 'preact/hooks'
+import { useEffect, useState } from 'preact/hooks'
 import type { Cache, Cell, Deployment, Node, RaftHealth } from '../api/types'
 import { bytes, clock, count, percent, span } from '../format'
 import { may } from '../parts/actions'
@@ -11,6 +11,7 @@ import { active, now, regions } from '../store'
 import { useRead } from '../use'
 
 const everyMS = 2000
+const diskEveryMS = 300_000 // the leader contacts every listed machine for it
 const maxMachines = 200 // listed here; all of them: starling node list
 
 function Alive({ alive, word }: { alive: boolean; word?: string }) {
@@ -103,8 +104,7 @@ function Workers({ nodes }: { nodes: Node[] }) {
   )
 }
 
-function Cells() {
-  const { value } = useRead<Cell[]>('/v1/cells', everyMS)
+function Cells({ value }: { value: Cell[] | null }) {
   return (
     <Panel title="Cells" aside={value?.every((c) => c.silent_ms >= 0) ? <span class="num dim">{count(value.reduce((n, c) => n + c.alive, 0))} of {count(value.reduce((n, c) => n + c.machines, 0))} machines alive</span> : undefined}>
       {!value ? <Empty>Loading…</Empty> : value.length === 0 ? <Empty>No machine has enrolled yet: <code>starling node token create</code></Empty> : (
@@ -117,21 +117,40 @@ function Cells() {
   )
 }
 
-function Machines() {
-  const { value } = useRead<Node[]>(`/v1/nodes?role=machine&limit=${maxMachines}`, everyMS * 2)
+function Machine({ n, freeBytes }: { n: Node; freeBytes: number | undefined }) {
   return (
-    <Panel title="Machines" aside={value && value.length === maxMachines ? <span class="dim">first {maxMachines}; full list: <code>starling node list</code></span> : undefined}>
-      {!value ? <Empty>Loading…</Empty> : value.length === 0 ? <Empty>This region has no machines.</Empty> : (
-        <ul class="members" aria-label="Machines">
-          {value.map((n) => (
-            <li key={n.name} class={n.alive ? '' : 'gone'} title={[n.zone && `zone ${n.zone}`, n.rack && `rack ${n.rack}`, n.cell && `cell ${n.cell}`, n.problem].filter(Boolean).join(', ')}>
-              <Alive alive={n.alive} word="" /> <span class="mono">{n.name}</span> <Version of={n} />
-              {n.standing && n.standing !== 'active' && <span class="pill warn">{n.standing}</span>}
-              {n.problem && <span class="bad small">{n.problem}</span>}
-            </li>
-          ))}
-        </ul>
+    <tr data-machine={n.name}>
+      <td class="mono strong">{n.name}</td>
+      <td><Alive alive={n.alive} /> {n.standing && n.standing !== 'active' && <span class="pill warn">{n.standing}</span>}{n.problem && <div class="bad small">{n.problem}</div>}</td>
+      <td><div class="tags">{Object.entries(n.tags ?? {}).map(([k, v]) => <span key={k} class="pill mono">{k}={v}</span>)}</div></td>
+      <td>{n.version || '–'}</td>
+      <td class="num">{n.alive && freeBytes !== undefined ? bytes(freeBytes) : '–'}</td>
+      <td class="dim">{[n.zone && `zone ${n.zone}`, n.rack && `rack ${n.rack}`, n.cell && `cell ${n.cell}`].filter(Boolean).join(', ')}</td>
+    </tr>
+  )
+}
+
+function Machines({ cells }: { cells: Cell[] }) {
+  const [cell, setCell] = useState('')
+  const path = `/v1/nodes?role=machine&limit=${maxMachines}${cell && `&cell=${cell}`}`
+  const { value } = useRead<Node[]>(path, everyMS * 2)
+  const disks = useRead<Node[]>(`${path}&disk=true`, diskEveryMS, value?.filter((n) => n.alive).length).value
+  const free = new Map(disks?.map((n) => [n.name, n.disk_free_bytes]))
+  const filter = (cells.length > 1 || cell) && (
+    <select aria-label="Cell" value={cell} onChange={(e) => setCell(e.currentTarget.value)}>
+      <option value="">all cells</option>
+      {cells.map((c) => <option key={c.name}>{c.name}</option>)}
+    </select>
+  )
+  return (
+    <Panel title="Machines" aside={filter}>
+      {!value ? <Empty>Loading…</Empty> : value.length === 0 ? <Empty>This {cell ? 'cell' : 'region'} has no machines.</Empty> : (
+        <div class="scroll" tabIndex={0}><table class="plain">
+          <thead><tr>{['Machine', 'State', 'Tags', 'Version', 'Free disk', 'Location'].map((h) => <th key={h} scope="col">{h}</th>)}</tr></thead>
+          <tbody>{value.map((n) => <Machine key={n.name} n={n} freeBytes={free.get(n.name)} />)}</tbody>
+        </table></div>
       )}
+      {value?.length === maxMachines && <Empty>First {maxMachines}; full list: <code>starling node list</code></Empty>}
     </Panel>
   )
 }
@@ -141,6 +160,7 @@ export function ClusterPage() {
   const here = regions.value.find((r) => r.local)
   const nodes = useRead<Node[]>('/v1/nodes?role=server', everyMS)
   const workers = useRead<Node[]>('/v1/nodes?role=worker', everyMS)
+  const cells = useRead<Cell[]>('/v1/cells', everyMS).value
   return (
     <div class="page cluster">
       <h1>Cluster{here && <span class="dim h1-aside"> as seen from {here.name}</span>}</h1>
@@ -151,10 +171,10 @@ export function ClusterPage() {
         <Servers nodes={nodes.value ?? []} leader={here?.leader ?? ''} />
         <Workers nodes={workers.value ?? []} />
         <Caches />
-        <Cells />
+        <Cells value={cells} />
       </div>
       <Links links={regions.value.flatMap((r) => r.links ?? [])} />
-      <Machines />
+      <Machines cells={cells ?? []} />
     </div>
   )
 }

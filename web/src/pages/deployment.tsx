@@ -20,6 +20,7 @@ import { Metrics } from '../parts/metrics'
 import { Missing } from '../parts/missing'
 import { Panel } from '../parts/panel'
 import { PhaseBadge } from '../parts/phase'
+import { Addresses } from '../parts/serving'
 import { Sources } from '../parts/sources'
 import { AutomaticRollback, DeploymentTraffic, RevertedBy } from '../parts/traffic'
 import { nextOf, Verdict } from '../parts/verdict'
@@ -214,6 +215,7 @@ export function DeploymentPage({ id }: { id: string }) {
       </header>
       <section class="panel padded" aria-label="Progress">
         <Verdict d={d} why={why.value} ailing={ailing} />
+        {(d.phase === 'rolling_out' || d.phase === 'succeeded') && <Addresses d={d} />}
         <Phases d={d} now={now.value} />
         {d.phase === 'cancelled' && <Ending d={d} />}
         <Emergency d={d} />
@@ -226,12 +228,12 @@ export function DeploymentPage({ id }: { id: string }) {
       <div class="two">
         <div class="stack">
           {under && <Panel title="Next steps" class="next"><Waits why={why.value} d={d} /><p class="then">Then {nextOf(d)}.</p><Waves d={d} now={now.value} /></Panel>}
+          {(d.attempt > 0 || Boolean(d.hooks?.length)) && <Panel title="Log"><Log id={id} growing={under} /></Panel>}
           {!under && d.timings.rollout_ms > 0 && <Panel title="Waves"><Waves d={d} now={now.value} /></Panel>}
           {why.value?.traffic && <DeploymentTraffic d={d} />}
           <Metrics d={d} />
           {spreads && <Panel title="Regions and stages"><Matrix d={d} why={why.value?.regions ?? []} /></Panel>}
           {spreads && <Swarm d={d} />}
-          {(d.attempt > 0 || Boolean(d.hooks?.length)) && <Panel title="Log"><Log id={id} growing={under} /></Panel>}
         </div>
         <div class="stack">
           {(d.commits?.commits?.length ?? 0) > 1 || d.commits?.removed ? <Panel title="Commits"><News log={d.commits} most={maxCommits} /></Panel> : null}

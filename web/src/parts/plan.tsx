@@ -8,6 +8,7 @@ export interface Plan {
   hash: string; change: boolean; previous: { sha?: string; artifact?: string; deployment?: string }
   regions: { name: string; machines: number; held: number; leaving?: number }[]; strategy: Strategy
   bytes: { artifact: number; new: number; cached: boolean; estimated: boolean }; total_ms: number
+  stages?: { stage: string; ms: number; basis: string }[]
   changes: FieldChange[]; waits_for: { kind: string; text: string }[]; warnings?: string[]
 }
 
@@ -22,6 +23,7 @@ function machinesOf(r: Plan['regions'][number]): string {
 export function PlanFacts({ plan, log }: { plan: Plan; log: CommitLog | undefined }): VNode {
   const { previous, strategy, bytes: b } = plan
   const waits = plan.waits_for.filter((w) => w.kind !== 'gate')
+  const queue = plan.stages?.find((s) => s.basis === 'queue')
   return (
     <div class="plan">
       {!plan.change && <p><b>This release is already running: nothing would change.</b></p>}
@@ -33,7 +35,7 @@ export function PlanFacts({ plan, log }: { plan: Plan; log: CommitLog | undefine
         <div><dt>Machines</dt><dd>{plan.regions.map(machinesOf).join(', ')}</dd></div>
         <div><dt>Waves</dt><dd>{(strategy.waves ?? ['100%']).join(' → ')}; on failure, machines {strategy.auto_revert ? 'revert' : 'are not reverted'}</dd></div>
         <div><dt>Artifact</dt><dd>{b.cached ? 'already built' : 'not built yet'}{b.artifact > 0 && `: ${b.estimated ? 'about ' : ''}${bytes(b.artifact)}, ${bytes(b.new)} new`}</dd></div>
-        {plan.total_ms > 0 && <div><dt>Duration</dt><dd>about {span(plan.total_ms)}</dd></div>}
+        {plan.total_ms > 0 && <div><dt>Duration</dt><dd>about {span(plan.total_ms)}{queue && `, including ${span(queue.ms)} waiting for a worker`}</dd></div>}
         {waits.length > 0 && <div><dt>Waits for</dt><dd>{waits.map((w) => <p key={w.text}>{w.text}</p>)}</dd></div>}
       </dl>
     </div>

@@ -1,4 +1,5 @@
 import type { VNode } from 'preact'
+import type { Deployment } from '../api/types'
 import { age, count } from '../format'
 import { Link } from '../route'
 import { now } from '../store'
@@ -9,6 +10,28 @@ interface Endpoint { machine: string; process?: string; address: string; port: n
 
 const everyMS = 5000
 const maxShown = 50
+const maxAddresses = 3 // on a deployment's page
+const largeApp = 1000 // machines; the list of its endpoints is too long to read often
+const largeAppEveryMS = 60_000
+
+function Address({ of }: { of: Endpoint }): VNode {
+  const host = `${of.address.includes(':') ? `[${of.address}]` : of.address}:${of.port}`
+  return <a href={`http://${host}/`} target="_blank" rel="noreferrer">{host}</a>
+}
+
+/** Where a deployment's release answers now. */
+export function Addresses({ d }: { d: Deployment }): VNode | null {
+  const { value } = useRead<Endpoint[]>(`/v1/apps/${d.app}/endpoints`, d.machines.target > largeApp ? largeAppEveryMS : everyMS, d.phase)
+  const own = (value ?? []).filter((e) => e.release === d.id && e.health === 'healthy')
+  if (own.length === 0) return null
+  return (
+    <p class="addresses">
+      <b>Serving at</b>
+      {own.slice(0, maxAddresses).map((e) => <span key={`${e.region}/${e.machine}/${e.port}`} class="mono"><Address of={e} />{e.process && <span class="dim"> {e.process}</span>}</span>)}
+      {own.length > maxAddresses && <Link to={`/apps/${d.app}`}>and {count(own.length - maxAddresses)} more</Link>}
+    </p>
+  )
+}
 
 /** Where an app can be reached now. */
 export function Serving({ app }: { app: string }): VNode | null {
@@ -26,7 +49,7 @@ export function Serving({ app }: { app: string }): VNode | null {
             {shown.map((e) => (
               <tr key={`${e.region}/${e.machine}/${e.port}`}>
                 <td class="mono">{e.machine}{e.process && <span class="dim"> {e.process}</span>}</td>
-                <td class="mono num">{e.address.includes(':') ? `[${e.address}]` : e.address}:{e.port}</td>
+                <td class="mono num"><Address of={e} /></td>
                 <td class="dim">{e.zone || e.region}</td>
                 <td>{e.health === 'healthy' ? e.health : <span class="pill bad">{e.health === 'ailing' ? 'unhealthy' : 'unreachable'}</span>}{e.stale_since && <div class="sub" title="No report since then">{age(e.stale_since, now.value)} ago</div>}</td>
                 {mixed && <td class="mono"><Link to={`/deployments/${e.release}`}>{e.release}</Link></td>}
