@@ -129,7 +129,7 @@ function Running({ a }: { a: AppStatus }): VNode | null {
   return (
     <section class="panel padded" aria-label="Current release">
       <dl class="running">
-        <div><dt>{a.condition === 'stopped' ? 'Last release' : a.census?.other ? 'Newest release' : 'Running'}</dt><dd><CommitOf d={a.release} link stacked /></dd></div>
+        <div><dt>{a.condition === 'stopped' ? 'Last release' : a.condition === 'mixed' ? 'Last successful release' : a.census?.other ? 'Newest release' : 'Running'}</dt><dd><CommitOf d={a.release} link stacked /></dd></div>
         <div><dt>Since</dt><dd title={day(a.release.phase_at)}>{ago(a.release.phase_at, now.value)}{a.release.actor && <div class="sub">by {who(a.release.actor)}</div>}</dd></div>
         {a.regions.length > 0 && <div><dt>Machines</dt><dd><ul>{a.regions.map((r) => <li key={r.name} class={r.ailing ? 'bad' : ''}><b>{r.name}</b> <span class="num">{machinesText([r])}</span></li>)}</ul></dd></div>}
         {a.census && a.census.wanted < a.census.total && <div><dt>Reported</dt><dd><ul>{a.census.regions.map((r) => <li key={r.name}><b>{r.name}</b> <span class="num">{censusText(r)}</span></li>)}</ul></dd></div>}
