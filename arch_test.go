@@ -44,7 +44,7 @@ var floors = map[string]int{
 	"webhook":                1,
 	"server/rights":          1,
 	"internal/hclfile":       1,
-	"internal/scaffold":      0,
+	"internal/scaffold":      1,
 	"internal/static":        0,
 	"internal/hostnet":       0,
 	"internal/hostaddr":      0,

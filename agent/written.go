@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"context"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +16,7 @@ import (
 const (
 	maxSearches      = 4 // concurrent searches for written files
 	searchTimeout    = time.Second
+	maxAsideFiles    = 1000
 	maxWrittenPaths  = 5
 	maxWrittenLength = 200 // bytes of a reported path
 	// preparedName is an empty file in a release's directory, written when its pre-hook has ended.
@@ -67,7 +69,7 @@ func (d *appRoutes) written(ctx context.Context, g *appSnapshot, before string) 
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
 	paths, complete, err := releases[i].tree.Written(ctx, since, disposable)
-	if len(paths) == 0 {
+	if paths = append(paths, movedAside(ctx, releases[i].root.FS())...); len(paths) == 0 {
 		return nil, err
 	}
 	out := &starling.WrittenFiles{Dir: dir, Count: len(paths), Partial: !complete}
@@ -75,6 +77,22 @@ func (d *appRoutes) written(ctx context.Context, g *appSnapshot, before string) 
 		out.Paths = append(out.Paths, starling.Clip(g.app.ops.vault.Mask(path), maxWrittenLength))
 	}
 	return out, nil
+}
+
+// movedAside lists the files that earlier starts have moved out of a release, relative to its directory.
+func movedAside(ctx context.Context, release fs.FS) (paths []string) {
+	_ = fs.WalkDir(release, asideName, func(name string, e fs.DirEntry, _ error) error { // lists what it can read
+		switch {
+		case e == nil || len(paths) == maxAsideFiles:
+			return fs.SkipAll
+		case e.IsDir() && disposable(e.Name()):
+			return fs.SkipDir
+		case e.Type().IsRegular() && !disposable(e.Name()):
+			paths = append(paths, name)
+		}
+		return ctx.Err()
+	})
+	return paths
 }
 
 // examplePaths prefers different top-level entries and file types, so that many uploads do not hide one database.

@@ -95,6 +95,16 @@ func TestDeployWarnsOfWrittenFiles(t *testing.T) {
 	finds(goal.Deployment, func(w starling.WrittenFiles) bool { return w.Dir == dir })
 	mustCLI(t, "run", "notes", "--node", "r1-machine-1", "--", "sh", "-c", "touch $(seq 3000)")
 	finds("", func(w starling.WrittenFiles) bool { return w.Partial && w.Count < 3000 && len(w.Paths) == 5 })
+	spec.Hooks = starling.Hooks{}
+	deploy("")
+	mustCLI(t, "run", "notes", "--node", "r1-machine-1", "--", "sh", "-c", "echo rows >seed.json")
+	mustCLI(t, "app", "restart", "notes")
+	c.eventually(time.Minute, func() error {
+		if _, text, _ = cli(t, "app", "restart", "notes"); !strings.Contains(text, "aside/1/seed.json") {
+			return fmt.Errorf("no warning of the file that a restart has moved: %s", text)
+		}
+		return nil
+	})
 }
 
 func TestFailureNamesItsCause(t *testing.T) {

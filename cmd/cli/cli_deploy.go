@@ -120,6 +120,7 @@ func rollbackCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			defer warnOfWrittenFiles(cmd, c, d)()
 			return follow(cmd, c, a, d, after, detach)
 		})
 	c.Flags().BoolVar(&o.SkipHooks, "skip-hooks", false, "run none of that release's hooks, on workers or on machines")

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -29,6 +30,9 @@ func serveCommand() *cobra.Command {
 				return usageError{fmt.Errorf("$PORT is %s: set it to a port number, such as PORT=8080", cmp.Or(port, "not set"))}
 			}
 			conf.Dir, conf.Log = args[0], slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
+			for i, extension := range conf.Hidden {
+				conf.Hidden[i] = strings.ToLower(strings.TrimLeft(extension, "*."))
+			}
 			site, err := static.Open(conf)
 			if err != nil {
 				return usageError{err}
@@ -44,6 +48,7 @@ func serveCommand() *cobra.Command {
 	}
 	c.Flags().StringVar(&conf.Fallback, "fallback", "", "page in DIR that answers client-side routes, e.g. index.html")
 	c.Flags().StringSliceVar(&conf.Immutable, "immutable", []string{"_app/immutable", "_astro", "_next/static"}, "directories in DIR whose files browsers may cache for a year")
+	c.Flags().StringSliceVar(&conf.Hidden, "hide", static.PrivateExtensions(), "extensions of files that are not served")
 	c.Flags().StringVar(&bind, "bind", "", "IP address to listen on (default: all)")
 	return c
 }

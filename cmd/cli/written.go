@@ -16,6 +16,7 @@ import (
 const (
 	writtenWaitBefore = 250 * time.Millisecond
 	writtenWaitAfter  = time.Second
+	writtenWaitUrgent = 10 * time.Millisecond // after a rollback
 )
 
 // warnOfWrittenFiles warns if the release that d replaces has written files beside its code. If the answer is slow,
@@ -38,7 +39,11 @@ func warnOfWrittenFiles(cmd *cobra.Command, c *client.Client, d *starling.Deploy
 	}
 	await(writtenWaitBefore)
 	return func() {
-		await(writtenWaitAfter)
+		if d.Priority == starling.MaxPriority {
+			await(writtenWaitUrgent)
+		} else {
+			await(writtenWaitAfter)
+		}
 		cancel()
 	}
 }
@@ -52,7 +57,7 @@ func writtenWarning(all []starling.WrittenFiles) string {
 	if len(all) > 1 {
 		where += " (other machines have their own)"
 	}
-	return fmt.Sprintf("warning: the app has written files beside its code, which a new build will not have: %s\n"+
-		"  They remain below %s on %s until that release is removed.\n"+
+	return fmt.Sprintf("warning: the app has written files beside its code, which it loses at a deployment or restart: %s\n"+
+		"  They remain below %s on %s until later deployments, even failed ones, or restarts replace them. Copy them now.\n"+
 		"  Store such files in $STARLING_DATA_DIR, which is kept across releases.\n", oneLine(files), oneLine(w.Dir), where)
 }

@@ -2,8 +2,11 @@ package scaffold
 
 import (
 	"fmt"
+	"path"
 	"slices"
 	"strings"
+
+	"github.com/starlingdeploy/starling/internal/static"
 )
 
 // notef adds a note, on one line because it becomes a comment.
@@ -76,5 +79,30 @@ func (a *App) noteRequirements(r repo) {
 	}
 	if name := r.first(".env.example", ".env.sample", ".env.template", ".env.local.example", ".env"); name != "" && len(a.build) > 0 {
 		a.notef("Starling does not read %s. Set the variables that the app needs in %s.env or %[2]s.secrets.", name, block)
+	}
+}
+
+// noteAssetBuild points out a JavaScript build beside a server in another language.
+func (a *App) noteAssetBuild(r repo) {
+	if name, _ := r.find([]string{"package.json"}, `"build[\w:-]*"\s*:`); name != "" && a.Kind != "Rails" {
+		a.notef("build.command does not run the build script of package.json. If it makes the app's assets, add: npm install && npm run build.")
+	}
+}
+
+// noteUnservedFiles warns if a site's directory holds files that suggest a server.
+func (a *App) noteUnservedFiles(r repo) {
+	dir := path.Join(a.output, a.site.dir)
+	extensions := static.PrivateExtensions()
+	for i := range extensions {
+		extensions[i] = "." + extensions[i]
+	}
+	for _, name := range r.sources(extensions...) {
+		if path.Base(name)[0] != '.' && (dir == "." || strings.HasPrefix(name, dir+"/")) {
+			a.notef("The built-in file server neither runs nor serves files such as %s. If the app needs a server, set deploy.run.", name)
+			break
+		}
+	}
+	if dir == "." {
+		a.notef("The files in this directory become public. To publish only a subdirectory, name it in build.output.")
 	}
 }

@@ -120,16 +120,21 @@ func Detect(dir fs.FS) (*App, error) {
 		a.detectJekyll(r)
 	case r.has("go.mod"):
 		a.detectGo(r)
+		a.noteAssetBuild(r)
 	case r.has("Gemfile") && (r.has("config.ru") || !r.has("package.json")):
 		a.detectRuby(r)
+		a.noteAssetBuild(r)
 	case r.has("requirements.txt") || r.has("pyproject.toml"):
 		a.detectPython(r)
+		a.noteAssetBuild(r)
 	case r.has("package.json"):
 		if err := a.detectNode(r); err != nil {
 			return nil, err
 		}
 	case a.web != "" || len(a.workers) > 0:
 		a.Kind, a.offline = "Procfile", true
+	case r.plainServer() != "":
+		a.usePlainServer(r.plainServer())
 	default:
 		if r.siteDir() == "" {
 			return nil, ErrUnknown
@@ -139,6 +144,8 @@ func Detect(dir fs.FS) (*App, error) {
 	}
 	if a.site == nil {
 		a.inspectServer(r)
+	} else {
+		a.noteUnservedFiles(r)
 	}
 	a.noteRequirements(r)
 	return a, nil
@@ -153,6 +160,8 @@ func (a *App) readProcfile(r repo) {
 			a.web, a.usesPort = m[2], true
 		case "release":
 			a.release = m[2]
+		case "console", "rake", "shell":
+			a.notef("The Procfile's %s is taken for a one-off command, and left out. Use starling run for it.", name)
 		default:
 			a.workers[name] = m[2]
 		}
@@ -189,7 +198,8 @@ var scriptPortRE = regexp.MustCompile(`(?:\bPORT=| -p | --port[ =])([1-9]\d{3})\
 
 func (a *App) useFixedPort(port string) {
 	a.fixedPort = port
-	a.Notes = append(a.Notes, "The server listens on port "+a.fixedPort+". If it listened on $PORT, switch = \"proxy\" would deploy it without downtime.")
+	a.Notes = append(a.Notes, "The server listens on port "+a.fixedPort+", so only one copy fits on a host: for a local trial, use starling dev --regions 1 --machines 1. "+
+		"If it listened on $PORT, switch = \"proxy\" would deploy it without downtime.")
 }
 
 var notInNameRE = regexp.MustCompile(`[^a-z0-9]+`)

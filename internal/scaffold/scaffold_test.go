@@ -104,3 +104,14 @@ func TestGoPortFlags(t *testing.T) {
 	expect(t, files{"go.mod": "", "a.go": main + `flag.String("addr", ":4000", "")`}, false, `"--addr", "127.0.0.1:$PORT"]; switch = "proxy"`)
 	expect(t, files{"go.mod": "", "a.go": main, "tool/a.go": `flag.Int("port", 80, "")`}, false, `["bin/app"]`)
 }
+
+func TestServersBesideAnIndexPage(t *testing.T) {
+	expect(t, files{"index.html": "", "app.py": "import sqlite3\ns.serve_forever()"}, false, `["python3", "app.py"]; SQLite; !STARLING_BIN`)
+	expect(t, files{"index.html": "", "server.js": "http.createServer(f)"}, false, `["node", "server.js"]`)
+	expect(t, files{"index.html": "", "config.php": ""}, false, `such as config.php; become public`)
+}
+
+func TestOmittedCommandsAreNamed(t *testing.T) {
+	expect(t, files{"Procfile": "web: a\nconsole: irb"}, false, `Procfile's console; !irb`)
+	expect(t, files{"requirements.txt": "", "package.json": `{"scripts": {"build": "css"}}`}, false, `npm run build`)
+}

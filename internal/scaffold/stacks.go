@@ -120,3 +120,18 @@ func (a *App) detectRuby(r repo) {
 	a.web = cmp.Or(a.web, server)
 	a.Notes = append(a.Notes, "Machines need Bundler, and the same version of Ruby as the workers.")
 }
+
+// plainServer returns the file of a Python or Node.js server that has no list of dependencies, or nothing.
+func (r repo) plainServer() string {
+	code := slices.DeleteFunc(r.sources(".py", ".js", ".mjs", ".cjs"), func(name string) bool { return path.Dir(name) != "." })
+	name, _ := r.find(code, `serve_forever\(|\b(?:Flask|FastAPI|createServer|express)\(`)
+	return name
+}
+
+func (a *App) usePlainServer(file string) {
+	a.Kind, a.web, a.offline = "Node.js", "node "+shellQuote(file), true
+	if path.Ext(file) == ".py" {
+		a.Kind, a.web, a.env["PYTHONUNBUFFERED"] = "Python", "python3 "+shellQuote(file), "1"
+	}
+	a.notef("Machines need %s. If %s needs packages, list them in requirements.txt or package.json and run starling init --force.", a.Kind, file)
+}

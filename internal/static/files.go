@@ -6,19 +6,29 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
 // wellKnown is the only public name that begins with a dot (RFC 8615).
 const wellKnown = ".well-known"
 
+// PrivateExtensions returns the default of Config.Hidden: databases, keys and the source code of servers.
+func PrivateExtensions() []string {
+	return []string{"db", "sqlite", "sqlite3", "sql", "env", "key", "pem", "php", "py", "pyc", "rb"}
+}
+
 // relative cleans a slash-separated path, and makes it relative to the site. The site itself is "".
 func relative(name string) string { return path.Clean("/" + name)[1:] }
 
 func isWithin(dir, name string) bool { return strings.HasPrefix(name, dir+"/") }
 
-// isPublic reports whether a relative path is free of dot files and app files. Any HCL file may be an app file.
-func isPublic(name string) bool {
+// isPublic reports whether a relative path is free of dot files, app files and hidden extensions. Any HCL file may be an app file.
+func (s *Site) isPublic(name string) bool {
+	extension, _, _ := strings.Cut(strings.TrimPrefix(path.Ext(name), "."), "-") // SQLite appends -wal or -journal
+	if extension != "" && slices.Contains(s.conf.Hidden, strings.ToLower(extension)) {
+		return false
+	}
 	for element := range strings.SplitSeq(strings.ToLower(name), "/") {
 		if strings.HasPrefix(element, ".") && element != wellKnown || strings.HasSuffix(element, ".hcl") || strings.Contains(element, "starling.hcl") {
 			return false
@@ -49,7 +59,7 @@ func (s *Site) resolve(name string) (target string, ok bool) {
 	if target, err = filepath.EvalSymlinks(filepath.Join(s.root.Name(), local)); err != nil {
 		return "", false
 	}
-	if target, err = filepath.Rel(s.root.Name(), target); err != nil || !isPublic(filepath.ToSlash(target)) {
+	if target, err = filepath.Rel(s.root.Name(), target); err != nil || !s.isPublic(filepath.ToSlash(target)) {
 		return "", false
 	}
 	info, err := s.root.Lstat(target)

@@ -31,6 +31,7 @@ type Config struct {
 	Dir       string
 	Fallback  string   // page for client-side routes, relative to Dir; empty for none
 	Immutable []string // directories, relative to Dir, whose files get a new name whenever they change
+	Hidden    []string // extensions of files that are not served, in lower case and without the dot
 	Log       *slog.Logger
 }
 
@@ -81,7 +82,7 @@ func (s *Site) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // route answers a request, or returns an error without having written anything.
 func (s *Site) route(w http.ResponseWriter, r *http.Request) error {
 	name := relative(r.URL.Path)
-	if !isPublic(name) {
+	if !s.isPublic(name) {
 		return fs.ErrNotExist
 	}
 	index := path.Join(name, indexPage)

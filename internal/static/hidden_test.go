@@ -1,0 +1,27 @@
+package static
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+func TestDatabasesAndServerCodeAreHidden(t *testing.T) {
+	dir := t.TempDir()
+	site, err := Open(Config{Dir: dir, Hidden: PrivateExtensions()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer site.Close()
+	for name, want := range map[string]int{"app.db": 404, "app.db-wal": 404, "config.PHP": 404, "db": 200, "db.js": 200} {
+		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		w := httptest.NewRecorder()
+		if site.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/"+name, nil)); w.Code != want {
+			t.Errorf("%s: %d, want %d", name, w.Code, want)
+		}
+	}
+}
