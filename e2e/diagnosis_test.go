@@ -105,6 +105,16 @@ func TestDeployWarnsOfWrittenFiles(t *testing.T) {
 		}
 		return nil
 	})
+	for _, order := range []string{"stop", "delete"} {
+		c.eventually(3*time.Minute, func() error {
+			deploy("")
+			mustCLI(t, "run", "notes", "--node", "r1-machine-1", "--", "touch", "last.db")
+			if _, text, _ = cli(t, "app", order, "notes"); !strings.Contains(text, "last.db") {
+				return fmt.Errorf("%s gives no warning: %s", order, text)
+			}
+			return nil
+		})
+	}
 }
 
 func TestFailureNamesItsCause(t *testing.T) {

@@ -43,6 +43,8 @@ func addressesText(cmd *cobra.Command, c *client.Client, d *starling.Deployment)
 	}
 	if more := len(lines) - maxShownAddresses; more > 0 {
 		lines = append(lines[:maxShownAddresses], fmt.Sprintf("and %d more: %s", more, command))
+	} else if len(lines) < d.Machines.Healthy {
+		lines = append(lines, "for other machines: "+command)
 	}
 	heading := d.App + " answers at:"
 	if !slices.ContainsFunc(parts, knownToListen) {

@@ -55,6 +55,11 @@ func orderCommand(order starling.Order, short string) *cobra.Command {
 	var detach bool
 	c := apiCommand(string(order)+" APP", short, exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
+			if order == starling.OrderStop || order == starling.OrderDelete && !o.Data {
+				if err := warnBeforeStopping(cmd, c, args[0], order); err != nil {
+					return err
+				}
+			}
 			key := rand.Text()
 			after := eventsUntilNow(cmd.Context(), c)
 			d, err := submitWithRetry(cmd, a, func(ctx context.Context) (*starling.Deployment, error) {
@@ -72,7 +77,7 @@ func orderCommand(order starling.Order, short string) *cobra.Command {
 			if err := follow(cmd, c, a, d, after, detach); err != nil || order != starling.OrderDelete || detach {
 				return err
 			}
-			left := fmt.Sprintf("its data is kept in machine/apps/%s/data under the agent's data_dir", d.App)
+			left := fmt.Sprintf("its data is kept in machine/apps/%s/data under the agent's data_dir, but not files that it wrote beside its code", d.App)
 			if o.Data {
 				left = "its data is removed too"
 			}

@@ -3,12 +3,14 @@ package cli
 import (
 	"context"
 	"fmt"
+	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -46,6 +48,34 @@ func warnOfWrittenFiles(cmd *cobra.Command, c *client.Client, d *starling.Deploy
 		}
 		cancel()
 	}
+}
+
+// deletionPause is the time that a person has to interrupt a deletion after the warning.
+const deletionPause = 10 * time.Second
+
+// warnBeforeStopping asks before the order is submitted, because machines answer only for an app that they run.
+// It fails only if the command is interrupted.
+func warnBeforeStopping(cmd *cobra.Command, c *client.Client, app string, order starling.Order) error {
+	limit := writtenWaitBefore
+	if order == starling.OrderDelete {
+		limit += writtenWaitAfter
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), limit)
+	defer cancel()
+	all, _ := c.WrittenFiles(ctx, app, "") // advice only, as above
+	switch {
+	case len(all) == 0:
+	case order != starling.OrderDelete:
+		cmd.PrintErr(writtenWarning(all))
+	default:
+		cmd.PrintErrf("warning: this also deletes the files that the app has written beside its code, below %s on %s: %s\n",
+			oneLine(all[0].Dir), oneLine(all[0].Machine), oneLine(strings.Join(all[0].Paths, ", ")))
+		if out, ok := cmd.ErrOrStderr().(*os.File); ok && isTerminal(out) {
+			cmd.PrintErrf("  To keep them, press Ctrl-C within %s.\n", deletionPause)
+			return retry.Sleep(cmd.Context(), deletionPause)
+		}
+	}
+	return nil
 }
 
 func writtenWarning(all []starling.WrittenFiles) string {

@@ -36,6 +36,7 @@ func (a *App) noteLocalState(r repo) {
 	for _, kind := range []struct{ name, pattern string }{
 		{"SQLite", `["'/:.-]sqlite3?\b|import sqlite3|aiosqlite|@libsql/`},
 		{"an embedded database", `\b(?:bbolt|boltdb|dgraph-io/badger|goleveldb|pocketbase/pocketbase|lowdb|nedb|tinydb)\b`},
+		{"local files", `\b(?:append|write)File(?:Sync)?\(|\bos\.(?:WriteFile|Create)\(|\bopen\([^()]*, *["'][wa]b?\+?["']`},
 		{"uploads", `\b(?:multer|formidable|express-fileupload|FormFile|MEDIA_ROOT|UPLOAD_(?:FOLDER|DIR)|UploadFile|carrierwave|has_(?:one|many)_attached)\b`},
 	} {
 		if name, _ := r.find(names, kind.pattern); name != "" {
@@ -98,7 +99,7 @@ func (a *App) noteUnservedFiles(r repo) {
 	}
 	for _, name := range r.sources(extensions...) {
 		if path.Base(name)[0] != '.' && (dir == "." || strings.HasPrefix(name, dir+"/")) {
-			a.notef("The built-in file server neither runs nor serves files such as %s. If the app needs a server, set deploy.run.", name)
+			a.notef("A static site cannot use files such as %s. If the app needs a server, set deploy.run.", name)
 			break
 		}
 	}

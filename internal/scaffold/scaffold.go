@@ -186,7 +186,7 @@ func (a *App) inspectServer(r repo) {
 	if reads, _ := r.find(code, `\bPORT\b`); a.usesPort || reads != "" || strings.Contains(a.web+a.script, "PORT") {
 		return
 	}
-	_, port := r.find(code, `(?:"(?:0\.0\.0\.0|localhost)?:|\.listen\( *|\b(?i:port) *= *)([1-9]\d{3})\b`)
+	_, port := r.find(code, `(?:"(?:0\.0\.0\.0|localhost)?:|\.listen\( *|Server\(\([^,]*, *|\b(?i:port) *= *)([1-9]\d{3})\b`)
 	if port == "" {
 		a.Notes = append(a.Notes, "The code does not seem to read PORT. Make the server listen on $PORT, or set deploy.port and switch = \"stop-first\".")
 		return

@@ -106,6 +106,7 @@ func TestGoPortFlags(t *testing.T) {
 }
 
 func TestServersBesideAnIndexPage(t *testing.T) {
+	expect(t, files{"app.py": `open("notes", "a"); HTTPServer(("", 3000), h).serve_forever()`}, false, `local files (app.py); port = 3000`)
 	expect(t, files{"index.html": "", "app.py": "import sqlite3\ns.serve_forever()"}, false, `["python3", "app.py"]; SQLite; !STARLING_BIN`)
 	expect(t, files{"index.html": "", "server.js": "http.createServer(f)"}, false, `["node", "server.js"]`)
 	expect(t, files{"index.html": "", "config.php": ""}, false, `such as config.php; become public`)

@@ -13,9 +13,9 @@ import (
 // wellKnown is the only public name that begins with a dot (RFC 8615).
 const wellKnown = ".well-known"
 
-// PrivateExtensions returns the default of Config.Hidden: databases, keys and the source code of servers.
+// PrivateExtensions returns the default of Config.Hidden: databases, keys, the source code of servers, and backups.
 func PrivateExtensions() []string {
-	return []string{"db", "sqlite", "sqlite3", "sql", "env", "key", "pem", "php", "py", "pyc", "rb"}
+	return []string{"db", "sqlite", "sqlite3", "sql", "env", "key", "pem", "php", "py", "pyc", "rb", "bak", "old", "orig"}
 }
 
 // relative cleans a slash-separated path, and makes it relative to the site. The site itself is "".
@@ -25,7 +25,7 @@ func isWithin(dir, name string) bool { return strings.HasPrefix(name, dir+"/") }
 
 // isPublic reports whether a relative path is free of dot files, app files and hidden extensions. Any HCL file may be an app file.
 func (s *Site) isPublic(name string) bool {
-	extension, _, _ := strings.Cut(strings.TrimPrefix(path.Ext(name), "."), "-") // SQLite appends -wal or -journal
+	extension, _, _ := strings.Cut(strings.Trim(path.Ext(name), ".~"), "-") // SQLite appends -wal or -journal
 	if extension != "" && slices.Contains(s.conf.Hidden, strings.ToLower(extension)) {
 		return false
 	}
