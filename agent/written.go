@@ -29,7 +29,8 @@ func disposable(name string) bool {
 	case "__pycache__", "cache", ".cache", "node_modules", "site-packages", ".npm", ".next", ".nuxt":
 		return true
 	}
-	return slices.Contains([]string{".pyc", ".pid", ".lock", ".log", ".tmp"}, filepath.Ext(name)) || strings.HasSuffix(name, "-shm")
+	extension := filepath.Ext(strings.TrimLeft(name, ".")) // a directory called .tmp may hold a database
+	return slices.Contains([]string{".pyc", ".pid", ".lock", ".log", ".tmp"}, extension) || strings.HasSuffix(name, "-shm")
 }
 
 // markPrepared keeps the pre-hook's files from being reported as written: the next release's hook creates them again.

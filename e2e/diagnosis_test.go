@@ -108,7 +108,7 @@ func TestDeployWarnsOfWrittenFiles(t *testing.T) {
 	for _, order := range []string{"stop", "delete"} {
 		c.eventually(3*time.Minute, func() error {
 			deploy("")
-			mustCLI(t, "run", "notes", "--node", "r1-machine-1", "--", "touch", "last.db")
+			mustCLI(t, "run", "notes", "--node", "r1-machine-1", "--", "sh", "-c", "mkdir .tmp; touch .tmp/last.db")
 			if _, text, _ = cli(t, "app", order, "notes"); !strings.Contains(text, "last.db") {
 				return fmt.Errorf("%s gives no warning: %s", order, text)
 			}
@@ -133,6 +133,7 @@ func TestFailureNamesItsCause(t *testing.T) {
 		{"path", "./out/run.sh", "", "relative to the build's output"},
 		{"interpreter", "./run.sh", "#!/bin/sh\r\n", "lacks its interpreter"},
 		{"tool", "./run.sh", "#!/bin/sh\nno-such-tool\n", "is not installed"},
+		{"module", "./run.sh", "#!/bin/sh\nnode -r absent -e 1\n", "is not installed"},
 		{"buried", "./run.sh", "#!/bin/sh\necho \"Error: $TOKEN was rejected\"; seq -f '    at frame %g' 500; exit 1\n", "was rejected"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

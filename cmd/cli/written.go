@@ -87,7 +87,7 @@ func writtenWarning(all []starling.WrittenFiles) string {
 	if len(all) > 1 {
 		where += " (other machines have their own)"
 	}
-	return fmt.Sprintf("warning: the app has written files beside its code, which it loses at a deployment or restart: %s\n"+
+	return fmt.Sprintf("warning: the app has written files beside its code, which it loses at a deployment, and may lose at a restart: %s\n"+
 		"  They remain below %s on %s until later deployments, even failed ones, or restarts replace them. Copy them now.\n"+
 		"  Store such files in $STARLING_DATA_DIR, which is kept across releases.\n", oneLine(files), oneLine(w.Dir), where)
 }

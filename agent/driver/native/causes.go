@@ -26,10 +26,16 @@ func (m *member) likelyCause(failure error) string {
 	switch text := strings.ToLower(failure.Error()); { // a keeper passes on only the text
 	case strings.Contains(text, "address already in use") && m.mainPort() != 0:
 		return fmt.Sprintf("another process has its port; check that it uses $PORT (%d)", m.mainPort())
-	case strings.Contains(text, "exit status 127"):
+	case lacksDependency(failure):
 		return "a program or library that it needs is not installed, or not in its PATH"
 	}
 	return ""
+}
+
+// lacksDependency recognizes the errors of shells, Node.js, Python and Ruby for a missing program or library.
+func lacksDependency(failure error) bool {
+	return slices.ContainsFunc([]string{"exit status 127", "Cannot find module", "Cannot find package", "No module named", "cannot load such file"},
+		func(text string) bool { return strings.Contains(failure.Error(), text) })
 }
 
 // listenerAdvice says where a running process listens, if that is not where its check or its clients go.
