@@ -105,6 +105,14 @@ func TestDeployWarnsOfWrittenFiles(t *testing.T) {
 		}
 		return nil
 	})
+	c.eventually(3*time.Minute, func() error {
+		script := fmt.Sprintf("#!/bin/sh\ntrap 'touch late.db; exit' TERM\nsleep 1000%d & wait\n", version)
+		mustCLI(t, "deploy", "notes", "--artifact", c.pushScript(t, api, "notes", script, spec).String())
+		if text = deploy(""); !strings.Contains(text, "late.db") {
+			return fmt.Errorf("no warning of a file written during the deployment: %s", text)
+		}
+		return nil
+	})
 	for _, order := range []string{"stop", "delete"} {
 		c.eventually(3*time.Minute, func() error {
 			deploy("")

@@ -18,34 +18,43 @@ import (
 const (
 	writtenWaitBefore = 250 * time.Millisecond
 	writtenWaitAfter  = time.Second
-	writtenWaitUrgent = 10 * time.Millisecond // after a rollback
+	writtenWaitUrgent = 100 * time.Millisecond // after a rollback
 )
 
-// warnOfWrittenFiles warns if the release that d replaces has written files beside its code. If the answer is slow,
-// finish prints it. It is advice only: a failed query gives no warning.
+// warnOfWrittenFiles warns once if the release that d replaces has written files beside its code. finish asks again, because
+// the app can write its first files during the deployment. It is advice only: a failed query gives no warning.
 func warnOfWrittenFiles(cmd *cobra.Command, c *client.Client, d *starling.Deployment) (finish func()) {
 	ctx, cancel := context.WithCancel(cmd.Context())
-	warning := make(chan string, 1)
-	go func(app, id string) {
-		defer close(warning)
-		if all, err := c.WrittenFiles(ctx, app, id); err == nil && len(all) > 0 {
-			warning <- writtenWarning(all)
+	answers, pending := make(chan []starling.WrittenFiles, 2), 0
+	app, id := d.App, d.ID
+	check := func(limit time.Duration) (warned bool) {
+		pending++
+		go func() {
+			all, _ := c.WrittenFiles(ctx, app, id)
+			answers <- all
+		}()
+		for timeout := time.After(limit); pending > 0; pending-- {
+			select {
+			case all := <-answers:
+				if len(all) > 0 {
+					cmd.PrintErr(writtenWarning(all))
+					return true
+				}
+			case <-timeout:
+				return false
+			}
 		}
-	}(d.App, d.ID)
-	await := func(limit time.Duration) {
-		select {
-		case text := <-warning:
-			fmt.Fprint(cmd.ErrOrStderr(), text)
-		case <-time.After(limit):
-		}
+		return false
 	}
-	await(writtenWaitBefore)
+	if check(writtenWaitBefore) {
+		return cancel
+	}
+	limit := writtenWaitAfter
+	if d.Priority == starling.MaxPriority {
+		limit = writtenWaitUrgent
+	}
 	return func() {
-		if d.Priority == starling.MaxPriority {
-			await(writtenWaitUrgent)
-		} else {
-			await(writtenWaitAfter)
-		}
+		check(limit)
 		cancel()
 	}
 }
