@@ -73,6 +73,7 @@ var (
 	scriptAliasRE  = regexp.MustCompile(`^(?:npm|pnpm|yarn)(?: run)? ([\w:-]+)$`)
 	portOptionRE   = regexp.MustCompile(`( (?:-p|--port)[ =])\d+\b`)
 	knownServerRE  = regexp.MustCompile(`\b(?:(?:next|nuxt|fastify) start|remix-serve|react-router-serve|http-server|sirv)\b|^serve\b`)
+	builtPageRE    = regexp.MustCompile(`\.html +(?:\./)?(dist|build|out)\b|\b(dist|build|out)/index\.html`)
 	otherRuntimeRE = regexp.MustCompile(`\b(?:yarn|pnpm|bun|deno)\b`)
 )
 
@@ -165,6 +166,9 @@ func (a *App) findEntry(r repo, p *packageJSON) {
 	entries := []string{strings.TrimPrefix(p.Main, "./"), "server.js", "app.js", "index.js"}
 	server, _ := r.find(entries, `\.listen\(`)
 	if dir := r.siteDir(); server == "" && dir != "" && len(a.workers) == 0 {
+		if m := builtPageRE.FindStringSubmatch(p.Scripts["build"]); m != nil {
+			dir = m[1] + m[2]
+		}
 		if a.serveFiles(dir, ""); p.Scripts["build"] != "" {
 			a.notef("The build tool is unknown. Check that build.output is the directory of the built site.")
 		} else if len(p.Dependencies) == 0 && a.onlyServesFiles() {

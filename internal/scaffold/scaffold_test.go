@@ -116,3 +116,9 @@ func TestOmittedCommandsAreNamed(t *testing.T) {
 	expect(t, files{"Procfile": "web: a\nconsole: irb"}, false, `Procfile's console; !irb`)
 	expect(t, files{"requirements.txt": "", "package.json": `{"scripts": {"build": "css"}}`}, false, `npm run build`)
 }
+
+func TestTheServerAndTheBuiltSiteAreChosen(t *testing.T) {
+	const main = "package main\nfunc main() {"
+	expect(t, files{"go.mod": "", "cmd/migrate/a.go": main, "cmd/shop/a.go": main + "http.ListenAndServe(a, nil)"}, false, `"./cmd/shop"`)
+	expect(t, files{"index.html": "", "package.json": `{"scripts": {"build": "mkdir dist && make dist/index.html"}}`}, false, `output = "dist"`)
+}

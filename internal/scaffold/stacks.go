@@ -40,7 +40,11 @@ func (a *App) detectGo(r repo) {
 		a.build = []string{"go build ./..."}
 		return
 	}
-	main := programs[max(0, slices.IndexFunc(programs, func(dir string) bool { return slices.Contains([]string{".", "server", "web", "api"}, path.Base(dir)) }))]
+	main := programs[max(0, slices.IndexFunc(programs, hasServerName))]
+	server, _ := r.find(r.sources(".go"), `\.ListenAndServe\(`)
+	if !hasServerName(main) && slices.Contains(programs, path.Dir(server)) {
+		main = path.Dir(server)
+	}
 	if len(programs) > 1 {
 		a.Notes = append(a.Notes, fmt.Sprintf("The repository has %d programs, and the one in %q was chosen. Change build.command for another.", len(programs), main))
 	}
@@ -48,6 +52,10 @@ func (a *App) detectGo(r repo) {
 	if defaulted, _ := r.find(r.sources(".go"), `\.Run\(\)`); defaulted != "" && strings.Contains(module, "gin-gonic/gin") {
 		a.usesPort = true
 	}
+}
+
+func hasServerName(dir string) bool {
+	return slices.Contains([]string{".", "server", "web", "api"}, path.Base(dir))
 }
 
 // goPortFlag returns the arguments that pass $PORT to the program in dir, if it declares a flag for that.
