@@ -207,6 +207,10 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 	if err != nil {
 		return err
 	}
+	merged := isMergedOutput(cmd)
+	if merged && !a.json && end.Phase == starling.PhaseSucceeded { // the summary stays last for scripts
+		cmd.PrintErr(addressesText(cmd, c, end))
+	}
 	if a.json {
 		if err := printJSON(cmd.OutOrStdout(), end); err != nil {
 			return err
@@ -227,7 +231,7 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 		if unconfirmed(end) {
 			return &exitError{exitFailed, "no machine confirmed " + end.ID + ", because these regions are unreachable: " + strings.Join(end.UnreachableRegions, ", ")}
 		}
-		if !a.json { // on standard error, because scripts read the last line of standard output
+		if !a.json && !merged { // on standard error, because scripts read the last line of standard output
 			cmd.PrintErr(addressesText(cmd, c, end))
 		}
 		return nil

@@ -24,3 +24,15 @@ func isVerbose(cmd *cobra.Command) bool {
 	out, ok := cmd.OutOrStdout().(*os.File)
 	return !ok || !isTerminal(out)
 }
+
+// isMergedOutput reports whether standard output and standard error go to the same pipe or file, as after 2>&1.
+func isMergedOutput(cmd *cobra.Command) bool {
+	out, outIsFile := cmd.OutOrStdout().(*os.File)
+	other, otherIsFile := cmd.ErrOrStderr().(*os.File)
+	if !outIsFile || !otherIsFile || isTerminal(out) {
+		return false
+	}
+	a, errA := out.Stat()
+	b, errB := other.Stat()
+	return errA == nil && errB == nil && os.SameFile(a, b)
+}
