@@ -33,6 +33,8 @@ build() { # OS ARCH
 		-ldflags "-s -w -X main.version=v$version" -o "$stage/$1-$2" ./cmd/starling
 }
 
+packaging/package/manual.sh "$stage/doc"
+
 # The program describes itself; without the environment, which would show in the defaults of flags.
 build "$(go env GOHOSTOS)" "$(go env GOHOSTARCH)"
 starling() { env -i TZ=UTC SOURCE_DATE_EPOCH="$SOURCE_DATE_EPOCH" "$stage/$(go env GOHOSTOS)-$(go env GOHOSTARCH)" "$@"; }

@@ -34,8 +34,9 @@ contents:
   - { src: "${STAGE}/completion.zsh", dst: /usr/share/zsh/vendor-completions/_starling, expand: true, packager: deb }
   - { src: "${STAGE}/completion.zsh", dst: /usr/share/zsh/site-functions/_starling, expand: true, packager: rpm }
 
-  - { dst: /usr/share/doc/starling, type: dir }
-  - { src: docs/*.md, dst: /usr/share/doc/starling/ }
+  - { src: "${STAGE}/doc", dst: /usr/share/doc/starling, type: tree, expand: true }
   - { dst: /usr/share/starling, type: dir }
-  - { src: packaging/apparmor, dst: /usr/share/starling/apparmor, type: tree }
-  - { src: packaging/monitoring, dst: /usr/share/starling/monitoring, type: tree }
+  - { dst: /usr/share/starling/apparmor, type: dir }
+  - { src: packaging/apparmor/*, dst: /usr/share/starling/apparmor/ }
+  - { dst: /usr/share/starling/monitoring, type: dir }
+  - { src: packaging/monitoring/*, dst: /usr/share/starling/monitoring/ }
