@@ -16,7 +16,7 @@ func trafficScenario(Env) *trial.Scenario {
 	var seed uint64
 	s := trial.New("traffic", "Simulated rollouts: how often traffic analysis decides correctly")
 	s.About = `Merging and decisions are the production code. Requests, machines and the delays of reports
-are simulated; docs/traffic-analysis.md lists the assumptions. The same seed gives the same result.`
+are simulated; internal/traffic/README.md lists the assumptions. The same seed gives the same result.`
 	s.Params.IntVar(&n, "rollouts", 2000, "rollouts of each case")
 	s.Params.Uint64Var(&seed, "seed", 1, "of the first rollout")
 	s.Limit = func() time.Duration { return time.Minute + time.Duration(n)*5*time.Second }

@@ -1,5 +1,5 @@
 // Package rollouts measures the decisions of traffic analysis on simulated requests whose true rates it knows.
-// Meters, merging and verdicts are those of internal/traffic. docs/traffic-analysis.md lists the assumptions.
+// Meters, merging and verdicts are those of internal/traffic. internal/traffic/README.md lists the assumptions.
 package rollouts
 
 import (
