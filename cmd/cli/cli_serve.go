@@ -16,6 +16,7 @@ import (
 func serveCommand() *cobra.Command {
 	var conf static.Config
 	var bind string
+	var check bool
 	c := &cobra.Command{
 		Use:   "serve DIR",
 		Short: "Serve a static site on $PORT",
@@ -38,6 +39,11 @@ func serveCommand() *cobra.Command {
 				return usageError{err}
 			}
 			defer site.Close()
+			if check {
+				if err := site.Check(); err != nil {
+					return usageError{err}
+				}
+			}
 			ln, err := net.Listen("tcp", net.JoinHostPort(bind, port))
 			if err != nil {
 				return err
@@ -49,6 +55,7 @@ func serveCommand() *cobra.Command {
 	c.Flags().StringVar(&conf.Fallback, "fallback", "", "page in DIR that answers client-side routes, e.g. index.html")
 	c.Flags().StringSliceVar(&conf.Immutable, "immutable", []string{"_app/immutable", "_astro", "_next/static"}, "directories in DIR whose files browsers may cache for a year")
 	c.Flags().StringSliceVar(&conf.Hidden, "hide", static.PrivateExtensions(), "extensions of files that are not served")
+	c.Flags().BoolVar(&check, "check", false, "exit with an error if the first page, or all of its scripts and styles, are missing")
 	c.Flags().StringVar(&bind, "bind", "", "IP address to listen on (default: all)")
 	return c
 }

@@ -15,7 +15,7 @@ const wellKnown = ".well-known"
 
 // PrivateExtensions returns the default of Config.Hidden: databases, keys, the source code of servers, and backups.
 func PrivateExtensions() []string {
-	return []string{"db", "sqlite", "sqlite3", "sql", "env", "key", "pem", "php", "py", "pyc", "rb", "bak", "old", "orig"}
+	return []string{"db", "sqlite", "sqlite3", "sql", "env", "key", "pem", "p12", "pfx", "php", "py", "pyc", "rb", "bak", "old", "orig"}
 }
 
 // relative cleans a slash-separated path, and makes it relative to the site. The site itself is "".
@@ -23,7 +23,7 @@ func relative(name string) string { return path.Clean("/" + name)[1:] }
 
 func isWithin(dir, name string) bool { return strings.HasPrefix(name, dir+"/") }
 
-// isPublic reports whether a relative path is free of dot files, app files and hidden extensions. Any HCL file may be an app file.
+// isPublic reports whether a relative path is free of dot files, app files, SSH keys and hidden extensions. Any HCL file may be an app file.
 func (s *Site) isPublic(name string) bool {
 	extension, _, _ := strings.Cut(strings.Trim(path.Ext(name), ".~"), "-") // SQLite appends -wal or -journal
 	if extension != "" && slices.Contains(s.conf.Hidden, strings.ToLower(extension)) {
@@ -34,7 +34,7 @@ func (s *Site) isPublic(name string) bool {
 			return false
 		}
 	}
-	return true
+	return !slices.Contains([]string{"id_rsa", "id_dsa", "id_ecdsa", "id_ed25519"}, path.Base(name))
 }
 
 // openRoot opens a directory by its absolute path without symbolic links, which resolve relies on.

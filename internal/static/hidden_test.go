@@ -15,7 +15,7 @@ func TestDatabasesAndServerCodeAreHidden(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer site.Close()
-	for name, want := range map[string]int{"app.db": 404, "app.db-wal": 404, "config.PHP": 404, "config.php~": 404, "app.db.bak": 404, "db": 200, "db.js": 200} {
+	for name, want := range map[string]int{"app.db": 404, "app.db-wal": 404, "config.PHP": 404, "config.php~": 404, "app.db.bak": 404, "id_rsa": 404, "id_rsa.pub": 200, "a.p12": 404, "db": 200, "db.js": 200} {
 		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}

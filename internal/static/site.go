@@ -1,7 +1,7 @@
 // Package static is the file server behind `starling serve`.
 //
 // site.go maps requests to files, files.go decides which files are public, etags.go and mediatypes.go supply response
-// headers, and server.go has the timeouts and the shutdown.
+// headers, check.go inspects the first page, and server.go has the timeouts and the shutdown.
 package static
 
 import (
