@@ -26,7 +26,7 @@ func TestScaffoldedAppFiles(t *testing.T) {
 		{map[string]string{"package.json": `{"packageManager": "pnpm@9.1.0+sha1.0"}`, "pnpm-lock.yaml": "", "server.js": ""}, []string{`"pnpm@9.1.0"`, `["node","server.js"]`}},
 		{map[string]string{"package.json": `{"dependencies": {"next": "15"}, "scripts": {"build": "next build"}}`, "yarn.lock": ""}, []string{`yarn@1 run build`, `["next","start"]`}},
 		{map[string]string{"package.json": `{"dependencies": {"next": "15"}, "scripts": {"build": "next build"}}`, "next.config.mjs": `  // output: "export",`}, []string{`["next","start"]`}},
-		{map[string]string{"package.json": `{"devDependencies": {"vite": "6"}, "scripts": {"build": "vite build"}}`}, []string{`"output":"dist"`, `["$STARLING_BIN","serve",".","--fallback","index.html"]`}},
+		{map[string]string{"package.json": `{"devDependencies": {"vite": "6"}, "scripts": {"build": "vite build"}}`}, []string{`"output":"dist"`, `["$STARLING_BIN","serve",".","--fallback","index.html","--check"]`}},
 		{map[string]string{"requirements.txt": "", "app/main.py": "api = FastAPI()"}, []string{`requirements.txt uvicorn`, `"$PORT","app.main:api"]`}},
 		{map[string]string{"pyproject.toml": "", "shop/wsgi.py": "get_wsgi_application()"}, []string{`install . gunicorn`, `"shop.wsgi"]`}},
 		{map[string]string{"Gemfile": "gem 'puma'", "config.ru": ""}, []string{`"puma","--port","$PORT"]`}},

@@ -3,6 +3,7 @@ package scaffold
 import (
 	"cmp"
 	"path"
+	"regexp"
 	"strings"
 )
 
@@ -45,23 +46,6 @@ func (a *App) detectFramework(r repo, p *packageJSON) {
 		a.detectRemix(r, p, "React Router", "@react-router/serve", "react-router-serve")
 	case a.web == "" && p.Scripts["build"] != "":
 		a.detectSiteBuilder(r, p)
-	}
-}
-
-// checkBaseURL handles a site that is configured for another address, as is usual for GitHub Pages.
-func (a *App) checkBaseURL(r repo, p *packageJSON) {
-	prefix := cmp.Or(r.setting("vite", "base"), r.setting("astro", "base"), r.setting("svelte", "base"), r.setting("next", "basePath"),
-		r.setting("vue", "publicPath"), r.setting("docusaurus", "baseUrl"))
-	switch last := len(a.build) - 1; {
-	case strings.Trim(prefix, "./") == "":
-	case prefix == r.setting("vite", "base") && strings.HasSuffix(p.Scripts[p.buildScript()], "vite build"):
-		if strings.HasPrefix(a.build[last], "npm ") {
-			a.build[last] += " --"
-		}
-		a.build[last] += " --base=/"
-		a.notef("The site is served at /, so build.command overrides Vite's base, %s.", prefix)
-	default:
-		a.notef("The site is built for %s but served at /, so its scripts and styles will not load. Remove that prefix from the build's configuration.", prefix)
 	}
 }
 
@@ -118,6 +102,8 @@ func (a *App) detectRemix(r repo, p *packageJSON, kind, serverPackage, server st
 	a.useServer(kind, server+" build/server/index.js")
 }
 
+var outputOptionRE = regexp.MustCompile(`\b(?:vite|parcel|eleventy)\b[^&;]* (?:--outDir|--dist-dir|--out-dir|--output|-d)[ =]([\w./-]+)`)
+
 // detectSiteBuilder handles tools that build only files. Site generators come first, because they use the bundlers.
 func (a *App) detectSiteBuilder(r repo, p *packageJSON) {
 	_, vitepressRoot := r.find([]string{"package.json"}, `vitepress build (\w[\w/-]*)`)
@@ -135,8 +121,17 @@ func (a *App) detectSiteBuilder(r repo, p *packageJSON) {
 		{"parcel-bundler", "dist", indexPage},
 		{"webpack", cmp.Or(r.config("webpack", `\bpath: *[\w.]+\(__dirname, *["']([\w./-]+)["']\)`), "dist"), indexPage},
 	} {
+		if tool.name == "webpack" && r.siteDir() != "" && !p.uses("html-webpack-plugin") && !p.uses("copy-webpack-plugin") {
+			return // webpack writes no page, so the existing one loads its output
+		}
 		if p.uses(tool.name) {
+			if m := outputOptionRE.FindStringSubmatch(p.Scripts["build"]); m != nil {
+				tool.dir = m[1]
+			}
 			a.serveFiles(tool.dir, tool.fallback)
+			if tool.name == "vite" {
+				a.noteUnbundledFiles(r)
+			}
 			if server, _ := r.find(r.sources(".js", ".mjs", ".ts"), `\b(?:app|server)\.listen\(`); server != "" {
 				a.notef("Only the built files are served. If the site needs the server in %s, add a start script and run starling init --force.", server)
 			}

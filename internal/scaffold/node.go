@@ -13,6 +13,7 @@ import (
 type packageJSON struct {
 	Main            string
 	PackageManager  string
+	Workspaces      json.RawMessage
 	Scripts         map[string]string
 	Dependencies    map[string]string
 	DevDependencies map[string]string
@@ -22,30 +23,13 @@ func (p *packageJSON) uses(name string) bool {
 	return p.Dependencies[name]+p.DevDependencies[name] != ""
 }
 
-// manager returns the command of the project's package manager, and the arguments that install what its lock file says.
-// npx fetches pnpm and yarn, so that workers need only Node.
-func (p *packageJSON) manager(r repo) (command, install string) {
-	pinned, _, _ := strings.Cut(p.PackageManager, "+")
-	version := func(name, otherwise string) string {
-		if strings.HasPrefix(pinned, name+"@") {
-			return shellQuote(pinned)
-		}
-		return name + "@" + otherwise
+// readPackage never returns a nil package.
+func (r repo) readPackage() (*packageJSON, error) {
+	var p packageJSON
+	if err := json.Unmarshal([]byte(r.read("package.json")), &p); err != nil {
+		return &p, fmt.Errorf("package.json: %w", err)
 	}
-	switch {
-	case r.has("pnpm-lock.yaml") && strings.Contains(r.read("pnpm-lock.yaml"), "lockfileVersion: '6"):
-		return "npx --yes " + version("pnpm", "8"), "install --frozen-lockfile"
-	case r.has("pnpm-lock.yaml"):
-		return "npx --yes " + version("pnpm", "10"), "install --frozen-lockfile"
-	case r.has("yarn.lock") && r.has(".yarnrc.yml"):
-		a := strings.Replace(version("yarn", "4"), "yarn@", "@yarnpkg/cli-dist@", 1)
-		return "npx --yes --package " + a + " yarn", "install --immutable"
-	case r.has("yarn.lock") && !r.has("package-lock.json"):
-		return "npx --yes yarn@1", "install --frozen-lockfile --ignore-engines"
-	case r.has("package-lock.json"):
-		return "npm", "ci"
-	}
-	return "npm", "install"
+	return &p, nil
 }
 
 // olderThan reports whether the project depends on a package in a major version below the given one.
@@ -70,6 +54,8 @@ func (p *packageJSON) buildScript() string { return p.script("heroku-postbuild",
 var (
 	developmentServerRE = regexp.MustCompile(`(?:^|[ /])(?:vite|vitepress|astro|parcel|webpack|webpack-dev-server|eleventy|gatsby|docusaurus|hexo|wrangler|live-server|` +
 		`(?:react-scripts|react-app-rewired|craco)(?: --\S+)* start|(?:ng|vue-cli-service) serve|(?:next|nuxt|nuxi) (?:dev|preview)|(?:next|nuxt)$)(?: |$)`)
+	previewRE      = regexp.MustCompile(`\b(?:concurrently|npm-run-all|run-[ps]|gulp|grunt|http-server|http\.server|SimpleHTTPServer|watch|npx serve)\b`)
+	nodemonRE      = regexp.MustCompile(`^(?:\S*/)?nodemon +((?:\./)?\w[\w/-]*(?:\.[cm]?js)?) *$`)
 	scriptAliasRE  = regexp.MustCompile(`^(?:npm|pnpm|yarn)(?: run)? ([\w:-]+)$`)
 	portOptionRE   = regexp.MustCompile(`( (?:-p|--port)[ =])\d+\b`)
 	knownServerRE  = regexp.MustCompile(`\b(?:(?:next|nuxt|fastify) start|remix-serve|react-router-serve|http-server|sirv)\b|^serve\b`)
@@ -78,21 +64,21 @@ var (
 )
 
 func (a *App) detectNode(r repo) error {
-	var p packageJSON
-	if err := json.Unmarshal([]byte(r.read("package.json")), &p); err != nil {
-		return fmt.Errorf("package.json: %w", err)
+	p, err := r.readPackage()
+	if err != nil {
+		return err
 	}
 	a.Kind = "Node.js"
-	a.buildNode(r, &p)
+	a.build = a.nodeBuild(r, p)
 	if a.web == "" {
-		a.useStartScript(r, &p)
-		a.detectFramework(r, &p)
+		a.useStartScript(r, p)
+		a.detectFramework(r, p)
 	}
 	if a.web == "" && a.site == nil {
-		a.findEntry(r, &p)
+		a.findEntry(r, p)
 	}
 	if a.site != nil {
-		a.checkBaseURL(r, &p)
+		a.checkBaseURL(r, p)
 	}
 	if a.onlyServesFiles() {
 		return nil
@@ -105,37 +91,39 @@ func (a *App) detectNode(r repo) error {
 	return nil
 }
 
-func (a *App) buildNode(r repo, p *packageJSON) {
-	manager, install := p.manager(r)
-	a.build = []string{manager + " " + install}
-	if strings.Contains(install, "--immutable") { // plain node cannot load Plug'n'Play packages
+// nodeBuild returns the commands that build a package, and sets the variables that they need.
+func (a *App) nodeBuild(r repo, p *packageJSON) []string {
+	m := p.manager(r)
+	steps := []string{a.installCommand(r, p, m)}
+	if strings.Contains(m.frozen, "--immutable") { // plain node cannot load Plug'n'Play packages
 		a.buildEnv["YARN_NODE_LINKER"] = "node-modules"
 	}
 	if name := p.buildScript(); name != "" {
-		a.build = append(a.build, manager+" run "+name)
+		steps = append(steps, m.command+" run "+name)
 	}
 	if p.uses("react-scripts") { // it fails on warnings in CI, and takes its URL prefix from "homepage"
 		a.buildEnv["CI"], a.buildEnv["PUBLIC_URL"] = "false", "/"
 	}
-	if p.olderThan("webpack", 5) || p.olderThan("react-scripts", 5) || p.olderThan("@vue/cli-service", 5) { // webpack 4 hashes with MD4
+	if p.olderThan("webpack", 5) || p.olderThan("next", 12) || p.olderThan("nuxt", 3) || p.olderThan("react-scripts", 5) || p.olderThan("@vue/cli-service", 5) { // webpack 4 hashes with MD4
 		a.buildEnv["NODE_OPTIONS"] = "--openssl-legacy-provider"
 	}
 	if _, version := r.find([]string{"package.json"}, `"engines"\s*:\s*\{[^}]*"node"\s*:\s*"([^"]+)"`); version != "" {
 		a.notef("package.json asks for Node.js %s. Starling uses the version that is installed.", version)
 	}
+	return steps
 }
 
 // useStartScript takes the web command from the package's scripts, unless they start a development server.
 // A plain command runs without npm, which would stay in memory and repeat the stop signal.
 func (a *App) useStartScript(r repo, p *packageJSON) {
 	name := p.script("start:prod", "start")
-	script := p.Scripts[name]
+	script := nodemonRE.ReplaceAllString(p.Scripts[name], "node $1") // nodemon keeps running after a crash
 	resolved := script
 	if m := scriptAliasRE.FindStringSubmatch(script); m != nil {
 		resolved = p.Scripts[m[1]]
 	}
 	last := resolved[strings.LastIndexAny(resolved, "&;")+1:]
-	if name == "" || developmentServerRE.MatchString(last) || p.onlyPreviews(r) {
+	if name == "" || developmentServerRE.MatchString(last) || p.onlyPreviews(r, resolved) {
 		return
 	}
 	a.script, a.usesPort = p.Scripts["pre"+name]+" "+script+" "+resolved, knownServerRE.MatchString(resolved)
@@ -152,9 +140,10 @@ func (a *App) useStartScript(r repo, p *packageJSON) {
 	}
 }
 
-// onlyPreviews reports whether a package is a site whose only server is one for live reloading.
-func (p *packageJSON) onlyPreviews(r repo) bool {
-	if !slices.ContainsFunc([]string{"browser-sync", "lite-server", "live-server", "gulp-connect"}, p.uses) || r.siteDir() == "" {
+// onlyPreviews reports whether a package has no server of its own, and its start script is for development.
+func (p *packageJSON) onlyPreviews(r repo, script string) bool {
+	previews := previewRE.MatchString(script) || slices.ContainsFunc([]string{"browser-sync", "lite-server", "live-server", "gulp-connect"}, p.uses)
+	if !previews || r.siteDir() == "" && p.buildScript() == "" {
 		return false
 	}
 	server, _ := r.find(r.sources(".js", ".mjs", ".cjs", ".ts", ""), `\.listen\(`)
@@ -164,7 +153,7 @@ func (p *packageJSON) onlyPreviews(r repo) bool {
 // findEntry handles a package without a start script or a framework.
 func (a *App) findEntry(r repo, p *packageJSON) {
 	entries := []string{strings.TrimPrefix(p.Main, "./"), "server.js", "app.js", "index.js"}
-	server, _ := r.find(entries, `\.listen\(`)
+	server, _ := r.find(slices.Concat(entries, []string{"main.js", "src/server.js", "src/app.js", "src/index.js", "server/index.js"}), `\.listen\(`)
 	if dir := r.siteDir(); server == "" && dir != "" && len(a.workers) == 0 {
 		if m := builtPageRE.FindStringSubmatch(p.Scripts["build"]); m != nil {
 			dir = m[1] + m[2]

@@ -83,13 +83,6 @@ func (a *App) noteRequirements(r repo) {
 	}
 }
 
-// noteAssetBuild points out a JavaScript build beside a server in another language.
-func (a *App) noteAssetBuild(r repo) {
-	if name, _ := r.find([]string{"package.json"}, `"build[\w:-]*"\s*:`); name != "" && a.Kind != "Rails" {
-		a.notef("build.command does not run the build script of package.json. If it makes the app's assets, add: npm install && npm run build.")
-	}
-}
-
 // noteUnservedFiles warns if a site's directory holds files that suggest a server.
 func (a *App) noteUnservedFiles(r repo) {
 	dir := path.Join(a.output, a.site.dir)

@@ -4,6 +4,7 @@ package scaffold
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"path"
@@ -16,6 +17,7 @@ import (
 const (
 	maxSourceFiles = 5000
 	maxSourceBytes = 256 << 10 // of one file
+	maxLockBytes   = 16 << 20
 )
 
 // Level is the compatibility level that a cluster needs for an app file, unless OldCluster is set.
@@ -62,7 +64,9 @@ func (r repo) first(names ...string) string {
 }
 
 // read returns up to maxSourceBytes of a file, or nothing if it is missing or no regular file.
-func (r repo) read(name string) string {
+func (r repo) read(name string) string { return r.readUpTo(name, maxSourceBytes) }
+
+func (r repo) readUpTo(name string, limit int64) string {
 	if info, err := fs.Stat(r.FS, name); err != nil || !info.Mode().IsRegular() {
 		return ""
 	}
@@ -71,11 +75,13 @@ func (r repo) read(name string) string {
 		return ""
 	}
 	defer f.Close()
-	text, _ := io.ReadAll(io.LimitReader(f, maxSourceBytes)) // an unreadable file only makes the detection less precise
+	text, _ := io.ReadAll(io.LimitReader(f, limit)) // an unreadable file only makes the detection less precise
 	return strings.ReplaceAll(strings.TrimPrefix(string(text), "\ufeff"), "\r\n", "\n")
 }
 
 var skippedDirs = []string{"node_modules", "vendor", "venv", "testdata", "test", "tests", "spec", "examples", "dist"}
+
+var testFileRE = regexp.MustCompile(`[._](?:test|spec)\.\w+$`)
 
 // sources lists the files that have one of the extensions, shallow ones first.
 func (r repo) sources(extensions ...string) (names []string) {
@@ -86,7 +92,7 @@ func (r repo) sources(extensions ...string) (names []string) {
 		case err != nil || name == ".":
 		case e.IsDir() && (e.Name()[0] == '.' || slices.Contains(skippedDirs, e.Name())):
 			return fs.SkipDir
-		case slices.Contains(extensions, path.Ext(name)) && !strings.HasSuffix(name, "_test.go"):
+		case slices.Contains(extensions, path.Ext(name)) && !testFileRE.MatchString(name):
 			names = append(names, name)
 		}
 		return nil //nolint:nilerr // see above
@@ -111,6 +117,16 @@ var commentLineRE = regexp.MustCompile(`(?m)^[ \t]*(?://|#|/\*|\* ).*$`)
 // ErrUnknown says that a directory holds no kind of app that Detect knows.
 var ErrUnknown = errors.New("found no go.mod, package.json, requirements.txt, pyproject.toml, Gemfile, index.html or Procfile")
 
+// unknown returns ErrUnknown, and names a subdirectory that holds an app.
+func (r repo) unknown() error {
+	for _, name := range r.sources(".mod", ".json", ".txt", ".toml", ".html", "") {
+		if base := path.Base(name); base == indexPage || slices.Contains(manifests, base) {
+			return fmt.Errorf("%w; if the app is in %q, run starling init there", ErrUnknown, path.Dir(name))
+		}
+	}
+	return ErrUnknown
+}
+
 // Detect inspects the root directory of an app.
 func Detect(dir fs.FS) (*App, error) {
 	r, a := repo{dir}, &App{buildEnv: map[string]string{}, env: map[string]string{}, workers: map[string]string{}}
@@ -120,13 +136,10 @@ func Detect(dir fs.FS) (*App, error) {
 		a.detectJekyll(r)
 	case r.has("go.mod"):
 		a.detectGo(r)
-		a.noteAssetBuild(r)
 	case r.has("Gemfile") && (r.has("config.ru") || !r.has("package.json")):
 		a.detectRuby(r)
-		a.noteAssetBuild(r)
 	case r.has("requirements.txt") || r.has("pyproject.toml"):
 		a.detectPython(r)
-		a.noteAssetBuild(r)
 	case r.has("package.json"):
 		if err := a.detectNode(r); err != nil {
 			return nil, err
@@ -137,13 +150,14 @@ func Detect(dir fs.FS) (*App, error) {
 		a.usePlainServer(r.plainServer())
 	default:
 		if r.siteDir() == "" {
-			return nil, ErrUnknown
+			return nil, r.unknown()
 		}
 		a.offline = true
 		a.serveFiles(r.siteDir(), "")
 	}
 	if a.site == nil {
 		a.inspectServer(r)
+		a.buildFrontEnds(r)
 	} else {
 		a.noteUnservedFiles(r)
 	}
@@ -164,6 +178,7 @@ func (a *App) readProcfile(r repo) {
 			a.notef("The Procfile's %s is taken for a one-off command, and left out. Use starling run for it.", name)
 		default:
 			a.workers[name] = m[2]
+			a.notef("Every machine also runs %s, and the deployment fails if it exits. If the app does not need it, remove its process block.", name)
 		}
 	}
 }
@@ -179,27 +194,7 @@ func (a *App) inspectServer(r repo) {
 	}
 	code := r.sources(".go", ".js", ".mjs", ".cjs", ".ts", ".py", ".rb", "")
 	_, a.health = r.find(code, `(?i:get|route|handle(?:func)?)[( ]+["'`+"`"+`](?:GET )?(/(?:healthz|health|up))["'`+"`"+`]`)
-	if m := scriptPortRE.FindStringSubmatch(a.script); m != nil {
-		a.useFixedPort(m[1])
-		return
-	}
-	if reads, _ := r.find(code, `\bPORT\b`); a.usesPort || reads != "" || strings.Contains(a.web+a.script, "PORT") {
-		return
-	}
-	_, port := r.find(code, `(?:"(?:0\.0\.0\.0|localhost)?:|\.listen\( *|Server\(\([^,]*, *|\b(?i:port) *= *)([1-9]\d{3})\b`)
-	if port == "" {
-		a.Notes = append(a.Notes, "The code does not seem to read PORT. Make the server listen on $PORT, or set deploy.port and switch = \"stop-first\".")
-		return
-	}
-	a.useFixedPort(port)
-}
-
-var scriptPortRE = regexp.MustCompile(`(?:\bPORT=| -p | --port[ =])([1-9]\d{3})\b`)
-
-func (a *App) useFixedPort(port string) {
-	a.fixedPort = port
-	a.Notes = append(a.Notes, "The server listens on port "+a.fixedPort+", so only one copy fits on a host: for a local trial, use starling dev --regions 1 --machines 1. "+
-		"If it listened on $PORT, switch = \"proxy\" would deploy it without downtime.")
+	a.detectPort(r, code)
 }
 
 var notInNameRE = regexp.MustCompile(`[^a-z0-9]+`)

@@ -64,12 +64,12 @@ func TestServerAdapters(t *testing.T) {
 }
 
 func TestStaticSites(t *testing.T) {
-	expect(t, files{"index.html": ""}, false, `run = ["$STARLING_BIN", "serve", "."]; !python`)
+	expect(t, files{"index.html": ""}, false, `run = ["$STARLING_BIN", "serve", ".", "--check"]; !python`)
 	expect(t, files{"index.html": "", "package.json": "{}"}, false, `"serve"; !npm`)
 	expect(t, files{"index.html": "---\n", "_config.yml": ""}, false, `["jekyll", "build"]; output = "_site"`)
-	expect(t, nodeApp("", "vite", "vite.config.ts", `base: '/shop/', outDir: "www"`), false, `"--fallback", "index.html"]; output = "www"; /shop/`)
+	expect(t, nodeApp("", "vite", "vite.config.ts", `base: '/shop/', outDir: "www"`), false, `"--fallback", "index.html", "--check"]; output = "www"; /shop/`)
 	expect(t, nodeApp("", "vite", "Procfile", "release: migrate"), false, `"serve", "dist"; output = "."; node_modules/.bin`)
-	expect(t, nodeApp("", "astro"), false, `"serve", "."]`)
+	expect(t, nodeApp("", "astro"), false, `"serve", ".", "--check"]`)
 	expect(t, nodeApp(`"start": "ng serve"`, "@angular/cli", "angular.json", `{"projects": {"a": {"builder": "@angular/build:application"}}}`), false, `"dist/a/browser"`)
 }
 
@@ -121,4 +121,64 @@ func TestTheServerAndTheBuiltSiteAreChosen(t *testing.T) {
 	const main = "package main\nfunc main() {"
 	expect(t, files{"go.mod": "", "cmd/migrate/a.go": main, "cmd/shop/a.go": main + "http.ListenAndServe(a, nil)"}, false, `"./cmd/shop"`)
 	expect(t, files{"index.html": "", "package.json": `{"scripts": {"build": "mkdir dist && make dist/index.html"}}`}, false, `output = "dist"`)
+}
+
+func TestPortsInTheCode(t *testing.T) {
+	for code, want := range map[string]string{
+		"const PORT = 3000\napp.listen(PORT)":                    "port = 3000",
+		"port = process.env.PORT\nserver.listen(3000)":           "port = 3000",
+		"app.listen({ port: 3000 })":                             "port = 3000",
+		"app.set('port', 3000); app.listen(app.get('port'))":     "port = 3000",
+		"app.listen(3000 || process.env.PORT)":                   "port = 3000",
+		"app.listen(process.env.PORT); metrics.listen(9100)":     `switch = "proxy"`,
+		"const { PORT = 3000 } = process.env\napp.listen(PORT)":  `switch = "proxy"; !read PORT`,
+		"app.listen(process.env.APP_PORT || 3000)":               `APP_PORT = "$PORT"; switch = "proxy"`,
+		"db({ port: process.env.DB_PORT }); app.listen(address)": "!DB_PORT; read PORT",
+		"db({ port: 5432 }); app.listen(address)":                "!5432; read PORT",
+	} {
+		expect(t, nodeApp(`"start": "node a.js"`, "koa", "a.js", code), false, want)
+	}
+	expect(t, nodeApp(`"start": "node a.js"`, "koa", "a.js", "serve(process.env.PORT)", "a.test.js", "app.listen(3000)"), false, `switch = "proxy"`)
+	expect(t, files{"go.mod": "", "a.go": "package main\nfunc main() { r.Run(os.Getenv(\"PORT\")); http.ListenAndServe(\":6060\", nil)"}, false, `switch = "proxy"`)
+}
+
+func TestStaleLockFiles(t *testing.T) {
+	for name, lock := range map[string]string{
+		"package-lock.json": `"lockfileVersion": 3, "koa": "^3.0.0"`, "yarn.lock": "koa@^3.0.0:", "pnpm-lock.yaml": "koa:\n  specifier: ^3.0.0",
+	} {
+		expect(t, nodeApp("", "koa", name, strings.Repeat("\n", maxSourceBytes)+lock), false, `!does not match; !"npm install`)
+		expect(t, nodeApp("", "koa", name, strings.Replace(lock, "^3", "^2", 1)), false, name+" does not match; !npm ci; !--frozen")
+	}
+	expect(t, nodeApp("", "koa", "package-lock.json", `"lockfileVersion": 1,`), false, "--legacy-peer-deps")
+}
+
+func TestFrontEndsAreBuiltFirst(t *testing.T) {
+	const frontEnd = `{"scripts": {"build": "x"}}`
+	f := files{"go.mod": "", "site/a.go": "//go:embed all:build/*", "web/package.json": frontEnd}
+	expect(t, f, false, "(cd web && npm install && npm run build) && go build")
+	f["site/build/.gitkeep"] = ""
+	expect(t, f, false, "(cd web")
+	f["site/build/index.html"] = "<p>Hello"
+	expect(t, f, false, "!(cd web; does not run the build script of web/package.json")
+	expect(t, nodeApp(`"start": "node a.js"`, "koa", "a.js", `serve("client", "dist")`, "client/package.json", frontEnd), false, "(cd client")
+	expect(t, nodeApp(`"build": "make client"`, "koa", "app.js", `serve("client/dist")`, "client/package.json", frontEnd), false, "!(cd client; !does not run")
+}
+
+func TestFilesThatViteLeavesOut(t *testing.T) {
+	expect(t, nodeApp("", "vite", "main.js", `load('moon.jpg')`, "moon.jpg", ""), false, "moon.jpg; public/")
+	expect(t, nodeApp("", "vite", "src/a.jsx", `<img src="/src/a.png"/>`, "src/a.png", ""), false, "src/a.png; public/")
+	expect(t, nodeApp("", "vite", "main.js", `import a from './a.jpg'; load('b.jpg')`, "a.jpg", "", "b.jpg", "", "public/b.jpg", ""), false, "!public/")
+}
+
+func TestDevelopmentCommandsAreReplaced(t *testing.T) {
+	expect(t, nodeApp(`"start": "./node_modules/.bin/nodemon bin/www"`, "koa"), false, `["node", "bin/www"]`)
+	expect(t, nodeApp(`"start": "nodemon a.ts"`, "koa"), false, `["nodemon", "a.ts"]`)
+	expect(t, nodeApp(`"start": "run-p watch:*"`, "@11ty/eleventy"), false, `output = "_site"`)
+	expect(t, nodeApp(`"start": "npx http-server"`, "three", "index.html", ""), false, `$STARLING_BIN`)
+	expect(t, nodeApp("", "koa", "src/server.js", "app.listen(process.env.PORT)"), false, `["node", "src/server.js"]`)
+	expect(t, nodeApp("", "webpack", "index.html", ""), false, `output = "."`)
+	expect(t, nodeApp(`"build": "parcel build --dist-dir www"`, "parcel"), false, `output = "www"`)
+	expect(t, nodeApp(`"build": "vite build"`, "vite", "vite.config.js", `base: prod ? "/shop/" : "/"`), false, `--base=/`)
+	expect(t, nodeApp("", "vite", "a.jsx", `<Router basename="/shop">`), false, `routes only below /shop`)
+	expect(t, files{"Procfile": "web: a\nclock: b"}, false, "Every machine also runs clock")
 }

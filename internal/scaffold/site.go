@@ -12,7 +12,7 @@ type site struct {
 
 // siteDir returns the directory that holds a site's first page, or nothing.
 func (r repo) siteDir() string {
-	for _, dir := range []string{".", "public", "dist", "site", "docs"} {
+	for _, dir := range []string{".", "public", "dist", "site", "docs", "www", "html"} {
 		if r.has(path.Join(dir, indexPage)) {
 			return dir
 		}
@@ -53,7 +53,7 @@ func (a *App) webCommand() string {
 	case a.OldCluster:
 		return list([]string{"python3", "-m", "http.server", "--directory", a.site.dir, "$PORT"})
 	case a.site.fallback != "":
-		return list([]string{"$STARLING_BIN", "serve", a.site.dir, "--fallback", a.site.fallback})
+		return list([]string{"$STARLING_BIN", "serve", a.site.dir, "--fallback", a.site.fallback, "--check"})
 	}
-	return list([]string{"$STARLING_BIN", "serve", a.site.dir})
+	return list([]string{"$STARLING_BIN", "serve", a.site.dir, "--check"})
 }

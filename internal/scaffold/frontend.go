@@ -1,0 +1,69 @@
+package scaffold
+
+import (
+	"io/fs"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+const maxFrontEnds = 3
+
+// buildFrontEnds adds the JavaScript builds whose output the server needs and the repository lacks. It names the others.
+func (a *App) buildFrontEnds(r repo) {
+	root, _ := r.readPackage() // a server in another language need not have one
+	count := 0
+	for _, name := range r.sources(".json") {
+		dir := path.Dir(name)
+		if path.Base(name) != "package.json" || root.mentions(dir) || dir == "." && (a.Kind == "Rails" || a.env["NODE_ENV"] != "") {
+			continue
+		}
+		sub, err := fs.Sub(r.FS, dir)
+		if err != nil {
+			continue
+		}
+		if script, _ := r.find([]string{name}, `"build[\w:-]*"\s*:`); script == "" || count == maxFrontEnds {
+			continue
+		}
+		count++
+		p, err := repo{sub}.readPackage()
+		if err != nil || p.buildScript() == "" || !r.lacksEmbeddedFiles() && !r.lacksOutputOf(dir) {
+			a.notef("build.command does not run the build script of %s. If it makes the app's assets, add: (cd %s && npm install && npm run build).", name, shellQuote(dir))
+			continue
+		}
+		steps := append([]string{"cd " + shellQuote(dir)}, a.nodeBuild(repo{sub}, p)...)
+		a.build, a.offline = slices.Insert(a.build, 0, "("+strings.Join(steps, " && ")+")"), false
+	}
+}
+
+// mentions reports whether the package's own installation or build covers a subdirectory.
+func (p *packageJSON) mentions(dir string) bool {
+	return dir != "." && (p.Workspaces != nil || strings.Contains(p.Scripts[p.buildScript()]+p.Scripts["postinstall"], dir))
+}
+
+var embedRE = regexp.MustCompile(`(?m)^//go:embed (?:all:)?(\S+)`)
+
+// lacksEmbeddedFiles reports whether a go:embed pattern matches nothing but placeholders such as .gitkeep.
+func (r repo) lacksEmbeddedFiles() bool {
+	for _, name := range r.sources(".go") {
+		for _, m := range embedRE.FindAllStringSubmatch(r.read(name), -1) {
+			if !r.hasContent(path.Join(path.Dir(name), strings.Trim(m[1], `"`))) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (r repo) hasContent(pattern string) bool {
+	direct, _ := fs.Glob(r.FS, pattern) // a malformed pattern matches nothing
+	nested, _ := fs.Glob(r.FS, pattern+"/[^.]*")
+	return len(nested) > 0 || slices.ContainsFunc(direct, func(name string) bool { return path.Base(name)[0] != '.' && r.read(name) != "" })
+}
+
+// lacksOutputOf reports whether the code refers to a build directory below dir that is not in the repository.
+func (r repo) lacksOutputOf(dir string) bool {
+	_, output := r.find(r.sources(".go", ".js", ".mjs", ".cjs", ".ts", ".py", ".rb"), regexp.QuoteMeta(path.Base(dir))+`(?:/|["'], *["'])(dist|build)\b`)
+	return output != "" && !r.hasContent(path.Join(dir, output))
+}

@@ -1,0 +1,66 @@
+package scaffold
+
+import (
+	"regexp"
+	"strings"
+)
+
+// manager is a JavaScript package manager. npx fetches pnpm and yarn, so that workers need only Node.js.
+type manager struct {
+	command string
+	lock    string // file name
+	frozen  string // arguments that install exactly what the lock file says
+	update  string // arguments that also install what it lacks
+}
+
+func (p *packageJSON) manager(r repo) manager {
+	pinned, _, _ := strings.Cut(p.PackageManager, "+")
+	version := func(name, otherwise string) string {
+		if strings.HasPrefix(pinned, name+"@") {
+			return shellQuote(pinned)
+		}
+		return name + "@" + otherwise
+	}
+	lock := r.first("pnpm-lock.yaml", "package-lock.json", "yarn.lock")
+	_, format := r.find([]string{lock}, `lockfileVersion"?: *['"]?(\d+)`)
+	switch {
+	case lock == "pnpm-lock.yaml":
+		major, old := map[string]string{"5": "7", "6": "8"}[format]
+		if !old {
+			major = "10"
+		}
+		return manager{"npx --yes " + version("pnpm", major), lock, "install --frozen-lockfile", "install --no-frozen-lockfile"}
+	case r.has("yarn.lock") && r.has(".yarnrc.yml"):
+		yarn := strings.Replace(version("yarn", "4"), "yarn@", "@yarnpkg/cli-dist@", 1)
+		return manager{"npx --yes --package " + yarn + " yarn", "yarn.lock", "install --immutable", "install --no-immutable"}
+	case lock == "yarn.lock":
+		return manager{"npx --yes yarn@1", lock, "install --frozen-lockfile --ignore-engines", "install --ignore-engines"}
+	case format == "1": // npm 6 wrote it, and neither installed nor checked peer dependencies
+		return manager{command: "npm", update: "install --legacy-peer-deps"}
+	}
+	return manager{"npm", lock, "ci", "install"}
+}
+
+// isLockedBy reports whether a lock file records every dependency with the version range of package.json.
+func (p *packageJSON) isLockedBy(lock string) bool {
+	for _, dependencies := range []map[string]string{p.Dependencies, p.DevDependencies} {
+		for name, versions := range dependencies {
+			pattern := regexp.QuoteMeta(name) + `(?:@(?:npm:)?|["']?:\s*(?:specifier: )?["']?)` + regexp.QuoteMeta(versions)
+			if found, err := regexp.MatchString(pattern, lock); err != nil || !found {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// installCommand follows the lock file, unless the manager would refuse it.
+func (a *App) installCommand(r repo, p *packageJSON, m manager) string {
+	if m.lock != "" {
+		if p.isLockedBy(r.readUpTo(m.lock, maxLockBytes)) {
+			return m.command + " " + m.frozen
+		}
+		a.notef("%s does not match package.json, so builds may install different versions. Update it, and run starling init --force.", m.lock)
+	}
+	return m.command + " " + m.update
+}

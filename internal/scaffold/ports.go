@@ -1,0 +1,45 @@
+package scaffold
+
+import (
+	"regexp"
+	"strings"
+)
+
+// Patterns in source code.
+const (
+	literalListen  = `\.listen\(\s*(?:\{\s*port: *)?["']?([1-9]\d{1,4})\b`
+	variableListen = `\.listen\(\s*(?:\{\s*port(?:: *[^\d\s"']| *[,}])|[^\d\s"'{])`
+	portVariable   = `\.PORT\b|["'$]PORT\b|\bPORT\b[^;{}]*\} *= *process\.env|\bPORT: *[a-zA-Z]\w*[.(]`
+	otherVariable  = `(?:\benv\.|\b(?i:getenv|lookupenv|environ\.get)\(["'])((?:APP|SERVER|HTTP|WEB|NODE|LISTEN)_PORT|port)\b`
+	literalPort    = `(?:"(?:0\.0\.0\.0|localhost)?:|ListenAndServe\("127\.0\.0\.1:|Server\(\([^,]*, *|\b(?i:port)(?:(?:: *number)? *:?=|["'],) *["']?)([1-9]\d{3})\b`
+)
+
+var scriptPortRE = regexp.MustCompile(`(?:\bPORT=| -p | --port[ =])([1-9]\d{3})\b`)
+
+// detectPort decides whether the server takes its port from a variable, or has a fixed one.
+func (a *App) detectPort(r repo, code []string) {
+	match := func(pattern string) string {
+		_, group := r.find(code, pattern)
+		return group
+	}
+	switch inScript := scriptPortRE.FindStringSubmatch(a.script); {
+	case inScript != nil:
+		a.useFixedPort(inScript[1])
+	case a.usesPort || strings.Contains(a.web+a.script, "PORT"):
+	case a.Kind == "Node.js" && match(literalListen) != "" && match(variableListen) == "":
+		a.useFixedPort(match(literalListen))
+	case match(portVariable) != "":
+	case match(otherVariable) != "":
+		a.env[match(otherVariable)] = "$PORT"
+	case match(literalPort) != "":
+		a.useFixedPort(match(literalPort))
+	default:
+		a.notef(`The code does not seem to read PORT. Make the server listen on $PORT, or set deploy.port and switch = "stop-first".`)
+	}
+}
+
+func (a *App) useFixedPort(port string) {
+	a.fixedPort = port
+	a.notef("The server listens on port %s, so only one copy fits on a host: for a local trial, use starling dev --regions 1 --machines 1. "+
+		`If it listened on $PORT, switch = "proxy" would deploy it without downtime.`, port)
+}
