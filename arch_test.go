@@ -45,6 +45,7 @@ var floors = map[string]int{
 	"server/rights":          1,
 	"internal/hclfile":       1,
 	"internal/scaffold":      1,
+	"internal/logtext":       0,
 	"internal/static":        0,
 	"internal/hostnet":       0,
 	"internal/hostaddr":      0,

@@ -10,7 +10,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -23,18 +22,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-const (
-	reasonLines    = 10
-	reasonLogBytes = 1200
-	maxEnvBytes    = 64 << 10
-)
-
-// How much of the log is searched for networkErrorRE.
-const networkErrorLines, networkErrorBytes = 200, 32 << 10
-
-// networkErrorRE matches what common tools print when they cannot resolve a name or connect.
-var networkErrorRE = regexp.MustCompile(`(?i)EAI_AGAIN|ENOTFOUND|ENETUNREACH|getaddrinfo|dial (tcp|udp)|network is unreachable|name resolution|` +
-	`(not|n't|failure|unable to) resolv|UnknownHost|unknown host|not (fetch|reach)|new connection`)
+const maxEnvBytes = 64 << 10
 
 // lostError ends a build whose result nobody wants any more.
 type lostError struct{ err error }
@@ -344,11 +332,7 @@ func (w *Worker) runCommand(ctx context.Context, spec *starling.BuildSpec, ws wo
 	if exit.tooBig() {
 		return &limitError{"disk", fmt.Sprintf("%d MB", spec.DiskMB)}
 	}
-	reason := "build failed: " + exit.Error()
-	if !spec.Network && w.box.sandboxed() && networkErrorRE.MatchString(out.lastLines(networkErrorLines, networkErrorBytes)) {
-		reason += "; the build has no network: to allow downloads, set network = true in the build block"
-	}
-	return withLog(reason, out)
+	return commandFailure(exit, out, !spec.Network && w.box.sandboxed())
 }
 
 // addSecrets gives a command the secrets that its spec names.
@@ -372,12 +356,4 @@ func (w *Worker) envWith(own map[string]string) map[string]string {
 	maps.Copy(env, w.cfg.Env)
 	maps.Copy(env, own)
 	return env
-}
-
-// withLog adds the last lines of the log to a reason.
-func withLog(reason string, out *buildLog) error {
-	if last := out.lastLines(reasonLines, reasonLogBytes); last != "" {
-		reason += "\n" + last
-	}
-	return errors.New(reason)
 }

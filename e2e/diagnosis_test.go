@@ -142,6 +142,8 @@ func TestFailureNamesItsCause(t *testing.T) {
 		{"interpreter", "./run.sh", "#!/bin/sh\r\n", "lacks its interpreter"},
 		{"tool", "./run.sh", "#!/bin/sh\nno-such-tool\n", "is not installed"},
 		{"module", "./run.sh", "#!/bin/sh\nnode -r absent -e 1\n", "is not installed"},
+		{"syntax", "./run.sh", "#!/bin/sh\necho 'let 1' > a.js; exec node a.js\n", "/a.js:1\n"},
+		{"database", "./run.sh", "#!/bin/sh\nexec node -e \"require('net').connect($PORT, '127.0.0.1')\"\n", "cannot reach a service"},
 		{"buried", "./run.sh", "#!/bin/sh\necho \"Error: $TOKEN was rejected\"; seq -f '    at frame %g' 500; exit 1\n", "was rejected"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/starlingdeploy/starling/internal/logtext"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -334,9 +335,7 @@ func (t *Tail) Lines() string {
 	if t.from != nil {
 		return t.from()
 	}
-	all := bytes.Split(bytes.TrimSpace(t.buf), []byte("\n"))
-	all = all[max(0, len(all)-maxTailLines):]
-	return printable(bytes.Join(all, []byte("\n")))
+	return printable([]byte(logtext.LastLines(string(t.buf), maxTailLines)))
 }
 
 // Summary returns the last lines, followed by earlier ones that look like the error.
@@ -348,7 +347,7 @@ func (t *Tail) Summary() string {
 }
 
 func printable(b []byte) string {
-	s := strings.ToValidUTF8(string(b), "?")
+	s := strings.ToValidUTF8(logtext.WithoutColours(string(b)), "?")
 	return strings.Map(func(r rune) rune {
 		if r < ' ' && r != '\n' && r != '\t' {
 			return -1

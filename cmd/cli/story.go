@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/logtext"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -244,5 +245,5 @@ func printable(s string) string {
 			return -1
 		}
 		return r
-	}, s)
+	}, logtext.WithoutColours(s))
 }

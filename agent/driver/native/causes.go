@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -28,8 +29,21 @@ func (m *member) likelyCause(failure error) string {
 		return fmt.Sprintf("another process has its port; check that it uses $PORT (%d)", m.mainPort())
 	case lacksDependency(failure):
 		return "a program or library that it needs is not installed, or not in its PATH"
+	case lacksService(failure):
+		return "it cannot reach a service, such as its database: pass the address in deploy.env or deploy.secrets"
 	}
 	return ""
+}
+
+var connectErrorRE = regexp.MustCompile(`(?is)its last output:.*(ECONNREFUSED|ENOTFOUND\b|EAI_AGAIN|connection refused|no such host)`)
+
+// lacksService recognizes a failed connection in a process's own output.
+func lacksService(failure error) bool { return connectErrorRE.MatchString(failure.Error()) }
+
+// failsAlone reports whether a process would also have exited without the previous release beside it.
+func failsAlone(failure error) bool {
+	return lacksDependency(failure) || lacksService(failure) ||
+		slices.ContainsFunc([]string{"SyntaxError", "ReferenceError", "NameError", "the first page"}, func(text string) bool { return strings.Contains(failure.Error(), text) })
 }
 
 // lacksDependency recognizes the errors of shells, Node.js, Python and Ruby for a missing program or library.

@@ -1,0 +1,68 @@
+package build
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/starlingdeploy/starling/internal/logtext"
+)
+
+// How much of the log's end is searched, and how much of it goes into a reason.
+const (
+	searchedLines, searchedBytes = 200, 32 << 10
+	reasonLines, reasonLogBytes  = 10, 1200
+)
+
+// networkErrorRE matches what common tools print when they cannot resolve a name or connect.
+var networkErrorRE = regexp.MustCompile(`(?i)EAI_AGAIN|ENOTFOUND|ENETUNREACH|getaddrinfo|dial (tcp|udp)|network is unreachable|name resolution|` +
+	`(not|n't|failure|unable to) resolv|UnknownHost|unknown host|not (fetch|reach)|new connection`)
+
+// causes explains the messages of common build tools. The first match applies.
+var causes = []struct {
+	message *regexp.Regexp
+	advice  string
+}{
+	{
+		regexp.MustCompile(`npm help ci|ERR_PNPM_OUTDATED_LOCKFILE|lockfile (needs to be updated|would have been modified)`),
+		"the lock file does not match package.json: install the packages locally, and commit the lock file",
+	},
+	{regexp.MustCompile(`code ERESOLVE`), "peer dependencies conflict: fix their versions, or add --legacy-peer-deps to npm's command"},
+	{regexp.MustCompile(`ERR_OSSL_EVP_UNSUPPORTED`), `an old build tool uses MD4: set NODE_OPTIONS = "--openssl-legacy-provider" in build.env`},
+	{regexp.MustCompile(`pattern \S+: no matching files found`), "go:embed needs files that are not committed: produce them in build.command, before go build"},
+	{regexp.MustCompile(`missing go\.sum entry|updates to go\.mod needed`), "go.mod or go.sum is out of date: run go mod tidy, and commit both"},
+	{regexp.MustCompile(`EAI_AGAIN|ENOTFOUND|ENETUNREACH|no such host|Failed to fetch|fetch failed`), "a download failed: let the worker reach the host that the build log names, or commit the files"},
+	{regexp.MustCompile(`gyp ERR!`), "a native package did not compile: the worker needs a C++ compiler, Python, and a Node.js version that the package supports"},
+	{regexp.MustCompile(`exit status 127$`), "a program is not installed: add it to the app's dependencies, or install it on the workers"},
+	{
+		regexp.MustCompile(`Node\.js \S+ is not supported|requires (at least )?Node\.js|Node\.js version .* is required|code EBADENGINE`),
+		"the app needs another version of Node.js: install it on the workers",
+	},
+	{
+		regexp.MustCompile(`Cannot find (module|package)|Module not found|failed to resolve import|Could not resolve ["']`),
+		"an import is missing: add the package to package.json, or commit the file; names are case-sensitive",
+	},
+}
+
+// commandFailure returns the reason for a build command that failed. The cause goes at the end, which starling.Clip keeps.
+func commandFailure(exit error, out *buildLog, offline bool) error {
+	reason, text := "build failed: "+exit.Error(), logtext.WithoutColours(out.lastLines(searchedLines, searchedBytes))
+	if offline && networkErrorRE.MatchString(text) {
+		return withLog(reason+"; the build has no network: to allow downloads, set network = true in the build block", out)
+	}
+	for _, c := range causes {
+		if c.message.MatchString(text + "\n" + reason) {
+			return fmt.Errorf("%w\nlikely cause: %s", withLog(reason, out), c.advice)
+		}
+	}
+	return withLog(reason, out)
+}
+
+// withLog adds the end of a command's output to a reason.
+func withLog(reason string, out *buildLog) error {
+	if last := logtext.LastLines(out.lastLines(searchedLines, searchedBytes), reasonLines); last != "" {
+		reason += "\n" + strings.ToValidUTF8(last[max(0, len(last)-reasonLogBytes):], "")
+	}
+	return errors.New(reason)
+}

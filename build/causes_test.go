@@ -1,0 +1,39 @@
+package build
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+)
+
+// Real tools fail here, so that a change of their messages is noticed.
+func TestFailedBuildsNameTheirCause(t *testing.T) {
+	repo := newRepo(t)
+	sha := repo.commit("f", "x")
+	const module = "echo 'module a\ngo 1.21' > go.mod; "
+	for _, tt := range []struct{ name, tool, script, message, advice string }{
+		{
+			"stale lock", "npm", `export npm_config_offline=true npm_config_update_notifier=false; echo {} > package.json; npm install; mkdir b
+			echo '{"name": "b", "version": "1.0.0"}' > b/package.json; echo '{"dependencies": {"b": "file:b"}}' > package.json; npm ci`,
+			"Missing: b@", "commit the lock file",
+		},
+		{"embed", "go", module + "echo 'package a\nimport _ \"embed\"\n//go:embed dist\nvar s string' > a.go; go build", "a.go:3", "before go build"},
+		{"go.sum", "go", module + "echo 'require b.test/b v1.0.0' >> go.mod; echo 'package a; import _ \"b.test/b\"' > a.go; GOPROXY=off go build", "b.test/b", "go mod tidy"},
+		{"module", "node", `echo 'require("absent")' > a.js; FORCE_COLOR=1 node a.js`, "'absent'", "package.json"},
+		{"md4", "node", `node -e 'require("crypto").createHash("md4")'`, "unsupported", "--openssl-legacy-provider"},
+		{"program", "sh", "no-such-tool", "no-such-tool", "not installed"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			tool, err := exec.LookPath(tt.tool)
+			if err != nil {
+				t.Skip(err)
+			}
+			reason := build(t, SandboxOff, jobFor(repo.dir, sha, "PATH=$(dirname '"+tool+"'):$PATH; "+tt.script)).mustFail(t).Reason
+			output, cause, _ := strings.Cut(reason, "\nlikely cause: ")
+			if !strings.Contains(output, tt.message) || !strings.Contains(cause, tt.advice) || strings.Contains(output, "[39m") {
+				t.Errorf("want %q and %q without colours in: %s", tt.message, tt.advice, reason)
+			}
+		})
+	}
+}
