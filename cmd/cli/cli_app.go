@@ -71,9 +71,6 @@ func orderCommand(order starling.Order, short string) *cobra.Command {
 			if err := printWarnings(cmd.ErrOrStderr(), d.Warnings); err != nil {
 				return err
 			}
-			if order == starling.OrderRestart {
-				defer warnOfWrittenFiles(cmd, c, d)()
-			}
 			if err := follow(cmd, c, a, d, after, detach); err != nil || order != starling.OrderDelete || detach {
 				return err
 			}

@@ -62,7 +62,6 @@ func deployCommand() *cobra.Command {
 			if err := printWarnings(cmd.ErrOrStderr(), append(d.Warnings, local...)); err != nil {
 				return err
 			}
-			defer warnOfWrittenFiles(cmd, c, d)()
 			return follow(cmd, c, a, d, after, detach)
 		})
 	f := c.Flags()
@@ -120,7 +119,6 @@ func rollbackCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			defer warnOfWrittenFiles(cmd, c, d)()
 			return follow(cmd, c, a, d, after, detach)
 		})
 	c.Flags().BoolVar(&o.SkipHooks, "skip-hooks", false, "run none of that release's hooks, on workers or on machines")
@@ -188,7 +186,9 @@ func headSHA(ctx context.Context) (string, error) {
 
 // follow shows a deployment, of which events come after an id, until it has ended and turns its end into an exit code.
 func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deployment, after string, detach bool) error {
+	finishWarning := warnOfWrittenFiles(cmd, c, d)
 	if detach {
+		finishWarning()
 		if a.json {
 			return printJSON(cmd.OutOrStdout(), d)
 		}
@@ -201,6 +201,7 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 	}
 	end, err := f.run(cmd.Context(), d)
 	f.screen.close()
+	finishWarning()
 	if err != nil && cmd.Context().Err() != nil {
 		return goesOn(cmd, d.ID)
 	}

@@ -39,7 +39,6 @@ func promoteCommand() *cobra.Command {
 			if err := printWarnings(cmd.ErrOrStderr(), d.Warnings); err != nil {
 				return err
 			}
-			defer warnOfWrittenFiles(cmd, c, d)()
 			return follow(cmd, c, a, d, after, detach)
 		})
 	c.Example = "  starling promote shop staging production\n  starling promote d-k3xq7wzm2abc --all"

@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -135,5 +136,21 @@ func TestOutputOfStatusAfterAnUnrevertedFailure(t *testing.T) {
 	defer srv.Close()
 	if out, _, _ := cli(t, "status", "web", "--addr", srv.URL); strings.Contains(out, "running: d-1") || !strings.Contains(out, "d-2 failed and was not reverted: 2 of 2 machines run it") {
 		t.Error(out)
+	}
+}
+
+func TestOutputEndsWithTheSummaryWhenMerged(t *testing.T) {
+	d := starling.Deployment{ID: "d-1", App: "web", Phase: starling.PhaseSucceeded, Machines: starling.Counts{Target: 1, Healthy: 1}}
+	d.Spec.Deploy.Run = []string{"./web"}
+	serveEndpoints(t, &d, 1)
+	f, err := os.Create(filepath.Join(t.TempDir(), "output"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	code := Run(t.Context(), []string{"rollback", "web"}, os.Getenv, Stdio{strings.NewReader(""), f, f})
+	merged, err := os.ReadFile(f.Name())
+	if summary := mustCLI(t, "rollback", "web"); err != nil || code != 0 || !strings.HasSuffix(string(merged), "m0\n"+summary) {
+		t.Errorf("exit %d, %v:\n%s", code, err, merged)
 	}
 }

@@ -24,6 +24,9 @@ const (
 // warnOfWrittenFiles warns once if the release that d replaces has written files beside its code. finish asks again, because
 // the app can write its first files during the deployment. It is advice only: a failed query gives no warning.
 func warnOfWrittenFiles(cmd *cobra.Command, c *client.Client, d *starling.Deployment) (finish func()) {
+	if d.App == upgradeApp || d.Order != "" && d.Order != starling.OrderRestart { // for stop and delete, see warnBeforeStopping
+		return func() {}
+	}
 	ctx, cancel := context.WithCancel(cmd.Context())
 	answers, pending := make(chan []starling.WrittenFiles, 2), 0
 	app, id := d.App, d.ID
