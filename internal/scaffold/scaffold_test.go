@@ -103,6 +103,7 @@ func TestGoPortFlags(t *testing.T) {
 	expect(t, files{"go.mod": "", "a.go": main + `flag.String("port", ":80", "")`}, false, `"--port", "127.0.0.1:$PORT"]`)
 	expect(t, files{"go.mod": "", "a.go": main + `flag.String("addr", ":4000", "")`}, false, `"--addr", "127.0.0.1:$PORT"]; switch = "proxy"`)
 	expect(t, files{"go.mod": "", "a.go": main, "tool/a.go": `flag.Int("port", 80, "")`}, false, `["bin/app"]`)
+	expect(t, files{"go.mod": "", "a.go": main, "server/a.go": `flag.Int("port", 80, ""); flag.Parse()`}, false, `"--port", "$PORT"]`)
 }
 
 func TestServersBesideAnIndexPage(t *testing.T) {
@@ -159,7 +160,7 @@ func TestFrontEndsAreBuiltFirst(t *testing.T) {
 	f["site/build/.gitkeep"] = ""
 	expect(t, f, false, "(cd web")
 	f["site/build/index.html"] = "<p>Hello"
-	expect(t, f, false, "!(cd web; does not run the build script of web/package.json")
+	expect(t, f, false, "!&& go build; does not run the build script of web/package.json")
 	expect(t, nodeApp(`"start": "node a.js"`, "koa", "a.js", `serve("client", "dist")`, "client/package.json", frontEnd), false, "(cd client")
 	expect(t, nodeApp(`"build": "make client"`, "koa", "app.js", `serve("client/dist")`, "client/package.json", frontEnd), false, "!(cd client; !does not run")
 }

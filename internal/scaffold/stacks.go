@@ -61,7 +61,11 @@ func hasServerName(dir string) bool {
 // goPortFlag returns the arguments that pass $PORT to the program in dir, if it declares a flag for that.
 func (r repo) goPortFlag(dir string) string {
 	const declaration = `flag\.(?:String|Int|Uint)(?:\(|Var\([^,]+, *)`
-	code := slices.DeleteFunc(r.sources(".go"), func(name string) bool { return path.Dir(name) != dir })
+	code := slices.DeleteFunc(r.sources(".go"), func(name string) bool {
+		text := r.read(name)
+		parsesForMain := strings.Contains(text, "flag.Parse()") && !strings.Contains(text, "package main")
+		return path.Dir(name) != dir && !parsesForMain
+	})
 	if _, name := r.find(code, declaration+`"(addr|address|listen|bind|http|port)", *"[\w.]*:\d+"`); name != "" {
 		return " --" + name + " 127.0.0.1:$PORT"
 	}
