@@ -62,24 +62,24 @@ func (s *Service) fillPlan(ctx context.Context, v raftfsm.View, d *starling.Depl
 }
 
 // runningSpec returns the spec of the release that a plan's would follow, nil if there is
-// none. A rollback runs with what it restored, without that one's waves.
+// none. A rollback, stop or start counts as the deployment that it repeats, with its own targets.
 func (s *Service) runningSpec(v raftfsm.View, p *starling.Plan) *starling.App {
 	id := p.Previous.Deployment
-	var running *starling.Deployment
+	var running *starling.App
 	for range raftfsm.MaxReleasesPerApp {
 		d, ok := s.replica.FindDeployment(v, id)
 		if !ok {
 			break
 		}
-		if running = d; d.RollbackOf == "" {
+		spec := d.Spec
+		if running != nil {
+			spec.Deploy.Targets = running.Deploy.Targets
+		}
+		if running, id = &spec, cmp.Or(d.RollbackOf, d.Repeats); id == "" {
 			break
 		}
-		id = d.RollbackOf
 	}
-	if running == nil {
-		return nil
-	}
-	return &running.Spec
+	return running
 }
 
 // plannedBytes compares the manifests, or judges by earlier deployments.
