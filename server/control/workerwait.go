@@ -12,6 +12,8 @@ import (
 const (
 	// maxPlannedBuilds bounds the builds whose own history a plan reads. The rest use the median of all apps.
 	maxPlannedBuilds = 32
+	// lateBuildHistory is how many of an app's deployments are searched for builds as slow as a late one.
+	lateBuildHistory = 20
 	// minEndShift is the smallest change of a queued deployment's estimated end that is sent to followers.
 	minEndShift = 5 * time.Second
 )
@@ -38,11 +40,20 @@ type buildForecast struct {
 
 func (r *LeaderState) forecastBuilds(v raftfsm.View, now time.Time, stagesOf func(*starling.Deployment) []starling.StageEstimate) buildForecast {
 	slots := make([]time.Duration, r.IdleSlots.Load()) // the time until each is free
+	late := 0
 	for _, d := range v.Active() {
-		if d.Phase == starling.PhaseBuilding {
-			usual := buildTime(stagesOf(d))
-			slots = append(slots, max(usual-now.Sub(d.PhaseAt), usual/10)) // a late build still holds its slot
+		if d.Phase != starling.PhaseBuilding {
+			continue
 		}
+		total, elapsed := buildTime(stagesOf(d)), now.Sub(d.PhaseAt)
+		if elapsed > total {
+			var past Past // failed builds count too, since they also held a slot
+			if late++; late <= maxPlannedBuilds {
+				past.own = v.Deployments(starling.DeploymentFilter{App: d.App, Limit: lateBuildHistory})
+			}
+			total = past.lateBuildTime(elapsed)
+		}
+		slots = append(slots, max(total-elapsed, total/10)) // a build holds its slot until it ends
 	}
 	if len(slots) == 0 {
 		return buildForecast{}
@@ -56,6 +67,18 @@ func (r *LeaderState) forecastBuilds(v raftfsm.View, now time.Time, stagesOf fun
 		f.position[d.ID], f.waits = i, append(f.waits, slots[0])
 	}
 	return f
+}
+
+// lateBuildTime estimates the whole duration of a build that is past its median: the median of the app's builds that
+// took longer than elapsed, or else twice elapsed.
+func (p *Past) lateBuildTime(elapsed time.Duration) time.Duration {
+	ms, n := p.medianOwn(func(d *starling.Deployment) (int64, bool) {
+		return d.Timings.BuildMS, d.Timings.BuildMS > elapsed.Milliseconds()
+	})
+	if n == 0 {
+		return 2 * elapsed
+	}
+	return time.Duration(ms) * time.Millisecond
 }
 
 func buildTime(stages []starling.StageEstimate) time.Duration {

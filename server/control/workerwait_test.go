@@ -1,6 +1,7 @@
 package control
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -39,7 +40,7 @@ func TestWorkerWaitFollowsTheQueue(t *testing.T) {
 		"two slots":        {planned, 1, 40, 60},
 		"three slots":      {planned, 2, 40, 20},
 		"a free slot":      {planned, 3, 40, 0},
-		"a late build":     {planned, 0, 500, 10 + 20 + 70},
+		"a late build":     {planned, 0, 500, 500 + 20 + 70},
 		"higher priority":  {&starling.Deployment{Phase: starling.PhaseQueued, Priority: 1}, 0, 40, 60},
 		"already built":    {&starling.Deployment{Phase: starling.PhaseQueued, Artifact: starling.Digest{1}}, 0, 40, 0},
 		"already queued":   {last, 0, 40, int64(running.PhaseAt.Sub(last.PhaseAt)/time.Second) + 100 + 20},
@@ -50,6 +51,37 @@ func TestWorkerWaitFollowsTheQueue(t *testing.T) {
 		forecast := r.forecastBuilds(v, running.PhaseAt.Add(time.Duration(tc.elapsed)*time.Second), stagesOf)
 		if got := forecast.revise(tc.d, stagesOf(tc.d))[0]; got.MS/1000 != tc.want {
 			t.Errorf("%s: got %+v, want %d s", name, got, tc.want)
+		}
+	}
+}
+
+func TestWorkerWaitForALateBuildUsesLongerBuilds(t *testing.T) {
+	f := newPopulation(t, 100)
+	must := func(kind raftfsm.Type, payload any) {
+		t.Helper()
+		if err := f.apply(kind, payload); err != nil {
+			t.Fatal(err)
+		}
+	}
+	start := func(id string) {
+		must(raftfsm.TypeSubmit, raftfsm.Submit{ID: id, App: "a", SHA: strings.Repeat("a", 40), Regions: []string{"east"}})
+		must(raftfsm.TypeJobLease, raftfsm.JobLease{Worker: "w/0"})
+	}
+	app := starling.App{Name: "a", Source: starling.SourceSpec{Git: "https://example.org/a"}, Build: &starling.BuildSpec{Command: []string{"true"}}}
+	must(raftfsm.TypeAppApply, raftfsm.AppApply{App: app})
+	for i, took := range []time.Duration{time.Second, 30 * time.Second, time.Second} {
+		id := fmt.Sprint("d-", i)
+		start(id)
+		f.now = f.now.Add(took)
+		must(raftfsm.TypeJobFail, raftfsm.JobFail{ID: id, Lease: f.index, Reason: "a test failed"})
+	}
+	start("d-late")
+	for elapsed, want := range map[time.Duration]time.Duration{5 * time.Second: 25 * time.Second, 40 * time.Second: 40 * time.Second} {
+		forecast := new(LeaderState).forecastBuilds(f.fsm.View(), f.now.Add(elapsed), func(*starling.Deployment) []starling.StageEstimate {
+			return []starling.StageEstimate{{Stage: starling.StageBuild, MS: 1000}}
+		})
+		if got := forecast.waits[0]; got != want {
+			t.Errorf("after %s: got %s, want %s", elapsed, got, want)
 		}
 	}
 }
