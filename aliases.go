@@ -407,7 +407,7 @@ const (
 	ConditionAiling     Condition = starling.ConditionAiling     // it crashes or fails its check on some machine
 	ConditionUndeployed Condition = starling.ConditionUndeployed // no machine has been allowed to run it yet
 	ConditionStopped    Condition = starling.ConditionStopped
-	ConditionUnknown    Condition = starling.ConditionUnknown  // some regions do not answer, and the others have no live machine for it
+	ConditionUnknown    Condition = starling.ConditionUnknown  // some regions or cells do not answer, and the others have no live machine for it
 	ConditionDown       Condition = starling.ConditionDown     // it has no live machine
 	ConditionMixed      Condition = starling.ConditionMixed    // a roll-out failed and was not reverted
 	ConditionUpdating   Condition = starling.ConditionUpdating // machines switch to a release, or start it

@@ -10,7 +10,7 @@ const (
 	ConditionAiling     Condition = "ailing"     // it crashes or fails its check on some machine
 	ConditionUndeployed Condition = "undeployed" // no machine has been allowed to run it yet
 	ConditionStopped    Condition = "stopped"
-	ConditionUnknown    Condition = "unknown"  // some regions do not answer, and the others have no live machine for it
+	ConditionUnknown    Condition = "unknown"  // some regions or cells do not answer, and the others have no live machine for it
 	ConditionDown       Condition = "down"     // it has no live machine
 	ConditionMixed      Condition = "mixed"    // a roll-out failed and was not reverted
 	ConditionUpdating   Condition = "updating" // machines switch to a release, or start it

@@ -78,6 +78,7 @@ func ConditionOf(v raftfsm.View, a *starling.AppStatus, allHeard bool) starling.
 	for _, r := range a.Regions {
 		machines, healthy, ailing = machines+r.Machines, healthy+r.Healthy, ailing+r.Ailing
 	}
+	live := withoutAbsent(machines, a.Census)
 	rel, released := v.Release(a.Name)
 	switching := g.Stage.AtLeast(starling.StageActivate)
 	d, recorded := v.Deployment(g.Deployment)
@@ -98,8 +99,28 @@ func ConditionOf(v raftfsm.View, a *starling.AppStatus, allHeard bool) starling.
 		return starling.ConditionDown
 	case switching && recorded && d.Phase == starling.PhaseFailed && (!released || rel.Deployment != d.ID): // a restore may fail one that has succeeded
 		return starling.ConditionMixed
-	case switching && (underWay || healthy < machines), mustSwitch(a.Census):
+	case switching && (underWay || healthy < live), mustSwitch(a.Census):
 		return starling.ConditionUpdating
+	case live == 0:
+		return starling.ConditionUnknown
 	}
 	return starling.ConditionHealthy
+}
+
+// withoutAbsent limits a count of targets to the machines that the census does not call absent. When a whole cell stops
+// reporting, its machines remain targets for SpeakWithin.
+func withoutAbsent(targets int, c *starling.AppCensus) int {
+	if c == nil {
+		return targets
+	}
+	present := c.Total
+	for _, r := range c.Regions {
+		for _, g := range r.Unknowns {
+			if g.Reason == starling.CensusAbsent {
+				present -= g.Machines
+				targets = min(targets, present)
+			}
+		}
+	}
+	return targets
 }

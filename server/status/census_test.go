@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -134,6 +135,25 @@ func TestCensusOfCordonedAndAbsentMachines(t *testing.T) {
 	since := b.Clock.Now()
 	if got := b.want("1/2, 1 absent").Regions[0].Unknowns[0].Since; !got.Equal(since) {
 		t.Errorf("absent since %s, want %s", got, since)
+	}
+}
+
+func TestSilentMachinesAreNotUpdating(t *testing.T) {
+	b := newTwoReleases(t)
+	other := b.answers()[0]
+	other.Region = "eu"
+	b.Members.Alive("m0", false)
+	b.Members.Alive("m1", false)
+	var seen []starling.Condition
+	b.Run(b.term, 2*control.SpeakWithin, time.Second, func() bool {
+		seen = append(seen, b.merge(b.answers()).Apps[0].Condition)
+		if c := b.merge(append(b.answers(), other)).Apps[0].Condition; c != starling.ConditionHealthy {
+			t.Fatalf("with healthy machines in another region: %s", c)
+		}
+		return false
+	})
+	if got := fmt.Sprint(slices.Compact(seen)); got != "[healthy unknown down]" {
+		t.Errorf("conditions: %s", got)
 	}
 }
 
