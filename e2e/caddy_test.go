@@ -75,7 +75,7 @@ func postThroughCaddy(transport *http.Transport, url, want string) (string, erro
 	if err != nil {
 		return "", err
 	}
-	for _, name := range []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-IP"} {
+	for _, name := range []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Port", "X-Forwarded-Prefix", "X-Forwarded-Proto", "X-Real-IP"} {
 		req.Header.Set(name, "from-client")
 	}
 	res, err := (&http.Client{Transport: transport, Timeout: time.Minute}).Do(req)

@@ -47,6 +47,14 @@ func (f *failure) Error() string { return f.text }
 
 func (f *failure) withoutResponse() *failure { return &failure{f.kind, 0, f.text} }
 
+// explanation is the text for operators. The proxy cannot tell a crash from a stop by the agent.
+func (f *failure) explanation() string {
+	if f.kind == errNoResponse.kind || f.kind == errStreamLost.kind {
+		return f.text + ", or was stopped when `drain` ended"
+	}
+	return f.text
+}
+
 func (f *failure) body() string { return "starling proxy: " + f.text + "\n" }
 
 // http1Response is the last response on its connection.
@@ -144,7 +152,7 @@ func (l *failureLog) counts() (all []ErrorCount) {
 	defer l.mu.Unlock()
 	now := l.minute()
 	for f, t := range l.kinds {
-		e := ErrorCount{Kind: f.kind, Status: f.status, Text: f.text, Total: t.total}
+		e := ErrorCount{Kind: f.kind, Status: f.status, Text: f.explanation(), Total: t.total}
 		for _, slot := range t.minutes {
 			if now-slot.number < RecentMinutes {
 				e.Recent += slot.count

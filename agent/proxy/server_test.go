@@ -106,3 +106,13 @@ func TestErrorsAreLoggedAtABoundedRateAndExpire(t *testing.T) {
 		}
 	})
 }
+
+func TestLostConnectionsNameDrainOnlyToOperators(t *testing.T) {
+	for f, want := range map[*failure]bool{errNoResponse: true, errStreamLost: true, errBadRequest: false} {
+		l := newFailureLog(slog.New(slog.DiscardHandler))
+		l.add(f)
+		if text := l.counts()[0].Text; strings.Contains(text, "drain") != want || strings.Contains(f.body(), "drain") {
+			t.Errorf("operators get %q, clients %q", text, f.body())
+		}
+	}
+}
