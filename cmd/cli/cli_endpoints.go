@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -27,7 +28,7 @@ func appEndpointsCommand() *cobra.Command {
 			if len(all.Silent) > 0 {
 				fmt.Fprintf(cmd.ErrOrStderr(), "no response from %s: machines there are not listed\n", strings.Join(all.Silent, ", "))
 			}
-			cmd.PrintErr(staleEndpointsText(all.List, time.Now()))
+			cmd.PrintErr(staleEndpointsText(all.List, time.Now()), listenAddressText(args[0], all.List))
 			header := "MACHINE\tREGION\tZONE\tADDRESS\tPORT\tHEALTH\tRELEASE"
 			several := slices.ContainsFunc(all.List, func(e starling.Endpoint) bool { return e.Process != "" })
 			if several {
@@ -60,4 +61,20 @@ func staleEndpointsText(list []starling.Endpoint, now time.Time) string {
 		fmt.Fprintf(&b, "no report for at least %s on %d of the entries in %s: they may be out of date\n", slices.Max(ages[region]).Round(time.Second), len(ages[region]), region)
 	}
 	return b.String()
+}
+
+// listenAddressText names the processes that do not answer at their machine's address.
+func listenAddressText(app string, list []starling.Endpoint) string {
+	notes := map[string]bool{}
+	for _, e := range list {
+		if e.ListenAddress == "" || e.ListenAddress == e.Address {
+			continue
+		}
+		note := fmt.Sprintf("%s listens on %s (listen_address), not on the listed address", strings.TrimSpace(app+" "+e.Process), e.ListenAddress)
+		if net.ParseIP(e.ListenAddress).IsLoopback() {
+			note += ": it is reachable only from its own machine"
+		}
+		notes[oneLine(note)+"\n"] = true
+	}
+	return strings.Join(slices.Sorted(maps.Keys(notes)), "")
 }

@@ -153,6 +153,7 @@ func (e Endpoint) EachCopy() []Endpoint {
 	for i, c := range e.Copies {
 		all[i] = e.at(c.Ports, c.Ailing && e.Health != EndpointSilent)
 		all[i].Copies = e.Copies[i : i+1]
+		all[i].ListenAddress = "" // it applies to the proxy
 	}
 	return all
 }
@@ -188,6 +189,8 @@ type Endpoint struct {
 	Health  EndpointHealth `json:"health"`
 	Release string         `json:"release"`          // the deployment of the running release
 	Copies  []EndpointCopy `json:"copies,omitempty"` // that share the ports behind the proxy
+	// ListenAddress is set if the ports accept connections only at this IP address. Address is always the machine's.
+	ListenAddress string `json:"listen_address,omitempty"`
 	// StaleSince is set while the machine or its region is silent. The entry has not been confirmed since then, or longer.
 	StaleSince time.Time `json:"stale_since,omitzero"`
 }

@@ -181,6 +181,7 @@ func (s *Service) endpointsOf(ctx context.Context, app string, regions []string)
 	if len(out.Silent) == len(regions) {
 		return out, said, errors.Join(errs...)
 	}
+	setListenAddresses(s.replica.View(), app, out.List)
 	return out, said, nil
 }
 
