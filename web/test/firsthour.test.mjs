@@ -1,6 +1,6 @@
 // What a new user looks for: the app's address, the build log, their own settings, their machines, and how long it will take.
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { statfsSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { after, before, test } from 'node:test'
@@ -105,6 +105,83 @@ void test('a replaced deployment loses its address', async () => {
   await page.locator('.addresses').waitFor()
   await reaches(await submit('shop', 'Keep carts for a month'), 'succeeded')
   await page.locator('.addresses').waitFor({ state: 'detached' })
+})
+
+void test('links follow listen_address, also of a process', async () => {
+  const [{ name }] = await api(addr, 'GET', '/v1/nodes?role=machine')
+  const block = (label, setting = '') => `process "${label}" {
+    run = ["./run.sh"]
+    health { http = "http://127.0.0.1:$PORT/" }
+    ${setting}
+  }`
+  execFileSync(starling, ['app', 'apply', '--addr', addr, '-'], { input: `app "local" {
+    source { git = "${repo.dir}" }
+    build { command = ["./build.sh"] }
+    deploy {
+      targets = "name == ${name}"
+      switch = "proxy"
+      listen_address = "127.0.0.5"
+      ${block('admin', 'listen_address = "127.0.0.6"')}
+      ${block('web')}
+    }
+  }` })
+  const d = await submit('local', 'Listen locally')
+  await reaches(d, 'succeeded')
+  for (const url of [`deployments/${d.id}`, 'apps/local']) {
+    await page.goto(`${addr}/ui/${url}`)
+    const links = page.getByRole('link', { name: /^127\./ })
+    await links.nth(1).waitFor()
+    assert.deepEqual((await links.allTextContents()).map((s) => s.split(':')[0]), ['127.0.0.6', '127.0.0.5'])
+    for (const link of await links.all()) await follow(link)
+  }
+  const { stdout, stderr } = spawnSync(starling, ['app', 'endpoints', 'local', '--addr', addr], { encoding: 'utf8' })
+  assert.doesNotMatch(stdout, /127\.0\.0\.[56]/)
+  assert.match(stderr, /admin listens on 127\.0\.0\.6.*\n.*web listens on 127\.0\.0\.5/)
+  const remote = (await api(addr, 'GET', '/v1/apps/local/endpoints')).map((e) => ({ ...e, address: '192.0.2.1' }))
+  await page.route('**/local/endpoints', (route) => route.fulfill({ json: remote }))
+  await page.getByText(`only from ${name}`).first().waitFor()
+})
+
+void test('an empty variable is shown', async () => {
+  apply('blog', 'env = { A = "" }')
+  await page.goto(`${addr}/ui/apps/blog`)
+  assert.match(await panel('Spec').innerText(), /deploy\.env\.A\s+""/)
+})
+
+void test('a rewritten line of the log shows its last state', async () => {
+  await page.route('**/logs?offset=*', (route) => route.fulfill({ body: '' }))
+  await page.route('**/logs?offset=0', (route) => route.fulfill({ body: '10%\r50%\r100%\nDOS\r\n1/3\r2/3\r\x1b[K' }))
+  await page.goto(`${addr}/ui/deployments/${first.id}`)
+  assert.match(await page.getByRole('log').filter({ hasText: 'DOS' }).textContent(), /^100%\nDOS\n2\/3$/)
+  await page.unrouteAll({ behavior: 'wait' })
+})
+
+void test('the ticks of a short chart differ', async () => {
+  const { page: chart, context } = await open(browser)
+  await chart.addInitScript(() => {
+    CanvasRenderingContext2D.prototype.clearRect = () => { window.ticks = [] }
+    CanvasRenderingContext2D.prototype.fillText = (text) => { if (text.endsWith(' s')) window.ticks.push(text) }
+  })
+  await chart.route('**/curve', (route) => route.fulfill({ json: [349, 560].map((ms) => ({ at_ms: ms, progress: [4] })) }))
+  await chart.goto(`${addr}/ui/deployments/${first.id}`)
+  const ticks = await until('the chart is drawn', () => chart.evaluate(() => window.ticks?.length > 1 && window.ticks))
+  await context.close()
+  assert.deepEqual(ticks, [...new Set(ticks)])
+})
+
+void test('the cluster page fits long versions, and names the region of its machines', async () => {
+  const { page: cluster, context } = await open(browser, { viewport: { width: 1280, height: 800 } })
+  const version = '0.4.0-dev.1376.gbedbe521'
+  for (const url of ['/v1/nodes?role=server', '/v1/nodes?role=cache']) {
+    const json = (await api(addr, 'GET', url)).map((n) => ({ ...n, version }))
+    await cluster.route(addr + url, (route) => route.fulfill({ json }))
+  }
+  await cluster.goto(`${addr}/ui/cluster`)
+  await cluster.getByText(version).nth(1).waitFor()
+  await cluster.getByText('Last contact').waitFor()
+  assert.deepEqual(await cluster.locator('.half .scroll').evaluateAll((all) => all.map((el) => el.scrollWidth - el.clientWidth).filter(Boolean)), [])
+  await cluster.getByText('region r1 only').waitFor()
+  await context.close()
 })
 
 void test('estimates include waiting for a worker', async () => {

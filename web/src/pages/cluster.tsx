@@ -19,7 +19,7 @@ function Alive({ alive, word }: { alive: boolean; word?: string }) {
 }
 
 function Version({ of }: { of?: Node }) {
-  return of?.version ? <span class="dim small" title="Starling version">{of.version}</span> : null
+  return of?.version ? <span class="dim small below" title="Starling version">{of.version}</span> : null
 }
 
 function Servers({ nodes, leader }: { nodes: Node[]; leader: string }) {
@@ -66,7 +66,7 @@ function Caches() {
               const share = percent(c.used_bytes, c.max_bytes)
               return (
                 <tr key={c.name} data-cache={c.name}>
-                  <td><span class="mono strong">{c.name}</span> <Version of={nodes.value?.find((n) => n.name === c.name)} /> {!c.alive ? <Alive alive={false} /> : c.zone ? <span class="dim">zone {c.zone}</span> : null}{c.problem && <div class="bad small">{c.problem}</div>}</td>
+                  <td><span class="mono strong">{c.name}</span> {!c.alive ? <Alive alive={false} /> : c.zone ? <span class="dim">zone {c.zone}</span> : null}<Version of={nodes.value?.find((n) => n.name === c.name)} />{c.problem && <div class="bad small">{c.problem}</div>}</td>
                   <td class="disk">{c.heard ? <><span class="meter" role="img" aria-label={`${share.toFixed(0)} % full`}><i class={share > 90 ? 'meter-bad' : share > 75 ? 'meter-warn' : ''} style={{ width: `${Math.max(share, 0.5)}%` }} /></span><span class="num">{bytes(c.used_bytes)}{c.max_bytes > 0 && <span class="dim"> of {bytes(c.max_bytes)}</span>}</span></> : <span class="dim">no report yet</span>}</td>
                   <td class="num">{count(c.artifacts)}{c.pulling > 0 && <span class="dim">, {c.pulling} incoming</span>}</td>
                   <td class="num">{bytes(c.out_bytes)}</td>
@@ -93,7 +93,7 @@ function Workers({ nodes }: { nodes: Node[] }) {
           <tbody>
             {workers.map((n) => (
               <tr key={n.name} data-worker={n.name}>
-                <td><span class="mono strong">{n.name}</span> <Version of={n} /> {!n.alive && <Alive alive={false} />}</td>
+                <td><span class="mono strong">{n.name}</span> {!n.alive && <Alive alive={false} />}<Version of={n} /></td>
                 <td>{of(n).length === 0 ? <span class="dim">idle</span> : of(n).map((d) => <div key={d.id}><Link to={`/deployments/${d.id}`}>{d.app}</Link> <span class="num dim">for {clock(now.value - Date.parse(d.phase_at))}{d.attempt > 1 ? `, attempt ${d.attempt}` : ''}</span></div>)}</td>
               </tr>
             ))}
@@ -130,7 +130,7 @@ function Machine({ n, freeBytes }: { n: Node; freeBytes: number | undefined }) {
   )
 }
 
-function Machines({ cells }: { cells: Cell[] }) {
+function Machines({ cells, region }: { cells: Cell[]; region?: string }) {
   const [cell, setCell] = useState('')
   const path = `/v1/nodes?role=machine&limit=${maxMachines}${cell && `&cell=${cell}`}`
   const { value } = useRead<Node[]>(path, everyMS * 2)
@@ -143,7 +143,7 @@ function Machines({ cells }: { cells: Cell[] }) {
     </select>
   )
   return (
-    <Panel title="Machines" aside={filter}>
+    <Panel title="Machines" aside={<>{region && <span class="dim">region {region} only</span>} {filter}</>}>
       {!value ? <Empty>Loading…</Empty> : value.length === 0 ? <Empty>This {cell ? 'cell' : 'region'} has no machines.</Empty> : (
         <div class="scroll" tabIndex={0}><table class="plain">
           <thead><tr>{['Machine', 'State', 'Tags', 'Version', 'Free disk', 'Location'].map((h) => <th key={h} scope="col">{h}</th>)}</tr></thead>
@@ -174,7 +174,7 @@ export function ClusterPage() {
         <Cells value={cells} />
       </div>
       <Links links={regions.value.flatMap((r) => r.links ?? [])} />
-      <Machines cells={cells ?? []} />
+      <Machines cells={cells ?? []} region={here?.name} />
     </div>
   )
 }

@@ -6,6 +6,11 @@ export const keepBytes = 512 * 1024 // of a log's end
 const pollMS = 700
 const nearEnd = 40 // px
 
+/** Removes terminal codes. A line that carriage returns rewrote keeps its last state. */
+function plain(text: string): string {
+  return text.replace(/\x1b\[[0-9;]*[A-Za-z]/g, '').split('\n').map((line) => line.split('\r').findLast(Boolean) ?? '').join('\n')
+}
+
 /** A text that grows. It stays at the end unless one scrolls up. */
 export function LogText({ text, empty }: { text: string; empty: string }) {
   const box = useRef<HTMLPreElement>(null)
@@ -16,7 +21,7 @@ export function LogText({ text, empty }: { text: string; empty: string }) {
   }, [text])
   return (
     <pre class="log" ref={box} tabIndex={0} role="log" aria-label="Log" aria-live="off" onScroll={(e) => { const el = e.currentTarget; atEnd.current = el.scrollHeight - el.scrollTop - el.clientHeight < nearEnd }}>
-      {text.replace(/\x1b\[[0-9;]*[A-Za-z]/g, '') || empty}
+      {plain(text) || empty}
     </pre>
   )
 }

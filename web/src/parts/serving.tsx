@@ -6,7 +6,7 @@ import { now } from '../store'
 import { useRead } from '../use'
 import { Panel } from './panel'
 
-interface Endpoint { machine: string; process?: string; address: string; port: number; region: string; zone?: string; health: 'healthy' | 'ailing' | 'silent'; release: string; stale_since?: string }
+interface Endpoint { machine: string; process?: string; address: string; listen_address?: string; port: number; region: string; zone?: string; health: 'healthy' | 'ailing' | 'silent'; release: string; stale_since?: string }
 
 const everyMS = 5000
 const maxShown = 50
@@ -14,8 +14,12 @@ const maxAddresses = 3 // on a deployment's page
 const largeApp = 1000 // machines; the list of its endpoints is too long to read often
 const largeAppEveryMS = 60_000
 
+const isLoopback = (ip: string): boolean => ip.startsWith('127.') || ip === '::1'
+
 function Address({ of }: { of: Endpoint }): VNode {
-  const host = `${of.address.includes(':') ? `[${of.address}]` : of.address}:${of.port}`
+  const ip = of.listen_address ?? of.address
+  const host = `${ip.includes(':') ? `[${ip}]` : ip}:${of.port}`
+  if (isLoopback(ip) && !isLoopback(of.address)) return <>{host} <span class="dim small below">only from {of.machine}</span></>
   return <a href={`http://${host}/`} target="_blank" rel="noreferrer">{host}</a>
 }
 

@@ -21,6 +21,7 @@ const defaults = new Map(flatten('', {
 const setByServers = new Set(['id', 'epoch', 'line', 'first_home', 'deleted_at', 'labels_at', 'deploy.recorded_defaults', 'deploy.dollar_escapes'])
 
 function flatten(field: string, v: unknown): Row[] {
+  if (v === '' && /\.(env|headers)\./.test(field)) return [[field, '""']] // elsewhere, empty means not set
   if (v === null || v === undefined || v === '') return []
   if (Array.isArray(v)) return [[field, v.map((x) => (typeof x === 'object' ? JSON.stringify(x) : String(x))).join(' ')]]
   if (typeof v === 'object') return Object.entries(v).flatMap(([k, x]) => flatten(field ? `${field}.${k}` : k, x))
