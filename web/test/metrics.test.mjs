@@ -54,6 +54,7 @@ test('metrics hold a wave, are overruled, and fail one', async (t) => {
   await deploy('Cache prices')
   await panel.getByText('0.031 is above 0.0034; the old release had 0.0012').waitFor()
   await page.locator('.deployment[data-phase=failed]').waitFor()
+  await page.setViewportSize({ width: 1440, height: 1000 })
   await shoot(page, 'metrics-failed')
   stayedHome(seen, addr)
 })

@@ -52,6 +52,7 @@ test('traffic holds a wave, is compared, and rolls a release back', async (t) =>
   await panel.getByText('is watched until').waitFor()
   await row(first).getByText('before the switch').waitFor()
   await row(second).getByText('0.00 %').waitFor()
+  await page.setViewportSize({ width: 1440, height: 1180 })
   await shoot(page, 'traffic')
   await panel.getByText('By region').click()
   assert.deepEqual(await findings(page), [])
