@@ -9,9 +9,13 @@ import (
 type manager struct {
 	command string
 	lock    string // file name
-	frozen  string // arguments that install exactly what the lock file says
+	frozen  string // arguments that install what the lock file says
 	update  string // arguments that also install what it lacks
 }
+
+// variableTreeRE matches the dependencies that versions of npm resolve differently. npm ci then refuses the lock file,
+// whereas npm install follows it as far as it is valid.
+var variableTreeRE = regexp.MustCompile(`"(?:peer|optional)Dependencies"`)
 
 func (p *packageJSON) manager(r repo) manager {
 	pinned, _, _ := strings.Cut(p.PackageManager, "+")
@@ -37,6 +41,8 @@ func (p *packageJSON) manager(r repo) manager {
 		return manager{"npx --yes yarn@1", lock, "install --frozen-lockfile --ignore-engines", "install --ignore-engines"}
 	case format == "1": // npm 6 wrote it, and neither installed nor checked peer dependencies
 		return manager{command: "npm", update: "install --legacy-peer-deps"}
+	case variableTreeRE.MatchString(r.readUpTo(lock, maxLockBytes)):
+		return manager{"npm", lock, "install", "install"}
 	}
 	return manager{"npm", lock, "ci", "install"}
 }

@@ -3,6 +3,7 @@ package scaffold
 import (
 	"fmt"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -29,10 +30,13 @@ func (a *App) AllNotes() []string {
 
 var manifests = []string{"go.mod", "package.json", "requirements.txt", "pyproject.toml", "Gemfile"}
 
+var notServerCodeRE = regexp.MustCompile(`^(?:public|static|tools)/|\.min\.js$`)
+
 // noteLocalState warns of data that the app may keep beside its code.
 func (a *App) noteLocalState(r repo) {
 	var found []string
 	names := append(r.sources(".go", ".js", ".mjs", ".cjs", ".ts", ".py", ".rb", ".prisma"), manifests...)
+	names = slices.DeleteFunc(names, notServerCodeRE.MatchString)
 	for _, kind := range []struct{ name, pattern string }{
 		{"SQLite", `["'/:.-]sqlite3?\b|import sqlite3|aiosqlite|@libsql/`},
 		{"an embedded database", `\b(?:bbolt|boltdb|dgraph-io/badger|goleveldb|pocketbase/pocketbase|lowdb|nedb|tinydb)\b`},
@@ -46,7 +50,7 @@ func (a *App) noteLocalState(r repo) {
 	if len(found) == 0 {
 		return
 	}
-	a.notef("The app seems to use %s. Files beside the code are lost at the next deployment or restart: keep them in $STARLING_DATA_DIR. "+
+	a.notef("The app seems to use %s. Files beside the code are lost at the next deployment or restart. If they matter, keep them in $STARLING_DATA_DIR. "+
 		"Each machine has its own, so set deploy.targets to one machine.", strings.Join(found, " and "))
 	if a.release != "" {
 		a.notef("The release command runs on a worker, which has no $STARLING_DATA_DIR. If it changes local data, move it to deploy.hooks.pre.")
@@ -67,7 +71,7 @@ func (a *App) noteServices(r repo) {
 		}
 	}
 	if len(found) > 0 {
-		a.notef("The app has a client for %s. This file starts no database: pass its address in deploy.env or deploy.secrets.", strings.Join(found, ", "))
+		a.notef("The app has a client for %s. This file starts no database. If the app needs one, pass its address in deploy.env or deploy.secrets.", strings.Join(found, ", "))
 	}
 }
 

@@ -82,6 +82,7 @@ func TestLocalStateAndServices(t *testing.T) {
 	expect(t, files{"go.mod": "require modernc.org/sqlite v1"}, false, `SQLite (go.mod); $STARLING_DATA_DIR`)
 	expect(t, files{"requirements.txt": "", "a.py": "import sqlite3", "Procfile": "web: a\nrelease: b"}, false, `SQLite (a.py); deploy.hooks.pre`)
 	expect(t, nodeApp("", "multer"), false, `uploads (package.json)`)
+	expect(t, nodeApp("", "koa", "public/a.js", "writeFile(", "tools/a.js", "writeFile("), false, `!local files`)
 	expect(t, nodeApp("", "mongoose", ".env.example", "URL=secret-value"), false, `MongoDB; .env.example; !secret-value; !SQLite`)
 }
 
@@ -151,6 +152,7 @@ func TestStaleLockFiles(t *testing.T) {
 		expect(t, nodeApp("", "koa", name, strings.Replace(lock, "^3", "^2", 1)), false, name+" does not match; !npm ci; !--frozen")
 	}
 	expect(t, nodeApp("", "koa", "package-lock.json", `"lockfileVersion": 1,`), false, "--legacy-peer-deps")
+	expect(t, nodeApp("", "koa", "package-lock.json", `"koa": "^3.0.0", "peerDependencies": {}`), false, "npm install; !does not match")
 }
 
 func TestFrontEndsAreBuiltFirst(t *testing.T) {

@@ -32,7 +32,19 @@ func (m *member) likelyCause(failure error) string {
 	case lacksService(failure):
 		return "it cannot reach a service, such as its database: pass the address in deploy.env or deploy.secrets"
 	}
-	return ""
+	return dependencyAdvice(failure)
+}
+
+// dependencyInitRE matches the stack frame of a Go package's initialization, in a module other than the app's.
+var dependencyInitRE = regexp.MustCompile(`(?m)^(\S{1,100})\.init(?:\.\d+)?\(\)\n\t\S+@v\d`)
+
+// dependencyAdvice explains a panic before a Go program's own code runs.
+func dependencyAdvice(failure error) string {
+	m := dependencyInitRE.FindStringSubmatch(failure.Error())
+	if m == nil {
+		return ""
+	}
+	return "a dependency may be too old for the worker's Go: try go get -u " + strings.ReplaceAll(m[1], "%2e", ".")
 }
 
 var connectErrorRE = regexp.MustCompile(`(?is)its last output:.*(ECONNREFUSED|ENOTFOUND\b|EAI_AGAIN|connection refused|no such host)`)

@@ -1,0 +1,29 @@
+package native
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
+)
+
+func TestADependencyThatPanicsAtStartIsNamed(t *testing.T) {
+	testenv.Integration(t)
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, fstest.MapFS{
+		"go.mod":     {Data: []byte("module a\nrequire b.test/old v1.0.0\nreplace b.test/old => ./old")},
+		"a.go":       {Data: []byte(`package main; import _ "b.test/old"; func main() {}`)},
+		"old/go.mod": {Data: []byte("module b.test/old")},
+		"old/b.go":   {Data: []byte("package old; func init() { panic(1) }")},
+	}); err != nil {
+		t.Fatal(err)
+	}
+	out, err := exec.CommandContext(t.Context(), "go", "-C", dir, "run", "-trimpath", ".").CombinedOutput()
+	if advice := dependencyAdvice(errors.New(string(out))); err == nil || !strings.Contains(advice, "go get -u b.test/old") {
+		t.Errorf("%q after %v: %s", advice, err, out)
+	}
+}
