@@ -37,3 +37,16 @@ func TestFailedBuildsNameTheirCause(t *testing.T) {
 		})
 	}
 }
+
+func TestHighlightedSecretsAreMasked(t *testing.T) {
+	out := newBuildLog()
+	out.conceal(map[string][]byte{"TOKEN": []byte("sk_live_123")})
+	grep := exec.CommandContext(t.Context(), "grep", "--color=always", "live")
+	grep.Stdin, grep.Stdout = strings.NewReader("a sk_live_123 b\n"), out
+	if err := grep.Run(); err != nil {
+		t.Fatal(err)
+	}
+	if got := string(out.finish()); got != "a *** b\n" {
+		t.Errorf("got %q", got)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/starlingdeploy/starling/internal/logtext"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -77,7 +78,7 @@ func (l *buildLog) keepLines(n int) {
 		n = len(l.line)
 	}
 	if n > 0 {
-		l.keep([]byte(l.mask.Replace(string(l.line[:n]))))
+		l.keep([]byte(logtext.Mask(l.mask, string(l.line[:n]))))
 		l.line = append(l.line[:0], l.line[n:]...)
 	}
 }

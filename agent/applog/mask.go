@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/starlingdeploy/starling/internal/logtext"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -56,7 +57,7 @@ func (v *Masker) Hide(b []byte) []byte {
 	if len(v.Lines) == 0 {
 		return b
 	}
-	return []byte(v.Mask.Replace(string(b)))
+	return []byte(logtext.Mask(v.Mask, string(b)))
 }
 
 // Whole returns the length of b without a suffix that may be the start of a secret. It never cuts through a complete

@@ -7,9 +7,11 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"regexp"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/starlingdeploy/starling/internal/logtext"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -21,7 +23,7 @@ const scrubBlockBytes = 1 << 20
 type maskWriter struct {
 	to      io.Writer
 	secrets Masker
-	pending []byte // shorter than the longest secret
+	pending []byte // shorter than the longest secret, or than maxColouredLineBytes
 }
 
 // NewMaskWriter masks each line of secrets.
@@ -35,7 +37,23 @@ func (w *maskWriter) Write(b []byte) (int, error) {
 		return w.to.Write(b)
 	}
 	w.pending = append(w.pending, b...)
-	return len(b), w.emit(w.secrets.Whole(w.pending))
+	return len(b), w.emit(w.ready())
+}
+
+const maxColouredLineBytes = 16 << 10
+
+var unfinishedColourRE = regexp.MustCompile(`\x1b(?:\(|\[[0-9;:]*)?$`)
+
+// ready returns how much of pending can be masked now. A line with colours waits while its text ends with the start of a secret.
+func (w *maskWriter) ready() int {
+	start := bytes.LastIndexByte(w.pending, '\n') + 1
+	if line := w.pending[start:]; len(line) < maxColouredLineBytes && bytes.IndexByte(line, '\x1b') >= 0 {
+		plain := logtext.WithoutColours(string(unfinishedColourRE.ReplaceAll(line, nil)))
+		if w.secrets.partial([]byte(plain)) < len(plain) {
+			return start
+		}
+	}
+	return w.secrets.Whole(w.pending)
 }
 
 // Close writes what was held back.

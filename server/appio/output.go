@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/logtext"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -61,7 +62,7 @@ func (s *Service) AppOutput(ctx context.Context, q starling.OutputQuery) (read f
 			if err := s.checkCurrent(app); err != nil {
 				return err
 			}
-			o.Text = mask.Replace(o.Text)
+			o.Text = logtext.Mask(mask, o.Text)
 			return tell(o)
 		})
 	}, nil
