@@ -2,8 +2,11 @@ package scaffold
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 )
+
+var lockFiles = []string{"pnpm-lock.yaml", "package-lock.json", "yarn.lock"}
 
 // manager is a JavaScript package manager. npx fetches pnpm and yarn, so that workers need only Node.js.
 type manager struct {
@@ -25,7 +28,7 @@ func (p *packageJSON) manager(r repo) manager {
 		}
 		return name + "@" + otherwise
 	}
-	lock := r.first("pnpm-lock.yaml", "package-lock.json", "yarn.lock")
+	lock := r.first(lockFiles...)
 	_, format := r.find([]string{lock}, `lockfileVersion"?: *['"]?(\d+)`)
 	switch {
 	case lock == "pnpm-lock.yaml":
@@ -63,6 +66,9 @@ func (p *packageJSON) isLockedBy(lock string) bool {
 // installCommand follows the lock file, unless the manager would refuse it.
 func (a *App) installCommand(r repo, p *packageJSON, m manager) string {
 	if m.lock != "" {
+		if slices.ContainsFunc(lockFiles, func(name string) bool { return name != m.lock && r.has(name) }) {
+			a.notef("There are several lock files, and build.command uses %s. If that is wrong, delete it and run starling init --force.", m.lock)
+		}
 		if p.isLockedBy(r.readUpTo(m.lock, maxLockBytes)) {
 			return m.command + " " + m.frozen
 		}

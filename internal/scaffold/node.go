@@ -154,7 +154,11 @@ func (p *packageJSON) onlyPreviews(r repo, script string) bool {
 func (a *App) findEntry(r repo, p *packageJSON) {
 	entries := []string{strings.TrimPrefix(p.Main, "./"), "server.js", "app.js", "index.js"}
 	server, _ := r.find(slices.Concat(entries, []string{"main.js", "src/server.js", "src/app.js", "src/index.js", "server/index.js"}), `\.listen\(`)
-	if dir := r.siteDir(); server == "" && dir != "" && len(a.workers) == 0 {
+	if other := r.plainServer(); server == "" && !strings.HasSuffix(other, ".py") {
+		server = other
+	}
+	hasFramework := slices.ContainsFunc([]string{"express", "koa", "fastify", "hono", "@hapi/hapi"}, func(name string) bool { return p.Dependencies[name] != "" })
+	if dir := r.siteDir(); server == "" && !hasFramework && dir != "" && len(a.workers) == 0 {
 		if m := builtPageRE.FindStringSubmatch(p.Scripts["build"]); m != nil {
 			dir = m[1] + m[2]
 		}

@@ -100,6 +100,9 @@ func (a *App) noteUnservedFiles(r repo) {
 			break
 		}
 	}
+	if name := r.first("_headers", "_redirects", "public/_headers", "public/_redirects", ".htaccess"); name != "" {
+		a.notef("The file server ignores %s, including any password protection. Put a proxy such as Caddy in front for those rules.", name)
+	}
 	if dir == "." {
 		a.notef("The files in this directory become public. To publish only a subdirectory, name it in build.output.")
 	}

@@ -185,3 +185,26 @@ func TestDevelopmentCommandsAreReplaced(t *testing.T) {
 	expect(t, nodeApp("", "vite", "a.jsx", `<Router basename="/shop">`), false, `routes only below /shop`)
 	expect(t, files{"Procfile": "web: a\nclock: b"}, false, "Every machine also runs clock")
 }
+
+func TestServerCodeIsNotPublished(t *testing.T) {
+	for _, name := range []string{"api.js", "server.mjs", "backend/server.js"} {
+		expect(t, nodeApp("", "express", "index.html", "", name, "express().listen(p)"), false, `["node", "`+name+`"]`)
+	}
+	expect(t, nodeApp("", "hono", "index.html", "", "api.ts", "serve(app)"), false, `No start command; !STARLING_BIN`)
+	expect(t, files{"index.html": "", "backend/a.js": "http.createServer(f)"}, false, `["node", "backend/a.js"]`)
+	expect(t, files{"index.html": "", "js/lib.min.js": "express(1)"}, false, `STARLING_BIN`)
+	expect(t, files{"index.html": "", "_headers": ""}, false, `ignores _headers`)
+	expect(t, nodeApp("", "koa", "yarn.lock", "", "package-lock.json", ""), false, `several lock files`)
+}
+
+func TestBuildsAreReusedOnlyWithoutSharedFiles(t *testing.T) {
+	for code, want := range map[string]bool{`import "../b.js"`: true, `import "../../shared/b.js"`: false} {
+		a, err := Detect(fstest.MapFS{"package.json": {Data: []byte("{}")}, "src/a.js": {Data: []byte(code)}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if text := string(a.File("shop", "https://git.example/shop", "shop")); strings.Contains(text, "paths =") != want {
+			t.Errorf("with %s:\n%s", code, text)
+		}
+	}
+}

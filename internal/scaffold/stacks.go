@@ -135,7 +135,10 @@ func (a *App) detectRuby(r repo) {
 
 // plainServer returns the file of a Python or Node.js server that has no list of dependencies, or nothing.
 func (r repo) plainServer() string {
-	code := slices.DeleteFunc(r.sources(".py", ".js", ".mjs", ".cjs"), func(name string) bool { return path.Dir(name) != "." })
+	code := slices.DeleteFunc(r.sources(".py", ".js", ".mjs", ".cjs"), func(name string) bool {
+		top, _, _ := strings.Cut(path.Dir(name), "/")
+		return !slices.Contains([]string{".", "api", "app", "backend", "server", "src"}, top) || notServerCodeRE.MatchString(name)
+	})
 	name, _ := r.find(code, `serve_forever\(|\b(?:Flask|FastAPI|createServer|express)\(`)
 	return name
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -15,26 +16,34 @@ const wellKnown = ".well-known"
 
 // PrivateExtensions returns the default of Config.Hidden: databases, keys, the source code of servers, and backups.
 func PrivateExtensions() []string {
-	return []string{"db", "sqlite", "sqlite3", "sql", "env", "key", "pem", "p12", "pfx", "php", "py", "pyc", "rb", "bak", "old", "orig"}
+	return []string{"db", "db3", "sqlite", "sqlite3", "sql", "env", "tfstate", "tfvars", "key", "pem", "p12", "pfx", "php", "py", "pyc", "rb", "bak", "old", "orig"}
 }
+
+// privateNames are SSH keys, and the configuration of other static hosts, which can hold passwords.
+var privateNames = []string{"id_rsa", "id_dsa", "id_ecdsa", "id_ed25519", "_headers", "_redirects", "netlify.toml"}
+
+// copySuffixRE matches what compressors and editors append to the name of a copy.
+var copySuffixRE = regexp.MustCompile(`(?i)(?:\.(?:tar|gz|bz2|xz|zst|zip|save|swp|backup|tmp))+$`)
 
 // relative cleans a slash-separated path, and makes it relative to the site. The site itself is "".
 func relative(name string) string { return path.Clean("/" + name)[1:] }
 
 func isWithin(dir, name string) bool { return strings.HasPrefix(name, dir+"/") }
 
-// isPublic reports whether a relative path is free of dot files, app files, SSH keys and hidden extensions. Any HCL file may be an app file.
+// isPublic reports whether a relative path is free of dot files, app files, private names and hidden extensions. Any HCL file may be an app file.
 func (s *Site) isPublic(name string) bool {
-	extension, _, _ := strings.Cut(strings.Trim(path.Ext(name), ".~"), "-") // SQLite appends -wal or -journal
-	if extension != "" && slices.Contains(s.conf.Hidden, strings.ToLower(extension)) {
-		return false
+	for _, form := range []string{name, copySuffixRE.ReplaceAllString(name, "")} {
+		extension, _, _ := strings.Cut(strings.Trim(path.Ext(form), ".~"), "-") // SQLite appends -wal or -journal
+		if extension != "" && slices.Contains(s.conf.Hidden, strings.ToLower(extension)) || slices.Contains(privateNames, path.Base(form)) {
+			return false
+		}
 	}
 	for element := range strings.SplitSeq(strings.ToLower(name), "/") {
 		if strings.HasPrefix(element, ".") && element != wellKnown || strings.HasSuffix(element, ".hcl") || strings.Contains(element, "starling.hcl") {
 			return false
 		}
 	}
-	return !slices.Contains([]string{"id_rsa", "id_dsa", "id_ecdsa", "id_ed25519"}, path.Base(name))
+	return true
 }
 
 // openRoot opens a directory by its absolute path without symbolic links, which resolve relies on.

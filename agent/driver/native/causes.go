@@ -28,7 +28,7 @@ func (m *member) likelyCause(failure error) string {
 	case strings.Contains(text, "address already in use") && m.mainPort() != 0:
 		return fmt.Sprintf("another process has its port; check that it uses $PORT (%d)", m.mainPort())
 	case lacksDependency(failure):
-		return "a program or library that it needs is not installed, or not in its PATH"
+		return "a program or library that it needs is not installed or not in its PATH, or a file name is wrong"
 	case lacksService(failure):
 		return "it cannot reach a service, such as its database: pass the address in deploy.env or deploy.secrets"
 	}
