@@ -1402,7 +1402,7 @@ func MaskURLs(s string) string { return starling.MaskURLs(s) }
 // error: the caller must supply the secret again.
 func UnmaskURL(given, known string) (string, error) { return starling.UnmaskURL(given, known) }
 
-// SecretLines returns the distinct lines of the secret values that are long enough to mask, the longest first.
+// SecretLines returns the distinct lines of the secret values that are long enough to mask, and the passwords of their URLs, the longest first.
 func SecretLines(values ...[]byte) (lines []string) { return starling.SecretLines(values...) }
 
 // MaskSecrets returns a replacer that substitutes Mask for each of the values' SecretLines.

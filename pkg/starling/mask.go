@@ -2,6 +2,7 @@ package starling
 
 import (
 	"cmp"
+	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -93,17 +94,32 @@ func (d *Deployment) Masked() *Deployment {
 // minMaskedBytes is the length of the shortest line that is masked. Shorter lines would match too much unrelated text.
 const minMaskedBytes = 4
 
-// SecretLines returns the distinct lines of the secret values that are long enough to mask, the longest first.
+// SecretLines returns the distinct lines of the secret values that are long enough to mask, and the passwords of their URLs, the longest first.
 func SecretLines(values ...[]byte) (lines []string) {
 	for _, value := range values {
 		for line := range strings.Lines(string(value)) {
 			if line = strings.TrimSpace(line); len(line) >= minMaskedBytes {
-				lines = append(lines, line)
+				lines = append(append(lines, line), urlPasswords(line)...)
 			}
 		}
 	}
 	slices.SortFunc(lines, func(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(a, b)) }) // a line may be a prefix of another
 	return slices.Compact(lines)
+}
+
+var urlPasswordRE = regexp.MustCompile(`://([^\s:/@]*):([^\s/]{8,})@`)
+
+// urlPasswords returns the password of a URL, as written and decoded, because database clients print it on its own.
+// A short one, or one that repeats the user's name, would match too much unrelated text.
+func urlPasswords(line string) []string {
+	m := urlPasswordRE.FindStringSubmatch(line)
+	if m == nil || m[1] == m[2] {
+		return nil
+	}
+	if decoded, err := url.PathUnescape(m[2]); err == nil && len(decoded) >= minMaskedBytes && !strings.Contains(decoded, "\n") {
+		return []string{m[2], decoded}
+	}
+	return m[2:]
 }
 
 // MaskSecrets returns a replacer that substitutes Mask for each of the values' SecretLines.

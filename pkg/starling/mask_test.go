@@ -56,3 +56,10 @@ func TestDiffSpecsTellsNoSecret(t *testing.T) {
 		t.Errorf("a masked spec differs from itself: %+v", changes)
 	}
 }
+
+func TestThePasswordOfASecretURLIsMasked(t *testing.T) {
+	mask := MaskSecrets([]byte("postgres://u:correct%40horse@db/shop"), []byte("postgres://postgres:postgres@db"))
+	if got := mask.Replace("postgres refused correct@horse and correct%40horse"); got != "postgres refused *** and ***" {
+		t.Error(got)
+	}
+}
