@@ -70,7 +70,7 @@ func (d *appRoutes) written(ctx context.Context, g *appSnapshot, before string) 
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
 	paths, complete, err := releases[i].tree.Written(ctx, since, disposable)
-	if paths = append(paths, movedAside(ctx, releases[i].root.FS())...); len(paths) == 0 {
+	if paths = append(paths, besideTree(ctx, releases[i].root.FS())...); len(paths) == 0 {
 		return nil, err
 	}
 	out := &starling.WrittenFiles{Dir: dir, Count: len(paths), Partial: !complete}
@@ -80,15 +80,21 @@ func (d *appRoutes) written(ctx context.Context, g *appSnapshot, before string) 
 	return out, nil
 }
 
-// movedAside lists the files that earlier starts have moved out of a release, relative to its directory.
-func movedAside(ctx context.Context, release fs.FS) (paths []string) {
-	_ = fs.WalkDir(release, asideName, func(name string, e fs.DirEntry, _ error) error { // lists what it can read
+// isOwnEntry reports whether the agent or package artifact keeps name, or a temporary copy of it, in a release's directory.
+func isOwnEntry(name string) bool {
+	return slices.Contains([]string{treeName, manifestName, envelopeName, accountName, preparedName, verifiedName, "have", "stamps", "mending"}, strings.TrimSuffix(name, ".new"))
+}
+
+// besideTree lists the files that the app has written above its working directory, or that earlier starts have moved aside.
+// The paths are relative to the release's directory.
+func besideTree(ctx context.Context, release fs.FS) (paths []string) {
+	_ = fs.WalkDir(release, ".", func(name string, e fs.DirEntry, _ error) error { // lists what it can read
 		switch {
 		case e == nil || len(paths) == maxAsideFiles:
 			return fs.SkipAll
-		case e.IsDir() && disposable(e.Name()):
+		case e.IsDir() && (disposable(e.Name()) || isOwnEntry(name)):
 			return fs.SkipDir
-		case e.Type().IsRegular() && !disposable(e.Name()):
+		case e.Type().IsRegular() && !disposable(e.Name()) && !isOwnEntry(name):
 			paths = append(paths, name)
 		}
 		return ctx.Err()

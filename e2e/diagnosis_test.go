@@ -63,13 +63,13 @@ func TestDeployWarnsOfWrittenFiles(t *testing.T) {
 		t.Errorf("a warning without written files: %s", text)
 	}
 	c.eventually(2*time.Minute, func() error { // deploy does not wait for an overloaded machine
-		text = deploy(`echo rows >notes.db; printf '[2]' >seed.json; touch "$TOKEN.key"; mkdir images; cd images; touch $(seq 20)`)
+		text = deploy(`echo rows >notes.db; touch ../above.txt; printf '[2]' >seed.json; touch "$TOKEN.key"; mkdir images; cd images; touch $(seq 20)`)
 		if !strings.Contains(text, "beside its code") {
 			return fmt.Errorf("no warning: %s", text)
 		}
 		return nil
 	})
-	for _, want := range []string{"notes.db", "seed.json", "images/1", "and 18 more", "on r2/r2-machine-1 until", "$STARLING_DATA_DIR"} {
+	for _, want := range []string{"notes.db", "seed.json", "images/1", "above.txt", "and 19 more", "on r2/r2-machine-1 until", "$STARLING_DATA_DIR"} {
 		if !strings.Contains(text, want) || strings.Contains(text, "correct-horse") {
 			t.Errorf("want %q and no secret: %s", want, text)
 		}
