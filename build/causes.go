@@ -59,9 +59,15 @@ func commandFailure(exit error, out *buildLog, offline bool) error {
 	return withLog(reason, out)
 }
 
-// withLog adds the end of a command's output to a reason.
+var compilerErrorRE = regexp.MustCompile(`(?m)^.{0,120}(?:[Ee]rror: |error TS\d|error\[E\d|ERROR in ).{0,180}`)
+
+// withLog adds the first error and the end of a command's output to a reason.
 func withLog(reason string, out *buildLog) error {
-	if last := logtext.LastLines(out.lastLines(searchedLines, searchedBytes), reasonLines); last != "" {
+	text := out.lastLines(searchedLines, searchedBytes)
+	if last := logtext.LastLines(text, reasonLines); last != "" {
+		if first := compilerErrorRE.FindString(logtext.WithoutColours(text)); !strings.Contains(last, strings.TrimSpace(first)) {
+			reason += "\n" + first + "\n…"
+		}
 		reason += "\n" + strings.ToValidUTF8(last[max(0, len(last)-reasonLogBytes):], "")
 	}
 	return errors.New(reason)

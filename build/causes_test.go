@@ -21,6 +21,7 @@ func TestFailedBuildsNameTheirCause(t *testing.T) {
 		{"go.sum", "go", module + "echo 'require b.test/b v1.0.0' >> go.mod; echo 'package a; import _ \"b.test/b\"' > a.go; GOPROXY=off go build", "b.test/b", "go mod tidy"},
 		{"module", "node", `echo 'require("absent")' > a.js; FORCE_COLOR=1 node a.js`, "'absent'", "package.json"},
 		{"md4", "node", `node -e 'require("crypto").createHash("md4")'`, "unsupported", "--openssl-legacy-provider"},
+		{"buried", "node", `node -e "let 1" || { seq 50; exit 1; }`, "SyntaxError", ""},
 		{"program", "sh", "no-such-tool", "no-such-tool", "not installed"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
