@@ -66,7 +66,11 @@ func (f *initFlags) run(cmd *cobra.Command, dir string) error {
 	}
 	app.OldCluster = clusterIsOld(cmd)
 	name := cmp.Or(f.name, scaffold.Name(filepath.Base(absolute)))
-	text := app.File(name, source, strings.TrimSuffix(gitOutput(cmd.Context(), dir, "rev-parse", "--show-prefix"), "/"))
+	subdirectory := strings.TrimSuffix(gitOutput(cmd.Context(), dir, "rev-parse", "--show-prefix"), "/")
+	if subdirectory != "" {
+		app.NoteWorkspace(os.DirFS(root), subdirectory)
+	}
+	text := app.File(name, source, subdirectory)
 	if _, err := appfile.Parse(path, text); err != nil {
 		return usageError{err}
 	}

@@ -55,7 +55,7 @@ func serveCommand() *cobra.Command {
 	c.Flags().StringVar(&conf.Fallback, "fallback", "", "page in DIR that answers client-side routes, e.g. index.html")
 	c.Flags().StringSliceVar(&conf.Immutable, "immutable", []string{"_app/immutable", "_astro", "_next/static"}, "directories in DIR whose files browsers may cache for a year")
 	c.Flags().StringSliceVar(&conf.Hidden, "hide", static.PrivateExtensions(), "extensions of files that are not served")
-	c.Flags().BoolVar(&check, "check", false, "exit with an error if the first page, or all of its scripts and styles, are missing")
+	c.Flags().BoolVar(&check, "check", false, "exit with an error if the first page, or all of its scripts or styles, are missing")
 	c.Flags().StringVar(&bind, "bind", "", "IP address to listen on (default: all)")
 	return c
 }

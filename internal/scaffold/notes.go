@@ -2,6 +2,7 @@ package scaffold
 
 import (
 	"fmt"
+	"io/fs"
 	"path"
 	"regexp"
 	"slices"
@@ -76,6 +77,12 @@ func (a *App) noteServices(r repo) {
 }
 
 func (a *App) noteRequirements(r repo) {
+	if r.has("Procfile") || a.script != "" && a.site == nil && !strings.HasPrefix(a.web, "npm ") {
+		a.notef("The commands in this file are copies. If you change the Procfile or the start script, change them too, and apply the file.")
+	}
+	if name := r.first("uv.lock", "poetry.lock", "Pipfile.lock", "bun.lock", "bun.lockb"); name != "" && len(a.build) > 0 {
+		a.notef("build.command does not use %s. To get its versions, install that package manager on the workers and call it.", name)
+	}
 	block := "build"
 	if !a.onlyServesFiles() {
 		block = "deploy"
@@ -105,5 +112,15 @@ func (a *App) noteUnservedFiles(r repo) {
 	}
 	if dir == "." {
 		a.notef("The files in this directory become public. To publish only a subdirectory, name it in build.output.")
+	}
+}
+
+// NoteWorkspace warns if the app, which is in dir below root, gets its packages from a JavaScript workspace.
+func (a *App) NoteWorkspace(root fs.FS, dir string) {
+	r := repo{root}
+	p, _ := r.readPackage() // without one, there is no npm or yarn workspace
+	if a.env["NODE_ENV"] != "" && (p.Workspaces != nil || r.has("pnpm-workspace.yaml")) {
+		a.notef("The repository is a workspace, whose packages are installed outside %s, so this file would deploy a member without them. "+
+			"Run starling init at the root instead, with a build script there that builds the app, and this line in a Procfile: web: cd %[1]s && %s", shellQuote(dir), a.web)
 	}
 }

@@ -33,7 +33,6 @@ type App struct {
 
 	build     []string // shell commands
 	offline   bool     // the build downloads nothing
-	shares    bool     // the app refers to files above its directory
 	output    string
 	buildEnv  map[string]string
 	env       map[string]string
@@ -163,19 +162,7 @@ func Detect(dir fs.FS) (*App, error) {
 		a.noteUnservedFiles(r)
 	}
 	a.noteRequirements(r)
-	a.shares = r.refersToParent()
 	return a, nil
-}
-
-var parentRE = regexp.MustCompile(`(?:\.\./)+|\bcd \.\.|"workspace:`)
-
-// refersToParent reports whether code or configuration names a path above the app's directory.
-func (r repo) refersToParent() bool {
-	return slices.ContainsFunc(r.sources(".json", ".mod", ".toml", ".txt", ".sh", ".js", ".mjs", ".cjs", ".jsx", ".ts", ".tsx", ".vue", ".css", ".scss", ".py", ""), func(name string) bool {
-		return slices.ContainsFunc(parentRE.FindAllString(r.read(name), -1), func(up string) bool {
-			return max(1, strings.Count(up, "/")) > strings.Count(name, "/")
-		})
-	})
 }
 
 var procfileRE = regexp.MustCompile(`(?m)^([A-Za-z][\w-]{0,31}):[ \t]*(\S.*?)\s*$`)

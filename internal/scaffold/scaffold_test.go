@@ -197,14 +197,16 @@ func TestServerCodeIsNotPublished(t *testing.T) {
 	expect(t, nodeApp("", "koa", "yarn.lock", "", "package-lock.json", ""), false, `several lock files`)
 }
 
-func TestBuildsAreReusedOnlyWithoutSharedFiles(t *testing.T) {
-	for code, want := range map[string]bool{`import "../b.js"`: true, `import "../../shared/b.js"`: false} {
-		a, err := Detect(fstest.MapFS{"package.json": {Data: []byte("{}")}, "src/a.js": {Data: []byte(code)}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if text := string(a.File("shop", "https://git.example/shop", "shop")); strings.Contains(text, "paths =") != want {
-			t.Errorf("with %s:\n%s", code, text)
+func TestAppsInSubdirectories(t *testing.T) {
+	a, err := Detect(fstest.MapFS{"package.json": {Data: []byte(`{"scripts": {"start": "node a.js"}}`)}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	a.NoteWorkspace(fstest.MapFS{"package.json": {Data: []byte(`{"workspaces": ["shop"]}`)}}, "shop")
+	text := string(a.File("shop", "https://git.example/shop", "shop"))
+	for _, want := range []string{"# paths =", "web: cd shop && node a.js", "are copies"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("want %s in:%s", want, text)
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 const maxCheckedBytes = 4 << 20
 
 // Check fails if a browser could not use the first page: it is missing, it loads uncompiled source, or all of its local
-// scripts and style sheets are missing. Working sites often lack a few of those, so that is only logged.
+// scripts or all of its style sheets are missing. Working sites often lack a few of those, so that is only logged.
 func (s *Site) Check() error {
 	f, _, err := s.open(indexPage)
 	if err != nil && s.conf.Fallback != "" {
@@ -26,6 +26,10 @@ func (s *Site) Check() error {
 	}
 	defer f.Close()
 	resources := localResources(io.LimitReader(f, maxCheckedBytes))
+	return cmp.Or(s.checkResources(resources["script"]), s.checkResources(resources["link"]))
+}
+
+func (s *Site) checkResources(resources []resource) error {
 	var missing []string
 	for _, r := range resources {
 		if r.isModule && slices.Contains([]string{".ts", ".tsx", ".jsx"}, path.Ext(r.path)) {
@@ -47,7 +51,7 @@ func (s *Site) Check() error {
 	if _, ok := s.resolve(rest); ok {
 		advice = fmt.Sprintf("build the site for / instead of /%.100s/", prefix)
 	}
-	return fmt.Errorf("the first page's scripts and styles are missing, such as %.200q: %s, or remove --check", missing[0], advice)
+	return fmt.Errorf("the first page's scripts or styles are missing, such as %.200q: %s, or remove --check", missing[0], advice)
 }
 
 type resource struct {
@@ -55,8 +59,9 @@ type resource struct {
 	isModule bool
 }
 
-// localResources returns the scripts and style sheets that a page at / loads from its own host.
-func localResources(page io.Reader) (all []resource) {
+// localResources returns the scripts and style sheets that a page at / loads from its own host, by the name of their element.
+func localResources(page io.Reader) map[string][]resource {
+	all := map[string][]resource{}
 	base := &url.URL{Path: "/"}
 	for tokens := html.NewTokenizer(page); tokens.Next() != html.ErrorToken; {
 		tag, attributes := tokens.Token(), map[string]string{}
@@ -71,7 +76,7 @@ func localResources(page io.Reader) (all []resource) {
 			base = u
 		case u.Scheme != "" || u.Host != "":
 		case tag.Data == "script", tag.Data == "link" && slices.Contains([]string{"stylesheet", "modulepreload"}, strings.ToLower(attributes["rel"])):
-			all = append(all, resource{u.Path, attributes["type"] == "module"})
+			all[tag.Data] = append(all[tag.Data], resource{u.Path, attributes["type"] == "module"})
 		}
 	}
 	return all

@@ -16,10 +16,11 @@ func TestCheck(t *testing.T) {
 		`<base href="/js/"><script src="a.js"></script>`:                       passes,
 		`<script src="/shop/js/a.js"></script>`:                                "instead of /shop/",
 		`<base href="/shop/"><script src="js/a.js"></script>`:                  "instead of /shop/",
-		`<LINK REL=stylesheet HREF=dist/a.css>`:                                "build.command",
+		`<link rel=stylesheet href=a.css><script src=b.js></script>`:           "build.command",
+		`<LINK REL=stylesheet HREF=dist/b.css>`:                                "build.command",
 		`<script type=module src=/main.tsx></script>`:                          "cannot run",
 	} {
-		err := newSite(t, "", map[string]string{"index.html": page, "js/a.js": "", "main.tsx": ""}).Check()
+		err := newSite(t, "", map[string]string{"index.html": page, "js/a.js": "", "a.css": "", "main.tsx": ""}).Check()
 		if !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: got %v, want %s", page, err, want)
 		}

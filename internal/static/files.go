@@ -19,8 +19,11 @@ func PrivateExtensions() []string {
 	return []string{"db", "db3", "sqlite", "sqlite3", "sql", "env", "tfstate", "tfvars", "key", "pem", "p12", "pfx", "php", "py", "pyc", "rb", "bak", "old", "orig"}
 }
 
-// privateNames are SSH keys, and the configuration of other static hosts, which can hold passwords.
-var privateNames = []string{"id_rsa", "id_dsa", "id_ecdsa", "id_ed25519", "_headers", "_redirects", "netlify.toml"}
+// privateNames are SSH keys, and configuration files that often hold passwords.
+var privateNames = []string{
+	"id_rsa", "id_dsa", "id_ecdsa", "id_ed25519", "_headers", "_redirects", "netlify.toml",
+	"credentials.json", "secrets.json", "docker-compose.yml", "docker-compose.yaml", "compose.yml", "compose.yaml",
+}
 
 // copySuffixRE matches what compressors and editors append to the name of a copy.
 var copySuffixRE = regexp.MustCompile(`(?i)(?:\.(?:tar|gz|bz2|xz|zst|zip|save|swp|backup|tmp))+$`)
