@@ -2,6 +2,7 @@ package scaffold
 
 import (
 	"io/fs"
+	"maps"
 	"path"
 	"regexp"
 	"slices"
@@ -23,18 +24,30 @@ func (a *App) buildFrontEnds(r repo) {
 		if err != nil {
 			continue
 		}
-		if script, _ := r.find([]string{name}, `"build[\w:-]*"\s*:`); script == "" || count == maxFrontEnds {
+		p, _ := repo{sub}.readPackage() // an invalid one has no build script
+		script := p.assetScript()
+		if script == "" || count == maxFrontEnds {
 			continue
 		}
 		count++
-		p, err := repo{sub}.readPackage()
-		if err != nil || p.buildScript() == "" || !r.lacksEmbeddedFiles() && !r.lacksOutputOf(dir) {
-			a.notef("build.command does not run the build script of %s. If it makes the app's assets, add: (cd %s && npm install && npm run build).", name, shellQuote(dir))
+		output := outputFileRE.FindStringSubmatch(p.Scripts[script])
+		if (output == nil || r.has(path.Join(dir, output[1]))) && !r.lacksEmbeddedFiles() && !r.lacksOutputOf(dir) {
+			a.notef("build.command does not run the build script of %s. If it makes the app's assets, add: (cd %s && npm install && npm run %s).",
+				name, shellQuote(dir), shellQuote(script))
 			continue
 		}
-		steps := append([]string{"cd " + shellQuote(dir)}, a.nodeBuild(repo{sub}, p)...)
+		steps := append([]string{"cd " + shellQuote(dir)}, a.nodeBuild(repo{sub}, p, script)...)
 		a.build, a.offline = slices.Insert(a.build, 0, "("+strings.Join(steps, " && ")+")"), false
 	}
+}
+
+var outputFileRE = regexp.MustCompile(` (?:-o|--output|--outfile)[ =]([\w./-]+\.(?:css|js))\b`)
+
+// assetScript returns the first script, such as build or build:css, that builds and then exits.
+func (p *packageJSON) assetScript() string {
+	return p.script(slices.DeleteFunc(slices.Sorted(maps.Keys(p.Scripts)), func(name string) bool {
+		return !strings.HasPrefix(name, "build") || strings.Contains(name+p.Scripts[name], "watch") || strings.Contains(p.Scripts[name]+" ", " -w ")
+	})...)
 }
 
 // mentions reports whether the package's own installation or build covers a subdirectory.

@@ -55,6 +55,7 @@ var (
 	developmentServerRE = regexp.MustCompile(`(?:^|[ /])(?:vite|vitepress|astro|parcel|webpack|webpack-dev-server|eleventy|gatsby|docusaurus|hexo|wrangler|live-server|` +
 		`(?:react-scripts|react-app-rewired|craco)(?: --\S+)* start|(?:ng|vue-cli-service) serve|(?:next|nuxt|nuxi) (?:dev|preview)|(?:next|nuxt)$)(?: |$)`)
 	previewRE      = regexp.MustCompile(`\b(?:concurrently|npm-run-all|run-[ps]|gulp|grunt|http-server|http\.server|SimpleHTTPServer|watch|npx serve)\b`)
+	rebuildRE      = regexp.MustCompile(`^(?:npm|pnpm|yarn)(?: run)? build *&& *`)
 	nodemonRE      = regexp.MustCompile(`^(?:\S*/)?nodemon +((?:\./)?\w[\w/-]*(?:\.[cm]?js)?) *$`)
 	scriptAliasRE  = regexp.MustCompile(`^(?:npm|pnpm|yarn)(?: run)? ([\w:-]+)$`)
 	portOptionRE   = regexp.MustCompile(`( (?:-p|--port)[ =])\d+\b`)
@@ -69,7 +70,7 @@ func (a *App) detectNode(r repo) error {
 		return err
 	}
 	a.Kind = "Node.js"
-	a.build = a.nodeBuild(r, p)
+	a.build = a.nodeBuild(r, p, p.buildScript())
 	if a.web == "" {
 		a.useStartScript(r, p)
 		a.detectFramework(r, p)
@@ -92,14 +93,14 @@ func (a *App) detectNode(r repo) error {
 }
 
 // nodeBuild returns the commands that build a package, and sets the variables that they need.
-func (a *App) nodeBuild(r repo, p *packageJSON) []string {
+func (a *App) nodeBuild(r repo, p *packageJSON, script string) []string {
 	m := p.manager(r)
 	steps := []string{a.installCommand(r, p, m)}
 	if strings.Contains(m.frozen, "--immutable") { // plain node cannot load Plug'n'Play packages
 		a.buildEnv["YARN_NODE_LINKER"] = "node-modules"
 	}
-	if name := p.buildScript(); name != "" {
-		steps = append(steps, m.command+" run "+name)
+	if script != "" {
+		steps = append(steps, m.command+" run "+shellQuote(script))
 	}
 	if p.uses("react-scripts") { // it fails on warnings in CI, and takes its URL prefix from "homepage"
 		a.buildEnv["CI"], a.buildEnv["PUBLIC_URL"] = "false", "/"
@@ -117,7 +118,8 @@ func (a *App) nodeBuild(r repo, p *packageJSON) []string {
 // A plain command runs without npm, which would stay in memory and repeat the stop signal.
 func (a *App) useStartScript(r repo, p *packageJSON) {
 	name := p.script("start:prod", "start")
-	script := nodemonRE.ReplaceAllString(p.Scripts[name], "node $1") // nodemon keeps running after a crash
+	script := rebuildRE.ReplaceAllString(p.Scripts[name], "") // the worker has built it
+	script = nodemonRE.ReplaceAllString(script, "node $1")    // nodemon keeps running after a crash
 	resolved := script
 	if m := scriptAliasRE.FindStringSubmatch(script); m != nil {
 		resolved = p.Scripts[m[1]]

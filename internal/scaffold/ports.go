@@ -11,6 +11,7 @@ const (
 	variableListen = `\.listen\(\s*(?:\{\s*port(?:: *[^\d\s"']| *[,}])|[^\d\s"'{])`
 	portVariable   = `\.PORT\b|["'$]PORT\b|\bPORT\b[^;{}]*\} *= *process\.env|\bPORT: *[a-zA-Z]\w*[.(]`
 	otherVariable  = `(?:\benv\.|\b(?i:getenv|lookupenv|environ\.get)\(["'])((?:APP|SERVER|HTTP|WEB|NODE|LISTEN)_PORT|port)\b`
+	portArgument   = `(?i:port) *= *(?:\w+\()?process\.argv\[2\]`
 	literalPort    = `(?:"(?:0\.0\.0\.0|localhost)?:|ListenAndServe\("127\.0\.0\.1:|Server\(\([^,]*, *|\b(?i:port)(?:(?:: *number)? *:?=|["'],) *["']?)([1-9]\d{3})\b`
 )
 
@@ -31,10 +32,13 @@ func (a *App) detectPort(r repo, code []string) {
 	case match(portVariable) != "":
 	case match(otherVariable) != "":
 		a.env[match(otherVariable)] = "$PORT"
+	case match(portArgument) != "" && len(strings.Fields(a.web)) == 2:
+		a.web += " $PORT"
 	case match(literalPort) != "":
 		a.useFixedPort(match(literalPort))
 	default:
-		a.notef(`The code does not seem to read PORT. Make the server listen on $PORT, or set deploy.port and switch = "stop-first".`)
+		a.notef(`The code does not seem to read PORT. Make the server listen on $PORT. ` +
+			`Otherwise set deploy.port and switch = "stop-first", and remove any proxy and traffic blocks.`)
 	}
 }
 

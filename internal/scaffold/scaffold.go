@@ -81,7 +81,7 @@ func (r repo) readUpTo(name string, limit int64) string {
 
 var skippedDirs = []string{"node_modules", "vendor", "venv", "testdata", "test", "tests", "spec", "examples", "dist"}
 
-var testFileRE = regexp.MustCompile(`[._](?:test|spec)\.\w+$`)
+var testFileRE = regexp.MustCompile(`[._](?:test|spec)\.\w+$|\bmock_\w+\.go$`)
 
 // sources lists the files that have one of the extensions, shallow ones first.
 func (r repo) sources(extensions ...string) (names []string) {

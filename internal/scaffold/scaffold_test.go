@@ -104,6 +104,9 @@ func TestGoPortFlags(t *testing.T) {
 	expect(t, files{"go.mod": "", "a.go": main + `flag.String("port", ":80", "")`}, false, `"--port", "127.0.0.1:$PORT"]`)
 	expect(t, files{"go.mod": "", "a.go": main + `flag.String("addr", ":4000", "")`}, false, `"--addr", "127.0.0.1:$PORT"]; switch = "proxy"`)
 	expect(t, files{"go.mod": "", "a.go": main, "tool/a.go": `flag.Int("port", 80, "")`}, false, `["bin/app"]`)
+	expect(t, files{"go.mod": "", "a.go": main + `fs.IntP("port", "p", 80, "")`}, false, `"--port", "$PORT"]`)
+	expect(t, files{"go.mod": "", "a.go": main + `slog.Int("port", 80)`, "mock_a.go": "port = 9999"}, false, `["bin/app"]; !9999`)
+	expect(t, files{"go.mod": "", "a.go": main + `port := ":80"; flag.StringVar(&port, "port", port, "")`}, false, `"--port", "127.0.0.1:$PORT"]`)
 	expect(t, files{"go.mod": "", "a.go": main, "server/a.go": `flag.Int("port", 80, ""); flag.Parse()`}, false, `"--port", "$PORT"]`)
 }
 
@@ -129,6 +132,7 @@ func TestPortsInTheCode(t *testing.T) {
 	for code, want := range map[string]string{
 		"const PORT = 3000\napp.listen(PORT)":                    "port = 3000",
 		"port = process.env.PORT\nserver.listen(3000)":           "port = 3000",
+		"port = process.argv[2] || 8090; app.listen(port)":       `["node", "a.js", "$PORT"]`,
 		"app.listen({ port: 3000 })":                             "port = 3000",
 		"app.set('port', 3000); app.listen(app.get('port'))":     "port = 3000",
 		"app.listen(3000 || process.env.PORT)":                   "port = 3000",
@@ -157,6 +161,10 @@ func TestStaleLockFiles(t *testing.T) {
 
 func TestFrontEndsAreBuiltFirst(t *testing.T) {
 	const frontEnd = `{"scripts": {"build": "x"}}`
+	css := files{"go.mod": "", "package.json": `{"scripts": {"build-css": "tailwindcss -o a.css"}}`}
+	expect(t, css, false, "npm run build-css) && go build")
+	css["a.css"] = "p {}"
+	expect(t, css, false, "npm run build-css).")
 	f := files{"go.mod": "", "site/a.go": "//go:embed all:build/*", "web/package.json": frontEnd}
 	expect(t, f, false, "(cd web && npm install && npm run build) && go build")
 	f["site/build/.gitkeep"] = ""
@@ -175,6 +183,7 @@ func TestFilesThatViteLeavesOut(t *testing.T) {
 
 func TestDevelopmentCommandsAreReplaced(t *testing.T) {
 	expect(t, nodeApp(`"start": "./node_modules/.bin/nodemon bin/www"`, "koa"), false, `["node", "bin/www"]`)
+	expect(t, nodeApp(`"start": "npm run build && node a.js"`, "koa"), false, `["node", "a.js"]`)
 	expect(t, nodeApp(`"start": "nodemon a.ts"`, "koa"), false, `["nodemon", "a.ts"]`)
 	expect(t, nodeApp(`"start": "run-p watch:*"`, "@11ty/eleventy"), false, `output = "_site"`)
 	expect(t, nodeApp(`"start": "npx http-server"`, "three", "index.html", ""), false, `$STARLING_BIN`)

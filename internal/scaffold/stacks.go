@@ -60,7 +60,7 @@ func hasServerName(dir string) bool {
 
 // goPortFlag returns the arguments that pass $PORT to the program in dir, if it declares a flag for that.
 func (r repo) goPortFlag(dir string) string {
-	const declaration = `flag\.(?:String|Int|Uint)(?:\(|Var\([^,]+, *)`
+	const declaration = `\b(?:p?flag|fs|flags|flagSet)\.(?:String|Int|Uint)\d*(?:P?\(|VarP?\([^,]+, *)`
 	code := slices.DeleteFunc(r.sources(".go"), func(name string) bool {
 		text := r.read(name)
 		parsesForMain := strings.Contains(text, "flag.Parse()") && !strings.Contains(text, "package main")
@@ -70,6 +70,9 @@ func (r repo) goPortFlag(dir string) string {
 		return " --" + name + " 127.0.0.1:$PORT"
 	}
 	if file, _ := r.find(code, declaration+`"port",`); file != "" {
+		if address, _ := r.find([]string{file}, `(?i)port\w*(?: string)? *:?= *"[\w.]*:\d+"`); address != "" {
+			return " --port 127.0.0.1:$PORT"
+		}
 		return " --port $PORT"
 	}
 	return ""
