@@ -125,7 +125,12 @@ func urlPasswords(line string) []string {
 // MaskSecrets returns a replacer that substitutes Mask for each of the values' SecretLines.
 func MaskSecrets(values ...[]byte) *strings.Replacer {
 	var pairs []string
-	for _, line := range SecretLines(values...) {
+	forms := slices.Clone(values)
+	for _, line := range SecretLines(values...) { // as loggers print it in a quoted string
+		escaped := strings.ReplaceAll(line, `\`, `\\`)
+		forms = append(forms, []byte(escaped), []byte(strings.ReplaceAll(escaped, `"`, `\"`)), []byte(strings.ReplaceAll(escaped, `'`, `\'`)))
+	}
+	for _, line := range SecretLines(forms...) {
 		pairs = append(pairs, line, Mask)
 	}
 	return strings.NewReplacer(pairs...)

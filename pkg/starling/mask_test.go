@@ -1,6 +1,9 @@
 package starling
 
-import "testing"
+import (
+	"strconv"
+	"testing"
+)
 
 func TestMaskURLs(t *testing.T) {
 	for in, want := range map[string]string{
@@ -60,6 +63,13 @@ func TestDiffSpecsTellsNoSecret(t *testing.T) {
 func TestThePasswordOfASecretURLIsMasked(t *testing.T) {
 	mask := MaskSecrets([]byte("postgres://u:correct%40horse@db/shop"), []byte("postgres://postgres:postgres@db"))
 	if got := mask.Replace("postgres refused correct@horse and correct%40horse"); got != "postgres refused *** and ***" {
+		t.Error(got)
+	}
+}
+
+func TestQuotedSecretsAreMasked(t *testing.T) {
+	const secret = `pa"ss\word`
+	if got := MaskSecrets([]byte(secret)).Replace(strconv.Quote(secret)); got != `"***"` {
 		t.Error(got)
 	}
 }
