@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"path"
 	"regexp"
 	"slices"
 	"strconv"
@@ -161,7 +162,8 @@ func (a *App) findEntry(r repo, p *packageJSON) {
 	}
 	hasFramework := slices.ContainsFunc([]string{"express", "koa", "fastify", "hono", "@hapi/hapi"}, func(name string) bool { return p.Dependencies[name] != "" })
 	if dir := r.siteDir(); server == "" && !hasFramework && dir != "" && len(a.workers) == 0 {
-		if m := builtPageRE.FindStringSubmatch(p.Scripts["build"]); m != nil {
+		script := p.Scripts["build"]
+		if m := builtPageRE.FindStringSubmatch(script + " " + r.read(path.Clean(script[strings.LastIndex(script, " ")+1:]))); m != nil { // also the file that it runs
 			dir = m[1] + m[2]
 		}
 		if a.serveFiles(dir, ""); p.Scripts["build"] != "" {

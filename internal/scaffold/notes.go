@@ -83,6 +83,9 @@ func (a *App) noteRequirements(r repo) {
 	if name := r.first("uv.lock", "poetry.lock", "Pipfile.lock", "bun.lock", "bun.lockb"); name != "" && len(a.build) > 0 {
 		a.notef("build.command does not use %s. To get its versions, install that package manager on the workers and call it.", name)
 	}
+	if strings.Contains(strings.ReplaceAll(a.web+" "+a.script, "=", " "), "--env-file ") {
+		a.notef("The app fails to start unless the file of --env-file is committed. Remove that option, and use starling secret import.")
+	}
 	block := "build"
 	if !a.onlyServesFiles() {
 		block = "deploy"
@@ -109,6 +112,9 @@ func (a *App) noteUnservedFiles(r repo) {
 	}
 	if name := r.first("_headers", "_redirects", "public/_headers", "public/_redirects", ".htaccess"); name != "" {
 		a.notef("The file server ignores %s, including any password protection. Put a proxy such as Caddy in front for those rules.", name)
+	}
+	if name := r.first("functions", "netlify/functions", "api", "_worker.js"); name != "" {
+		a.notef("Starling runs no serverless functions. If %s holds some, they will not work, and you must keep their source out of build.output.", name)
 	}
 	if dir == "." {
 		a.notef("The files in this directory become public. To publish only a subdirectory, name it in build.output.")

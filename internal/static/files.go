@@ -19,9 +19,9 @@ func PrivateExtensions() []string {
 	return []string{"db", "db3", "sqlite", "sqlite3", "sql", "env", "tfstate", "tfvars", "key", "pem", "p12", "pfx", "php", "py", "pyc", "rb", "bak", "old", "orig"}
 }
 
-// privateNames are SSH keys, and configuration files that often hold passwords.
+// privateNames are SSH keys, and server-side files that often hold passwords.
 var privateNames = []string{
-	"id_rsa", "id_dsa", "id_ecdsa", "id_ed25519", "_headers", "_redirects", "netlify.toml",
+	"id_rsa", "id_dsa", "id_ecdsa", "id_ed25519", "_headers", "_redirects", "netlify.toml", "wrangler.toml", "_worker.js", "_middleware.js", "_middleware.ts",
 	"credentials.json", "secrets.json", "docker-compose.yml", "docker-compose.yaml", "compose.yml", "compose.yaml",
 }
 
