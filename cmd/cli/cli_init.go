@@ -68,7 +68,7 @@ func (f *initFlags) run(cmd *cobra.Command, dir string) error {
 	name := cmp.Or(f.name, scaffold.Name(filepath.Base(absolute)))
 	subdirectory := strings.TrimSuffix(gitOutput(cmd.Context(), dir, "rev-parse", "--show-prefix"), "/")
 	if subdirectory != "" {
-		app.NoteWorkspace(os.DirFS(root), subdirectory)
+		app.InSubdirectory(os.DirFS(root), subdirectory)
 	}
 	text := app.File(name, source, subdirectory)
 	if _, err := appfile.Parse(path, text); err != nil {

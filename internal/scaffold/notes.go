@@ -2,7 +2,6 @@ package scaffold
 
 import (
 	"fmt"
-	"io/fs"
 	"path"
 	"regexp"
 	"slices"
@@ -118,15 +117,5 @@ func (a *App) noteUnservedFiles(r repo) {
 	}
 	if dir == "." {
 		a.notef("The files in this directory become public. To publish only a subdirectory, name it in build.output.")
-	}
-}
-
-// NoteWorkspace warns if the app, which is in dir below root, gets its packages from a JavaScript workspace.
-func (a *App) NoteWorkspace(root fs.FS, dir string) {
-	r := repo{root}
-	p, _ := r.readPackage() // without one, there is no npm or yarn workspace
-	if a.env["NODE_ENV"] != "" && (p.Workspaces != nil || r.has("pnpm-workspace.yaml")) {
-		a.notef("The repository is a workspace, whose packages are installed outside %s, so this file would deploy a member without them. "+
-			"Run starling init at the root instead, with a build script there that builds the app, and this line in a Procfile: web: cd %[1]s && %s", shellQuote(dir), a.web)
 	}
 }

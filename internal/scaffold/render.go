@@ -24,8 +24,10 @@ func (a *App) File(name, url, dir string) []byte {
 	line("\napp %s {\nsource {\ngit = %s", quote(name), quote(url))
 	line("# branch = \"main\" # pushes to this branch deploy the app, once a webhook is set up")
 	build := a.build
+	if dir != "" && !a.shares {
+		line("paths = [%s] # other commits reuse the last build", quote(dir))
+	}
 	if dir != "" {
-		line("# paths = [%s] # skips the build if only other files changed; also list any shared code", quote(dir))
 		build = append([]string{"cd " + shellQuote(dir)}, build...)
 	}
 	line("}\n\nbuild {\n# A worker runs this in a sandbox.\ncommand = %s", command(cmp.Or(strings.Join(build, " && "), "true")))

@@ -33,6 +33,7 @@ type App struct {
 
 	build     []string // shell commands
 	offline   bool     // the build downloads nothing
+	shares    bool     // the app uses files above its directory
 	output    string
 	buildEnv  map[string]string
 	env       map[string]string
@@ -162,6 +163,7 @@ func Detect(dir fs.FS) (*App, error) {
 		a.noteUnservedFiles(r)
 	}
 	a.noteRequirements(r)
+	a.shares = r.refersToParent()
 	return a, nil
 }
 

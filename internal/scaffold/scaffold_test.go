@@ -214,11 +214,24 @@ func TestAppsInSubdirectories(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a.NoteWorkspace(fstest.MapFS{"package.json": {Data: []byte(`{"workspaces": ["shop"]}`)}}, "shop")
+	a.InSubdirectory(fstest.MapFS{"package.json": {Data: []byte(`{"workspaces": ["shop"]}`)}}, "shop")
 	text := string(a.File("shop", "https://git.example/shop", "shop"))
-	for _, want := range []string{"# paths =", "web: cd shop && node a.js", "are copies"} {
+	for _, want := range []string{"web: cd shop && node a.js", "are copies"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("want %s in:%s", want, text)
+		}
+	}
+}
+
+func TestBuildsAreReusedOnlyWithoutSharedFiles(t *testing.T) {
+	for code, want := range map[string]bool{`import "../b.js"`: true, `import "../../shared/b.js"`: false, `join(here, "..", "..", "b")`: false} {
+		a, err := Detect(fstest.MapFS{"package.json": {Data: []byte("{}")}, "src/a.js": {Data: []byte(code)}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		a.InSubdirectory(fstest.MapFS{}, "shop")
+		if text := string(a.File("shop", "https://git.example/shop", "shop")); strings.Contains(text, "paths =") != want || strings.Contains(text, "source.paths") != want {
+			t.Errorf("with %s:\n%s", code, text)
 		}
 	}
 }
