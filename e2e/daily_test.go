@@ -60,6 +60,7 @@ func TestFirstAppInAMonorepo(t *testing.T) {
 	if out := deploy(false); !strings.Contains(out, "starling.hcl differs from the applied app in deploy.secrets") {
 		t.Errorf("no warning:\n%s", out)
 	}
+	inShop("starling.hcl differs from the applied app", "plan", "shop")
 
 	inShop(`(?s)skipped EMPTY.*GREETING +\d`, "secret", "import", "shop", testenv.WriteFile(t, ".env", "export GREETING='hello there'\r\nEMPTY=\r\n"))
 	inShop("revision", "app", "apply", "starling.hcl")

@@ -29,6 +29,11 @@ func planCommand() *cobra.Command {
 	c := apiCommand("plan APP", "Show what deploy would do; exits 0 if nothing would change, 1 if something would, 255 for an error", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			req.App = args[0]
+			if file == "" && !a.json {
+				if err := printWarnings(cmd.ErrOrStderr(), unappliedChanges(cmd.Context(), c, req.App)); err != nil {
+					return &codeError{err, exitNoPlan}
+				}
+			}
 			change, err := plan(cmd, c, a, &req, artifact, file)
 			if err != nil {
 				return &codeError{err, exitNoPlan}
