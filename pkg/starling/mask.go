@@ -122,13 +122,26 @@ func urlPasswords(line string) []string {
 	return m[2:]
 }
 
+// quotings are the ways in which loggers, shells and databases print a value between quotes.
+var quotings = []*strings.Replacer{
+	strings.NewReplacer(`\`, `\\`),
+	strings.NewReplacer(`\`, `\\`, `'`, `\'`),
+	strings.NewReplacer(`\`, `\\`, `"`, `\"`),
+	strings.NewReplacer(`\`, `\\`, `"`, `\"`, `$`, `\$`, "`", "\\`"),
+	strings.NewReplacer(`\`, `\\`, `"`, `\"`, `&`, `\u0026`, `<`, `\u003c`, `>`, `\u003e`),
+	strings.NewReplacer(`'`, `'\''`),
+	strings.NewReplacer(`'`, `'"'"'`),
+	strings.NewReplacer(`'`, `''`),
+}
+
 // MaskSecrets returns a replacer that substitutes Mask for each of the values' SecretLines.
 func MaskSecrets(values ...[]byte) *strings.Replacer {
 	var pairs []string
 	forms := slices.Clone(values)
-	for _, line := range SecretLines(values...) { // as loggers print it in a quoted string
-		escaped := strings.ReplaceAll(line, `\`, `\\`)
-		forms = append(forms, []byte(escaped), []byte(strings.ReplaceAll(escaped, `"`, `\"`)), []byte(strings.ReplaceAll(escaped, `'`, `\'`)))
+	for _, line := range SecretLines(values...) {
+		for _, quoting := range quotings {
+			forms = append(forms, []byte(quoting.Replace(line)))
+		}
 	}
 	for _, line := range SecretLines(forms...) {
 		pairs = append(pairs, line, Mask)

@@ -1,7 +1,10 @@
 package starling
 
 import (
+	"encoding/json"
+	"os/exec"
 	"strconv"
+	"strings"
 	"testing"
 )
 
@@ -68,8 +71,20 @@ func TestThePasswordOfASecretURLIsMasked(t *testing.T) {
 }
 
 func TestQuotedSecretsAreMasked(t *testing.T) {
-	const secret = `pa"ss\word`
-	if got := MaskSecrets([]byte(secret)).Replace(strconv.Quote(secret)); got != `"***"` {
-		t.Error(got)
+	const secret = `hunter "\'$&<2`
+	cmd := exec.CommandContext(t.Context(), "bash", "-xc", `: "$S"; declare -p S; sh -c set`)
+	cmd.Env = []string{"S=" + secret}
+	traced, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatal(err)
+	}
+	encoded, err := json.Marshal(secret)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range []string{strconv.Quote(secret), string(traced), string(encoded)} {
+		if got := MaskSecrets([]byte(secret)).Replace(text); got == text || strings.Contains(got, "hunter") {
+			t.Error(got)
+		}
 	}
 }
