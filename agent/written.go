@@ -49,13 +49,21 @@ func (d *appRoutes) written(ctx context.Context, g *appSnapshot, before string) 
 	if g.running == nil || g.running.Deploy.Container != nil {
 		return nil, nil
 	}
-	dir := g.app.dir.release(g.running.Artifact)
 	if g.running.Deployment == before {
-		dir = g.app.dir.release(g.running.Previous)
+		return d.writtenBy(ctx, g, g.running.Previous, true)
 	}
+	if out, err := d.writtenBy(ctx, g, g.running.Artifact, true); out != nil || err != nil {
+		return out, err
+	}
+	return d.writtenBy(ctx, g, g.running.Previous, false) // it may have been replaced while nobody could ask
+}
+
+// writtenBy searches one release. Unless repeat is set, it skips a release whose files were already reported.
+func (d *appRoutes) writtenBy(ctx context.Context, g *appSnapshot, artifact starling.Digest, repeat bool) (*starling.WrittenFiles, error) {
+	dir := g.app.dir.release(artifact)
 	releases := g.app.ops.mender.catalog.all()
 	i := slices.IndexFunc(releases, func(r *release) bool { return r.root.Name() == dir })
-	if i < 0 {
+	if i < 0 || !repeat && releases[i].reported.Load() {
 		return nil, nil
 	}
 	leave, err := enter(d.searches, "searches for written files")
@@ -73,6 +81,7 @@ func (d *appRoutes) written(ctx context.Context, g *appSnapshot, before string) 
 	if paths = append(paths, besideTree(ctx, releases[i].root.FS())...); len(paths) == 0 {
 		return nil, err
 	}
+	releases[i].reported.Store(true)
 	out := &starling.WrittenFiles{Dir: dir, Count: len(paths), Partial: !complete}
 	for _, path := range examplePaths(paths) {
 		out.Paths = append(out.Paths, starling.Clip(g.app.ops.vault.Mask(path), maxWrittenLength))

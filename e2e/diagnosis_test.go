@@ -113,6 +113,15 @@ func TestDeployWarnsOfWrittenFiles(t *testing.T) {
 		}
 		return nil
 	})
+	c.eventually(3*time.Minute, func() error { // nobody asks during a deployment through the API
+		mustCLI(t, "run", "notes", "--node", "r1-machine-1", "--", "touch", "unasked.db")
+		digest := c.pushScript(t, api, "notes", fmt.Sprintf("#!/bin/sh\nexec sleep 2000%d\n", version), spec)
+		c.wait(api, c.submit(api, starling.Submission{App: "notes", Artifact: digest}))
+		if text = deploy(""); !strings.Contains(text, "unasked.db") {
+			return fmt.Errorf("no warning of the previous release's file: %s", text)
+		}
+		return nil
+	})
 	for _, order := range []string{"stop", "delete"} {
 		c.eventually(3*time.Minute, func() error {
 			deploy("")
