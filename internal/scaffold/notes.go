@@ -109,8 +109,10 @@ func (a *App) noteUnservedFiles(r repo) {
 			break
 		}
 	}
-	if name := r.first("_headers", "_redirects", "public/_headers", "public/_redirects", ".htaccess"); name != "" {
-		a.notef("The file server ignores %s, including any password protection. Put a proxy such as Caddy in front for those rules.", name)
+	rules := slices.DeleteFunc([]string{"_headers", "_redirects", "public/_headers", "public/_redirects", ".htaccess"}, func(name string) bool { return !r.has(name) })
+	if len(rules) > 0 {
+		a.notef("The file server ignores %s, including any password protection. Put a proxy such as Caddy in front for those rules.",
+			strings.Join(rules, " and "))
 	}
 	if name := r.first("functions", "netlify/functions", "api", "_worker.js"); name != "" {
 		a.notef("Starling runs no serverless functions. If %s holds some, they will not work, and you must keep their source out of build.output.", name)

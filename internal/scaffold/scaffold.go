@@ -195,7 +195,10 @@ func (a *App) inspectServer(r repo) {
 		return
 	}
 	code := r.sources(".go", ".js", ".mjs", ".cjs", ".ts", ".py", ".rb", "")
-	_, a.health = r.find(code, `(?i:get|route|handle(?:func)?)[( ]+["'`+"`"+`](?:GET )?(/(?:healthz|health|up))["'`+"`"+`]`)
+	_, a.health = r.find(code, `(?i:(?:get|route|handle(?:func)?)[( ]+|(?:url|path|pathname) *===? *)["'`+"`"+`](?:GET )?(/(?:healthz|health|up))["'`+"`"+`]`)
+	if a.health == "" {
+		a.notef("No health route was found, so a release that only answers with errors counts as healthy. Set health.http to a page that must work.")
+	}
 	a.detectPort(r, code)
 }
 

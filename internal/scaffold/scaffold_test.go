@@ -133,6 +133,7 @@ func TestPortsInTheCode(t *testing.T) {
 		"const PORT = 3000\napp.listen(PORT)":                    "port = 3000",
 		"port = process.env.PORT\nserver.listen(3000)":           "port = 3000",
 		"port = process.argv[2] || 8090; app.listen(port)":       `["node", "a.js", "$PORT"]`,
+		"if (q.url == '/healthz') ok()":                          `!tcp =; !No health route`,
 		"app.listen({ port: 3000 })":                             "port = 3000",
 		"app.set('port', 3000); app.listen(app.get('port'))":     "port = 3000",
 		"app.listen(3000 || process.env.PORT)":                   "port = 3000",

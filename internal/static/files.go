@@ -22,7 +22,7 @@ func PrivateExtensions() []string {
 // privateNames are SSH keys, and server-side files that often hold passwords.
 var privateNames = []string{
 	"id_rsa", "id_dsa", "id_ecdsa", "id_ed25519", "_headers", "_redirects", "netlify.toml", "wrangler.toml", "_worker.js", "_middleware.js", "_middleware.ts",
-	"credentials.json", "secrets.json", "docker-compose.yml", "docker-compose.yaml", "compose.yml", "compose.yaml",
+	"credentials.json", "secrets.json", "secrets.yml", "secrets.yaml", "docker-compose.yml", "docker-compose.yaml", "compose.yml", "compose.yaml",
 }
 
 // copySuffixRE matches what compressors and editors append to the name of a copy.
