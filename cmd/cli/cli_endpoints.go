@@ -72,7 +72,7 @@ func listenAddressText(app string, list []starling.Endpoint) string {
 		}
 		note := fmt.Sprintf("%s listens on %s (listen_address), not on the listed address", strings.TrimSpace(app+" "+e.Process), e.ListenAddress)
 		if net.ParseIP(e.ListenAddress).IsLoopback() {
-			note += ": it is reachable only from its own machine"
+			note += ": that port is reachable only from its own machine. Behind the proxy, the program must also bind its $PORT to 127.0.0.1 to stay private"
 		}
 		notes[oneLine(note)+"\n"] = true
 	}
