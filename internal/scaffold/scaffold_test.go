@@ -117,6 +117,10 @@ func TestServersBesideAnIndexPage(t *testing.T) {
 	expect(t, files{"index.html": "", "config.php": ""}, false, `such as config.php; become public`)
 }
 
+func TestRubyAppsGetALocale(t *testing.T) {
+	expect(t, files{"Gemfile": ""}, false, `LANG = "C.UTF-8"`)
+}
+
 func TestOmittedCommandsAreNamed(t *testing.T) {
 	expect(t, files{"Procfile": "web: a\nconsole: irb"}, false, `Procfile's console; !irb`)
 	expect(t, files{"requirements.txt": "", "package.json": `{"scripts": {"build": "css"}}`}, false, `npm run build`)

@@ -114,8 +114,8 @@ func (a *App) detectPython(r repo) {
 
 func (a *App) detectRuby(r repo) {
 	a.Kind, a.build = "Ruby", []string{"bundle config set --local path vendor/bundle", "bundle config set --local without development:test", "bundle install"}
-	a.env["RACK_ENV"] = "production"
-	if r.has("Procfile") { // its commands may name a gem's program without bundle exec
+	a.env["RACK_ENV"], a.env["LANG"] = "production", "C.UTF-8" // without a locale, Ruby reads files as ASCII
+	if r.has("Procfile") {                                     // its commands may name a gem's program without bundle exec
 		a.build, a.env["PATH"] = append(a.build, "bundle config set --local bin vendor/bundle/bin", "bundle binstubs --all"), "bin:vendor/bundle/bin:$PATH"
 	}
 	server := "bundle exec rackup --port $PORT"
