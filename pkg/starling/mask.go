@@ -2,10 +2,13 @@ package starling
 
 import (
 	"cmp"
+	"fmt"
 	"net/url"
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
 )
 
 // Mask replaces secrets in displayed text.
@@ -132,6 +135,20 @@ var quotings = []*strings.Replacer{
 	strings.NewReplacer(`'`, `'\''`),
 	strings.NewReplacer(`'`, `'"'"'`),
 	strings.NewReplacer(`'`, `''`),
+	strings.NewReplacer(`\`, `\\`, `"`, `\"`, `#$`, `\#$`, `#@`, `\#@`, `#{`, `\#{`),
+	strings.NewReplacer(`\\`, `\`, `\t`, "\t"), // echo in sh
+}
+
+// escapeNonASCII writes other characters as JSON's escape sequences, as Python does.
+func escapeNonASCII(s string) (out []byte) {
+	for _, unit := range utf16.Encode([]rune(s)) {
+		if unit < utf8.RuneSelf {
+			out = utf8.AppendRune(out, rune(unit))
+		} else {
+			out = fmt.Appendf(out, `\u%04x`, unit)
+		}
+	}
+	return out
 }
 
 // MaskSecrets returns a replacer that substitutes Mask for each of the values' SecretLines.
@@ -140,7 +157,8 @@ func MaskSecrets(values ...[]byte) *strings.Replacer {
 	forms := slices.Clone(values)
 	for _, line := range SecretLines(values...) {
 		for _, quoting := range quotings {
-			forms = append(forms, []byte(quoting.Replace(line)))
+			quoted := quoting.Replace(line)
+			forms = append(forms, []byte(quoted), escapeNonASCII(quoted))
 		}
 	}
 	for _, line := range SecretLines(forms...) {

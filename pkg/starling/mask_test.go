@@ -88,3 +88,22 @@ func TestQuotedSecretsAreMasked(t *testing.T) {
 		}
 	}
 }
+
+func TestSecretsThatRuntimesEscapeAreMasked(t *testing.T) {
+	const secret = `hunter ä🔑#$\t2`
+	for _, argv := range [][]string{
+		{"python3", "-c", "import json, os; print(json.dumps(os.environ['S']))"}, {"ruby", "-e", "p ENV['S']"}, {"sh", "-c", `echo "$S"`},
+	} {
+		t.Run(argv[0], func(t *testing.T) {
+			cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
+			if cmd.Err != nil {
+				t.Skip(cmd.Err)
+			}
+			cmd.Env = append(cmd.Environ(), "S="+secret, "LC_ALL=C.UTF-8")
+			out, err := cmd.Output()
+			if got := MaskSecrets([]byte(secret)).Replace(string(out)); err != nil || strings.Trim(got, "\"\n") != Mask {
+				t.Error(got, err)
+			}
+		})
+	}
+}
