@@ -156,6 +156,8 @@ func MaskSecrets(values ...[]byte) *strings.Replacer {
 	var pairs []string
 	forms := slices.Clone(values)
 	for _, line := range SecretLines(values...) {
+		inURL := url.URL{Path: line} // the error of a health check shows its URL
+		forms = append(forms, []byte(inURL.EscapedPath()), []byte(url.QueryEscape(line)))
 		for _, quoting := range quotings {
 			quoted := quoting.Replace(line)
 			forms = append(forms, []byte(quoted), escapeNonASCII(quoted))

@@ -2,6 +2,7 @@ package starling
 
 import (
 	"encoding/json"
+	"net/url"
 	"os/exec"
 	"strconv"
 	"strings"
@@ -82,7 +83,11 @@ func TestQuotedSecretsAreMasked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, text := range []string{strconv.Quote(secret), string(traced), string(encoded)} {
+	address, err := url.Parse("http://a/" + secret)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range []string{address.String(), url.Values{"a": {secret}}.Encode(), strconv.Quote(secret), string(traced), string(encoded)} {
 		if got := MaskSecrets([]byte(secret)).Replace(text); got == text || strings.Contains(got, "hunter") {
 			t.Error(got)
 		}
