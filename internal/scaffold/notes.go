@@ -38,7 +38,7 @@ func (a *App) noteLocalState(r repo) {
 	names := append(r.sources(".go", ".js", ".mjs", ".cjs", ".ts", ".py", ".rb", ".prisma"), manifests...)
 	names = slices.DeleteFunc(names, notServerCodeRE.MatchString)
 	for _, kind := range []struct{ name, pattern string }{
-		{"SQLite", `["'/:.-]sqlite3?\b|import sqlite3|aiosqlite|@libsql/`},
+		{"SQLite", `["'/:.-]sqlite3?\b|\bsqlite3\b|aiosqlite|@libsql/`},
 		{"an embedded database", `\b(?:bbolt|boltdb|dgraph-io/badger|goleveldb|pocketbase/pocketbase|lowdb|nedb|tinydb)\b`},
 		{"local files", `\b(?:append|write)File(?:Sync)?\(|\bos\.(?:WriteFile|Create)\(|\bopen\([^()]*, *["'][wa]b?\+?["']`},
 		{"uploads", `\b(?:multer|formidable|express-fileupload|FormFile|MEDIA_ROOT|UPLOAD_(?:FOLDER|DIR)|UploadFile|carrierwave|has_(?:one|many)_attached)\b`},

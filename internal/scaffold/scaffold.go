@@ -147,6 +147,9 @@ func Detect(dir fs.FS) (*App, error) {
 		}
 	case a.web != "" || len(a.workers) > 0:
 		a.Kind, a.offline = "Procfile", true
+		if len(r.sources(".py")) > 0 {
+			a.env["PYTHONUNBUFFERED"] = "1"
+		}
 	case r.plainServer() != "":
 		a.usePlainServer(r.plainServer())
 	default:

@@ -82,6 +82,7 @@ func TestLocalStateAndServices(t *testing.T) {
 	expect(t, files{"go.mod": "require modernc.org/sqlite v1"}, false, `SQLite (go.mod); $STARLING_DATA_DIR`)
 	expect(t, files{"requirements.txt": "", "a.py": "import sqlite3", "Procfile": "web: a\nrelease: b"}, false, `SQLite (a.py); deploy.hooks.pre`)
 	expect(t, nodeApp("", "multer"), false, `uploads (package.json)`)
+	expect(t, files{"Procfile": "web: python3 a.py", "a.py": "import os,sqlite3"}, false, `SQLite (a.py); PYTHONUNBUFFERED`)
 	expect(t, nodeApp("", "koa", "public/a.js", "writeFile(", "tools/a.js", "writeFile("), false, `!local files`)
 	expect(t, nodeApp("", "mongoose", ".env.example", "URL=secret-value"), false, `MongoDB; .env.example; !secret-value; !SQLite`)
 }
