@@ -24,6 +24,9 @@ import (
 // pollEvery is how often a waiting command asks for the state.
 const pollEvery = 250 * time.Millisecond
 
+// upgradeApp is the app whose deployments are upgrades.
+const upgradeApp = "starling-upgrade"
+
 func deployCommand() *cobra.Command {
 	var sub starling.Submission
 	var artifact string

@@ -24,9 +24,6 @@ import (
 	"github.com/starlingdeploy/starling/process/upgrade"
 )
 
-// upgradeApp is the app whose deployments are upgrades.
-const upgradeApp = "starling-upgrade"
-
 // launchUpgrade runs the agent as a child if an upgrade has replaced this binary.
 func launchUpgrade(cmd *cobra.Command, dataDir string, hangups <-chan os.Signal) (launched bool, err error) {
 	if upgrade.Launched() || dataDir == "" {
