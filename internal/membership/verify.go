@@ -23,7 +23,7 @@ const (
 // FailedMessage is logged with the attribute "member" when a cell's member has confirmed a failure.
 const FailedMessage = "a member of the cell has failed"
 
-// accused is a member that Serf lists as failed.
+// accused is a member that Serf lists as failed, or is about to.
 type accused struct {
 	name       string
 	addr       netip.AddrPort
@@ -32,6 +32,8 @@ type accused struct {
 	answered   bool // since it was accused, or last failed
 	failed     bool
 	pingAt     time.Time // zero: only as a sample or in a sweep
+
+	aliveInSerf bool // see suspectAllIfAlone
 }
 
 // verifier decides which accused members to ping, and which have failed. It does no I/O. Pool.watch owns it.
@@ -73,6 +75,9 @@ func (v *verifier) answer(seq uint32, now time.Time) (revived string) {
 		revived, v.sweep = a.name, true
 	}
 	a.unanswered, a.answered, a.failed, a.pingAt = 0, true, false, now.Add(verifyAgain)
+	if a.aliveInSerf { // no event would end the pings
+		v.forget(a.name)
+	}
 	return revived
 }
 

@@ -121,3 +121,26 @@ func TestMemberNoticesThatItIsIsolated(t *testing.T) {
 		}
 	})
 }
+
+// A survivor reports to the servers only once it knows that the members ranked before it have failed.
+func TestSoleSurvivorFindsAllFailures(t *testing.T) {
+	for _, size := range []int{12, 4} {
+		virtualCell(t, size, func(t *testing.T, pools []*Pool, hosts []*memnet.Host) {
+			hosts[0].SetSide(1)
+			began := time.Now()
+			for alive(pools[0]) > 1 && time.Since(began) < 10*time.Minute {
+				time.Sleep(100 * time.Millisecond)
+			}
+			if took := time.Since(began); took > 20*time.Second {
+				t.Errorf("in a cell of %d, it took %s", size, took)
+			}
+			hosts[0].SetSide(0)
+			if time.Sleep(5 * time.Second); alive(pools[0]) != size {
+				t.Errorf("%d of %d members are back", alive(pools[0]), size)
+			}
+			if time.Sleep(3 * time.Minute); pools[0].sockets.wantAcks.Load() || alive(pools[0]) != size {
+				t.Error("it still suspects members")
+			}
+		})
+	}
+}

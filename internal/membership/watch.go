@@ -14,7 +14,10 @@ const coalescePerMember = 300 * time.Microsecond
 func (p *Pool) watch(events <-chan serf.Event) {
 	defer p.signal()
 	v := newVerifier()
-	var signal, verify <-chan time.Time
+	var signal, verify, isolation <-chan time.Time
+	if p.conf.Profile == ProfileCell {
+		isolation = time.Tick(minSilence)
+	}
 	for {
 		changed := false
 		select {
@@ -32,6 +35,8 @@ func (p *Pool) watch(events <-chan serf.Event) {
 				p.table.setState(name, StateAlive)
 				changed = true
 			}
+		case <-isolation:
+			p.suspectAllIfAlone(v)
 		case <-verify:
 			verify, changed = nil, p.verify(v)
 		case <-signal:
@@ -53,6 +58,10 @@ func (p *Pool) watch(events <-chan serf.Event) {
 func (p *Pool) apply(e serf.MemberEvent, v *verifier) (changed bool) {
 	p.events.Add(1)
 	for _, m := range e.Members {
+		if a := v.byName[m.Name]; a != nil && a.aliveInSerf && e.Type == serf.EventMemberFailed {
+			a.aliveInSerf = false
+			continue
+		}
 		v.forget(m.Name)
 		switch {
 		case e.Type == serf.EventMemberFailed && p.conf.Profile == ProfileCell: // other profiles compress the answers
