@@ -107,6 +107,16 @@ void test('a replaced deployment loses its address', async () => {
   await page.locator('.addresses').waitFor({ state: 'detached' })
 })
 
+void test('files written beside the code are named on the page and before a deployment', async () => {
+  const [{ name }] = await api(addr, 'GET', '/v1/nodes?role=machine')
+  execFileSync(starling, ['run', 'shop', '--addr', addr, '--node', name, '--', 'touch', 'orders.db'])
+  await page.goto(`${addr}/ui/apps/shop`)
+  await page.getByRole('note').getByText('orders.db').waitFor()
+  assert.deepEqual(await findings(page), [])
+  await page.getByRole('button', { name: 'Deploy…' }).click()
+  await page.getByRole('dialog').getByText('orders.db').waitFor()
+})
+
 void test('links follow listen_address, also of a process', async () => {
   const [{ name }] = await api(addr, 'GET', '/v1/nodes?role=machine')
   const block = (label, setting = '') => `process "${label}" {

@@ -21,6 +21,7 @@ import { Missing } from '../parts/missing'
 import { Empty, Panel } from '../parts/panel'
 import { PhaseBadge } from '../parts/phase'
 import { AutomaticRollback, Traffic } from '../parts/traffic'
+import { WrittenFiles } from '../parts/written'
 import { Link } from '../route'
 import { ailments, list, now, touched } from '../store'
 import { useRead } from '../use'
@@ -165,6 +166,7 @@ export function AppPage({ name }: { name: string }) {
       {standing && <Divergence a={standing} />}
       {[standing?.release, standing?.next, standing?.failed].map((b) => b?.rollback_reason && <AutomaticRollback key={b.id} id={b.id} reason={b.rollback_reason} />)}
       {standing && <Running a={standing} />}
+      {standing?.release && standing.regions.some((r) => r.healthy > 0 || Boolean(r.ailing)) && <WrittenFiles key={standing.release.id} app={name} />}
       <Ailing of={ailments.value.filter((a) => a.app === name)} />
       {app.value.environment && <Environments app={name} family={app.value.environment.family} changes={n} />}
       {flying.length > 0 && <Panel title="In progress"><ul class="flights">{flying.map((d) => <Flight key={d.id} d={d} />)}</ul></Panel>}

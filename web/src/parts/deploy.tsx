@@ -10,6 +10,7 @@ import { now, put } from '../store'
 import { CommitOf, refName } from './commit'
 import { Confirm } from './dialog'
 import { PlanFacts, type Plan } from './plan'
+import { WrittenFiles } from './written'
 
 interface Repository { ref: string; branches: string[]; tags: string[]; commits: Commit[] }
 
@@ -114,7 +115,7 @@ function Choose({ app, running, close }: { app: string; running: string | undefi
           </fieldset>
         )}
         <div class="choose-plan" aria-live="polite">
-          {plan.value ? <><h3>Plan</h3><PlanFacts plan={plan.value} log={between(commits, plan.value.previous.sha, sha)} /></>
+          {plan.value ? <><h3>Plan</h3><PlanFacts plan={plan.value} log={between(commits, plan.value.previous.sha, sha)} />{plan.value.previous.sha && <WrittenFiles app={app} />}</>
             : plan.problem ? <Refused problem={plan.problem} again={() => setPlans(plans + 1)} />
               : sha ? 'Planning…' : !found.problem && (ref || !selected) && 'Reading the repository…'}
         </div>

@@ -1,0 +1,24 @@
+import type { VNode } from 'preact'
+import { useAllowed } from '../allowed'
+import { count } from '../format'
+import { useRead } from '../use'
+
+interface Written { region: string; machine: string; dir: string; paths: string[]; count: number }
+
+function Found({ app }: { app: string }): VNode | null {
+  const all = useRead<Written[]>(`/v1/apps/${app}/written-files`, 0).value ?? []
+  const w = all[0]
+  if (!w) return null
+  return (
+    <p class="panel padded written" role="note">
+      <b><span class="warn" aria-hidden="true">▲</span> The app has written files beside its code, which other releases do not have:</b>{' '}
+      <code>{w.paths.join(', ')}</code>{w.count > w.paths.length && ` and ${count(w.count - w.paths.length)} more`}.
+      Copy them from <code>{w.dir}</code> on {w.region}/{w.machine}{all.length > 1 && ' and the other machines'}, and store such files in <code>$STARLING_DATA_DIR</code>.
+    </p>
+  )
+}
+
+/** Warns of files that a running app loses at a deployment. It does not poll, because machines search their disks for each request. */
+export function WrittenFiles({ app }: { app: string }): VNode | null {
+  return useAllowed('app', app)?.includes('list-written-files') ? <Found app={app} /> : null
+}
