@@ -97,6 +97,15 @@ func (a *App) detectNode(r repo) error {
 func (a *App) nodeBuild(r repo, p *packageJSON, script string) []string {
 	m := p.manager(r)
 	steps := []string{a.installCommand(r, p, m)}
+	if steps[0] == "npm install" && len(p.Dependencies)+len(p.DevDependencies) > 1 { // only the registry knows whether their peer dependencies conflict
+		steps[0] = "(npm install || npm install --legacy-peer-deps)"
+	}
+	if p.DevDependencies["cypress"] != "" { // a build does not need the test runner's browser
+		a.buildEnv["CYPRESS_INSTALL_BINARY"] = "0"
+	}
+	if p.DevDependencies["chromedriver"] != "" {
+		a.buildEnv["CHROMEDRIVER_SKIP_DOWNLOAD"] = "true"
+	}
 	if strings.Contains(m.frozen, "--immutable") { // plain node cannot load Plug'n'Play packages
 		a.buildEnv["YARN_NODE_LINKER"] = "node-modules"
 	}

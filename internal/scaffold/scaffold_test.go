@@ -241,3 +241,10 @@ func TestBuildsAreReusedOnlyWithoutSharedFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestInstallationsThatWouldFail(t *testing.T) {
+	expect(t, nodeApp("", "react next"), false, "(npm install || npm install --legacy-peer-deps) && npm run build")
+	expect(t, files{"package.json": `{"devDependencies": {"cypress": "9"}}`}, false, `CYPRESS_INSTALL_BINARY = "0"`)
+	expect(t, files{"go.mod": "require a.example/b v1.0.0"}, false, `GOFLAGS = "-mod=mod -modcacherw"; go mod tidy`)
+	expect(t, files{"go.mod": "require a.example/b v1.0.0", "go.sum": ""}, false, `!GOFLAGS`)
+}

@@ -24,6 +24,10 @@ func (a *App) detectGo(r repo) {
 	if !strings.Contains(module, "mattn/go-sqlite3") {
 		a.buildEnv["CGO_ENABLED"] = "0"
 	}
+	if strings.Contains(module, "require") && !r.has("go.sum") && !a.offline {
+		a.buildEnv["GOFLAGS"] = "-mod=mod -modcacherw"
+		a.notef("go.sum is missing, so each build creates it. Run go mod tidy, commit the result, and remove GOFLAGS.")
+	}
 	if r.has("Procfile") { // it names the programs as go install does
 		a.build, a.env["PATH"] = []string{"go build -o bin/ ./..."}, "bin:$PATH"
 	}
