@@ -50,16 +50,16 @@ func (d *appRoutes) written(ctx context.Context, g *appSnapshot, before string) 
 		return nil, nil
 	}
 	if g.running.Deployment == before {
-		return d.writtenBy(ctx, g, g.running.Previous, true)
+		return d.writtenBy(ctx, g, g.running.Previous, before, true)
 	}
-	if out, err := d.writtenBy(ctx, g, g.running.Artifact, true); out != nil || err != nil {
+	if out, err := d.writtenBy(ctx, g, g.running.Artifact, before, true); out != nil || err != nil {
 		return out, err
 	}
-	return d.writtenBy(ctx, g, g.running.Previous, false) // it may have been replaced while nobody could ask
+	return d.writtenBy(ctx, g, g.running.Previous, before, false) // it may have been replaced while nobody could ask
 }
 
-// writtenBy searches one release. Unless repeat is set, it skips a release whose files were already reported.
-func (d *appRoutes) writtenBy(ctx context.Context, g *appSnapshot, artifact starling.Digest, repeat bool) (*starling.WrittenFiles, error) {
+// writtenBy searches one release. Unless repeat is set, it skips a release whose files were already reported to a deployment.
+func (d *appRoutes) writtenBy(ctx context.Context, g *appSnapshot, artifact starling.Digest, deployment string, repeat bool) (*starling.WrittenFiles, error) {
 	dir := g.app.dir.release(artifact)
 	releases := g.app.ops.mender.catalog.all()
 	i := slices.IndexFunc(releases, func(r *release) bool { return r.root.Name() == dir })
@@ -81,7 +81,9 @@ func (d *appRoutes) writtenBy(ctx context.Context, g *appSnapshot, artifact star
 	if paths = append(paths, besideTree(ctx, releases[i].root.FS())...); len(paths) == 0 {
 		return nil, err
 	}
-	releases[i].reported.Store(true)
+	if deployment != "" {
+		releases[i].reported.Store(true)
+	}
 	out := &starling.WrittenFiles{Dir: dir, Count: len(paths), Partial: !complete}
 	for _, path := range examplePaths(paths) {
 		out.Paths = append(out.Paths, starling.Clip(g.app.ops.vault.Mask(path), maxWrittenLength))

@@ -19,6 +19,8 @@ const (
 var networkErrorRE = regexp.MustCompile(`(?i)EAI_AGAIN|ENOTFOUND|ENETUNREACH|getaddrinfo|dial (tcp|udp)|network is unreachable|name resolution|` +
 	`(not|n't|failure|unable to) resolv|UnknownHost|unknown host|not (fetch|reach)|new connection`)
 
+const splitCommand = `write each argument as its own string, as in ["npm", "run", "build"]`
+
 // causes explains the messages of common build tools. The first match applies.
 var causes = []struct {
 	message *regexp.Regexp
@@ -28,7 +30,8 @@ var causes = []struct {
 		regexp.MustCompile(`npm help ci|ERR_PNPM_OUTDATED_LOCKFILE|lockfile (needs to be updated|would have been modified)`),
 		"the lock file does not match package.json: install the packages locally, and commit the lock file",
 	},
-	{regexp.MustCompile(`code ERESOLVE`), "peer dependencies conflict: fix their versions, or add --legacy-peer-deps to npm's command"},
+	{regexp.MustCompile(`code ERESOLVE(\n(npm (error|ERR!).*)?)*\nbuild failed`), "peer dependencies conflict: fix their versions, or add --legacy-peer-deps to npm's command"},
+	{regexp.MustCompile(`Image Optimization using .* is not compatible`), "a static export has no image server: set images: { unoptimized: true } in next.config.js"},
 	{regexp.MustCompile(`ERR_OSSL_EVP_UNSUPPORTED`), `an old build tool uses MD4: set NODE_OPTIONS = "--openssl-legacy-provider" in build.env`},
 	{regexp.MustCompile(`pattern \S+: no matching files found`), "go:embed needs files that are not committed: produce them in build.command, before go build"},
 	{regexp.MustCompile(`missing go\.sum entry|updates to go\.mod needed`), "go.mod or go.sum is out of date: run go mod tidy, and commit both"},
@@ -46,10 +49,13 @@ var causes = []struct {
 }
 
 // commandFailure returns the reason for a build command that failed. The cause goes at the end, which starling.Clip keeps.
-func commandFailure(exit error, out *buildLog, offline bool) error {
+func commandFailure(exit error, program string, out *buildLog, offline bool) error {
 	reason, text := "build failed: "+exit.Error(), logtext.WithoutColours(out.lastLines(searchedLines, searchedBytes))
 	if offline && networkErrorRE.MatchString(text) {
 		return withLog(reason+"; the build has no network: to allow downloads, set network = true in the build block", out)
+	}
+	if strings.Contains(program, " ") && strings.Contains(text, program+": No such file") {
+		return fmt.Errorf("%w\nlikely cause: %s", withLog(reason, out), splitCommand)
 	}
 	for _, c := range causes {
 		if c.message.MatchString(text + "\n" + reason) {

@@ -332,7 +332,7 @@ func (w *Worker) runCommand(ctx context.Context, spec *starling.BuildSpec, ws wo
 	if exit.tooBig() {
 		return &limitError{"disk", fmt.Sprintf("%d MB", spec.DiskMB)}
 	}
-	return commandFailure(exit, out, !spec.Network && w.box.sandboxed())
+	return commandFailure(exit, spec.Command[0], out, !spec.Network && w.box.sandboxed())
 }
 
 // addSecrets gives a command the secrets that its spec names.

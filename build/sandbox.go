@@ -279,5 +279,8 @@ func lookPath(name, dir, path string) (string, error) {
 			return p, nil
 		}
 	}
+	if strings.Contains(name, " ") {
+		return "", fmt.Errorf("there is no program %q to run: %s", name, splitCommand)
+	}
 	return "", fmt.Errorf("there is no program %q to run", name)
 }

@@ -105,6 +105,14 @@ func TestDeployWarnsOfWrittenFiles(t *testing.T) {
 		}
 		return nil
 	})
+	for _, command := range []string{"status notes", "plan notes --artifact " + goal.Artifact.String()} {
+		c.eventually(time.Minute, func() error {
+			if _, text, _ = cli(t, strings.Fields(command)...); !strings.Contains(text, "no longer sees them") {
+				return fmt.Errorf("%s does not name the moved file: %s", command, text)
+			}
+			return nil
+		})
+	}
 	c.eventually(3*time.Minute, func() error {
 		script := fmt.Sprintf("#!/bin/sh\ntrap 'touch late.db; exit' TERM\nsleep 1000%d & wait\n", version)
 		mustCLI(t, "deploy", "notes", "--artifact", c.pushScript(t, api, "notes", script, spec).String())
@@ -117,6 +125,7 @@ func TestDeployWarnsOfWrittenFiles(t *testing.T) {
 		mustCLI(t, "run", "notes", "--node", "r1-machine-1", "--", "touch", "unasked.db")
 		digest := c.pushScript(t, api, "notes", fmt.Sprintf("#!/bin/sh\nexec sleep 2000%d\n", version), spec)
 		c.wait(api, c.submit(api, starling.Submission{App: "notes", Artifact: digest}))
+		mustCLI(t, "status", "notes") // must not use up the warning
 		if text = deploy(""); !strings.Contains(text, "unasked.db") {
 			return fmt.Errorf("no warning of the previous release's file: %s", text)
 		}
@@ -147,6 +156,8 @@ func TestFailureNamesItsCause(t *testing.T) {
 		{"family", "./run.sh", listen("$PORT, '::1'"), "likely cause: it listens only on [::1]:"},
 		{"idle", "./run.sh", "#!/bin/sh\nexec sleep 1000\n", "it listens on no TCP port"},
 		{"program", "no-such-program", "", "install it on the machine"},
+		{"one string", "node server.js", "", "each argument as its own string"},
+		{"variable", "./run.sh", "#!/bin/sh -u\necho $DATABASE_URL\n", "needs an environment variable"},
 		{"path", "./out/run.sh", "", "relative to the build's output"},
 		{"interpreter", "./run.sh", "#!/bin/sh\r\n", "lacks its interpreter"},
 		{"tool", "./run.sh", "#!/bin/sh\nno-such-tool\n", "is not installed"},
@@ -176,5 +187,42 @@ func TestFailureNamesItsCause(t *testing.T) {
 				t.Errorf("want %q and no secret", tt.want)
 			}
 		})
+	}
+}
+
+func TestApplyWarnsOfLikelyMistakes(t *testing.T) {
+	t.Parallel()
+	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
+	setenv(t, "STARLING_ADDR", c.client(c.w.Procs[0]).Origins()[0])
+	file := filepath.Join(t.TempDir(), "app.hcl")
+	for _, tt := range []struct {
+		repo, hook         string
+		ofHook, ofOtherApp bool
+	}{
+		{"a", `pre = ["./migrate"]`, false, false},
+		{"a", `deployment { pre = ["./migrate"] }`, true, false},
+		{"b", "region {\npre = [\"./notify\"]\nenv = { DB = \"none\" }\n}", false, true},
+	} {
+		text := fmt.Sprintf(`app "web" {
+			source { git = "https://git.example/%s" }
+			build { command = ["true"] }
+			deploy {
+				run = ["./web"]
+				env = { DB = "$STARLING_DATA_DIR/db" }
+				hooks {
+					%s
+				}
+			}
+		}`, tt.repo, tt.hook)
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_, applied, code := cli(t, "app", "apply", file)
+		_, deployed, _ := cli(t, "deploy", "web", "--ref", "main", "--detach")
+		const ofHook = "has no $STARLING_DATA_DIR"
+		if code != 0 || strings.Contains(applied, ofHook) != tt.ofHook || strings.Contains(deployed, ofHook) != tt.ofHook ||
+			strings.Contains(applied, "another repository") != tt.ofOtherApp {
+			t.Errorf("%+v: exit %d; apply: %q; deploy: %q", tt, code, applied, deployed)
+		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -16,6 +17,9 @@ import (
 func (c *Command) explainStart(err error) error {
 	if c.Launcher != nil {
 		return err
+	}
+	if strings.Contains(c.Argv[0], " ") && (errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist)) {
+		return fmt.Errorf(`%w; write each argument as its own string, as in ["npm", "start"]`, err)
 	}
 	if errors.Is(err, exec.ErrNotFound) {
 		return fmt.Errorf("%w; install it on the machine, or give its path in the release, such as ./%s", err, c.Argv[0])

@@ -45,7 +45,7 @@ func printAilments(out io.Writer, all []starling.Ailment, choose func(*starling.
 		for _, a := range some {
 			example := ""
 			if len(a.Samples) > 0 {
-				example = a.Samples[0].Node + ": " + starling.Clip(oneLine(a.Samples[0].Reason), 200)
+				example = a.Samples[0].Node + ": " + starling.Clip(oneLine(a.Samples[0].Reason), 400)
 			}
 			row(a.App, a.Region, fmt.Sprintf("%d/%d", a.Machines, a.Targets), max(0, now.Sub(a.Since)).Truncate(time.Second), a.Deployment, example)
 		}

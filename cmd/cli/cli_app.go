@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -132,7 +133,7 @@ func appApplyCommand() *cobra.Command {
 				if err := printApplied(cmd.OutOrStdout(), a, applied, changes); err != nil {
 					return err
 				}
-				if err := printWarnings(cmd.ErrOrStderr(), applied.Deploy.ArgumentWarnings()); err != nil {
+				if err := printWarnings(cmd.ErrOrStderr(), append(applied.Deploy.ArgumentWarnings(), sourceWarnings(app.Name, changes)...)); err != nil {
 					return err
 				}
 				if err := warnOfTargets(cmd.Context(), cmd.ErrOrStderr(), api, applied); err != nil {
@@ -145,6 +146,15 @@ func appApplyCommand() *cobra.Command {
 	c.Flags().Var(new(environmentFlag), "env", "only this environment of the file")
 	c.Flags().BoolVar(&force, "force", false, "overwrite a concurrent change to the app")
 	return c
+}
+
+// sourceWarnings warns if an app gets another repository. init names apps after their directories, so two projects can collide.
+func sourceWarnings(app string, changes []starling.FieldChange) []string {
+	if !slices.ContainsFunc(changes, func(c starling.FieldChange) bool { return c.Field == "source.git" && c.Old != "" && c.New != "" }) {
+		return nil
+	}
+	return []string{"app " + app + " had another repository. The next deployment replaces it, and gets its data and secrets. " +
+		"If this is a different app, rename it in this file, and apply the earlier file again"}
 }
 
 // readRevision reads the app that is about to be changed: its revision is the condition of

@@ -129,6 +129,9 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 	}
 	b.WriteString(censusLines("machines", s.Census) + trafficLines(s.Traffic))
 	_, err = fmt.Fprint(cmd.OutOrStdout(), b.String())
+	if s.Release != nil && !s.Release.Container {
+		defer showWrittenFiles(cmd, c, app)
+	}
 	return errors.Join(err, showImageWarnings(cmd, c, s.Release), showAilments(cmd, c, func(x *starling.Ailment) bool { return x.App == app }))
 }
 

@@ -97,7 +97,11 @@ func planApp(cmd *cobra.Command, c *client.Client, a *apiFlags, req starling.Pla
 	if a.json {
 		return p.Change, printJSON(cmd.OutOrStdout(), p)
 	}
-	if err := printPlan(cmd.OutOrStdout(), p); err != nil || file == "" {
+	if !p.Previous.Artifact.IsZero() {
+		defer showWrittenFiles(cmd, c, p.App)
+	}
+	err = errors.Join(printPlan(cmd.OutOrStdout(), p), printWarnings(cmd.ErrOrStderr(), uncommittedChanges(cmd.Context(), req.SHA, req.Ref)))
+	if err != nil || file == "" {
 		return p.Change, err
 	}
 	file = shellWord(file)

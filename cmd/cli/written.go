@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -62,6 +63,21 @@ func warnOfWrittenFiles(cmd *cobra.Command, c *client.Client, d *starling.Deploy
 	}
 }
 
+// findWrittenFiles is advice only: a failed or slow query finds nothing.
+func findWrittenFiles(ctx context.Context, c *client.Client, app string, limit time.Duration) []starling.WrittenFiles {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	all, _ := c.WrittenFiles(ctx, app, "")
+	return all
+}
+
+// showWrittenFiles prints the warning for commands that change nothing.
+func showWrittenFiles(cmd *cobra.Command, c *client.Client, app string) {
+	if all := findWrittenFiles(cmd.Context(), c, app, writtenWaitAfter); len(all) > 0 {
+		cmd.PrintErr(writtenWarning(all))
+	}
+}
+
 // deletionPause is the time that a person has to interrupt a deletion after the warning.
 const deletionPause = 10 * time.Second
 
@@ -72,10 +88,7 @@ func warnBeforeStopping(cmd *cobra.Command, c *client.Client, app string, order 
 	if order == starling.OrderDelete {
 		limit += writtenWaitAfter
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), limit)
-	defer cancel()
-	all, _ := c.WrittenFiles(ctx, app, "") // advice only, as above
-	switch {
+	switch all := findWrittenFiles(cmd.Context(), c, app, limit); {
 	case len(all) == 0:
 	case order != starling.OrderDelete:
 		cmd.PrintErr(writtenWarning(all))
@@ -98,6 +111,9 @@ func writtenWarning(all []starling.WrittenFiles) string {
 	}
 	if len(all) > 1 {
 		where += " (other machines have their own)"
+	}
+	if slices.ContainsFunc(w.Paths, func(path string) bool { return strings.HasPrefix(path, "aside/") }) {
+		files += " (a restart has moved those in aside/, so the app no longer sees them)"
 	}
 	return fmt.Sprintf("warning: the app has written files beside its code, which it loses at a deployment, and may lose at a restart: %s\n"+
 		"  They remain below %s on %s until later deployments, even failed ones, or restarts replace them. Copy them now.\n"+

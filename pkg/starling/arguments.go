@@ -76,14 +76,14 @@ func (d *DeploySpec) ArgumentWarnings() []string {
 	if d.ambiguousEscapes() {
 		out = append(out, "$$ "+where+" was stored by an earlier release: it stays $$, except on machines that already passed it as one $"+advice)
 	} else if slices.ContainsFunc(args, hasDollarEscape) {
-		out = append(out, "$$ "+where+" becomes one $, but the first release (2effe5a) kept both: write $$$$ for two"+advice)
+		out = append(out, "$$ "+where+" becomes one $, but the first release (0.1.0) kept both: write $$$$ for two"+advice)
 	}
 	if d.Surrounded() {
 		return out
 	}
 	for _, arg := range args {
 		if _, name := Expand(arg, func(name string) (string, bool) { return "", name == "PORT" || name == "STARLING_BIN" }); name != "" {
-			return append(out, "$NAME "+where+" is replaced if the variable is set, but the first release (2effe5a) passed it literally"+advice)
+			return append(out, "$NAME "+where+" is replaced if the variable is set, but the first release (0.1.0) passed it literally"+advice)
 		}
 	}
 	return out

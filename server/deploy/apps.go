@@ -227,6 +227,7 @@ func (s *Service) Enqueue(ctx context.Context, actor string, sub raftfsm.Submit)
 			if warnings, err = s.checkFiles(ctx, v, app, &sub); err != nil {
 				return nil, false, err
 			}
+			warnings = append(warnings, hookWarnings(&app.Deploy)...)
 		} else if sub.PromoteFrom != "" {
 			return nil, false, fmt.Errorf("app %s: %w", sub.App, starling.ErrNotFound)
 		}

@@ -29,6 +29,8 @@ func (m *member) likelyCause(failure error) string {
 		return fmt.Sprintf("another process has its port; check that it uses $PORT (%d)", m.mainPort())
 	case lacksDependency(failure):
 		return "a program or library that it needs is not installed or not in its PATH, or a file name is wrong"
+	case unsetVariableRE.MatchString(failure.Error()):
+		return "it needs an environment variable or a .env file: set variables in deploy.env or deploy.secrets, and make the file optional"
 	case lacksService(failure):
 		return "it cannot reach a service, such as its database: pass the address in deploy.env or deploy.secrets"
 	}
@@ -47,6 +49,9 @@ func dependencyAdvice(failure error) string {
 	return "a dependency may be too old for the worker's Go: try go get -u " + strings.ReplaceAll(m[1], "%2e", ".")
 }
 
+// unsetVariableRE matches the errors of Python, Ruby, shells and dotenv libraries.
+var unsetVariableRE = regexp.MustCompile(`(?:KeyError|key not found): ["'][A-Z][A-Z0-9_]+["']|unbound variable|parameter not set|\.env: no such file|Error loading \.env`)
+
 var connectErrorRE = regexp.MustCompile(`(?is)its last output:.*(ECONNREFUSED|ENOTFOUND\b|EAI_AGAIN|connection refused|no such host)`)
 
 // lacksService recognizes a failed connection in a process's own output.
@@ -54,8 +59,8 @@ func lacksService(failure error) bool { return connectErrorRE.MatchString(failur
 
 // failsAlone reports whether a process would also have exited without the previous release beside it.
 func failsAlone(failure error) bool {
-	return lacksDependency(failure) || lacksService(failure) ||
-		slices.ContainsFunc([]string{"SyntaxError", "ReferenceError", "NameError", "the first page"}, func(text string) bool { return strings.Contains(failure.Error(), text) })
+	return lacksDependency(failure) || lacksService(failure) || unsetVariableRE.MatchString(failure.Error()) ||
+		slices.ContainsFunc([]string{"SyntaxError", "ReferenceError", "TypeError", "NameError", "AttributeError", "the first page"}, func(text string) bool { return strings.Contains(failure.Error(), text) })
 }
 
 // lacksDependency recognizes the errors of shells, Node.js, Python and Ruby for a missing program or library.
