@@ -144,3 +144,27 @@ func TestSoleSurvivorFindsAllFailures(t *testing.T) {
 		})
 	}
 }
+
+// A rotation was cut short, and a restored region gives out the old key. The survivor can read a new member, but not the reverse.
+func TestSoleSurvivorDoesNotWaitForAMemberThatCannotReadIt(t *testing.T) {
+	virtualCell(t, 4, func(t *testing.T, pools []*Pool, hosts []*memnet.Host) {
+		survivor, next := pools[0], bytes.Repeat([]byte{99}, 32)
+		hosts[0].SetSide(1)
+		if err := errors.Join(survivor.ring.AddKey(next), survivor.ring.UseKey(next)); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(45 * time.Second)
+		conf := cellConfig("m1", survivor.Addr())
+		conf.Profile, conf.Bind, conf.Network, conf.Logger = ProfileCell, "10.0.0.1:1", hosts[0], survivor.logger
+		newcomer := start(t, conf)
+		if time.Sleep(5 * time.Second); survivor.table.get("m1").addr.Port() != 1 || survivor.HasCompany() {
+			t.Fatalf("the survivor lists %+v", survivor.table.get("m1"))
+		}
+		if err := survivor.Rotate(t.Context(), conf.Key); err != nil {
+			t.Fatal(err)
+		}
+		if time.Sleep(30 * time.Second); alive(survivor) != 2 || alive(newcomer) != 2 {
+			t.Errorf("with one key, they see %d and %d members", alive(survivor), alive(newcomer))
+		}
+	})
+}
