@@ -58,7 +58,7 @@ var (
 	previewRE      = regexp.MustCompile(`\b(?:concurrently|npm-run-all|run-[ps]|gulp|grunt|http-server|http\.server|SimpleHTTPServer|watch|npx serve)\b`)
 	rebuildRE      = regexp.MustCompile(`^(?:npm|pnpm|yarn)(?: run)? build *&& *`)
 	nodemonRE      = regexp.MustCompile(`^(?:\S*/)?nodemon +((?:\./)?\w[\w/-]*(?:\.[cm]?js)?) *$`)
-	scriptAliasRE  = regexp.MustCompile(`^(?:npm|pnpm|yarn)(?: run)? ([\w:-]+)$`)
+	scriptAliasRE  = regexp.MustCompile(`\b(?:npm|pnpm|yarn)(?: run| run-script)? ([\w:-]+)(?: -[^&;]*)?$`)
 	portOptionRE   = regexp.MustCompile(`( (?:-p|--port)[ =])\d+\b`)
 	knownServerRE  = regexp.MustCompile(`\b(?:(?:next|nuxt|fastify) start|remix-serve|react-router-serve|http-server|sirv)\b|^serve\b`)
 	builtPageRE    = regexp.MustCompile(`\.html +(?:\./)?(dist|build|out)\b|\b(dist|build|out)/index\.html`)
@@ -72,6 +72,11 @@ func (a *App) detectNode(r repo) error {
 	}
 	a.Kind = "Node.js"
 	a.build = a.nodeBuild(r, p, p.buildScript())
+	if p.startsDevelopmentServer(a.web) {
+		a.notef("The Procfile's web command starts a development server, which can publish the source code, so this file does not use it.")
+		a.web, a.usesPort = "", false
+	}
+	a.script = p.resolve(a.web)
 	if a.web == "" {
 		a.useStartScript(r, p)
 		a.detectFramework(r, p)
@@ -130,12 +135,8 @@ func (a *App) useStartScript(r repo, p *packageJSON) {
 	name := p.script("start:prod", "start")
 	script := rebuildRE.ReplaceAllString(p.Scripts[name], "") // the worker has built it
 	script = nodemonRE.ReplaceAllString(script, "node $1")    // nodemon keeps running after a crash
-	resolved := script
-	if m := scriptAliasRE.FindStringSubmatch(script); m != nil {
-		resolved = p.Scripts[m[1]]
-	}
-	last := resolved[strings.LastIndexAny(resolved, "&;")+1:]
-	if name == "" || developmentServerRE.MatchString(last) || p.onlyPreviews(r, resolved) {
+	resolved := p.resolve(script)
+	if name == "" || p.startsDevelopmentServer(script) || p.onlyPreviews(r, resolved) {
 		return
 	}
 	a.script, a.usesPort = p.Scripts["pre"+name]+" "+script+" "+resolved, knownServerRE.MatchString(resolved)
@@ -150,6 +151,24 @@ func (a *App) useStartScript(r repo, p *packageJSON) {
 	default:
 		a.web = "npm run " + name
 	}
+}
+
+// maxScriptDepth bounds a chain of scripts that call each other.
+const maxScriptDepth = 5
+
+// resolve replaces a call of a script at the end of a command with that script.
+func (p *packageJSON) resolve(command string) string {
+	for range maxScriptDepth {
+		if m := scriptAliasRE.FindStringSubmatch(command); m != nil && p.Scripts[m[1]] != "" {
+			command = strings.TrimSuffix(command, m[0]) + p.Scripts[m[1]]
+		}
+	}
+	return command
+}
+
+func (p *packageJSON) startsDevelopmentServer(command string) bool {
+	command = p.resolve(command)
+	return developmentServerRE.MatchString(command[strings.LastIndexAny(command, "&;")+1:])
 }
 
 // onlyPreviews reports whether a package has no server of its own, and its start script is for development.

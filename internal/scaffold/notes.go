@@ -75,7 +75,13 @@ func (a *App) noteServices(r repo) {
 	}
 }
 
+var fileServerRE = regexp.MustCompile(`(?:^ *|&& |npx |-m )(http[.-]server|serve|php -S)(?: |$)`)
+
 func (a *App) noteRequirements(r repo) {
+	if m := fileServerRE.FindStringSubmatch(a.web + " && " + strings.TrimSpace(a.script)); m != nil && a.site == nil {
+		a.notef("The start command runs %s, which can publish every file in its directory, including .env and source code. "+
+			`For a static site, prefer run = ["$STARLING_BIN", "serve", "DIR"].`, m[1])
+	}
 	if r.has("Procfile") || a.script != "" && a.site == nil && !strings.HasPrefix(a.web, "npm ") {
 		a.notef("The commands in this file are copies. If you change the Procfile or the start script, change them too, and apply the file.")
 	}

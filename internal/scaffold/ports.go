@@ -24,7 +24,7 @@ func (a *App) detectPort(r repo, code []string) {
 		return group
 	}
 	switch inScript := scriptPortRE.FindStringSubmatch(a.script); {
-	case inScript != nil:
+	case inScript != nil && !strings.Contains(a.web, "$PORT"):
 		a.useFixedPort(inScript[1])
 	case a.usesPort || strings.Contains(a.web+a.script, "PORT"):
 	case a.Kind == "Node.js" && match(literalListen) != "" && match(variableListen) == "":

@@ -248,3 +248,16 @@ func TestInstallationsThatWouldFail(t *testing.T) {
 	expect(t, files{"go.mod": "require a.example/b v1.0.0"}, false, `GOFLAGS = "-mod=mod -modcacherw"; go mod tidy`)
 	expect(t, files{"go.mod": "require a.example/b v1.0.0", "go.sum": ""}, false, `!GOFLAGS`)
 }
+
+func TestDevelopmentServersBehindOtherCommands(t *testing.T) {
+	const scripts = `"start": "yarn a", "a": "HOST=x npm run dev -- --host", "dev": "vite"`
+	expect(t, nodeApp(scripts, "vite"), false, `output = "dist"`)
+	for _, web := range []string{"npm start", "npx vite --port $PORT", "npm run build && npm run dev -- --port $PORT"} {
+		expect(t, nodeApp(scripts, "vite", "Procfile", "web: "+web), false, `output = "dist"; starts a development server`)
+	}
+	expect(t, nodeApp(`"start": "npm start"`, "koa", "Procfile", "web: vite build && npm start"), false, `vite build && npm start; !development server`)
+	expect(t, files{"Procfile": "web: python3 -m http.server $PORT"}, false, `runs http.server, which can publish`)
+	expect(t, nodeApp(`"start": "serve ."`, "serve", "Procfile", "web: npm start"), false, `runs serve, which can publish`)
+	expect(t, files{"Procfile": "web: bin/app serve"}, false, `!can publish`)
+	expect(t, nodeApp(`"start": "next start -p 3000"`, "next", "Procfile", "web: npm start -- -p $PORT"), false, `!port = 3000`)
+}
