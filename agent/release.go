@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"sync"
-	"sync/atomic"
 
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/internal/bufpool"
@@ -30,8 +29,6 @@ type release struct {
 
 	mu     sync.RWMutex // held for reading while tree is in use
 	closed bool
-
-	reported atomic.Bool // a user was told of the files that the app wrote here
 }
 
 // openRelease opens a release that an earlier run has made. Its manifest was

@@ -50,20 +50,20 @@ func (d *appRoutes) written(ctx context.Context, g *appSnapshot, before string) 
 		return nil, nil
 	}
 	if g.running.Deployment == before {
-		return d.writtenBy(ctx, g, g.running.Previous, before, true)
+		return d.writtenBy(ctx, g, g.running.Previous)
 	}
-	if out, err := d.writtenBy(ctx, g, g.running.Artifact, before, true); out != nil || err != nil {
+	if out, err := d.writtenBy(ctx, g, g.running.Artifact); out != nil || err != nil {
 		return out, err
 	}
-	return d.writtenBy(ctx, g, g.running.Previous, before, false) // it may have been replaced while nobody could ask
+	return d.writtenBy(ctx, g, g.running.Previous) // its files can still be saved
 }
 
-// writtenBy searches one release. Unless repeat is set, it skips a release whose files were already reported to a deployment.
-func (d *appRoutes) writtenBy(ctx context.Context, g *appSnapshot, artifact starling.Digest, deployment string, repeat bool) (*starling.WrittenFiles, error) {
+// writtenBy searches one release.
+func (d *appRoutes) writtenBy(ctx context.Context, g *appSnapshot, artifact starling.Digest) (*starling.WrittenFiles, error) {
 	dir := g.app.dir.release(artifact)
 	releases := g.app.ops.mender.catalog.all()
 	i := slices.IndexFunc(releases, func(r *release) bool { return r.root.Name() == dir })
-	if i < 0 || !repeat && releases[i].reported.Load() {
+	if i < 0 {
 		return nil, nil
 	}
 	leave, err := enter(d.searches, "searches for written files")
@@ -81,10 +81,7 @@ func (d *appRoutes) writtenBy(ctx context.Context, g *appSnapshot, artifact star
 	if paths = append(paths, besideTree(ctx, releases[i].root.FS())...); len(paths) == 0 {
 		return nil, err
 	}
-	if deployment != "" {
-		releases[i].reported.Store(true)
-	}
-	out := &starling.WrittenFiles{Dir: dir, Count: len(paths), Partial: !complete}
+	out := &starling.WrittenFiles{Dir: dir, Count: len(paths), Partial: !complete, Previous: artifact != g.running.Artifact}
 	for _, path := range examplePaths(paths) {
 		out.Paths = append(out.Paths, starling.Clip(g.app.ops.vault.Mask(path), maxWrittenLength))
 	}

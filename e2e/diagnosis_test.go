@@ -93,6 +93,8 @@ func TestDeployWarnsOfWrittenFiles(t *testing.T) {
 		})
 	}
 	finds(goal.Deployment, func(w starling.WrittenFiles) bool { return w.Dir == dir })
+	finds("", func(w starling.WrittenFiles) bool { return w.Dir == dir && w.Previous })
+	deploy("")
 	mustCLI(t, "run", "notes", "--node", "r1-machine-1", "--", "sh", "-c", "touch $(seq 3000)")
 	finds("", func(w starling.WrittenFiles) bool { return w.Partial && w.Count < 3000 && len(w.Paths) == 5 })
 	spec.Hooks = starling.Hooks{}
@@ -125,7 +127,6 @@ func TestDeployWarnsOfWrittenFiles(t *testing.T) {
 		mustCLI(t, "run", "notes", "--node", "r1-machine-1", "--", "touch", "unasked.db")
 		digest := c.pushScript(t, api, "notes", fmt.Sprintf("#!/bin/sh\nexec sleep 2000%d\n", version), spec)
 		c.wait(api, c.submit(api, starling.Submission{App: "notes", Artifact: digest}))
-		mustCLI(t, "status", "notes") // must not use up the warning
 		if text = deploy(""); !strings.Contains(text, "unasked.db") {
 			return fmt.Errorf("no warning of the previous release's file: %s", text)
 		}

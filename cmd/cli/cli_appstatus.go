@@ -105,6 +105,8 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 	unreverted := unrevertedLine(&s)
 	if unreverted != "" {
 		label = "last successful release"
+	} else if s.Condition == starling.ConditionStopped {
+		label = "last release"
 	} else if s.Census != nil && s.Census.Other > 0 {
 		label = "newest release"
 	}

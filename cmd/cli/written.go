@@ -104,7 +104,11 @@ func warnBeforeStopping(cmd *cobra.Command, c *client.Client, app string, order 
 }
 
 func writtenWarning(all []starling.WrittenFiles) string {
-	w := all[0]
+	w := all[max(0, slices.IndexFunc(all, func(w starling.WrittenFiles) bool { return !w.Previous }))]
+	problem, advice := "the app has written files beside its code, which it loses at a deployment, and may lose at a crash or restart", "Copy them now."
+	if w.Previous {
+		problem, advice = "the previous release left files beside its code, which the running one does not have", "Move them now; a rollback does not bring them back."
+	}
 	files, where := strings.Join(w.Paths, ", ")+andMore(w.Count-len(w.Paths)), w.Region+"/"+w.Machine
 	if w.Partial {
 		files = "at least " + files
@@ -115,7 +119,7 @@ func writtenWarning(all []starling.WrittenFiles) string {
 	if slices.ContainsFunc(w.Paths, func(path string) bool { return strings.HasPrefix(path, "aside/") }) {
 		files += " (a restart has moved those in aside/, so the app no longer sees them)"
 	}
-	return fmt.Sprintf("warning: the app has written files beside its code, which it loses at a deployment, and may lose at a restart: %s\n"+
-		"  They remain below %s on %s until later deployments, even failed ones, or restarts replace them. Copy them now.\n"+
-		"  Store such files in $STARLING_DATA_DIR, which is kept across releases.\n", oneLine(files), oneLine(w.Dir), where)
+	return fmt.Sprintf("warning: %s: %s\n"+
+		"  They remain below %s on %s until later deployments, even failed ones, or restarts replace them. %s\n"+
+		"  Store such files in $STARLING_DATA_DIR, which is kept across releases.\n", problem, oneLine(files), oneLine(w.Dir), where, advice)
 }

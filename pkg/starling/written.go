@@ -9,4 +9,6 @@ type WrittenFiles struct {
 	Paths   []string `json:"paths"`             // up to five examples, relative to the release
 	Count   int      `json:"count"`             // files found
 	Partial bool     `json:"partial,omitempty"` // the search did not cover all files
+
+	Previous bool `json:"previous,omitempty"` // another release has replaced this one
 }

@@ -57,10 +57,12 @@ var connectErrorRE = regexp.MustCompile(`(?is)its last output:.*(ECONNREFUSED|EN
 // lacksService recognizes a failed connection in a process's own output.
 func lacksService(failure error) bool { return connectErrorRE.MatchString(failure.Error()) }
 
-// failsAlone reports whether a process would also have exited without the previous release beside it.
-func failsAlone(failure error) bool {
-	return lacksDependency(failure) || lacksService(failure) || unsetVariableRE.MatchString(failure.Error()) ||
-		slices.ContainsFunc([]string{"SyntaxError", "ReferenceError", "TypeError", "NameError", "AttributeError", "the first page"}, func(text string) bool { return strings.Contains(failure.Error(), text) })
+var conflictRE = regexp.MustCompile(`(?i)\bf?lock|in use|already|busy|another|\bexists|EEXIST|\bpid|temporarily unavailable|timeout`)
+
+// mayConflict reports whether a process that has exited printed nothing, or something that suggests a second copy as the cause.
+func mayConflict(failure error) bool {
+	_, output, _ := strings.Cut(failure.Error(), "its last output:")
+	return output == "" || conflictRE.MatchString(output)
 }
 
 // lacksDependency recognizes the errors of shells, Node.js, Python and Ruby for a missing program or library.

@@ -27,3 +27,13 @@ func TestADependencyThatPanicsAtStartIsNamed(t *testing.T) {
 		t.Errorf("%q after %v: %s", advice, err, out)
 	}
 }
+
+func TestOnlyConflictsSuggestRunningAlone(t *testing.T) {
+	for output, want := range map[string]bool{
+		"": true, "database is locked": true, "A server is already running": true, "TypeError: block is not a function": false, "index.html does not exist": false,
+	} {
+		if mayConflict(errors.New("exit status 1; its last output:"+output)) != want {
+			t.Errorf("%q: want %t", output, want)
+		}
+	}
+}

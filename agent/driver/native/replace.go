@@ -187,7 +187,7 @@ func (r *replacement) awaitTrial(ctx context.Context) error {
 		return cmp.Or(r.current.usedBy(r.gated), err)
 	case r.mayRetryAlone(err):
 		return fmt.Errorf("%w: the new one exited beside it: %w", driver.ErrStopFirst, err)
-	case failsAlone(err):
+	case !mayConflict(err):
 		return err
 	}
 	return fmt.Errorf("%w\nIt ran alongside the previous release. If that caused the failure, set alone = true", err)

@@ -3,17 +3,17 @@ import { useAllowed } from '../allowed'
 import { count } from '../format'
 import { useRead } from '../use'
 
-interface Written { region: string; machine: string; dir: string; paths: string[]; count: number }
+interface Written { region: string; machine: string; dir: string; paths: string[]; count: number; previous?: boolean }
 
 function Found({ app }: { app: string }): VNode | null {
   const all = useRead<Written[]>(`/v1/apps/${app}/written-files`, 0).value ?? []
-  const w = all[0]
+  const w = all.find((x) => !x.previous) ?? all[0]
   if (!w) return null
   return (
     <p class="panel padded written" role="note">
-      <b><span class="warn" aria-hidden="true">▲</span> The app has written files beside its code, which other releases do not have:</b>{' '}
+      <b><span class="warn" aria-hidden="true">▲</span> {w.previous ? 'The previous release left' : 'The app has written'} files beside its code, which other releases do not have:</b>{' '}
       <code>{w.paths.join(', ')}</code>{w.count > w.paths.length && ` and ${count(w.count - w.paths.length)} more`}.
-      Copy them from <code>{w.dir}</code> on {w.region}/{w.machine}{all.length > 1 && ' and the other machines'}, and store such files in <code>$STARLING_DATA_DIR</code>.
+      {w.previous ? 'Move' : 'Copy'} them from <code>{w.dir}</code> on {w.region}/{w.machine}{all.length > 1 && ' and the other machines'}, and store such files in <code>$STARLING_DATA_DIR</code>.
     </p>
   )
 }
