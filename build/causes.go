@@ -32,6 +32,10 @@ var causes = []struct {
 	},
 	{regexp.MustCompile(`code ERESOLVE(\n(npm (error|ERR!).*)?)*\nbuild failed`), "peer dependencies conflict: fix their versions, or add --legacy-peer-deps to npm's command"},
 	{regexp.MustCompile(`Image Optimization using .* is not compatible`), "a static export has no image server: set images: { unoptimized: true } in next.config.js"},
+	{
+		regexp.MustCompile(`code E(404|TARGET)\b|ERR_PNPM_(FETCH_404|NO_MATCHING_VERSION)`),
+		"the registry lacks the package named above: update or remove it, also in the lock file; if it is private, pass a token in build.secrets",
+	},
 	{regexp.MustCompile(`ERR_OSSL_EVP_UNSUPPORTED`), `an old build tool uses MD4: set NODE_OPTIONS = "--openssl-legacy-provider" in build.env`},
 	{regexp.MustCompile(`pattern \S+: no matching files found`), "go:embed needs files that are not committed: produce them in build.command, before go build"},
 	{regexp.MustCompile(`missing go\.sum entry|updates to go\.mod needed`), "go.mod or go.sum is out of date: run go mod tidy, and commit both"},

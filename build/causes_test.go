@@ -1,6 +1,8 @@
 package build
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"os/exec"
 	"strings"
 	"testing"
@@ -10,6 +12,8 @@ import (
 func TestFailedBuildsNameTheirCause(t *testing.T) {
 	repo := newRepo(t)
 	sha := repo.commit("f", "x")
+	registry := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(registry.Close)
 	const module = "echo 'module a\ngo 1.21' > go.mod; "
 	const conflict = `export npm_config_offline=true npm_config_update_notifier=false npm_config_install_links=true; mkdir b c
 		echo '{"name": "b", "version": "1.0.0"}' > b/package.json; echo '{"name": "c", "version": "1.0.0", "peerDependencies": {"b": "2"}}' > c/package.json
@@ -22,6 +26,7 @@ func TestFailedBuildsNameTheirCause(t *testing.T) {
 		},
 		{"peers", "npm", conflict, "npm ", "peer dependencies conflict"},
 		{"peers accepted", "npm", conflict + " || npm install --legacy-peer-deps && no-such-tool", "no-such-tool", "not installed"},
+		{"unpublished", "npm", "echo {} > package.json; npm install --no-update-notifier --registry " + registry.URL + " absent", "absent@", "the registry lacks"},
 		{"embed", "go", module + "echo 'package a\nimport _ \"embed\"\n//go:embed dist\nvar s string' > a.go; go build", "a.go:3", "before go build"},
 		{"go.sum", "go", module + "echo 'require b.test/b v1.0.0' >> go.mod; echo 'package a; import _ \"b.test/b\"' > a.go; GOPROXY=off go build", "b.test/b", "go mod tidy"},
 		{"module", "node", `echo 'require("absent")' > a.js; FORCE_COLOR=1 node a.js`, "'absent'", "package.json"},

@@ -50,7 +50,7 @@ func addressesText(cmd *cobra.Command, c *client.Client, d *starling.Deployment)
 	if !slices.ContainsFunc(parts, knownToListen) {
 		heading = "If " + d.App + " listens on $PORT, it answers at:"
 	}
-	return heading + "\n  " + strings.Join(lines, "\n  ") + "\n"
+	return firstPageWarning(ctx, d, all.List) + heading + "\n  " + strings.Join(lines, "\n  ") + "\n"
 }
 
 func knownToListen(p starling.Part) bool {

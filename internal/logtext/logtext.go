@@ -11,7 +11,7 @@ var (
 	colourRE   = regexp.MustCompile(`\x1b\[[0-9;:]*[mK]|\x1b\(B`) // grep and tput add the other two to each colour
 	npmUsageRE = regexp.MustCompile(`(?s)npm (?:error|ERR!) Usage:.*?Run "npm help.*?(?:\n|$)`)
 	// noiseRE matches empty lines, stack frames outside the app's own code, and the routine messages of package managers.
-	noiseRE = regexp.MustCompile(`^\s*$|^\s+at .*(?:\bnode:|/node_modules/)|^go: downloading |^npm (?:notice|(?:error|ERR!)(?: *$| A complete log))`)
+	noiseRE = regexp.MustCompile(`^\s*$|^\s+at .*(?:\bnode:|/node_modules/)|^go: downloading |^Progress: resolved |^npm (?:notice|(?:error|ERR!)(?: *$| A complete log))`)
 )
 
 // WithoutColours removes the escape sequences that set a terminal's colours.

@@ -16,12 +16,16 @@ func (a *App) checkBaseURL(r repo, p *packageJSON) {
 		a.notef("The site is served at /, but %s defines routes only below %s. Remove that prefix, or the first page stays empty.", name, prefix)
 	}
 	script, last := p.Scripts[p.buildScript()], len(a.build)-1
-	if base := r.config("vite", `\bbase *: *([^,\s]+)`); strings.Trim(base, `./"'`) != "" && strings.HasSuffix(script, "vite build") {
+	tool := "vite"
+	if p.uses("astro") {
+		tool = "astro"
+	}
+	if base := r.config(tool, `\bbase *: *([^,\s]+)`); strings.Trim(base, `./"'`) != "" && strings.HasSuffix(script, tool+" build") {
 		if strings.HasPrefix(a.build[last], "npm ") {
 			a.build[last] += " --"
 		}
 		a.build[last] += " --base=/"
-		a.notef("The site is served at /, so build.command overrides Vite's base.")
+		a.notef("The site is served at /, so build.command overrides the base in %s's configuration. Remove that prefix from any links that spell it out.", tool)
 		return
 	}
 	prefix := cmp.Or(r.setting("vite", "base"), r.setting("astro", "base"), r.setting("svelte", "base"), r.setting("next", "basePath"),

@@ -68,8 +68,12 @@ func (a *App) detectSvelteKit(r repo, p *packageJSON) {
 	case uses("static"):
 		a.serveFiles(cmp.Or(r.setting("svelte", "pages"), "build"), r.setting("svelte", "fallback"))
 	default:
-		a.useServer("SvelteKit", "vite preview --host 127.0.0.1 --port $PORT")
-		a.notef("The app's adapter builds no Node.js server, so this file runs Vite's preview server. " +
+		tool := "vite"
+		if strings.Contains(p.Scripts["build"], "svelte-kit build") { // before 1.0
+			tool = "svelte-kit"
+		}
+		a.useServer("SvelteKit", tool+" preview --host 127.0.0.1 --port $PORT")
+		a.notef("The app's adapter builds no Node.js server, so this file runs its preview server. " +
 			"For production, use @sveltejs/adapter-node in svelte.config.js and run starling init --force.")
 	}
 }

@@ -36,6 +36,9 @@ func (a *App) detectPort(r repo, code []string) {
 		a.web += " $PORT"
 	case match(literalPort) != "":
 		a.useFixedPort(match(literalPort))
+		if match(`"(?:localhost|127\.0\.0\.1):`+a.fixedPort+`"`) != "" {
+			a.notef("The server seems to listen only on localhost, where other hosts cannot reach it.")
+		}
 	default:
 		a.notef(`The code does not seem to read PORT. Make the server listen on $PORT. ` +
 			`Otherwise set deploy.port and switch = "stop-first", and remove any proxy and traffic blocks.`)

@@ -94,6 +94,12 @@ func TestSitesBuiltForAnotherAddress(t *testing.T) {
 	expect(t, nodeApp("", "vite", "vite.config.js", config), false, `built for https://pages.example/shop/; !--base`)
 }
 
+func TestFrameworkVariants(t *testing.T) {
+	expect(t, nodeApp(`"build": "astro build"`, "astro", "astro.config.mjs", `base: "shop"`), false, `npm run build -- --base=/`)
+	expect(t, nodeApp(`"build": "svelte-kit build"`, "@sveltejs/kit"), false, `["svelte-kit", "preview"`)
+	expect(t, files{"go.mod": "", "a.go": "package main\nfunc main() { http.ListenAndServe(\"localhost:3000\", nil)"}, false, `only on localhost`)
+}
+
 func TestLiveReloadServersAreNotStarted(t *testing.T) {
 	expect(t, nodeApp(`"start": "gulp watch"`, "browser-sync", "dist/index.html", ""), false, `"serve"; output = "dist"`)
 	expect(t, nodeApp(`"start": "node bin/www"`, "browser-sync", "public/index.html", "", "bin/www", "s.listen(PORT)"), false, `["node", "bin/www"]`)

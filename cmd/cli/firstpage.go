@@ -1,0 +1,57 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+const firstPageTimeout = 2 * time.Second
+
+// firstPageWarning requests / once from an HTTP server that has only a TCP check, and warns if it answers with an error.
+// Only apps with a traffic block get the request, so those of earlier releases do not.
+func firstPageWarning(ctx context.Context, d *starling.Deployment, endpoints []starling.Endpoint) string {
+	if d.Spec.Deploy.Strategy.Traffic == nil {
+		return ""
+	}
+	for _, part := range d.Spec.Deploy.Parts() {
+		spec := &part.Deploy
+		i := slices.IndexFunc(endpoints, func(e starling.Endpoint) bool {
+			return e.Process == part.Name() && e.Port != 0 && e.Health == starling.EndpointHealthy
+		})
+		if i < 0 || spec.Health == nil || spec.Health.TCP == "" || spec.ListenAddress != "" || spec.ProxyProtocolOf("").Protocol != starling.ProxyHTTP {
+			continue
+		}
+		url := "http://" + net.JoinHostPort(endpoints[i].Address, strconv.Itoa(endpoints[i].Port)) + "/"
+		if status := pageStatus(ctx, url); status == http.StatusBadRequest || status == http.StatusNotFound || status >= http.StatusInternalServerError {
+			return fmt.Sprintf("warning: %s answers %d %s, which the TCP health check does not notice.\n"+
+				"  If that is wrong, see starling logs %s. Set health.http to a page that must work.\n", oneLine(url), status, http.StatusText(status), d.App)
+		}
+		break
+	}
+	return ""
+}
+
+// pageStatus returns 0 if there is no answer, because machines need not be reachable from here. It follows no redirect.
+func pageStatus(ctx context.Context, url string) int {
+	ctx, cancel := context.WithTimeout(ctx, firstPageTimeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
+	if err != nil {
+		return 0
+	}
+	req.Header.Set("Accept", "text/html, */*")
+	req.Header.Set("User-Agent", "starling")
+	res, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+	if err != nil {
+		return 0
+	}
+	defer res.Body.Close()
+	return res.StatusCode
+}

@@ -1,0 +1,35 @@
+package cli
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"net/netip"
+	"sync/atomic"
+	"testing"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+func TestFirstPageErrorsAreReported(t *testing.T) {
+	for status, want := range map[int]bool{200: false, 302: false, 401: false, 404: true, 500: true} {
+		var requests atomic.Int32
+		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			requests.Add(1)
+			w.Header().Set("Location", "/login")
+			w.WriteHeader(status)
+		}))
+		t.Cleanup(srv.Close)
+		addr := netip.MustParseAddrPort(srv.Listener.Addr().String())
+		endpoints := []starling.Endpoint{{Address: addr.Addr().String(), Port: int(addr.Port()), Health: starling.EndpointHealthy}}
+		d := &starling.Deployment{Spec: starling.App{Deploy: starling.DeploySpec{
+			Run: []string{"./web"}, Switch: starling.SwitchProxy, Proxy: &starling.Proxy{Protocol: starling.ProxyHTTP}, Health: &starling.Health{TCP: "127.0.0.1:$PORT"},
+		}}}
+		if firstPageWarning(t.Context(), d, endpoints) != "" || requests.Load() != 0 {
+			t.Error("an app without a traffic block got a request")
+		}
+		d.Spec.Deploy.Strategy.Traffic = &starling.TrafficAnalysis{}
+		if text := firstPageWarning(t.Context(), d, endpoints); (text != "") != want || requests.Load() != 1 {
+			t.Errorf("status %d: %q after %d requests", status, text, requests.Load())
+		}
+	}
+}
