@@ -136,7 +136,7 @@ func (a *App) detectSiteBuilder(r repo, p *packageJSON) {
 			if tool.name == "vite" {
 				a.noteUnbundledFiles(r)
 			}
-			if server, _ := r.find(r.sources(".js", ".mjs", ".ts"), `\b(?:app|server)\.listen\(`); server != "" {
+			if server, _ := r.find(r.sources(".js", ".mjs", ".ts"), `(?:\bapp|\bserver|\))\.listen\(`); server != "" {
 				a.notef("Only the built files are served. If the site needs the server in %s, add a start script and run starling init --force.", server)
 			}
 			return

@@ -101,7 +101,7 @@ func (a *Analysis) progress(now time.Time) (starling.VerdictState, string) {
 	}
 	switch {
 	case !over:
-		return starling.VerdictMeasuring, "comparing its requests with those of the previous release"
+		return starling.VerdictMeasuring, "checking its requests for errors and delays"
 	case a.settings.LowTraffic == starling.LowTrafficWait:
 		return starling.VerdictUnknown, why
 	}

@@ -64,6 +64,10 @@ func (c *Deciding) analyseTraffic(settled, baked bool) (failure string) {
 		delete(c.decider.analyses, d.ID)
 		return ""
 	}
+	// A crash loop would hold the wave until the deadline. The empty watch ignores unhealthy machines, which may still run the previous release.
+	if reason := c.failingMachines(&watch{}); reason != "" {
+		return reason
+	}
 	step := traffic.Step{Index: d.Wave, Regions: d.Step().Regions, Settled: settled, Baked: baked}
 	for _, region := range step.Regions {
 		if r, ok := c.report(region); ok {

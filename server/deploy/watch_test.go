@@ -158,3 +158,14 @@ func TestSubmissionWarnsThatItEndsAWatch(t *testing.T) {
 	}
 	servertest.Contains(t, fmt.Sprint(d.Warnings), "ends the watch period of v2")
 }
+
+func TestCrashesFailAnAnalysedRollout(t *testing.T) {
+	for crashes, want := range map[int]starling.Phase{3: starling.PhaseSucceeded, 4: starling.PhaseFailed} {
+		s := secondRollout(t, func(s *starling.Strategy) { s.Traffic, s.MaxFailed = &starling.TrafficAnalysis{}, "25%" })
+		s.Faults["v2"] = onlyIn("eu", crashes, servertest.Fault{Crashed: true})
+		if d := s.Await("v2", want); want == starling.PhaseFailed {
+			servertest.Contains(t, d.Reason, "4 of 12 machines crashed")
+			wantEverywhere(t, s, "v1")
+		}
+	}
+}
