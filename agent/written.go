@@ -29,6 +29,9 @@ func disposable(name string) bool {
 	case "__pycache__", "cache", ".cache", "node_modules", "site-packages", ".npm", ".next", ".nuxt":
 		return true
 	}
+	if strings.TrimLeft(name, "0123456789") == ".log" { // the write-ahead log of LevelDB and its relatives
+		return false
+	}
 	extension := filepath.Ext(strings.TrimLeft(name, ".")) // a directory called .tmp may hold a database
 	return slices.Contains([]string{".pyc", ".pid", ".lock", ".log", ".tmp"}, extension) || strings.HasSuffix(name, "-shm")
 }
@@ -43,19 +46,25 @@ func (a *activation) markPrepared() {
 	}
 }
 
-// written returns what the running release has written to its own directory, or nil. If the deployment before has
-// already been activated, it searches the previous release.
-func (d *appRoutes) written(ctx context.Context, g *appSnapshot, before string) (*starling.WrittenFiles, error) {
+// written returns what the running and the previous release have written to their own directories. It skips the running one
+// if the deployment before has activated it.
+func (d *appRoutes) written(ctx context.Context, g *appSnapshot, before string) (all []starling.WrittenFiles, _ error) {
 	if g.running == nil || g.running.Deploy.Container != nil {
 		return nil, nil
 	}
+	artifacts := []starling.Digest{g.running.Artifact, g.running.Previous}
 	if g.running.Deployment == before {
-		return d.writtenBy(ctx, g, g.running.Previous)
+		artifacts = artifacts[1:]
 	}
-	if out, err := d.writtenBy(ctx, g, g.running.Artifact); out != nil || err != nil {
-		return out, err
+	for _, artifact := range slices.Compact(artifacts) {
+		found, err := d.writtenBy(ctx, g, artifact)
+		if err != nil && len(all) == 0 {
+			return nil, err
+		} else if found != nil {
+			all = append(all, *found)
+		}
 	}
-	return d.writtenBy(ctx, g, g.running.Previous) // its files can still be saved
+	return all, nil
 }
 
 // writtenBy searches one release.

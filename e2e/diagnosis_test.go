@@ -94,6 +94,14 @@ func TestDeployWarnsOfWrittenFiles(t *testing.T) {
 	}
 	finds(goal.Deployment, func(w starling.WrittenFiles) bool { return w.Dir == dir })
 	finds("", func(w starling.WrittenFiles) bool { return w.Dir == dir && w.Previous })
+	mustCLI(t, "run", "notes", "--node", "r2-machine-1", "--", "touch", "000003.log")
+	c.eventually(time.Minute, func() error {
+		if _, text, _ = cli(t, "status", "notes"); !strings.Contains(text, dir) || !strings.Contains(text, "000003.log") {
+			return fmt.Errorf("want the files of both releases: %s", text)
+		}
+		return nil
+	})
+	deploy("")
 	deploy("")
 	mustCLI(t, "run", "notes", "--node", "r1-machine-1", "--", "sh", "-c", "touch $(seq 3000)")
 	finds("", func(w starling.WrittenFiles) bool { return w.Partial && w.Count < 3000 && len(w.Paths) == 5 })

@@ -71,19 +71,40 @@ func (f *initFlags) run(cmd *cobra.Command, dir string) error {
 		app.InSubdirectory(os.DirFS(root), subdirectory)
 	}
 	text := app.File(name, source, subdirectory)
-	if _, err := appfile.Parse(path, text); err != nil {
+	apps, err := appfile.Parse(path, text)
+	if err != nil {
 		return usageError{err}
 	}
+	dropped := droppedSettings(path, &apps[0])
 	if err := os.WriteFile(path, text, 0o644); err != nil {
 		return err
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "Wrote %s (%s).\n", path, app.Kind)
-	for _, note := range app.AllNotes() {
+	for _, note := range append(app.AllNotes(), dropped...) {
 		fmt.Fprintf(&b, "  - %s\n", note)
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s\nTo deploy it:\n\n  starling app apply %s\n  starling deploy %s\n  starling app endpoints %s\n", b.String(), path, name, name)
 	return err
+}
+
+// droppedSettings returns a note that names the settings of an existing file that next lacks or changes.
+func droppedSettings(path string, next *starling.App) []string {
+	text, _ := readInput(nil, path) // without a valid file, there is nothing to compare
+	apps, err := appfile.Parse(path, text)
+	if err != nil || len(apps) == 0 {
+		return nil
+	}
+	var fields []string
+	for _, c := range starling.DiffSpecs(&apps[0], next) {
+		if c.Old != "" {
+			fields = append(fields, c.Field)
+		}
+	}
+	if len(fields) == 0 {
+		return nil
+	}
+	return []string{"The earlier file had other values for " + strings.Join(fields, ", ") + ". Restore your own edits before you apply this one."}
 }
 
 // clusterIsOld reports whether STARLING_ADDR names a cluster that would refuse the newest settings. If there is none, or it does

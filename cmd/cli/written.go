@@ -104,7 +104,15 @@ func warnBeforeStopping(cmd *cobra.Command, c *client.Client, app string, order 
 }
 
 func writtenWarning(all []starling.WrittenFiles) string {
-	w := all[max(0, slices.IndexFunc(all, func(w starling.WrittenFiles) bool { return !w.Previous }))]
+	return releaseWarning(all, false) + releaseWarning(all, true) + "  Store such files in $STARLING_DATA_DIR, which is kept across releases.\n"
+}
+
+// releaseWarning describes the files of the running or the previous release, if it has any.
+func releaseWarning(all []starling.WrittenFiles, previous bool) string {
+	if all = slices.DeleteFunc(slices.Clone(all), func(w starling.WrittenFiles) bool { return w.Previous != previous }); len(all) == 0 {
+		return ""
+	}
+	w := all[0]
 	problem, advice := "the app has written files beside its code, which it loses at a deployment, and may lose at a crash or restart", "Copy them now."
 	if w.Previous {
 		problem, advice = "the previous release left files beside its code, which the running one does not have", "Move them now; a rollback does not bring them back."
@@ -120,6 +128,6 @@ func writtenWarning(all []starling.WrittenFiles) string {
 		files += " (a restart has moved those in aside/, so the app no longer sees them)"
 	}
 	return fmt.Sprintf("warning: %s: %s\n"+
-		"  They remain below %s on %s until later deployments, even failed ones, or restarts replace them. %s\n"+
-		"  Store such files in $STARLING_DATA_DIR, which is kept across releases.\n", problem, oneLine(files), oneLine(w.Dir), where, advice)
+		"  They remain below %s on %s until later deployments, even failed ones, or restarts replace them. %s\n",
+		problem, oneLine(files), oneLine(w.Dir), where, advice)
 }

@@ -51,7 +51,7 @@ type AppState struct {
 	// SeparatesApps is set if the machine omits output from before the request's AppRef.Deleted.
 	SeparatesApps bool `json:"separates_apps,omitempty"`
 	// Written answers WrittenBefore. It is nil if there are no such files, and from agents of earlier releases.
-	Written *starling.WrittenFiles `json:"written,omitempty"`
+	Written []starling.WrittenFiles `json:"written_files,omitempty"`
 }
 
 // WrittenBefore is the parameter of RouteMachineApp that asks for AppState.Written. Its value is empty or a deployment's ID.

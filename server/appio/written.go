@@ -45,9 +45,9 @@ func (s *Service) WrittenFiles(ctx context.Context, name, before string) ([]star
 	}
 	out := []starling.WrittenFiles{}
 	for i, at := range sample {
-		if w := states[i].Written; w != nil && errs[i] == nil {
+		for _, w := range states[i].Written {
 			w.Region, w.Machine = at.region, at.machine
-			out = append(out, *w)
+			out = append(out, w)
 		}
 	}
 	return out, nil

@@ -5,9 +5,13 @@ import { useRead } from '../use'
 
 interface Written { region: string; machine: string; dir: string; paths: string[]; count: number; previous?: boolean }
 
-function Found({ app }: { app: string }): VNode | null {
+function Found({ app }: { app: string }): VNode {
   const all = useRead<Written[]>(`/v1/apps/${app}/written-files`, 0).value ?? []
-  const w = all.find((x) => !x.previous) ?? all[0]
+  return <><OfRelease all={all.filter((w) => !w.previous)} /><OfRelease all={all.filter((w) => w.previous)} /></>
+}
+
+function OfRelease({ all }: { all: Written[] }): VNode | null {
+  const w = all[0]
   if (!w) return null
   return (
     <p class="panel padded written" role="note">
