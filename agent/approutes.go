@@ -88,6 +88,7 @@ type appSnapshot struct {
 	marks   []outputMark
 	goal    *starling.Goal // nil: none
 	running *starling.Goal // nil: none
+	kept    []starling.Digest
 	well    bool
 	reason  string // why the app is not healthy
 	masked  bool   // its log files were masked when they were written
@@ -111,6 +112,7 @@ func (e snapshotRequest) apply() {
 		return
 	}
 	g := &appSnapshot{app: p, marks: slices.Clone(p.rec.OutputMarks), goal: p.rec.Goal, running: p.rec.Running, reason: p.ails(), changes: p.op != nil}
+	g.kept = p.rec.kept()
 	g.masked = p.rec.Inherited != nil && !p.rec.Inherited.UnmaskedLogs
 	if g.changes && g.reason == "" {
 		g.reason = "a change is in progress"

@@ -46,17 +46,19 @@ func (a *activation) markPrepared() {
 	}
 }
 
-// written returns what the running and the previous release have written to their own directories. It skips the running one
+// written returns what the running and the kept releases have written to their own directories. It skips the running one
 // if the deployment before has activated it.
 func (d *appRoutes) written(ctx context.Context, g *appSnapshot, before string) (all []starling.WrittenFiles, _ error) {
 	if g.running == nil || g.running.Deploy.Container != nil {
 		return nil, nil
 	}
-	artifacts := []starling.Digest{g.running.Artifact, g.running.Previous}
-	if g.running.Deployment == before {
-		artifacts = artifacts[1:]
+	artifacts := slices.DeleteFunc(slices.Clone(g.kept), func(d starling.Digest) bool { return d == g.running.Artifact })
+	if g.running.Deployment != before || g.running.Previous == g.running.Artifact {
+		artifacts = slices.Insert(artifacts, 0, g.running.Artifact)
 	}
-	for _, artifact := range slices.Compact(artifacts) {
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
+	for _, artifact := range artifacts {
 		found, err := d.writtenBy(ctx, g, artifact)
 		if err != nil && len(all) == 0 {
 			return nil, err
@@ -72,7 +74,7 @@ func (d *appRoutes) writtenBy(ctx context.Context, g *appSnapshot, artifact star
 	dir := g.app.dir.release(artifact)
 	releases := g.app.ops.mender.catalog.all()
 	i := slices.IndexFunc(releases, func(r *release) bool { return r.root.Name() == dir })
-	if i < 0 {
+	if i < 0 || ctx.Err() != nil {
 		return nil, nil
 	}
 	leave, err := enter(d.searches, "searches for written files")
@@ -84,8 +86,6 @@ func (d *appRoutes) writtenBy(ctx context.Context, g *appSnapshot, artifact star
 	if info, err := os.Lstat(filepath.Join(dir, preparedName)); err == nil {
 		since = info.ModTime()
 	}
-	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
-	defer cancel()
 	paths, complete, err := releases[i].tree.Written(ctx, since, disposable)
 	if paths = append(paths, besideTree(ctx, releases[i].root.FS())...); len(paths) == 0 {
 		return nil, err

@@ -9,8 +9,8 @@ import (
 )
 
 // WrittenFiles asks up to four machines of each region which files an app's running release has written beside its code.
-// The previous release gets its own entry. Machines that find none or do not answer are omitted. before is empty or a deployment's ID: machines that already run
-// that deployment search only the previous release.
+// Each earlier release gets its own entry. Machines that find none or do not answer are omitted. before is empty or a deployment's ID: machines that already run
+// that deployment search only earlier releases.
 func (c *Client) WrittenFiles(ctx context.Context, app, before string) ([]starling.WrittenFiles, error) {
 	path := "/v1/apps/" + url.PathEscape(app) + "/written-files?" + url.Values{"before": {before}}.Encode()
 	return fetch[[]starling.WrittenFiles](ctx, c, http.MethodGet, path, nil, nil)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -74,7 +75,7 @@ func TestDeployWarnsOfWrittenFiles(t *testing.T) {
 			t.Errorf("want %q and no secret: %s", want, text)
 		}
 	}
-	_, rest, _ := strings.Cut(text, "remain below ")
+	_, rest, _ := strings.Cut(text, "/ below ")
 	dir, _, _ := strings.Cut(rest, " on ")
 	if b, err := os.ReadFile(filepath.Join(dir, "files", "notes.db")); string(b) != "rows\n" {
 		t.Errorf("the database is not where the warning says: %q, %v", b, err)
@@ -86,7 +87,7 @@ func TestDeployWarnsOfWrittenFiles(t *testing.T) {
 	finds := func(before string, want func(starling.WrittenFiles) bool) {
 		c.eventually(time.Minute, func() error {
 			all, err := api.WrittenFiles(t.Context(), "notes", before)
-			if err == nil && (len(all) != 1 || !want(all[0])) {
+			if err == nil && (len(all) == 0 || !want(all[0]) || slices.ContainsFunc(all, func(w starling.WrittenFiles) bool { return w.Machine != all[0].Machine })) {
 				return fmt.Errorf("before %q: %+v", before, all)
 			}
 			return err
@@ -95,14 +96,16 @@ func TestDeployWarnsOfWrittenFiles(t *testing.T) {
 	finds(goal.Deployment, func(w starling.WrittenFiles) bool { return w.Dir == dir })
 	finds("", func(w starling.WrittenFiles) bool { return w.Dir == dir && w.Previous })
 	mustCLI(t, "run", "notes", "--node", "r2-machine-1", "--", "touch", "000003.log")
+	c.wait(api, c.submit(api, starling.Submission{App: "notes", Artifact: c.pushScript(t, api, "notes", "#!/bin/sh\nexit 1\n", spec)})) // fails and reverts
 	c.eventually(time.Minute, func() error {
 		if _, text, _ = cli(t, "status", "notes"); !strings.Contains(text, dir) || !strings.Contains(text, "000003.log") {
 			return fmt.Errorf("want the files of both releases: %s", text)
 		}
 		return nil
 	})
-	deploy("")
-	deploy("")
+	for range starling.DefaultKeep {
+		deploy("")
+	}
 	mustCLI(t, "run", "notes", "--node", "r1-machine-1", "--", "sh", "-c", "touch $(seq 3000)")
 	finds("", func(w starling.WrittenFiles) bool { return w.Partial && w.Count < 3000 && len(w.Paths) == 5 })
 	spec.Hooks = starling.Hooks{}

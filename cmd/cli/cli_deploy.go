@@ -305,6 +305,11 @@ func statusCommand() *cobra.Command {
 			if check {
 				return checkStatus(cmd, c, a, cmp.Or(append(args, app)...))
 			}
+			if len(args) == 1 && !strings.HasPrefix(args[0], "d-") { // a search for an unknown deployment waits for other regions
+				if err := showAppStatus(cmd, c, a, args[0], starling.ErrNotFound); !errors.Is(err, starling.ErrNotFound) {
+					return err
+				}
+			}
 			if len(args) == 1 {
 				d, err := c.Deployment(cmd.Context(), args[0])
 				if errors.Is(err, starling.ErrUnavailable) {

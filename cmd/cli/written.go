@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -22,7 +23,7 @@ const (
 	writtenWaitUrgent = 100 * time.Millisecond // after a rollback
 )
 
-// warnOfWrittenFiles warns once if the release that d replaces has written files beside its code. finish asks again, because
+// warnOfWrittenFiles warns once of each release before d that has written files beside its code. finish asks again, because
 // the app can write its first files during the deployment. It is advice only: a failed query gives no warning.
 func warnOfWrittenFiles(cmd *cobra.Command, c *client.Client, d *starling.Deployment) (finish func()) {
 	if d.App == upgradeApp || d.Order != "" && d.Order != starling.OrderRestart { // for stop and delete, see warnBeforeStopping
@@ -30,8 +31,8 @@ func warnOfWrittenFiles(cmd *cobra.Command, c *client.Client, d *starling.Deploy
 	}
 	ctx, cancel := context.WithCancel(cmd.Context())
 	answers, pending := make(chan []starling.WrittenFiles, 2), 0
-	app, id := d.App, d.ID
-	check := func(limit time.Duration) (warned bool) {
+	app, id, warned := d.App, d.ID, map[string]bool{}
+	check := func(limit time.Duration) {
 		pending++
 		go func() {
 			all, _ := c.WrittenFiles(ctx, app, id)
@@ -40,19 +41,18 @@ func warnOfWrittenFiles(cmd *cobra.Command, c *client.Client, d *starling.Deploy
 		for timeout := time.After(limit); pending > 0; pending-- {
 			select {
 			case all := <-answers:
-				if len(all) > 0 {
+				if all = slices.DeleteFunc(all, func(w starling.WrittenFiles) bool { return warned[path.Base(w.Dir)] }); len(all) > 0 {
 					cmd.PrintErr(writtenWarning(all))
-					return true
+				}
+				for _, w := range all {
+					warned[path.Base(w.Dir)] = true
 				}
 			case <-timeout:
-				return false
+				return
 			}
 		}
-		return false
 	}
-	if check(writtenWaitBefore) {
-		return cancel
-	}
+	check(writtenWaitBefore)
 	limit := writtenWaitAfter
 	if d.Priority == starling.MaxPriority {
 		limit = writtenWaitUrgent
@@ -103,31 +103,38 @@ func warnBeforeStopping(cmd *cobra.Command, c *client.Client, app string, order 
 	return nil
 }
 
+// writtenWarning has one warning for each release.
 func writtenWarning(all []starling.WrittenFiles) string {
-	return releaseWarning(all, false) + releaseWarning(all, true) + "  Store such files in $STARLING_DATA_DIR, which is kept across releases.\n"
+	var b strings.Builder
+	byRelease := map[string][]starling.WrittenFiles{}
+	for _, w := range all {
+		byRelease[path.Base(w.Dir)] = append(byRelease[path.Base(w.Dir)], w)
+	}
+	for _, w := range all {
+		if same := byRelease[path.Base(w.Dir)]; same != nil {
+			b.WriteString(releaseWarning(w, same[1:]))
+			delete(byRelease, path.Base(w.Dir))
+		}
+	}
+	return b.String() + "  Store such files in $STARLING_DATA_DIR, which is kept across releases.\n"
 }
 
-// releaseWarning describes the files of the running or the previous release, if it has any.
-func releaseWarning(all []starling.WrittenFiles, previous bool) string {
-	if all = slices.DeleteFunc(slices.Clone(all), func(w starling.WrittenFiles) bool { return w.Previous != previous }); len(all) == 0 {
-		return ""
-	}
-	w := all[0]
+func releaseWarning(w starling.WrittenFiles, others []starling.WrittenFiles) string {
 	problem, advice := "the app has written files beside its code, which it loses at a deployment, and may lose at a crash or restart", "Copy them now."
 	if w.Previous {
-		problem, advice = "the previous release left files beside its code, which the running one does not have", "Move them now; a rollback does not bring them back."
+		problem, advice = "an earlier release left files beside its code, which the running one does not have", "Move them now; a rollback does not bring them back."
 	}
 	files, where := strings.Join(w.Paths, ", ")+andMore(w.Count-len(w.Paths)), w.Region+"/"+w.Machine
 	if w.Partial {
 		files = "at least " + files
 	}
-	if len(all) > 1 {
-		where += " (other machines have their own)"
+	if len(others) > 0 {
+		where += " (there are more on " + others[0].Region + "/" + others[0].Machine + andMore(len(others)-1) + ")"
 	}
-	if slices.ContainsFunc(w.Paths, func(path string) bool { return strings.HasPrefix(path, "aside/") }) {
+	if slices.ContainsFunc(w.Paths, func(name string) bool { return strings.HasPrefix(name, "aside/") }) {
 		files += " (a restart has moved those in aside/, so the app no longer sees them)"
 	}
 	return fmt.Sprintf("warning: %s: %s\n"+
-		"  They remain below %s on %s until later deployments, even failed ones, or restarts replace them. %s\n",
+		"  They remain in files/ or aside/ below %s on %s until later deployments, even failed ones, or restarts replace them. %s\n",
 		problem, oneLine(files), oneLine(w.Dir), where, advice)
 }

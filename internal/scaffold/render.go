@@ -55,7 +55,7 @@ func (a *App) File(name, url, dir string) []byte {
 	line("\nstrategy {\nwaves = [\"1\", \"100%%\"] # one machine first; a failure reverts the deployment")
 	line(`progress_deadline = "3m" # also revert if machines stay unhealthy; raise it for slow hooks or starts`)
 	if a.webCommand() != "" && a.fixedPort == "" && !a.OldCluster {
-		line("traffic {} # also revert if the app crashes, or requests fail or slow down; needs the HTTP proxy")
+		line("traffic {} # also revert on crashes, errors or slow requests during the rollout; needs the HTTP proxy")
 	}
 	line("}\n}\n}")
 	return hclwrite.Format([]byte(b.String()))

@@ -5,9 +5,11 @@ import { useRead } from '../use'
 
 interface Written { region: string; machine: string; dir: string; paths: string[]; count: number; previous?: boolean }
 
+const releaseOf = (w: Written): string => w.dir.slice(w.dir.lastIndexOf('/'))
+
 function Found({ app }: { app: string }): VNode {
   const all = useRead<Written[]>(`/v1/apps/${app}/written-files`, 0).value ?? []
-  return <><OfRelease all={all.filter((w) => !w.previous)} /><OfRelease all={all.filter((w) => w.previous)} /></>
+  return <>{[...new Set(all.map(releaseOf))].map((id) => <OfRelease key={id} all={all.filter((w) => releaseOf(w) === id)} />)}</>
 }
 
 function OfRelease({ all }: { all: Written[] }): VNode | null {
@@ -15,8 +17,8 @@ function OfRelease({ all }: { all: Written[] }): VNode | null {
   if (!w) return null
   return (
     <p class="panel padded written" role="note">
-      <b><span class="warn" aria-hidden="true">▲</span> {w.previous ? 'The previous release left' : 'The app has written'} files beside its code, which other releases do not have:</b>{' '}
-      <code>{w.paths.join(', ')}</code>{w.count > w.paths.length && ` and ${count(w.count - w.paths.length)} more`}.
+      <b><span class="warn" aria-hidden="true">▲</span> {w.previous ? 'An earlier release left' : 'The app has written'} files beside its code, which other releases do not have:</b>{' '}
+      <code>{w.paths.join(', ')}</code>{w.count > w.paths.length && ` and ${count(w.count - w.paths.length)} more`}.{' '}
       {w.previous ? 'Move' : 'Copy'} them from <code>{w.dir}</code> on {w.region}/{w.machine}{all.length > 1 && ' and the other machines'}, and store such files in <code>$STARLING_DATA_DIR</code>.
     </p>
   )
