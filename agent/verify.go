@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/fault"
+	"github.com/starlingdeploy/starling/agent/inuse"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/retry"
@@ -61,6 +62,10 @@ func (o *operator) verify(ctx context.Context, goal *starling.Goal, anew bool) (
 		return starling.Bytes{}, err
 	}
 	changed, extra := d.Changed(), d.Extra
+	if !anew && mustPostponeRepair(rel.root, changed) {
+		o.log.Warn("not repairing release files while a process writes to one; apps should store their own files in STARLING_DATA_DIR", "files", someOf(changed))
+		return starling.Bytes{}, nil
+	}
 	aside := asideFor(o.dir.release(goal.Artifact))
 	sel, err := starling.StoredSelector(goal.Deploy.Targets)
 	if err != nil {
@@ -77,6 +82,19 @@ func (o *operator) verify(ctx context.Context, goal *starling.Goal, anew bool) (
 	logRepair(log, changed, extra, d.Extra)
 	o.mender.mended(rel)
 	return job.moved, nil
+}
+
+// mustPostponeRepair reports whether a repair would take a file, such as a database, from a process that still runs.
+// A missing file may be needed for the start, so its repair does not wait.
+func mustPostponeRepair(release *os.Root, changed []string) (written bool) {
+	for _, name := range changed {
+		name = filepath.Join(treeName, name)
+		if _, err := release.Lstat(name); err != nil {
+			return false
+		}
+		written = written || inuse.HasWriter(release, name)
+	}
+	return written
 }
 
 // errGone says that a release is not on disk any more; then it is fetched like a new one.

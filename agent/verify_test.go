@@ -189,3 +189,32 @@ func TestPreHookMayChangeFiles(t *testing.T) {
 	}
 	testenv.Until(t, 40*time.Second, "it answers again", func() bool { return m.serves("set by the hook") })
 }
+
+// The file "version" stands for a committed database, which another process of the app has open at first.
+func TestRestartKeepsADatabaseConsistent(t *testing.T) {
+	t.Parallel()
+	r := newRegion(t)
+	r.startCache()
+	m := r.machine("m1")
+	v1 := r.push(versionFiles("v1", "ok"))
+	r.leader.setGoal(goal(1, v1, running(t)))
+	m.await(1, starling.MachineHealthy)
+	put(t, m.files(v1, "version"), "rows")
+	put(t, m.files(v1, "version-wal"), "more rows")
+	crash := func(want string) {
+		if _, err := m.get("/die"); err == nil {
+			t.Error("it does not die")
+		}
+		testenv.Until(t, 40*time.Second, "it serves "+want, func() bool { return m.serves(want) })
+	}
+	writer, err := os.OpenFile(m.files(v1, "version"), os.O_RDWR, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	crash("rows")
+	writer.Close()
+	crash("v1")
+	if got := testapp.ReadFileOr(filepath.Join(appDir(m.app()).release(v1), "aside", "1", "version-wal"), ""); got != "more rows" {
+		t.Errorf("the journal beside the moved database holds %q", got)
+	}
+}

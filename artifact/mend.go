@@ -217,7 +217,7 @@ func (m *mending) placeEntry(i int) error {
 		return err
 	}
 	if _, err := t.root.Lstat(f.Path); err == nil {
-		if err := m.moveAside(f.Path); err != nil {
+		if err := errors.Join(m.moveJournals(f.Path), m.moveAside(f.Path)); err != nil {
 			return err
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {
@@ -234,6 +234,17 @@ func (m *mending) placeEntry(i int) error {
 	default:
 		return t.dir.Rename(m.name(i), path.Join(FilesDir, f.Path))
 	}
+}
+
+// moveJournals moves a SQLite database's journal files aside. They would corrupt the restored database, and the moved one needs them.
+func (m *mending) moveJournals(database string) (err error) {
+	for _, suffix := range []string{"-wal", "-shm", "-journal"} {
+		_, built := m.t.entry(database + suffix)
+		if info, statErr := m.t.root.Lstat(database + suffix); statErr == nil && info.Mode().IsRegular() && !built {
+			err = errors.Join(err, m.moveAside(database+suffix))
+		}
+	}
+	return err
 }
 
 // moveAside takes an entry out of the tree.

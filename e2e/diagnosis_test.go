@@ -75,7 +75,7 @@ func TestDeployWarnsOfWrittenFiles(t *testing.T) {
 			t.Errorf("want %q and no secret: %s", want, text)
 		}
 	}
-	_, rest, _ := strings.Cut(text, "/ below ")
+	_, rest, _ := strings.Cut(text, "remain below ")
 	dir, _, _ := strings.Cut(rest, " on ")
 	if b, err := os.ReadFile(filepath.Join(dir, "files", "notes.db")); string(b) != "rows\n" {
 		t.Errorf("the database is not where the warning says: %q, %v", b, err)

@@ -85,6 +85,9 @@ func (a *App) noteRequirements(r repo) {
 	if r.has("Procfile") || a.script != "" && a.site == nil && !strings.HasPrefix(a.web, "npm ") {
 		a.notef("The commands in this file are copies. If you change the Procfile or the start script, change them too, and apply the file.")
 	}
+	if name := r.first("Procfile.txt", "procfile", "ProcFile"); name != "" && !r.has("Procfile") {
+		a.notef("%s is ignored. To use it, rename it to Procfile and run starling init --force.", name)
+	}
 	if name := r.first("uv.lock", "poetry.lock", "Pipfile.lock", "bun.lock", "bun.lockb"); name != "" && len(a.build) > 0 {
 		a.notef("build.command does not use %s. To get its versions, install that package manager on the workers and call it.", name)
 	}

@@ -129,6 +129,7 @@ func TestRubyAppsGetALocale(t *testing.T) {
 }
 
 func TestOmittedCommandsAreNamed(t *testing.T) {
+	expect(t, nodeApp("", "koa", "Procfile.txt", "web: a"), false, `rename it to Procfile`)
 	expect(t, files{"Procfile": "web: a\nconsole: irb"}, false, `Procfile's console; !irb`)
 	expect(t, files{"requirements.txt": "", "package.json": `{"scripts": {"build": "css"}}`}, false, `npm run build`)
 }

@@ -184,7 +184,7 @@ func CheckLink(p, target string) error {
 	}
 	end := path.Join(path.Dir(p), target)
 	if end == ".." || strings.HasPrefix(end, "../") {
-		return Invalidf("path", "symlink %.200q points outside the tree: %.200q", p, target)
+		return Invalidf("path", "symlink %.200q points outside the tree: %.200q; copy its target instead, as cp -rL does", p, target)
 	}
 	return nil
 }
