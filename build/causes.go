@@ -36,6 +36,7 @@ var causes = []struct {
 		regexp.MustCompile(`code E(404|TARGET)\b|ERR_PNPM_(FETCH_404|NO_MATCHING_VERSION)`),
 		"the registry lacks the package named above: update or remove it, also in the lock file; if it is private, pass a token in build.secrets",
 	},
+	{regexp.MustCompile(`ERR_PACKAGE_PATH_NOT_EXPORTED`), "a dependency is too old for the worker's Node.js: update the package named above, or the framework that uses it"},
 	{regexp.MustCompile(`ERR_OSSL_EVP_UNSUPPORTED`), `an old build tool uses MD4: set NODE_OPTIONS = "--openssl-legacy-provider" in build.env`},
 	{regexp.MustCompile(`pattern \S+: no matching files found`), "go:embed needs files that are not committed: produce them in build.command, before go build"},
 	{regexp.MustCompile(`missing go\.sum entry|updates to go\.mod needed`), "go.mod or go.sum is out of date: run go mod tidy, and commit both"},

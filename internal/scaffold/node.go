@@ -59,6 +59,7 @@ var (
 	rebuildRE      = regexp.MustCompile(`^(?:npm|pnpm|yarn)(?: run)? build *&& *`)
 	nodemonRE      = regexp.MustCompile(`^(?:\S*/)?nodemon +((?:\./)?\w[\w/-]*(?:\.[cm]?js)?) *$`)
 	scriptAliasRE  = regexp.MustCompile(`\b(?:npm|pnpm|yarn)(?: run| run-script)? ([\w:-]+)(?: -[^&;]*)?$`)
+	devScriptRE    = regexp.MustCompile(`^((?:npx )?tsc *&& *)?(?:npx )?(node|tsx|ts-node)(?: watch| --watch)? ([\w./][\w./-]*)$`)
 	portOptionRE   = regexp.MustCompile(`( (?:-p|--port)[ =])\d+\b`)
 	knownServerRE  = regexp.MustCompile(`\b(?:(?:next|nuxt|fastify) start|remix-serve|react-router-serve|http-server|sirv)\b|^serve\b`)
 	builtPageRE    = regexp.MustCompile(`\.html +(?:\./)?(dist|build|out)\b|\b(dist|build|out)/index\.html`)
@@ -201,5 +202,9 @@ func (a *App) findEntry(r repo, p *packageJSON) {
 		}
 	} else if entry := cmp.Or(server, r.first(entries...)); entry != "" {
 		a.web = "node " + shellQuote(entry)
+	} else if m := devScriptRE.FindStringSubmatch(p.Scripts[p.script("serve", "server", "dev")]); m != nil {
+		if a.web = m[2] + " " + m[3]; m[1] != "" && p.buildScript() == "" {
+			a.build = append(a.build, "npx tsc")
+		}
 	}
 }

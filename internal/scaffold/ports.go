@@ -39,10 +39,22 @@ func (a *App) detectPort(r repo, code []string) {
 		if match(`"(?:localhost|127\.0\.0\.1):`+a.fixedPort+`"`) != "" {
 			a.notef("The server seems to listen only on localhost, where other hosts cannot reach it.")
 		}
+	case r.configuredPort() != "":
+		a.useFixedPort(r.configuredPort())
 	default:
 		a.notef(`The code does not seem to read PORT. Make the server listen on $PORT. ` +
 			`Otherwise set deploy.port and switch = "stop-first", and remove any proxy and traffic blocks.`)
 	}
+}
+
+// configuredPort returns the port of the README's local URL, if a configuration file or the code also has that number.
+func (r repo) configuredPort() string {
+	_, port := r.find([]string{"README.md", "readme.md", "Readme.md"}, `http://(?:localhost|127\.0\.0\.1):([1-9]\d{3})\b`)
+	if port == "" {
+		return ""
+	}
+	_, port = r.find(r.sources(".json", ".yaml", ".yml", ".toml", ".go", ".js", ".ts"), `(?i)(?:port|addr)\w*["']?[ :=]+["']?:?(`+port+`)\b`)
+	return port
 }
 
 func (a *App) useFixedPort(port string) {

@@ -94,6 +94,15 @@ func TestSitesBuiltForAnotherAddress(t *testing.T) {
 	expect(t, nodeApp("", "vite", "vite.config.js", config), false, `built for https://pages.example/shop/; !--base`)
 }
 
+func TestStartCommandsAndPortsInOtherPlaces(t *testing.T) {
+	expect(t, files{"package.json": `{"scripts": {"dev": "npx tsc && node dist/a.js"}}`}, false, `&& npx tsc"; ["node", "dist/a.js"]`)
+	expect(t, nodeApp(`"dev": "tsx watch src/a.ts"`, "hono"), false, `["tsx", "src/a.ts"]`)
+	f := nodeApp(`"start": "node a.js"`, "koa", "README.md", "Open http://localhost:8081", "db.json", `{"port": 5432}`)
+	expect(t, f, false, `read PORT; !8081`)
+	f["web.json"] = `{"port": "8081"}`
+	expect(t, f, false, `port = 8081`)
+}
+
 func TestFrameworkVariants(t *testing.T) {
 	expect(t, nodeApp(`"build": "astro build"`, "astro", "astro.config.mjs", `base: "shop"`), false, `npm run build -- --base=/`)
 	expect(t, nodeApp(`"build": "svelte-kit build"`, "@sveltejs/kit"), false, `["svelte-kit", "preview"`)
