@@ -87,6 +87,9 @@ func (d *appRoutes) writtenBy(ctx context.Context, g *appSnapshot, artifact star
 		since = info.ModTime()
 	}
 	paths, complete, err := releases[i].tree.Written(ctx, since, disposable)
+	for i := range paths {
+		paths[i] = treeName + "/" + paths[i]
+	}
 	if paths = append(paths, besideTree(ctx, releases[i].root.FS())...); len(paths) == 0 {
 		return nil, err
 	}
@@ -123,7 +126,7 @@ func besideTree(ctx context.Context, release fs.FS) (paths []string) {
 func examplePaths(paths []string) []string {
 	seen, position := map[[2]string]int{}, map[string]int{}
 	for _, path := range paths {
-		top, _, _ := strings.Cut(filepath.Dir(path), "/")
+		top, _, _ := strings.Cut(filepath.Dir(strings.TrimPrefix(path, treeName+"/")), "/")
 		kind := [2]string{top, filepath.Ext(path)}
 		position[path] = seen[kind]
 		seen[kind]++

@@ -70,7 +70,7 @@ func TestDeployWarnsOfWrittenFiles(t *testing.T) {
 		}
 		return nil
 	})
-	for _, want := range []string{"notes.db", "seed.json", "images/1", "above.txt", "and 19 more", "on r2/r2-machine-1 until", "$STARLING_DATA_DIR"} {
+	for _, want := range []string{"files/notes.db", "seed.json", "images/1", "above.txt", "and 19 more", "on r2/r2-machine-1 until", "$STARLING_DATA_DIR"} {
 		if !strings.Contains(text, want) || strings.Contains(text, "correct-horse") {
 			t.Errorf("want %q and no secret: %s", want, text)
 		}

@@ -132,12 +132,13 @@ func (a *App) detectSiteBuilder(r repo, p *packageJSON) {
 			if m := outputOptionRE.FindStringSubmatch(p.Scripts["build"]); m != nil {
 				tool.dir = m[1]
 			}
+			if server, _ := r.find(r.servers(".js", ".mjs", ".cjs"), `\.static\(.*\b`+regexp.QuoteMeta(path.Base(tool.dir))+`\b`); server != "" {
+				a.web = "node " + shellQuote(server)
+				return
+			}
 			a.serveFiles(tool.dir, tool.fallback)
 			if tool.name == "vite" {
 				a.noteUnbundledFiles(r)
-			}
-			if server, _ := r.find(r.sources(".js", ".mjs", ".ts"), `(?:\bapp|\bserver|\))\.listen\(`); server != "" {
-				a.notef("Only the built files are served. If the site needs the server in %s, add a start script and run starling init --force.", server)
 			}
 			return
 		}

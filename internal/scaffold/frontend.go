@@ -80,3 +80,12 @@ func (r repo) lacksOutputOf(dir string) bool {
 	_, output := r.find(r.sources(".go", ".js", ".mjs", ".cjs", ".ts", ".py", ".rb"), regexp.QuoteMeta(path.Base(dir))+`(?:/|["'], *["'])(dist|build)\b`)
 	return output != "" && !r.hasContent(path.Join(dir, output))
 }
+
+// installServerPackage installs the dependencies of a server that has its own package.json in a subdirectory.
+func (a *App) installServerPackage(r repo) {
+	file, isNode := strings.CutPrefix(a.web, "node ")
+	dir, _, _ := strings.Cut(path.Clean(file), "/")
+	if root, _ := r.readPackage(); isNode && r.has(dir+"/package.json") && !root.mentions(dir) {
+		a.build, a.offline = append(a.build, "(cd "+shellQuote(dir)+" && npm install)"), false
+	}
+}

@@ -105,8 +105,20 @@ func (a *App) noteRequirements(r repo) {
 	}
 }
 
+// servers lists the source files that seem to start a server.
+func (r repo) servers(extensions ...string) []string {
+	return slices.DeleteFunc(r.sources(extensions...), func(name string) bool {
+		return notServerCodeRE.MatchString(name) || !serverCodeRE.MatchString(r.read(name))
+	})
+}
+
+var serverCodeRE = regexp.MustCompile(`\.listen\([^)]*(?i:port|\d{4})|\b(?:express|createServer|[Ff]astify|Koa|Hono|Flask|FastAPI|serve_forever|ListenAndServe|(?:Bun|Deno)\.serve)\(`)
+
 // noteUnservedFiles warns if a site's directory holds files that suggest a server.
 func (a *App) noteUnservedFiles(r repo) {
+	if servers := r.servers(".js", ".mjs", ".cjs", ".ts", ".mts", ".py", ".go"); len(servers) > 0 {
+		a.notef("Only files are served, and the server in %s does not run. If the site needs it, add a start script or a Procfile and run starling init --force.", servers[0])
+	}
 	dir := path.Join(a.output, a.site.dir)
 	extensions := static.PrivateExtensions()
 	for i := range extensions {

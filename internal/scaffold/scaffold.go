@@ -160,6 +160,7 @@ func Detect(dir fs.FS) (*App, error) {
 		a.serveFiles(r.siteDir(), "")
 	}
 	if a.site == nil {
+		a.installServerPackage(r)
 		a.inspectServer(r)
 		a.buildFrontEnds(r)
 	} else {

@@ -277,3 +277,12 @@ func TestDevelopmentServersBehindOtherCommands(t *testing.T) {
 	expect(t, files{"Procfile": "web: bin/app serve"}, false, `!can publish`)
 	expect(t, nodeApp(`"start": "next start -p 3000"`, "next", "Procfile", "web: npm start -- -p $PORT"), false, `!port = 3000`)
 }
+
+func TestBackEndsRunOrAreNamed(t *testing.T) {
+	expect(t, nodeApp("", "vite express", "server/a.js", `a.use(e.static("../dist")); a.listen(process.env.PORT)`), false, `["node", "server/a.js"]; npm run build`)
+	for name, code := range map[string]string{"a.cjs": "a.listen(3001)", "api/a.ts": "new Hono()", "backend/a.py": "Flask(__name__)"} {
+		expect(t, nodeApp("", "astro", name, code), false, "the server in "+name+" does not run")
+	}
+	expect(t, nodeApp("", "vite", "a.js", "history.listen(update)"), false, "!does not run")
+	expect(t, files{"index.html": "", "backend/a.js": "express()", "backend/package.json": "{}"}, false, "(cd backend && npm install); network = true")
+}

@@ -6,7 +6,7 @@ type WrittenFiles struct {
 	Region  string   `json:"region"`
 	Machine string   `json:"machine"`
 	Dir     string   `json:"dir"`               // holds the release in files/, and in aside/ what the agent has moved out of it
-	Paths   []string `json:"paths"`             // up to five examples, relative to the release
+	Paths   []string `json:"paths"`             // up to five examples, relative to Dir
 	Count   int      `json:"count"`             // files found
 	Partial bool     `json:"partial,omitempty"` // the search did not cover all files
 
