@@ -104,7 +104,7 @@ func droppedSettings(path string, next *starling.App) []string {
 	if len(fields) == 0 {
 		return nil
 	}
-	return []string{"The earlier file had other values for " + strings.Join(fields, ", ") + ". Restore your own edits before you apply this one; starling app show has the applied values."}
+	return []string{"The earlier file had other values for " + strings.Join(fields, ", ") + ". If those were your own edits, restore them before you apply this one; starling app show has the applied values."}
 }
 
 // clusterIsOld reports whether STARLING_ADDR names a cluster that would refuse the newest settings. If there is none, or it does

@@ -122,7 +122,7 @@ func writtenWarning(all []starling.WrittenFiles) string {
 func releaseWarning(w starling.WrittenFiles, others []starling.WrittenFiles) string {
 	problem, advice := "the app has written files beside its code, which it loses at a deployment, and may lose at a crash or restart", "Copy them now."
 	if w.Previous {
-		problem, advice = "an earlier release left files beside its code, which the running one does not have", "Move them now: the next deployment may delete them, and a rollback does not bring them back."
+		problem, advice = "an earlier release left files beside its code, which the running one does not have", "Move them now: the next deployment may delete them, and a rollback moves them to aside/."
 	}
 	files, where := strings.Join(w.Paths, ", ")+andMore(w.Count-len(w.Paths)), w.Region+"/"+w.Machine
 	if w.Partial {

@@ -23,7 +23,8 @@ func (a *App) AllNotes() []string {
 	}
 	if a.OldCluster && a.site != nil {
 		notes = append(notes, "Machines need python3 to serve the site. It publishes every file in the site's directory, including .env and starling.hcl, "+
-			"and answers 404 for client-side routes. After the upgrade, run starling init --force to use the built-in server.")
+			"and answers 404 for client-side routes. After the upgrade, run starling init --force to use the built-in server. "+
+			"A rollback to this release publishes them again.")
 	}
 	return notes
 }
@@ -105,6 +106,12 @@ func (a *App) noteRequirements(r repo) {
 	}
 }
 
+// hostingRuleFiles configure other web servers and hosting services, and may restrict access.
+var hostingRuleFiles = []string{
+	"_headers", "_redirects", ".htaccess", ".htpasswd", "web.config", "nginx.conf", "default.conf", "Caddyfile", "Staticfile.auth",
+	"netlify.toml", "vercel.json", "firebase.json", "static.json", "staticwebapp.config.json",
+}
+
 // servers lists the source files that seem to start a server.
 func (r repo) servers(extensions ...string) []string {
 	return slices.DeleteFunc(r.sources(extensions...), func(name string) bool {
@@ -130,10 +137,12 @@ func (a *App) noteUnservedFiles(r repo) {
 			break
 		}
 	}
-	rules := slices.DeleteFunc([]string{"_headers", "_redirects", "public/_headers", "public/_redirects", ".htaccess"}, func(name string) bool { return !r.has(name) })
+	rules := slices.DeleteFunc(r.sources("", ".htaccess", ".htpasswd", ".json", ".toml", ".conf", ".config", ".auth"), func(name string) bool {
+		return !slices.Contains(hostingRuleFiles, path.Base(name))
+	})
 	if len(rules) > 0 {
 		a.notef("The file server ignores %s, including any password protection. Put a proxy such as Caddy in front for those rules.",
-			strings.Join(rules, " and "))
+			strings.Join(rules[:min(len(rules), maxNamedFiles)], " and "))
 	}
 	if name := r.first("functions", "netlify/functions", "api", "_worker.js"); name != "" {
 		a.notef("Starling runs no serverless functions. If %s holds some, they will not work, and you must keep their source out of build.output.", name)
