@@ -225,6 +225,9 @@ func TestServerCodeIsNotPublished(t *testing.T) {
 	expect(t, files{"index.html": "", "backend/a.js": "http.createServer(f)"}, false, `["node", "backend/a.js"]`)
 	expect(t, files{"index.html": "", "js/lib.min.js": "express(1)"}, false, `STARLING_BIN`)
 	expect(t, files{"index.html": "", "_headers": ""}, false, `ignores _headers`)
+	for name, text := range map[string]string{"netlify.toml": `publish="/web/"`, "firebase.json": `"public": "web"`, "Staticfile": "root: ./web"} {
+		expect(t, files{"index.html": "", "web/index.html": "", name: text}, false, `output = "web"`)
+	}
 	expect(t, files{"index.html": "", "admin/.htaccess": "", "nginx.conf": ""}, false, `ignores nginx.conf and admin/.htaccess, including any password`)
 	expect(t, files{"index.html": "", "functions/a.js": ""}, false, `no serverless functions`)
 	expect(t, nodeApp(`"build": "node b.js"`, "ejs", "index.html", "", "b.js", `write("dist/index.html")`), false, `output = "dist"`)

@@ -10,9 +10,11 @@ type site struct {
 	fallback string // the page for client-side routes, if any
 }
 
-// siteDir returns the directory that holds a site's first page, or nothing.
+// siteDir returns the directory that holds a site's first page, or nothing. It prefers the one that a hosting service published.
 func (r repo) siteDir() string {
-	for _, dir := range []string{".", "public", "dist", "site", "docs", "www", "html"} {
+	_, published := r.find([]string{"netlify.toml", "firebase.json", "vercel.json", "wrangler.toml", "static.json", "Staticfile"},
+		`\b(?:publish|public|outputDirectory|pages_build_output_dir|root)"? *[=:] *["']?([\w./-]+)`)
+	for _, dir := range []string{path.Join(".", published), ".", "public", "dist", "site", "docs", "www", "html"} {
 		if r.has(path.Join(dir, indexPage)) {
 			return dir
 		}
