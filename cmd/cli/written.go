@@ -135,6 +135,6 @@ func releaseWarning(w starling.WrittenFiles, others []starling.WrittenFiles) str
 		files += " (a restart has moved those in aside/, so the app no longer sees them)"
 	}
 	return fmt.Sprintf("warning: %s: %s\n"+
-		"  They remain below %s on %s until later deployments, even failed ones, or restarts replace them. %s\n",
+		"  They remain below %s on %s until later deployments, even failed ones, or restarts replace them, or the app is deleted. %s\n",
 		problem, oneLine(files), oneLine(w.Dir), where, advice)
 }

@@ -21,7 +21,7 @@ const (
 // Describe returns the version number with a short explanation.
 func (d Defaults) Describe() string {
 	return fmt.Sprintf("%d (%s)", int(d), map[Defaults]string{
-		Defaults1: "as in release 2effe5a", Defaults2: "as in release 41ffba1", Defaults3: "as in release df3a4fba", Defaults4: "those of new apps",
+		Defaults1: "as in release 0.1.0", Defaults2: "as in release 0.2.0", Defaults3: "as in release 0.3.0", Defaults4: "those of new apps",
 	}[d])
 }
 
