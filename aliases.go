@@ -553,6 +553,11 @@ func AuditText(s string) string { return starling.AuditText(s) }
 // ErrNoAudit says that a region keeps no audit trail.
 var ErrNoAudit = starling.ErrNoAudit
 
+// DefaultsStep lists what one version of defaults changes for an app, compared with the version before it.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.DefaultsStep] for its definition and methods.
+type DefaultsStep = starling.DefaultsStep
+
 // Census counts machines by selector key, then by value, so that misspelled values can be reported. Machines that lack
 // a tag count under the empty value.
 //
@@ -650,6 +655,7 @@ const (
 	Defaults2 Defaults = starling.Defaults2 // of commit 41ffba1: releases overlap whatever their check, and memory_mb may be per process
 	Defaults3 Defaults = starling.Defaults3 // of commit df3a4fba: releases overlap with an HTTP check
 	Defaults4 Defaults = starling.Defaults4 // the proxy sends no client to a process that fails its check
+	Defaults5 Defaults = starling.Defaults5 // applies only if the app file asks for it
 )
 
 // Phase is where a deployment stands.

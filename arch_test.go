@@ -18,6 +18,7 @@ var floors = map[string]int{
 	"pkg/starling":           0,
 	"":                       1, // aliases for outside programs
 	"internal/fsutil":        0,
+	"internal/compatmode":    0,
 	"internal/inflight":      0,
 	"internal/bufpool":       0,
 	"internal/input":         0,

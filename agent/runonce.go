@@ -116,7 +116,7 @@ func (o *operator) oneOffCommand(ctx context.Context, goal *starling.Goal, ask *
 	}
 	if c := o.containerOf(goal); c != nil {
 		cmd = c.OneOff(cmd)
-	} else if beside.Goal.Deploy.EffectiveDefaults() == starling.Defaults2 {
+	} else if starling.LimitsMemoryPerProcess.AppliesTo(&beside.Goal.Deploy) {
 		cmd.LimitEachProcessWithoutCgroups()
 	}
 	return cmd, nil

@@ -27,6 +27,7 @@ const maxAccountFileBytes = 4 << 20
 type hookRoot struct {
 	dir      string
 	uid, gid string
+	userName string // empty for root, and for a user that the image does not name
 	workDir  string
 	env      map[string]string
 }
@@ -48,14 +49,15 @@ func (w *Worker) unpackHookRoot(ctx context.Context, spec *starling.DeploySpec, 
 	if err != nil {
 		return nil, err
 	}
-	if strings.Contains(home+r.workDir, "\x00") { // it separates bubblewrap's options
-		return nil, errors.New("the image's working directory or home directory has a zero byte")
+	if strings.Contains(home+r.workDir+r.userName, "\x00") { // it separates bubblewrap's options
+		return nil, errors.New("the image's user name, working directory or home directory has a zero byte")
 	}
-	r.env = map[string]string{"HOME": home, "TMPDIR": inTmp, "LANG": "C.UTF-8", "CI": "true"}
-	dirs := []string{r.workDir, inTmp}
-	if spec.EffectiveDefaults() < starling.Defaults4 { // such hooks may rely on the directories and variables of builds
-		r.env, dirs = w.box.environment(&command{ws: workspace{image: &imageRoot{}}}, r.workDir, inCache, inTmp, inHome), append(dirs, inCache, inHome)
+	r.env = w.box.environment(&command{ws: workspace{image: &imageRoot{}}}, r.workDir, inCache, inTmp, inHome)
+	if starling.HooksUseImageHome.AppliesTo(spec) {
+		r.env["HOME"], r.env["USER"] = home, cmp.Or(r.userName, r.env["USER"])
+		r.useImageCaches(imageEnv(img))
 	}
+	dirs := []string{r.workDir, inTmp, inCache, inHome}
 	maps.Copy(r.env, imageEnv(img))
 	return r, errors.Join(os.Chmod(r.dir, 0o755), r.addSystemFiles(ws.accounts(network)), r.addDirectories(append(dirs, r.env["HOME"])))
 }
@@ -74,6 +76,9 @@ func (r *hookRoot) setUser(name string) (home string, err error) {
 		r.uid = buildUID
 	}
 	known, err := user.ParsePasswdFilter(bytes.NewReader(passwd), func(u user.User) bool { return strconv.Itoa(u.Uid) == r.uid })
+	if u.Uid != 0 && len(known) > 0 {
+		r.userName = known[0].Name
+	}
 	if err == nil && len(known) == 0 { // ssh and psql need an entry
 		err = r.write("passwd", fmt.Appendf(bytes.TrimSpace(passwd), "\nbuild:x:%s:%s::%s:/bin/sh\n", r.uid, r.gid, home))
 	}

@@ -107,9 +107,12 @@ func appsKeepTheirBehaviour(t *testing.T, from released.Release, defaults starli
 		t.Errorf("level %s prevents a downgrade", in)
 	}
 	overridden := late.spec()
-	overridden.Deploy.Defaults = starling.Defaults4
+	overridden.Deploy.Defaults = starling.Defaults5
 	c.apply(api, overridden)
-	wantPlan(late.name, starling.Defaults4)
+	wantPlan(late.name, starling.Defaults5)
+	if in := levelInUse(t, c.w.WithRole(starling.RoleServer)[0]); in != "7" {
+		t.Errorf("with defaults = 5 the level is %s, so an older server could start", in)
+	}
 	c.apply(api, (&observedApp{name: "new", health: byTCP}).spec())
 	wantPlan("new", starling.Defaults4)
 }

@@ -2,8 +2,10 @@ package process
 
 import (
 	"cmp"
+	"os"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/compatmode"
 	"github.com/starlingdeploy/starling/internal/units"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -29,6 +31,9 @@ func (c *Config) readServer(s *settings) (err error) {
 		bootstrapExpect: b.BootstrapExpect, enrolPerSecond: b.EnrolPerSecond, sealKeyFile: b.SealKeyFile, notifyLocal: b.NotifyLocal,
 	}
 	s.server = to
+	if to.compat, err = compatmode.Parse(os.Getenv(compatmode.Variable)); err != nil {
+		return err
+	}
 	if to.takeoverAfter, err = c.takeoverAfter(); err != nil {
 		return err
 	}

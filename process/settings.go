@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/compatmode"
 	"github.com/starlingdeploy/starling/internal/outbound"
 	"github.com/starlingdeploy/starling/internal/tracing"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -84,6 +85,7 @@ type serverSettings struct {
 	history          archive.History
 	rates            httpapi.Rates
 	takeoverAfter    time.Duration // 0: never
+	compat           compatmode.Mode
 	defaultTokenTTL  time.Duration // 0: none
 	cellMax          int
 	cellQuiet        time.Duration // 0: the default

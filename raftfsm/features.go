@@ -84,6 +84,9 @@ const (
 	LevelSealedSource = 6
 	// LevelTraffic covers traffic analysis. An older server would drop it and continue the roll-out.
 	LevelTraffic = 6
+
+	// LevelDefaults5 covers the settings of DeploySpec.UsesLevel7Settings.
+	LevelDefaults5 = 7
 )
 
 // levelHookCause is the level from which causedByHook uses hook states and labels. No command raises the level for it.
@@ -198,6 +201,8 @@ var features = []feature{
 	)},
 	{"unhealthy notice", LevelTraffic, inPayload(func(p SinkCreate) bool { return slices.Contains(p.Sink.Notices, starling.NoticeUnhealthy) })},
 	{"replaced machine", LevelReplacement, inPayload(func(p MachineRemove) bool { return p.Replaced })},
+
+	{"level 7 settings", LevelDefaults5, inSpecs((*starling.DeploySpec).UsesLevel7Settings)},
 }
 
 // requiredLevel returns the highest level among the features that a payload uses, or 0 if it uses none.

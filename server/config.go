@@ -13,6 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/starlingdeploy/starling/internal/compatmode"
 	"github.com/starlingdeploy/starling/internal/outbound"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/tracing"
@@ -47,7 +48,8 @@ type Config struct {
 	// Removals keeps servers out that an operator has removed. Nil: they may return.
 	Removals *removal.List
 
-	UpgradedFromLevel4 bool // see raftnode.UpgradedFromLevel4
+	UpgradedFromLevel4 bool            // see raftnode.UpgradedFromLevel4
+	Compat             compatmode.Mode // selects the defaults of new apps
 
 	// Regions holds the QUIC addresses of the other regions' servers, by region.
 	Regions map[string][]string

@@ -54,7 +54,7 @@ func (s *Server) wireParts() {
 		return s.Fleet.MachineNode(ctx, name)
 	}})
 	s.Deploy = deploy.New(r, deploy.Config{
-		Copies: s.Copies, Canary: s.Canary, Secrets: s.Secrets, Artifacts: s.Artifacts, VerifyAttestation: cfg.VerifyAttestation,
+		Compat: cfg.Compat, Copies: s.Copies, Canary: s.Canary, Secrets: s.Secrets, Artifacts: s.Artifacts, VerifyAttestation: cfg.VerifyAttestation,
 		InspectImage: func(ctx context.Context, app *starling.App, image string, archs []string) (*starling.ImageInfo, error) {
 			return s.Jobs.InspectImage(ctx, app, image, archs)
 		},

@@ -64,7 +64,7 @@ func orderCommand(order starling.Order, short string) *cobra.Command {
 			key := rand.Text()
 			after := eventsUntilNow(cmd.Context(), c)
 			d, err := submitWithRetry(cmd, a, func(ctx context.Context) (*starling.Deployment, error) {
-				return c.Order(ctx, args[0], order, o, key)
+				return submitOrder(ctx, cmd, c, args[0], order, o, key)
 			})
 			if err != nil {
 				return err
@@ -187,7 +187,7 @@ func appReleasesCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.show(cmd, all, "RELEASE\tARTIFACT\tSHA\tSINCE\tHELD BY\tSHARE\tBY REGION\tROLLBACK\tFILES", func(row func(...any)) {
+			return a.showExtended(cmd, all, "RELEASE\tARTIFACT\tSHA\tSINCE\tHELD BY\tSHARE\tBY REGION\tROLLBACK\tFILES", func(row func(...any)) {
 				for i := range all {
 					r := &all[i]
 					name := fmt.Sprint(r.Generation.Number())

@@ -64,7 +64,7 @@ func (f *initFlags) run(cmd *cobra.Command, dir string) error {
 	if root == "" {
 		app.Notes = append(app.Notes, "Starling builds commits: run git init and commit the code first.")
 	}
-	app.OldCluster = clusterIsOld(cmd)
+	app.Cluster = clusterRelease(cmd)
 	name := cmp.Or(f.name, scaffold.Name(filepath.Base(absolute)))
 	subdirectory := strings.TrimSuffix(gitOutput(cmd.Context(), dir, "rev-parse", "--show-prefix"), "/")
 	if subdirectory != "" {
@@ -107,18 +107,21 @@ func droppedSettings(path string, next *starling.App) []string {
 	return []string{"The earlier file had other values for " + strings.Join(fields, ", ") + ". If those were your own edits, restore them before you apply this one; starling app show has the applied values."}
 }
 
-// clusterIsOld reports whether STARLING_ADDR names a cluster that would refuse the newest settings. If there is none, or it does
+// clusterRelease returns the release of the cluster at STARLING_ADDR. If there is none, or it does
 // not answer, init writes the file for this release.
-func clusterIsOld(cmd *cobra.Command) bool {
+func clusterRelease(cmd *cobra.Command) scaffold.Cluster {
 	cfg := envOf(cmd.Context()).clientConfig()
 	c, err := client.New(cfg)
 	if cfg.Addr == "" || err != nil {
-		return false
+		return scaffold.Current
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), levelQueryTimeout)
 	defer cancel()
 	status, err := c.Leader(ctx)
-	return err == nil && status.Level < scaffold.Level
+	if err != nil {
+		return scaffold.Current
+	}
+	return scaffold.ClusterAt(status.Level)
 }
 
 // gitOutput returns what git prints, or nothing if it fails.

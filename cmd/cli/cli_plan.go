@@ -100,7 +100,8 @@ func planApp(cmd *cobra.Command, c *client.Client, a *apiFlags, req starling.Pla
 	if !p.Previous.Artifact.IsZero() {
 		defer showWrittenFiles(cmd, c, p.App)
 	}
-	err = errors.Join(printPlan(cmd.OutOrStdout(), p), printWarnings(cmd.ErrOrStderr(), uncommittedChanges(cmd.Context(), req.SHA, req.Ref)))
+	err = errors.Join(printPlan(cmd.OutOrStdout(), p), printHigherDefaults(cmd.ErrOrStderr(), p),
+		printWarnings(cmd.ErrOrStderr(), uncommittedChanges(cmd.Context(), req.SHA, req.Ref)))
 	if err != nil || file == "" {
 		return p.Change, err
 	}

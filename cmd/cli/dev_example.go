@@ -28,6 +28,8 @@ const (
 	exampleFile = `# After a change of this file: starling app apply starling.hcl
 app "example" {
 %s  deploy {
+    defaults = 5
+
     targets = "role == web"
     # Any program that listens at $PORT. This one serves the release's files.
     run = [%s, "dev", "serve"]

@@ -12,6 +12,7 @@ import (
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
+	"github.com/starlingdeploy/starling/internal/compatmode"
 )
 
 // Env looks up an environment variable, as [os.Getenv] does.
@@ -51,7 +52,12 @@ func Run(ctx context.Context, args []string, env Env, stdio Stdio) int {
 		addCompletion(c)
 		env.setFlagDefaults(c)
 	})
-	err := cmdline.Execute(context.WithValue(ctx, envKey{}, env), root, args)
+	_, err := compatmode.Parse(env(compatmode.Variable))
+	if err != nil {
+		err = usageError{err}
+	} else {
+		err = cmdline.Execute(context.WithValue(ctx, envKey{}, env), root, args)
+	}
 	if err != nil && err.Error() != "" {
 		fmt.Fprint(stdio.Err, paletteOf(stdio.Err).failure(told(err)))
 	}

@@ -9,6 +9,8 @@ app "hello" {
     output  = "out"
   }
   deploy {
+    defaults = 5
+
     targets = "role == web"
     run     = ["./hello"]
     switch  = "proxy"

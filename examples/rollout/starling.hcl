@@ -9,6 +9,8 @@ app "shop" {
     output  = "dist"
   }
   deploy {
+    defaults = 5
+
     targets  = "role == web"
     run      = ["./shop"]
     switch   = "proxy"

@@ -4,6 +4,7 @@
 package operatorenv
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -11,8 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/google/renameio/v2/maybe"
+	"syscall"
 
 	"github.com/starlingdeploy/starling/internal/hostaddr"
 )
@@ -64,6 +64,7 @@ func (f *File) Servers() string {
 }
 
 // Save records the URLs of the servers that are up and down, unless they are there already.
+// A user who may only read the file leaves it to its owner, which is not an error.
 func (f *File) Save(up, down []string) error {
 	others := slices.Concat(slices.Sorted(slices.Values(up)), slices.Sorted(slices.Values(down)))
 	others = slices.DeleteFunc(others, func(u string) bool { return u == f.addr || !plainURL.MatchString(u) })
@@ -75,7 +76,11 @@ func (f *File) Save(up, down []string) error {
 		return nil
 	}
 	text := strings.TrimRight(serversLine.ReplaceAllLiteralString(f.text, ""), "\n")
-	return maybe.WriteFile(f.path, fmt.Appendf(nil, "%s\nexport %s='%s'\n", text, Variable, list), 0o600)
+	err := rewrite(f.path, fmt.Appendf(nil, "%s\nexport %s='%s'\n", text, Variable, list))
+	if errors.Is(err, os.ErrPermission) || errors.Is(err, syscall.EROFS) {
+		return nil
+	}
+	return err
 }
 
 // firstIsAddress reports whether the file names a server by IP address. A name may be that of a load balancer.

@@ -15,13 +15,13 @@ func (a *App) notef(format string, args ...any) {
 	a.Notes = append(a.Notes, strings.Join(strings.Fields(fmt.Sprintf(format, args...)), " "))
 }
 
-// AllNotes returns Notes, and those that follow from OldCluster.
+// AllNotes returns Notes, and those that follow from Cluster.
 func (a *App) AllNotes() []string {
 	notes := slices.Clone(a.Notes)
-	if a.OldCluster {
+	if a.Cluster != Current {
 		notes = append(notes, "The cluster at STARLING_ADDR has servers of an earlier release, so this file omits the settings that they refuse.")
 	}
-	if a.OldCluster && a.site != nil {
+	if a.Cluster == Release03 && a.site != nil {
 		notes = append(notes, "Machines need python3 to serve the site. It publishes every file in the site's directory, including .env and starling.hcl, "+
 			"and answers 404 for client-side routes. After the upgrade, run starling init --force to use the built-in server. "+
 			"A rollback to this release publishes them again.")

@@ -11,6 +11,8 @@ import (
 
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/zclconf/go-cty/cty"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // File returns the app file of an app called name, whose repository is at url. dir is its directory there; empty: the root.
@@ -34,7 +36,11 @@ func (a *App) File(name, url, dir string) []byte {
 	line("output = %s # what machines receive", quote(path.Join(".", dir, a.output)))
 	line("network = %t # whether the build can download dependencies", !a.offline)
 	writeEnv(line, a.buildEnv)
-	line("}\n\ndeploy {\n# targets = \"role == web\" # without targets, every machine runs the app")
+	line("}\n\ndeploy {")
+	if a.Cluster == Current {
+		line("defaults = %d # the version of default behaviour; upgrades of Starling do not change it", starling.LatestDefaults)
+	}
+	line("# targets = \"role == web\" # without targets, every machine runs the app")
 	if !a.onlyServesFiles() {
 		line("# Only files in $STARLING_DATA_DIR are kept across releases. In env, write for example DB_PATH = \"$STARLING_DATA_DIR/app.db\".")
 	}
@@ -47,14 +53,14 @@ func (a *App) File(name, url, dir string) []byte {
 	a.writeProcesses(line)
 	if a.release != "" {
 		line("\nhooks {\ndeployment {\npre = %s # runs once, before any machine switches", command(a.release))
-		if search := a.env["PATH"]; a.OldCluster && search != "" { // earlier workers do not expand $PATH
+		if search := a.env["PATH"]; a.Cluster == Release03 && search != "" { // earlier workers do not expand $PATH
 			writeEnv(line, map[string]string{"PATH": strings.Replace(search, "$PATH", "/usr/local/bin:/usr/bin:/bin", 1)})
 		}
 		line("}\n}")
 	}
 	line("\nstrategy {\nwaves = [\"1\", \"100%%\"] # one machine first; a failure reverts the deployment")
 	line(`progress_deadline = "3m" # also revert if machines stay unhealthy; raise it for slow hooks or starts`)
-	if a.webCommand() != "" && a.fixedPort == "" && !a.OldCluster {
+	if a.webCommand() != "" && a.fixedPort == "" && a.Cluster != Release03 {
 		line("traffic {} # also revert on crashes, errors or slow requests during the rollout; needs the HTTP proxy")
 	}
 	line("}\n}\n}")

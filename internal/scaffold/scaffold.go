@@ -20,16 +20,34 @@ const (
 	maxLockBytes   = 16 << 20
 )
 
-// Level is the compatibility level that a cluster needs for an app file, unless OldCluster is set.
-const Level = 6
+// Cluster is the oldest release among the servers that must accept an app file.
+type Cluster int
+
+// The releases that differ in what they accept.
+const (
+	Current Cluster = iota
+	Release04
+	Release03 // or earlier
+)
+
+// ClusterAt returns the release whose servers support a compatibility level.
+func ClusterAt(level int) Cluster {
+	switch {
+	case level < 6:
+		return Release03
+	case level == 6:
+		return Release04
+	}
+	return Current
+}
 
 // App describes how to build and run a detected app.
 type App struct {
 	Kind string // such as "Go" or "Next.js"
 	// Notes say what the user has to check or change.
 	Notes []string
-	// OldCluster limits the file to settings that servers of earlier releases accept.
-	OldCluster bool
+	// Cluster limits the file to settings that its servers accept.
+	Cluster Cluster
 
 	build     []string // shell commands
 	offline   bool     // the build downloads nothing

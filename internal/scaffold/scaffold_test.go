@@ -30,7 +30,9 @@ func expect(t *testing.T, f files, oldCluster bool, phrases string) {
 		t.Error(err)
 		return
 	}
-	a.OldCluster = oldCluster
+	if oldCluster {
+		a.Cluster = Release03
+	}
 	text := string(a.File("shop", "https://git.example/shop", ""))
 	for phrase := range strings.SplitSeq(phrases, "; ") {
 		want, absent := strings.CutPrefix(phrase, "!")

@@ -16,12 +16,17 @@ const (
 	Defaults2                     // of commit 41ffba1: releases overlap whatever their check, and memory_mb may be per process
 	Defaults3                     // of commit df3a4fba: releases overlap with an HTTP check
 	Defaults4                     // the proxy sends no client to a process that fails its check
+	Defaults5                     // applies only if the app file asks for it
 )
+
+// LatestDefaults is the highest version, which `starling init` writes.
+const LatestDefaults = Defaults5
 
 // Describe returns the version number with a short explanation.
 func (d Defaults) Describe() string {
 	return fmt.Sprintf("%d (%s)", int(d), map[Defaults]string{
 		Defaults1: "as in release 0.1.0", Defaults2: "as in release 0.2.0", Defaults3: "as in release 0.3.0", Defaults4: "those of new apps",
+		Defaults5: "as in release 0.5.0",
 	}[d])
 }
 
@@ -34,18 +39,18 @@ func (d *DeploySpec) EffectiveDefaults() Defaults {
 // OverlapsByDefault reports whether the spec switches as in 41ffba1: any process starts beside the previous release, and the
 // link "current" moves before it does.
 func (d *DeploySpec) OverlapsByDefault() bool {
-	return d.EffectiveDefaults() == Defaults2 && d.Switch == "" && d.Container == nil
+	return OverlapsWithAnyCheck.AppliesTo(d) && hasNoSwitch(d)
 }
 
 // KeepsPlainSockets reports whether the program binds its ports as in 2effe5a: Starling neither filters its
 // system calls nor sets SO_REUSEPORT for it.
 func (d *DeploySpec) KeepsPlainSockets() bool {
-	return d.EffectiveDefaults() == Defaults1 && d.Switch == "" && !d.ListenFDs && d.Container == nil
+	return !SharesPort.AppliesTo(d) && hasNoSwitch(d) && !d.ListenFDs
 }
 
 func (d *DeploySpec) validateDefaults() error {
-	if d.Defaults < 0 || d.Defaults > Defaults4 {
-		return Invalidf("deploy.defaults", "%d is not between %d and %d", d.Defaults, Defaults1, Defaults4)
+	if d.Defaults < 0 || d.Defaults > LatestDefaults {
+		return Invalidf("deploy.defaults", "%d is not between %d and %d", d.Defaults, Defaults1, LatestDefaults)
 	}
 	return nil
 }
@@ -60,3 +65,9 @@ func (d *DeploySpec) UsesLevel6Settings() bool {
 
 // needsLevel6Settings is the guard command for UsesLevel6Settings; see needsNewAgent.
 const needsLevel6Settings = "this machine's agent, or a server of its region, is too old for defaults, a proxy's trusted, buffer_requests and access_log, or a container's port, volumes and shm_mb: upgrade it, and deploy again"
+
+// UsesLevel7Settings reports whether the spec has a setting that release 0.4.0 and earlier do not support.
+func (d *DeploySpec) UsesLevel7Settings() bool { return d.Defaults >= Defaults5 }
+
+// needsLevel7Settings is the guard command for UsesLevel7Settings; see needsNewAgent.
+const needsLevel7Settings = "this machine's agent, or a server of its region, is too old for defaults = 5: upgrade it, and deploy again"

@@ -25,6 +25,8 @@ func (g *Goal) Stopped() bool { return g.Deploy.Targets == StoppedTargets }
 // Check rejects options that do not apply to the order.
 func (o *OrderOptions) Check(order Order) error {
 	switch {
+	case o.Queue && order != OrderStop:
+		return Invalidf("queue", "only applies to stop, not to %s", order)
 	case order == OrderDelete:
 	case o.Force:
 		return Invalidf("force", "only applies to delete, not to %s", order)
@@ -39,4 +41,5 @@ type OrderOptions struct {
 	AtOnce bool `json:"at_once,omitempty" doc:"Apply to all machines at once instead of in the waves of the app's strategy"`
 	Force  bool `json:"force,omitempty" doc:"Delete the app even if it has an unfinished deployment, which is cancelled"`
 	Data   bool `json:"data,omitempty" doc:"When deleting the app, also delete the contents of its data directory on its machines"`
+	Queue  bool `json:"queue,omitempty" doc:"When stopping the app, wait for a deployment in progress instead of cancelling it"`
 }

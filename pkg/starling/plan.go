@@ -59,6 +59,8 @@ type Plan struct {
 
 	Switches []SwitchPlan `json:"switches,omitempty"` // how machines replace each process
 	Defaults Defaults     `json:"defaults,omitempty"` // that the app follows
+	// HigherDefaults describes the versions above Defaults, or above those of the running release if the plan raises them.
+	HigherDefaults []DefaultsStep `json:"higher_defaults,omitempty"`
 }
 
 // PlanRelease is the release that a plan's would follow; zero: there is none.

@@ -108,13 +108,13 @@ func (d *DeploySpec) overlapObstacle(method SwitchMethod) string {
 	case d.Alone:
 		return "alone = true"
 	case d.OverlapsByDefault():
-	case method == SwitchSharedPort && d.EffectiveDefaults() == Defaults1:
+	case method == SwitchSharedPort && !SharesPort.AppliesTo(d):
 		return "switch is not set, and the app follows defaults 1"
 	case method == SwitchSharedPort && (h == nil || h.HTTP == ""):
 		return "switch is not set, and no HTTP health check shows an HTTP service"
 	case h != nil && !d.ChecksOwnPort():
 		return "the health check cannot be directed at the new release while the previous one runs"
-	case d.exclusiveData() != "" && (d.EffectiveDefaults() >= Defaults4 || d.Container.usesLevel6Settings()):
+	case d.exclusiveData() != "" && (StopsFirstWithDataDir.AppliesTo(d) || d.Container.usesLevel6Settings()):
 		return d.exclusiveData()
 	case d.namesCurrent():
 		return `the app file uses the link "current", which points to the previous release until the new one is healthy`

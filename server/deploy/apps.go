@@ -35,7 +35,7 @@ func (s *Service) applyApp(ctx context.Context, actor string, app starling.App, 
 		return nil, err
 	}
 	var stored *starling.DeploySpec
-	app.Deploy.RecordedDefaults = starling.Defaults4
+	app.Deploy.RecordedDefaults = s.newAppDefaults()
 	if old, ok := s.replica.App(app.Name); ok {
 		stored, app.Deploy.RecordedDefaults = &old.Deploy, old.Deploy.RecordedDefaults
 	}
@@ -92,15 +92,8 @@ func (s *Service) checkSpec(ctx context.Context, app *starling.App) error {
 	if old, ok := s.replica.App(app.Name); ok {
 		before.App = *old
 	}
-	if app.Deploy.UsesLevel6Settings() && !before.App.Deploy.UsesLevel6Settings() {
-		if err := s.replica.AllRegionsAt(ctx, raftfsm.LevelDefaults, app.Name); err != nil {
-			return fmt.Errorf("%w: defaults, trusted, buffer_requests and access_log can be used %v", starling.ErrConflict, err)
-		}
-	}
-	if app.Deploy.Strategy.Traffic != nil && before.App.Deploy.Strategy.Traffic == nil {
-		if err := s.replica.AllRegionsAt(ctx, raftfsm.LevelTraffic, app.Name); err != nil {
-			return fmt.Errorf("%w: traffic analysis can be used %v", starling.ErrConflict, err)
-		}
+	if err := s.checkVersionedSettings(ctx, app); err != nil {
+		return err
 	}
 	if err := s.replica.CheckTeams(ctx, before, raftfsm.AppApply{App: *app}); err != nil {
 		return err
@@ -186,8 +179,7 @@ func (s *Service) Order(ctx context.Context, actor, app string, order starling.O
 		return nil, false, err
 	}
 	sub := raftfsm.Submit{App: app, Order: order, AtOnce: o.AtOnce, Force: o.Force, Wipe: o.Data, IdempotencyKey: key, From: from}
-	v := s.replica.View()
-	sub.StopNow = order == starling.OrderStop && (len(v.ActiveOf(app)) > 0 || v.StopSuspended(app))
+	sub.StopNow = order == starling.OrderStop && s.stopPreempts(s.replica.View(), app, o)
 	d, created, err := s.ask(ctx, actor, sub)
 	if sub.StopNow && errors.Is(err, raftnode.ErrServerTooOld) {
 		sub.StopNow = false

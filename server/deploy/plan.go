@@ -21,7 +21,7 @@ func (s *Service) Plan(ctx context.Context, req starling.PlanRequest) (*starling
 		if spec.Home == "" && known {
 			spec.Home = app.Home
 		}
-		if spec.Deploy.RecordedDefaults = starling.Defaults4; known {
+		if spec.Deploy.RecordedDefaults = s.newAppDefaults(); known {
 			spec.Revision, spec.Epoch, spec.Line, spec.Deploy.RecordedDefaults = app.Revision, app.Epoch, app.Line, app.Deploy.RecordedDefaults
 			spec.ID, spec.FirstHome, spec.DeletedAt = app.ID, app.FirstHome, app.DeletedAt
 		}
@@ -206,5 +206,6 @@ func decidedOf(v raftfsm.View, d *starling.Deployment) *starling.Plan {
 		p.Regions = append(p.Regions, starling.PlanRegion{Name: r.Name, Machines: -1, Placed: r.Placed})
 	}
 	p.ID = p.Hash()
+	p.HigherDefaults = higherDefaults(&d.Spec.Deploy, previousRelease(v, d))
 	return p
 }

@@ -11,6 +11,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/starlingdeploy/starling/internal/compatmode"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -22,6 +23,7 @@ import (
 
 // Config is what a Service needs apart from the replica. Fields of the same name are documented in server.Config.
 type Config struct {
+	Compat            compatmode.Mode
 	Canary            Canary
 	Secrets           Secrets
 	Copies            *copies.Service

@@ -95,5 +95,5 @@ const notText = "%s is not UTF-8, which a release's variable must be: encode it,
 // altered reports whether machines would replace bytes of a variable, which keepers and container runtimes get as JSON.
 // Apps of earlier releases are exempt, because their data may depend on the replaced value.
 func altered(app *starling.App, name string, value []byte) bool {
-	return app.Deploy.EffectiveDefaults() >= starling.Defaults4 && slices.Contains(app.Deploy.Secrets, name) && !utf8.Valid(value)
+	return starling.RequiresUTF8Secrets.AppliesTo(&app.Deploy) && slices.Contains(app.Deploy.Secrets, name) && !utf8.Valid(value)
 }

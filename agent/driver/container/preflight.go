@@ -68,7 +68,7 @@ func (c *Container) Preflight(ctx context.Context, d *starling.DeploySpec, searc
 // Apps that earlier releases accepted have none.
 func (c *Container) otherPrograms(d *starling.DeploySpec, searchPath string) (pairs []string) {
 	require := func(argv []string, setting string) {
-		if len(argv) > 0 && d.EffectiveDefaults() >= starling.Defaults4 && c.inImage(argv[0], searchPath) {
+		if len(argv) > 0 && starling.ChecksImagePrograms.AppliesTo(d) && c.inImage(argv[0], searchPath) {
 			pairs = append(pairs, argv[0], setting)
 		}
 	}

@@ -120,7 +120,7 @@ func (d *Driver) startMember(spec *driver.Spec, part driver.Part, how startOptio
 		changed: spec.Changed,
 	}
 	c.cmd.Log, c.cmd.Limits = c.log, deploy.LimitsOrNone()
-	if deploy.EffectiveDefaults() == starling.Defaults2 && spec.Launcher == nil {
+	if starling.LimitsMemoryPerProcess.AppliesTo(deploy) && spec.Launcher == nil {
 		c.cmd.LimitEachProcessWithoutCgroups()
 	}
 	if part.Main && !how.accepted {
@@ -421,7 +421,7 @@ func (m *member) exiting() {
 
 // finishRequests implements portHandler. Earlier defaults do not wait, because a hung process would delay its own restart.
 func (m *member) finishRequests(ctx context.Context) {
-	if deploy := &m.part.Goal.Deploy; m.private != nil && deploy.EffectiveDefaults() >= starling.Defaults4 {
+	if deploy := &m.part.Goal.Deploy; m.private != nil && starling.DrainsBeforeRestart.AppliesTo(deploy) {
 		m.drain(ctx, drainWhileClientsWait(deploy))
 	}
 }

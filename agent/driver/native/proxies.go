@@ -123,7 +123,7 @@ func routesOf(p *driver.Part, port string) proxy.Routes {
 	return proxy.Routes{
 		Protocol: how.Protocol, ProxyProtocol: how.ProxyProtocol,
 		Trusted: trusted, AcceptProxyProtocol: how.AcceptProxyProtocol, BufferBytes: how.BufferBytes(),
-		Normalize: p.Goal.Deploy.EffectiveDefaults() < starling.Defaults4, AccessLog: how.AccessLog, AccessLogQuery: how.AccessLogQuery,
+		Normalize: !starling.PreservesHeaders.AppliesTo(&p.Goal.Deploy), AccessLog: how.AccessLog, AccessLogQuery: how.AccessLogQuery,
 	}
 }
 

@@ -118,8 +118,8 @@ func (m *member) observeCheck(err error) {
 	switch {
 	case err == nil:
 		m.setReadiness(p, ready)
-	case !listened && (deploy.EffectiveDefaults() >= starling.Defaults4 || !m.failsSinceStart() || !m.listening(p)):
-	case !deploy.ChecksOwnPort(), deploy.EffectiveDefaults() < starling.Defaults4: // the former may go through the proxy
+	case !listened && (starling.RefusesClientsWhileUnhealthy.AppliesTo(deploy) || !m.failsSinceStart() || !m.listening(p)):
+	case !deploy.ChecksOwnPort(), !starling.RefusesClientsWhileUnhealthy.AppliesTo(deploy): // the former may go through the proxy
 		m.setReadiness(p, lastResort)
 	default:
 		m.setReadiness(p, unavailable)

@@ -126,7 +126,7 @@ func (r *soloRaft) Peers() ([]starling.RaftPeer, error) {
 	defer r.Mu.Unlock()
 	out := slices.Clone(r.Others)
 	if !r.Left {
-		out = append(out, starling.RaftPeer{Name: r.Name, Addr: r.Addr, Voter: true, Leader: leads})
+		out = append(out, starling.RaftPeer{Name: r.Name, Addr: r.Addr, Voter: true, Leader: leads, Level: raftfsm.Level})
 	}
 	return out, nil
 }

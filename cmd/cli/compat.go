@@ -1,0 +1,43 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/compatmode"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// followsRelease03 reports whether the command behaves as in release 0.3.0. Run has refused an invalid setting.
+func followsRelease03(cmd *cobra.Command) bool {
+	mode, err := compatmode.Parse(envOf(cmd.Context())(compatmode.Variable))
+	return err == nil && mode == compatmode.Release03
+}
+
+// showExtended is show for a table whose last column was added in release 0.4.0.
+func (a *apiFlags) showExtended(cmd *cobra.Command, v any, header string, fill func(row func(cells ...any))) error {
+	if !followsRelease03(cmd) {
+		return a.show(cmd, v, header, fill)
+	}
+	return a.show(cmd, v, header[:strings.LastIndex(header, "\t")], func(row func(...any)) {
+		fill(func(cells ...any) { row(cells[:len(cells)-1]...) })
+	})
+}
+
+// submitOrder is client.Order, except that in the mode of release 0.3.0 a stop waits for deployments in progress.
+func submitOrder(ctx context.Context, cmd *cobra.Command, c *client.Client, app string, order starling.Order, o starling.OrderOptions, key string) (*starling.Deployment, error) {
+	o.Queue = order == starling.OrderStop && followsRelease03(cmd)
+	d, err := c.Order(ctx, app, order, o, key)
+	if invalid, ok := errors.AsType[*starling.FieldError](err); !ok || invalid.Field != "queue" {
+		return d, err
+	}
+	o.Queue = false // servers before 0.5.0 do not know the option
+	if d, err = c.Order(ctx, app, order, o, key); err == nil {
+		d.Warnings = append(d.Warnings, "the server is too old for "+compatmode.Variable+": 0.3.0 waits for a deployment in progress, but 0.4.0 cancels it")
+	}
+	return d, err
+}

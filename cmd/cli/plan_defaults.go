@@ -1,0 +1,27 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// printHigherDefaults says what each higher version of defaults changes. It belongs on standard error, because scripts parse plans.
+func printHigherDefaults(w io.Writer, p *starling.Plan) error {
+	var b strings.Builder
+	for _, step := range p.HigherDefaults {
+		verb := "would change"
+		if step.Defaults <= p.Defaults {
+			verb = "changes"
+		}
+		what := " nothing for " + p.App
+		if len(step.Changes) > 0 {
+			what = " this for " + p.App + ":\n  - " + strings.Join(step.Changes, "\n  - ")
+		}
+		fmt.Fprintf(&b, "note: compared with %d, defaults = %d %s%s\n", step.Defaults-1, step.Defaults, verb, what)
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}

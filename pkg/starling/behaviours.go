@@ -1,0 +1,94 @@
+package starling
+
+import "slices"
+
+// Behaviour is a rule whose use depends on an app's Defaults. Code calls AppliesTo, and never compares versions.
+type Behaviour int
+
+// The behaviours. The table below describes them.
+const (
+	SharesPort Behaviour = iota
+	OverlapsWithAnyCheck
+	LimitsMemoryPerProcess
+	RefusesClientsWhileUnhealthy
+	DrainsBeforeRestart
+	PreservesHeaders
+	StopsFirstWithDataDir
+	ChecksImagePrograms
+	HooksUseImageHome
+	RequiresUTF8Secrets
+	behaviourCount
+)
+
+// behaviours gives each behaviour its version. A change that could break an app gets a row with LatestDefaults.
+var behaviours = [behaviourCount]struct {
+	since   Defaults
+	affects func(*DeploySpec) bool // only selects what plans mention
+	change  string
+
+	removedIn Defaults // 0: it still applies
+	removal   string
+}{
+	SharesPort: {since: Defaults2, affects: hasNoSwitch,
+		change: "the new release may start beside the previous one, on a shared port"},
+	OverlapsWithAnyCheck: {since: Defaults2, affects: hasNoSwitch,
+		change:    `releases overlap with any health check, and the link "current" moves before the new release starts`,
+		removedIn: Defaults3, removal: `releases overlap only with an HTTP check, and the link "current" moves when the new release is healthy`},
+	LimitsMemoryPerProcess: {since: Defaults2, affects: hasMemoryLimit,
+		change:    "without cgroups v2, memory_mb limits each process",
+		removedIn: Defaults3, removal: "without cgroups v2, memory_mb limits the sum of all processes"},
+	RefusesClientsWhileUnhealthy: {since: Defaults4, affects: hasProxy,
+		change: "the proxy refuses clients (HTTP 503) while every copy fails its health check"},
+	DrainsBeforeRestart: {since: Defaults4, affects: hasProxy,
+		change: "requests in progress may finish before restart_after restarts a process"},
+	PreservesHeaders: {since: Defaults4, affects: hasProxy,
+		change: "the proxy forwards HTTP/1 paths and header names unchanged, instead of normalizing them"},
+	StopsFirstWithDataDir: {since: Defaults4, affects: hasContainer,
+		change: "a container with data_dir and no HTTP check stops before the next release starts"},
+	ChecksImagePrograms: {since: Defaults4, affects: hasContainer,
+		change: "staging fails if the image lacks the program of a hook or health check"},
+	HooksUseImageHome: {since: Defaults4, affects: hasContainer,
+		change: "hooks on workers use the home directory of the image's user, instead of /home/build"},
+	RequiresUTF8Secrets: {since: Defaults4, affects: hasSecrets,
+		change: "a value in deploy.secrets must be valid UTF-8"},
+}
+
+func hasNoSwitch(d *DeploySpec) bool    { return d.Switch == "" && d.Container == nil }
+func hasMemoryLimit(d *DeploySpec) bool { return d.LimitsOrNone().MemoryMB > 0 }
+func hasProxy(d *DeploySpec) bool       { return d.Switch == SwitchProxy }
+func hasContainer(d *DeploySpec) bool   { return d.Container != nil }
+func hasSecrets(d *DeploySpec) bool     { return len(d.Secrets) > 0 }
+
+// AppliesTo reports whether an app's defaults include the behaviour.
+func (b Behaviour) AppliesTo(d *DeploySpec) bool {
+	row, version := &behaviours[b], d.EffectiveDefaults()
+	return version >= row.since && (row.removedIn == 0 || version < row.removedIn)
+}
+
+// DefaultsStep lists what one version of defaults changes for an app, compared with the version before it.
+type DefaultsStep struct {
+	Defaults Defaults `json:"defaults"`
+	Changes  []string `json:"changes,omitempty"`
+}
+
+// DefaultsAbove returns a step for each version above from, in ascending order.
+func (d *DeploySpec) DefaultsAbove(from Defaults) []DefaultsStep {
+	var steps []DefaultsStep
+	parts := d.Parts()
+	for version := max(from, Defaults1) + 1; version <= LatestDefaults; version++ {
+		step := DefaultsStep{Defaults: version}
+		for _, row := range behaviours {
+			if !slices.ContainsFunc(parts, func(p Part) bool { return row.affects(&p.Deploy) }) {
+				continue
+			}
+			switch version {
+			case row.since:
+				step.Changes = append(step.Changes, row.change)
+			case row.removedIn:
+				step.Changes = append(step.Changes, row.removal)
+			}
+		}
+		steps = append(steps, step)
+	}
+	return steps
+}

@@ -1,0 +1,76 @@
+package deploy
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/starlingdeploy/starling/internal/compatmode"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// newAppDefaults returns the version that is recorded for a new app. It must not rise with later releases:
+// an unchanged app file has to behave the same on a new cluster.
+func (s *Service) newAppDefaults() starling.Defaults {
+	if s.cfg.Compat == compatmode.Release03 {
+		return starling.Defaults3
+	}
+	return starling.Defaults4
+}
+
+// stopPreempts reports whether a stop takes effect at once, and cancels the app's unfinished deployments.
+func (s *Service) stopPreempts(v raftfsm.View, name string, o starling.OrderOptions) bool {
+	if len(v.ActiveOf(name)) == 0 {
+		return v.StopSuspended(name)
+	}
+	if o.Queue {
+		return false
+	}
+	if app, ok := v.App(name); ok && s.cfg.Compat == compatmode.Release03 {
+		return app.Deploy.EffectiveDefaults() > s.newAppDefaults()
+	}
+	return true
+}
+
+// higherDefaults describes the versions above that of the planned spec, or of the running release if that is lower.
+func higherDefaults(planned *starling.DeploySpec, running *starling.Release) []starling.DefaultsStep {
+	from := planned.EffectiveDefaults()
+	if running != nil {
+		before := running.Deploy
+		before.RecordedDefaults = cmp.Or(before.RecordedDefaults, planned.RecordedDefaults)
+		from = min(from, before.EffectiveDefaults())
+	}
+	return planned.DefaultsAbove(from)
+}
+
+// versionedSettings are those that every region must support before an app uses them, highest level first.
+var versionedSettings = []struct {
+	name   string
+	level  int
+	usedBy func(*starling.DeploySpec) bool
+}{
+	{"defaults = 5", raftfsm.LevelDefaults5, (*starling.DeploySpec).UsesLevel7Settings},
+	{"defaults, trusted, buffer_requests and access_log", raftfsm.LevelDefaults, (*starling.DeploySpec).UsesLevel6Settings},
+	{"traffic analysis", raftfsm.LevelTraffic, func(d *starling.DeploySpec) bool { return d.Strategy.Traffic != nil }},
+}
+
+// checkVersionedSettings asks the other regions, unless a stored app shows that they have confirmed the level before.
+// Further apps can therefore be created while a region is unreachable.
+func (s *Service) checkVersionedSettings(ctx context.Context, app *starling.App) error {
+	stored := s.replica.View().Apps()
+	for _, setting := range versionedSettings {
+		if !setting.usedBy(&app.Deploy) {
+			continue
+		}
+		if slices.ContainsFunc(stored, func(a *starling.App) bool { return setting.usedBy(&a.Deploy) }) {
+			return nil
+		}
+		if err := s.replica.AllRegionsAt(ctx, setting.level, app.Name); err != nil {
+			return fmt.Errorf("%w: %s can be used %v", starling.ErrConflict, setting.name, err)
+		}
+		return nil
+	}
+	return nil
+}
