@@ -2,7 +2,12 @@
 GOFLAGS  += -tags=hashicorpmetrics
 # As in the programs, so that tests and linters find their packages compiled.
 GOFLAGS  += -trimpath
+# The compiler and linker need a quarter less time with fewer garbage collections. Tests keep the default.
+GOFLAGS  += '-toolexec=env GOGC=400'
 export GOFLAGS
+# As in releases. Only the race detector needs cgo.
+export CGO_ENABLED ?= 0
+GOTEST   := packaging/gotest.sh standard-verbose -count=1
 VERSION  ?= $(shell packaging/version.sh)
 LDFLAGS  := -X main.version=$(VERSION)
 
@@ -20,7 +25,7 @@ release:
 .PHONY: cross
 cross:
 	for to in darwin/arm64 windows/amd64 linux/arm64; do \
-		CGO_ENABLED=0 GOOS=$${to%/*} GOARCH=$${to#*/} GOGC=400 go build -gcflags='all=-N -l -dwarf=false' -ldflags '-s -w' -o bin/cross/$$to/ ./cmd/starling || exit; \
+		CGO_ENABLED=0 GOOS=$${to%/*} GOARCH=$${to#*/} go build -gcflags='all=-N -l -dwarf=false' -ldflags '-s -w' -o bin/cross/$$to/ ./cmd/starling || exit; \
 	done
 
 # docs/install.md on fresh Debian hosts with systemd, and `go install`. It needs root.
@@ -28,16 +33,16 @@ DEBIAN_ROOT ?= bin/_debian
 test-package:
 	@packaging/need.sh git debootstrap systemd-nspawn:systemd-container ip:iproute2
 	packaging/debian-root.sh $(DEBIAN_ROOT)
-	STARLING_DEBIAN_ROOT=$(abspath $(DEBIAN_ROOT)) go test ./packaging -v -count=1 -timeout 30m -skip TestCampaign
+	STARLING_DEBIAN_ROOT=$(abspath $(DEBIAN_ROOT)) $(GOTEST) ./packaging -timeout 30m -skip TestCampaign
 
 # Faults of hosts with systemd, and a restore from the backup: docs/contributing/testing.md. It needs root. HOST_FAULTS=0 plays each kind once.
 HOST_FAULTS ?= 0
 .PHONY: test-hosts test-hosts-short
-test-hosts:
+test-hosts: build
 	@packaging/need.sh debootstrap systemd-nspawn:systemd-container ip:iproute2 dnsmasq:dnsmasq-base
 	packaging/debian-root.sh $(DEBIAN_ROOT)
-	STARLING_DEBIAN_ROOT=$(abspath $(DEBIAN_ROOT)) go test ./packaging -v -count=1 -timeout 0 -run TestCampaign \
-		-campaign.seed $(SEED) -campaign.faults $(HOST_FAULTS) -campaign.only '$(ONLY)'
+	STARLING_DEBIAN_ROOT=$(abspath $(DEBIAN_ROOT)) $(GOTEST) ./packaging -timeout 0 -run TestCampaign \
+		-campaign.bin $(CURDIR)/bin/starling -campaign.seed $(SEED) -campaign.faults $(HOST_FAULTS) -campaign.only '$(ONLY)'
 test-hosts-short:
 	$(MAKE) test-hosts SEED=1 ONLY='crash|power-cut|late-network|link-down|wrong-clock|full-disk|replaced'
 
@@ -49,7 +54,7 @@ test-images: tools
 	@for p in docker-registry:docker-registry docker:docker.io dockerd:docker.io containerd:containerd containerd-shim-runc-v2:containerd; do packaging/need.sh --unpack $$p || exit; done
 	packaging/debian-root.sh $(DEBIAN_ROOT)
 	PATH=$(CURDIR)/bin:$$PATH e2e/testdata/images/make.sh $(DEBIAN_ROOT) $(IMAGES)
-	PATH=$(CURDIR)/bin:$$PATH STARLING_TEST_IMAGES=$(abspath $(IMAGES)) go test ./e2e -v -run TestRealImages -count=1 -timeout 30m
+	PATH=$(CURDIR)/bin:$$PATH STARLING_TEST_IMAGES=$(abspath $(IMAGES)) $(GOTEST) ./e2e -run TestRealImages -timeout 30m
 
 # Containers and limits on an emulated machine with cgroups v2. VM_ARCH=amd64 chooses the other architecture.
 VM_ARCH ?= arm64
@@ -83,7 +88,7 @@ test-clients: tools
 test-switching: build
 	@packaging/need.sh gunicorn puma /usr/sbin/nginx:nginx-light node:nodejs redis-server setpriv:util-linux
 	go -C bench/switching/testdata/programs build -o $(CURDIR)/bin/switching-programs .
-	go test ./bench/switching -v -count=1 -parallel 12 -timeout 30m -switching.bin $(CURDIR)/bin -switching.only '$(ONLY)'
+	$(GOTEST) ./bench/switching -parallel 12 -timeout 30m -switching.bin $(CURDIR)/bin -switching.only '$(ONLY)'
 
 # What CI runs of it: every server behind the proxy, one for each other method, and gRPC's interoperability cases.
 .PHONY: test-switching-short
@@ -94,41 +99,58 @@ test-switching-short:
 .PHONY: test-imagediff test-imageapps
 test-imagediff: tools build
 	@packaging/need.sh podman runc crun slirp4netns gcc
-	go test ./bench/imagediff -count=1 -parallel 4 -timeout 30m -imagediff.bin $(CURDIR)/bin/starling -imagediff.seeds $(or $(SEEDS),8)
+	$(GOTEST) ./bench/imagediff -parallel 4 -timeout 30m -imagediff.bin $(CURDIR)/bin/starling -imagediff.seeds $(or $(SEEDS),8)
 test-imageapps: build
 	@packaging/need.sh runc slirp4netns
-	go test ./bench/imageapps -v -count=1 -parallel 7 -timeout 30m -imageapps.bin $(CURDIR)/bin/starling -imageapps.only '$(ONLY)'
+	$(GOTEST) ./bench/imageapps -parallel 7 -timeout 30m -imageapps.bin $(CURDIR)/bin/starling -imageapps.only '$(ONLY)'
 
 # The Go API, flags and OpenAPI document against those of each release in packaging/previous: docs/contributing/testing.md.
 .PHONY: compat
 compat: build
-	go test ./packaging/compat -count=1 -bin $(realpath .)/bin
+	$(GOTEST) ./packaging/compat -bin $(realpath .)/bin
 
 # The main job, end to end, on this computer.
 demo: tools build
 	bin/starling dev --regions 2 --servers 3 --machines 8 --once
 
-# The three test tiers: docs/contributing/testing.md. TESTFLAGS=-count=1 ignores cached results.
-.PHONY: test-unit test-slow test-tools generate
+# The test tiers: docs/contributing/testing.md. TESTFLAGS=-count=1 ignores cached results.
+.PHONY: test-unit test-slow test-race test-behaviour test-all test-tools prebuild check-skips generate
 test-unit:
 	packaging/test.sh unit $(TESTFLAGS)
-test: test-tools
+test: tools
 	packaging/test.sh default $(TESTFLAGS)
 test-slow: test-tools
-	@packaging/need.sh node:nodejs npm $(OPTIONAL) # for npm's oidc-provider
-	@packaging/need.sh --unpack caddy:caddy $(OPTIONAL) # for docs/tls.md
 	rclone=$$(packaging/rclone.sh) && STARLING_TEST_RCLONE=$$rclone packaging/test.sh slow $(TESTFLAGS)
+test-race: test-tools
+	@packaging/need.sh gcc /usr/include/stdlib.h:libc6-dev
+	packaging/test.sh race $(TESTFLAGS)
 
-# Programs that some tests need. A user who is not root and cannot install one skips its tests.
+# The same scripts and app files on the last release and on this code. It needs root.
+test-behaviour: tools build
+	@packaging/need.sh runc ip:iproute2 curl
+	STARLING_TEST_BINARY=$(CURDIR)/bin/starling $(GOTEST) ./packaging/behaviour -timeout 30m -behaviour.run
+
+# Every stage of .ci/run at full size, and those that it omits. It needs root, 16 GB of memory, 50 GB of disk and several hours.
+test-all:
+	packaging/stages.sh test-tools lint compat cross test test-slow test-race test-behaviour demo test-switching test-imagediff test-imageapps \
+		test-images test-web test-clients fuzz model soak histories wan cell growth bench-update chaos test-hosts test-package test-vm
+
+# Compiles what test-slow and test-race need.
+prebuild:
+	go test -vet=off -count=1 -timeout 0 ./packaging/released -run TestEveryReleaseBuilds
+	packaging/test.sh race-build
+
+# The last stage of packaging/stages.sh.
+check-skips:
+	@go run ./packaging/skips $$(ls -tr bin/results/*.json)
+
+# Programs that some tests need. Without one, its tests are skipped.
 OPTIONAL := || [ "$$(id -u)" -ne 0 ]
 test-tools: tools
-	@packaging/need.sh dbus-daemon $(OPTIONAL) # on which units of systemd are tested
-	@packaging/need.sh zsh /usr/share/bash-completion/bash_completion:bash-completion $(OPTIONAL) # in which completion is tested
-	@packaging/need.sh runc crun slirp4netns ip:iproute2 $(OPTIONAL) # which run container images
-	@packaging/need.sh /sbin/mkfs.ext4:e2fsprogs /sbin/mkfs.xfs:xfsprogs $(OPTIONAL) # for reflinks and power cuts
-	@packaging/need.sh openssl $(OPTIONAL) # which verifies provenance
-	@packaging/need.sh --unpack promtool:prometheus $(OPTIONAL)
-	@packaging/need.sh --unpack prometheus:prometheus $(OPTIONAL) # which judges waves
+	@packaging/need.sh dbus-daemon zsh /usr/share/bash-completion/bash_completion:bash-completion runc crun slirp4netns ip:iproute2 \
+		/sbin/mkfs.ext4:e2fsprogs /sbin/mkfs.xfs:xfsprogs openssl git-lfs ssh:openssh-client curl jq \
+		gcc /usr/include/stdlib.h:libc6-dev node:nodejs npm ruby cargo javac:default-jdk-headless /usr/share/doc/python3-venv/copyright:python3-venv $(OPTIONAL)
+	@for p in promtool:prometheus prometheus:prometheus caddy:caddy; do packaging/need.sh --unpack $$p $(OPTIONAL) || exit; done
 
 # aliases.go, after a change to the public API or to comments in pkg/starling.
 generate:
@@ -214,13 +236,16 @@ wan-short: tools build
 	bin/starling-bench wan --build --regions 3 --bytes 60MB --rtt 20ms --loss 0.01% --rate 100 --cut 2s --tcp=false --duration 5m --json
 
 # vet, staticcheck and the page's type checker look at everything, packaging/lint-new.sh at what is new.
-lint:
+.PHONY: lint-page lint-code
+lint: lint-page lint-code
+lint-page:
 	@packaging/need.sh npm /usr/bin/pyflakes3:pyflakes3 /usr/bin/mypy:mypy
 	@packaging/page.sh --check
+lint-code: # after lint-page, which installs its tools
 	go vet ./...
-	go -C tools build -o ../bin/ honnef.co/go/tools/cmd/staticcheck github.com/golangci/golangci-lint/v2/cmd/golangci-lint
-	bin/staticcheck ./...
-	packaging/lint-new.sh
+	go -C tools build -ldflags='-s -w' -o ../bin/ honnef.co/go/tools/cmd/staticcheck github.com/golangci/golangci-lint/v2/cmd/golangci-lint
+	GOGC=300 bin/staticcheck ./...
+	GOGC=300 packaging/lint-new.sh
 
 # A short run of every fuzz target; FUZZTIME=10000000x for a long one. Counted in runs: with a duration, Go before
 # 1.27 at times fails a target when its time is over (go.dev/issue/75804).

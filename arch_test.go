@@ -56,6 +56,7 @@ var floors = map[string]int{
 	"internal/portcheck":     0,
 	"internal/doctor":        4,
 	"internal/setup":         5,
+	"packaging/skips":        0,
 	"packaging/units":        0,
 	"internal/outbound":      1,
 	"artifact/oci":           2,

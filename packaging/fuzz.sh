@@ -8,7 +8,7 @@ tested=$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Dir}
 echo "$tested" | while read -r pkg dir; do
 	targets=$(sed -n 's/^func \(Fuzz[[:alnum:]_]*\)(.*/\1/p' "$dir"/*_test.go)
 	[ -n "$targets" ] || continue
-	go test -c -fuzz . -o "$tmp/fuzz.test" "$pkg"
+	go test -c -vet=off -ldflags='-s -w' -fuzz . -o "$tmp/fuzz.test" "$pkg"
 	for target in $targets; do
 		echo "== $pkg $target"
 		(cd "$dir" && "$tmp/fuzz.test" -test.run '^$' -test.fuzz "^$target\$" -test.fuzztime "$1" -test.fuzzcachedir "$cache/$pkg" </dev/null)

@@ -1,6 +1,6 @@
 #!/bin/sh
 # need.sh COMMAND[:PACKAGE]…: sees that each command, or file by its whole path, is there; on Debian as root it
-# installs the package that has it, else it says how.
+# installs the package that has it, else it says how. It uses sudo only if the user agrees at a terminal.
 # need.sh --unpack COMMAND:PACKAGE: puts only that command into bin/, for a package that would start a service.
 set -eu
 if [ "${1:-}" = --unpack ]; then
@@ -10,8 +10,7 @@ if [ "${1:-}" = --unpack ]; then
 	trap 'rm -rf "$tmp"' EXIT
 	# Newer releases of Debian may have a package of the command alone.
 	download() (cd "$tmp" && { apt-get download -qq "$name" || apt-get download -qq "$package"; } 2>log)
-	if [ "$(id -u)" -eq 0 ]; then sudo=; else sudo=sudo; fi
-	if ! download && ! { command -v apt-get >/dev/null 2>&1 && $sudo apt-get update -qq && download; }; then
+	if ! download && ! { [ "$(id -u)" -eq 0 ] && apt-get update -qq && download; }; then
 		cat "$tmp/log" >&2
 		echo "Please install $name, which comes with $package" >&2
 		exit 1
@@ -29,7 +28,12 @@ if ! command -v apt-get >/dev/null 2>&1; then
 	echo "Please install:$missing" >&2
 	exit 1
 fi
-if [ "$(id -u)" -eq 0 ]; then sudo=; else sudo=sudo; fi
+sudo=
+if [ "$(id -u)" -ne 0 ]; then
+	echo "Packages are missing. To install them: sudo apt-get install$missing" >&2
+	[ -t 0 ] && [ -t 2 ] && printf 'Run that now? [y/N] ' >&2 && read -r answer && [ "$answer" = y ] || exit 1
+	sudo=sudo
+fi
 echo "installing:$missing"
 $sudo apt-get update -qq && DEBIAN_FRONTEND=noninteractive $sudo apt-get install -y -qq $missing >/dev/null || {
 	echo "Please install these packages, then try again: apt-get install$missing" >&2

@@ -14,10 +14,10 @@ command -v npm >/dev/null 2>&1 || without "npm is not here"
 if [ ! -e node_modules/.package-lock.json ] || [ package-lock.json -nt node_modules/.package-lock.json ]; then
 	npm ci --silent || without "npm ci failed"
 fi
-if [ -n "$must" ] || [ ! -e dist/index.html ] || [ -n "$(find src public index.html package-lock.json vite.config.js tsconfig.json -newer dist/index.html)" ]; then
+if [ "$must" = --check ] || [ ! -e dist/index.html ] || [ -n "$(find src public index.html package-lock.json vite.config.js tsconfig.json -newer dist/index.html)" ]; then
 	npm run --silent build
 fi
-if [ "$must" = --check ] && [ -n "$(git ls-files --modified --others dist)" ]; then
+if [ "$must" = --check ] && [ -e ../.git ] && [ -n "$(git ls-files --modified --others dist)" ]; then
 	echo "git has another web/dist than web/src gives: make web && git add web/dist" >&2
 	exit 1
 fi

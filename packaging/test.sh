@@ -1,59 +1,88 @@
 #!/usr/bin/env bash
-# test.sh unit|default|slow [FLAG...]: runs one tier of tests, as docs/contributing/testing.md describes. Flags go to `go test`.
+# test.sh unit|default|slow|race [FLAG...]: runs one tier of tests, as docs/contributing/testing.md describes. Flags go to `go test`.
+# test.sh race-build only compiles the last tier.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 tier=$1
 shift
-flags=(-vet=off -timeout 20m "$@")
+flags=(-timeout 40m "$@")
 export GORACE=atexit_sleep_ms=0
 
-# State machines, simulators and the API tour run without the race detector. Their concurrent tests are in $raced.
-sequential='/(pkg/starling|raftfsm|swarm|delta|server/(control|rights|httpapi/conformance)|bench/(sim|plane|day|rollouts))$'
-
-# The slow tier runs these tests again under the race detector, which in e2e covers every process of a cluster.
+# Of these state machines, simulators and whole clusters, only the tests in $raced run under the race detector.
+sampled=(./e2e ./server/httpapi/conformance ./raftfsm ./bench/sim ./bench/day)
 raced='^Test(ReadersBesideTheLog|UnderRaft|FleetIsItsSeeds|WorkersBreakFirst|EveryOperationIsAsDescribed'
 raced+='|WholeWay|Kills|OperatorAndEngineer|CellsSplitAndMergeInMidDeployment|RollOutIsSteered|Takeover|ReloadOnEveryRole)$'
 
-packages=$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -v '/e2e$')
-if [ "$tier" = unit ]; then
-	exec go test -short -p 4 "${flags[@]}" $packages
-fi
+# These have nothing concurrent to test, or only drive other processes.
+sequential=(. ./pkg/starling ./swarm ./delta ./server/{control,rights} ./internal/{appfile,scaffold,hclfile,input,units,logtext,operatorenv}
+	./bench/{plane,rollouts,imageapps,imagediff,switching} ./packaging ./packaging/{behaviour,compat,released,skips,units})
 
-# One line for each test that calls testenv.Slow: its directory and its name.
-slow=$(find . -name '*_test.go' -not -path './bin/*' -not -path '*/node_modules/*' -print0 | xargs -0 awk '
-	/^func / { name = $2; sub(/\(.*/, "", name) }
-	/testenv\.Slow\(/ { dir = FILENAME; sub(/\/[^\/]*$/, "", dir); print dir, name }')
-if grep -v ' Test' <<<"$slow"; then
-	echo "testenv.Slow must be called in a top-level test" >&2
-	exit 1
-fi
+# packages [EXCEPT...]: prints the directories with tests. The longest come first, so that they overlap with the rest.
+packages() {
+	{
+		printf '%s\n' ./agent ./e2e ./build
+		go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | sed "s|^$(go list -m)|.|"
+	} | awk '!seen[$0]++' | grep -vxFf <(printf '%s\n' "$@")
+}
 
-echo "building the test runner and the programs under test"
-export STARLING_TEST_BINARY=$PWD/bin/test/starling STARLING_TEST_AGENT_HELPER=$PWD/bin/test/agent-helper
-go -C tools build -o ../bin/ gotest.tools/gotestsum
-go build -buildvcs=false -o "$STARLING_TEST_BINARY" ./cmd/starling
-go build -buildvcs=false -ldflags='-s -w' -o "$STARLING_TEST_AGENT_HELPER" ./agent/testdata/helper
+# slow_tests prints the directory and name of each test that calls testenv.Slow.
+slow_tests() {
+	find . -name '*_test.go' -not -path './bin/*' -not -path '*/node_modules/*' -print0 | xargs -0 awk '
+		/^func / { name = $2; sub(/\(.*/, "", name) }
+		/testenv\.Slow\(/ { dir = FILENAME; sub(/\/[^\/]*$/, "", dir); print dir, name }'
+}
 
-# run FORMAT ARG...: go test, with results as they arrive and a summary of skipped and failed tests.
+prepare() {
+	local tmp=${TMPDIR:-/tmp} needed_gib=4
+	if (($(df --output=avail --block-size=1G "$tmp" | tail -n 1) < needed_gib)); then
+		echo "The tests need $needed_gib GiB in $tmp. Free some space, or set TMPDIR to another directory." >&2
+		exit 1
+	fi
+	echo "building the programs under test"
+	export STARLING_TEST_BINARY=$PWD/bin/test/starling STARLING_TEST_AGENT_HELPER=$PWD/bin/test/agent-helper
+	go build -buildvcs=false -ldflags=-w -o "$STARLING_TEST_BINARY" ./cmd/starling
+	go build -buildvcs=false -ldflags='-s -w' -o "$STARLING_TEST_AGENT_HELPER" ./agent/testdata/helper
+}
+
 failed=0
 run() {
-	bin/gotestsum --format "$1" -- "${flags[@]}" "${@:2}" || failed=1
+	packaging/gotest.sh "$1" "${flags[@]}" "${@:2}" || failed=1
 }
 
 case $tier in
+unit)
+	list=$(packages ./e2e)
+	exec go test -short -vet=off -p 4 "${flags[@]}" $list
+	;;
 default)
-	run standard-quiet -p 2 $(grep -E "$sequential" <<<"$packages")
-	run standard-quiet -p 3 -parallel 4 -race $(grep -Ev "$sequential" <<<"$packages")
-	run testname -parallel 8 ./e2e
+	prepare
+	list=$(packages)
+	run standard-quiet -p 4 -parallel 4 $list
 	;;
 slow)
+	slow=$(slow_tests)
+	if grep -v ' Test' <<<"$slow"; then
+		echo "testenv.Slow must be called in a top-level test" >&2
+		exit 1
+	fi
+	prepare
 	names="^($(cut -d ' ' -f 2 <<<"$slow" | sort -u | paste -sd '|'))\$"
-	run testname -p 3 -parallel 4 -run "$names" $(cut -d ' ' -f 1 <<<"$slow" | sort -u | grep -vx ./e2e)
-	run testname -parallel 6 -run "$names" ./e2e
-	run testname -p 2 -parallel 3 -race -run "$raced" ./e2e ./server/httpapi/conformance ./raftfsm ./bench/sim ./bench/day
+	run standard-quiet -p 3 -parallel 4 -run "$names" $(cut -d ' ' -f 1 <<<"$slow" | sort -u | grep -vx ./e2e)
+	run testname -parallel 8 -run "$names" ./e2e
+	;;
+race)
+	prepare
+	list=$(packages "${sequential[@]}" "${sampled[@]}")
+	export CGO_ENABLED=1
+	run standard-quiet -race -p 3 -parallel 4 $list
+	run testname -race -p 2 -parallel 3 -run "$raced" "${sampled[@]}"
+	;;
+race-build)
+	list=$(packages "${sequential[@]}")
+	CGO_ENABLED=1 go list -race -test -export -f '{{""}}' $list
 	;;
 *)
-	echo "unknown tier $tier: want unit, default or slow" >&2
+	echo "unknown tier $tier: want unit, default, slow or race" >&2
 	exit 2
 	;;
 esac

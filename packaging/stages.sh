@@ -1,0 +1,53 @@
+#!/usr/bin/env bash
+# stages.sh STAGE...: runs each stage, which is the arguments of one `make`. It continues after a failure, then prints
+# each stage's time, and checks that no test was skipped in all of them.
+#
+# "& A, B" starts stages in the background, one after the other. They have the lowest priority, so they use the
+# processor time in which other stages wait for clusters. They must not depend on timing, or write what others read.
+set -uo pipefail
+cd "$(dirname "$0")/.."
+export STARLING_TEST_RESULTS=$PWD/bin/results TESTFLAGS=-count=1
+results=$STARLING_TEST_RESULTS
+rm -rf "$results" && mkdir -p "$results" || exit
+
+clock() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
+row() { printf '%-28s %7s %7s %7s  %s\n' "$@" >>"$results/stages"; }
+
+# stage NICENESS ARGUMENTS
+stage() {
+	local began=$SECONDS result=ok words user system TIMEFORMAT='%0U %0S'
+	read -ra words <<<"$2"
+	local name=${words[0]}
+	echo "== make $2"
+	{ time nice -n "$1" make --no-print-directory "${words[@]}" 2>&1 | tee "$results/$name.log"; } 2>"$results/$name.cpu" || result=FAILED
+	if grep -aE '^(ℹ|#) skipped [1-9]' "$results/$name.log"; then result='FAILED: Node skipped a test'; fi
+	read -r user system <"$results/$name.cpu"
+	if (($1 > 0)); then name+=' (background)'; fi
+	row "$name" "$(clock $began)" "$(clock $((SECONDS - began)))" "$(clock $((user + system)))" "$result"
+}
+
+background() {
+	local stages each
+	IFS=, read -ra stages <<<"$1"
+	for each in "${stages[@]}"; do stage 19 "${each# }"; done
+}
+
+row STAGE START TIME CPU RESULT
+touch "$results/background"
+trap 'for job in $(jobs -p); do kill -- "-$job"; done' EXIT
+for each; do
+	if [[ $each == '&'* ]]; then
+		set -m # for a process group, which the trap ends after an interrupt
+		background "${each#&}" </dev/null >>"$results/background" &
+		set +m
+	else
+		stage 0 "$each"
+	fi
+done
+wait
+cat "$results/background"
+stage 0 check-skips
+row total '' "$(clock $SECONDS)" '' ''
+echo
+cat "$results/stages"
+! grep -q FAILED "$results/stages"
