@@ -101,8 +101,9 @@ var floors = map[string]int{
 	"objectstore/layout":    2,
 	"objectstore/storetest": 2, // for tests only
 
-	"packaging/released": 8, // for tests only
-	"packaging/compat":   9,
+	"packaging/released":  8, // for tests only
+	"packaging/compat":    9,
+	"packaging/behaviour": 9,
 
 	"bench/imageapps": 5, // for tests only
 	"bench/imagediff": 5, // for tests only

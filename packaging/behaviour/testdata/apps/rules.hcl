@@ -1,0 +1,5 @@
+rule "shop" {
+  groups = ["shop"]
+  acts   = ["deploy"]
+  apps   = ["web"]
+}
