@@ -41,7 +41,7 @@ const duration = `(?:[\d.]+(?:h|ms|m|µs|s))+`
 // outputRules apply to the output of commands.
 var outputRules = []rule{
 	replace(`\b(in|queued|build|replicate|stage|roll-out|overhead:|command|about) `+duration+`\b`, "$1 <duration>"),
-	replace(`(from caches) [\d.]+ k?B`, "$1 <size>"), // the compression level adapts to the host's speed
+	replace(`(from caches) [\d.]+ k?B`, "$1 <size>"), // depends on how the transfer was compressed
 	replace(`(hash: sha256:)[0-9a-f]{64}`, "$1<hash>"),
 	replace(`("revision": |secret_versions\.\w+: \(not set\) → )\d+`, "$1<index>"),
 

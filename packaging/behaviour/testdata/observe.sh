@@ -67,7 +67,10 @@ modes() {
   find "${@:2}" -printf '%p %M %U:%G\n' | sort | save "$1.modes"
 }
 
-# section NAME FILE records what programs/report.sh printed under that name.
+# section NAME FILE records what programs/report.sh printed under that name: the user and the files, and the rest.
 section() {
-  grep -o "\[$1\] .*" "$2" | cut -d ' ' -f 2- | save "$1.txt"
+  local report
+  report=$(grep -oP "\[$1\] \K.*" "$2")
+  grep -E '^(user|file) ' <<<"$report" | save "$1.owners"
+  grep -vE '^(user|file) ' <<<"$report" | save "$1.txt"
 }

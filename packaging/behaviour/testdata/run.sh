@@ -34,7 +34,7 @@ finish() {
   cp -r --parents observations ./*.log cluster/*/*.log "$RESULT"
   if ! $completed; then
     echo "the scenario did not reach its end" >&2
-    tail -n 15 ./*.log cluster/*/*.log >&2
+    tail -n 8 ./*.log cluster/*/*.log >&2
   fi
   stop_cluster
   $completed || exit 1

@@ -12,6 +12,14 @@ RESPONSES = {
 }
 
 
+def check_passes() -> bool:
+    """Decide and log the result of a health check."""
+    passes = not os.path.exists("/run/scenario/shared/unhealthy")
+    with open("/run/scenario/shared/checks", "a") as log:
+        print("passed" if passes else "failed", file=log)
+    return passes
+
+
 class Echo(socketserver.StreamRequestHandler):
     def read_through(self, last: bytes) -> bytes:
         data = b""
@@ -36,7 +44,7 @@ class Echo(socketserver.StreamRequestHandler):
             return
         request = head + self.read_body(head)
         method, path = head.split()[:2]
-        if path == b"/health" and os.path.exists("/run/scenario/shared/unhealthy"):
+        if path == b"/health" and not check_passes():
             path = b"/error"
         echo = (
             b"HTTP/1.1 200 OK\r\nx-response-CASE: 1\r\nSet-Cookie: a=1\r\nSet-Cookie: b=2\r\n"

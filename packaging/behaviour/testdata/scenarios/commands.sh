@@ -20,7 +20,7 @@ succeeds apply-changed app apply changed.hcl
 succeeds deploy-json deploy web --artifact "$two" --idempotency-key second --json
 id=$(jq -er .id observations/deploy-json.json)
 await field /v1/apps/web/endpoints ".[0] | .release == \"$id\" and .health == \"healthy\""
-await field /v1/apps/web/releases 'all(.readiness.held == 1)'
+await field '/v1/apps/web/releases?readiness=true' 'all(.readiness.held == 1)'
 await field /v1/status/apps '.apps[0] | .condition == "healthy" and .census.converged != false'
 await grep -q two "$APPS/web/output.log"
 
@@ -46,7 +46,7 @@ shows region-list region list
 succeeds server-members server members
 shows raft-peers operator raft list-peers
 columns autopilot operator autopilot health
-columns why why "$id"
+starling why "$id" | grep -E '^(FROM|REGION) ' | save why.stdout # its other tables depend on measurements
 succeeds logs logs web
 succeeds run run web --stdin -- cat VERSION - <<<input
 fails run-exit-code run web -- sh -c 'exit 7'

@@ -21,7 +21,7 @@ jq -n '[{Config: "config.json", Layers: ["layer.tar"]}]' >image/manifest.json
 tar -c -f image.tar -C image manifest.json config.json layer.tar
 
 quietly app apply apps/image.hcl
-artifact=$(starling artifact push image.tar --app image --quiet)
+artifact=$(SOURCE_DATE_EPOCH=1577836800 starling artifact push image.tar --app image --quiet)
 id=$(starling deploy image --artifact "$artifact" --json 2>>commands.log | jq -er .id)
 
 starling logs "$id" >worker.log

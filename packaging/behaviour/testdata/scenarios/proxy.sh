@@ -20,7 +20,13 @@ for path in chunked redirect error; do
   exchange "$path" 8080 "GET /$path $head\r\n"
 done
 
+# The agent tells the proxy after two results at most. Checks do not overlap, so it has done that when the third arrives.
+last_checks() {
+  [ "$(tail -n 3 shared/checks | grep -c "$1")" = 3 ]
+}
+
 touch shared/unhealthy
+await last_checks failed
 await answers /v1/apps/proxied/endpoints '"ailing"'
 await answers /v1/ailments '"proxied"'
 shows unhealthy-endpoints app endpoints proxied
@@ -30,6 +36,7 @@ exchange unhealthy 8080 "GET / $head\r\n"
 awk 'NR == 1 { print $2 }' observations/unhealthy.http | save unhealthy.status
 
 rm shared/unhealthy
+await last_checks passed
 await healthy proxied
 exchange recovered 8080 "GET / $head\r\n"
 
