@@ -114,7 +114,7 @@ demo: tools build
 	bin/starling dev --regions 2 --servers 3 --machines 8 --once
 
 # The test tiers: docs/contributing/testing.md. TESTFLAGS=-count=1 ignores cached results.
-.PHONY: test-unit test-slow test-race test-behaviour test-all test-tools prebuild check-skips generate
+.PHONY: test-unit test-slow test-race test-behaviour test-all test-tools ci-tools prebuild check-skips generate
 test-unit:
 	packaging/test.sh unit $(TESTFLAGS)
 test: tools
@@ -127,12 +127,12 @@ test-race: test-tools
 
 # The same scripts and app files on the last release and on this code. It needs root.
 test-behaviour: tools build
-	@packaging/need.sh runc ip:iproute2 curl
+	@packaging/need.sh runc ip:iproute2 curl jq python3 /usr/share/doc/busybox-static/copyright:busybox-static
 	STARLING_TEST_BINARY=$(CURDIR)/bin/starling $(GOTEST) ./packaging/behaviour -timeout 30m -behaviour.run
 
 # Every stage of .ci/run at full size, and those that it omits. It needs root, 16 GB of memory, 50 GB of disk and several hours.
 test-all:
-	packaging/stages.sh test-tools lint compat cross test test-slow test-race test-behaviour demo test-switching test-imagediff test-imageapps \
+	packaging/stages.sh ci-tools lint compat cross test test-slow test-race test-behaviour demo test-switching test-imagediff test-imageapps \
 		test-images test-web test-clients fuzz model soak histories wan cell growth bench-update chaos test-hosts test-package test-vm
 
 # Compiles what test-slow and test-race need.
@@ -148,9 +148,14 @@ check-skips:
 OPTIONAL := || [ "$$(id -u)" -ne 0 ]
 test-tools: tools
 	@packaging/need.sh dbus-daemon zsh /usr/share/bash-completion/bash_completion:bash-completion runc crun slirp4netns ip:iproute2 \
-		/sbin/mkfs.ext4:e2fsprogs /sbin/mkfs.xfs:xfsprogs openssl git-lfs ssh:openssh-client curl jq \
-		gcc /usr/include/stdlib.h:libc6-dev node:nodejs npm ruby cargo javac:default-jdk-headless /usr/share/doc/python3-venv/copyright:python3-venv $(OPTIONAL)
+		/sbin/mkfs.ext4:e2fsprogs /sbin/mkfs.xfs:xfsprogs openssl git-lfs ssh:openssh-client curl jq node:nodejs npm $(OPTIONAL)
 	@for p in promtool:prometheus prometheus:prometheus caddy:caddy; do packaging/need.sh --unpack $$p $(OPTIONAL) || exit; done
+
+# Toolchains and servers that only a few tests need. CI installs them, so that those tests are not skipped.
+ci-tools: test-tools
+	@packaging/need.sh gcc /usr/include/stdlib.h:libc6-dev ruby cargo php:php-cli javac:default-jdk-headless mvn:maven haproxy
+	@python3 -c 'import ensurepip' 2>/dev/null || packaging/need.sh python3-venv
+	@ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || packaging/need.sh postgresql
 
 # aliases.go, after a change to the public API or to comments in pkg/starling.
 generate:
