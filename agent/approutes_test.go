@@ -13,6 +13,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -29,7 +30,7 @@ func askDesk(t *testing.T, m *machine, by starling.Identity, route, query, body 
 		m.agent.AppHandler().ServeHTTP(w, r.WithContext(starling.WithIdentity(r.Context(), by)))
 	}))
 	defer srv.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience(t, 20*time.Second))
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, srv.URL+path+"?"+query, strings.NewReader(body))
 	if err != nil {
@@ -88,7 +89,7 @@ func TestCommandEndsWithItsRelease(t *testing.T) {
 	m.await(1, starling.MachineHealthy)
 	next := goal(2, r.push(versionFiles("2", "ok")), running(t))
 	go func() {
-		waitUntil(time.Minute, func() bool { return exists(m.app("data", "started")) })
+		waitUntil(testenv.Patience(t, time.Minute), func() bool { return exists(m.app("data", "started")) })
 		r.leader.setGoal(next)
 	}()
 	status, text := askDesk(t, m, asServer(), rpc.RouteMachineRun, "machine=m1&app=hello", `{"command":["sh","-c","touch $STARLING_DATA_DIR/started; exec sleep 1000"]}`)

@@ -327,14 +327,14 @@ func TestKilledFetchResumes(t *testing.T) {
 		o.Cap = perSecond
 		before := r.bytesOut()
 		o.start()
-		if !waitUntil(time.Minute, func() bool { return r.bytesOut()-before > size*part/6 }) {
+		if !waitUntil(testenv.Patience(t, time.Minute), func() bool { return r.bytesOut()-before > size*part/6 }) {
 			t.Fatal("the fetch does not come far")
 		}
 		o.kill()
 		had := bytesOnDisk(t, r, o, artifact)
 		o.Cap = 0
 		o.start()
-		if !waitUntil(time.Minute, func() bool {
+		if !waitUntil(testenv.Patience(t, time.Minute), func() bool {
 			rep := o.last()
 			return rep.Generation.Sequence == seq && rep.State == starling.MachineHealthy
 		}) {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
 )
@@ -49,7 +50,7 @@ func offer(f *swarmRunner, peer string) net.Conn {
 // refused reports whether the far end of a link was closed without a hello.
 func refused(t *testing.T, far net.Conn) bool {
 	t.Helper()
-	err := far.SetReadDeadline(time.Now().Add(5 * time.Second))
+	err := far.SetReadDeadline(time.Now().Add(testenv.Patience(t, 5*time.Second)))
 	if err == nil {
 		err = readHello(far)
 	}

@@ -361,7 +361,7 @@ func (m *machine) await(seq uint64, state starling.MachineState) starling.Machin
 // awaitReport returns the latest report if it matches, or else the next one that does. Unlike polling, it misses no brief state.
 func (m *machine) awaitReport(what string, matches func(starling.MachineReport) bool) starling.MachineReport {
 	m.r.t.Helper()
-	l, timeout := m.r.leader, time.After(50*time.Second)
+	l, timeout := m.r.leader, time.After(testenv.Patience(m.r.t, 50*time.Second))
 	l.mu.Lock()
 	reports, seen, more := []starling.MachineReport{l.latest[[2]string{m.node.Name, "hello"}]}, len(l.history), l.reported
 	l.mu.Unlock()

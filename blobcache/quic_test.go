@@ -48,7 +48,7 @@ func TestOverQUIC(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 60*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.Patience(t, 60*time.Second))
 	var wg sync.WaitGroup
 	var clients []*blobcache.Client
 	t.Cleanup(func() {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -49,7 +50,7 @@ func TestDraftIsKnownBeforeTheUploadEnds(t *testing.T) {
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(30 * time.Second):
+		case <-time.After(testenv.Patience(t, 30*time.Second)):
 			return fmt.Errorf("nothing was heard of the chunks uploaded so far")
 		}
 	}

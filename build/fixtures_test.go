@@ -435,7 +435,7 @@ func (r *rig) wait(t testing.TB) {
 	t.Helper()
 	select {
 	case <-r.leader.ended:
-	case <-time.After(3 * time.Minute):
+	case <-time.After(testenv.Patience(t, 3*time.Minute)):
 		t.Fatalf("the job did not end; log so far:\n%.2000s", r.leader.logText())
 	}
 }

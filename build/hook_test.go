@@ -146,7 +146,7 @@ func (l *hookLeader) end(t testing.TB) rpc.HookEndRequest {
 	select {
 	case e := <-l.ends:
 		return e
-	case <-time.After(time.Minute):
+	case <-time.After(testenv.Patience(t, time.Minute)):
 		t.Fatalf("the hook did not end; output so far:\n%s", l.text())
 		panic("unreachable")
 	}

@@ -263,7 +263,7 @@ func TestABuildEndsASave(t *testing.T) {
 	<-saving
 	release := first.worker.saver.take(job.App.Name)
 	defer release()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience(t, 20*time.Second))
 	defer cancel()
 	unlock, err := first.worker.caches.lock(ctx, job.App.Name)
 	if err != nil {

@@ -228,7 +228,7 @@ func TestCloneOfAMachineEnds(t *testing.T) {
 	if err := cfg.Finish(); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience(t, 90*time.Second))
 	defer cancel()
 	testenv.WantError(t, process.Run(ctx, cfg, logTo(t, filepath.Join(home, "agent.log")), nil), starling.ErrConflict,
 		"another machine answers as "+m.Name+" at 127.0.0.1")

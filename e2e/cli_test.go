@@ -295,8 +295,8 @@ func start(t *testing.T, file string) {
 	case err := <-ended:
 		ended <- nil
 		t.Fatalf("the agent did not start: %v", err)
-	case <-time.After(20 * time.Second):
-		t.Fatal("the agent is not ready after 20 s")
+	case <-time.After(testenv.Patience(t, 20*time.Second)):
+		t.Fatal("the agent is not ready")
 	}
 }
 

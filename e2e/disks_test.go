@@ -37,7 +37,7 @@ func TestServerWithDamagedDataIsReplaced(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience(t, time.Minute))
 	defer cancel()
 	testenv.WantError(t, process.Run(ctx, cfg, logTo(t, victim.Log), nil), starling.ErrCorrupt, "away and start again")
 

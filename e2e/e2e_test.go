@@ -309,7 +309,7 @@ func TestThreeServersRestart(t *testing.T) {
 	for _, s := range servers {
 		c.run(s)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience(t, time.Minute))
 	defer cancel()
 	if _, err := c.w.Ready(ctx); err != nil {
 		t.Fatal(err)
@@ -333,7 +333,7 @@ func TestEventsResume(t *testing.T) {
 	app.SetDefaults()
 	c.apply(api, app)
 	read := func(after string, until int) (types []string, last string) {
-		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience(t, 20*time.Second))
 		defer cancel()
 		enough := fmt.Errorf("enough")
 		err := api.Events(ctx, after, func(e client.ServerEvent) error {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
 )
@@ -75,7 +76,7 @@ func TestDeployFollowsOverTheLeadersDeath(t *testing.T) {
 			if err != nil {
 				t.Errorf("deploy: %v", err)
 			}
-		case <-time.After(2 * time.Minute):
+		case <-time.After(testenv.Patience(t, 2*time.Minute)):
 			t.Fatalf("deploy goes on: %s", f.out.String())
 		}
 		if got := f.check(t, lines); id == "" || got != id && got != "" {

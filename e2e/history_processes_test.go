@@ -15,6 +15,7 @@ import (
 	"github.com/starlingdeploy/starling/bench/history"
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/process"
 	"github.com/starlingdeploy/starling/world"
@@ -97,7 +98,7 @@ func withoutWorkers(t *testing.T, size world.Size) (*cluster, []history.Worker) 
 		})
 		workers = append(workers, history.Worker{Name: p.Name + "/0", RPC: node.Servers, Build: func(ctx context.Context, job *rpc.Job) (starling.Digest, error) { return pretend(ctx, node, job) }})
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience(t, time.Minute))
 	defer cancel()
 	if c.apis, err = w.Ready(ctx); err != nil {
 		t.Fatal(err)

@@ -162,7 +162,7 @@ func TestPrometheusJudgesWaves(t *testing.T) {
 		p.Bin = self // in this process their heartbeats would wait behind the goroutines of other tests
 		s.again(p)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience(t, 2*time.Minute))
 	defer cancel()
 	_, err = s.w.Ready(ctx)
 	s.ok(err)

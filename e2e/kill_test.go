@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
 )
@@ -44,7 +45,7 @@ func asProcesses(t *testing.T, size world.Size, begin ...string) *cluster {
 	if err := w.Start(); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience(t, time.Minute))
 	defer cancel()
 	if c.apis, err = w.Ready(ctx); err != nil {
 		t.Fatal(err)

@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
 )
@@ -159,7 +160,7 @@ func newMonitored(t *testing.T, size world.Size) *monitored {
 
 func (c *monitored) start() {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(c.t.Context(), testenv.Patience(c.t, 3*time.Minute))
 	defer cancel()
 	err := c.w.Start()
 	if err == nil {

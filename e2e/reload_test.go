@@ -220,7 +220,7 @@ func TestReloadAddsARegion(t *testing.T) {
 		undo[i]()
 		testenv.WantLines(t, mustCLI(t, "agent", "reload", "--config", p.Config), "taken: regions")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience(t, time.Minute))
 	defer cancel()
 	if _, err := w.Ready(ctx); err != nil { // each sees the other
 		t.Fatal(err)

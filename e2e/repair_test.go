@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
 )
@@ -220,7 +221,7 @@ func TestQuorumIsLostAndFound(t *testing.T) {
 	grow.run("starling server leave --addr https://s5.example:7470", "https://s5.example:7470", "http://"+left.HTTP)
 	select {
 	case <-left.Exited():
-	case <-time.After(20 * time.Second):
+	case <-time.After(testenv.Patience(t, 20*time.Second)):
 		t.Fatal("a server that has left goes on")
 	}
 	next := c.w.Named("r1-new-1")
@@ -256,7 +257,7 @@ func leftBehind(t *testing.T, c *cluster, old *world.Proc) {
 	c.again(old)
 	select {
 	case <-old.Exited():
-	case <-time.After(30 * time.Second):
+	case <-time.After(testenv.Patience(t, 30*time.Second)):
 		t.Fatal("a server from before the recovery takes part again")
 	}
 	if !strings.Contains(old.Tail(), "recovered without server r1-server-1") {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
 )
@@ -213,7 +214,7 @@ func TestRunBesideAnApp(t *testing.T) {
 	})
 
 	events := 0
-	watching, stop := context.WithTimeout(t.Context(), 5*time.Second)
+	watching, stop := context.WithTimeout(t.Context(), testenv.Patience(t, 5*time.Second))
 	defer stop()
 	_ = api.Events(watching, "0.0", func(e client.ServerEvent) error {
 		if e.Type == starling.EventAppRan {

@@ -58,7 +58,7 @@ func inProcess(t *testing.T, size world.Size) *cluster {
 	for _, p := range c.w.Procs {
 		c.run(p)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience(t, time.Minute))
 	defer cancel()
 	var err error
 	if c.apis, err = c.w.Ready(ctx); err != nil {
@@ -233,7 +233,7 @@ func (c *cluster) apply(api *client.Client, app starling.App) {
 // wait follows a deployment to its end.
 func (c *cluster) wait(api *client.Client, d *starling.Deployment) *starling.Deployment {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(c.t.Context(), testenv.Patience(c.t, 2*time.Minute))
 	defer cancel()
 	end, err := api.Wait(ctx, d.ID, 50*time.Millisecond, nil)
 	if err != nil {

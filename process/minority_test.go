@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/bench/history"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -79,8 +80,8 @@ func (r *rig) submitUntil(rnd *rand.Rand, round int, victim *rigServer) map[stri
 	}
 	select {
 	case <-enough:
-	case <-time.After(30 * time.Second):
-		r.t.Errorf("%d submissions were not acknowledged within 30 s", want)
+	case <-time.After(testenv.Patience(r.t, 30*time.Second)):
+		r.t.Errorf("%d submissions were not acknowledged", want)
 	}
 	victim.kill()
 	cancel()

@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -244,7 +245,7 @@ func TestUnderRaft(t *testing.T) {
 		}
 		select {
 		case <-r.LeaderCh():
-		case <-time.After(20 * time.Second):
+		case <-time.After(testenv.Patience(t, 20*time.Second)):
 			t.Fatal("no leader")
 		}
 		return r, f

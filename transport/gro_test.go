@@ -10,6 +10,8 @@ import (
 	"golang.org/x/net/ipv4"
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 // cmsg builds one control message as the kernel does.
@@ -186,7 +188,7 @@ func TestGROByKernel(t *testing.T) {
 	if _, _, err := c.WriteMsgUDP(want, segment, nil); err != nil {
 		t.Skipf("no segmentation on sending: %v", err)
 	}
-	if err := s.SetReadDeadline(time.Now().Add(10 * time.Second)); err != nil {
+	if err := s.SetReadDeadline(time.Now().Add(testenv.Patience(t, 10*time.Second))); err != nil {
 		t.Fatal(err)
 	}
 	var got []byte

@@ -84,7 +84,7 @@ time.sleep(600)
 `)
 	select {
 	case <-p.Done:
-	case <-time.After(2 * time.Minute):
+	case <-time.After(testenv.Patience(t, 2*time.Minute)):
 		t.Fatalf("it still runs\n%s", out.Lines())
 	}
 	if p.Err == nil || !strings.Contains(p.Err.Error(), "it ran out of memory: deploy.limits.memory_mb is 128") {

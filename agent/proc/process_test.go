@@ -27,7 +27,7 @@ func TestFaultInOutput(t *testing.T) {
 	}
 	select {
 	case <-p.Done:
-	case <-time.After(20 * time.Second):
+	case <-time.After(testenv.Patience(t, 20*time.Second)):
 		t.Fatal("it waits for its output to be taken")
 	}
 	if p.Err != nil {
@@ -57,7 +57,7 @@ func TestProcessTakesItsGroupAlong(t *testing.T) {
 		}
 		select {
 		case <-p.Done:
-		case <-time.After(10 * time.Second):
+		case <-time.After(testenv.Patience(t, 10*time.Second)):
 			t.Fatal("the process does not end")
 		}
 		// Killed, it is a zombie of whoever adopts it, or gone.

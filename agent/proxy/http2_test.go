@@ -11,6 +11,8 @@ import (
 
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 func (s *framedSide) send(stream int, m message) {
@@ -147,7 +149,7 @@ func TestRequestArrivesThoughTheClientLeavesAtOnce(t *testing.T) {
 				if got != "event" {
 					t.Errorf("got %q", got)
 				}
-			case <-time.After(time.Minute):
+			case <-time.After(testenv.Patience(t, time.Minute)):
 				t.Fatal("the request was lost")
 			}
 			if name == "half-close" {

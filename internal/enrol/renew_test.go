@@ -76,7 +76,7 @@ func TestRenewal(t *testing.T) {
 				t.Error("the key has changed")
 			}
 			last = next
-		case <-time.After(30 * time.Second):
+		case <-time.After(testenv.Patience(t, 30*time.Second)):
 			t.Fatal("not renewed")
 		}
 		_, err := near.Write([]byte("more"))
@@ -178,7 +178,7 @@ func TestRevokedMachine(t *testing.T) {
 	w.propose(raftfsm.TypeMachineStanding, raftfsm.MachineStanding{Name: "m1", Standing: starling.StandingRevoked})
 	began := time.Now()
 	for i, s := range w.servers {
-		if err := open[i].SetReadDeadline(time.Now().Add(60 * time.Second)); err != nil {
+		if err := open[i].SetReadDeadline(time.Now().Add(testenv.Patience(t, 60*time.Second))); err != nil {
 			t.Fatal(err)
 		}
 		_, err := open[i].Read(make([]byte, 1))

@@ -340,7 +340,7 @@ func (w *world) bare(name, token string) *enrol.Config {
 }
 
 func (w *world) context() context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), 60*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.Patience(w.t, 60*time.Second))
 	w.t.Cleanup(cancel)
 	return ctx
 }

@@ -119,7 +119,7 @@ func TestNewsReachTheCell(t *testing.T) {
 // await looks at a condition when its channel closes, and now and then without that.
 func await(t *testing.T, what string, look func() (bool, <-chan struct{})) {
 	t.Helper()
-	deadline := time.After(30 * time.Second)
+	deadline := time.After(testenv.Patience(t, 30*time.Second))
 	for {
 		ok, changed := look()
 		if ok {
@@ -141,7 +141,7 @@ func TestCloneLosesToTheElder(t *testing.T) {
 	clone := start(t, cellConfig("m2", pools[0].Addr()))
 	select {
 	case <-clone.Failed():
-	case <-time.After(30 * time.Second):
+	case <-time.After(testenv.Patience(t, 30*time.Second)):
 		t.Fatal("the clone goes on")
 	}
 	err := clone.Err()

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -26,7 +27,7 @@ func TestWhatAGossipKeyOpens(t *testing.T) {
 			if err == nil {
 				break
 			}
-			if time.Since(began) > time.Minute {
+			if time.Since(began) > testenv.Patience(t, time.Minute) {
 				t.Fatal(err)
 			}
 		}

@@ -6,10 +6,11 @@ import (
 	"time"
 )
 
-// Eventually polls check until it returns nil, and fails the test with the last error after timeout.
+// Eventually polls check until it returns nil, and fails the test with the last error after Patience(t, timeout).
 // The interval grows from 2 ms to 100 ms, so that long waits cost little CPU.
 func Eventually(t testing.TB, timeout time.Duration, check func() error) {
 	t.Helper()
+	timeout = Patience(t, timeout)
 	deadline := time.Now().Add(timeout)
 	for interval := 2 * time.Millisecond; ; interval = min(interval*5/4, 100*time.Millisecond) {
 		err := check()

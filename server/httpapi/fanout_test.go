@@ -162,7 +162,7 @@ func TestEveryWatcherSeesEveryEventOnce(t *testing.T) {
 	const events, watchers = 400, 12
 	b := newBackend("r1")
 	a := &api{Config: Config{Services: servicesOf(b), Logger: slog.New(slog.DiscardHandler)}, fanout: newFanout(b, b, slog.New(slog.DiscardHandler))}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience(t, time.Minute))
 	defer cancel()
 	var wg sync.WaitGroup
 	got := make([][]string, watchers)

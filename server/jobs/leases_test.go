@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
@@ -143,7 +144,7 @@ func TestManyWorkersFewJobs(t *testing.T) {
 	b := servertest.OneRegion(t, 0)
 	b.Elect()
 	const slots, total = 64, 40
-	ctx, stop := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, stop := context.WithTimeout(t.Context(), testenv.Patience(t, 30*time.Second))
 	defer stop()
 	w := servertest.ClientOf(b.Server, servertest.USWorker)
 	var mu sync.Mutex

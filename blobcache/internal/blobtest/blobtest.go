@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -25,10 +26,10 @@ func ChunkOf(t testing.TB, seed, n int) (starling.Digest, []byte) {
 	return starling.DigestOf(b), b
 }
 
-// Within returns a context that ends after d, or with the test.
+// Within returns a context that ends after testenv.Patience(t, d), or with the test.
 func Within(t testing.TB, d time.Duration) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), d)
+	ctx, cancel := context.WithTimeout(context.Background(), testenv.Patience(t, d))
 	t.Cleanup(cancel)
 	return ctx
 }

@@ -20,6 +20,8 @@ import (
 	"github.com/getkin/kin-openapi/openapi3filter"
 	"github.com/getkin/kin-openapi/routers"
 	"github.com/getkin/kin-openapi/routers/gorillamux"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 const (
@@ -96,7 +98,7 @@ func (x exchange) field(name string) string {
 
 // send makes a request, as in "GET /v1/apps", with headers as in "Accept: text/plain". It checks nothing.
 func (c caller) send(line, body string, headers ...string) (x exchange, err error) {
-	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(c.t.Context(), testenv.Patience(c.t, patience))
 	defer cancel()
 	method, path, _ := strings.Cut(line, " ")
 	if x.req, err = http.NewRequestWithContext(ctx, method, "http://"+c.addr+path, strings.NewReader(body)); err != nil {
@@ -133,14 +135,14 @@ func (c caller) send(line, body string, headers ...string) (x exchange, err erro
 // repeat sends a request until its answer will do, and checks that one.
 func (c caller) repeat(done func(exchange) bool, line, body string, headers ...string) exchange {
 	c.t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(testenv.Patience(c.t, patience)); ; time.Sleep(100 * time.Millisecond) {
 		x, err := c.send(line, body, headers...)
 		if err == nil && done(x) {
 			c.check(x)
 			return x
 		}
 		if time.Now().After(end) {
-			c.t.Fatalf("%s: still %d after %s: %v %s", line, x.status, patience, err, x.body)
+			c.t.Fatalf("%s: still %d: %v %s", line, x.status, err, x.body)
 		}
 	}
 }
