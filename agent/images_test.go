@@ -55,13 +55,9 @@ func script(text string) func(*starling.Goal) {
 
 // helperImage returns the artifact of an image that serves a version as user app.
 func helperImage(t testing.TB, version, mode string, edit func(*testimage.Image)) map[string][]byte {
-	programs := map[string]string{"helper": testapp.Helper(t)}
-	for _, name := range []string{"sh", "cp", "false", "cat", "sleep", "id", "chown", "grep"} {
-		programs[name] = name
-	}
 	img := testimage.Image{
 		Config: v1.ImageConfig{Entrypoint: []string{"helper"}, Cmd: []string{"helper-serve"}, WorkingDir: "/app", User: "app"},
-		Layers: [][]byte{testimage.Programs(t, programs), testimage.Files(map[string][]byte{
+		Layers: [][]byte{programLayer(t), testimage.Files(map[string][]byte{
 			"app/version": []byte(version), "app/mode": []byte(mode),
 			"etc/passwd": []byte("root:x:0:0::/root:/bin/sh\napp:x:70:71::/home/app:/bin/sh\n"), "etc/group": []byte("extra:x:72:app\n"),
 		})},

@@ -215,11 +215,19 @@ func (r *region) startCache() starling.Node {
 // push packs files into the cache and returns the artifact.
 func (r *region) push(files map[string][]byte) starling.Digest {
 	r.t.Helper()
+	if files["image.config.json"] != nil {
+		return r.publish(r.packImage(files))
+	}
 	return r.publish(r.pack(files))
 }
 
 // pack puts the chunks of files into the cache.
 func (r *region) pack(files map[string][]byte) *starling.Manifest {
+	r.t.Helper()
+	return r.packTo(files, func(p artifact.Piece) error { return r.store.Put(context.Background(), p.Digest, p.Data) })
+}
+
+func (r *region) packTo(files map[string][]byte, sink func(artifact.Piece) error) *starling.Manifest {
 	r.t.Helper()
 	dir := r.t.TempDir()
 	for name, b := range files {
@@ -236,8 +244,7 @@ func (r *region) pack(files map[string][]byte) *starling.Manifest {
 		r.t.Fatal(err)
 	}
 	defer root.Close()
-	ctx := context.Background()
-	m, err := artifact.Pack(ctx, root, func(p artifact.Piece) error { return r.store.Put(ctx, p.Digest, p.Data) })
+	m, err := artifact.Pack(context.Background(), root, sink)
 	if err != nil {
 		r.t.Fatal(err)
 	}

@@ -6,12 +6,14 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"hash/maphash"
 	"maps"
 	"os"
 	"os/exec"
 	"regexp"
 	"runtime"
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/klauspost/compress/gzip"
@@ -94,9 +96,25 @@ type Image struct {
 func (img Image) config() []byte {
 	c := v1.Image{Platform: img.platform(), Config: img.Config, RootFS: v1.RootFS{Type: "layers"}}
 	for _, layer := range img.Layers {
-		c.RootFS.DiffIDs = append(c.RootFS.DiffIDs, digest.FromBytes(layer))
+		c.RootFS.DiffIDs = append(c.RootFS.DiffIDs, diffID(layer))
 	}
 	return marshal(c)
+}
+
+var (
+	diffIDs    sync.Map // by maphash of the layer, which is much cheaper than SHA-256
+	diffIDSeed = maphash.MakeSeed()
+)
+
+// diffID returns a layer's digest, and computes it once for a layer that many images share.
+func diffID(layer []byte) digest.Digest {
+	key := maphash.Bytes(diffIDSeed, layer)
+	if d, ok := diffIDs.Load(key); ok {
+		return d.(digest.Digest)
+	}
+	d := digest.FromBytes(layer)
+	diffIDs.Store(key, d)
+	return d
 }
 
 func (img Image) platform() v1.Platform {
