@@ -86,7 +86,7 @@ func bound(machines, chunks int, bytes, bitsPerSecond int64) float64 {
 func (r *result) noteMisses() {
 	check := func(name string, value, limit float64) {
 		if value > limit {
-			r.Missed = append(r.Missed, fmt.Sprintf("missed target: %s is %.4g, over %.4g", name, value, limit))
+			r.Missed = append(r.Missed, trial.Miss(fmt.Sprintf("%s is %.4g, over %.4g", name, value, limit)))
 		}
 	}
 	check("last_s", r.LastS, 1.5*r.BoundS+1)

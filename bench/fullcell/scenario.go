@@ -38,6 +38,7 @@ The network is in memory, computing takes no time, syncs to disk are skipped, an
 The cell always starts and gets a first deployment. --steps adds any of these, or all:
 ` + strings.Join(stepNames(), ", ") + `.
 Each machine needs disk space for the artifact. A wrong result fails the run; a missed target is reported.`
+	s.Verifies = true
 	p := s.Params
 	p.IntVar(&c.Machines, "machines", 150, "machines, 4 to 1,500")
 	trial.BytesVar(p, &c.Bytes, "bytes", 20_000_000, "of the first deployment's artifact")
@@ -65,7 +66,7 @@ Each machine needs disk space for the artifact. A wrong result fails the run; a 
 		if err != nil {
 			return nil, err
 		}
-		out := &trial.Outcome{Result: res, Notes: res.Missed, Broken: c.simulate(res)}
+		out := &trial.Outcome{Result: res, Missed: res.Missed, Broken: c.simulate(res)}
 		if res.Error != "" {
 			out.Broken = errors.New(res.Error)
 		} else if res.FalseFailures > 0 {

@@ -9,10 +9,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 var fullSweep = flag.Bool("sweep.full", false, "sweep 10 to 1,500 machines, 100 kB to 10 GB and 5 Mbit/s to 10 Gbit/s")
+
+var sweepTargets = flag.Bool("sweep.targets", true, "fail on missed targets, and not only on wrong results")
 
 // sweepWorld has one cache, equal links, and chunks as package artifact cuts them.
 func sweepWorld(machines int, bytes, rateMbit int64) Config {
@@ -34,7 +37,7 @@ func sweepPoint(t *testing.T, cfg Config, seeds int) (ratio, wasted float64) {
 		cfg.Seed = seed + 1
 		r := run(t, cfg)
 		if r.Unfinished > 0 {
-			t.Fatalf("seed %d: %d machines never finish", cfg.Seed, r.Unfinished)
+			t.Fatalf("%s: seed %d: %d machines never finish", trial.StatusWrong.Text(), cfg.Seed, r.Unfinished)
 		}
 		doublings := float64(bits.Len(uint(cfg.Machines)))
 		bound := span(r.Bytes, cfg.UpRate).Seconds() * (1 + (doublings-1)/float64(cfg.Chunks))
@@ -66,7 +69,10 @@ func TestSweep(t *testing.T) {
 					ratio, wasted := sweepPoint(t, cfg, seeds)
 					t.Logf("%.2f times the bound, %.1f%% wasted", ratio, 100*wasted)
 					if ratio > sweepLimit || wasted > 0.05 {
-						t.Errorf("want %.1f times the bound and 5%% wasted at most", sweepLimit)
+						t.Log(trial.Miss(fmt.Sprintf("want %.1f times the bound and 5%% wasted at most", sweepLimit)))
+						if *sweepTargets {
+							t.Fail()
+						}
 					}
 				})
 			}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
@@ -80,7 +81,7 @@ func (a *app) step(ctx context.Context, act action) error {
 		d, err = a.api.Wait(ctx, d.ID, pollEvery, nil)
 	}
 	if err == nil {
-		err = a.check(ctx, act, d)
+		err = trial.Wrong(a.check(ctx, act, d))
 	}
 	if err != nil {
 		return fmt.Errorf("%s of %s: %w", act, a.name(), err)

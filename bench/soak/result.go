@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
+	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/world"
 )
 
@@ -28,6 +29,7 @@ type series struct {
 type result struct {
 	Checked map[action]int     `json:"checked"`
 	Series  map[string]*series `json:"series"`
+	Missed  []string           `json:"missed,omitempty"`
 
 	windowRounds int
 	cpuMS        float64 // used up to the last round
@@ -99,6 +101,18 @@ func (r *result) table() string {
 		lines = append(lines, fmt.Sprintf("%-20s%s", name, strings.Trim(fmt.Sprintf("%9.2f", r.Series[name].Means), "[]")))
 	}
 	return strings.Join(lines, "\n")
+}
+
+// outcome reports growth as a missed target, if it is judged.
+func (r *result) outcome(judge bool) *trial.Outcome {
+	out := &trial.Outcome{Result: r, Notes: []string{r.table()}}
+	if err := r.verdict(); judge && err != nil {
+		for line := range strings.SplitSeq(err.Error(), "\n") {
+			r.Missed = append(r.Missed, trial.Miss(line))
+		}
+		out.Missed, out.MissError = r.Missed, err
+	}
+	return out
 }
 
 // verdict names the series that grew by more than maxGrowth.

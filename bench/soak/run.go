@@ -60,7 +60,7 @@ func (c *config) run(ctx context.Context, tell trial.Progress) (_ *result, err e
 	}
 	var disks []string
 	defer func() {
-		err = errors.Join(err, w.Crashed(), w.Close())
+		err = errors.Join(err, trial.Wrong(w.Crashed()), w.Close())
 		for _, disk := range disks {
 			err = errors.Join(err, unix.Unmount(disk, unix.MNT_DETACH))
 		}
@@ -132,7 +132,7 @@ func deleteAll(ctx context.Context, w *world.World, apps []*app) error {
 				return err
 			}
 			if len(left) > 0 {
-				return fmt.Errorf("%s remains after all apps were deleted", left[0])
+				return trial.Wrong(fmt.Errorf("%s remains after all apps were deleted", left[0]))
 			}
 		}
 		return nil

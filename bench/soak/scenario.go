@@ -29,6 +29,7 @@ func Scenario(bin, temp string) *trial.Scenario {
 and deletions, and checks each outcome against the machines' files. Fails if a mean of the last fifth
 of the run exceeds 1.1 times that of the second fifth. Needs root, iproute2, git and bubblewrap.`
 	s.Hosts = trial.HostsNeeded
+	s.Verifies = true
 	p := s.Params
 	p.IntVar(&c.deployments, "deployments", 5000, "deployments in all: a multiple of five times the apps")
 	p.IntVar(&c.apps, "apps", 20, "apps: one in ten is built from git, and two run a process")
@@ -51,11 +52,7 @@ of the run exceeds 1.1 times that of the second fifth. Needs root, iproute2, git
 		if err != nil {
 			return nil, err
 		}
-		out := &trial.Outcome{Result: res, Notes: []string{res.table()}}
-		if c.judge {
-			out.Broken = res.verdict()
-		}
-		return out, nil
+		return res.outcome(c.judge), nil
 	}
 	return s
 }

@@ -18,6 +18,12 @@ func TestVerdictComparesTheLastWindowWithTheSecond(t *testing.T) {
 		if err := r.verdict(); (err == nil) != passes || r.Series["memory"].Ratio != last/100 {
 			t.Errorf("%+v: %v", r.Series["memory"], err)
 		}
+		for _, judge := range []bool{false, true} {
+			misses := judge && !passes
+			if out := r.outcome(judge); out.Broken != nil || (len(out.Missed) == 1) != misses || (out.MissError != nil) != misses {
+				t.Errorf("%v, judged %t: %+v", last, judge, out)
+			}
+		}
 	}
 }
 

@@ -30,6 +30,7 @@ type File struct {
 	Seed        uint64 `json:"seed"`
 	Plan        string `json:"plan,omitempty"`    // the scenario file's text
 	Stopped     string `json:"stopped,omitempty"` // why it was not measured to its end
+	Status      Status `json:"status,omitempty"`  // the worst of the repeats and of Stopped
 	Runs        []*Run `json:"runs"`
 }
 
@@ -52,6 +53,8 @@ type Repeat struct {
 	Figures  []Figure        `json:"figures"`
 	Result   json.RawMessage `json:"result"`
 	Notes    []string        `json:"notes,omitempty"`
+	Status   Status          `json:"status,omitempty"`
+	Missed   []string        `json:"missed,omitempty"`
 	Broken   string          `json:"broken,omitempty"`
 	Steps    []Span          `json:"steps,omitempty"`    // what was under way when
 	Pictures *Pictures       `json:"pictures,omitempty"` // of the typical repeat of a run, else nil

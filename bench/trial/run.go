@@ -3,6 +3,7 @@ package trial
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"runtime/debug"
@@ -134,12 +135,13 @@ func (p *Plan) Measure(ctx context.Context, about File, w Watch) (*File, error) 
 		repeat, err := planned.measure(ctx, run.Parameters["seed"], m.number, w.Tell)
 		if err != nil {
 			err = fmt.Errorf("%s: %w", what, err)
-			f.Stopped = err.Error()
+			f.Stopped, f.Status = err.Error(), worse(f.Status, statusOfError(ctx, err))
 			return f, err
 		}
 		if m.warmup {
 			continue
 		}
+		f.Status = worse(f.Status, repeat.Status)
 		turn++
 		repeat.Turn = turn
 		run.Repeats = append(run.Repeats, repeat)
@@ -174,9 +176,10 @@ func (p *Planned) measure(ctx context.Context, seed string, number int, tell Pro
 	if r.Figures, err = figures(p.Metrics, r.Result); err != nil {
 		return nil, err
 	}
-	r.Steps, r.Notes, r.Pictures = steps.spans(r.WallS), out.Notes, &out.Pictures
-	if out.Broken != nil {
-		r.Broken = out.Broken.Error()
+	r.Steps, r.Notes, r.Pictures = steps.spans(r.WallS), append(out.Notes, out.Missed...), &out.Pictures
+	r.Status, r.Missed = p.statusOf(out), out.Missed
+	if err := errors.Join(out.Broken, out.MissError); err != nil {
+		r.Broken = err.Error()
 	}
 	return r, nil
 }

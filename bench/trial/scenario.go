@@ -19,6 +19,8 @@ type Scenario struct {
 	Params  *pflag.FlagSet
 	Metrics []Metric // the first is what it is about
 	Hosts   Hosts
+	// Verifies says that Run checks its results, so that a run without findings has StatusOK.
+	Verifies bool
 	// Check refuses parameters that cannot be measured, before anything begins; nil: all can.
 	Check func() error
 	// Limit returns after which time a run is given up, 0 for never; nil: the parameter
@@ -65,6 +67,10 @@ type Outcome struct {
 	Notes    []string // for people
 	// Broken says that a promise was broken, though the result stands.
 	Broken error
+	// Missed lists the figures that are beyond their targets, see Miss. They are added to Notes.
+	Missed []string
+	// MissError is set if those misses fail the command by default. Unlike Broken, it is not a wrong result.
+	MissError error
 }
 
 // Progress is told what is under way and how far it is; total 0: unknown. It may be called

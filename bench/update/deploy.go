@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"github.com/starlingdeploy/starling/bench/lab"
+	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -49,7 +50,7 @@ func (c *config) measureStarling(ctx context.Context, src *source, dir string, o
 	if r.World, err = world.New(c.bin, dir, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: c.machines}, hosts...); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, r.Crashed(), r.Close(), os.RemoveAll(dir)) }()
+	defer func() { err = errors.Join(err, trial.Wrong(r.Crashed()), r.Close(), os.RemoveAll(dir)) }()
 	if err := r.start(ctx); err != nil {
 		return err
 	}
@@ -108,7 +109,7 @@ func (r *cluster) deploy(ctx context.Context, script string) (none cost, _ error
 		return none, err
 	}
 	if d.Phase != starling.PhaseSucceeded {
-		return none, fmt.Errorf("the deployment is %s: %s", d.Phase, d.Reason)
+		return none, trial.Wrong(fmt.Errorf("the deployment is %s: %s", d.Phase, d.Reason))
 	}
 	c, err := r.totalsWhenIdle(ctx)
 	c.subtract(before)

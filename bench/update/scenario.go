@@ -33,6 +33,7 @@ one line, again and again, and compares the machines' files with the source. The
 (500 MB in 30,000 files), file (1 GB), node (an Express app with node_modules; see --node-app), go (a rebuilt
 binary; needs go) and large (10 GB; needs 50 GB of disk). Needs root, iproute2, git, bubblewrap and rsync.`
 	s.Hosts = trial.HostsNeeded
+	s.Verifies = true
 	p := s.Params
 	p.StringVar(&c.shapes, "shapes", "tree,file,go", "`names` of the releases to measure, separated by commas")
 	p.IntVar(&c.rounds, "rounds", 3, "updates of which the median is reported")

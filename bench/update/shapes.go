@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"github.com/starlingdeploy/starling/bench/trial"
 )
 
 // shape describes a release. Its scripts run in the release's directory, with the version in $1.
@@ -125,7 +127,10 @@ func (s *source) commit(ctx context.Context) (sha string, err error) {
 // compare fails if a directory's files differ from the release's.
 func (s *source) compare(ctx context.Context, dir string) error {
 	_, _, err := shell(ctx, s.dir(), `diff -rq --no-dereference . "$1"/ >&2`, dir)
-	return err
+	if ctx.Err() != nil {
+		return err
+	}
+	return trial.Wrong(err)
 }
 
 func shell(ctx context.Context, dir, script, arg string) (string, *os.ProcessState, error) {

@@ -40,10 +40,7 @@ func main() {
 		if advised, ok := errors.AsType[*starling.Advised](err); ok {
 			fmt.Fprintln(os.Stderr, "hint: "+advised.Hint)
 		}
-		if isUsage(err) {
-			os.Exit(2)
-		}
-		os.Exit(1)
+		os.Exit(exitCode(err))
 	}
 }
 

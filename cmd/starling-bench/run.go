@@ -16,8 +16,9 @@ import (
 
 // output says where a measurement's result goes.
 type output struct {
-	json      bool
-	out, html string
+	json       bool
+	out, html  string
+	missedCode uint8
 }
 
 func (o *output) flags(cmd *cobra.Command) {
@@ -25,6 +26,10 @@ func (o *output) flags(cmd *cobra.Command) {
 	f.BoolVar(&o.json, "json", false, "print one JSON object, on one line")
 	f.StringVar(&o.out, "out", "", "write a result `file`, which can be compared and drawn")
 	f.StringVar(&o.html, "html", "", "write a report to this `file`")
+}
+
+func (o *output) missedFlag(cmd *cobra.Command) {
+	cmd.Flags().Uint8Var(&o.missedCode, missedCodeFlag, 0, "exit `code` if the results are correct but a target is missed; without it, 1 for soak and 0 for cell")
 }
 
 // summary is where the figures are printed: not into a file that goes to standard output.
@@ -42,19 +47,26 @@ func newScenario(s *trial.Scenario, m *meter) *cobra.Command {
 		Use: s.Name, Short: s.Purpose, Long: s.Purpose + ".\n" + s.About, Args: exactly(0), GroupID: "scenarios",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			file, failed := measure(cmd.Context(), trial.Once(s), m)
-			if failed != nil {
+			if file == nil || failed != nil && !s.Verifies {
 				return failed
 			}
-			one := file.Runs[0].Repeats[0]
-			if err := errors.Join(m.notes(one.Notes), printJSON(o.summary(cmd), one.Result, o.json), o.write(file)); err != nil {
-				return err
+			if failed != nil {
+				if file.Status == trial.StatusWrong {
+					failed = errors.Join(failed, printJSON(o.summary(cmd), map[string]any{"status": file.Status, "error": file.Stopped}, o.json))
+				}
+				return o.conclude(cmd, m, file, failed)
 			}
-			return broken(file)
+			one := file.Runs[0].Repeats[0]
+			err := errors.Join(m.notes(one.Notes), printJSON(o.summary(cmd), withStatus(one.Result, one.Status), o.json), o.write(file))
+			return o.conclude(cmd, m, file, err)
 		},
 	}
 	cmd.Flags().SortFlags = false
 	cmd.Flags().AddFlagSet(s.Params)
 	o.flags(cmd)
+	if s.Verifies {
+		o.missedFlag(cmd)
+	}
 	return cmd
 }
 
@@ -99,10 +111,11 @@ An interval of 95 % takes six repeats. Files to begin with: bench/scenarios.`,
 			} else {
 				err = trial.WriteSummary(o.summary(cmd), file)
 			}
-			return errors.Join(failed, err, o.write(file), broken(file))
+			return o.conclude(cmd, m, file, errors.Join(failed, err, o.write(file), m.notes(misses(file))))
 		},
 	}
 	o.flags(cmd)
+	o.missedFlag(cmd)
 	return cmd
 }
 
