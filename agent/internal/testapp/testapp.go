@@ -162,7 +162,7 @@ func helperHook(args []string) {
 				os.Exit(1)
 			}
 		case "hang":
-			select {}
+			time.Sleep(time.Hour) // without cgo, the runtime ends an empty select as a deadlock
 		case "fail":
 			fmt.Println(arg)
 			os.Exit(1)
