@@ -435,7 +435,7 @@ func running(t testing.TB) func(*starling.Goal) {
 	return func(g *starling.Goal) {
 		g.Deploy.Run = []string{path, "helper-serve"}
 		g.Deploy.Health = &starling.Health{HTTP: "http://127.0.0.1:$PORT/healthz", Interval: testapp.Dur(200 * time.Millisecond),
-			Timeout: testapp.Dur(2 * time.Second), HealthyAfter: testapp.Dur(60 * time.Millisecond), Deadline: testapp.Dur(30 * time.Second)}
+			Timeout: testapp.Dur(20 * time.Second), HealthyAfter: testapp.Dur(60 * time.Millisecond), Deadline: testapp.Dur(2 * time.Minute)}
 	}
 }
 

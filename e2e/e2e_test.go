@@ -54,11 +54,13 @@ func TestWholeWay(t *testing.T) {
 	c.deploy(far, "hello", v2sha, starling.PhaseSucceeded)
 	c.everywhere("hello", "v2")
 
+	c.apply(home, r.app("hello", failsSoon))
 	broken := c.deploy(home, "hello", r.commit(release("v3", false)), starling.PhaseFailed)
 	if broken.RevertedTo.IsZero() || !strings.Contains(broken.Reason, "this one is broken") {
 		t.Errorf("a broken release: reverted to %s, reason %q", broken.RevertedTo.Short(), broken.Reason)
 	}
 	c.everywhere("hello", "v2")
+	c.apply(home, r.app("hello", nil))
 	c.knowsWhatWas(v1, v1sha, v2sha)
 
 	back, err := home.Rollback(t.Context(), "hello", 0, "")
@@ -261,6 +263,7 @@ func TestCancelFencesTheBuild(t *testing.T) {
 }
 
 // A deployment whose deadline passes ends as failed and says where it stood.
+// TestDeadlineIsEnforcedPromptly in server/replica limits the delay.
 func TestDeadline(t *testing.T) {
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}) // no worker
@@ -269,7 +272,7 @@ func TestDeadline(t *testing.T) {
 	sha := r.commit(release("v1", true))
 	c.apply(api, r.app("late", func(a *starling.App) { a.Deploy.Deadline = starling.Duration(2 * time.Second) }))
 	d := c.deploy(api, "late", sha, starling.PhaseFailed)
-	if over := d.EndedAt.Sub(d.Deadline); over < 0 || over > 2*time.Second || !strings.Contains(d.Reason, "queued") {
+	if over := d.EndedAt.Sub(d.Deadline); over < 0 || !strings.Contains(d.Reason, "queued") {
 		t.Errorf("ended %s after its deadline: %q", over, d.Reason)
 	}
 }

@@ -113,6 +113,7 @@ func TestIntegrationsAsDocumented(t *testing.T) {
 	r := newRepo(t)
 	good := r.commit(release("v1", true))
 	c.apply(api, r.app("hello", func(a *starling.App) {
+		failsSoon(a)
 		a.Source.Branch = "main"
 	}))
 	if out := mustCLI(t, "notify", "create", "ops", "--url", srv.URL, "--on", "submitted,succeeded,reverted"); !strings.Contains(out, "whsec_") {

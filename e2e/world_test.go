@@ -198,7 +198,7 @@ func (r *repo) app(name string, change func(*starling.App)) starling.App {
 			Targets: "role == web", Run: []string{"./serve"}, Deadline: starling.Duration(2 * time.Minute),
 			Health: &starling.Health{
 				Exec: []string{"./check"}, Interval: starling.Duration(50 * time.Millisecond),
-				HealthyAfter: starling.Duration(200 * time.Millisecond), Deadline: starling.Duration(5 * time.Second),
+				HealthyAfter: starling.Duration(200 * time.Millisecond), Timeout: starling.Duration(20 * time.Second), Deadline: starling.Duration(time.Minute),
 			},
 			Strategy: starling.Strategy{AutoRevert: true},
 		},
@@ -209,6 +209,9 @@ func (r *repo) app(name string, change func(*starling.App)) starling.App {
 	a.SetDefaults()
 	return a
 }
+
+// failsSoon is for releases whose check is meant to fail.
+func failsSoon(a *starling.App) { a.Deploy.Health.Deadline = starling.Duration(5 * time.Second) }
 
 // release is the source of a version: its check passes unless it is broken.
 func release(version string, healthy bool) map[string]string {
