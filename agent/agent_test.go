@@ -478,18 +478,15 @@ func TestUndrainedMachineRunsAsBefore(t *testing.T) {
 	m.await(1, starling.MachineHealthy)
 	cycle := func(what string) {
 		t.Helper()
-		began := time.Now()
 		r.leader.drain("m1")
 		testenv.Until(t, 30*time.Second, what+": the machine is empty", m.empty)
-		if took := time.Since(began); took > 15*time.Second {
-			t.Errorf("%s: empty after %s", what, took)
-		}
 	}
 	next := func(sequence uint64, edit func(*starling.Goal)) starling.Goal {
 		return goal(sequence, v2, running(t), func(g *starling.Goal) { g.Previous = v1; edit(g) })
 	}
 
-	r.leader.setGoal(next(2, func(g *starling.Goal) { g.Deploy.Health.Deadline = testapp.Dur(time.Minute) }))
+	// A drain that waited for the activation would take an hour.
+	r.leader.setGoal(next(2, func(g *starling.Goal) { g.Deploy.Health.Deadline = testapp.Dur(time.Hour) }))
 	m.await(2, starling.MachineActivating)
 	cycle("while it activates")
 

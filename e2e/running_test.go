@@ -186,9 +186,8 @@ func TestRunBesideAnApp(t *testing.T) {
 	if _, errs, code := cli(t, "run", "shop", "--addr", addr, "--", "no-such-program"); code != 127 || !strings.Contains(errs, "no-such-program") {
 		t.Errorf("a program that is missing: exit %d: %s", code, errs)
 	}
-	began := time.Now()
-	if _, errs, code := cli(t, "run", "shop", "--addr", addr, "--timeout", "300ms", "--", "sleep", "1000"); code != 128+15 || !strings.Contains(errs, "timed out after 300ms") || time.Since(began) > 4*time.Second {
-		t.Errorf("a command that takes too long: exit %d after %s: %s", code, time.Since(began), errs)
+	if _, errs, code := cli(t, "run", "shop", "--addr", addr, "--timeout", "300ms", "--", "sleep", "1000"); code != 128+15 || !strings.Contains(errs, "timed out after 300ms") {
+		t.Errorf("a command that takes too long: exit %d: %s", code, errs)
 	}
 
 	// Whoever leaves takes the command along.

@@ -90,8 +90,8 @@ func checkRosterSize(t *testing.T, n int) {
 	if limit := uint64(1_000_000 + 990*n); m.heapBytes > limit {
 		t.Errorf("%d bytes in memory, more than %d", m.heapBytes, limit)
 	}
-	if m.persistCPU > 20*time.Second || m.pause > time.Second {
-		t.Errorf("persisted in %v of CPU time, Apply waited %v", m.persistCPU, m.pause)
+	if m.persistCPU > 20*time.Second || m.pauseCPU > time.Second {
+		t.Errorf("persisted in %v of CPU time, Apply waited %v", m.persistCPU, m.pauseCPU)
 	}
 	for _, c := range f.View().Cells() {
 		if c.Machines > starling.MaxCellMachines {

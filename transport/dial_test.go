@@ -136,15 +136,16 @@ func blackHole(t *testing.T) string {
 }
 
 func TestDialHonoursItsContext(t *testing.T) {
-	w := newWorld(t, "c")
-	a := w.listen(t, "r", "a", starling.RoleMachine)
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	start := time.Now()
-	_, err := a.Dial(ctx, blackHole(t), KindSwarm)
-	if !errors.Is(err, context.DeadlineExceeded) || time.Since(start) > 3*time.Second {
-		t.Errorf("after %s: %v", time.Since(start), err)
-	}
+	onWire(t, func(t *testing.T, w *wire, a, b *Endpoint) {
+		w.bound(1, "")
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		start := time.Now()
+		_, err := a.Dial(ctx, b.Addr(), KindSwarm)
+		if !errors.Is(err, context.DeadlineExceeded) || time.Since(start) != 50*time.Millisecond {
+			t.Errorf("after %s: %v", time.Since(start), err)
+		}
+	})
 }
 
 func TestCloseEndsDialAndAccept(t *testing.T) {
@@ -261,16 +262,12 @@ func TestRedialAfterKill(t *testing.T) {
 	near, _ := pair(t, a, b, KindSwarm)
 	kill(t, b)
 	b = listenWith(t, Config{Bind: addr, Credentials: creds})
-	start := time.Now()
 	if _, err := near.Write([]byte("are you there?")); err != nil {
 		t.Fatal(err)
 	}
 	_, err := near.Read(make([]byte, 1))
-	if !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "has restarted") {
+	if !errors.Is(err, starling.ErrUnavailable) || !strings.Contains(err.Error(), "has restarted") { // not the idle timeout
 		t.Errorf("got %v", err)
-	}
-	if d := time.Since(start); d > defaultIdleTimeout/2 {
-		t.Errorf("noticed only after %s", d)
 	}
 	redial(t, a, b)
 }

@@ -124,14 +124,21 @@ func waitLeader(t *testing.T, rafts []*raft.Raft) (leader int) {
 	return leader
 }
 
+func TestRaftLayerDialTimesOut(t *testing.T) {
+	onWire(t, func(t *testing.T, w *wire, a, b *Endpoint) {
+		w.bound(1, "")
+		layer := anyName{a.RaftLayer()}
+		start := time.Now()
+		if _, err := layer.Dial(raft.ServerAddress(b.Addr()), 50*time.Millisecond); err == nil || time.Since(start) != 50*time.Millisecond {
+			t.Errorf("after %s: %v", time.Since(start), err)
+		}
+	})
+}
+
 func TestRaftLayerDial(t *testing.T) {
 	w := newWorld(t, "c")
 	a := w.listen(t, "r", "a", starling.RoleServer)
 	layer := anyName{a.RaftLayer()}
-	start := time.Now()
-	if _, err := layer.Dial(raft.ServerAddress(blackHole(t)), 50*time.Millisecond); err == nil || time.Since(start) > 3*time.Second {
-		t.Errorf("after %s: %v", time.Since(start), err)
-	}
 	if err := layer.Close(); err != nil {
 		t.Fatal(err)
 	}

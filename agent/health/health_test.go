@@ -65,10 +65,15 @@ func TestHealthCheckTimeouts(t *testing.T) {
 	} {
 		spec.Timeout = testapp.Dur(50 * time.Millisecond)
 		c := Checker{Spec: spec, Dir: t.TempDir(), Env: proc.Env{"PATH": os.Getenv("PATH")}}
-		began := time.Now()
-		err := c.once(t.Context())
-		if took := time.Since(began); err == nil || took > 20*time.Second {
-			t.Errorf("%s: %v after %s", name, err, took)
+		ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience(t, 20*time.Second))
+		err := c.once(ctx)
+		outer := ctx.Err()
+		cancel()
+		if err == nil || outer != nil {
+			t.Fatalf("%s was not ended by its own timeout: %v", name, err)
+		}
+		if name != "exec" && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("%s: %v", name, err)
 		}
 		if name == "exec" && (!strings.Contains(err.Error(), "timed out and was killed") || !strings.Contains(err.Error(), "busy")) {
 			t.Errorf("%s: %v", name, err)

@@ -3,8 +3,10 @@ package enrol_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -153,11 +155,20 @@ func (w *world) entries() uint64 {
 
 func (w *world) clocks(t *testing.T) {
 	token := w.token(func(k *starling.JoinToken) { k.MaxUses = 100 })
-	for off, says := range map[time.Duration]string{24 * time.Hour: "it is 24h0m0s ahead", -24 * time.Hour: "it is 24h0m0s behind", 6 * time.Minute: "6m0s ahead"} {
+	for off, says := range map[time.Duration]string{24 * time.Hour: "ahead", -24 * time.Hour: "behind", -6 * time.Minute: "behind"} {
 		m := w.machine("late", token)
 		m.Now = func() time.Time { return time.Now().Add(off) }
+		began := time.Now()
 		_, err := m.Credentials(w.context())
+		tolerance := time.Since(began) + time.Second // the server reads its clock later, and rounds
 		wants(t, off.String(), err, starling.ErrClock, says)
+		found := regexp.MustCompile(`it is (\S+) ` + says).FindStringSubmatch(fmt.Sprint(err))
+		if found == nil {
+			t.Fatalf("%s: no offset in %v", off, err)
+		}
+		if got, err := time.ParseDuration(found[1]); err != nil || (got-off.Abs()).Abs() > tolerance {
+			t.Errorf("%s: reported as %s: %v", off, found[1], err)
+		}
 	}
 	m := w.machine("nearly", token)
 	m.Now = func() time.Time { return time.Now().Add(4 * time.Minute) }

@@ -176,7 +176,7 @@ func TestRevokedMachine(t *testing.T) {
 		open = append(open, c)
 	}
 	w.propose(raftfsm.TypeMachineStanding, raftfsm.MachineStanding{Name: "m1", Standing: starling.StandingRevoked})
-	began := time.Now()
+	// TestRevocationIsAnnouncedPromptly in server/fleet limits the delay.
 	for i, s := range w.servers {
 		if err := open[i].SetReadDeadline(time.Now().Add(testenv.Patience(t, 60*time.Second))); err != nil {
 			t.Fatal(err)
@@ -184,9 +184,6 @@ func TestRevokedMachine(t *testing.T) {
 		_, err := open[i].Read(make([]byte, 1))
 		wants(t, "its open stream to "+s.name, err, starling.ErrForbidden, "this machine was revoked")
 		wants(t, "it comes to "+s.name, renew(s), starling.ErrUnavailable, "refused this node's certificate")
-	}
-	if took := time.Since(began); took > 10*time.Second {
-		t.Errorf("refused everywhere after %s", took)
 	}
 	if err := os.Remove(filepath.Join(m.Dir, enrol.CertFile)); err != nil {
 		t.Fatal(err)

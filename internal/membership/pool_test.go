@@ -15,6 +15,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/starlingdeploy/starling/bench/memnet"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -83,14 +84,6 @@ func awaitPool(t *testing.T, p *Pool, what string, ok func() bool) {
 		}
 		return fmt.Errorf("still waiting until %s; members: %+v", what, p.Members())
 	})
-}
-
-// reservedConfig is testConfig with a port that stays free while the member is down.
-func reservedConfig(t *testing.T, name string, join ...string) Config {
-	t.Helper()
-	conf := testConfig(name, join...)
-	conf.Bind = fmt.Sprint("127.0.0.1:", testenv.FreePort(t))
-	return conf
 }
 
 func alive(p *Pool) int {
@@ -256,10 +249,12 @@ func TestJoinRetriesUntilSomebodyIsThere(t *testing.T) {
 
 // All whom a pool joins by stop in good order and start again, knowing nobody: the others
 // find them in seconds, not at their next look a minute later.
-func TestSeedsThatReturnAreFound(t *testing.T) {
-	a := start(t, reservedConfig(t, "a"))
-	b := start(t, testConfig("b", a.Addr()))
-	c := start(t, testConfig("c", a.Addr()))
+func TestSeedsThatReturnAreFound(t *testing.T) { virtualNetwork(t, seedsThatReturnAreFound) }
+
+func seedsThatReturnAreFound(t *testing.T, network *memnet.Network) {
+	a := start(t, onHost(network, 1, testConfig("a")))
+	b := start(t, onHost(network, 2, testConfig("b", a.Addr())))
+	c := start(t, onHost(network, 3, testConfig("c", a.Addr())))
 	awaitPool(t, b, "three members", func() bool { return alive(b) == 3 && alive(c) == 3 })
 	if err := a.Leave(); err != nil {
 		t.Fatal(err)
@@ -271,7 +266,7 @@ func TestSeedsThatReturnAreFound(t *testing.T) {
 		awaitPool(t, p, "a gone", func() bool { return alive(p) == 2 })
 	}
 	again := testConfig("a")
-	again.Bind = a.Addr()
+	again.Bind, again.Network = a.Addr(), a.conf.Network
 	a = start(t, again)
 	began := time.Now()
 	awaitPool(t, a, "three members again", func() bool { return alive(a) == 3 })
@@ -283,19 +278,19 @@ func TestSeedsThatReturnAreFound(t *testing.T) {
 // Two that join by each other are killed and start again at once: they find who joined by
 // them, and took them for alive all the time.
 func TestSeedsThatRestartFindTheOthers(t *testing.T) {
+	virtualNetwork(t, seedsThatRestartFindTheOthers)
+}
+
+func seedsThatRestartFindTheOthers(t *testing.T, network *memnet.Network) {
 	dir := t.TempDir()
 	conf := func(name string, join ...string) Config {
 		c := testConfig(name, join...)
 		c.PeersFile = filepath.Join(dir, name, "peers.json")
 		return c
 	}
-	reserved := func(c Config) Config {
-		c.Bind = reservedConfig(t, c.Node.Name).Bind
-		return c
-	}
-	a := start(t, reserved(conf("a")))
-	b := start(t, reserved(conf("b", a.Addr())))
-	c := start(t, conf("c", a.Addr(), b.Addr()))
+	a := start(t, onHost(network, 1, conf("a")))
+	b := start(t, onHost(network, 2, conf("b", a.Addr())))
+	c := start(t, onHost(network, 3, conf("c", a.Addr(), b.Addr())))
 	seeds := []*Pool{a, b}
 	for _, p := range seeds {
 		awaitPool(t, p, "three members remembered", func() bool {
@@ -311,7 +306,7 @@ func TestSeedsThatRestartFindTheOthers(t *testing.T) {
 	began := time.Now()
 	for i, p := range seeds {
 		again := conf(p.conf.Node.Name, seeds[1-i].Addr())
-		again.Bind = p.Addr()
+		again.Bind, again.Network = p.Addr(), p.conf.Network
 		seeds[i] = start(t, again)
 	}
 	for _, p := range seeds {

@@ -16,14 +16,27 @@ import (
 	"github.com/starlingdeploy/starling/internal/bubble"
 )
 
-// virtualCell runs a test on a cell with production timings.
-func virtualCell(t *testing.T, size int, test func(t *testing.T, pools []*Pool, hosts []*memnet.Host)) {
+// virtualNetwork runs a test on virtual time.
+func virtualNetwork(t *testing.T, test func(*testing.T, *memnet.Network)) {
 	if _, err := metrics.NewGlobal(&metrics.Config{}, &metrics.BlackholeSink{}); err != nil { // another test's sink has channels
 		t.Fatal(err)
 	}
 	bubble.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(5 * time.Minute) }) // for streams to time out
-		network := memnet.New(memnet.Config{BitsPerSecond: 1e8})
+		test(t, memnet.New(memnet.Config{BitsPerSecond: 1e8}))
+	})
+}
+
+// onHost places a member on a new host with the address 10.0.0.n.
+func onHost(network *memnet.Network, n byte, conf Config) Config {
+	ip := netip.AddrFrom4([4]byte{10, 0, 0, n})
+	conf.Bind, conf.Network = ip.String(), network.Boot(ip)
+	return conf
+}
+
+// virtualCell runs a test on a cell with production timings.
+func virtualCell(t *testing.T, size int, test func(t *testing.T, pools []*Pool, hosts []*memnet.Host)) {
+	virtualNetwork(t, func(t *testing.T, network *memnet.Network) {
 		pools, hosts := make([]*Pool, size), make([]*memnet.Host, size)
 		for i := range pools {
 			ip := netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)})

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -44,7 +45,9 @@ func TestMirrorAnswers(t *testing.T) {
 	}
 }
 
-func TestLongPollsEndWithTheTerm(t *testing.T) {
+func TestLongPollsEndWithTheTerm(t *testing.T) { bubble.Test(t, longPollsEndWithTheTerm) }
+
+func longPollsEndWithTheTerm(t *testing.T) {
 	b := servertest.OneRegion(t, 0)
 	term := b.Elect()
 	b.Look(term)

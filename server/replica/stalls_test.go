@@ -237,6 +237,39 @@ func TestABuildKeepsItsWorker(t *testing.T) {
 	})
 }
 
+// A deployment fails within two seconds of its deadline, or of the next election if there is no leader then.
+func TestDeadlineIsEnforcedPromptly(t *testing.T) {
+	for _, leaderless := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			b := servertest.NewBench(t, "us", func(c *server.Config) { c.Now = time.Now })
+			b.Clock.Advance(time.Since(b.Clock.Now()))
+			ctx, cancel := context.WithCancel(t.Context())
+			var running sync.WaitGroup
+			running.Go(func() {
+				if err := b.Server.Run(ctx); err != nil && ctx.Err() == nil {
+					t.Error(err)
+				}
+			})
+			defer running.Wait()
+			defer cancel()
+			synctest.Wait()
+			b.App("web", func(a *starling.App) { a.Deploy.Deadline = starling.Duration(6 * time.Second) })
+			b.Submit("d1", "web", starling.Digest{})
+			time.Sleep(5 * time.Second)
+			servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseQueued)
+			if leaderless {
+				b.Raft.Lead(false)
+				time.Sleep(2 * time.Second)
+				b.Raft.Lead(true)
+			} else {
+				time.Sleep(time.Second)
+			}
+			time.Sleep(2 * time.Second)
+			servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseFailed)
+		})
+	}
+}
+
 // A join token's life is judged by the state's clock, which may be ahead of this server's.
 func TestAJoinTokenLivesByTheStatesClock(t *testing.T) {
 	b := servertest.NewBench(t, "us", func(c *server.Config) {
