@@ -133,7 +133,7 @@ test-behaviour: tools build
 # Every stage of .ci/run at full size, and those that it omits. It needs root, 16 GB of memory, 50 GB of disk and several hours.
 test-all:
 	packaging/stages.sh ci-tools lint compat cross test test-slow test-race test-behaviour demo test-switching test-imagediff test-imageapps \
-		test-images test-web test-clients fuzz model soak histories wan cell growth bench-update chaos test-hosts test-package test-vm
+		test-images test-web test-clients fuzz model soak histories wan 'cell MISSED=0' 'growth MISSED=0' bench-update chaos test-hosts test-package test-vm
 
 # Compiles what test-slow and test-race need.
 prebuild:
@@ -217,17 +217,20 @@ chaos: tools build
 chaos-short: tools build
 	bin/starling-bench chaos --seed $(SEED) --duration 60s --json
 
+# The exit code of a benchmark whose results are correct, but which misses a target. A wrong result gives 1.
+MISSED ?= 3
+
 # A whole cell of real agents on virtual time: docs/contributing/full-cell.md. The full run needs 16 GB of memory and 25 GB of disk.
 .PHONY: cell cell-short
 cell: build
-	bin/starling-bench cell --machines 1000 --steps update,rollback,power,partition,upgrade,idle,rack,relays,rotate,replace
+	bin/starling-bench cell --missed-exit-code $(MISSED) --machines 1000 --steps update,rollback,power,partition,upgrade,idle,rack,relays,rotate,replace
 cell-short: build
 	bin/starling-bench run bench/scenarios/cell.hcl
 
 # Growth over 5,000 deployments: docs/contributing/benchmarks.md. It needs root. The short run checks only the outcomes.
 .PHONY: growth growth-short
 growth: tools build
-	bin/starling-bench soak
+	bin/starling-bench soak --missed-exit-code $(MISSED)
 growth-short: tools build
 	bin/starling-bench run bench/scenarios/soak.hcl
 

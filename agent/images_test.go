@@ -26,6 +26,7 @@ import (
 
 func withRuntime(name string) func(*testing.T, *region) *machine {
 	return func(t *testing.T, r *region) *machine {
+		testenv.Heavy(t)
 		testimage.NeedRuntime(t, name)
 		return r.machine("m1", kept(t), func(c *Config) {
 			c.ContainerRuntime = name

@@ -23,6 +23,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/fsutil"
 	"github.com/starlingdeploy/starling/internal/testdisk"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -201,6 +202,7 @@ func rootIn(t *testing.T, parent string) *os.Root {
 }
 
 func TestReuseEqualsAFreshUnpack(t *testing.T) {
+	testenv.Heavy(t)
 	for _, kind := range []string{"ext4", "xfs", "tmpfs"} {
 		t.Run(kind, func(t *testing.T) {
 			disk, reference := testdisk.New(t, kind), testdisk.New(t, "tmpfs")

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 const reusedText = "reusing the previous checkout; files written: "
@@ -92,6 +93,7 @@ var (
 )
 
 func TestKeptCheckoutEqualsFreshClone(t *testing.T) {
+	testenv.Heavy(t)
 	for seed, format := range []string{"sha1", "sha256"} {
 		r, source, random := newKeepingRig(t), newRepo(t), rand.New(rand.NewPCG(uint64(seed), 1))
 		noError(t, emptyDir(source.dir))

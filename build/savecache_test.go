@@ -309,6 +309,7 @@ func (r *rig) again(t *testing.T, job *rpc.Job, cache rpc.BuildCache, script str
 }
 
 func TestWhatOtherWorkersFindInTheCache(t *testing.T) {
+	testenv.Heavy(t)
 	const large = "head -c 2000000 /dev/zero >/cache/large; touch -d @1000 /cache/large; "
 	two := func(t *testing.T) (job *rpc.Job, first, second *rig, saved rpc.BuildCache) {
 		t.Helper()

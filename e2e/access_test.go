@@ -28,6 +28,7 @@ func refuses(t *testing.T, words string) func(out, errs string, code int) {
 }
 
 func TestManualNeverLockedOut(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	w, err := world.New("", t.TempDir(), world.Size{Regions: 1, Servers: 3})
 	if err != nil {

@@ -75,6 +75,7 @@ func TestRegionsRestoredAtEachOthersAddresses(t *testing.T) {
 }
 
 func TestRestoreBesideAnUnidentifiedAgentNeedsForce(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	s := newSite(t)
 	s.setUp("h1", "cluster", "init", "--role=server,cache")

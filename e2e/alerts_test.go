@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 const monitoringDir = "../packaging/monitoring/"
@@ -25,6 +27,7 @@ func recordingOf(fault string) string { return filepath.Join("testdata", "faults
 
 // On what was scraped during each fault, no alert is even pending before it, and at the end its own fire and no others.
 func TestAlertsFireInTheirFaults(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	promtool(t, "", "check", "config", monitoringDir+"prometheus.yml")
 	tried := map[string]bool{}

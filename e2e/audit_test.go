@@ -95,6 +95,7 @@ func (c *cluster) recorded(api *client.Client, words ...string) {
 }
 
 func TestManualAuditTrail(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c, dir := planInProcess(t, world.Size{Regions: 1, Servers: 3}), t.TempDir()
 	ok := func(errs ...error) {
@@ -209,6 +210,7 @@ func TestManualAuditTrail(t *testing.T) {
 
 // A region is killed and loses its disk. Another takes over, and has its trail; restored from an older snapshot, it has all again.
 func TestAuditAcrossTakeoverAndRestore(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c, dir := asProcesses(t, world.Size{Regions: 2, Servers: 1}), t.TempDir()
 	one, two := c.w.Named("r1-server-1"), c.w.Named("r2-server-1")
@@ -259,6 +261,7 @@ func (c *company) audited() *client.Client {
 
 // A person signs in at one region and acts at another.
 func TestAuditNamesThePerson(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := planCompany(t)
 	c.run(c.near)

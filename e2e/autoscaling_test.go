@@ -125,6 +125,7 @@ func (g *scalingGroup) deployVersion(version string) {
 }
 
 func TestManualEphemeralMachines(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	g := newScalingGroup(t)
 	token := g.joinToken(readManualOf(t, "autoscaling.md", "Ephemeral machines").run(
@@ -186,6 +187,7 @@ func TestManualEphemeralMachines(t *testing.T) {
 }
 
 func TestEnrolmentByIdentityToken(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	testenv.Integration(t)
 	cloud, err := signintest.NewCI()

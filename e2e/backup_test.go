@@ -54,6 +54,7 @@ func (s *site) staysOut(file string) {
 }
 
 func TestRestoreOntoNewHosts(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	s := newSite(t)
 	s.setUp("h1", "cluster", "init", "--role=server,cache")
@@ -163,6 +164,7 @@ func TestRestoreOntoNewHosts(t *testing.T) {
 }
 
 func TestHostsAreReplacedAndRemoved(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	s := newSite(t)
 	s.threeHosts()

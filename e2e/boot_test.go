@@ -65,6 +65,7 @@ func TestOnlyServersThatWereNotRemovedServeSecretsAfterABoot(t *testing.T) {
 }
 
 func TestWorkerWaitsForDiskSpaceWhileOtherRolesRun(t *testing.T) {
+	testenv.Slow(t)
 	s, disk := newSite(t), t.TempDir()
 	if out, _, code := cli(t, "doctor", "--role=worker"); code != 0 {
 		t.Skip("this host cannot be a worker:\n", out)

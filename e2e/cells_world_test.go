@@ -86,6 +86,7 @@ func sum(sizes []int) (n int) {
 // Machines come, and their cells are split; they go, and what is left of the cells is merged; all
 // that in the midst of a deployment, of which no machine loses its goal.
 func TestCellsSplitAndMergeInMidDeployment(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 7, CellMax: 4, CellQuiet: "2s"})
 	api := c.apis["r1"]
@@ -127,6 +128,7 @@ func TestCellsSplitAndMergeInMidDeployment(t *testing.T) {
 
 // A machine that relays for its cell dies in mid-deployment: the others are told, and heard of, within seconds.
 func TestRelayDiesInMidDeployment(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 5})
 	api := c.apis["r1"]
@@ -164,6 +166,7 @@ func TestRegionOfOneMachine(t *testing.T) {
 
 // The key of a cell's gossip is changed in mid-deployment; a machine that is away meanwhile comes back.
 func TestGossipKeyRotatesInMidDeployment(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 4})
 	api := c.apis["r1"]
@@ -210,6 +213,7 @@ func TestGossipKeyRotatesInMidDeployment(t *testing.T) {
 
 // A copy of a machine's disk that runs beside it ends and says why; the machine goes on.
 func TestCloneOfAMachineEnds(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Together: true, Machines: 3})
 	api := c.apis["r1"]
@@ -238,6 +242,7 @@ func TestCloneOfAMachineEnds(t *testing.T) {
 
 // A machine whose file names no server, but the region's gossip, finds them there at whatever ports they have.
 func TestServersAreFoundInTheGossip(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Together: true, Machines: 1})
 	m := c.w.WithRole(starling.RoleMachine)[0]
@@ -283,6 +288,7 @@ func TestServersAreFoundInTheGossip(t *testing.T) {
 // A machine that starts while no server and no cache is there goes on as before: it runs its
 // release, and finds its cell. When the servers are back, it takes part.
 func TestMachineStartsWithoutServers(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 3})
 	api := c.apis["r1"]

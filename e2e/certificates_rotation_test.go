@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
 )
@@ -72,6 +73,7 @@ func (d *operatorDesk) haveRelease(version string, machines ...*world.Proc) {
 }
 
 func TestRotationsByTheManual(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	d := &operatorDesk{certWorld: newCertWorld(t, world.Size{Regions: 1, Servers: 3, Caches: 1, Workers: 1, Machines: 3, Enrol: true}), dir: t.TempDir()}
 	servers, members, machines := d.w.Procs[:3], d.w.Procs[:5], d.w.Procs[5:]

@@ -173,6 +173,7 @@ func (c *certWorld) leaderBut(not *world.Proc) (leader *world.Proc) {
 }
 
 func TestExpiryIsSeenAndSurvived(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := newCertWorld(t, world.Size{Regions: 1, Servers: 3, Caches: 1, Enrol: true})
 	servers, cache := c.w.WithRole(starling.RoleServer), c.w.WithRole(starling.RoleCache)[0]
@@ -249,6 +250,7 @@ func TestExpiryIsSeenAndSurvived(t *testing.T) {
 }
 
 func TestCertificatesRenewAndAreReadAgain(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := newCertWorld(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1})
 	server, longAgo := c.w.Procs[0], time.Now().Add(-300*certDay)

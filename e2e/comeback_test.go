@@ -18,6 +18,7 @@ import (
 )
 
 func TestMachineComesBackByItself(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	g := newScalingGroup(t, "\ntls {", "\ntls {\nmachine_ttl = \"10s\"")
 	token, err := g.api.CreateJoinToken(t.Context(), starling.NewJoinToken{Tags: map[string]string{"role": "web"}})
@@ -59,6 +60,7 @@ func TestMachineComesBackByItself(t *testing.T) {
 }
 
 func TestLateInterfaceIsNotFinalUnderSystemd(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	for want, env := range map[int][]string{2: {}, 1: {"INVOCATION_ID=1", "JOURNAL_STREAM=1:1"}} {
 		cmd := exec.CommandContext(t.Context(), testenv.Starling(t), "agent", "--machine", "--name", "m", "--region", "r1", "--data-dir", t.TempDir(),

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
 )
@@ -13,6 +14,7 @@ import (
 // Machines have the artifact on disk while another region does not hold it yet, but do
 // not activate it; and the timeline tells so.
 func TestMachinesStageWhileARegionReplicates(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Workers: 1, Machines: 4})
 	api := c.apis["r1"]

@@ -13,6 +13,7 @@ import (
 )
 
 func TestFirstAppInAMonorepo(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c, api := processCluster(t, 1)
 	r := newRepo(t)
@@ -69,6 +70,7 @@ func TestFirstAppInAMonorepo(t *testing.T) {
 }
 
 func TestABuildThatNeedsTheNetworkIsToldSo(t *testing.T) {
+	testenv.Slow(t)
 	needSandbox(t)
 	t.Parallel()
 	c, api := processCluster(t, 1)

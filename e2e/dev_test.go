@@ -198,6 +198,7 @@ func TestNothingButTheBinary(t *testing.T) {
 
 // As after go install, with git; then what a person and a script go on to do in that world.
 func TestFirstTenMinutes(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	n := newNewcomer(t, "bin", "git")
 	n.begin("starling")

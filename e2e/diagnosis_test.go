@@ -41,6 +41,7 @@ func (c *cluster) pushScript(t *testing.T, api *client.Client, name, script stri
 }
 
 func TestDeployWarnsOfWrittenFiles(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 2})
 	api := c.client(c.w.Procs[0])
@@ -203,6 +204,7 @@ func TestFailureNamesItsCause(t *testing.T) {
 }
 
 func TestApplyWarnsOfLikelyMistakes(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
 	setenv(t, "STARLING_ADDR", c.client(c.w.Procs[0]).Origins()[0])

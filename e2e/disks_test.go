@@ -18,6 +18,7 @@ import (
 // A server does not start on a damaged log, and says what to do; done so, it joins as a
 // new server, gets everything, and votes again.
 func TestServerWithDamagedDataIsReplaced(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 3, Caches: 1, Workers: 1, Machines: 1})
 	servers := c.w.WithRole(starling.RoleServer)

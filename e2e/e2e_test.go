@@ -104,6 +104,7 @@ func TestWholeWay(t *testing.T) {
 // What an engineer can get wrong comes back as a clear error, or as a failed
 // deployment with the reason in words.
 func TestBadInput(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
 	api, ctx := c.apis["r1"], t.Context()
@@ -265,6 +266,7 @@ func TestCancelFencesTheBuild(t *testing.T) {
 // A deployment whose deadline passes ends as failed and says where it stood.
 // TestDeadlineIsEnforcedPromptly in server/replica limits the delay.
 func TestDeadline(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}) // no worker
 	api := c.apis["r1"]
@@ -280,6 +282,7 @@ func TestDeadline(t *testing.T) {
 // Three servers: submissions at followers, idempotent retries, and everything is
 // there again after all of them were stopped.
 func TestThreeServersRestart(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 3, Caches: 2, Workers: 1, Machines: 2})
 	servers := c.w.WithRole(starling.RoleServer)
@@ -329,6 +332,7 @@ func TestThreeServersRestart(t *testing.T) {
 
 // Events come in order, and a reader that was cut off goes on where it stopped.
 func TestEventsResume(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Machines: 1, Caches: 1})
 	api := c.apis["r1"]

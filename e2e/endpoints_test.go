@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
 )
@@ -45,6 +46,7 @@ func program(t *testing.T, env []string, argv ...string) {
 
 // The example with HAProxy: no request fails while a machine drains and another loses the app.
 func TestHAProxyFollowsTheEndpoints(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	for _, needed := range []string{"haproxy", "curl", "jq"} {
 		if _, err := exec.LookPath(needed); err != nil {

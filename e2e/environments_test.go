@@ -131,6 +131,7 @@ func (f *familyRig) push(sha string) []starling.PushDeployment {
 }
 
 func TestEnvironments(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Together: true, Workers: 1, Machines: 2})
 	var wg sync.WaitGroup
@@ -298,6 +299,7 @@ func TestEnvironmentsAtServersOfTheVersionBefore(t *testing.T) {
 
 // Who may change only staging applies the whole file, as long as that leaves production as it is.
 func TestEnvironmentsOfOthersArePassedOver(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := &company{cluster: planInProcess(t, world.Size{Regions: 1, Servers: 1})}
 	server, ctx := c.w.Procs[0], t.Context()

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
 )
@@ -58,6 +59,7 @@ func zombies(t *testing.T, pid int) (n int) {
 // An agent that is process 1 gets all processes that have lost their parents: those of releases, hooks and health checks.
 // None stays a zombie, and how the agent's own have ended is still known.
 func TestAgentAsProcessOne(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
 	m := c.w.WithRole(starling.RoleMachine)[0]

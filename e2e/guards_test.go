@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/transport"
@@ -26,6 +27,7 @@ import (
 )
 
 func TestGuardsOfARunningRegion(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	must := func(err error) {
 		t.Helper()

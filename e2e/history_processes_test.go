@@ -25,6 +25,7 @@ import (
 // that are left when the leader is killed and its disk removed, is what one server without
 // faults could have shown them: above all, everything that was acknowledged.
 func TestHistoriesOfProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	span, seed := history.Span(5 * time.Second)
 	c, workers := withoutWorkers(t, world.Size{Regions: 1, Servers: 3, Caches: 2, Workers: 2})

@@ -57,6 +57,7 @@ func needSandbox(t *testing.T) {
 }
 
 func TestManualContainerImages(t *testing.T) {
+	testenv.Slow(t)
 	testimage.NeedRuntime(t, "runc")
 	needSandbox(t)
 	t.Parallel()
@@ -149,6 +150,7 @@ func TestManualContainerImages(t *testing.T) {
 }
 
 func TestBuildInAnImageForEachArchitecture(t *testing.T) {
+	testenv.Slow(t)
 	needSandbox(t)
 	t.Parallel()
 	c, api := processCluster(t, 1)
@@ -185,6 +187,7 @@ func TestBuildInAnImageForEachArchitecture(t *testing.T) {
 
 // Goals reach other regions with a guard against older servers, which must not reach the machines twice.
 func TestImagesRunInOtherRegions(t *testing.T) {
+	testenv.Slow(t)
 	testimage.NeedRuntime(t, "runc")
 	t.Parallel()
 	c := asProcesses(t, world.Size{Regions: 2, Servers: 1, Together: true, Workers: 1, Machines: 2})

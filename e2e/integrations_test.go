@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
 )
@@ -100,6 +101,7 @@ func (w *toldOnes) of(id, kind string) bool {
 // What docs/integrations.md and docs/ci say works as it stands there, by sh and curl against
 // a real cluster, and whoever wants to know hears of it.
 func TestIntegrationsAsDocumented(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
 	api := c.apis["r1"]

@@ -135,6 +135,7 @@ func (s *judgedShop) told(text string, args ...string) (out string) {
 }
 
 func TestPrometheusJudgesWaves(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	program, err := exec.LookPath("prometheus")
 	if err != nil {

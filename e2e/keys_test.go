@@ -52,6 +52,7 @@ func (c *cluster) oneCellKeyBut(old string, machines ...*world.Proc) (key string
 }
 
 func TestRegionsGossipKeyRotates(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	doc := readManualOf(t, "keys.md", "The gossip key")
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Enrol: true})
@@ -145,6 +146,7 @@ func TestRegionsGossipKeyRotates(t *testing.T) {
 }
 
 func TestHookSecretsOverlap(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	doc := readManualOf(t, "keys.md", "Secrets of webhooks and sinks")
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Together: true})

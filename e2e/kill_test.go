@@ -112,6 +112,7 @@ func (c *cluster) until(api *client.Client, id string, want starling.Phase) {
 // the leader, the worker, a cache, a machine. Each deployment ends well, a leader's
 // death costs no build, and what was killed comes back by itself.
 func TestKills(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 3, Caches: 2, Workers: 1, Machines: 3})
 	r := newRepo(t)

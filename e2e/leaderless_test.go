@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
 )
@@ -28,6 +29,7 @@ func medianAndMost(ds []time.Duration) (time.Duration, time.Duration) {
 // Its traffic has QUIC connections of its own; whether Raft feels it shows in elections
 // and in how long a consistent read takes, a round of Raft, beside what it takes at rest.
 func TestBulkTrafficBesideRaft(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 3, Workers: 1, Machines: 3, Together: true})
 	leader, api := c.leader()

@@ -151,6 +151,7 @@ func (c *company) submits(name string) {
 }
 
 func TestManualSignIn(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := planCompany(t)
 	c.run(c.near)
@@ -268,6 +269,7 @@ func TestVersionBeforeRefusesSessions(t *testing.T) {
 }
 
 func TestSignInBlockIsChecked(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := planCompany(t)
 	good, err := os.ReadFile(c.near.Config)

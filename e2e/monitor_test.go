@@ -27,6 +27,7 @@ import (
 // Every role tells its metrics. A full cache disk, an app that crashes again and again and an absent machine show in them and in
 // the status, also of another region. Warnings go with their causes.
 func TestTroublesAreSeen(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	needSmallDisks(t)
 	m := readManualOf(t, "monitor.md", "What is wrong now")

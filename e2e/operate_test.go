@@ -36,6 +36,7 @@ func (c *cluster) repeat(m *manual, command, pattern string, with ...string) (ou
 
 // A dead server and a dead cache are replaced, and another server leaves.
 func TestManualReplacesServerAndCache(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	const peers, forceLeave = "starling operator raft list-peers", "starling server force-leave s3"
 	m := readManual(t, "Grow, shrink, replace")
@@ -83,6 +84,7 @@ func TestManualReplacesServerAndCache(t *testing.T) {
 
 // A region's apps are taken over, and given back when it has returned.
 func TestManualTakesOverAndGivesBack(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	const show = "starling region show us-east --addr https://s1.us-east.example:7470"
 	m := readManual(t, "A region is lost")

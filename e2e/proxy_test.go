@@ -38,6 +38,7 @@ func (c *cluster) runsBehindProxy(api *client.Client) {
 }
 
 func TestProxyErrorsAndCopiesAreVisibleFromAnotherRegion(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := asProcesses(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 2, AppPorts: true})
 	server, far := c.w.WithRole(starling.RoleServer)[0], c.w.WithRole(starling.RoleMachine)[1]

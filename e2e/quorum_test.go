@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
 )
@@ -15,6 +16,7 @@ import (
 // Two of three servers are gone: the one that is left says in words what it last knew, that
 // nobody leads and how many are needed, and the commands exit as usual.
 func TestWhyWithoutAQuorum(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 3})
 	leader, _ := c.leader()

@@ -13,6 +13,7 @@ import (
 )
 
 func TestRefusedPushesAreEvictedFirst(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c, ctx := planInProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1}), t.Context()
 	check := func(err error) {

@@ -94,6 +94,7 @@ func (c *cluster) awaitLog(p *world.Proc, text string) {
 const reloadLine = "starling agent reload --config=" + usualAgentFile
 
 func TestReloadOnEveryRole(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	doc := readManualOf(t, "agent-file.md", "Reload")
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Enrol: true})
@@ -200,6 +201,7 @@ func TestReloadOnEveryRole(t *testing.T) {
 }
 
 func TestReloadAddsARegion(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	w, err := world.New("/proc/self/exe", t.TempDir(), world.Size{Regions: 2, Servers: 1, Together: true})
 	if err != nil {

@@ -65,6 +65,7 @@ func (c *cluster) lose(p *world.Proc) {
 // both regions turn to the release of the snapshot, under a newer generation than the one
 // that they had, and both follow the new server from there on.
 func TestRegionIsRestoredOntoNewMachines(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	m := readManual(t, "Back up and restore")
 	c := asProcesses(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 2})
@@ -167,6 +168,7 @@ func (c *cluster) holds(p *world.Proc, path string) error {
 // Two of three servers are gone for good; the third is made the only one from its files,
 // two new ones join and get their votes, and one of the three leaves again, in good order.
 func TestQuorumIsLostAndFound(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	lost, grow := readManual(t, "Quorum is lost"), readManual(t, "Grow, shrink, replace")
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 3})

@@ -119,6 +119,7 @@ func newShopTeam(t *testing.T) *shopTeam {
 }
 
 func TestManualRights(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	s := newShopTeam(t)
 	auditor := s.audited()

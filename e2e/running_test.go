@@ -71,6 +71,7 @@ func (n *counted) add(o *starling.Output) {
 
 // What apps print in two regions is followed from one server, and no line is lost or told twice when an agent restarts.
 func TestOutputIsFollowed(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 4})
 	api := c.apis["r1"]
@@ -161,6 +162,7 @@ func TestOutputIsFollowed(t *testing.T) {
 
 // A command runs once beside an app, in the same region or another.
 func TestRunBesideAnApp(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 2})
 	api := c.apis["r1"]

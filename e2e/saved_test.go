@@ -98,6 +98,7 @@ func (o outsider) made(lib *standard.Webhook, err error) *standard.Webhook {
 
 // What Windows has saved, git hosts send and the library of Standard Webhooks signs, against one cluster.
 func TestAsOthersSaveAndSend(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
 	api, o := c.apis["r1"], outsider{t, "http://" + c.w.WithRole(starling.RoleServer)[0].HTTP}

@@ -7,12 +7,14 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/cell"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 )
 
 // A restore can take feed.json from any machine, not only from a relay.
 func TestEveryMachineSavesTheSignedFeed(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c, _ := processCluster(t, 4) // one more than there are relays
 	for _, m := range c.w.WithRole(starling.RoleMachine) {

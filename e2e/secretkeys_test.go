@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
 )
@@ -17,6 +18,7 @@ import (
 // A machine that boots has nothing in memory, and nobody to ask while the servers are away: the release waits for them,
 // and starts by itself when one is back.
 func TestSecretsComeBackAfterAReboot(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
 	api := c.apis["r1"]
@@ -69,6 +71,7 @@ func sealKeys(t *testing.T, p *world.Proc, keys string) (file string) {
 // A region is given keys of its own for secrets, loses its only server, and is restored onto a new one: with the keys that the
 // backup was sealed with all secrets are there, without them they are asked for by name, and nothing moves.
 func TestSecretsAfterARestore(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
 	old, machine := c.w.Named("r1-server-1"), c.w.Named("r1-machine-1")
@@ -137,6 +140,7 @@ func TestSecretsAfterARestore(t *testing.T) {
 // A region that takes a lost one's apps over has their secrets, if its servers have the same keys: its machines start anew with
 // them, and deployments go on.
 func TestSecretsAfterATakeover(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 2})
 	lost, left, machine := c.w.Named("r1-server-1"), c.w.Named("r2-server-1"), c.w.Named("r2-machine-1")

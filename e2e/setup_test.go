@@ -122,6 +122,7 @@ func (s *site) threeHosts() (*client.Client, string) {
 }
 
 func TestClusterInitAndJoin(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	s := newSite(t)
 	api, token := s.threeHosts()

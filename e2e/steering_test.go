@@ -123,6 +123,7 @@ func (s *steered) why(id, words string) {
 // A roll-out of real machines, region by region, is paused, resumed, promoted and aborted;
 // a queued deployment gives way to a newer one.
 func TestRollOutIsSteered(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	s := newSteered(t)
 	const order = "waves = [\"50%\", \"100%\"]\nregions = [[\"r2\"], [\"r1\"]]\n"

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
 )
@@ -120,6 +121,7 @@ func (l *lost) returns(home string) {
 
 // A region is lost for good, as far as the others know. The two worlds mostly wait, and do so together.
 func TestTakeover(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	t.Run("ordered", orderedTakeover)
 	t.Run("voted", votedTakeover)

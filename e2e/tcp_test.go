@@ -6,12 +6,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
 )
 
 // Machines with and without transport.tcp share one swarm.
 func TestChunksTravelOverTCPWhereEnabled(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := newMonitored(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 3, TCP: true})
 	without := c.w.Named("r1-machine-3")

@@ -57,6 +57,7 @@ func (c *company) readEverything(token string, d *starling.Deployment, machine s
 }
 
 func TestManualTeams(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := &company{cluster: planInProcess(t, world.Size{Regions: 1, Servers: 1, Together: true, Workers: 1, Machines: 1})}
 	c.near = c.w.Procs[0]

@@ -68,6 +68,7 @@ func (o *otlpReceiver) trace(id string, after time.Time) (lines []string) {
 }
 
 func TestDeploymentIsOneTrace(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	doc := readManualOf(t, "traces.md", "Turn it on")
 	page, err := os.ReadFile("../docs/traces.md")

@@ -64,7 +64,7 @@ func TestDayIsDeterministic(t *testing.T) {
 // With more load than the workers can build, they are what breaks first, and that is said;
 // hotfixes still come through.
 func TestWorkersBreakFirst(t *testing.T) {
-	testenv.Integration(t)
+	testenv.Slow(t)
 	t.Parallel()
 	days, err := Loads(short(3), []float64{0.5, 3}, nil)
 	if err != nil {

@@ -113,7 +113,7 @@ const cores = 2
 // TestSameSeedSameEvents shows that a failure can be played again, and that telling its
 // story changes nothing.
 func TestSameSeedSameEvents(t *testing.T) {
-	testenv.Integration(t)
+	testenv.Slow(t)
 	for seed := uint64(1); seed <= 6; seed++ {
 		told := config(seed)
 		told.Tell = true
@@ -130,7 +130,7 @@ func TestSameSeedSameEvents(t *testing.T) {
 // TestBreaksAreFound builds bugs into the servers around the product's code: each must be
 // found in a few schedules. The search begins where it was found last.
 func TestBreaksAreFound(t *testing.T) {
-	testenv.Integration(t)
+	testenv.Slow(t)
 	first := map[Break]uint64{
 		AckBeforeCommit: 1, StaleLease: 20, NoGrace: 1, KeylessRetry: 2, Disorder: 4, DoubleVote: 9,
 		AnyGoal: 13, SlackDeadline: 3, LostWrites: 1, HastyVote: 121, NoRegionLease: 59, BlindSpeaker: 2,

@@ -37,7 +37,7 @@ func runFleet(t *testing.T, f Fleet) FleetResult {
 // TestFleet holds regions, cells and their caches near the bound, with and without
 // faults: one copy crosses to each region, about one leaves the caches for each cell.
 func TestFleet(t *testing.T) {
-	testenv.Integration(t)
+	testenv.Slow(t)
 	t.Parallel()
 	for _, c := range []struct {
 		name         string

@@ -10,7 +10,7 @@ import (
 // TestHotfixPreemptsBulk starts a small artifact of higher priority in the middle of a
 // large one.
 func TestHotfixPreemptsBulk(t *testing.T) {
-	testenv.Integration(t)
+	testenv.Slow(t)
 	const rate = 25_000_000 // 200 Mbit/s
 	for _, c := range []struct {
 		name     string

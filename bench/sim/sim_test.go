@@ -58,7 +58,7 @@ func equalLinks(machines int, rate int64) Config {
 
 // TestNearTheBound holds the swarm to the least possible time where nothing fails.
 func TestNearTheBound(t *testing.T) {
-	testenv.Integration(t)
+	testenv.Slow(t)
 	fast := equalLinks(8, 1000)
 	fast.CacheRate = 10_000 * mbit
 	cut := equalLinks(8, 50)
@@ -96,7 +96,7 @@ func TestNearTheBound(t *testing.T) {
 // factors: a machine that is not heard, or stops sending, brings nothing of what it
 // takes from the cache, so a tenth more has to leave it.
 func TestFaultsCostTheirShare(t *testing.T) {
-	testenv.Integration(t)
+	testenv.Slow(t)
 	checkCostOfFaults(t, false)
 }
 

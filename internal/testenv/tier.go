@@ -17,7 +17,19 @@ func Integration(t testing.TB) {
 // Call it in the body of the top-level test, where packaging/test.sh finds it.
 func Slow(t testing.TB) {
 	t.Helper()
-	if flag.Lookup("test.run").Value.String() == "" {
+	if !selectedByName() {
 		t.Skip("slow test: make test-slow")
 	}
 }
+
+// Heavy leaves a costly test of concurrent code to `make test-race`: it runs under the race detector, or if -run selects it.
+// Subtests and fixtures may call it too.
+func Heavy(t testing.TB) {
+	t.Helper()
+	Integration(t)
+	if !raceEnabled && !selectedByName() {
+		t.Skip("heavy test: make test-race")
+	}
+}
+
+func selectedByName() bool { return flag.Lookup("test.run").Value.String() != "" }

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server"
@@ -44,6 +45,7 @@ func awaitRevert(t *testing.T, s *servertest.Serving, name string) *starling.Dep
 }
 
 func TestWatchReverts(t *testing.T) {
+	testenv.Slow(t)
 	for reason, fault := range map[string]servertest.Fault{
 		"in region ap, nearly every request fails": {ErrorRate: 1},
 		"in region ap, errors have risen":          {ErrorRate: 0.1},

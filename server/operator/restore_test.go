@@ -151,6 +151,7 @@ func TestAppAppliedAfterARestoreDoesNotEraseTheLostOne(t *testing.T) {
 }
 
 func TestAppDeployedAfterARestoreDoesNotEraseTheLostOne(t *testing.T) {
+	testenv.Slow(t)
 	for name, c := range map[string]struct {
 		targets, team     string
 		phase             starling.Phase

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -65,6 +66,7 @@ func (w restoreWorld) wantRecovered(last *starling.Goal) {
 }
 
 func TestRestoredHomeRecoversALaterEpoch(t *testing.T) {
+	testenv.Slow(t)
 	for name, filter := range map[string]func(raftfsm.View, *starling.Mirror){
 		"copied by this release":       raftfsm.View.KeepNewerCopies,
 		"copied by an earlier release": func(raftfsm.View, *starling.Mirror) {},

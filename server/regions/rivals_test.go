@@ -134,6 +134,7 @@ func TestRivalIsDisplacedIfItIsNewOrLosesNothing(t *testing.T) {
 }
 
 func TestLegacyRivalsStayUntilOneIsDeleted(t *testing.T) {
+	testenv.Slow(t)
 	for name, apps := range map[string][2]rival{
 		"secrets":           {{secret: true, released: true}, {secret: true, released: true}},
 		"other settings":    {{released: true}, {program: "2", released: true}},
