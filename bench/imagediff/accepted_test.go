@@ -62,6 +62,10 @@ var accepted = []struct {
 			worker(`(PPid|leader|NoNewPrivs|Seccomp|rlimit [14]|read /sys|mode /dev/shm|\w+ /dev/(core|mqueue)): .*`),
 		},
 	}, {
+		"On workers, `/cache` and `/home/build` exist, and the variables of builds are set unless the image sets them.",
+		"Hooks that were written for 0.3.0 use them.",
+		[]rule{worker(`env \w+: \S*=/cache(/[\w-]+)?, not |env (USER|GOFLAGS): .*, not |(type|mode) /(cache|home/build): .*, not `)},
+	}, {
 		"On workers, a parent directory that a layer omits keeps its mode or stays a symlink, and link counts omit deleted names.",
 		"Layers are applied to one directory, as by Docker's vfs driver.",
 		[]rule{worker(`(mode /implied|\w+ (/lib|(/usr)?/lib/added)): .*`), worker(`inode .*`).when(lostALink)},

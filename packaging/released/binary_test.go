@@ -11,7 +11,7 @@ import (
 func TestEveryReleaseBuilds(t *testing.T) {
 	testenv.Slow(t)
 	for _, r := range All(t) {
-		if out := Run(t, ".", r.Binary(t), "version"); !strings.Contains(out, "previous") {
+		if out := Run(t, ".", r.Binary(t), "--version"); !strings.Contains(out, "previous") {
 			t.Errorf("%s reports the version %q", r.Commit, out)
 		}
 	}
