@@ -73,7 +73,12 @@ test-web: tools
 	@packaging/need.sh node:nodejs npm chromium
 	@packaging/page.sh --must
 	go build -trimpath -ldflags "$(LDFLAGS)" -o bin/ ./cmd/starling
-	node --test --test-reporter=spec web/test/*.test.mjs
+	node --test --test-reporter=spec --test-concurrency=$(if $(STARLING_MEASURE),1,3) web/test/*.test.mjs
+
+# The same, one file at a time and with the page's speed targets. It needs an idle computer.
+.PHONY: bench-web
+bench-web:
+	STARLING_MEASURE=1 $(MAKE) test-web
 
 # Clients for TypeScript and Python, generated as docs/api.md says, against a real `starling dev`.
 .PHONY: test-clients
@@ -133,7 +138,7 @@ test-behaviour: tools build
 # Every stage of .ci/run at full size, and those that it omits. It needs root, 16 GB of memory, 50 GB of disk and several hours.
 test-all:
 	packaging/stages.sh ci-tools lint compat cross test test-slow test-race test-behaviour demo test-switching test-imagediff test-imageapps \
-		test-images test-web test-clients fuzz model soak histories wan 'cell MISSED=0' 'growth MISSED=0' bench-update chaos test-hosts test-package test-vm
+		test-images test-web test-clients fuzz model soak histories wan wan-short cell-short 'cell MISSED=0' 'growth MISSED=0' bench-update chaos test-hosts test-package test-vm
 
 # Compiles what test-slow and test-race need.
 prebuild:
@@ -225,7 +230,7 @@ MISSED ?= 3
 cell: build
 	bin/starling-bench cell --missed-exit-code $(MISSED) --machines 1000 --steps update,rollback,power,partition,upgrade,idle,rack,relays,rotate,replace
 cell-short: build
-	bin/starling-bench run bench/scenarios/cell.hcl
+	bin/starling-bench cell --machines $(or $(MACHINES),150) --steps all --json
 
 # Growth over 5,000 deployments: docs/contributing/benchmarks.md. It needs root. The short run checks only the outcomes.
 .PHONY: growth growth-short

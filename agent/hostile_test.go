@@ -146,6 +146,7 @@ func (c *vanishing) Write(b []byte) (int, error) {
 // completes, liars and nobody else are named in the reports, and no bad byte is stored
 // or served on.
 func TestHostilePeers(t *testing.T) {
+	testenv.Heavy(t)
 	for _, c := range []struct {
 		name  string
 		named bool

@@ -264,6 +264,7 @@ func TestLayersAreSharedAndCollected(t *testing.T) {
 }
 
 func TestAMachineFetchesOnlyItsArchitecture(t *testing.T) {
+	testenv.Heavy(t)
 	t.Parallel()
 	r := newRegion(t)
 	r.startCache()

@@ -56,6 +56,7 @@ func wantRunning(t *testing.T, p *Process, out *applog.Tail) {
 }
 
 func TestJavaStartsWithAMemoryLimit(t *testing.T) {
+	testenv.Heavy(t)
 	t.Parallel()
 	p, out := startWatched(t, 384, "java", "App.java", `class App {
 	public static void main(String[] args) throws Exception { System.out.println("ready"); Thread.sleep(600_000); }

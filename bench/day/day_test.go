@@ -33,7 +33,7 @@ func run(t *testing.T, c Config) *Result {
 }
 
 func TestDay(t *testing.T) {
-	testenv.Integration(t)
+	testenv.Slow(t)
 	t.Parallel()
 	r := run(t, short(1))
 	t.Logf("%+v", r)
@@ -50,7 +50,7 @@ func TestDay(t *testing.T) {
 
 // The same seed gives the same day, another one another.
 func TestDayIsDeterministic(t *testing.T) {
-	testenv.Integration(t)
+	testenv.Slow(t)
 	t.Parallel()
 	a, b, c := run(t, brief(7)), run(t, brief(7)), run(t, brief(8))
 	if !reflect.DeepEqual(a, b) {

@@ -33,7 +33,7 @@ const (
 // TestRegions creates, deletes, moves and restores apps while regions and machines leave and return. At every quiet
 // point it compares what machines run, what each region says and what each team can read with a model.
 func TestRegions(t *testing.T) {
-	testenv.Integration(t)
+	testenv.Slow(t)
 	failed, reached := map[string][]uint64{}, map[string]int{}
 	for i := range *regionSeeds {
 		s := newRegionScenario(t, *regionFirst+i)

@@ -8,14 +8,18 @@ import (
 // maxPatience bounds how far Patience extends a wait, so that a real failure is reported within minutes.
 const maxPatience = 4 * time.Minute
 
-var processStart = time.Now()
+// inBubble reports whether the caller runs on virtual time, whose clock has no monotonic reading for Round to strip.
+func inBubble() bool {
+	now := time.Now()
+	return now == now.Round(0)
+}
 
 // Patience returns how long to wait for something that must eventually happen.
 //
 // On virtual time that is limit, which is an assertion there. On the real clock the duration depends on the host,
 // so limit is extended to half of the time until the test's deadline, up to four minutes.
 func Patience(t testing.TB, limit time.Duration) time.Duration {
-	if time.Now().Before(processStart) { // a synctest bubble starts in 2000, and t.Deadline panics in it
+	if inBubble() {
 		return limit
 	}
 	extended := maxPatience

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
-import { cpus, loadavg } from 'node:os'
 import path from 'node:path'
 import { chromium } from 'playwright-core'
 import { withPalette } from './png.mjs'
@@ -10,8 +9,8 @@ import { root } from './world.mjs'
 
 export const patienceMS = 60_000
 
-/** quiet reports whether this computer has time to spare: only then do absolute times say anything about the page. */
-export const quiet = () => loadavg()[0] < cpus().length / 2
+/** measuring says whether the page's speed targets apply. They depend on the host, so only `make bench-web` checks them. */
+export const measuring = Boolean(process.env.STARLING_MEASURE)
 
 export async function launch(...args) {
   const executablePath = execFileSync('sh', ['-c', 'command -v chromium || command -v chromium-browser || command -v google-chrome'], { encoding: 'utf8' }).trim()

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { after, before, test } from 'node:test'
 import { findings } from './axe.mjs'
-import { launch, live, open, problems, quiet, shoot, shooting, stayedHome } from './browser.mjs'
+import { launch, live, open, problems, measuring, shoot, shooting, stayedHome } from './browser.mjs'
 import { serveFleet } from './fleet.mjs'
 import { api, freePort, starling, startAgent, until } from './world.mjs'
 
@@ -87,8 +87,6 @@ test('a thousand deployments scroll without jank', { timeout: 180_000 }, async (
   await signIn(page, tokens.operator)
   await live(page)
   await page.locator(`.grid[aria-rowcount="${deployments}"]`).waitFor()
-  const strict = quiet()
-  const smooth = (r) => r.median < (strict ? 34 : 1000) && r.p95 < (strict ? 50 : 5000)
   const scroll = () => page.evaluate(async () => {
     const box = document.querySelector('.grid-box')
     const frames = []
@@ -109,12 +107,11 @@ test('a thousand deployments scroll without jank', { timeout: 180_000 }, async (
     frames.sort((a, b) => a - b)
     return { frames: frames.length, median: frames[frames.length >> 1], p95: frames[Math.floor(frames.length * 0.95)], longest: frames.at(-1), long, rows, end: document.querySelector('.grid-row:last-child').getAttribute('aria-rowindex') }
   })
-  let result = await scroll()
-  for (let again = 0; again < 2 && !smooth(result); again++) result = await scroll() // another process may have had the processor
+  const result = await scroll()
   t.diagnostic(`${result.frames} frames: median ${result.median.toFixed(1)} ms, p95 ${result.p95.toFixed(1)} ms, longest ${result.longest.toFixed(1)} ms, ${result.long} tasks over 50 ms; ${result.rows} rows in the page at most`)
   assert.ok(result.frames > 150)
   assert.ok(result.rows > 10 && result.rows < maxRows, `${result.rows} rows`)
-  assert.ok(smooth(result), `median frame of ${result.median} ms, p95 of ${result.p95} ms`)
+  if (measuring) assert.ok(result.median < 34 && result.p95 < 50, `median frame of ${result.median} ms, p95 of ${result.p95} ms`)
   const box = page.locator('.grid')
   await box.focus()
   await page.keyboard.press('End')

@@ -5,7 +5,7 @@ import { get } from 'node:http'
 import path from 'node:path'
 import { after, before, test } from 'node:test'
 import { findings } from './axe.mjs'
-import { launch, live, open, problems, quiet, shoot, stayedHome } from './browser.mjs'
+import { launch, live, open, problems, measuring, shoot, stayedHome } from './browser.mjs'
 import { api, end, Repo, restart, restartOnFullDisk, startWorld, until } from './world.mjs'
 
 const maxScript = 150 * 1024 // bytes of JavaScript on the wire
@@ -74,7 +74,7 @@ test('the page is small, strict, and there within a second', { timeout: 120_000 
     await context.close()
   }
   t.diagnostic(`interactive after ${best} ms`)
-  assert.ok(best < (quiet() ? maxInteractiveMS : 20_000), `interactive after ${best} ms`)
+  if (measuring) assert.ok(best < maxInteractiveMS, `interactive after ${best} ms`)
 })
 
 test('a submission is seen live, from the queue to its success', { timeout: 180_000 }, async () => {
@@ -235,7 +235,7 @@ test('a change is on the screen a moment after it was made, with 500 watchers mo
   }
   took.sort((a, b) => a - b)
   t.diagnostic(`from the answer to the screen: median ${took[3].toFixed(0)} ms, longest ${took[5].toFixed(0)} ms`)
-  assert.ok(took[3] < (quiet() ? 300 : 10_000), `${took}`)
+  if (measuring) assert.ok(took[3] < 300, `${took}`)
   assert.ok(watchers.every((w) => w.told > 0), 'every watcher was told')
   await page.locator('[data-action=cancel]').click()
   await page.getByRole('dialog').getByRole('button', { name: 'Cancel' }).click()

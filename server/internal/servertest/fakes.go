@@ -2,6 +2,7 @@ package servertest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -126,7 +127,7 @@ func (r *soloRaft) Peers() ([]starling.RaftPeer, error) {
 	defer r.Mu.Unlock()
 	out := slices.Clone(r.Others)
 	if !r.Left {
-		out = append(out, starling.RaftPeer{Name: r.Name, Addr: r.Addr, Voter: true, Leader: leads, Level: raftfsm.Level})
+		out = append(out, starling.RaftPeer{Name: r.Name, Addr: r.Addr, Voter: true, Leader: leads, Level: cmp.Or(r.Speaks, raftfsm.Level)})
 	}
 	return out, nil
 }
