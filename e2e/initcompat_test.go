@@ -3,6 +3,7 @@ package e2e
 import (
 	"fmt"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -46,6 +47,8 @@ func initWritesWhatTheClusterAccepts(t *testing.T, from released.Release) {
 		})
 	}
 	initAndApply(false)
+	_, errs, _ := cli(t, "app", "apply", "../examples/hello/starling.hcl")
+	testenv.WantLines(t, errs, "the servers are too old")
 	c.exchange("", servers[0])
 	initAndApply(false)
 	if _, errs, code := cli(t, "app", "apply", "../examples/hello/starling.hcl"); code == 0 {
@@ -53,4 +56,33 @@ func initWritesWhatTheClusterAccepts(t *testing.T, from released.Release) {
 	}
 	c.exchange("", servers[1:]...)
 	initAndApply(true)
+}
+
+func TestCompatAndDefaults5DuringAnUpgradeFrom04(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, released.All(t)[3].Binary(t))
+	server := c.w.WithRole(starling.RoleServer)[0]
+	c.use(server)
+	setenv(t, "STARLING_COMPAT", "0.3")
+	api := c.client(server)
+	release := c.staged(api, "v1", starling.Strategy{})
+	c.succeeds(api, c.submit(api, release), 1)
+	succeedsWithWarning := func(warning string, args ...string) {
+		t.Helper()
+		if _, errs, code := cli(t, args...); code != 0 || !strings.Contains(errs, warning) {
+			t.Errorf("%v: exit %d, want 0 and %q:\n%s", args, code, warning, errs)
+		}
+	}
+	succeedsWithWarning("too old for STARLING_COMPAT", "app", "stop", "files")
+
+	c.exchange("", server)
+	succeedsWithWarning("created with the defaults of 0.4.0", "app", "apply", testenv.WriteFile(t, "new.hcl", "app \"new\" {\ndeploy {}\n}"))
+	mustCLI(t, "app", "apply", testenv.WriteFile(t, "files.hcl", `app "files" {
+		deploy {
+			defaults = 5
+			run      = ["sleep", "900"]
+		}
+	}`))
+	c.succeeds(api, c.submit(api, release), 1) // on the machine of 0.4.0
 }

@@ -24,7 +24,7 @@ func (a *apiFlags) explain(ctx context.Context, err error) error {
 	if hint := a.unreachedHint(envOf(ctx), err); hint != "" && !advised && ctx.Err() == nil {
 		return starling.Advise(err, "%s", hint)
 	}
-	return err
+	return explainRefusedDefaults(err)
 }
 
 // unreachedHint names the setting to look at when no server was reached; empty for other errors.

@@ -133,7 +133,7 @@ func appApplyCommand() *cobra.Command {
 				if err := printApplied(cmd.OutOrStdout(), a, applied, changes); err != nil {
 					return err
 				}
-				if err := printWarnings(cmd.ErrOrStderr(), append(applied.Deploy.ArgumentWarnings(), sourceWarnings(app.Name, changes)...)); err != nil {
+				if err := printWarnings(cmd.ErrOrStderr(), slices.Concat(applied.Deploy.ArgumentWarnings(), sourceWarnings(app.Name, changes), compatWarnings(cmd, applied))); err != nil {
 					return err
 				}
 				if err := warnOfTargets(cmd.Context(), cmd.ErrOrStderr(), api, applied); err != nil {

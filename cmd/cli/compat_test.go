@@ -34,9 +34,12 @@ func TestCompatSelectsTheLastColumn(t *testing.T) {
 
 func TestPlanSaysWhatHigherDefaultsChange(t *testing.T) {
 	var out strings.Builder
-	steps := []starling.DefaultsStep{{Defaults: 4, Changes: []string{"one", "two"}}, {Defaults: 5}}
+	steps := []starling.DefaultsStep{{Defaults: 4, Changes: []string{"one", "two"}}, {Defaults: 5, Changes: []string{"three"}}, {Defaults: 6}}
 	if err := printHigherDefaults(&out, &starling.Plan{App: "web", Defaults: 4, HigherDefaults: steps}); err != nil {
 		t.Fatal(err)
 	}
-	testenv.WantLines(t, out.String(), "defaults = 4 changes this for web: - one - two", "defaults = 5 would change nothing for web")
+	testenv.WantLines(t, out.String(), "defaults = 4 changes this for web: - one - two", "defaults = 5 would change this for web: - three")
+	if strings.Contains(out.String(), "6") {
+		t.Errorf("a script gets a note without content:\n%s", &out)
+	}
 }

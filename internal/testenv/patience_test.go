@@ -36,6 +36,7 @@ func TestPatienceFollowsTheDeadline(t *testing.T) {
 
 func TestPatienceIsExactOnVirtualTime(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
+		time.Sleep(100 * 365 * 24 * time.Hour) // past the real date
 		if got := Patience(t, time.Second); got != time.Second {
 			t.Errorf("%s, want 1s", got)
 		}

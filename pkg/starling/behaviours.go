@@ -39,11 +39,11 @@ var behaviours = [behaviourCount]struct {
 		removedIn: Defaults3, removal: "without cgroups v2, memory_mb limits the sum of all processes"},
 	RefusesClientsWhileUnhealthy: {since: Defaults4, affects: hasProxy,
 		change: "the proxy refuses clients (HTTP 503) while every copy fails its health check"},
-	DrainsBeforeRestart: {since: Defaults4, affects: hasProxy,
+	DrainsBeforeRestart: {since: Defaults4, affects: hasRestartAfter,
 		change: "requests in progress may finish before restart_after restarts a process"},
 	PreservesHeaders: {since: Defaults4, affects: hasProxy,
 		change: "the proxy forwards HTTP/1 paths and header names unchanged, instead of normalizing them"},
-	StopsFirstWithDataDir: {since: Defaults4, affects: hasContainer,
+	StopsFirstWithDataDir: {since: Defaults4, affects: hasExclusiveData,
 		change: "a container with data_dir and no HTTP check stops before the next release starts"},
 	ChecksImagePrograms: {since: Defaults4, affects: hasContainer,
 		change: "staging fails if the image lacks the program of a hook or health check"},
@@ -53,11 +53,13 @@ var behaviours = [behaviourCount]struct {
 		change: "a value in deploy.secrets must be valid UTF-8"},
 }
 
-func hasNoSwitch(d *DeploySpec) bool    { return d.Switch == "" && d.Container == nil }
-func hasMemoryLimit(d *DeploySpec) bool { return d.LimitsOrNone().MemoryMB > 0 }
-func hasProxy(d *DeploySpec) bool       { return d.Switch == SwitchProxy }
-func hasContainer(d *DeploySpec) bool   { return d.Container != nil }
-func hasSecrets(d *DeploySpec) bool     { return len(d.Secrets) > 0 }
+func hasNoSwitch(d *DeploySpec) bool      { return d.Switch == "" && d.Container == nil }
+func hasMemoryLimit(d *DeploySpec) bool   { return d.LimitsOrNone().MemoryMB > 0 }
+func hasProxy(d *DeploySpec) bool         { return d.Switch == SwitchProxy }
+func hasContainer(d *DeploySpec) bool     { return d.Container != nil }
+func hasRestartAfter(d *DeploySpec) bool  { return d.Health != nil && d.Health.RestartAfter != 0 }
+func hasExclusiveData(d *DeploySpec) bool { return d.exclusiveData() != "" }
+func hasSecrets(d *DeploySpec) bool       { return len(d.Secrets) > 0 }
 
 // AppliesTo reports whether an app's defaults include the behaviour.
 func (b Behaviour) AppliesTo(d *DeploySpec) bool {

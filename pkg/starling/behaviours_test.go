@@ -32,8 +32,8 @@ func TestDefaultsAboveNamesWhatAffectsTheApp(t *testing.T) {
 		from         Defaults
 		want, absent string
 	}{
-		"proxy":             {DeploySpec{Switch: SwitchProxy}, Defaults3, "503", "image"},
-		"container":         {DeploySpec{Container: &Container{}}, Defaults3, "/home/build", "secrets"},
+		"proxy":             {DeploySpec{Switch: SwitchProxy}, Defaults3, "503", "restart_after"},
+		"container":         {DeploySpec{Container: &Container{}}, Defaults3, "/home/build", "data_dir"},
 		"removed behaviour": {DeploySpec{Limits: &Limits{MemoryMB: 9}}, Defaults2, "the sum", "each process"},
 		"already in use":    {DeploySpec{Switch: SwitchProxy}, Defaults4, "{5 ", "503"},
 		"latest":            {DeploySpec{}, LatestDefaults, "[]", "{"},
@@ -41,15 +41,5 @@ func TestDefaultsAboveNamesWhatAffectsTheApp(t *testing.T) {
 		if got := fmt.Sprint(c.spec.DefaultsAbove(c.from)); !strings.Contains(got, c.want) || strings.Contains(got, c.absent) {
 			t.Errorf("%s: %s, want %q without %q", name, got, c.want, c.absent)
 		}
-	}
-}
-
-func TestOlderAgentsRefuseDefaults5(t *testing.T) {
-	sent := GoalsIn([]*Goal{{Deploy: DeploySpec{Defaults: Defaults5, Switch: SwitchProxy, Run: []string{"./app"}}}}, "eu")[0]
-	if sent.Deploy.Hooks.Pre[0] != needsLevel7Settings {
-		t.Errorf("an older agent runs %q", sent.Deploy.Hooks.Pre)
-	}
-	if d := sent.Understood().Deploy; len(d.Hooks.Pre) > 0 || !slices.Equal(d.Run, []string{"./app"}) {
-		t.Errorf("this agent runs %q and %q", d.Hooks.Pre, d.Run)
 	}
 }

@@ -66,8 +66,6 @@ func (d *DeploySpec) UsesLevel6Settings() bool {
 // needsLevel6Settings is the guard command for UsesLevel6Settings; see needsNewAgent.
 const needsLevel6Settings = "this machine's agent, or a server of its region, is too old for defaults, a proxy's trusted, buffer_requests and access_log, or a container's port, volumes and shm_mb: upgrade it, and deploy again"
 
-// UsesLevel7Settings reports whether the spec has a setting that release 0.4.0 and earlier do not support.
+// UsesLevel7Settings reports whether the spec has a setting that servers of release 0.4.0 and earlier refuse.
+// It needs no guard in goals: agents of 0.4.0 run such an app with Defaults4.
 func (d *DeploySpec) UsesLevel7Settings() bool { return d.Defaults >= Defaults5 }
-
-// needsLevel7Settings is the guard command for UsesLevel7Settings; see needsNewAgent.
-const needsLevel7Settings = "this machine's agent, or a server of its region, is too old for defaults = 5: upgrade it, and deploy again"

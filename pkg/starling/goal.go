@@ -151,33 +151,25 @@ func GoalsIn(goals []*Goal, region string) []*Goal {
 	return out
 }
 
-// guard is a command that makes a goal fail on agents that would ignore some of its settings.
-type guard struct {
-	command  string
-	neededBy func(*DeploySpec) bool
-}
-
-// guards are prepended in this order, so an agent finds the newest one first.
-var guards = []guard{
-	{needsProvenance, func(d *DeploySpec) bool { return d.Provenance != nil }},
-	{needsSwitchSettings, (*DeploySpec).UsesSwitchSettings},
-	{needsImages, (*DeploySpec).UsesImageSettings},
-	{needsLevel6Settings, (*DeploySpec).UsesLevel6Settings},
-	{needsLevel7Settings, (*DeploySpec).UsesLevel7Settings},
-}
-
 // NeedsGuard reports whether Goal.Guarded changes a goal with this spec.
 func (d *DeploySpec) NeedsGuard() bool {
-	return slices.ContainsFunc(guards, func(g guard) bool { return g.neededBy(d) })
+	return d.Provenance != nil || d.UsesSwitchSettings() || d.UsesImageSettings() || d.UsesLevel6Settings()
 }
 
 // Guarded returns the goal in a form that fails on machines if they, or servers on the way, forget its demand for provenance
 // or its switch or image settings.
 func (g *Goal) Guarded() *Goal {
-	for _, guard := range guards {
-		if guard.neededBy(&g.Deploy) {
-			g = g.needing(guard.command)
-		}
+	if g.Deploy.Provenance != nil {
+		g = g.needing(needsProvenance)
+	}
+	if g.Deploy.UsesSwitchSettings() {
+		g = g.needing(needsSwitchSettings)
+	}
+	if g.Deploy.UsesImageSettings() {
+		g = g.needing(needsImages)
+	}
+	if g.Deploy.UsesLevel6Settings() {
+		g = g.needing(needsLevel6Settings)
 	}
 	return g
 }
@@ -200,12 +192,16 @@ const needsProvenance = "this machine's agent, or a server of its region, is too
 func (g Goal) Understood() Goal {
 	g.Baseline = nil
 	for _, argv := range []*[]string{&g.Deploy.Hooks.Pre, &g.Deploy.Run} {
-		for _, guard := range slices.Backward(guards) {
-			if len(*argv) > 0 && (*argv)[0] == guard.command && guard.neededBy(&g.Deploy) {
-				*argv = (*argv)[1:]
-			}
+		if len(*argv) > 0 && (*argv)[0] == needsLevel6Settings && g.Deploy.UsesLevel6Settings() {
+			*argv = (*argv)[1:]
 		}
-		if len(*argv) > 0 && (*argv)[0] == needsNewAgent {
+		if len(*argv) > 0 && (*argv)[0] == needsImages && g.Deploy.UsesImageSettings() {
+			*argv = (*argv)[1:]
+		}
+		if len(*argv) > 0 && (*argv)[0] == needsSwitchSettings && g.Deploy.UsesSwitchSettings() {
+			*argv = (*argv)[1:]
+		}
+		if len(*argv) > 0 && ((*argv)[0] == needsNewAgent || (*argv)[0] == needsProvenance && g.Deploy.Provenance != nil) {
 			*argv = (*argv)[1:]
 		}
 	}
