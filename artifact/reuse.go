@@ -170,7 +170,9 @@ func checkSoleOpener(fd int) (err error) {
 		if _, err = unix.FcntlInt(uintptr(fd), unix.F_SETLEASE, unix.F_WRLCK); !errors.Is(err, unix.EAGAIN) {
 			break
 		}
-		time.Sleep(leasePause)
+		if err := kernelSleep(leasePause); err != nil {
+			return err
+		}
 	}
 	if err == nil {
 		_, err = unix.FcntlInt(uintptr(fd), unix.F_SETLEASE, unix.F_UNLCK)

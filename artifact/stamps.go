@@ -183,7 +183,7 @@ func (t *Tree) writeStamps(stamps []stamp) error {
 		return err
 	}
 	if slices.ContainsFunc(stamps, func(s stamp) bool { return s.changed >= noted.ModTime().UnixNano() }) {
-		time.Sleep(fileTick)
+		return kernelSleep(fileTick)
 	}
 	return nil
 }

@@ -1,0 +1,19 @@
+package artifact
+
+import (
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/internal/fsutil"
+)
+
+// kernelSleep waits on the clock that file times use. On the virtual time of tests and benchmarks, time.Sleep would not
+// advance that clock, and would never return while another goroutine waits for a lock that the caller holds.
+func kernelSleep(d time.Duration) error {
+	left := unix.NsecToTimeval(d.Nanoseconds())
+	return fsutil.IgnoringEINTR(func() error {
+		_, err := unix.Select(0, nil, nil, nil, &left)
+		return err
+	})
+}
