@@ -4,6 +4,8 @@ GOFLAGS  += -tags=hashicorpmetrics
 GOFLAGS  += -trimpath
 # The compiler and linker need a quarter less time with fewer garbage collections. Tests keep the default.
 GOFLAGS  += '-toolexec=env GOGC=400'
+# Stack traces and profiles need no DWARF, and releases strip it. For a debugger, use plain `go build`.
+GOFLAGS  += -gcflags=all=-dwarf=false
 export GOFLAGS
 # As in releases. Only the race detector needs cgo.
 export CGO_ENABLED ?= 0

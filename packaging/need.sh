@@ -34,8 +34,9 @@ if [ "$(id -u)" -ne 0 ]; then
 	[ -t 0 ] && [ -t 2 ] && printf 'Run that now? [y/N] ' >&2 && read -r answer && [ "$answer" = y ] || exit 1
 	sudo=sudo
 fi
+exec 9<"$0" && flock 9 # stages of CI run concurrently, and apt-get update does not wait for its lock
 echo "installing:$missing"
-$sudo apt-get update -qq && DEBIAN_FRONTEND=noninteractive $sudo apt-get install -y -qq -o DPkg::Lock::Timeout=300 $missing >/dev/null || {
+$sudo apt-get update -qq && DEBIAN_FRONTEND=noninteractive $sudo apt-get install -y -qq -o DPkg::Lock::Timeout=300 $missing >/dev/null 9<&- || {
 	echo "Please install these packages, then try again: apt-get install$missing" >&2
 	exit 1
 }

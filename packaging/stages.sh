@@ -2,8 +2,8 @@
 # stages.sh STAGE...: runs each stage, which is the arguments of one `make`. It continues after a failure, then prints
 # each stage's time, and checks that no test was skipped in all of them.
 #
-# "& A, B" starts stages in the background, one after the other. They have the lowest priority, so they use the
-# processor time in which other stages wait for clusters. They must not depend on timing, or write what others read.
+# "&N A, B" runs stages in the background, one after the other, with the niceness N. They use the processor time in which
+# other stages wait for clusters. They must not write what others read, and at 19 they must not depend on timing.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 export STARLING_TEST_RESULTS=$PWD/bin/results TESTFLAGS=-count=1
@@ -11,9 +11,9 @@ results=$STARLING_TEST_RESULTS
 rm -rf "$results" && mkdir -p "$results" || exit
 
 clock() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
-row() { printf '%-28s %7s %7s %7s  %s\n' "$@" >>"$results/stages"; }
+row() { printf '%-30s %7s %7s %7s  %s\n' "$@" >>"$results/stages"; }
 
-# stage NICENESS ARGUMENTS
+# stage NICENESS ARGUMENTS [LABEL]
 stage() {
 	local began=$SECONDS result=ok words user system TIMEFORMAT='%0U %0S'
 	read -ra words <<<"$2"
@@ -22,30 +22,29 @@ stage() {
 	{ time nice -n "$1" make --no-print-directory "${words[@]}" 2>&1 | tee "$results/$name.log"; } 2>"$results/$name.cpu" || result=FAILED
 	if grep -aE '^(ℹ|#) skipped [1-9]' "$results/$name.log"; then result='FAILED: Node skipped a test'; fi
 	read -r user system <"$results/$name.cpu"
-	if (($1 > 0)); then name+=' (background)'; fi
-	row "$name" "$(clock $began)" "$(clock $((SECONDS - began)))" "$(clock $((user + system)))" "$result"
+	row "$name${3:-}" "$(clock $began)" "$(clock $((SECONDS - began)))" "$(clock $((user + system)))" "$result"
 }
 
+# background NICENESS STAGES
 background() {
 	local stages each
-	IFS=, read -ra stages <<<"$1"
-	for each in "${stages[@]}"; do stage 19 "${each# }"; done
+	IFS=, read -ra stages <<<"$2"
+	for each in "${stages[@]}"; do stage "$1" "${each# }" ' (background)'; done
 }
 
 row STAGE START TIME CPU RESULT
-touch "$results/background"
 trap 'for job in $(jobs -p); do kill -- "-$job"; done' EXIT
 for each; do
-	if [[ $each == '&'* ]]; then
+	if [[ $each =~ ^\&([0-9]+)\ (.*) ]]; then
 		set -m # for a process group, which the trap ends after an interrupt
-		background "${each#&}" </dev/null >>"$results/background" &
+		background "${BASH_REMATCH[@]:1}" </dev/null >"$(mktemp "$results/XXXXXX.background")" &
 		set +m
 	else
 		stage 0 "$each"
 	fi
 done
 wait
-cat "$results/background"
+find "$results" -name '*.background' -exec cat {} +
 stage 0 check-skips
 row total '' "$(clock $SECONDS)" '' ''
 echo

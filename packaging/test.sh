@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 tier=$1
 shift
-flags=(-timeout 40m "$@")
+flags=(-timeout 30m "$@")
 export GORACE=atexit_sleep_ms=0
 
 # Of these state machines, simulators and whole clusters, only the tests in $raced run under the race detector.
@@ -17,12 +17,14 @@ raced+='|WholeWay|Kills|OperatorAndEngineer|CellsSplitAndMergeInMidDeployment|Ro
 sequential=(. ./pkg/starling ./swarm ./delta ./server/{control,rights} ./internal/{appfile,scaffold,hclfile,input,units,logtext,operatorenv}
 	./bench/{plane,rollouts,imageapps,imagediff,switching} ./packaging ./packaging/{behaviour,compat,released,skips,units})
 
+except() { grep -vxFf <(printf '%s\n' "$@"); }
+
 # packages [EXCEPT...]: prints the directories with tests. The longest come first, so that they overlap with the rest.
 packages() {
 	{
 		printf '%s\n' ./agent ./e2e ./build
 		go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | sed "s|^$(go list -m)|.|"
-	} | awk '!seen[$0]++' | grep -vxFf <(printf '%s\n' "$@")
+	} | awk '!seen[$0]++' | except "$@"
 }
 
 # slow_tests prints the directory and name of each test that calls testenv.Slow.
@@ -67,8 +69,12 @@ slow)
 	fi
 	prepare
 	names="^($(cut -d ' ' -f 2 <<<"$slow" | sort -u | paste -sd '|'))\$"
-	run standard-quiet -p 3 -parallel 4 -run "$names" $(cut -d ' ' -f 1 <<<"$slow" | sort -u | grep -vx ./e2e)
+	# The simulators do not depend on timing, so they use the processor time in which clusters wait.
+	simulators=(./bench/{day,rollouts,sim} ./server/control)
+	run standard-quiet -p 4 -parallel 4 -run "$names" $(cut -d ' ' -f 1 <<<"$slow" | sort -u | except ./e2e "${simulators[@]}")
+	nice -n 19 packaging/gotest.sh standard-quiet "${flags[@]}" -p 1 -run "$names" "${simulators[@]}" &
 	run testname -parallel 8 -run "$names" ./e2e
+	wait $! || failed=1
 	;;
 race)
 	prepare

@@ -32,9 +32,9 @@ export async function api(addr, method, url, body, headers = {}) {
   return text ? JSON.parse(text) : undefined
 }
 
-function run(args, dir, log) {
+function run(args, dir, log, env = {}) {
   const out = openSync(log, 'a')
-  return spawn(starling, args, { cwd: dir, stdio: ['ignore', out, out], env: { ...process.env, HOME: dir } })
+  return spawn(starling, args, { cwd: dir, stdio: ['ignore', out, out], env: { ...process.env, HOME: dir, ...env } })
 }
 
 /** startWorld runs `starling dev` and returns what is where, and how to end it. */
@@ -67,7 +67,7 @@ export async function startAgent(dir, config, addr) {
 
 /** restart starts a process of a world again, which was killed. */
 export function restart(proc) {
-  return run(['agent', `--config=${path.join(proc.dir, 'agent.hcl')}`], proc.dir, proc.log)
+  return run(['agent', `--config=${path.join(proc.dir, 'agent.hcl')}`], proc.dir, proc.log, { STARLING_WORLD: path.dirname(proc.dir) }) // so that its apps end with the world
 }
 
 /** restartOnFullDisk is restart on a file system of its own, which has no room for a chunk. */
