@@ -130,7 +130,7 @@ test-slow: test-tools
 	rclone=$$(packaging/rclone.sh) && STARLING_TEST_RCLONE=$$rclone packaging/test.sh slow $(TESTFLAGS)
 test-race: test-tools
 	@packaging/need.sh gcc /usr/include/stdlib.h:libc6-dev
-	packaging/test.sh race $(TESTFLAGS)
+	STARLING_TEST_SAMPLE=$(if $(FULL),,1) packaging/test.sh race $(TESTFLAGS)
 
 # The same scripts and app files on the last release and on this code. It needs root.
 test-behaviour: tools build
@@ -139,7 +139,7 @@ test-behaviour: tools build
 
 # Every stage of .ci/run at full size, and those that it omits. It needs root, 16 GB of memory, 50 GB of disk and several hours.
 test-all:
-	packaging/stages.sh ci-tools lint compat cross test test-slow test-race test-behaviour demo test-switching test-imagediff test-imageapps \
+	packaging/stages.sh ci-tools lint compat cross test test-slow 'test-race FULL=1' test-behaviour demo test-switching test-imagediff test-imageapps \
 		test-images test-web test-clients fuzz model soak histories wan wan-short cell-short 'cell MISSED=0' 'growth MISSED=0' bench-update chaos test-hosts test-package test-vm
 
 # Compiles what test-slow and test-race need.

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -69,6 +70,7 @@ func (v *versionedTree) check() (*starling.Manifest, int) {
 }
 
 func TestIncrementalPackEqualsFullPack(t *testing.T) {
+	testenv.NotInSample(t)
 	v, random := newVersionedTree(t), rand.New(rand.NewPCG(1, 2))
 	name := func() string { return fmt.Sprint(random.IntN(24)) }
 	add := func() {

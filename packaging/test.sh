@@ -80,7 +80,7 @@ race)
 	prepare
 	list=$(packages "${sequential[@]}" "${sampled[@]}")
 	export CGO_ENABLED=1
-	run standard-quiet -race -p 3 -parallel 4 $list
+	run standard-quiet -race -p 4 -parallel 4 $list
 	run testname -race -p 2 -parallel 3 -run "$raced" "${sampled[@]}"
 	;;
 race-build)

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -28,7 +29,7 @@ var (
 
 func eachSeed(t *testing.T, play func(t *testing.T, random *rand.Rand)) {
 	t.Helper()
-	for seed := 1; seed <= max(*seedCount, *onlySeed); seed++ {
+	for seed := 1; seed <= max(testenv.Seeds(*seedCount), *onlySeed); seed++ {
 		if *onlySeed == 0 || seed == *onlySeed {
 			t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { play(t, rand.New(rand.NewPCG(uint64(seed), 0))) })
 		}

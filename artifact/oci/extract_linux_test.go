@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/internal/testdisk"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/internal/testimage"
 )
 
@@ -207,7 +208,7 @@ func (c *comparison) check(t *testing.T, img *Image, ordinary bool, earlier ...*
 
 func TestUnpackLayerEqualsGoArchive(t *testing.T) {
 	c := newComparison(t)
-	for seed := range *extractSeeds {
+	for seed := range testenv.Seeds(*extractSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r, ordinary := rand.New(rand.NewPCG(uint64(seed), 0)), seed%2 == 0
 			lower, upper := generatedLayer(r, true), generatedLayer(r, ordinary)

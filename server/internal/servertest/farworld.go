@@ -10,10 +10,16 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server"
 )
+
+// A sample has the first few scenarios of each package, because they run the same goroutines as the others.
+const sampledFarWorlds = 3
+
+var farWorlds atomic.Int32
 
 const (
 	FarRoundTrip = 160 * time.Millisecond
@@ -37,6 +43,9 @@ func (r slowRaft) Propose(ctx context.Context, cmds ...raftfsm.Command) ([]raftf
 }
 
 func NewFarWorld(t *testing.T) *FarWorld {
+	if farWorlds.Add(1) > sampledFarWorlds {
+		testenv.NotInSample(t)
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	w := &FarWorld{World: &World{T: t, Ctx: ctx, Wire: NewWire(), Regions: map[string]*worldRegion{}}, Rafts: map[string]*soloRaft{}}
 	t.Cleanup(func() { time.Sleep(time.Minute) }) // lets the links drain after the servers have closed
