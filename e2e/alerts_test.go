@@ -109,7 +109,7 @@ func promtool(t *testing.T, input string, args ...string) {
 	if err != nil {
 		program = "../bin/promtool"
 		if _, err := os.Stat(program); err != nil {
-			t.Skip("no promtool here: make test gets it")
+			t.Skip("no promtool here: make test-slow gets it")
 		}
 	}
 	cmd := exec.CommandContext(t.Context(), program, args...)

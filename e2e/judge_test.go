@@ -140,7 +140,7 @@ func TestPrometheusJudgesWaves(t *testing.T) {
 	program, err := exec.LookPath("prometheus")
 	if err != nil {
 		if program, err = exec.LookPath("../bin/prometheus"); err != nil {
-			t.Skip("NOT TESTED: no prometheus here: make test gets it")
+			t.Skip("NOT TESTED: no prometheus here: make test-slow gets it")
 		}
 	}
 	doc := readManualOf(t, "canary-analysis.md", "Overrule it")
