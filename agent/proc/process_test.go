@@ -49,7 +49,11 @@ func TestProcessTakesItsGroupAlong(t *testing.T) {
 			t.Fatal(err)
 		}
 		var child int
-		testenv.Until(t, 30*time.Second, "the child is named", func() bool { n, _ := fmt.Sscanf(out.Lines(), "child %d", &child); return n == 1 })
+		testenv.Until(t, 30*time.Second, "the child is named", func() bool {
+			_, pid, _ := strings.Cut(out.Lines(), "child ") // a warning about GODEBUG may come first
+			n, _ := fmt.Sscan(pid, &child)
+			return n == 1
+		})
 		if how == "stay" {
 			if err := p.Stop(unix.SIGTERM, 5*time.Second); err != nil {
 				t.Error(err)
