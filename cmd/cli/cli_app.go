@@ -123,6 +123,7 @@ func appApplyCommand() *cobra.Command {
 						return fmt.Errorf("app %s: %w", app.Name, err)
 					}
 				}
+				creates := *condition == 0
 				if force {
 					condition = nil
 				}
@@ -133,7 +134,7 @@ func appApplyCommand() *cobra.Command {
 				if err := printApplied(cmd.OutOrStdout(), a, applied, changes); err != nil {
 					return err
 				}
-				if err := printWarnings(cmd.ErrOrStderr(), slices.Concat(applied.Deploy.ArgumentWarnings(), sourceWarnings(app.Name, changes), compatWarnings(cmd, applied))); err != nil {
+				if err := printWarnings(cmd.ErrOrStderr(), slices.Concat(applied.Deploy.ArgumentWarnings(), sourceWarnings(app.Name, changes), compatWarnings(cmd, applied, creates))); err != nil {
 					return err
 				}
 				if err := warnOfTargets(cmd.Context(), cmd.ErrOrStderr(), api, applied); err != nil {

@@ -43,8 +43,8 @@ func submitOrder(ctx context.Context, cmd *cobra.Command, c *client.Client, app 
 }
 
 // compatWarnings warns if the command follows release 0.3.0, but the server that has just created the app does not.
-func compatWarnings(cmd *cobra.Command, app *starling.App) []string {
-	createdWithoutDefaults := app.Revision == 1 && app.Deploy.Defaults == 0
+func compatWarnings(cmd *cobra.Command, app *starling.App, created bool) []string {
+	createdWithoutDefaults := created && app.Deploy.Defaults == 0
 	if !followsRelease03(cmd) || !createdWithoutDefaults || app.Deploy.RecordedDefaults != starling.Defaults4 {
 		return nil
 	}
