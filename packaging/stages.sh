@@ -40,7 +40,7 @@ for each; do
 		background "${BASH_REMATCH[@]:1}" </dev/null >"$(mktemp "$results/XXXXXX.background")" &
 		set +m
 	else
-		stage 0 "$each"
+		(stage 0 "$each") # in a subshell, so that its CPU time excludes background stages that end meanwhile
 	fi
 done
 wait
