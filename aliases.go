@@ -558,6 +558,35 @@ var ErrNoAudit = starling.ErrNoAudit
 // See [github.com/starlingdeploy/starling/pkg/starling.DefaultsStep] for its definition and methods.
 type DefaultsStep = starling.DefaultsStep
 
+// NodeFault says why a live node is broken. One rule holds for machines, workers and caches: a node is broken if it
+// fails at work that does not involve the new release. Later versions may have more faults.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.NodeFault] for its definition and methods.
+type NodeFault = starling.NodeFault
+
+// The faults.
+const (
+	FaultDiskFull        NodeFault = starling.FaultDiskFull
+	FaultDiskReadOnly    NodeFault = starling.FaultDiskReadOnly
+	FaultDiskError       NodeFault = starling.FaultDiskError
+	FaultNoServers       NodeFault = starling.FaultNoServers
+	FaultUnresponsive    NodeFault = starling.FaultUnresponsive
+	FaultStalled         NodeFault = starling.FaultStalled
+	FaultPreviousRelease NodeFault = starling.FaultPreviousRelease
+	FaultCannotBuild     NodeFault = starling.FaultCannotBuild
+)
+
+// BrokenNode is a node that is alive, but cannot do the work of a role.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.BrokenNode] for its definition and methods.
+type BrokenNode = starling.BrokenNode
+
+// FaultGroup counts the machines that one fault keeps from a goal. They remain in the Counts beside it, because only
+// the app's home decides whether they are left behind.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.FaultGroup] for its definition and methods.
+type FaultGroup = starling.FaultGroup
+
 // Census counts machines by selector key, then by value, so that misspelled values can be reported. Machines that lack
 // a tag count under the empty value.
 //
@@ -2522,6 +2551,7 @@ const (
 	WarningMemberAbsent       WarningKind = starling.WarningMemberAbsent       // an expected server, cache or worker does not respond
 	WarningWorkerFull         WarningKind = starling.WarningWorkerFull         // a worker takes no builds or hooks because its disk is full
 	WarningMachineUnreachable WarningKind = starling.WarningMachineUnreachable // machines reach the servers, but their peers cannot reach them
+	WarningNodeBroken         WarningKind = starling.WarningNodeBroken         // machines, workers or caches are alive, but fail their self-test
 	WarningObjectStore        WarningKind = starling.WarningObjectStore        // artifacts or snapshots do not reach the object store
 	WarningVersions           WarningKind = starling.WarningVersions           // agents of one region run different versions
 	WarningNameConflict       WarningKind = starling.WarningNameConflict       // an app has replaced one that another region created with its name

@@ -27,6 +27,7 @@ var floors = map[string]int{
 	"internal/rawenvelope":   0,
 	"internal/manifestcodec": 1,
 	"internal/broadcast":     0,
+	"internal/selftest":      1,
 	"internal/traffic":       1,
 	"raftfsm":                1,
 	"swarm":                  1,

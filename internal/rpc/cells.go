@@ -201,6 +201,8 @@ type CellReport struct {
 	Left      starling.Slots `json:"left,omitempty"`
 	// Versions counts the members in Alive that announce a version, MaxCellVersions different ones at most.
 	Versions map[string]int `json:"versions,omitempty"`
+	// Faults are the members in Alive that are broken.
+	Faults map[starling.NodeFault]starling.Slots `json:"faults,omitempty"`
 }
 
 // MaxCellVersions bounds CellReport.Versions.
@@ -239,6 +241,9 @@ type CellApp struct {
 	LastKnown LastKnown `json:"last_known,omitzero"`
 	// Inventory is nil from speakers of earlier releases.
 	Inventory *Inventory `json:"inventory,omitempty"`
+	// Faults and Awaited are as in starling.RegionReport.
+	Faults  []starling.FaultGroup `json:"faults,omitempty"`
+	Awaited []string              `json:"awaited,omitempty"`
 }
 
 // CellReportResponse tells a cell's speaker what it cannot know.

@@ -20,6 +20,8 @@ type Submission struct {
 	AllowEmpty bool `json:"allow_empty,omitempty"`
 	// Rebuild builds the commit even if an earlier build's artifact could be reused.
 	Rebuild bool `json:"rebuild,omitempty"`
+	// SkipUnreachable deploys without the regions that do not answer. They catch up when they return.
+	SkipUnreachable bool `json:"skip_unreachable,omitempty"`
 	// IdempotencyKey makes a retry safe; MaxIdempotencyKeyBytes at most. HTTP carries it in a header.
 	IdempotencyKey string `json:"-"`
 	From           Origin `json:"-"` // as the server that was called saw it
@@ -147,6 +149,9 @@ type RegionStatus struct {
 	Links []RegionLink `json:"links,omitempty"`
 	// ObjectStore is set by the region's own leader, if it has one.
 	ObjectStore *ObjectStoreStatus `json:"object_store,omitempty"`
+	// Broken counts the nodes that are alive but broken, and BrokenSamples are the first of them. Only leaders know them.
+	Broken        int          `json:"broken,omitempty"`
+	BrokenSamples []BrokenNode `json:"broken_samples,omitempty"`
 }
 
 // RemovedRegion is the result of removing a region.
@@ -228,6 +233,7 @@ type NodeStatus struct {
 	Cordoned bool              `json:"cordoned,omitempty"` // it is draining, but keeps its apps
 	Running  map[string]Digest `json:"running,omitempty"`  // by app
 	Problem  string            `json:"problem,omitempty"`
+	Fault    NodeFault         `json:"fault,omitempty"` // set if it is alive but broken
 	SeenAt   time.Time         `json:"seen_at,omitzero"`
 
 	// DiskFreeBytes is the free space in a machine's data directory. It is nil without NodeFilter.Disk, or if the machine did not answer.

@@ -17,6 +17,8 @@ const (
 	ChecksImagePrograms
 	HooksUseImageHome
 	RequiresUTF8Secrets
+	LeavesBrokenMachines
+	SkipsEmptyRegions
 	behaviourCount
 )
 
@@ -51,8 +53,13 @@ var behaviours = [behaviourCount]struct {
 		change: "hooks on workers use the home directory of the image's user, instead of /home/build"},
 	RequiresUTF8Secrets: {since: Defaults4, affects: hasSecrets,
 		change: "a value in deploy.secrets must be valid UTF-8"},
+	LeavesBrokenMachines: {since: Defaults5, affects: anyApp,
+		change: "a limited number of broken machines is left behind, and catches up after repair"},
+	SkipsEmptyRegions: {since: Defaults5, affects: anyApp,
+		change: "a region without a machine of the app does not hold its deployments"},
 }
 
+func anyApp(*DeploySpec) bool             { return true }
 func hasNoSwitch(d *DeploySpec) bool      { return d.Switch == "" && d.Container == nil }
 func hasMemoryLimit(d *DeploySpec) bool   { return d.LimitsOrNone().MemoryMB > 0 }
 func hasProxy(d *DeploySpec) bool         { return d.Switch == SwitchProxy }

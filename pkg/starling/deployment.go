@@ -123,6 +123,8 @@ type Deployment struct {
 	ExcludedRegions []string `json:"excluded_regions,omitempty"`
 	// SkippedRegions are targeted but not awaited, because they were taken over or unreachable. They catch up when they return.
 	SkippedRegions []string `json:"skipped_regions,omitempty"`
+	// SkipUnreachable says that its submitter asked not to wait for regions that do not answer.
+	SkipUnreachable bool `json:"skip_unreachable,omitempty"`
 	// HeldRegions do not follow, because a pre hook that they had missed has not succeeded.
 	HeldRegions []string `json:"held_regions,omitempty" audit:"-"`
 	// UnreachableRegions were not answering when it ended, or are not now. They get the app's goal when they return.

@@ -10,7 +10,7 @@ type NodeFilter struct {
 	Role  Role
 	Cell  string
 	Zone  string
-	State string // alive, dead, or a standing
+	State string // alive, dead, broken, or a standing
 	After string // of those whose names come after this one
 	Limit int    // 1 to MaxListedNodes; 0: as many
 	Disk  bool   // also ask the first 200 live machines of each page for their free disk space
@@ -20,14 +20,16 @@ type NodeFilter struct {
 const (
 	NodeAlive = "alive"
 	NodeDead  = "dead"
+
+	NodeBroken = "broken" // alive, with a NodeFault
 )
 
 // Check refuses a filter that chooses nothing by mistake.
 func (f *NodeFilter) Check() error {
 	switch f.State {
-	case "", NodeAlive, NodeDead, string(StandingActive), string(StandingDraining), string(StandingRevoked):
+	case "", NodeAlive, NodeDead, NodeBroken, string(StandingActive), string(StandingDraining), string(StandingRevoked):
 	default:
-		return Invalidf("state", "%.40q: use alive, dead, active, draining or revoked", f.State)
+		return Invalidf("state", "%.40q: use alive, dead, broken, active, draining or revoked", f.State)
 	}
 	switch f.Role {
 	case "", RoleServer, RoleCache, RoleWorker, RoleMachine:
@@ -44,6 +46,10 @@ func (f *NodeFilter) Check() error {
 func (f *NodeFilter) Matches(n *NodeStatus) bool {
 	switch f.State {
 	case "":
+	case NodeBroken:
+		if n.Fault == "" {
+			return false
+		}
 	case NodeAlive, NodeDead:
 		if n.Alive != (f.State == NodeAlive) {
 			return false

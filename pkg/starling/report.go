@@ -52,6 +52,9 @@ type MachineReport struct {
 	RunningDeployment string `json:"running_deployment,omitempty"`
 	// RunningRestart is that deployment's generation if it was a restart.
 	RunningRestart Generation `json:"running_restart,omitzero"`
+	// Fault is set if the machine's own fault keeps it from the goal. FaultAfterStart is as in FaultGroup.
+	Fault           NodeFault `json:"fault,omitempty"`
+	FaultAfterStart bool      `json:"fault_after_start,omitempty"`
 }
 
 // Bounds of what a merged report names.
@@ -112,6 +115,10 @@ type Counts struct {
 	// other cordoned machines among present and former targets. Neither is in another count.
 	AbsentLeaving int `json:"absent_leaving,omitempty"`
 	Cordoned      int `json:"cordoned,omitempty"`
+	// Broken counts the broken machines that the deployment leaves behind. They are in no other count.
+	Broken int `json:"broken,omitempty"`
+	// BrokenSamples are the first of them.
+	BrokenSamples []BrokenNode `json:"broken_samples,omitempty"`
 }
 
 // Settled reports whether no machine is awaited: each that is due has done its part, or failed.
@@ -143,6 +150,8 @@ func (c Counts) Add(o Counts) Counts {
 	c.Joining += o.Joining
 	c.AbsentLeaving += o.AbsentLeaving
 	c.Cordoned += o.Cordoned
+	c.Broken += o.Broken
+	c.BrokenSamples = FirstBroken(slices.Concat(c.BrokenSamples, o.BrokenSamples))
 	return c
 }
 
@@ -165,4 +174,7 @@ type RegionReport struct {
 	Upgrades MemberUpgrades `json:"upgrades,omitzero"`
 	// CaughtUp says that the machines run the release before this goal, whose post hook the region has missed.
 	CaughtUp bool `json:"caught_up,omitempty"`
+
+	Faults  []FaultGroup `json:"faults,omitempty"`
+	Awaited []string     `json:"awaited,omitempty"` // the first machines that have yet to do what the goal asks
 }
