@@ -27,6 +27,7 @@ var floors = map[string]int{
 	"internal/rawenvelope":   0,
 	"internal/manifestcodec": 1,
 	"internal/broadcast":     0,
+	"server/exclusion":       1,
 	"internal/selftest":      1,
 	"internal/traffic":       1,
 	"raftfsm":                1,
@@ -138,6 +139,7 @@ var floors = map[string]int{
 // agentFloors orders the agent's own packages, which share its floor.
 var agentFloors = map[string]int{
 	"agent/fault":            1,
+	"agent/diagnosis":        1,
 	"agent/catchup":          1,
 	"agent/applog":           1,
 	"agent/inuse":            1,

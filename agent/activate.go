@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/starlingdeploy/starling/agent/diagnosis"
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/internal/rpc"
@@ -35,21 +36,23 @@ type activation struct {
 	users  succession
 	inUse  bool           // the running release has the same files, so none may be replaced yet
 	moved  starling.Bytes // to repair the release
+
+	started bool // see outcome
 }
 
 // changeOver brings the machine from what stands to goal, whose release is on disk. After verification and the
 // pre-hook, the release replaces the running one, or starts after that has stopped. If it fails, the previous release
 // stays or comes back. life outlives ctx, which a newer goal ends.
-func (o *operator) changeOver(life, ctx, rollbackDue context.Context, goal *starling.Goal, was standing) outcome {
+func (o *operator) changeOver(life, ctx, rollbackDue context.Context, goal *starling.Goal, was standing) (out outcome) {
 	a := &activation{operator: o, driver: o.driverOf(&goal.Deploy), was: was, inUse: was.svc != nil && was.goal.Artifact == goal.Artifact}
 	// The new instance keeps its spec, whose callbacks refer to a. Through a.was, each release would keep all earlier ones.
-	defer func() { a.was = standing{} }()
+	defer func() { a.was, out.started = standing{}, a.started }()
 	if err := a.prepare(ctx, goal); err != nil || ctx.Err() != nil { // nothing was touched
 		return outcome{now: was, err: errors.Join(err, ctx.Err()), broken: ctx.Err() != nil, moved: a.moved}
 	}
 	patient, cancel := untilRollback(life, rollbackDue)
 	defer cancel()
-	a.spec.Life, a.spec.Patience = life, patient
+	a.spec.Life, a.spec.Patience, a.started = life, patient, true
 	o.boundOutput(goal)
 	if was.svc != nil {
 		svc, err := a.replace(ctx)
@@ -61,7 +64,7 @@ func (o *operator) changeOver(life, ctx, rollbackDue context.Context, goal *star
 		}
 		o.log.Info("switching without overlap", "reason", o.vault.MaskError(err))
 	}
-	out := a.stopFirst(ctx)
+	out = a.stopFirst(ctx)
 	out.moved = a.moved
 	return out
 }
@@ -125,6 +128,7 @@ func (a *activation) preHook(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	a.started = true
 	if err := a.driver.Exec(ctx, a.spec, driver.Hook{Name: "pre-hook", Argv: goal.Deploy.Hooks.Pre, Tree: a.spec.Tree}); err != nil {
 		return err
 	}
@@ -203,7 +207,7 @@ func (a *activation) stopFirst(ctx context.Context) outcome {
 	if backErr != nil {
 		err = fmt.Errorf("%w; and the previous release: %w", err, backErr)
 	}
-	return outcome{now: now, err: err, broken: broken}
+	return outcome{now: now, err: err, broken: broken, after: diagnosis.Checks{PreviousFails: previous != nil && backErr != nil}}
 }
 
 // start starts the release while no other runs, and returns once it is healthy. After an error the

@@ -23,6 +23,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/vault"
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/fsutil"
+	"github.com/starlingdeploy/starling/internal/selftest"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
 )
@@ -58,6 +59,9 @@ type Agent struct {
 	tagged           atomic.Pointer[starling.Node] // see node
 	retagged         chan struct{}                 // room for one
 	learned          *goalsLearned                 // the last; nil: none yet
+
+	disk      *selftest.Disk
+	diskFault starling.NodeFault // of the last test; the loop owns it
 
 	hostStopping atomic.Bool // see BeforeStop
 
@@ -109,6 +113,7 @@ func New(conf Config) (*Agent, error) {
 		meter: newMeter(conf.DownloadBytesPerSecond), runsApps: proc.UserName(os.Geteuid())}
 	a.images = &container.Store{Dir: filepath.Join(conf.DataDir, containersDir), Runtime: conf.ContainerRuntime, Keeper: conf.Keeper, Log: a.log}
 	a.binary = newBinaryCopy(conf.DataDir)
+	a.disk = selftest.NewDisk(filepath.Join(conf.DataDir, appsDir))
 	a.reports = newReporter(conf.Leader, a.log)
 	a.upload, a.download = blobcache.NewAdjustableLimit(conf.UploadBytesPerSecond), blobcache.NewAdjustableLimit(conf.DownloadBytesPerSecond)
 	a.retagged = make(chan struct{}, 1)
@@ -149,6 +154,7 @@ func (a *Agent) Run(ctx context.Context) error {
 			return err
 		}
 		group.Go(func() error { a.images.RemoveLeftovers(); return nil })
+		group.Go(func() error { a.watchDisk(inner); return nil })
 		group.Go(func() error { a.pollGoals(inner); return nil })
 		group.Go(func() error { a.reports.run(inner); return nil })
 		group.Go(func() error { return a.swarm.acceptLinks(inner, a.conf.AcceptSwarm) })
@@ -233,6 +239,7 @@ func (a *Agent) loop(ctx context.Context) {
 				if d := p.download; d != nil {
 					d.sync()
 				}
+				p.retryAfterRepair(now)
 			})
 		}
 	}

@@ -50,7 +50,8 @@ type app struct {
 	problem   error                        // of the last attempt to save the record
 	broken    *breakdown                   // nil: it works
 
-	trace goalTrace
+	trace    goalTrace
+	attempts attempts
 
 	reassigning int // see reassignRequests
 
@@ -85,7 +86,7 @@ func (p *app) accept(g *starling.Goal) {
 		if !g.Artifact.IsZero() {
 			p.rec.use(g.Artifact, time.Now())
 		}
-		p.bytes, p.stats, p.noSpace = starling.Bytes{}, nil, nil
+		p.bytes, p.stats, p.noSpace, p.attempts = starling.Bytes{}, nil, nil, attempts{}
 		p.rememberRevert()
 	}
 	if old == nil {
@@ -261,9 +262,9 @@ func (p *app) startWithdrawal(g *starling.Goal) {
 
 func (p *app) startActivation(g *starling.Goal) {
 	rollbackDue, signal := context.WithCancel(context.Background())
-	p.operate(g, func(ctx context.Context, was standing) outcome {
+	p.operate(g, p.withChecks(g, func(ctx context.Context, was standing) outcome {
 		return p.ops.activate(p.a.run.ctx, ctx, rollbackDue, g, was)
-	})
+	}))
 	p.op.signalRollback = signal
 }
 
@@ -296,6 +297,7 @@ func (e operationDone) apply() {
 	p.op, p.now, p.noSpace = nil, out.now, nil
 	p.serving() // the next operation may start before this is reported, and reports what was served when it began
 	p.bytes = p.bytes.Add(out.moved)
+	p.noteAttempt(e.goal, &out)
 	if p.revert != nil && e.goal != nil && e.goal.Generation.Compare(p.revert.goal.Generation) >= 0 {
 		p.revert = nil
 	}
@@ -322,7 +324,7 @@ func (e operationDone) apply() {
 	case out.err != nil:
 		p.log.Error("activation failed", "generation", e.goal.Generation.String(), "artifact", e.goal.Artifact.Short(), "error", out.err)
 		if !p.failed() || e.goal.Generation == p.rec.Goal.Generation { // keep the failure of a newer goal
-			p.rec.Failed = &failure{Generation: e.goal.Generation, Reason: starling.Clip(out.err.Error(), starling.MaxReasonBytes)}
+			p.rec.Failed = p.failureOf(e.goal, &out)
 		}
 	default:
 		p.rec.Since = starling.Generation{}

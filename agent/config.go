@@ -61,6 +61,8 @@ type Config struct {
 	AcceptSwarm Accept
 	Verify      VerifyFunc
 
+	FaultChanged func(starling.NodeFault) // gets each new result of the self-test; may be nil
+
 	Secrets SecretsFunc // nil: releases that name secrets are refused
 
 	// Upgrade makes the binary in a release's directory the agent's own, and returns once that runs and is healthy. It may

@@ -31,6 +31,6 @@ func (p *app) publishLeaving() {
 		Serves: p.serving(), RankLimits: true,
 	}
 	setRunning(&m, p.rec.Running)
-	flagFullDisk(&m, p.retriedErrors())
+	p.flagFault(&m)
 	p.a.reports.put(m)
 }

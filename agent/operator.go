@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/applog"
+	"github.com/starlingdeploy/starling/agent/diagnosis"
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/driver/container"
 	"github.com/starlingdeploy/starling/agent/driver/native"
@@ -70,6 +71,9 @@ type outcome struct {
 	err    error          // why the goal failed here; nil: it is reached
 	broken bool           // interrupted by a newer goal or the end of the agent: neither reached nor failed
 	moved  starling.Bytes // transferred to repair the release
+
+	started       bool // a hook or program of the release may have run
+	before, after diagnosis.Checks
 }
 
 // driverOf selects the driver that runs a spec's releases.

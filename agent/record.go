@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/diagnosis"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -27,7 +28,7 @@ type record struct {
 	Running *starling.Goal `json:"running,omitempty"`
 	// Since is the generation for which what runs was started, if that was an earlier one.
 	Since starling.Generation `json:"since,omitzero"`
-	// Failed is the generation that failed here last. It is not tried again.
+	// Failed is the generation that failed here last. It is tried again only if the machine was at fault.
 	Failed *failure `json:"failed,omitempty"`
 	// Drained: the machine is to run nothing, whatever the goal.
 	Drained bool `json:"drained,omitempty"`
@@ -44,6 +45,12 @@ type record struct {
 type failure struct {
 	Generation starling.Generation `json:"generation"`
 	Reason     string              `json:"reason"`
+
+	// The rest is recorded from defaults = 5.
+	Artifact starling.Digest `json:"artifact,omitzero"`
+	diagnosis.Finding
+	History diagnosis.History `json:"history,omitzero"`
+	Retry   bool              `json:"retry,omitempty"` // once the machine works again
 }
 
 type releaseRecord struct {

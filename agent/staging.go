@@ -115,7 +115,7 @@ func (e imageChecked) apply() {
 		p.later()
 	default:
 		p.log.Error("the image cannot be staged", "generation", generation.String(), "error", e.err)
-		p.rec.Failed = &failure{Generation: generation, Reason: starling.Clip(e.err.Error(), starling.MaxReasonBytes)}
+		p.rec.Failed = p.failureOf(p.rec.Goal, &outcome{err: e.err})
 		p.changedRecord()
 	}
 	p.reconcile()

@@ -52,7 +52,7 @@ func (p *app) publish() {
 		m.FetchMS, m.Bound = p.stats.summary()
 	}
 	p.trace.note(&m)
-	flagFullDisk(&m, p.retriedErrors())
+	p.flagFault(&m)
 	p.a.reports.put(m)
 }
 

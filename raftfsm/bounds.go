@@ -94,7 +94,7 @@ func checkText(field, s string, maxBytes int) error {
 
 func checkCounts(c *starling.Counts) error {
 	l := c.Leaving
-	for _, n := range []int{c.Target, c.Staged, c.Due, c.Healthy, c.Failed, c.Absent, c.Joining, c.AbsentLeaving, c.Cordoned, l.Target, l.Due, l.Stopped, l.Failed} {
+	for _, n := range []int{c.Target, c.Staged, c.Due, c.Healthy, c.Failed, c.Absent, c.Joining, c.AbsentLeaving, c.Cordoned, c.Broken, l.Target, l.Due, l.Stopped, l.Failed} {
 		if n < 0 {
 			return starling.Invalidf("counts", "%d is negative", n)
 		}
@@ -113,6 +113,14 @@ func checkCounts(c *starling.Counts) error {
 	for i := range c.AbsentSamples {
 		m := &c.AbsentSamples[i]
 		m.Node, m.Region = clip(m.Node, MaxIDBytes), clip(m.Region, MaxIDBytes)
+	}
+	if len(c.BrokenSamples) > starling.MaxListedBroken {
+		return starling.Invalidf("counts.broken_samples", "%d machines exceed the limit of %d", len(c.BrokenSamples), starling.MaxListedBroken)
+	}
+	for i := range c.BrokenSamples {
+		b := &c.BrokenSamples[i]
+		b.Node, b.Region, b.Detail = clip(b.Node, MaxIDBytes), clip(b.Region, MaxIDBytes), clip(b.Detail, starling.MaxDistrustBytes)
+		b.Role, b.Fault = starling.RoleMachine, starling.NodeFault(clip(string(b.Fault), MaxIDBytes))
 	}
 	if len(c.Distrusted) > starling.MaxAccusedSamples || len(c.Slowest) > starling.MaxSlowestMachines {
 		return starling.Invalidf("counts", "%d distrusted and %d slowest machines: the limits are %d and %d",

@@ -141,14 +141,17 @@ type Submit struct {
 	Regions        []string        `json:"regions"`
 	Supersede      bool            `json:"supersede,omitempty"`
 	IgnoreFreeze   bool            `json:"ignore_freeze,omitempty"` // by who submits
-	From           starling.Origin `json:"from,omitzero"`           // kept, cut to its bounds
-	AllowEmpty     bool            `json:"allow_empty,omitempty"`   // kept
-	Order          starling.Order  `json:"order,omitempty"`         // in place of SHA, Artifact and Rollback; see orders.go
-	AtOnce         bool            `json:"at_once,omitempty"`       // an order in one wave
-	Force          bool            `json:"force,omitempty"`         // delete the app whatever is under way
-	Wipe           bool            `json:"wipe,omitempty"`          // and its data
-	ExactWaves     bool            `json:"exact_waves,omitempty"`   // raises the level to LevelExactWaves
-	Scoped         bool            `json:"scoped,omitempty"`        // raises the level to LevelScope
+
+	SkipUnreachable bool `json:"skip_unreachable,omitempty"`
+
+	From       starling.Origin `json:"from,omitzero"`         // kept, cut to its bounds
+	AllowEmpty bool            `json:"allow_empty,omitempty"` // kept
+	Order      starling.Order  `json:"order,omitempty"`       // in place of SHA, Artifact and Rollback; see orders.go
+	AtOnce     bool            `json:"at_once,omitempty"`     // an order in one wave
+	Force      bool            `json:"force,omitempty"`       // delete the app whatever is under way
+	Wipe       bool            `json:"wipe,omitempty"`        // and its data
+	ExactWaves bool            `json:"exact_waves,omitempty"` // raises the level to LevelExactWaves
+	Scoped     bool            `json:"scoped,omitempty"`      // raises the level to LevelScope
 
 	// Attestation meets the app's demand for provenance, if the submission comes to artifact Attested.
 	Attested    starling.Digest `json:"attested,omitzero"`
@@ -195,6 +198,8 @@ type Advance struct {
 	Windows starling.Windows       `json:"windows,omitzero"` // of the whole roll-out, at its end
 
 	Unreachable []string `json:"unreachable,omitempty"` // regions; recorded only
+	// EmptyRegions become those of the release. They are set only for apps that need LevelDefaults5.
+	EmptyRegions []string `json:"empty_regions,omitempty"`
 }
 
 // Wave begins the given step, which must be the one after the current. The current one

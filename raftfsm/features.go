@@ -87,6 +87,8 @@ const (
 
 	// LevelDefaults5 covers the settings of DeploySpec.UsesLevel7Settings.
 	LevelDefaults5 = 7
+	// LevelSkipUnreachable covers Submit.SkipUnreachable.
+	LevelSkipUnreachable = 7
 )
 
 // levelHookCause is the level from which causedByHook uses hook states and labels. No command raises the level for it.
@@ -203,6 +205,10 @@ var features = []feature{
 	{"replaced machine", LevelReplacement, inPayload(func(p MachineRemove) bool { return p.Replaced })},
 
 	{"level 7 settings", LevelDefaults5, inSpecs((*starling.DeploySpec).UsesLevel7Settings)},
+	{"skip unreachable", LevelSkipUnreachable, anyOf(
+		inPayload(func(p Submit) bool { return p.SkipUnreachable }),
+		inDeployments(func(d *starling.Deployment) bool { return d.SkipUnreachable }),
+	)},
 }
 
 // requiredLevel returns the highest level among the features that a payload uses, or 0 if it uses none.

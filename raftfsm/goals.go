@@ -125,13 +125,14 @@ func (r reader) release(app string) *starling.Release {
 
 // addRelease records that the goal of d is what all machines run. A restart makes none: it would push out one to
 // go back to.
-func (t *tx) addRelease(d *starling.Deployment, g *starling.Goal) {
+func (t *tx) addRelease(d *starling.Deployment, g *starling.Goal, emptyRegions []string) {
 	if d.Order == starling.OrderRestart || t.stopsUnreleased(d) {
 		return
 	}
 	rel := &starling.Release{
 		App: d.App, Home: t.region, Generation: d.Generation, Deployment: d.ID, SHA: d.SHA,
 		Artifact: d.Artifact, Origin: g.Origin, Deploy: d.Spec.Deploy, At: t.now, Promotion: d.Promotion, MissedHooks: t.missedHooks(d),
+		EmptyRegions: emptyRegions,
 	}
 	if (d.RollbackOf != "" || d.Order != "") && t.meta.Level >= LevelStepwise {
 		rel.Restores = t.placeOf(d)

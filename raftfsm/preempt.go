@@ -64,7 +64,7 @@ func (t *tx) keepRollback(app string) {
 		return
 	}
 	if g, err := t.goalOf(r.rec); err == nil {
-		t.addRelease(r.rec, g.rec)
+		t.addRelease(r.rec, g.rec, nil)
 	}
 }
 

@@ -66,6 +66,7 @@ func (t *tx) advance(p *Advance) (Result, error) {
 		err = t.firstWave(&d, g)
 	case starling.PhaseSucceeded:
 		d.AppTime.Windows, d.UnreachableRegions = p.Windows, unreachableOf(&d, p.Unreachable)
+		empty := noteEmpty(&d, p)
 		if t.meta.Level >= LevelConvergence {
 			noteHeld(&d, g.rec)
 		}
@@ -73,7 +74,7 @@ func (t *tx) advance(p *Advance) (Result, error) {
 			t.bury(&d)
 		} else {
 			t.beginWatch(&d)
-			t.addRelease(&d, g.rec)
+			t.addRelease(&d, g.rec, empty)
 		}
 		if d.Order == "" {
 			err = t.endCatchUps(&d)

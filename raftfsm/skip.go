@@ -104,3 +104,27 @@ func unreachableOf(d *starling.Deployment, silent []string) []string {
 	all := slices.Sorted(slices.Values(append(ownRegions(d, silent), d.SkippedRegions...)))
 	return slices.DeleteFunc(all, func(region string) bool { return slices.Contains(d.HeldRegions, region) })
 }
+
+// noteEmpty returns the regions of d that have no machine of its app. One that was skipped only for that reason is not
+// recorded as unreachable.
+func noteEmpty(d *starling.Deployment, p *Advance) (empty []string) {
+	for _, region := range slices.Compact(slices.Sorted(slices.Values(p.EmptyRegions))) {
+		if slices.Contains(d.SkippedRegions, region) || len(ownRegions(d, []string{region})) > 0 {
+			empty = append(empty, region)
+		}
+	}
+	d.UnreachableRegions = slices.DeleteFunc(d.UnreachableRegions, func(region string) bool {
+		return slices.Contains(empty, region) && !slices.Contains(p.Unreachable, region)
+	})
+	return empty
+}
+
+// StripSkipRequests removes from a batch what servers below LevelSkipUnreachable would drop, and reports whether there was anything.
+func StripSkipRequests(m *starling.Mirror) (stripped bool) {
+	for _, d := range m.Deployments {
+		if d != nil && d.SkipUnreachable {
+			d.SkipUnreachable, stripped = false, true
+		}
+	}
+	return stripped
+}

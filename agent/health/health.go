@@ -70,7 +70,7 @@ type Checker struct {
 func (c *Checker) Await(ctx context.Context) error {
 	passed := c.FirstPass == nil
 	return awaitHealthy(ctx, c.Spec, func(ctx context.Context) error {
-		err := c.once(ctx)
+		err := c.Once(ctx)
 		if err == nil && !passed {
 			passed = true
 			c.FirstPass()
@@ -136,13 +136,13 @@ const (
 // Again asks a release that did well. One check that fails is followed by another at once: a
 // release is ill when both fail.
 func (c *Checker) Again(ctx context.Context) error {
-	if c == nil || c.once(ctx) == nil {
+	if c == nil || c.Once(ctx) == nil {
 		return nil
 	}
 	if err := retry.Sleep(ctx, min(c.Spec.Interval.D(), CheckOnceMore)); err != nil {
 		return err
 	}
-	if err := c.once(ctx); err != nil {
+	if err := c.Once(ctx); err != nil {
 		return fmt.Errorf("it was healthy, but now fails: %w", err)
 	}
 	return nil
@@ -187,8 +187,8 @@ func (c *Checker) PassedSince(t time.Time) bool {
 	return at != nil && at.After(t)
 }
 
-// once runs a single check.
-func (c *Checker) once(ctx context.Context) error {
+// Once runs a single check.
+func (c *Checker) Once(ctx context.Context) error {
 	if c.Suspended.Load() {
 		return nil
 	}

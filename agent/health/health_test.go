@@ -66,7 +66,7 @@ func TestHealthCheckTimeouts(t *testing.T) {
 		spec.Timeout = testapp.Dur(50 * time.Millisecond)
 		c := Checker{Spec: spec, Dir: t.TempDir(), Env: proc.Env{"PATH": os.Getenv("PATH")}}
 		ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience(t, 20*time.Second))
-		err := c.once(ctx)
+		err := c.Once(ctx)
 		outer := ctx.Err()
 		cancel()
 		if err == nil || outer != nil {
@@ -197,7 +197,7 @@ func TestHealthChecks(t *testing.T) {
 			tt.spec.Timeout = testapp.Dur(20 * time.Second)
 		}
 		c := Checker{Spec: tt.spec, Dir: t.TempDir(), Env: env}
-		err := c.once(t.Context())
+		err := c.Once(t.Context())
 		if tt.want == "" && err != nil || tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want)) {
 			t.Errorf("%s: %v", tt.name, err)
 		}

@@ -233,20 +233,20 @@ func TestACommandThatAsksANeighbour(t *testing.T) {
 	c := &Checker{Env: proc.Env{"PORT": strconv.Itoa(port), "PATH": proc.UsualPath}, Dir: t.TempDir(),
 		Owner: &PortOwnerCheck{Pids: func() ([]int, error) { return pids, nil }},
 		Spec:  starling.Health{Exec: []string{"sh", "-c", "test $PORT"}, Timeout: starling.Duration(10 * time.Second)}}
-	if err := c.once(t.Context()); err != nil {
+	if err := c.Once(t.Context()); err != nil {
 		t.Errorf("nobody listens: %v", err)
 	}
 	neighbour(t, programAs(t, "webserver"), nil, "[::]:"+strconv.Itoa(port))
-	if err := c.once(t.Context()); err == nil || !strings.Contains(err.Error(), "is answered by webserver") {
+	if err := c.Once(t.Context()); err == nil || !strings.Contains(err.Error(), "is answered by webserver") {
 		t.Errorf("a neighbour listens: %v", err)
 	}
 	c.Spec.Exec = []string{"true"}
-	if err := c.once(t.Context()); err != nil {
+	if err := c.Once(t.Context()); err != nil {
 		t.Errorf("it does not ask there: %v", err)
 	}
 	own := neighbour(t, testapp.Exe(t), nil, "127.0.0.1:"+strconv.Itoa(port))
 	pids, c.Spec.Exec = []int{own}, []string{"sh", "-c", "test ${PORT}"}
-	if err := c.once(t.Context()); err != nil {
+	if err := c.Once(t.Context()); err != nil {
 		t.Errorf("the release listens there as well: %v", err)
 	}
 }

@@ -27,6 +27,8 @@ const pollEvery = 250 * time.Millisecond
 // upgradeApp is the app whose deployments are upgrades.
 const upgradeApp = "starling-upgrade"
 
+const skipUnreachableUsage = "do not wait for unreachable regions; they keep their release, and catch up when they return"
+
 func deployCommand() *cobra.Command {
 	var sub starling.Submission
 	var artifact string
@@ -76,6 +78,7 @@ func deployCommand() *cobra.Command {
 	f.IntVar(&sub.Priority, "priority", 0, "0 to 100; higher goes first")
 	f.StringVar(&sub.IdempotencyKey, "idempotency-key", "", "makes a retry of this command safe")
 	f.BoolVar(&sub.IgnoreFreeze, "ignore-freeze", false, "roll out despite freeze windows; your name is recorded")
+	f.BoolVar(&sub.SkipUnreachable, "skip-unreachable", false, skipUnreachableUsage)
 	f.BoolVar(&current, "current", false, "redeploy the running release with the current settings and secrets; rebuilds only if the build block or a build secret changed")
 	f.BoolVar(&sub.Rebuild, "rebuild", false, "build the commit even if it was built before")
 	f.BoolVar(&detach, "detach", false, "return without waiting for the result")

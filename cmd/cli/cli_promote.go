@@ -45,6 +45,7 @@ func promoteCommand() *cobra.Command {
 	f := c.Flags()
 	f.BoolVar(&all, "all", false, "for a deployment: skip all remaining waves")
 	f.BoolVar(&sub.IgnoreFreeze, "ignore-freeze", false, "continue despite freeze windows; your name is recorded")
+	f.BoolVar(&sub.SkipUnreachable, "skip-unreachable", false, skipUnreachableUsage)
 	f.StringVar(&sub.SHA, "sha", "", "only if FROM runs this commit")
 	f.StringVar(&artifact, "artifact", "", "only if FROM runs this artifact")
 	f.IntVar(&sub.Priority, "priority", 0, "0 to 100; higher goes first")
@@ -56,7 +57,7 @@ func promoteCommand() *cobra.Command {
 
 func promoteArgs(cmd *cobra.Command, args []string) error {
 	const forms = "starling promote APP FROM TO for a release, starling promote ID for a deployment's next wave"
-	others := map[int][]string{1: {"sha", "artifact", "priority", "idempotency-key", "detach"}, 3: {"all"}}[len(args)]
+	others := map[int][]string{1: {"sha", "artifact", "priority", "idempotency-key", "detach", "skip-unreachable"}, 3: {"all"}}[len(args)]
 	if others == nil {
 		return &exitError{exitUsage, fmt.Sprintf("expected 1 or 3 arguments, got %d: %s", len(args), forms)}
 	}

@@ -43,6 +43,7 @@ type Brain struct {
 	out []Effect
 
 	resignedUntil time.Time // see resignIfUnreachable
+	selfTest      starling.NodeFault
 }
 
 // NewBrain returns one that has no cell yet. The seed and the node's name give its choices.
@@ -86,6 +87,8 @@ func (b *Brain) Step(now time.Time, ev Event) []Effect {
 		b.cellTaken(ev)
 	case Pushed:
 		b.pushed(ev)
+	case SelfTested:
+		b.selfTest = ev.Fault
 	case Rotated:
 		b.rotated(ev)
 	}
@@ -109,7 +112,7 @@ func (b *Brain) act() {
 		b.moveAt = b.now.Add(moveAgain)
 		b.do(Moved{})
 	}
-	if b.word != b.said {
+	if b.word.Fault = b.ownFault(); b.word != b.said {
 		b.said = b.word
 		b.do(Say{b.word})
 	}

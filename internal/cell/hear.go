@@ -115,7 +115,10 @@ func (b *Brain) anyone() *starling.Node {
 func (b *Brain) peerSaid(ev PeerSaid) {
 	h := &b.hear
 	h.asking = false
-	b.accept(ev.Feed, ev.Response.Signed)
+	failing := b.up.fails > 0 || b.speaker != nil && b.speaker.fails > 0
+	if b.accept(ev.Feed, ev.Response.Signed) && failing {
+		b.up.othersReach = true
+	}
 	if ev.Err == nil {
 		h.talks = true
 		if ev.Response.Moved {

@@ -40,6 +40,7 @@ func (a *appTally) countLeavers(region string, now time.Time) {
 		} else if silent {
 			a.until = end
 		}
+		m.leaving = true
 		a.await(m)
 		failed := heard && r.State == starling.MachineFailed
 		c.Leaving.Target++

@@ -93,6 +93,8 @@ func AddApps(a, b rpc.CellApp) rpc.CellApp {
 	a.Revision = min(a.Revision, b.Revision)
 	a.Counts = a.Counts.Add(b.Counts)
 	a.Unheard += b.Unheard
+	a.Faults = starling.AddFaultGroups(a.Faults, b.Faults...)
+	a.Awaited = starling.FirstNames(MaxAwaitedNames, a.Awaited, b.Awaited)
 	artifact := max(a.Bytes.Artifact, b.Bytes.Artifact)
 	a.Bytes = a.Bytes.Add(b.Bytes)
 	a.Bytes.Artifact = artifact

@@ -46,7 +46,10 @@ func (a *appTally) await(m target) {
 	done := r.State == starling.MachineHealthy || r.State == starling.MachineFailed || r.State == starling.MachineStaged && !m.due
 	if !done || r.Generation != a.goal.Generation {
 		a.awaited = append(a.awaited, m.entry)
+	} else if r.State != starling.MachineFailed {
+		return
 	}
+	a.unfinished = append(a.unfinished, m)
 }
 
 // overdueReport is an awaited report that has not been received or pulled for pullAfter.
@@ -147,6 +150,9 @@ func (b *Brain) AnswerPull(now time.Time, caller string, apps []string) (rpc.Pul
 
 // reportsPulled records the response to a pull. After a failure the reports remain awaited, and are pulled again.
 func (b *Brain) reportsPulled(ev ReportsPulled) {
+	if o := b.speaker; o != nil && o.speaking && o.tally.notePull(ev.Sent.From.Name, ev.Err, b.now) {
+		b.speakWithin(stateWithin)
+	}
 	if ev.Err == nil && len(ev.Response.Reports) <= len(ev.Sent.Apps) {
 		_, _ = b.Take(b.now, ev.Sent.From.Name, ev.Response.Seq, ev.Response.Reports) // rejected reports are pulled again
 	}

@@ -236,7 +236,7 @@ func (b *Brain) speak() {
 	r := rpc.CellReport{
 		Cell: b.place.Cell, Version: o.version, Relay: b.node, Gossip: b.place.Gossip, Alive: o.alive, Apps: []rpc.CellApp{},
 		Seq: b.seq, Base: o.base, Suspected: o.slotsOf(maps.Keys(o.suspected)), Left: o.slotsOf(slices.Values(b.view.left)),
-		Versions: o.versions,
+		Versions: o.versions, Faults: b.brokenSlots(),
 	}
 	unheard := b.addChanges(&r)
 	o.posting, o.spoken, o.postedAt = true, true, b.now
@@ -296,6 +296,7 @@ func (b *Brain) cellTaken(ev CellTaken) {
 		return // an answer to a report of an earlier term as speaker
 	}
 	o.posting = false
+	b.noteServerCall(ev.Err)
 	switch {
 	case fenced(ev.Err):
 		b.moved(backoffMin)

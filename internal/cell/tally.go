@@ -25,6 +25,7 @@ type Tally struct {
 	// version counts changes of who is there, stamp those of anything that is counted.
 	version, stamp uint64
 	apps           map[string]*appTally
+	silences       map[string]silence // by live member
 }
 
 // appTally is the merged state of the machines that one revision of a goal targets.
@@ -40,12 +41,15 @@ type appTally struct {
 	newcomersFrom time.Time // see catchingUp
 	selectors     []uint8   // by member; see rpc.RunState
 
-	until   time.Time // when silent leavers are given up; zero: none is awaited
+	until   time.Time // when a silent leaver is given up or a download has stalled; zero: never
 	dead    []*entry  // of targets that gossip considers dead
 	awaited []*entry  // of live machines that have not done what the goal asks so far
 	absent  int
 	joining int
 	missing []starling.MachineName
+
+	unfinished   []target  // the awaited and the failed machines
+	generationAt time.Time // when this generation was first counted
 
 	traffic traffic.Merger
 
@@ -67,12 +71,15 @@ type entry struct {
 	aimed    *starling.Goal // that the machine was last counted for
 	serves   uint64         // sum of what it serves; 0: it has not reported
 	addr     string         // of the machine, in that sum
+
+	progressAt time.Time // of the last report with another state or chunk count
 }
 
 // target is one live machine that a goal selects.
 type target struct {
-	entry *entry
-	due   bool
+	entry   *entry
+	due     bool
+	leaving bool
 
 	newcomer bool // an ephemeral machine that enrolled after this revision of the goal; see catchingUp
 }
@@ -88,7 +95,9 @@ const (
 )
 
 // NewTally returns one without members. The region is what samples name.
-func NewTally(region string) *Tally { return &Tally{region: region, apps: map[string]*appTally{}} }
+func NewTally(region string) *Tally {
+	return &Tally{region: region, apps: map[string]*appTally{}, silences: map[string]silence{}}
+}
 
 // SetMembers takes the present members, sorted by name, and forgets those that left. Dead
 // ones count as absent where a goal selects them. The slice is kept.
@@ -97,6 +106,7 @@ func (t *Tally) SetMembers(nodes []starling.Node) {
 	for i := range nodes {
 		known[nodes[i].Name] = &nodes[i]
 	}
+	maps.DeleteFunc(t.silences, func(name string, _ silence) bool { return known[name] == nil || !known[name].Alive })
 	t.nodes = nodes
 	t.version++
 	for _, a := range t.apps {
@@ -170,13 +180,19 @@ func (t *Tally) record(r starling.MachineReport, seq uint64, at time.Time) (Chan
 	switch {
 	case old.State != r.State || old.Generation != r.Generation || old.Leaving != r.Leaving || old.Ailing != r.Ailing || !old.Serves.Equal(r.Serves) || !slices.Equal(old.Distrusted, r.Distrusted):
 		change = State
-	case old.Running != r.Running || old.RunningDeployment != r.RunningDeployment:
+	case old.Running != r.Running || old.RunningDeployment != r.RunningDeployment || old.Fault != r.Fault:
 		change = State
 	case !sameReport(old, &r):
 		change = Numbers
 	}
 	if a.goal != nil && len(a.goal.RankLimits) > 0 && e.ignoresRankLimits() == r.RankLimits {
 		a.version = 0 // the machine was counted by the wrong rule
+	}
+	if t.endSilence(r.Node) {
+		change = State
+	}
+	if old.Generation != r.Generation || old.State != r.State || old.ChunksDone != r.ChunksDone {
+		e.progressAt = at
 	}
 	e.report, e.seq, e.at = r, seq, at
 	a.sumServing(e, t.nodes[member].Addr)
@@ -215,6 +231,9 @@ func clean(r *starling.MachineReport) {
 	r.Serves, r.Traffic = r.Serves.Plain(), r.Traffic.Checked(1)
 	r.RunningDeployment = starling.Clip(r.RunningDeployment, maxDeploymentIDBytes)
 	r.User = starling.Clip(r.User, maxUserBytes)
+	if !r.Fault.Known() {
+		r.Fault = ""
+	}
 	if !r.Bound.Valid() {
 		r.Bound = ""
 	}
@@ -245,6 +264,9 @@ func (a *appTally) entry(node string) *entry {
 func (t *Tally) Count(goal *starling.Goal, now time.Time) (merged rpc.CellApp, stamp uint64) {
 	a := t.app(goal.App)
 	g := a.goal
+	if g == nil || g.Generation != goal.Generation {
+		a.generationAt = now
+	}
 	if g == nil || g.Generation != goal.Generation || g.Revision != goal.Revision {
 		a.since, a.newcomersFrom = now, now
 		if g == nil { // a new speaker: the revision may be older than it knows
@@ -263,6 +285,7 @@ func (t *Tally) Count(goal *starling.Goal, now time.Time) (merged rpc.CellApp, s
 		a.recount(t.region)
 		t.addUndelivered(a)
 		a.countLeavers(t.region, now)
+		t.countFaults(a, now)
 		a.noteWaveSupport(t.nodes)
 		a.merged.LastKnown = a.lastKnown(t.slots)
 		a.merged.Traffic = a.mergeTraffic(now)
@@ -334,7 +357,7 @@ func (a *appTally) recount(region string) {
 	accused := map[starling.Distrust]*starling.Accused{}
 	held := map[starling.Digest]int{}
 	users := map[string]int{}
-	a.awaited = nil
+	a.awaited, a.unfinished = nil, nil
 	for _, m := range a.targets {
 		if m.catchingUp(a.goal) {
 			c.Target--

@@ -14,6 +14,9 @@ type upstream struct {
 	fails   int       // in a row
 	shift   int       // servers that were given up
 	since   time.Time // of the first of fails
+
+	othersReach bool // a peer has had newer goals since the last successful call
+	failsAlone  int  // failed calls since then
 }
 
 // relaying reports whether the member is to hold a connection to a server.
@@ -51,6 +54,7 @@ func (b *Brain) poll() {
 func (b *Brain) serverSaid(ev ServerSaid) {
 	u := &b.up
 	u.polling = false
+	b.noteServerCall(ev.Err)
 	if u.direct {
 		u.direct, b.hear.asking = false, false
 	}

@@ -16,6 +16,7 @@ type Word struct {
 	Muted bool   // it reaches no server, or members do not reach it, and it stands back from relaying
 
 	Delivery Delivery
+	Fault    starling.NodeFault // one of wordFaults
 }
 
 // String encodes a word in 40 bytes at most, for a tag; empty if it says nothing.
@@ -28,7 +29,9 @@ func (w Word) String() string {
 		muted = 1
 	}
 	s := fmt.Sprintf("%x.%x.%d", w.Term, w.Moves, muted)
-	if w.Delivery != Delivered { // earlier releases ignore the suffix
+	if w.Fault != "" { // earlier releases ignore either suffix
+		s += fmt.Sprintf(".%d.%d", w.Delivery, faultCode(w.Fault))
+	} else if w.Delivery != Delivered {
 		s += fmt.Sprintf(".%d", w.Delivery)
 	}
 	return s
@@ -40,11 +43,14 @@ func ParseWord(s string) Word {
 		return Word{}
 	}
 	var w Word
-	var muted int
-	if n, _ := fmt.Sscanf(s, "%x.%x.%d.%1d", &w.Term, &w.Moves, &muted, &w.Delivery); n < 3 { // the last field is optional
+	var muted, fault int
+	if n, _ := fmt.Sscanf(s, "%x.%x.%d.%1d.%1d", &w.Term, &w.Moves, &muted, &w.Delivery, &fault); n < 3 { // the last two fields are optional
 		return Word{}
 	}
 	w.Muted = muted == 1
+	if fault < len(wordFaults) {
+		w.Fault = wordFaults[fault]
+	}
 	return w
 }
 

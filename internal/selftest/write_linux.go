@@ -7,10 +7,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A disk is full when less than minFreeBytes and less than minFreePercent of it are available.
+// A disk is full when less than minFreePercent of it is available, but that threshold is within these bounds.
 const (
-	minFreeBytes   = 64 << 20
-	minFreePercent = 2
+	minFreePercent        = 2
+	lowestThresholdBytes  = 2 << 20 // more than a machine's reserve, which it releases on a full disk
+	highestThresholdBytes = 64 << 20
 )
 
 func checkSpace(dir string) error {
@@ -18,7 +19,8 @@ func checkSpace(dir string) error {
 	if err := unix.Statfs(dir, &st); err != nil {
 		return fmt.Errorf("read the free space of %s: %w", dir, err)
 	}
-	if free := st.Bavail * uint64(st.Bsize); free < minFreeBytes && 100*st.Bavail < minFreePercent*st.Blocks {
+	free, size := st.Bavail*uint64(st.Bsize), st.Blocks*uint64(st.Bsize)
+	if size > 0 && free < min(max(size/100*minFreePercent, lowestThresholdBytes), highestThresholdBytes) { // some file systems report no size
 		return fmt.Errorf("%s has %d MiB free: %w", dir, free>>20, unix.ENOSPC)
 	}
 	return nil

@@ -75,11 +75,16 @@ type FaultGroup struct {
 	Leaving Leaving `json:"leaving,omitzero"`
 }
 
+// HasFailed reports whether the group's machines have failed. Otherwise none of them has, and they keep trying.
+func (g FaultGroup) HasFailed() bool { return g.Failed+g.Leaving.Failed > 0 }
+
 // AddFaultGroups merges the groups of disjoint sets of machines in one region. It does not modify its arguments.
 func AddFaultGroups(groups []FaultGroup, more ...FaultGroup) []FaultGroup {
 	groups = slices.Clone(groups)
 	for _, m := range more {
-		i := slices.IndexFunc(groups, func(g FaultGroup) bool { return g.Fault == m.Fault && g.AfterStart == m.AfterStart })
+		i := slices.IndexFunc(groups, func(g FaultGroup) bool {
+			return g.Fault == m.Fault && g.AfterStart == m.AfterStart && g.HasFailed() == m.HasFailed()
+		})
 		if i < 0 {
 			i, groups = len(groups), append(groups, FaultGroup{Fault: m.Fault, AfterStart: m.AfterStart})
 		}

@@ -60,8 +60,9 @@ func (c *Deciding) answer(s *AnswerInput) []string {
 		}
 		say("It has been waiting for approval for %s: someone with an approver or operator token must run %s.", c.ago(c.Dep.PhaseAt), how)
 	default:
-		out = append(out, c.whyMachines(s)...)
+		out = slices.Concat(out, c.whyMachines(s), c.whyBroken())
 	}
+	out = append(out, c.whyUnreachable()...)
 	for _, h := range c.missingHooks() {
 		say("%s.", capital(h))
 	}
@@ -237,7 +238,7 @@ func (c *Deciding) whyMachines(s *AnswerInput) []string {
 		if silent := c.Obs.Now.Sub(r.At); silent >= RegionSeenWithin {
 			text += c.Ails(s, p.Name, r, true)
 		}
-		out = append(out, text+"."+slowest(r.Counts.Slowest)+failed(r.Counts.Samples))
+		out = append(out, text+"."+c.awaitedText(r)+slowest(r.Counts.Slowest)+failed(r.Counts.Samples))
 	}
 	if text := c.missingEvidence(); len(out) == 0 && text != "" {
 		out = append(out, capital(text)+".")

@@ -131,6 +131,7 @@ func (c *Deciding) catchUp() {
 func (c *Deciding) awaitMachines(region string) {
 	g, _ := c.View.Goal(c.Dep.App)
 	r := c.Obs.Reports[c.Dep.App][region]
+	r.Counts, _ = c.judgeFaults(r).Scope.Apply(r.Counts, region, r.Faults)
 	t := tally{dep: c.Dep, counts: r.Counts, known: true, all: true}
 	switch {
 	case r.Generation != g.Generation || r.Revision != g.Revision:

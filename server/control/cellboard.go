@@ -82,6 +82,8 @@ type cellCount struct {
 	change     uint64    // of the cell
 	until      time.Time // before this a machine is awaited that will be absent then; zero: none
 	merged     rpc.CellApp
+
+	missing, lostAfterStart starling.Slots // see addMissing
 }
 
 // regionTally is the sum over all cells for one revision of a goal.

@@ -85,6 +85,10 @@ func (c *cellState) count(g *starling.Goal, sel starling.Selector, grace time.Du
 	if n != nil && n.generation == g.Generation && n.revision == g.Revision && n.change == c.change && (n.until.IsZero() || now.Before(n.until)) {
 		return n
 	}
+	previous := n
+	if n != nil && n.generation != g.Generation {
+		previous = nil
+	}
 	n = &cellCount{generation: g.Generation, revision: g.Revision, change: c.change}
 	for _, e := range c.accepted {
 		part := e.on(g)
@@ -95,7 +99,7 @@ func (c *cellState) count(g *starling.Goal, sel starling.Selector, grace time.Du
 		nameRegion(&said.Counts, c.region)
 		n.merged = cell.AddApps(n.merged, said)
 	}
-	c.missing(n, g, sel, grace, now)
+	c.missing(n, previous, g, sel, grace, now)
 	c.counts[countKey{g.App, grace}] = n
 	return n
 }
@@ -165,10 +169,11 @@ func (c *cellState) expect(n *starling.Counts, m *starling.Machine, g *starling.
 }
 
 // missing adds the machines that no report shows. Some are awaited for a while, the others are absent.
-func (c *cellState) missing(n *cellCount, g *starling.Goal, sel starling.Selector, grace time.Duration, now time.Time) {
+func (c *cellState) missing(n, previous *cellCount, g *starling.Goal, sel starling.Selector, grace time.Duration, now time.Time) {
 	former := g.FormerTargets()
 	submitted := g.Deadline.Add(-g.Deploy.Deadline.D())
 	var absent []starling.MachineName
+	var awaited starling.Counts
 	for slot, m := range c.machines {
 		switch {
 		case m == nil || !m.Cordoned:
@@ -183,10 +188,11 @@ func (c *cellState) missing(n *cellCount, g *starling.Goal, sel starling.Selecto
 		if m.Ephemeral() && (c.announcedLeave(slot) || m.EnrolledAt.After(submitted)) {
 			continue // it has shut down, or is newer than the deployment and counts only while it is seen
 		}
+		var part starling.Counts
 		until := c.awaitedUntil(slot)
 		if end := c.lostAt[slot].Add(grace); grace > 0 && now.Before(end) {
 			until = end
-			c.addLastKnown(&n.merged.Counts, m, g)
+			c.addLastKnown(&part, m, g)
 		}
 		if !now.Before(until) {
 			if c.targets(m, sel) {
@@ -195,13 +201,17 @@ func (c *cellState) missing(n *cellCount, g *starling.Goal, sel starling.Selecto
 			} else {
 				n.merged.Counts.AbsentLeaving++
 			}
+			c.addMissing(n, previous, m, g, &part)
 			continue
 		}
-		c.expect(&n.merged.Counts, m, g, sel, former)
+		c.expect(&part, m, g, sel, former)
+		c.addMissing(n, previous, m, g, &part)
+		awaited = awaited.Add(part)
 		if n.until.IsZero() || until.Before(n.until) {
 			n.until = until
 		}
 	}
+	n.merged.Counts = n.merged.Counts.Add(awaited)
 	n.merged.Counts.AbsentSamples = starling.FirstAbsent(absent)
 }
 

@@ -30,6 +30,7 @@ func checkCellReport(r *rpc.CellReport, region string) error {
 		return starling.Invalidf("apps", "%d exceeds the limit of %d", len(r.Apps), rpc.MaxReports)
 	}
 	boundSlots(&r.Alive, &r.Suspected, &r.Left)
+	boundBrokenSlots(r.Faults)
 	if len(r.Versions) > rpc.MaxCellVersions {
 		r.Versions = nil
 	}
@@ -39,6 +40,9 @@ func checkCellReport(r *rpc.CellReport, region string) error {
 		boundSlots(&a.LastKnown.Staged, &a.LastKnown.Healthy, &a.LastKnown.Failed)
 		a.Inventory, a.Traffic = boundInventory(a.Inventory), a.Traffic.Checked(starling.MaxCellMachines)
 		if err := checkCounts(&a.Counts, region); err != nil {
+			return err
+		}
+		if err := checkFaults(a.Faults, a.Awaited); err != nil {
 			return err
 		}
 		if a.Unheard < 0 || !sound(a.Progress) || !sound(a.Fetch) {

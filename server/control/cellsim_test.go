@@ -42,6 +42,8 @@ type simMember struct {
 	dead    map[string]bool      // in its view
 	words   map[string]cell.Word // in its view
 	reports map[string]starling.MachineReport
+
+	noServers, noPeers bool // its cell reports fail; pulls from it fail
 }
 
 func newCellSim(t *testing.T, seed uint64, machines int, goals ...*starling.Goal) *cellSim {
@@ -230,11 +232,17 @@ func (s *cellSim) perform(m *simMember, e cell.Effect) {
 		})
 	case cell.PullReports:
 		s.call(m, e.Apps, 2*time.Second, cell.ReportsPulled{Sent: e, Err: starling.ErrUnavailable}, func() cell.Event {
+			if s.member(e.From.Name).noPeers {
+				return cell.ReportsPulled{Sent: e, Err: starling.ErrUnavailable}
+			}
 			res, err := s.member(e.From.Name).brain.AnswerPull(s.now, m.node.Name, e.Apps)
 			return cell.ReportsPulled{Sent: e, Response: res, Err: err}
 		})
 	case cell.SendCell:
 		s.call(m, e.Report, 2*time.Second, cell.CellTaken{Sent: e, Err: starling.ErrUnavailable}, func() cell.Event {
+			if m.noServers {
+				return cell.CellTaken{Sent: e, Err: starling.ErrUnavailable}
+			}
 			heard, err := s.board.record(s.fsm.View(), e.Report, s.now)
 			return cell.CellTaken{Sent: e, Response: rpc.CellReportResponse{Whole: heard.whole}, Err: err}
 		})

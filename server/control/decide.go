@@ -8,6 +8,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/exclusion"
 )
 
 const CheckpointEvery = 15 * time.Second
@@ -53,6 +54,7 @@ type Decider struct {
 	advanced map[string]progress
 	Kept     map[string]time.Time // last checkpoint proposed, by deployment
 	empty    map[string]time.Time // since when its targets choose no machine, by deployment
+	overCap  map[string]time.Time // since when too many machines are broken, by deployment
 	rolling  map[string]time.Time // when a roll-out was last seen, by app
 	analyses map[string]*analysis // by deployment
 
@@ -67,7 +69,7 @@ type bake struct {
 
 // NewDecider returns a decider that remembers nothing.
 func NewDecider() *Decider {
-	return &Decider{Baked: map[string]bake{}, advanced: map[string]progress{}, Kept: map[string]time.Time{}, empty: map[string]time.Time{}, rolling: map[string]time.Time{}, analyses: map[string]*analysis{}}
+	return &Decider{Baked: map[string]bake{}, advanced: map[string]progress{}, Kept: map[string]time.Time{}, empty: map[string]time.Time{}, overCap: map[string]time.Time{}, rolling: map[string]time.Time{}, analyses: map[string]*analysis{}}
 }
 
 // Decide returns what should be proposed now, oldest deployment first. Decisions
@@ -106,7 +108,7 @@ func (d *Decider) Decide(v raftfsm.View, o Observations) []Decision {
 
 // forget drops what is remembered of deployments that have ended and are not watched.
 func (d *Decider) forget(active []*starling.Deployment) {
-	if len(d.Baked)+len(d.advanced)+len(d.Kept)+len(d.empty)+len(d.analyses) == 0 {
+	if len(d.Baked)+len(d.advanced)+len(d.Kept)+len(d.empty)+len(d.overCap)+len(d.analyses) == 0 {
 		return
 	}
 	ids := make(map[string]bool, len(active))
@@ -117,6 +119,7 @@ func (d *Decider) forget(active []*starling.Deployment) {
 	maps.DeleteFunc(d.advanced, func(id string, _ progress) bool { return !ids[id] })
 	maps.DeleteFunc(d.Kept, func(id string, _ time.Time) bool { return !ids[id] })
 	maps.DeleteFunc(d.analyses, func(id string, _ *analysis) bool { return !ids[id] })
+	maps.DeleteFunc(d.overCap, func(id string, _ time.Time) bool { return !ids[id] })
 	maps.DeleteFunc(d.empty, func(id string, _ time.Time) bool { return !ids[id] })
 }
 
@@ -140,6 +143,7 @@ type Deciding struct {
 	Dep     *starling.Deployment
 	goal    *starling.Goal
 	out     []Decision
+	verdict *exclusion.Verdict // nil until it is needed
 }
 
 func (c *Deciding) propose(t raftfsm.Type, payload any) {
@@ -198,8 +202,17 @@ func (c *Deciding) commitPlaced() {
 	}
 }
 
-// report returns the region's report on this deployment's generation.
+// report is fullReport without the machines that are left behind.
 func (c *Deciding) report(region string) (Report, bool) {
+	r, ok := c.fullReport(region)
+	if ok && len(r.Faults) > 0 {
+		r.Counts, r.Faults = c.exclusion().Scope.Apply(r.Counts, region, r.Faults)
+	}
+	return r, ok
+}
+
+// fullReport returns the region's report on this deployment's generation.
+func (c *Deciding) fullReport(region string) (Report, bool) {
 	r, ok := c.Obs.Reports[c.Dep.App][region]
 	return r, ok && r.Generation == c.Dep.Generation
 }
@@ -208,6 +221,7 @@ func (c *Deciding) advance(to starling.Phase, t tally) {
 	a := raftfsm.Advance{ID: c.Dep.ID, From: c.Dep.Phase, To: to, Counts: t.counts, Bytes: t.bytes, Times: c.times()}
 	if to == starling.PhaseSucceeded {
 		a.Windows, a.Unreachable = c.windows(t.counts.Healthy, 0), c.unreachableRegions()
+		a.EmptyRegions = c.emptyRegions()
 	}
 	c.propose(raftfsm.TypeAdvance, a)
 }
@@ -246,5 +260,5 @@ func (c *Deciding) checkpoint(t tally) {
 func SameCounts(a, b starling.Counts) bool {
 	return slices.Equal(a.Samples, b.Samples) && slices.Equal(a.Distrusted, b.Distrusted) && a.Target == b.Target && a.Staged == b.Staged &&
 		a.Due == b.Due && a.Healthy == b.Healthy && a.Failed == b.Failed && a.Absent == b.Absent &&
-		a.Leaving == b.Leaving
+		a.Leaving == b.Leaving && a.Broken == b.Broken
 }

@@ -26,6 +26,8 @@
 //   - cellreport.go, cellboard.go, cellcount.go: the region's machines, as their cells report
 //     them. cells.go: when a cell is split or merged.
 //   - cellroster.go: reports counted by an older roster. cellsuspects.go: the grace period of suspected machines.
+//   - brokennodes.go, cellfaults.go: nodes that are alive but broken. leftbehind.go: deployments without them.
+//   - emptyregions.go: deployments without a region that has no machine of the app, or is skipped on request.
 //   - regional.go, homereports.go, directory.go: what regions tell each other.
 //   - workerwait.go: how long a queued build will wait for a worker.
 //   - links.go: round trip, loss and throughput between regions. replication.go: transfer times estimated from them.

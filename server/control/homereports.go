@@ -89,6 +89,9 @@ func CheckReport(r *starling.RegionReport) error {
 	if err := checkPools(r.Pools); err != nil {
 		return err
 	}
+	if err := checkFaults(r.Faults, r.Awaited); err != nil {
+		return err
+	}
 	r.Upgrades.Waiting, r.Upgrades.Failed = starling.Clip(r.Upgrades.Waiting, starling.MaxReasonBytes), starling.Clip(r.Upgrades.Failed, starling.MaxReasonBytes)
 	r.Traffic = r.Traffic.Checked(math.MaxInt32)
 	if a := r.Ailing; a != nil {
@@ -105,6 +108,7 @@ func checkCounts(c *starling.Counts, region string) error {
 		}
 	}
 	c.Samples = boundSamples(c.Samples, region, starling.MaxReasonBytes)
+	c.Broken, c.BrokenSamples = 0, nil // only the home leaves machines behind
 	checkNamed(c, region)
 	return nil
 }

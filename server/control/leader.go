@@ -14,6 +14,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/exclusion"
 )
 
 const (
@@ -39,10 +40,12 @@ func WorthSending(reports, last []starling.RegionReport, since time.Duration) bo
 
 // sameMilestone reports whether two reports lead the home to the same decisions.
 func sameMilestone(a, b starling.RegionReport) bool {
+	a.Counts, _ = exclusion.All.Apply(a.Counts, a.Region, a.Faults)
+	b.Counts, _ = exclusion.All.Apply(b.Counts, b.Region, b.Faults)
 	staged := func(c *starling.Counts) bool { return c.Staged+c.Failed >= c.Target }
 	return a.App == b.App && a.Generation == b.Generation && a.Revision == b.Revision &&
 		a.Placing.Placed == b.Placing.Placed && a.Upgrades == b.Upgrades && a.Counts.Failed == b.Counts.Failed &&
-		a.Counts.Leaving.Failed == b.Counts.Leaving.Failed &&
+		a.Counts.Leaving.Failed == b.Counts.Leaving.Failed && a.Counts.Broken == b.Counts.Broken &&
 		staged(&a.Counts) == staged(&b.Counts) && a.Counts.Settled() == b.Counts.Settled()
 }
 

@@ -21,6 +21,7 @@ type goalMarks struct {
 	generation starling.Generation
 	had        bool // its caches held the artifact before: that is no event
 	marks      starling.RegionMarks
+	heldAt     time.Time // when the caches were first seen to hold it
 }
 
 func newMarkBoard() *markBoard { return &markBoard{goals: map[string]*goalMarks{}} }
@@ -62,10 +63,21 @@ func (b *markBoard) note(r *starling.RegionReport, ahead int64, aheadAt, now tim
 	c := &r.Counts
 	reached(&g.marks.FirstByte, r.Bytes.WAN > 0)
 	reached(&g.marks.Placed, r.Placing.Placed && !g.had)
+	reached(&g.heldAt, r.Placing.Placed)
 	reached(&g.marks.Fetch, r.Bytes.CacheOut+r.Bytes.Peer > 0)
 	reached(&g.marks.Staged, c.Staged > 0)
 	reached(&g.marks.AllStaged, c.Target > 0 && c.Staged+c.Failed >= c.Target)
 	return g.marks
+}
+
+// heldSince returns since when the region's caches hold the artifact of an app's goal, or zero.
+func (b *markBoard) heldSince(app string) (at time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if g := b.goals[app]; g != nil {
+		at = g.heldAt
+	}
+	return at
 }
 
 // times merges what is kept of the regions' times with what they report, in the order

@@ -180,5 +180,6 @@ func (r *LeaderState) ReportOn(v raftfsm.View, app string, now time.Time) (starl
 	}
 	report.Pools = r.Cells.wavePools(v, g, &fleet.Counts, now)
 	report.Marks = r.marks.note(&report, ahead, since, now)
+	r.reportFaults(&report, &fleet, artifact, now)
 	return report, true
 }

@@ -13,6 +13,9 @@ import (
 // staging goes on once every live target holds the artifact or has failed to get it.
 func (c *Deciding) staging() {
 	t := c.tally()
+	if c.stopForBroken(t) {
+		return
+	}
 	done := t.current && t.manned() && t.counts.Staged+t.counts.Failed >= t.counts.Target
 	to := starling.PhaseRollingOut
 	if c.Dep.Spec.Deploy.Strategy.Approval {
@@ -41,6 +44,9 @@ func (c *Deciding) staging() {
 func (c *Deciding) rollingOut() {
 	t := c.tally()
 	c.lostHooks()
+	if c.stopForBroken(t) {
+		return
+	}
 	hooks := raftfsm.HooksAwaited(c.Dep) || c.catchUpAwaited() != ""
 	wave := c.fillWave(&t)
 	settled, baked := t.settled() && t.manned() && !hooks && wave.ready(), false

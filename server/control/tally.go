@@ -81,7 +81,7 @@ func (c *Deciding) tally() tally {
 
 // lastKnownFleet returns the most machines that the deployment, or those that it restores or replaces, have counted.
 func (c *Deciding) lastKnownFleet() int {
-	n := c.Dep.Machines.Target + c.Dep.Machines.Leaving.Target
+	n := c.Dep.Machines.Target + c.Dep.Machines.Leaving.Target + c.Dep.Machines.Broken
 	ids := []string{cmp.Or(c.Dep.RollbackOf, c.Dep.Repeats)}
 	if c.Dep.Rollback != nil {
 		ids = append(ids, c.Dep.Rollback.From.Deployment)
@@ -138,7 +138,7 @@ func allowanceOf(d *starling.Deployment) starling.Allowance {
 // the deployment.
 func (t *tally) failed() (failed, all int) {
 	n := &t.counts
-	return n.Failed + n.Leaving.Failed, n.Target + n.Leaving.Target
+	return n.Failed + n.Leaving.Failed, n.Target + n.Leaving.Target + n.Broken
 }
 
 func (t *tally) failedReason() string {
@@ -214,6 +214,9 @@ func (c *Deciding) missing() []string {
 		}
 		return c.perRegion(c.missingChunks)
 	default:
+		if text := c.excessText(); text != "" {
+			return []string{text}
+		}
 		return slices.Concat(c.missingHooks(), c.nobody(), c.perRegion(c.missingMachines))
 	}
 }

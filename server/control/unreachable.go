@@ -34,7 +34,7 @@ func (c *Deciding) unreachable(region string) bool {
 
 // unreachableRegions lists the skipped and unreachable regions that the deployment affects.
 func (c *Deciding) unreachableRegions() []string {
-	out := slices.Clone(c.Dep.SkippedRegions)
+	out := slices.DeleteFunc(slices.Clone(c.Dep.SkippedRegions), c.reportsEmpty)
 	for _, p := range c.Dep.AffectedRegions() {
 		_, reported := c.report(p.Name)
 		unconfirmed := !reported && !p.Placed && c.Dep.Phase == starling.PhaseRollingOut && c.Obs.dirs != nil && !present(c.View, c.Obs, p.Name)
@@ -60,7 +60,7 @@ func (c *Deciding) skipAbsentRegions() {
 	for _, p := range c.Dep.Regions {
 		hook := slices.ContainsFunc(c.Dep.Hooks, func(h starling.HookRun) bool { return h.Region == p.Name && raftfsm.HookDroppable(c.Dep, &h) })
 		skip := c.View.Lost(p.Name) || c.View.RegionRemoved(p.Name) || (resumes || hook) && c.unreachable(p.Name) || resumes && c.View.PreHookFailed(c.Dep.App, p.Name)
-		if skip && p.Name != c.Dep.Home {
+		if p.Name != c.Dep.Home && (skip || c.mayGoWithout(p)) {
 			c.propose(raftfsm.TypeRegionSkip, raftfsm.RegionSkip{ID: c.Dep.ID, Region: p.Name})
 		}
 	}
@@ -69,7 +69,7 @@ func (c *Deciding) skipAbsentRegions() {
 // rejoinRegions adds the skipped regions that have returned, and reports whether there are any.
 func (c *Deciding) rejoinRegions() (returned bool) {
 	for _, region := range c.Dep.SkippedRegions {
-		if c.View.MayRejoin(c.Dep, region) && present(c.View, c.Obs, region) {
+		if c.View.MayRejoin(c.Dep, region) && present(c.View, c.Obs, region) && !c.reportsEmpty(region) {
 			c.propose(raftfsm.TypeRegionRejoin, raftfsm.RegionRejoin{ID: c.Dep.ID, Region: region})
 			returned = true
 		}

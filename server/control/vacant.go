@@ -21,7 +21,7 @@ func TakesAllText(running int) string {
 func (c *Deciding) takesAll() int {
 	var all starling.Counts
 	for _, p := range c.countedRegions() {
-		r, ok := c.report(p.Name)
+		r, ok := c.fullReport(p.Name)
 		if !ok {
 			return 0
 		}
@@ -45,7 +45,7 @@ func (t *tally) manned() bool {
 // vacant reports whether all regions' machines are known and none has matched the targets for VacantWithin. Absent
 // targets may return, so they are awaited until a deadline instead.
 func (c *Deciding) vacant(t *tally) bool {
-	empty := t.all && t.current && t.stragglers == 0 && t.counts.Target == 0 && t.counts.Absent == 0
+	empty := t.all && t.current && t.stragglers == 0 && t.counts.Target+t.counts.Absent+t.counts.Broken == 0
 	unknown := t.silent > 0 && !c.Dep.GateOpen() // the targets may all be in the regions that the gate waits for
 	if !empty || unknown || t.skipped || c.Dep.AllowEmpty || c.Dep.Paused {
 		delete(c.decider.empty, c.Dep.ID)
@@ -85,6 +85,8 @@ func (c *Deciding) nobody() []string {
 	switch n := &t.counts; {
 	case !t.known || t.manned():
 		return nil
+	case n.Broken > 0:
+		return []string{"none of the machines that it targets works"}
 	case n.Absent == 0:
 		return []string{"its targets choose no machine"}
 	default:

@@ -12,6 +12,7 @@ type waveStatus struct {
 	counts           starling.Counts
 	targets, leavers wavePools // only with ExactWaves
 	suspected        int       // selected targets that may be dead
+	brokenTargets    int       // that are left behind
 	outdated         bool      // a region has yet to report on the goal's revision
 	// addTargets and addLeavers are the machines that the wave lacks.
 	addTargets, addLeavers int
@@ -51,7 +52,7 @@ func (c *Deciding) waveStatus() (w waveStatus) {
 	n := &w.counts
 	// Without ExactWaves nothing can fill a wave whose cutoff selects no machine.
 	unfillable := !c.Dep.ExactWaves && n.Target > n.Due && !c.belowReach()
-	w.unproven = n.Target+n.Absent > 0 && n.Healthy <= w.suspected && !unfillable
+	w.unproven = n.Target+n.Absent+w.brokenTargets > 0 && n.Healthy <= w.suspected && !unfillable
 	w.addTargets, w.addLeavers = w.targets.shortfall(strategy, step.Wave), w.leavers.shortfall(strategy, step.Wave)
 	if live, selected := w.targets.totals(); w.addTargets == 0 && n.Healthy == 0 && n.Settled() && n.Failed >= selected {
 		w.addTargets = min(selected, live-selected) // all have failed: double the wave, until max_failed ends it
@@ -70,6 +71,8 @@ func (c *Deciding) belowReach() bool {
 
 func (c *Deciding) addRegion(w *waveStatus, region string) {
 	r, ok := c.report(region)
+	full, _ := c.fullReport(region)
+	w.brokenTargets += full.Counts.Target - r.Counts.Target
 	switch {
 	case !c.Dep.ExactWaves:
 		if ok {
@@ -84,6 +87,8 @@ func (c *Deciding) addRegion(w *waveStatus, region string) {
 		if len(r.Pools) == 0 {
 			r.Pools = []starling.WavePool{estimatePool(&r.Counts, c.goal.In(region).Cutoff)}
 			w.outdated = w.outdated || r.Pools[0].Live > 0 && c.goal.Holds(region) // a held region counts no machine as due
+		} else if r.Counts.Broken > 0 {
+			w.discount(r.Pools, &full.Counts, &r.Counts)
 		}
 		for _, p := range r.Pools {
 			if p.Leaving {
@@ -93,6 +98,16 @@ func (c *Deciding) addRegion(w *waveStatus, region string) {
 				w.suspected += p.Suspected
 			}
 		}
+	}
+}
+
+// discount takes the machines that a region leaves behind out of the wave's totals, so that working ones replace them.
+// Pools do not name their machines, so it adds pools of negative size, from which nothing can be selected.
+func (w *waveStatus) discount(pools []starling.WavePool, all, working *starling.Counts) {
+	w.targets = append(w.targets, regionPool{WavePool: starling.WavePool{Live: working.Target - all.Target, Selected: working.Due - all.Due}})
+	if slices.ContainsFunc(pools, func(p starling.WavePool) bool { return p.Leaving }) {
+		was, is := all.Leaving, working.Leaving
+		w.leavers = append(w.leavers, regionPool{WavePool: starling.WavePool{Live: is.Target - was.Target, Selected: is.Due - was.Due}})
 	}
 }
 

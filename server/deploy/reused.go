@@ -52,6 +52,8 @@ func (s *Service) reused(v raftfsm.View, d *starling.Deployment, sub *raftfsm.Su
 		e.Had, e.Asked = DescribeSource(d), "a promotion from "+sub.PromoteFrom
 	case sub.Image != d.Image, sub.SHA != "" && sub.SHA != d.SHA && sub.SHA != d.Ref, sub.Ref != "" && sub.Ref != d.Ref, !sub.Artifact.IsZero() && sub.Artifact != d.Artifact:
 		e.Had, e.Asked = DescribeSource(d), describeSubmission(sub)
+	case sub.SkipUnreachable && !d.SkipUnreachable:
+		e.Had, e.Asked = "one that waits for unreachable regions", "one that skips them"
 	case sub.IgnoreFreeze && d.IgnoreFreeze == nil:
 		e.Had, e.Asked = "one that respects freezes", "one that ignores them"
 	default:

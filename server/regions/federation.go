@@ -150,7 +150,7 @@ func (s *Service) pullOnce(ctx context.Context, t *replica.Term, region string, 
 		check.suspected = t.Now()
 	}
 	results, err := s.commitMirror(ctx, t, batch.Mirror)
-	for _, strip := range []func(*starling.Mirror) bool{raftfsm.StripSkips, raftfsm.StripScopes} {
+	for _, strip := range []func(*starling.Mirror) bool{raftfsm.StripSkipRequests, raftfsm.StripSkips, raftfsm.StripScopes} {
 		if err == nil && errors.Is(results[0].Err, raftnode.ErrServerTooOld) && strip(&batch.Mirror) {
 			results, err = s.commitMirror(ctx, t, batch.Mirror)
 		}

@@ -1,0 +1,98 @@
+package agent
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+func withDefaults5(g *starling.Goal) { g.Deploy.Defaults = starling.Defaults5 }
+
+func withPreHook(script string) func(*starling.Goal) {
+	return func(g *starling.Goal) { g.Deploy.Hooks.Pre = []string{"/bin/sh", "-c", script} }
+}
+
+// machineOnSmallDisk returns a machine that has reached generation 1.
+func machineOnSmallDisk(t *testing.T) (*region, *machine) {
+	disk := mountSmallDisk(t)
+	r := newRegion(t)
+	r.startCache()
+	m := r.machine("m1", func(c *Config) { c.DataDir = disk })
+	m.dir = disk
+	r.leader.setGoal(goal(1, r.push(map[string][]byte{"f": []byte("1")}), withDefaults5))
+	m.await(1, starling.MachineHealthy)
+	return r, m
+}
+
+func TestMachineWithAFullDiskSaysSoAndCatchesUp(t *testing.T) {
+	t.Parallel()
+	for name, size := range map[string]int{"download fails": 4 << 20, "hook fails": 1} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r, m := machineOnSmallDisk(t)
+			filler := filepath.Join(m.dir, "filler")
+			if err := os.WriteFile(filler, make([]byte, 16<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
+				t.Fatalf("the disk is not full: %v", err)
+			}
+			hook := withPreHook(`cd "$STARLING_DATA_DIR"; head -c 3000000 /dev/zero >x || { rm x; exit 1; }`)
+			r.leader.setGoal(goal(2, r.push(map[string][]byte{"f": noise(1, size)}), withDefaults5, hook))
+			got := m.awaitReport("a fault", func(r starling.MachineReport) bool {
+				return r.State == starling.MachineFailed || size > 1 && r.Fault != ""
+			})
+			if got.Fault != starling.FaultDiskFull || got.FaultAfterStart || got.Ailing {
+				t.Fatalf("%+v", got)
+			}
+			if err := os.Remove(filler); err != nil {
+				t.Fatal(err)
+			}
+			m.awaitReport("it catches up", func(r starling.MachineReport) bool { return r.State == starling.MachineHealthy && r.Fault == "" })
+		})
+	}
+}
+
+func TestReleaseThatFillsTheDiskIsAtFault(t *testing.T) {
+	t.Parallel()
+	r, m := machineOnSmallDisk(t)
+	r.leader.setGoal(goal(2, r.push(map[string][]byte{"f": []byte("2")}), withDefaults5, withPreHook(`cat /dev/zero >"$STARLING_DATA_DIR/x"`)))
+	if got := m.await(2, starling.MachineFailed); got.Fault != "" {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestPreviousReleaseDecidesWhoIsAtFault(t *testing.T) {
+	t.Parallel()
+	r := newRegion(t)
+	r.startCache()
+	m := r.machine("m1")
+	defect := filepath.Join(t.TempDir(), "defect")
+	deploy := func(seq uint64, file string) {
+		r.leader.setGoal(goal(seq, r.push(map[string][]byte{file: noise(seq, 8)}), withDefaults5, func(g *starling.Goal) {
+			g.Deploy.Health = &starling.Health{
+				Exec:     []string{"/bin/sh", "-c", "test -e good && ! test -e " + defect},
+				Interval: starling.Duration(50 * time.Millisecond), HealthyAfter: 1, Deadline: starling.Duration(5 * time.Second), Timeout: starling.Duration(5 * time.Second),
+			}
+		}))
+	}
+	deploy(1, "good")
+	m.await(1, starling.MachineHealthy)
+	deploy(2, "bad")
+	if got := m.await(2, starling.MachineFailed); got.Fault != "" {
+		t.Fatalf("a bad release is excused: %+v", got)
+	}
+	if err := os.WriteFile(defect, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	deploy(3, "good")
+	if got := m.await(3, starling.MachineFailed); got.Fault != starling.FaultPreviousRelease || got.FaultAfterStart {
+		t.Fatalf("%+v", got)
+	}
+	if err := os.Remove(defect); err != nil {
+		t.Fatal(err)
+	}
+	m.awaitReport("it catches up", func(r starling.MachineReport) bool { return r.State == starling.MachineHealthy })
+}

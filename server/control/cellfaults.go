@@ -1,0 +1,97 @@
+package control
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/cell"
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+const (
+	maxFaultGroups = 64
+	// A machine reports no progress while it copies files from earlier releases, which is assumed to be at least this fast.
+	minPrepareBytesPerSecond = 50 << 20
+)
+
+// addMissing accounts for a machine that no report shows. part is what it adds to the counts while it is awaited.
+// previous is the last count for the goal's generation, or nil.
+func (c *cellState) addMissing(n, previous *cellCount, m *starling.Machine, g *starling.Goal, part *starling.Counts) {
+	group := starling.FaultGroup{Fault: starling.FaultUnresponsive, Machines: 1}
+	leavesBehind := starling.LeavesBrokenMachines.AppliesTo(&g.Deploy) && !g.Deploy.Upgrade
+	n.missing.Set(m.Slot)
+	if group.AfterStart = leavesBehind && c.lostAfterStart(previous, m, g); group.AfterStart {
+		n.lostAfterStart.Set(m.Slot)
+	}
+	// A cell without a speaker says nothing about its machines, and a new machine has not been seen yet.
+	declaredDead := len(c.accepted) > 0 && !c.lostAt[m.Slot].IsZero()
+	switch awaited := part.Staged+part.Failed < part.Target || !part.Settled(); {
+	case awaited && leavesBehind && declaredDead:
+		group.Names, group.Target, group.Staged, group.Due, group.Leaving = []string{m.Name}, part.Target, part.Staged, part.Due, part.Leaving
+	case awaited:
+		n.merged.Awaited = starling.FirstNames(cell.MaxAwaitedNames, n.merged.Awaited, []string{m.Name})
+	}
+	if group.AfterStart || group.Names != nil {
+		n.merged.Faults = starling.AddFaultGroups(n.merged.Faults, group)
+	}
+}
+
+// lostAfterStart reports whether a machine has disappeared unexpectedly, at a time when it could run the goal's release.
+func (c *cellState) lostAfterStart(previous *cellCount, m *starling.Machine, g *starling.Goal) bool {
+	switch {
+	case previous == nil, m.Ephemeral(), c.announcedLeave(m.Slot), !c.came[m.Slot].IsZero():
+		return false
+	case previous.missing.Has(m.Slot):
+		return previous.lostAfterStart.Has(m.Slot)
+	}
+	brokenBefore := slices.ContainsFunc(previous.merged.Faults, func(f starling.FaultGroup) bool {
+		return !f.AfterStart && slices.Contains(f.Names, m.Name)
+	})
+	return !brokenBefore && c.due(m, g, false)
+}
+
+// reportFaults adds the machines' faults to a report. Downloads count as stalled only when the region's caches have
+// held the artifact for a while.
+func (r *LeaderState) reportFaults(report *starling.RegionReport, fleet *rpc.CellApp, artifact *starling.Artifact, now time.Time) {
+	patience := cell.StalledAfter
+	if artifact != nil {
+		patience += time.Duration(artifact.Bytes/minPrepareBytesPerSecond) * time.Second
+	}
+	early := !report.Placing.Placed || now.Sub(r.marks.heldSince(report.App)) < patience
+	report.Awaited = fleet.Awaited
+	for _, g := range fleet.Faults {
+		if g.Fault == starling.FaultStalled && early {
+			report.Awaited = starling.FirstNames(cell.MaxAwaitedNames, report.Awaited, g.Names)
+		} else {
+			report.Faults = append(report.Faults, g)
+		}
+	}
+}
+
+// checkFaults validates the fault groups and awaited machines in a report of a cell or a region.
+func checkFaults(groups []starling.FaultGroup, awaited []string) error {
+	tooLong := func(s string) bool { return len(s) > raftfsm.MaxMachineWordBytes }
+	invalidNames := func(names []string) bool {
+		return len(names) > starling.MaxListedBroken || slices.ContainsFunc(names, tooLong)
+	}
+	invalid := func(g starling.FaultGroup) bool {
+		counts := []int{g.Target, g.Staged, g.Due, g.Failed, g.Leaving.Target, g.Leaving.Due, g.Leaving.Failed, g.Target + g.Leaving.Target}
+		consistent := slices.Min(counts) >= 0 && slices.Max(counts) <= g.Machines && g.Machines <= math.MaxInt32
+		return !consistent || tooLong(string(g.Fault)) || invalidNames(g.Names)
+	}
+	if len(groups) > maxFaultGroups || slices.ContainsFunc(groups, invalid) || invalidNames(awaited) {
+		return starling.Invalidf("faults", "must be at most %d groups, with consistent counts and at most %d names each", maxFaultGroups, starling.MaxListedBroken)
+	}
+	return nil
+}
+
+// boundBrokenSlots drops unknown faults and oversized bitmaps from a cell's report.
+func boundBrokenSlots(faults map[starling.NodeFault]starling.Slots) {
+	maps.DeleteFunc(faults, func(f starling.NodeFault, s starling.Slots) bool {
+		return !f.Known() || len(s) > (starling.MaxCellMachines+7)/8
+	})
+}

@@ -1,0 +1,159 @@
+// Package exclusion decides which broken machines a deployment leaves behind. It does no I/O and reads no clock.
+//
+// The share is capped, because a fault on many machines is probably not their own. The cap is lower for faults that
+// appeared after the release had started.
+package exclusion
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// How long a cap may be exceeded before the deployment fails. Machines that only seem lost get longer to return.
+const (
+	reportedPatience = 10 * time.Second
+	lostPatience     = time.Minute
+)
+
+// Cap returns how many of an app's machines may be left behind: two plus 10%, and at most half.
+func Cap(machines int) int { return min(2+machines/10, machines/2) }
+
+// afterStartCap returns how many of the machines whose turn has come may break: 5%, and at least one.
+func afterStartCap(due int) int { return max(1, due/20) }
+
+// Policy is what a deployment permits.
+type Policy struct {
+	LeavesBroken bool // see starling.LeavesBrokenMachines
+	MaxFailed    starling.Allowance
+	Recovery     bool // a rollback or a stop, which broken machines must not make fail
+}
+
+// Fleet is the sum of the regions' reports.
+type Fleet struct {
+	Machines int // targeted or leaving, including the broken ones
+	Due      int
+	Failed   int
+	Groups   []starling.FaultGroup
+}
+
+// Scope selects the groups that are left behind.
+type Scope int
+
+// The scopes.
+const (
+	None     Scope = iota
+	Reported       // those with a fault that the machines have found themselves
+	Blocked        // those that have not failed
+	All
+)
+
+// Includes reports whether a group is left behind.
+func (s Scope) Includes(g starling.FaultGroup) bool {
+	switch s {
+	case Reported:
+		return g.Fault != starling.FaultUnresponsive && g.Fault != starling.FaultStalled
+	case Blocked:
+		return !g.HasFailed()
+	}
+	return s == All
+}
+
+// Verdict is the result of Decide.
+type Verdict struct {
+	Scope Scope
+	// Excess says which cap is exceeded, if any.
+	Excess string
+	// FailAfter is set if the deployment takes no further step, and fails when the excess has lasted this long.
+	// Otherwise it waits for the machines that are not in Scope.
+	FailAfter time.Duration
+}
+
+// sum is the total of some groups.
+type sum struct {
+	machines, counted, due       int
+	afterStart, failedAfterStart int
+}
+
+func (f *Fleet) sum(scope Scope) (s sum) {
+	for _, g := range f.Groups {
+		if !scope.Includes(g) {
+			continue
+		}
+		s.machines += g.Machines
+		s.counted += g.Target + g.Leaving.Target
+		s.due += g.Due + g.Leaving.Due
+		if g.AfterStart {
+			s.afterStart += g.Machines
+			s.failedAfterStart += g.Failed
+		}
+	}
+	return s
+}
+
+// Decide applies a policy.
+func Decide(p Policy, f Fleet) Verdict {
+	excess, releaseSuspected := f.excess(p, All)
+	blocked := f.sum(Blocked)
+	switch {
+	case p.LeavesBroken && excess == "":
+		return Verdict{Scope: All}
+	case blocked.counted < f.Machines && !p.MaxFailed.Exceeded(f.Failed+blocked.machines, f.Machines):
+		return Verdict{Scope: Blocked}
+	case !p.LeavesBroken:
+		return Verdict{}
+	}
+	v := Verdict{Scope: Reported, Excess: excess}
+	if reported, _ := f.excess(p, Reported); reported != "" {
+		v.Scope, v.FailAfter = None, reportedPatience
+	} else if releaseSuspected {
+		v.FailAfter = lostPatience
+	}
+	if p.Recovery {
+		v.FailAfter = 0
+	}
+	return v
+}
+
+// excess describes the cap that the groups in scope exceed, or returns "".
+func (f *Fleet) excess(p Policy, scope Scope) (text string, releaseSuspected bool) {
+	s := f.sum(scope)
+	unproven := s.failedAfterStart > 0 && f.Due <= s.due // no working machine has tried the release
+	switch {
+	case !p.Recovery && (unproven || s.afterStart > afterStartCap(f.Due)):
+		return fmt.Sprintf("the release may be breaking its machines: %d broke or disappeared after it started", s.afterStart), true
+	case s.counted > Cap(f.Machines):
+		return fmt.Sprintf("too many machines are broken: %d of %d, and at most %d may be left behind", s.counted, f.Machines, Cap(f.Machines)), false
+	}
+	return "", false
+}
+
+// Apply moves the groups in scope from a region's counts to Counts.Broken. It also returns the groups that remain.
+func (s Scope) Apply(n starling.Counts, region string, groups []starling.FaultGroup) (_ starling.Counts, remaining []starling.FaultGroup) {
+	less := func(count *int, by int) { *count = max(0, *count-by) }
+	for _, g := range groups {
+		if !s.Includes(g) {
+			remaining = append(remaining, g)
+			continue
+		}
+		less(&n.Target, g.Target)
+		less(&n.Staged, g.Staged)
+		less(&n.Due, g.Due)
+		less(&n.Failed, g.Failed)
+		less(&n.Leaving.Target, g.Leaving.Target)
+		less(&n.Leaving.Due, g.Leaving.Due)
+		less(&n.Leaving.Failed, g.Leaving.Failed)
+		n.Broken += g.Target + g.Leaving.Target
+		for _, name := range g.Names {
+			node := starling.BrokenNode{Node: name, Region: region, Role: starling.RoleMachine, Fault: g.Fault}
+			if i := slices.IndexFunc(n.Samples, func(f starling.FailureSample) bool { return f.Node == name }); i >= 0 {
+				node.Detail, n.Samples = n.Samples[i].Reason, slices.Concat(n.Samples[:i], n.Samples[i+1:])
+			}
+			n.BrokenSamples = append(slices.Clip(n.BrokenSamples), node)
+		}
+	}
+	n.BrokenSamples = starling.FirstBroken(n.BrokenSamples)
+	return n, remaining
+}
