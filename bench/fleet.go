@@ -31,6 +31,7 @@ type FleetConfig struct {
 	Enrol    int    // of them come with a join token and a handshake of their own; the rest registers through shared connections
 	CellMax  int    // machines of a cell; 0: the servers' default
 	Churn    float64
+	Broken   float64       // share of the machines
 	Replace  int           // times that all machines are replaced by new ephemeral ones; 0: machines are not ephemeral
 	Steady   time.Duration // of which the servers' use is measured
 	Dir      string        // where the servers' data goes
@@ -94,7 +95,8 @@ type FleetUse struct {
 
 // FleetDeployment is a deployment that only places, with an approval before it goes live.
 type FleetDeployment struct {
-	StagedS float64 `json:"staged_s"` // from the submission until the servers say that all machines hold it
+	LeftBehind int     `json:"left_behind,omitempty"` // broken machines
+	StagedS    float64 `json:"staged_s"`              // from the submission until the servers say that all machines hold it
 	// OverheadS is from submission to success, less the wait for the approval, of another deployment for which machines
 	// need no time: what comes on top of the bytes and the app's start.
 	OverheadS float64 `json:"overhead_s"`
@@ -134,6 +136,8 @@ type FleetKill struct {
 
 // fleet is a run.
 type fleet struct {
+	broken brokenRobots
+
 	instant atomic.Bool // machines stage and activate in no time
 
 	cfg     FleetConfig
@@ -184,6 +188,8 @@ func (c *FleetConfig) Check() error {
 		return starling.Invalidf("--machines", "%d is not between 1 and %d", c.Machines, MaxFleetMachines)
 	case c.Enrol < 0 || c.Enrol > c.Machines:
 		return starling.Invalidf("--enrol", "%d is not between 0 and the %d machines", c.Enrol, c.Machines)
+	case c.Broken > maxBrokenShare || c.Broken > 0 && c.Replace > 0:
+		return starling.Invalidf("--broken", "want at most %g%%, and no --replace", 100*maxBrokenShare)
 	case c.Churn < 0 || c.Churn > 0.5:
 		return starling.Invalidf("--churn", "%g is not between 0 and 0.5", c.Churn)
 	case c.Replace < 0 || c.Replace > maxReplacements || c.Replace > 0 && c.Machines > MaxFleetMachines/4:
@@ -286,6 +292,9 @@ func (f *fleet) prepare(ctx context.Context, api *client.Client) error {
 	app := starling.App{Name: fleetApp}
 	app.Deploy.Strategy.Approval = true
 	app.Deploy.Strategy.MaxFailed = "100%"
+	if f.cfg.Broken > 0 {
+		app.Deploy.Defaults, app.Deploy.Strategy.MaxFailed = starling.Defaults5, ""
+	}
 	app.SetDefaults()
 	_, err = api.ApplyApp(ctx, app, nil)
 	return err

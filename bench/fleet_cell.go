@@ -407,6 +407,9 @@ func (c *fleetCell) reach(r *robot, g *starling.Goal, state starling.MachineStat
 	report := starling.MachineReport{
 		Node: r.node.Name, App: g.App, Generation: g.Generation, State: state, ChunksDone: 1, ChunksTotal: 1, FetchMS: max(1, d.Milliseconds()),
 	}
+	if !c.f.broken.amend(&report, c.f.cfg.Broken) {
+		return
+	}
 	c.after(d, func() {
 		if r.done[g.App].generation == g.Generation { // else it is at work on a newer one
 			c.step(r, cell.Reported{Reports: []starling.MachineReport{report}})

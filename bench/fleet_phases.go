@@ -215,7 +215,7 @@ func (f *fleet) deployOnce(ctx context.Context, api *client.Client) error {
 	if err != nil {
 		return err
 	}
-	if d.Machines.Staged != f.cfg.Machines {
+	if out.LeftBehind = d.Machines.Broken; out.LeftBehind != f.broken.count() || d.Machines.Staged+out.LeftBehind != f.cfg.Machines {
 		return fmt.Errorf("%d of %d machines were staged when the approval was waited for", d.Machines.Staged, f.cfg.Machines)
 	}
 	out.StagedS = time.Since(began).Seconds()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/bench/trial"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func fleetScenario(env Env) *trial.Scenario {
@@ -22,6 +23,8 @@ used is its own.`
 	s.Params.Float64Var(&c.Churn, "churn", 0.1, "`share` of the machines that end and start again")
 	s.Params.IntVar(&c.Replace, "replace", 0, "`times` that all machines are replaced by new ephemeral ones, during deployments")
 	s.Params.DurationVar(&c.Steady, "steady", time.Minute, "`time` for which the steady state is measured")
+	broken := s.Params.String("broken", "0%", "`share` of the machines that are broken: half have a full disk, half never report")
+	trial.Optional(s.Params, "broken")
 	folder(s, &c.Dir, env.Temp)
 	starlingBinary(s, &c.Bin, env)
 	lower := func(name, unit, help string) trial.Metric {
@@ -46,7 +49,12 @@ used is its own.`
 		lower("leader_kill.whole_s", "s", "until that one saw all machines"),
 		lower("leader_kill.ended_s", "s", "from the approval until the deployment had succeeded"),
 	}, append(quantiles("enrol.ms", "from a machine's first attempt to its place"), quantiles("deployment.told_ms", "from the approval to a machine that has the goal")...)...)
-	s.Check = c.Check
+	s.Check = func() (err error) {
+		if c.Broken, err = starling.ParsePercent(*broken); err != nil {
+			return starling.Invalidf("--broken", "%s", err)
+		}
+		return c.Check()
+	}
 	s.Limit = func() time.Duration {
 		return 5*time.Minute + c.Steady + time.Duration(c.Enrol)*10*time.Millisecond + time.Duration(c.Machines*(1+2*c.Replace))*2*time.Millisecond + time.Duration(c.Replace)*time.Minute
 	}

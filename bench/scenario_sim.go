@@ -11,7 +11,7 @@ import (
 
 func simScenario(Env) *trial.Scenario {
 	var c SimConfig
-	var slow, dying, loss string
+	var slow, dying, broken, loss string
 	s := trial.New("sim", "One artifact to very many machines, simulated")
 	s.About = `Regions whose caches are filled from the home and from each other, cells of machines that
 are fed by their region's caches. The brains and the placement are the real ones; the clock and
@@ -38,6 +38,7 @@ the links are not. All but wall_s, cpu_s and rss_mb is the same for the same par
 	p.IntVar(&c.RackMbit, "rack-rate", 0, "`Mbit/s` of a rack's link; 0: no bottleneck")
 	p.StringVar(&slow, "slow", "0%", "`share` of machines with a tenth of the rate")
 	p.StringVar(&dying, "dying", "0%", "`share` of machines that die in the middle")
+	p.StringVar(&broken, "broken", "0%", "`share` of machines that stay connected: half never store or send a chunk, half stop sending in the middle")
 	trial.BytesVar(p, &c.ChunkBytes, "chunk", 0, "mean of the chunks; 0: 1 MiB, up to 6 where there are very many")
 	p.IntVar(&c.Sample, "sample", 0, "simulate so many cells of each region only, for a quick look; 0: all")
 	p.BoolVar(&c.SlowestRegion, "slowest-region", false, "simulate machines only in the region whose caches are filled last")
@@ -51,7 +52,7 @@ the links are not. All but wall_s, cpu_s and rss_mb is the same for the same par
 	p.Uint64Var(&c.Seed, "seed", 1, "of all randomness")
 	trial.Place(p, "parallel") // changes no result
 	trial.Optional(p, "wan-loss", "uplink", "cpu-per-gb", "cores", "cache-cores", "slowest-region",
-		"startup", "waves", "unpack", "wave-health", "wave-report")
+		"startup", "waves", "unpack", "wave-health", "wave-report", "broken")
 	s.Check = func() (err error) {
 		if c.Faults.Slow, err = starling.ParsePercent(slow); err != nil {
 			return starling.Invalidf("--slow", "%s", err)
@@ -62,6 +63,11 @@ the links are not. All but wall_s, cpu_s and rss_mb is the same for the same par
 		if c.WANLoss, err = starling.ParsePercent(loss); err != nil {
 			return starling.Invalidf("--wan-loss", "%s", err)
 		}
+		share, err := starling.ParsePercent(broken)
+		if err != nil {
+			return starling.Invalidf("--broken", "%s", err)
+		}
+		c.Faults.Stall, c.Faults.Freeze = share/2, share/2
 		c.Faults.SlowFactor = 0.1
 		return c.Check()
 	}
