@@ -2,7 +2,6 @@ package pushes
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -84,25 +83,21 @@ func (s *Service) ReceivePush(ctx context.Context, name string, h http.Header, b
 	if len(apps) == 0 {
 		return &starling.PushOutcome{Ignored: why}, nil
 	}
+	answers, err := s.pushToAll(ctx, apps, rpc.PushRequest{
+		SHA: push.SHA, Webhook: hook.Name, IdempotencyKey: "push-" + hook.Name + "-" + id[:48], Before: push.Before,
+		Pusher: starling.Clip(push.By, starling.MaxOriginBytes), PusherEmail: starling.Clip(push.ByEmail, starling.MaxOriginBytes),
+	})
+	if err != nil {
+		s.replica.Logger.Warn("a push has not deployed all its apps", "webhook", hook.Name, "sha", push.SHA, "err", err) // the sender may have gone
+		return nil, err
+	}
 	out := &starling.PushOutcome{}
-	var failed error // one region out of reach keeps nothing from the others; a repetition finds what was made
-	for _, app := range apps {
-		d, err := s.pushTo(ctx, app, rpc.PushRequest{
-			App: app.Name, SHA: push.SHA, Webhook: hook.Name, IdempotencyKey: "push-" + hook.Name + "-" + id[:48], Before: push.Before,
-			Pusher: starling.Clip(push.By, starling.MaxOriginBytes), PusherEmail: starling.Clip(push.ByEmail, starling.MaxOriginBytes),
-		})
-		if err != nil {
-			failed = errors.Join(failed, fmt.Errorf("app %s, homed in region %s: %w", app.Name, app.Home, err))
-			continue
-		}
+	for _, d := range answers {
 		if d.Ignored != "" {
 			why = d.Ignored
 			continue
 		}
 		out.Deployments = append(out.Deployments, d.PushDeployment)
-	}
-	if failed != nil {
-		return nil, failed
 	}
 	if len(out.Deployments) == 0 {
 		out.Ignored = why
@@ -150,7 +145,7 @@ func (s *Service) pushedTo(v raftfsm.View, hook *starling.Webhook, push *webhook
 			why = fmt.Sprintf("webhook %s was created for a deleted app named %s: delete the webhook and create it again", hook.Name, app.Name)
 		case app.Build == nil:
 			why = fmt.Sprintf("app %s has no build block: it only accepts prebuilt artifacts", app.Name)
-		case len(apps) < starling.MaxPushDeploymentsOf:
+		default:
 			apps = append(apps, app)
 		}
 	}
