@@ -40,13 +40,12 @@ func (w *Worker) reportDisks(ctx context.Context) {
 	}
 }
 
-// reportDisk adds the state of the disk to a report, and sends it.
+// reportDisk adds the result of the self-test to a report, and sends it.
 func (w *Worker) reportDisk(ctx context.Context, report rpc.WorkerDisk) (rpc.WorkerDiskResponse, error) {
-	err := checkFree(w.cfg.DataDir, w.cfg.MinFreeBytes)
+	err := w.quickTest(ctx)
+	report.SelfTest = faultOf(err)
 	if low, ok := errors.AsType[*diskLowError](err); ok {
 		report.Full = fmt.Sprintf("%d MiB free, %d MiB must stay free", low.free>>20, low.floor>>20)
-	} else if err != nil {
-		return rpc.WorkerDiskResponse{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

@@ -67,19 +67,19 @@ func (w *Worker) hooks(ctx context.Context) {
 		case err != nil && ctx.Err() == nil:
 			w.log.Debug("cannot lease hooks", "err", err) // that of builds says so louder
 		}
-		if b.Wait(ctx) != nil {
+		if waitToAsk(ctx, &b, err) != nil {
 			return
 		}
 	}
 }
 
 func (w *Worker) askForHook(ctx context.Context) (*rpc.HookJob, error) {
-	if err := checkFree(w.cfg.DataDir, w.cfg.MinFreeBytes); err != nil {
+	if err := w.quickTest(ctx); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaseWait+callTimeout)
 	defer cancel()
-	return w.cfg.Hooks.HookLease(ctx, rpc.HookLeaseRequest{WaitMS: leaseWait.Milliseconds(), Secrets: true})
+	return w.cfg.Hooks.HookLease(ctx, rpc.HookLeaseRequest{WaitMS: leaseWait.Milliseconds(), Secrets: true, Acknowledges: true})
 }
 
 // runHook runs a hook and tells how it ended. It returns when nothing of it is left.
@@ -99,7 +99,13 @@ func (w *Worker) runHook(ctx context.Context, job *rpc.HookJob) {
 		return w.cfg.Hooks.HookLog(ctx, job.Deployment, rpc.HookLogRequest{HookCall: call, Offset: offset, Data: data})
 	}, out, cancel)
 
-	err := w.doHook(jobCtx, job, out)
+	var again *rpc.WorkerFault
+	started := false
+	err := w.doHook(jobCtx, job, out, func() { started = true })
+	if !started { // a command that may have had effects is not repeated
+		err = w.diagnose(jobCtx, err)
+		again = retryOf(err)
+	}
 	if err != nil {
 		first, _, _ := strings.Cut(err.Error(), "\n") // the rest is from this log
 		out.printf("hook %s: %s", call.Hook, first)
@@ -112,7 +118,7 @@ func (w *Worker) runHook(ctx context.Context, job *rpc.HookJob) {
 		case <-streamed:
 		case <-time.After(flushTimeout):
 		}
-		end := rpc.HookEndRequest{HookCall: call, Failed: err != nil, Output: text, Sandboxed: w.box.sandboxed()}
+		end := rpc.HookEndRequest{HookCall: call, Failed: err != nil, Retry: again, Output: text, Sandboxed: w.box.sandboxed()}
 		if err != nil {
 			end.Reason = starling.Clip(err.Error(), starling.MaxReasonBytes-hookReasonRoom)
 		}
@@ -142,7 +148,7 @@ func (w *Worker) tellHookEnd(ctx context.Context, job *rpc.HookJob, end rpc.Hook
 // hookHeartbeats renews the lease until ctx ends, as heartbeats does for builds.
 func (w *Worker) hookHeartbeats(ctx context.Context, id string, call rpc.HookCall, cancel context.CancelCauseFunc) {
 	every := min(rpc.HookHeartbeatEvery, w.heartbeatEvery*2)
-	for retry.Sleep(ctx, every) == nil {
+	for pause := time.Duration(0); retry.Sleep(ctx, pause) == nil; pause = every {
 		err := w.call(ctx, func(ctx context.Context) error { return w.cfg.Hooks.HookHeartbeat(ctx, id, call) })
 		if err != nil && isLost(err) {
 			cancel(&lostError{err})
@@ -154,8 +160,8 @@ func (w *Worker) hookHeartbeats(ctx context.Context, id string, call rpc.HookCal
 	}
 }
 
-// doHook lays the artifact out and runs the hook in it. Its errors are fit for people.
-func (w *Worker) doHook(ctx context.Context, job *rpc.HookJob, out *buildLog) (failure error) {
+// doHook lays the artifact out and runs the hook in it. Its errors are fit for people. It calls starting before the command.
+func (w *Worker) doHook(ctx context.Context, job *rpc.HookJob, out *buildLog, starting func()) (failure error) {
 	span := w.cfg.Tracer.Begin(job.Deployment, "hook")
 	defer func() { span.End(tracing.Failed(failure)) }()
 	hooks, argv := job.Run.Of(&job.App.Deploy.Hooks), job.Run.Command(&job.App.Deploy.Hooks)
@@ -179,7 +185,7 @@ func (w *Worker) doHook(ctx context.Context, job *rpc.HookJob, out *buildLog) (f
 	}
 	m, err := w.layOut(ctx, ws, job.Artifact)
 	if err != nil {
-		return preferCause(ctx, fmt.Errorf("artifact %s: %w", job.Artifact.Short(), err))
+		return preferCause(ctx, suspectError{fmt.Errorf("artifact %s: %w", job.Artifact.Short(), err)})
 	}
 	limits := starling.BuildSpec{MemoryMB: starling.DefaultMemoryMB, DiskMB: starling.DefaultDiskMB}
 	if job.App.Build != nil {
@@ -205,8 +211,22 @@ func (w *Worker) doHook(ctx context.Context, job *rpc.HookJob, out *buildLog) (f
 		argv: argv, ws: ws, root: root, env: env, mark: w.newMark(), network: !hooks.NoNetwork,
 		memoryBytes: limits.MemoryMB << 20, diskBytes: guard.limitBytes,
 	}
+	if err := w.readyForHook(ctx, job); err != nil {
+		return err
+	}
+	starting()
 	out.printf("hook %s on worker %s of region %s, attempt %d: %s", job.Run.Name(), w.cfg.Name, w.cfg.Region, job.Run.Attempt, strings.Join(argv, " "))
 	return w.runBounded(ctx, &c, hooks.Timeout.D(), out)
+}
+
+// readyForHook tests the worker and confirms its lease, while the hook can still move to another worker safely.
+func (w *Worker) readyForHook(ctx context.Context, job *rpc.HookJob) error {
+	if err := w.fullTest(ctx); err != nil {
+		return err
+	}
+	return w.deliver(ctx, func(ctx context.Context) error {
+		return w.cfg.Hooks.HookHeartbeat(ctx, job.Deployment, rpc.HookCall{Hook: job.Run.Name(), Lease: job.Run.Lease})
+	})
 }
 
 // runBounded runs a hook's command and says in words why it failed.

@@ -56,6 +56,7 @@ func (w *Worker) build(ctx context.Context, job *rpc.Job) {
 
 	span := w.cfg.Tracer.Begin(job.Deployment, "build")
 	done, tidyUp, err := w.make(tracing.With(jobCtx, span), job, out, list)
+	err = w.diagnose(jobCtx, err)
 	span.End(tracing.Failed(err), slog.Int("attempt", job.Attempt))
 	if err != nil {
 		first, _, _ := strings.Cut(err.Error(), "\n") // the rest is from this log
@@ -80,7 +81,7 @@ func (w *Worker) build(ctx context.Context, job *rpc.Job) {
 	cancel(nil)
 	<-streamed
 	beside.Wait()
-	if terr := tidyUp(); terr != nil { // last: the deployment need not wait for it
+	if terr := errors.Join(tidyUp(), w.reclaim(ctx, err)); terr != nil { // last: the deployment need not wait for it
 		log.Warn("removing a workspace", "err", terr)
 	}
 	if err == nil && cause == nil && job.Image == "" && !done.reused { // what a failed build has left may be why it failed

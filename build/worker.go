@@ -20,6 +20,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/fsutil"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/selftest"
 )
 
 // Worker builds commits. Make one with New, then call Run once.
@@ -27,6 +28,7 @@ type Worker struct {
 	cfg        Config
 	log        *slog.Logger
 	box        *box
+	health     health
 	mirrors    *mirrors
 	checkouts  *keptCheckouts
 	caches     *locks // one per app
@@ -82,6 +84,7 @@ func New(ctx context.Context, cfg Config) (*Worker, error) {
 		cfg:            cfg,
 		log:            cfg.Logger,
 		box:            b,
+		health:         health{disk: selftest.NewDisk(cfg.DataDir, filepath.Join(cfg.DataDir, "work"))},
 		mirrors:        newMirrors(filepath.Join(cfg.DataDir, "mirrors"), g),
 		checkouts:      checkouts,
 		caches:         newLocks(),
@@ -234,7 +237,7 @@ func (w *Worker) lease(ctx context.Context, slot int) (*rpc.Job, error) {
 			quiet = false
 			continue
 		}
-		if err := b.Wait(ctx); err != nil {
+		if err := waitToAsk(ctx, &b, err); err != nil {
 			return nil, err
 		}
 	}
@@ -242,7 +245,7 @@ func (w *Worker) lease(ctx context.Context, slot int) (*rpc.Job, error) {
 
 func (w *Worker) askForJob(ctx context.Context, slot int) (*rpc.Job, error) {
 	w.checkouts.trim()
-	if err := checkFree(w.cfg.DataDir, w.cfg.MinFreeBytes); err != nil {
+	if err := w.quickTest(ctx); err != nil {
 		return nil, err
 	}
 	w.mu.Lock()
@@ -254,7 +257,7 @@ func (w *Worker) askForJob(ctx context.Context, slot int) (*rpc.Job, error) {
 	slices.Sort(holding)
 	ctx, cancel := context.WithTimeout(ctx, leaseWait+callTimeout)
 	defer cancel()
-	req := rpc.LeaseRequest{Slot: slot, Holding: holding, WaitMS: leaseWait.Milliseconds(), Refs: true, Images: true, Caches: w.states.all()}
+	req := rpc.LeaseRequest{Slot: slot, Holding: holding, WaitMS: leaseWait.Milliseconds(), Refs: true, Images: true, Acknowledges: true, Caches: w.states.all()}
 	if sandboxed, why := w.Sandboxed(); !sandboxed {
 		req.Unsandboxed = why
 	}

@@ -17,6 +17,8 @@ const (
 type HookLeaseRequest struct {
 	WaitMS  int64 `json:"wait_ms"`           // at most MaxWait
 	Secrets bool  `json:"secrets,omitempty"` // the worker gives hooks their secrets; programs of before get no hook that has some
+	// Acknowledges says that the worker sends a heartbeat at once, and starts no command until one has succeeded.
+	Acknowledges bool `json:"acknowledges,omitempty"`
 }
 
 // HookLeaseResponse holds a hook, or none after the wait.
@@ -48,6 +50,8 @@ type HookCall struct {
 type HookGrantRequest struct {
 	Hook   string `json:"hook"`
 	Worker string `json:"worker"`
+	// Acknowledges is as in HookLeaseRequest.
+	Acknowledges bool `json:"acknowledges,omitempty"`
 }
 
 // HookLogRequest appends to a hook's output, as LogRequest does to that of a build.
@@ -64,6 +68,8 @@ type HookEndRequest struct {
 	Reason    string `json:"reason,omitempty"`
 	Output    []byte `json:"output"` // starling.MaxHookLogBytes and a line at most
 	Sandboxed bool   `json:"sandboxed,omitempty"`
+	// Retry is set if the command has not started, and the worker may be the cause.
+	Retry *WorkerFault `json:"retry,omitempty"`
 }
 
 // HookLease waits for a hook; the result is nil if there is none.

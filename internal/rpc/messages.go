@@ -59,6 +59,8 @@ type LeaseRequest struct {
 	WaitMS  int64    `json:"wait_ms"`           // at most MaxWait
 	Refs    bool     `json:"refs,omitempty"`    // the worker resolves Job.Ref; programs of before are given commits only
 	Images  bool     `json:"images,omitempty"`  // the worker knows images and architectures
+	// Acknowledges says that the worker sends a heartbeat as soon as it has a job.
+	Acknowledges bool `json:"acknowledges,omitempty"`
 	// Unsandboxed is why builds of this worker run without a sandbox; empty: they have one.
 	Unsandboxed string `json:"unsandboxed,omitempty"`
 	// Caches are those of apps that the worker has built, MaxBuildCaches at most: a new leader knows of none.
@@ -125,6 +127,8 @@ const (
 	HeartbeatEvery  = 2 * time.Second
 	HeartbeatWithin = 2 * time.Second // one try; several fit into LeaseTTL when servers die
 	LeaseTTL        = 10 * time.Second
+	// AcknowledgeWithin is the time for the first heartbeat of a build or hook, if its worker has promised one.
+	AcknowledgeWithin = 3 * time.Second
 )
 
 // LogRequest appends to a job's log. The leader keeps the log in memory until the
@@ -163,6 +167,8 @@ type FailRequest struct {
 	Log       starling.Digest `json:"log,omitzero"`
 	Sandboxed bool            `json:"sandboxed"`
 	Newer     string          `json:"newer,omitempty"` // of Job.Told, on the branch after the job's commit: nothing is wrong but the order
+	// Retry is set if the worker may be the cause.
+	Retry *WorkerFault `json:"retry,omitempty"`
 }
 
 // Goals are the region's goals in force.
@@ -319,6 +325,8 @@ type Directory struct {
 	// Workers and Machines count those alive; 0 also from a version before, which does not tell.
 	Workers  int `json:"workers,omitempty"`
 	Machines int `json:"machines,omitempty"`
+	// IdleWorkers counts the workers that wait for a build.
+	IdleWorkers int `json:"idle_workers,omitempty"`
 	// Ailments are apps that are not well on its machines, wherever they are homed; not all if there are many.
 	Ailments []starling.Ailment `json:"ailments,omitempty"`
 	// Warnings are its own; not all if there are many.

@@ -5,6 +5,8 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Bounds of workers' disk reports.
@@ -18,6 +20,14 @@ type WorkerDisk struct {
 	Full         string   `json:"full,omitempty"`         // how much space is missing; empty: there is enough
 	Apps         []string `json:"apps,omitempty"`         // for which the worker keeps files
 	Repositories []string `json:"repositories,omitempty"` // whose apps the worker wants to know, see RepositoryKey
+
+	SelfTest WorkerFault `json:"self_test,omitzero"`
+}
+
+// WorkerFault is the result of a worker's self-test. The zero value means that it passed.
+type WorkerFault struct {
+	Fault  starling.NodeFault `json:"fault,omitempty"`
+	Detail string             `json:"detail,omitempty"`
 }
 
 // WorkerDiskResponse tells a worker which of its files are still needed.

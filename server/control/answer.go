@@ -19,6 +19,9 @@ type AnswerInput struct {
 	heard   time.Time                                       // last heartbeat of its build
 	Regions func(name string) (starling.RegionStatus, bool) // of others
 	links   []starling.RegionLink                           // into its regions
+
+	line     *JobLine
+	failedOn []string // workers that have lost or failed its build
 }
 
 // answer says in whole sentences what a deployment under way waits for, who or what can
@@ -40,7 +43,7 @@ func (c *Deciding) answer(s *AnswerInput) []string {
 	}
 	switch c.Dep.Phase {
 	case starling.PhaseQueued:
-		out = append(out, c.whyQueued()...)
+		out = append(out, c.whyQueued(s)...)
 	case starling.PhaseBuilding:
 		say("Build attempt %d of %d has been running on worker %s for %s (timeout %s)%s.", c.Dep.Attempt, starling.MaxBuildAttempts, c.Dep.Worker,
 			c.ago(c.Dep.PhaseAt), Brief(c.buildTimeout()), c.lastSign(s.heard))
@@ -92,7 +95,7 @@ func (c *Deciding) buildTimeout() time.Duration {
 
 // whyQueued says what is before a deployment: of its own app, and of others while workers
 // are few.
-func (c *Deciding) whyQueued() []string {
+func (c *Deciding) whyQueued(s *AnswerInput) []string {
 	if o, ok := c.View.UnderWay(c.Dep.App); ok {
 		return []string{fmt.Sprintf("It is waiting for deployment %s of the same app, which has been %s for %s: an app's deployments run one at a time.", o.ID, strings.ReplaceAll(string(o.Phase), "_", " "), c.ago(o.PhaseAt))}
 	}
@@ -102,7 +105,7 @@ func (c *Deciding) whyQueued() []string {
 	if !c.Dep.Artifact.IsZero() {
 		return []string{"Its artifact is ready and it is about to start."}
 	}
-	waiting := c.View.Buildable()
+	waiting := s.line.Order(c.View, nil)
 	turn, ahead := 0, []string{}
 	for i, o := range waiting {
 		if o.ID == c.Dep.ID {
@@ -112,15 +115,18 @@ func (c *Deciding) whyQueued() []string {
 		ahead = append(ahead, fmt.Sprintf("%s of app %s (%s)", o.ID, o.App, before(o, c.Dep)))
 	}
 	var out []string
-	full := c.fullBuilders()
-	if len(full) > 0 {
-		out = append(out, capital(Named(full, ""))+": free up space there, or add a worker.")
+	broken := c.brokenBuilders()
+	if len(broken) > 0 {
+		out = append(out, capital(Named(broken, ""))+": "+c.workerRemedy()+", or add a worker.")
+	}
+	if len(s.failedOn) > 0 {
+		out = append(out, fmt.Sprintf("Its build did not finish on %s, so it waits for a different worker if the region has one.", Named(s.failedOn, "")))
 	}
 	if c.Obs.Workers == 0 {
 		out = append(out, fmt.Sprintf("It cannot be built: region %s has no live worker (an agent with the worker role, `--worker`).", c.Dep.Home))
 	} else if p := c.Dep.Spec.Deploy.Provenance; p.NamesSigners() {
 		out = append(out, fmt.Sprintf("Only the app's signers may build it, and none has a free slot in region %s: %s.", c.Dep.Home, Named(p.Signers, "")))
-	} else if len(full) < c.Obs.Workers {
+	} else if len(broken) < c.Obs.Workers {
 		var busy []string
 		for _, o := range c.View.Active() {
 			if o.Phase == starling.PhaseBuilding {
@@ -132,13 +138,19 @@ func (c *Deciding) whyQueued() []string {
 	if turn > 0 {
 		out = append(out, fmt.Sprintf("It is number %d of %d jobs waiting for a worker; ahead of it: %s.", turn, len(waiting), Named(ahead, "none")))
 	}
-	return out
+	return append(out, c.whyIdleElsewhere()...)
 }
 
 // before says why one deployment goes before another.
 func before(o, d *starling.Deployment) string {
 	if o.Priority > d.Priority {
 		return fmt.Sprintf("priority %d is higher than %d", o.Priority, d.Priority)
+	}
+	if o.CreatedAt.After(d.CreatedAt) {
+		if repositoryOf(o) != repositoryOf(d) {
+			return "repositories take turns"
+		}
+		return "due earlier"
 	}
 	return "submitted earlier"
 }

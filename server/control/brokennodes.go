@@ -11,6 +11,7 @@ import (
 func (r *LeaderState) BrokenNodes(now time.Time) []starling.BrokenNode {
 	return slices.Concat(
 		r.Cells.brokenMachines(),
+		r.brokenWorkers(now),
 	)
 }
 

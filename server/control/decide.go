@@ -41,8 +41,8 @@ type Observations struct {
 	dirs      *Directories   // which regions are reachable; nil: none
 	conflicts *ConflictBoard // nil: none
 
-	fullWorkers []starling.Warning     // of this region
-	watched     []*starling.Deployment // homed here
+	brokenWorkers []starling.BrokenNode  // of this region
+	watched       []*starling.Deployment // homed here
 }
 
 // Decider turns committed state and observations into decisions. It reads no clock

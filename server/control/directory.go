@@ -58,6 +58,7 @@ func (d *Directories) Learn(b rpc.MirrorBatch, at time.Time) {
 	}
 	n.directory.Ailments = boundAilments(dir.Ailments, dir.Region)
 	n.directory.Warnings = BoundWarnings(dir.Warnings, dir.Region)
+	n.directory.IdleWorkers = dir.IdleWorkers
 	n.directory.Links = boundLinks(dir.Links, dir.Region)
 	if n.learnDrafts(b.Drafts, at) {
 		d.version++

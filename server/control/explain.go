@@ -13,7 +13,7 @@ import (
 func (r *LeaderState) Explain(v raftfsm.View, d *starling.Deployment, w *starling.Why, now time.Time) {
 	c := r.look(v, d, now)
 	w.WaitsFor = append(w.WaitsFor, c.waits()...)
-	w.Answer = c.answer(&AnswerInput{Nodes: r.nodes(), links: w.Links, heard: r.Builds.of(d.ID, d.Lease), Regions: func(name string) (starling.RegionStatus, bool) {
+	w.Answer = c.answer(&AnswerInput{Nodes: r.nodes(), links: w.Links, line: &r.Line, failedOn: r.Workers.failedOn(d.ID), heard: r.Builds.of(d.ID, d.Lease), Regions: func(name string) (starling.RegionStatus, bool) {
 		return r.Dirs.Status(name, c.Obs.Now)
 	}})
 	if cache, problem := r.Caches.failure(d.Artifact); cache != "" {
@@ -32,7 +32,7 @@ func (r *LeaderState) Explain(v raftfsm.View, d *starling.Deployment, w *starlin
 func (r *LeaderState) look(v raftfsm.View, d *starling.Deployment, now time.Time) *Deciding {
 	return &Deciding{View: v, Dep: d, goal: goalOf(v, d), Obs: &Observations{
 		Now: now, Reports: map[string]map[string]Report{d.App: r.HomeReports.Of(d.App)}, Workers: r.LiveWorkers(), Zone: r.zones.find,
-		Since: r.Since, dirs: r.Dirs, conflicts: r.Conflicts, fullWorkers: r.WorkerWarnings(now),
+		Since: r.Since, dirs: r.Dirs, conflicts: r.Conflicts, brokenWorkers: r.brokenWorkers(now),
 	}}
 }
 

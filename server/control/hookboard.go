@@ -84,7 +84,7 @@ func (c *Deciding) missingHooks() []string {
 		case raftfsm.HookReady(c.Dep, h) && h.Region == c.Dep.Home && c.Obs.Workers == 0:
 			out = append(out, fmt.Sprintf("hook %s waits for a worker: region %s has none", h.Name(), h.Region))
 		case raftfsm.HookReady(c.Dep, h):
-			out = append(out, fmt.Sprintf("hook %s waits for a worker of region %s: %s", h.Name(), h.Region, Named(c.fullWorkers(h.Region, nil), "none has taken it")))
+			out = append(out, fmt.Sprintf("hook %s waits for a worker of region %s: %s", h.Name(), h.Region, Named(c.brokenWorkers(h.Region, nil), "none has taken it")))
 		}
 	}
 	return out

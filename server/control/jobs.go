@@ -20,6 +20,7 @@ type Heartbeats struct {
 type beat struct {
 	lease uint64
 	at    time.Time
+	state leaseState
 }
 
 func newHeartbeats() *Heartbeats { return &Heartbeats{Heard: map[string]beat{}} }
@@ -29,8 +30,11 @@ func newHeartbeats() *Heartbeats { return &Heartbeats{Heard: map[string]beat{}} 
 func (b *Heartbeats) Beat(key string, lease uint64, at time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if last := b.Heard[key]; last.lease < lease || last.lease == lease && at.After(last.at) {
-		b.Heard[key] = beat{lease, at}
+	last := b.Heard[key]
+	if last.lease < lease || last.lease == lease && last.state != leaseRevoked && !at.Before(last.at) {
+		b.Heard[key] = beat{lease: lease, at: at}
+	} else if last.lease == lease && last.state == leaseOffered {
+		b.Heard[key] = beat{lease: lease, at: last.at}
 	}
 }
 

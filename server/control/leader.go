@@ -88,10 +88,11 @@ type LeaderState struct {
 	Stored StoredBoard
 
 	IdleSlots atomic.Int64 // the last result of LeaseQueue.IdleSlots
+	Workers   WorkerBoard
+	Line      JobLine
 
 	certificates certificateBoard
 	upgrades     upgradeBoard
-	workerDisks  workerDisks
 
 	mu      sync.Mutex
 	members []starling.Node // sorted by name
@@ -150,6 +151,7 @@ func (r *LeaderState) SetMembers(all []starling.Node) {
 	r.members = all
 	r.mu.Unlock()
 	r.Caches.setMembers(all)
+	r.Workers.setMembers(all)
 }
 
 func (r *LeaderState) nodes() []starling.Node {
@@ -177,6 +179,7 @@ func (r *LeaderState) Decide(v raftfsm.View, now time.Time) []Decision {
 	r.Caches.keepGoals(goals, v.Placed)
 	r.marks.keepGoals(goals)
 	r.BuildCaches.dropDeleted(v, now)
+	r.Workers.forgetEnded(v)
 	r.WantList.makeRoom(r.Caches)
 	r.WantList.Update(v, r.Dirs, &r.Stored, r.Conf.Region, min(r.Conf.Replicas, r.Caches.count()))
 	out := append(r.regional(v, now), r.Election.decisions(v)...)
@@ -189,7 +192,9 @@ func (r *LeaderState) Decide(v raftfsm.View, now time.Time) []Decision {
 	}
 	r.checkWatches(v, obs)
 	out = append(out, r.announceUnhealthy(v, now)...)
-	return append(out, r.Decider.Decide(v, obs)...)
+	out = slices.Concat(out, r.unacknowledged(v, &obs), r.Decider.Decide(v, obs))
+	r.recordLostBuilds(v, out)
+	return out
 }
 
 // observe gathers what the decider needs, this region's own reports included.
@@ -222,7 +227,7 @@ func (r *LeaderState) observe(v raftfsm.View, watched []*starling.Deployment, no
 		conflicts: r.Conflicts,
 		stalls:    r.Stalls.all(),
 
-		fullWorkers: r.WorkerWarnings(now),
+		brokenWorkers: r.brokenWorkers(now),
 	}
 }
 
@@ -259,6 +264,7 @@ func (r *LeaderState) Heartbeat(v raftfsm.View, worker, id string, req rpc.Heart
 		return err
 	}
 	r.Builds.Beat(d.ID, d.Lease, now)
+	r.Workers.hear(worker, now, func(*workerHealth) {})
 	return r.Drafts.heard(d.ID, req, now)
 }
 
@@ -387,6 +393,7 @@ func (r *LeaderState) directory() rpc.Directory {
 		}
 	}
 	d.Workers = r.LiveWorkers()
+	d.IdleWorkers = min(d.Workers, int(r.IdleSlots.Load())) // a worker asks for one slot at a time
 	d.Machines = r.Cells.alive()
 	byName := func(a, b starling.Node) int { return cmp.Compare(a.Name, b.Name) }
 	slices.SortFunc(d.Servers, byName)

@@ -58,17 +58,27 @@ func (a *LeaseWaiter) Withdraw() bool { return a.taken.CompareAndSwap(false, tru
 
 // LeaseQueue decides which job requests become commands, first come, first served. It proposes no more leases than
 // there are jobs, so idle workers cost no log entries, and batches them into one entry. If jobs outnumber workers,
-// jobLine picks the jobs. Workers that have built an app before are preferred for it; see warmth.go. It is not safe
+// JobLine picks the jobs. Workers that have built an app before are preferred for it; see warmth.go. It is not safe
 // for concurrent use.
 type LeaseQueue struct {
 	Waiting  []*LeaseWaiter
 	Busy     map[string]bool // workers whose lease is under way
 	UnderWay int             // leases in flight; the state may still show their jobs as free
-	Line     jobLine
+	Line     *JobLine
+	// Excludes reports whether a slot must not get a job. It may be nil.
+	Excludes func(slot string, job WorkerJob) bool
+
+	picked map[string]bool // jobs whose leases are in flight
 }
 
 // NewLeaseQueue returns an empty queue.
-func NewLeaseQueue() *LeaseQueue { return &LeaseQueue{Busy: map[string]bool{}, Line: NewJobLine()} }
+func NewLeaseQueue() *LeaseQueue {
+	return &LeaseQueue{Busy: map[string]bool{}, Line: &JobLine{}, picked: map[string]bool{}}
+}
+
+func (d *LeaseQueue) excludes(a *LeaseWaiter, job WorkerJob) bool {
+	return d.Excludes != nil && d.Excludes(a.Worker, job)
+}
 
 // Add queues a request. It replaces an earlier request of the same slot, whose caller must have gone.
 func (d *LeaseQueue) Add(a *LeaseWaiter) {
@@ -98,7 +108,9 @@ func (d *LeaseQueue) Take(v raftfsm.View) []*LeaseWaiter {
 	free := v.CountBuildable(most+1) - d.UnderWay
 	var picks []string
 	if free > len(d.Waiting) {
-		picks = d.Line.Order(v)
+		for _, j := range d.Line.Order(v, d.picked) {
+			picks = append(picks, j.ID)
+		}
 	}
 	refs, plain := map[string]bool(nil), free // jobs that older workers cannot build, and the number that they can
 	if v.Level() >= raftfsm.LevelRefs && slices.ContainsFunc(d.Waiting, func(a *LeaseWaiter) bool { return !a.Refs }) {
@@ -106,7 +118,7 @@ func (d *LeaseQueue) Take(v raftfsm.View) []*LeaseWaiter {
 		plain -= d.UnderWay
 	}
 	var batch []*LeaseWaiter
-	if free > 0 && waitsForSigner(v) {
+	if free > 0 && (d.Excludes != nil || waitsForSigner(v)) {
 		batch, free = d.takeMatched(v, free), 0
 	} else {
 		batch = d.takeWarm(v, picks, free)
@@ -117,7 +129,7 @@ func (d *LeaseQueue) Take(v raftfsm.View) []*LeaseWaiter {
 			plain--
 		}
 	}
-	picks = slices.DeleteFunc(picks, func(id string) bool { return d.Line.picked[id] })
+	picks = slices.DeleteFunc(picks, func(id string) bool { return d.picked[id] })
 	left := d.Waiting[:0]
 	for _, a := range d.Waiting {
 		switch {
@@ -133,7 +145,7 @@ func (d *LeaseQueue) Take(v raftfsm.View) []*LeaseWaiter {
 				if i := slices.IndexFunc(picks, func(id string) bool { return !a.noRefs || !refs[id] }); i >= 0 {
 					a.Pick = picks[i]
 					picks = slices.Delete(picks, i, i+1)
-					d.Line.picked[a.Pick] = true
+					d.picked[a.Pick] = true
 				}
 			}
 		case a.Once && (d.UnderWay == 0 || a.known && a.behind <= 0):
@@ -150,6 +162,7 @@ func (d *LeaseQueue) Take(v raftfsm.View) []*LeaseWaiter {
 	clear(d.Waiting[len(left):])
 	d.Waiting = left
 	d.UnderWay += len(batch)
+	d.Line.recordTurns(v, batch)
 	return batch
 }
 
@@ -172,7 +185,7 @@ func (d *LeaseQueue) Done(batch []*LeaseWaiter) {
 	}
 	for _, a := range batch {
 		delete(d.Busy, a.Worker)
-		delete(d.Line.picked, a.Pick)
+		delete(d.picked, a.Pick)
 	}
 }
 

@@ -78,7 +78,7 @@ func (r *LeaderState) lookAtProgress(v raftfsm.View, now time.Time) {
 	deployments := v.Active()
 	b.estimateStages(v, deployments)
 	queue := r.forecastBuilds(v, now, func(d *starling.Deployment) []starling.StageEstimate { return b.Stages[d.ID] })
-	disks := &Observations{Now: now, dirs: r.Dirs, fullWorkers: r.WorkerWarnings(now)}
+	disks := &Observations{Now: now, dirs: r.Dirs, brokenWorkers: r.brokenWorkers(now)}
 	for _, d := range deployments {
 		active[d.ID] = true
 		p := r.progressOf(v, d, now)

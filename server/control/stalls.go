@@ -57,6 +57,7 @@ func (r *LeaderState) Ran(now time.Time) {
 		}
 		r.Cells.stalled(now, took)
 		r.Dirs.stalled(now, took)
+		r.Workers.stalled(now, took)
 		r.Election.stalled(now, took)
 	}
 	s.ran = now

@@ -193,8 +193,8 @@ func (c *Deciding) missing() []string {
 		if c.Dep.Artifact.IsZero() && c.Obs.Workers == 0 {
 			return []string{"no worker was available to build it"}
 		}
-		if full := c.fullBuilders(); len(full) > 0 {
-			return []string{"no worker could take it: " + Named(full, "")}
+		if broken := c.brokenBuilders(); len(broken) > 0 {
+			return []string{"no worker could take it: " + Named(broken, "")}
 		}
 		if c.Dep.Spec.Deploy.Provenance.NamesSigners() {
 			return []string{"no worker of deploy.provenance.signers had a free slot"}

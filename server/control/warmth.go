@@ -49,12 +49,12 @@ func (d *LeaseQueue) takeWarm(v raftfsm.View, order []string, free int) (batch [
 		if looks -= len(idle); looks < 0 || len(batch) == min(free, raftfsm.MaxEntryCommands) {
 			break
 		}
-		if d.Line.picked[j.ID] {
+		if d.picked[j.ID] {
 			continue
 		}
 		if a := warmest(idle, j); a != nil && a.taken.CompareAndSwap(false, true) { // else its caller has gone
 			a.Pick = j.ID
-			d.Line.picked[j.ID], d.Busy[a.Worker] = true, true
+			d.picked[j.ID], d.Busy[a.Worker] = true, true
 			batch = append(batch, a)
 		}
 	}

@@ -2,7 +2,6 @@ package control
 
 import (
 	"slices"
-	"sort"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -22,18 +21,19 @@ const (
 func (d *LeaseQueue) IdleSlots() int64 {
 	n := int64(d.UnderWay)
 	for _, a := range d.Waiting {
-		if !a.taken.Load() {
+		if !a.taken.Load() && !d.excludes(a, WorkerJob{}) {
 			n++
 		}
 	}
 	return n
 }
 
-// buildForecast predicts when queued builds get a worker: by priority, then by submission, each takes the slot that is free first.
-// It ignores deadlines and architectures, which can change that order. The zero value predicts nothing.
+// buildForecast predicts when queued builds get a worker: in the order of JobLine, each takes the slot that is free first.
+// It ignores signers and architectures, which can change that order. The zero value predicts nothing.
 type buildForecast struct {
 	now      time.Time
 	jobs     []*starling.Deployment
+	ahead    func(planned *starling.Deployment) int
 	position map[string]int  // in jobs, by ID
 	waits    []time.Duration // from now, for each job and for one more after the last
 }
@@ -59,7 +59,8 @@ func (r *LeaderState) forecastBuilds(v raftfsm.View, now time.Time, stagesOf fun
 		return buildForecast{}
 	}
 	slices.Sort(slots)
-	f := buildForecast{now: now, jobs: v.Buildable(), position: map[string]int{}, waits: []time.Duration{slots[0]}}
+	f := buildForecast{now: now, jobs: r.Line.Order(v, nil), position: map[string]int{}, waits: []time.Duration{slots[0]}}
+	f.ahead = func(d *starling.Deployment) int { return len(r.Line.Ahead(v, d)) }
 	for i, d := range f.jobs {
 		end := slots[0] + buildTime(stagesOf(d))
 		at, _ := slices.BinarySearch(slots[1:], end)
@@ -104,7 +105,7 @@ func (f *buildForecast) revise(d *starling.Deployment, stages []starling.StageEs
 		if d.ID != "" {
 			return stages // it waits for something else, such as another deployment of its app
 		}
-		at = sort.Search(len(f.jobs), func(i int) bool { return f.jobs[i].Priority < d.Priority })
+		at = f.ahead(d)
 	}
 	wait := f.waits[at]
 	if wait == 0 {

@@ -218,18 +218,15 @@ func (s *Service) waits(v raftfsm.View, d *starling.Deployment, p *starling.Plan
 
 // workerWaits tells of the queue for workers.
 func (s *Service) workerWaits(v raftfsm.View, d *starling.Deployment, add func(kind, format string, args ...any)) {
-	ahead := 0
-	for _, o := range v.Buildable() {
-		if o.ID == d.ID {
-			break
-		}
-		if o.App != d.App && o.Priority >= d.Priority {
-			ahead++
-		}
-	}
 	t := s.replica.LeaderTerm()
 	if t == nil {
 		return
+	}
+	ahead := 0
+	for _, o := range t.State.Line.Ahead(v, d) {
+		if o.App != d.App {
+			ahead++
+		}
 	}
 	switch workers := t.State.LiveWorkers(); {
 	case workers == 0:

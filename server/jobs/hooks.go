@@ -31,13 +31,14 @@ const (
 // its cell, which merges what it says. The deployment's home grants all leases, so that their
 // tokens have one order; this leader asks there, since workers reach no other region.
 func (s *Service) serveHookLease(ctx context.Context, c *rpcapi.Caller, req rpc.HookLeaseRequest) (rpc.HookLeaseResponse, error) {
+	c.Term.State.Workers.AskedForHook(c.Name, c.Term.Now())
 	wait, cancel := c.Term.Within(ctx)
 	defer cancel()
 	wait, done := context.WithTimeout(wait, time.Duration(max(0, min(req.WaitMS, rpc.MaxWait.Milliseconds())))*time.Millisecond)
 	defer done()
 	for {
 		v := s.replica.View()
-		job, asked := s.takeHook(ctx, c, v, req.Secrets)
+		job, asked := s.takeHook(ctx, c, v, req)
 		if job != nil {
 			return rpc.HookLeaseResponse{Job: job}, nil
 		}
@@ -58,19 +59,23 @@ func (s *Service) serveHookLease(ctx context.Context, c *rpcapi.Caller, req rpc.
 }
 
 // takeHook tries to have a hook granted to a worker of this region. asked: there are some,
-// and the home gave none. secrets: the worker knows what they are.
-func (s *Service) takeHook(ctx context.Context, c *rpcapi.Caller, v raftfsm.View, secrets bool) (job *rpc.HookJob, asked bool) {
+// and the home gave none.
+func (s *Service) takeHook(ctx context.Context, c *rpcapi.Caller, v raftfsm.View, req rpc.HookLeaseRequest) (job *rpc.HookJob, asked bool) {
 	for _, waiting := range v.HooksWaiting(s.replica.Region, c.Name+hookSlot) {
 		d, hook := waiting.Deployment, waiting.Run.Name()
 		key := control.HookKey(d.ID, hook)
-		if _, needed := hookSpec(d.Spec, waiting.Run); !secrets && len(needed) > 0 {
+		if _, needed := hookSpec(d.Spec, waiting.Run); !req.Secrets && len(needed) > 0 {
+			continue
+		}
+		if c.Term.State.Workers.Excludes(c.Name, control.WorkerJob{Key: key}, c.Term.Now()) {
+			asked = true
 			continue
 		}
 		if !v.Placed(d.Artifact) || !c.Term.State.Hooks.Claim(key) {
 			continue
 		}
 		asked = true
-		job, err := s.askForHook(ctx, c, d, hook)
+		job, err := s.askForHook(ctx, c, d, rpc.HookGrantRequest{Hook: hook, Worker: c.Name, Acknowledges: req.Acknowledges})
 		c.Term.State.Hooks.Release(key)
 		if err == nil {
 			return job, true
@@ -82,11 +87,11 @@ func (s *Service) takeHook(ctx context.Context, c *rpcapi.Caller, v raftfsm.View
 	return nil, asked
 }
 
-func (s *Service) askForHook(ctx context.Context, c *rpcapi.Caller, d *starling.Deployment, hook string) (*rpc.HookJob, error) {
+func (s *Service) askForHook(ctx context.Context, c *rpcapi.Caller, d *starling.Deployment, req rpc.HookGrantRequest) (*rpc.HookJob, error) {
 	if d.Home == s.replica.Region {
-		return s.grantHook(ctx, c.Term, d.ID, hook, s.replica.Region, c.Name)
+		return s.grantHook(ctx, c.Term, d.ID, s.replica.Region, req)
 	}
-	res, err := route.Call(ctx, s.replica.Router, d.Home, rpc.RouteHookGrant.WithID(d.ID), rpc.HookGrantRequest{Hook: hook, Worker: c.Name})
+	res, err := route.Call(ctx, s.replica.Router, d.Home, rpc.RouteHookGrant.WithID(d.ID), req)
 	return res.Job, err
 }
 
@@ -95,7 +100,7 @@ func (s *Service) serveHookGrant(ctx context.Context, c *rpcapi.Caller, req rpc.
 	if err := starling.CheckName("worker", req.Worker); err != nil {
 		return rpc.HookLeaseResponse{}, err
 	}
-	job, err := s.grantHook(ctx, c.Term, c.ID, req.Hook, c.Region, req.Worker)
+	job, err := s.grantHook(ctx, c.Term, c.ID, c.Region, req)
 	if err != nil {
 		return rpc.HookLeaseResponse{}, err
 	}
@@ -103,7 +108,8 @@ func (s *Service) serveHookGrant(ctx context.Context, c *rpcapi.Caller, req rpc.
 }
 
 // grantHook commits the lease of a hook of a deployment homed here.
-func (s *Service) grantHook(ctx context.Context, t *replica.Term, id, hook, region, worker string) (*rpc.HookJob, error) {
+func (s *Service) grantHook(ctx context.Context, t *replica.Term, id, region string, req rpc.HookGrantRequest) (*rpc.HookJob, error) {
+	hook, worker := req.Hook, req.Worker
 	if err := t.State.Election.Supported(s.replica.View(), t.Now()); err != nil {
 		return nil, fmt.Errorf("hook: %w", err)
 	}
@@ -120,6 +126,9 @@ func (s *Service) grantHook(ctx context.Context, t *replica.Term, id, hook, regi
 		return nil, fmt.Errorf("hook %s of deployment %s: %w", hook, id, starling.ErrNotFound)
 	}
 	t.State.Hooks.Beat(control.HookKey(id, hook), h.Lease, t.Now())
+	if req.Acknowledges && h.Attempt == 1 {
+		t.State.Hooks.Offer(control.HookKey(id, hook), h.Lease, t.Now())
+	}
 	spec, secrets := hookSpec(d.Spec, h)
 	job := &rpc.HookJob{Deployment: d.ID, App: spec, SHA: d.SHA, Artifact: d.Artifact, RollbackOf: s.rollbackOf(d), Run: *h, Deadline: d.Deadline}
 	job.Secrets = s.cfg.Secrets.Newest(d.App, secrets)
@@ -152,6 +161,9 @@ func (s *Service) elsewhere(c *rpcapi.Caller, id string, call *rpc.HookCall) (ho
 // leasedHook returns a hook that runs, for a deployment homed here, under the lease that
 // its worker names, or ErrFenced if that is over.
 func (s *Service) leasedHook(c *rpcapi.Caller, id string, call rpc.HookCall) (*starling.HookRun, error) {
+	if c.Term.State.Hooks.Revoked(control.HookKey(id, call.Hook), call.Lease) {
+		return nil, fmt.Errorf("lease %d on hook %s of deployment %s was acknowledged too late: %w", call.Lease, call.Hook, id, starling.ErrFenced)
+	}
 	d, ok := s.replica.View().Deployment(id)
 	if !ok {
 		return nil, fmt.Errorf("deployment %.80q: %w", id, starling.ErrNotFound)
@@ -178,6 +190,7 @@ func (s *Service) serveHookHeartbeat(ctx context.Context, c *rpcapi.Caller, req 
 		_, err = route.Call(ctx, s.replica.Router, home, rpc.RouteHookHeartbeat.WithID(id), req)
 	} else if _, err = s.leasedHook(c, id, req); err == nil {
 		c.Term.State.Hooks.Beat(control.HookKey(id, req.Hook), req.Lease, c.Term.Now())
+		_, err = s.leasedHook(c, id, req) // success lets the command start, and the lease may have been revoked just before the beat
 	}
 	return err
 }
@@ -209,6 +222,9 @@ func (s *Service) serveHookEnd(ctx context.Context, c *rpcapi.Caller, req rpc.Ho
 	}
 	id := c.ID
 	home, err := s.elsewhere(c, id, &req.HookCall)
+	if err == nil && req.Retry != nil && c.Region == s.replica.Region {
+		s.judgeHookRetry(c, &req)
+	}
 	switch {
 	case err != nil:
 		return err
@@ -220,6 +236,16 @@ func (s *Service) serveHookEnd(ctx context.Context, c *rpcapi.Caller, req rpc.Ho
 	return err
 }
 
+// judgeHookRetry records the failure of a worker of this region, and clears req.Retry if another attempt cannot help.
+func (s *Service) judgeHookRetry(c *rpcapi.Caller, req *rpc.HookEndRequest) {
+	if d, ok := s.replica.View().Deployment(c.ID); !ok || d.Hook(req.Hook) == nil {
+		return
+	}
+	if !c.Term.State.Workers.Failed(c.Name, control.WorkerJob{Key: control.HookKey(c.ID, req.Hook)}, *req.Retry, c.Term.Now()) {
+		req.Retry = nil
+	}
+}
+
 // endHook keeps a hook's output in the caches and commits its end. What the state machine
 // must judge, a retry or a lease that is over, is left to it.
 func (s *Service) endHook(ctx context.Context, c *rpcapi.Caller, id string, req *rpc.HookEndRequest) error {
@@ -227,7 +253,16 @@ func (s *Service) endHook(ctx context.Context, c *rpcapi.Caller, id string, req 
 		ID: id, Hook: req.Hook, Lease: req.Lease, Failed: req.Failed,
 		Reason: starling.Clip(req.Reason, starling.MaxReasonBytes-200), Sandboxed: req.Sandboxed,
 	}
-	_, err := s.leasedHook(c, id, req.HookCall)
+	h, err := s.leasedHook(c, id, req.HookCall)
+	if err == nil && req.Retry != nil && h.Attempt < starling.MaxHookAttempts {
+		_, err = s.replica.Propose(ctx, "worker:"+req.Worker, raftfsm.TypeHookRequeue, raftfsm.HookRequeue{
+			ID: id, Hook: req.Hook, Lease: req.Lease, Reason: retryReason(req.Worker, req.Reason),
+		})
+		return err
+	}
+	if err != nil && req.Retry != nil { // the hook is being requeued already
+		return err
+	}
 	if err != nil && !errors.Is(err, starling.ErrFenced) {
 		return err
 	}

@@ -111,12 +111,12 @@ func TestJobsGoByPriorityAndDueTime(t *testing.T) {
 
 func TestJobLineForgetsIdleApps(t *testing.T) {
 	b := servertest.OneRegion(t, 0)
-	l := control.NewJobLine()
+	l := control.JobLine{Heads: map[string]control.JobHead{}}
 	for i := range control.MaxIdleHeads + 10 {
 		l.Heads[fmt.Sprintf("gone-%d", i)] = control.JobHead{}
 	}
 	queueJobs(b, 0, 2)
-	if l.Order(b.FSM.View()); len(l.Heads) != 2 {
+	if l.Order(b.FSM.View(), nil); len(l.Heads) != 2 {
 		t.Errorf("%d apps are remembered", len(l.Heads))
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -22,9 +23,13 @@ import (
 // maxGrantEntries is how many log entries that grant leases may be under way.
 const maxGrantEntries = 4
 
+// exclusionCheckEvery is how often excluded workers are reconsidered, since time and their reports do not change the state.
+const exclusionCheckEvery = time.Second
+
 // GrantLoop grants leases to the workers in the queue until ctx ends.
 func (s *Service) GrantLoop(ctx context.Context, t *replica.Term) error {
 	queue := control.NewLeaseQueue()
+	queue.Line = &t.State.Line
 	answered := make(chan []*control.LeaseWaiter, maxGrantEntries)
 	granting := 0
 	var grants sync.WaitGroup
@@ -32,6 +37,10 @@ func (s *Service) GrantLoop(ctx context.Context, t *replica.Term) error {
 	for {
 		v := s.replica.View()
 		var changed <-chan struct{}
+		var recheck <-chan time.Time
+		if queue.Excludes = t.State.Workers.Exclusions(t.Now()); queue.Excludes != nil {
+			recheck = time.After(exclusionCheckEvery)
+		}
 		if granting < maxGrantEntries {
 			if batch := queue.Take(v); len(batch) > 0 {
 				granting++
@@ -56,6 +65,7 @@ func (s *Service) GrantLoop(ctx context.Context, t *replica.Term) error {
 			granting--
 			queue.Done(batch)
 		case <-changed:
+		case <-recheck:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -126,6 +136,7 @@ func (s *Service) serveLease(ctx context.Context, c *rpcapi.Caller, req rpc.Leas
 		return rpc.LeaseResponse{}, starling.Invalidf("caches", "%d exceeds the limit of %d", len(req.Caches), rpc.MaxBuildCaches)
 	}
 	stateOf(c.Term).unsandboxed.record(c.Name, req.Unsandboxed)
+	c.Term.State.Workers.Asked(c.Name, &req, c.Term.Now())
 	s.recordBuildCaches(c, req.Caches)
 	wait := time.Duration(max(0, min(req.WaitMS, rpc.MaxWait.Milliseconds()))) * time.Millisecond
 	ctx, cancel := c.Term.Within(ctx)
@@ -142,6 +153,9 @@ func (s *Service) serveLease(ctx context.Context, c *rpcapi.Caller, req rpc.Leas
 	}
 	var res rpc.LeaseResponse
 	if d != nil {
+		if now := c.Term.Now(); req.Acknowledges && d.Attempt == 1 && c.Term.State.Workers.HasOther(c.Name, control.BuildJob(d), now) {
+			c.Term.State.Builds.Offer(d.ID, d.Lease, now)
+		}
 		v := s.replica.View()
 		res.Job = JobOf(v, d)
 		res.Job.Cache = c.Term.State.CacheFor(&d.Spec)
@@ -201,6 +215,7 @@ func (s *Service) serveComplete(ctx context.Context, c *rpcapi.Caller, req rpc.C
 		if err := s.checkBuilt(ctx, req.Artifact.Digest); err != nil {
 			return err
 		}
+		c.Term.State.Workers.Built(c.Name, c.ID, c.Term.Now())
 	}
 	_, err = s.replica.Propose(ctx, "worker:"+c.Name, raftfsm.TypeJobComplete, done)
 	if errors.Is(err, raftnode.ErrServerTooOld) && done.SHA != "" && done.Artifact.SHA != "" {
@@ -236,8 +251,18 @@ func (s *Service) serveFail(ctx context.Context, c *rpcapi.Caller, req rpc.FailR
 	if req.Newer != "" {
 		return s.cfg.Pushes.CancelLate(ctx, d, req.Newer)
 	}
+	retry := req.Retry != nil && c.Term.State.Workers.Failed(c.Name, control.BuildJob(d), *req.Retry, c.Term.Now())
+	if retry && d.Attempt < starling.MaxBuildAttempts {
+		_, err = s.replica.Propose(ctx, "worker:"+c.Name, raftfsm.TypeJobRequeue, raftfsm.JobRequeue{ID: d.ID, Lease: req.Lease, Reason: retryReason(c.Name, req.Reason)})
+		return err
+	}
 	_, err = s.replica.Propose(ctx, "worker:"+c.Name, raftfsm.TypeJobFail, raftfsm.JobFail{
 		ID: d.ID, Lease: req.Lease, Reason: starling.Clip(req.Reason, starling.MaxReasonBytes), Log: req.Log, Sandboxed: req.Sandboxed,
 	})
 	return err
+}
+
+func retryReason(worker, failure string) string {
+	first, _, _ := strings.Cut(failure, "\n")
+	return starling.Clip(fmt.Sprintf("worker %s could not run it: %s", worker, first), starling.MaxReasonBytes)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/broadcast"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/replica"
 	"github.com/starlingdeploy/starling/server/rpcapi"
 )
@@ -160,8 +161,12 @@ func (s *Service) serveLookLease(ctx context.Context, c *rpcapi.Caller, _ struct
 	defer cancel()
 	for over := time.After(wait); ; {
 		offered := stateOf(c.Term).queries.offered.Next()
-		if l := stateOf(c.Term).queries.take(c.Name, c.Query.Has("images")); l != nil {
-			return l, nil
+		// A broken worker would answer first, with its own error. It is asked only if there is no other.
+		workers, now := &c.Term.State.Workers, c.Term.Now()
+		if !workers.Excludes(c.Name, control.WorkerJob{}, now) || !workers.HasOther(c.Name, control.WorkerJob{}, now) {
+			if l := stateOf(c.Term).queries.take(c.Name, c.Query.Has("images")); l != nil {
+				return l, nil
+			}
 		}
 		select {
 		case <-offered:

@@ -11,13 +11,16 @@ import (
 	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
-// serveWorkerDisk records whether a worker's disk is full, and tells it which of its apps were deleted. An unknown app
+// serveWorkerDisk records a worker's self-test, and tells it which of its apps were deleted. An unknown app
 // counts as deleted, because a worker may have been off for longer than tombstones are kept.
 func (s *Service) serveWorkerDisk(_ context.Context, c *rpcapi.Caller, report rpc.WorkerDisk) (rpc.WorkerDiskResponse, error) {
 	if n := max(len(report.Apps), len(report.Repositories)); n > rpc.MaxWorkerDiskNames {
 		return rpc.WorkerDiskResponse{}, starling.Invalidf("report", "%d names exceed the limit of %d", n, rpc.MaxWorkerDiskNames)
 	}
-	c.Term.State.RecordWorkerDisk(c.Name, report.Full, c.Term.Now())
+	if report.Full != "" {
+		report.SelfTest = rpc.WorkerFault{Fault: starling.FaultDiskFull, Detail: report.Full}
+	}
+	c.Term.State.Workers.Tested(c.Name, report.SelfTest, c.Term.Now())
 	v := s.replica.View()
 	res := rpc.WorkerDiskResponse{Recreated: map[string]time.Time{}, Sources: s.appsBySource(v, report.Repositories)}
 	for _, name := range report.Apps {

@@ -1,0 +1,250 @@
+package control
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+const (
+	// workerSilentAfter is longer than a worker's long poll and several of its disk reports.
+	workerSilentAfter = 25 * time.Second
+	// A worker is paused when another one finishes a build that it has failed. The pause doubles each time, until the
+	// worker finishes a build itself. Envoy's outlier detection is the model.
+	minWorkerPause = 5 * time.Second
+	maxWorkerPause = 5 * time.Minute
+)
+
+// WorkerBoard tracks which workers work, and which of them have failed each job. A job is named by its deployment's ID,
+// or by HookKey. The zero value is ready for concurrent use.
+type WorkerBoard struct {
+	mu      sync.Mutex
+	alive   map[string]bool
+	workers map[string]*workerHealth // MaxLeaseAsks at most
+	// failures maps unfinished jobs to the workers that lost or failed them, with true if the self-test found no cause.
+	failures map[string]map[string]bool
+}
+
+type workerHealth struct {
+	heard    time.Time
+	reports  bool // it sends disk reports, so its silence is a fault
+	outdated bool // it cannot run every kind of build
+	lostJob  bool // and has not been heard since
+	selfTest rpc.WorkerFault
+
+	pause       time.Duration
+	pausedUntil time.Time
+	pausedFor   string
+}
+
+func (h *workerHealth) fault(now time.Time) rpc.WorkerFault {
+	switch {
+	case h.lostJob:
+		return rpc.WorkerFault{Fault: starling.FaultUnresponsive, Detail: "no heartbeat for its build"}
+	case h.reports && now.Sub(h.heard) > workerSilentAfter:
+		return rpc.WorkerFault{Fault: starling.FaultNoServers, Detail: "no recent report"}
+	case h.selfTest.Fault == "" && now.Before(h.pausedUntil):
+		return rpc.WorkerFault{Fault: starling.FaultCannotBuild, Detail: h.pausedFor}
+	}
+	return h.selfTest
+}
+
+// workerOf returns the worker that a slot belongs to.
+func workerOf(slot string) string {
+	name, _, _ := strings.Cut(slot, "/")
+	return name
+}
+
+func (b *WorkerBoard) setMembers(all []starling.Node) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.alive = map[string]bool{}
+	for _, n := range all {
+		if n.Has(starling.RoleWorker) {
+			b.alive[n.Name] = n.Alive
+		}
+	}
+	maps.DeleteFunc(b.workers, func(name string, _ *workerHealth) bool { _, member := b.alive[name]; return !member })
+}
+
+// hear records a message from a worker, and calls update with the lock held.
+func (b *WorkerBoard) hear(worker string, now time.Time, update func(*workerHealth)) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.workers == nil {
+		b.workers = map[string]*workerHealth{}
+	}
+	if b.workers[worker] == nil && len(b.workers) < MaxLeaseAsks {
+		b.workers[worker] = &workerHealth{}
+	}
+	if h := b.workers[worker]; h != nil {
+		h.heard, h.lostJob = now, false
+		update(h)
+	}
+}
+
+// Asked records a request for a build, which a worker sends only if it passes its self-test.
+func (b *WorkerBoard) Asked(worker string, req *rpc.LeaseRequest, now time.Time) {
+	b.hear(worker, now, func(h *workerHealth) { h.selfTest, h.outdated = rpc.WorkerFault{}, !req.Refs || !req.Images })
+}
+
+// AskedForHook is like Asked, for a hook.
+func (b *WorkerBoard) AskedForHook(worker string, now time.Time) {
+	b.hear(worker, now, func(h *workerHealth) { h.selfTest = rpc.WorkerFault{} })
+}
+
+// Tested records the result of a worker's self-test.
+func (b *WorkerBoard) Tested(worker string, result rpc.WorkerFault, now time.Time) {
+	if result.Fault != "" && !result.Fault.Known() {
+		result.Fault = starling.FaultCannotBuild
+	}
+	result.Detail = starling.Clip(result.Detail, MaxToldReasonBytes)
+	b.hear(worker, now, func(h *workerHealth) { h.selfTest, h.reports = result, true })
+}
+
+// Failed records a failure that the worker may have caused, and reports whether another attempt could succeed. A job
+// can wait for a broken worker's repair. If the self-test has passed, only a different worker can help.
+func (b *WorkerBoard) Failed(worker string, job WorkerJob, selfTest rpc.WorkerFault, now time.Time) (retry bool) {
+	b.Tested(worker, selfTest, now)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.recordFailure(worker, job.Key, selfTest.Fault == "")
+	return selfTest.Fault != "" || b.hasOther(worker, job, now)
+}
+
+// lost records that a build is taken from a silent worker.
+func (b *WorkerBoard) lost(worker, id string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if h := b.workers[worker]; h != nil {
+		h.lostJob = true
+		b.recordFailure(worker, id, false)
+	}
+}
+
+func (b *WorkerBoard) recordFailure(worker, job string, unexplained bool) {
+	if b.failures == nil {
+		b.failures = map[string]map[string]bool{}
+	}
+	if b.failures[job] == nil {
+		b.failures[job] = map[string]bool{}
+	}
+	b.failures[job][worker] = unexplained
+}
+
+// Built records a successful build. It shows that the earlier failures of that build were due to their workers.
+func (b *WorkerBoard) Built(worker, id string, now time.Time) {
+	b.hear(worker, now, func(own *workerHealth) {
+		for name, unexplained := range b.failures[id] {
+			if h := b.workers[name]; h != nil && unexplained && !now.Before(h.pausedUntil) {
+				h.pause = min(max(2*h.pause, minWorkerPause), maxWorkerPause)
+				h.pausedUntil, h.pausedFor = now.Add(h.pause), "it failed the build of "+id+", which succeeded on "+worker
+			}
+		}
+		delete(b.failures, id)
+		own.pause, own.pausedUntil = 0, time.Time{}
+	})
+}
+
+// WorkerJob identifies a build or hook. The zero value stands for any new job.
+type WorkerJob struct {
+	Key   string
+	Build *starling.Deployment // nil for a hook
+}
+
+// BuildJob returns the job that builds d.
+func BuildJob(d *starling.Deployment) WorkerJob { return WorkerJob{d.ID, d} }
+
+// HasOther reports whether a different worker works, may run the job, and has not failed it.
+func (b *WorkerBoard) HasOther(worker string, job WorkerJob, now time.Time) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.hasOther(worker, job, now)
+}
+
+func (b *WorkerBoard) hasOther(worker string, job WorkerJob, now time.Time) bool {
+	for name, h := range b.workers {
+		_, failed := b.failures[job.Key][name]
+		works := b.alive[name] && now.Sub(h.heard) <= workerSilentAfter && h.fault(now).Fault == ""
+		eligible := !h.outdated && (job.Build == nil || job.Build.MayBeBuiltBy(name+"/0"))
+		if name != worker && !failed && works && eligible {
+			return true
+		}
+	}
+	return false
+}
+
+// Excludes reports whether a worker must not get a job. A pause or an earlier failure of the job excludes it only while
+// another worker can take its place.
+func (b *WorkerBoard) Excludes(worker string, job WorkerJob, now time.Time) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	h := b.workers[worker]
+	if h == nil {
+		return false
+	}
+	if h.lostJob || h.selfTest.Fault != "" {
+		return true
+	}
+	_, failed := b.failures[job.Key][worker]
+	return (failed || h.fault(now).Fault != "") && b.hasOther(worker, job, now)
+}
+
+// Exclusions returns the value for LeaseQueue.Excludes, which is nil while no worker is excluded from anything.
+func (b *WorkerBoard) Exclusions(now time.Time) func(slot string, job WorkerJob) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	some := len(b.failures) > 0
+	for _, h := range b.workers {
+		some = some || h.fault(now).Fault != ""
+	}
+	if !some {
+		return nil
+	}
+	return func(slot string, job WorkerJob) bool { return b.Excludes(workerOf(slot), job, now) }
+}
+
+// failedOn lists the workers that have lost or failed a job.
+func (b *WorkerBoard) failedOn(job string) []string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return slices.Sorted(maps.Keys(b.failures[job]))
+}
+
+func (b *WorkerBoard) forgetEnded(v raftfsm.View) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for job := range b.failures {
+		id, _, _ := strings.Cut(job, "/")
+		if d, ok := v.Deployment(id); !ok || d.Phase.Terminal() {
+			delete(b.failures, job)
+		}
+	}
+}
+
+func (b *WorkerBoard) stalled(now time.Time, took time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, h := range b.workers {
+		h.heard = moved(h.heard, now, took)
+	}
+}
+
+// broken lists the live workers that have a fault, by name.
+func (b *WorkerBoard) broken(region string, now time.Time) (all []starling.BrokenNode) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for name, h := range b.workers {
+		if f := h.fault(now); f.Fault != "" && b.alive[name] {
+			all = append(all, starling.BrokenNode{Node: name, Region: region, Role: starling.RoleWorker, Fault: f.Fault, Detail: f.Detail})
+		}
+	}
+	slices.SortFunc(all, func(a, b starling.BrokenNode) int { return strings.Compare(a.Node, b.Node) })
+	return all
+}
