@@ -2611,7 +2611,7 @@ const (
 	MaxSinkBodyBytes     = starling.MaxSinkBodyBytes     // of a template
 	MaxSinkErrorBytes    = starling.MaxSinkErrorBytes    // of what is kept of a delivery that failed
 	MaxPushBodyBytes     = starling.MaxPushBodyBytes     // of a webhook's request: as long as GitHub makes them
-	MaxPushDeploymentsOf = starling.MaxPushDeploymentsOf // apps that one push deploys
+	MaxPushDeploymentsOf = starling.MaxPushDeploymentsOf // no longer a limit: a push deploys all its apps
 )
 
 // Webhook lets pushes to repositories deploy the apps of its region: those whose source is

@@ -19,6 +19,7 @@ const (
 	RequiresUTF8Secrets
 	LeavesBrokenMachines
 	SkipsEmptyRegions
+	NeverRepeatsHooks
 	behaviourCount
 )
 
@@ -57,11 +58,14 @@ var behaviours = [behaviourCount]struct {
 		change: "a limited number of broken machines is left behind, and catches up after repair"},
 	SkipsEmptyRegions: {since: Defaults5, affects: anyApp,
 		change: "a region without a machine of the app does not hold its deployments"},
+	NeverRepeatsHooks: {since: Defaults5, affects: hasWorkerHooks,
+		change: "a hook whose worker is lost while it runs fails the deployment, instead of running again"},
 }
 
 func anyApp(*DeploySpec) bool             { return true }
 func hasNoSwitch(d *DeploySpec) bool      { return d.Switch == "" && d.Container == nil }
 func hasMemoryLimit(d *DeploySpec) bool   { return d.LimitsOrNone().MemoryMB > 0 }
+func hasWorkerHooks(d *DeploySpec) bool   { return d.Hooks.Once() }
 func hasProxy(d *DeploySpec) bool         { return d.Switch == SwitchProxy }
 func hasContainer(d *DeploySpec) bool     { return d.Container != nil }
 func hasRestartAfter(d *DeploySpec) bool  { return d.Health != nil && d.Health.RestartAfter != 0 }

@@ -23,7 +23,7 @@ const (
 	MaxSinkBodyBytes     = 8 << 10  // of a template
 	MaxSinkErrorBytes    = 256      // of what is kept of a delivery that failed
 	MaxPushBodyBytes     = 25 << 20 // of a webhook's request: as long as GitHub makes them
-	MaxPushDeploymentsOf = 64       // apps that one push deploys
+	MaxPushDeploymentsOf = 64       // no longer a limit: a push deploys all its apps
 )
 
 // Webhook lets pushes to repositories deploy the apps of its region: those whose source is

@@ -63,11 +63,16 @@ func (c *Deciding) lostHooks() {
 		if h.State != starling.HookRunning {
 			continue
 		}
-		if silent := c.Obs.silence(h.BeganAt, c.Obs.HookHeard[HookKey(c.Dep.ID, h.Name())]); silent > rpc.HookTTL {
-			c.propose(raftfsm.TypeHookRequeue, raftfsm.HookRequeue{
-				ID: c.Dep.ID, Hook: h.Name(), Lease: h.Lease,
-				Reason: fmt.Sprintf("worker %s was silent for %s", h.Worker, silent.Truncate(time.Second)),
-			})
+		silent := c.Obs.silence(h.BeganAt, c.Obs.HookHeard[HookKey(c.Dep.ID, h.Name())])
+		if silent <= rpc.HookTTL {
+			continue
+		}
+		reason := fmt.Sprintf("worker %s was silent for %s", h.Worker, silent.Truncate(time.Second))
+		if starling.NeverRepeatsHooks.AppliesTo(&c.Dep.Spec.Deploy) {
+			reason += "; the hook may have had effects, so it is not repeated: check them, and deploy again"
+			c.propose(raftfsm.TypeHookEnd, raftfsm.HookEnd{ID: c.Dep.ID, Hook: h.Name(), Lease: h.Lease, Failed: true, Reason: reason})
+		} else {
+			c.propose(raftfsm.TypeHookRequeue, raftfsm.HookRequeue{ID: c.Dep.ID, Hook: h.Name(), Lease: h.Lease, Reason: reason})
 		}
 	}
 }

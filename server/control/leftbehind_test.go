@@ -201,3 +201,20 @@ func TestWhyNamesAwaitedMachines(t *testing.T) {
 		})
 	}
 }
+
+func TestHookOfALostWorkerIsRepeatedOnlyWithEarlierDefaults(t *testing.T) {
+	for defaults, want := range map[starling.Defaults]starling.HookState{4: starling.HookWaiting, 5: starling.HookFailed} {
+		b := servertest.OneRegion(t, 1)
+		term := servertest.ToStaging(t, b, func(a *starling.App) {
+			a.Deploy.Defaults, a.Deploy.Hooks.Deployment = defaults, &starling.OnceHooks{Pre: []string{"migrate"}}
+			a.SetDefaults()
+		})
+		b.Report(term, "web", starling.MachineStaged, "m0")
+		b.Look(term)
+		b.Must(raftfsm.TypeHookLease, raftfsm.HookLease{ID: "d1", Hook: b.Deployment("d1").Hooks[0].Name(), Region: "us", Worker: "w1/hook"})
+		b.Run(term, time.Minute, time.Second, func() bool { return false })
+		if d := b.Deployment("d1"); d.Hooks[0].State != want || d.Phase.Terminal() != (want == starling.HookFailed) {
+			t.Errorf("defaults %d: %s, %+v", defaults, d.Phase, d.Hooks[0])
+		}
+	}
+}
