@@ -26,6 +26,20 @@ func getManifest(ctx context.Context, d *download, sources []manifestSource) (m 
 			return m, payload, envelope, nil
 		}
 	}
+	var caches, all []string
+	for _, n := range sources {
+		if all = append(all, n.Addr); n.cache && !n.await {
+			caches = append(caches, n.Addr)
+		}
+	}
+	err = blobcache.PreferResponsive(ctx, func(ctx context.Context) (err error) {
+		m, payload, envelope, err = fetchManifest(ctx, d, sources)
+		return err
+	}, caches, all)
+	return m, payload, envelope, err
+}
+
+func fetchManifest(ctx context.Context, d *download, sources []manifestSource) (m *starling.Manifest, payload, envelope []byte, err error) {
 	var problems []error
 	for _, n := range sources {
 		var moved int64

@@ -40,13 +40,23 @@ type Client struct {
 	patchless elders // take no patches
 
 	plainManifests elders // know neither hasm nor gete
+
+	health    peerHealth
+	open      context.Context // of pings; ends with Close
+	stopPings context.CancelFunc
 }
 
 // NewClient returns a client that reaches peers by dial. Close it in the end.
-func NewClient(dial Dial) *Client { return &Client{streams: newStreams(dial)} }
+func NewClient(dial Dial) *Client {
+	open, stop := context.WithCancel(context.Background())
+	return &Client{streams: newStreams(dial), health: peerHealth{peers: map[string]*peerRecord{}}, open: open, stopPings: stop}
+}
 
 // Close closes idle streams. Requests under way go on; their streams close after.
-func (c *Client) Close() { c.streams.close() }
+func (c *Client) Close() {
+	c.stopPings()
+	c.streams.close()
+}
 
 // Put uploads a chunk; when it returns nil, the peer holds it durably.
 func (c *Client) Put(ctx context.Context, addr string, d starling.Digest, data []byte) error {
@@ -137,12 +147,18 @@ func (c *Client) GetAccount(ctx context.Context, addr string, artifact starling.
 // stream kept from before may have been closed by the peer meanwhile: then it tries
 // once more on a new one. All requests may be repeated safely.
 func (c *Client) exchange(ctx context.Context, addr string, q request, body []byte, receive func(r io.Reader, size int) error) error {
+	return c.whileResponsive(ctx, addr, func(ctx context.Context) error {
+		release, err := c.streams.enter(ctx, addr)
+		if err != nil {
+			return err
+		}
+		defer release()
+		return c.send(ctx, addr, q, body, receive)
+	})
+}
+
+func (c *Client) send(ctx context.Context, addr string, q request, body []byte, receive func(r io.Reader, size int) error) error {
 	q.role = c.Role
-	release, err := c.streams.enter(ctx, addr)
-	if err != nil {
-		return err
-	}
-	defer release()
 	if conn := c.streams.idle(addr); conn != nil {
 		answered, err := c.exchangeOn(ctx, conn, addr, q, body, receive)
 		if answered || err == nil || ctx.Err() != nil {
@@ -175,7 +191,9 @@ func (c *Client) exchangeOn(ctx context.Context, conn net.Conn, addr string, q r
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) }) // a closed stream needs none
 	whole := false
 	if err == nil {
-		answered, whole, err = talk(conn, q, body, receive)
+		peer := c.health.acquire(addr)
+		defer peer.release()
+		answered, whole, err = talk(observedStream{conn, peer}, q, body, receive)
 	}
 	stopped := stop()
 	if whole && stopped && conn.SetDeadline(time.Time{}) == nil {

@@ -91,6 +91,9 @@ func lockDir(dir string) (*os.File, error) {
 // Close lets go of the directory. Calls under way fail or finish; there must be no others.
 func (s *DiskStore) Close() error { return errors.Join(s.root.Close(), s.lock.Close()) }
 
+// TempDir returns the directory in which every write begins.
+func (s *DiskStore) TempDir() string { return filepath.Join(s.dir, tempDir) }
+
 // Stat implements Source.
 func (s *DiskStore) Stat(d starling.Digest) (int, bool) {
 	b, ok := s.index.get(key{d, false})

@@ -38,7 +38,15 @@ type Prober struct {
 
 // Complete reports whether the nodes together hold an artifact's manifest and all its chunks. It returns an error only if
 // they do not, and one of them did not respond.
-func (p Prober) Complete(ctx context.Context, addrs []string, artifact starling.Digest) (bool, error) {
+func (p Prober) Complete(ctx context.Context, addrs []string, artifact starling.Digest) (complete bool, err error) {
+	err = PreferResponsive(ctx, func(ctx context.Context) (err error) {
+		complete, err = p.complete(ctx, addrs, artifact)
+		return err
+	}, addrs)
+	return complete, err
+}
+
+func (p Prober) complete(ctx context.Context, addrs []string, artifact starling.Digest) (bool, error) {
 	m, errs := p.manifest(ctx, addrs, artifact)
 	if m == nil {
 		return false, errs

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -13,6 +15,12 @@ import (
 )
 
 const MaxAskedCaches = 16 // caches asked at the same time for what they hold
+
+// Once a blob has one copy, the others get so many times as long as that took, and at least minCopyWait.
+const (
+	copyWaitFactor = 3
+	minCopyWait    = 2 * time.Second
+)
 
 // Region uses the caches of a region as one. Each chunk has its responsible caches:
 // the first of its rendezvous order over those alive. Safe for concurrent use.
@@ -55,6 +63,9 @@ func (c Caches) Order(d starling.Digest) []string {
 	return starling.Rendezvous(d, c.Names, len(c.Names))
 }
 
+// Group returns the addresses, for Among and PreferResponsive.
+func (c Caches) Group() []string { return slices.Collect(maps.Values(c.Addrs)) }
+
 func (r *Region) caches() (Caches, error) {
 	c := CachesOf(r.members())
 	if len(c.Names) == 0 {
@@ -70,14 +81,21 @@ func (r *Region) Missing(ctx context.Context, ds []starling.Digest) ([]starling.
 	if len(ds) == 0 {
 		return nil, nil
 	}
-	missing, _, err := r.missing(ctx, ds)
+	var missing []starling.Digest
+	err := PreferResponsive(ctx, func(ctx context.Context) (err error) {
+		missing, _, err = r.missing(ctx, ds)
+		return err
+	}, CachesOf(r.members()).Group())
 	return missing, err
 }
 
 // Lacking is Missing for a caller that would refuse for good what is missing: it fails with
 // ErrUnavailable where a cache does not answer, or is thought dead, and may hold it.
 func (r *Region) Lacking(ctx context.Context, ds []starling.Digest) ([]starling.Digest, error) {
-	missing, errs, err := r.missing(ctx, ds)
+	missing, errs, err := r.missing(Among(ctx, CachesOf(r.members()).Group()), ds)
+	if errors.Is(err, ErrUnresponsive) || len(missing) > 0 && errors.Is(joinErrors(errs), ErrUnresponsive) {
+		missing, errs, err = r.missing(ctx, ds)
+	}
 	if err != nil || len(missing) == 0 {
 		return missing, err
 	}
@@ -207,7 +225,18 @@ func (r *Region) spread(ctx context.Context, d starling.Digest, put func(ctx con
 	if err != nil {
 		return err
 	}
-	order := c.Order(d)
+	err = r.spreadOver(Among(ctx, c.Group()), c, d, put)
+	if errors.Is(err, ErrUnresponsive) { // no other cache took it
+		return r.spreadOver(ctx, c, d, put)
+	}
+	return err
+}
+
+func (r *Region) spreadOver(ctx context.Context, c Caches, d starling.Digest, put func(ctx context.Context, addr string) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var giveUp *time.Timer // runs from the first copy
+	order, began := c.Order(d), time.Now()
 	var mu sync.Mutex
 	next, copies := 0, 0
 	errs := map[string]error{}
@@ -225,11 +254,14 @@ func (r *Region) spread(ctx context.Context, d starling.Digest, put func(ctx con
 		g.Go(func() error {
 			for name, ok := take(); ok && ctx.Err() == nil; name, ok = take() {
 				err := put(ctx, c.Addrs[name])
+				if err != nil && errors.Is(context.Cause(ctx), ErrUnresponsive) {
+					r.client.health.markSilent(c.Addrs[name])
+				}
 				mu.Lock()
-				if err == nil {
-					copies++
-				} else {
+				if err != nil {
 					errs[name] = err
+				} else if copies++; copies == 1 {
+					giveUp = time.AfterFunc(max(minCopyWait, copyWaitFactor*time.Since(began)), func() { cancel(ErrUnresponsive) })
 				}
 				mu.Unlock()
 				if err == nil {
@@ -241,12 +273,13 @@ func (r *Region) spread(ctx context.Context, d starling.Digest, put func(ctx con
 	}
 	_ = g.Wait() // the errors are in errs
 	if copies > 0 {
+		giveUp.Stop()
 		return nil
 	}
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	err = joinErrors(errs)
+	err := joinErrors(errs)
 	if errors.Is(err, ErrFull) && !errors.Is(err, starling.ErrUnavailable) {
 		return fmt.Errorf("%w: %w", starling.ErrUnavailable, err) // caches make room, or get it
 	}
@@ -261,7 +294,7 @@ func (r *Region) Get(ctx context.Context, d starling.Digest) ([]byte, error) {
 
 // Chunk is Get into buf, or into a larger one if buf is too short.
 func (r *Region) Chunk(ctx context.Context, d starling.Digest, buf []byte) ([]byte, error) {
-	data, err := r.first(ctx, d, func(addr string) ([]byte, error) { return r.client.Get(ctx, addr, d, buf) })
+	data, err := r.first(ctx, d, func(ctx context.Context, addr string) ([]byte, error) { return r.client.Get(ctx, addr, d, buf) })
 	if err != nil {
 		return nil, fmt.Errorf("get chunk %s from the region: %w", d.Short(), err)
 	}
@@ -270,7 +303,7 @@ func (r *Region) Chunk(ctx context.Context, d starling.Digest, buf []byte) ([]by
 
 // Manifest fetches the envelope of an artifact's manifest, as Get does. It is not verified.
 func (r *Region) Manifest(ctx context.Context, artifact starling.Digest) ([]byte, error) {
-	envelope, err := r.first(ctx, artifact, func(addr string) ([]byte, error) {
+	envelope, err := r.first(ctx, artifact, func(ctx context.Context, addr string) ([]byte, error) {
 		return r.client.GetManifest(ctx, addr, artifact)
 	})
 	if err != nil {
@@ -279,15 +312,23 @@ func (r *Region) Manifest(ctx context.Context, artifact starling.Digest) ([]byte
 	return envelope, nil
 }
 
-func (r *Region) first(ctx context.Context, d starling.Digest, get func(addr string) ([]byte, error)) ([]byte, error) {
+func (r *Region) first(ctx context.Context, d starling.Digest, get func(ctx context.Context, addr string) ([]byte, error)) ([]byte, error) {
 	c, err := r.caches()
 	if err != nil {
 		return nil, err
 	}
+	data, err := c.first(Among(ctx, c.Group()), d, get)
+	if errors.Is(err, ErrUnresponsive) { // no other cache has it
+		return c.first(ctx, d, get)
+	}
+	return data, err
+}
+
+func (c Caches) first(ctx context.Context, d starling.Digest, get func(ctx context.Context, addr string) ([]byte, error)) ([]byte, error) {
 	missing := true
 	errs := map[string]error{}
 	for _, name := range c.Order(d) {
-		b, err := get(c.Addrs[name])
+		b, err := get(ctx, c.Addrs[name])
 		if err == nil {
 			return b, nil
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/starlingdeploy/starling/blobcache/refill"
 	"github.com/starlingdeploy/starling/blobcache/replicator"
 	"github.com/starlingdeploy/starling/blobcache/upkeep"
+	"github.com/starlingdeploy/starling/internal/selftest"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/transport"
 )
@@ -36,6 +37,10 @@ func (p *Process) runCache(ctx context.Context, g *errgroup.Group) error {
 	others := blobcache.NewRegion(p.blobs, func() []starling.Node {
 		return slices.DeleteFunc(p.members.Members(), func(n starling.Node) bool { return n.Name == p.cfg.name })
 	}, p.cfg.replicas)
+	readBase := func(ctx context.Context, d starling.Digest, buf []byte) ([]byte, error) {
+		// A base is optional. With this cache in the group, even the only neighbour is given up.
+		return others.Chunk(blobcache.Among(ctx, blobcache.CachesOf(p.members.Members()).Group()), d, buf)
+	}
 	egress := blobcache.NewEgress(p.cfg.cache.egressBytesPerSecond, p.cfg.uploadBytesPerSecond)
 	egress.SetRegions(p.cfg.cache.egressTo)
 	p.onReload(func(s *settings) error { return store.Resize(s.cache.maxBytes) }, "cache.max_bytes")
@@ -51,7 +56,7 @@ func (p *Process) runCache(ctx context.Context, g *errgroup.Group) error {
 			_, _, err := p.verify(envelope, artifact)
 			return err
 		},
-		Patcher: patcher, ReadBase: others.Chunk, Upload: egress.Limit(), UploadTo: egress.LimitTo,
+		Patcher: patcher, ReadBase: readBase, Upload: egress.Limit(), UploadTo: egress.LimitTo,
 		Urgency: func(artifact starling.Digest) (blobcache.Urgency, bool) { return replication.Urgency(artifact) },
 	})
 	var revoked func([]string)
@@ -62,9 +67,9 @@ func (p *Process) runCache(ctx context.Context, g *errgroup.Group) error {
 	tasks := upkeep.Config{Store: store, Others: others, Verify: p.verifiedManifest, Listed: p.Servers.ListedArtifacts, Logger: log}
 	replication = replicator.New(replicator.Config{
 		Name: p.cfg.name, Region: p.cfg.region, Path: p.endpoint.BlobPath, Store: store, Client: p.blobs, Control: p.Servers, Revoked: revoked,
-		Members: p.members.Members, Changed: p.members.Changed,
+		Members: p.members.Members, Changed: p.members.Changed, SelfTest: selftest.NewDisk(store.TempDir()).Test,
 		Verify: p.verifiedManifest, Refill: refiller.Fill, Pinned: store.SuspendEviction(),
-		OutBytes: server.OutBytes, Egress: egress, Tracer: p.tracer, Patcher: patcher, ReadBase: others.Chunk, Logger: log,
+		OutBytes: server.OutBytes, Egress: egress, Tracer: p.tracer, Patcher: patcher, ReadBase: readBase, Logger: log,
 	})
 	g.Go(func() error {
 		parts, ctx := errgroup.WithContext(ctx)

@@ -12,6 +12,9 @@ func (p *Peer) patience(s *source, f *fetch) time.Duration {
 	if p.took == 0 || s.origin && s.samples == 0 { // nothing is known yet; or a whole cell may queue there
 		least = firstGuess
 	}
+	if s.origin && len(p.origins) > 1 && f.d.small() {
+		least = smallPatience
+	}
 	likely := (s.pace + 4*s.paceDev) * float64(f.ahead)
 	t := max(least, 4*time.Duration(likely*float64(time.Second)), 8*p.took, 2*p.slack())
 	return min(t<<min(s.strikes, 4), maxPatience)
@@ -53,7 +56,9 @@ func (p *Peer) blame(s *source, f *fetch, reason Reason) {
 		}
 	case ReasonMissing:
 		if s.origin { // it may come: the chunk waits, not the cache
-			if !p.lacked(f) {
+			if p.lacked(f) {
+				s.lapsedTo = p.now + lapseFor
+			} else {
 				p.postpone(f)
 			}
 			return
@@ -74,6 +79,7 @@ func (p *Peer) blame(s *source, f *fetch, reason Reason) {
 	case ReasonTimeout, ReasonGone:
 		if s.origin {
 			f.d.tries[f.chunk]++
+			s.lapsedTo = p.now + lapseFor
 		}
 		if reason == ReasonTimeout {
 			p.vain++

@@ -137,6 +137,9 @@ func (p *Peer) cacheFor(d *download, c int) *source {
 		return p.origins[0]
 	}
 	order := starling.Rendezvous(d.chunks[c].Digest, p.originNames, len(p.originNames))
+	if d.small() && d.tries[c] == 0 && p.lapsed(order[0], order[1]) {
+		d.tries[c]++
+	}
 	return p.caches[order[d.tries[c]%len(order)]]
 }
 

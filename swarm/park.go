@@ -36,7 +36,11 @@ func (p *Peer) park(d *download) bool {
 	if c < 0 {
 		return false
 	}
-	for _, name := range starling.Rendezvous(d.chunks[c].Digest, p.originNames, 2) {
+	line := starling.Rendezvous(d.chunks[c].Digest, p.originNames, 2)
+	for i, name := range line {
+		if p.lapsed(name, line[len(line)-1-i]) {
+			continue
+		}
 		if s := p.caches[name]; p.mayPark(s, d) {
 			retryAt := p.now + parkDefer
 			if i := slices.IndexFunc(d.deferred, func(x deferral) bool { return x.chunk == c && x.awaited }); i >= 0 {

@@ -20,6 +20,8 @@ func (p *Peer) fallBack() {
 		case d.counts[0] == 0:
 			d.phase = 0
 			d.resetMine()
+		case d.small() && p.now >= max(d.begunAt, d.noveltyAt)+smallPatience:
+			d.open(p.cfg.Self, true)
 		case d.filling(p.now), p.plenty(d):
 		case !flowing && p.cachesIdle() && d.pickMine(0, 0) < 0 && d.phase < maxPhase:
 			d.open(p.cfg.Self, p.Links() == 0)
@@ -40,6 +42,9 @@ func (p *Peer) plenty(d *download) bool {
 // quiet is how long news are watched for before the fall-back may open further:
 // longer than they take to come through the swarm, and than a cache takes to answer.
 func (p *Peer) quiet(d *download) time.Duration {
+	if p.took == 0 && d.small() {
+		return max(smallPatience, 2*p.slack())
+	}
 	if p.took == 0 {
 		return max(firstGuess, 2*p.slack())
 	}

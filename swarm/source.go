@@ -36,6 +36,7 @@ type source struct {
 	latency   time.Duration // the shortest time to a first byte; 0: unknown
 	pausedTo  time.Duration
 	parkAgain time.Duration // no request is left standing before
+	lapsedTo  time.Duration // see lapseFor
 	strikes   int           // failures in a row; each doubles the pause
 	// doubted: it let a fetch time out or break and has given nothing since. What it
 	// holds does not count as available, and it gets one request at a time.

@@ -28,6 +28,9 @@ type job struct {
 	caches []string         // the membership that the share was computed with
 	total  int              // chunks of the share; -1: unknown
 
+	substitutes  []string // see Replicator.substitute; not modified in place
+	plannedBytes int64    // missing when the plan was made
+
 	missing  map[starling.Digest]pull // of the share
 	lanQueue []starling.Digest        // missing ones to get inside the region
 	wanQueue []starling.Digest        // missing ones to get from regions that hold the whole artifact
@@ -113,7 +116,9 @@ func (j *job) adopt(p plan) {
 	j.caches, j.total, j.planned = p.caches, p.total, true
 	j.missing = make(map[starling.Digest]pull, len(p.pulls))
 	j.lanQueue, j.wanQueue, j.remoteChunks = nil, p.originOrder, p.remoteChunks
+	j.plannedBytes = 0
 	for _, one := range p.pulls {
+		j.plannedBytes += int64(one.chunk.Size)
 		j.missing[one.chunk.Digest] = one
 		if one.local() {
 			j.lanQueue = append(j.lanQueue, one.chunk.Digest)
@@ -179,7 +184,7 @@ func (j *job) unfollow() {
 
 // hold is the job as servers hear of it.
 func (j *job) hold() rpc.CacheHold {
-	h := rpc.CacheHold{Artifact: j.artifact, ChunksTotal: j.total, Caches: j.caches, WANBytes: j.wanBytes, Problem: j.problem}
+	h := rpc.CacheHold{Artifact: j.artifact, ChunksTotal: j.total, Caches: j.caches, Substitutes: j.substitutes, WANBytes: j.wanBytes, Problem: j.problem}
 	if j.planned {
 		h.ChunksDone = j.total - len(j.missing)
 		h.Complete = len(j.missing) == 0 && !j.due && !j.planning

@@ -121,6 +121,7 @@ func poll(ctx context.Context, client *blobcache.Client, source rpc.Source, chun
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	place := sourceCaches(source)
+	ctx = blobcache.Among(ctx, place.Group())
 	shares := map[string][]starling.Digest{}
 	for _, d := range chunks {
 		for _, name := range starling.Rendezvous(d, place.Names, 1) {

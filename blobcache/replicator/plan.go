@@ -28,6 +28,9 @@ type planTask struct {
 	chunks   []starling.Chunk // nil: get the manifest
 	replicas int
 
+	excluded, substitutes []string
+	retry                 bool // the last plan failed
+
 	build       string // not empty: a draft, to be read from after read up to draft
 	draft, read rpc.Draft
 }
@@ -50,20 +53,22 @@ type plan struct {
 
 func (r *Replicator) planTask(j *job) planTask {
 	return planTask{cfg: &r.cfg, job: j, artifact: j.artifact, base: j.base, sources: j.sources, chunks: j.chunks, replicas: r.replicas,
-		build: j.build, draft: j.draft, read: j.read, peers: j.peers()}
+		build: j.build, draft: j.draft, read: j.read, peers: j.peers(), excluded: r.excluded, substitutes: j.substitutes, retry: j.failures > 0}
 }
 
 func (t planTask) run(ctx context.Context) plan {
 	p := plan{job: t.job, artifact: t.artifact, chunks: t.chunks, read: t.read}
 	near := blobcache.CachesOf(t.cfg.Members())
-	if t.build != "" {
-		if p.chunks, p.read, p.err = t.grow(ctx); p.err != nil {
-			return p
+	p.err = blobcache.PreferResponsive(ctx, func(ctx context.Context) (err error) {
+		if t.build != "" {
+			p.chunks, p.read, err = t.grow(ctx)
+		} else if p.chunks == nil {
+			p.chunks, p.wanBytes, err = t.manifest(ctx, near)
 		}
-	} else if p.chunks == nil {
-		if p.chunks, p.wanBytes, p.err = t.manifest(ctx, near); p.err != nil {
-			return p
-		}
+		return err
+	}, append(sourceGroups(t.sources), near.Group())...)
+	if p.err != nil {
+		return p
 	}
 	if !slices.Contains(near.Names, t.cfg.Name) {
 		p.err = fmt.Errorf("%w: this cache is not in the region's member list", starling.ErrUnavailable)
@@ -72,14 +77,15 @@ func (t planTask) run(ctx context.Context) plan {
 	p.caches = near.Names
 	share := []starling.Digest{}
 	var missing []pull
+	sharing := without(near.Names, t.substitutes)
 	for _, c := range p.chunks {
-		line := starling.Rendezvous(c.Digest, near.Names, t.replicas)
+		line := starling.Rendezvous(c.Digest, sharing, t.replicas)
 		place := slices.Index(line, t.cfg.Name)
 		if place < 0 {
 			continue
 		}
 		share = append(share, c.Digest)
-		missing = append(missing, pull{chunk: c, leaders: line[:place]})
+		missing = append(missing, pull{chunk: c, leaders: without(line[:place], t.excluded)})
 	}
 	p.total = len(share)
 	if t.build == "" { // what is fetched ahead must not be in the way of what is wanted
@@ -89,7 +95,7 @@ func (t planTask) run(ctx context.Context) plan {
 		_, held := t.cfg.Store.Stat(one.chunk.Digest)
 		return held
 	})
-	t.findHolders(ctx, near, p.pulls)
+	t.findHolders(amongNeighbours(ctx, near, t.retry), near, p.pulls)
 	t.findBases(ctx, p.pulls)
 	for _, one := range p.pulls {
 		if !one.local() {
@@ -176,6 +182,9 @@ func (t planTask) manifest(ctx context.Context, near blobcache.Caches) (_ []star
 			if ctx.Err() != nil {
 				return nil, 0, ctx.Err()
 			}
+			if own := new(storeError); errors.As(err, &own) {
+				return nil, 0, err
+			}
 			if !errors.Is(err, starling.ErrNotFound) {
 				errs = errors.Join(errs, err)
 			}
@@ -198,7 +207,10 @@ func (t planTask) manifestFrom(ctx context.Context, addr string) (_ *starling.Ma
 		t.cfg.Logger.Warn("a peer has a bad manifest", "peer", addr, "artifact", t.artifact.String(), "error", err)
 		return nil, 0, fmt.Errorf("manifest from %s: %w", addr, err)
 	}
-	return m, moved, t.cfg.Store.PutManifest(ctx, t.artifact, envelope)
+	if err := t.cfg.Store.PutManifest(ctx, t.artifact, envelope); err != nil {
+		return nil, 0, &storeError{err}
+	}
+	return m, moved, nil
 }
 
 // findHolders asks the region's other caches which of the missing chunks they hold.
@@ -249,6 +261,13 @@ func sourceCaches(s rpc.Source) blobcache.Caches {
 	}
 	slices.Sort(c.Names)
 	return c
+}
+
+func sourceGroups(sources []rpc.Source) (groups [][]string) {
+	for _, s := range sources {
+		groups = append(groups, sourceCaches(s).Group())
+	}
+	return groups
 }
 
 func unique(chunks []starling.Chunk) []starling.Chunk {

@@ -27,6 +27,8 @@ type pullTask struct {
 	artifact starling.Digest // zero: of a draft
 	sources  []rpc.Source
 	replicas int
+	patience time.Duration // see Config.FollowPatience
+	retry    bool          // the last plan failed
 	pull     pull
 	request  *wanRequest // nil inside the region; not touched
 }
@@ -47,7 +49,7 @@ type pulled struct {
 
 func (r *Replicator) pullTask(j *job, p pull) pullTask {
 	t := pullTask{cfg: &r.cfg, buffers: r.buffers, follow: &r.follow, job: j, artifact: j.artifact,
-		sources: j.sources, replicas: r.replicas, pull: p}
+		sources: j.sources, replicas: r.replicas, pull: p, patience: r.followPatience(j), retry: j.failures > 0}
 	if j.build != "" {
 		t.artifact = starling.Digest{} // not known yet
 	}
@@ -59,7 +61,10 @@ func (t pullTask) run(ctx context.Context) pulled {
 	if t.request == nil {
 		out.stalled, out.err = t.near(ctx)
 	} else {
-		out.err = t.far(ctx, &out)
+		out.err = blobcache.PreferResponsive(ctx, func(ctx context.Context) error {
+			out.busy = 0
+			return t.far(ctx, &out)
+		}, sourceGroups(t.sources)...)
 	}
 	return out
 }
@@ -67,7 +72,8 @@ func (t pullTask) run(ctx context.Context) pulled {
 // near gets the chunk from a cache of the region: from one that holds it, or from
 // the ones before this cache in line as soon as they hold it.
 func (t pullTask) near(ctx context.Context) (stalled bool, err error) {
-	addrs := blobcache.CachesOf(t.cfg.Members()).Addrs
+	near := blobcache.CachesOf(t.cfg.Members())
+	ctx, addrs := amongNeighbours(ctx, near, t.retry), near.Addrs
 	for _, name := range t.pull.holders {
 		if _, err := t.from(ctx, addrs[name], 0, nil); err == nil || !t.elsewhere(ctx, err) {
 			return false, err
@@ -76,15 +82,15 @@ func (t pullTask) near(ctx context.Context) (stalled bool, err error) {
 leaders:
 	for _, name := range t.pull.leaders {
 		begun := time.Now()
-		for failures := 0; time.Since(t.follow.last(name, begun)) < t.cfg.FollowPatience; {
-			_, err := t.from(ctx, addrs[name], min(followWait, t.cfg.FollowPatience), nil)
+		for failures := 0; time.Since(t.follow.last(name, begun)) < t.patience; {
+			_, err := t.from(ctx, addrs[name], min(followWait, t.patience), nil)
 			switch {
 			case err == nil:
 				t.follow.note(name)
 				return false, nil
 			case !t.elsewhere(ctx, err):
 				return false, err
-			case errors.Is(err, blobcache.ErrFull):
+			case errors.Is(err, blobcache.ErrFull), errors.Is(err, blobcache.ErrUnresponsive):
 				continue leaders
 			case !errors.Is(err, starling.ErrNotFound):
 				_ = retry.Sleep(ctx, max(retry.Pause(failures, minBackoff, maxBackoff), blobcache.AskAgainAfter(err))) // unreachable, busy or worse: not in a tight loop

@@ -15,6 +15,7 @@ import (
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/selftest"
 	"github.com/starlingdeploy/starling/internal/tracing"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -68,13 +69,15 @@ type Config struct {
 	ReadBase blobcache.ReadChunk
 	Logger   *slog.Logger
 	// FollowPatience is how long a cache that is second in line for a chunk waits for
-	// signs of life of the first before it pulls from another region itself; 0: 20 s.
+	// signs of life of the first before it pulls from another region itself; 0: 2 to 20 s, by size.
 	FollowPatience time.Duration
 
 	// Refill stores chunks that no cache delivers or, given none, the manifest. It may be nil.
 	Refill func(ctx context.Context, artifact starling.Digest, chunks []starling.Digest) error
 	// Pinned is called once, when the first list of wanted artifacts has been pinned. It may be nil.
 	Pinned func()
+	// SelfTest checks that the store can be written. It may be nil.
+	SelfTest func(context.Context) selftest.Result
 
 	Tracer *tracing.Tracer // nil: no spans
 }
@@ -113,6 +116,9 @@ type Replicator struct {
 
 	pinsAnnounced bool
 
+	fault    starling.NodeFault
+	excluded []string // other caches; not modified in place
+
 	urgency sync.Map // of jobs' Urgency, by artifact, for those who are not the loop
 
 	wants   chan rpc.Wants
@@ -132,9 +138,6 @@ type sent struct {
 
 // New returns a replicator; Run runs it.
 func New(cfg Config) *Replicator {
-	if cfg.FollowPatience == 0 {
-		cfg.FollowPatience = defaultPatience
-	}
 	if cfg.Patcher == nil {
 		cfg.Patcher = blobcache.NewPatcher()
 	}
@@ -211,7 +214,7 @@ func (r *Replicator) loop(ctx context.Context, g *errgroup.Group) {
 	tick := time.NewTicker(reportEvery)
 	defer tick.Stop()
 	defer r.unfollowAll()
-	changed := r.cfg.Changed()
+	changed, tested := r.cfg.Changed(), r.watchHealth(ctx, g)
 	for {
 		select {
 		case <-ctx.Done():
@@ -230,6 +233,8 @@ func (r *Replicator) loop(ctx context.Context, g *errgroup.Group) {
 			r.finishPoll(p)
 		case f := <-r.refilled:
 			r.finishRefill(f)
+		case result := <-tested:
+			r.setHealth(result)
 		case s := <-r.sent:
 			r.delivered(s)
 		case <-tick.C:
@@ -287,6 +292,12 @@ func (r *Replicator) want(w rpc.Wants) {
 	if replicas := max(w.Replicas, 1); replicas != r.replicas {
 		r.replicas = replicas
 		r.replanAll()
+	}
+	r.exclude(w.Excluded)
+	for _, one := range w.Wants {
+		if one.Deployment != "" && len(r.excluded) > 0 {
+			r.substitute(r.jobs[one.Artifact])
+		}
 	}
 }
 

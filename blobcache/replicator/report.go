@@ -57,7 +57,7 @@ func (r *Replicator) delivered(s sent) {
 
 func (r *Replicator) compose() rpc.CacheReport {
 	u := r.cfg.Store.Usage()
-	report := rpc.CacheReport{Name: r.cfg.Name, UsedBytes: u.UsedBytes, MaxBytes: u.MaxBytes, Short: u.Shortage(), Links: r.links()}
+	report := rpc.CacheReport{Name: r.cfg.Name, UsedBytes: u.UsedBytes, MaxBytes: u.MaxBytes, Short: u.Shortage(), Links: r.links(), Fault: r.fault}
 	for _, j := range r.jobs {
 		if j.build != "" {
 			report.Drafts = append(report.Drafts, rpc.DraftHold{Deployment: j.build, WANBytes: j.wanBytes})

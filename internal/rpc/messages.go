@@ -226,6 +226,8 @@ type Wants struct {
 	Reign    string      `json:"reign,omitempty"` // another: a new leader, which is to be told all
 
 	Revoked []string `json:"revoked,omitzero"` // machines that are to be refused; nil: the leader does not say
+	// Excluded are the dead, broken and late caches, for which the others do not wait.
+	Excluded []string `json:"excluded,omitempty"`
 }
 
 // CacheReport is a cache's word on what it was asked to hold.
@@ -237,6 +239,8 @@ type CacheReport struct {
 	MaxBytes  int64       `json:"max_bytes"`
 	Short     *Shortage   `json:"short,omitempty"` // nil: it has room, or is of a version that does not tell
 	Links     []CacheLink `json:"links,omitempty"`
+
+	Fault starling.NodeFault `json:"fault,omitempty"` // set while it fails its self-test
 }
 
 // CacheLink describes what one cache receives from one other region. The rates
@@ -269,6 +273,8 @@ type CacheHold struct {
 	Problem     string          `json:"problem,omitempty"`
 
 	RefillFailed bool `json:"refill_failed,omitempty"` // machines and the object store did not deliver either
+	// Substitutes are those of Caches that were left out to compute the share, which makes it larger.
+	Substitutes []string `json:"substitutes,omitempty"`
 }
 
 // DraftHold is what a cache has fetched ahead for one build.
@@ -335,6 +341,8 @@ type Directory struct {
 	Removed map[string]uint64 `json:"removed_floors,omitempty"`
 	// Links are what its caches receive from other regions.
 	Links []starling.RegionLink `json:"links,omitempty"`
+	// BlockingCaches is set if all live caches are broken.
+	BlockingCaches []starling.BrokenNode `json:"blocking_caches,omitempty"`
 }
 
 // Reconciled is the response of RouteReconcile.

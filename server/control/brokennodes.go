@@ -12,6 +12,7 @@ func (r *LeaderState) BrokenNodes(now time.Time) []starling.BrokenNode {
 	return slices.Concat(
 		r.Cells.brokenMachines(),
 		r.brokenWorkers(now),
+		r.Caches.brokenCaches(r.Conf.Region),
 	)
 }
 

@@ -27,6 +27,8 @@ type CacheBoard struct {
 	aheadAt  map[string]time.Time                         // when the first of them were known, by deployment
 	baseline map[string]*wanBaseline                      // by app
 	arrivals map[starling.Digest]bool                     // nil until TakeArrivals is called
+
+	cacheHealth
 }
 
 // aheadFor is how long it is remembered what a cache has fetched for a build that it says no more of: the build has
@@ -63,6 +65,8 @@ func newCacheBoard() *CacheBoard {
 		ahead:    map[string]map[string]aheadHold{},
 		aheadAt:  map[string]time.Time{},
 		baseline: map[string]*wanBaseline{},
+
+		cacheHealth: cacheHealth{standing: map[string]cacheStanding{}, pending: map[starling.Digest]*placement{}},
 	}
 }
 
@@ -114,8 +118,8 @@ func (b *CacheBoard) Record(r rpc.CacheReport, at time.Time) error {
 	}
 	holds := make(map[starling.Digest]rpc.CacheHold, len(r.Holds))
 	for _, h := range r.Holds {
-		if len(h.Caches) > maxCachesPerRegion {
-			return starling.Invalidf("holds.caches", "%d exceeds the limit of %d", len(h.Caches), maxCachesPerRegion)
+		if n := max(len(h.Caches), len(h.Substitutes)); n > maxCachesPerRegion {
+			return starling.Invalidf("holds.caches", "%d exceeds the limit of %d", n, maxCachesPerRegion)
 		}
 		h.Problem = starling.Clip(h.Problem, starling.MaxReasonBytes)
 		holds[h.Artifact] = h
@@ -131,7 +135,7 @@ func (b *CacheBoard) Record(r rpc.CacheReport, at time.Time) error {
 		}
 	}
 	b.holds[r.Name] = holds
-	b.words[r.Name] = wordOf(&r, at)
+	b.words[r.Name], b.lastReport = wordOf(&r, at), at
 	b.version++
 	ahead := make(map[string]aheadHold, len(r.Drafts))
 	for id, h := range b.ahead[r.Name] {
@@ -198,24 +202,6 @@ func (b *CacheBoard) holding(artifact starling.Digest) holding {
 		h.total += max(c.ChunksTotal, 0)
 	}
 	return h
-}
-
-// covered reports whether every chunk of an artifact is in a cache, and no cache is still worth waiting for. A full or
-// failing cache must not block deployments that an absent one would not.
-func (b *CacheBoard) covered(artifact starling.Digest, replicas int) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	failing := 0
-	for _, name := range b.live {
-		switch c := b.holds[name][artifact]; {
-		case c.Complete && slices.Equal(c.Caches, b.live):
-		case !c.Complete && c.Problem != "":
-			failing++
-		default:
-			return false
-		}
-	}
-	return failing < min(max(replicas, 1), len(b.live))
 }
 
 // keepGoals begins to count what is pulled for new goals and forgets those that are
@@ -296,6 +282,7 @@ type cacheWord struct {
 	at         time.Time
 	short      *rpc.Shortage
 	links      []starling.RegionLink
+	fault      starling.NodeFault
 }
 
 // Tell adds what a cache last reported.
@@ -322,5 +309,5 @@ func (b *CacheBoard) Tell(c *starling.CacheStatus, now time.Time) {
 }
 
 func wordOf(r *rpc.CacheReport, at time.Time) cacheWord {
-	return cacheWord{max(0, r.UsedBytes), max(0, r.MaxBytes), at, r.Short, cacheLinks(r.Links)}
+	return cacheWord{max(0, r.UsedBytes), max(0, r.MaxBytes), at, r.Short, cacheLinks(r.Links), starling.NodeFault(starling.Clip(string(r.Fault), 63))}
 }

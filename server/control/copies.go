@@ -74,13 +74,13 @@ func (b *CacheBoard) TakeArrivals() (arrivals map[starling.Digest]bool) {
 	return arrivals
 }
 
-// refused returns the artifacts that a full cache has failed to get.
+// refused returns the artifacts that a full cache has failed to get. Nothing is unpinned for an excluded cache.
 func (b *CacheBoard) refused() map[starling.Digest]bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	refused := map[starling.Digest]bool{}
 	for _, name := range b.live {
-		if short := b.words[name].short; short == nil || !short.Full {
+		if short := b.words[name].short; short == nil || !short.Full || !b.working(name) {
 			continue
 		}
 		for artifact, h := range b.holds[name] {

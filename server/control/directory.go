@@ -38,6 +38,7 @@ func NewDirectories() *Directories {
 func (d *Directories) Learn(b rpc.MirrorBatch, at time.Time) {
 	dir := b.Directory
 	dir.Servers = dir.Servers[:min(len(dir.Servers), MaxServersPerRegion)]
+	dir.BlockingCaches = dir.BlockingCaches[:min(len(dir.BlockingCaches), starling.MaxListedBroken)]
 	dir.Caches = dir.Caches[:min(len(dir.Caches), maxCachesPerRegion)]
 	placed := make(map[starling.Digest]bool, len(b.Placed))
 	for _, p := range b.Placed {

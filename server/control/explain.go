@@ -16,6 +16,7 @@ func (r *LeaderState) Explain(v raftfsm.View, d *starling.Deployment, w *starlin
 	w.Answer = c.answer(&AnswerInput{Nodes: r.nodes(), links: w.Links, line: &r.Line, failedOn: r.Workers.failedOn(d.ID), heard: r.Builds.of(d.ID, d.Lease), Regions: func(name string) (starling.RegionStatus, bool) {
 		return r.Dirs.Status(name, c.Obs.Now)
 	}})
+	w.Answer = append(w.Answer, r.whyCaches(d)...)
 	if cache, problem := r.Caches.failure(d.Artifact); cache != "" {
 		w.Answer = append(w.Answer, fmt.Sprintf("Cache %s lacks files of the artifact: %s.", cache, problem))
 	}

@@ -180,6 +180,8 @@ func (r *LeaderState) Decide(v raftfsm.View, now time.Time) []Decision {
 	r.marks.keepGoals(goals)
 	r.BuildCaches.dropDeleted(v, now)
 	r.Workers.forgetEnded(v)
+	wanted, _, _ := r.WantList.digests()
+	r.WantList.exclude(r.Caches.review(wanted, now))
 	r.WantList.makeRoom(r.Caches)
 	r.WantList.Update(v, r.Dirs, &r.Stored, r.Conf.Region, min(r.Conf.Replicas, r.Caches.count()))
 	out := append(r.regional(v, now), r.Election.decisions(v)...)
@@ -392,6 +394,7 @@ func (r *LeaderState) directory() rpc.Directory {
 			d.Caches = append(d.Caches, n)
 		}
 	}
+	d.BlockingCaches = r.Caches.blocking(r.Conf.Region)
 	d.Workers = r.LiveWorkers()
 	d.IdleWorkers = min(d.Workers, int(r.IdleSlots.Load())) // a worker asks for one slot at a time
 	d.Machines = r.Cells.alive()

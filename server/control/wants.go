@@ -121,6 +121,15 @@ func (w *WantList) makeRoom(caches *CacheBoard) {
 	w.blocked = blocked
 }
 
+// exclude sets the caches for which the others do not wait. The next Update publishes them.
+func (w *WantList) exclude(caches []string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !slices.Equal(caches, w.wants.Excluded) {
+		w.wants.Excluded, w.made = caches, false
+	}
+}
+
 // digests returns the wanted artifacts, read only, and the list's version; false before the
 // first update.
 func (w *WantList) digests() (set map[starling.Digest]bool, index uint64, made bool) {

@@ -110,6 +110,14 @@ func (n *Network) Serve(addr string, serve func(context.Context, Accept) error) 
 	return stop
 }
 
+// Freeze makes an address unresponsive until the returned function is called. No server may be running there.
+func (n *Network) Freeze(addr string) (stop func()) {
+	return n.Serve(addr, func(ctx context.Context, _ Accept) error {
+		<-ctx.Done()
+		return nil
+	})
+}
+
 // Dialer returns how a node with the given identity reaches others.
 func (n *Network) Dialer(peer starling.Identity) func(ctx context.Context, addr string) (net.Conn, error) {
 	return func(ctx context.Context, addr string) (net.Conn, error) {
