@@ -97,7 +97,7 @@ func (neverFetched) WaitManifest(ctx context.Context, _ starling.Digest) error {
 }
 
 func TestManifestWithoutTheParent(t *testing.T) {
-	for name, wantMS := range map[string]int64{"cordoned": 0, "damaged": 0, "not fetching": 500, "silent": 1500, "stuck": 4000} {
+	for name, wantMS := range map[string]int64{"cordoned": 0, "damaged": 0, "not fetching": 500, "silent": 1200, "stuck": 4000} {
 		t.Run(name, func(t *testing.T) {
 			onVirtualTime(t, func(t *testing.T, r *region) {
 				r.startCache()

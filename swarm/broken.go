@@ -9,11 +9,12 @@ const (
 	// waiting for the member that should bring a chunk, which may be frozen or unable to write.
 	smallSwarmBytes = 16 << 20
 	smallChunks     = 16
+	smallMembers    = 100 // each may open a connection to a cache
 	smallPatience   = time.Second
 )
 
 func (d *download) small() bool {
-	return d.n <= smallChunks && int64(d.n)*d.mean*int64(len(d.members)) <= smallSwarmBytes
+	return d.n <= smallChunks && len(d.members) <= smallMembers && int64(d.n)*d.mean*int64(len(d.members)) <= smallSwarmBytes
 }
 
 // lapsed reports whether a cache has failed recently, and later than the other one.

@@ -66,3 +66,14 @@ func TestPlacementWithBrokenCaches(t *testing.T) {
 		})
 	}
 }
+
+func TestWhyNamesBrokenCachesOfAnotherRegion(t *testing.T) {
+	r := LeaderState{Dirs: &Directories{regions: map[string]*neighbour{}}}
+	d := &starling.Deployment{Artifact: starling.Digest{1}, Regions: []starling.Placing{{Name: "eu"}}}
+	for _, broken := range [][]starling.BrokenNode{nil, {{Node: "c", Region: "eu", Fault: starling.FaultDiskFull}}, nil} {
+		r.Dirs.Learn(rpc.MirrorBatch{Directory: rpc.Directory{Region: "eu", BlockingCaches: broken}}, time.Unix(1, 0))
+		if why := r.whyCaches(d); len(why) != len(broken) {
+			t.Errorf("%q for %v", why, broken)
+		}
+	}
+}

@@ -38,7 +38,6 @@ func NewDirectories() *Directories {
 func (d *Directories) Learn(b rpc.MirrorBatch, at time.Time) {
 	dir := b.Directory
 	dir.Servers = dir.Servers[:min(len(dir.Servers), MaxServersPerRegion)]
-	dir.BlockingCaches = dir.BlockingCaches[:min(len(dir.BlockingCaches), starling.MaxListedBroken)]
 	dir.Caches = dir.Caches[:min(len(dir.Caches), maxCachesPerRegion)]
 	placed := make(map[starling.Digest]bool, len(b.Placed))
 	for _, p := range b.Placed {
@@ -60,6 +59,7 @@ func (d *Directories) Learn(b rpc.MirrorBatch, at time.Time) {
 	n.directory.Ailments = boundAilments(dir.Ailments, dir.Region)
 	n.directory.Warnings = BoundWarnings(dir.Warnings, dir.Region)
 	n.directory.IdleWorkers = dir.IdleWorkers
+	n.directory.BlockingCaches = dir.BlockingCaches[:min(len(dir.BlockingCaches), starling.MaxListedBroken)]
 	n.directory.Links = boundLinks(dir.Links, dir.Region)
 	if n.learnDrafts(b.Drafts, at) {
 		d.version++
