@@ -73,6 +73,7 @@ type Client struct {
 	bulk    *bulkPool // nil: the caller supplied http
 
 	consistent, stale bool
+	region            string // see InRegion
 }
 
 // Stale returns a client whose reads of one thing take what the server that is called
@@ -337,7 +338,7 @@ func (c *Client) JoinServers(ctx context.Context, addrs []string) (int, error) {
 
 // ForceLeave marks a failed member as gone for good.
 func (c *Client) ForceLeave(ctx context.Context, name string) error {
-	return c.do(ctx, http.MethodPost, "/v1/operator/force-leave", nil, map[string]string{"name": name}, nil)
+	return c.do(ctx, http.MethodPost, c.regional("/v1/operator/force-leave"), nil, map[string]string{"name": name}, nil)
 }
 
 // LeaveServer takes the very server that is called out of its region for good; it stops.

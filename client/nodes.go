@@ -22,7 +22,7 @@ func (c *Client) FindNodes(ctx context.Context, f starling.NodeFilter) ([]starli
 	}
 	all := []starling.NodeStatus{}
 	for {
-		page, err := fetch[[]starling.NodeStatus](ctx, c, http.MethodGet, c.staleIfAsked("/v1/nodes"+nodeQuery(f)), nil, nil)
+		page, err := fetch[[]starling.NodeStatus](ctx, c, http.MethodGet, c.regional(c.staleIfAsked("/v1/nodes"+nodeQuery(f))), nil, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -60,7 +60,7 @@ func nodePath(name string) string { return "/v1/nodes/" + url.PathEscape(name) }
 
 // Node returns all that the server's region knows of one node.
 func (c *Client) Node(ctx context.Context, name string) (*starling.NodeDetail, error) {
-	return fetch[*starling.NodeDetail](ctx, c, http.MethodGet, nodePath(name), nil, nil)
+	return fetch[*starling.NodeDetail](ctx, c, http.MethodGet, c.regional(nodePath(name)), nil, nil)
 }
 
 // standing says how a machine's standing changes.
@@ -71,23 +71,23 @@ type standing struct {
 
 // DrainNode makes a machine no goal's target; with back it is one again.
 func (c *Client) DrainNode(ctx context.Context, name string, back bool) (*starling.Machine, error) {
-	return fetch[*starling.Machine](ctx, c, http.MethodPost, nodePath(name)+"/drain", nil, standing{Off: back})
+	return fetch[*starling.Machine](ctx, c, http.MethodPost, c.regional(nodePath(name)+"/drain"), nil, standing{Off: back})
 }
 
 // CordonNode excludes a machine from deployments and leaves its apps running; back reverses that.
 func (c *Client) CordonNode(ctx context.Context, name string, back bool) (*starling.Machine, error) {
-	return fetch[*starling.Machine](ctx, c, http.MethodPost, nodePath(name)+"/cordon", nil, standing{Off: back})
+	return fetch[*starling.Machine](ctx, c, http.MethodPost, c.regional(nodePath(name)+"/cordon"), nil, standing{Off: back})
 }
 
 // RevokeNode makes a machine's certificates void; with back they are good again.
 func (c *Client) RevokeNode(ctx context.Context, name string, back bool) (*starling.Machine, error) {
-	return fetch[*starling.Machine](ctx, c, http.MethodPost, nodePath(name)+"/revoke", nil, standing{Off: back})
+	return fetch[*starling.Machine](ctx, c, http.MethodPost, c.regional(nodePath(name)+"/revoke"), nil, standing{Off: back})
 }
 
 // RevokeUnknownNode is RevokeNode for a name that the region may not know: of a machine with
 // a certificate made by hand that never registered.
 func (c *Client) RevokeUnknownNode(ctx context.Context, name string) (*starling.Machine, error) {
-	return fetch[*starling.Machine](ctx, c, http.MethodPost, nodePath(name)+"/revoke", nil, standing{Unknown: true})
+	return fetch[*starling.Machine](ctx, c, http.MethodPost, c.regional(nodePath(name)+"/revoke"), nil, standing{Unknown: true})
 }
 
 // RemoveNode forgets a machine; a revoked one only with force.
@@ -96,17 +96,17 @@ func (c *Client) RemoveNode(ctx context.Context, name string, force bool) error 
 	if force {
 		path += "?force=true"
 	}
-	return c.do(ctx, http.MethodDelete, path, nil, nil, nil)
+	return c.do(ctx, http.MethodDelete, c.regional(path), nil, nil, nil)
 }
 
 // RemoveNodes removes the selected machines that are gone, and returns their names.
 func (c *Client) RemoveNodes(ctx context.Context, r starling.NodeRemoval) ([]string, error) {
-	return fetch[[]string](ctx, c, http.MethodPost, "/v1/node-removals", nil, r)
+	return fetch[[]string](ctx, c, http.MethodPost, c.regional("/v1/node-removals"), nil, r)
 }
 
 // Cells returns the cells of the region's machines.
 func (c *Client) Cells(ctx context.Context) ([]starling.CellStatus, error) {
-	return fetch[[]starling.CellStatus](ctx, c, http.MethodGet, "/v1/cells", nil, nil)
+	return fetch[[]starling.CellStatus](ctx, c, http.MethodGet, c.regional("/v1/cells"), nil, nil)
 }
 
 // RotateCells gives a cell another gossip key, or, with all, each of them.
@@ -120,20 +120,20 @@ func (c *Client) RotateCells(ctx context.Context, cell string, all bool) error {
 
 // CreateJoinToken makes a token with which machines enrol.
 func (c *Client) CreateJoinToken(ctx context.Context, n starling.NewJoinToken) (*starling.IssuedJoinToken, error) {
-	return fetch[*starling.IssuedJoinToken](ctx, c, http.MethodPost, "/v1/join-tokens", nil, n)
+	return fetch[*starling.IssuedJoinToken](ctx, c, http.MethodPost, c.regional("/v1/join-tokens"), nil, n)
 }
 
 // JoinTokens lists join tokens without their secrets.
 func (c *Client) JoinTokens(ctx context.Context) ([]*starling.JoinToken, error) {
-	return fetch[[]*starling.JoinToken](ctx, c, http.MethodGet, "/v1/join-tokens", nil, nil)
+	return fetch[[]*starling.JoinToken](ctx, c, http.MethodGet, c.regional("/v1/join-tokens"), nil, nil)
 }
 
 // RevokeJoinToken ends a join token at once; machines that came with it stay.
 func (c *Client) RevokeJoinToken(ctx context.Context, id string) error {
-	return c.do(ctx, http.MethodDelete, "/v1/join-tokens/"+url.PathEscape(id), nil, nil, nil)
+	return c.do(ctx, http.MethodDelete, c.regional("/v1/join-tokens/"+url.PathEscape(id)), nil, nil, nil)
 }
 
 // Ailments lists the apps that are not well now though their deployments went well, in all regions.
 func (c *Client) Ailments(ctx context.Context) ([]starling.Ailment, error) {
-	return fetch[[]starling.Ailment](ctx, c, http.MethodGet, "/v1/ailments", nil, nil)
+	return fetch[[]starling.Ailment](ctx, c, http.MethodGet, c.regional("/v1/ailments"), nil, nil)
 }

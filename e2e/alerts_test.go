@@ -49,12 +49,28 @@ func TestAlertsFireInTheirFaults(t *testing.T) {
 		test.Queries = append(test.Queries, firing)
 		t.Run(f.name, test.run)
 	}
+	tried["NodesBroken"] = true
+	t.Run("nodes-broken", checkBrokenNodesAlert)
 	page := textOf(t, "../docs/monitor.md")
 	for _, m := range regexp.MustCompile(`alert: Starling(\w+)`).FindAllStringSubmatch(textOf(t, monitoringDir+"alerts.yml"), -1) {
 		if !tried[m[1]] || !strings.Contains(page, "`Starling"+m[1]+"`") {
 			t.Errorf("%s needs a fault in recordedFaults, and a line in docs/monitor.md", m[0])
 		}
 	}
+}
+
+// Only a lasting fault fires, and not the one that StarlingCacheFull reports.
+func checkBrokenNodesAlert(t *testing.T) {
+	test := promTest{Series: []promSeries{
+		{`starling_nodes_broken{region="r1",role="machine",fault="disk_full"}`, "0 0 0 2+0x12 0"},
+		{`starling_nodes_broken{region="r1",role="cache",fault="disk_full"}`, "1+0x16"},
+		{`starling_nodes_broken{region="r1",role="worker",fault="stalled"}`, "_x12 1 1 1 1 stale"},
+	}}
+	const firing = `group by (role, fault) (ALERTS{alertname="StarlingNodesBroken",alertstate="firing"})`
+	test.wantNone(firing, 10)
+	test.Queries = append(test.Queries, promQuery{Expr: firing, At: scrapeTime(15), Want: []promSample{{`{role="machine",fault="disk_full"}`, 1}}})
+	test.wantNone(firing, 16)
+	test.run(t)
 }
 
 // metricsIn finds the names of metrics in rules or a dashboard.

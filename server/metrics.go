@@ -35,6 +35,7 @@ type metrics struct {
 	absent, seen         *prometheus.Desc
 	outcomes             outcomes
 	links                linkMetrics
+	broken               brokenMetrics
 	census               censusMetrics
 	traffic              trafficMetrics
 }
@@ -42,6 +43,7 @@ type metrics struct {
 func newMetrics(s *Server, registry prometheus.Registerer) *metrics {
 	m := &metrics{
 		s: s, registry: registry, outcomes: newOutcomes(), links: newLinkMetrics(), census: newCensusMetrics(), traffic: newTrafficMetrics(),
+		broken: newBrokenMetrics(),
 		absent: prometheus.NewDesc("starling_machines_absent",
 			"Missing machines, excluding those that are drained or still joining; from the leader only.", nil, nil),
 		seen: prometheus.NewDesc("starling_region_seen",
@@ -137,6 +139,7 @@ func (m *metrics) Describe(out chan<- *prometheus.Desc) {
 	out <- m.silence
 	out <- m.ailing
 	out <- m.absent
+	out <- m.broken.nodes
 	out <- m.agents
 	out <- m.seen
 	m.census.describe(out)
@@ -185,6 +188,7 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 		leads = 1
 		m.collectCells(out, t.State.Cells.Sums(now))
 		m.collectAbsent(out, t, v)
+		m.broken.collect(out, t.State.BrokenNodes(now))
 		m.census.collect(out, v, m.s.Status.LastStatuses())
 		m.traffic.collect(out, t, v)
 		m.links.collect(out, t.State.Caches.Links(m.s.cfg.Region, now))

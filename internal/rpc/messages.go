@@ -337,6 +337,12 @@ type Directory struct {
 	Ailments []starling.Ailment `json:"ailments,omitempty"`
 	// Warnings are its own; not all if there are many.
 	Warnings []starling.Warning `json:"warnings,omitempty"`
+	// OmittedAilments and OmittedWarnings count what those lists leave out.
+	OmittedAilments int `json:"omitted_ailments,omitempty"`
+	OmittedWarnings int `json:"omitted_warnings,omitempty"`
+	// Broken and BrokenSamples are as in starling.RegionStatus.
+	Broken        int                   `json:"broken,omitempty"`
+	BrokenSamples []starling.BrokenNode `json:"broken_samples,omitempty"`
 	// Removed maps the regions that it has removed to their RegionRemoval.Floor.
 	Removed map[string]uint64 `json:"removed_floors,omitempty"`
 	// Links are what its caches receive from other regions.

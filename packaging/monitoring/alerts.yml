@@ -84,6 +84,16 @@ groups:
           summary: 'Cache {{ $labels.instance }} is full, so deployments to {{ $labels.region }} may fail.'
           description: 'Add space. `starling status` shows whether its disk or cache.max_bytes is too small.'
 
+      # StarlingCacheFull covers a cache's full disk.
+      - alert: StarlingNodesBroken
+        expr: max by (region, role, fault) (starling_nodes_broken unless starling_nodes_broken{role="cache", fault="disk_full"}) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $value }} of the {{ $labels.role }}s in {{ $labels.region }} are broken: {{ $labels.fault }}.'
+          description: 'Repair those that `starling node list --state broken --region {{ $labels.region }}` shows.'
+
       - alert: StarlingMachinesAbsent
         expr: max by (region) (starling_machines_absent) > 0
         for: 2m

@@ -31,7 +31,7 @@ func (r *LeaderState) OwnAilments(v raftfsm.View, now time.Time) []starling.Ailm
 	var out []starling.Ailment
 	for _, app := range r.Cells.unhealthyApps(r.requests.apps(v)) {
 		g, ok := v.Goal(app)
-		if !ok || g.Artifact.IsZero() || len(out) >= starling.MaxAilments {
+		if !ok || g.Artifact.IsZero() {
 			continue
 		}
 		g = g.In(r.Conf.Region)

@@ -60,6 +60,8 @@ func (d *Directories) Learn(b rpc.MirrorBatch, at time.Time) {
 	n.directory.Warnings = BoundWarnings(dir.Warnings, dir.Region)
 	n.directory.IdleWorkers = dir.IdleWorkers
 	n.directory.BlockingCaches = dir.BlockingCaches[:min(len(dir.BlockingCaches), starling.MaxListedBroken)]
+	n.directory.OmittedAilments, n.directory.OmittedWarnings = dir.OmittedAilments, dir.OmittedWarnings
+	n.directory.Broken, n.directory.BrokenSamples = max(0, dir.Broken), boundBrokenSamples(dir.BrokenSamples, dir.Region)
 	n.directory.Links = boundLinks(dir.Links, dir.Region)
 	if n.learnDrafts(b.Drafts, at) {
 		d.version++
@@ -185,6 +187,7 @@ func (d *Directories) Status(region string, now time.Time) (starling.RegionStatu
 	s.Seen = !n.seen.IsZero() && now.Sub(n.seen) < RegionSeenWithin
 	if s.Seen {
 		s.Links = n.directory.Links
+		s.Broken, s.BrokenSamples = n.directory.Broken, n.directory.BrokenSamples
 	}
 	return s, true
 }

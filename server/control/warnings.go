@@ -114,6 +114,7 @@ func (d *Directories) Warnings(now time.Time) []starling.Warning {
 	for _, name := range SortedKeys(d.regions) {
 		if n := d.regions[name]; now.Sub(n.seen) < RegionSeenWithin {
 			out = append(out, n.directory.Warnings...)
+			out = append(out, omissionWarnings(name, &n.directory)...)
 		}
 	}
 	return out

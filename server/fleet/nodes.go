@@ -21,7 +21,9 @@ import (
 func (s *Service) Nodes(ctx context.Context, f starling.NodeFilter) []starling.NodeStatus {
 	limit := cmp.Or(f.Limit, starling.MaxListedNodes)
 	out := []starling.NodeStatus{}
+	broken := s.brokenNodes()
 	for n := range s.allNodes(f.After) {
+		n.Fault = broken[n.Name].Fault
 		if f.Matches(&n) {
 			if out = append(out, n); len(out) >= limit {
 				break
@@ -36,6 +38,7 @@ func (s *Service) Nodes(ctx context.Context, f starling.NodeFilter) []starling.N
 		s.markUnreachable(t, out)
 		for i := range out {
 			s.cfg.Jobs.AnnotateWorker(t, &out[i])
+			broken.annotate(&out[i])
 		}
 	}
 	return out
@@ -131,6 +134,7 @@ func (s *Service) Node(ctx context.Context, name string) (*starling.NodeDetail, 
 			s.markUnreachable(t, one)
 			d.NodeStatus = one[0]
 			s.cfg.Jobs.AnnotateWorker(t, &d.NodeStatus)
+			s.brokenNodes().annotate(&d.NodeStatus)
 		}()
 	}
 	if d.Cell == "" {

@@ -65,9 +65,9 @@ func (a *api) registerAudit() {
 		method: http.MethodGet, path: "/v1/audit/entries", id: "list-audit", summary: "List changes and denied requests, newest first",
 		role: starling.ACLOperator, place: atLeader,
 		demand: needsRole(),
-	}, func(ctx context.Context, in *auditQuery) (*answer[[]starling.AuditEntry], error) {
-		all, err := a.Auditor.AuditEntries(ctx, starling.AuditFilter{App: in.App, Who: in.Who, Refused: in.Refused, Since: in.Since, Limit: in.Limit})
-		return &answer[[]starling.AuditEntry]{a.State.Leader().Index, list(all)}, err
+	}, func(ctx context.Context, in *auditQuery) (*listPage[starling.AuditEntry], error) {
+		all, err := a.Auditor.AuditEntries(ctx, starling.AuditFilter{App: in.App, Who: in.Who, Refused: in.Refused, Since: in.Since, Limit: in.Limit + 1})
+		return &listPage[starling.AuditEntry]{a.State.Leader().Index, len(all) > in.Limit, list(all[:min(len(all), in.Limit)])}, err
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/audit/export", id: "export-audit", summary: "Export the audit trail as JSON lines, chained and signed",

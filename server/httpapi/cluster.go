@@ -80,7 +80,7 @@ func (a *api) registerCluster() {
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/warnings", id: "list-warnings", summary: "List warnings for operators",
-		role: starling.ACLViewer, place: atLeader,
+		role: starling.ACLViewer, place: atLeader, regional: true,
 		demand: needsRead(),
 	}, func(ctx context.Context, in *listRead) (*answer[[]starling.Warning], error) {
 		index, err := a.block(ctx, in.Blocking)

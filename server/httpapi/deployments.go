@@ -129,7 +129,7 @@ func (a *api) registerDeployments() {
 	}
 }
 
-func (a *api) listDeployments(ctx context.Context, in *deploymentList) (*answer[[]deploymentDoc], error) {
+func (a *api) listDeployments(ctx context.Context, in *deploymentList) (*listPage[deploymentDoc], error) {
 	limit, err := deploymentsLimit(in.Limit)
 	if err != nil {
 		return nil, err
@@ -139,10 +139,13 @@ func (a *api) listDeployments(ctx context.Context, in *deploymentList) (*answer[
 		return nil, err
 	}
 	docs := []deploymentDoc{}
+	next := starling.DeploymentFilter{App: in.App, Active: in.Active, Limit: 1}
 	for _, d := range a.visibleDeployments(ctx, starling.DeploymentFilter{App: in.App, Active: in.Active, Before: in.Before, Limit: limit}) {
+		next.Before = d.ID
 		docs = append(docs, document(a.Deploy.WithImage(d)))
 	}
-	return &answer[[]deploymentDoc]{index, docs}, nil
+	more := len(docs) == limit && len(a.visibleDeployments(ctx, next)) > 0
+	return &listPage[deploymentDoc]{index, more, docs}, nil
 }
 
 // deploymentsLimit is how many deployments a list has of which a caller wants so many; 0: it

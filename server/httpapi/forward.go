@@ -88,7 +88,9 @@ func (a *api) serve(r route, hctx huma.Context, next func(huma.Context), c *call
 
 // leaderFor returns a transport to the server that must serve the request, nil for this one.
 func (a *api) leaderFor(ctx context.Context, r route, req *http.Request, body []byte) (http.RoundTripper, error) {
-	switch {
+	switch region := req.URL.Query().Get("region"); {
+	case r.regional && region != "" && region != a.State.Leader().Region:
+		return a.leaderOfRegion(ctx, region)
 	case r.place == here && asked(req, "consistent"):
 		return a.Router.Route(ctx, "", "")
 	case r.place == here || r.method == http.MethodGet && asked(req, "stale"):
@@ -124,6 +126,15 @@ func (a *api) leaderFor(ctx context.Context, r route, req *http.Request, body []
 		ctx = forward.WithUrgency(ctx)
 	}
 	return a.Router.Route(ctx, app, deployment)
+}
+
+// leaderOfRegion returns a transport to the leader of the region in ?region. That server checks rights and audits the request.
+func (a *api) leaderOfRegion(ctx context.Context, region string) (http.RoundTripper, error) {
+	via, err := a.Router.RouteTo(ctx, region)
+	if invalid, ok := errors.AsType[*starling.FieldError](err); ok {
+		return nil, starling.WithHint("region", notFoundHints["region"], "%s", invalid.Problem)
+	}
+	return via, err
 }
 
 var nameRE = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)

@@ -53,7 +53,7 @@ func (a *api) registerHistory() {
 	}, a.provenance)
 }
 
-func (a *api) history(ctx context.Context, in *historyRead) (*answer[[]starling.HistoryEntry], error) {
+func (a *api) history(ctx context.Context, in *historyRead) (*listPage[starling.HistoryEntry], error) {
 	limit, err := deploymentsLimit(in.Limit)
 	if err != nil {
 		return nil, err
@@ -63,7 +63,8 @@ func (a *api) history(ctx context.Context, in *historyRead) (*answer[[]starling.
 	if err != nil {
 		return nil, err
 	}
-	return &answer[[]starling.HistoryEntry]{a.State.Leader().Index, list(a.visibleHistory(ctx, f, all))}, nil
+	more := len(all) == limit && len(a.visibleDeployments(ctx, starling.DeploymentFilter{App: in.App, Before: all[limit-1].ID, Limit: 1})) > 0
+	return &listPage[starling.HistoryEntry]{a.State.Leader().Index, more, list(a.visibleHistory(ctx, f, all))}, nil
 }
 
 func (a *api) diff(ctx context.Context, in *diffRead) (*answer[*starling.DeploymentDiff], error) {

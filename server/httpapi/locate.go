@@ -32,7 +32,7 @@ func (r route) locate(p *Problem) {
 		case ok:
 			p.In = known.in
 			p.Hint = firstOf(p.Hint, known.doc)
-		case p.Field == "consistent" || p.Field == "stale":
+		case p.Field == "consistent" || p.Field == "stale", r.regional && p.Field == "region":
 			p.In = "query"
 		case r.body != nil:
 			p.In, p.Pointer = "body", pointer(p.Field)

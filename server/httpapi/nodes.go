@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"time"
@@ -15,7 +16,7 @@ type (
 		Role  string `query:"role" doc:"server, cache, worker or machine"`
 		Cell  string `query:"cell" doc:"Filter machines by cell"`
 		Zone  string `query:"zone" doc:"Filter by zone"`
-		State string `query:"state" doc:"alive, dead, active, draining or revoked"`
+		State string `query:"state" doc:"alive, dead, broken, active, draining or revoked"`
 		After string `query:"after" doc:"Continue the list after this name, the last one on the previous page"`
 		Limit int    `query:"limit" doc:"Maximum number of results, 1 to 1000. Defaults to 1000"`
 		Disk  bool   `query:"disk" doc:"Ask the first 200 live machines for their free disk space. Filter by cell if the list spans more than four cells"`
@@ -67,7 +68,7 @@ func documentJoinToken(k *starling.JoinToken) joinTokenDoc {
 func (a *api) registerNodes() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/ailments", id: "list-ailments", summary: "List apps that became unhealthy after a successful deployment, in all regions",
-		role: starling.ACLViewer, place: atLeader,
+		role: starling.ACLViewer, place: atLeader, regional: true,
 		demand: needsRead(),
 	}, func(ctx context.Context, in *listRead) (*answer[[]starling.Ailment], error) {
 		index, err := a.block(ctx, in.Blocking)
@@ -78,9 +79,9 @@ func (a *api) registerNodes() {
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/nodes", id: "list-nodes", summary: "List the members of this region and its machines, by name",
-		role: starling.ACLViewer, place: atLeader,
+		role: starling.ACLViewer, place: atLeader, regional: true,
 		demand: needsRead(),
-	}, func(ctx context.Context, in *nodeList) (*answer[[]starling.NodeStatus], error) {
+	}, func(ctx context.Context, in *nodeList) (*listPage[starling.NodeStatus], error) {
 		f := starling.NodeFilter{Role: starling.Role(in.Role), Cell: in.Cell, Zone: in.Zone, State: in.State, After: in.After, Limit: in.Limit, Disk: in.Disk}
 		if err := f.Check(); err != nil {
 			return nil, err
@@ -93,11 +94,16 @@ func (a *api) registerNodes() {
 		for i := range nodes {
 			hideRunning(&nodes[i], hidden)
 		}
-		return &answer[[]starling.NodeStatus]{index, nodes}, nil
+		more := false
+		if len(nodes) == cmp.Or(f.Limit, starling.MaxListedNodes) {
+			f.After, f.Limit, f.Disk = nodes[len(nodes)-1].Name, 1, false
+			more = len(a.Fleet.Nodes(ctx, f)) > 0
+		}
+		return &listPage[starling.NodeStatus]{index, more, nodes}, nil
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/nodes/{name}", id: "get-node", summary: "Show a member of this region or a machine",
-		role: starling.ACLViewer, place: atLeader,
+		role: starling.ACLViewer, place: atLeader, regional: true,
 		demand: needsRead(),
 	}, func(ctx context.Context, in *nodeName) (*answer[*starling.NodeDetail], error) {
 		d, err := a.Fleet.Node(ctx, in.Name)
@@ -110,14 +116,14 @@ func (a *api) registerNodes() {
 	})
 	register(a, route{
 		method: http.MethodDelete, path: "/v1/nodes/{name}", id: "remove-node", summary: "Remove a machine",
-		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
+		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent, regional: true,
 		demand: needsRole(),
 	}, func(ctx context.Context, in *nodeRemoval) (*none, error) {
 		return nothing(a.Fleet.RemoveMachine(ctx, callOf(ctx).actor, in.Name, in.Force))
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/node-removals", id: "remove-nodes", summary: "Remove the machines that match a selector and are gone, and list their names",
-		role: starling.ACLOperator, place: atLeader, body: starling.NodeRemoval{},
+		role: starling.ACLOperator, place: atLeader, body: starling.NodeRemoval{}, regional: true,
 		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*answer[[]string], error) {
 		c := callOf(ctx)
@@ -137,7 +143,7 @@ func (a *api) registerNodes() {
 func (a *api) registerStanding(verb, summary string, to starling.Standing, demand demand) {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/nodes/{name}/" + verb, id: verb + "-node", summary: summary,
-		role: starling.ACLOperator, place: atLeader, body: standingBody{},
+		role: starling.ACLOperator, place: atLeader, body: standingBody{}, regional: true,
 		demand: demand,
 	}, func(ctx context.Context, in *nodeName) (*answer[*starling.Machine], error) {
 		var body standingBody
@@ -164,7 +170,7 @@ func (a *api) registerStanding(verb, summary string, to starling.Standing, deman
 func (a *api) registerCells() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/cells", id: "list-cells", summary: "List the cells of this region's machines",
-		role: starling.ACLViewer, place: atLeader,
+		role: starling.ACLViewer, place: atLeader, regional: true,
 		demand: needsRead(),
 	}, func(ctx context.Context, in *listRead) (*answer[[]starling.CellStatus], error) {
 		index, err := a.block(ctx, in.Blocking)
@@ -201,7 +207,7 @@ func (a *api) registerCells() {
 func (a *api) registerJoining() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/join-tokens", id: "list-join-tokens", summary: "List join tokens, without their secrets",
-		role: starling.ACLOperator, place: atLeader,
+		role: starling.ACLOperator, place: atLeader, regional: true,
 		demand: needsRole(),
 	}, func(ctx context.Context, in *listRead) (*answer[[]joinTokenDoc], error) {
 		index, err := a.block(ctx, in.Blocking)
@@ -216,7 +222,7 @@ func (a *api) registerJoining() {
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/join-tokens", id: "create-join-token", summary: "Create a join token; it is returned only once",
-		role: starling.ACLOperator, place: atLeader, body: starling.NewJoinToken{}, status: http.StatusCreated,
+		role: starling.ACLOperator, place: atLeader, body: starling.NewJoinToken{}, status: http.StatusCreated, regional: true,
 		demand: needsRole(),
 	}, func(ctx context.Context, _ *none) (*secret[issuedJoinDoc], error) {
 		c := callOf(ctx)
@@ -232,7 +238,7 @@ func (a *api) registerJoining() {
 	})
 	register(a, route{
 		method: http.MethodDelete, path: "/v1/join-tokens/{id}", id: "revoke-join-token", summary: "Revoke a join token; machines that enrolled with it stay enrolled",
-		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent,
+		role: starling.ACLOperator, place: atLeader, status: http.StatusNoContent, regional: true,
 		demand: needsRole(),
 	}, func(ctx context.Context, in *tokenID) (*none, error) {
 		return nothing(a.Fleet.RevokeJoinToken(ctx, callOf(ctx).actor, in.ID))

@@ -92,6 +92,9 @@ func describeParameters(r route, op *huma.Operation) {
 			op.Parameters = append(op.Parameters, &huma.Param{In: in, Name: name, Description: description, Schema: &huma.Schema{Type: huma.TypeString}})
 		}
 	}
+	if r.regional {
+		add("query", "region", "Region that serves the request. Defaults to this server's. Servers before 0.5.0 ignore it")
+	}
 	switch {
 	case r.method == http.MethodGet && r.place != here:
 		add("query", "stale", paramsOf(reflect.TypeFor[Stale]())["stale"].doc)

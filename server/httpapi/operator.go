@@ -75,7 +75,7 @@ func (a *api) registerOperator() {
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/operator/force-leave", id: "force-leave", summary: "Permanently remove a failed member",
-		role: starling.ACLOperator, body: leaveBody{}, status: http.StatusNoContent,
+		role: starling.ACLOperator, body: leaveBody{}, status: http.StatusNoContent, regional: true,
 		demand: needsAct(starling.ActOperate, (*api).onRegion),
 	}, func(ctx context.Context, _ *none) (*none, error) {
 		var body leaveBody

@@ -62,6 +62,9 @@ func hideRunning(n *starling.NodeStatus, hidden func(string) bool) {
 	n.Running = maps.Clone(n.Running)
 	if maps.DeleteFunc(n.Running, func(app string, _ starling.Digest) bool { return hidden(app) }); len(n.Running) < before && n.Problem != "" {
 		n.Problem = "hidden: this machine runs a private app"
+		if n.Fault != "" {
+			n.Problem = "broken: " + n.Fault.Text()
+		}
 	}
 }
 

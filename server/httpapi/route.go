@@ -46,6 +46,7 @@ type route struct {
 	maxBytes     int64                                         // of the body; 0: maxJSONBytes
 	status       int                                           // of success, 0: 200
 	consistent   bool                                          // a read that takes ?consistent
+	regional     bool                                          // takes ?region, and is then served by that region
 	reads        bool                                          // changes nothing, though it is no GET
 	anywhere     bool                                          // where its place cannot be reached, any server tells what it knows
 	keyed        bool                                          // a change that is harmless twice, by an idempotency key or by itself

@@ -141,7 +141,7 @@ func (w *witness) asked() map[string]string {
 		body = nil
 	}
 	out, query := map[string]string{}, w.req.URL.Query()
-	for _, name := range []string{"app", "name", "sha", "ref", "artifact", "promote_from", "role", "step", "to", "addrs", "force", "dry_run"} {
+	for _, name := range []string{"app", "name", "sha", "ref", "artifact", "promote_from", "role", "step", "to", "addrs", "force", "dry_run", "region"} {
 		if value := body[name]; value != nil && value != "" {
 			out[name] = starling.AuditText(fmt.Sprint(value))
 		} else if query.Has(name) {

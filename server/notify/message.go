@@ -38,6 +38,9 @@ type Data struct {
 	UnreachableRegions []string `json:"unreachable_regions,omitempty"`
 	RollbackReason     string   `json:"rollback_reason,omitempty"` // why an automatic rollback was started
 	RevertedBy         string   `json:"reverted_by,omitempty"`     // the automatic rollback of this deployment
+	// Broken counts the broken machines that were left behind, and BrokenSamples are the first of them.
+	Broken        int                   `json:"broken,omitempty"`
+	BrokenSamples []starling.BrokenNode `json:"broken_samples,omitempty"`
 }
 
 // NoticeOf returns what an event tells, empty if nothing that sinks could be told.
@@ -131,6 +134,7 @@ func (m *Message) about(d *starling.Deployment, p starling.Phase) {
 	}
 	if p.Terminal() {
 		m.Data.Reason, m.Data.RevertedTo, m.Data.UnreachableRegions = d.Reason, d.RevertedTo, d.UnreachableRegions
+		m.Data.Broken, m.Data.BrokenSamples = d.Machines.Broken, d.Machines.BrokenSamples
 	}
 }
 
@@ -174,6 +178,7 @@ func (m *Message) sentence(notice starling.Notice) string {
 	if len(m.Data.UnreachableRegions) > 0 {
 		text += " (not confirmed by " + strings.Join(m.Data.UnreachableRegions, ", ") + ")"
 	}
+	text += m.leftBehind()
 	if m.Data.Reason != "" {
 		text += ": " + starling.Clip(strings.TrimSpace(m.Data.Reason), maxReasonBytes)
 	}
@@ -181,6 +186,23 @@ func (m *Message) sentence(notice starling.Notice) string {
 		text += ". It was started because " + starling.Clip(m.Data.RollbackReason, maxReasonBytes)
 	}
 	return text
+}
+
+// leftBehind names the first broken machines, or returns "" if there are none.
+func (m *Message) leftBehind() string {
+	const maxNamed = 3
+	if m.Data.Broken == 0 {
+		return ""
+	}
+	parts := []string{fmt.Sprintf("%d broken and left behind", m.Data.Broken)}
+	named := m.Data.BrokenSamples[:min(len(m.Data.BrokenSamples), maxNamed)]
+	for _, n := range named {
+		parts = append(parts, n.Region+"/"+n.Node+": "+n.Fault.Text())
+	}
+	if more := m.Data.Broken - len(named); more > 0 && len(named) > 0 {
+		parts = append(parts, fmt.Sprintf("and %d more", more))
+	}
+	return " (machines: " + strings.Join(parts, "; ") + ")"
 }
 
 // maxReasonBytes is how much of a reason a text has.

@@ -57,7 +57,8 @@ func (s *Service) serveMirror(ctx context.Context, c *rpcapi.Caller, _ rpc.None)
 	}
 	batch.Drafts, _ = c.Term.State.Drafts.All()
 	batch.Directory.Ailments = c.Term.State.ToldAilments(s.replica.View(), c.Term.Now())
-	batch.Directory.Warnings, batch.Directory.Removed = s.warningsForRegions(c.Term), removedFloors(s.replica.View())
+	s.addProblems(c.Term, &batch.Directory)
+	batch.Directory.Removed = removedFloors(s.replica.View())
 	batch.Directory.Servers = slices.DeleteFunc(batch.Directory.Servers, s.replica.IsRemovedServer)
 	batch.Directory.Links = c.Term.State.Caches.Links(s.replica.Region, c.Term.Now())
 	batch.Standing = c.Term.State.Election.Standing(s.replica.View(), c.Term.Now())
@@ -106,16 +107,28 @@ type warningCache struct {
 	mu   sync.Mutex
 	at   time.Time
 	list []starling.Warning
+
+	omittedWarnings, omittedAilments int
+	broken                           int
+	brokenSamples                    []starling.BrokenNode
 }
 
-func (s *Service) warningsForRegions(t *replica.Term) []starling.Warning {
+// addProblems adds the warnings and broken nodes to a directory that has its ailments, and counts what does not fit.
+func (s *Service) addProblems(t *replica.Term, dir *rpc.Directory) {
 	w := replica.Local(t, func() *warningCache { return new(warningCache) })
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if now := t.Now(); now.Sub(w.at) >= warningsMaxAge {
-		w.at, w.list = now, control.BoundWarnings(s.cfg.Status.LocalWarnings(), s.replica.Region)
+		all := s.cfg.Status.LocalWarnings()
+		w.at, w.list = now, control.BoundWarnings(all, s.replica.Region)
+		w.omittedWarnings, w.omittedAilments = len(all)-len(w.list), 0
+		if len(dir.Ailments) == control.MaxToldAilments {
+			w.omittedAilments = len(t.State.OwnAilments(s.replica.View(), now)) - len(dir.Ailments)
+		}
+		w.broken, w.brokenSamples = control.SampleBroken(t.State.BrokenNodes(now), s.replica.Region)
 	}
-	return w.list
+	dir.Warnings, dir.OmittedWarnings, dir.OmittedAilments = w.list, w.omittedWarnings, w.omittedAilments
+	dir.Broken, dir.BrokenSamples = w.broken, w.brokenSamples
 }
 
 // warningsMaxAge is how often warnings are made anew for other regions, which ask at every commit.

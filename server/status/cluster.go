@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/control"
 )
 
 // RegionStatuses implements httpapi.Status. What is behind the servers of other
@@ -43,6 +44,7 @@ func (s *Service) RegionStatuses() []starling.RegionStatus {
 	t := s.replica.LeaderTerm()
 	if t != nil {
 		own.Links = t.State.Caches.Links(own.Name, t.Now())
+		own.Broken, own.BrokenSamples = control.SampleBroken(t.State.BrokenNodes(t.Now()), own.Name)
 	}
 	out := []starling.RegionStatus{own}
 	for _, name := range s.replica.OtherRegions(v) {

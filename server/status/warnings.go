@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/control"
 )
 
 // warningSources lists the functions that produce warnings. Each reads only memory, also runs on followers, and
@@ -18,7 +19,10 @@ func (s *Service) warningSources() []func() []starling.Warning {
 func (s *Service) Warnings() []starling.Warning {
 	out := s.LocalWarnings()
 	if t := s.replica.LeaderTerm(); t != nil {
-		out = append(out, t.State.Dirs.Warnings(t.Now())...)
+		for _, w := range t.State.Dirs.Warnings(t.Now()) {
+			w.Hint = control.RemoteHint(w)
+			out = append(out, w)
+		}
 	}
 	return out
 }
@@ -41,7 +45,8 @@ func (s *Service) reportedWarnings() []starling.Warning {
 	if t == nil {
 		return nil
 	}
-	return slices.Concat(t.State.Caches.Warnings(), t.State.Cells.Warnings(t.Now()), t.State.Cells.UnreachableWarnings(t.Now()), t.State.WorkerWarnings(t.Now()))
+	out := slices.Concat(t.State.Caches.Warnings(), t.State.Cells.Warnings(t.Now()), t.State.Cells.UnreachableWarnings(t.Now()), t.State.WorkerWarnings(t.Now()))
+	return append(out, control.BrokenWarnings(t.State.BrokenNodes(t.Now()), out)...)
 }
 
 // memberWarnings warns about servers, caches and workers that gossip reports as failed.

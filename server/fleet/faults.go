@@ -1,0 +1,37 @@
+package fleet
+
+import (
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// brokenByName holds the first fault of each broken node.
+type brokenByName map[string]starling.BrokenNode
+
+// brokenNodes is empty unless this server leads.
+func (s *Service) brokenNodes() brokenByName {
+	out := brokenByName{}
+	if t := s.replica.LeaderTerm(); t != nil {
+		for _, n := range t.State.BrokenNodes(t.Now()) {
+			if _, ok := out[n.Node]; !ok {
+				out[n.Node] = n
+			}
+		}
+	}
+	return out
+}
+
+// annotate sets a node's fault, and describes it before the node's other problems.
+func (all brokenByName) annotate(n *starling.NodeStatus) {
+	b, ok := all[n.Name]
+	if !ok {
+		return
+	}
+	problem := "broken: " + b.Fault.Text()
+	if b.Detail != "" {
+		problem += " (" + b.Detail + ")"
+	}
+	if n.Problem != "" {
+		problem += "; " + n.Problem
+	}
+	n.Fault, n.Problem = b.Fault, starling.Clip(problem, starling.MaxReasonBytes)
+}
