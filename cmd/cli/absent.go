@@ -16,6 +16,9 @@ func machinesText(n *starling.Counts) string {
 	if n.Absent > 0 {
 		text += ", " + absentText(n)
 	}
+	if n.Broken > 0 {
+		text += ", " + leftBehindText(n)
+	}
 	if n.Leaving.Target > 0 {
 		text += fmt.Sprintf(", stopped on %d of %d that are no longer targets", n.Leaving.Stopped, n.Leaving.Target)
 	}
@@ -43,6 +46,22 @@ func absentText(n *starling.Counts) string {
 		text += fmt.Sprintf(" and %d more", more)
 	}
 	return text + ")"
+}
+
+// leftBehindText counts broken machines and names them by cause: "2 broken and left behind (eu/m1, eu/m2: the disk is full)".
+func leftBehindText(n *starling.Counts) string {
+	text := fmt.Sprintf("%d broken and left behind", n.Broken)
+	var parts []string
+	for _, g := range groupByFault(n.BrokenSamples) {
+		parts = append(parts, strings.Join(distinct(g, brokenName), ", ")+": "+g[0].Fault.Text())
+	}
+	if len(parts) == 0 {
+		return text
+	}
+	if more := n.Broken - len(n.BrokenSamples); more > 0 {
+		parts = append(parts, fmt.Sprintf("and %d more", more))
+	}
+	return text + " (" + oneLine(strings.Join(parts, "; ")) + ")"
 }
 
 func printWarnings(w io.Writer, warnings []string) error {

@@ -83,9 +83,12 @@ func auditListCommand() *cobra.Command {
 			if since != 0 {
 				f.Since = time.Now().Add(-since)
 			}
-			all, err := c.AuditEntries(cmd.Context(), f)
+			all, more, err := auditPage(cmd.Context(), c, f)
 			if err != nil {
 				return err
+			}
+			if more {
+				defer a.note(cmd, "showing the newest %d entries; for more, raise --limit or use starling audit export", len(all))
 			}
 			return a.show(cmd, all, "TIME\tWHO\tFROM\tACTION\tAPP\tOUTCOME\tWHAT", func(row func(...any)) {
 				for i := range all {
@@ -102,7 +105,7 @@ func auditListCommand() *cobra.Command {
 	c.Flags().StringVar(&f.Who, "who", "", "only those of a person, or of a token by its name or ID")
 	c.Flags().BoolVar(&f.Refused, "refused", false, "only refusals")
 	c.Flags().DurationVar(&since, "since", 0, "only entries newer than this, e.g. 24h")
-	c.Flags().IntVar(&f.Limit, "limit", 50, "how many, 1000 at most")
+	c.Flags().IntVar(&f.Limit, "limit", defaultAuditEntries, "how many, 1000 at most")
 	return c
 }
 

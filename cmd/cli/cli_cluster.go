@@ -21,7 +21,7 @@ func serverCommand() *cobra.Command {
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "joined by %d of %d\n", n, len(args))
 				return err
 			}),
-		apiCommand("force-leave NAME", "Permanently remove a failed member", exactArgs(1),
+		regionalCommand("force-leave NAME", "Permanently remove a failed member", exactArgs(1),
 			func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
 				return c.ForceLeave(cmd.Context(), args[0])
 			}),

@@ -10,7 +10,6 @@ import (
 	"math"
 	"os"
 	"os/exec"
-	"strconv"
 	"strings"
 	"time"
 
@@ -232,6 +231,9 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 		if len(end.HeldRegions) > 0 {
 			return &exitError{exitFailed, fmt.Sprintf("%s did not follow, because a missed region hook has not succeeded there: see `starling history %s`", strings.Join(end.HeldRegions, ", "), end.App)}
 		}
+		if unconfirmed(end) && end.Machines.Broken > 0 {
+			return &exitError{exitFailed, "no machine confirmed " + end.ID + ": " + leftBehindText(&end.Machines)}
+		}
 		if unconfirmed(end) && len(end.UnreachableRegions) == 0 {
 			return &exitError{exitFailed, "no machine confirmed " + end.ID + ": `starling status " + end.App + "` names the absent ones"}
 		}
@@ -303,7 +305,7 @@ func commitOf(d *starling.Deployment) string {
 func statusCommand() *cobra.Command {
 	var app string
 	var all, timeline, check bool
-	c := apiCommand("status [APP|ID]", "Show an app, a deployment, or all active deployments and problems", atMostOneArg,
+	c := regionalCommand("status [APP|ID]", "Show an app, a deployment, or all active deployments and problems", atMostOneArg,
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			if check {
 				return checkStatus(cmd, c, a, cmp.Or(append(args, app)...))
@@ -337,26 +339,12 @@ func statusCommand() *cobra.Command {
 				}
 				return printTimeline(cmd.OutOrStdout(), d, time.Now())
 			}
-			ds, err := c.Deployments(cmd.Context(), starling.DeploymentFilter{App: app, Active: !all, Limit: 50})
-			if err != nil {
-				return err
-			}
-			err = a.show(cmd, ds, "ID\tAPP\tPHASE\tSHA\tRELEASE\tHEALTHY\tBY\tSINCE", func(row func(...any)) {
-				for _, d := range ds {
-					healthy := strconv.Itoa(d.Machines.Healthy) + "/" + strconv.Itoa(d.Machines.Target)
-					if d.Machines.Absent > 0 {
-						healthy += fmt.Sprintf(" (%d absent)", d.Machines.Absent)
-					}
-					row(d.ID, d.App, d.Phase, commitOf(d), d.Generation.Number(), healthy, d.Actor, d.CreatedAt.Local().Format("15:04:05"))
-				}
-			})
-			if err != nil || a.json {
-				return err
-			}
-			return errors.Join(showAilments(cmd, c, func(x *starling.Ailment) bool { return app == "" || x.App == app }), showAppProblems(cmd, c, app), showObjectStore(cmd, c), listWarnings(cmd, c))
+			return showOverview(cmd, c, a, app, all)
 		})
 	c.Flags().StringVar(&app, "app", "", "only deployments of this app")
 	c.Flags().BoolVar(&all, "all", false, "include finished deployments")
+	c.Flags().Bool("full", false, "list every active deployment and problem, as when the output is not a terminal")
+	c.Flag("region").Usage = "ask this region for warnings and unhealthy apps; other regions know only the first of them"
 	c.Flags().BoolVar(&check, "check", false, "exit 1 unless all machines, or those of APP, are known to run what was asked for")
 	c.Flags().BoolVar(&timeline, "timeline", false, "draw a timeline of the deployment")
 	return c

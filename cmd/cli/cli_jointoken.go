@@ -16,7 +16,7 @@ func joinTokenCreateCommand() *cobra.Command {
 	var ttl, removeAfter time.Duration
 	var ephemeral bool
 	var tags []string
-	c := apiCommand("create", "Create a join token; it is printed once", exactArgs(0),
+	c := regionalCommand("create", "Create a join token; it is printed once", exactArgs(0),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) (err error) {
 			n.TTL = starling.Duration(ttl)
 			if ephemeral || cmd.Flags().Changed("remove-after") {

@@ -22,7 +22,7 @@ func nodeCommand() *cobra.Command {
 	return group("node", "Manage a region's servers, caches, workers and machines",
 		nodeListCommand(), nodeStatusCommand(),
 		nodeDrainCommand(),
-		apiCommand("undrain NAME", "Let a drained machine run its apps again", exactArgs(1),
+		namedNodeCommand("undrain NAME", "Let a drained machine run its apps again", exactArgs(1),
 			func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 				m, err := c.DrainNode(cmd.Context(), args[0], true)
 				if err != nil {
@@ -34,8 +34,8 @@ func nodeCommand() *cobra.Command {
 		nodeRevokeCommand(),
 		nodeRemoveCommand(), nodeWaitReadyCommand(),
 		group("token", "Manage the join tokens that machines use to enrol", joinTokenCreateCommand(),
-			apiCommand("list", "List join tokens, without their secrets", exactArgs(0), listJoinTokens),
-			apiCommand("revoke ID", "Revoke a join token; machines that enrolled with it are not affected", exactArgs(1),
+			regionalCommand("list", "List join tokens, without their secrets", exactArgs(0), listJoinTokens),
+			regionalCommand("revoke ID", "Revoke a join token; machines that enrolled with it are not affected", exactArgs(1),
 				func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
 					return c.RevokeJoinToken(cmd.Context(), args[0])
 				})))
@@ -44,19 +44,20 @@ func nodeCommand() *cobra.Command {
 func nodeListCommand() *cobra.Command {
 	var f starling.NodeFilter
 	var role string
-	c := apiCommand("list", "List the members of a region and its machines", exactArgs(0),
+	var allRegions bool
+	c := regionalCommand("list", "List the members of a region and its machines", exactArgs(0),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
 			f.Role = starling.Role(role)
-			nodes, err := c.FindNodes(cmd.Context(), f)
-			if err != nil {
-				return err
+			if allRegions {
+				return listAllNodes(cmd, c, a, f)
 			}
-			return showNodes(cmd, a, nodes)
+			return listRegionNodes(cmd, c, a, f)
 		})
 	flags := c.Flags()
+	flags.BoolVar(&allRegions, "all-regions", false, "list the nodes of all regions; exit 1 if a region does not answer")
 	flags.StringVar(&f.Cell, "cell", "", "machines of this cell only")
 	flags.StringVar(&f.Zone, "zone", "", "of this zone only")
-	flags.StringVar(&f.State, "state", "", "alive, dead, active, draining or revoked")
+	flags.StringVar(&f.State, "state", "", "alive, dead, broken, active, draining or revoked")
 	flags.StringVar(&role, "role", "", "server, cache, worker or machine")
 	return c
 }
@@ -77,14 +78,10 @@ func showNodes(cmd *cobra.Command, a *apiFlags, nodes []starling.NodeStatus) err
 }
 
 func nodeStatusCommand() *cobra.Command {
-	return apiCommand("status [NAME]", "Show a node, or list all with what they run", atMostOneArg,
+	return namedNodeCommand("status [NAME]", "Show a node, or list all with what they run", atMostOneArg,
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			if len(args) == 0 {
-				nodes, err := c.Nodes(cmd.Context())
-				if err != nil {
-					return err
-				}
-				return showNodes(cmd, a, nodes)
+				return listRegionNodes(cmd, c, a, starling.NodeFilter{})
 			}
 			d, err := c.Node(cmd.Context(), args[0])
 			if err != nil {
@@ -144,7 +141,7 @@ func tagText(tags map[string]string) string {
 // standingCommand is a change of what the region makes of a machine; --off takes it back.
 func standingCommand(verb, short string, set func(*client.Client, context.Context, string, bool) (*starling.Machine, error)) *cobra.Command {
 	var off bool
-	c := apiCommand(verb+" NAME", short, exactArgs(1), func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
+	c := namedNodeCommand(verb+" NAME", short, exactArgs(1), func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 		m, err := set(c, cmd.Context(), args[0], off)
 		if err != nil {
 			return err
@@ -173,7 +170,7 @@ func showStanding(cmd *cobra.Command, a *apiFlags, m *starling.Machine) error {
 func nodeDrainCommand() *cobra.Command {
 	var off bool
 	var wait time.Duration
-	c := apiCommand("drain NAME", "Stop all apps on a machine, and keep it empty until it is undrained", exactArgs(1),
+	c := namedNodeCommand("drain NAME", "Stop all apps on a machine, and keep it empty until it is undrained", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			if wait < 0 || off && wait > 0 {
 				return starling.Invalidf("--wait", "must be a positive duration, and cannot be used with --off")
@@ -214,7 +211,11 @@ func awaitEmpty(cmd *cobra.Command, c *client.Client, name string, wait time.Dur
 		}
 		select {
 		case <-ctx.Done():
-			return &exitError{exitFailed, fmt.Sprintf("machine %s still runs %s after %s: see `starling node status %s`", name, cmp.Or(strings.Join(runs, ", "), "apps, as far as is known,"), wait, name)}
+			args := name
+			if region := cmd.Flag("region"); region != nil && region.Changed {
+				args += " --region " + region.Value.String()
+			}
+			return &exitError{exitFailed, fmt.Sprintf("machine %s still runs %s after %s: see `starling node status %s`", name, cmp.Or(strings.Join(runs, ", "), "apps, as far as is known,"), wait, args)}
 		case <-time.After(pollEvery):
 		}
 	}
@@ -243,7 +244,7 @@ func nodeRevokeCommand() *cobra.Command {
 func nodeRemoveCommand() *cobra.Command {
 	var force bool
 	var many starling.NodeRemoval
-	c := apiCommand("remove NAME", "Remove a machine that is gone, or all that match --selector; a running machine registers again", atMostOneArg,
+	c := namedNodeCommand("remove NAME", "Remove a machine that is gone, or all that match --selector; a running machine registers again", atMostOneArg,
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			switch {
 			case len(args) == 1 && many == starling.NodeRemoval{}:
@@ -273,7 +274,7 @@ func nodeRemoveCommand() *cobra.Command {
 
 func cellCommand() *cobra.Command {
 	return group("cell", "Inspect cells, the gossip groups of a region's machines",
-		apiCommand("list", "List the cells", exactArgs(0), func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
+		regionalCommand("list", "List the cells", exactArgs(0), func(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error {
 			cells, err := c.Cells(cmd.Context())
 			if err != nil {
 				return err

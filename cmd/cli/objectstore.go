@@ -18,9 +18,14 @@ func showObjectStore(cmd *cobra.Command, c *client.Client) error {
 		_, err = fmt.Fprintf(cmd.ErrOrStderr(), "cannot check for an object store: %v\n", err)
 		return err
 	}
+	_, err = fmt.Fprint(cmd.OutOrStdout(), objectStoreText(regions))
+	return err
+}
+
+func objectStoreText(regions []starling.RegionStatus) string {
 	i := slices.IndexFunc(regions, func(r starling.RegionStatus) bool { return r.ObjectStore != nil })
 	if i < 0 {
-		return nil
+		return ""
 	}
 	s := regions[i].ObjectStore
 	summary, snapshot := "not read yet", "none"
@@ -30,6 +35,5 @@ func showObjectStore(cmd *cobra.Command, c *client.Client) error {
 	if s.Listed {
 		summary = fmt.Sprintf("artifacts %d, backlog %d (%s), last snapshot %s", s.Stored, s.Backlog, humanBytes(s.BacklogBytes), snapshot)
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "\nObject store %s: %s\n", oneLine(s.URL), summary)
-	return err
+	return fmt.Sprintf("\nObject store %s: %s\n", oneLine(s.URL), summary)
 }

@@ -42,7 +42,7 @@ func revertConfirmed(cmd *cobra.Command, c *client.Client, d *starling.Deploymen
 // unconfirmed reports whether a rollback, stop, start or restart succeeded without reaching any machine.
 func unconfirmed(d *starling.Deployment) bool {
 	urgent := d.RollbackOf != "" || d.Order == starling.OrderStop || d.Order == starling.OrderStart || d.Order == starling.OrderRestart
-	return urgent && d.Phase == starling.PhaseSucceeded && len(d.UnreachableRegions)+d.Machines.AbsentLeaving > 0 && d.Machines.Healthy+d.Machines.Leaving.Stopped == 0
+	return urgent && d.Phase == starling.PhaseSucceeded && len(d.UnreachableRegions)+d.Machines.AbsentLeaving+d.Machines.Broken > 0 && d.Machines.Healthy+d.Machines.Leaving.Stopped == 0
 }
 
 // imageLine gives an image's reference, pinned to its digest, or "" if that is unknown.

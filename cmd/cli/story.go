@@ -196,6 +196,9 @@ func standing(p *starling.DeploymentProgress) string {
 	if n.Absent > 0 && p.Phase != starling.PhaseReplicating {
 		text += ", " + absentText(n)
 	}
+	if n.Broken > 0 {
+		text += ", " + leftBehindText(n)
+	}
 	if p.Paused {
 		text += "; paused"
 	}
