@@ -22,6 +22,8 @@ export const warnings = signal<Warning[]>([])
 export const feed = signal<FeedItem[]>([])
 export const gaps = signal(0)
 export const now = signal(Date.now())
+/** Whether the list of deployments has reached its limit, so that older finished ones may be missing. */
+export const truncated = signal(false)
 export const loaded = signal(false)
 /** Grows whenever something outside of this store should be read again. */
 export const refresh = signal(0)
@@ -132,6 +134,11 @@ export async function reload(): Promise<void> {
   try {
     const [ds, rs] = await Promise.all([get<Deployment[]>(`/v1/deployments?limit=${listLimit}`, stop.signal), get<Region[]>('/v1/regions', stop.signal)])
     const next = new Map(ds.map((d) => [d.id, d]))
+    for (let page = ds; page.length === listLimit;) { // active deployments may be older than the newest page
+      page = await get<Deployment[]>(`/v1/deployments?active=true&limit=${listLimit}&before=${page[listLimit - 1]!.id}`, stop.signal)
+      for (const d of page) next.set(d.id, d)
+    }
+    truncated.value = ds.length === listLimit
     deployments.value = next
     loaded.value = true
     refresh.value++

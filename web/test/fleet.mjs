@@ -110,6 +110,7 @@ export function fleet(now) {
     '/v1/deployments': [...flying, ...ended],
   }
   return (url) => {
+    if (url.searchParams.has('before')) return []
     const [, id, what] = /^\/v1\/deployments\/([^/]+)(?:\/(\w+))?$/.exec(url.pathname) ?? []
     if (!id) return answers[url.pathname]
     const d = of(id)

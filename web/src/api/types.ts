@@ -10,9 +10,13 @@ export interface Self { name: string; role: Role; tokens: boolean; expires_at?: 
 
 export interface Leader { region: string; name?: string; self: boolean; index: number; silent_ms?: number }
 
+/** A node that is alive, but cannot do its work. */
+export interface BrokenNode { node: string; region: string; role: string; fault: string; detail?: string }
+
 export interface Region {
   name: string; local: boolean; leader?: string; servers: string[]; servers_alive?: number
   caches: number; workers: number; machines: number; seen: boolean; lost?: boolean; links?: RegionLink[]
+  broken?: number; broken_samples?: BrokenNode[]
 }
 
 /** What one region receives from another. A round trip or rate of 0 has not been measured. */
@@ -37,6 +41,7 @@ export interface Counts {
   target: number; staged: number; due: number; healthy: number; failed: number; absent: number
   absent_leaving?: number
   cordoned?: number
+  broken?: number; broken_samples?: BrokenNode[] // left behind
   absent_samples?: { node: string; region: string }[] // some of them
   leaving?: { target: number; due: number; stopped: number; failed: number } // that run the app and are no targets any more
   samples?: FailureSample[]; slowest?: SlowMachine[]
@@ -117,7 +122,7 @@ export interface Release { app: string; home: string; generation: Generation; de
 export interface Node {
   name: string; region: string; zone?: string; rack?: string; roles: string[]; alive: boolean; addr: string; http?: string
   version?: string; cell?: string; standing?: string; running?: Record<string, string>; problem?: string; tags?: Record<string, string>
-  disk_free_bytes?: number
+  disk_free_bytes?: number; fault?: string
 }
 export interface Cell { name: string; zone?: string; machines: number; racks: number; alive: number; silent_ms: number; speakers?: string[] }
 export interface Cache {

@@ -104,14 +104,14 @@ const maxHistory = 50
 
 function History({ app }: { app: string }) {
   const phases = list.value.filter((d) => d.app === app).map((d) => d.id + d.phase).join()
-  const { value, problem } = useRead<Entry[]>(`/v1/apps/${app}/history?limit=${maxHistory}`, 0, phases)
+  const { value, problem } = useRead<Entry[]>(`/v1/apps/${app}/history?limit=${maxHistory + 1}`, 0, phases)
   if (!value) return <Empty>{problem?.message ?? 'Loading…'}</Empty>
   if (value.length === 0) return <Empty>Not deployed yet: <code>starling deploy {app}</code></Empty>
   return (
     <table class="plain cards history">
       <thead><tr><th scope="col">Phase</th><th scope="col">Commit</th><th scope="col">Duration</th><th scope="col">By</th><th scope="col">When</th></tr></thead>
       <tbody>
-        {value.map((e) => (
+        {value.slice(0, maxHistory).map((e) => (
           <tr key={e.id}>
             <td><PhaseBadge phase={e.phase} /></td>
             <td class="what"><CommitOf d={e} link stacked /><News log={{ ...e.commits, commits: e.commits?.commits?.filter((c) => !e.sha?.startsWith(c.sha)) ?? [] }} changes={e.changes} most={maxNews} /></td>
@@ -120,6 +120,7 @@ function History({ app }: { app: string }) {
             <td class="num dim" title={day(e.created_at)}>{ago(e.created_at, now.value)}</td>
           </tr>
         ))}
+        {value.length > maxHistory && <tr><td colSpan={5} class="what dim">Older deployments: <code>starling history {app} --before {value[maxHistory - 1]?.id}</code></td></tr>}
       </tbody>
     </table>
   )
@@ -146,7 +147,7 @@ export function AppPage({ name }: { name: string }) {
   const status = useRead<AppStatusList>(`/v1/status/apps?app=${name}`, statusEveryMS, n).value
   useEffect(() => { document.title = `${name} – Starling` }, [name])
   if (!app.value) return <Missing name={name} problem={app.problem} />
-  const flying = list.value.filter((d) => d.app === name && !terminal(d.phase)).reverse().slice(0, maxFlights)
+  const flying = list.value.filter((d) => d.app === name && !terminal(d.phase)).reverse()
   const standing = status?.apps[0]
   return (
     <div class="page app-page" data-app={name}>
@@ -169,7 +170,7 @@ export function AppPage({ name }: { name: string }) {
       {standing?.release && standing.regions.some((r) => r.healthy > 0 || Boolean(r.ailing)) && <WrittenFiles key={standing.release.id} app={name} />}
       <Ailing of={ailments.value.filter((a) => a.app === name)} />
       {app.value.environment && <Environments app={name} family={app.value.environment.family} changes={n} />}
-      {flying.length > 0 && <Panel title="In progress"><ul class="flights">{flying.map((d) => <Flight key={d.id} d={d} />)}</ul></Panel>}
+      {flying.length > 0 && <Panel title="In progress"><ul class="flights">{flying.slice(0, maxFlights).map((d) => <Flight key={d.id} d={d} />)}{flying.length > maxFlights && <li class="dim">and {flying.length - maxFlights} more: <code>starling status --full --app {name}</code></li>}</ul></Panel>}
       <div class="two">
         <div class="stack">
           {standing && <Traffic a={standing} />}

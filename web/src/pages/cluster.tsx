@@ -64,9 +64,11 @@ function Caches() {
           <tbody>
             {value.map((c) => {
               const share = percent(c.used_bytes, c.max_bytes)
+              const node = nodes.value?.find((n) => n.name === c.name)
+              const problem = node?.fault ? node.problem : c.problem
               return (
                 <tr key={c.name} data-cache={c.name}>
-                  <td><span class="mono strong">{c.name}</span> {!c.alive ? <Alive alive={false} /> : c.zone ? <span class="dim">zone {c.zone}</span> : null}<Version of={nodes.value?.find((n) => n.name === c.name)} />{c.problem && <div class="bad small">{c.problem}</div>}</td>
+                  <td><span class="mono strong">{c.name}</span> {!c.alive ? <Alive alive={false} /> : c.zone ? <span class="dim">zone {c.zone}</span> : null}<Version of={node} />{problem && <div class="bad small">{problem}</div>}</td>
                   <td class="disk">{c.heard ? <><span class="meter" role="img" aria-label={`${share.toFixed(0)} % full`}><i class={share > 90 ? 'meter-bad' : share > 75 ? 'meter-warn' : ''} style={{ width: `${Math.max(share, 0.5)}%` }} /></span><span class="num">{bytes(c.used_bytes)}{c.max_bytes > 0 && <span class="dim"> of {bytes(c.max_bytes)}</span>}</span></> : <span class="dim">no report yet</span>}</td>
                   <td class="num">{count(c.artifacts)}{c.pulling > 0 && <span class="dim">, {c.pulling} incoming</span>}</td>
                   <td class="num">{bytes(c.out_bytes)}</td>
@@ -94,7 +96,7 @@ function Workers({ nodes }: { nodes: Node[] }) {
             {workers.map((n) => (
               <tr key={n.name} data-worker={n.name}>
                 <td><span class="mono strong">{n.name}</span> {!n.alive && <Alive alive={false} />}<Version of={n} /></td>
-                <td>{of(n).length === 0 ? <span class="dim">idle</span> : of(n).map((d) => <div key={d.id}><Link to={`/deployments/${d.id}`}>{d.app}</Link> <span class="num dim">for {clock(now.value - Date.parse(d.phase_at))}{d.attempt > 1 ? `, attempt ${d.attempt}` : ''}</span></div>)}</td>
+                <td>{n.fault && <div class="bad small">{n.problem}</div>}{of(n).length === 0 ? !n.fault && <span class="dim">idle</span> : of(n).map((d) => <div key={d.id}><Link to={`/deployments/${d.id}`}>{d.app}</Link> <span class="num dim">for {clock(now.value - Date.parse(d.phase_at))}{d.attempt > 1 ? `, attempt ${d.attempt}` : ''}</span></div>)}</td>
               </tr>
             ))}
           </tbody>
@@ -121,7 +123,7 @@ function Machine({ n, freeBytes }: { n: Node; freeBytes: number | undefined }) {
   return (
     <tr data-machine={n.name}>
       <td class="mono strong">{n.name}</td>
-      <td><Alive alive={n.alive} /> {n.standing && n.standing !== 'active' && <span class="pill warn">{n.standing}</span>}{n.problem && <div class="bad small">{n.problem}</div>}</td>
+      <td>{n.fault ? <Alive alive={false} word="broken" /> : <Alive alive={n.alive} />} {n.standing && n.standing !== 'active' && <span class="pill warn">{n.standing}</span>}{n.problem && <div class="bad small">{n.problem}</div>}</td>
       <td><div class="tags">{Object.entries(n.tags ?? {}).map(([k, v]) => <span key={k} class="pill mono">{k}={v}</span>)}</div></td>
       <td>{n.version || '–'}</td>
       <td class="num">{n.alive && freeBytes !== undefined ? bytes(freeBytes) : '–'}</td>

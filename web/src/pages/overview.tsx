@@ -15,7 +15,7 @@ import { RegionStrip } from '../parts/strip'
 import { VirtualList } from '../parts/virtual'
 import { Warnings } from '../parts/warnings'
 import { Link, navigate } from '../route'
-import { active, ailments, feed, list, loaded, now, rate, rates, regions } from '../store'
+import { active, ailments, feed, list, loaded, now, rate, rates, regions, truncated } from '../store'
 
 const maxInFlight = 12 // shown with large bars
 
@@ -24,6 +24,7 @@ function Numbers() {
   const oldest = flying.length > 0 ? flying[flying.length - 1]! : null
   const dayAgo = new Date(now.value - 86_400_000).toISOString()
   const ended = list.value.filter((d) => terminal(d.phase) && (d.ended_at ?? '') > dayAgo)
+  const partial = truncated.value && !list.value.some((d) => terminal(d.phase) && d.created_at <= dayAgo)
   const good = ended.filter((d) => d.phase === 'succeeded').length
   const bad = ended.filter((d) => d.phase === 'failed').length
   const r = rate.value
@@ -35,7 +36,7 @@ function Numbers() {
       <li><span class="label">In flight</span><b class="num">{count(flying.length)}</b><span class="dim">{waits > 0 ? `${waits} awaiting approval` : flying.filter((d) => d.phase === 'queued').length + ' queued'}</span></li>
       <li class={oldest && age > budget * 0.8 ? 'warn' : ''}><span class="label">Oldest active</span><b class="num">{oldest ? clock(age) : '–'}</b><span class="dim">{oldest ? <Link to={`/deployments/${oldest.id}`}>{oldest.app}, {clock(Math.max(0, budget - age))} left</Link> : 'none in progress'}</span></li>
       <li class="wide"><span class="label">Throughput now</span><b class="num">{bytes(r.wan + r.cache + r.peer)}/s</b><span class="dim num">peers {bytes(r.peer)} · caches {bytes(r.cache)} · WAN {bytes(r.wan)}</span><Spark values={rates.value.map((x) => x.total)} label="Throughput over the last minute" /></li>
-      <li><span class="label">Finished in 24 h</span><b class="num">{count(ended.length)}</b><span class="dim num"><span class="good">✓ {count(good)}</span> · <span class={bad ? 'bad' : ''}>✕ {count(bad)}</span></span></li>
+      <li><span class="label">Finished in 24 h</span><b class="num">{count(ended.length)}{partial && '+'}</b><span class="dim num"><span class="good">✓ {count(good)}</span> · <span class={bad ? 'bad' : ''}>✕ {count(bad)}</span></span></li>
     </ul>
   )
 }
@@ -90,6 +91,7 @@ function List() {
       {items.length === 0 ? <Empty>{!loaded.value ? 'Loading…' : all.length === 0 ? <>Nothing has been deployed yet. Start with <code>starling app apply</code> and <code>starling deploy</code>.</> : 'No matching deployments.'}</Empty> : (
         <VirtualList items={items} rowHeight={narrow.value ? 82 : 36} label="Deployments" keyOf={(d) => d.id} open={(d) => navigate(`/deployments/${d.id}`)} row={(d) => <Row d={d} />} />
       )}
+      {truncated.value && <Empty>Only active and recent deployments are listed. For older ones: <code>starling history APP</code></Empty>}
     </Panel>
   )
 }

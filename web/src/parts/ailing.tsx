@@ -20,7 +20,7 @@ export function Ailing({ of }: { of: Ailment[] }): VNode | null {
             {a.rollback && <p class="dim">To restore the previous release: <code>{a.rollback}</code></p>}
           </li>
         ))}
-        {of.length > shown && <li class="dim">and {count(of.length - shown)} more: <code>starling status</code></li>}
+        {of.length > shown && <li class="dim">and {count(of.length - shown)} more: <code>starling status --full</code></li>}
       </ul>
     </Panel>
   )

@@ -25,6 +25,6 @@ function Item({ item }: { item: FeedItem }) {
 
 /** What has happened since the page was opened, newest first. */
 export function Feed({ only }: { only?: (item: FeedItem) => boolean }) {
-  const items = (only ? feed.value.filter(only) : feed.value).slice(0, shownItems)
-  return <ol class="feed" aria-label="Events" tabIndex={0}>{items.map((i) => <Item key={i.key} item={i} />)}</ol>
+  const items = only ? feed.value.filter(only) : feed.value
+  return <ol class="feed" aria-label="Events" tabIndex={0}>{items.slice(0, shownItems).map((i) => <Item key={i.key} item={i} />)}{items.length > shownItems && <li class="dim"><span /><span /><span>older events are not shown</span></li>}</ol>
 }

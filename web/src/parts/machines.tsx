@@ -1,5 +1,6 @@
 import type { Counts } from '../api/types'
 import { count, percent } from '../format'
+import { LeftBehind } from './broken'
 
 /** Who is not among those that the bar counts: machines that are away, and those from which the app is taken. */
 export function Others({ c }: { c: Counts }) {
@@ -9,6 +10,7 @@ export function Others({ c }: { c: Counts }) {
   return (
     <>
       {c.absent > 0 && <p class="others"><b>{count(c.absent)} absent</b>{named.length > 0 && <>: <span class="mono">{named.map((m) => `${m.region}/${m.node}`).join(', ')}</span>{more > 0 && ` and ${count(more)} more`}</>}. They get the release when they reconnect.</p>}
+      <LeftBehind c={c} />
       {l && l.target > 0 && <p class="others"><b>Stopped on {count(l.stopped)} of {count(l.target)}</b> machines that are no longer targeted{l.failed > 0 && <>, <b class="bad">{count(l.failed)} failed</b></>}.</p>}
       {!!c.absent_leaving && <p class="others"><b>{count(c.absent_leaving)} absent</b> and no longer targeted. They may run the app until they reconnect.</p>}
       {!!c.cordoned && <p class="others"><b>{count(c.cordoned)} cordoned</b>, which the result does not cover.</p>}
@@ -20,7 +22,7 @@ export function Others({ c }: { c: Counts }) {
 export function MachineBar({ c }: { c: Counts }) {
   if (c.target === 0) return <span class="dim">–</span>
   const staged = Math.max(0, c.staged - c.healthy)
-  const text = `${count(c.healthy)} of ${count(c.target)} healthy${staged ? `, ${count(staged)} staged` : ''}${c.failed ? `, ${count(c.failed)} failed` : ''}${c.absent ? `, ${count(c.absent)} absent` : ''}`
+  const text = `${count(c.healthy)} of ${count(c.target)} healthy${staged ? `, ${count(staged)} staged` : ''}${c.failed ? `, ${count(c.failed)} failed` : ''}${c.absent ? `, ${count(c.absent)} absent` : ''}${c.broken ? `, ${count(c.broken)} broken` : ''}`
   return (
     <span class="machines" title={text}>
       <span class="machines-track" role="img" aria-label={text}>

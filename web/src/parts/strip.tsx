@@ -72,6 +72,7 @@ export function RegionStrip({ regions, active }: { regions: Region[]; active: De
                 <div><dt>Caches</dt><dd class="num">{r.caches}</dd></div>
                 <div><dt>Workers</dt><dd class="num">{r.workers}</dd></div>
                 <div><dt>In flight</dt><dd class="num">{flying}</dd></div>
+                {!!r.broken && <div><dt>Broken</dt><dd class="num"><b class="bad">{count(r.broken)}</b></dd></div>}
               </dl>}
             </li>
           )

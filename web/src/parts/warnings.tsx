@@ -21,7 +21,7 @@ export function Warnings(): VNode | null {
             <div class="dim">{withCode(w.hint)}</div>
           </li>
         ))}
-        {all.length > shown && <li class="dim">and {count(all.length - shown)} more: <code>starling status</code></li>}
+        {all.length > shown && <li class="dim">and {count(all.length - shown)} more: <code>starling status --full</code></li>}
       </ul>
     </Panel>
   )
