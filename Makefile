@@ -140,7 +140,7 @@ test-behaviour: tools build
 # Every stage of .ci/run at full size, and those that it omits. It needs root, 16 GB of memory, 50 GB of disk and several hours.
 test-all:
 	packaging/stages.sh ci-tools lint compat cross test test-slow 'test-race FULL=1' test-behaviour demo test-switching test-imagediff test-imageapps \
-		test-images test-web test-clients fuzz model soak histories wan wan-short cell-short 'cell MISSED=0' 'growth MISSED=0' bench-update chaos test-hosts test-package test-vm
+		test-images test-web test-clients fuzz model soak histories wan wan-short cell-short 'cell MISSED=0' 'growth MISSED=0' day-short 'day MISSED=0' bench-update chaos test-hosts test-package test-vm
 
 # Compiles what test-slow and test-race need.
 prebuild:
@@ -233,6 +233,16 @@ cell: build
 	bin/starling-bench cell --missed-exit-code $(MISSED) --machines 1000 --steps update,rollback,power,partition,upgrade,idle,rack,relays,rotate,replace
 cell-short: build
 	bin/starling-bench cell --machines $(or $(MACHINES),150) --steps all --json
+
+# Deployments while 5% of the nodes are broken: docs/load-testing.md. It needs root. The short run does not fail on latency.
+# DAYFLAGS adds or overrides flags, such as --starling, --keep and --out.
+.PHONY: day day-short
+day: tools build
+	bin/starling-bench load --seed $(SEED) --regions 10 --machines 100 --slots 5 --apps 300 --deployments 5000 --broken 5% \
+		--fault-time 1m --timeout 5m --missed-exit-code $(MISSED) $(DAYFLAGS)
+day-short: tools build
+	bin/starling-bench load --seed $(SEED) --regions 3 --machines 18 --apps 20 --deployments 100 --broken 5% \
+		--fault-time 12s --rate 2 --json $(DAYFLAGS)
 
 # Growth over 5,000 deployments: docs/contributing/benchmarks.md. It needs root. The short run checks only the outcomes.
 .PHONY: growth growth-short

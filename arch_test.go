@@ -123,6 +123,7 @@ var floors = map[string]int{
 	"bench/day":      4,
 	"bench/chaos":    4,
 	"bench/update":   4,
+	"bench/load":     4,
 	"bench/soak":     4,
 	"bench":          5,
 

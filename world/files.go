@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/base64"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"os/exec"
@@ -179,7 +180,7 @@ func (w *World) configFor(p *Proc, gossipKey string, size Size) []byte {
 		if size.InsecureRegistry != "" {
 			registries = fmt.Sprintf("  insecure_registries = [%q]\n", size.InsecureRegistry)
 		}
-		line("worker {\n  enabled = true\n  slots = 1\n  allow_file_repos = true\n  read_only_paths = [%s]\n%s}", strings.Join(toolchainPaths(), ", "), registries)
+		line("worker {\n  enabled = true\n  slots = %d\n  allow_file_repos = true\n  read_only_paths = [%s]\n%s}", max(1, p.Slots), strings.Join(toolchainPaths(), ", "), registries)
 	case starling.RoleMachine:
 		ports := ""
 		if size.AppPorts {
@@ -188,7 +189,11 @@ func (w *World) configFor(p *Proc, gossipKey string, size Size) []byte {
 			from := first + each*slices.Index(w.WithRole(starling.RoleMachine), p)
 			ports = fmt.Sprintf("  ports = \"%d-%d\"\n", from, from+each-1)
 		}
-		line("machine {\n  enabled = true\n  tags = { role = \"web\" }\n  env = { PORT = \"%d\" }\n%s}", p.AppPort, ports)
+		tags := []string{`role = "web"`}
+		for _, key := range slices.Sorted(maps.Keys(p.Tags)) {
+			tags = append(tags, fmt.Sprintf("%s = %q", key, p.Tags[key]))
+		}
+		line("machine {\n  enabled = true\n  tags = { %s }\n  env = { PORT = \"%d\" }\n%s}", strings.Join(tags, ", "), p.AppPort, ports)
 	}
 	limits := ""
 	if size.CapMbit > 0 && (p.Role == starling.RoleCache || p.Role == starling.RoleMachine) {

@@ -92,6 +92,19 @@ func (p *Proc) Signal(sig syscall.Signal, grace time.Duration) error {
 	}
 }
 
+// Send sends sig to p if it runs, without waiting.
+func (p *Proc) Send(sig syscall.Signal) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.cmd == nil {
+		return nil
+	}
+	if err := p.cmd.Process.Signal(sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
+		return fmt.Errorf("signal %s: %w", p.Name, err)
+	}
+	return nil
+}
+
 // Kill ends p as a crash would.
 func (p *Proc) Kill() error { return p.Signal(syscall.SIGKILL, killGrace) }
 

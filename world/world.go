@@ -49,6 +49,9 @@ type Proc struct {
 	Bin          string // program of the next start; empty: the world's
 	ExtraConfig  string // blocks that Configure appends to the configuration
 
+	Tags  map[string]string // that Configure gives a machine, besides its role
+	Slots int               // that Configure gives a worker; 0: one
+
 	gossip, quic string
 	host         Host
 

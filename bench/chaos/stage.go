@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -94,7 +93,7 @@ func newStage(c *Config, dir string) (s *stage, err error) {
 		a := &actor{Proc: p, host: s.lab.Hosts()[i]}
 		if p.Role == starling.RoleServer || p.Role == starling.RoleCache {
 			a.disk = filepath.Join(filepath.Dir(p.Config), "data")
-			if err := mountDisk(a.disk); err != nil {
+			if err := faults.MountDisk(a.disk, diskBytes); err != nil {
 				return nil, err
 			}
 		}
@@ -111,17 +110,6 @@ func newStage(c *Config, dir string) (s *stage, err error) {
 // ExecCommand is the hidden command of the program at Config.Self that calls
 // faults.ExecTrapped with a socket, a name and a command line.
 const ExecCommand = "exec-trapped"
-
-// mountDisk makes a small file system, which is gone with this process's mount namespace.
-func mountDisk(at string) error {
-	if err := os.MkdirAll(at, 0o700); err != nil {
-		return err
-	}
-	if err := unix.Mount("starling-chaos", at, "tmpfs", 0, fmt.Sprintf("size=%d,mode=0700", diskBytes)); err != nil {
-		return fmt.Errorf("mount a small file system at %s: %w", at, err)
-	}
-	return nil
-}
 
 // close ends all processes, stopped ones too.
 func (s *stage) close() error {
@@ -241,30 +229,6 @@ func (s *stage) kill(a *actor) error {
 	defer s.mu.Unlock()
 	a.down = true
 	return a.Kill()
-}
-
-// remount changes the size of a small file system.
-func remount(at string, bytes uint64) error {
-	if err := unix.Mount("starling-chaos", at, "tmpfs", unix.MS_REMOUNT, fmt.Sprintf("size=%d", bytes)); err != nil {
-		return fmt.Errorf("resize %s to %d bytes: %w", at, bytes, err)
-	}
-	return nil
-}
-
-// fill shrinks a file system to what it holds. What is written meanwhile makes it fail, so
-// it leaves a little more at each try.
-func fill(at string) error {
-	var err error
-	for room := uint64(0); room <= 1<<20; room = 2*room + 64<<10 {
-		var now unix.Statfs_t
-		if err := unix.Statfs(at, &now); err != nil {
-			return fmt.Errorf("%s: %w", at, err)
-		}
-		if err = remount(at, (now.Blocks-now.Bfree)*uint64(now.Bsize)+room); err == nil {
-			return nil
-		}
-	}
-	return err
 }
 
 // lastLine returns the end of a log, for a message.

@@ -94,7 +94,7 @@ func (s *stage) strikeOne(b *blow, a *actor) error {
 	case Isolate, Mute, Deafen:
 		return s.links([]lab.Host{a.host}, b.outside(s), b.Kind, 1)
 	case DiskFull:
-		return fill(a.disk)
+		return faults.FillDisk(a.disk)
 	case Clock:
 		return s.step(a, b.step)
 	case SlowSync:
@@ -126,7 +126,7 @@ func (s *stage) healOne(b *blow, a *actor) error {
 	case Isolate, Mute, Deafen:
 		return s.links([]lab.Host{a.host}, b.outside(s), b.Kind, -1)
 	case DiskFull:
-		return remount(a.disk, diskBytes)
+		return faults.ResizeDisk(a.disk, diskBytes)
 	case Clock:
 		return s.step(a, 0)
 	case SlowSync, SyncError:

@@ -24,6 +24,14 @@ const optionalMark = "optional"
 // so that results from before they existed still compare.
 func Optional(params *pflag.FlagSet, names ...string) { annotate(params, optionalMark, names) }
 
+const secretMark = "secret"
+
+// Secret marks parameters that results omit. A scenario file cannot set them, because results include its text.
+func Secret(params *pflag.FlagSet, names ...string) {
+	Place(params, names...)
+	annotate(params, secretMark, names)
+}
+
 func annotate(params *pflag.FlagSet, mark string, names []string) {
 	for _, name := range names {
 		if err := params.SetAnnotation(name, mark, []string{}); err != nil {

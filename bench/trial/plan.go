@@ -159,6 +159,10 @@ func (r *reader) block(b *hclsyntax.Block, base Planned) {
 
 // set sets a parameter to a field's value.
 func (r *reader) set(f *pflag.Flag, a *hclsyntax.Attribute) {
+	if _, secret := f.Annotations[secretMark]; secret {
+		r.wrong(a.NameRange, a.Name+" is a secret", "Results include this file. Set it in the environment instead.")
+		return
+	}
 	v, diags := a.Expr.Value(nil)
 	if r.diags = append(r.diags, diags...); diags.HasErrors() {
 		return

@@ -19,6 +19,7 @@ import (
 	"github.com/starlingdeploy/starling/bench/chaos"
 	"github.com/starlingdeploy/starling/bench/faults"
 	"github.com/starlingdeploy/starling/bench/fullcell"
+	"github.com/starlingdeploy/starling/bench/load"
 	"github.com/starlingdeploy/starling/bench/soak"
 	"github.com/starlingdeploy/starling/bench/trial"
 	updatebench "github.com/starlingdeploy/starling/bench/update"
@@ -73,7 +74,8 @@ func registry(m *meter) trial.Registry {
 	return append(bench.Scenarios(env), func() *trial.Scenario {
 		return chaos.Scenario(chaos.Env{Bin: env.Bin, Self: self, Temp: env.Temp, Log: m.log()})
 	}, func() *trial.Scenario { return soak.Scenario(env.Bin, env.Temp) }, func() *trial.Scenario { return updatebench.Scenario(env.Bin, env.Temp) },
-		func() *trial.Scenario { return fullcell.Scenario(self, env.Temp) })
+		func() *trial.Scenario { return fullcell.Scenario(self, env.Temp) },
+		func() *trial.Scenario { return load.Scenario(env.Bin, env.Temp, m.log()) })
 }
 
 func newCellChild() *cobra.Command {
@@ -103,10 +105,15 @@ func exactly(n int) cobra.PositionalArgs {
 	}
 }
 
-// commandLine is this program's as a shell takes it.
-func commandLine() string {
-	words := []string{filepath.Base(os.Args[0])}
-	for _, w := range os.Args[1:] {
+// commandLine is this program's as a shell takes it, without the value of --token.
+func commandLine(args []string) string {
+	words := []string{filepath.Base(args[0])}
+	for i, w := range args[1:] {
+		if args[i] == "--token" {
+			w = "REDACTED"
+		} else if strings.HasPrefix(w, "--token=") {
+			w = "--token=REDACTED"
+		}
 		words = append(words, quoted(w))
 	}
 	return strings.Join(words, " ")

@@ -29,7 +29,7 @@ func (o *output) flags(cmd *cobra.Command) {
 }
 
 func (o *output) missedFlag(cmd *cobra.Command) {
-	cmd.Flags().Uint8Var(&o.missedCode, missedCodeFlag, 0, "exit `code` if the results are correct but a target is missed; without it, 1 for soak and 0 for cell")
+	cmd.Flags().Uint8Var(&o.missedCode, missedCodeFlag, 0, "exit `code` if the results are correct but a target is missed; without it, 1 for soak and 0 for cell and load")
 }
 
 // summary is where the figures are printed: not into a file that goes to standard output.
@@ -129,7 +129,7 @@ func measure(ctx context.Context, plan *trial.Plan, m *meter) (*trial.File, erro
 			return nil, err
 		}
 	}
-	return plan.Measure(ctx, trial.File{Command: commandLine(), Version: version}, m.watch())
+	return plan.Measure(ctx, trial.File{Command: commandLine(os.Args), Version: version}, m.watch())
 }
 
 // broken says which measurements broke a promise.
