@@ -36,11 +36,16 @@ func (w *World) StartOne(p *Proc) error {
 	if err != nil {
 		return err
 	}
-	words := append(slices.Clone(p.host.Prefix), cmp.Or(p.Bin, w.bin), "agent", "--config="+p.Config)
+	words, attr := slices.Clone(p.host.Prefix), &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM, Setpgid: true}
+	if p.host.OwnPIDs {
+		// SIGKILL also ends a stopped process.
+		words, attr.Cloneflags, attr.Pdeathsig = append(words, "unshare", "--mount-proc"), syscall.CLONE_NEWPID, syscall.SIGKILL
+	}
+	words = append(words, cmp.Or(p.Bin, w.bin), "agent", "--config="+p.Config)
 	cmd := exec.Command(words[0], words[1:]...)
 	cmd.Dir, cmd.Env = filepath.Dir(p.Config), append(os.Environ(), EnvWorld+"="+w.Dir)
 	cmd.Stdout, cmd.Stderr = out, out
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM, Setpgid: true}
+	cmd.SysProcAttr = attr
 	started := make(chan error, 1)
 	w.spawn <- func() { started <- cmd.Start() }
 	err = <-started

@@ -104,6 +104,9 @@ type Host struct {
 	IP     string
 	Prefix []string
 	Dial   func(ctx context.Context, network, addr string) (net.Conn, error)
+	// OwnPIDs makes the agent the first process of a PID namespace, so its apps end with it. Agents scan /proc,
+	// which is costly if it lists the processes of a large world.
+	OwnPIDs bool
 }
 
 // Check refuses sizes that one computer is not for.

@@ -1,9 +1,11 @@
 package faults
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
+	"runtime"
 
 	"golang.org/x/sys/unix"
 )
@@ -49,21 +51,45 @@ func FillDisk(at string) error {
 	return err
 }
 
-// MakeReadOnly covers a directory with a read-only mount of itself, because the kernel refuses to remount a file
-// system that has writers. Descriptors that are already open remain writable. It needs Linux 5.12.
-func MakeReadOnly(at string) (repair func() error, err error) {
-	fd, err := unix.OpenTree(unix.AT_FDCWD, at, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
-	if err != nil {
-		return nil, fmt.Errorf("clone the mount %s: %w", at, err)
+// KeepReadOnly makes a directory read-only in the mount namespace of a process, until ctx ends. It adds a bind mount,
+// because the kernel refuses to remount a file system that has writers. Descriptors that are already open remain writable.
+func KeepReadOnly(ctx context.Context, pid int, at string) error {
+	namespace, err := os.Open(fmt.Sprintf("/proc/%d/ns/mnt", pid))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil // the process has exited
+	} else if err != nil {
+		return err
 	}
-	if err = unix.MountSetattr(fd, "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}); err == nil {
-		err = unix.MoveMount(fd, "", unix.AT_FDCWD, at, unix.MOVE_MOUNT_F_EMPTY_PATH)
+	return errors.Join(onDisposableThread(func() error { return keepReadOnly(ctx, namespace, at) }), namespace.Close())
+}
+
+// onDisposableThread calls f on a thread that ends afterwards. That excludes the main thread.
+func onDisposableThread(f func() error) error {
+	done := make(chan error)
+	go func() {
+		runtime.LockOSThread()
+		if unix.Gettid() != os.Getpid() {
+			done <- f()
+			return
+		}
+		defer runtime.UnlockOSThread()
+		done <- onDisposableThread(f)
+	}()
+	return <-done
+}
+
+func keepReadOnly(ctx context.Context, namespace *os.File, at string) error {
+	if err := errors.Join(unix.Unshare(unix.CLONE_FS), unix.Setns(int(namespace.Fd()), unix.CLONE_NEWNS)); err != nil {
+		return fmt.Errorf("enter %s: %w", namespace.Name(), err)
 	}
-	if err = errors.Join(err, unix.Close(fd)); err != nil {
-		return nil, fmt.Errorf("make %s read-only: %w", at, err)
+	if err := unix.Mount(at, at, "", unix.MS_BIND, ""); err != nil {
+		return fmt.Errorf("bind %s: %w", at, err)
 	}
-	return func() error {
+	err := unix.Mount("", at, "", unix.MS_BIND|unix.MS_REMOUNT|unix.MS_RDONLY, "")
+	if err == nil {
+		<-ctx.Done()
 		// Directories that were opened meanwhile keep using this mount, so it must become writable too.
-		return errors.Join(unix.MountSetattr(unix.AT_FDCWD, at, 0, &unix.MountAttr{Attr_clr: unix.MOUNT_ATTR_RDONLY}), Unmount(at))
-	}, nil
+		err = unix.Mount("", at, "", unix.MS_BIND|unix.MS_REMOUNT, "")
+	}
+	return errors.Join(os.NewSyscallError("remount "+at, err), Unmount(at))
 }

@@ -133,9 +133,6 @@ func qdisc(tc, dev, discipline string) error {
 // Prefix returns the words that, put before a command line, run it on the host.
 func (h Host) Prefix() []string { return []string{"ip", "netns", "exec", h.Name} }
 
-// NetworkPrefix is like Prefix, but the command stays in this mount namespace, so it sees later mounts.
-func (h Host) NetworkPrefix() []string { return []string{"nsenter", "--net=/run/netns/" + h.Name} }
-
 // Command prepares a program to run on the host.
 func (h Host) Command(name string, args ...string) *exec.Cmd {
 	words := append(h.Prefix(), name)

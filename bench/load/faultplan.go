@@ -52,7 +52,6 @@ func planFaults(random *rand.Rand, nodes []node, kinds []faultKind, share float6
 	broken := share * float64(len(nodes))
 	next := make([]time.Duration, int(math.Ceil(broken))) // start times of concurrent sequences of faults
 	roles := []starling.Role{starling.RoleMachine, starling.RoleWorker, starling.RoleCache}
-	order := random.Perm(len(kinds))
 	var all, active []fault
 	for len(next) > 0 && slices.Min(next) < horizon {
 		from, length := slices.Min(next), mean/2+time.Duration(random.Int64N(int64(mean)))
@@ -62,7 +61,7 @@ func planFaults(random *rand.Rand, nodes []node, kinds []faultKind, share float6
 			return len(all) < len(roles) && n.role != roles[len(all)] || slices.ContainsFunc(active, n.conflictsWith)
 		})
 		if len(candidates) > 0 {
-			f := fault{candidates[random.IntN(len(candidates))], kinds[order[len(all)%len(kinds)]], from, from + length}
+			f := fault{candidates[random.IntN(len(candidates))], kinds[len(all)%len(kinds)], from, from + length}
 			all, active = append(all, f), append(active, f)
 		}
 	}

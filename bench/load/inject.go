@@ -27,6 +27,7 @@ const (
 	restartEvery = 2 * time.Second
 )
 
+// allFaultKinds is ordered so that every run starts with a full machine, a read-only worker and a frozen cache.
 func allFaultKinds() []faultKind { return []faultKind{fullDisk, readOnlyDisk, frozen, noRoute, slow} }
 
 // injectFaults breaks nodes until ctx ends, and returns when all are repaired. A region leaves when leave is closed.
@@ -93,12 +94,7 @@ func (l *local) breakUntilDone(ctx context.Context, f fault) (err error) {
 		}
 		return errors.Join(err, faults.ResizeDisk(disk, diskBytes))
 	case readOnlyDisk:
-		repair, err := faults.MakeReadOnly(disk)
-		if err != nil {
-			return err
-		}
-		<-ctx.Done()
-		return repair()
+		return faults.KeepReadOnly(ctx, p.PID(), disk)
 	case frozen:
 		return freeze(ctx, p)
 	case slow:

@@ -140,7 +140,7 @@ func (l *local) measure(ctx context.Context, tell trial.Progress, res *result) (
 	return err
 }
 
-// createWorld gives each process its own network namespace and disk, if it can.
+// createWorld gives each process its own namespaces and disk, if it can.
 func (l *local) createWorld(dir string) (err error) {
 	size := l.cfg.size
 	var hosts []world.Host
@@ -150,7 +150,7 @@ func (l *local) createWorld(dir string) (err error) {
 		}
 		l.closers = append(l.closers, l.lab.Down)
 		for _, h := range l.lab.Hosts() {
-			hosts = append(hosts, world.Host{IP: h.IP, Prefix: h.NetworkPrefix(), Dial: h.Dial})
+			hosts = append(hosts, world.Host{IP: h.IP, Prefix: h.Prefix(), Dial: h.Dial, OwnPIDs: true})
 		}
 	} else if l.cfg.brokenShare > 0 {
 		l.cfg.log.Warn("no disk or network faults: nodes are only frozen or slow, and an absent region's server is frozen", "reason", lab.Possible())

@@ -119,8 +119,9 @@ func planSteps(random *rand.Rand, apps []appPlan, deployments int) []step {
 		slices.Repeat([]stepKind{stepRollback}, take(rollbackShare, 1)), slices.Repeat([]stepKind{stepCommit}, take(1, 1)))
 	var steps []step
 	var updated []int // apps that have a release to roll back
-	for _, i := range random.Perm(len(kinds)) {
-		s := step{kinds[i], []int{single[random.IntN(len(single))]}}
+	turns := random.Perm(len(single)) // apps take turns, so that a run does not end by waiting for the busiest one
+	for n, i := range random.Perm(len(kinds)) {
+		s := step{kinds[i], []int{single[turns[n%len(turns)]]}}
 		switch {
 		case s.kind == stepCommit:
 			updated = append(updated, s.apps[0])

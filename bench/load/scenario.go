@@ -62,7 +62,7 @@ Outcomes are then those that the API reports.
 
 Without --addr it starts real processes, breaks and repairs machines, workers and caches, disconnects
 one region for a while, and checks each outcome against the machines' files and processes.
-It needs git. Disk and network faults also need root, iproute2 and nsenter.`
+It needs git. Disk and network faults also need root, iproute2 and unshare.`
 	s.Verifies = true
 	c.flags(s.Params)
 	s.Metrics = []trial.Metric{
@@ -147,6 +147,8 @@ func (c *config) checkRemote() error {
 		return starling.Invalidf("addr", "is empty")
 	case strings.TrimSpace(c.targets) == "":
 		return starling.Invalidf("targets", "required with --addr: select the machines that may get test apps, such as 'pool == test'")
+	case strings.Contains(c.addr, "@"):
+		return starling.Invalidf("addr", "must not contain credentials, because results record it")
 	case strings.HasPrefix(c.git, "http") && strings.Contains(c.git, "@"):
 		return starling.Invalidf("git", "must not contain credentials, because results record it")
 	}

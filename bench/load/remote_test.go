@@ -1,0 +1,70 @@
+package load
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/bench/trial"
+	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/world"
+)
+
+func TestExistingClusterIsLeftAsItWas(t *testing.T) {
+	testenv.Slow(t)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	w, err := world.New(testenv.Starling(t), t.TempDir(), world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
+	must(err)
+	t.Cleanup(func() { must(w.Close()) })
+	must(w.Start())
+	clients, err := w.Ready(t.Context())
+	must(err)
+	api := clients[firstRegion]
+	other, err := api.ApplyApp(t.Context(), starling.App{Name: "shop-1"}, nil)
+	must(err)
+	repo := repository{dir: t.TempDir()}
+	_, _, err = repo.commit(t.Context(), []*record{{app: &appPlan{name: "source"}}})
+	must(err)
+
+	run := func(interrupt bool, args ...string) (*trial.Outcome, error) {
+		t.Helper()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		s := Scenario("", t.TempDir(), slog.New(slog.NewTextHandler(t.Output(), nil)))
+		must(s.Params.Parse(append([]string{"--addr", "http://" + w.Procs[0].HTTP, "--targets", "role == web", "--apps=4", "--deployments=20", "--rate=100"}, args...)))
+		out, runErr := s.Measure(ctx, func(what string, done, _ float64, _ string) {
+			if interrupt && what == "deploying" && done > 0 {
+				cancel()
+			}
+		})
+		testenv.Until(t, time.Minute, "only the other app remains", func() bool {
+			apps, err := api.Apps(t.Context())
+			must(err)
+			artifacts, err := api.Artifacts(t.Context())
+			must(err)
+			return len(artifacts) == 0 && len(apps) == 1 && apps[0].Revision == other.Revision
+		})
+		return out, runErr
+	}
+	if _, err := run(false, "--prefix=shop"); !starling.IsInvalid(err) {
+		t.Errorf("a prefix in use: %v", err)
+	}
+	if _, err := run(false, "--targets=role == none"); err == nil {
+		t.Error("targets without a machine were accepted")
+	}
+	_, err = run(true, "--git", repo.dir)
+	testenv.WantError(t, err, context.Canceled, "")
+	out, err := run(false)
+	must(err)
+	must(out.Broken)
+	if r := out.Result.(*result); r.Truth != "api" || r.Bad != 1 || r.GoodShipped+r.RollbacksShipped != 19 {
+		t.Errorf("%+v", r)
+	}
+}
