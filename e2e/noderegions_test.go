@@ -61,6 +61,8 @@ func TestNodeCommandsReachOtherRegions(t *testing.T) {
 			t.Errorf("%s: more is %q", path, got)
 		}
 	}
-	says("revoked", "node", "revoke", machine)
-	says("", "node", "remove", machine, "--force")
+	refuses(t, "add --region r2")(cli(t, "node", "revoke", machine))
+	refuses(t, "add --region r2")(cli(t, "node", "remove", machine, "--force"))
+	says("revoked", "node", "revoke", machine, "--region", "r2")
+	says("", "node", "remove", machine, "--force", "--region", "r2")
 }

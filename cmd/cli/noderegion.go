@@ -74,6 +74,11 @@ func locateNode(cmd *cobra.Command, c *client.Client, a *apiFlags, name string) 
 	case 0:
 		return c, nil
 	case 1:
+		// A script that is repeated after its local node is gone must not disable another region's node of that name.
+		if cmd.Name() == "revoke" || cmd.Flags().Changed("force") {
+			a.note(cmd, "region %s has a node %s: if you mean that one, add --region %[1]s", found[0], name)
+			return c, nil
+		}
 		a.note(cmd, "node %s is in region %s", name, found[0])
 		return c.InRegion(ctx, found[0])
 	}

@@ -144,7 +144,7 @@ func (b *WorkerBoard) Built(worker, id string, now time.Time) {
 		for name, unexplained := range b.failures[id] {
 			if h := b.workers[name]; h != nil && unexplained && !now.Before(h.pausedUntil) {
 				h.pause = min(max(2*h.pause, minWorkerPause), maxWorkerPause)
-				h.pausedUntil, h.pausedFor = now.Add(h.pause), "it failed the build of "+id+", which succeeded on "+worker
+				h.pausedUntil, h.pausedFor = now.Add(h.pause), "it failed a build that succeeded on "+worker
 			}
 		}
 		delete(b.failures, id)
