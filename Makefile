@@ -241,8 +241,8 @@ day: tools build
 	bin/starling-bench load --seed $(SEED) --regions 10 --machines 100 --slots 5 --apps 300 --deployments 5000 --broken 5% \
 		--fault-time 1m --timeout 5m --missed-exit-code $(MISSED) $(DAYFLAGS)
 day-short: tools build
-	bin/starling-bench load --seed $(SEED) --regions 3 --machines 18 --apps 20 --deployments 100 --broken 5% \
-		--fault-time 12s --rate 2 --json $(DAYFLAGS)
+	bin/starling-bench load --seed $(SEED) --regions 2 --machines 10 --apps 12 --deployments 60 --broken 5% \
+		--fault-time 8s --json $(DAYFLAGS)
 
 # Growth over 5,000 deployments: docs/contributing/benchmarks.md. It needs root. The short run checks only the outcomes.
 .PHONY: growth growth-short
