@@ -24,6 +24,7 @@ const (
 	refillEvery  = 50 * time.Millisecond // space that a node frees is taken again, as by a runaway log
 	slowStopped  = 400 * time.Millisecond
 	slowRunning  = 100 * time.Millisecond
+	minAbsence   = 20 * time.Second // longer than other regions take to notice
 	restartEvery = 2 * time.Second
 )
 
@@ -42,7 +43,7 @@ func (l *local) injectFaults(ctx context.Context, leave <-chan struct{}) error {
 		g.Go(func() error {
 			select {
 			case <-leave:
-				return l.inject(ctx, fault{node: node{name: region, region: region}, kind: absentRegion, to: c.faultTime})
+				return l.inject(ctx, fault{node: node{name: region, region: region}, kind: absentRegion, to: max(minAbsence, c.faultTime)})
 			case <-ctx.Done():
 				return nil
 			}

@@ -118,7 +118,7 @@ func planSteps(random *rand.Rand, apps []appPlan, deployments int) []step {
 	kinds := slices.Concat(slices.Repeat([]stepKind{stepBad}, take(badShare, 1)), slices.Repeat([]stepKind{stepBurst}, take(burstShare, burstCommits)),
 		slices.Repeat([]stepKind{stepRollback}, take(rollbackShare, 1)), slices.Repeat([]stepKind{stepCommit}, take(1, 1)))
 	var steps []step
-	var updated []int // apps that have a release to roll back
+	var updated []int                 // apps that have a release to roll back
 	turns := random.Perm(len(single)) // apps take turns, so that a run does not end by waiting for the busiest one
 	for n, i := range random.Perm(len(kinds)) {
 		s := step{kinds[i], []int{single[turns[n%len(turns)]]}}

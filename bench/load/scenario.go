@@ -111,7 +111,7 @@ func (c *config) flags(p *pflag.FlagSet) {
 	p.IntVar(&c.size.Machines, "machines", 12, "machines in all regions")
 	p.IntVar(&c.slots, "slots", 5, "build slots in each region")
 	p.StringVar(&c.broken, "broken", "5%", "`percentage` of machines, workers and caches that are broken at a time; 0%: no faults")
-	p.DurationVar(&c.faultTime, "fault-time", 30*time.Second, "mean `time` until a repair, and the length of the region's absence")
+	p.DurationVar(&c.faultTime, "fault-time", 30*time.Second, "mean `time` until a repair, and the region's absence if that is over 20 s")
 	p.BoolVar(&c.keep, "keep", false, "keep the logs of the processes and the faults, as after a wrong result")
 	p.StringVar(&c.dir, "dir", c.dir, "the `folder` for temporary files")
 	p.StringVar(&c.bin, "starling", c.bin, "the starling `binary`")
