@@ -29,7 +29,7 @@ func Run(ctx context.Context, conf *Config, log *slog.Logger, ready func(*Proces
 		log.Warn(warning)
 	}
 	if cfg.advertiseErr != nil {
-		return cfg.advertiseErr
+		return advertiseFailure(cfg.advertiseErr, cfg.dataDir)
 	}
 	unlock, err := LockDataDir(cfg.dataDir)
 	if err != nil {
@@ -134,7 +134,7 @@ func LockDataDir(dir string) (unlock func(), err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("data_dir: %w", err)
 	}
-	f, err := fsutil.Lock(filepath.Join(dir, "lock"), lockWithin)
+	f, err := fsutil.Lock(filepath.Join(dir, lockFile), lockWithin)
 	if errors.Is(err, fsutil.ErrLocked) {
 		return nil, fmt.Errorf("data_dir: %s is in use by another process: stop that process, or choose another directory with --data-dir", dir)
 	}

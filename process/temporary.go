@@ -36,3 +36,16 @@ func CheckMounted(dataDir string) error {
 
 // fileHint marks the error of a field whose file cannot be used.
 const fileHint = "check that it is the right file and that the agent's user can read it"
+
+// lockFile remains in a data directory once an agent has started there.
+const lockFile = "lock"
+
+// advertiseFailure returns the error of an agent that has no address. A missing interface is a usage error only at the
+// first start, when its name may be wrong. Later it is an ordinary failure, which any supervisor retries.
+func advertiseFailure(err error, dataDir string) error {
+	_, lateInterface := errors.AsType[missingInterface](err)
+	if _, statErr := os.Stat(filepath.Join(dataDir, lockFile)); lateInterface && statErr == nil {
+		return errors.New(err.Error() + "; the interface may not be up yet")
+	}
+	return err
+}
