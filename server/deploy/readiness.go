@@ -21,7 +21,7 @@ func (s *Service) readinessIn(ctx context.Context, region string, q *rpc.Readine
 	}
 	ctx, cancel := context.WithTimeout(ctx, ReadinessWithin)
 	defer cancel()
-	return route.Call(ctx, s.replica.Router, region, rpc.RouteReadiness, *q)
+	return route.CallUnlessAbsent(ctx, s.replica.Router, region, rpc.RouteReadiness, *q)
 }
 
 // ReadinessOf queries regions concurrently. It omits those that do not respond in time.

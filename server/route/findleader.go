@@ -137,8 +137,20 @@ func HomeIn(v raftfsm.View, app, deployment string) string {
 	return cmp.Or(v.HomeOf(app), home)
 }
 
-// awaitHome waits, at the leader, for a name that may be on its way in a mirror batch.
+// awaitHome waits, at the leader, for a name that may be on its way in a mirror batch. The wait for an app ends
+// early if no other region has it.
 func (s *Router) awaitHome(ctx context.Context, app, deployment string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, MirrorWait)
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	defer cancel()
+	if deployment == "" {
+		asking.Go(func() {
+			if s.unknownElsewhere(ctx, app) {
+				cancel()
+			}
+		})
+	}
 	var home string
 	s.cfg.WaitView(ctx, MirrorWait, func(v raftfsm.View) bool {
 		home = HomeIn(v, app, deployment)

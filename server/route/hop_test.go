@@ -111,7 +111,9 @@ func TestRouteWithoutALeaderGivesUp(t *testing.T) {
 func TestTheLeaderLooksForUnknownNames(t *testing.T) {
 	for _, q := range [][2]string{{"web", ""}, {"", "d1"}} {
 		bubble.Test(t, func(t *testing.T) {
-			b := servertest.NewBench(t, "us", func(c *server.Config) { c.Now = time.Now })
+			b := servertest.NewBench(t, "us", func(c *server.Config) {
+				c.Now, c.Regions = time.Now, map[string][]string{"eu": {"s1.eu:7471"}} // which does not answer
+			})
 			b.Raft.Follow(false, raftnode.Peer{Name: "s2", Addr: "s2:1"})
 			began := time.Now()
 			rt, err := b.Server.Replica.Router.Route(t.Context(), q[0], q[1])
@@ -131,6 +133,7 @@ func TestTheLeaderLooksForUnknownNames(t *testing.T) {
 			}
 
 			// It arrives while the leader waits.
+			time.Sleep(time.Minute) // eu is asked again
 			time.AfterFunc(route.MirrorWait/2, func() {
 				b.App("web", nil)
 				b.Submit("d1", "web", b.Artifact("v1"))

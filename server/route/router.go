@@ -61,6 +61,7 @@ type Router struct {
 	cfg      Config
 	hints    leaderHints
 	suspects suspects
+	failed   failedCalls
 	regions  regionPools
 }
 
