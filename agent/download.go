@@ -360,7 +360,11 @@ func (a *Agent) startDownload(p *app, g *starling.Goal) *download {
 			a.swarm.end(d.artifact) // another app may hold all of it: then it begins again with that
 			a.abandon(d)
 		}
-		a.each((*app).reconcile) // another app may wait for the same artifact
+		a.each(func(other *app) { // another app may wait for the same artifact
+			if g := other.rec.Goal; other == p || g != nil && g.Artifact == d.artifact || other.baseline.want == d.artifact {
+				other.reconcile()
+			}
+		})
 	}
 	a.swarm.downloads[g.Artifact] = d
 	a.catalog.setIncoming(g.Artifact, nil)

@@ -21,6 +21,7 @@ const (
 // pollGoals asks the region's servers for goals until ctx ends.
 func (a *Agent) pollGoals(ctx context.Context) {
 	var index uint64
+	var seen seenGoals
 	failing := false
 	pause := retry.Backoff{Min: goalsBackoffMin, Max: goalsBackoffMax}
 	for ctx.Err() == nil {
@@ -42,8 +43,10 @@ func (a *Agent) pollGoals(ctx context.Context) {
 		early := goals.Index == index && time.Since(asked) < goalsBackoffMin
 		index = goals.Index
 		listed := func(names []string) bool { return slices.Contains(names, a.conf.Node.Name) }
-		a.run.post(goalsLearned{a: a, goals: goals.Goals, drained: listed(goals.Draining), evicted: listed(goals.Evicted), cordoned: listed(goals.Cordoned),
-			idle: slices.Concat(goals.Draining, goals.Cordoned)})
+		learned := goalsLearned{a: a, goals: goals.Goals, drained: listed(goals.Draining), evicted: listed(goals.Evicted), cordoned: listed(goals.Cordoned),
+			idle: slices.Concat(goals.Draining, goals.Cordoned)}
+		learned.unchanged = seen.next(learned, time.Now())
+		a.run.post(learned)
 		if early { // the server does not wait for news: spare it
 			_ = retry.Sleep(ctx, goalsBackoffMin)
 		}
@@ -67,9 +70,33 @@ type goalsLearned struct {
 	cordoned bool // it keeps what it runs
 
 	idle []string // machines that fetch no new releases
+
+	unchanged map[*starling.Goal]bool // goals that need not be applied again
+}
+
+// seenGoals remembers the previous goals, so that a change of one does not cost work for every app.
+type seenGoals struct {
+	goals                      map[*starling.Goal]bool
+	drained, evicted, cordoned bool
+	allAppliedAt               time.Time
+}
+
+// next returns the goals that e may skip: none if the machine's standing has changed, and none once in goalsWait.
+func (s *seenGoals) next(e goalsLearned, now time.Time) map[*starling.Goal]bool {
+	unchanged := s.goals
+	if e.drained != s.drained || e.evicted != s.evicted || e.cordoned != s.cordoned || now.Sub(s.allAppliedAt) >= goalsWait {
+		*s, unchanged = seenGoals{drained: e.drained, evicted: e.evicted, cordoned: e.cordoned, allAppliedAt: now}, nil
+	}
+	s.goals = make(map[*starling.Goal]bool, len(e.goals))
+	for _, g := range e.goals {
+		s.goals[g] = true
+	}
+	return unchanged
 }
 
 func (e goalsLearned) apply() {
+	unchanged := e.unchanged
+	e.unchanged = nil // applying e.a.learned again covers all goals
 	e.a.learned = &e
 	if e.drained {
 		e.drain()
@@ -77,6 +104,9 @@ func (e goalsLearned) apply() {
 		defer e.drain() // what comes back is the newest
 	}
 	for _, g := range e.goals[:min(len(e.goals), maxGoals)] {
+		if unchanged[g] {
+			continue
+		}
 		if g == nil || starling.CheckName("app", g.App) != nil {
 			e.a.log.Error("ignoring a goal with an invalid name")
 			continue

@@ -13,6 +13,12 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
+// A release below both limits is written anew: that costs less than the search of all processes that recycling needs.
+const (
+	recycleFromFiles = 32
+	recycleFromBytes = 256 << 10
+)
+
 // retired is a release that is being removed. A download may first take files from it.
 type retired struct {
 	ready chan struct{}  // closed once the fields below are set
@@ -74,7 +80,8 @@ func (r *retired) recycle(dir *os.Root, digest starling.Digest, m *starling.Mani
 	defer r.release()
 	r.taking.Lock()
 	defer r.taking.Unlock()
-	if r.tree == nil || r.released.Err() != nil {
+	small := len(m.Files) < recycleFromFiles && m.Bytes() < recycleFromBytes
+	if small || r.tree == nil || r.released.Err() != nil {
 		return nil, errors.ErrUnsupported
 	}
 	if err := inuse.Check(filepath.Base(r.path)); err != nil {

@@ -89,6 +89,7 @@ func (p *Process) newMember(node starling.Node, moved func()) (*cell.Member, err
 	if len(last) > maxFeedBytes || !json.Valid(last) {
 		last = nil // the cell has them
 	}
+	var decoder rpc.FeedDecoder
 	return cell.New(cell.Config{
 		Node: node, DataDir: p.cfg.dataDir,
 		Servers: cell.ServerClients(func(addr string) *rpc.Client {
@@ -96,7 +97,7 @@ func (p *Process) newMember(node starling.Node, moved func()) (*cell.Member, err
 		}),
 		Peers: cell.PeerClients(p.peer),
 		Verify: func(signed json.RawMessage) (*rpc.Feed, error) {
-			feed, err := cell.OpenFeed(signed, p.cfg.region, p.Credentials(), time.Now())
+			feed, err := cell.OpenNextFeed(&decoder, signed, p.cfg.region, p.Credentials(), time.Now())
 			p.noteRefusal(err)
 			return feed, err
 		},

@@ -29,7 +29,7 @@ func SignFeed(feed *rpc.Feed, by Signer) (json.RawMessage, error) {
 	if err != nil {
 		return nil, fmt.Errorf("sign feed: %w", err)
 	}
-	signed, err := json.Marshal(rpc.SignedFeed{Payload: payload, Signature: by.SignText(feedContext, payload), Chain: by.Chain()})
+	signed, err := rpc.SignedFeed{Payload: payload, Signature: by.SignText(feedContext, payload), Chain: by.Chain()}.Encode()
 	if err != nil {
 		return nil, fmt.Errorf("sign feed: %w", err)
 	}
@@ -39,8 +39,13 @@ func SignFeed(feed *rpc.Feed, by Signer) (json.RawMessage, error) {
 // OpenFeed returns what SignFeed was given, if a server of that region has signed it.
 // ErrForbidden: nobody has who may. ErrCorrupt: it cannot be read.
 func OpenFeed(signed json.RawMessage, region string, by Verifier, at time.Time) (*rpc.Feed, error) {
-	var s rpc.SignedFeed
-	if err := json.Unmarshal(signed, &s); err != nil {
+	return OpenNextFeed(new(rpc.FeedDecoder), signed, region, by, at)
+}
+
+// OpenNextFeed is OpenFeed for a series of feeds: it parses only the goals that the decoder has not seen.
+func OpenNextFeed(decoder *rpc.FeedDecoder, signed json.RawMessage, region string, by Verifier, at time.Time) (*rpc.Feed, error) {
+	s, err := rpc.DecodeSignedFeed(signed)
+	if err != nil {
 		return nil, fmt.Errorf("signed feed: %w: %w", starling.ErrCorrupt, err)
 	}
 	id, err := by.VerifyText(feedContext, s.Payload, s.Signature, s.Chain, at)
@@ -50,12 +55,12 @@ func OpenFeed(signed json.RawMessage, region string, by Verifier, at time.Time) 
 	if !id.Has(starling.RoleServer) || id.Region != region {
 		return nil, fmt.Errorf("signed feed: %s is not allowed to send goals to machines in region %s: %w", id, region, starling.ErrForbidden)
 	}
-	var feed rpc.Feed
-	if err := json.Unmarshal(s.Payload, &feed); err != nil {
+	feed, err := decoder.Decode(s.Payload)
+	if err != nil {
 		return nil, fmt.Errorf("signed feed: %w: %w", starling.ErrCorrupt, err)
 	}
 	if feed.Region != region {
 		return nil, fmt.Errorf("signed feed: belongs to region %.80q: %w", feed.Region, starling.ErrForbidden)
 	}
-	return &feed, nil
+	return feed, nil
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/rpc"
 )
 
 func TestAMachineThatReachesNoServerKeepsTheWholeSignedFeed(t *testing.T) {
@@ -35,4 +36,27 @@ func TestAMachineThatReachesNoServerKeepsTheWholeSignedFeed(t *testing.T) {
 			t.Errorf("kept %s: %v", kept, err)
 		}
 	})
+}
+
+func TestOnlyProgressInALargeFeedIsSavedLate(t *testing.T) {
+	for name, change := range map[string]func(*rpc.Feed){
+		"progress":   func(*rpc.Feed) {},
+		"drain":      func(f *rpc.Feed) { f.Draining = []string{"m1"} },
+		"revocation": func(f *rpc.Feed) { f.Revoked = []string{"m1"} },
+		"deletion":   func(f *rpc.Feed) { f.Goals[1].Deleted = true },
+		"targets":    func(f *rpc.Feed) { f.Goals[1].Deploy.Targets = "name == m2" },
+	} {
+		saves, signed, now := 0, make(json.RawMessage, largeFeedBytes), time.Unix(0, 0)
+		k := feedKeeper{save: func(json.RawMessage) { saves++ }}
+		k.offer(feedOfApps(1, 2), signed, now)
+		next := feedOfApps(2, 2)
+		change(next)
+		again := k.offer(next, signed, now)
+		if (saves == 1) != (name == "progress") {
+			t.Errorf("%s: %d saves at once", name, saves)
+		}
+		if k.offer(next, signed, again); saves != 2 {
+			t.Errorf("%s: %d saves in the end", name, saves)
+		}
+	}
 }

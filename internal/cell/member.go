@@ -150,19 +150,14 @@ func (m *Member) Run(ctx context.Context) error {
 		m.mu.Unlock()
 		m.owned.Wait()
 	}()
-	var (
-		kept  json.RawMessage
-		looks looks
-	)
+	var looks looks
+	keeper := feedKeeper{save: m.conf.Keep}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		m.settle(&looks)
-		if _, signed := m.latest(); signed != nil && m.conf.Keep != nil && &signed[0] != first(kept) {
-			kept = signed
-			m.conf.Keep(signed)
-		}
-		timer.Reset(m.until(&looks))
+		feed, signed := m.latest()
+		timer.Reset(m.until(sooner(looks.due, keeper.offer(feed, signed, time.Now()))))
 		select {
 		case <-timer.C:
 		case <-m.wake:
@@ -170,16 +165,10 @@ func (m *Member) Run(ctx context.Context) error {
 			looks.changed, looks.due = nil, later(looks.last.Add(viewPause), time.Now())
 		case <-looks.heard:
 		case <-ctx.Done():
+			keeper.flush(m.latest())
 			return nil
 		}
 	}
-}
-
-func first(b json.RawMessage) *byte {
-	if len(b) == 0 {
-		return nil
-	}
-	return &b[0]
 }
 
 // looks is what Run follows of the present pool.
@@ -227,12 +216,12 @@ func (m *Member) settle(l *looks) {
 	m.tell(Heard{index}) // and whatever is due
 }
 
-func (m *Member) until(l *looks) time.Duration {
+func (m *Member) until(due time.Time) time.Duration {
 	const long = time.Hour
 	m.mu.Lock()
 	next := m.brain.Next()
 	m.mu.Unlock()
-	if next = sooner(next, l.due); next.IsZero() {
+	if next = sooner(next, due); next.IsZero() {
 		return long
 	}
 	return max(0, time.Until(next))

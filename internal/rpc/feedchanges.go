@@ -55,8 +55,8 @@ func (l FeedLog) ChainTag() string {
 // Next returns the log after a newer SignedFeed. If that is not encoded as expected, the log is empty,
 // and whole feeds are exchanged.
 func (l FeedLog) Next(index uint64, signed json.RawMessage) FeedLog {
-	var s SignedFeed
-	if json.Unmarshal(signed, &s) != nil {
+	s, err := DecodeSignedFeed(signed)
+	if err != nil {
 		return FeedLog{}
 	}
 	head, text, ok := cutAtGoals(s.Payload)
@@ -94,12 +94,9 @@ func cutAtGoals(payload []byte) (head, tail []byte, ok bool) {
 
 // readGoal returns the goal at the start of text. An unchanged goal is not parsed and keeps its index.
 func (l FeedLog) readGoal(text []byte, index uint64) (app string, goal loggedGoal, ok bool) {
-	name, ok := bytes.CutPrefix(text, []byte(`{"app":"`))
-	if !ok {
+	if app, ok = appOfGoal(text); !ok {
 		return "", goal, false
 	}
-	name, _, _ = bytes.Cut(name, []byte(`"`))
-	app = string(name)
 	if old, ok := l.goals[app]; ok && bytes.HasPrefix(text, old.text) {
 		return app, old, true
 	}
@@ -155,5 +152,5 @@ func (l FeedLog) Apply(c *FeedChanges) (json.RawMessage, error) {
 	if chain == nil {
 		chain = l.common.Chain
 	}
-	return json.Marshal(SignedFeed{Payload: payload, Signature: c.Signature, Chain: chain})
+	return SignedFeed{Payload: payload, Signature: c.Signature, Chain: chain}.Encode()
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
 )
 
@@ -15,6 +16,7 @@ func (s *Service) feedGoals(ctx context.Context) error {
 	var last feedContent
 	var index uint64
 	var log rpc.FeedLog
+	var pacer feedPacer
 	lastLeader, first, unsigned := "", true, false
 	for {
 		elected := s.replica.Raft.Leadership()
@@ -38,6 +40,11 @@ func (s *Service) feedGoals(ctx context.Context) error {
 			s.feed.changed.Notify()
 		}
 		last, lastLeader = now, lead
+		if changed {
+			if err := retry.Sleep(ctx, pacer.published(len(now.goals), time.Now())); err != nil {
+				return err
+			}
+		}
 		var again <-chan time.Time
 		if late {
 			again = time.After(standingsEvery)

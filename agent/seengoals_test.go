@@ -1,0 +1,21 @@
+package agent
+
+import (
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+func TestUnchangedGoalsAreSkippedUntilTheStandingChanges(t *testing.T) {
+	var seen seenGoals
+	g, now := &starling.Goal{App: "web"}, time.Unix(0, 0)
+	for _, e := range []goalsLearned{{}, {cordoned: true}, {}, {drained: true}, {drained: true, evicted: true}} {
+		e.goals = []*starling.Goal{g}
+		first, second := seen.next(e, now)[g], seen.next(e, now)[g]
+		now = now.Add(goalsWait)
+		if later := seen.next(e, now)[g]; first || !second || later {
+			t.Errorf("%+v: skipped at first %t, then %t, and after goalsWait %t", e, first, second, later)
+		}
+	}
+}
