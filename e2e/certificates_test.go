@@ -116,7 +116,7 @@ func (c *certWorld) logOf(p *world.Proc) func() string {
 	return func() string { return string(c.read(p.Log)) }
 }
 
-func (c *certWorld) answerOf(p *world.Proc, path string) func() string {
+func (c *cluster) answerOf(p *world.Proc, path string) func() string {
 	return func() string {
 		res, err := http.Get("http://" + p.HTTP + path)
 		if err != nil {

@@ -135,6 +135,9 @@ func (m *Member) serveMachine(r *http.Request, _ starling.Identity) (any, error)
 	if !ok {
 		return nil, fmt.Errorf("machine %.80q is not in cell %.80q: %w", name, m.brain.place.Cell, starling.ErrNotFound)
 	}
+	if rpc.MemberDetail(r.URL.Query().Get("detail")) == rpc.NodeOnly {
+		one.Reports = nil
+	}
 	return one, nil
 }
 

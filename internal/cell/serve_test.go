@@ -53,7 +53,7 @@ func TestHandler(t *testing.T) {
 		if _, err := as(other.node.Name, "us", starling.RoleMachine).ReportToCell(ctx, "192.0.2.9:7471", 1<<62, ofReplaced); !errors.Is(err, starling.ErrUnavailable) {
 			t.Errorf("a report of the same name from another address: %v", err)
 		}
-		member, err := as("s1", "us", starling.RoleServer).CellMachine(ctx, other.node.Name)
+		member, err := as("s1", "us", starling.RoleServer).CellMachine(ctx, other.node.Name, rpc.WithReports)
 		if err != nil || len(member.Reports) != 1 || member.Reports[0].Reason != "no port" || member.Node.Name != other.node.Name {
 			t.Errorf("drill-down: %+v, %v", member, err)
 		}
@@ -78,7 +78,7 @@ func TestHandler(t *testing.T) {
 			"a report of a server":   {func(c *rpc.Client) error { _, err := c.ReportToCell(ctx, "", 0, report); return err }, as("s1", "us", starling.RoleServer), starling.ErrForbidden},
 			"another region's":       {func(c *rpc.Client) error { _, err := c.CellFeed(ctx, rpc.FeedCursor{}); return err }, as("m1", "eu", starling.RoleMachine), starling.ErrForbidden},
 			"a machine drills down":  {func(c *rpc.Client) error { _, err := c.CellMembers(ctx); return err }, as("m1", "us", starling.RoleMachine), starling.ErrForbidden},
-			"a machine of no cell":   {func(c *rpc.Client) error { _, err := c.CellMachine(ctx, "m99"); return err }, as("s1", "us", starling.RoleServer), starling.ErrNotFound},
+			"a machine of no cell":   {func(c *rpc.Client) error { _, err := c.CellMachine(ctx, "m99", rpc.NodeOnly); return err }, as("s1", "us", starling.RoleServer), starling.ErrNotFound},
 			"nobody":                 {func(c *rpc.Client) error { _, err := c.CellFeed(ctx, rpc.FeedCursor{}); return err }, &rpc.Client{HTTP: &http.Client{Transport: inProcess{h: speaker.Handler()}}}, starling.ErrForbidden},
 			"not the cell's speaker": {func(c *rpc.Client) error { _, err := other.take(other.node.Name, "", 0, report); return err }, nil, starling.ErrUnavailable},
 		} {

@@ -17,6 +17,13 @@ type AppCount struct {
 	ReleaseTraffic []starling.ReleaseTraffic `json:"release_traffic,omitempty"`
 }
 
+// AppCountChanges has the counts that changed after the caller's index, or all counts if the caller named another log.
+type AppCountChanges struct {
+	Log   string              `json:"log"`
+	Index uint64              `json:"index"`
+	Apps  map[string]AppCount `json:"apps,omitempty"`
+}
+
 // RegionInventory says what a region's machines run of one app.
 type RegionInventory struct {
 	Generation      starling.Generation `json:"generation"` // of the region's goal

@@ -64,10 +64,19 @@ func (c *Client) ReportToCell(ctx context.Context, from string, seq uint64, repo
 	return out, c.call(ctx, RouteCellReports, "", url.Values{"from": {from}, "seq": {strconv.FormatUint(seq, 10)}}, reports, &out)
 }
 
+// MemberDetail says how much of a CellMember is requested, as ?detail=. Earlier releases always send the reports.
+type MemberDetail string
+
+// The details of a member.
+const (
+	WithReports MemberDetail = ""     // one for each of the machine's apps
+	NodeOnly    MemberDetail = "node" // enough to reach the machine
+)
+
 // CellMachine asks a relay about a member of its cell.
-func (c *Client) CellMachine(ctx context.Context, name string) (CellMember, error) {
+func (c *Client) CellMachine(ctx context.Context, name string, detail MemberDetail) (CellMember, error) {
 	var out CellMember
-	return out, c.call(ctx, RouteCellMachine, "", url.Values{"name": {name}}, nil, &out)
+	return out, c.call(ctx, RouteCellMachine, "", url.Values{"name": {name}, "detail": {string(detail)}}, nil, &out)
 }
 
 // CellMembers asks a relay about all members of its cell.
@@ -83,8 +92,8 @@ func (c *Client) CellServing(ctx context.Context, app string) (CellServing, erro
 }
 
 // Member asks a region's leader for a machine, as its cell knows it.
-func (c *Client) Member(ctx context.Context, name string) (CellMember, error) {
-	return RouteMember.WithQuery(url.Values{"name": {name}}).Call(ctx, c, None{})
+func (c *Client) Member(ctx context.Context, name string, detail MemberDetail) (CellMember, error) {
+	return RouteMember.WithQuery(url.Values{"name": {name}, "detail": {string(detail)}}).Call(ctx, c, None{})
 }
 
 // Cells asks a region's leader how its cells stand with a deployment.

@@ -35,6 +35,9 @@ type taggedList[T any] struct {
 
 // diff returns the patch from l to items.
 func (l taggedList[T]) diff(items []T, key func(T) starling.Digest) *ListPatch[T] {
+	if len(items) > 0 && len(items) == len(l.items) && &items[0] == &l.items[0] {
+		return &ListPatch[T]{Base: l.tag, Edits: []ListEdit[T]{{Count: len(items)}}}
+	}
 	positions := make(map[starling.Digest]int, len(l.items))
 	for i, item := range l.items {
 		positions[key(item)] = i

@@ -94,7 +94,7 @@ var (
 
 // Routes from a follower to its leader.
 var (
-	// RouteMember returns a machine as its cell knows it. Query: name.
+	// RouteMember returns a machine as its cell knows it. Query: name, detail.
 	RouteMember = Route[None, CellMember]{Pattern: "GET /rpc/v1/member", Role: starling.RoleServer, Leader: true}
 	// RouteAdmit admits a machine that is enrolling at the caller.
 	RouteAdmit = Route[Admission, Ticket]{Pattern: "POST /rpc/v1/machines/admit", Role: starling.RoleServer, Leader: true}
@@ -128,6 +128,8 @@ var (
 	RouteSubjects = Route[SubjectsRequest, []starling.Commit]{Pattern: "POST /rpc/v1/looks/subjects", Role: starling.RoleServer, AnyRegion: true, Leader: true}
 	// RouteAppCounts returns the machine counts of all apps, by name.
 	RouteAppCounts = Route[None, map[string]AppCount]{Pattern: "GET /rpc/v1/app-counts", Role: starling.RoleServer, AnyRegion: true, Leader: true}
+	// RouteAppCountChanges is RouteAppCounts without the apps that the caller already has. Query: log, index.
+	RouteAppCountChanges = Route[None, AppCountChanges]{Pattern: "GET /rpc/v1/app-counts/changes", Role: starling.RoleServer, AnyRegion: true, Leader: true}
 	// RouteAppMachines lists the machines that run an app. Query: app, and optionally a machine, which is listed whatever it runs.
 	RouteAppMachines = Route[None, AppMachines]{Pattern: "GET /rpc/v1/apps/machines", Role: starling.RoleServer, AnyRegion: true, Leader: true}
 	// RouteEndpoints is a long poll for an app's endpoints. Query: app, index, wait.

@@ -193,10 +193,11 @@ func (c *Claims) Wants(dirs *Directories, self string) []rpc.Want {
 	out := make([]rpc.Want, 0, len(needs))
 	for d, n := range needs {
 		out = append(out, rpc.Want{
-			Artifact: d, Sources: dirs.sources(d, n.origin, self, strings.Fields(n.fetchers)),
+			Artifact: d, Sources: dirs.stableSources(&n, self),
 			Priority: n.priority, Deadline: n.deadline, Base: n.base, Build: n.build, Deployment: n.neededBy,
 		})
 	}
+	dirs.keepSources(needs)
 	slices.SortFunc(out, func(a, b rpc.Want) int {
 		return cmp.Or(cmp.Compare(b.Priority, a.Priority), bytes.Compare(a.Artifact[:], b.Artifact[:]))
 	})

@@ -186,5 +186,5 @@ func (d *Directories) HasPlaced(region string, artifact starling.Digest) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	n, ok := d.regions[region]
-	return ok && n.placed[artifact]
+	return ok && n.holds(artifact)
 }

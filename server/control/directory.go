@@ -18,12 +18,15 @@ type Directories struct {
 	mu      sync.Mutex
 	regions map[string]*neighbour
 	version uint64 // grows when a directory, a placed list or a draft changes
+
+	sourceLists map[starling.Digest]sourceList // see stableSources
 }
 
 // neighbour is another region as it last described itself.
 type neighbour struct {
 	directory rpc.Directory
-	placed    map[starling.Digest]bool
+	placed    []starling.Digest     // sorted
+	measured  bool                  // rtt is known
 	drafts    map[string]heardDraft // by deployment
 	leader    string
 	seen      time.Time
@@ -31,7 +34,7 @@ type neighbour struct {
 }
 
 func NewDirectories() *Directories {
-	return &Directories{regions: map[string]*neighbour{}}
+	return &Directories{regions: map[string]*neighbour{}, sourceLists: map[starling.Digest]sourceList{}}
 }
 
 // Learn takes a region's directory, placed list and drafts.
@@ -39,10 +42,6 @@ func (d *Directories) Learn(b rpc.MirrorBatch, at time.Time) {
 	dir := b.Directory
 	dir.Servers = dir.Servers[:min(len(dir.Servers), MaxServersPerRegion)]
 	dir.Caches = dir.Caches[:min(len(dir.Caches), maxCachesPerRegion)]
-	placed := make(map[starling.Digest]bool, len(b.Placed))
-	for _, p := range b.Placed {
-		placed[p] = true
-	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	n := d.regions[dir.Region]
@@ -52,8 +51,13 @@ func (d *Directories) Learn(b rpc.MirrorBatch, at time.Time) {
 	}
 	n.seen = at
 	n.directory.Workers, n.directory.Machines = max(0, dir.Workers), max(0, dir.Machines)
-	if !sameNodes(n.directory.Servers, dir.Servers) || !sameNodes(n.directory.Caches, dir.Caches) || !sameSet(n.placed, placed) {
-		n.directory, n.placed = dir, placed
+	if !sameNodes(n.directory.Servers, dir.Servers) || !sameNodes(n.directory.Caches, dir.Caches) {
+		n.directory = dir
+		clear(d.sourceLists)
+		d.version++
+	}
+	for _, artifact := range n.setPlaced(b.Placed) {
+		delete(d.sourceLists, artifact)
 		d.version++
 	}
 	n.directory.Ailments = boundAilments(dir.Ailments, dir.Region)
@@ -73,6 +77,7 @@ func (d *Directories) Forget(region string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.regions, region)
+	clear(d.sourceLists)
 	d.version++
 }
 
@@ -85,7 +90,10 @@ func (d *Directories) Measured(region, leader string, rtt time.Duration) {
 		n = &neighbour{directory: rpc.Directory{Region: region}}
 		d.regions[region] = n
 	}
-	n.leader, n.rtt = leader, rtt
+	if !n.measured {
+		clear(d.sourceLists)
+	}
+	n.leader, n.rtt, n.measured = leader, rtt, true
 }
 
 // stalled moves on what was heard before a stall of the leader that ends now.
@@ -126,18 +134,12 @@ func (d *Directories) Servers(region string) []string {
 	return append(live, dead...)
 }
 
-// sources lists the other regions that can serve an artifact: its origin and those that hold all
+// sourcesLocked lists the other regions that can serve an artifact: its origin and those that hold all
 // of it, then the remaining fetchers, each group nearest first. It omits regions without a live cache.
-func (d *Directories) sources(artifact starling.Digest, origin, self string, fetchers []string) []rpc.Source {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.sourcesLocked(artifact, origin, self, fetchers)
-}
-
 func (d *Directories) sourcesLocked(artifact starling.Digest, origin, self string, fetchers []string) []rpc.Source {
 	out := []rpc.Source{}
 	for name, n := range d.regions {
-		holds := name == origin || n.placed[artifact]
+		holds := name == origin || n.holds(artifact)
 		if name == self || !holds && !slices.Contains(fetchers, name) {
 			continue
 		}
@@ -197,18 +199,6 @@ func sameNodes(a, b []starling.Node) bool {
 		return x.Name == y.Name && x.Addr == y.Addr && x.HTTP == y.HTTP && x.Alive == y.Alive &&
 			x.Zone == y.Zone && x.Rack == y.Rack && slices.Equal(x.Roles, y.Roles) && x.Tags[rpc.TagCertificates] == y.Tags[rpc.TagCertificates]
 	})
-}
-
-func sameSet(a, b map[starling.Digest]bool) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	for k := range a {
-		if !b[k] {
-			return false
-		}
-	}
-	return true
 }
 
 const (

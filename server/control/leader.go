@@ -87,6 +87,9 @@ type LeaderState struct {
 
 	Stored StoredBoard
 
+	placedCache tableCache[starling.Digest]
+	goalCache   tableCache[*starling.Goal]
+
 	IdleSlots atomic.Int64 // the last result of LeaseQueue.IdleSlots
 	Workers   WorkerBoard
 	Line      JobLine
@@ -174,7 +177,7 @@ func (r *LeaderState) LiveWorkers() int {
 // Decide is one look: the region's own affairs, then those of the apps homed here. now was
 // read before v, so that what is known by now of something that v lacks is newer than now.
 func (r *LeaderState) Decide(v raftfsm.View, now time.Time) []Decision {
-	goals := v.Goals()
+	goals := r.goals(v)
 	r.Cells.look(v, goals, now)
 	r.Caches.keepGoals(goals, v.Placed)
 	r.marks.keepGoals(goals)
@@ -349,7 +352,7 @@ func (r *LeaderState) RegionReports(v raftfsm.View, reports []starling.RegionRep
 // ReportsFor lists this region's reports on the unsettled goals of a home and then, as far as there is room, on the watched ones.
 func (r *LeaderState) ReportsFor(v raftfsm.View, home string, now time.Time) []starling.RegionReport {
 	var out, watched []starling.RegionReport
-	for _, g := range v.Goals() {
+	for _, g := range r.goals(v) {
 		if g.Home != home || len(out) == rpc.MaxReports {
 			continue
 		}
@@ -370,7 +373,7 @@ func (r *LeaderState) ReportsFor(v raftfsm.View, home string, now time.Time) []s
 
 // Batch is what another region gets that has seen this one's changes up to index.
 func (r *LeaderState) Batch(v raftfsm.View, index uint64) rpc.MirrorBatch {
-	b := rpc.MirrorBatch{Mirror: v.ChangedSince(r.Conf.Region, index), Placed: v.PlacedAll(), Directory: r.directory()}
+	b := rpc.MirrorBatch{Mirror: v.ChangedSince(r.Conf.Region, index), Placed: r.Placed(v), Directory: r.directory()}
 	b.Drafts, _ = r.Drafts.All()
 	return b
 }

@@ -39,7 +39,7 @@ type placingSeen struct {
 
 // placings decides which artifacts the region's caches hold, and which no longer.
 func (r *LeaderState) placings(v raftfsm.View, wanted map[starling.Digest]bool) []Decision {
-	all := v.PlacedAll()
+	all := r.Placed(v)
 	placedOnes := make(map[starling.Digest]bool, len(all))
 	for _, d := range all {
 		placedOnes[d] = true

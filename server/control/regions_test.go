@@ -30,7 +30,10 @@ func TestSources(t *testing.T) {
 	learn("self", 0, true, true)
 	learn("fetching", time.Millisecond, false, true)
 	var got []string
-	for _, s := range d.sources(art, "origin", "self", []string{"far", "fetching", "origin", "self"}) {
+	need := &claim{artifact: art, origin: "origin", fetchers: "far fetching origin self"}
+	d.stableSources(need, "self")
+	d.Measured("near", "", time.Second) // one slow answer must not change the wants of all apps
+	for _, s := range d.stableSources(need, "self") {
 		got = append(got, s.Region)
 		if s.Origin != (s.Region == "origin") || s.Fetching != (s.Region == "fetching") {
 			t.Errorf("wrong flags: %+v", s)
@@ -47,5 +50,12 @@ func TestSources(t *testing.T) {
 	learn("near", 20*time.Millisecond, false, true)
 	if d.At() == v {
 		t.Error("a lost artifact is no change")
+	}
+	if got := d.stableSources(need, "self"); len(got) != 3 {
+		t.Errorf("sources after a region has lost the artifact: %v", got)
+	}
+	learn("dead", 10*time.Millisecond, true, true)
+	if got := d.stableSources(need, "self"); got[0].Region != "dead" {
+		t.Errorf("sources after a cache has returned: %v", got)
 	}
 }

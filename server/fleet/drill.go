@@ -26,12 +26,12 @@ func (s *Service) MachineNode(ctx context.Context, name string) (starling.Node, 
 	if i >= 0 {
 		return members[i], nil
 	}
-	m, err := s.cellMember(ctx, name)
+	m, err := s.cellMember(ctx, name, rpc.NodeOnly)
 	return m.Node, err
 }
 
 // cellMember asks a machine's cell for it and what it last reported.
-func (s *Service) cellMember(ctx context.Context, name string) (rpc.CellMember, error) {
+func (s *Service) cellMember(ctx context.Context, name string, detail rpc.MemberDetail) (rpc.CellMember, error) {
 	m, ok := s.replica.View().Machine(name)
 	if !ok || m.Cell == "" {
 		return rpc.CellMember{}, fmt.Errorf("region %s has no machine %.80q: %w", s.replica.Region, name, starling.ErrNotFound)
@@ -39,14 +39,14 @@ func (s *Service) cellMember(ctx context.Context, name string) (rpc.CellMember, 
 	ctx, cancel := context.WithTimeout(ctx, AccountWithin)
 	defer cancel()
 	if t := s.replica.LeaderTerm(); t != nil {
-		return s.askCell(ctx, t, m)
+		return s.askCell(ctx, t, m, detail)
 	}
 	client := rpc.NewClient(s.replica.Router.ToLeader(s.replica.Region))
-	return client.Member(ctx, name)
+	return client.Member(ctx, name, detail)
 }
 
 // askCell asks those who report for a cell, one after the other, those first who see the machine.
-func (s *Service) askCell(ctx context.Context, t *replica.Term, m *starling.Machine) (rpc.CellMember, error) {
+func (s *Service) askCell(ctx context.Context, t *replica.Term, m *starling.Machine, detail rpc.MemberDetail) (rpc.CellMember, error) {
 	if s.replica.ToCells == nil {
 		return rpc.CellMember{}, fmt.Errorf("server %s cannot query machines: %w", s.replica.Name, starling.ErrUnavailable)
 	}
@@ -58,7 +58,7 @@ func (s *Service) askCell(ctx context.Context, t *replica.Term, m *starling.Mach
 	for _, relay := range relays {
 		client := rpc.NewClient(route.To(s.replica.ToCells, relay.Addr))
 		one, cancel := context.WithTimeout(ctx, appio.AskWithin)
-		member, err := client.CellMachine(one, m.Name)
+		member, err := client.CellMachine(one, m.Name, detail)
 		cancel()
 		if err == nil {
 			return member, nil
@@ -74,7 +74,7 @@ func (s *Service) serveMember(ctx context.Context, c *rpcapi.Caller, _ rpc.None)
 	if !ok || m.Cell == "" {
 		return rpc.CellMember{}, fmt.Errorf("region %s has no machine %.80q: %w", s.replica.Region, name, starling.ErrNotFound)
 	}
-	return s.askCell(ctx, c.Term, m)
+	return s.askCell(ctx, c.Term, m, rpc.MemberDetail(c.Query.Get("detail")))
 }
 
 // DeploymentCells implements httpapi.Fleet: how the cells of the regions that take part

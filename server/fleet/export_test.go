@@ -19,7 +19,7 @@ func DrainingInFirstFeed(v raftfsm.View, now time.Time) []*starling.Machine {
 }
 
 func (s *Service) CellMember(ctx context.Context, name string) (rpc.CellMember, error) {
-	return s.cellMember(ctx, name)
+	return s.cellMember(ctx, name, rpc.WithReports)
 }
 
 func (s *Service) SignReceipt(m *starling.Machine) (*rpc.SignedText, error) { return s.signReceipt(m) }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/raftnode"
@@ -140,7 +141,7 @@ func (s *Service) Node(ctx context.Context, name string) (*starling.NodeDetail, 
 	if d.Cell == "" {
 		return d, nil
 	}
-	told, err := s.cellMember(ctx, name)
+	told, err := s.cellMember(ctx, name, rpc.WithReports)
 	if err != nil {
 		d.Unasked = err.Error()
 		return d, nil

@@ -90,7 +90,7 @@ func (s *Service) onlyOne(ctx context.Context, t *replica.Term, facts *raftfsm.M
 		originalSpoke = originalSpoke || t.State.Cells.SpeaksFromRecordedAddress(m, began.Add(time.Second))
 	}
 	if !originalSpoke && addr != "" {
-		switch seen, err := s.askCell(ctx, t, m); {
+		switch seen, err := s.askCell(ctx, t, m, rpc.NodeOnly); {
 		case err != nil:
 			return fmt.Errorf("%w: cannot query the cell for the address of machine %s: %v", starling.ErrUnavailable, m.Name, err)
 		case seen.Node.Addr == addr:

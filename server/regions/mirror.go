@@ -35,7 +35,7 @@ func (s *Service) serveMirror(ctx context.Context, c *rpcapi.Caller, _ rpc.None)
 	ctx, cancel := c.Term.Within(ctx)
 	defer cancel()
 	var batch rpc.MirrorBatch
-	had := s.replica.View().PlacedAll()
+	had := c.Term.State.Placed(s.replica.View())
 	_, grown := c.Term.State.Drafts.All()
 	over := time.After(min(wait, mirrorAnswerWithin))
 	for waiting := true; waiting; {

@@ -11,7 +11,6 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/deploy"
-	"github.com/starlingdeploy/starling/server/replica"
 	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
@@ -136,7 +135,7 @@ func (s *Service) countIn(ctx context.Context, region string) (map[string]rpc.Ap
 	if t := s.replica.LeaderTerm(); t != nil && region == s.replica.Region {
 		return t.State.AppCounts(s.replica.View(), t.Now())
 	}
-	return replica.CallLeader(ctx, s.replica, region, rpc.RouteAppCounts, rpc.None{})
+	return s.fetchCounts(ctx, region)
 }
 
 func (s *Service) serveAppCounts(_ context.Context, c *rpcapi.Caller, _ rpc.None) (map[string]rpc.AppCount, error) {

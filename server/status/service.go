@@ -51,6 +51,7 @@ type Service struct {
 	replica *replica.Replica
 	cfg     Config
 	cache   statusCache
+	counts  countCopies
 	last    lastAnswers
 }
 
@@ -67,6 +68,7 @@ func New(r *replica.Replica, cfg Config) *Service {
 func (s *Service) Routes() []rpcapi.Handler {
 	return []rpcapi.Handler{
 		rpcapi.Handle(rpc.RouteAppCounts, s.serveAppCounts),
+		rpcapi.Handle(rpc.RouteAppCountChanges, s.serveAppCountChanges),
 		rpcapi.Handle(rpc.RouteProgress, s.serveProgress),
 		rpcapi.Handle(rpc.RouteAccount, s.serveAccount),
 	}
