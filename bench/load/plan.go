@@ -18,7 +18,7 @@ const (
 	burstCommits  = 3
 	poolMachines  = 5  // the least that an app runs on, if there are that many
 	monorepoEvery = 4  // one in this many apps is in the monorepo
-	wideEvery     = 5  // one in this many apps spans regions
+	wideEvery     = 5  // one in this many apps spans regions, and one more has only tags to show its region
 	programEvery  = 20 // one in this many apps runs a program; the others are files with a hook
 )
 
@@ -63,6 +63,10 @@ func placeApps(random *rand.Rand, apps []appPlan, machines []node) map[string]ma
 		}
 		a.targets, a.program = key+" == "+pool, i%programEvery == 1
 		a.machines = slices.DeleteFunc(slices.Clone(machines), func(m node) bool { return tags[m.name][key] != pool })
+		oneRegion := !slices.ContainsFunc(a.machines, func(m node) bool { return m.region != a.machines[0].region })
+		if oneRegion && i%wideEvery > 1 {
+			a.targets += " && region == " + a.machines[0].region
+		}
 		a.home = a.machines[random.IntN(len(a.machines))].region
 		if a.monorepo {
 			a.home = machines[0].region

@@ -63,7 +63,7 @@ func TestTargetsSelectThePlannedMachines(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			selected := slices.DeleteFunc(slices.Clone(machines), func(m node) bool { return !selector.Matches(&starling.Node{Tags: tags[m.name]}) })
+			selected := slices.DeleteFunc(slices.Clone(machines), func(m node) bool { return !selector.Matches(&starling.Node{Region: m.region, Tags: tags[m.name]}) })
 			if !slices.Equal(selected, a.machines) || len(selected) < min(5, size.machines) {
 				t.Fatalf("%v: %s selects %v, planned %v", size, a.targets, selected, a.machines)
 			}

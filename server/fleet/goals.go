@@ -17,6 +17,7 @@ func (s *Service) feedGoals(ctx context.Context) error {
 	var index uint64
 	var log rpc.FeedLog
 	var pacer feedPacer
+	var publishedAt time.Time
 	lastLeader, first, unsigned := "", true, false
 	for {
 		elected := s.replica.Raft.Leadership()
@@ -24,8 +25,13 @@ func (s *Service) feedGoals(ctx context.Context) error {
 		now, late := readFeedContent(v, &last, time.Now())
 		lead := s.leadership()
 		changed := first && v.Index() > 0 || !now.same(&last)
+		mayWait := changed && lead == lastLeader && time.Since(publishedAt) < foreignGoalsEvery
+		var again <-chan time.Time
+		if mayWait && now.onlyForeignChanges(&last) {
+			now, changed, again = last, false, time.After(foreignGoalsEvery-time.Since(publishedAt))
+		}
 		if changed {
-			index, first = v.Index(), false
+			index, first, publishedAt = v.Index(), false, time.Now()
 		}
 		if v.Index() > 0 && (changed || unsigned || lead != lastLeader) {
 			edition, signed, err := s.signFeed(index, lead, &now)
@@ -45,7 +51,6 @@ func (s *Service) feedGoals(ctx context.Context) error {
 				return err
 			}
 		}
-		var again <-chan time.Time
 		if late {
 			again = time.After(standingsEvery)
 		}

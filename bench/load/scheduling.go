@@ -1,0 +1,21 @@
+package load
+
+import (
+	"fmt"
+
+	"github.com/starlingdeploy/starling/world"
+)
+
+// scheduling returns the command prefix with which the i-th process of a world shares the computer. Wake-ups
+// of 150 agents would otherwise take most of two cores, and an equal share would starve the servers.
+func scheduling(size world.Size, i int) []string {
+	const timerSlackNS = 1_000_000
+	nice, perRegion := 5, size.Servers+size.Caches+size.Workers
+	if i < size.Regions*perRegion {
+		if nice = 3; i%perRegion < size.Servers {
+			nice = 0
+		}
+	}
+	script := fmt.Sprintf(`echo %d >/proc/self/timerslack_ns; GOMAXPROCS=1 exec nice -n %d "$@"`, timerSlackNS, nice)
+	return []string{"sh", "-c", script, "sh"}
+}
