@@ -243,6 +243,9 @@ day: tools build
 day-short: tools build
 	bin/starling-bench load --seed $(SEED) --regions 2 --machines 10 --apps 12 --deployments 60 --broken 5% \
 		--fault-time 8s --json $(DAYFLAGS)
+	@# No deployment can outwait these faults: a machine, a worker and a cache stay broken until the end.
+	bin/starling-bench load --seed $(SEED) --regions 1 --machines 8 --apps 8 --deployments 20 --broken 25% \
+		--fault-time 1h --rate 4 --json $(DAYFLAGS)
 
 # Growth over 5,000 deployments: docs/contributing/benchmarks.md. It needs root. The short run checks only the outcomes.
 .PHONY: growth growth-short
