@@ -353,6 +353,7 @@ const (
 	CensusFetching    CensusReason = starling.CensusFetching
 	CensusSwitching   CensusReason = starling.CensusSwitching
 	CensusFailed      CensusReason = starling.CensusFailed
+	CensusBroken      CensusReason = starling.CensusBroken   // see NodeFault
 	CensusCordoned    CensusReason = starling.CensusCordoned // or being drained
 	CensusUntargeted  CensusReason = starling.CensusUntargeted
 	CensusStopped     CensusReason = starling.CensusStopped // the app should run nowhere

@@ -60,12 +60,14 @@ func (o *operator) changeOver(life, ctx, rollbackDue context.Context, goal *star
 		case err == nil:
 			return outcome{now: standing{goal: goal, svc: svc}, moved: a.moved}
 		case !errors.Is(err, driver.ErrStopFirst) || ctx.Err() != nil:
-			return outcome{now: was, err: err, broken: ctx.Err() != nil, moved: a.moved}
+			out = outcome{now: was, err: err, broken: ctx.Err() != nil, moved: a.moved}
+			out.after.PreviousFails = a.previousCannotStart(ctx)
+			return out
 		}
 		o.log.Info("switching without overlap", "reason", o.vault.MaskError(err))
 	}
 	out = a.stopFirst(ctx)
-	out.moved = a.moved
+	out.moved, out.stoppedFirst = a.moved, true
 	return out
 }
 
@@ -172,6 +174,7 @@ func (a *activation) commit(ctx context.Context, tree uint64) error {
 // stopFirst stops the previous release and starts the new one. If that fails, the previous release is started again.
 func (a *activation) stopFirst(ctx context.Context) outcome {
 	goal, was, life := a.spec.Goal, a.was, a.spec.Life
+	knownDown := a.previousIsDown() && starling.LeavesBrokenMachines.AppliesTo(&goal.Deploy)
 	var previous *starling.DeploySpec
 	if was.goal != nil {
 		previous = &was.goal.Deploy
@@ -201,7 +204,7 @@ func (a *activation) stopFirst(ctx context.Context) outcome {
 		return outcome{now: was, err: err, broken: true} // the next start puts the link back
 	}
 	now, backErr := a.goBack(life, was)
-	if backErr == nil && !broken && now.svc != nil {
+	if restarted := backErr == nil && now.svc != nil; restarted && !broken && !knownDown {
 		backErr = now.svc.AwaitUp(a.spec.Patience) // only to report it: the release is kept up in any case
 	}
 	if backErr != nil {

@@ -60,7 +60,7 @@ type Agent struct {
 	retagged         chan struct{}                 // room for one
 	learned          *goalsLearned                 // the last; nil: none yet
 
-	disk      *selftest.Disk
+	disk      diskState
 	diskFault starling.NodeFault // of the last test; the loop owns it
 
 	hostStopping atomic.Bool // see BeforeStop
@@ -113,7 +113,7 @@ func New(conf Config) (*Agent, error) {
 		meter: newMeter(conf.DownloadBytesPerSecond), runsApps: proc.UserName(os.Geteuid())}
 	a.images = &container.Store{Dir: filepath.Join(conf.DataDir, containersDir), Runtime: conf.ContainerRuntime, Keeper: conf.Keeper, Log: a.log}
 	a.binary = newBinaryCopy(conf.DataDir)
-	a.disk = selftest.NewDisk(filepath.Join(conf.DataDir, appsDir))
+	a.disk.test = selftest.NewDisk(filepath.Join(conf.DataDir, appsDir))
 	a.reports = newReporter(conf.Leader, a.log)
 	a.upload, a.download = blobcache.NewAdjustableLimit(conf.UploadBytesPerSecond), blobcache.NewAdjustableLimit(conf.DownloadBytesPerSecond)
 	a.retagged = make(chan struct{}, 1)
@@ -154,7 +154,7 @@ func (a *Agent) Run(ctx context.Context) error {
 			return err
 		}
 		group.Go(func() error { a.images.RemoveLeftovers(); return nil })
-		group.Go(func() error { a.watchDisk(inner); return nil })
+		group.Go(func() error { selftest.Watch(inner, a.testDisk, func(selftest.Result) {}); return nil })
 		group.Go(func() error { a.pollGoals(inner); return nil })
 		group.Go(func() error { a.reports.run(inner); return nil })
 		group.Go(func() error { return a.swarm.acceptLinks(inner, a.conf.AcceptSwarm) })

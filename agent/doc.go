@@ -5,7 +5,7 @@
 //
 //   - agent.go: Run, and the loop that alone owns the state. Workers move bytes and
 //     wait; they tell the loop by events. fault.go: what becomes of a bug in one of them.
-//     machinefault.go: failures that are due to the machine, and their retry.
+//     machinefault.go: failures that are due to the machine, and their retry. previous.go: checks of the previous release.
 //   - goals.go, app.go: goals, and reconcile, which does the next thing that brings an
 //     app nearer to its goal. leaving.go, deletion.go: apps that this machine no longer runs. baseline.go: a missed release.
 //     rollback.go: how rollbacks and reverts interrupt an activation.

@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"context"
+	"sync"
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/diagnosis"
@@ -26,19 +27,32 @@ type attempts struct {
 	retryAt  time.Time
 }
 
-// watchDisk tests the disk until ctx ends.
-func (a *Agent) watchDisk(ctx context.Context) {
-	selftest.Watch(ctx, a.disk.Test, func(r selftest.Result) {
-		if r.Fault != "" {
-			a.log.Error("this machine is broken", "fault", r.Fault, "error", r.Err)
-		} else {
-			a.log.Info("this machine works again")
-		}
-		if a.conf.FaultChanged != nil {
-			a.conf.FaultChanged(r.Fault)
-		}
-		a.run.post(diskTested{a: a, fault: r.Fault})
-	})
+// diskState is the last result of the disk's test.
+type diskState struct {
+	test *selftest.Disk
+
+	mu    sync.Mutex
+	fault starling.NodeFault
+}
+
+// testDisk tests the disk, and announces a changed result. The loop must not call it.
+func (a *Agent) testDisk(ctx context.Context) selftest.Result {
+	r := a.disk.test.Test(ctx)
+	a.disk.mu.Lock()
+	defer a.disk.mu.Unlock()
+	if ctx.Err() != nil || r.Fault == a.disk.fault {
+		return r
+	}
+	if a.disk.fault = r.Fault; r.Fault != "" {
+		a.log.Error("this machine is broken", "fault", r.Fault, "error", r.Err)
+	} else {
+		a.log.Info("this machine works again")
+	}
+	if a.conf.FaultChanged != nil {
+		a.conf.FaultChanged(r.Fault)
+	}
+	a.run.post(diskTested{a: a, fault: r.Fault})
+	return r
 }
 
 type diskTested struct {
@@ -57,11 +71,9 @@ func (e diskTested) apply() {
 func (p *app) withChecks(g *starling.Goal, activate func(context.Context, standing) outcome) func(context.Context, standing) outcome {
 	previousFails := p.ails() != "" || p.previousNeverRan(g)
 	return func(ctx context.Context, was standing) outcome {
-		before := diagnosis.Checks{Disk: p.a.disk.Test(ctx).Fault, PreviousFails: previousFails || p.ops.unsupervisedFails(ctx, g, was)}
+		before := diagnosis.Checks{Disk: p.a.testDisk(ctx).Fault, PreviousFails: previousFails || p.ops.unsupervisedFails(ctx, g, was)}
 		out := activate(ctx, was)
-		if out.before = before; out.err != nil {
-			out.after.Disk = p.a.disk.Test(ctx).Fault
-		}
+		out.before, out.after.Disk = before, p.a.testDisk(ctx).Fault
 		return out
 	}
 }
@@ -78,25 +90,6 @@ func (p *app) previousNeverRan(g *starling.Goal) bool {
 	r := p.rec.Running
 	recovered := r != nil && (r.Artifact == g.Previous || r.Generation.Compare(f.Generation) > 0)
 	return !recovered && (f.Fault == "" || f.Fault == starling.FaultPreviousRelease)
-}
-
-// unsupervisedFails runs the health check of a previous release that no driver monitors.
-func (o *operator) unsupervisedFails(ctx context.Context, next *starling.Goal, was standing) bool {
-	unsupervised := was.goal != nil && o.driverOf(&was.goal.Deploy) == driver.Files{}
-	if !unsupervised || was.goal.Deploy.Health == nil || !starling.LeavesBrokenMachines.AppliesTo(&next.Deploy) {
-		return false
-	}
-	var spec *driver.Spec
-	secrets, err := o.vault.FetchWithin(ctx, was.goal, time.Second)
-	if err == nil {
-		spec, err = o.specOf(was.goal, secrets)
-	}
-	if err != nil {
-		o.log.Warn("cannot check the previous release", "error", o.vault.MaskError(err))
-		return false
-	}
-	main := driver.MainOf(spec.Parts)
-	return spec.Checker(main, main.Env).Once(ctx) != nil
 }
 
 // noteAttempt takes in an operation for the goal's generation.
@@ -122,7 +115,7 @@ func (p *app) failureOf(g *starling.Goal, out *outcome) *failure {
 		PreviousFails: out.before.PreviousFails || out.after.PreviousFails || p.ails() != "",
 	})
 	// Nothing would show a repair, and each further attempt could interrupt an older release that works.
-	olderWorks := p.previousNeverRan(g) && p.now.svc != nil && p.ails() == ""
+	olderWorks := out.stoppedFirst && p.previousNeverRan(g) && p.now.svc != nil && !out.after.PreviousFails
 	f.Retry = f.Fault != "" && (f.Fault != starling.FaultPreviousRelease || !olderWorks)
 	p.attempts.retryAt = time.Now().Add(retry.Pause(p.attempts.retries, repairPauseMin, repairPauseMax))
 	return f
@@ -179,10 +172,18 @@ func (p *app) flagFault(m *starling.MachineReport) {
 	if m.State != starling.MachineHealthy {
 		f := p.finding()
 		m.Fault, m.FaultAfterStart = f.Fault, f.AfterStart
+	} else if p.mayHaveFilledDisk() {
+		m.Fault, m.FaultAfterStart = starling.FaultDiskFull, true
+		return
 	}
 	if m.Fault == "" || !starling.LeavesBrokenMachines.AppliesTo(&p.rec.Goal.Deploy) {
 		flagFullDisk(m, p.retriedErrors())
 	} else if m.State != starling.MachineFailed && p.ails() == "" {
 		m.Ailing, m.Reason = false, m.Fault.Text() // without the file name, which changes with each retry
 	}
+}
+
+// mayHaveFilledDisk reports whether the disk has become full since the goal's release started.
+func (p *app) mayHaveFilledDisk() bool {
+	return p.a.diskFault == starling.FaultDiskFull && p.attempts.history.DiskWorked && starling.LeavesBrokenMachines.AppliesTo(&p.rec.Goal.Deploy)
 }

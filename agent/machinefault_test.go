@@ -4,10 +4,13 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -95,4 +98,48 @@ func TestPreviousReleaseDecidesWhoIsAtFault(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.awaitReport("it catches up", func(r starling.MachineReport) bool { return r.State == starling.MachineHealthy })
+}
+
+func TestHealthyReleaseThatFillsTheDiskIsReported(t *testing.T) {
+	t.Parallel()
+	r, m := machineOnSmallDisk(t)
+	r.leader.setGoal(goal(2, r.push(map[string][]byte{"f": []byte("2")}), withDefaults5, withPreHook(`cat /dev/zero >"$STARLING_DATA_DIR/x"; true`)))
+	if got := m.await(2, starling.MachineHealthy); got.Fault != starling.FaultDiskFull || !got.FaultAfterStart {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestMachineThatCanStartNoReleaseIsBrokenThoughTheOldProcessRuns(t *testing.T) {
+	t.Parallel()
+	for name, how := range map[string]func(*starling.Goal){
+		"shared port": func(*starling.Goal) {},
+		"proxy":       func(g *starling.Goal) { g.Deploy.Switch = starling.SwitchProxy },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRegion(t)
+			r.startCache()
+			m := r.machine("m1", kept(t))
+			defect := filepath.Join(t.TempDir(), "defect")
+			guarded := func(g *starling.Goal) {
+				g.Deploy.Run = []string{"/bin/sh", "-c", "! test -e " + defect + " && ! grep -q bad version && exec " + strings.Join(g.Deploy.Run, " ")}
+			}
+			m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, withDefaults5, guarded, how)
+			stop := m.watch(func() string { return m.fresh("/pid") }, strconv.Itoa(m.pid()))
+			if got := m.deploy(smallFiles("bad", "ok"), starling.MachineFailed, withDefaults5, guarded, how); got.Fault != "" {
+				t.Errorf("a bad release is excused: %+v", got)
+			}
+			if err := os.WriteFile(defect, nil, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if got := m.deploy(smallFiles("v2", "ok"), starling.MachineFailed, withDefaults5, guarded, how); got.Fault != starling.FaultPreviousRelease || !got.FaultAfterStart {
+				t.Errorf("%+v", got)
+			}
+			stop()
+			if err := os.Remove(defect); err != nil {
+				t.Fatal(err)
+			}
+			testenv.Until(t, time.Minute, "it catches up", func() bool { return m.serves("v2") })
+		})
+	}
 }

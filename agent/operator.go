@@ -73,6 +73,7 @@ type outcome struct {
 	moved  starling.Bytes // transferred to repair the release
 
 	started       bool // a hook or program of the release may have run
+	stoppedFirst  bool // the previous release was stopped for it
 	before, after diagnosis.Checks
 }
 

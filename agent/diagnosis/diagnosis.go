@@ -29,9 +29,11 @@ func (h *History) Started(before Checks) {
 
 // Diagnose returns the machine's fault, given the checks that fail.
 func (h History) Diagnose(failing Checks) Finding {
-	switch {
-	case failing.Disk == starling.FaultDiskFull && h.DiskWorked:
-		return Finding{} // the release has probably filled it
+	switch filled := failing.Disk == starling.FaultDiskFull && h.DiskWorked; {
+	case filled && failing.PreviousFails && !h.PreviousWorked:
+		return Finding{Fault: starling.FaultPreviousRelease}
+	case filled:
+		return Finding{} // probably by the release
 	case failing.Disk != "":
 		return Finding{failing.Disk, h.DiskWorked}
 	case failing.PreviousFails:

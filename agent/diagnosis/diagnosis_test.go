@@ -18,6 +18,7 @@ func TestDiagnose(t *testing.T) {
 		"full before the start":           {[]Checks{full}, full, Finding{Fault: full.Disk}},
 		"full after the start":            {[]Checks{{}}, Checks{Disk: full.Disk, PreviousFails: true}, Finding{}},
 		"a retry does not excuse that":    {[]Checks{{}, full}, full, Finding{}},
+		"full on a broken machine":        {[]Checks{previous}, Checks{Disk: full.Disk, PreviousFails: true}, Finding{Fault: starling.FaultPreviousRelease}},
 		"read-only after the start":       {[]Checks{{}}, readOnly, Finding{readOnly.Disk, true}},
 		"previous fails before the start": {[]Checks{previous}, previous, Finding{Fault: starling.FaultPreviousRelease}},
 		"previous fails after the start":  {[]Checks{{}, previous}, previous, Finding{starling.FaultPreviousRelease, true}},

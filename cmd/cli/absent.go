@@ -18,6 +18,9 @@ func machinesText(n *starling.Counts) string {
 	}
 	if n.Broken > 0 {
 		text += ", " + leftBehindText(n)
+		if n.Leaving.Target > 0 || n.Target == 0 {
+			text += ", where it may still run until the repair"
+		}
 	}
 	if n.Leaving.Target > 0 {
 		text += fmt.Sprintf(", stopped on %d of %d that are no longer targets", n.Leaving.Stopped, n.Leaving.Target)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -122,9 +123,11 @@ func (t *Tally) countFaults(a *appTally, now time.Time) {
 		}
 		failed := state == starling.MachineFailed
 		group.Machines, group.Names = 1, []string{m.entry.node}
-		if due := oneIf(m.due || failed); m.leaving {
+		switch due := oneIf(m.due || failed); {
+		case state == starling.MachineHealthy: // it is not left behind, but counts against the release
+		case m.leaving:
 			group.Leaving = starling.Leaving{Target: 1, Due: due, Failed: oneIf(failed)}
-		} else {
+		default:
 			group.Target, group.Due, group.Failed, group.Staged = 1, due, oneIf(failed), oneIf(holdsRelease(state))
 		}
 		a.merged.Faults = starling.AddFaultGroups(a.merged.Faults, group)
@@ -172,3 +175,20 @@ func oneIf(b bool) int {
 }
 
 func faultCode(f starling.NodeFault) int { return max(0, slices.Index(wordFaults, f)) }
+
+const brokenReason = "the machine appears to be broken ("
+
+// failureReason names the machine's fault, if any, before the error.
+func failureReason(r *starling.MachineReport) string {
+	if r.Fault == "" {
+		return r.Reason
+	}
+	return brokenReason + r.Fault.Text() + "): " + r.Reason
+}
+
+// OnlyMachineFaults reports whether all samples of an ailment are about broken machines or missing reports, and none about the release.
+func OnlyMachineFaults(samples []starling.FailureSample) bool {
+	return len(samples) > 0 && !slices.ContainsFunc(samples, func(s starling.FailureSample) bool {
+		return !strings.HasPrefix(s.Reason, undeliveredReason) && !strings.HasPrefix(s.Reason, brokenReason)
+	})
+}

@@ -83,6 +83,8 @@ func runState(r *starling.MachineReport, g *starling.Goal) rpc.RunState {
 	switch {
 	case r.Generation != g.Generation:
 		s.Reason = starling.CensusBehind
+	case r.Fault != "" && r.State != starling.MachineHealthy && starling.LeavesBrokenMachines.AppliesTo(&g.Deploy):
+		s.Reason = starling.CensusBroken
 	case r.State == starling.MachineFailed:
 		s.Reason = starling.CensusFailed
 	case r.State == starling.MachineFetching:

@@ -46,7 +46,7 @@ func (a *appTally) await(m target) {
 	done := r.State == starling.MachineHealthy || r.State == starling.MachineFailed || r.State == starling.MachineStaged && !m.due
 	if !done || r.Generation != a.goal.Generation {
 		a.awaited = append(a.awaited, m.entry)
-	} else if r.State != starling.MachineFailed {
+	} else if suspect := r.State == starling.MachineHealthy && r.FaultAfterStart; !suspect && r.State != starling.MachineFailed {
 		return
 	}
 	a.unfinished = append(a.unfinished, m)

@@ -48,7 +48,7 @@ type appTally struct {
 	joining int
 	missing []starling.MachineName
 
-	unfinished   []target  // the awaited and the failed machines
+	unfinished   []target  // the awaited and the failed machines, and healthy ones that the release may have broken
 	generationAt time.Time // when this generation was first counted
 
 	traffic traffic.Merger
@@ -455,7 +455,7 @@ func count(out *rpc.CellApp, due bool, region string, r *starling.MachineReport)
 			c.Due++
 		}
 		if len(c.Samples) < starling.MaxFailureSamples {
-			c.Samples = append(c.Samples, starling.FailureSample{Node: r.Node, Region: region, Reason: r.Reason})
+			c.Samples = append(c.Samples, starling.FailureSample{Node: r.Node, Region: region, Reason: failureReason(r)})
 		}
 	}
 	out.Progress.Count(r.ChunksDone, r.ChunksTotal)

@@ -3,7 +3,6 @@ package cell
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -20,11 +19,6 @@ const undeliveredAfter = 35 * time.Second
 const resignFor = time.Hour
 
 const undeliveredReason = "its state is unknown, because its reports do not reach "
-
-// OnlyUndelivered reports whether all samples of an ailment are about missing reports, and none about the release.
-func OnlyUndelivered(samples []starling.FailureSample) bool {
-	return len(samples) > 0 && !slices.ContainsFunc(samples, func(s starling.FailureSample) bool { return !strings.HasPrefix(s.Reason, undeliveredReason) })
-}
 
 // resignIfUnreachable makes the speaker give up its role if most members cannot post to it, or if any cannot and it is cordoned.
 func (b *Brain) resignIfUnreachable() {

@@ -57,6 +57,7 @@ const (
 	CensusFetching    CensusReason = "fetching"
 	CensusSwitching   CensusReason = "switching"
 	CensusFailed      CensusReason = "failed"
+	CensusBroken      CensusReason = "broken"   // see NodeFault
 	CensusCordoned    CensusReason = "cordoned" // or being drained
 	CensusUntargeted  CensusReason = "untargeted"
 	CensusStopped     CensusReason = "stopped" // the app should run nowhere

@@ -67,7 +67,7 @@ type FaultGroup struct {
 	Machines   int      `json:"machines"`
 	Names      []string `json:"names,omitempty"` // sorted, MaxListedBroken at most
 
-	// The group's part of Counts. Its other machines count as absent there.
+	// The group's part of Counts. Its other machines count as absent or healthy there.
 	Target  int     `json:"target,omitempty"`
 	Staged  int     `json:"staged,omitempty"`
 	Due     int     `json:"due,omitempty"`

@@ -83,7 +83,7 @@ func (r *LeaderState) ToldAilments(v raftfsm.View, now time.Time) []starling.Ail
 func (r *LeaderState) AllAilments(v raftfsm.View, now time.Time) []starling.Ailment {
 	out := r.mergedAilments(v, now)
 	for i := range out {
-		if !cell.OnlyUndelivered(out[i].Samples) {
+		if !cell.OnlyMachineFaults(out[i].Samples) {
 			out[i].Rollback = v.RollbackCommand(out[i].App)
 		}
 	}

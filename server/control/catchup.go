@@ -53,7 +53,7 @@ func (r *LeaderState) caughtUp(v raftfsm.View, g *starling.Goal, now time.Time) 
 	count := rpc.AppCount{Inventory: r.Cells.inventories(v, now)[g.App]}
 	c := wantedRelease{g, rel}.regionCensus(v, &RegionAnswer{Region: r.Conf.Region}, &count)
 	return c.Wanted > 0 && !slices.ContainsFunc(slices.Concat(c.Others, c.Unknowns), func(m starling.MachineGroup) bool {
-		return m.Reason != starling.CensusCordoned && m.Reason != starling.CensusAbsent
+		return m.Reason != starling.CensusCordoned && m.Reason != starling.CensusAbsent && m.Reason != starling.CensusBroken
 	})
 }
 

@@ -168,7 +168,7 @@ func (w wantedRelease) whyOther(v raftfsm.View, region string, counted starling.
 		return starling.CensusDeleted
 	case w.release == nil:
 		return starling.CensusStopped
-	case g.Reason == starling.CensusCordoned, g.Reason == starling.CensusFailed:
+	case g.Reason == starling.CensusCordoned, g.Reason == starling.CensusFailed, g.Reason == starling.CensusBroken:
 		return g.Reason
 	case g.Selectors == 0:
 		return starling.CensusUntargeted

@@ -24,6 +24,7 @@ const (
 	releaseFails
 	previousFailed // before the release started
 	previousBreaks // after it started
+	fillsDisk      // and stays healthy
 	dies           // when it starts
 )
 
@@ -90,6 +91,8 @@ func (f *faultyFleet) act(name string, c conduct) starling.MachineReport {
 	switch r.State = starling.MachineFailed; c {
 	case works:
 		r.State = starling.MachineHealthy
+	case fillsDisk:
+		r.State, r.Fault, r.FaultAfterStart = starling.MachineHealthy, starling.FaultDiskFull, true
 	case dies:
 		r.State = ""
 		f.Members.Alive(name, false)
@@ -153,6 +156,8 @@ func TestBadReleasesAndMassFaultsAreNotExcused(t *testing.T) {
 		"breaks two":                  {5, starling.Strategy{}, times(2, previousBreaks), "breaking its machines", 12},
 		"breaks its canary":           {5, canaryOfOne, times(12, previousBreaks), "breaking its machines", 1},
 		"kills its canaries":          {5, canaryOfOne, times(12, dies), "breaking its machines", 2},
+		"fills its canary":            {5, canaryOfOne, times(12, fillsDisk), "the disk is full", 1},
+		"fills two":                   {5, starling.Strategy{}, times(2, fillsDisk), "the disk is full", 12},
 		"kills some":                  {5, starling.Strategy{}, times(3, dies), "breaking its machines", 12},
 		"broken canary":               {5, canaryOfOne, append(times(1, diskFull), times(11, releaseFails)...), "1 of 12 machines failed", 1},
 		"earlier defaults":            {4, starling.Strategy{}, times(1, previousFailed), "1 of 12 machines failed", 12},

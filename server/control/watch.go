@@ -61,7 +61,7 @@ func (r *LeaderState) watchReport(g *starling.Goal, now time.Time) (starling.Reg
 	fleet := r.Cells.Count(g.In(r.Conf.Region), now)
 	return starling.RegionReport{
 		Region: r.Conf.Region, App: g.App, Generation: g.Generation, Revision: g.Revision,
-		Counts: fleet.Counts, Ailing: fleet.Ailing, Traffic: fleet.Traffic,
+		Counts: fleet.Counts, Faults: fleet.Faults, Ailing: fleet.Ailing, Traffic: fleet.Traffic,
 	}, true
 }
 
@@ -113,12 +113,12 @@ func (c *Deciding) failingMachines(w *watch) string {
 		}
 		// A crashed machine may also be failed or ailing, so the counts are not added.
 		crashed, ailing := r.Traffic.Of(c.Dep.ID).Crashed, cmp.Or(r.Ailing, &starling.Ailing{})
-		if cell.OnlyUndelivered(ailing.Samples) {
+		if cell.OnlyMachineFaults(ailing.Samples) {
 			ailing = &starling.Ailing{}
 		}
 		targets += r.Counts.Target
 		failed += max(crashed, r.Counts.Failed)
-		unhealthy += max(crashed, r.Counts.Failed+ailing.Machines)
+		unhealthy += max(crashed, r.Counts.Failed+max(0, ailing.Machines-r.Counts.Broken)) // broken machines run another release
 		samples = slices.Concat(samples, r.Counts.Samples, ailing.Samples)
 	}
 	targets = max(targets, c.Dep.Machines.Target+c.Dep.Machines.Leaving.Target) // includes regions that do not report

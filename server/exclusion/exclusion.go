@@ -89,6 +89,10 @@ func (f *Fleet) sum(scope Scope) (s sum) {
 			s.afterStart += g.Machines
 			s.failedAfterStart += g.Failed
 		}
+		if g.AfterStart && g.Fault == starling.FaultDiskFull { // they run the release
+			s.due += g.Machines
+			s.failedAfterStart += g.Machines
+		}
 	}
 	return s
 }
@@ -134,6 +138,9 @@ func (f *Fleet) excess(p Policy, scope Scope) (text string, releaseSuspected boo
 func (s Scope) Apply(n starling.Counts, region string, groups []starling.FaultGroup) (_ starling.Counts, remaining []starling.FaultGroup) {
 	less := func(count *int, by int) { *count = max(0, *count-by) }
 	for _, g := range groups {
+		if g.Target+g.Leaving.Target == 0 {
+			continue
+		}
 		if !s.Includes(g) {
 			remaining = append(remaining, g)
 			continue
