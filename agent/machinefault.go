@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -157,6 +158,8 @@ func (p *app) finding() diagnosis.Finding {
 		return p.rec.Failed.Finding
 	case p.attempts.repeated.Fault != "":
 		return p.attempts.repeated
+	case p.stuckOnPrevious():
+		return diagnosis.Finding{Fault: starling.FaultPreviousRelease}
 	case err == nil && p.a.diskFault != starling.FaultStalled:
 		return diagnosis.Finding{}
 	}
@@ -186,4 +189,10 @@ func (p *app) flagFault(m *starling.MachineReport) {
 // mayHaveFilledDisk reports whether the disk has become full since the goal's release started.
 func (p *app) mayHaveFilledDisk() bool {
 	return p.a.diskFault == starling.FaultDiskFull && p.attempts.history.DiskWorked && starling.LeavesBrokenMachines.AppliesTo(&p.rec.Goal.Deploy)
+}
+
+// stuckOnPrevious reports whether the goal waits for the release that ran before the agent started, which cannot be restored.
+func (p *app) stuckOnPrevious() bool {
+	blocks := !p.resumed && p.unresumed != nil && !errors.Is(p.unresumed, driver.ErrNotRunning)
+	return blocks && !p.reached() && starling.LeavesBrokenMachines.AppliesTo(&p.rec.Goal.Deploy)
 }

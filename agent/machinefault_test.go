@@ -2,6 +2,8 @@ package agent
 
 import (
 	"errors"
+	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -142,4 +144,32 @@ func TestMachineThatCanStartNoReleaseIsBrokenThoughTheOldProcessRuns(t *testing.
 			testenv.Until(t, time.Minute, "it catches up", func() bool { return m.serves("v2") })
 		})
 	}
+}
+
+func TestMachineWhosePortIsTakenAfterABootIsBroken(t *testing.T) {
+	t.Parallel()
+	r := newRegion(t)
+	r.startCache()
+	m := r.machine("m1", kept(t))
+	proxied := func(g *starling.Goal) { g.Deploy.Switch = starling.SwitchProxy }
+	m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, withDefaults5, proxied)
+	m.stop()
+	if err := EndApps(m.dir, slog.New(slog.DiscardHandler)); err != nil {
+		t.Fatal(err)
+	}
+	var other net.Listener
+	testenv.Until(t, time.Minute, "the port is free", func() bool {
+		var err error
+		other, err = net.Listen("tcp", ":"+strconv.Itoa(m.port))
+		return err == nil
+	})
+	m.start()
+	m.submit(smallFiles("v2", "ok"), withDefaults5, proxied)
+	m.awaitReport("a fault", func(r starling.MachineReport) bool {
+		return r.Fault == starling.FaultPreviousRelease && !r.FaultAfterStart
+	})
+	if err := other.Close(); err != nil {
+		t.Fatal(err)
+	}
+	testenv.Until(t, time.Minute, "it catches up", func() bool { return m.serves("v2") })
 }

@@ -122,7 +122,7 @@ func (t *Tally) countFaults(a *appTally, now time.Time) {
 			continue
 		}
 		failed := state == starling.MachineFailed
-		group.Machines, group.Names = 1, []string{m.entry.node}
+		group.Machines, group.Down, group.Names = 1, oneIf(failed && m.entry.report.Ailing), []string{m.entry.node}
 		switch due := oneIf(m.due || failed); {
 		case state == starling.MachineHealthy: // it is not left behind, but counts against the release
 		case m.leaving:

@@ -436,7 +436,11 @@ func (a *appTally) lastKnown(slots map[string]int) (last rpc.LastKnown) {
 func count(out *rpc.CellApp, due bool, region string, r *starling.MachineReport) {
 	c := &out.Counts
 	if r.Ailing && r.State != starling.MachineFailed {
-		out.Ailing = out.Ailing.Add(&starling.Ailing{Machines: 1, Samples: []starling.FailureSample{{Node: r.Node, Region: region, Reason: r.Reason}}})
+		sample := starling.FailureSample{Node: r.Node, Region: region, Reason: r.Reason}
+		if r.Fault == starling.FaultPreviousRelease {
+			sample.Reason = failureReason(r)
+		}
+		out.Ailing = out.Ailing.Add(&starling.Ailing{Machines: 1, Samples: []starling.FailureSample{sample}})
 	}
 	switch r.State {
 	case starling.MachineStaged, starling.MachineActivating, starling.MachineHealthy:

@@ -65,6 +65,7 @@ type FaultGroup struct {
 	// AfterStart says that the fault appeared once the release could start there, so the release may be its cause.
 	AfterStart bool     `json:"after_start,omitempty"`
 	Machines   int      `json:"machines"`
+	Down       int      `json:"down,omitempty"`  // those that have failed, and whose previous release is unhealthy
 	Names      []string `json:"names,omitempty"` // sorted, MaxListedBroken at most
 
 	// The group's part of Counts. Its other machines count as absent or healthy there.
@@ -90,6 +91,7 @@ func AddFaultGroups(groups []FaultGroup, more ...FaultGroup) []FaultGroup {
 		}
 		g := &groups[i]
 		g.Machines += m.Machines
+		g.Down += m.Down
 		g.Target += m.Target
 		g.Staged += m.Staged
 		g.Due += m.Due

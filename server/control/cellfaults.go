@@ -79,7 +79,7 @@ func checkFaults(groups []starling.FaultGroup, awaited []string) error {
 		return len(names) > starling.MaxListedBroken || slices.ContainsFunc(names, tooLong)
 	}
 	invalid := func(g starling.FaultGroup) bool {
-		counts := []int{g.Target, g.Staged, g.Due, g.Failed, g.Leaving.Target, g.Leaving.Due, g.Leaving.Failed, g.Target + g.Leaving.Target}
+		counts := []int{g.Down, g.Target, g.Staged, g.Due, g.Failed, g.Leaving.Target, g.Leaving.Due, g.Leaving.Failed, g.Target + g.Leaving.Target}
 		consistent := slices.Min(counts) >= 0 && slices.Max(counts) <= g.Machines && g.Machines <= math.MaxInt32
 		return !consistent || tooLong(string(g.Fault)) || invalidNames(g.Names)
 	}

@@ -24,6 +24,7 @@ const (
 	releaseFails
 	previousFailed // before the release started
 	previousBreaks // after it started
+	cannotStart    // any release, but the previous one still runs
 	fillsDisk      // and stays healthy
 	dies           // when it starts
 )
@@ -96,8 +97,8 @@ func (f *faultyFleet) act(name string, c conduct) starling.MachineReport {
 	case dies:
 		r.State = ""
 		f.Members.Alive(name, false)
-	case previousFailed, previousBreaks:
-		r.Fault, r.FaultAfterStart = starling.FaultPreviousRelease, c == previousBreaks
+	case previousFailed, previousBreaks, cannotStart:
+		r.Fault, r.FaultAfterStart, r.Ailing = starling.FaultPreviousRelease, c != previousFailed, c != cannotStart
 	}
 	return r
 }
@@ -123,6 +124,7 @@ func TestBrokenMachinesAreLeftBehind(t *testing.T) {
 		"previous does not restart":  {5, starling.Strategy{}, times(1, previousBreaks)},
 		"one dies":                   {5, starling.Strategy{}, times(1, dies)},
 		"canary":                     {5, canaryOfOne, []conduct{diskFull, previousFailed}},
+		"canary that cannot start":   {5, canaryOfOne, times(1, cannotStart)},
 		"max_failed covers them":     {4, starling.Strategy{MaxFailed: "20%"}, []conduct{diskFull, neverReports}},
 		"max_failed exceeds the cap": {5, starling.Strategy{MaxFailed: "50%"}, times(6, diskFull)},
 	} {
@@ -158,6 +160,7 @@ func TestBadReleasesAndMassFaultsAreNotExcused(t *testing.T) {
 		"kills its canaries":          {5, canaryOfOne, times(12, dies), "breaking its machines", 2},
 		"fills its canary":            {5, canaryOfOne, times(12, fillsDisk), "the disk is full", 1},
 		"fills two":                   {5, starling.Strategy{}, times(2, fillsDisk), "the disk is full", 12},
+		"prevents starts":             {5, canaryOfOne, times(12, cannotStart), "breaking its machines", 2},
 		"kills some":                  {5, starling.Strategy{}, times(3, dies), "breaking its machines", 12},
 		"broken canary":               {5, canaryOfOne, append(times(1, diskFull), times(11, releaseFails)...), "1 of 12 machines failed", 1},
 		"earlier defaults":            {4, starling.Strategy{}, times(1, previousFailed), "1 of 12 machines failed", 12},

@@ -96,6 +96,17 @@ func TestWatchToleratesMaxFailedAndShortAilments(t *testing.T) {
 	awaitRevert(t, s, "v2")
 }
 
+func TestWatchIgnoresAMachineThatWasLeftBehind(t *testing.T) {
+	s := servertest.NewServing(t, nil, watchOneMinute)
+	s.Edit(func(d *starling.DeploySpec) { d.Defaults = starling.Defaults5 })
+	s.Release("v1")
+	s.Faults["v2"] = onlyIn("eu", 1, servertest.Fault{Failed: true, Machine: starling.FaultPreviousRelease})
+	s.Release("v2")
+	wantNoRevert(t, s, "v2")
+	s.Faults["v2"] = onlyIn("eu", 1, servertest.Fault{Failed: true})
+	awaitRevert(t, s, "v2")
+}
+
 func TestWatchEndsAndWritesNothing(t *testing.T) {
 	s := secondRollout(t, watchOneMinute)
 	d := s.Await("v2", starling.PhaseSucceeded)

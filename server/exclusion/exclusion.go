@@ -73,8 +73,9 @@ type Verdict struct {
 
 // sum is the total of some groups.
 type sum struct {
-	machines, counted, due       int
-	afterStart, failedAfterStart int
+	machines, counted, due int
+	afterStart             int
+	damaged                int // of those: the app is down, or the disk is full
 }
 
 func (f *Fleet) sum(scope Scope) (s sum) {
@@ -87,11 +88,11 @@ func (f *Fleet) sum(scope Scope) (s sum) {
 		s.due += g.Due + g.Leaving.Due
 		if g.AfterStart {
 			s.afterStart += g.Machines
-			s.failedAfterStart += g.Failed
+			s.damaged += g.Down
 		}
 		if g.AfterStart && g.Fault == starling.FaultDiskFull { // they run the release
 			s.due += g.Machines
-			s.failedAfterStart += g.Machines
+			s.damaged += g.Machines
 		}
 	}
 	return s
@@ -124,7 +125,7 @@ func Decide(p Policy, f Fleet) Verdict {
 // excess describes the cap that the groups in scope exceed, or returns "".
 func (f *Fleet) excess(p Policy, scope Scope) (text string, releaseSuspected bool) {
 	s := f.sum(scope)
-	unproven := s.failedAfterStart > 0 && f.Due <= s.due // no working machine has tried the release
+	unproven := s.damaged > 0 && f.Due <= s.due // no working machine has tried the release
 	switch {
 	case !p.Recovery && (unproven || s.afterStart > afterStartCap(f.Due)):
 		return fmt.Sprintf("the release may be breaking its machines: %d broke or disappeared after it started", s.afterStart), true

@@ -40,6 +40,7 @@ type ServingRegion struct {
 type Fault struct {
 	ErrorRate               float64
 	Crashed, Failed, Ailing bool
+	Machine                 starling.NodeFault // the cause of Failed
 }
 
 type servingMachine struct {
@@ -217,7 +218,7 @@ func (s *Serving) serve(r *ServingRegion, m *servingMachine, g *starling.Goal) s
 		report.Reason = "out of memory"
 	}
 	if f.Failed && report.State == starling.MachineHealthy {
-		report.State = starling.MachineFailed
+		report.State, report.Fault = starling.MachineFailed, f.Machine
 	}
 	failed := int64(f.ErrorRate * float64(s.Requests))
 	m.meter.Add(m.running.Deployment, starling.TrafficCounts{Requests: s.Requests, Errors: failed, Latency: []int64{0, s.Requests - failed}}, r.Clock.Now())
