@@ -239,7 +239,7 @@ cell-short: build
 .PHONY: day day-short
 day: tools build
 	bin/starling-bench load --seed $(SEED) --regions 10 --machines 100 --slots 5 --apps 300 --deployments 5000 --broken 5% \
-		--concurrency $$((3 * $$(nproc))) --duration 4h --fault-time 1m --timeout 5m --missed-exit-code $(MISSED) $(DAYFLAGS)
+		--concurrency $$((3 * $$(nproc))) --duration 8h --fault-time 1m --timeout 5m --missed-exit-code $(MISSED) $(DAYFLAGS)
 day-short: tools build
 	bin/starling-bench load --seed $(SEED) --regions 2 --machines 10 --apps 12 --deployments 60 --broken 5% \
 		--fault-time 8s --json $(DAYFLAGS)

@@ -49,6 +49,9 @@ func (r *Replicator) remote(region string) *remote {
 // startWAN requests one more chunk of a job from another region, and reports whether it did. Every
 // source with room in its window is used, so each delivers in proportion to its speed.
 func (r *Replicator) startWAN(ctx context.Context, g *errgroup.Group, j *job) bool {
+	if len(j.missing)+len(j.requests) == 0 { // most jobs only pin a complete artifact
+		return false
+	}
 	reserved := len(j.requests) < reservedInFlight
 	limit := int64(wanInFlightBytes)
 	if reserved {
