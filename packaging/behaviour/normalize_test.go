@@ -90,6 +90,9 @@ func normalizeOutput(text string) string {
 func normalizeJSON(path string, value any) any {
 	switch value := value.(type) {
 	case map[string]any:
+		if field, _ := value["field"].(string); path == ".changes" && strings.Contains(field, ".secret_versions.") {
+			value["new"] = "<index>"
+		}
 		for key, field := range value {
 			if optionalFields.MatchString(path + "." + key) {
 				delete(value, key)

@@ -120,6 +120,12 @@ int main(int argc, char **argv) {
 	sigprocmask(SIG_BLOCK, &all, NULL);
 	SAY("end\t%s", "ok");
 	fflush(out);
-	if (argc > 2) SAY("stop signal\t%d", sigwaitinfo(&all, NULL));
+	if (argc > 2) {
+		int got;
+		do got = sigwaitinfo(&all, NULL);
+		while (got < 0 || got == SIGCHLD); // interrupted, or as PID 1 it has inherited a process
+		SAY("stop signal\t%d", got);
+		fprintf(stderr, "stopped by signal %d\n", got);
+	}
 	return fclose(out) != 0;
 }
