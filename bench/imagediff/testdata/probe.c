@@ -123,7 +123,7 @@ int main(int argc, char **argv) {
 	if (argc > 2) {
 		int got;
 		do got = sigwaitinfo(&all, NULL);
-		while (got < 0 || got == SIGCHLD); // interrupted, or as PID 1 it has inherited a process
+		while (got < 0 || got == SIGURG); // runc forwards the signal with which the Go runtime preempts it
 		SAY("stop signal\t%d", got);
 		fprintf(stderr, "stopped by signal %d\n", got);
 	}
