@@ -90,7 +90,10 @@ func (c *cluster) probe(t *testing.T, app string, s sample) (_ map[string]view, 
 		return nil, err
 	}
 	data := filepath.Join(c.dir, "r1-machine-1/data/machine/apps", app, "data")
-	readView(t, filepath.Join(data, release)) // it now waits for its signal
+	readView(t, filepath.Join(data, release))  // it now waits for its signal
+	if s.image.Config.StopSignal == "SIGURG" { // see probe.c
+		must(t, os.WriteFile(filepath.Join(data, release+".urgent"), nil, 0o644))
+	}
 	cli("app", "stop", app)
 	for _, place := range []string{release, check, machineHook} {
 		views[place] = readView(t, filepath.Join(data, place))

@@ -12,4 +12,5 @@ pod load -q -i image.tar
 pod run -d --name probe --pull never --cgroups disabled --network host -v "$PWD/out:/out" "$@" "$(pod images -q)"
 until grep -qs '^@end' out/release; do sleep 0.1; done
 pod exec probe /probe /out/check
+touch out/release.urgent
 pod stop -t 60 probe

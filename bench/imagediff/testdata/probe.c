@@ -121,9 +121,12 @@ int main(int argc, char **argv) {
 	SAY("end\t%s", "ok");
 	fflush(out);
 	if (argc > 2) {
+		// runc forwards the SIGURG with which the Go runtime preempts it, so that one counts only once this file exists.
+		char urgent[4096];
+		snprintf(urgent, sizeof urgent, "%s.urgent", argv[1]);
 		int got;
 		do got = sigwaitinfo(&all, NULL);
-		while (got < 0 || got == SIGURG); // runc forwards the signal with which the Go runtime preempts it
+		while (got == SIGURG && access(urgent, F_OK) != 0);
 		SAY("stop signal\t%d", got);
 		fprintf(stderr, "stopped by signal %d\n", got);
 	}
