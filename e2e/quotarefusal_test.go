@@ -55,8 +55,9 @@ func TestRefusedPushesAreEvictedFirst(t *testing.T) {
 		_, err = api.RegisterArtifact(ctx, "small", last)
 		testenv.WantError(t, err, starling.ErrConflict, "more than the quota")
 	}
-	// Registration needs every chunk. The last stands for a concurrent upload of the refused files.
-	for _, manifest := range [][]byte{first, last} {
+	// Registration needs every chunk. The last stands for a concurrent upload of the refused files. It comes first,
+	// because a registration writes an envelope, for which a full cache evicts a refused chunk.
+	for _, manifest := range [][]byte{last, first} {
 		_, err = api.RegisterArtifact(ctx, "", manifest)
 		check(err)
 	}

@@ -44,6 +44,18 @@ func (c *fakeClock) Advance(d time.Duration) {
 	c.at = c.at.Add(d)
 }
 
+// seededReader is a source of IDs that concurrent requests may use, like crypto/rand.
+type seededReader struct {
+	mu     sync.Mutex
+	source *rand.Rand
+}
+
+func (r *seededReader) Read(b []byte) (int, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.source.Read(b)
+}
+
 // Direct calls a handler in the name of a node, without a network.
 type Direct struct {
 	Handler http.Handler
@@ -88,7 +100,7 @@ func NewBench(t testing.TB, region string, change func(*server.Config), nodes ..
 	cfg := server.Config{
 		Region: region, Name: self.Name, Raft: b.Raft, FSM: b.FSM, Members: b.Members, Blobs: b.Blobs,
 		DialControl: func(context.Context, string) (net.Conn, error) { return nil, starling.ErrUnavailable },
-		Sign:        envelope, SignFeed: unsigned, Settle: -1, Now: b.Clock.Now, Rand: rand.New(rand.NewSource(1)),
+		Sign:        envelope, SignFeed: unsigned, Settle: -1, Now: b.Clock.Now, Rand: &seededReader{source: rand.New(rand.NewSource(1))},
 	}
 	if change != nil {
 		change(&cfg)
