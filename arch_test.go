@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -141,11 +142,11 @@ var floors = map[string]int{
 var agentFloors = map[string]int{
 	"agent/fault":            1,
 	"agent/diagnosis":        1,
-	"agent/catchup":          1,
 	"agent/applog":           1,
 	"agent/inuse":            1,
 	"agent/sockets":          1,
 	"agent/internal/testapp": 1,
+	"agent/appstate":         2,
 	"agent/proc":             2,
 	"agent/health":           3,
 	"agent/vault":            3,
@@ -303,12 +304,27 @@ func TestArchitectureNamesRealFiles(t *testing.T) {
 }
 
 func TestNoClockInPureCores(t *testing.T) {
-	out, err := exec.Command("grep", "-rnE", `time\.(Now|Since|Until|After|Sleep|NewTimer|NewTicker|Tick)\(`,
-		"--include=*.go", "--exclude=*_test.go", "raftfsm", "swarm", "server/control", "bench/plane").CombinedOutput()
+	out, err := exec.Command("grep", "-rnE", `time\.(Now|Since|Until|After|Sleep|NewTimer|NewTicker|Tick|AfterFunc)\(`,
+		"--include=*.go", "--exclude=*_test.go", "raftfsm", "swarm", "server/control", "bench/plane", "agent/appstate", "agent/diagnosis").CombinedOutput()
 	if err == nil {
 		t.Errorf("the pure cores read a clock:\n%s", out)
 	} else if exit, ok := err.(*exec.ExitError); !ok || exit.ExitCode() != 1 {
 		t.Fatalf("grep: %v\n%s", err, out)
+	}
+}
+
+// An allowlist also excludes indirect I/O, locks and randomness.
+func TestMachineCoreImportsOnlyPurePackages(t *testing.T) {
+	core := []string{module + "/agent/appstate", module + "/agent/diagnosis"}
+	allowed := slices.Concat(core, []string{"cmp", "maps", "math", "slices", "time", module + "/pkg/starling"})
+	out, err := exec.Command("go", append([]string{"list", "-f", `{{join .Imports " "}}`}, core...)...).Output()
+	if err != nil {
+		t.Fatalf("go list: %v", err)
+	}
+	for imp := range strings.FieldsSeq(string(out)) {
+		if !slices.Contains(allowed, imp) {
+			t.Errorf("the machine's core imports %s", imp)
+		}
 	}
 }
 

@@ -12,9 +12,6 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// errSuperseded interrupts an activation.
-var errSuperseded = errors.New("superseded by a newer goal")
-
 // activate is changeOver, after which only the secrets of the two releases stay in memory: the one before may still
 // be finishing what it has under way.
 func (o *operator) activate(life, ctx, rollbackDue context.Context, goal *starling.Goal, was standing) outcome {

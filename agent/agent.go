@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling/agent/applog"
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/driver/container"
 	"github.com/starlingdeploy/starling/agent/driver/native"
@@ -212,7 +213,7 @@ func (a *Agent) loop(ctx context.Context) {
 	defer a.swarm.wake.Stop()
 	defer a.swarm.progress.Stop()
 	changed := a.lookAtMembers()
-	a.each((*app).reconcile)
+	a.stepAll(appstate.Reconcile{})
 	for {
 		select {
 		case <-ctx.Done():
@@ -239,7 +240,7 @@ func (a *Agent) loop(ctx context.Context) {
 				if d := p.download; d != nil {
 					d.sync()
 				}
-				p.retryAfterRepair(now)
+				p.step(appstate.Tick{})
 			})
 		}
 	}
@@ -273,7 +274,7 @@ func (a *Agent) app(name string) *app {
 	}
 	p := &app{
 		a: a, name: name, dir: appDir(filepath.Join(a.conf.DataDir, appsDir, name)), log: a.log.With("app", name),
-		rec: &record{Version: recordVersion, Inherited: &inherited{}}, releases: map[starling.Digest]*release{}, removing: map[starling.Digest]bool{},
+		state: appstate.New(appstate.NewRecord(), *a.node(), false), releases: map[starling.Digest]*release{},
 	}
 	p.ops = operator{
 		dir: p.dir, root: a.conf.Root, node: a.node, env: a.conf.Env, keeper: a.conf.Keeper, scopes: a.conf.Systemd, ports: a.ports, users: a.users, log: p.log, upgrade: a.conf.Upgrade, images: a.images, binary: a.binary,
@@ -303,11 +304,14 @@ func (a *Agent) steerSwarm() {
 	urgent := map[starling.Digest]blobcache.Urgency{} // of the most urgent goal that wants it
 	for _, name := range slices.Sorted(maps.Keys(a.apps)) {
 		p := a.apps[name]
-		g := p.rec.Goal
-		if p.broken == nil && p.lacksBaseline() {
-			wanted[p.baseline.want] = true
+		if !p.state.Managed() {
+			continue
 		}
-		if p.broken != nil || g == nil || !g.Stage.AtLeast(starling.StageFetch) || p.wanted().IsZero() {
+		if b := p.state.MissingBaseline(); b != nil {
+			wanted[b.Artifact] = true
+		}
+		g := p.state.Record().Goal
+		if !g.Stage.AtLeast(starling.StageFetch) || p.state.Wanted().IsZero() {
 			continue
 		}
 		urgent[g.Artifact] = blobcache.Urgency{Priority: g.Priority, Deadline: g.Deadline}.Max(urgent[g.Artifact])

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/applog"
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -85,7 +86,7 @@ func (d *appRoutes) admit(r *http.Request) (*appSnapshot, error) {
 type appSnapshot struct {
 	app     *app
 	asked   rpc.AppRef // the app that the request is for
-	marks   []outputMark
+	marks   []appstate.OutputMark
 	goal    *starling.Goal // nil: none
 	running *starling.Goal // nil: none
 	kept    []starling.Digest
@@ -111,13 +112,15 @@ func (e snapshotRequest) apply() {
 		e.reply <- nil
 		return
 	}
-	g := &appSnapshot{app: p, marks: slices.Clone(p.rec.OutputMarks), goal: p.rec.Goal, running: p.rec.Running, reason: p.ails(), changes: p.op != nil}
-	g.kept = p.rec.kept()
-	g.masked = p.rec.Inherited != nil && !p.rec.Inherited.UnmaskedLogs
+	p.observe()
+	rec := p.state.Record()
+	g := &appSnapshot{app: p, marks: slices.Clone(rec.OutputMarks), goal: rec.Goal, running: rec.Running, reason: p.state.Unhealthy(), changes: p.op != nil}
+	g.kept = rec.Kept()
+	g.masked = rec.Inherited != nil && !rec.Inherited.UnmaskedLogs
 	if g.changes && g.reason == "" {
 		g.reason = "a change is in progress"
 	}
-	g.well = g.reason == "" && p.broken == nil
+	g.well = g.reason == "" && p.state.Phase() != appstate.Suspended
 	e.reply <- g
 }
 

@@ -5,10 +5,10 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
-	"slices"
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -102,7 +102,7 @@ func TestRecordSurvivesAndIsChecked(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if rec.Goal == nil || rec.Running == nil || !reflect.DeepEqual(rec.Goal, rec.Running) || !rec.holds(v1) {
+	if rec.Goal == nil || rec.Running == nil || !reflect.DeepEqual(rec.Goal, rec.Running) || !rec.Holds(v1) {
 		t.Errorf("record %+v", rec)
 	}
 	// A record that a broken disk spoiled is set aside, and the machine converges again.
@@ -141,34 +141,9 @@ func TestLostReleaseIsFetchedAgain(t *testing.T) {
 	testenv.Until(t, 30*time.Second, "v1 answers again", func() bool { return m.serves("v1") })
 }
 
-func TestSurplusReleases(t *testing.T) {
-	d := func(s string) starling.Digest { return starling.DigestOf([]byte(s)) }
-	g := func(s string) *starling.Goal { return &starling.Goal{Artifact: d(s)} }
-	rec := &record{Goal: g("new"), Running: g("run")}
-	rec.Goal.Previous = d("prev")
-	for _, name := range []string{"run", "prev", "c", "begun", "b", "a", "new"} {
-		rec.use(d(name), time.Unix(1, 0))
-		rec.release(d(name)).Complete = name != "begun" && name != "new"
-	}
-	if got, want := rec.surplus(3), []starling.Digest{d("begun"), d("c")}; !slices.Equal(got, want) {
-		// Order of use, the last first: new a b begun c prev run.
-		t.Errorf("surplus %v, want %v", got, want)
-	}
-	if got := rec.surplus(1); len(got) != 4 {
-		t.Errorf("keep 1: %d surplus", len(got))
-	}
-	rec.use(d("c"), time.Unix(2, 0))
-	if rec.Releases[0].Artifact != d("c") || !rec.Releases[0].Complete || len(rec.Releases) != 7 {
-		t.Errorf("used: %+v", rec.Releases[0])
-	}
-	if len(rec.kept()) != 5 {
-		t.Errorf("kept %d", len(rec.kept()))
-	}
-}
-
 func TestAdoptable(t *testing.T) {
 	a := goal(1, starling.DigestOf([]byte("a")), running(t))
-	rec := &record{Running: withDefaults(&a)}
+	rec := &appstate.Record{Running: appstate.WithDefaults(&a)}
 	rec.Running.Anew = "d-1"
 	for name, tt := range map[string]struct {
 		edit func(*starling.Goal)
@@ -183,9 +158,9 @@ func TestAdoptable(t *testing.T) {
 		"restarted":        {func(g *starling.Goal) { g.Anew = "d-2" }, false},
 		"restarted before": {func(g *starling.Goal) { g.Anew = "d-1" }, true},
 	} {
-		g := withDefaults(&a)
+		g := appstate.WithDefaults(&a)
 		tt.edit(g)
-		if got := rec.adoptable(g); got != tt.want {
+		if got := rec.Adoptable(g); got != tt.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}

@@ -5,10 +5,9 @@
 //
 //   - agent.go: Run, and the loop that alone owns the state. Workers move bytes and
 //     wait; they tell the loop by events. fault.go: what becomes of a bug in one of them.
-//     machinefault.go: failures that are due to the machine, and their retry. previous.go: checks of the previous release.
-//   - goals.go, app.go: goals, and reconcile, which does the next thing that brings an
-//     app nearer to its goal. leaving.go, deletion.go: apps that this machine no longer runs. baseline.go: a missed release.
-//     rollback.go: how rollbacks and reverts interrupt an activation.
+//     machinefault.go: the test of the machine's disk. previous.go: checks of the previous release.
+//   - goals.go, app.go, operation.go: the shell around package appstate, which decides what an app runs. staging.go: image checks.
+//     deletion.go: the files of deleted apps. rollback.go: the waits that a rollback shortens. problem.go: errors as appstate gets them.
 //   - swarmrunner.go, links.go, fetch.go, download.go, prepare.go, offer.go: the shell around the swarm's brain
 //     (package swarm); wire.go: the frames of a link between two machines; swarmslots.go: how many
 //     swarms a machine is in; rest.go: links that
@@ -24,7 +23,7 @@
 //   - upgrade.go: the behaviour of earlier agents that apps keep.
 //   - environ.go: variables. binary.go: the program behind $STARLING_BIN. Secrets are in package vault.
 //   - approutes.go, runonce.go: what apps print, and commands beside them. written.go: files that they write beside their code.
-//   - report.go, status.go, fulldisk.go: reports. downloadstats.go, meter.go, account.go: where chunks came from, and
+//   - report.go, status.go: reports. downloadstats.go, meter.go, account.go: where chunks came from, and
 //     what limited their pace.
 //
 // Long-lived goroutines: the loop (the apps, the swarm runner), the goal poller, the reporter

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/agent/fault"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -115,7 +116,7 @@ func (d *download) fail(err error) {
 		d.closed()
 		return
 	}
-	d.app.failDownload(d.artifact, err) // first, or it would begin anew
+	d.app.step(appstate.Downloaded{Problem: problemOf(err)}) // first, or it would begin anew
 	d.end()
 }
 
@@ -326,43 +327,39 @@ func (e downloadSynced) apply() {
 }
 
 // startDownload begins to fetch g's artifact for p.
-func (a *Agent) startDownload(p *app, g *starling.Goal) *download {
+func (a *Agent) startDownload(ctx context.Context, cancel context.CancelFunc, p *app, g *starling.Goal, retired *retired) *download {
 	sel, _ := starling.StoredSelector(g.Deploy.Targets) // parsed well: it chose this machine
-	ctx, cancel := context.WithCancel(a.run.ctx)
-	retired := p.retireFor(ctx)
 	d := &download{
 		f: a.swarm, app: p, dir: p.dir, artifact: g.Artifact, sel: sel, verify: a.conf.Verify,
 		log: p.log.With("artifact", g.Artifact.Short()), ctx: ctx, cancel: cancel, olds: p.olds(), retired: retired,
 		unpack:   func(ctx context.Context) error { return p.ops.unpackImage(ctx, g) },
 		progress: p.publish, stats: a.ledger.open(&a.conf.Node, a.meter, g.Artifact),
 	}
-	if g == p.rec.Goal {
+	if g == p.state.Record().Goal {
 		p.stats = d.stats
 	}
 	d.complete = func() {
 		d.log.Info("artifact complete", "cache_bytes", d.bytes.CacheOut, "peer_bytes", d.bytes.Peer, "local_bytes", d.bytes.Local)
-		if p.rec.release(d.artifact) == nil {
-			p.rec.use(d.artifact, time.Now())
-		}
-		p.rec.release(d.artifact).Complete = true
 		p.releases[d.artifact] = d.rel
-		p.changedRecord()
+		p.step(appstate.Downloaded{})
 	}
 	d.gone = func() {
 		delete(a.swarm.downloads, d.artifact)
 		a.catalog.dropIncoming(d.artifact)
 		p.download = nil
-		if p.rec.Goal.Artifact == d.artifact {
+		if p.state.Record().Goal.Artifact == d.artifact {
 			p.bytes = d.bytes
 		}
 		if !d.finished {
 			d.stats.pause()
-			a.swarm.end(d.artifact) // another app may hold all of it: then it begins again with that
+			a.of(p, func() { a.swarm.end(d.artifact) }) // another app may hold all of it: then it begins again with that
 			a.abandon(d)
 		}
 		a.each(func(other *app) { // another app may wait for the same artifact
-			if g := other.rec.Goal; other == p || g != nil && g.Artifact == d.artifact || other.baseline.want == d.artifact {
-				other.reconcile()
+			if other == p {
+				p.step(appstate.DownloadEnded{})
+			} else if g := other.state.Missing(); g != nil && g.Artifact == d.artifact {
+				other.step(appstate.Reconcile{})
 			}
 		})
 	}

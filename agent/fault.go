@@ -3,6 +3,7 @@ package agent
 import (
 	"errors"
 
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/agent/fault"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
@@ -30,8 +31,8 @@ func (a *Agent) of(p *app, do func()) {
 		a.resetSwarm(err)
 	default:
 		fault.Log(p.log, err)
-		if p.broken == nil && p.rec.Goal != nil {
-			p.breakDown(p.rec.Goal, err)
+		if p.state.Phase() != appstate.Suspended {
+			p.step(appstate.Panicked{Reason: err.Error()})
 		}
 	}
 }
@@ -42,68 +43,6 @@ func (a *Agent) each(do func(*app)) {
 		p := a.apps[name]
 		a.of(p, func() { do(p) })
 	}
-}
-
-// breakdown records why the agent has stopped managing an app. Its goal would cause the same fault again. The running
-// release is left running.
-type breakdown struct {
-	err        error
-	generation starling.Generation // of the goal that caused it; a newer one is tried
-	forever    bool                // no goal is tried until the agent restarts
-}
-
-// breakDown stops managing the app, and reports the goal as failed.
-func (p *app) breakDown(g *starling.Goal, err error) {
-	p.broken = &breakdown{err: err, generation: g.Generation}
-	if d := p.download; d != nil {
-		d.end()
-	}
-	p.reportFailed(g, err)
-}
-
-// learn accepts a goal from the servers and reconciles the app.
-func (p *app) learn(g *starling.Goal) {
-	if b := p.broken; b != nil {
-		if b.forever {
-			p.reportFailed(g, b.err)
-		}
-		if b.forever || b.generation == g.Generation {
-			return
-		}
-		p.broken = nil
-	}
-	if err := fault.Catch(func() { p.accept(g); p.noteBaseline(g) }); err != nil {
-		fault.Log(p.log, err)
-		p.breakDown(g, err)
-		return
-	}
-	p.a.of(p, p.reconcile)
-}
-
-// fail notes that the goal has failed here.
-func (p *app) fail(err error) {
-	g := p.rec.Goal
-	p.rec.Failed = &failure{Generation: g.Generation, Reason: starling.Clip(err.Error(), starling.MaxReasonBytes)}
-	p.changedRecord()
-}
-
-// reportFailed replaces publish for an app whose state may be inconsistent.
-func (p *app) reportFailed(g *starling.Goal, err error) {
-	chosen := true
-	_ = fault.Catch(func() { // the targets may have caused the panic
-		sel, err := starling.StoredSelector(g.Deploy.Targets)
-		chosen = err != nil || sel.Matches(p.a.node())
-	})
-	if !chosen {
-		if p.rec.Running == nil { // otherwise the last report still says what runs
-			p.a.reports.drop(p.name)
-		}
-		return
-	}
-	m := starling.MachineReport{Node: p.a.conf.Node.Name, App: p.name, Generation: g.Generation, State: starling.MachineFailed,
-		Reason: starling.Clip(err.Error(), starling.MaxReasonBytes), Kept: p.rec.kept(), RankLimits: true}
-	setRunning(&m, p.rec.Running)
-	p.a.reports.put(m)
 }
 
 // operated runs an operation. If that panics, it stops the app's processes and restores the previous release.
@@ -148,7 +87,7 @@ func (a *Agent) resetSwarm(err error) {
 			d.join()
 		}
 	}
-	a.each((*app).reconcile)
+	a.stepAll(appstate.Reconcile{})
 }
 
 // refuses returns why this machine does not join an artifact's swarm, or nil.
@@ -209,13 +148,9 @@ func aboutOf(ev swarm.Event) starling.Digest {
 
 func (e operationDone) owner() *app { return e.p }
 
-func (e recordSaved) owner() *app { return e.p }
-
-func (e pauseOver) owner() *app { return e.p }
+func (e effectDone) owner() *app { return e.p }
 
 func (e serviceChanged) owner() *app { return e.p }
-
-func (e releaseRemoved) owner() *app { return e.p }
 
 func (e downloadBroken) owner() *app { return e.d.app }
 

@@ -10,14 +10,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestFullDiskIsReportedAsAiling(t *testing.T) {
 	for errno, want := range map[syscall.Errno]bool{syscall.ENOSPC: true, syscall.EDQUOT: true, syscall.ENOENT: false} {
-		m := starling.MachineReport{App: "a", State: starling.MachineFetching}
-		flagFullDisk(&m, &fs.PathError{Op: "write", Path: syscall.ENOSPC.Error(), Err: errno}) // the text must not decide
+		s := appstate.New(appstate.Record{Goal: &starling.Goal{Artifact: starling.Digest{1}, Stage: starling.StageFetch}}, starling.Node{}, false)
+		s.Step(time.Now(), appstate.Reconcile{})
+		s.Step(time.Now(), appstate.Restored{})
+		s.Observe(appstate.Observation{Download: problemOf(&fs.PathError{Op: "write", Path: syscall.ENOSPC.Error(), Err: errno})}) // the text must not decide
+		m, _ := s.Status()
 		if m.State != starling.MachineFetching || m.Ailing != want || strings.Contains(m.Reason, "disk is full") != want {
 			t.Errorf("%v: %+v", errno, m)
 		}

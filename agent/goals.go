@@ -2,9 +2,11 @@ package agent
 
 import (
 	"context"
+	"path/filepath"
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -43,8 +45,8 @@ func (a *Agent) pollGoals(ctx context.Context) {
 		early := goals.Index == index && time.Since(asked) < goalsBackoffMin
 		index = goals.Index
 		listed := func(names []string) bool { return slices.Contains(names, a.conf.Node.Name) }
-		learned := goalsLearned{a: a, goals: goals.Goals, drained: listed(goals.Draining), evicted: listed(goals.Evicted), cordoned: listed(goals.Cordoned),
-			idle: slices.Concat(goals.Draining, goals.Cordoned)}
+		learned := goalsLearned{a: a, goals: goals.Goals, idle: slices.Concat(goals.Draining, goals.Cordoned),
+			standing: appstate.Standing{Drained: listed(goals.Draining), Evicted: listed(goals.Evicted), Cordoned: listed(goals.Cordoned)}}
 		learned.unchanged = seen.next(learned, time.Now())
 		a.run.post(learned)
 		if early { // the server does not wait for news: spare it
@@ -65,9 +67,7 @@ type goalsLearned struct {
 	common
 	a        *Agent
 	goals    []*starling.Goal
-	drained  bool // this machine is to run nothing
-	evicted  bool // that includes apps which survived a drain of the first release
-	cordoned bool // it keeps what it runs
+	standing appstate.Standing
 
 	idle []string // machines that fetch no new releases
 
@@ -76,16 +76,16 @@ type goalsLearned struct {
 
 // seenGoals remembers the previous goals, so that a change of one does not cost work for every app.
 type seenGoals struct {
-	goals                      map[*starling.Goal]bool
-	drained, evicted, cordoned bool
-	allAppliedAt               time.Time
+	goals        map[*starling.Goal]bool
+	standing     appstate.Standing
+	allAppliedAt time.Time
 }
 
 // next returns the goals that e may skip: none if the machine's standing has changed, and none once in goalsWait.
 func (s *seenGoals) next(e goalsLearned, now time.Time) map[*starling.Goal]bool {
 	unchanged := s.goals
-	if e.drained != s.drained || e.evicted != s.evicted || e.cordoned != s.cordoned || now.Sub(s.allAppliedAt) >= goalsWait {
-		*s, unchanged = seenGoals{drained: e.drained, evicted: e.evicted, cordoned: e.cordoned, allAppliedAt: now}, nil
+	if e.standing != s.standing || now.Sub(s.allAppliedAt) >= goalsWait {
+		*s, unchanged = seenGoals{standing: e.standing, allAppliedAt: now}, nil
 	}
 	s.goals = make(map[*starling.Goal]bool, len(e.goals))
 	for _, g := range e.goals {
@@ -98,10 +98,10 @@ func (e goalsLearned) apply() {
 	unchanged := e.unchanged
 	e.unchanged = nil // applying e.a.learned again covers all goals
 	e.a.learned = &e
-	if e.drained {
-		e.drain()
+	if e.standing.Drained {
+		e.a.stepAll(e.standing)
 	} else {
-		defer e.drain() // what comes back is the newest
+		defer e.a.stepAll(e.standing) // what comes back is the newest
 	}
 	for _, g := range e.goals[:min(len(e.goals), maxGoals)] {
 		if unchanged[g] {
@@ -111,33 +111,21 @@ func (e goalsLearned) apply() {
 			e.a.log.Error("ignoring a goal with an invalid name")
 			continue
 		}
-		if e.a.deleteFirst(g) {
-			continue
-		}
-		p := e.a.apps[g.App]
-		if p == nil {
-			if e.drained || e.cordoned || !e.a.targeted(g) && !e.a.targeted(g.Baseline) {
-				continue // not for this machine, and never was
-			}
-			p = e.a.app(g.App)
-		}
-		if !e.cordons(p) || g.Artifact.IsZero() || g.Stopped() && g.Stage.AtLeast(starling.StageActivate) { // an app is stopped or deleted here too
-			p.learn(g)
-		} else {
-			p.baseline.goal = nil
-		}
+		e.a.offer(appstate.Offered{Goal: g, Standing: e.standing})
 	}
 }
 
-// cordons reports whether an app stays as it is on this machine.
-func (e goalsLearned) cordons(p *app) bool {
-	return e.cordoned || e.drained && !e.evicted && p.survivesDrain()
-}
-
-func (e goalsLearned) drain() {
-	e.a.each(func(p *app) {
-		if !e.cordons(p) {
-			p.drain(e.drained)
+// offer passes a goal to its app, which it creates if the goal concerns this machine.
+func (a *Agent) offer(e appstate.Offered) {
+	name := e.Goal.App
+	p := a.apps[name]
+	if hasGoal := p != nil && p.state.Record().Goal != nil; !hasGoal && !e.Goal.Lineage.Wiped.IsZero() {
+		var err error
+		if e.DataSince, err = appDir(filepath.Join(a.conf.DataDir, appsDir, name)).dataSince(); err != nil {
+			a.log.Warn("cannot tell the age of a deleted app's data; keeping it", "app", name, "error", err)
 		}
-	})
+	}
+	if p != nil || e.Concerns(a.node()) {
+		a.app(name).step(e)
+	}
 }

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/agent/fault"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -25,12 +25,12 @@ func (a *Agent) load() error {
 		if err := fault.Safely(p.load); err != nil {
 			fault.Log(p.log, err)
 			p.log.Error("cannot read the app's state on disk; the app is not managed until the agent restarts", "error", err)
-			p.broken = &breakdown{err: fmt.Errorf("load the app: %w", err), forever: true}
+			p.step(appstate.LoadFailed{Reason: "load the app: " + err.Error()})
 		}
 	}
 	var running []string
 	for name, p := range a.apps {
-		if p.rec.Running != nil {
+		if p.state.Record().Running != nil {
 			running = append(running, name)
 		}
 	}
@@ -49,30 +49,28 @@ func (p *app) load() error {
 	case errors.Is(err, starling.ErrCorrupt):
 		// Only a broken disk does that. The servers know the goal; caches and peers the rest.
 		p.log.Error("moving the corrupt app record aside; starting with an empty one", "error", err)
-		p.rec.Inherited.UnmaskedLogs = true
+		rec = new(appstate.NewRecord())
+		rec.Inherited.UnmaskedLogs = true
 		if err := os.Rename(p.dir.join(recordName), p.dir.join(recordName+".corrupt")); err != nil {
 			return err
 		}
 	case err != nil:
 		return err
-	default:
-		p.rec = rec
 	}
-	if err := p.recoverSwitch(); err != nil {
+	unsaved := false
+	defer func() { p.state = appstate.New(*rec, *p.a.node(), unsaved) }() // also after a panic: the app keeps its port
+	if err := p.recoverSwitch(rec); err != nil {
 		p.log.Error("cannot recover the last switch", "error", err)
 	}
-	if p.rec.Goal != nil {
-		p.choose()
-		p.noteLeaving(true, false)
-	}
 	known := map[string]bool{}
-	for _, e := range slices.Clone(p.rec.Releases) {
+	for _, e := range rec.Releases {
 		known[filepath.Base(p.dir.release(e.Artifact))] = true
-		if e.Complete {
-			p.openComplete(e.Artifact)
+		if e.Complete && !p.openComplete(e.Artifact, rec.Running) {
+			rec.Discard(e.Artifact)
+			unsaved = true
 		}
 	}
-	if err := p.inherit(); err != nil {
+	if err := p.inherit(rec); err != nil {
 		p.log.Error("cannot save the state inherited from the previous agent", "error", err)
 	}
 	if err := p.sweep(known); err != nil {
@@ -83,30 +81,26 @@ func (p *app) load() error {
 
 // openComplete opens a release that the record calls complete. One that is of no
 // use will be fetched again if it is wanted.
-func (p *app) openComplete(d starling.Digest) {
+func (p *app) openComplete(d starling.Digest, running *starling.Goal) (usable bool) {
 	rel, err := openRelease(p.dir, d)
 	if err == nil && !rel.tree.Finished() {
 		err = errors.Join(starling.ErrCorrupt, rel.close())
 	}
-	runs := p.rec.Running != nil && p.rec.Running.Artifact == d
+	runs := running != nil && running.Artifact == d
 	switch {
 	case err == nil:
 		p.releases[d] = rel
 		p.a.catalog.add(rel)
 	case errors.Is(err, starling.ErrNotFound) && !runs: // its removal was quicker than the record of it
 		p.log.Info("a release is no longer on disk", "artifact", d.Short())
-		p.rec.release(d).Complete = false
-		p.version++
+		return false
 	case errors.Is(err, starling.ErrNotFound), errors.Is(err, starling.ErrCorrupt), starling.IsInvalid(err):
 		p.log.Error("a release on disk is unusable", "artifact", d.Short(), "error", err)
-		p.rec.release(d).Complete = false
-		if runs {
-			p.rec.Running = nil
-		}
-		p.version++
+		return false
 	default: // it may run nevertheless
 		p.log.Error("cannot read a release or serve it to peers", "artifact", d.Short(), "error", err)
 	}
+	return true
 }
 
 // sweep removes what the record does not know.

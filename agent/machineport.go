@@ -43,7 +43,7 @@ func (p *app) notePortUse() {
 	if p.a.ports.machine == 0 {
 		return
 	}
-	use := portUse{named: !p.wanted().IsZero() && !p.failed() && namesPort(&p.rec.Goal.Deploy)}
+	use := portUse{named: p.state.WantsRelease() && namesPort(&p.state.Record().Goal.Deploy)}
 	if p.now.svc != nil {
 		now, _ := p.now.conditions().Status()
 		use.up = now == driver.Up && !namesPort(&p.now.goal.Deploy)

@@ -32,7 +32,7 @@ func TestReplacedReleasesAreGarbage(t *testing.T) {
 			m := r.machine("m1", kept(t))
 			m.deploy(smallFiles("first", method.mode), starling.MachineHealthy, method.edit)
 			running := make(chan weak.Pointer[starling.Goal], 1)
-			m.agent.run.post(inLoop{f: func() { running <- weak.Make(m.agent.apps["hello"].rec.Running) }})
+			m.agent.run.post(inLoop{f: func() { running <- weak.Make(m.agent.apps["hello"].state.Record().Running) }})
 			first := <-running
 			if first.Value() == nil {
 				t.Fatal("nothing runs")

@@ -59,12 +59,12 @@ func (p *app) olds() []*release {
 			out = append(out, rel)
 		}
 	}
-	running := starling.Digest{}
-	if p.rec.Running != nil {
-		running = p.rec.Running.Artifact
+	rec, running := p.state.Record(), starling.Digest{}
+	if rec.Running != nil {
+		running = rec.Running.Artifact
 	}
 	add(running)
-	for _, e := range p.rec.Releases {
+	for _, e := range rec.Releases {
 		if e.Artifact != running {
 			add(e.Artifact)
 		}

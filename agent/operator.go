@@ -59,8 +59,8 @@ type operator struct {
 	keeper    []string   // see Config.Keeper
 	scopes    bool       // see Config.Systemd
 	ports     *portBook
-	literal   map[string]bool                 // see inherited.Literal
-	defaults  starling.Defaults               // see inherited.Defaults
+	literal   map[string]bool                 // see appstate.Inherited.Literal
+	defaults  starling.Defaults               // see appstate.Inherited.Defaults
 	users     *userBook                       // nil: apps run as the agent's user
 	gone      func(*release, starling.Digest) // reports that a release is missing from disk; *release is nil unless it was open
 }

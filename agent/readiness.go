@@ -1,12 +1,10 @@
 package agent
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
 
-	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -45,42 +43,20 @@ func (e readinessAsked) apply() {
 	switch {
 	case e.a.learned == nil:
 		r.Waiting = append(r.Waiting, "the machine does not know yet which apps to run")
-	case e.a.learned.drained:
+	case e.a.learned.standing.Drained:
 		r.Waiting = append(r.Waiting, "the machine is drained")
 	}
 	for _, name := range slices.Sorted(maps.Keys(e.a.apps)) {
 		p := e.a.apps[name]
-		if p.rec.Goal == nil || p.wanted().IsZero() || p.rec.Goal.Deploy.Upgrade {
+		if p.state.Wanted().IsZero() || p.state.Record().Goal.Deploy.Upgrade {
 			continue
 		}
-		if why := p.notReady(); why != "" {
+		p.observe()
+		if why := p.state.NotReady(); why != "" {
 			r.Waiting = append(r.Waiting, name+": "+starling.Clip(p.ops.vault.Mask(why), starling.MaxReasonBytes))
 		} else {
 			r.Healthy = append(r.Healthy, name)
 		}
 	}
 	e.reply <- r
-}
-
-// notReady is empty if a release of the app runs and is healthy, even the previous one during a rollout.
-func (p *app) notReady() string {
-	if p.broken != nil {
-		return "the agent has failed for this app"
-	}
-	if p.rec.Running != nil && p.resumed && p.op == nil {
-		if c := p.now.conditions(); c != nil {
-			if now, why := c.Status(); now != driver.Up {
-				return cmp.Or(why, "it is starting, and has not passed its health check yet")
-			}
-		}
-		return ""
-	}
-	switch state, reason, _ := p.state(); {
-	case reason != "":
-		return string(state) + ": " + reason
-	case state == starling.MachineStaged, state == "":
-		return "waiting for its wave"
-	default:
-		return string(state)
-	}
 }

@@ -30,19 +30,11 @@ type retired struct {
 	taking   sync.Mutex // held while files are moved: a concurrent removal could follow a directory into the new tree
 }
 
-// retireFor begins to remove a surplus release, but leaves its files to a download. It returns nil if there is none.
-func (p *app) retireFor(ctx context.Context) *retired {
-	for _, d := range p.surplus() {
-		if p.releases[d] != nil {
-			r := &retired{ready: make(chan struct{})}
-			r.released, r.release = context.WithCancel(ctx)
-			p.rec.forget(d)
-			p.changedRecord()
-			p.remove(d, r)
-			return r
-		}
-	}
-	return nil
+// newRetired returns a release whose files a download may take until ctx ends.
+func newRetired(ctx context.Context) *retired {
+	r := &retired{ready: make(chan struct{})}
+	r.released, r.release = context.WithCancel(ctx)
+	return r
 }
 
 // offer makes a closed release available to the download, and then removes what remains. The directory is first renamed

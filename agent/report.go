@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -81,17 +82,6 @@ func (r *reporter) wake() {
 	}
 }
 
-// setRunning names the release that runs, if any, in a report.
-func setRunning(m *starling.MachineReport, g *starling.Goal) {
-	if g == nil || g.Artifact.IsZero() {
-		return
-	}
-	m.Running, m.RunningDeployment = g.Artifact, g.Deployment
-	if g.Anew != "" {
-		m.RunningRestart = g.Generation
-	}
-}
-
 // latest returns the report of each app.
 func (r *reporter) latest() []starling.MachineReport {
 	r.mu.Lock()
@@ -115,7 +105,7 @@ func (r *reporter) drop(app string) {
 		delete(r.apps, app)
 		return
 	}
-	e.latest = starling.MachineReport{Node: e.latest.Node, App: app, Generation: e.latest.Generation, State: starling.MachineHealthy, Leaving: true, RankLimits: true}
+	e.latest = appstate.FinalReport(&e.latest)
 	e.final, e.fresh, e.urgent, e.due = true, true, true, time.Now()
 	r.wake()
 }

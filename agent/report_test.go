@@ -143,7 +143,7 @@ func TestReportsAreRetriedWithTheNewest(t *testing.T) {
 func TestDroppedAppIsReportedAsGoneOnce(t *testing.T) {
 	withReporter(t, func(r *reporter, s *scribe) {
 		m := report(starling.MachineHealthy, 1)
-		setRunning(&m, &starling.Goal{Deployment: "d1", Artifact: starling.DigestOf(nil)})
+		m.Running, m.RunningDeployment = starling.DigestOf(nil), "d1"
 		r.put(m)
 		time.Sleep(time.Second)
 		r.drop(m.App)

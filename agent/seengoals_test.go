@@ -4,14 +4,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestUnchangedGoalsAreSkippedUntilTheStandingChanges(t *testing.T) {
 	var seen seenGoals
 	g, now := &starling.Goal{App: "web"}, time.Unix(0, 0)
-	for _, e := range []goalsLearned{{}, {cordoned: true}, {}, {drained: true}, {drained: true, evicted: true}} {
-		e.goals = []*starling.Goal{g}
+	for _, standing := range []appstate.Standing{{}, {Cordoned: true}, {}, {Drained: true}, {Drained: true, Evicted: true}} {
+		e := goalsLearned{goals: []*starling.Goal{g}, standing: standing}
 		first, second := seen.next(e, now)[g], seen.next(e, now)[g]
 		now = now.Add(goalsWait)
 		if later := seen.next(e, now)[g]; first || !second || later {

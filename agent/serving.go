@@ -44,7 +44,7 @@ func (p *app) serving() *starling.Serving {
 		}
 		r.conditions = p.now.conditions()
 	}
-	if r.of.goal == nil || !p.resumed && r.conditions == nil {
+	if r.of.goal == nil || !p.state.Restored() && r.conditions == nil {
 		return nil
 	}
 	if r.now == nil {

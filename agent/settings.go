@@ -3,6 +3,7 @@ package agent
 import (
 	"cmp"
 
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -36,15 +37,7 @@ func (a *Agent) node() *starling.Node { return cmp.Or(a.tagged.Load(), &a.conf.N
 
 // chooseAgain matches the targets of all goals against the new tags.
 func (a *Agent) chooseAgain() {
-	a.each(func(p *app) {
-		if p.rec.Goal == nil {
-			return
-		}
-		was := p.chosen
-		p.choose()
-		p.noteLeaving(was != p.chosen, was)
-		p.reconcile()
-	})
+	a.stepAll(appstate.Retagged{Tags: a.node().Tags})
 	if a.learned != nil { // includes the goals of apps that have never run here
 		a.of(nil, a.learned.apply)
 	}

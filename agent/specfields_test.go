@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -56,11 +57,11 @@ func TestEverySpecFieldHasADecision(t *testing.T) {
 		before.Build, after.Build = &starling.BuildSpec{}, &starling.BuildSpec{}
 		fillSpec(reflect.ValueOf(&before).Elem(), path, false)
 		fillSpec(reflect.ValueOf(&after).Elem(), path, true)
-		machine := record{Running: &starling.Goal{Deploy: before.Deploy}}
+		machine := appstate.Record{Running: &starling.Goal{Deploy: before.Deploy}}
 		got := "neither"
 		if before.BuildKey("sha") != after.BuildKey("sha") {
 			got = "rebuild"
-		} else if !machine.adoptable(&starling.Goal{Deploy: after.Deploy}) {
+		} else if !machine.Adoptable(&starling.Goal{Deploy: after.Deploy}) {
 			got = "restart"
 		}
 		if got != decided[field] {

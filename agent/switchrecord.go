@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/internal/fsutil"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -44,7 +45,7 @@ func (d appDir) forgetSwitch() error {
 }
 
 // recoverSwitch moves a switch that was committed, but not finished, into the app's record.
-func (p *app) recoverSwitch() error {
+func (p *app) recoverSwitch(rec *appstate.Record) error {
 	b, err := os.ReadFile(p.dir.join(switchName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -59,10 +60,10 @@ func (p *app) recoverSwitch() error {
 	if s.Version != switchVersion || s.Running == nil {
 		return fmt.Errorf("version %d is not supported (this program reads %d)", s.Version, switchVersion)
 	}
-	if before := p.rec.Running; p.rec.holds(s.Running.Artifact) && (before == nil || s.Running.Generation.Compare(before.Generation) > 0) {
+	if before := rec.Running; rec.Holds(s.Running.Artifact) && (before == nil || s.Running.Generation.Compare(before.Generation) > 0) {
 		p.log.Info("finishing an interrupted switch", "generation", s.Running.Generation.String())
-		p.rec.Running, p.rec.Since = s.Running, starling.Generation{}
-		if b, err = json.Marshal(p.rec); err == nil {
+		rec.Running, rec.Since = s.Running, starling.Generation{}
+		if b, err = json.Marshal(rec); err == nil {
 			err = writeDurably(p.dir.join(recordName), b)
 		}
 		if err != nil {

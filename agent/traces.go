@@ -19,8 +19,8 @@ type goalTrace struct {
 // beginTrace starts the trace of a new goal, if this machine is sampled and the deployment's deadline has not passed.
 func (p *app) beginTrace() {
 	p.trace.end("", slog.Bool("superseded", true))
-	g, tracer := p.rec.Goal, p.a.conf.Tracer
-	if !tracer.On() || !p.chosen || time.Now().After(g.Deadline) {
+	g, tracer := p.state.Record().Goal, p.a.conf.Tracer
+	if !tracer.On() || !p.state.Targeted() || time.Now().After(g.Deadline) {
 		return
 	}
 	sel, _ := starling.StoredSelector(g.Deploy.Targets) // cannot fail: the selector has matched this machine

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/agent/fault"
 	"github.com/starlingdeploy/starling/agent/inuse"
 	"github.com/starlingdeploy/starling/artifact"
@@ -275,16 +276,12 @@ type releaseGone struct {
 func (e releaseGone) owner() *app { return e.p }
 
 func (e releaseGone) apply() {
-	p, known := e.p, e.p.rec.release(e.artifact)
-	if known == nil || !known.Complete || p.releases[e.artifact] != e.rel || p.removing[e.artifact] {
+	p := e.p
+	if !p.state.Record().Holds(e.artifact) || p.releases[e.artifact] != e.rel {
 		return // already handled, or fetched again
 	}
-	p.log.Error("a release has been removed from this machine; it will be fetched again if needed", "artifact", e.artifact.Short())
-	known.Complete = false
-	p.changedRecord()
 	if part := p.a.swarm.parts[e.artifact]; part != nil && part.rel == e.rel {
 		p.a.swarm.end(e.artifact)
 	}
-	p.remove(e.artifact, nil)
-	p.reconcile()
+	p.step(appstate.ReleaseLost{Artifact: e.artifact})
 }

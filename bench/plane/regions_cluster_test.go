@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/agent/catchup"
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -145,10 +145,10 @@ func (f *federation) runMachines(r *region) {
 
 // follow stands in for an agent. It reports whether the machine has a goal.
 func (f *federation) follow(m *machine, in *installed, offered *starling.Goal) bool {
-	if catchup.Obsolete(offered, in.goal) {
+	if appstate.Obsolete(offered, in.goal) {
 		return true
 	}
-	if g := catchup.Deletion(offered, in.goal, in.dataSince); g != nil {
+	if g := appstate.Deletion(offered, in.goal, in.dataSince); g != nil {
 		f.activate(m, in, g)
 		in.goal = g
 		_, err := m.region.tally.Record(in.report(m), f.now)
@@ -165,7 +165,7 @@ func (f *federation) follow(m *machine, in *installed, offered *starling.Goal) b
 	g := in.goal
 	if g.Stage.AtLeast(starling.StageActivate) && !g.Holds(m.Region) && g.Selects(&m.Node, g.Stopped()) {
 		f.activate(m, in, g)
-	} else if !offered.Supersedes(g) && !g.Supersedes(offered) && !m.record.Cordoned && catchup.Behind(g, offered.Baseline, in.running, &m.Node) {
+	} else if !offered.Supersedes(g) && !g.Supersedes(offered) && !m.record.Cordoned && offered.Baseline != nil && appstate.Behind(g, offered.Baseline, in.running, &m.Node) {
 		f.activate(m, in, offered.Baseline)
 	}
 	return true

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/agent/catchup"
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/testenv"
@@ -209,7 +209,7 @@ func TestRestoredAppWithoutAnIDDiffersFromItsSuccessor(t *testing.T) {
 		v := w.Server("us").Replica.View()
 		restored, _ := v.Goal("web")
 		for has, differs := range map[*starling.Goal]bool{earlier: false, later: true} {
-			hidden, stops := control.AppRefOf(v, "web").Differs(rpc.RefOf(has)), catchup.Deletion(restored, has, starling.Generation{}) != nil
+			hidden, stops := control.AppRefOf(v, "web").Differs(rpc.RefOf(has)), appstate.Deletion(restored, has, starling.Generation{}) != nil
 			if hidden != differs || stops != differs {
 				t.Errorf("a machine with %+v: hides its output: %t, stops the app: %t", has.Lineage, hidden, stops)
 			}

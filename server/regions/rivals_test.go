@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/agent/catchup"
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/testenv"
@@ -254,10 +254,10 @@ func TestMachinesTellRivalsApart(t *testing.T) {
 				w.order("ap", starling.OrderDelete, starling.OrderOptions{Force: true, Data: data})
 				time.Sleep(10 * time.Second)
 				checkRequests()
-				if g := catchup.Deletion(w.goal("ap"), dropped, starling.Generation{}); g == nil || g.Wipe != data {
+				if g := appstate.Deletion(w.goal("ap"), dropped, starling.Generation{}); g == nil || g.Wipe != data {
 					t.Errorf("a machine that missed the deletion gets %+v", g)
 				}
-				if g := catchup.Deletion(w.goal("us"), kept, starling.Generation{}); g != nil {
+				if g := appstate.Deletion(w.goal("us"), kept, starling.Generation{}); g != nil {
 					t.Errorf("a machine of the remaining app gets %+v", g)
 				}
 			})

@@ -1,6 +1,4 @@
-// Package catchup decides what a machine does about goals that it has missed. Servers send only an app's newest goal,
-// which describes the earlier ones that still matter. The package does no I/O.
-package catchup
+package appstate
 
 import (
 	"cmp"
@@ -8,6 +6,8 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
+
+// Servers send only an app's newest goal. Its lineage describes the earlier deletions that still matter.
 
 // Deletion returns the deletion that a machine must complete before it accepts the offered goal, or nil. last is the
 // goal that it accepted last, or nil. dataSince is the deletion that left data behind, if there is no such goal.
@@ -26,17 +26,22 @@ func Deletion(offered, last *starling.Goal, dataSince starling.Generation) *star
 	case last == nil, offered.Deleted && lineage.Deleted.IsZero(): // an earlier release records no lineage
 		return nil
 	}
-	unfinished := last.Deleted && last.Stage.AtLeast(starling.StageActivate)
-	if offered.Deleted || unfinished || otherApp(offered, last) || last.Generation.Compare(lineage.Deleted) < 0 {
-		setAside := last.Lineage.SetAside
-		if !last.Wipe && wipes(last.Generation) && unknownToWipe(offered, last) {
-			setAside = cmp.Or(setAside, last.Lineage.AppID, last.FirstHome())
-		}
-		g := deletion(offered, last.Wipe || wipes(last.Generation) && setAside == "")
-		g.Lineage.SetAside = setAside
-		return g
+	if !offered.Deleted && !missedDeletion(offered, last) {
+		return nil
 	}
-	return nil
+	setAside := last.Lineage.SetAside
+	if !last.Wipe && wipes(last.Generation) && unknownToWipe(offered, last) {
+		setAside = cmp.Or(setAside, last.Lineage.AppID, last.FirstHome())
+	}
+	g := deletion(offered, last.Wipe || wipes(last.Generation) && setAside == "")
+	g.Lineage.SetAside = setAside
+	return g
+}
+
+// missedDeletion reports whether the machine's app was deleted before the offered goal.
+func missedDeletion(offered, last *starling.Goal) bool {
+	unfinished := last.Deleted && last.Stage.AtLeast(starling.StageActivate)
+	return unfinished || otherApp(offered, last) || last.Generation.Compare(offered.Lineage.Deleted) < 0
 }
 
 // mayBeSuspended reports whether the offered goal may be a stop that a restore has suspended, because the machine's app may be
@@ -72,17 +77,20 @@ func unknownToWipe(offered, last *starling.Goal) bool {
 	if rivals(offered, last) {
 		return o.Wiped.Epoch == last.Generation.Epoch || l.AppID > o.WipedID
 	}
-	return o.Wiped.Epoch > last.Generation.Epoch && l.AppID > o.WipedID && (o.WipedID != "" || !l.Deleted.IsZero())
+	createdLater := l.AppID > o.WipedID && (o.WipedID != "" || !l.Deleted.IsZero())
+	return createdLater && o.Wiped.Epoch > last.Generation.Epoch
 }
 
 // dropped reports whether a goal belongs to the app that was deleted in favor of the lineage's app.
 func dropped(g *starling.Goal, lineage starling.Lineage) bool {
-	return lineage.DroppedHome != "" && lineage.DroppedHome != lineage.FirstHome && g.Generation.Epoch == 1 && g.FirstHome() == lineage.DroppedHome
+	rivalDropped := lineage.DroppedHome != "" && lineage.DroppedHome != lineage.FirstHome
+	return rivalDropped && g.Generation.Epoch == 1 && g.FirstHome() == lineage.DroppedHome
 }
 
 // Obsolete reports whether a restore offers again a deletion that preceded the app which the machine has now.
 func Obsolete(offered, last *starling.Goal) bool {
-	if !offered.Deleted || offered.Stage.AtLeast(starling.StageActivate) || last == nil || last.Deleted {
+	suspendedDeletion := offered.Deleted && !offered.Stage.AtLeast(starling.StageActivate)
+	if !suspendedDeletion || last == nil || last.Deleted {
 		return false
 	}
 	return !offered.Lineage.Deleted.IsZero() && offered.Lineage.Deleted.Compare(last.Lineage.Deleted) <= 0
@@ -99,20 +107,4 @@ func deletion(offered *starling.Goal, wipe bool) *starling.Goal {
 		Deploy: starling.DeploySpec{Targets: starling.StoppedTargets}, Stage: starling.StageActivate, Cutoff: starling.CutoffAll,
 		Priority: starling.MaxPriority, Deleted: true, Wipe: wipe,
 	}
-}
-
-// Behind reports whether a machine that the goal has not selected must switch to its baseline. running may be nil.
-func Behind(goal, baseline, running *starling.Goal, node *starling.Node) bool {
-	if baseline == nil {
-		return false
-	}
-	sel, err := starling.StoredSelector(baseline.Deploy.Targets)
-	switch {
-	case err != nil:
-		return false
-	case running == nil:
-		return sel.Matches(node)
-	}
-	// A takeover renumbers the goal, so the generations alone do not tell.
-	return running.Generation.Compare(baseline.Generation) < 0 && running.Deployment != baseline.Deployment && running.Deployment != goal.Deployment
 }

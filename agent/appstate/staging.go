@@ -1,0 +1,192 @@
+package appstate
+
+import (
+	"slices"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// A goal is staged in three steps: its provenance is verified, its artifact is downloaded, and its image is checked.
+
+// staged reports whether the goal's release is ready to start.
+func (s *State) staged() bool { return s.rec.Holds(s.rec.Goal.Artifact) && !s.needsImageCheck() }
+
+// WantsRelease reports whether the goal asks this machine to run a release, and has not failed here.
+func (s *State) WantsRelease() bool { return !s.Wanted().IsZero() && !s.Failed() }
+
+type verification struct {
+	pending *starling.Goal
+	passed  starling.Generation // of the goal
+}
+
+func (s *State) needsVerification() bool {
+	g := s.rec.Goal
+	return g.Deploy.Provenance != nil && s.WantsRelease() && s.verification.passed != g.Generation
+}
+
+// verifyGoal reports whether other work may proceed. Nothing is fetched, run or adopted before a verification has ended.
+func (s *State) verifyGoal() bool {
+	if s.verification.pending == nil && s.needsVerification() {
+		s.verify(s.rec.Goal)
+	}
+	return s.verification.pending == nil
+}
+
+// stageBaseline reports whether the baseline is ready to start, and verifies it once it is on disk.
+func (s *State) stageBaseline() bool {
+	b := s.baseline.goal
+	if !s.rec.Holds(b.Artifact) {
+		return false
+	}
+	if b.Deploy.Provenance != nil && !s.baseline.verified {
+		s.verify(b)
+		return false
+	}
+	return true
+}
+
+func (s *State) verify(g *starling.Goal) {
+	s.verification.pending = g
+	s.emit(Verify{g})
+}
+
+func (e Verified) apply(s *State) bool {
+	g, passed := s.verification.pending, e.Problem == nil
+	s.verification.pending = nil
+	if !passed {
+		s.logError("refusing a release because of its provenance", "generation", g.Generation.String(), "artifact", g.Artifact.Short(), "error", e.Problem.Text)
+	}
+	switch {
+	case g == s.baseline.goal && passed:
+		s.baseline.verified = true
+	case g == s.baseline.goal:
+		s.baseline.tried = g.Generation
+	case g != s.rec.Goal: // replaced meanwhile
+	case passed:
+		s.verification.passed = g.Generation
+	default:
+		s.fail(failureOf(g, "this machine refuses the provenance of artifact "+g.Artifact.Short()+": "+e.Problem.Text))
+	}
+	return true
+}
+
+type download struct {
+	artifact starling.Digest
+	ending   bool
+}
+
+// MissingBaseline returns the missed release that must be downloaded, or nil.
+func (s *State) MissingBaseline() *starling.Goal {
+	want := s.baseline.want
+	if want.IsZero() || s.rec.Holds(want) || !s.missedRelease() {
+		return nil
+	}
+	return s.baseline.goal
+}
+
+// Missing returns the goal whose artifact is to be downloaded now, or nil. The baseline never delays the goal.
+func (s *State) Missing() *starling.Goal {
+	if g := s.rec.Goal; s.WantsRelease() && g.Stage.AtLeast(starling.StageFetch) && !s.rec.Holds(g.Artifact) {
+		return g
+	}
+	return s.MissingBaseline()
+}
+
+func (s *State) steerDownload() {
+	switch g := s.Missing(); {
+	case g == nil, s.download != nil && s.download.artifact != g.Artifact:
+		s.cancelDownload()
+	case s.download == nil && !s.removing[g.Artifact]:
+		s.download = &download{artifact: g.Artifact}
+		s.emit(Download{Goal: g, Recycle: s.retireOne()})
+	}
+}
+
+func (s *State) cancelDownload() {
+	if s.downloading() {
+		s.download.ending = true
+		s.emit(CancelDownload{})
+	}
+}
+
+func (s *State) downloading() bool { return s.download != nil && !s.download.ending }
+
+func (DownloadDeferred) apply(s *State) bool {
+	s.download = nil
+	return false
+}
+
+func (e Downloaded) apply(s *State) bool {
+	artifact := s.download.artifact
+	s.download.ending = true
+	if e.Problem == nil {
+		s.rec.complete(artifact, s.now)
+		s.recordChanged()
+		return true
+	}
+	if b := s.baseline.goal; b != nil && artifact == b.Artifact {
+		s.baseline.tried = b.Generation
+	}
+	if artifact == s.Wanted() {
+		s.fail(failureOf(s.rec.Goal, e.Problem.Text))
+	}
+	return true
+}
+
+func (DownloadEnded) apply(s *State) bool {
+	s.download = nil
+	return true
+}
+
+// imageCheck tracks the check that a goal's image can start. It is repeated for each goal, because the settings or the
+// machine may have changed since the image was fetched.
+type imageCheck struct {
+	pending *starling.Goal
+	passed  starling.Generation
+	noSpace *Problem // why the check is to be repeated
+}
+
+// needsImageCheck reports whether the goal has an image that has neither passed its check, nor runs with the same commands.
+func (s *State) needsImageCheck() bool {
+	g := s.rec.Goal
+	if g.Deploy.Container == nil || s.image.passed == g.Generation {
+		return false
+	}
+	if !s.rec.Adoptable(g) {
+		return true
+	}
+	hooks := s.rec.Running.Deploy.Hooks
+	return !slices.Equal(hooks.Pre, g.Deploy.Hooks.Pre) || !slices.Equal(hooks.Post, g.Deploy.Hooks.Post)
+}
+
+func (s *State) steerImageCheck() {
+	switch g := s.rec.Goal; {
+	case s.image.pending != nil:
+		if s.image.pending.Generation != g.Generation {
+			s.emit(CancelImageCheck{})
+		}
+	case !s.WantsRelease(), !s.rec.Holds(g.Artifact), !s.needsImageCheck():
+		s.image.noSpace = nil
+	case s.image.noSpace == nil, !s.timerSet:
+		s.image.pending = g
+		s.emit(CheckImage{g})
+	}
+}
+
+func (e ImageChecked) apply(s *State) bool {
+	generation := s.image.pending.Generation
+	s.image.pending, s.image.noSpace = nil, nil
+	switch {
+	case generation != s.rec.Goal.Generation, e.Interrupted:
+	case e.Problem == nil:
+		s.image.passed = generation
+	case e.Problem.diskFull():
+		s.logError("the image needs disk space; retrying", "generation", generation.String(), "error", e.Problem.Text)
+		s.image.noSpace = e.Problem
+		s.retryLater()
+	default:
+		s.logError("the image cannot be staged", "generation", generation.String(), "error", e.Problem.Text)
+		s.fail(s.diagnose(s.rec.Goal, Switched{Problem: e.Problem}))
+	}
+	return true
+}

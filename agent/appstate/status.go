@@ -1,0 +1,194 @@
+package appstate
+
+import (
+	"cmp"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// ReportKind says what to tell the servers.
+type ReportKind int
+
+// The kinds of report.
+const (
+	KeepReport    ReportKind = iota // nothing new: the last report still holds
+	DropReport                      // the app does not concern this machine; see FinalReport
+	RefusalReport                   // a goal cannot be attempted
+	LeavingReport                   // progress in stopping the app
+	GoalReport                      // progress towards the goal's release
+)
+
+// Status returns the machine's report. The caller adds its measurements, and masks and clips the reason.
+func (s *State) Status() (starling.MachineReport, ReportKind) {
+	kind := s.reportKind()
+	if kind == KeepReport || kind == DropReport {
+		return starling.MachineReport{}, kind
+	}
+	m := starling.MachineReport{Node: s.node.Name, Kept: s.rec.Kept(), RankLimits: true}
+	if r := s.rec.Running; r != nil && !r.Artifact.IsZero() {
+		m.Running, m.RunningDeployment = r.Artifact, r.Deployment
+		if r.Anew != "" {
+			m.RunningRestart = r.Generation
+		}
+	}
+	g := s.rec.Goal
+	switch kind {
+	case RefusalReport:
+		m.State = starling.MachineFailed
+		g, m.Reason = s.refusal()
+	case LeavingReport:
+		m.State, m.Reason = s.leavingProgress()
+		m.Leaving = true
+		s.flagFault(&m)
+	case GoalReport:
+		if m.State, m.Reason = s.progress(); m.State == "" {
+			return starling.MachineReport{}, KeepReport
+		}
+		s.flagUnhealthy(&m)
+		s.flagFault(&m)
+	}
+	m.App, m.Generation = g.App, g.Generation
+	return m, kind
+}
+
+// FinalReport replaces the last report of an app that has left the machine, since a cell's speaker would keep that.
+func FinalReport(last *starling.MachineReport) starling.MachineReport {
+	return starling.MachineReport{Node: last.Node, App: last.App, Generation: last.Generation, State: starling.MachineHealthy, Leaving: true, RankLimits: true}
+}
+
+func (s *State) reportKind() ReportKind {
+	switch {
+	case s.suspension != nil:
+		return s.suspendedReportKind()
+	case !s.Managed(), s.verification.pending != nil:
+		return KeepReport
+	case s.successor != nil && s.Failed():
+		return RefusalReport
+	case s.Phase() == Restoring && s.operation != nil: // the release is usually found running, as it was reported
+		return KeepReport
+	case s.placement == leaving:
+		return LeavingReport
+	case s.placement == absent:
+		return DropReport
+	}
+	return GoalReport
+}
+
+func (s *State) suspendedReportKind() ReportKind {
+	switch {
+	case s.suspension.goal == nil:
+		return KeepReport
+	case s.mayTarget(s.suspension.goal):
+		return RefusalReport
+	case s.rec.Running == nil:
+		return DropReport
+	}
+	return KeepReport // it says what still runs
+}
+
+func (s *State) refusal() (g *starling.Goal, reason string) {
+	if s.suspension != nil {
+		return s.suspension.goal, s.suspension.reason
+	}
+	return s.successor, "cannot stop the deleted app of the same name: " + s.rec.Failed.Reason
+}
+
+func (s *State) leavingProgress() (starling.MachineState, string) {
+	switch {
+	case s.Failed():
+		return starling.MachineFailed, s.rec.Failed.Reason
+	case s.switchingToGoal():
+		return starling.MachineActivating, s.saving.problem.text()
+	case s.stopped():
+		return starling.MachineHealthy, ""
+	}
+	return starling.MachineStaged, s.saving.problem.text()
+}
+
+// progress returns the machine's state for the goal, or "" while there is nothing to report.
+func (s *State) progress() (starling.MachineState, string) {
+	switch g := s.rec.Goal; {
+	case s.Failed():
+		return starling.MachineFailed, s.rec.Failed.Reason
+	case s.reached():
+		return s.condition()
+	case s.switchingToGoal():
+		return starling.MachineActivating, s.saving.problem.text()
+	case g.Artifact.IsZero(), s.staged():
+		return starling.MachineStaged, s.saving.problem.text()
+	case !g.Stage.AtLeast(starling.StageFetch):
+		return "", ""
+	}
+	return starling.MachineFetching, cmp.Or(s.observed.Download, s.saving.problem).text()
+}
+
+// condition is the progress of a goal that was reached.
+func (s *State) condition() (starling.MachineState, string) {
+	switch {
+	case s.restoration.problem != nil:
+		return starling.MachineActivating, "cannot start the release; retrying: " + s.restoration.problem.Text
+	case !s.saved(), !s.Restored():
+		return starling.MachineActivating, s.saving.problem.text()
+	case s.operation != nil:
+		return starling.MachineHealthy, ""
+	case s.observed.Health == Down:
+		return starling.MachineActivating, s.observed.Remark
+	case s.observed.Health == Ended:
+		return starling.MachineFailed, s.observed.Remark
+	}
+	return starling.MachineHealthy, s.observed.Remark
+}
+
+// reached reports whether the goal was applied here. Later problems are not failures of its activation.
+func (s *State) reached() bool {
+	switch {
+	case s.Failed():
+		return false
+	case s.rec.Running == nil:
+		return s.rec.Goal.Artifact.IsZero()
+	}
+	return s.rec.runs(s.rec.Goal.Generation)
+}
+
+func (s *State) flagUnhealthy(m *starling.MachineReport) {
+	if s.reached() {
+		m.Ailing = m.State != starling.MachineHealthy && m.Reason != ""
+	} else if why := s.Unhealthy(); why != "" {
+		if m.Reason != "" {
+			m.Reason += "; "
+		}
+		m.Ailing, m.Reason = true, m.Reason+"the release still running: "+why
+	}
+}
+
+// Unhealthy returns what is wrong with the running release; "" if nothing is, or nothing is known yet.
+func (s *State) Unhealthy() string {
+	switch {
+	case s.restoration.problem != nil:
+		return "cannot start it; retrying: " + s.restoration.problem.Text
+	case s.observed.Health == Up:
+		return ""
+	}
+	return s.observed.Remark
+}
+
+// NotReady is empty if a release runs and is healthy, even the previous one during a rollout. There must be a goal.
+func (s *State) NotReady() string {
+	if s.Phase() == Suspended {
+		return "the agent has failed for this app"
+	}
+	if s.Phase() == Idle && s.rec.Running != nil {
+		if s.observed.Health == Up || s.observed.Health == NoProcess {
+			return ""
+		}
+		return cmp.Or(s.observed.Remark, "it is starting, and has not passed its health check yet")
+	}
+	switch state, reason := s.progress(); {
+	case reason != "":
+		return string(state) + ": " + reason
+	case state == starling.MachineStaged, state == "":
+		return "waiting for its wave"
+	default:
+		return string(state)
+	}
+}

@@ -1,0 +1,79 @@
+package agent
+
+import (
+	"context"
+	"errors"
+
+	"github.com/starlingdeploy/starling/agent/appstate"
+	"github.com/starlingdeploy/starling/agent/diagnosis"
+	"github.com/starlingdeploy/starling/agent/driver"
+)
+
+// operation is a change of what runs, by one worker.
+type operation struct {
+	cancel         context.CancelCauseFunc
+	signalRollback context.CancelFunc // shortens the waits of an activation
+}
+
+func (op *operation) interrupt(e appstate.Cancel) {
+	op.cancel(errors.New(e.Cause))
+	if e.Hurry {
+		op.signalRollback()
+	}
+}
+
+// operate has a worker perform a Restore, Activate or Stop.
+func (p *app) operate(effect appstate.Effect) {
+	life, was := p.a.run.ctx, p.now
+	ctx, cancel := context.WithCancelCause(life)
+	rollbackDue, signal := context.WithCancel(context.Background())
+	p.op, p.now = &operation{cancel, signal}, standing{}
+	do := func() outcome {
+		switch e := effect.(type) {
+		case appstate.Restore:
+			return p.ops.restore(ctx, e.Running, e.Since)
+		case appstate.Activate: // between checks that tell the machine's faults from the release's
+			before := diagnosis.Checks{Disk: p.a.testDisk(ctx).Fault, PreviousFails: e.PreviousFails || p.ops.unsupervisedFails(ctx, e.Goal, was)}
+			out := p.ops.activate(life, ctx, rollbackDue, e.Goal, was)
+			out.before, out.after.Disk = before, p.a.testDisk(ctx).Fault
+			return out
+		}
+		return p.ops.withdraw(life, was)
+	}
+	_, restoring := effect.(appstate.Restore)
+	p.a.run.work(func() {
+		defer cancel(nil)
+		p.a.run.post(operationDone{p: p, restoring: restoring, out: p.operated(restoring, was, do)})
+	})
+}
+
+// operationDone gives back what was lent to an operation.
+type operationDone struct {
+	p         *app
+	restoring bool
+	out       outcome
+}
+
+func (e operationDone) discard() {
+	if e.out.now.svc != nil {
+		e.out.now.svc.Leave()
+	}
+}
+
+func (e operationDone) apply() {
+	p := e.p
+	p.op, p.now, p.bytes = nil, e.out.now, p.bytes.Add(e.out.moved)
+	p.a.of(p, func() { p.serving() }) // the next operation may start before this is reported, and reports what was served when it began
+	p.step(e.answer())
+}
+
+func (e operationDone) answer() appstate.Event {
+	out := e.out
+	if e.restoring {
+		return appstate.Restored{Problem: problemOf(out.err), NotRunning: errors.Is(out.err, driver.ErrNotRunning), Abandoned: out.now.goal == nil}
+	}
+	return appstate.Switched{
+		Running: out.now.goal, Problem: problemOf(out.err), Interrupted: out.broken || errors.Is(out.err, errGone),
+		Started: out.started, StoppedFirst: out.stoppedFirst, Before: out.before, After: out.after,
+	}
+}
