@@ -285,6 +285,7 @@ fuzz:
 model:
 	STARLING_MODEL_STATES=1000000 go test ./raftfsm -run TestTakeoverModel -v -count=1 -timeout 0
 	STARLING_SEEDS=500 go test ./server/control -run TestSuccession -v -count=1 -timeout 0
+	go test ./agent/appstate -run TestRandomEvents -v -count=1 -timeout 0 -seeds 100000
 
 # Schedules of the simulated control plane, from a seed of the clock on (FIRST=n: from there); any that fails is
 # played again by go test ./bench/plane -run TestPlane -seed N.

@@ -72,7 +72,7 @@ func (s *State) diagnose(g *starling.Goal, e Switched) *Failure {
 
 // apply tries the goal again if the machine was at fault, and no longer appears to be.
 func (Tick) apply(s *State) bool {
-	if s.rec.Goal == nil || !s.Failed() || !s.rec.Failed.Retry {
+	if !s.Failed() || !s.rec.Failed.Retry {
 		return false
 	}
 	if s.operation != nil || s.now.Before(s.attempts.retryAt) || s.stillBroken() {

@@ -56,12 +56,9 @@ func (s *State) learn(g *starling.Goal) {
 		s.accept(g)
 	}
 	if s.rec.Goal != nil && g.Generation == s.rec.Goal.Generation {
-		s.baseline = baseline{tried: s.baseline.tried}
+		s.baseline = baseline{failed: s.baseline.failed}
 		if g.Baseline != nil {
 			s.baseline.goal = WithDefaults(g.Baseline)
-		}
-		if targets(g.Baseline, &s.node) {
-			s.baseline.want = g.Baseline.Artifact
 		}
 	}
 	s.offered = nil

@@ -51,32 +51,32 @@ func (s *State) demand() demand {
 	return goalWaits
 }
 
-// reasonOf returns why an operation for g matters now, which may differ from why it started.
-func (s *State) reasonOf(g *starling.Goal) Reason {
+// reasonOf returns why an operation for t matters now, which may differ from why it started.
+func (s *State) reasonOf(t Target) Reason {
 	switch {
-	case g.Generation == s.rec.Goal.Generation:
+	case t.Goal.Generation == s.rec.Goal.Generation:
 		return Current
-	case s.revertsToPrevious(g): // includes the current baseline, which has the form of a revert
+	case s.revertsToPrevious(t.Goal): // includes the current baseline, which has the form of a revert
 		return UnfinishedRevert
-	case g.Generation == s.baseline.tried:
+	case t.Reason == MissedRelease:
 		return MissedRelease
 	}
 	return superseded
 }
 
-// interrupts reports whether the current demand ends an operation for g.
-func (s *State) interrupts(g *starling.Goal) bool {
-	r := interruptions[s.reasonOf(g)][s.demand()]
+// interrupts reports whether the current demand ends an operation for t.
+func (s *State) interrupts(t Target) bool {
+	r := interruptions[s.reasonOf(t)][s.demand()]
 	if r == finishIfReplacing {
-		return s.rec.Running == nil || s.rec.Adoptable(g)
+		return s.rec.Running == nil || s.rec.Adoptable(t.Goal)
 	}
 	return r == cancel
 }
 
 func (s *State) interruptOperation() {
-	switch g := s.operation.Goal; {
-	case !s.interrupts(g):
-	case s.reasonOf(g) == Current:
+	switch t := *s.operation; {
+	case !s.interrupts(t):
+	case s.reasonOf(t) == Current:
 		s.emit(Cancel{Cause: "this machine is being drained"})
 	default:
 		s.emit(Cancel{Cause: "superseded by a newer goal", Hurry: s.demand() == urgentDue && s.rec.Holds(s.Wanted())})

@@ -4,7 +4,7 @@ import "github.com/starlingdeploy/starling/pkg/starling"
 
 func (e Restored) apply(s *State) bool {
 	s.operation, s.noSpace = nil, nil
-	s.restoration = restoration{e.phase(), e.Problem}
+	s.restoration = restoration{e.phaseAfter(s.restoration.phase), e.Problem}
 	switch {
 	case e.Problem != nil:
 		s.logError("cannot restore the last running release; retrying", "error", e.Problem.Text)
@@ -18,11 +18,11 @@ func (e Restored) apply(s *State) bool {
 	return true
 }
 
-func (e Restored) phase() Phase {
+func (e Restored) phaseAfter(before Phase) Phase {
 	switch {
 	case e.Problem == nil:
 		return Idle
-	case e.NotRunning:
+	case e.NotRunning, before == StartFailed: // a switch stops whatever a failed attempt has started
 		return StartFailed
 	}
 	return RestoreFailed
@@ -36,8 +36,12 @@ func (e Switched) apply(s *State) bool {
 		s.revert = nil
 	}
 	s.recordResult(t, e)
-	if e.Problem == nil || s.observed.Health != NoProcess {
+	switch {
+	case e.Problem == nil, s.observed.Health != NoProcess:
 		s.restoration = restoration{phase: Idle}
+	case s.Restored() && hasProcesses(e.Running):
+		s.restoration = restoration{StartFailed, &Problem{Text: "it did not start again after a failed switch"}}
+		s.retryLater()
 	}
 	s.rec.Running = e.Running
 	if e.Running != nil && !s.rec.Drained {
@@ -45,6 +49,10 @@ func (e Switched) apply(s *State) bool {
 	}
 	s.recordChanged()
 	return true
+}
+
+func hasProcesses(g *starling.Goal) bool {
+	return g != nil && (g.Deploy.Supervised() || g.Deploy.SystemdUnit != "")
 }
 
 func (s *State) recordResult(t Target, e Switched) {
@@ -57,22 +65,42 @@ func (s *State) recordResult(t Target, e Switched) {
 		s.rec.Since = starling.Generation{}
 	case e.Problem.diskFull() && e.Running == nil: // nothing runs, so another attempt disturbs nothing
 		s.logError("activation needs disk space; retrying", "generation", generation, "error", e.Problem.Text)
-		s.noSpace, s.baseline.tried = e.Problem, starling.Generation{}
+		s.noSpace = e.Problem
 		s.retryLater()
 	default:
 		s.logError("activation failed", "generation", generation, "artifact", artifact, "error", e.Problem.Text)
-		if !s.Failed() || t.Goal.Generation == s.rec.Goal.Generation { // keep the failure of a newer goal
-			s.fail(s.diagnose(t.Goal, e))
+		if t.Reason == MissedRelease {
+			s.baseline.failed = t.Goal.Generation
+		}
+		if f := s.diagnose(t.Goal, e); t.Stop {
+			s.rec.Failed = s.relevantFailure(s.rec.Failed, f)
+		} else {
+			s.failRelease(f)
 		}
 	}
 }
 
-// Failed reports whether the goal's generation has failed here. There must be a goal.
-func (s *State) Failed() bool { return s.rec.failedAt(s.rec.Goal.Generation) }
+// Failed reports whether the goal's generation has failed here.
+func (s *State) Failed() bool { return s.rec.Goal != nil && s.rec.failedAt(s.rec.Goal.Generation) }
 
-func (s *State) fail(f *Failure) {
-	s.rec.Failed = f
+// failRelease records that a release cannot run here. That must not prevent a stop which has become due meanwhile.
+func (s *State) failRelease(f *Failure) {
+	switch {
+	case s.rec.Drained && s.rec.Stood != nil:
+		s.rec.Stood.Failed = s.relevantFailure(s.rec.Stood.Failed, f)
+	case s.Targeted(), f.Generation != s.rec.Goal.Generation:
+		s.rec.Failed = s.relevantFailure(s.rec.Failed, f)
+	}
 	s.saving.dirty = true
+}
+
+// relevantFailure chooses the one failure that the record keeps: the goal's, or else the later one.
+func (s *State) relevantFailure(earlier, later *Failure) *Failure {
+	ofGoal := func(f *Failure) bool { return f != nil && f.Generation == s.rec.Goal.Generation }
+	if ofGoal(earlier) && !ofGoal(later) {
+		return earlier
+	}
+	return later
 }
 
 func failureOf(g *starling.Goal, reason string) *Failure {

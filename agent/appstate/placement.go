@@ -1,6 +1,10 @@
 package appstate
 
-import "github.com/starlingdeploy/starling/pkg/starling"
+import (
+	"maps"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
 
 // placement says whether the app belongs on this machine.
 type placement int
@@ -31,6 +35,9 @@ func (s *State) place() {
 	default:
 		s.placement = absent
 	}
+	if s.Failed() && !s.Targeted() { // the release's failure must not prevent the stop
+		s.rec.Failed, s.saving.dirty = nil, true
+	}
 }
 
 func (s *State) placeIfChanged() {
@@ -59,8 +66,13 @@ func targets(g *starling.Goal, node *starling.Node) bool {
 	return err == nil && sel.Matches(node)
 }
 
+// asksToRun reports whether a goal, which may be nil, asks this machine to run a release.
+func (s *State) asksToRun(g *starling.Goal) bool { return targets(g, &s.node) && !g.Artifact.IsZero() }
+
 func (e Retagged) apply(s *State) bool {
-	s.node.Tags = e.Tags
+	if !maps.Equal(s.node.Tags, e.Tags) {
+		s.node.Tags, s.revert = e.Tags, nil // it was decided for the old tags
+	}
 	s.placeIfChanged()
 	return true
 }

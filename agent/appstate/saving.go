@@ -23,7 +23,8 @@ func (s *State) recordChanged() {
 // save starts one write for all changes so far.
 func (s *State) save() {
 	switch w := &s.saving; {
-	case w.writing:
+	case w.writing, s.purging != nil:
+	case s.suspension != nil && s.suspension.permanent: // the record on disk could not be read, and must not be overwritten
 	case w.dirty, w.problem != nil && w.retryDue:
 		w.dirty, w.writing = false, true
 		s.emit(Save{s.rec.clone()})

@@ -60,12 +60,12 @@ func (e Verified) apply(s *State) bool {
 	case g == s.baseline.goal && passed:
 		s.baseline.verified = true
 	case g == s.baseline.goal:
-		s.baseline.tried = g.Generation
+		s.baseline.failed = g.Generation
 	case g != s.rec.Goal: // replaced meanwhile
 	case passed:
 		s.verification.passed = g.Generation
 	default:
-		s.fail(failureOf(g, "this machine refuses the provenance of artifact "+g.Artifact.Short()+": "+e.Problem.Text))
+		s.failRelease(failureOf(g, "this machine refuses the provenance of artifact "+g.Artifact.Short()+": "+e.Problem.Text))
 	}
 	return true
 }
@@ -77,11 +77,12 @@ type download struct {
 
 // MissingBaseline returns the missed release that must be downloaded, or nil.
 func (s *State) MissingBaseline() *starling.Goal {
-	want := s.baseline.want
-	if want.IsZero() || s.rec.Holds(want) || !s.missedRelease() {
+	switch b := s.baseline.goal; {
+	case b == nil, s.rec.Holds(b.Artifact), !s.asksToRun(b), !s.missedRelease():
 		return nil
+	default:
+		return b
 	}
-	return s.baseline.goal
 }
 
 // Missing returns the goal whose artifact is to be downloaded now, or nil. The baseline never delays the goal.
@@ -125,10 +126,10 @@ func (e Downloaded) apply(s *State) bool {
 		return true
 	}
 	if b := s.baseline.goal; b != nil && artifact == b.Artifact {
-		s.baseline.tried = b.Generation
+		s.baseline.failed = b.Generation
 	}
 	if artifact == s.Wanted() {
-		s.fail(failureOf(s.rec.Goal, e.Problem.Text))
+		s.failRelease(failureOf(s.rec.Goal, e.Problem.Text))
 	}
 	return true
 }
@@ -186,7 +187,7 @@ func (e ImageChecked) apply(s *State) bool {
 		s.retryLater()
 	default:
 		s.logError("the image cannot be staged", "generation", generation.String(), "error", e.Problem.Text)
-		s.fail(s.diagnose(s.rec.Goal, Switched{Problem: e.Problem}))
+		s.failRelease(s.diagnose(s.rec.Goal, Switched{Problem: e.Problem}))
 	}
 	return true
 }

@@ -127,10 +127,8 @@ func (s *State) condition() (starling.MachineState, string) {
 	switch {
 	case s.restoration.problem != nil:
 		return starling.MachineActivating, "cannot start the release; retrying: " + s.restoration.problem.Text
-	case !s.saved(), !s.Restored():
+	case !s.saved(), s.Phase() != Idle:
 		return starling.MachineActivating, s.saving.problem.text()
-	case s.operation != nil:
-		return starling.MachineHealthy, ""
 	case s.observed.Health == Down:
 		return starling.MachineActivating, s.observed.Remark
 	case s.observed.Health == Ended:

@@ -14,9 +14,7 @@ func (s *State) steerProcesses() {
 	case Idle:
 		s.switchTo(s.target())
 	case StartFailed: // the target must not wait for a release whose secrets may never become available
-		if t := s.target(); t.Reason != UnfinishedRevert {
-			s.switchTo(t)
-		}
+		s.switchTo(s.target())
 		s.restore()
 	case Restoring, RestoreFailed:
 		s.restore()
@@ -66,11 +64,10 @@ func (s *State) finishRevert(t Target) {
 }
 
 func (s *State) applyBaseline(t Target) {
-	if !t.Stop && !s.stageBaseline() {
+	if s.interrupts(t) || !t.Stop && !s.stageBaseline() {
 		return
 	}
-	s.baseline.tried = t.Goal.Generation
-	s.logInfo("applying a missed release", "deployment", t.Goal.Deployment, "artifact", s.baseline.want.Short())
+	s.logInfo("applying a missed release", "deployment", t.Goal.Deployment, "artifact", t.Goal.Artifact.Short(), "stop", t.Stop)
 	switch {
 	case t.Stop:
 		s.stop(t)

@@ -37,7 +37,7 @@ func (s *State) target() Target {
 	case s.due():
 		return Target{Goal: s.rec.Goal, Stop: s.Wanted().IsZero(), Reason: Current}
 	case s.missedRelease():
-		return Target{Goal: s.baseline.goal, Stop: s.baseline.want.IsZero(), Reason: MissedRelease}
+		return Target{Goal: s.baseline.goal, Stop: !s.asksToRun(s.baseline.goal), Reason: MissedRelease}
 	}
 	return Target{Goal: s.rec.Running, Stop: s.rec.Running == nil, Reason: Recorded}
 }
@@ -59,6 +59,9 @@ func (s *State) returnsFromDrain() bool {
 	if s.rec.Stood == nil || s.rec.Running != nil {
 		return false
 	}
+	if b := s.baseline.goal; b != nil && !s.asksToRun(b) { // the app was stopped or moved during the drain
+		return false
+	}
 	before := s.rec.Stood.Running
 	stillCurrent := before != nil && before.Artifact == s.rec.Goal.Previous
 	waiting := s.Targeted() && !s.due()
@@ -73,7 +76,7 @@ func (s *State) revertPending() bool {
 	if s.Phase() == StartFailed { // the failed release does not run, so a due goal need not wait
 		return !s.due()
 	}
-	return !s.interrupts(s.revert.Goal)
+	return !s.interrupts(*s.revert)
 }
 
 // revertsToPrevious reports whether an earlier goal is a revert to the release that the current goal follows.
@@ -83,34 +86,24 @@ func (s *State) revertsToPrevious(earlier *starling.Goal) bool {
 
 // baseline is the release that came with the goal, for machines that have missed it.
 type baseline struct {
-	goal     *starling.Goal  // nil: none
-	want     starling.Digest // zero: the machine is to run nothing
+	goal     *starling.Goal // nil: none
 	verified bool
-	tried    starling.Generation // each baseline is tried once
+	failed   starling.Generation // kept here too, because the record holds only one failure
 }
 
 // missedRelease reports whether the machine has yet to switch to the baseline.
 func (s *State) missedRelease() bool {
-	b := s.baseline.goal
+	b, running := s.baseline.goal, s.rec.Running
 	switch {
 	case b == nil, s.rec.Drained, s.due():
 		return false
-	case s.baseline.tried == b.Generation, s.rec.failedAt(b.Generation):
-		return false
-	}
-	return Behind(s.rec.Goal, b, s.rec.Running, &s.node)
-}
-
-// Behind reports whether a machine runs something older than a goal's baseline. running may be nil.
-func Behind(goal, baseline, running *starling.Goal, node *starling.Node) bool {
-	sel, err := starling.StoredSelector(baseline.Deploy.Targets)
-	switch {
-	case err != nil:
+	case s.baseline.failed == b.Generation, s.rec.failedAt(b.Generation):
 		return false
 	case running == nil:
-		return sel.Matches(node)
-	case running.Deployment == baseline.Deployment, running.Deployment == goal.Deployment:
+		return s.asksToRun(b)
+	case running.Deployment == b.Deployment, running.Deployment == s.rec.Goal.Deployment:
 		return false // a takeover renumbers the goal, so the generations alone do not tell
 	}
-	return running.Generation.Compare(baseline.Generation) < 0
+	_, err := starling.StoredSelector(b.Deploy.Targets) // unreadable targets must not stop the app
+	return err == nil && running.Generation.Compare(b.Generation) < 0
 }

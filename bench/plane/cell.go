@@ -33,7 +33,7 @@ type seat struct {
 
 func (s *server) feedFor(m *machine) feed {
 	v := s.fsm.View()
-	f := feed{goals: starling.GoalsIn(v.Goals(), v.Region())}
+	f := feed{goals: v.FeedGoals()}
 	record, ok := v.Machine(plain(&m.node))
 	if !ok {
 		return f

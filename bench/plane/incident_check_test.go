@@ -197,7 +197,7 @@ func (s *scenario) checkUnproven() {
 func (s *scenario) keepRunning() {
 	s.kept = map[*machine][]version{}
 	for _, m := range s.machines {
-		s.kept[m] = []version{m.runs, m.next}
+		s.kept[m] = []version{m.runs, s.versionOf(m.goal.Artifact, &m.goal.Deploy)}
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/starlingdeploy/starling/bench/plane"
 	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -67,14 +68,14 @@ func (c *cluster) addRegion(name string, machines int) {
 	r := &region{name: name, fsm: raftfsm.New(name), tally: cell.NewTally(name), cursors: map[string]uint64{}}
 	c.regions = append(c.regions, r)
 	for i := range machines {
-		m := &machine{region: r, held: map[starling.Digest]bool{}, Node: starling.Node{
+		m := &machine{cluster: c, region: r, held: map[starling.Digest]bool{}, Node: starling.Node{
 			Name: fmt.Sprintf("%s-%02d", name, i), Region: name, Zone: fmt.Sprintf("z%d", i%2), Alive: true,
 			Roles: []starling.Role{starling.RoleMachine},
 		}}
 		facts := raftfsm.MachineFacts{Name: m.Name, Zone: m.Zone, Gossip: m.Name + ":7471"}
 		res := c.propose(r, raftfsm.TypeMachineRegister, raftfsm.MachineRegister{MachineFacts: facts, Max: starling.MaxCellMachines})
 		c.must(res.Err)
-		m.record = res.Machine
+		m.record, m.app = res.Machine, plane.App{Node: m.Node, Host: m}
 		r.machines, c.machines = append(r.machines, m), append(c.machines, m)
 	}
 }
@@ -224,11 +225,10 @@ func (c *cluster) runCell(r *region) {
 		}
 	}
 	r.tally.SetMembers(members)
-	for _, g := range starling.GoalsIn(v.Goals(), r.name) {
+	for _, g := range v.FeedGoals() {
 		for _, m := range r.machines {
 			if m.Alive {
-				_, err := r.tally.Record(m.follow(c, g), c.now)
-				c.must(err)
+				m.follow(g)
 			}
 		}
 		counts, _ := r.tally.Count(g, c.now)

@@ -1,8 +1,12 @@
 package plane_test
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/appstate"
+	"github.com/starlingdeploy/starling/bench/plane"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -11,64 +15,112 @@ const (
 	switchTime = 500 * time.Millisecond
 )
 
-// machine stands in for an agent: it fetches the goal's artifact and switches when the goal lets it.
+// machine is the plane.Host of the incidents. The checks read what it runs from here, not from the agent's state.
 type machine struct {
 	starling.Node
-	region *region
-	record *starling.Machine
-	held   map[starling.Digest]bool
+	cluster *cluster
+	region  *region
+	record  *starling.Machine
+	app     plane.App
+	tasks   tasks
+	held    map[starling.Digest]bool
 
-	goal    *starling.Goal
-	state   starling.MachineState
-	readyAt time.Time // when the fetch or switch ends
-	next    version   // what the goal asks for
+	goal   *starling.Goal // the last in the feed
+	report starling.MachineReport
 
-	runs       version
-	deployment string // that brought runs
+	runs        version
+	deployment  string   // that brought runs
+	switchingTo *version // nil: no switch is in progress
+}
+
+// tasks are effects in progress. Each tries to finish, and reports whether it has.
+type tasks []func() bool
+
+func (ts *tasks) poll() {
+	for i := 0; i < len(*ts); { // a finished task may add others
+		if (*ts)[i]() {
+			*ts = slices.Delete(*ts, i, i+1)
+		} else {
+			i++
+		}
+	}
+}
+
+func (ts *tasks) add(ready func() bool, done func()) {
+	*ts = append(*ts, func() bool {
+		if !ready() {
+			return false
+		}
+		done()
+		return true
+	})
 }
 
 func (m *machine) reachable() bool { return m.Alive && !m.region.lost }
 
 // heading returns what the machine runs, or is switching to.
-func (m *machine) heading() version {
-	if m.state == starling.MachineActivating {
-		return m.next
+func (m *machine) heading() version { return *cmp.Or(m.switchingTo, &m.runs) }
+
+func (m *machine) follow(offered *starling.Goal) {
+	if m.cluster.oldAgents {
+		known := *offered
+		known.RankLimits, known.Baseline, offered = nil, nil, &known
 	}
-	return m.runs
+	m.goal = offered
+	m.app.Offer(offered, appstate.Standing{})
+	m.tasks.poll()
 }
 
-func (m *machine) follow(c *cluster, offered *starling.Goal) starling.MachineReport {
-	before := m.state
-	if offered.Supersedes(m.goal) {
-		if m.goal == nil || m.goal.Generation != offered.Generation {
-			m.state, m.readyAt, m.next = starling.MachineFetching, c.now.Add(fetchTime), c.versionOf(offered.Artifact, &offered.Deploy)
+func (m *machine) Now() time.Time { return m.cluster.now }
+
+func (m *machine) Await(work appstate.Effect, done func()) {
+	end := m.Now()
+	switch e := work.(type) {
+	case appstate.Download:
+		end = end.Add(fetchTime)
+	case appstate.Activate:
+		end, m.switchingTo = end.Add(switchTime), new(m.cluster.versionOf(e.Goal.Artifact, &e.Goal.Deploy))
+	case appstate.Stop:
+		end, m.switchingTo = end.Add(switchTime), &version{}
+	}
+	m.tasks.add(func() bool { return !m.Now().Before(end) }, done)
+}
+
+func (m *machine) Perform(work appstate.Effect) *appstate.Problem {
+	c := m.cluster
+	switch e := work.(type) {
+	case appstate.Download:
+		m.held[e.Goal.Artifact] = true
+	case appstate.Remove:
+		delete(m.held, e.Artifact)
+	case appstate.Cancel:
+		m.switchingTo = nil
+	case appstate.Adopt:
+		m.deployment = e.Goal.Deployment
+	case appstate.Stop:
+		m.finishSwitch("")
+	case appstate.Activate:
+		hookFails := c.migrated == e.Goal.Deployment && m.region == c.home() && len(e.Goal.Deploy.Hooks.Pre) > 0
+		if hookFails || m.switchingTo.defect == crashes {
+			m.switchingTo = nil
+			return &appstate.Problem{Text: "exit status 1"}
 		}
-		m.goal = offered
+		m.finishSwitch(e.Goal.Deployment)
 	}
-	g, ready := m.goal, !c.now.Before(m.readyAt)
-	if m.state == starling.MachineFetching && (ready || m.held[g.Artifact] || m.next == version{}) {
-		m.state = starling.MachineStaged
-		m.held[g.Artifact] = m.held[g.Artifact] || m.next != version{}
-	}
-	selected := g.Selects(&m.Node, g.Stopped())
-	if c.oldAgents {
-		selected = g.Cutoff.Selects(m.Name, g.Deployment)
-	}
-	due := selected && g.Stage.AtLeast(starling.StageActivate) && !g.Holds(m.Region)
-	switch {
-	case m.state == starling.MachineStaged && due:
-		m.state, m.readyAt = starling.MachineActivating, c.now.Add(switchTime)
-	case m.state != starling.MachineActivating || !ready:
-	case m.next.defect == crashes, c.migrated == g.Deployment && m.region == c.home() && m.runs != m.next && len(g.Understood().Deploy.Hooks.Pre) > 0:
-		m.state = starling.MachineFailed
-	default:
-		if m.runs != m.next {
-			c.logf("    %s runs %s", m.Name, m.next)
-		}
-		m.state, m.runs, m.deployment = starling.MachineHealthy, m.next, g.Deployment
-	}
-	c.active = c.active || m.state != before
-	return starling.MachineReport{Node: m.Name, App: g.App, Generation: g.Generation, State: m.state, Leaving: g.Stopped(), RankLimits: !c.oldAgents}
+	return nil
+}
+
+func (m *machine) finishSwitch(deployment string) {
+	m.runs, m.deployment, m.switchingTo = *m.switchingTo, deployment, nil
+	m.cluster.logf("    %s runs %s", m.Name, m.runs)
+}
+
+func (m *machine) Report(r starling.MachineReport) {
+	m.cluster.active = m.cluster.active || r.State != m.report.State
+	r.RankLimits = !m.cluster.oldAgents
+	m.report = r
+	_, err := m.region.tally.Record(r, m.Now())
+	m.cluster.must(err)
 }
 
 // versionOf translates a goal or a deployment into the model's terms.

@@ -305,7 +305,7 @@ func (s *scenario) toggleRegion() bool {
 // toggleMachine kills or restarts a machine, preferably one that is switching. Each region keeps one alive.
 func (s *scenario) toggleMachine() bool {
 	m := pick(s, s.machines...)
-	if i := slices.IndexFunc(s.machines, func(m *machine) bool { return m.Alive && m.state == starling.MachineActivating }); i >= 0 {
+	if i := slices.IndexFunc(s.machines, func(m *machine) bool { return m.Alive && m.switchingTo != nil }); i >= 0 {
 		m = s.machines[i]
 	}
 	if s.count(func(o *machine) bool { return o != m && o.Alive && o.region == m.region }) == 0 {

@@ -1,12 +1,14 @@
 package plane
 
 import (
+	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// machine runs what its region's goals say. Its standings are on its disk.
+// machine runs what its region's goals say.
 type machine struct {
 	node
 	w      *world
@@ -21,9 +23,9 @@ type machine struct {
 
 // standing is where an app stands on a machine.
 type standing struct {
-	goal    *starling.Goal
-	state   starling.MachineState
-	working bool // towards the goal; lost in a crash
+	App
+	goal   *starling.Goal         // the newest in the feed
+	report starling.MachineReport // the last; lost in a crash
 }
 
 func (m *machine) later(d time.Duration, f func()) {
@@ -57,62 +59,69 @@ func (m *machine) poll() {
 			return
 		}
 		for _, g := range f.goals {
-			m.accept(g)
+			m.accept(g, appstate.Standing{Drained: slices.Contains(f.draining, plain(&m.node))})
 		}
 		m.sit(f)
 	})
 }
 
-// accept takes in a goal if it is newer than what is known.
-func (m *machine) accept(g *starling.Goal) {
+// accept offers a goal to its app.
+func (m *machine) accept(g *starling.Goal, told appstate.Standing) {
 	st := m.apps[g.App]
 	if st == nil {
-		st = &standing{}
+		self := starling.Node{Name: plain(&m.node), Region: m.region.name, Zone: "a", Roles: []starling.Role{starling.RoleMachine}, Tags: map[string]string{"role": "web"}}
+		st = &standing{App: App{Node: self, Host: m}, goal: g}
 		m.apps[g.App] = st
 		m.names = append(m.names, g.App)
 	}
-	if !g.Supersedes(st.goal) && (m.w.conf.Break != AnyGoal || same(g, st.goal)) {
-		return
+	if g.Supersedes(st.goal) {
+		st.goal = g
+	} else if m.w.conf.Break == AnyGoal && st.goal.Supersedes(g) {
+		st = &standing{App: App{Node: st.Node, Host: m}, goal: g}
+		m.apps[g.App] = st
 	}
-	if st.goal == nil || st.goal.Generation != g.Generation {
-		st.state, st.working = starling.MachineFetching, false
-	}
-	st.goal = g
-	m.steer(st)
+	st.Offer(g, told)
 }
 
-// steer does the next thing that brings the machine nearer to a goal.
-func (m *machine) steer(st *standing) {
-	g := st.goal
-	due := g.Stage.AtLeast(starling.StageActivate) && g.Cutoff.Selects(plain(&m.node), g.Deployment)
-	switch {
-	case st.working:
-	case st.state == starling.MachineFetching:
-		m.work(st, 8*time.Second, starling.MachineStaged)
-	case st.state == starling.MachineStaged && due:
-		m.work(st, 2*time.Second, starling.MachineHealthy)
+// Now implements Host.
+func (m *machine) Now() time.Time { return epoch.Add(m.w.Now) }
+
+// Await implements Host.
+func (m *machine) Await(work appstate.Effect, done func()) {
+	switch work.(type) {
+	case appstate.Download:
+		m.later(m.w.between(100*time.Millisecond, 8*time.Second), done)
+	case appstate.Activate, appstate.Stop:
+		m.later(m.w.between(100*time.Millisecond, 2*time.Second), done)
+	default:
+		m.later(m.w.between(time.Millisecond, 50*time.Millisecond), done)
 	}
 }
 
-// work reaches a state after a while, or fails, unless another goal comes.
-func (m *machine) work(st *standing, most time.Duration, to starling.MachineState) {
-	gen := st.goal.Generation
-	st.working = true
-	m.later(m.w.between(100*time.Millisecond, most), func() {
-		if st.goal.Generation != gen {
-			return
+// Perform implements Host.
+func (m *machine) Perform(work appstate.Effect) *appstate.Problem {
+	switch work.(type) {
+	case appstate.Download, appstate.Activate:
+		if m.w.rng.IntN(1000) < m.w.plan.machinesFail {
+			return &appstate.Problem{Text: "chance"}
 		}
-		st.working = false
-		st.state = to
-		if m.w.rng.IntN(1000) < m.w.plan.machinesFail && !st.goal.Artifact.IsZero() {
-			st.state = starling.MachineFailed
-		}
-		if st.state == starling.MachineHealthy {
-			m.w.ran(m, st.goal)
-		}
+	}
+	switch e := work.(type) {
+	case appstate.Activate:
+		m.w.ran(m, e.Goal)
+	case appstate.Adopt:
+		m.w.ran(m, e.Goal)
+	}
+	return nil
+}
+
+// Report implements Host.
+func (m *machine) Report(r starling.MachineReport) {
+	st := m.apps[r.App]
+	changed := r.State != st.report.State || r.Generation != st.report.Generation
+	if st.report = r; changed {
 		m.report()
-		m.steer(st)
-	})
+	}
 }
 
 // report tells the speaker of the cell; a report may be
@@ -120,10 +129,9 @@ func (m *machine) work(st *standing, most time.Duration, to starling.MachineStat
 func (m *machine) report() {
 	var all []starling.MachineReport
 	for _, name := range m.names {
-		st := m.apps[name]
-		all = append(all, starling.MachineReport{
-			Node: plain(&m.node), App: name, Generation: st.goal.Generation, State: st.state, Reason: "chance",
-		})
+		if r := m.apps[name].report; r.App != "" {
+			all = append(all, r)
+		}
 	}
 	if len(all) == 0 {
 		return
@@ -143,14 +151,14 @@ func (m *machine) start() {
 	m.up = true
 	m.life++
 	for _, name := range m.names {
-		m.apps[name].working = false
+		m.apps[name].report = starling.MachineReport{}
 	}
 	m.poll()
 	m.reports()
 	m.enlist()
 	m.gossip()
 	for _, name := range m.names {
-		m.steer(m.apps[name])
+		m.apps[name].Restart()
 	}
 }
 

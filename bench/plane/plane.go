@@ -1,7 +1,8 @@
 // Package plane simulates the control plane: regions of servers with their workers, caches,
 // machines and people, on one virtual clock and one seeded queue of events, without a
 // goroutine. State machine, snapshots, decisions and what a leader keeps in memory are
-// the product's own (raftfsm, control.LeaderState); consensus, disks and network are modelled,
+// the product's own (raftfsm, control.LeaderState), as are the machines' decisions (appstate, run by app.go).
+// Consensus, disks and network are modelled,
 // and fail as a seed has it: messages are lost, late, reordered and come twice, servers
 // crash at any instant, links break in one direction, clocks jump, regions vanish.
 //

@@ -2,25 +2,14 @@ package plane_test
 
 import (
 	"bytes"
-	"encoding/json"
 	"io"
 	"slices"
 	"time"
 
 	"github.com/starlingdeploy/starling"
-	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
-
-// installed is one app on a simulated machine.
-type installed struct {
-	goal      *starling.Goal // the last one accepted
-	running   *starling.Goal
-	runs      modelRelease
-	dataSince starling.Generation // the deletion that left the data
-	data      []int               // serial numbers of the apps that have written to the data directory
-}
 
 // hookRun records that a region's worker has run a hook.
 type hookRun struct {
@@ -131,9 +120,8 @@ func (f *federation) runMachines(r *region) {
 	r.tally.SetMembers(members)
 	for _, g := range v.FeedGoals() {
 		for _, m := range r.machines {
-			if in := f.installed[m][g.App]; m.Alive && f.follow(m, in, g) {
-				_, err := r.tally.Record(in.report(m), f.now)
-				f.must(err)
+			if m.Alive {
+				f.installed[m][g.App].follow(g)
 			}
 		}
 		counts, _ := r.tally.Count(g, f.now)
@@ -141,69 +129,6 @@ func (f *federation) runMachines(r *region) {
 	}
 	_, _, err := r.leader.CellReport(v, report, f.now)
 	f.must(err)
-}
-
-// follow stands in for an agent. It reports whether the machine has a goal.
-func (f *federation) follow(m *machine, in *installed, offered *starling.Goal) bool {
-	if appstate.Obsolete(offered, in.goal) {
-		return true
-	}
-	if g := appstate.Deletion(offered, in.goal, in.dataSince); g != nil {
-		f.activate(m, in, g)
-		in.goal = g
-		_, err := m.region.tally.Record(in.report(m), f.now)
-		f.must(err)
-		in.goal, in.dataSince, f.active = nil, g.Generation, true
-	}
-	if in.goal == nil && (offered.Stopped() || m.record.Cordoned) {
-		return false
-	}
-	stops := offered.Artifact.IsZero() || offered.Stopped() && offered.Stage.AtLeast(starling.StageActivate)
-	if offered.Supersedes(in.goal) && (stops || !m.record.Cordoned) {
-		in.goal, f.active = offered, true
-	}
-	g := in.goal
-	if g.Stage.AtLeast(starling.StageActivate) && !g.Holds(m.Region) && g.Selects(&m.Node, g.Stopped()) {
-		f.activate(m, in, g)
-	} else if !offered.Supersedes(g) && !g.Supersedes(offered) && !m.record.Cordoned && offered.Baseline != nil && appstate.Behind(g, offered.Baseline, in.running, &m.Node) {
-		f.activate(m, in, offered.Baseline)
-	}
-	return true
-}
-
-func (f *federation) activate(m *machine, in *installed, g *starling.Goal) {
-	switch {
-	case g.Artifact.IsZero() || g.Stopped():
-		if in.running, in.runs = nil, (modelRelease{}); g.Wipe {
-			f.onWipe(m, in.data)
-			in.data = nil
-		} else if g.Lineage.SetAside != "" {
-			in.data = nil
-		}
-	case in.running == nil || in.running.Generation != g.Generation:
-		secret, ok := m.region.fsm.View().Secret(g.App, secretName, g.Deploy.SecretVersions[secretName])
-		if !ok {
-			return
-		}
-		next := f.builds[g.Artifact]
-		f.must(json.Unmarshal(secret.Sealed, &next.secret))
-		if next != in.runs {
-			f.onSwitch(m, g.App, next)
-		}
-		in.running, in.runs, in.data, f.active = g, next, append(in.data, next.app), true
-	}
-}
-
-func (in *installed) report(m *machine) starling.MachineReport {
-	g := in.goal
-	r := starling.MachineReport{Node: m.Name, App: g.App, Generation: g.Generation, State: starling.MachineStaged, Leaving: g.Stopped(), RankLimits: true}
-	if in.running != nil {
-		r.Running, r.RunningDeployment = in.running.Artifact, in.running.Deployment
-	}
-	if in.running != nil && in.running.Generation == g.Generation || in.running == nil && (g.Stopped() || g.Artifact.IsZero()) {
-		r.State = starling.MachineHealthy
-	}
-	return r
 }
 
 // install replaces a region's state, as a restore does.

@@ -120,7 +120,7 @@ func newRegionScenario(t *testing.T, seed uint64) *regionScenario {
 		s.must(s.propose(r, raftfsm.TypeRulesApply, raftfsm.RulesApply{Rules: privateTeams()}).Err)
 	}
 	for _, m := range s.machines {
-		s.installed[m] = map[string]*installed{"web": {}, "api": {}}
+		s.installed[m] = map[string]*installed{"web": s.newInstalled(m), "api": s.newInstalled(m)}
 	}
 	s.pass(12 * time.Second)
 	s.takeBackup("")

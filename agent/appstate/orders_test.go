@@ -1,0 +1,104 @@
+package appstate_test
+
+import (
+	"testing"
+
+	"github.com/starlingdeploy/starling/agent/appstate"
+)
+
+func (m *machine) hear() { m.offer(m.servers.feed()) }
+
+// rollOut begins a deployment, and takes it to the machine's wave.
+func (m *machine) rollOut(d defect) {
+	m.servers.deploy(d, "web")
+	m.servers.proceed()
+	m.hear()
+}
+
+func (m *machine) succeed() {
+	for m.servers.open {
+		m.servers.proceed()
+	}
+}
+
+func (m *machine) drain(drained bool) {
+	m.told.Drained = drained
+	m.hear()
+}
+
+func workUntil[E appstate.Effect](m *machine) {
+	for !busy[E](m) {
+		m.finish(m.tasks[0])
+	}
+}
+
+// TestRareOrders holds orders of events that few seeds reach. Each starts on a machine that runs a good release.
+func TestRareOrders(t *testing.T) {
+	for name, events := range map[string]func(*machine){
+		"an image fails its check after a drain began": func(m *machine) {
+			m.rollOut(badImage)
+			workUntil[appstate.CheckImage](m)
+			m.drain(true)
+		},
+		"the tags change after a failure": func(m *machine) {
+			m.rollOut(crashes)
+			m.settle()
+			m.retag("db")
+		},
+		"the machine becomes a target during a rollout": func(m *machine) {
+			m.retag("db")
+			m.settle()
+			m.servers.deploy(sound, "web")
+			m.settle()
+			m.retag("web")
+		},
+		"a drain interrupts a missed release": func(m *machine) {
+			m.servers.deploy(sound, "web")
+			m.succeed()
+			m.servers.deploy(sound, "web")
+			m.hear()
+			workUntil[appstate.Activate](m)
+			m.drain(true)
+			m.settle()
+			m.drain(false)
+		},
+		"the app is stopped during a drain": func(m *machine) {
+			m.drain(true)
+			m.servers.stop()
+			m.succeed()
+			m.servers.deploy(sound, "web")
+			m.hear()
+			m.drain(false)
+		},
+		"a revert is replaced while the failed release cannot start": func(m *machine) {
+			m.rollOut(sound)
+			m.settle()
+			m.rebootWithoutSecrets()
+			m.servers.revert()
+			m.hear()
+			m.servers.deploy(sound, "web")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newMachine(0, map[string]int{})
+			m.stable = true
+			m.rollOut(sound)
+			m.succeed()
+			m.settle()
+			events(m)
+			if m.settle(); m.violation != "" {
+				t.Error("\n" + m.story())
+			}
+		})
+	}
+}
+
+func TestDrainDoesNotOverwriteAnUnreadableRecord(t *testing.T) {
+	m := newMachine(0, map[string]int{})
+	m.stable = true
+	m.start(appstate.NewRecord(), false)
+	m.step(appstate.LoadFailed{Reason: "version 2 is not supported"})
+	if m.step(appstate.Standing{Drained: true}); len(m.tasks) > 0 {
+		t.Error("\n" + m.story())
+	}
+}
