@@ -98,7 +98,7 @@ var floors = map[string]int{
 
 	"blobcache/internal/blobtest": 1, // for tests only
 	"server/internal/servertest":  7, // for tests only
-	"server/internal/memnet":      0, // for tests only
+	"internal/pipenet":            0, // for tests only
 
 	"objectstore":           1,
 	"objectstore/layout":    2,

@@ -57,7 +57,7 @@ func startEndpoint(id starling.Identity, ln net.Listener, connect func(context.C
 func (r *region) listen(id starling.Identity) *endpoint {
 	r.t.Helper()
 	if r.pipes != nil {
-		return startEndpoint(id, r.pipes.listen(), r.pipes.dial)
+		return startEndpoint(id, r.pipes.Listen(id.Name, ""), r.pipes.DialContext)
 	}
 	e, err := listenEndpoint(id, "127.0.0.1:0")
 	if err != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/internal/pipenet"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -151,7 +152,7 @@ type region struct {
 	store  *blobcache.MemStore
 	cache  *blobcache.Server
 	logs   slog.Handler
-	pipes  *pipeNetwork // nil: loopback TCP
+	pipes  *pipenet.Network // nil: loopback TCP
 }
 
 func newRegion(t testing.TB) *region {

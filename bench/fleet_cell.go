@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -389,7 +390,7 @@ func (c *fleetCell) accepted(r *robot, e cell.Accepted) {
 			at = stageDone{generation: g.Generation}
 			c.reach(r, g, starling.MachineStaged, rand.N(stagesWithin))
 		}
-		if at.state != starling.MachineHealthy && g.Stage.AtLeast(starling.StageActivate) && g.Cutoff.Selects(r.node.Name, g.Deployment) {
+		if at.state != starling.MachineHealthy && appstate.Due(g, &r.node, false) {
 			at.state = starling.MachineHealthy
 			c.reach(r, g, starling.MachineHealthy, stagesWithin+rand.N(activatesAfter))
 		}

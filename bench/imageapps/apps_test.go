@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"testing"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 var (
@@ -141,7 +143,7 @@ func TestApps(t *testing.T) {
 		t.Skip("needs -imageapps.bin")
 	}
 	selected := selectApps(t)
-	c := startCluster(t)
+	c := &cluster{testenv.StartDev(t, *binary)}
 	for _, a := range selected {
 		t.Run(a.name, func(t *testing.T) {
 			t.Parallel()

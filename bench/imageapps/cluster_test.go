@@ -6,10 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"regexp"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -44,44 +41,11 @@ func output(t *testing.T, cmd *exec.Cmd) string {
 	return strings.TrimSpace(string(out))
 }
 
-// cluster is a `starling dev` with one machine.
-type cluster struct{ dir, address string }
-
-func startCluster(t *testing.T) *cluster {
-	dir, err := os.MkdirTemp("", "starling-imageapps-")
-	must(t, err)
-	must(t, os.Chmod(dir, 0o755))
-	log, err := os.Create(filepath.Join(dir, "dev.log"))
-	must(t, err)
-	defer log.Close()
-	c := &cluster{dir: filepath.Join(dir, "dev")}
-	dev := exec.Command(*binary, "dev", "--empty", "--regions=1", "--servers=1", "--machines=1", "--dir", c.dir)
-	dev.Stdout, dev.Stderr, dev.SysProcAttr = log, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGINT}
-	must(t, dev.Start())
-	t.Cleanup(func() {
-		must(t, dev.Process.Signal(os.Interrupt))
-		if err := dev.Wait(); err != nil || t.Failed() {
-			t.Fatalf("starling dev: %s; its logs are in %s", dev.ProcessState, dir)
-		}
-		must(t, os.RemoveAll(dir))
-	})
-	addressRE := regexp.MustCompile(`export STARLING_ADDR=(\S+)\s`)
-	testenv.Eventually(t, stepTimeout, func() error {
-		text, err := os.ReadFile(log.Name())
-		must(t, err)
-		match := addressRE.FindSubmatch(text)
-		if match == nil {
-			return fmt.Errorf("starling dev is not ready: %s", text)
-		}
-		c.address = string(match[1])
-		return nil
-	})
-	return c
-}
+type cluster struct{ testenv.Dev }
 
 func (c *cluster) starling(t *testing.T, args ...string) string {
 	t.Helper()
-	return output(t, command(t, *binary, append(args, "--addr", c.address)...))
+	return output(t, command(t, *binary, append(args, "--addr", c.Address)...))
 }
 
 // create applies an app under a name, deploys an artifact, and returns the public port.
@@ -89,7 +53,7 @@ func (c *cluster) create(t *testing.T, a app, name, artifact string) int {
 	port := testenv.FreePort(t)
 	c.starling(t, "app", "apply", testenv.WriteFile(t, "starling.hcl", a.appFile(name, port)))
 	if a.secret != "" {
-		set := command(t, *binary, "secret", "set", name, a.secret, "--addr", c.address)
+		set := command(t, *binary, "secret", "set", name, a.secret, "--addr", c.Address)
 		set.Stdin = strings.NewReader(password)
 		output(t, set)
 	}
@@ -109,7 +73,7 @@ func (c *cluster) servers(t *testing.T, a app) map[int]int {
 			return err == nil
 		}
 		stat, err := p.Stat() // it fails if the process has exited
-		if err == nil && stat.Comm == strings.Fields(a.command)[0] && sees(c.dir+"/r1-machine-1/data/machine/apps/"+a.name) && !sees(c.dir+".log") {
+		if err == nil && stat.Comm == strings.Fields(a.command)[0] && sees(c.Dir+"/r1-machine-1/data/machine/apps/"+a.name) && !sees(c.Dir+".log") {
 			parents[p.PID] = stat.PPID
 		}
 	}

@@ -29,7 +29,7 @@ var accepted = []struct {
 	}, {
 		"`PORT` and `STARLING_*` are set, and the data directory is mounted at its host path.",
 		"Every app has them.",
-		[]rule{anywhere(`env (PORT|STARLING_\w+): .*, not `), machine(`\w+ /tmp/imagediff-.*`)},
+		[]rule{anywhere(`env (PORT|STARLING_\w+): .*, not `), machine(`\w+ /tmp/starling-dev-.*`)},
 	}, {
 		"The hostname is the host's, and `HOSTNAME` is set only with `container.port`.",
 		"Servers such as Next.js would listen only on that address of the host.",

@@ -80,7 +80,7 @@ func (f *faultyFleet) act(name string, c conduct) starling.MachineReport {
 	case c == diskFull:
 		r.State, r.Fault = starling.MachineFetching, starling.FaultDiskFull
 		return r
-	case !g.Stage.AtLeast(starling.StageActivate) || !g.In("us").Selects(new(servertest.Node("us", name, starling.RoleMachine)), false):
+	case !servertest.Due(g.In("us"), "us", name):
 		r.State = starling.MachineStaged
 		return r
 	}

@@ -19,10 +19,10 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/pipenet"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/internal/memnet"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -93,7 +93,7 @@ type gossip struct {
 	peers   map[string]Peer
 	changed chan struct{}
 
-	network memnet.Network // between the servers
+	network pipenet.Network // between the servers
 }
 
 func newGossip() *gossip {

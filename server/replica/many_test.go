@@ -133,7 +133,7 @@ func (c *crowd) activate() {
 				continue
 			}
 			state := starling.MachineStaged
-			if g.Stage.AtLeast(starling.StageActivate) && g.Cutoff.Selects(m, g.Deployment) {
+			if servertest.Due(g, "us", m) {
 				state = starling.MachineHealthy
 			}
 			reports = append(reports, starling.MachineReport{Node: m, App: g.App, State: state, Running: g.Artifact})

@@ -200,7 +200,7 @@ func (s *sim) activate() {
 					r.State = starling.MachineFailed
 				}
 			}
-			if g.Stage.AtLeast(starling.StageActivate) && g.Cutoff.Selects(m, g.Deployment) && r.State == starling.MachineStaged {
+			if servertest.Due(g, "us", m) && r.State == starling.MachineStaged {
 				r.State = starling.MachineHealthy
 			}
 			s.Say(s.term, r)

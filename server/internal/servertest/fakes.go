@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/starlingdeploy/starling/internal/pipenet"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/raftnode"
@@ -340,17 +341,15 @@ func envelope(payload []byte) ([]byte, error) {
 // Wire is a network of control endpoints in memory. Who dials is what the server sees.
 type Wire struct {
 	mu        sync.Mutex
+	network   pipenet.Network
 	endpoints map[string]*endpoint
 }
 
 type endpoint struct {
-	conns chan net.Conn
-	stop  chan struct{}
-	addr  string
-	down  bool
-	mute  atomic.Bool
-	srv   *http.Server
-	once  sync.Once
+	*pipenet.Listener
+	down bool
+	mute atomic.Bool
+	srv  *http.Server
 }
 
 type identified struct {
@@ -369,22 +368,9 @@ func (c *identified) Write(b []byte) (int, error) {
 
 func NewWire() *Wire { return &Wire{endpoints: map[string]*endpoint{}} }
 
-func (e *endpoint) Accept() (net.Conn, error) {
-	select {
-	case c := <-e.conns:
-		return c, nil
-	case <-e.stop:
-		return nil, net.ErrClosed
-	}
-}
-
-func (e *endpoint) Close() error { e.once.Do(func() { close(e.stop) }); return nil }
-
-func (e *endpoint) Addr() net.Addr { return &net.UnixAddr{Name: e.addr} }
-
 // Serve answers at addr until the test ends.
 func (w *Wire) Serve(t testing.TB, addr string, h http.Handler) {
-	e := &endpoint{conns: make(chan net.Conn), stop: make(chan struct{}), addr: addr}
+	e := &endpoint{Listener: w.network.Listen("", addr)}
 	w.mu.Lock()
 	w.endpoints[addr] = e
 	w.mu.Unlock()
@@ -427,13 +413,10 @@ func (w *Wire) Dialer(id starling.Identity) func(context.Context, string) (net.C
 			return nil, fmt.Errorf("dial %s: refused", addr)
 		}
 		near, far := net.Pipe()
-		select {
-		case e.conns <- &identified{far, id, e}:
-			return near, nil
-		case <-e.stop:
-		case <-ctx.Done():
+		if e.Connect(ctx, &identified{far, id, e}) != nil {
+			return nil, fmt.Errorf("dial %s: closed", addr)
 		}
-		return nil, fmt.Errorf("dial %s: closed", addr)
+		return near, nil
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -80,7 +81,7 @@ func (s *Speaker) Speak(ctx context.Context, _ starling.Node, c *rpc.Client) err
 		for _, n := range nodes {
 			m := s.Stand(n.Name, g)
 			m.Node, m.App, m.Generation = n.Name, g.App, g.Generation
-			if m.State == starling.MachineStaged && g.Stage.AtLeast(starling.StageActivate) && g.Cutoff.Selects(n.Name, g.Deployment) {
+			if m.State == starling.MachineStaged && Due(g, n.Region, n.Name) {
 				m.State = starling.MachineHealthy
 			}
 			if _, err := tally.Record(m, time.Now()); err != nil {
@@ -98,4 +99,9 @@ func (s *Speaker) Speak(ctx context.Context, _ starling.Node, c *rpc.Client) err
 		s.base = 0
 	}
 	return nil
+}
+
+// Due applies the agent's rule for when to switch to one of the tests' machines.
+func Due(g *starling.Goal, region, machine string) bool {
+	return appstate.Due(g, new(Node(region, machine, starling.RoleMachine)), g.Stopped())
 }

@@ -203,7 +203,7 @@ func (s *Serving) serve(r *ServingRegion, m *servingMachine, g *starling.Goal) s
 	if activating && m.stage != g.Stage {
 		m.meter.BeginRollout()
 	}
-	if m.stage = g.Stage; activating && g.Cutoff.Selects(m.name, g.Deployment) {
+	if m.stage = g.Stage; Due(g, r.Name, m.name) {
 		m.running, report.State = *g, starling.MachineHealthy
 		m.meter.Run(g.Deployment)
 	}

@@ -14,13 +14,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/pipenet"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server"
-	"github.com/starlingdeploy/starling/server/internal/memnet"
 	"github.com/starlingdeploy/starling/server/raftnode"
 	"github.com/starlingdeploy/starling/server/route"
 )
@@ -66,8 +66,8 @@ func NewWorld(t *testing.T, servers map[string]int) *World {
 			}
 		}
 	})
-	var network memnet.Network
-	layers := map[string][]*memnet.Layer{}
+	var network pipenet.Network
+	layers := map[string][]*pipenet.Listener{}
 	addrs := map[string][]string{}
 	for region, n := range servers {
 		r := &worldRegion{Name: region, Members: newMemberList(), Blobs: newMemBlobs()}
@@ -91,7 +91,7 @@ func NewWorld(t *testing.T, servers map[string]int) *World {
 	return w
 }
 
-func (w *World) startServer(r *worldRegion, n starling.Node, layer *memnet.Layer, addrs map[string][]string) {
+func (w *World) startServer(r *worldRegion, n starling.Node, layer *pipenet.Listener, addrs map[string][]string) {
 	w.T.Helper()
 	logger := slog.New(slog.NewTextHandler(testLog{w.T}, &slog.HandlerOptions{Level: slog.LevelInfo}))
 	fsm := raftfsm.New(r.Name)
@@ -315,7 +315,7 @@ func (w *World) MachineActor() func(context.Context, starling.Node, *rpc.Client)
 		if g.Stage.AtLeast(starling.StageFetch) && !w.Hold.Load() {
 			r.State, r.Bytes = starling.MachineStaged, starling.Bytes{CacheOut: 10, Peer: 90}
 		}
-		if g.Stage.AtLeast(starling.StageActivate) && !g.Holds(s.Node.Region) && g.Cutoff.Selects(machine, g.Deployment) && r.State == starling.MachineStaged {
+		if Due(g, s.Node.Region, machine) && r.State == starling.MachineStaged {
 			r.State, r.Running = starling.MachineHealthy, g.Artifact
 			if w.Failing.Load() {
 				r.State, r.Running, r.Reason = starling.MachineFailed, g.Previous, "health check: connection refused"
