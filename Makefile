@@ -282,6 +282,7 @@ fuzz:
 	packaging/fuzz.sh $(FUZZTIME)
 
 # All that can become of three regions and a lost one, within bounds, and many schedules of their elections.
+# Then many more seeds of a machine's decisions than make test plays.
 model:
 	STARLING_MODEL_STATES=1000000 go test ./raftfsm -run TestTakeoverModel -v -count=1 -timeout 0
 	STARLING_SEEDS=500 go test ./server/control -run TestSuccession -v -count=1 -timeout 0
