@@ -7,7 +7,7 @@
 //
 // The parts:
 //
-//   - replicator.go: the event loop and scheduling. job.go: the state of one wanted artifact.
+//   - replicator.go: the event loop. schedule.go: what starts next. job.go: the state of one wanted artifact.
 //   - plan.go: computes this cache's share and finds the missing chunks. pull.go: fetches one chunk.
 //   - draft.go: prefetches the chunks of a running build, before it has a manifest.
 //   - wan.go: chooses the region to ask for a chunk. offers.go: polls regions that are still fetching.
