@@ -123,15 +123,20 @@ func (e Downloaded) apply(s *State) bool {
 	if e.Problem == nil {
 		s.rec.complete(artifact, s.now)
 		s.recordChanged()
-		return true
+	} else {
+		s.failDownload(artifact, e.Problem)
 	}
+	return true
+}
+
+// failDownload gives up the goal or the baseline whose artifact cannot be downloaded.
+func (s *State) failDownload(artifact starling.Digest, problem *Problem) {
 	if b := s.baseline.goal; b != nil && artifact == b.Artifact {
 		s.baseline.failed = b.Generation
 	}
 	if artifact == s.Wanted() {
-		s.failRelease(failureOf(s.rec.Goal, e.Problem.Text))
+		s.failRelease(failureOf(s.rec.Goal, problem.Text))
 	}
-	return true
 }
 
 func (DownloadEnded) apply(s *State) bool {
