@@ -113,6 +113,11 @@ func (s *Service) grantHook(ctx context.Context, t *replica.Term, id, region str
 	if err := t.State.Election.Supported(s.replica.View(), t.Now()); err != nil {
 		return nil, fmt.Errorf("hook: %w", err)
 	}
+	if d, ok := s.replica.View().Deployment(id); ok && starling.NeverRepeatsHooks.AppliesTo(&d.Spec.Deploy) {
+		if h := d.Hook(hook); h != nil && h.State == starling.HookRunning { // its worker has restarted; the lease will expire
+			return nil, fmt.Errorf("hook %s of deployment %s may already have run: %w", hook, id, starling.ErrConflict)
+		}
+	}
 	res, err := s.replica.Propose(ctx, "worker:"+worker, raftfsm.TypeHookLease, raftfsm.HookLease{ID: id, Hook: hook, Region: region, Worker: worker + hookSlot})
 	if err == nil {
 		err = t.State.Election.Supported(s.replica.View(), t.Now()) // committing may have taken long
