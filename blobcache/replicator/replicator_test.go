@@ -50,7 +50,7 @@ type testCache struct {
 
 func newWorld(t testing.TB, tcp bool) *world {
 	testenv.Integration(t)
-	return &world{network: newNetwork(t, tcp), regions: map[string]*testRegion{}}
+	return &world{network: newNetwork(t, tcp), regions: map[string]*testRegion{}, patience: defaultPatience}
 }
 
 func (w *world) region(name string, caches int) *testRegion {
