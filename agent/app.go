@@ -72,7 +72,9 @@ func (p *app) perform(effect appstate.Effect) {
 	case appstate.Save:
 		p.save(e.Record)
 	case appstate.Verify:
-		p.step(appstate.Verified{Problem: problemOf(fault.Safely(func() error { return p.a.checkProvenance(e.Goal) }))})
+		err := fault.Safely(func() error { return p.a.checkProvenance(e.Goal) })
+		p.step(appstate.Verified{Problem: problemOf(err)})
+		fault.Log(p.log, err)
 	case appstate.Download:
 		p.fetch(e)
 	case appstate.CancelDownload:

@@ -53,7 +53,7 @@ func (p *app) operated(restoring bool, was standing, do func() outcome) (out out
 	}
 	fault.Log(p.log, bug)
 	if restoring { // it is tried again
-		return outcome{err: bug}
+		return outcome{now: was, err: bug}
 	}
 	again := fault.Catch(func() {
 		if was.svc != nil {

@@ -51,6 +51,7 @@ func (p *app) load() error {
 		p.log.Error("moving the corrupt app record aside; starting with an empty one", "error", err)
 		rec = new(appstate.NewRecord())
 		rec.Inherited.UnmaskedLogs = true
+		p.state = appstate.New(*rec, *p.a.node(), false)
 		if err := os.Rename(p.dir.join(recordName), p.dir.join(recordName+".corrupt")); err != nil {
 			return err
 		}

@@ -56,7 +56,7 @@ func (s *State) learn(g *starling.Goal) {
 		s.accept(g)
 	}
 	if s.rec.Goal != nil && g.Generation == s.rec.Goal.Generation {
-		s.baseline = baseline{failed: s.baseline.failed}
+		s.baseline = baseline{failed: s.baseline.failed, wanted: s.asksToRun(g.Baseline)}
 		if g.Baseline != nil {
 			s.baseline.goal = WithDefaults(g.Baseline)
 		}

@@ -1,10 +1,6 @@
 package appstate
 
-import (
-	"maps"
-
-	"github.com/starlingdeploy/starling/pkg/starling"
-)
+import "github.com/starlingdeploy/starling/pkg/starling"
 
 // placement says whether the app belongs on this machine.
 type placement int
@@ -70,8 +66,10 @@ func targets(g *starling.Goal, node *starling.Node) bool {
 func (s *State) asksToRun(g *starling.Goal) bool { return targets(g, &s.node) && !g.Artifact.IsZero() }
 
 func (e Retagged) apply(s *State) bool {
-	if !maps.Equal(s.node.Tags, e.Tags) {
-		s.node.Tags, s.revert = e.Tags, nil // it was decided for the old tags
+	s.node.Tags = e.Tags
+	s.baseline.wanted = s.asksToRun(s.baseline.goal)
+	if s.revert != nil && s.revert.Stop == s.asksToRun(s.revert.Goal) { // it was decided for the old tags
+		s.revert = nil
 	}
 	s.placeIfChanged()
 	return true

@@ -168,7 +168,9 @@ var actions = []action{
 }
 
 func (m *machine) retag(role string) {
-	m.role, m.owedRevert = role, nil
+	if role != m.role {
+		m.role, m.owedRevert = role, nil
+	}
 	m.step(appstate.Retagged{Tags: m.node().Tags})
 }
 

@@ -20,7 +20,7 @@ type Record struct {
 	Running *starling.Goal `json:"running,omitempty"`
 	// Since is the generation for which what runs was started, if that was an earlier one.
 	Since starling.Generation `json:"since,omitzero"`
-	// Failed is the generation that failed here last. It is tried again only if the machine was at fault.
+	// Failed is the generation that failed here last. It is tried again only if the machine was at fault, or becomes a target again.
 	Failed *Failure `json:"failed,omitempty"`
 	// Drained: the machine is to run nothing, whatever the goal.
 	Drained bool `json:"drained,omitempty"`

@@ -78,7 +78,7 @@ type download struct {
 // MissingBaseline returns the missed release that must be downloaded, or nil.
 func (s *State) MissingBaseline() *starling.Goal {
 	switch b := s.baseline.goal; {
-	case b == nil, s.rec.Holds(b.Artifact), !s.asksToRun(b), !s.missedRelease():
+	case b == nil, !s.baseline.wanted, s.rec.Holds(b.Artifact), !s.missedRelease():
 		return nil
 	default:
 		return b

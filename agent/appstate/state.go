@@ -13,7 +13,7 @@ type Phase string
 const (
 	Restoring      Phase = "restoring"        // the recorded release is being adopted or started
 	RestoreFailed  Phase = "restore failed"   // and its processes may be running, so nothing else may start
-	StartFailed    Phase = "start failed"     // the recorded release is known not to run, so another may replace it
+	StartFailed    Phase = "start failed"     // the recorded release was down and cannot be started, so another may replace it
 	Idle           Phase = "idle"             // the recorded release runs, if there is one
 	Switching      Phase = "switching"        // a release is being activated or stopped
 	WaitingForDisk Phase = "waiting for disk" // nothing runs, and the last activation found the disk full

@@ -37,7 +37,7 @@ func (s *State) target() Target {
 	case s.due():
 		return Target{Goal: s.rec.Goal, Stop: s.Wanted().IsZero(), Reason: Current}
 	case s.missedRelease():
-		return Target{Goal: s.baseline.goal, Stop: !s.asksToRun(s.baseline.goal), Reason: MissedRelease}
+		return Target{Goal: s.baseline.goal, Stop: !s.baseline.wanted, Reason: MissedRelease}
 	}
 	return Target{Goal: s.rec.Running, Stop: s.rec.Running == nil, Reason: Recorded}
 }
@@ -59,7 +59,7 @@ func (s *State) returnsFromDrain() bool {
 	if s.rec.Stood == nil || s.rec.Running != nil {
 		return false
 	}
-	if b := s.baseline.goal; b != nil && !s.asksToRun(b) { // the app was stopped or moved during the drain
+	if s.baseline.goal != nil && !s.baseline.wanted { // the app was stopped or moved during the drain
 		return false
 	}
 	before := s.rec.Stood.Running
@@ -87,6 +87,7 @@ func (s *State) revertsToPrevious(earlier *starling.Goal) bool {
 // baseline is the release that came with the goal, for machines that have missed it.
 type baseline struct {
 	goal     *starling.Goal // nil: none
+	wanted   bool           // it asks this machine to run a release
 	verified bool
 	failed   starling.Generation // kept here too, because the record holds only one failure
 }
@@ -100,7 +101,7 @@ func (s *State) missedRelease() bool {
 	case s.baseline.failed == b.Generation, s.rec.failedAt(b.Generation):
 		return false
 	case running == nil:
-		return s.asksToRun(b)
+		return s.baseline.wanted
 	case running.Deployment == b.Deployment, running.Deployment == s.rec.Goal.Deployment:
 		return false // a takeover renumbers the goal, so the generations alone do not tell
 	}
