@@ -51,6 +51,7 @@ type Routes struct {
 
 	// Release is the deployment for which HTTP requests are counted. Empty: they are not.
 	Release        string `json:"release,omitempty"`
+	HealthPath     string `json:"health_path,omitempty"` // of the app's own check; see isProbe
 	AccessLog      bool   `json:"access_log,omitempty"`
 	AccessLogQuery bool   `json:"access_log_query,omitempty"`
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/traffic"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -18,6 +19,7 @@ const (
 // Traffic is what a proxy has counted and logged since it was last asked.
 type Traffic struct {
 	Releases  map[string]*starling.TrafficCounts `json:"releases,omitempty"` // by Routes.Release
+	Visits    map[string]*starling.TrafficCounts `json:"visits,omitempty"`   // the same for traffic analysis; nil from proxies before 0.5.0
 	Waiting   map[string]int64                   `json:"waiting,omitempty"`  // see starling.ReleaseTraffic
 	Age       time.Duration                      `json:"age,omitempty"`      // of the first count
 	AccessLog []byte                             `json:"access_log,omitempty"`
@@ -30,6 +32,8 @@ type counter struct {
 
 	mu       sync.Mutex
 	releases map[string]*starling.TrafficCounts
+	visits   map[string]*starling.TrafficCounts
+	routes   traffic.Routes
 	first    time.Duration
 	open     map[*record]struct{} // see waiting.go
 }
@@ -38,7 +42,7 @@ type counter struct {
 func (c *counter) now() time.Duration { return time.Since(c.began) }
 
 func (c *counter) add(r *record, o outcome) {
-	if r.routes.AccessLog {
+	if r.routes.AccessLog && !r.request.healthCheck {
 		defer c.log.add(r, o) // last, so that a logged request is also counted
 	}
 	c.count(r, o)
@@ -55,6 +59,7 @@ func (c *counter) count(r *record, o outcome) {
 	}
 	if r.counted = true; c.releases == nil {
 		c.releases, c.first = map[string]*starling.TrafficCounts{}, c.now()
+		c.visits = map[string]*starling.TrafficCounts{}
 	}
 	counts := c.releases[r.routes.Release]
 	if counts == nil {
@@ -62,7 +67,10 @@ func (c *counter) count(r *record, o outcome) {
 			return
 		}
 		counts = new(starling.TrafficCounts)
-		c.releases[r.routes.Release] = counts
+		c.releases[r.routes.Release], c.visits[r.routes.Release] = counts, new(starling.TrafficCounts)
+	}
+	if c.routes.Count(c.visits[r.routes.Release], r.routes.Release, r.visit(o)); r.request.healthCheck {
+		return
 	}
 	if counts.Requests++; o == canceled || o == incomplete {
 		counts.Canceled++
@@ -71,10 +79,7 @@ func (c *counter) count(r *record, o outcome) {
 		return
 	}
 	if o != canceled && !r.request.events { // some servers send the head only with the first event
-		for len(counts.Latency) <= bucket {
-			counts.Latency = append(counts.Latency, 0)
-		}
-		counts.Latency[bucket]++
+		traffic.AddLatency(counts, bucket)
 	}
 }
 
@@ -83,7 +88,7 @@ func (c *counter) take() *Traffic {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if t.Releases, c.releases = c.releases, nil; t.Releases != nil {
-		t.Age = c.now() - c.first
+		t.Visits, t.Age = c.visits, c.now()-c.first
 	}
 	return t
 }

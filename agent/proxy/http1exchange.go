@@ -181,8 +181,8 @@ func (x *exchange) respond(app *upstream) {
 		return
 	}
 	x.record.responded(x.response.status, x.response.tunnel || x.response.events)
-	if x.response.grpcFailed {
-		x.record.end(failed)
+	if x.response.grpcStatus != "" {
+		x.record.gotGRPCStatus(x.response.grpcStatus)
 	}
 	rest := x.response.body
 	if rest.kind == untilClose {

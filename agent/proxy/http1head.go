@@ -201,12 +201,13 @@ func appendLines(b []byte, text string) []byte {
 
 // response1 is the head of an HTTP/1 response.
 type response1 struct {
-	status             int
-	events, grpcFailed bool
-	interim            bool
-	tunnel             bool
-	body               body
-	persistent         bool
+	status     int
+	grpcStatus string
+	events     bool
+	interim    bool
+	tunnel     bool
+	body       body
+	persistent bool
 }
 
 // parseResponse returns false without a status code. If it cannot tell where the body ends, it lets the client decide:
@@ -225,7 +226,7 @@ func parseResponse(head []byte, to *request1) (r response1, ok bool) {
 		f.add(h)
 		t.add(h.name, h.value)
 	}
-	r.status, r.events, r.grpcFailed = status, t.events, blamesServer(t.grpcStatus)
+	r.status, r.events, r.grpcStatus = status, t.events, t.grpcStatus
 	delimited := true
 	switch {
 	case status == 101, to.method == "CONNECT" && status/100 == 2:

@@ -171,9 +171,8 @@ func (e *streamEnd) recordEnd(trailers []hpack.HeaderField) {
 	switch st := e.stream; {
 	case e == &st.client:
 		st.record.received()
-	case blamesServer(traitsOf(trailers).grpcStatus):
-		st.record.end(failed)
 	default:
+		st.record.gotGRPCStatus(traitsOf(trailers).grpcStatus)
 		st.record.end(succeeded)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/traffic"
 )
 
 // abandonedAfter is how long a client must have waited for a response head for its leaving to be the app's error.
@@ -30,7 +32,10 @@ const (
 type traits struct {
 	method, target string
 	grpcStatus     string
-	healthCheck    bool
+	healthCheck    bool // by its User-Agent: it is in no metric or log
+	browser        bool
+	hasUserAgent   bool
+	hasHost        bool
 	grpc           bool
 	deadline       bool // of a gRPC call
 	events         bool // server-sent events
@@ -50,7 +55,10 @@ func (t *traits) add(name, value string) {
 	case "accept", "content-type":
 		t.grpc = t.grpc || strings.HasPrefix(value, "application/grpc")
 		t.events = t.events || value == "text/event-stream" || strings.HasPrefix(value, "text/event-stream;")
+	case "host", ":authority":
+		t.hasHost = true
 	case "user-agent":
+		t.hasUserAgent, t.browser = true, strings.HasPrefix(value, "Mozilla/")
 		for _, prefix := range [...]string{"ELB-HealthChecker/", "GoogleHC/", "Envoy/HC", "Consul Health Check"} {
 			t.healthCheck = t.healthCheck || strings.HasPrefix(value, prefix)
 		}
@@ -72,23 +80,28 @@ type record struct {
 	counter *counter
 	client  netip.Addr
 	request traits
+	route   traffic.Route
+	probe   bool
 
-	mu      sync.Mutex
-	routes  *Routes       // by which it was last routed
-	since   time.Duration // on the counter's clock: the start of the wait for a response
-	latency time.Duration
-	status  int // zero until the final response begins
-	sent    bool
-	ended   bool
-	counted bool
+	mu         sync.Mutex
+	routes     *Routes       // by which it was last routed
+	since      time.Duration // on the counter's clock: the start of the wait for a response
+	latency    time.Duration
+	status     int // zero until the final response begins
+	grpcStatus string
+	sent       bool
+	ended      bool
+	counted    bool
 }
 
 // begin follows the request's head. sent says whether its body has arrived too.
 func (r *record) begin(c *client, routes *Routes, request traits, sent bool) {
-	if c.pool != c.server.public.pool || routes.Release == "" && len(routes.Backends) > 0 || request.healthCheck {
+	if c.pool != c.server.public.pool || routes.Release == "" && len(routes.Backends) > 0 {
 		return
 	}
 	r.counter, r.client, r.request, r.routes, r.sent = c.server.counter, c.origin.from.Addr(), request, routes, sent
+	path := loggedTarget(request.target, false)
+	r.route, r.probe = traffic.RouteOf(request.method, path), request.isProbe(path, routes.HealthPath)
 	r.since = r.counter.now()
 	r.counter.await(r)
 }

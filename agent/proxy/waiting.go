@@ -36,7 +36,7 @@ func (c *counter) checkWaiting() map[string]int64 {
 			case r.status != 0:
 			case waited >= unansweredAfter:
 				c.count(r, failed)
-			case waited >= starling.SlowResponse:
+			case waited >= starling.SlowResponse && !r.probe:
 				waiting[r.routes.Release]++
 			}
 			return ""

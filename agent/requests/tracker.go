@@ -3,6 +3,7 @@
 package requests
 
 import (
+	"cmp"
 	"log/slog"
 	"maps"
 	"reflect"
@@ -164,7 +165,7 @@ func (t *Tracker) apply(release *starling.Goal, answers []*proxy.Traffic, now ti
 
 // count feeds the meter. The previous release's last requests come first, so that they are part of the new one's Before.
 func (t *Tracker) count(release *starling.Goal, answers []*proxy.Traffic, now time.Time) {
-	var own, inherited starling.TrafficCounts
+	var own, ownTotal, inherited starling.TrafficCounts
 	t.meter.Waiting = 0
 	for _, a := range answers {
 		if a == nil {
@@ -174,14 +175,15 @@ func (t *Tracker) count(release *starling.Goal, answers []*proxy.Traffic, now ti
 			t.meter.Waiting += a.Waiting[release.Deployment]
 		}
 		for deployment, c := range a.Releases {
+			visits := cmp.Or(a.Visits[deployment], c) // metrics include probes, and the analysis does not
 			switch current, old := release != nil && deployment == release.Deployment, a.Age > now.Sub(t.began); {
 			case c == nil:
 			case current && old:
-				inherited = inherited.Add(*c)
+				inherited = inherited.Add(*visits)
 			case current:
-				own = own.Add(*c)
+				own, ownTotal = own.Add(*visits), ownTotal.Add(*c)
 			default:
-				t.meter.Add(deployment, *c, now)
+				t.meter.Add(deployment, *visits, now)
 				t.addTotal(deployment, *c)
 			}
 		}
@@ -199,7 +201,7 @@ func (t *Tracker) count(release *starling.Goal, answers []*proxy.Traffic, now ti
 	}
 	t.meter.Add(release.Deployment, own, now)
 	t.keepTotal(release.Deployment)
-	t.addTotal(release.Deployment, own)
+	t.addTotal(release.Deployment, ownTotal)
 }
 
 func (t *Tracker) publish(now time.Time) {

@@ -52,6 +52,7 @@ func (a *Analysis) Observe(reports map[string]*starling.TrafficReport, now time.
 		}
 		if r.baseline.Machines == 0 || r.brokenErrorRate() > maxBaselineRate {
 			r.baseline = everywhere
+			r.baseline.RateBefore = 0 // other regions have their own visitors
 			if r.fresh.Before.Requests < minTimedHistory {
 				r.baseline.Before.Latency = nil // another region's latency is no reference for this one
 			}

@@ -36,9 +36,10 @@ func omitBroken(t starling.ReleaseTraffic, keepLatency bool) starling.ReleaseTra
 		if !keepLatency {
 			return counts{}
 		}
-		return counts{Requests: c.Timed(), Latency: c.Latency}
+		return counts{Requests: c.Timed(), Latency: c.Latency, UsualLatency: c.UsualLatency}
 	}
 	t.Total, t.Before, t.BrokenBefore = kept(t.Total), kept(t.Before), t.AllBefore().Since(kept(t.Before))
+	t.RateBefore = 0
 	return t
 }
 

@@ -38,20 +38,26 @@ func (r *reading) accumulate(in *reading) {
 
 // comparison holds the tests of one set of machines.
 type comparison struct {
-	signals    [4]signal // errors first
+	signals    [5]signal // errors first
 	machines   int       // on the new release at switchedAt
 	switchedAt time.Time
+	warming    bool
 
 	sum, suspected reading // since the start, and since nothing last looked wrong
 	streak         streak
+	balancer       balancer
+
+	unserved period // from the first request that was failed or refused to the last
+	proven   bool   // see provenAfter
 }
 
 func newComparison() *comparison {
-	return &comparison{signals: [4]signal{
+	return &comparison{signals: [5]signal{
 		{harm: "errors have risen"},
-		{harm: "more clients give up", canceled: true},
-		{harm: "the median latency has risen", quantile: 0.5},
-		{harm: "the slowest requests have become slower", quantile: 0.9},
+		{harm: "more clients give up", subject: canceledRequests},
+		{harm: "pages that worked now answer with 4xx", subject: refusedRequests},
+		{harm: "the median latency has risen", subject: slowRequests, quantile: 0.5},
+		{harm: "the slowest requests have become slower", subject: slowRequests, quantile: 0.9},
 	}}
 }
 
@@ -62,17 +68,41 @@ func (c *comparison) observe(in *reading, warmUp time.Duration, now time.Time) {
 	if !c.suspect() && c.signals[0].fresh.trials == 0 {
 		c.suspected = reading{}
 	}
-	timed := now.Sub(c.switchedAt) >= warmUp && c.signals[0].sharedRise < outageRate
-	for i := range c.signals {
-		c.signals[i].observe(in, c.signals[i].quantile == 0 || timed, now)
+	if c.warming = now.Sub(c.switchedAt) < warmUp; c.warming {
+		in = in.withTimeoutsCanceled()
 	}
 	c.sum.accumulate(in)
 	c.suspected.accumulate(in)
+	endsOutage, sharedOutage := c.sum.endsOutage(), c.signals[0].sharedRise >= outageRate
+	for i := range c.signals {
+		switch s := &c.signals[i]; {
+		case s.subject == failedRequests, s.subject == refusedRequests:
+			s.observe(in, true, now)
+		case endsOutage:
+			s.suspend()
+		case s.subject == canceledRequests:
+			s.observe(in, !c.warming, now)
+		default:
+			s.observe(in, !c.warming && !sharedOutage, now)
+		}
+	}
 	c.streak.observe(in, now)
+	c.balancer.observe(in, now)
+	c.observeUnserved(in, now)
+}
+
+// withTimeoutsCanceled makes the new release's timeouts hold its wave, instead of failing it.
+func (r reading) withTimeoutsCanceled() *reading {
+	c := &r.fresh.Total
+	c.Errors, c.Canceled, c.TimedOut = c.Errors-c.TimedOut, c.Canceled+c.TimedOut, 0
+	return &r
 }
 
 // suspect reports whether the evidence so far points to harm.
 func (c *comparison) suspect() bool {
+	if max(c.servesNobody(falseAlarmRate), c.balancer.probesFail(), c.balancer.visitorsMoved(c.switchedAt)) != nothing {
+		return true
+	}
 	return c.streak.fresh.Total.Errors > 1 || c.hangs() || slices.ContainsFunc(c.signals[:], func(s signal) bool { return s.exceeds.value() > 1 })
 }
 
@@ -88,7 +118,9 @@ func (c *comparison) hangs() bool {
 }
 
 func (c *comparison) harmless() bool {
-	return !slices.ContainsFunc(c.signals[:], func(s signal) bool { return !s.untestable && s.harmless.value() < 1/missRate })
+	return !slices.ContainsFunc(c.signals[:], func(s signal) bool {
+		return !s.untestable && s.subject != refusedRequests && s.harmless.value() < 1/missRate
+	})
 }
 
 // harm describes what a test has shown at the level alpha, or returns "". neverServed: see totalFailureErrors.
@@ -96,12 +128,15 @@ func (c *comparison) harm(alpha float64, neverServed bool) string {
 	if reason := c.streakHarm(alpha, neverServed); reason != "" {
 		return reason
 	}
+	if c.servesNobody(alpha) == shown {
+		return "nearly every request is refused or fails: " + c.sum.String()
+	}
 	for i := range c.signals {
 		if s := &c.signals[i]; s.differs.value() >= 1/alpha && s.exceeds.value() >= 1/smallEffectRate {
 			return s.harm + ": " + c.suspected.String()
 		}
 	}
-	return ""
+	return c.droppedHarm()
 }
 
 // compared returns the traffic that the new release's is compared with, and what it is.
@@ -130,6 +165,9 @@ func describe(c starling.TrafficCounts) string {
 		return "no requests"
 	}
 	text := fmt.Sprintf("%d of %d requests failed", c.Errors, c.Requests)
+	if c.ClientErrors > 0 {
+		text += fmt.Sprintf(", %d answered with 4xx", c.ClientErrors)
+	}
 	if c.Canceled > 0 {
 		text += fmt.Sprintf(", %d canceled", c.Canceled)
 	}

@@ -1,8 +1,10 @@
 // Package traffic decides from request counts whether a release is worse than the previous one. It does no I/O and reads no clock.
 //
+//   - routes.go: how a proxy counts one request.
 //   - meter.go: a machine's counts and their history. pace.go: how often it reports them.
 //   - merge.go: one report from those of many machines or cells.
 //   - evidence.go: the sequential test. signal.go: the test of one rate, such as that of errors.
+//   - streak.go, unserved.go, dropped.go: a release that fails all requests, refuses them, or no longer gets any.
 //   - comparison.go: all tests of one region. analysis.go: all regions of one deployment. verdict.go: when a wave may end.
 //
 // Reports carry growing totals, so a lost or repeated report changes no count. bench/rollouts measures the decisions.

@@ -98,6 +98,6 @@ func Add(a, b starling.ReleaseTraffic) starling.ReleaseTraffic {
 	return starling.ReleaseTraffic{
 		Deployment: cmp.Or(a.Deployment, b.Deployment), Previous: cmp.Or(a.Previous, b.Previous), Machines: a.Machines + b.Machines, Crashed: a.Crashed + b.Crashed,
 		Waiting: a.Waiting + b.Waiting, Total: a.Total.Add(b.Total), Recent: a.Recent.Add(b.Recent), Before: a.Before.Add(b.Before),
-		BrokenBefore: a.BrokenBefore.Add(b.BrokenBefore),
+		RateBefore: a.RateBefore + b.RateBefore, BrokenBefore: a.BrokenBefore.Add(b.BrokenBefore),
 	}
 }

@@ -1,6 +1,7 @@
 package traffic
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -17,10 +18,11 @@ const (
 
 // Meter keeps the traffic of one app on one machine. It is for one goroutine at a time.
 type Meter struct {
-	stream   uint64
-	releases []*meteredRelease // the last one runs
-	before   counts
-	previous string
+	stream     uint64
+	releases   []*meteredRelease // the last one runs
+	before     counts
+	rateBefore float64
+	previous   string
 
 	Waiting int64 // of the running release, for the next Report
 }
@@ -28,13 +30,15 @@ type Meter struct {
 type meteredRelease struct {
 	deployment      string
 	total           counts
-	recent, history []slot // oldest first
+	recent, history []slot    // oldest first
+	readAt          time.Time // of the last Add
 	rejected        bool
 }
 
 type slot struct {
 	counts
 	start time.Time
+	after time.Time // the reading before its first
 }
 
 // NewMeter returns an empty meter.
@@ -69,7 +73,35 @@ func (m *Meter) BeginRollout() {
 		if history := steadyHistory(r.history); m.previous != r.deployment || history.Requests >= min(slotRequests, m.before.Requests) {
 			m.before, m.previous = history, r.deployment
 		}
+		if recent := r.lastMinute(r.readAt); recent.Probes > 0 { // without visitors, a slot of history never closes
+			m.before.Probes, m.before.FailedProbes = recent.Probes, recent.FailedProbes
+		}
+		m.rateBefore = r.steadyRate()
 	}
+}
+
+func (r *meteredRelease) lastMinute(now time.Time) (sum counts) {
+	for _, s := range r.recent {
+		if now.Sub(s.start) < starling.RecentTraffic {
+			sum = sum.Add(s.counts)
+		}
+	}
+	return sum
+}
+
+// steadyRate returns the successful requests per second since their last pause.
+func (r *meteredRelease) steadyRate() float64 {
+	var sum int64
+	since := r.readAt
+	for _, s := range slices.Backward(r.recent) {
+		if n := served(s.counts); n > 0 && since.Sub(s.start) < quietIfUsed {
+			sum, since = sum+n, s.after
+		}
+	}
+	if r.readAt.Sub(since) < slotLength {
+		return 0
+	}
+	return float64(sum) / r.readAt.Sub(since).Seconds()
 }
 
 // Reject notes that a release's deployment did not succeed. The next release is compared with the one before it.
@@ -84,12 +116,17 @@ func (m *Meter) RestoreBefore(t starling.ReleaseTraffic) { m.before, m.previous 
 
 // Add counts requests that a release has answered since the last call. It ignores releases that were not passed to Run.
 func (m *Meter) Add(deployment string, c starling.TrafficCounts, now time.Time) {
-	if i := m.find(deployment); i >= 0 && c.Requests > 0 {
-		r := m.releases[i]
-		r.total = r.total.Add(c)
-		r.recent = addToSlots(r.recent, slot{c, now}, 0, int(starling.RecentTraffic/slotLength))
-		r.history = addToSlots(r.history, slot{c, now}, slotRequests, historySlots)
+	i := m.find(deployment)
+	if i < 0 {
+		return
 	}
+	r := m.releases[i]
+	if s := (slot{c, now, cmp.Or(r.readAt, now)}); c.Requests+c.Probes > 0 {
+		r.total = r.total.Add(c)
+		r.recent = addToSlots(r.recent, s, 0, int(starling.RecentTraffic/slotLength))
+		r.history = addToSlots(r.history, s, slotRequests, historySlots)
+	}
+	r.readAt = now
 }
 
 func addToSlots(slots []slot, s slot, minRequests int64, keep int) []slot {
@@ -107,11 +144,19 @@ func steadyHistory(slots []slot) (sum counts) {
 		slots = slots[:n-2] // probably a burst
 	}
 	for _, s := range slices.Backward(slots) {
-		if sum.Requests < slotRequests/2 || !Worse(s.counts, sum) && !Worse(sum, s.counts) {
+		if sum.Requests < slotRequests/2 || alike(s.counts, sum) {
 			sum = sum.Add(s.counts)
 		}
 	}
 	return sum
+}
+
+// alike reports whether neither of two periods has clearly more errors, or refuses most requests while the other does not.
+func alike(a, b counts) bool {
+	worse := func(a, b counts) bool {
+		return Worse(a, b) || Unserved(a).ErrorRate() >= maxBaselineRate && Worse(Unserved(a), Unserved(b))
+	}
+	return !worse(a, b) && !worse(b, a)
 }
 
 // Worse reports whether the error rate of a is harmfully above that of b, by at least four standard deviations and five errors.
@@ -130,11 +175,7 @@ func (m *Meter) Report(now time.Time, crashed bool) *starling.TrafficReport {
 	}
 	r := m.releases[len(m.releases)-1]
 	t := starling.ReleaseTraffic{Deployment: r.deployment, Machines: 1, Waiting: m.Waiting, Total: r.total, Before: m.before, Previous: m.previous}
-	for _, s := range r.recent {
-		if now.Sub(s.start) < starling.RecentTraffic {
-			t.Recent = t.Recent.Add(s.counts)
-		}
-	}
+	t.Recent, t.RateBefore = r.lastMinute(now), m.rateBefore
 	if crashed {
 		t.Crashed = 1
 	}

@@ -19,14 +19,25 @@ func errorLimits(base float64) limits {
 	return limits{min(1.5*base+0.005, base+(1-base)/3), min(2*base+0.015, base+(1-base)/2)}
 }
 
-// signal tests one rate: that of errors, of canceled requests or, with a quantile, that of slow requests.
+// subject is the kind of request whose rate a signal tests.
+type subject int
+
+const (
+	failedRequests subject = iota
+	refusedRequests
+	canceledRequests
+	slowRequests
+)
+
+// signal tests one rate.
 type signal struct {
 	harm     string // describes a rise
-	canceled bool
-	quantile float64
+	subject  subject
+	quantile float64 // of slowRequests
 
 	opened          time.Time
 	fresh, baseline sample  // of the open block: the new release, and the previous one at the same time
+	usual           float64 // requests of the open block that fared as their route did before
 	broken          float64 // the highest brokenRate in the open block
 	// shared is the previous release's last blocks, and sharedRise how far their rate is above its own history. They are kept while the
 	// new release's rate stays as high, to excuse an outage that outlasts the last machine with the previous release.
@@ -39,11 +50,13 @@ type signal struct {
 }
 
 func (s *signal) limits(base float64) limits {
-	if s.canceled { // clients also leave for their own reasons
-		return errorLimits(base + 0.05*(1-base))
-	}
-	if s.quantile == 0 {
+	switch s.subject {
+	case failedRequests:
 		return errorLimits(base)
+	case refusedRequests: // one client can cause many
+		return errorLimits(base + 0.3*(1-base))
+	case canceledRequests: // clients also leave for their own reasons
+		return errorLimits(base + 0.05*(1-base))
 	}
 	tolerated := min(1, max(1-s.quantile, base+0.1))
 	return limits{tolerated, min(1, tolerated+0.08)}
@@ -52,9 +65,11 @@ func (s *signal) limits(base float64) limits {
 // measure counts the events in c. Each group of machines has its own reference, so their different speeds do not matter.
 func (s *signal) measure(c, reference counts, factor float64) sample {
 	switch {
-	case s.canceled:
+	case s.subject == refusedRequests:
+		return sample{float64(c.Refused), float64(Unserved(c).Requests)}
+	case s.subject == canceledRequests:
 		return sample{float64(c.Canceled), float64(c.Requests)}
-	case s.quantile == 0:
+	case s.subject == failedRequests:
 		return sample{float64(c.Errors), float64(c.Requests)}
 	case c.Requests == 0:
 		return sample{}
@@ -64,15 +79,52 @@ func (s *signal) measure(c, reference counts, factor float64) sample {
 	return sample{c.SlowerThan(usual + time.Duration(extra)), float64(c.Timed())}
 }
 
+// testable reports whether there is something to compare with.
+func (s *signal) testable(in *reading, history counts) bool {
+	switch s.subject {
+	case refusedRequests: // clients change too much to compare with another time
+		return in.baseline.Machines > 0
+	case canceledRequests:
+		return history.Requests >= minTimedHistory && 2*history.Canceled <= history.Requests
+	case slowRequests:
+		return history.Timed() >= minTimedHistory
+	}
+	return true
+}
+
+// suspend drops the evidence of a signal that cannot be tested.
+func (s *signal) suspend() {
+	*s = signal{harm: s.harm, subject: s.subject, quantile: s.quantile, untestable: true}
+}
+
+func (s *signal) usualIn(c counts) float64 {
+	if s.subject == slowRequests {
+		return float64(c.UsualLatency)
+	}
+	return float64(c.UsualErrors)
+}
+
+// discountMix removes the open block's events that are due to more requests for routes that were always slow or failing.
+func (s *signal) discountMix(history sample) {
+	switch f := &s.fresh; {
+	case s.subject == failedRequests:
+		f.events -= max(0, s.usual-history.rate()*f.trials)
+	case s.subject == slowRequests && s.usual >= 0.9*f.trials:
+		f.events = min(f.events, max(0, f.trials-s.usual))
+	}
+}
+
 func (s *signal) observe(in *reading, decisive bool, now time.Time) {
 	history := in.history()
-	if s.untestable = s.quantile > 0 && history.Timed() < minTimedHistory || s.canceled && (history.Requests < minTimedHistory || 2*history.Canceled > history.Requests); s.untestable {
+	if s.untestable = !s.testable(in, history); s.untestable {
+		s.suspend()
 		return
 	}
 	if s.opened.IsZero() {
 		s.opened = now
 	}
 	s.fresh = s.fresh.add(s.measure(in.fresh.Total, history, slowdown))
+	s.usual += s.usualIn(in.fresh.Total)
 	theirs := longEnough(in.baseline.Before, history)
 	s.baseline = s.baseline.add(s.measure(in.baseline.Total, theirs, baselineSlowdown))
 	if s.quantile == 0 {
@@ -82,8 +134,10 @@ func (s *signal) observe(in *reading, decisive bool, now time.Time) {
 	if full && now.Sub(s.opened) >= blockLength {
 		s.baseline, s.broken = withoutBroken(s.baseline, s.broken), 0
 		s.followBaseline(s.measure(theirs, theirs, baselineSlowdown))
-		s.closeBlock(s.measure(history, history, slowdown), decisive)
-		s.opened, s.fresh, s.baseline = now, sample{}, sample{}
+		before := s.measure(history, history, slowdown)
+		s.discountMix(before)
+		s.closeBlock(before, decisive)
+		s.opened, s.fresh, s.baseline, s.usual = now, sample{}, sample{}, 0
 	}
 }
 

@@ -13,6 +13,8 @@ import (
 const (
 	quietIfUnused = 2 * time.Second // there was no traffic before the rollout either
 	quietIfUsed   = 15 * time.Second
+
+	minSteadyRate = 0.2 // requests per second, at which an app is in use although its history is short
 )
 
 // Step is the state of a deployment's current wave.
@@ -40,6 +42,15 @@ func (w *wave) observe(in *reading, now time.Time) {
 	if in.fresh.Total.Requests+in.baseline.Total.Requests > 0 {
 		w.lastRequest = now
 	}
+}
+
+// expectsRequests reports whether visitors, or the first probe of a load balancer, are worth waiting for.
+func (w *wave) expectsRequests() bool {
+	fresh := &w.sum.fresh
+	if fresh.Before.Probes >= minFailedProbes && fresh.Recent.Probes == 0 {
+		return true
+	}
+	return w.sum.history().Requests >= minTimedHistory || fresh.Recent.Requests > 0 || fresh.RateBefore >= minSteadyRate
 }
 
 // longestWait bounds a wave with LowTrafficContinue whose evidence points to harm without showing it. It outlasts the minute after which
@@ -79,15 +90,19 @@ func (a *Analysis) Verdict(s Step, now time.Time) starling.MetricVerdict {
 func (a *Analysis) progress(now time.Time) (starling.VerdictState, string) {
 	w := &a.wave
 	waited, quiet := now.Sub(w.began), quietIfUsed
-	if w.lastRequest.Equal(w.began) && w.sum.history().Requests < minTimedHistory && w.sum.fresh.Recent.Requests == 0 {
+	if w.lastRequest.Equal(w.began) && !w.expectsRequests() {
 		quiet = quietIfUnused
 	}
 	over, why := waited >= a.settings.Patience.D() || now.Sub(w.lastRequest) >= quiet, "too little traffic: "+w.sum.String()
 	switch {
 	case w.Healthy == 0:
 		return starling.VerdictSkipped, "no machine of this wave runs the release"
+	case waited >= longestWait(a.settings) && a.failsItsFewVisitors():
+		return starling.VerdictFailed, "no request has succeeded: " + w.sum.String()
 	case a.suspect():
 		over, why = waited >= longestWait(a.settings), "it may be worse, but the evidence is too weak: "+w.sum.String()
+	case w.passed && w.sum.endsOutage():
+		return starling.VerdictPassed, w.sum.String() + "; latency was not judged, because the release ends an outage"
 	case w.passed && w.sum.history().Timed() < minTimedHistory:
 		return starling.VerdictPassed, w.sum.String() + "; latency was not judged, because there is none to compare with"
 	case w.passed:

@@ -41,8 +41,21 @@ type TrafficCounts struct {
 	Errors   int64 `json:"errors,omitempty"`
 	// Canceled are the other requests whose client left before the end of the response.
 	Canceled int64 `json:"canceled,omitempty"`
-	// Latency counts the responses without an error. Bucket i ends at 250 µs × 2^(i/4). Trailing zeros may be omitted.
+	// Latency counts the successful responses. Bucket i ends at 250 µs × 2^(i/4). Trailing zeros may be omitted.
 	Latency []int64 `json:"latency,omitempty"`
+
+	// ClientErrors are responses with status 4xx. Refused are those of them whose route has been served before.
+	ClientErrors int64 `json:"client_errors,omitempty"`
+	Refused      int64 `json:"refused,omitempty"`
+	// TimedOut are the Errors that had no response in time.
+	TimedOut int64 `json:"timed_out,omitempty"`
+	// UsualErrors and UsualLatency are the Errors and timed responses that were no worse than their route's under the previous release.
+	UsualErrors  int64 `json:"usual_errors,omitempty"`
+	UsualLatency int64 `json:"usual_latency,omitempty"`
+
+	// Probes are the health checks of load balancers. They are not among the Requests.
+	Probes       int64 `json:"probes,omitempty"`
+	FailedProbes int64 `json:"failed_probes,omitempty"`
 }
 
 // Add returns the sum of two counts.
@@ -50,7 +63,7 @@ func (c TrafficCounts) Add(o TrafficCounts) TrafficCounts { return c.combine(o, 
 
 // Since returns what a counter has counted since an earlier reading, or nothing if it was reset in between.
 func (c TrafficCounts) Since(earlier TrafficCounts) TrafficCounts {
-	if d := c.combine(earlier, -1); d.Requests > 0 && d.valid() {
+	if d := c.combine(earlier, -1); d.Requests+d.Probes > 0 && d.valid() {
 		return d
 	}
 	return TrafficCounts{}
@@ -65,12 +78,30 @@ func (c TrafficCounts) combine(o TrafficCounts, sign int64) TrafficCounts {
 		}
 		c.Latency = sum
 	}
-	return TrafficCounts{c.Requests + sign*o.Requests, c.Errors + sign*o.Errors, c.Canceled + sign*o.Canceled, c.Latency}
+	c.Requests += sign * o.Requests
+	c.Errors += sign * o.Errors
+	c.Canceled += sign * o.Canceled
+	c.ClientErrors += sign * o.ClientErrors
+	c.Refused += sign * o.Refused
+	c.TimedOut += sign * o.TimedOut
+	c.UsualErrors += sign * o.UsualErrors
+	c.UsualLatency += sign * o.UsualLatency
+	c.Probes += sign * o.Probes
+	c.FailedProbes += sign * o.FailedProbes
+	return c
 }
 
 func (c TrafficCounts) valid() bool {
-	return 0 <= c.Errors && c.Errors <= c.Requests && 0 <= c.Canceled && c.Canceled <= c.Requests && c.Requests <= maxTrafficCount && len(c.Latency) <= LatencyBuckets &&
-		!slices.ContainsFunc(c.Latency, func(n int64) bool { return n < 0 || n > c.Requests })
+	for _, n := range [...]struct{ part, whole int64 }{
+		{c.Requests, maxTrafficCount}, {c.Errors, c.Requests}, {c.Canceled, c.Requests}, {c.UsualLatency, c.Requests},
+		{c.ClientErrors, c.Requests - c.Errors}, {c.Refused, c.ClientErrors}, {c.TimedOut, c.Errors}, {c.UsualErrors, c.Errors},
+		{c.Probes, maxTrafficCount}, {c.FailedProbes, c.Probes}, {int64(len(c.Latency)), LatencyBuckets},
+	} {
+		if n.part < 0 || n.part > n.whole {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(c.Latency, func(n int64) bool { return n < 0 || n > c.Requests })
 }
 
 // ErrorRate returns the share of requests that failed, or 0 if there were none.
@@ -118,6 +149,8 @@ type ReleaseTraffic struct {
 	// Previous is the deployment that answered it.
 	Before   TrafficCounts `json:"before"`
 	Previous string        `json:"previous,omitempty"`
+	// RateBefore is how many requests a second they then served successfully; 0 if they had no steady traffic.
+	RateBefore float64 `json:"rate_before,omitempty"`
 	// BrokenBefore is the earlier traffic of machines that Total and Before omit, because they had far more errors than their peers.
 	BrokenBefore TrafficCounts `json:"broken_before,omitzero"`
 }
@@ -155,6 +188,7 @@ func (r *TrafficReport) Checked(maxMachines int) *TrafficReport {
 	const maxIDBytes = 128
 	if len(r.All()) > MaxTrafficReleases || slices.ContainsFunc(r.All(), func(t ReleaseTraffic) bool {
 		return max(len(t.Deployment), len(t.Previous)) > maxIDBytes || t.Crashed < 0 || t.Crashed > t.Machines || t.Machines > maxMachines ||
+			t.RateBefore < 0 || t.RateBefore > maxTrafficCount ||
 			t.Waiting < 0 || t.Waiting > maxTrafficCount || !t.Total.valid() || !t.Recent.valid() || !t.Before.valid() || !t.BrokenBefore.valid()
 	}) {
 		return nil

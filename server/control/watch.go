@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/cell"
+	"github.com/starlingdeploy/starling/internal/traffic"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -99,7 +100,7 @@ func (c *Deciding) previousFailed() bool {
 	for _, r := range c.Obs.Reports[c.Dep.App] {
 		before = before.Add(r.Traffic.Of(c.Dep.ID).Before)
 	}
-	return mostlyFails(before)
+	return mostlyFails(traffic.Unserved(before))
 }
 
 // failingMachines returns a reason if more machines than max_failed allows have crashed, failed or stayed unhealthy.

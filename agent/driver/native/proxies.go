@@ -121,7 +121,7 @@ func routesOf(p *driver.Part, port string) proxy.Routes {
 	how := p.Goal.Deploy.ProxyProtocolOf(port)
 	trusted, _ := how.TrustedNetworks() // servers have validated them; one that is unreadable is not trusted
 	return proxy.Routes{
-		Protocol: how.Protocol, ProxyProtocol: how.ProxyProtocol,
+		Protocol: how.Protocol, ProxyProtocol: how.ProxyProtocol, HealthPath: proxy.HealthPath(p.Goal.Deploy.Health),
 		Trusted: trusted, AcceptProxyProtocol: how.AcceptProxyProtocol, BufferBytes: how.BufferBytes(),
 		Normalize: !starling.PreservesHeaders.AppliesTo(&p.Goal.Deploy), AccessLog: how.AccessLog, AccessLogQuery: how.AccessLogQuery,
 	}

@@ -1,0 +1,79 @@
+package traffic
+
+import (
+	"cmp"
+	"math"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// provenAfter is how many requests a release must have served, before a flood of 4xx is blamed on its clients.
+const provenAfter = 10
+
+func served(c counts) int64 { return max(0, c.Requests-c.Errors-c.Canceled-c.ClientErrors) }
+
+// Unserved returns counts whose errors include the 4xx on routes that used to work. It omits other 4xx, such as a scanner's.
+func Unserved(c starling.TrafficCounts) starling.TrafficCounts {
+	return counts{Requests: c.Requests - c.ClientErrors + c.Refused, Errors: c.Errors + c.Refused}
+}
+
+// inOutage reports whether old fails many requests that fresh serves. Their latencies then measure different requests.
+func inOutage(old, fresh counts) bool {
+	unsuccessful := func(c counts) counts { return counts{Requests: c.Requests, Errors: c.Errors + c.ClientErrors} }
+	fails := func(view func(counts) counts, rate float64) bool {
+		return view(old).ErrorRate() >= rate && Worse(view(old), view(fresh))
+	}
+	return fails(Unserved, outageRate) || fails(unsuccessful, maxBaselineRate)
+}
+
+// endsOutage reports whether the previous release was failing before the switch, or has begun to since.
+func (r *reading) endsOutage() bool {
+	if inOutage(r.history(), r.fresh.Total) {
+		return true
+	}
+	return inOutage(r.baseline.Total, r.fresh.Total) && inOutage(r.baseline.Total, r.baseline.Before)
+}
+
+// servesNobody tests whether the release has failed or refused nearly all visitors since its start, at the level alpha.
+func (c *comparison) servesNobody(alpha float64) finding {
+	fresh, baseline, history := errorsOf(Unserved(c.sum.fresh.Total)), errorsOf(Unserved(c.sum.baseline.Total)), errorsOf(Unserved(c.sum.history()))
+	switch {
+	case c.proven, fresh.rate() < streakErrorRate:
+		return nothing
+	case max(baseline.rate(), history.rate()) >= maxBaselineRate:
+		return nothing
+	case c.sum.fresh.Total.ClientErrors == 0: // streakHarm decides
+		return suspected
+	case fresh.events < streakErrors, c.unserved.length() < blockLength:
+		return suspected
+	}
+	tested, rate := difference(fresh, baseline, history)
+	if min(tested.logRatio(rate, streakOddsFactor), fresh.logRatio(errorLimits(history.upperRate()).tolerated, streakOddsFactor)) < -math.Log(alpha) {
+		return suspected
+	}
+	return shown
+}
+
+func (c *comparison) observeUnserved(in *reading, now time.Time) {
+	if Unserved(in.fresh.Total).Errors > 0 {
+		c.unserved.from, c.unserved.to = cmp.Or(c.unserved.from, now), now
+	}
+	total := c.sum.fresh.Total
+	c.proven = c.proven || served(total) >= provenAfter && Unserved(total).ErrorRate() < streakErrorRate
+}
+
+// failsItsFewVisitors reports whether a release that has had too few requests for any test has served none of them.
+func (a *Analysis) failsItsFewVisitors() bool {
+	const least = 3
+	var failed int64
+	for _, c := range a.regions {
+		if served(c.sum.fresh.Total) > 0 {
+			return false
+		}
+		if c.servesNobody(falseAlarmRate) != nothing {
+			failed += Unserved(c.sum.fresh.Total).Errors
+		}
+	}
+	return failed >= least
+}
