@@ -134,6 +134,8 @@ var floors = map[string]int{
 	"cmd/cli":            6,
 	"e2e":                9,
 	"internal/appfile":   2,
+	"internal/hookenv":   1,
+	"internal/appcheck":  3,
 	"cmd/starling":       7,
 	"cmd/starling-bench": 7,
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/appcheck"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -76,11 +77,13 @@ func printWarnings(w io.Writer, warnings []string) error {
 	return nil
 }
 
-// warnOfTargets prints the warnings of a plan for the app's spec. It ignores a failure to plan: deploying warns too.
-func warnOfTargets(ctx context.Context, w io.Writer, api *client.Client, app *starling.App) error {
-	p, err := api.Plan(ctx, starling.PlanRequest{App: app.Name, Spec: app})
+// warnOfSpec prints the warnings of a plan for an applied app, and of the settings in its file.
+// It ignores a failure to plan: deploying warns too.
+func warnOfSpec(ctx context.Context, w io.Writer, api *client.Client, written starling.App, applied *starling.App) error {
+	written.Home = applied.Home
+	p, err := api.Plan(ctx, starling.PlanRequest{App: applied.Name, Spec: applied})
 	if err != nil {
-		return nil
+		return printWarnings(w, appcheck.Warnings(&written, nil))
 	}
-	return printWarnings(w, p.Warnings)
+	return printWarnings(w, append(p.Warnings, appcheck.Warnings(&written, p)...))
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
+	"github.com/starlingdeploy/starling/internal/appcheck"
 	"github.com/starlingdeploy/starling/internal/appfile"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -137,11 +138,11 @@ func appApplyCommand() *cobra.Command {
 				if err := printWarnings(cmd.ErrOrStderr(), slices.Concat(applied.Deploy.ArgumentWarnings(), sourceWarnings(app.Name, changes), compatWarnings(cmd, applied, creates))); err != nil {
 					return err
 				}
-				if err := warnOfTargets(cmd.Context(), cmd.ErrOrStderr(), api, applied); err != nil {
+				if err := warnOfSpec(cmd.Context(), cmd.ErrOrStderr(), api, app, applied); err != nil {
 					return err
 				}
 			}
-			return nil
+			return printWarnings(cmd.ErrOrStderr(), appcheck.ZeroWarnings(inputName(args[0]), src))
 		})
 	c.Flags().Uint64Var(&revision, "check-revision", 0, "apply only if the app is at this revision, which plan and show print (0: the app must not exist)")
 	c.Flags().Var(new(environmentFlag), "env", "only this environment of the file")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
+	"github.com/starlingdeploy/starling/internal/appcheck"
 	"github.com/starlingdeploy/starling/internal/appfile"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -122,6 +123,9 @@ func appsToPlan(cmd *cobra.Command, c *client.Client, file, name string) ([]star
 	file = inputName(file)
 	all, err := appfile.Parse(file, src)
 	if err != nil {
+		return nil, err
+	}
+	if err := printWarnings(cmd.ErrOrStderr(), appcheck.ZeroWarnings(file, src)); err != nil {
 		return nil, err
 	}
 	apps := slices.DeleteFunc(slices.Clone(all), func(a starling.App) bool { return a.Name != name && blockOf(&a) != name })

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/starlingdeploy/starling/internal/appcheck"
 	"github.com/starlingdeploy/starling/internal/appfile"
 	"github.com/starlingdeploy/starling/internal/scaffold"
 )
@@ -31,6 +32,7 @@ func TestScaffoldedAppFiles(t *testing.T) {
 		{map[string]string{"pyproject.toml": "", "shop/wsgi.py": "get_wsgi_application()"}, []string{`install . gunicorn`, `"shop.wsgi"]`}},
 		{map[string]string{"Gemfile": "gem 'puma'", "config.ru": ""}, []string{`"puma","--port","$PORT"]`}},
 		{map[string]string{"Gemfile": "", "bin/rails": ""}, []string{`"secrets":["SECRET_KEY_BASE"]`}},
+		{map[string]string{"Gemfile": "", "bin/rails": "", "Procfile": "release: bin/rails db:migrate"}, []string{`"5m0s","secrets":["SECRET_KEY_BASE"]`}},
 		{map[string]string{"Procfile": "jobs: ./work"}, []string{`"jobs":{"run":["./work"]`}},
 		{map[string]string{"public/index.html": ""}, []string{`"output":"public"`, `"network":false`}},
 		{
@@ -48,6 +50,11 @@ func TestScaffoldedAppFiles(t *testing.T) {
 		}
 		text := detected.File(scaffold.Name("My_Shop!"), "https://git.example/shop", "")
 		apps, err := appfile.Parse("starling.hcl", text)
+		for i := range apps {
+			if warnings := append(appcheck.Warnings(&apps[i], nil), appcheck.ZeroWarnings("starling.hcl", text)...); len(warnings) > 0 {
+				t.Errorf("warnings %q for:\n%s", warnings, text)
+			}
+		}
 		got, marshalErr := json.Marshal(apps)
 		if strings.Contains(string(got), `"traffic":`) != strings.Contains(string(got), `"switch":"proxy"`) {
 			t.Errorf("want traffic analysis exactly for apps behind the proxy:\n%s", text)

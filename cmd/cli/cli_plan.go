@@ -14,6 +14,7 @@ import (
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
+	"github.com/starlingdeploy/starling/internal/appcheck"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -95,13 +96,13 @@ func planApp(cmd *cobra.Command, c *client.Client, a *apiFlags, req starling.Pla
 		return false, err
 	}
 	if a.json {
-		return p.Change, printJSON(cmd.OutOrStdout(), p)
+		return p.Change, errors.Join(printJSON(cmd.OutOrStdout(), p), printWarnings(cmd.ErrOrStderr(), appcheck.Warnings(app, p)))
 	}
 	if !p.Previous.Artifact.IsZero() {
 		defer showWrittenFiles(cmd, c, p.App)
 	}
 	err = errors.Join(printPlan(cmd.OutOrStdout(), p), printHigherDefaults(cmd.ErrOrStderr(), p),
-		printWarnings(cmd.ErrOrStderr(), uncommittedChanges(cmd.Context(), req.SHA, req.Ref)))
+		printWarnings(cmd.ErrOrStderr(), append(appcheck.Warnings(app, p), uncommittedChanges(cmd.Context(), req.SHA, req.Ref)...)))
 	if err != nil || file == "" {
 		return p.Change, err
 	}

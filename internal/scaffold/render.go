@@ -53,6 +53,11 @@ func (a *App) File(name, url, dir string) []byte {
 	a.writeProcesses(line)
 	if a.release != "" {
 		line("\nhooks {\ndeployment {\npre = %s # runs once, before any machine switches", command(a.release))
+		if len(a.secrets) > 0 {
+			line("secrets = %s # the hook does not inherit deploy.secrets", list(a.secrets))
+		} else {
+			line("# secrets = [\"DATABASE_URL\"] # the hook does not inherit deploy.secrets")
+		}
 		if search := a.env["PATH"]; a.Cluster == Release03 && search != "" { // earlier workers do not expand $PATH
 			writeEnv(line, map[string]string{"PATH": strings.Replace(search, "$PATH", "/usr/local/bin:/usr/bin:/bin", 1)})
 		}

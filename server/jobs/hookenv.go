@@ -1,8 +1,7 @@
 package jobs
 
 import (
-	"slices"
-
+	"github.com/starlingdeploy/starling/internal/hookenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -17,29 +16,7 @@ func hookSpec(app starling.App, run *starling.HookRun) (starling.App, []string) 
 		return app, nil
 	}
 	hook := *stored
-	hook.Secrets = slices.Clone(hook.Secrets)
-	collect := func(name string) (string, bool) {
-		if slices.Contains(d.Secrets, name) {
-			hook.Secrets = append(hook.Secrets, name)
-		}
-		return "", true
-	}
-	starling.ExpandArgs(run.Command(&d.Hooks), collect)
-	for _, text := range hook.Env {
-		starling.Expand(text, collect)
-	}
-	for _, block := range append([]starling.EnvFor{{Env: d.Env}}, d.EnvFor...) {
-		if sel, err := starling.StoredSelector(block.Targets); err != nil || !sel.Matches(&starling.Node{Region: run.Region}) {
-			continue
-		}
-		for name, text := range block.Env {
-			if _, overridden := hook.Env[name]; !overridden {
-				starling.Expand(text, collect)
-			}
-		}
-	}
-	slices.Sort(hook.Secrets)
-	hook.Secrets = slices.Compact(hook.Secrets)
+	hook.Secrets = hookenv.Secrets(d, run)
 	if run.Scope == starling.HookDeployment {
 		d.Hooks.Deployment = &hook
 	} else {
