@@ -85,3 +85,19 @@ func mountSmallDisk(t *testing.T) string {
 	})
 	return disk
 }
+
+func TestDrainStopsAnAppWhileAnotherWriterKeepsTheDiskFull(t *testing.T) {
+	t.Parallel()
+	r, m := machineOnSmallDisk(t)
+	fill := func(name string) {
+		if err := os.WriteFile(filepath.Join(m.dir, name), make([]byte, 16<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
+			t.Fatalf("the disk is not full: %v", err)
+		}
+	}
+	fill("first")
+	r.leader.setGoal(goal(2, m.report().Running, withDefaults5))
+	m.await(2, starling.MachineHealthy)
+	fill("second") // takes what the reserve has freed
+	r.leader.drain("m1")
+	m.awaitReport("stopped", func(r starling.MachineReport) bool { return r.Leaving && r.State == starling.MachineHealthy })
+}

@@ -10,7 +10,8 @@ import (
 
 // diskState is the last result of the disk's test.
 type diskState struct {
-	test *selftest.Disk
+	test    *selftest.Disk
+	reserve sync.Mutex // held while the reserve file changes size
 
 	mu    sync.Mutex
 	fault starling.NodeFault

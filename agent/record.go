@@ -37,7 +37,7 @@ func (p *app) save(rec appstate.Record) {
 			err = makeDirs(string(p.dir))
 		}
 		if err == nil {
-			err = p.a.writeRecord(p.dir.join(recordName), b)
+			err = p.a.writeRecord(p.dir.join(recordName), b, rec.Urgent())
 		}
 		return appstate.Saved{Problem: problemOf(err)}
 	})

@@ -9,11 +9,13 @@ import (
 )
 
 // A goal is saved before it is acted on, so a release that fills the disk could block its own rollback.
-// The reserve is a file whose space is given up when a record does not fit.
+// The reserve is a file whose space is given up when a record does not fit. A process that keeps writing takes
+// whatever is freed, so half is kept for stops, drains and rollbacks, and given up in steps.
 
 const (
-	reserveName  = "reserve"
-	reserveBytes = 1 << 20
+	reserveName      = "reserve"
+	reserveBytes     = 1 << 20
+	reserveStepBytes = 32 << 10
 )
 
 // fillReserve allocates the reserve, if there is room.
@@ -28,15 +30,29 @@ func (a *Agent) fillReserve() {
 }
 
 // writeRecord is writeDurably, with the reserve's space if the disk is full. It renews the reserve otherwise.
-func (a *Agent) writeRecord(path string, b []byte) error {
-	reserve := filepath.Join(a.conf.DataDir, reserveName)
+func (a *Agent) writeRecord(path string, b []byte, urgent bool) error {
 	err := writeDurably(path, b)
-	if isDiskFull(err) {
-		if os.Truncate(reserve, 0) == nil {
-			return writeDurably(path, b)
-		}
-	} else if st, statErr := os.Stat(reserve); err == nil && (statErr != nil || st.Size() < reserveBytes) && roomForReserve(a.conf.DataDir) {
+	a.disk.reserve.Lock()
+	defer a.disk.reserve.Unlock()
+	reserve, size := filepath.Join(a.conf.DataDir, reserveName), int64(0)
+	if st, err := os.Stat(reserve); err == nil {
+		size = st.Size()
+	}
+	if err == nil && size < reserveBytes && roomForReserve(a.conf.DataDir) {
 		a.fillReserve()
+	}
+	keep := int64(reserveBytes / 2)
+	if urgent {
+		keep = 0
+	}
+	for isDiskFull(err) {
+		if err = writeDurably(path, b); !isDiskFull(err) || size <= keep { // another app may have freed space already
+			break
+		}
+		size = max(keep, min(size-reserveStepBytes, reserveBytes/2))
+		if truncateErr := os.Truncate(reserve, size); truncateErr != nil {
+			return errors.Join(err, truncateErr)
+		}
 	}
 	return err
 }

@@ -90,6 +90,14 @@ func (r *Record) clone() Record {
 	return c
 }
 
+// Urgent reports whether a drain, stop, revert or rollback may be waiting for the record to be saved.
+func (r *Record) Urgent() bool {
+	if r.Goal == nil {
+		return false
+	}
+	return r.Drained || r.Goal.Stopped() || r.Goal.Priority == starling.MaxPriority
+}
+
 func (r *Record) runs(g starling.Generation) bool {
 	return r.Running != nil && r.Running.Generation == g
 }

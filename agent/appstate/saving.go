@@ -32,11 +32,13 @@ func (s *State) save() {
 }
 
 func (e Saved) apply(s *State) bool {
-	s.saving = saving{dirty: s.saving.dirty, problem: e.Problem}
 	if e.Problem != nil {
-		s.logError("cannot save the app record; retrying", "error", e.Problem.Text)
+		if s.saving.problem == nil {
+			s.logError("cannot save the app record; retrying", "error", e.Problem.Text)
+		}
 		s.retryLater()
 	}
+	s.saving = saving{dirty: s.saving.dirty, problem: e.Problem}
 	return true
 }
 
