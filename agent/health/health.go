@@ -121,6 +121,9 @@ func awaitHealthy(ctx context.Context, spec starling.Health, probe func(context.
 	}
 }
 
+// ErrTimeout marks a check that used up its timeout. The process may only be busy.
+var ErrTimeout = errors.New(starling.HealthTimeoutText)
+
 var (
 	errHealthDeadline = errors.New("health check deadline exceeded")
 	errTooShort       = errors.New("no check has passed for long enough")
@@ -192,7 +195,11 @@ func (c *Checker) Once(ctx context.Context) error {
 	if c.Suspended.Load() {
 		return nil
 	}
+	began := time.Now()
 	err := c.probe(ctx)
+	if err != nil && time.Since(began) >= c.Spec.Timeout.D() {
+		err = fmt.Errorf("%w: %w", ErrTimeout, err)
+	}
 	if err == nil && c.Also != nil {
 		err = c.Also()
 	}

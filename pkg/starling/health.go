@@ -9,6 +9,9 @@ import (
 	"time"
 )
 
+// HealthTimeoutText is part of a machine's reason if its health check has timed out. Servers recognize a busy process by it.
+const HealthTimeoutText = "no answer within health.timeout"
+
 func (h *Health) setDefaults() {
 	if h == nil {
 		return

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -114,7 +115,7 @@ func (c *Deciding) failingMachines(w *watch) string {
 		}
 		// A crashed machine may also be failed or ailing, so the counts are not added.
 		crashed, ailing := r.Traffic.Of(c.Dep.ID).Crashed, cmp.Or(r.Ailing, &starling.Ailing{})
-		if cell.OnlyMachineFaults(ailing.Samples) {
+		if cell.OnlyMachineFaults(ailing.Samples) || c.warmingUp() && onlyTimeouts(ailing.Samples) {
 			ailing = &starling.Ailing{}
 		}
 		targets += r.Counts.Target
@@ -137,4 +138,17 @@ func (c *Deciding) failingMachines(w *watch) string {
 		failed, what = unhealthy, "stayed unhealthy for "+Brief(watchAilingFor)
 	}
 	return fmt.Sprintf("%d of %s %s, more than the %s allowed%s", failed, CountMachines(targets), what, c.Dep.Spec.Deploy.Strategy.MaxFailed, firstSample(samples))
+}
+
+// warmingUp reports whether a machine may still be within warm_up, or within the health window that follows a busy period.
+// It counts from the end of the deployment, because reports do not say when a machine switched.
+func (c *Deciding) warmingUp() bool {
+	spec := &c.Dep.Spec.Deploy
+	return c.Dep.EndedAt.IsZero() || c.Obs.Now.Sub(c.Dep.EndedAt) < spec.Strategy.Traffic.WithDefaults().WarmUp.D()+spec.HealthWindow()
+}
+
+func onlyTimeouts(samples []starling.FailureSample) bool {
+	return len(samples) > 0 && !slices.ContainsFunc(samples, func(s starling.FailureSample) bool {
+		return !strings.Contains(s.Reason, starling.HealthTimeoutText)
+	})
 }

@@ -96,6 +96,14 @@ func TestWatchToleratesMaxFailedAndShortAilments(t *testing.T) {
 	awaitRevert(t, s, "v2")
 }
 
+func TestWatchToleratesTimeoutsOnlyDuringWarmUp(t *testing.T) {
+	s := secondRollout(t, watchOneMinute)
+	s.Await("v2", starling.PhaseSucceeded)
+	s.Break("v2", servertest.Fault{Ailing: true, Reason: starling.HealthTimeoutText})
+	wantNoRevert(t, s, "v2")
+	awaitRevert(t, s, "v2")
+}
+
 func TestWatchIgnoresAMachineThatWasLeftBehind(t *testing.T) {
 	s := servertest.NewServing(t, nil, watchOneMinute)
 	s.Edit(func(d *starling.DeploySpec) { d.Defaults = starling.Defaults5 })

@@ -2,11 +2,13 @@ package native
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/driver"
+	"github.com/starlingdeploy/starling/agent/health"
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/agent/proxy"
 	"github.com/starlingdeploy/starling/agent/sockets"
@@ -114,10 +116,13 @@ func (m *member) observeCheck(err error) {
 	p, deploy := m.runs.Load(), &m.part.Goal.Deploy
 	m.reach.mu.Lock()
 	listened := m.reach.process == p
+	onlyBusy := listened && m.reach.state != unavailable && errors.Is(err, health.ErrTimeout)
 	m.reach.mu.Unlock()
 	switch {
 	case err == nil:
 		m.setReadiness(p, ready)
+	case onlyBusy:
+		m.setReadiness(p, lastResort)
 	case !listened && (starling.RefusesClientsWhileUnhealthy.AppliesTo(deploy) || !m.failsSinceStart() || !m.listening(p)):
 	case !deploy.ChecksOwnPort(), !starling.RefusesClientsWhileUnhealthy.AppliesTo(deploy): // the former may go through the proxy
 		m.setReadiness(p, lastResort)

@@ -1,6 +1,7 @@
 package servertest
 
 import (
+	"cmp"
 	"math"
 	"testing"
 	"time"
@@ -40,6 +41,7 @@ type ServingRegion struct {
 type Fault struct {
 	ErrorRate               float64
 	Crashed, Failed, Ailing bool
+	Reason                  string             // of Failed and Ailing; empty: "out of memory"
 	Machine                 starling.NodeFault // the cause of Failed
 }
 
@@ -215,7 +217,7 @@ func (s *Serving) serve(r *ServingRegion, m *servingMachine, g *starling.Goal) s
 		f = fault(r.Name, m.name)
 	}
 	if report.Running, report.Ailing = m.running.Artifact, f.Ailing; f.Failed || f.Ailing {
-		report.Reason = "out of memory"
+		report.Reason = cmp.Or(f.Reason, "out of memory")
 	}
 	if f.Failed && report.State == starling.MachineHealthy {
 		report.State, report.Fault = starling.MachineFailed, f.Machine
