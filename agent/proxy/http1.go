@@ -183,7 +183,9 @@ func (s *http1Session) connect(r *record, reuse bool) (u *upstream, f *failure) 
 
 // answer sends an error of the proxy's own. The request is nil if it could not be read.
 func (s *http1Session) answer(f *failure, to *request1) {
-	s.server.failures.add(f)
+	if to == nil || !to.traits.firstPage {
+		s.server.failures.add(f)
+	}
 	s.writeUntil(time.Now().Add(lingerTimeout))
 	_, _ = s.Write(f.http1Response(to == nil || to.method != "HEAD")) // the connection ends in any case
 }

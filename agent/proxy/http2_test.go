@@ -104,6 +104,17 @@ func TestAppWithoutHTTP2Gets502AtOnce(t *testing.T) {
 	}
 }
 
+func TestFirstPageRequestToAnHTTP2ServerIsNoError(t *testing.T) {
+	p := start(t)
+	const settings = "\x00\x00\x00\x04\x00\x00\x00\x00\x00"
+	p.release("d-1", listen(t, func(conn *net.TCPConn) { fmt.Fprint(conn, settings) }))
+	conn, answer := p.dial()
+	fmt.Fprint(conn, "GET / HTTP/1.1\r\nHost: a\r\nUser-Agent: starling\r\n\r\n")
+	if line := must(answer.ReadString('\n')); !strings.Contains(line, " 502 ") || len(p.errors()) > 0 {
+		t.Errorf("got %q, and the errors %v", line, p.errors())
+	}
+}
+
 func TestRequestArrivesThoughTheClientLeavesAtOnce(t *testing.T) {
 	for name, leave := range map[string]func(*framedSide){
 		"close": func(client *framedSide) { client.streams[0].conn.socket.Close() },

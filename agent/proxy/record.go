@@ -39,6 +39,7 @@ type traits struct {
 	grpc           bool
 	deadline       bool // of a gRPC call
 	events         bool // server-sent events
+	firstPage      bool // sent by `starling deploy`, which tries both versions of HTTP
 }
 
 // add takes a header whose name is in lower case.
@@ -59,6 +60,7 @@ func (t *traits) add(name, value string) {
 		t.hasHost = true
 	case "user-agent":
 		t.hasUserAgent, t.browser = true, strings.HasPrefix(value, "Mozilla/")
+		t.firstPage = value == "starling"
 		for _, prefix := range [...]string{"ELB-HealthChecker/", "GoogleHC/", "Envoy/HC", "Consul Health Check"} {
 			t.healthCheck = t.healthCheck || strings.HasPrefix(value, prefix)
 		}
@@ -96,7 +98,7 @@ type record struct {
 
 // begin follows the request's head. sent says whether its body has arrived too.
 func (r *record) begin(c *client, routes *Routes, request traits, sent bool) {
-	if c.pool != c.server.public.pool || routes.Release == "" && len(routes.Backends) > 0 {
+	if c.pool != c.server.public.pool || routes.Release == "" && len(routes.Backends) > 0 || request.firstPage {
 		return
 	}
 	r.counter, r.client, r.request, r.routes, r.sent = c.server.counter, c.origin.from.Addr(), request, routes, sent

@@ -29,7 +29,11 @@ func firstPageWarning(ctx context.Context, d *starling.Deployment, endpoints []s
 			continue
 		}
 		url := "http://" + net.JoinHostPort(endpoints[i].Address, strconv.Itoa(endpoints[i].Port)) + "/"
-		if status := pageStatus(ctx, url); status == http.StatusBadRequest || status == http.StatusNotFound || status >= http.StatusInternalServerError {
+		status := pageStatus(ctx, url, nil)
+		if status == http.StatusBadGateway && speaksHTTP2(ctx, url) {
+			break
+		}
+		if status == http.StatusBadRequest || status == http.StatusNotFound || status >= http.StatusInternalServerError {
 			return fmt.Sprintf("warning: %s answers %d %s, which the TCP health check does not notice.\n"+
 				"  If that is wrong, see starling logs %s. Set health.http to a page that must work.\n", oneLine(url), status, http.StatusText(status), d.App)
 		}
@@ -38,8 +42,15 @@ func firstPageWarning(ctx context.Context, d *starling.Deployment, endpoints []s
 	return ""
 }
 
+// speaksHTTP2 recognizes a gRPC server, for which the proxy answers HTTP/1 requests with 502. Some reset a stream that is no call.
+func speaksHTTP2(ctx context.Context, url string) bool {
+	var protocols http.Protocols
+	protocols.SetUnencryptedHTTP2(true)
+	return pageStatus(ctx, url, &protocols) != http.StatusBadGateway
+}
+
 // pageStatus returns 0 if there is no answer, because machines need not be reachable from here. It follows no redirect.
-func pageStatus(ctx context.Context, url string) int {
+func pageStatus(ctx context.Context, url string, protocols *http.Protocols) int {
 	ctx, cancel := context.WithTimeout(ctx, firstPageTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
@@ -47,8 +58,8 @@ func pageStatus(ctx context.Context, url string) int {
 		return 0
 	}
 	req.Header.Set("Accept", "text/html, */*")
-	req.Header.Set("User-Agent", "starling")
-	res, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+	req.Header.Set("User-Agent", "starling") // the proxy does not count these
+	res, err := (&http.Transport{DisableKeepAlives: true, Protocols: protocols}).RoundTrip(req)
 	if err != nil {
 		return 0
 	}

@@ -19,11 +19,7 @@ func TestFirstPageErrorsAreReported(t *testing.T) {
 			w.WriteHeader(status)
 		}))
 		t.Cleanup(srv.Close)
-		addr := netip.MustParseAddrPort(srv.Listener.Addr().String())
-		endpoints := []starling.Endpoint{{Address: addr.Addr().String(), Port: int(addr.Port()), Health: starling.EndpointHealthy}}
-		d := &starling.Deployment{Spec: starling.App{Deploy: starling.DeploySpec{
-			Run: []string{"./web"}, Switch: starling.SwitchProxy, Proxy: &starling.Proxy{Protocol: starling.ProxyHTTP}, Health: &starling.Health{TCP: "127.0.0.1:$PORT"},
-		}}}
+		d, endpoints := deployedAt(srv)
 		if firstPageWarning(t.Context(), d, endpoints) != "" || requests.Load() != 0 {
 			t.Error("an app without a traffic block got a request")
 		}
@@ -32,4 +28,31 @@ func TestFirstPageErrorsAreReported(t *testing.T) {
 			t.Errorf("status %d: %q after %d requests", status, text, requests.Load())
 		}
 	}
+}
+
+func TestFirstPageOfAGRPCServerIsNoError(t *testing.T) {
+	for overHTTP2, want := range map[int]bool{http.StatusUnsupportedMediaType: false, http.StatusBadGateway: true} {
+		srv := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.WriteHeader(map[int]int{1: http.StatusBadGateway, 2: overHTTP2}[r.ProtoMajor])
+		}))
+		srv.Config.Protocols = new(http.Protocols)
+		srv.Config.Protocols.SetHTTP1(true)
+		srv.Config.Protocols.SetUnencryptedHTTP2(true)
+		srv.Start()
+		t.Cleanup(srv.Close)
+		d, endpoints := deployedAt(srv)
+		d.Spec.Deploy.Strategy.Traffic = &starling.TrafficAnalysis{}
+		if text := firstPageWarning(t.Context(), d, endpoints); (text != "") != want {
+			t.Errorf("status %d over HTTP/2: %q", overHTTP2, text)
+		}
+	}
+}
+
+func deployedAt(srv *httptest.Server) (*starling.Deployment, []starling.Endpoint) {
+	addr := netip.MustParseAddrPort(srv.Listener.Addr().String())
+	endpoints := []starling.Endpoint{{Address: addr.Addr().String(), Port: int(addr.Port()), Health: starling.EndpointHealthy}}
+	d := &starling.Deployment{Spec: starling.App{Deploy: starling.DeploySpec{
+		Run: []string{"./web"}, Switch: starling.SwitchProxy, Proxy: &starling.Proxy{Protocol: starling.ProxyHTTP}, Health: &starling.Health{TCP: "127.0.0.1:$PORT"},
+	}}}
+	return d, endpoints
 }
