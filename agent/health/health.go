@@ -57,6 +57,9 @@ type Checker struct {
 	Observe func(err error)
 	// Also is a further condition for a check that has passed. It may be nil.
 	Also func() error
+	// FirstPage adds a request for / to a TCP check, until the server has answered it or Await has returned.
+	FirstPage bool
+	pageErr   error // of the last answer to that request
 	// Greeting returns what is sent first on the connection of an HTTP or TCP check. It may be nil.
 	Greeting func(from, to netip.AddrPort) string
 	// Suspended makes checks pass without running. It is set while the next release shares the port.
@@ -68,6 +71,7 @@ type Checker struct {
 
 // Await returns nil once the checks have passed for HealthyAfter.
 func (c *Checker) Await(ctx context.Context) error {
+	defer func() { c.FirstPage = false }()
 	passed := c.FirstPass == nil
 	return awaitHealthy(ctx, c.Spec, func(ctx context.Context) error {
 		err := c.Once(ctx)
@@ -202,6 +206,9 @@ func (c *Checker) Once(ctx context.Context) error {
 	}
 	if err == nil && c.Also != nil {
 		err = c.Also()
+	}
+	if err == nil && c.FirstPage {
+		err = c.checkFirstPage(ctx)
 	}
 	if c.Observe != nil && (err == nil || ctx.Err() == nil && c.failingSince.Load() != nil) {
 		c.Observe(err)
@@ -367,5 +374,13 @@ func (c *Checker) checkHTTP(ctx context.Context, url string, dial dialFunc) (pee
 		return peer, fmt.Errorf("%s answered %s, to %.200q: redirects are not followed", url, res.Status, to)
 	}
 	body, _ := io.ReadAll(io.LimitReader(res.Body, maxHealthBodyBytes)) // only for the reason below
-	return peer, fmt.Errorf("%s answered %s: %q", url, res.Status, starling.Clip(string(body), maxHealthSaidBytes))
+	return peer, &statusError{res.StatusCode, fmt.Sprintf("%s answered %s: %q", url, res.Status, starling.Clip(string(body), maxHealthSaidBytes))}
 }
+
+// statusError is an HTTP response that is neither a success nor a redirect.
+type statusError struct {
+	status int
+	text   string
+}
+
+func (e *statusError) Error() string { return e.text }

@@ -56,10 +56,7 @@ func TestScaffoldedAppFiles(t *testing.T) {
 			}
 		}
 		got, marshalErr := json.Marshal(apps)
-		if strings.Contains(string(got), `"traffic":`) != strings.Contains(string(got), `"switch":"proxy"`) {
-			t.Errorf("want traffic analysis exactly for apps behind the proxy:\n%s", text)
-		}
-		for _, want := range append(c.want, `"name":"my-shop"`) {
+		for _, want := range append(c.want, `"name":"my-shop"`, `"watch":"2m`) {
 			if err := errors.Join(err, marshalErr); err != nil || !strings.Contains(string(got), want) {
 				t.Errorf("want %s: %v\n%s", want, err, text)
 			}

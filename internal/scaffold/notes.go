@@ -18,6 +18,13 @@ func (a *App) notef(format string, args ...any) {
 // AllNotes returns Notes, and those that follow from Cluster.
 func (a *App) AllNotes() []string {
 	notes := slices.Clone(a.Notes)
+	switch {
+	case a.web == "" || a.health != "" || a.plainTCP:
+	case a.Cluster == Current:
+		notes = append(notes, "No health route was found, so a new release counts as healthy unless / answers with a server error. Set health.http to a page that must work.")
+	default:
+		notes = append(notes, "No health route was found, so a release that only answers with errors counts as healthy. Set health.http to a page that must work.")
+	}
 	if a.Cluster != Current {
 		notes = append(notes, "The cluster at STARLING_ADDR has servers of an earlier release, so this file omits the settings that they refuse.")
 	}

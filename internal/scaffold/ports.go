@@ -2,6 +2,7 @@ package scaffold
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -12,6 +13,8 @@ const (
 	portVariable   = `\.PORT\b|["'$]PORT\b|\bPORT\b[^;{}]*\} *= *process\.env|\bPORT: *[a-zA-Z]\w*[.(]`
 	otherVariable  = `(?:\benv\.|\b(?i:getenv|lookupenv|environ\.get)\(["'])((?:APP|SERVER|HTTP|WEB|NODE|LISTEN)_PORT|port)\b`
 	portArgument   = `(?i:port) *= *(?:\w+\()?process\.argv\[2\]`
+	socketServer   = `\bnet(?:["']\))?\.(?:createServer|Listen)\(|TCPServer\b|\basyncio\.start_server\(|\.accept\(\)`
+	httpLibrary    = `(?i)http(?:[^s:]|s[^:])|grpc|[aw]sgi|\b(?:express|fastify|koa|hono|hapi|nestjs|nuxt|astro|svelte|react|flask|fastapi|django|tornado|sinatra|rack|rails|gin|gofiber|labstack)\b`
 	literalPort    = `(?:"(?:0\.0\.0\.0|localhost)?:|ListenAndServe\("127\.0\.0\.1:|Server\(\([^,]*, *|\b(?i:port)(?:(?:: *number)? *:?=|["'],) *["']?)([1-9]\d{3})\b`
 )
 
@@ -61,4 +64,13 @@ func (a *App) useFixedPort(port string) {
 	a.fixedPort = port
 	a.notef("The server listens on port %s, so only one copy fits on a host: for a local trial, use starling dev --regions 1 --machines 1. "+
 		`If it listened on $PORT, switch = "proxy" would deploy it without downtime.`, port)
+}
+
+// servesPlainTCP reports whether the code accepts connections itself, and nothing in it suggests HTTP.
+func (r repo) servesPlainTCP(code []string) bool {
+	if name, _ := r.find(slices.Concat(manifests, code), httpLibrary); name != "" {
+		return false
+	}
+	name, _ := r.find(code, socketServer)
+	return name != ""
 }

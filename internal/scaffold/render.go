@@ -65,11 +65,20 @@ func (a *App) File(name, url, dir string) []byte {
 	}
 	line("\nstrategy {\nwaves = [\"1\", \"100%%\"] # one machine first; a failure reverts the deployment")
 	line(`progress_deadline = "3m" # also revert if machines stay unhealthy; raise it for slow hooks or starts`)
-	if a.webCommand() != "" && a.fixedPort == "" && a.Cluster != Release03 {
-		line("traffic {} # also revert on crashes, errors or slow requests during the rollout; needs the HTTP proxy")
-	}
+	a.writeTraffic(line)
 	line("}\n}\n}")
 	return hclwrite.Format([]byte(b.String()))
+}
+
+func (a *App) writeTraffic(line func(string, ...any)) {
+	const block = `traffic { watch = "2m" }`
+	switch httpProxy := a.webCommand() != "" && a.fixedPort == "" && !a.plainTCP; {
+	case httpProxy && a.Cluster != Release03:
+		line(block + " # also revert on crashes, errors or slow requests, until this long after the deployment")
+	case a.plainTCP && a.fixedPort != "": // with the block, machines would send it an HTTP request
+	case a.Cluster == Current:
+		line(block + " # also roll back a release that keeps crashing, until this long after the deployment")
+	}
 }
 
 func (a *App) writeProcesses(line func(string, ...any)) {
@@ -93,7 +102,9 @@ func (a *App) writeWeb(line func(string, ...any)) {
 	} else {
 		line("# port = 8080 # where clients connect; by default each machine picks a free port")
 		line("switch = \"proxy\" # a new release gets traffic only when it is healthy")
-		if a.health == "" {
+		if a.plainTCP {
+			line(`proxy { protocol = "tcp" } # if the program speaks plain HTTP, use "http"`)
+		} else if a.health == "" {
 			line("proxy { protocol = \"http\" } # if the program does not speak plain HTTP, use \"tcp\" and remove the traffic block")
 		}
 	}

@@ -63,6 +63,7 @@ type App struct {
 	release   string            // shell command that runs once before each deployment
 	usesPort  bool              // the web command is known to listen on $PORT
 	fixedPort string
+	plainTCP  bool   // the server does not speak HTTP
 	health    string // URL path; empty: a TCP check
 }
 
@@ -218,9 +219,7 @@ func (a *App) inspectServer(r repo) {
 	}
 	code := r.sources(".go", ".js", ".mjs", ".cjs", ".ts", ".py", ".rb", "")
 	_, a.health = r.find(code, `(?i:(?:get|route|handle(?:func)?)[( ]+|(?:url|path|pathname) *===? *)["'`+"`"+`](?:GET )?(/(?:healthz|health|up))["'`+"`"+`]`)
-	if a.health == "" {
-		a.notef("No health route was found, so a release that only answers with errors counts as healthy. Set health.http to a page that must work.")
-	}
+	a.plainTCP = a.health == "" && r.servesPlainTCP(code)
 	a.detectPort(r, code)
 }
 

@@ -172,6 +172,16 @@ func TestPortsInTheCode(t *testing.T) {
 	expect(t, files{"go.mod": "", "a.go": "package main\nfunc main() { r.Run(os.Getenv(\"PORT\")); http.ListenAndServe(\":6060\", nil)"}, false, `switch = "proxy"`)
 }
 
+func TestPlainTCPServersGetNoHTTP(t *testing.T) {
+	for code, want := range map[string]string{
+		"net.createServer(f).listen(process.env.PORT)":                       `protocol = "tcp"; watch =`,
+		"net.createServer(f).listen(3000)":                                   `!traffic {`,
+		"net.createServer(f); http.createServer(f).listen(process.env.PORT)": `protocol = "http"; watch =`,
+	} {
+		expect(t, nodeApp(`"start": "node a.js"`, "pg", "a.js", code), false, want)
+	}
+}
+
 func TestStaleLockFiles(t *testing.T) {
 	for name, lock := range map[string]string{
 		"package-lock.json": `"lockfileVersion": 3, "koa": "^3.0.0"`, "yarn.lock": "koa@^3.0.0:", "pnpm-lock.yaml": "koa:\n  specifier: ^3.0.0",

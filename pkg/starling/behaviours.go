@@ -18,6 +18,8 @@ const (
 	HooksUseImageHome
 	RequiresUTF8Secrets
 	LeavesBrokenMachines
+	ChecksFirstPage
+	WatchesWithoutProxy
 	SkipsEmptyRegions
 	NeverRepeatsHooks
 	behaviourCount
@@ -56,6 +58,10 @@ var behaviours = [behaviourCount]struct {
 		change: "a value in deploy.secrets must be valid UTF-8"},
 	LeavesBrokenMachines: {since: Defaults5, affects: anyApp,
 		change: "a limited number of broken machines is left behind, and catches up after repair"},
+	ChecksFirstPage: {since: Defaults5, affects: needsFirstPage,
+		change: "with a TCP check, a new release is not healthy while it answers GET / with a server error"},
+	WatchesWithoutProxy: {since: Defaults5, affects: noApp,
+		change: "traffic.watch is accepted without the HTTP proxy"},
 	SkipsEmptyRegions: {since: Defaults5, affects: anyApp,
 		change: "a region without a machine of the app does not hold its deployments"},
 	NeverRepeatsHooks: {since: Defaults5, affects: hasWorkerHooks,
@@ -63,6 +69,7 @@ var behaviours = [behaviourCount]struct {
 }
 
 func anyApp(*DeploySpec) bool             { return true }
+func noApp(*DeploySpec) bool              { return false }
 func hasNoSwitch(d *DeploySpec) bool      { return d.Switch == "" && d.Container == nil }
 func hasMemoryLimit(d *DeploySpec) bool   { return d.LimitsOrNone().MemoryMB > 0 }
 func hasWorkerHooks(d *DeploySpec) bool   { return d.Hooks.Once() }

@@ -15,6 +15,8 @@ const (
 	LowTrafficWait     = "wait"
 )
 
+const defaultPatience = time.Minute
+
 // TrafficAnalysis compares the requests that the new release answers in each wave with those of the previous release.
 type TrafficAnalysis struct {
 	// LowTraffic says what a wave without a result does after Patience: continue, or wait until the deadline.
@@ -33,7 +35,7 @@ func (t *TrafficAnalysis) WithDefaults() *TrafficAnalysis {
 	}
 	out := *t
 	out.LowTraffic, out.WarmUp = cmp.Or(t.LowTraffic, LowTrafficContinue), cmp.Or(t.WarmUp, new(Duration(30*time.Second)))
-	setDur(&out.Patience, time.Minute)
+	setDur(&out.Patience, defaultPatience)
 	return &out
 }
 
@@ -48,13 +50,32 @@ func (d *DeploySpec) HasHTTPProxy() bool {
 	})
 }
 
+// ComparesRequests reports whether waves wait for traffic analysis. Without the HTTP proxy, a traffic block only sets a watch.
+func (d *DeploySpec) ComparesRequests() bool { return d.Strategy.Traffic != nil && !d.onlyWatches() }
+
+func (d *DeploySpec) onlyWatches() bool {
+	return WatchesWithoutProxy.AppliesTo(d) && d.Strategy.Traffic.Watch > 0 && d.Supervised() && !d.HasHTTPProxy()
+}
+
+// RequestsFirstPage reports whether machines request / from a new process of this part before it counts as healthy.
+func (d *DeploySpec) RequestsFirstPage() bool {
+	return ChecksFirstPage.AppliesTo(d) && needsFirstPage(d)
+}
+
+func needsFirstPage(d *DeploySpec) bool {
+	forwardsTCP := hasProxy(d) && d.ProxyProtocolOf("").Protocol == ProxyTCP
+	return d.Strategy.Traffic != nil && d.Health != nil && d.Health.TCP != "" && !forwardsTCP
+}
+
 func (d *DeploySpec) checkTraffic() error {
 	const block = "deploy.strategy.traffic"
 	t := d.Strategy.Traffic.WithDefaults()
 	switch _, clash := d.Strategy.Metrics[TrafficMetric]; {
 	case t == nil:
 		return nil
-	case !d.HasHTTPProxy():
+	case d.onlyWatches() && (t.LowTraffic != LowTrafficContinue || t.Patience.D() != defaultPatience):
+		return Invalidf(block, "low_traffic and patience have no effect without the HTTP proxy: remove them")
+	case !d.HasHTTPProxy() && !d.onlyWatches():
 		return Invalidf(block, `needs the HTTP proxy, which counts the requests: set switch = "proxy", and add an HTTP health check or proxy { protocol = "http" }`)
 	case clash:
 		return Invalidf("deploy.strategy.metric."+TrafficMetric, "has the name that the traffic block's verdicts use: rename the metric")

@@ -74,7 +74,7 @@ func (d *Deployment) OpenMetrics() (names []string) {
 		return nil
 	}
 	all := d.Spec.Deploy.Strategy.MetricNames()
-	if d.Spec.Deploy.Strategy.Traffic != nil {
+	if d.Spec.Deploy.ComparesRequests() {
 		all = append(all, TrafficMetric)
 	}
 	for _, name := range all {

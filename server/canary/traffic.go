@@ -12,7 +12,7 @@ import (
 func planTraffic(d *starling.Deployment, p *starling.Plan) {
 	spec := &d.Spec.Deploy
 	t := spec.Strategy.Traffic.WithDefaults()
-	if t == nil {
+	if !spec.ComparesRequests() {
 		return
 	}
 	text := "traffic analysis in each wave; with too little traffic it continues after at most " + control.Brief(t.Patience.D())

@@ -60,7 +60,7 @@ func (c *Deciding) observeTraffic() *analysis {
 // analyseTraffic advances the current step's traffic verdict, and returns the reason if the release does harm.
 func (c *Deciding) analyseTraffic(settled, baked bool) (failure string) {
 	d := c.Dep
-	if d.Spec.Deploy.Strategy.Traffic == nil || d.IgnoreMetrics != nil || d.Paused {
+	if !d.Spec.Deploy.ComparesRequests() || d.IgnoreMetrics != nil || d.Paused {
 		delete(c.decider.analyses, d.ID)
 		return ""
 	}

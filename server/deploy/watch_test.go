@@ -104,6 +104,18 @@ func TestWatchToleratesTimeoutsOnlyDuringWarmUp(t *testing.T) {
 	awaitRevert(t, s, "v2")
 }
 
+func TestWatchNeedsNoProxyFromDefaults5(t *testing.T) {
+	s := servertest.NewServing(t, nil, watchOneMinute)
+	s.OldAgents = true
+	s.Edit(func(d *starling.DeploySpec) { d.Defaults, d.Switch, d.Proxy = starling.Defaults5, "", nil })
+	s.Release("v1", "v2")
+	if verdicts := s.Deployment("v2").Verdicts; len(verdicts) > 0 {
+		t.Errorf("the waves waited for requests: %+v", verdicts)
+	}
+	s.Break("v2", servertest.Fault{Ailing: true})
+	awaitRevert(t, s, "v2")
+}
+
 func TestWatchIgnoresAMachineThatWasLeftBehind(t *testing.T) {
 	s := servertest.NewServing(t, nil, watchOneMinute)
 	s.Edit(func(d *starling.DeploySpec) { d.Defaults = starling.Defaults5 })

@@ -18,6 +18,7 @@ func (m *member) setUpCheck(check *health.Checker, accepted bool) {
 	m.checked = checkedPort(check, m.listens)
 	m.marked = deploy.OverlapsByDefault() && len(check.Spec.Exec) > 0 && d.conf.Keeper != nil && proc.CanSharePorts()
 	check.FirstPass = func() { m.healthy(m.runs.Load()) }
+	check.FirstPage = deploy.RequestsFirstPage() && m.checked != 0 && m.checked == m.mainPort() && !accepted && !m.spec.Goal.IsRevert()
 	check.PassedSockets = deploy.PassesSockets()
 	check.Shared = func() bool { return m.checked != 0 && (m.sharing.Load() || d.standby.holds([]uint16{m.checked})) }
 	switch {

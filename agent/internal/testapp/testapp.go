@@ -77,6 +77,11 @@ func helperServe() {
 	handleQuirks(mux, version)
 	var sick atomic.Bool
 	sick.Store(mode == "sick" || ReadFileOr("sick", "absent") == "")
+	if mode == "broken-page" {
+		mux.HandleFunc("/{$}", func(w http.ResponseWriter, _ *http.Request) {
+			http.Error(w, "no template", http.StatusInternalServerError)
+		})
+	}
 	mux.HandleFunc("/sicken", func(http.ResponseWriter, *http.Request) { sick.Store(true) })
 	mux.HandleFunc("/recover", func(http.ResponseWriter, *http.Request) { sick.Store(false) })
 	mux.HandleFunc("/healthz", func(w http.ResponseWriter, _ *http.Request) {
