@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // rollbackGrace is how long an operation may go on draining or waiting once a rollback or revert is due.
@@ -20,4 +21,13 @@ func untilRollback(life, rollbackDue context.Context) (context.Context, context.
 		}
 	})
 	return ctx, func() { stop(); cancel() }
+}
+
+// reverts reports whether a goal restores the release that the running one replaced: by a revert, or by a rollback of a
+// release with traffic analysis. Goals do not mark a watch's rollback, but unlike an urgent deployment it has no analysis.
+func reverts(goal, running *starling.Goal) bool {
+	if goal.Priority != starling.MaxPriority || goal.Artifact != running.Previous || goal.Anew == goal.Deployment {
+		return false
+	}
+	return goal.IsRevert() || running.Deploy.Strategy.Traffic != nil && goal.Deploy.Strategy.Traffic == nil
 }

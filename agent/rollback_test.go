@@ -59,6 +59,51 @@ func TestRollbackInterruptsTheBadRelease(t *testing.T) {
 	}
 }
 
+func TestRevertMovesClientsAfterTheFirstCheck(t *testing.T) {
+	for name, method := range map[string]func(*starling.Goal){"proxy": proxied, "shared port": func(*starling.Goal) {}} {
+		t.Run(name, func(t *testing.T) {
+			r, m := sharing(t)
+			good, bad := r.push(versionFiles("v1", "ok")), r.push(versionFiles("v2", "ok"))
+			follows := func(g *starling.Goal) { g.Previous = good }
+			revert := func(g *starling.Goal) { g.Priority = starling.MaxPriority }
+			r.leader.setGoal(goal(1, bad, running(t), method, follows))
+			m.await(1, starling.MachineHealthy)
+			r.leader.setGoal(goal(2, good, running(t), method, follows, revert, func(g *starling.Goal) {
+				g.Deploy.Health.HealthyAfter, g.Deploy.Health.Deadline = testapp.Dur(time.Hour), testapp.Dur(2*time.Hour)
+			}))
+			testenv.Until(t, time.Minute, "v1 answers during its trial", func() bool { return m.serves("v1") })
+			m.await(2, starling.MachineActivating)
+			r.leader.setGoal(goal(3, good, running(t), method, follows, revert))
+			m.await(3, starling.MachineHealthy)
+			if !m.serves("v1") {
+				t.Error("v1 does not answer")
+			}
+		})
+	}
+}
+
+func TestWhichGoalsRevert(t *testing.T) {
+	good, bad := starling.DigestOf([]byte("v1")), starling.DigestOf([]byte("v2"))
+	failed := &starling.Goal{Artifact: bad, Previous: good}
+	failed.Deploy.Strategy.Traffic = &starling.TrafficAnalysis{}
+	for name, c := range map[string]struct {
+		change func(*starling.Goal)
+		want   bool
+	}{
+		"rollback":          {func(*starling.Goal) {}, true},
+		"revert":            {func(g *starling.Goal) { g.Previous, g.Deploy = good, failed.Deploy }, true},
+		"urgent deployment": {func(g *starling.Goal) { g.Deploy = failed.Deploy }, false},
+		"deployment":        {func(g *starling.Goal) { g.Priority = 0 }, false},
+		"older release":     {func(g *starling.Goal) { g.Artifact = starling.DigestOf(nil) }, false},
+		"restart":           {func(g *starling.Goal) { g.Anew = g.Deployment }, false},
+	} {
+		g := &starling.Goal{Deployment: "d3", Artifact: good, Previous: bad, Priority: starling.MaxPriority}
+		if c.change(g); reverts(g, failed) != c.want {
+			t.Errorf("%s: want %t", name, c.want)
+		}
+	}
+}
+
 func TestRevertFinishesWhileTheNextDeploymentWaits(t *testing.T) {
 	revertFinishes(t, func(g *starling.Goal) { g.Stage, g.Cutoff = starling.StageFetch, 0 })
 }

@@ -32,6 +32,9 @@ type Spec struct {
 	SecretsErr error
 	// Previous is the spec in force for the release that Replace stops.
 	Previous *starling.DeploySpec
+	// Reverts is set if the release that Replace stops has failed, and this one ran before it. It then gets the
+	// clients after its first successful check, and completes its trial while it serves them.
+	Reverts bool
 
 	Output  *applog.File
 	Log     *slog.Logger

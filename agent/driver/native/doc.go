@@ -5,7 +5,7 @@
 //     check.go: its health check. stop.go: draining and stopping it. causes.go: why it may have failed.
 //   - replace.go: the steps of a switch with overlap. overlap.go: which processes may overlap.
 //     conflicts.go: what a running process holds that a second copy could not share.
-//     current.go: a new process that reaches the previous release's files.
+//     current.go: a new process that reaches the previous release's files. revert.go: a switch away from a failed release.
 //   - proxies.go: the routes of switch = "proxy". readiness.go: which processes get clients.
 //     proxywatch.go: restarting and replacing proxies. proxyhealth.go: their problems and errors. proxytraffic.go: their request counts.
 //   - sharedport.go: two releases on one port. standby.go: where connections wait while no release listens.

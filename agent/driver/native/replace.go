@@ -76,7 +76,10 @@ func (r *replacement) takeOver(ctx context.Context, promoteFirst bool) (err erro
 	if err := r.startBeside(); err != nil {
 		return err
 	}
-	if err := r.awaitTrial(ctx); err != nil {
+	if r.spec.Reverts {
+		return r.revert(ctx)
+	}
+	if err := r.awaitTrial(ctx, (*member).AwaitTrial); err != nil {
 		return err
 	}
 	if err := r.replaceStopped(ctx); err != nil {
@@ -85,6 +88,14 @@ func (r *replacement) takeOver(ctx context.Context, promoteFirst bool) (err erro
 	if err := errors.Join(r.verify(), r.next.Keep()); err != nil {
 		return err
 	}
+	if err := r.moveClients(ctx); err != nil {
+		return err
+	}
+	return r.spec.Commit(ctx)
+}
+
+// moveClients gives new connections to the gated processes.
+func (r *replacement) moveClients(ctx context.Context) error {
 	if err := r.promote(); err != nil {
 		return err
 	}
@@ -93,10 +104,7 @@ func (r *replacement) takeOver(ctx context.Context, promoteFirst bool) (err erro
 	if err := errors.Join(r.driver.proxies.trySwap(r.drained, r.gated), r.turn(true)); err != nil {
 		return err
 	}
-	if err := r.gated.all(ctx, r.confirm); err != nil {
-		return err
-	}
-	return r.spec.Commit(ctx)
+	return r.gated.all(ctx, r.confirm)
 }
 
 func (r *replacement) promote() error {
@@ -152,8 +160,8 @@ func (r *replacement) startBeside() error {
 	return err
 }
 
-// awaitTrial waits until the gated processes are healthy, and gives up as soon as steering cannot protect clients from them.
-func (r *replacement) awaitTrial(ctx context.Context) error {
+// awaitTrial waits until the gated processes have passed await, and gives up as soon as steering cannot protect clients from them.
+func (r *replacement) awaitTrial(ctx context.Context, await func(*member, context.Context) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var watching sync.WaitGroup
 	watching.Go(func() {
@@ -171,7 +179,7 @@ func (r *replacement) awaitTrial(ctx context.Context) error {
 		}
 	})
 	err := r.gated.all(ctx, func(ctx context.Context, m *member) error {
-		if err := m.AwaitTrial(ctx); err != nil || r.shared[m.part.Name] == nil {
+		if err := await(m, ctx); err != nil || r.shared[m.part.Name] == nil {
 			return err
 		}
 		return r.shared[m.part.Name].awaitAddresses(ctx, m)

@@ -23,7 +23,7 @@ func (d *Driver) TryStart(ctx context.Context, running driver.Instance, spec *dr
 	r := &replacement{overlapPlan: plan, driver: d, spec: spec, old: old, next: &group{driver: d}}
 	r.setRetiring(true)
 	if err = r.startBeside(); err == nil {
-		err = r.awaitTrial(ctx)
+		err = r.awaitTrial(ctx, (*member).AwaitTrial)
 	}
 	return errors.Join(err, r.undo())
 }

@@ -1,0 +1,77 @@
+package native
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/starlingdeploy/starling/agent/driver"
+	"github.com/starlingdeploy/starling/agent/health"
+	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/agent/sockets"
+	"github.com/starlingdeploy/starling/internal/retry"
+)
+
+// errCanServe interrupts a trial whose process can take clients.
+var errCanServe = errors.New("the process can take clients")
+
+// revert completes takeOver for driver.Spec.Reverts. The failed release runs without clients until the trial has ended,
+// so that the switch can still be undone.
+func (r *replacement) revert(ctx context.Context) error {
+	if err := r.awaitTrial(ctx, (*member).awaitFirstPass); err != nil {
+		return err
+	}
+	if err := r.verify(); err != nil {
+		return err
+	}
+	if err := r.moveClients(ctx); err != nil {
+		return err
+	}
+	onTrial := r.gated.where(func(m *member) bool { now, _ := m.service.Status(); return now != driver.Up })
+	if err := onTrial.AwaitTrial(ctx); err != nil {
+		if errors.Is(err, proc.ErrExited) && r.mayRetryAlone(err) {
+			return fmt.Errorf("%w: it exited beside the failed release: %w", driver.ErrStopFirst, err)
+		}
+		return err
+	}
+	if err := r.replaceStopped(ctx); err != nil {
+		return err
+	}
+	if err := r.next.Keep(); err != nil {
+		return err
+	}
+	return r.spec.Commit(ctx)
+}
+
+// awaitFirstPass is AwaitTrial, but returns as soon as the process can take clients.
+func (m *member) awaitFirstPass(ctx context.Context) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	began := time.Now()
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		for m.check != nil && retry.Sleep(ctx, pollPause) == nil {
+			settled := m.part.Goal.Deploy.Health != nil || time.Since(began) >= health.SettleTime // else the check always passes
+			if settled && m.check.PassedSince(began) && m.listensOnAllPorts() {
+				cancel(errCanServe)
+			}
+		}
+	})
+	err := m.AwaitTrial(ctx)
+	cancel(nil)
+	if watching.Wait(); errors.Is(err, errCanServe) {
+		return nil
+	}
+	return err
+}
+
+// listensOnAllPorts reports whether the proxy can reach the process on each port. Shared ports have awaitAddresses.
+func (m *member) listensOnAllPorts() bool {
+	for _, port := range portList(m.private) {
+		if groups, err := sockets.GroupsOf(members{m}.pids(), []uint16{port}); err != nil || len(groups) == 0 {
+			return false // the whole trial decides
+		}
+	}
+	return true
+}
