@@ -2,9 +2,10 @@ package applog
 
 import (
 	"bytes"
-	"slices"
 	"strings"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/logtext"
 )
 
 const (
@@ -16,60 +17,11 @@ const (
 	keptEndBytes = 190
 )
 
-// rank says how likely a line of output explains a failure.
-type rank int
-
-const (
-	rankNoise rank = iota // stack frames and request logs
-	rankOrdinary
-	rankProblem
-	rankError
-	rankException
-)
-
-// rankOf runs for every line that an app prints, so it avoids regular expressions and allocation.
-func rankOf(line []byte) rank {
-	if len(line) < len("error") {
-		return rankNoise
-	}
-	exception := containsAny(line, "Error: ", "Error [", "Exception: ", "panic: ", "panic serving", "fatal error: ") ||
-		line[len(line)-1] == ')' && containsAny(line, ":in ") // Ruby
-	indented := line[0] == '\t' || line[0] == ' ' && line[1] == ' '
-	switch {
-	case exception && indented:
-		return rankError
-	case exception:
-		return rankException
-	case indented, containsAny(line, " HTTP/1.", "npm error", "npm ERR!", "Traceback ("):
-		return rankNoise
-	}
-	var buf [maxErrorLineBytes]byte
-	lower := buf[:copy(buf[:], line)]
-	for i, c := range lower {
-		if 'A' <= c && c <= 'Z' {
-			lower[i] += 'a' - 'A'
-		}
-	}
-	switch {
-	case containsAny(lower, "error", "fatal", "exception") && !containsAny(lower, "internal server error", "warn", `"error":null`, `"error":""`):
-		return rankError
-	case containsAny(line, "GET ", `"GET"`, "=GET"):
-		return rankNoise
-	case containsAny(lower, "fail", "not ", "unable", "missing", "refused", "denied", "invalid", "required", "no such"):
-		return rankProblem
-	}
-	return rankOrdinary
-}
-
-func containsAny(line []byte, words ...string) bool {
-	return slices.ContainsFunc(words, func(w string) bool { return bytes.Contains(line, []byte(w)) })
-}
-
 // errorLines keeps the first and the last line of the highest rank in a stream. Runtimes differ in which is the root cause.
 type errorLines struct {
 	current     []byte // the start of the unfinished line
 	first, last []byte
-	rank        rank
+	rank        logtext.Rank
 	firstAt     time.Time
 	lastAt      time.Time
 }
@@ -85,11 +37,11 @@ func (e *errorLines) write(b []byte, now time.Time) {
 }
 
 func (e *errorLines) add(line []byte, now time.Time) {
-	r := rankOf(line)
-	if r == rankNoise || r < e.rank && (r == rankOrdinary || now.Sub(e.lastAt) < relatedWithin) {
+	r := logtext.RankOf(line)
+	if r == logtext.RankNoise || r < e.rank && (r == logtext.RankOrdinary || now.Sub(e.lastAt) < relatedWithin) {
 		return
 	}
-	if r != e.rank || r == rankOrdinary || now.Sub(e.firstAt) >= errorLifetime {
+	if r != e.rank || r == logtext.RankOrdinary || now.Sub(e.firstAt) >= errorLifetime {
 		e.first, e.firstAt = append(e.first[:0], line...), now
 	}
 	e.last, e.lastAt, e.rank = append(e.last[:0], line...), now, r
@@ -107,7 +59,7 @@ func (e *errorLines) appendTo(tail string, now time.Time) string {
 	if first != last && !strings.Contains(end(maxTailBytes-maxErrorLineBytes-len(label)), first) {
 		added = label + first
 	}
-	if added != "" || !strings.Contains(tail, last) || e.rank > rankOrdinary && !strings.Contains(end(max(keptEndBytes, len(last))), last) {
+	if added != "" || !strings.Contains(tail, last) || e.rank > logtext.RankOrdinary && !strings.Contains(end(max(keptEndBytes, len(last))), last) {
 		added += label + last
 	}
 	return strings.ToValidUTF8(end(maxTailBytes-len(added)), "") + added
