@@ -143,6 +143,8 @@ type Submit struct {
 	IgnoreFreeze   bool            `json:"ignore_freeze,omitempty"` // by who submits
 
 	SkipUnreachable bool `json:"skip_unreachable,omitempty"`
+	// IgnoreMetrics is the reason to apply the command IgnoreMetrics in the same log entry.
+	IgnoreMetrics string `json:"ignore_metrics,omitempty"`
 
 	From       starling.Origin `json:"from,omitzero"`         // kept, cut to its bounds
 	AllowEmpty bool            `json:"allow_empty,omitempty"` // kept

@@ -98,6 +98,9 @@ func (t *tx) submit(p *Submit) (Result, error) {
 		detail = "automatic rollback: " + d.Rollback.Reason
 	}
 	t.emitFor(starling.EventDeploymentQueued, d, detail)
+	if d, err = t.waiveAtSubmission(d, p.IgnoreMetrics); err != nil {
+		return Result{}, err
+	}
 	if p.Preempt {
 		if d, err = t.preempt(d); err != nil {
 			return Result{}, err

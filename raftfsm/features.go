@@ -89,6 +89,8 @@ const (
 	LevelDefaults5 = 7
 	// LevelSkipUnreachable covers Submit.SkipUnreachable.
 	LevelSkipUnreachable = 7
+	// LevelSubmitIgnoreMetrics covers Submit.IgnoreMetrics.
+	LevelSubmitIgnoreMetrics = 7
 )
 
 // levelHookCause is the level from which causedByHook uses hook states and labels. No command raises the level for it.
@@ -205,6 +207,7 @@ var features = []feature{
 	{"replaced machine", LevelReplacement, inPayload(func(p MachineRemove) bool { return p.Replaced })},
 
 	{"level 7 settings", LevelDefaults5, inSpecs((*starling.DeploySpec).UsesLevel7Settings)},
+	{"submission without metrics", LevelSubmitIgnoreMetrics, inPayload(func(p Submit) bool { return p.IgnoreMetrics != "" })},
 	{"skip unreachable", LevelSkipUnreachable, anyOf(
 		inPayload(func(p Submit) bool { return p.SkipUnreachable }),
 		inDeployments(func(d *starling.Deployment) bool { return d.SkipUnreachable }),

@@ -104,3 +104,15 @@ func (t *tx) ignoreMetrics(p *IgnoreMetrics) (Result, error) {
 	t.emitFor(starling.EventDeploymentUnjudged, &d, "by "+t.actor+": "+d.IgnoreMetrics.Reason)
 	return Result{Deployment: &d}, nil
 }
+
+// waiveAtSubmission ignores the metrics of a deployment that has just been queued, if there is a reason.
+func (t *tx) waiveAtSubmission(d *starling.Deployment, reason string) (*starling.Deployment, error) {
+	if reason == "" {
+		return d, nil
+	}
+	if s := &d.Spec.Deploy.Strategy; len(s.Metrics) == 0 && s.Traffic == nil {
+		return nil, fmt.Errorf("%w: app %s has no canary or traffic analysis to ignore", starling.ErrConflict, d.App)
+	}
+	res, err := t.ignoreMetrics(&IgnoreMetrics{ID: d.ID, Reason: reason})
+	return res.Deployment, err
+}

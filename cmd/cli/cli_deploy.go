@@ -39,6 +39,9 @@ func deployCommand() *cobra.Command {
 			if sub.Artifact, err = starling.ParseDigest(artifact); err != nil {
 				return usageError{fmt.Errorf("--artifact: %w", err)}
 			}
+			if err := starling.CheckIgnoreMetrics(sub.IgnoreMetrics); err != nil {
+				return usageError{err}
+			}
 			named := sub.Image != "" || sub.SHA != "" || sub.Ref != "" || !sub.Artifact.IsZero()
 			if current && named {
 				return usageError{errors.New("--current deploys the running release and cannot be used with --sha, --ref, --image or --artifact")}
@@ -56,6 +59,10 @@ func deployCommand() *cobra.Command {
 			}
 			after := eventsUntilNow(cmd.Context(), c)
 			d, err := submitWithRetry(cmd, a, func(ctx context.Context) (*starling.Deployment, error) { return c.Submit(ctx, sub) })
+			if refusesField(err, "ignore_metrics") {
+				return starling.Advise(errors.New("the servers are too old for deploy --ignore-metrics: nothing was submitted"),
+					"upgrade them, or deploy with --detach and then run starling resume ID --ignore-metrics REASON")
+			}
 			if err != nil {
 				return err
 			}
@@ -77,6 +84,7 @@ func deployCommand() *cobra.Command {
 	f.IntVar(&sub.Priority, "priority", 0, "0 to 100; higher goes first")
 	f.StringVar(&sub.IdempotencyKey, "idempotency-key", "", "makes a retry of this command safe")
 	f.BoolVar(&sub.IgnoreFreeze, "ignore-freeze", false, "roll out despite freeze windows; your name is recorded")
+	f.StringVar(&sub.IgnoreMetrics, "ignore-metrics", "", "deploy without canary and traffic analysis, and record this `reason`; needs the permission to approve")
 	f.BoolVar(&sub.SkipUnreachable, "skip-unreachable", false, skipUnreachableUsage)
 	f.BoolVar(&current, "current", false, "redeploy the running release with the current settings and secrets; rebuilds only if the build block or a build secret changed")
 	f.BoolVar(&sub.Rebuild, "rebuild", false, "build the commit even if it was built before")

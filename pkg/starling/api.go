@@ -16,6 +16,8 @@ type Submission struct {
 	PromoteFrom string `json:"promote_from,omitempty"`
 	// IgnoreFreeze lets it roll out in spite of freezes; the record says by whom.
 	IgnoreFreeze bool `json:"ignore_freeze,omitempty"`
+	// IgnoreMetrics is the reason to deploy without canary and traffic analysis. It requires the permission to approve.
+	IgnoreMetrics string `json:"ignore_metrics,omitempty"`
 	// AllowEmpty lets a change of targets take the app away from all machines that run it.
 	AllowEmpty bool `json:"allow_empty,omitempty"`
 	// Rebuild builds the commit even if an earlier build's artifact could be reused.
@@ -70,6 +72,9 @@ func (s *Submission) Validate() error {
 		return Invalidf("ref", "cannot be combined with a commit: specify only one")
 	case (s.SHA != "" || s.Ref != "") && !s.Artifact.IsZero():
 		return Invalidf("artifact", "cannot be combined with a commit: specify only one")
+	}
+	if err := CheckIgnoreMetrics(s.IgnoreMetrics); err != nil {
+		return err
 	}
 	if err := CheckPriority(s.Priority); err != nil {
 		return err

@@ -214,6 +214,7 @@ func hints() map[string]string {
 		"allow_empty":                       "true to allow changed targets to stop the app on every machine that runs it",
 		"rebuild":                           "true to build the commit even if it was built before; needs sha or ref",
 		"skip_unreachable":                  "true to deploy without the regions that do not answer",
+		"ignore_metrics":                    "the reason to continue without canary and traffic analysis",
 		"ignore_freeze":                     "true to roll out despite freeze windows",
 
 		"deploy.strategy.traffic.low_traffic": "continue or wait: what a wave does if it has no result after patience",

@@ -2,6 +2,7 @@ package starling
 
 import (
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -96,4 +97,12 @@ func (d *Deployment) VerdictText(v MetricVerdict) string {
 type Sample struct {
 	Labels map[string]string
 	Value  float64
+}
+
+// CheckIgnoreMetrics validates the reason for ignoring a deployment's metrics. An empty one means that they are not ignored.
+func CheckIgnoreMetrics(reason string) error {
+	if reason != "" && strings.TrimSpace(reason) == "" || len(reason) > MaxReasonBytes {
+		return Invalidf("ignore_metrics", "requires a reason of 1 to %d bytes", MaxReasonBytes)
+	}
+	return nil
 }

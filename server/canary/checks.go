@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -92,13 +91,14 @@ func (s *Service) PlanMetrics(ctx context.Context, v raftfsm.View, d *starling.D
 
 // IgnoreMetrics commits a person's override, if an action has one.
 func (s *Service) IgnoreMetrics(ctx context.Context, actor, id string, a starling.Action, reason string) error {
+	if err := starling.CheckIgnoreMetrics(reason); err != nil {
+		return err
+	}
 	switch d, ok := s.replica.View().Deployment(id); {
 	case reason == "":
 		return nil
 	case a != starling.ActionResume: // other actions require a weaker permission
 		return starling.Invalidf("ignore_metrics", "is only valid with resume")
-	case strings.TrimSpace(reason) == "" || len(reason) > starling.MaxReasonBytes:
-		return starling.Invalidf("ignore_metrics", "requires a reason of 1 to %d bytes", starling.MaxReasonBytes)
 	case !ok || len(d.Spec.Deploy.Strategy.Metrics) == 0 && d.Spec.Deploy.Strategy.Traffic == nil:
 		return fmt.Errorf("%w: deployment %.80q has no canary analysis metrics", starling.ErrConflict, id)
 	}

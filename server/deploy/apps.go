@@ -125,7 +125,7 @@ func (s *Service) Submit(ctx context.Context, actor string, sub starling.Submiss
 	d, isNew, err := s.ask(ctx, actor, raftfsm.Submit{
 		App: sub.App, SHA: sub.SHA, Ref: sub.Ref, Image: sub.Image, Artifact: sub.Artifact, AllowEmpty: sub.AllowEmpty, PromoteFrom: sub.PromoteFrom,
 		Priority: sub.Priority, IdempotencyKey: sub.IdempotencyKey, IgnoreFreeze: sub.IgnoreFreeze, From: sub.From, Rebuild: sub.Rebuild,
-		SkipUnreachable: sub.SkipUnreachable,
+		SkipUnreachable: sub.SkipUnreachable, IgnoreMetrics: sub.IgnoreMetrics,
 	})
 	if isNew {
 		d = withWarnings(d, warnings)
@@ -142,6 +142,8 @@ func (s *Service) ask(ctx context.Context, actor string, sub raftfsm.Submit) (*s
 	switch {
 	case errors.Is(err, raftnode.ErrServerTooOld) && sub.SkipUnreachable:
 		return nil, false, fmt.Errorf("skipping unreachable regions requires all servers of the app's home to be upgraded: %w", err)
+	case errors.Is(err, raftnode.ErrServerTooOld) && sub.IgnoreMetrics != "":
+		return nil, false, fmt.Errorf("deploying without metrics requires all servers of the app's home to be upgraded; until then, use `starling resume ID --ignore-metrics REASON`: %w", err)
 	case errors.Is(err, raftnode.ErrServerTooOld) && sub.Ref != "":
 		return nil, false, fmt.Errorf("deploying a branch or tag requires all servers to be upgraded; until then, use the commit's full SHA: %w", err)
 	case errors.Is(err, raftnode.ErrServerTooOld) && sub.BuildAgain != nil:

@@ -54,6 +54,8 @@ func (s *Service) reused(v raftfsm.View, d *starling.Deployment, sub *raftfsm.Su
 		e.Had, e.Asked = DescribeSource(d), describeSubmission(sub)
 	case sub.SkipUnreachable && !d.SkipUnreachable:
 		e.Had, e.Asked = "one that waits for unreachable regions", "one that skips them"
+	case sub.IgnoreMetrics != "" && d.IgnoreMetrics == nil:
+		e.Had, e.Asked = "one that checks its metrics", "one that ignores them"
 	case sub.IgnoreFreeze && d.IgnoreFreeze == nil:
 		e.Had, e.Asked = "one that respects freezes", "one that ignores them"
 	default:

@@ -168,6 +168,24 @@ func TestTrafficIsIgnoredOnRequest(t *testing.T) {
 	wantNoRevert(t, s, "v2")
 }
 
+func TestTrafficIsIgnoredFromTheSubmission(t *testing.T) {
+	s := secondRollout(t, watchOneMinute)
+	s.Break("v2", servertest.Fault{ErrorRate: 1})
+	sub := starling.Submission{App: "web", Artifact: s.Await("v2", starling.PhaseFailed).Artifact, IgnoreMetrics: "maintenance page"}
+	d, _, err := s.Server.Deploy.Submit(t.Context(), "ann", sub)
+	if err != nil || d.IgnoreMetrics == nil {
+		t.Fatalf("%+v, %v", d, err)
+	}
+	servertest.Contains(t, servertest.Text(t, s.Events(starling.EventDeploymentUnjudged)), "by ann: maintenance page")
+	s.Await(d.ID, starling.PhaseSucceeded)
+	wantNoRevert(t, s, "v2")
+
+	s.Edit(func(d *starling.DeploySpec) { d.Strategy.Traffic = nil })
+	if _, _, err := s.Server.Deploy.Submit(t.Context(), "ann", sub); err == nil || len(s.FSM.View().ActiveOf("web")) > 0 {
+		t.Errorf("without any analysis: %v", err)
+	}
+}
+
 func TestTrafficTogetherWithPrometheus(t *testing.T) {
 	for _, c := range []struct {
 		value, errorRate float64

@@ -75,7 +75,7 @@ func (a *api) registerDeployments() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/deployments", id: "submit", summary: "Deploy a commit, an image or an artifact",
 		role: starling.ACLDeployer, place: atSubmitted, body: starling.Submission{}, keyed: true,
-		demand: needsAct(starling.ActDeploy, withSource((*api).onAppInBody)),
+		demand: needsAct(starling.ActDeploy, withSource((*api).toSubmit)),
 	}, a.submit)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/deployments/{id}", id: "get-deployment", summary: "Show a deployment",

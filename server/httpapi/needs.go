@@ -178,6 +178,16 @@ func (a *api) onAppInBody(c *call, act starling.Act) ([]rights.Need, error) {
 	return []rights.Need{a.subject(body.App).To(act)}, nil
 }
 
+// toSubmit also requires the permission to approve if the submission ignores metrics, as resume does.
+func (a *api) toSubmit(c *call, act starling.Act) ([]rights.Need, error) {
+	needs, err := a.onAppInBody(c, act)
+	var s starling.Submission
+	if decode(c.body, &s) == nil && s.IgnoreMetrics != "" { // the handler rejects other bodies
+		needs = append(needs, a.subject(s.App).To(starling.ActApprove))
+	}
+	return needs, err
+}
+
 func (a *api) onDeployment(c *call, act starling.Act) ([]rights.Need, error) {
 	needs, err := a.toApprove(c, act)
 	if err == nil {

@@ -126,6 +126,23 @@ func TestEveryRouteWithEveryRoleAndAct(t *testing.T) {
 	}
 }
 
+func TestDeployingWithoutMetricsNeedsApprove(t *testing.T) {
+	t.Parallel()
+	b := &ruled{backend: newBackend("r1")}
+	fixture(t, b.backend)
+	h := New(Config{Services: servicesOf(b), ACLEnabled: true})
+	for caller, want := range map[string]int{
+		tokenOf(starling.ACLDeployer):               http.StatusForbidden,
+		tokenOf(starling.ACLOperator):               http.StatusCreated,
+		personWith(`{"acts":["approve"]}`):          http.StatusForbidden,
+		personWith(`{"acts":["deploy","approve"]}`): http.StatusCreated,
+	} {
+		if w := askAs(t, h, caller, "POST", "/v1/deployments", `{"app":"hello","sha":"`+sha+`","ignore_metrics":"outage"}`); w.Code != want {
+			t.Errorf("%s: %d %.200s, want %d", caller, w.Code, w.Body, want)
+		}
+	}
+}
+
 func TestNoRightLeadsToAnother(t *testing.T) {
 	t.Parallel()
 	const (
