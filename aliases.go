@@ -1948,6 +1948,11 @@ const MaxCancelledListed = starling.MaxCancelledListed
 // See [github.com/starlingdeploy/starling/pkg/starling.RollbackSummary] for its definition and methods.
 type RollbackSummary = starling.RollbackSummary
 
+// Reverting describes an unfinished revert, or the unfinished rollback of a watched release.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Reverting] for its definition and methods.
+type Reverting = starling.Reverting
+
 // Upkeep is the administrative state of an app, set by operators and servers. Applying a spec does not change it.
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.Upkeep] for its definition and methods.

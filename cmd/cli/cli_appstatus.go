@@ -43,7 +43,7 @@ func appListCommand() *cobra.Command {
 		return printTable(cmd.OutOrStdout(), "APP\tHEALTH\tMACHINES\tCOMMIT\tHOME\tREVISION\tTARGETS", func(row func(...any)) {
 			for _, app := range apps {
 				s := statuses[app.Name]
-				row(app.Name, conditionText(s.Condition), healthyOf(s.Regions...)+censusCaveat(s), versionOf(s.Release), homeText(app), app.Revision, app.Deploy.Targets)
+				row(app.Name, conditionWord(cmd, &s), healthyOf(s.Regions...)+cordonedCaveat(&s)+censusCaveat(s), versionOf(s.Release), homeText(app), app.Revision, app.Deploy.Targets)
 			}
 		})
 	})
@@ -64,6 +64,14 @@ func healthyOf(regions ...starling.AppRegion) string {
 		healthy, all = healthy+r.Healthy, all+r.Machines
 	}
 	return fmt.Sprintf("%d/%d", healthy, all)
+}
+
+// cordonedCaveat explains why an app without any counted machine is not down.
+func cordonedCaveat(s *starling.AppStatus) string {
+	if s.Cordoned == 0 || slices.ContainsFunc(s.Regions, func(r starling.AppRegion) bool { return r.Machines > 0 }) {
+		return ""
+	}
+	return fmt.Sprintf(" (plus %d cordoned)", s.Cordoned)
 }
 
 func versionOf(d *starling.DeploymentBrief) string {
@@ -100,7 +108,7 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 		return printJSON(cmd.OutOrStdout(), s)
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s: %s; %s machines are healthy%s\n", s.Name, conditionText(s.Condition), healthyOf(s.Regions...), censusCaveat(s))
+	fmt.Fprintf(&b, "%s: %s; %s machines are healthy%s\n", s.Name, conditionWord(cmd, &s), healthyOf(s.Regions...), cordonedCaveat(&s)+censusCaveat(s))
 	label := "running"
 	unreverted := unrevertedLine(&s)
 	if unreverted != "" {
@@ -131,6 +139,7 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 	}
 	b.WriteString(censusLines("machines", s.Census) + trafficLines(s.Traffic))
 	_, err = fmt.Fprint(cmd.OutOrStdout(), b.String())
+	defer cmd.PrintErr(revertingLine(app, s.Reverting))
 	if s.Release != nil && !s.Release.Container {
 		defer showWrittenFiles(cmd, c, app)
 	}
@@ -178,6 +187,7 @@ func showAppProblems(cmd *cobra.Command, c *client.Client, app string) error {
 	}
 	var b strings.Builder
 	for _, s := range list.Apps {
+		cmd.PrintErr(revertingLine(s.Name, s.Reverting))
 		for _, r := range s.Regions {
 			if r.ProxyErrors != nil {
 				fmt.Fprintf(&b, "  %s in %s: %s\n", s.Name, r.Name, oneLine(r.ProxyErrors.String()))

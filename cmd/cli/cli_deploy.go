@@ -225,6 +225,11 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 	if merged && !a.json && end.Phase == starling.PhaseSucceeded { // the summary stays last for scripts
 		cmd.PrintErr(addressesText(cmd, c, end))
 	}
+	if merged && !a.json {
+		showFailure(cmd, c, end)
+	} else if !a.json {
+		defer showFailure(cmd, c, end)
+	}
 	if a.json {
 		if err := printJSON(cmd.OutOrStdout(), end); err != nil {
 			return err
@@ -342,6 +347,7 @@ func statusCommand() *cobra.Command {
 				if a.json {
 					return printJSON(cmd.OutOrStdout(), d)
 				}
+				defer showFailure(cmd, c, d)
 				if err := errors.Join(printResult(cmd, c, d), showTraffic(cmd, c, d), printWarnings(cmd.ErrOrStderr(), d.Warnings), showAilments(cmd, c, func(x *starling.Ailment) bool { return x.Deployment == d.ID })); err != nil || !timeline {
 					return err
 				}

@@ -33,6 +33,7 @@ func whyCommand() *cobra.Command {
 			case a.json:
 				return printJSON(cmd.OutOrStdout(), w)
 			case w.Account == nil:
+				defer cmd.PrintErr(failureText(w))
 				return printWhy(cmd.OutOrStdout(), w)
 			case chunks:
 				return printChunks(cmd.OutOrStdout(), w.Account)

@@ -91,7 +91,7 @@ func problemSections(cmd *cobra.Command, c *client.Client, app string) []section
 	warnings, err := c.Warnings(cmd.Context())
 	report("for warnings", err)
 	return []section{
-		silentSection(apps.Unheard), ailmentSection(ailments), brokenSection(regions), divergenceSection(apps), proxySection(apps),
+		silentSection(apps.Unheard), revertingSection(apps), ailmentSection(ailments), brokenSection(regions), divergenceSection(apps), proxySection(apps),
 		warningSection(withoutBroken(warnings, regions)), {heading: strings.TrimSpace(objectStoreText(regions))},
 	}
 }

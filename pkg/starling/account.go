@@ -324,6 +324,11 @@ type Why struct {
 	Links []RegionLink `json:"links,omitempty"`
 	// Traffic is the app's, while the deployment's release runs or is the previous one.
 	Traffic *AppTraffic `json:"traffic,omitempty"`
+
+	// Reverting is set while machines return from this deployment to the previous release, or while this automatic rollback runs.
+	Reverting *Reverting `json:"reverting,omitempty"`
+	// Output is the most likely error message that the app printed before its release failed, if a machine's log still has it.
+	Output *Output `json:"output,omitempty"`
 }
 
 // RegionWhy is one region's part in a deployment.

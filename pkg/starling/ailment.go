@@ -46,15 +46,17 @@ func firstSamples(a, b []FailureSample) []FailureSample {
 type Ailment struct {
 	App        string          `json:"app"`
 	Region     string          `json:"region"`
-	Deployment string          `json:"deployment"` // the deployment of the current release
+	Deployment string          `json:"deployment"` // the deployment of the current release, or of the one being reverted
 	Generation Generation      `json:"generation"`
 	Artifact   Digest          `json:"artifact,omitzero"`
 	Machines   int             `json:"machines"`          // unhealthy machines
 	Targets    int             `json:"targets"`           // machines that should run the app
 	Since      time.Time       `json:"since"`             // when the region's leader first noticed, by its clock
 	Samples    []FailureSample `json:"samples,omitempty"` // some of the machines, with the reason
-	// Rollback is the command that restores the previous release. It is empty if there is none, or a rollback is in progress.
+	// Rollback is the command that restores the previous release. It is empty if there is none, or a rollback or revert is in progress.
 	Rollback string `json:"rollback,omitempty"`
+	// Reverting says that Deployment has been withdrawn, and that its machines are returning to the previous release.
+	Reverting bool `json:"reverting,omitempty"`
 	// Privacy is set only between regions, for a private app. They use it to check that they agree on its permissions.
 	Privacy string `json:"privacy,omitempty"`
 }

@@ -34,6 +34,11 @@ type AppStatus struct {
 	AilingSince time.Time    `json:"ailing_since,omitzero"`
 	Regions     []AppRegion  `json:"regions"` // regions in which it has machines, sorted by name
 
+	// Cordoned counts the cordoned machines on which the app is healthy. Regions does not include them.
+	Cordoned int `json:"cordoned,omitempty"`
+	// Reverting is set until the machines have returned to the previous release, whatever Condition says.
+	Reverting *Reverting `json:"reverting,omitempty"`
+
 	// Census says what the machines run. Servers of earlier releases omit it.
 	Census *AppCensus `json:"census,omitempty"`
 	// Traffic is the sum of the regions. It is nil without the HTTP proxy.

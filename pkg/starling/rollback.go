@@ -17,3 +17,10 @@ type RollbackSummary struct {
 func (g *Goal) IsRevert() bool {
 	return g.Priority == MaxPriority && g.Deadline.IsZero() && g.Artifact == g.Previous
 }
+
+// Reverting describes an unfinished revert, or the unfinished rollback of a watched release.
+type Reverting struct {
+	From     string `json:"from"`     // the deployment that failed or was cancelled
+	To       Digest `json:"to"`       // the artifact of the previous release
+	Machines int    `json:"machines"` // that are known not to have finished
+}

@@ -44,10 +44,14 @@ func (r *LeaderState) OwnAilments(v raftfsm.View, now time.Time) []starling.Ailm
 		if sick = cmp.Or(sick, r.requests.check(v, g, fleet.Traffic, now)); sick == nil {
 			continue
 		}
-		out = append(out, starling.Ailment{
+		a := starling.Ailment{
 			App: app, Region: r.Conf.Region, Deployment: g.Deployment, Generation: g.Generation, Artifact: g.Artifact,
 			Machines: sick.Machines, Targets: fleet.Counts.Target, Samples: sick.Samples,
-		})
+		}
+		if d := r.Cells.reverting(v, app); d != nil { // the goal already names the previous release, which is not at fault
+			a.Deployment, a.Generation, a.Artifact = d.ID, d.Generation, d.Artifact
+		}
+		out = append(out, a)
 	}
 	r.ailments.setSince(out, now)
 	return out
@@ -83,7 +87,9 @@ func (r *LeaderState) ToldAilments(v raftfsm.View, now time.Time) []starling.Ail
 func (r *LeaderState) AllAilments(v raftfsm.View, now time.Time) []starling.Ailment {
 	out := r.mergedAilments(v, now)
 	for i := range out {
-		if !cell.OnlyMachineFaults(out[i].Samples) {
+		if d, ok := v.Deployment(out[i].Deployment); ok && !restoredFor(v, d).IsZero() {
+			out[i].Reverting = true
+		} else if !cell.OnlyMachineFaults(out[i].Samples) {
 			out[i].Rollback = v.RollbackCommand(out[i].App)
 		}
 	}

@@ -68,6 +68,16 @@ func runningWell(inv *rpc.RegionInventory) (n int) {
 	return n
 }
 
+// healthyCordoned counts the cordoned targets that run any release without problems.
+func healthyCordoned(groups []rpc.RunGroup) (n int) {
+	for _, g := range groups {
+		if g.Reason == starling.CensusCordoned && g.Selectors != 0 && !g.Ailing {
+			n += g.Machines
+		}
+	}
+	return n
+}
+
 // ConditionOf derives an app's condition from its machine counts. allHeard says that every region has reported.
 func ConditionOf(v raftfsm.View, a *starling.AppStatus, allHeard bool) starling.Condition {
 	g, ok := v.Goal(a.Name)
@@ -77,6 +87,9 @@ func ConditionOf(v raftfsm.View, a *starling.AppStatus, allHeard bool) starling.
 	var machines, healthy, ailing int
 	for _, r := range a.Regions {
 		machines, healthy, ailing = machines+r.Machines, healthy+r.Healthy, ailing+r.Ailing
+	}
+	if machines == 0 { // cordoned machines are no targets, but they still serve
+		machines, healthy = a.Cordoned, a.Cordoned
 	}
 	live := withoutAbsent(machines, a.Census)
 	rel, released := v.Release(a.Name)

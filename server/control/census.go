@@ -73,6 +73,7 @@ func mergeApp(v raftfsm.View, a *starling.App, answers []RegionAnswer, now time.
 	}
 	var lagging []string
 	st.Census, lagging = takeCensus(v, a.Name, answers)
+	st.Reverting, st.Cordoned = revertingOf(v, a.Name, answers), healthyCordoned(reportedGroups(a.Name, answers))
 	st.Condition = ConditionOf(v, &st, allHeard)
 	st.Census.Problems = censusProblems(v, &st, lagging, now)
 	st.Census.Converged = len(st.Census.Problems) == 0

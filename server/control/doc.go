@@ -34,6 +34,7 @@
 //   - scope.go: what a region that an app's targets exclude holds, and when it is awaited.
 //   - unreachable.go, catchup.go: regions that are away, and their return. conflicts.go: names with two homes.
 //   - inventory.go, wanted.go, census.go: what machines run, compared with what was asked for.
+//   - reverting.go: machines that have yet to leave a failed release.
 //   - proof.go: whether a release may be promoted. ancestry.go: which environment is ahead of which.
 //   - ailments.go, warnings.go: apps, caches and machines that are not well.
 //   - election.go: which region may act as a home, and when another is to take over.

@@ -238,6 +238,9 @@ func (a *api) why(ctx context.Context, in *whyRead) (*answer[*starling.Why], err
 	if err != nil {
 		return nil, err
 	}
+	if len(visible(ctx, a, []string{w.App}, func(app string) string { return app })) == 0 {
+		w.Output = nil // a deployment may keep earlier labels, but logs follow the app's current ones
+	}
 	return &answer[*starling.Why]{a.State.Leader().Index, w}, nil
 }
 

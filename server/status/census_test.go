@@ -138,6 +138,21 @@ func TestCensusOfCordonedAndAbsentMachines(t *testing.T) {
 	}
 }
 
+func TestAppOnCordonedMachinesIsNotDown(t *testing.T) {
+	b := newTwoReleases(t)
+	for ailing, want := range map[bool]starling.Condition{false: starling.ConditionHealthy, true: starling.ConditionDown} {
+		for _, name := range []string{"m0", "m1"} {
+			b.Must(raftfsm.TypeMachineStanding, raftfsm.MachineStanding{Name: name, Standing: starling.StandingDraining, Cordon: true})
+			r := running(b.Bench, name, "d2", starling.MachineHealthy)
+			r.Ailing = ailing
+			b.Say(b.term, r)
+		}
+		if got := b.merge(b.answers()).Apps[0]; got.Condition != want || got.Census.Converged == ailing {
+			t.Errorf("%+v, want %s", got, want)
+		}
+	}
+}
+
 func TestSilentMachinesAreNotUpdating(t *testing.T) {
 	b := newTwoReleases(t)
 	other := b.answers()[0]

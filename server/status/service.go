@@ -24,6 +24,9 @@ type Config struct {
 	Left      func(member string) bool
 	SignedBy  func(envelope []byte, artifact starling.Digest) (*starling.Signature, error)
 
+	// Output is appio.Service.AppOutput, which masks secrets.
+	Output func(context.Context, starling.OutputQuery) (read func(func(starling.Output) error) error, err error)
+
 	TotalsFile string
 
 	CopyWarnings func() []starling.Warning

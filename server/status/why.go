@@ -49,6 +49,7 @@ func (s *Service) Why(ctx context.Context, id, machine, region string) (*starlin
 	}
 	s.explainWatch(d, w)
 	s.explainAilments(w)
+	s.explainFailure(ctx, d, w)
 	s.explainProxies(ctx, d, w)
 	if machine == "" {
 		return w, nil

@@ -8,7 +8,7 @@ import { launch, open, shoot, stayedHome } from './browser.mjs'
 import { api, Repo, sleep, startWorld, until } from './world.mjs'
 
 const server = `require('http').createServer((req, res) => {
-  if (req.url !== '/healthz' && require('fs').existsSync(process.argv[1])) res.statusCode = 500
+  if (req.url !== '/healthz' && require('fs').existsSync(process.argv[1])) { res.statusCode = 500; console.error('TypeError: no price') }
   setTimeout(() => res.end(), 60 + 40 * Math.random())
 }).listen(process.env.PORT, '127.0.0.1')`
 
@@ -60,6 +60,7 @@ test('traffic holds a wave, is compared, and rolls a release back', async (t) =>
   writeFileSync(repo.sick('Cache prices'), '')
   await page.getByText('Failed while watched').waitFor()
   await page.getByText(/^Automatic rollback .*requests failed/).waitFor()
+  await page.getByRole('region', { name: 'Output before the failure' }).getByText('TypeError: no price').waitFor()
   await page.goto(`${addr}/ui/apps/shop`)
   await page.getByText(/^Automatic rollback .*requests failed/).waitFor()
   await panel.waitFor()

@@ -42,6 +42,7 @@ type Fault struct {
 	ErrorRate               float64
 	Crashed, Failed, Ailing bool
 	Reason                  string             // of Failed and Ailing; empty: "out of memory"
+	Stays                   bool               // the switch to the next release does not finish
 	Machine                 starling.NodeFault // the cause of Failed
 }
 
@@ -199,23 +200,29 @@ func (r *ServingRegion) receive(from *ServingRegion) {
 	}
 }
 
+func (s *Serving) faultOf(r *ServingRegion, m *servingMachine) Fault {
+	if fault := s.Faults[s.names[m.running.Artifact]]; fault != nil {
+		return fault(r.Name, m.name)
+	}
+	return Fault{}
+}
+
 func (s *Serving) serve(r *ServingRegion, m *servingMachine, g *starling.Goal) starling.MachineReport {
 	report := starling.MachineReport{Node: m.name, App: "web", State: starling.MachineStaged, Leaving: g.Stopped()}
 	activating := g.Stage.AtLeast(starling.StageActivate)
 	if activating && m.stage != g.Stage {
 		m.meter.BeginRollout()
 	}
-	if m.stage = g.Stage; Due(g, r.Name, m.name) {
+	if m.stage = g.Stage; s.faultOf(r, m).Stays && m.running.Artifact != g.Artifact {
+		report.State = starling.MachineActivating
+	} else if Due(g, r.Name, m.name) {
 		m.running, report.State = *g, starling.MachineHealthy
 		m.meter.Run(g.Deployment)
 	}
 	if m.running.Stopped() {
 		return report
 	}
-	var f Fault
-	if fault := s.Faults[s.names[m.running.Artifact]]; fault != nil {
-		f = fault(r.Name, m.name)
-	}
+	f := s.faultOf(r, m)
 	if report.Running, report.Ailing = m.running.Artifact, f.Ailing; f.Failed || f.Ailing {
 		report.Reason = cmp.Or(f.Reason, "out of memory")
 	}

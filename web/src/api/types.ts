@@ -33,7 +33,7 @@ export interface FailureSample { node: string; region: string; reason: string }
 /** An app that is not well on machines of a region, though its deployment went well there. */
 export interface Ailment {
   app: string; region: string; deployment: string; generation: Generation; artifact?: string
-  machines: number; targets: number; since: string; samples?: FailureSample[]; rollback?: string
+  machines: number; targets: number; since: string; samples?: FailureSample[]; rollback?: string; reverting?: boolean
 }
 export interface SlowMachine { node: string; region: string; fetch_ms: number; bound: string }
 
@@ -107,7 +107,11 @@ export interface Deployment extends Brought {
 export interface RegionWhy extends Placing {
   heard: boolean; silent_ms: number; bytes: Bytes; target: number; staged: number; healthy: number; failed: number
 }
-export interface Why { traffic?: AppTraffic; phase_ms: number; waits_for: string[]; answer?: string[]; regions: RegionWhy[] }
+export interface Revert { from: string; to: string; machines: number }
+export interface Why {
+  traffic?: AppTraffic; phase_ms: number; waits_for: string[]; answer?: string[]; regions: RegionWhy[]
+  reverting?: Revert; output?: { region?: string; machine?: string; text?: string; note?: string }
+}
 
 export interface CellProgress {
   region: string; cell: string; zone?: string; machines: number; alive: number; silent_ms: number

@@ -6,6 +6,7 @@ import { ago, count, day, digest, percent, release, span, who } from '../format'
 import { RollBack } from '../parts/actions'
 import { Ailing } from '../parts/ailing'
 import { Life } from '../parts/life'
+import { Reverting } from '../parts/reverting'
 import { Secrets } from '../parts/secrets'
 import { Serving } from '../parts/serving'
 import { Spec } from '../parts/spec'
@@ -134,6 +135,7 @@ function Running({ a }: { a: AppStatus }): VNode | null {
         <div><dt>{a.condition === 'stopped' ? 'Last release' : a.condition === 'mixed' ? 'Last successful release' : a.census?.other ? 'Newest release' : 'Running'}</dt><dd><CommitOf d={a.release} link stacked /></dd></div>
         <div><dt>Since</dt><dd title={day(a.release.phase_at)}>{ago(a.release.phase_at, now.value)}{a.release.actor && <div class="sub">by {who(a.release.actor)}</div>}</dd></div>
         {a.regions.length > 0 && <div><dt>Machines</dt><dd><ul>{a.regions.map((r) => <li key={r.name} class={r.ailing ? 'bad' : ''}><b>{r.name}</b> <span class="num">{machinesText([r])}</span></li>)}</ul></dd></div>}
+        {a.cordoned && <div><dt>Cordoned</dt><dd class="num">{count(a.cordoned)} healthy</dd></div>}
         {a.census && a.census.wanted < a.census.total && <div><dt>Reported</dt><dd><ul>{a.census.regions.map((r) => <li key={r.name}><b>{r.name}</b> <span class="num">{censusText(r)}</span></li>)}</ul></dd></div>}
       </dl>
     </section>
@@ -164,6 +166,7 @@ export function AppPage({ name }: { name: string }) {
         </div>
       </header>
       <Unheard regions={status?.unheard ?? []} />
+      {standing?.reverting && <Reverting r={standing.reverting} />}
       {standing && <Divergence a={standing} />}
       {[standing?.release, standing?.next, standing?.failed].map((b) => b?.rollback_reason && <AutomaticRollback key={b.id} id={b.id} reason={b.rollback_reason} />)}
       {standing && <Running a={standing} />}

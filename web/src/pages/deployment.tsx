@@ -10,6 +10,7 @@ import { Ailing } from '../parts/ailing'
 import { Approvals, Emergency } from '../parts/approvals'
 import { Phases } from '../parts/budget'
 import { CommitOf, Hash, Kind, News, refName, titleOf } from '../parts/commit'
+import { statusEveryMS } from '../parts/condition'
 import { Curve } from '../parts/curve'
 import { Feed } from '../parts/feed'
 import { HeatStrip } from '../parts/heat'
@@ -20,6 +21,7 @@ import { Metrics } from '../parts/metrics'
 import { Missing } from '../parts/missing'
 import { Panel } from '../parts/panel'
 import { PhaseBadge } from '../parts/phase'
+import { FailureOutput, Reverting } from '../parts/reverting'
 import { Addresses } from '../parts/serving'
 import { Sources } from '../parts/sources'
 import { AutomaticRollback, DeploymentTraffic, RevertedBy } from '../parts/traffic'
@@ -201,7 +203,9 @@ function Swarm({ d }: { d: Deployment }) {
 export function DeploymentPage({ id }: { id: string }) {
   const { d, problem } = useDeployment(id)
   const under = d ? !terminal(d.phase) : true
-  const why = useRead<Why>(`/v1/deployments/${id}/why`, under ? liveMS : 0, d?.phase)
+  const [reverting, setReverting] = useState(false)
+  const why = useRead<Why>(`/v1/deployments/${id}/why`, reverting ? statusEveryMS : under ? liveMS : 0, [d?.phase, d?.reverted_by].join())
+  useEffect(() => setReverting(Boolean(why.value?.reverting)), [why.value])
   useEffect(() => { document.title = d ? `${d.app}: ${words(d.phase)} – Starling` : 'Starling' }, [d?.app, d?.phase])
   if (!d) return <Missing name={id} problem={problem} />
   const ailing = ailments.value.filter((a) => a.deployment === id)
@@ -221,10 +225,12 @@ export function DeploymentPage({ id }: { id: string }) {
         <Emergency d={d} />
         <Others c={d.machines} />
       </section>
+      {why.value?.reverting && <Reverting r={why.value.reverting} />}
       {d.reverted_by && <RevertedBy id={d.reverted_by} />}
       {d.rollback?.reason && <AutomaticRollback id={d.id} reason={d.rollback.reason} />}
       <Ailing of={ailing} />
       <Failing d={d} />
+      {why.value?.output && <FailureOutput o={why.value.output} />}
       <div class="two">
         <div class="stack">
           {under && <Panel title="Next steps" class="next"><Waits why={why.value} d={d} /><p class="then">Then {nextOf(d)}.</p><Waves d={d} now={now.value} /></Panel>}

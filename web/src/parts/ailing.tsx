@@ -15,7 +15,7 @@ export function Ailing({ of }: { of: Ailment[] }): VNode | null {
       <ul class="samples" aria-live="polite">
         {of.slice(0, shown).map((a) => (
           <li key={`${a.app} ${a.region} ${a.deployment}`}>
-            <b><span class="bad">✕</span> <Link to={`/apps/${a.app}`}>{a.app}</Link></b> on {count(a.machines)} of {count(a.targets)} machines in {a.region} for <span class="num">{age(a.since, now.value)}</span>: <Link to={`/deployments/${a.deployment}`}>release {release(a.generation)}</Link>
+            <b><span class="bad">✕</span> <Link to={`/apps/${a.app}`}>{a.app}</Link></b> on {count(a.machines)} of {count(a.targets)} machines in {a.region} for <span class="num">{age(a.since, now.value)}</span>: <Link to={`/deployments/${a.deployment}`}>release {release(a.generation)}</Link>{a.reverting && ', which is being reverted'}
             {(a.samples ?? []).slice(0, 1).map((s) => <pre key={s.node} tabIndex={0}><b>{s.region}/{s.node}</b> {s.reason}</pre>)}
             {a.rollback && <p class="dim">To restore the previous release: <code>{a.rollback}</code></p>}
           </li>

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import type { AppTraffic, Brought, Phase } from '../api/types'
+import type { AppTraffic, Brought, Phase, Revert } from '../api/types'
 import { age, count } from '../format'
 import { now } from '../store'
 import { PhaseIcon } from './phase'
@@ -16,7 +16,7 @@ export interface CensusCounts { total: number; wanted: number; other: number; un
 export interface Census extends CensusCounts { regions: (CensusCounts & { name: string; silent?: boolean })[]; converged: boolean; problems?: string[] }
 export interface AppStatus {
   name: string; environment?: { name: string }; condition: keyof typeof looks; ailing_since?: string; regions: AppRegion[]
-  release?: Brief; next?: Brief; behind?: number; failed?: Brief; census?: Census; traffic?: AppTraffic
+  release?: Brief; next?: Brief; behind?: number; failed?: Brief; census?: Census; cordoned?: number; reverting?: Revert; traffic?: AppTraffic
 }
 export interface AppStatusList { apps: AppStatus[]; unheard: string[]; deleted?: AppStatus[] }
 
@@ -28,10 +28,10 @@ const diverged = (a: AppStatus): boolean => a.census?.converged === false && ['h
 export const unwell = (a: AppStatus): boolean => ['down', 'ailing', 'mixed'].includes(a.condition) || diverged(a)
 
 export function Condition({ a, large = false }: { a: AppStatus; large?: boolean }): VNode {
-  const [like, word]: [Phase, string] = diverged(a) ? ['awaiting_approval', 'not converged'] : looks[a.condition] ?? looks.unknown
+  const [like, word]: [Phase, string] = a.reverting ? ['rolling_out', 'reverting'] : diverged(a) ? ['awaiting_approval', 'not converged'] : looks[a.condition] ?? looks.unknown
   return (
     <span class={`phase phase-${like}${large ? ' phase-large' : ''}`} data-condition={a.condition}>
-      <PhaseIcon phase={like} />{word}{a.ailing_since && ` for ${age(a.ailing_since, now.value)}`}
+      <PhaseIcon phase={like} />{word}{!a.reverting && a.ailing_since && ` for ${age(a.ailing_since, now.value)}`}
     </span>
   )
 }

@@ -1,0 +1,99 @@
+package control
+
+import (
+	"slices"
+
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// maxSearchedDeployments bounds the search for the deployment of machines that report only an artifact.
+const maxSearchedDeployments = 8
+
+// restoredFor returns the artifact that the app's goal restores in place of d. It is zero unless d was withdrawn by a revert
+// or by its watch, and no later deployment has started to roll out.
+func restoredFor(v raftfsm.View, d *starling.Deployment) starling.Digest {
+	g, ok := v.Goal(d.App)
+	if !ok {
+		return starling.Digest{}
+	}
+	if d.RevertedBy != "" && d.RevertedBy == g.Deployment {
+		return g.Artifact
+	}
+	if d.RollbackOf != "" || d.Order != "" { // the release that these return to may be the faulty one
+		return starling.Digest{}
+	}
+	if wanted := wantedOf(v, g).release; wanted != nil && wanted.Deployment != d.ID && wanted.Artifact == d.RevertedTo {
+		return d.RevertedTo
+	}
+	return starling.Digest{}
+}
+
+// returningFrom returns the withdrawn deployment that machines have yet to leave, or nil.
+func returningFrom(v raftfsm.View, app string, s *rpc.RunState) *starling.Deployment {
+	if slices.Contains([]starling.CensusReason{starling.CensusFailed, starling.CensusBroken, starling.CensusCordoned}, s.Reason) || s.Artifact.IsZero() {
+		return nil // they will not switch
+	}
+	if d, ok := v.Deployment(s.Deployment); ok && d.App == app && !restoredFor(v, d).IsZero() {
+		return d
+	}
+	if s.Deployment == "" { // agents of earlier releases
+		for _, d := range v.Deployments(starling.DeploymentFilter{App: app, Limit: maxSearchedDeployments}) {
+			if to := restoredFor(v, d); d.Artifact == s.Artifact && !to.IsZero() && to != s.Artifact {
+				return d
+			}
+		}
+	}
+	return nil
+}
+
+// revertingOf describes an app's unfinished revert, or returns nil.
+func revertingOf(v raftfsm.View, app string, answers []RegionAnswer) (out *starling.Reverting) {
+	if rel, ok := v.Release(app); ok { // a watched release remains the newest until its rollback has succeeded
+		if d, ok := v.Deployment(rel.Deployment); ok && d.RevertedBy != "" {
+			if back, ok := v.Deployment(d.RevertedBy); ok && !back.Phase.Terminal() {
+				out = &starling.Reverting{From: d.ID, To: back.Artifact}
+			}
+		}
+	}
+	for _, g := range reportedGroups(app, answers) {
+		if d := returningFrom(v, app, &g.RunState); d != nil {
+			if out == nil {
+				out = &starling.Reverting{From: d.ID, To: restoredFor(v, d)}
+			}
+			out.Machines += g.Machines
+		}
+	}
+	return out
+}
+
+// reportedGroups lists what an app's machines run in the regions that answer.
+func reportedGroups(app string, answers []RegionAnswer) (out []rpc.RunGroup) {
+	for _, r := range answers {
+		if inv := r.Apps[app].Inventory; inv != nil && !r.Silent {
+			out = append(out, inv.Groups...)
+		}
+	}
+	return out
+}
+
+// reverting returns the withdrawn deployment that machines of this region have yet to leave, or nil.
+func (b *CellBoard) reverting(v raftfsm.View, app string) *starling.Deployment {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, name := range SortedKeys(b.cells) {
+		for _, e := range b.cells[name].accepted {
+			part := e.app(app)
+			if part == nil || part.Inventory == nil {
+				continue
+			}
+			for _, g := range part.Inventory.Groups {
+				if d := returningFrom(v, app, &g.RunState); d != nil {
+					return d
+				}
+			}
+		}
+	}
+	return nil
+}

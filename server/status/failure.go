@@ -1,0 +1,116 @@
+package status
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/logtext"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// Bounds of the search for a failed release's error message.
+const (
+	outputWithin        = 2 * time.Second
+	outputMargin        = 2 * time.Second // after the failure, for machines whose clocks are ahead
+	outputTailLines     = 2000            // of each machine
+	maxExcerptLines     = 4
+	maxExcerptLineBytes = 400
+)
+
+// explainFailure adds the progress of a revert and the app's error message, if d has failed or is an automatic rollback.
+func (s *Service) explainFailure(ctx context.Context, d *starling.Deployment, w *starling.Why) {
+	if rollbackReason(d) != "" {
+		watched, ok := s.replica.Deployment(d.Rollback.From.Deployment)
+		if !ok {
+			return
+		}
+		d = watched
+	}
+	endedInRollout := d.Phase.Terminal() && d.Phase != starling.PhaseSucceeded && d.Timings.RolloutMS > 0
+	app, exists := s.replica.View().App(d.App)
+	if !endedInRollout && d.RevertedBy == "" || !exists || !starling.IdentityOf(app).Same(starling.IdentityOf(&d.Spec)) {
+		return
+	}
+	list, err := s.AppStatuses(ctx, d.App)
+	if err != nil {
+		return // the app is deleted
+	}
+	if r := list.Apps[0].Reverting; r != nil && r.From == d.ID {
+		w.Reverting = r
+	}
+	if d.RevertedBy != "" || d.Phase == starling.PhaseFailed && len(d.Machines.Samples) == 0 { // samples include the output
+		w.Output = s.failureOutput(ctx, d, list.Apps[0].Census)
+	}
+}
+
+// failureOutput searches the machines' logs, so that the output is never stored with the deployment or sent to sinks.
+func (s *Service) failureOutput(ctx context.Context, d *starling.Deployment, census *starling.AppCensus) *starling.Output {
+	ctx, cancel := context.WithTimeout(ctx, outputWithin)
+	defer cancel()
+	best := excerpt{until: d.EndedAt.Add(outputMargin)}
+	if d.RevertedBy != "" {
+		best.until = d.WatchEnd.Add(outputMargin)
+	}
+	since := d.EndedAt.Add(-time.Duration(d.Timings.RolloutMS) * time.Millisecond)
+	var problem *starling.Output
+	for _, m := range slices.Compact([]starling.MachineName{machineOn(census, d.ID), {}}) { // without a name, the app's first machines are read
+		read, err := s.cfg.Output(ctx, starling.OutputQuery{App: d.App, Region: m.Region, Machine: m.Node, Tail: outputTailLines, Since: since, Timestamps: true})
+		if err == nil {
+			err = read(func(o starling.Output) error { best.add(&o); return nil })
+		}
+		if err != nil {
+			problem = &starling.Output{Note: "the app's output is unavailable: " + err.Error()}
+		}
+		if best.rank >= logtext.RankProblem {
+			break
+		}
+	}
+	if len(best.lines) == 0 {
+		return problem
+	}
+	return &starling.Output{Region: best.from.Region, Machine: best.from.Node, Text: logtext.LastLines(strings.Join(best.lines, "\n"), maxExcerptLines) + "\n"}
+}
+
+// machineOn names a machine that still runs a withdrawn deployment, if there is one.
+func machineOn(census *starling.AppCensus, id string) starling.MachineName {
+	for _, r := range census.Regions {
+		for _, g := range r.Others {
+			if g.Deployment == id {
+				return starling.MachineName{Region: r.Name, Node: g.Example}
+			}
+		}
+	}
+	return starling.MachineName{}
+}
+
+// excerpt keeps the line that most likely explains a failure, with the stack frames that follow it. Among lines of equal
+// rank, it prefers the first machine, and that machine's last line.
+type excerpt struct {
+	until time.Time
+	from  starling.MachineName
+	rank  logtext.Rank
+	lines []string
+	open  bool // the previous line was kept
+}
+
+// add takes output whose lines start with their time.
+func (e *excerpt) add(o *starling.Output) {
+	from := starling.MachineName{Region: o.Region, Node: o.Machine}
+	for line := range strings.Lines(logtext.WithoutColours(o.Text)) {
+		stamp, text, _ := strings.Cut(strings.TrimRight(line, " \r\n"), " ")
+		if at, err := time.Parse(time.RFC3339, stamp); err != nil || at.After(e.until) {
+			continue // it may be from another release
+		}
+		text = starling.Clip(text, maxExcerptLineBytes)
+		switch rank := logtext.RankOf([]byte(text)); {
+		case rank > e.rank, rank == e.rank && from == e.from:
+			e.from, e.rank, e.lines, e.open = from, rank, []string{text}, true
+		case e.open && from == e.from && len(e.lines) < maxExcerptLines && strings.TrimLeft(text, " \t") != text:
+			e.lines = append(e.lines, text)
+		default:
+			e.open = false
+		}
+	}
+}
