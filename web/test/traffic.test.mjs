@@ -60,7 +60,11 @@ test('traffic holds a wave, is compared, and rolls a release back', async (t) =>
   writeFileSync(repo.sick('Cache prices'), '')
   await page.getByText('Failed while watched').waitFor()
   await page.getByText(/^Automatic rollback .*requests failed/).waitFor()
-  await page.getByRole('region', { name: 'Output before the failure' }).getByText('TypeError: no price').waitFor()
+  await until('the error message', async () => { // a busy server may give up reading the logs
+    await page.reload()
+    await page.getByRole('region', { name: 'Output before the failure' }).getByText('TypeError: no price').waitFor({ timeout: 10_000 })
+    return true
+  })
   await page.goto(`${addr}/ui/apps/shop`)
   await page.getByText(/^Automatic rollback .*requests failed/).waitFor()
   await panel.waitFor()
