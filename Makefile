@@ -102,6 +102,16 @@ test-switching: build
 test-switching-short:
 	$(MAKE) test-switching ONLY='-proxy-root$$$$|^(gunicorn-(proxy-user|sockets-user|unset-root)|redis-stop-first-root)$$$$'
 
+# Traffic analysis with real servers behind HAProxy: docs/contributing/verdicts.md. VERDICTFLAGS adds or overrides flags.
+.PHONY: verdicts verdicts-short
+verdicts: tools build
+	@packaging/need.sh gunicorn node:nodejs haproxy
+	go -C bench/switching/testdata/programs build -o $(CURDIR)/bin/switching-programs .
+	$(GOTEST) ./bench/verdicts -parallel 50 -timeout 0 -binary $(CURDIR)/bin/starling -seed $(SEED) -only '$(ONLY)' $(VERDICTFLAGS)
+# Only scenarios whose verdict does not depend on the host's speed.
+verdicts-short:
+	$(MAKE) verdicts SEED=1 ONLY='(same-probes|hotfix-busy|dropped-busy|crash-none)-node|(same-none|fix404-busy|404-busy)-gunicorn|(same-probes|hotfix-busy|5xx-busy)-grpc'
+
 # Generated images under Starling and podman, and images like those of popular servers under load: docs/contributing/testing.md. Both need root.
 .PHONY: test-imagediff test-imageapps
 test-imagediff: tools build
@@ -139,7 +149,7 @@ test-behaviour: tools build
 
 # Every stage of .ci/run at full size, and those that it omits. It needs root, 16 GB of memory, 50 GB of disk and several hours.
 test-all:
-	packaging/stages.sh ci-tools lint compat cross test test-slow 'test-race FULL=1' test-behaviour demo test-switching test-imagediff test-imageapps \
+	packaging/stages.sh ci-tools lint compat cross test test-slow 'test-race FULL=1' test-behaviour demo test-switching verdicts test-imagediff test-imageapps \
 		test-images test-web test-clients fuzz model soak histories wan wan-short cell-short 'cell MISSED=0' 'growth MISSED=0' day-short 'day MISSED=0' bench-update chaos test-hosts test-package test-vm
 
 # Compiles what test-slow and test-race need.

@@ -129,6 +129,7 @@ var floors = map[string]int{
 	"bench":          5,
 
 	"bench/switching": 5, // for tests only
+	"bench/verdicts":  5, // for tests only
 
 	"cmd/cmdline":        5,
 	"cmd/cli":            6,

@@ -143,7 +143,7 @@ func TestApps(t *testing.T) {
 		t.Skip("needs -imageapps.bin")
 	}
 	selected := selectApps(t)
-	c := &cluster{testenv.StartDev(t, *binary)}
+	c := &cluster{testenv.StartDev(t, *binary, 1)}
 	for _, a := range selected {
 		t.Run(a.name, func(t *testing.T) {
 			t.Parallel()

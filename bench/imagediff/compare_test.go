@@ -41,7 +41,7 @@ func TestImagesRunAsUnderPodman(t *testing.T) {
 	if *binary == "" {
 		t.Skip("needs -imagediff.bin")
 	}
-	probe, c := buildProbe(t), &cluster{testenv.StartDev(t, *binary)}
+	probe, c := buildProbe(t), &cluster{testenv.StartDev(t, *binary, 1)}
 	for seed := range *seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()

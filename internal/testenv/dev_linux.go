@@ -13,14 +13,14 @@ import (
 	"time"
 )
 
-// Dev is a running `starling dev` with one node of each role, and no app.
+// Dev is a running `starling dev` with its machines, one node of each other role, and no app.
 type Dev struct {
 	Dir     string // its log is Dir + ".log"
 	Address string
 }
 
 // StartDev runs a cluster until the test ends. Its files are kept if the test fails.
-func StartDev(t testing.TB, binary string) Dev {
+func StartDev(t testing.TB, binary string, machines int) Dev {
 	t.Helper()
 	const timeout = 4 * time.Minute
 	check := func(err error) {
@@ -34,7 +34,7 @@ func StartDev(t testing.TB, binary string) Dev {
 	d := Dev{Dir: filepath.Join(root, "dev")}
 	log, err := os.Create(d.Dir + ".log")
 	check(errors.Join(err, os.Chmod(root, 0o755)))
-	cmd := exec.CommandContext(t.Context(), binary, "dev", "--empty", "--regions=1", "--servers=1", "--caches=1", "--workers=1", "--machines=1", "--dir", d.Dir)
+	cmd := exec.CommandContext(t.Context(), binary, "dev", "--empty", "--regions=1", "--servers=1", "--caches=1", "--workers=1", fmt.Sprint("--machines=", machines), "--dir", d.Dir)
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay, cmd.SysProcAttr = log, log, timeout, &syscall.SysProcAttr{Pdeathsig: syscall.SIGINT}
 	cmd.ExtraFiles = []*os.File{20: log} // lets tests check that no app inherits it
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }

@@ -1,5 +1,5 @@
 // Command programs is the gRPC server, its health check and the WebSocket server of the switching matrix,
-// and both ends of gRPC's interoperability tests.
+// the gRPC server of bench/verdicts, and both ends of gRPC's interoperability tests.
 package main
 
 import (
@@ -32,9 +32,9 @@ func run(args []string) error {
 	if len(args) == 2 && args[0] == "grpc-interop" {
 		return runInterop(args[1])
 	}
-	servers := map[string]func(context.Context, net.Listener) error{"grpc-go": serveGRPC, "websocket": serveWebSocket, "grpc-interop-server": serveInterop}
+	servers := map[string]func(context.Context, net.Listener) error{"grpc-go": serveGRPC, "grpc-pages": servePages, "websocket": serveWebSocket, "grpc-interop-server": serveInterop}
 	if len(args) != 1 || servers[args[0]] == nil {
-		return errors.New("usage: programs grpc-go | websocket | grpc-interop-server | grpc-check ADDRESS | grpc-interop ADDRESS")
+		return errors.New("usage: programs grpc-go | grpc-pages | websocket | grpc-interop-server | grpc-check ADDRESS | grpc-interop ADDRESS")
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
