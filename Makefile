@@ -107,7 +107,7 @@ test-switching-short:
 verdicts: tools build
 	@packaging/need.sh gunicorn node:nodejs haproxy
 	go -C bench/switching/testdata/programs build -o $(CURDIR)/bin/switching-programs .
-	$(GOTEST) ./bench/verdicts -parallel 50 -timeout 0 -binary $(CURDIR)/bin/starling -seed $(SEED) -only '$(ONLY)' $(VERDICTFLAGS)
+	$(GOTEST) ./bench/verdicts -parallel $$((10 * $$(nproc))) -timeout 0 -binary $(CURDIR)/bin/starling -seed $(SEED) -only '$(ONLY)' $(VERDICTFLAGS)
 # Only scenarios whose verdict does not depend on the host's speed.
 verdicts-short:
 	$(MAKE) verdicts SEED=1 ONLY='(same-probes|hotfix-busy|dropped-busy|crash-none)-node|(same-none|fix404-busy|404-busy)-gunicorn|(same-probes|hotfix-busy|5xx-busy)-grpc'
