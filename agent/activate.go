@@ -147,7 +147,7 @@ func (a *activation) replace(ctx context.Context) (driver.Instance, error) {
 	case a.users.change && a.users.before != -1 && a.dir.hasData():
 		return nil, fmt.Errorf("%w: the data directory has to change owner", driver.ErrStopFirst)
 	}
-	a.spec.Previous, a.spec.Reverts = &a.was.goal.Deploy, reverts(a.spec.Goal, a.was.goal)
+	a.spec.Previous, a.spec.Reverts = &a.was.goal.Deploy, reverts(a.spec.Goal, a.was.goal) && a.maySkipHealthyAfter()
 	a.spec.Promote = func() error { return a.dir.switchTo(a.spec.Goal.Artifact) }
 	a.spec.Demote = func() error { return a.dir.switchTo(a.was.goal.Artifact) }
 	a.spec.Commit = func(ctx context.Context) error { return a.commit(ctx, a.spec.Tree) }

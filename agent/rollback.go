@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/traffic"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -30,4 +31,13 @@ func reverts(goal, running *starling.Goal) bool {
 		return false
 	}
 	return goal.IsRevert() || running.Deploy.Strategy.Traffic != nil && goal.Deploy.Strategy.Traffic == nil
+}
+
+// maySkipHealthyAfter reports whether a revert may move clients early. An app with earlier defaults may need that time
+// to get ready, so its clients move only if they are being failed where they are.
+func (a *activation) maySkipHealthyAfter() bool {
+	if starling.RevertsAfterFirstCheck.AppliesTo(&a.spec.Goal.Deploy) || a.previousIsDown() {
+		return true
+	}
+	return traffic.Failing(a.native.Requests().Report().Of(a.was.goal.Deployment))
 }

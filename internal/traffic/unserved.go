@@ -18,6 +18,12 @@ func Unserved(c starling.TrafficCounts) starling.TrafficCounts {
 	return counts{Requests: c.Requests - c.ClientErrors + c.Refused, Errors: c.Errors + c.Refused}
 }
 
+// Failing reports whether a release has crashed, or now fails most requests or probes, or clearly more requests than before.
+func Failing(t starling.ReleaseTraffic) bool {
+	recent := Unserved(t.Recent)
+	return t.Crashed > 0 || max(recent.ErrorRate(), probesOf(t.Recent).rate()) >= maxBaselineRate || Worse(recent, Unserved(t.Before))
+}
+
 // inOutage reports whether old fails many requests that fresh serves. Their latencies then measure different requests.
 func inOutage(old, fresh counts) bool {
 	unsuccessful := func(c counts) counts { return counts{Requests: c.Requests, Errors: c.Errors + c.ClientErrors} }

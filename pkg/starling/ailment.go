@@ -53,7 +53,7 @@ type Ailment struct {
 	Targets    int             `json:"targets"`           // machines that should run the app
 	Since      time.Time       `json:"since"`             // when the region's leader first noticed, by its clock
 	Samples    []FailureSample `json:"samples,omitempty"` // some of the machines, with the reason
-	// Rollback is the command that restores the previous release. It is empty if there is none, or a rollback or revert is in progress.
+	// Rollback is the command that restores the previous release. It is empty if there is none, during a busy warm-up, or while a rollback or revert is in progress.
 	Rollback string `json:"rollback,omitempty"`
 	// Reverting says that Deployment has been withdrawn, and that its machines are returning to the previous release.
 	Reverting bool `json:"reverting,omitempty"`

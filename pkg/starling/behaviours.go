@@ -20,6 +20,7 @@ const (
 	LeavesBrokenMachines
 	ChecksFirstPage
 	WatchesWithoutProxy
+	RevertsAfterFirstCheck
 	SkipsEmptyRegions
 	NeverRepeatsHooks
 	behaviourCount
@@ -62,6 +63,8 @@ var behaviours = [behaviourCount]struct {
 		change: "with a TCP check, a new release is not healthy while it answers GET / with a server error"},
 	WatchesWithoutProxy: {since: Defaults5, affects: noApp,
 		change: "traffic.watch is accepted without the HTTP proxy"},
+	RevertsAfterFirstCheck: {since: Defaults5, affects: (*DeploySpec).Supervised,
+		change: "a revert moves clients before healthy_after has passed, even away from a release that still serves them"},
 	SkipsEmptyRegions: {since: Defaults5, affects: anyApp,
 		change: "a region without a machine of the app does not hold its deployments"},
 	NeverRepeatsHooks: {since: Defaults5, affects: hasWorkerHooks,

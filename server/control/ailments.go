@@ -87,9 +87,11 @@ func (r *LeaderState) ToldAilments(v raftfsm.View, now time.Time) []starling.Ail
 func (r *LeaderState) AllAilments(v raftfsm.View, now time.Time) []starling.Ailment {
 	out := r.mergedAilments(v, now)
 	for i := range out {
-		if d, ok := v.Deployment(out[i].Deployment); ok && !restoredFor(v, d).IsZero() {
+		switch d, known := v.Deployment(out[i].Deployment); {
+		case known && !restoredFor(v, d).IsZero():
 			out[i].Reverting = true
-		} else if !cell.OnlyMachineFaults(out[i].Samples) {
+		case known && warmingUp(d, now) && onlyTimeouts(out[i].Samples):
+		case !cell.OnlyMachineFaults(out[i].Samples):
 			out[i].Rollback = v.RollbackCommand(out[i].App)
 		}
 	}

@@ -115,7 +115,7 @@ func (c *Deciding) failingMachines(w *watch) string {
 		}
 		// A crashed machine may also be failed or ailing, so the counts are not added.
 		crashed, ailing := r.Traffic.Of(c.Dep.ID).Crashed, cmp.Or(r.Ailing, &starling.Ailing{})
-		if cell.OnlyMachineFaults(ailing.Samples) || c.warmingUp() && onlyTimeouts(ailing.Samples) {
+		if cell.OnlyMachineFaults(ailing.Samples) || warmingUp(c.Dep, c.Obs.Now) && onlyTimeouts(ailing.Samples) {
 			ailing = &starling.Ailing{}
 		}
 		targets += r.Counts.Target
@@ -142,9 +142,12 @@ func (c *Deciding) failingMachines(w *watch) string {
 
 // warmingUp reports whether a machine may still be within warm_up, or within the health window that follows a busy period.
 // It counts from the end of the deployment, because reports do not say when a machine switched.
-func (c *Deciding) warmingUp() bool {
-	spec := &c.Dep.Spec.Deploy
-	return c.Dep.EndedAt.IsZero() || c.Obs.Now.Sub(c.Dep.EndedAt) < spec.Strategy.Traffic.WithDefaults().WarmUp.D()+spec.HealthWindow()
+func warmingUp(d *starling.Deployment, now time.Time) bool {
+	spec := &d.Spec.Deploy
+	if spec.Strategy.Traffic == nil {
+		return false
+	}
+	return d.EndedAt.IsZero() || now.Sub(d.EndedAt) < spec.Strategy.Traffic.WithDefaults().WarmUp.D()+spec.HealthWindow()
 }
 
 func onlyTimeouts(samples []starling.FailureSample) bool {
