@@ -76,6 +76,8 @@ func (c *comparison) observe(in *reading, warmUp time.Duration, now time.Time) {
 	endsOutage, sharedOutage := c.sum.endsOutage(), c.signals[0].sharedRise >= outageRate
 	for i := range c.signals {
 		switch s := &c.signals[i]; {
+		case s.subject == failedRequests && c.sum.hidErrors():
+			s.suspend()
 		case s.subject == failedRequests, s.subject == refusedRequests:
 			s.observe(in, true, now)
 		case endsOutage:

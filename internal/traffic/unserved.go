@@ -41,6 +41,12 @@ func (r *reading) endsOutage() bool {
 	return inOutage(r.baseline.Total, r.fresh.Total) && inOutage(r.baseline.Total, r.baseline.Before)
 }
 
+// hidErrors reports whether the previous release had few errors only because it refused the requests that cause them.
+func (r *reading) hidErrors() bool {
+	old, _ := r.compared()
+	return old.ClientErrors > old.Errors && served(r.fresh.Total) >= provenAfter && inOutage(old, r.fresh.Total)
+}
+
 // servesNobody tests whether the release has failed or refused nearly all visitors since its start, at the level alpha.
 func (c *comparison) servesNobody(alpha float64) finding {
 	fresh, baseline, history := errorsOf(Unserved(c.sum.fresh.Total)), errorsOf(Unserved(c.sum.baseline.Total)), errorsOf(Unserved(c.sum.history()))
