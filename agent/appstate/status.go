@@ -155,7 +155,7 @@ func (s *State) flagUnhealthy(m *starling.MachineReport) {
 		if m.Reason != "" {
 			m.Reason += "; "
 		}
-		m.Ailing, m.Reason = true, m.Reason+"the release still running: "+why
+		m.Ailing, m.Reason = true, m.Reason+starling.StillRunningText+why
 	}
 }
 

@@ -60,3 +60,6 @@ type Ailment struct {
 	// Privacy is set only between regions, for a private app. They use it to check that they agree on its permissions.
 	Privacy string `json:"privacy,omitempty"`
 }
+
+// StillRunningText precedes, in a machine's reason, a problem of the release that its goal has yet to replace.
+const StillRunningText = "the release still running: "

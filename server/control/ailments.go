@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -50,11 +51,29 @@ func (r *LeaderState) OwnAilments(v raftfsm.View, now time.Time) []starling.Ailm
 		}
 		if d := r.Cells.reverting(v, app); d != nil { // the goal already names the previous release, which is not at fault
 			a.Deployment, a.Generation, a.Artifact = d.ID, d.Generation, d.Artifact
+		} else if rel, ok := v.Release(app); ok && switching(v, g) && onlyPreviousFails(g, fleet.Ailing, fleet.Traffic) { // as during a hotfix
+			a.Deployment, a.Generation, a.Artifact = rel.Deployment, rel.Generation, rel.Artifact
 		}
 		out = append(out, a)
 	}
 	r.ailments.setSince(out, now)
 	return out
+}
+
+// onlyPreviousFails reports whether all problems during a rollout are on machines that have yet to switch.
+func onlyPreviousFails(g *starling.Goal, ailing *starling.Ailing, report *starling.TrafficReport) bool {
+	if t := report.Of(g.Deployment); requestsFail(t.Recent, t.AllBefore()) {
+		return false
+	}
+	return ailing == nil || !slices.ContainsFunc(ailing.Samples, func(s starling.FailureSample) bool {
+		return !strings.Contains(s.Reason, starling.StillRunningText)
+	})
+}
+
+// beingReplaced reports whether a rollout is replacing the ailing release, which a rollback would restore.
+func beingReplaced(v raftfsm.View, a *starling.Ailment) bool {
+	g, ok := v.Goal(a.App)
+	return ok && g.Deployment != a.Deployment && switching(v, g)
 }
 
 // setSince fills in when each app became unhealthy, and forgets apps that have recovered.
@@ -90,7 +109,7 @@ func (r *LeaderState) AllAilments(v raftfsm.View, now time.Time) []starling.Ailm
 		switch d, known := v.Deployment(out[i].Deployment); {
 		case known && !restoredFor(v, d).IsZero():
 			out[i].Reverting = true
-		case known && warmingUp(d, now) && onlyTimeouts(out[i].Samples):
+		case known && warmingUp(d, now) && onlyTimeouts(out[i].Samples), beingReplaced(v, &out[i]):
 		case !cell.OnlyMachineFaults(out[i].Samples):
 			out[i].Rollback = v.RollbackCommand(out[i].App)
 		}

@@ -1,6 +1,7 @@
 package deploy_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -99,5 +100,18 @@ func TestPausedRolloutShowsFailingRequests(t *testing.T) {
 	s.Await("v2", starling.PhaseFailed)
 	if s.For(5 * time.Second); len(s.Server.Status.Ailments()) > 0 {
 		t.Errorf("after the revert: %+v", s.Server.Status.Ailments())
+	}
+}
+
+func TestNoAdviceToRollAHotfixBackToTheOutage(t *testing.T) {
+	for _, outage := range []servertest.Fault{{ErrorRate: 1}, {Ailing: true, Reason: starling.StillRunningText + "it crashes"}} {
+		s := secondRollout(t, watchOneMinute)
+		outage.Stays = true
+		s.Break("v1", outage)
+		s.For(20 * time.Second)
+		got := s.Term.State.AllAilments(s.FSM.View(), s.Clock.Now())
+		if len(got) == 0 || slices.ContainsFunc(got, func(a starling.Ailment) bool { return a.Deployment != "v1" || a.Rollback != "" }) {
+			t.Errorf("%+v: %+v", outage, got)
+		}
 	}
 }

@@ -67,7 +67,7 @@ func (s *Service) failureOutput(ctx context.Context, d *starling.Deployment, cen
 			break
 		}
 	}
-	if len(best.lines) == 0 {
+	if best.rank < logtext.RankProblem { // an ordinary line explains nothing, and may be from the previous release
 		return problem
 	}
 	return &starling.Output{Region: best.from.Region, Machine: best.from.Node, Text: logtext.LastLines(strings.Join(best.lines, "\n"), maxExcerptLines) + "\n"}
