@@ -34,8 +34,9 @@ func wantNoRevert(t *testing.T, s *servertest.Serving, name string) {
 	}
 }
 
-func awaitRevert(t *testing.T, s *servertest.Serving, name string) *starling.Deployment {
+func awaitRevert(t *testing.T, s *servertest.Serving) *starling.Deployment {
 	t.Helper()
+	const name = "v2"
 	from := s.Clock.Now()
 	if !s.Until(30*time.Second, func() bool { return s.Deployment(name).RevertedBy != "" }) {
 		t.Fatalf("%s was not reverted: %q", name, s.Events(starling.EventDeploymentUnhealthy))
@@ -67,7 +68,7 @@ func TestWatchReverts(t *testing.T) {
 					s.Regions[2].Reelect()
 				}
 				s.Faults["v2"] = onlyIn("ap", 4, fault)
-				rollback := awaitRevert(t, s, "v2")
+				rollback := awaitRevert(t, s)
 				wantEverywhere(t, s, "v1")
 				servertest.Contains(t, rollback.Rollback.Reason, reason)
 				servertest.Contains(t, servertest.Text(t, slices.Collect(s.FSM.View().AuditWaiting())), "automatic rollback "+rollback.ID, reason)
@@ -93,7 +94,7 @@ func TestWatchToleratesMaxFailedAndShortAilments(t *testing.T) {
 	s.Faults["v2"] = onlyIn("us", 3, servertest.Fault{Crashed: true, Ailing: true})
 	wantNoRevert(t, s, "v2")
 	s.Faults["v2"] = onlyIn("us", 4, servertest.Fault{Crashed: true})
-	awaitRevert(t, s, "v2")
+	awaitRevert(t, s)
 }
 
 func TestWatchToleratesTimeoutsOnlyDuringWarmUp(t *testing.T) {
@@ -105,7 +106,7 @@ func TestWatchToleratesTimeoutsOnlyDuringWarmUp(t *testing.T) {
 		t.Errorf("during the warm-up: %+v", got)
 	}
 	wantNoRevert(t, s, "v2")
-	awaitRevert(t, s, "v2")
+	awaitRevert(t, s)
 }
 
 func TestWatchNeedsNoProxyFromDefaults5(t *testing.T) {
@@ -117,7 +118,7 @@ func TestWatchNeedsNoProxyFromDefaults5(t *testing.T) {
 		t.Errorf("the waves waited for requests: %+v", verdicts)
 	}
 	s.Break("v2", servertest.Fault{Ailing: true})
-	awaitRevert(t, s, "v2")
+	awaitRevert(t, s)
 }
 
 func TestWatchIgnoresAMachineThatWasLeftBehind(t *testing.T) {
@@ -128,7 +129,7 @@ func TestWatchIgnoresAMachineThatWasLeftBehind(t *testing.T) {
 	s.Release("v2")
 	wantNoRevert(t, s, "v2")
 	s.Faults["v2"] = onlyIn("eu", 1, servertest.Fault{Failed: true})
-	awaitRevert(t, s, "v2")
+	awaitRevert(t, s)
 }
 
 func TestWatchEndsAndWritesNothing(t *testing.T) {
