@@ -46,8 +46,8 @@ func (m trafficMetrics) collect(out chan<- prometheus.Metric, t *replica.Term, v
 		for _, r := range fleet.Traffic.All() {
 			id := strings.ToValidUTF8(r.Deployment, "?")
 			gauge(m.machines, float64(r.Machines), g.App, id)
-			gauge(m.requests, float64(r.Recent.Requests), g.App, id)
-			gauge(m.errors, float64(r.Recent.Errors), g.App, id)
+			gauge(m.requests, float64(r.Recent.AsLogged().Requests), g.App, id)
+			gauge(m.errors, float64(r.Recent.AsLogged().Errors), g.App, id)
 			if r.Recent.Timed() > 0 {
 				gauge(m.latency, r.Recent.Quantile(0.5).Seconds(), g.App, id, "50")
 				gauge(m.latency, r.Recent.Quantile(0.99).Seconds(), g.App, id, "99")

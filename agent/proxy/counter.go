@@ -89,6 +89,9 @@ func (c *counter) take() *Traffic {
 	defer c.mu.Unlock()
 	if t.Releases, c.releases = c.releases, nil; t.Releases != nil {
 		t.Visits, t.Age = c.visits, c.now()-c.first
+		for name, v := range t.Visits {
+			v.LoggedProbes, v.LoggedProbeErrors = t.Releases[name].Requests-v.Requests, t.Releases[name].Errors-v.Errors
+		}
 	}
 	return t
 }

@@ -60,7 +60,7 @@ func (t *traits) add(name, value string) {
 		t.hasHost = true
 	case "user-agent":
 		t.hasUserAgent, t.browser = true, strings.HasPrefix(value, "Mozilla/")
-		t.firstPage = value == "starling"
+		t.firstPage = value == "starling" && t.method == "GET" && t.target == "/"
 		for _, prefix := range [...]string{"ELB-HealthChecker/", "GoogleHC/", "Envoy/HC", "Consul Health Check"} {
 			t.healthCheck = t.healthCheck || strings.HasPrefix(value, prefix)
 		}
@@ -98,10 +98,11 @@ type record struct {
 
 // begin follows the request's head. sent says whether its body has arrived too.
 func (r *record) begin(c *client, routes *Routes, request traits, sent bool) {
-	if c.pool != c.server.public.pool || routes.Release == "" && len(routes.Backends) > 0 || request.firstPage {
+	if c.pool != c.server.public.pool || routes.Release == "" && len(routes.Backends) > 0 {
 		return
 	}
 	r.counter, r.client, r.request, r.routes, r.sent = c.server.counter, c.origin.from.Addr(), request, routes, sent
+	r.counted = request.firstPage // it is only logged
 	path := loggedTarget(request.target, false)
 	r.route, r.probe = traffic.RouteOf(request.method, path), request.isProbe(path, routes.HealthPath)
 	r.since = r.counter.now()

@@ -39,7 +39,7 @@ func (r *record) visit(o outcome) traffic.Request {
 		q.Latency = -1
 	}
 	switch {
-	case o == abandoned, o == failed && r.status == 0, r.grpcStatus == grpcDeadlineExceeded:
+	case o == abandoned, o == failed && (r.status == 0 || r.grpcStatus == grpcDeadlineExceeded):
 		q.Result = traffic.TimedOut
 	case o == failed, o == cutOff:
 		q.Result = traffic.Failed

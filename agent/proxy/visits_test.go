@@ -53,7 +53,7 @@ func TestOnlyVisitorsSuccessesAreTimedForTheAnalysis(t *testing.T) {
 			})
 		}
 		got := []int64{visits.Probes, visits.Requests, visits.Timed(), visits.ClientErrors, visits.Refused, visits.Errors, visits.TimedOut}
-		if !slices.Equal(got, []int64{1, 5, 1, 2, 1, 2, 1}) || all.Timed() != 4 {
+		if !slices.Equal(got, []int64{1, 5, 1, 2, 1, 2, 1}) || all.Timed() != 4 || visits.AsLogged().Requests != all.Requests {
 			t.Errorf("for the analysis %+v, for metrics %+v", visits, all)
 		}
 	})

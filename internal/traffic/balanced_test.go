@@ -166,6 +166,7 @@ func TestVerdictsBehindALoadBalancer(t *testing.T) {
 		"5xx":                            {site{old: normal, fresh: answers(Failed, probePath, "/wp-login.php")}, mix, mix, firstWave},
 		"404":                            {site{old: normal, fresh: answers(ClientError, probePath)}, mix, mix, firstWave + "4xx"},
 		"404 except for a file":          {site{old: normal, fresh: answers(ClientError, probePath, "/logo"), machines: 2}, mix, mix, firstWave + "4xx"},
+		"errors after a scanner":         {site{old: normal, fresh: answers(Failed, probePath, "/")}, "/ / /item/1" + strings.Repeat(" /wp-login.php", 5), "/ / /item/1", "errors have risen"},
 		"hangs":                          {site{old: normal, fresh: answers(TimedOut, probePath)}, "/", "/", firstWave},
 		"slow":                           {site{old: normal, fresh: takesTimes(3)}, mix, mix, "latency|slower"},
 		"refuses probes":                 {site{old: normal, fresh: answers(ClientError, "/")}, "/", "/", firstWave + "health checks"},
@@ -194,19 +195,42 @@ func TestProbesAloneDelayNoWave(t *testing.T) {
 }
 
 func TestReleaseThatFailsItsFewVisitorsDoesNotPass(t *testing.T) {
-	for failed, want := range map[int64]starling.VerdictState{1: starling.VerdictSkipped, 3: starling.VerdictFailed} {
+	failed, hung, refused := counts{Requests: 1, Errors: 1}, counts{Requests: 1, Errors: 1, TimedOut: 1}, counts{Requests: 1, ClientErrors: 1, Refused: 1}
+	for _, c := range []struct {
+		request         counts
+		times, interval int64
+		want            starling.VerdictState
+	}{
+		{failed, 1, 60, starling.VerdictSkipped},
+		{failed, 3, 60, starling.VerdictFailed},
+		{hung, 100, 10, starling.VerdictFailed},
+		{refused, 3, 60, starling.VerdictFailed},
+		{refused, 15, 1, starling.VerdictSkipped},
+	} {
 		now, a := time.Unix(1e9, 0), NewAnalysis("new", &starling.TrafficAnalysis{})
+		r := starling.ReleaseTraffic{Deployment: "new", Machines: 1, Before: answered(30, time.Millisecond)}
 		var v starling.MetricVerdict
 		for s := int64(0); !v.State.Final(); s++ {
-			n := min(failed, (s+59)/60)
-			r := starling.ReleaseTraffic{Deployment: "new", Machines: 1, Before: answered(30, time.Millisecond), Total: counts{Requests: n, Errors: n}}
 			now = now.Add(time.Second)
 			a.Observe(map[string]*starling.TrafficReport{"eu": {Stream: 1, Releases: []starling.ReleaseTraffic{r}}}, now)
 			v = a.Verdict(Step{Regions: []string{"eu"}, Healthy: 1, Settled: true, Baked: true}, now)
+			if s%c.interval == 0 && r.Total.Requests < c.times {
+				r.Total = r.Total.Add(c.request)
+			}
 		}
-		if v.State != want {
-			t.Errorf("%d failed requests: %+v", failed, v)
+		if v.State != c.want {
+			t.Errorf("%+v: %+v", c, v)
 		}
+	}
+}
+
+func TestRoutesOutlastAReleaseWithoutVisitors(t *testing.T) {
+	var rs Routes
+	var c counts
+	rs.Count(&c, "a", Request{Route: 1})
+	rs.Count(&c, "b", Request{Route: 2, Probe: true})
+	if rs.Count(&c, "c", Request{Route: 1, Result: ClientError}); c.Refused != 1 {
+		t.Errorf("%+v", c)
 	}
 }
 

@@ -68,10 +68,10 @@ func (c *comparison) observe(in *reading, warmUp time.Duration, now time.Time) {
 	if !c.suspect() && c.signals[0].fresh.trials == 0 {
 		c.suspected = reading{}
 	}
+	c.sum.accumulate(in)
 	if c.warming = now.Sub(c.switchedAt) < warmUp; c.warming {
 		in = in.withTimeoutsCanceled()
 	}
-	c.sum.accumulate(in)
 	c.suspected.accumulate(in)
 	endsOutage, sharedOutage := c.sum.endsOutage(), c.signals[0].sharedRise >= outageRate
 	for i := range c.signals {

@@ -2,6 +2,7 @@ package traffic
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -75,7 +76,7 @@ type releaseRoutes struct {
 type routeTable map[Route]*routeStats
 
 type routeStats struct {
-	served   bool // by this release or the one before
+	served   bool // by this release or an earlier one
 	failures int  // in a row
 	timed    counts
 
@@ -102,10 +103,21 @@ func (rs *Routes) release(name string) *releaseRoutes {
 		r = rs.releases[i]
 		rs.releases = slices.Delete(rs.releases, i, i+1)
 	} else if r = (&releaseRoutes{name: name, own: routeTable{}}); len(rs.releases) > 0 {
-		r.reference = rs.releases[len(rs.releases)-1].own
+		r.reference = rs.releases[len(rs.releases)-1].known()
 	}
 	rs.releases = append(slices.Delete(rs.releases, 0, max(0, len(rs.releases)+1-meteredReleases)), r)
 	return r
+}
+
+// known returns the release's routes, and as many as fit of those that only earlier releases were asked for.
+func (r *releaseRoutes) known() routeTable {
+	all := maps.Clone(r.own)
+	for route, s := range r.reference {
+		if all[route] == nil && len(all) < maxRoutes-1 {
+			all[route] = s
+		}
+	}
+	return all
 }
 
 func (r *releaseRoutes) stats(route Route) *routeStats {

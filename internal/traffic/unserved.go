@@ -11,6 +11,9 @@ import (
 // provenAfter is how many requests a release must have served, before a flood of 4xx is blamed on its clients.
 const provenAfter = 10
 
+// longestBurst is how long one client's bad requests are expected to last.
+const longestBurst = 30 * time.Second
+
 func served(c counts) int64 { return max(0, c.Requests-c.Errors-c.Canceled-c.ClientErrors) }
 
 // Unserved returns counts whose errors include the 4xx on routes that used to work. It omits other 4xx, such as a scanner's.
@@ -44,7 +47,10 @@ func (r *reading) endsOutage() bool {
 // hidErrors reports whether the previous release had few errors only because it refused the requests that cause them.
 func (r *reading) hidErrors() bool {
 	old, _ := r.compared()
-	return old.ClientErrors > old.Errors && served(r.fresh.Total) >= provenAfter && inOutage(old, r.fresh.Total)
+	if old.ClientErrors <= old.Errors || served(r.fresh.Total) < provenAfter || !inOutage(old, r.fresh.Total) {
+		return false
+	}
+	return 10*served(old) < old.Requests || r.fresh.Total.ErrorRate() < outageRate // otherwise its 4xx may be a scanner's
 }
 
 // servesNobody tests whether the release has failed or refused nearly all visitors since its start, at the level alpha.
@@ -57,7 +63,7 @@ func (c *comparison) servesNobody(alpha float64) finding {
 		return nothing
 	case c.sum.fresh.Total.ClientErrors == 0: // streakHarm decides
 		return suspected
-	case fresh.events < streakErrors, c.unserved.length() < blockLength:
+	case fresh.events < streakErrors, !c.successesCollapsed(), c.warming && c.sum.fresh.Total.TimedOut > 0:
 		return suspected
 	}
 	tested, rate := difference(fresh, baseline, history)
@@ -65,6 +71,20 @@ func (c *comparison) servesNobody(alpha float64) finding {
 		return suspected
 	}
 	return shown
+}
+
+// successesCollapsed tells a release that refuses its usual visitors from a burst of bad requests.
+func (c *comparison) successesCollapsed() bool {
+	expected := c.unserved.expected(c.sum.fresh)
+	if float64(served(c.sum.fresh.Total)) > 1+expected/5 || c.unserved.length() < blockLength {
+		return false
+	}
+	return expected >= provenAfter || c.unserved.length() >= longestBurst
+}
+
+// RefusesNearlyAll reports whether 4xx on routes that used to work amount to an outage.
+func RefusesNearlyAll(c starling.TrafficCounts) bool {
+	return c.Refused >= streakErrors && Unserved(c).ErrorRate() >= streakErrorRate
 }
 
 func (c *comparison) observeUnserved(in *reading, now time.Time) {
@@ -83,7 +103,7 @@ func (a *Analysis) failsItsFewVisitors() bool {
 		if served(c.sum.fresh.Total) > 0 {
 			return false
 		}
-		if c.servesNobody(falseAlarmRate) != nothing {
+		if c.servesNobody(falseAlarmRate) != nothing && (c.sum.fresh.Total.Refused == 0 || c.successesCollapsed()) {
 			failed += Unserved(c.sum.fresh.Total).Errors
 		}
 	}

@@ -17,7 +17,7 @@ type TrafficSummary struct {
 	Requests   int64   `json:"requests"`
 	Errors     int64   `json:"errors"`
 	Canceled   int64   `json:"canceled,omitempty" doc:"Other requests whose client left before the end of the response"`
-	MedianMS   float64 `json:"median_ms,omitempty" doc:"Of requests without an error; omitted if there were none"`
+	MedianMS   float64 `json:"median_ms,omitempty" doc:"Of visitors' successful requests; omitted if there were none"`
 	P99MS      float64 `json:"p99_ms,omitempty"`
 }
 

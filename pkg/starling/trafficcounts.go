@@ -56,6 +56,14 @@ type TrafficCounts struct {
 	// Probes are the health checks of load balancers. They are not among the Requests.
 	Probes       int64 `json:"probes,omitempty"`
 	FailedProbes int64 `json:"failed_probes,omitempty"`
+	// LoggedProbes are those that metrics and the access log show as requests, and LoggedProbeErrors as errors.
+	LoggedProbes      int64 `json:"logged_probes,omitempty"`
+	LoggedProbeErrors int64 `json:"logged_probe_errors,omitempty"`
+}
+
+// AsLogged returns counts whose Requests and Errors agree with the access log.
+func (c TrafficCounts) AsLogged() TrafficCounts {
+	return TrafficCounts{Requests: c.Requests + c.LoggedProbes, Errors: c.Errors + c.LoggedProbeErrors, Canceled: c.Canceled, Latency: c.Latency}
 }
 
 // Add returns the sum of two counts.
@@ -88,6 +96,8 @@ func (c TrafficCounts) combine(o TrafficCounts, sign int64) TrafficCounts {
 	c.UsualLatency += sign * o.UsualLatency
 	c.Probes += sign * o.Probes
 	c.FailedProbes += sign * o.FailedProbes
+	c.LoggedProbes += sign * o.LoggedProbes
+	c.LoggedProbeErrors += sign * o.LoggedProbeErrors
 	return c
 }
 
@@ -96,6 +106,7 @@ func (c TrafficCounts) valid() bool {
 		{c.Requests, maxTrafficCount}, {c.Errors, c.Requests}, {c.Canceled, c.Requests}, {c.UsualLatency, c.Requests},
 		{c.ClientErrors, c.Requests - c.Errors}, {c.Refused, c.ClientErrors}, {c.TimedOut, c.Errors}, {c.UsualErrors, c.Errors},
 		{c.Probes, maxTrafficCount}, {c.FailedProbes, c.Probes}, {int64(len(c.Latency)), LatencyBuckets},
+		{c.LoggedProbes, maxTrafficCount}, {c.LoggedProbeErrors, c.LoggedProbes},
 	} {
 		if n.part < 0 || n.part > n.whole {
 			return false

@@ -101,7 +101,7 @@ func (c *Deciding) previousFailed() bool {
 	for _, r := range c.Obs.Reports[c.Dep.App] {
 		before = before.Add(r.Traffic.Of(c.Dep.ID).Before)
 	}
-	return mostlyFails(traffic.Unserved(before))
+	return mostlyFails(before) || traffic.RefusesNearlyAll(before)
 }
 
 // failingMachines returns a reason if more machines than max_failed allows have crashed, failed or stayed unhealthy.

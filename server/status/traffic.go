@@ -62,7 +62,7 @@ func summarizeReleases(v raftfsm.View, reported []starling.ReleaseTraffic) []sta
 		t := running[id]
 		out = append(out, summarize(id, t.Machines, t.Recent))
 		// After a revert, Previous is the newer release, and Before mixes the requests of both.
-		if _, runs := running[t.Previous]; i == 0 && !runs && t.AllBefore().Requests > 0 && number(t.Previous) < number(id) {
+		if _, runs := running[t.Previous]; i == 0 && !runs && t.AllBefore().AsLogged().Requests > 0 && number(t.Previous) < number(id) {
 			out = append(out, summarize(t.Previous, 0, t.AllBefore()))
 		}
 	}
@@ -70,6 +70,7 @@ func summarizeReleases(v raftfsm.View, reported []starling.ReleaseTraffic) []sta
 }
 
 func summarize(deployment string, machines int, c starling.TrafficCounts) starling.TrafficSummary {
+	c = c.AsLogged()
 	ms := func(q float64) float64 {
 		return float64(c.Quantile(q).Round(time.Microsecond)) / float64(time.Millisecond)
 	}
