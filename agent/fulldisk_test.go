@@ -50,7 +50,7 @@ func TestDrainAndUndrainOutlastAFullDisk(t *testing.T) {
 	r := newRegion(t)
 	r.startCache()
 	m := r.machine("m1")
-	r.leader.setGoal(goal(1, r.push(versionFiles("v1", "ok")), running(t)))
+	r.leader.setGoal(goal(1, r.push(versionFiles("v1", "ok")), running(t), func(g *starling.Goal) { g.Deploy.Port = m.port })) // a drain frees a fixed port
 	m.await(1, starling.MachineHealthy)
 
 	// Only the ports are on the full disk, as when another writer takes the reserve's space after the record was saved.

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"maps"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -144,4 +145,14 @@ func (b *portBook) reclaim(app string, d *starling.DeploySpec) error {
 		all[other] = bookedPorts{Given: given, Asked: all[other].Asked}
 	}
 	return b.save(all)
+}
+
+// releasePorts frees a stopped app's ports. One that will return keeps the machine's port. Otherwise the first app to start
+// would get it, and with it this app's clients.
+func (o *operator) releasePorts(temporary bool) error {
+	app := filepath.Base(string(o.dir))
+	if temporary && o.ports.machine != 0 && o.ports.of(app, &starling.DeploySpec{})[""] == o.ports.machine {
+		return nil
+	}
+	return o.ports.release(app)
 }

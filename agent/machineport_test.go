@@ -75,3 +75,28 @@ func TestMachinePortIsReclaimedAtOnceForItsUser(t *testing.T) {
 		}
 	}
 }
+
+func TestDrainedAppKeepsTheMachinesPortUntilItIsDeleted(t *testing.T) {
+	onVirtualTime(t, func(t *testing.T, r *region) {
+		r.startCache()
+		m, g := r.machine("m1"), goal(1, r.push(smallFiles("v1", "ok")))
+		r.leader.setGoal(g)
+		m.await(1, starling.MachineHealthy)
+		if _, err := m.agent.ports.assign("hello", &g.Deploy); err != nil {
+			t.Fatal(err)
+		}
+		r.leader.drain("m1")
+		time.Sleep(time.Minute)
+		m.stop()
+		m.start()
+		time.Sleep(time.Minute)
+		if got := m.agent.ports.of("hello", &g.Deploy); m.current("version") != "" || got[""] != m.port {
+			t.Errorf("after a drain and a restart, the app has the ports %v", got)
+		}
+		r.leader.setGoal(goal(2, starling.Digest{}, func(g *starling.Goal) { g.Deleted, g.Deploy.Targets = true, starling.StoppedTargets }))
+		time.Sleep(time.Minute)
+		if got := m.agent.ports.of("hello", &g.Deploy); got != nil {
+			t.Errorf("the deleted app has the ports %v", got)
+		}
+	})
+}

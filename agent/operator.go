@@ -178,7 +178,7 @@ func (o *operator) resume(goal *starling.Goal, secrets map[string]string) (*driv
 }
 
 // withdraw stops the running release and removes the link "current".
-func (o *operator) withdraw(life context.Context, was standing) outcome {
+func (o *operator) withdraw(life context.Context, was standing, temporary bool) outcome {
 	if err := o.dir.forgetSwitch(); err != nil {
 		return outcome{now: was, err: err}
 	}
@@ -192,7 +192,7 @@ func (o *operator) withdraw(life context.Context, was standing) outcome {
 		was.svc.Stop()
 		was.svc = nil
 	}
-	if err := errors.Join(o.stopAll(was.goal), o.dir.removeCurrent(), o.ports.release(filepath.Base(string(o.dir))), o.vault.Clear()); err != nil {
+	if err := errors.Join(o.stopAll(was.goal), o.dir.removeCurrent(), o.releasePorts(temporary), o.vault.Clear()); err != nil {
 		now, backErr := o.goBack(life, was)
 		return outcome{now: now, err: errors.Join(err, backErr)}
 	}

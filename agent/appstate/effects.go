@@ -22,7 +22,9 @@ type (
 		PreviousFails bool // the previous release is already known not to work here
 	}
 	// Stop stops the running release.
-	Stop struct{}
+	Stop struct {
+		Temporary bool // it returns when the drain ends
+	}
 	// Adopt says that the running processes now belong to another goal.
 	Adopt struct{ Goal *starling.Goal }
 	// Cancel asks the operation to end early. It may be repeated, and the operation may finish regardless.

@@ -95,7 +95,7 @@ func (s *State) activate(t Target) {
 func (s *State) stop(t Target) {
 	if s.rec.Running != nil {
 		s.operation = &t
-		s.emit(Stop{})
+		s.emit(Stop{Temporary: s.rec.Drained && s.asksToRun(t.Goal)})
 	}
 }
 

@@ -58,7 +58,7 @@ func printAilments(out io.Writer, all []starling.Ailment, choose func(*starling.
 	return err
 }
 
-// whyOf explains the named deployment. If name is an app, it explains the deployment of its unhealthy release, or else
+// whyOf explains the named deployment. If name is an app, it explains the deployment of its unhealthy release or the rollout that replaces it, or else
 // its newest one.
 func whyOf(ctx context.Context, c *client.Client, name, machine, region string) (*starling.Why, error) {
 	w, err := c.Why(ctx, name, machine, region)
@@ -67,9 +67,13 @@ func whyOf(ctx context.Context, c *client.Client, name, machine, region string) 
 	}
 	if ailments, aerr := c.Ailments(ctx); aerr == nil {
 		for _, a := range ailments {
-			if a.App == name {
-				return c.Why(ctx, a.Deployment, machine, region)
+			if a.App != name {
+				continue
 			}
+			if next, err := c.Deployments(ctx, starling.DeploymentFilter{App: name, Limit: 1}); err == nil && len(next) > 0 && next[0].Phase == starling.PhaseRollingOut {
+				a.Deployment = next[0].ID // its explanation includes the ailment
+			}
+			return c.Why(ctx, a.Deployment, machine, region)
 		}
 	}
 	newest, derr := c.Deployments(ctx, starling.DeploymentFilter{App: name, Limit: 1})

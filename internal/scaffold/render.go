@@ -77,7 +77,7 @@ func (a *App) writeTraffic(line func(string, ...any)) {
 		line(block + " # also revert on crashes, errors or slow requests, until this long after the deployment")
 	case a.plainTCP && a.fixedPort != "": // with the block, machines would send it an HTTP request
 	case a.Cluster == Current:
-		line(block + " # also roll back a release that keeps crashing, until this long after the deployment")
+		line(block + " # also roll back a release that crashes, until this long after the deployment")
 	}
 }
 
