@@ -72,7 +72,7 @@ func (c *cluster) starling(t *testing.T, args ...string) []byte {
 func (c *cluster) apply(t *testing.T, s scenario, strategy string) {
 	run := map[server]string{
 		node:     `"node", "server.js"`,
-		gunicorn: `"gunicorn", "--bind=127.0.0.1:$PORT", "--threads=64", "wsgi"`,
+		gunicorn: `"gunicorn", "--bind=127.0.0.1:$PORT", "--threads=64", "pages"`,
 		grpc:     fmt.Sprintf(`%q, "grpc-pages"`, c.grpcServer),
 	}[s.server]
 	check := fmt.Sprintf(`http = "http://127.0.0.1:$PORT%s"`, s.healthPath)
