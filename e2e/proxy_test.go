@@ -96,7 +96,14 @@ func TestUpgradeReplacesTheProxyUnderLoad(t *testing.T) {
 				}
 				return pids
 			}
-			var first []int // df3a4fba does not wait for its proxy before it reports success
+			// df3a4fba reports success without waiting for its proxy, which may still exit and be restarted.
+			testenv.Until(t, time.Minute, "the proxy forwards requests", func() bool {
+				stop := postUntilStopped(t, address, 1)
+				time.Sleep(time.Second)
+				sent, failures := stop()
+				return sent > 1 && len(failures) == 0
+			})
+			var first []int
 			testenv.Until(t, time.Minute, "a proxy has the port", func() bool { first = listeners(); return len(first) == 1 })
 			old := first[0]
 			upload, err := net.Dial("tcp", address)
