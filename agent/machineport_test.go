@@ -90,6 +90,7 @@ func TestDrainedAppKeepsTheMachinesPortUntilItIsDeleted(t *testing.T) {
 		m.stop()
 		m.start()
 		time.Sleep(time.Minute)
+		m.agent.Readiness(t.Context()) // synchronizes with the loop, which has loaded the ports
 		if got := m.agent.ports.of("hello", &g.Deploy); m.current("version") != "" || got[""] != m.port {
 			t.Errorf("after a drain and a restart, the app has the ports %v", got)
 		}

@@ -121,11 +121,12 @@ func (t *Tracker) tick() {
 }
 
 func (t *Tracker) collect(release *starling.Goal) {
+	asked := time.Now()
 	answers := t.conf.Take()
 	if t.serving == nil && release != nil {
 		t.stored = t.loadBaseline()
 	}
-	t.apply(release, answers, time.Now())
+	t.apply(release, answers, asked, time.Now())
 	t.saveBaseline()
 	for _, a := range answers {
 		if a != nil && len(a.AccessLog) > 0 && t.conf.AccessLog != nil {
@@ -134,13 +135,13 @@ func (t *Tracker) collect(release *starling.Goal) {
 	}
 }
 
-func (t *Tracker) apply(release *starling.Goal, answers []*proxy.Traffic, now time.Time) {
+func (t *Tracker) apply(release *starling.Goal, answers []*proxy.Traffic, asked, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if counting := !slices.Contains(answers, nil); len(answers) > 0 && counting != t.counting {
 		t.counting, t.reportDue = counting, now
 	}
-	t.count(release, answers, now)
+	t.count(release, answers, asked, now)
 	if old := t.serving; release != old {
 		maps.DeleteFunc(t.crashed, func(g starling.Generation, _ bool) bool {
 			return release == nil || g != release.Generation && g != old.Generation // a failed switch returns to old
@@ -164,8 +165,12 @@ func (t *Tracker) apply(release *starling.Goal, answers []*proxy.Traffic, now ti
 }
 
 // count feeds the meter. The previous release's last requests come first, so that they are part of the new one's Before.
-func (t *Tracker) count(release *starling.Goal, answers []*proxy.Traffic, now time.Time) {
+func (t *Tracker) count(release *starling.Goal, answers []*proxy.Traffic, asked, now time.Time) {
 	var own, ownTotal, inherited starling.TrafficCounts
+	uptime := now.Sub(t.began)
+	if len(t.totals) == 0 { // a slow first answer must not make inherited counts look recent
+		uptime = asked.Sub(t.began)
+	}
 	t.meter.Waiting = 0
 	for _, a := range answers {
 		if a == nil {
@@ -176,7 +181,7 @@ func (t *Tracker) count(release *starling.Goal, answers []*proxy.Traffic, now ti
 		}
 		for deployment, c := range a.Releases {
 			visits := cmp.Or(a.Visits[deployment], c) // metrics include probes, and the analysis does not
-			switch current, old := release != nil && deployment == release.Deployment, a.Age > now.Sub(t.began); {
+			switch current, old := release != nil && deployment == release.Deployment, a.Age > uptime; {
 			case c == nil:
 			case current && old:
 				inherited = inherited.Add(*visits)
