@@ -30,6 +30,8 @@ var floors = map[string]int{
 	"internal/broadcast":     0,
 	"server/exclusion":       1,
 	"internal/selftest":      1,
+	"internal/buildinputs":   1,
+	"internal/filetime":      1,
 	"internal/traffic":       1,
 	"raftfsm":                1,
 	"swarm":                  1,

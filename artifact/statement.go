@@ -25,6 +25,7 @@ type Build struct {
 	Ref                string // the commit, branch or tag that was asked for
 	Sandboxed          bool
 	StartedAt, EndedAt time.Time
+	Tags               string // digest of the tags that the build read, or "unread"; empty: unknown
 }
 
 // statement is an in-toto Statement v1 whose predicate is SLSA Provenance v1.
@@ -48,7 +49,8 @@ type definition struct {
 	Type     string     `json:"buildType"`
 	External parameters `json:"externalParameters"`
 	Internal struct {
-		Sandboxed bool `json:"sandboxed"`
+		Sandboxed bool   `json:"sandboxed"`
+		Tags      string `json:"tags,omitempty"`
 	} `json:"internalParameters"`
 	Resolved []resource `json:"resolvedDependencies"`
 }
@@ -80,7 +82,7 @@ func (b *Build) statement(builder string) *statement {
 	}
 	repo := starling.MaskURLs(b.App.Source.Git)
 	def, run := &s.Predicate.Definition, &s.Predicate.Run
-	def.Type, def.Internal.Sandboxed = buildType, b.Sandboxed
+	def.Type, def.Internal.Sandboxed, def.Internal.Tags = buildType, b.Sandboxed, b.Tags
 	def.External = parameters{App: b.App.Name, Repository: repo, Ref: b.Ref, Build: b.App.Build}
 	def.Resolved = []resource{{URI: gitURI(repo) + "@" + b.Ref, Digest: map[string]string{"gitCommit": b.SHA}}}
 	if spec := b.App.Build; spec != nil && spec.Image != "" {

@@ -32,3 +32,23 @@ func (w *Worker) sign(ctx context.Context, manifest []byte, b *artifact.Build) (
 	}
 	return envelope, attestation, nil
 }
+
+// acceptedStatements returns the provenance in an envelope that is valid and meets the app's demand, newest first.
+func (w *Worker) acceptedStatements(app *starling.App, d starling.Digest, envelope []byte) (accepted []*starling.Attestation, err error) {
+	if w.cfg.VerifyAttestation == nil {
+		return nil, nil
+	}
+	all, err := artifact.Attestations(envelope)
+	if err != nil {
+		return nil, err
+	}
+	for _, raw := range all {
+		switch a, err := w.cfg.VerifyAttestation(raw, d); {
+		case err != nil:
+			w.log.Warn("ignoring a provenance statement", "artifact", d, "err", err)
+		case app.Deploy.Provenance == nil, !a.Past && app.Deploy.Provenance.Check(app.Name, a) == nil:
+			accepted = append(accepted, a)
+		}
+	}
+	return accepted, nil
+}

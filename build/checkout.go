@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/starlingdeploy/starling/internal/buildinputs"
 )
 
 // Bounds of a checkout.
@@ -33,8 +35,9 @@ type source struct {
 
 // commit is the commit that a source resolved to.
 type commit struct {
-	id string
-	at time.Time
+	id   string
+	at   time.Time
+	tags buildinputs.Tags // not for submodules
 }
 
 // part is one repository of a checkout: the app's, or that of a submodule.
@@ -181,6 +184,13 @@ func (c *checkout) fill(ctx context.Context, mirror, repo, id string, p *part) (
 		return got, nil, fmt.Errorf("time of commit %s: %w", got.id, err)
 	}
 	got.at = time.Unix(seconds, 0)
+	if p.path == "" {
+		tags, err := c.tagsOf(ctx, mirror, got.id)
+		if err != nil {
+			return got, nil, fmt.Errorf("tags of commit %s: %w", got.id, err)
+		}
+		got.tags = buildinputs.DigestTags(tags)
+	}
 	if modules, err = c.submodules(ctx, t, p); err != nil {
 		return got, nil, err
 	}

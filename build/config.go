@@ -84,6 +84,8 @@ type Config struct {
 	Sign func(manifest []byte) (envelope []byte, err error)
 	// SignBuild is used in its place, and signs the build's provenance too. Nil, or without Artifacts: builds have none.
 	SignBuild func(manifest []byte, b *artifact.Build) (envelope, attestation []byte, err error)
+	// VerifyAttestation checks the provenance of an earlier build. Nil: earlier builds have none.
+	VerifyAttestation func(attestation []byte, artifact starling.Digest) (*starling.Attestation, error)
 
 	// Hooks, Artifacts and Verify are for hooks that run once. Any of them nil: this worker
 	// runs none.

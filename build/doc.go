@@ -22,6 +22,8 @@
 //     same for hooks that run once.
 //   - mirror.go, loose.go, ref.go, late.go, commits.go: repositories, which commit a branch names, whether a
 //     newer push has overtaken it, and what it brings.
+//   - reuse.go, sourcepaths.go, tags.go: comparing a job's inputs with earlier builds (package buildinputs).
+//     unrelated.go: pushes that must leave an app as it is. filetime.go: the time of an artifact's files.
 //   - look.go: branches and commits, for people who choose one.
 //   - checkout.go, submodule.go, lfs.go, dotgit.go: a commit's files.
 //   - keptcheckouts.go, incremental.go: checkouts between builds, and updating one (package pristine).

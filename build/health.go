@@ -85,7 +85,10 @@ func waitToAsk(ctx context.Context, b *retry.Backoff, last error) error {
 
 // diagnose tests the worker after a job has failed, and adds a fault to the job's error. Call it before the job's files are removed.
 func (w *Worker) diagnose(ctx context.Context, failed error) error {
-	if _, late := errors.AsType[*lateError](failed); late || failed == nil || faultOf(failed).Fault != "" {
+	if _, late := errors.AsType[*lateError](failed); late || errors.Is(failed, errUnrelatedPush) {
+		return failed
+	}
+	if failed == nil || faultOf(failed).Fault != "" {
 		return failed
 	}
 	if broken, ok := errors.AsType[*brokenError](w.fullTest(ctx)); ok {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/internal/buildinputs"
 	"github.com/starlingdeploy/starling/internal/metric"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/tracing"
@@ -89,7 +90,7 @@ func (w *Worker) build(ctx context.Context, job *rpc.Job) {
 		w.saver.ask(done.cache)
 	}
 	switch {
-	case cause != nil || err != nil && isLost(err):
+	case cause != nil || err != nil && isLost(err), errors.Is(err, errUnrelatedPush):
 		metric.Since(w.took, began, buildGivenUp)
 		log.Info("build given up", "reason", cmp.Or(cause, err))
 	case err != nil:
@@ -167,6 +168,7 @@ func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *dr
 // buildCommit builds the job's commit once for each architecture, each time from exactly the commit's files.
 func (w *Worker) buildCommit(ctx context.Context, job rpc.Job, ws *workspace, guard *diskGuard, packer *packer, out *buildLog) (*packed, error) {
 	facts := &artifact.Build{Deployment: job.Deployment, App: &job.App, Ref: cmp.Or(job.Ref, job.SHA), Sandboxed: w.box.sandboxed(), StartedAt: time.Now()}
+	facts.Tags = string(buildinputs.TagsUnread)
 	left := builtCache{BuildCache: rpc.BuildCache{App: job.App.Name, Deployment: job.Deployment, Lease: job.Lease}}
 	var commits *starling.CommitLog
 	var listing sync.WaitGroup // sets commits
@@ -197,7 +199,11 @@ func (w *Worker) buildCommit(ctx context.Context, job rpc.Job, ws *workspace, gu
 		}
 		began := time.Now()
 		step = tracing.Step(ctx, "command")
+		tagsWereRead := w.watchTags(*ws)
 		epoch, err = w.runBuild(ctx, &job, arch, *ws, guard, got, out)
+		if tagsWereRead() {
+			facts.Tags = string(got.tags)
+		}
 		step.End(tracing.Failed(err))
 		if err != nil {
 			return nil, err

@@ -181,7 +181,7 @@ func (w *Worker) report(ctx context.Context, job *rpc.Job, p *packed, list *draf
 	}
 	req := rpc.FailRequest{
 		Lease: job.Lease, Reason: starling.Clip(failed.Error(), starling.MaxReasonBytes), Log: log, Sandboxed: w.box.sandboxed(),
-		Retry: retryOf(failed),
+		Retry: retryOf(failed), Unrelated: errors.Is(failed, errUnrelatedPush),
 	}
 	if late, ok := errors.AsType[*lateError](failed); ok {
 		req.Newer = late.newer

@@ -67,9 +67,12 @@ func (w *Worker) looks(ctx context.Context) {
 func (w *Worker) answerLook(ctx context.Context, q *rpc.Look) {
 	var result rpc.LookResult
 	var err error
-	if q.Image != nil {
+	switch {
+	case q.Image != nil:
 		result.Image, err = w.inspectImage(ctx, q.Image)
-	} else {
+	case q.Tags && len(q.SHAs) == 1:
+		result.TagsDigest, err = w.currentTags(ctx, q)
+	default:
 		result.Repository, err = w.look(ctx, q)
 		result.Repository = result.Plain()
 	}

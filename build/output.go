@@ -1,6 +1,7 @@
 package build
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,7 +9,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
@@ -167,14 +167,14 @@ func (p *packer) add(ctx context.Context, arch string, root *os.Root, kept *kept
 	return nil
 }
 
-// finish uploads the signed manifest, in which every file is of epoch, in seconds since 1970. Without facts it has no provenance.
+// finish uploads the signed manifest, whose files preferably have the time epoch, in seconds since 1970. Without facts it has no provenance.
 func (p *packer) finish(ctx context.Context, epoch int64, facts *artifact.Build) (*packed, error) {
 	m, err := starling.JoinArchs(p.trees)
 	if err != nil {
 		return nil, fmt.Errorf("manifest: %w", err)
 	}
-	m.Time = min(max(epoch, 1), starling.MaxManifestTime)
-	encoded, err := encode(m, p.before(), p.job.Running)
+	m.Time = p.fileTime(ctx, m, cmp.Or(facts, new(artifact.Build)).SHA, min(max(epoch, 1), starling.MaxManifestTime))
+	encoded, err := m.Encode()
 	if err != nil {
 		return nil, fmt.Errorf("manifest: %w", err)
 	}
@@ -186,39 +186,32 @@ func (p *packer) finish(ctx context.Context, epoch int64, facts *artifact.Build)
 		return nil, fmt.Errorf("signing the manifest: %w", err)
 	}
 	done := &packed{digest: starling.DigestOf(encoded), manifest: m, newBytes: p.newBytes, attestation: attestation}
+	p.w.times.put(done.digest, m.Time)
 	return done, p.uploader(ctx).call(ctx, "store the manifest", func(ctx context.Context) error {
 		return p.w.cfg.Blobs.PutManifest(ctx, done.digest, envelope)
 	})
 }
 
-// manifestOf returns the manifest of the release that runs; nil: there is none, or it cannot be had.
-func (w *Worker) manifestOf(ctx context.Context, running starling.Digest) *starling.Manifest {
-	if w.cfg.Artifacts == nil || w.cfg.Verify == nil || running.IsZero() {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, runningWithin)
-	defer cancel()
-	envelope, err := w.cfg.Artifacts.Manifest(ctx, running)
-	var m *starling.Manifest
-	if err == nil {
-		m, _, err = w.cfg.Verify(envelope, running)
-	}
-	if err != nil {
-		w.log.Debug("the release that runs cannot be compared", "artifact", running, "err", err)
-		return nil
-	}
+// manifestOf returns an artifact's manifest; nil: there is none, or it cannot be had.
+func (w *Worker) manifestOf(ctx context.Context, d starling.Digest) *starling.Manifest {
+	m, _ := w.signedManifest(ctx, d)
 	return m
 }
 
-// encode returns a manifest's bytes. If the release that runs, before, differs in its time alone it is
-// taken again: a commit that changed nothing of an app is no reason to start it anew.
-func encode(m, before *starling.Manifest, running starling.Digest) ([]byte, error) {
-	if before != nil && before.Time > 0 && slices.Equal(m.Chunks, before.Chunks) {
-		again := *m
-		again.Time = before.Time
-		if encoded, err := again.Encode(); err == nil && starling.DigestOf(encoded) == running {
-			m.Time = before.Time
-		}
+// signedManifest is manifestOf with the manifest's envelope.
+func (w *Worker) signedManifest(ctx context.Context, d starling.Digest) (m *starling.Manifest, envelope []byte) {
+	if w.cfg.Artifacts == nil || w.cfg.Verify == nil || d.IsZero() {
+		return nil, nil
 	}
-	return m.Encode()
+	ctx, cancel := context.WithTimeout(ctx, runningWithin)
+	defer cancel()
+	envelope, err := w.cfg.Artifacts.Manifest(ctx, d)
+	if err == nil {
+		m, _, err = w.cfg.Verify(envelope, d)
+	}
+	if err != nil {
+		w.log.Debug("cannot read an earlier artifact's manifest", "artifact", d, "err", err)
+		return nil, nil
+	}
+	return m, envelope
 }

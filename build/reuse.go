@@ -1,10 +1,12 @@
 package build
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
-	"strings"
 
+	"github.com/starlingdeploy/starling/internal/buildinputs"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -12,33 +14,51 @@ import (
 // maxComparedBuilds is how many of the latest builds source.paths is compared with.
 const maxComparedBuilds = 3
 
-// reuse returns an earlier build of the job's commit, or of one with the same files in source.paths. It returns nil if there
-// is none or if git fails; the build then reports git's error.
+// candidate is an earlier build of the same files.
+type candidate struct {
+	rpc.EarlierBuild
+	manifest  *starling.Manifest
+	statement *starling.Attestation // nil: there is none
+}
+
+// reuse returns an earlier build with the same inputs (package buildinputs), or nil.
 func (w *Worker) reuse(ctx context.Context, job *rpc.Job, from *mirrors, out *buildLog) (*packed, error) {
-	if len(job.Built) == 0 {
+	if len(job.Built) == 0 && job.Pin == nil {
 		return nil, nil
 	}
-	sha, earlier, err := from.findBuilt(ctx, job, out)
-	if err != nil {
-		w.log.Debug("cannot compare the commit with earlier builds", "app", job.App.Name, "err", err)
-	}
-	if earlier == nil {
+	var sha string
+	var found *candidate
+	err := from.withSelection(ctx, job, out, func(ctx context.Context, s *selection) (err error) {
+		if err := s.checkPin(ctx, job.Pin); err != nil {
+			return err
+		}
+		sha = s.sha
+		if found, err = w.findBuilt(ctx, job, s, out); err != nil {
+			out.printf("cannot compare the commit with earlier builds: %v", err)
+		}
+		return nil
+	})
+	if found != nil && !w.cached(ctx, found.manifest) {
 		return nil, nil
 	}
-	m := w.manifestOf(ctx, earlier.Artifact)
-	if m == nil || !w.cached(ctx, m) { // the region's caches no longer have it
-		return nil, nil
-	}
-	c := checkout{mirrors: w.mirrors, source: source{repo: job.App.Source.Git, id: job.SHA}, out: out}
-	if err := c.inTime(ctx, job); err != nil {
+	if found == nil && !errors.Is(err, errUnrelatedPush) {
 		return nil, err
 	}
-	if earlier.SHA == sha {
+	c := checkout{mirrors: w.mirrors, source: source{repo: job.App.Source.Git, id: job.SHA}, out: out}
+	if err := cmp.Or(c.inTime(ctx, job), err); err != nil {
+		return nil, err
+	}
+	if found.SHA == sha {
 		out.printf("reusing the earlier build of commit %.12s", sha)
 	} else {
-		out.printf("reusing the build of commit %.12s: no file in source.paths differs", earlier.SHA)
+		out.printf("reusing the build of commit %.12s: no file in source.paths differs", found.SHA)
 	}
-	return &packed{sha: sha, digest: earlier.Artifact, manifest: m, commits: w.mirrors.since(ctx, job.App.Source.Git, job.Since, sha), reused: true}, nil
+	p := &packed{sha: sha, digest: found.Artifact, manifest: found.manifest, reused: true}
+	p.commits = w.mirrors.since(ctx, job.App.Source.Git, job.Since, sha)
+	if found.statement != nil {
+		p.attestation = []byte(found.statement.Envelope)
+	}
+	return p, nil
 }
 
 // cached reports whether the region's caches have all chunks of an artifact.
@@ -54,64 +74,98 @@ func (w *Worker) cached(ctx context.Context, m *starling.Manifest) bool {
 	return err == nil && len(missing) == 0
 }
 
-func (m *mirrors) findBuilt(ctx context.Context, job *rpc.Job, out *buildLog) (sha string, found *rpc.EarlierBuild, err error) {
+// withSelection fetches the job's commit and calls f with the files that the build depends on.
+func (m *mirrors) withSelection(ctx context.Context, job *rpc.Job, out *buildLog, f func(context.Context, *selection) error) error {
 	ctx, cancel := limitGit(ctx)
 	defer cancel()
-	repo, id, paths := job.App.Source.Git, job.SHA, job.App.Source.Pathspecs()
-	if id == "" {
-		if id, err = m.resolve(ctx, repo, job.Ref, newBuildLog()); err != nil {
-			return "", nil, err
-		}
-	}
-	err = m.use(ctx, repo, id, func(mirror string) (err error) {
-		fetched := func(id string) (string, error) {
-			if commit := m.commitOf(ctx, mirror, id); commit != "" {
-				return commit, nil
-			}
-			return m.fetch(ctx, mirror, repo, id)
-		}
-		if sha, err = fetched(id); err != nil {
-			return err
-		}
-		if i := slices.IndexFunc(job.Built, func(b rpc.EarlierBuild) bool { return b.SHA == sha }); i >= 0 {
-			found = &job.Built[i]
-			return nil
-		}
-		if len(paths) == 0 {
-			return nil
-		}
-		// A misspelt path would match nothing, and the app would never be rebuilt.
-		if missing := m.unmatchedPath(ctx, mirror, sha, job.App.Source.PathList()); missing != "" {
-			out.printf("warning: %q in source.paths matches no file, so every commit is built", missing)
-			return nil
-		}
-		for i, b := range job.Built[:min(len(job.Built), maxComparedBuilds)] {
-			if _, err := fetched(b.SHA); err != nil {
-				continue // a force push may have removed it
-			}
-			if _, differs := m.git.run(ctx, mirror, nil, append([]string{"diff-tree", "-r", "--quiet", b.SHA, sha, "--"}, paths...)...); differs == nil {
-				found = &job.Built[i]
-				break
+	repo, id := job.App.Source.Git, job.SHA
+	return m.retryTransient(ctx, out, func() (err error) {
+		if id == "" {
+			if id, err = m.resolve(ctx, repo, job.Ref, newBuildLog()); err != nil {
+				return err
 			}
 		}
-		return nil
+		return m.use(ctx, repo, id, func(mirror string) (err error) {
+			s := &selection{mirrors: m, mirror: mirror, repo: repo}
+			if s.sha, err = m.ensure(ctx, mirror, repo, id); err != nil {
+				return err
+			}
+			if err := s.restrict(ctx, &job.App.Source, out); err != nil {
+				return err
+			}
+			return f(ctx, s)
+		})
 	})
-	return sha, found, err
 }
 
-// unmatchedPath returns the first of paths that selects no file of a commit, or "".
-func (m *mirrors) unmatchedPath(ctx context.Context, mirror, sha string, paths []string) string {
-	empty, err := m.git.run(ctx, mirror, nil, "hash-object", "-t", "tree", "/dev/null")
-	if err != nil {
-		return paths[0]
+// findBuilt considers the build of the same commit, or else the latest one with the same files.
+func (w *Worker) findBuilt(ctx context.Context, job *rpc.Job, s *selection, out *buildLog) (*candidate, error) {
+	builds := job.Built[:min(len(job.Built), maxComparedBuilds)]
+	if i := slices.IndexFunc(job.Built, func(b rpc.EarlierBuild) bool { return b.SHA == s.sha }); i >= 0 {
+		builds = job.Built[i : i+1]
 	}
-	for _, p := range paths {
-		if strings.HasPrefix(p, "!") {
+	for _, b := range builds {
+		if same, err := s.sameCheckoutAs(ctx, b.SHA); err != nil {
+			return nil, err
+		} else if !same {
 			continue
 		}
-		if _, differs := m.git.run(ctx, mirror, nil, "diff-tree", "-r", "--quiet", strings.TrimSpace(empty), sha, "--", ":(glob)"+p); differs == nil {
-			return p
+		c, err := w.loadCandidate(ctx, &job.App, b)
+		if c == nil {
+			return nil, err
 		}
+		if ok, err := s.attested(ctx, &job.App, c); !ok {
+			return nil, err
+		}
+		if same, err := s.sameTags(ctx, job, c, out); !same {
+			return nil, err
+		}
+		return c, nil
 	}
-	return ""
+	return nil, nil
+}
+
+// loadCandidate returns nil if the region's caches no longer have a build's manifest.
+func (w *Worker) loadCandidate(ctx context.Context, app *starling.App, b rpc.EarlierBuild) (*candidate, error) {
+	m, envelope := w.signedManifest(ctx, b.Artifact)
+	if m == nil {
+		return nil, nil
+	}
+	statements, err := w.acceptedStatements(app, b.Artifact, envelope)
+	if err != nil {
+		return nil, err
+	}
+	return &candidate{b, m, buildinputs.Statement(statements, app.Name, b.SHA)}, nil
+}
+
+// attested reports whether a build meets the app's demand for provenance, if it has one.
+func (s *selection) attested(ctx context.Context, app *starling.App, c *candidate) (bool, error) {
+	if app.Deploy.Provenance == nil || c.statement == nil {
+		return app.Deploy.Provenance == nil, nil
+	}
+	return s.sameCheckoutAs(ctx, c.statement.SHA) // an untrusted worker may have matched c.SHA with this build
+}
+
+// sameTags reports whether the repository's tags allow a build to be reused.
+func (s *selection) sameTags(ctx context.Context, job *rpc.Job, c *candidate, out *buildLog) (bool, error) {
+	before := buildinputs.TagsOf(c.statement)
+	unrelatedPush := job.Pushed && c.SHA != s.sha && c.Artifact == job.Running // it must not restart the app
+	if unrelatedPush || before == buildinputs.TagsUnread {
+		return true, nil
+	}
+	if err := s.fetchTags(ctx, s.mirror, s.repo); err != nil {
+		out.printf("continuing with the locally known tags: %v", err)
+	}
+	tags, err := s.tagsOf(ctx, s.mirror, s.sha)
+	if err != nil {
+		return false, err
+	}
+	if before == buildinputs.TagsUnknown { // only a request for a tag suggests that tags matter
+		return !slices.ContainsFunc(tags, func(t buildinputs.Tag) bool { return t.Name == job.Ref || t.Name == "refs/tags/"+job.Ref }), nil
+	}
+	if before != buildinputs.DigestTags(tags) {
+		out.printf("not reusing the build of commit %.12s: it read the repository's tags, which differ now", c.SHA)
+		return false, nil
+	}
+	return true, nil
 }

@@ -49,6 +49,7 @@ type Worker struct {
 
 	slots        int // in use, see SetSlots; mu guards both
 	slotsChanged broadcast.Signal
+	times        knownTimes
 }
 
 // New checks the configuration, makes the data directory and tries the sandbox, for
@@ -257,7 +258,7 @@ func (w *Worker) askForJob(ctx context.Context, slot int) (*rpc.Job, error) {
 	slices.Sort(holding)
 	ctx, cancel := context.WithTimeout(ctx, leaseWait+callTimeout)
 	defer cancel()
-	req := rpc.LeaseRequest{Slot: slot, Holding: holding, WaitMS: leaseWait.Milliseconds(), Refs: true, Images: true, Acknowledges: true, Caches: w.states.all()}
+	req := rpc.LeaseRequest{Slot: slot, Holding: holding, WaitMS: leaseWait.Milliseconds(), Refs: true, Images: true, Acknowledges: true, ChecksInputs: true, Caches: w.states.all()}
 	if sandboxed, why := w.Sandboxed(); !sandboxed {
 		req.Unsandboxed = why
 	}

@@ -19,7 +19,7 @@ func (p *Process) newWorker(ctx context.Context) (*build.Worker, error) {
 		AllowFileRepos: p.cfg.worker.AllowFileRepos, GitConfigFile: p.cfg.worker.GitConfig, InsecureRegistries: p.cfg.worker.InsecureRegistries,
 		Sandbox: build.SandboxMode(p.cfg.worker.Sandbox),
 		Leader:  p.Servers, Blobs: p.Caches, Sign: p.sign,
-		Hooks: p.Servers, Looks: p.Servers, Disk: p.Servers, Artifacts: p.Caches, Verify: p.verify, Tracer: p.tracer,
+		Hooks: p.Servers, Looks: p.Servers, Disk: p.Servers, Artifacts: p.Caches, Verify: p.verify, VerifyAttestation: p.verifyAttestation, Tracer: p.tracer,
 		SignCache: func(index []byte) ([]byte, error) { return artifact.SignCache(index, p.Credentials()) },
 		SignBuild: func(manifest []byte, b *artifact.Build) ([]byte, []byte, error) {
 			return artifact.SignBuild(manifest, b, p.Credentials())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/starlingdeploy/starling/internal/buildinputs"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/access"
 	"github.com/starlingdeploy/starling/server/appio"
@@ -55,6 +56,9 @@ func (s *Server) wireParts() {
 	}})
 	s.Deploy = deploy.New(r, deploy.Config{
 		Compat: cfg.Compat, Copies: s.Copies, Canary: s.Canary, Secrets: s.Secrets, Artifacts: s.Artifacts, VerifyAttestation: cfg.VerifyAttestation,
+		CurrentTags: func(ctx context.Context, app *starling.App, sha string) (buildinputs.Tags, error) {
+			return s.Jobs.CurrentTags(ctx, app, sha)
+		},
 		InspectImage: func(ctx context.Context, app *starling.App, image string, archs []string) (*starling.ImageInfo, error) {
 			return s.Jobs.InspectImage(ctx, app, image, archs)
 		},

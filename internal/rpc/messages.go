@@ -65,6 +65,8 @@ type LeaseRequest struct {
 	Unsandboxed string `json:"unsandboxed,omitempty"`
 	// Caches are those of apps that the worker has built, MaxBuildCaches at most: a new leader knows of none.
 	Caches []BuildCache `json:"caches,omitempty"`
+	// ChecksInputs says that the worker checks the tags and provenance of Job.Built.
+	ChecksInputs bool `json:"checks_inputs,omitempty"`
 }
 
 // LeaseResponse holds a job, or none after the wait.
@@ -92,6 +94,26 @@ type Job struct {
 	Attempt  int             `json:"attempt"`
 	Lease    uint64          `json:"lease"`
 	Deadline time.Time       `json:"deadline"`
+
+	Pushed    bool              `json:"pushed,omitempty"` // by a webhook
+	Pin       *Pin              `json:"pin,omitempty"`
+	Artifacts []EarlierArtifact `json:"artifacts,omitempty"` // the app's latest, whose file times are taken
+}
+
+// Pin says that an app may not be following its branch, as after a rollback or a stop. A push is then deployed only if it
+// changes a file in source.paths, or has the same files as Chosen.
+type Pin struct {
+	Pushed string   `json:"pushed,omitempty"` // commit of the previous push
+	Manual []string `json:"manual,omitempty"` // commits deployed by hand since, which may be on the branch
+	Chosen string   `json:"chosen,omitempty"` // the commit that runs, if somebody deployed it
+}
+
+// EarlierArtifact is an artifact that an app has deployed, with any settings.
+type EarlierArtifact struct {
+	Digest    starling.Digest `json:"digest"`
+	SHA       string          `json:"sha,omitempty"`
+	Bytes     int64           `json:"bytes"`
+	CreatedAt time.Time       `json:"created_at"`
 }
 
 // EarlierBuild is what a commit gave with the same build settings.
@@ -169,6 +191,8 @@ type FailRequest struct {
 	Newer     string          `json:"newer,omitempty"` // of Job.Told, on the branch after the job's commit: nothing is wrong but the order
 	// Retry is set if the worker may be the cause.
 	Retry *WorkerFault `json:"retry,omitempty"`
+	// Unrelated is set if Job.Pin keeps the push from being deployed.
+	Unrelated bool `json:"unrelated,omitempty"`
 }
 
 // Goals are the region's goals in force.

@@ -16,6 +16,8 @@ type Proof struct {
 	Commits      *starling.CommitLog         `json:"commits,omitempty"`
 	Attestations []string                    `json:"attestations,omitempty"` // envelopes
 	PushedBy     starling.Origin             `json:"pushed_by,omitzero"`
+	// BuiltSHA is the commit in the release's own attestation. With source.paths, it may precede the release's commit.
+	BuiltSHA string `json:"built_sha,omitempty"`
 }
 
 // GoalHealth counts a region's machines by health, for the region's current goal of an app.

@@ -14,6 +14,7 @@ type Look struct {
 	App  string   `json:"app,omitempty"`  // whose source Git is
 	Ref  string   `json:"ref,omitempty"`  // empty: the default branch
 	SHAs []string `json:"shas,omitempty"` // starling.MaxAskedCommits at most
+	Tags bool     `json:"tags,omitempty"` // asks for TagsDigest of the one commit in SHAs
 
 	Image *ImageQuery `json:"image,omitempty"` // in place of Git; only for workers that lease with the query parameter "images"
 }
@@ -31,6 +32,8 @@ type LookResult struct {
 	starling.Repository
 	Image   *starling.ImageInfo `json:"image,omitempty"`
 	Problem string              `json:"problem,omitempty"`
+
+	TagsDigest string `json:"tags_digest,omitempty"` // see buildinputs.Tags
 }
 
 // SubjectsRequest asks for commits of an app.

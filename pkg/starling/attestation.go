@@ -26,6 +26,8 @@ type Attestation struct {
 	SignedAt   time.Time `json:"signed_at"`
 	// Past is true if the signer's CA has since been retired, or its issuing authority revoked.
 	Past bool `json:"past,omitempty"`
+	// Tags is internalParameters.tags of the statement.
+	Tags string `json:"-"`
 }
 
 // ProvenanceDemand restricts an app to artifacts whose build provenance a worker has signed.

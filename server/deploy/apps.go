@@ -218,13 +218,14 @@ func (s *Service) Enqueue(ctx context.Context, actor string, sub raftfsm.Submit)
 			if _, err := s.cfg.Secrets.SourceURL(app); err != nil && sub.SHA+sub.Ref != "" {
 				return nil, false, err
 			}
-			if err := forceBuild(v, app, &sub); err != nil {
+			unchecked, err := s.forceBuild(ctx, v, app, &sub)
+			if err != nil {
 				return nil, false, err
 			}
 			if warnings, err = s.checkFiles(ctx, v, app, &sub); err != nil {
 				return nil, false, err
 			}
-			warnings = append(warnings, hookWarnings(&app.Deploy)...)
+			warnings = slices.Concat(warnings, unchecked, hookWarnings(&app.Deploy))
 		} else if sub.PromoteFrom != "" {
 			return nil, false, fmt.Errorf("app %s: %w", sub.App, starling.ErrNotFound)
 		}

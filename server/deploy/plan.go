@@ -65,13 +65,15 @@ func (s *Service) Plan(ctx context.Context, req starling.PlanRequest) (*starling
 
 // resolvePlanned sets d's artifact if it exists already. It returns the requested image, if that was inspected.
 func (s *Service) resolvePlanned(ctx context.Context, v raftfsm.View, d *starling.Deployment, req *starling.PlanRequest) (*starling.ImageInfo, error) {
-	_, known := v.App(d.App)
+	applied, known := v.App(d.App)
 	switch rel, ok := v.Release(d.App); {
 	case req.Image != "":
 		return s.inspectPlanned(ctx, v, d)
 	case req.SHA != "":
-		if a, ok := v.ArtifactByBuildKey(d.Spec.BuildKey(req.SHA)); ok && known && !outdated(v, &d.Spec, req.SHA, a) {
-			d.Artifact = a.Digest
+		if a, ok := reusable(v, &d.Spec, req.SHA); ok && known {
+			if changed, _ := s.tagsChanged(ctx, applied, req.SHA, a.Digest); !changed { // the submission checks again, and warns
+				d.Artifact = a.Digest
+			}
 		}
 	case req.Ref != "": // which commit that is a worker finds out
 	case req.Artifact.IsZero() && ok: // the release that runs, with the present spec

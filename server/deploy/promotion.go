@@ -88,7 +88,7 @@ func (s *Service) promote(ctx context.Context, v raftfsm.View, app *starling.App
 	if !q.Attest {
 		return nil
 	}
-	return s.attestCarried(app, sub, proof.Attestations)
+	return s.attestCarried(app, sub, &proof)
 }
 
 // sourceOf returns the app of an environment from which app may be promoted.
@@ -113,13 +113,13 @@ func (s *Service) sourceOf(ctx context.Context, app *starling.App, environment s
 }
 
 // attestCarried attaches an attestation that matches the submission's commit and satisfies the app's provenance policy.
-func (s *Service) attestCarried(app *starling.App, sub *raftfsm.Submit, envelopes []string) error {
+func (s *Service) attestCarried(app *starling.App, sub *raftfsm.Submit, proof *rpc.Proof) error {
 	why := errors.New("no worker has attested to building it from this commit")
-	for _, envelope := range envelopes {
+	for _, envelope := range proof.Attestations {
 		a, err := s.cfg.VerifyAttestation([]byte(envelope), sub.Artifact)
 		if err != nil {
 			why = err
-		} else if a.SHA == sub.Carried.SHA {
+		} else if a.SHA == sub.Carried.SHA || a.SHA == proof.BuiltSHA {
 			if why = artifacts.Meets(app, a); why == nil {
 				sub.Attested, sub.Attestation = sub.Artifact, envelope
 				return nil
@@ -165,9 +165,15 @@ func (s *Service) proof(ctx context.Context, q rpc.ProofRequest) (out rpc.Proof,
 	}
 	out.Release, out.Commits = summarizeRelease(rel), control.AncestryOf(v, v.Family(app.Environment.Family)).Between(q.Since, rel.SHA)
 	out.PushedBy = s.pusherOf(v, app, rel.SHA, rel.Artifact)
-	if q.Attest {
-		out.Attestations, err = s.attestationsOf(ctx, rel)
+	if !q.Attest {
+		return out, nil
 	}
+	if own := rel.Deploy.Attestation; own != "" && len(app.Source.PathList()) > 0 {
+		if a, err := s.cfg.VerifyAttestation([]byte(own), rel.Artifact); err == nil { // attestCarried reports the error
+			out.BuiltSHA = a.SHA
+		}
+	}
+	out.Attestations, err = s.attestationsOf(ctx, rel)
 	return out, err
 }
 

@@ -1,9 +1,11 @@
 package deploy
 
 import (
+	"context"
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/buildinputs"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -12,33 +14,44 @@ import (
 // MaxLookBack bounds the earlier deployments of an app that a submission or push is compared with.
 const MaxLookBack = 32
 
-// forceBuild keeps a submission from reusing an artifact if a rebuild was requested or a build
-// secret has changed. It names the commit as a ref too, because only a worker resolves a ref.
-func forceBuild(v raftfsm.View, app *starling.App, sub *raftfsm.Submit) error {
+// forceBuild sends a commit that is built to a worker, if a rebuild was requested or an input has changed (package
+// buildinputs). It names the commit as a ref too, because only a worker resolves a ref.
+func (s *Service) forceBuild(ctx context.Context, v raftfsm.View, app *starling.App, sub *raftfsm.Submit) (warnings []string, _ error) {
 	if sub.Rebuild && sub.Carried != nil {
-		return promotionsOnly(app.Environment)
+		return nil, promotionsOnly(app.Environment)
 	}
 	sub.NoReuse = sub.Rebuild && v.Level() >= raftfsm.LevelReuse
 	if sub.SHA == "" || sub.Ref != "" {
-		return nil
+		return nil, nil
 	}
-	if a, ok := v.ArtifactByBuildKey(app.BuildKey(sub.SHA)); ok && (sub.Rebuild || outdated(v, app, sub.SHA, a)) {
+	a, ok := reusable(v, app, sub.SHA)
+	if a == nil {
+		return nil, nil
+	}
+	changed := sub.Rebuild || !ok
+	if !changed {
+		changed, warnings = s.tagsChanged(ctx, app, sub.SHA, a.Digest)
+	}
+	if changed {
 		sub.Ref = sub.SHA
 	}
-	return nil
+	return warnings, nil
 }
 
-// outdated reports whether an app must build sha again although its build key leads to a.
-func outdated(v raftfsm.View, app *starling.App, sha string, a *starling.Artifact) bool {
-	return v.Inherited(app, a.Digest) || buildSecretChanged(v, app, sha, a)
-}
-
-// buildSecretChanged reports whether a build secret was set since the last known build of sha that
-// produced a. A missing record can only cause an extra build.
-func buildSecretChanged(v raftfsm.View, app *starling.App, sha string, a *starling.Artifact) bool {
-	if len(app.Build.Secrets) == 0 {
-		return false
+// reusable returns the artifact that a commit's build key leads to, or nil. ok says that no input known to servers has changed.
+func reusable(v raftfsm.View, app *starling.App, sha string) (a *starling.Artifact, ok bool) {
+	if a, ok = v.ArtifactByBuildKey(app.BuildKey(sha)); !ok {
+		return nil, false
 	}
+	earlier := buildinputs.Earlier{OfFormerApp: v.Inherited(app, a.Digest)}
+	if len(app.Build.Secrets) > 0 {
+		earlier.StartedAt = lastBuildStart(v, app, sha, a)
+	}
+	return a, !earlier.Outdated(app.Build, v.Secrets(app.Name))
+}
+
+// lastBuildStart returns when the last known build of sha that produced a began. A missing record can only cause an extra build.
+func lastBuildStart(v raftfsm.View, app *starling.App, sha string, a *starling.Artifact) time.Time {
 	key := app.BuildKey(sha)
 	var started time.Time
 	if a.Built != nil && a.BuildKey == key {
@@ -51,27 +64,46 @@ func buildSecretChanged(v raftfsm.View, app *starling.App, sha string, a *starli
 			started = at
 		}
 	}
-	return slices.ContainsFunc(v.Secrets(app.Name), func(s *starling.Secret) bool {
-		return slices.Contains(app.Build.Secrets, s.Name) && !s.SetAt.Before(started)
-	})
+	return started
 }
 
-// maxReusable bounds the earlier builds that a job lists.
+// maxReusable bounds the earlier builds and artifacts that a job lists.
 const maxReusable = 20
 
+// recentBuilds returns the commits and artifacts of an app's latest deployments, newest first, with repetitions.
+func recentBuilds(v raftfsm.View, app string) (all []rpc.EarlierBuild) {
+	for _, d := range v.Deployments(starling.DeploymentFilter{App: app, Limit: MaxLookBack}) {
+		all = append(all, rpc.EarlierBuild{SHA: d.SHA, Artifact: d.Artifact})
+	}
+	for _, r := range v.Releases(app) { // whose deployments may be in the archive
+		all = append(all, rpc.EarlierBuild{SHA: r.SHA, Artifact: r.Artifact})
+	}
+	return all
+}
+
 // ReusableBuilds lists the app's latest builds that d's worker may use again, newest first.
-func ReusableBuilds(v raftfsm.View, d *starling.Deployment) []rpc.EarlierBuild {
-	if v.Level() < raftfsm.LevelReuse || d.Rebuild || d.Ref != "" && d.Ref == d.SHA || d.Image != "" || d.Spec.Deploy.Provenance != nil {
+func ReusableBuilds(v raftfsm.View, d *starling.Deployment) (builds []rpc.EarlierBuild) {
+	if v.Level() < raftfsm.LevelReuse || d.Rebuild || d.Image != "" {
 		return nil
 	}
-	var builds []rpc.EarlierBuild
-	for _, e := range v.Deployments(starling.DeploymentFilter{App: d.App, Limit: MaxLookBack}) {
+	for _, e := range recentBuilds(v, d.App) {
 		if e.SHA == "" || len(builds) == maxReusable || slices.ContainsFunc(builds, func(b rpc.EarlierBuild) bool { return b.SHA == e.SHA }) {
 			continue
 		}
-		if a, ok := v.ArtifactByBuildKey(d.Spec.BuildKey(e.SHA)); ok && !outdated(v, &d.Spec, e.SHA, a) {
+		if a, ok := reusable(v, &d.Spec, e.SHA); ok {
 			builds = append(builds, rpc.EarlierBuild{SHA: e.SHA, Artifact: a.Digest})
 		}
 	}
 	return builds
+}
+
+// EarlierArtifacts lists an app's latest artifacts, newest first.
+func EarlierArtifacts(v raftfsm.View, app string) (all []rpc.EarlierArtifact) {
+	for _, e := range recentBuilds(v, app) {
+		listed := slices.ContainsFunc(all, func(a rpc.EarlierArtifact) bool { return a.Digest == e.Artifact })
+		if a, ok := v.Artifact(e.Artifact); ok && !listed && len(all) < maxReusable {
+			all = append(all, rpc.EarlierArtifact{Digest: a.Digest, SHA: a.SHA, Bytes: a.Bytes, CreatedAt: a.CreatedAt})
+		}
+	}
+	return all
 }

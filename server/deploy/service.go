@@ -11,6 +11,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/starlingdeploy/starling/internal/buildinputs"
 	"github.com/starlingdeploy/starling/internal/compatmode"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -30,6 +31,7 @@ type Config struct {
 	Artifacts         *artifacts.Store
 	VerifyAttestation func(attestation []byte, artifact starling.Digest) (*starling.Attestation, error)
 	InspectImage      func(ctx context.Context, app *starling.App, image string, archs []string) (*starling.ImageInfo, error) // see jobs.Service
+	CurrentTags       func(ctx context.Context, app *starling.App, sha string) (buildinputs.Tags, error)                      // the same
 }
 
 // Canary is what this package uses of canary.Service.

@@ -158,6 +158,13 @@ func (s *Service) serveLease(ctx context.Context, c *rpcapi.Caller, req rpc.Leas
 		}
 		v := s.replica.View()
 		res.Job = JobOf(v, d)
+		needsInputCheck := d.Spec.Deploy.Provenance != nil || d.Ref != "" && d.Ref == d.SHA
+		if needsInputCheck && !req.ChecksInputs {
+			res.Job.Built = nil
+		}
+		if res.Job.Pushed {
+			res.Job.Pin = s.cfg.Pushes.Pin(v, &d.Spec, d.ID)
+		}
 		res.Job.Cache = c.Term.State.CacheFor(&d.Spec)
 		res.Job.Secrets = s.cfg.Secrets.Newest(d.App, d.Spec.JobSecretNames())
 		if res.Job.App.Source.Git, err = s.cfg.Secrets.SourceURL(&d.Spec); err != nil { // the build then fails at the git host
@@ -180,7 +187,7 @@ func JobOf(v raftfsm.View, d *starling.Deployment) *rpc.Job {
 		sha, key = "", ""
 	}
 	return &rpc.Job{
-		Since: since, Running: running, Built: deploy.ReusableBuilds(v, d),
+		Since: since, Running: running, Built: deploy.ReusableBuilds(v, d), Artifacts: deploy.EarlierArtifacts(v, d.App), Pushed: pushes.IsPush(d),
 		Deployment: d.ID, App: d.Spec, SHA: sha, Ref: ref, Image: d.Image, BuildKey: key, Told: pushes.EarlierCommits(v, d),
 		Attempt: d.Attempt, Lease: d.Lease, Deadline: d.Deadline,
 	}
@@ -250,6 +257,9 @@ func (s *Service) serveFail(ctx context.Context, c *rpcapi.Caller, req rpc.FailR
 	}
 	if req.Newer != "" {
 		return s.cfg.Pushes.CancelLate(ctx, d, req.Newer)
+	}
+	if req.Unrelated {
+		return s.cfg.Pushes.CancelUnrelated(ctx, d)
 	}
 	retry := req.Retry != nil && c.Term.State.Workers.Failed(c.Name, control.BuildJob(d), *req.Retry, c.Term.Now())
 	if retry && d.Attempt < starling.MaxBuildAttempts {

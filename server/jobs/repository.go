@@ -64,8 +64,8 @@ func (s *Service) builtApp(name string) (*starling.App, error) {
 	return app, nil
 }
 
-// queryRepository runs a query of an app's repository on a worker.
-func (s *Service) queryRepository(ctx context.Context, t *replica.Term, app *starling.App, q rpc.Look) (*starling.Repository, error) {
+// askWorker runs a query of an app's repository on a worker.
+func (s *Service) askWorker(ctx context.Context, t *replica.Term, app *starling.App, q rpc.Look) (*rpc.LookResult, error) {
 	if t.State.LiveWorkers() == 0 {
 		return nil, starling.Advise(fmt.Errorf("%w: region %s has no live worker to read the repository", starling.ErrConflict, app.Home), "start an agent with the worker role")
 	}
@@ -82,6 +82,15 @@ func (s *Service) queryRepository(ctx context.Context, t *replica.Term, app *sta
 	}
 	if r.Problem != "" {
 		return nil, starling.Advise(fmt.Errorf("%w: %s", starling.ErrConflict, starling.Clip(starling.MaskURLs(r.Problem), starling.MaxReasonBytes)), "check the name and the source of app %s", app.Name)
+	}
+	return &r, nil
+}
+
+// queryRepository asks a worker for refs or commits.
+func (s *Service) queryRepository(ctx context.Context, t *replica.Term, app *starling.App, q rpc.Look) (*starling.Repository, error) {
+	r, err := s.askWorker(ctx, t, app, q)
+	if err != nil {
+		return nil, err
 	}
 	found := r.Plain()
 	stateOf(t).commits.keep(app.Source.Git, found.Commits)

@@ -29,6 +29,8 @@ type Secrets interface {
 
 // Pushes is what this package uses of pushes.Service.
 type Pushes interface {
+	Pin(v raftfsm.View, app *starling.App, own string) *rpc.Pin
+	CancelUnrelated(ctx context.Context, d *starling.Deployment) error
 	CancelLate(ctx context.Context, d *starling.Deployment, newer string) error
 }
 

@@ -60,6 +60,11 @@ func (s *Service) deployPush(ctx context.Context, actor string, req rpc.PushRequ
 	if v.Level() >= raftfsm.LevelTeams { // which exclude_pusher in any environment has raised; older servers would drop these fields
 		sub.From = starling.Origin{Pusher: req.Pusher, PusherEmail: req.PusherEmail}
 	}
+	if app, ok := v.App(req.App); ok {
+		if _, built := v.ArtifactByBuildKey(app.BuildKey(req.SHA)); built && s.Pin(v, app, "") != nil {
+			sub.Ref = sub.SHA // only a worker can compare files
+		}
+	}
 	d, isNew, err := s.cfg.Deploy.Enqueue(ctx, actor, sub)
 	if err != nil {
 		return out, err
@@ -121,10 +126,11 @@ func (s *Service) supersedingDeployment(v raftfsm.View, req *rpc.PushRequest) *s
 	return nil
 }
 
-// effectiveDeployments returns the deployments that have deployed a commit, or still may. It modifies ds.
+// effectiveDeployments returns the deployments that have deployed a commit, still may, or did not need to. It modifies ds.
 func effectiveDeployments(ds []*starling.Deployment) []*starling.Deployment {
 	return slices.DeleteFunc(ds, func(d *starling.Deployment) bool {
 		gone := d.Phase == starling.PhaseFailed || d.Phase == starling.PhaseCancelled && d.SupersededBy == ""
+		gone = gone && !strings.HasPrefix(d.Reason, reasonUnrelated)
 		return gone || d.SHA == "" || d.RollbackOf != ""
 	})
 }
@@ -132,7 +138,7 @@ func effectiveDeployments(ds []*starling.Deployment) []*starling.Deployment {
 // EarlierCommits lists the commits submitted for an app before a push. If one of them follows the pushed commit on
 // the branch, the push arrived out of order.
 func EarlierCommits(v raftfsm.View, d *starling.Deployment) []string {
-	if !strings.HasPrefix(d.Actor, pushActor) || d.Ref != "" {
+	if !IsPush(d) || d.Ref != "" && d.Ref != d.SHA {
 		return nil
 	}
 	var told []string
@@ -159,7 +165,7 @@ func (s *Service) CancelLate(ctx context.Context, d *starling.Deployment, newer 
 		return err
 	}
 	_, err := s.replica.Propose(ctx, d.Actor, raftfsm.TypeFinish, raftfsm.Finish{
-		ID: d.ID, Phase: starling.PhaseCancelled, Reason: "the branch has moved on: commit " + newer + " is newer, and its push was received earlier",
+		ID: d.ID, Phase: starling.PhaseCancelled, Reason: reasonLate + ": commit " + newer + " is newer, and its push was received earlier",
 	})
 	return err
 }

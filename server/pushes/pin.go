@@ -1,0 +1,126 @@
+package pushes
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"strings"
+
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/archive"
+	"github.com/starlingdeploy/starling/server/deploy"
+)
+
+// Beginnings of the reasons for which pushes are cancelled. Stored deployments are recognized by them.
+const (
+	reasonUnrelated = "the push changes no file in source.paths"
+	reasonLate      = "the branch has moved on"
+)
+
+// IsPush reports whether a webhook submitted a deployment.
+func IsPush(d *starling.Deployment) bool {
+	return strings.HasPrefix(d.Actor, pushActor) && d.RollbackOf == ""
+}
+
+// Pin returns what a push must not undo, or nil if the app follows its branch. own is the push's deployment, or empty.
+func (s *Service) Pin(v raftfsm.View, app *starling.App, own string) *rpc.Pin {
+	if len(app.Source.PathList()) == 0 {
+		return nil
+	}
+	goal, ok := v.Goal(app.Name)
+	return pinOf(app, ok && goal.Stopped(), func(yield func(*starling.Deployment) bool) {
+		for _, listed := range v.History(starling.DeploymentFilter{App: app.Name, Limit: deploy.MaxLookBack}) {
+			ds, err := archive.Records([]raftfsm.Listed{listed}) // one at a time: the first usually decides
+			if err != nil {
+				s.replica.Logger.Error("cannot read an archived deployment", "app", app.Name, "err", err)
+			}
+			for _, d := range v.WithoutFormer(ds) {
+				if d.ID != own && d.Phase.Terminal() && !yield(d) {
+					return
+				}
+			}
+		}
+	})
+}
+
+// effect is what a finished deployment has decided about an app's release.
+type effect int
+
+const (
+	noEffect       effect = iota // a restart, or a deployment that is worth trying again
+	followedBranch               // a push was deployed
+	choseRelease                 // somebody deployed a commit or an artifact
+	refusedRelease               // a rollback, a cancellation, or a release that failed on machines
+	skippedPush                  // an earlier decision was kept
+)
+
+func effectOf(d *starling.Deployment, app *starling.App) effect {
+	endedBy := func(a starling.Action) bool { return strings.HasPrefix(d.Reason, deploy.EndText(a, "")) }
+	switch {
+	case d.Order != "":
+		return noEffect
+	case d.RollbackOf != "":
+		return refusedRelease
+	case d.Phase == starling.PhaseSucceeded && IsPush(d):
+		return followedBranch
+	case d.Phase == starling.PhaseSucceeded:
+		return choseRelease
+	case strings.HasPrefix(d.Reason, reasonUnrelated):
+		return skippedPush
+	case endedBy(starling.ActionCancel), endedBy(starling.ActionAbort):
+		return refusedRelease
+	case d.Machines.Failed+len(d.Verdicts) > 0 && d.Spec.Revision == app.Revision: // new settings may repair it
+		return refusedRelease
+	}
+	return noEffect
+}
+
+// pinOf reads an app's finished deployments, newest first, back to the last decision and the last push before it.
+func pinOf(app *starling.App, stopped bool, history iter.Seq[*starling.Deployment]) *rpc.Pin {
+	var pin rpc.Pin
+	decided, skipped := false, false
+	for d := range history {
+		switch e := effectOf(d, app); {
+		case decided:
+		case stopped && d.Order == starling.OrderStop, e == refusedRelease:
+			decided = true
+		case e == choseRelease:
+			decided, pin.Chosen = true, d.SHA
+		case e == followedBranch:
+			return nil
+		case e == skippedPush:
+			skipped = true
+		default:
+			continue
+		}
+		switch {
+		case pin.Pushed != "", d.SHA == "", strings.HasPrefix(d.Reason, reasonLate):
+		case IsPush(d):
+			pin.Pushed = d.SHA
+		default:
+			pin.Manual = append(pin.Manual, d.SHA)
+		}
+		if decided && pin.Pushed != "" {
+			break
+		}
+	}
+	if !decided && !skipped {
+		return nil
+	}
+	return &pin
+}
+
+// CancelUnrelated ends the deployment of a push that would only have undone a rollback, a stop or another decision.
+func (s *Service) CancelUnrelated(ctx context.Context, d *starling.Deployment) error {
+	state := "keeps its current release"
+	if goal, ok := s.replica.View().Goal(d.App); ok && goal.Stopped() {
+		state = "stays stopped"
+	}
+	_, err := s.replica.Propose(ctx, d.Actor, raftfsm.TypeFinish, raftfsm.Finish{
+		ID: d.ID, Phase: starling.PhaseCancelled,
+		Reason: fmt.Sprintf("%s, so the app %s; to deploy the commit anyway: starling deploy %s --sha %s", reasonUnrelated, state, d.App, d.SHA),
+	})
+	return err
+}
