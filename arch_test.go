@@ -196,9 +196,12 @@ var serverFloors = map[string]int{
 
 // exceptions are imports within a floor, each with its reason.
 var exceptions = map[[2]string]string{
-	{"client", "internal/outbound"}:     "both read client certificates",
-	{"internal/manifestcodec", "delta"}: "manifests are patched like chunks",
-	{"artifact", "pki"}:                 "manifests are signed with the node's certificate",
+	{"objectstore", "internal/outbound"}:      "masks credentials in errors",
+	{"internal/tracing", "internal/outbound"}: "masks credentials in errors",
+	{"server/promquery", "internal/outbound"}: "masks credentials in errors",
+	{"client", "internal/outbound"}:           "both read client certificates",
+	{"internal/manifestcodec", "delta"}:       "manifests are patched like chunks",
+	{"artifact", "pki"}:                       "manifests are signed with the node's certificate",
 }
 
 // forbidden imports of third-party or standard packages, each with its reason.

@@ -6,13 +6,11 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/starlingdeploy/starling/internal/outbound"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-const (
-	maxRepoURLBytes  = 2048
-	leastSecretBytes = 4 // shorter ones are words of any text
-)
+const maxRepoURLBytes = 2048
 
 // scpRE matches ssh's short form, user@host:path. A host never begins with a dash, or
 // ssh would take it for an option.
@@ -21,26 +19,16 @@ var scpRE = regexp.MustCompile(`^(?:[A-Za-z0-9_][A-Za-z0-9_.-]*@)?[A-Za-z0-9_][A
 // mask hides the secrets of url in what git says, in whatever form git repeats them, and
 // those of any other URL in it.
 func mask(said, repo string) string {
-	said = starling.MaskURLs(said)
-	u, err := url.Parse(repo)
-	if err != nil || u.Scheme == "" {
-		return said
-	}
-	var secrets []string
-	if password, ok := u.User.Password(); ok {
-		secrets = append(secrets, password, url.QueryEscape(password), url.PathEscape(password))
-	} else if u.Scheme != "ssh" {
-		secrets = append(secrets, u.User.Username())
-	}
-	for _, values := range u.Query() {
-		secrets = append(secrets, values...)
-	}
-	for _, s := range secrets {
-		if len(s) >= leastSecretBytes {
-			said = strings.ReplaceAll(said, s, starling.Mask)
+	var secrets outbound.Secrets
+	if u, err := url.Parse(repo); err == nil && u.Scheme != "" {
+		if password, ok := u.User.Password(); ok || u.Scheme != "ssh" {
+			secrets.AddLogin(u.User.Username(), password)
+		}
+		for _, values := range u.Query() {
+			secrets.Add(values...)
 		}
 	}
-	return said
+	return secrets.Mask(starling.MaskURLs(said))
 }
 
 // checkRepoURL refuses everything but https, ssh (also user@host:path), git and, where

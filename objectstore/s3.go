@@ -14,6 +14,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
+	"github.com/starlingdeploy/starling/internal/outbound"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -22,41 +23,45 @@ import (
 type s3 struct {
 	client         *minio.Core
 	bucket, prefix string
+	secrets        *outbound.Secrets
 }
 
 func newS3(c Config, location, endpoint *url.URL, transport *http.Transport) (Bucket, error) {
 	transport.DisableKeepAlives, transport.DisableCompression = false, true
 	transport.MaxIdleConnsPerHost, transport.IdleConnTimeout = maxConnections, 15*time.Second
 	transport.TLSHandshakeTimeout, transport.MaxResponseHeaderBytes = requestWithin, 64<<10
+	secrets := new(outbound.Secrets)
 	client, err := minio.NewCore(endpoint.Host, &minio.Options{
-		Creds: c.credentials(), Secure: endpoint.Scheme == "https", Region: c.Region, Transport: boundedTransport{transport}, MaxRetries: maxAttempts,
+		Creds: c.credentials(), Secure: endpoint.Scheme == "https", Region: c.Region,
+		Transport: secrets.Record(boundedTransport{transport}), MaxRetries: maxAttempts,
 	})
 	if err != nil {
 		return nil, starling.Invalidf("object_store.endpoint", "%v", err)
 	}
 	client.SetS3EnableDualstack(false) // private endpoints of a VPC may serve only the plain host names
-	return &s3{client: client, bucket: location.Host, prefix: strings.TrimPrefix(strings.Trim(location.Path, "/")+"/", "/")}, nil
+	prefix := strings.TrimPrefix(strings.Trim(location.Path, "/")+"/", "/")
+	return &s3{client: client, bucket: location.Host, prefix: prefix, secrets: secrets}, nil
 }
 
 func (s *s3) Put(ctx context.Context, key string, data []byte) error {
 	sum := md5.Sum(data) // the one checksum that all services verify
 	_, err := s.client.PutObject(ctx, s.bucket, s.prefix+key, bytes.NewReader(data), int64(len(data)),
 		base64.StdEncoding.EncodeToString(sum[:]), "", minio.PutObjectOptions{DisableContentSha256: true})
-	return s3Error("write", key, err)
+	return s.explain("write", key, err)
 }
 
 func (s *s3) Get(ctx context.Context, key string, maxBytes int, buf []byte) ([]byte, error) {
 	for attempt := 1; ; attempt++ { // the library retries only until it has the headers
 		body, info, _, err := s.client.GetObject(ctx, s.bucket, s.prefix+key, minio.GetObjectOptions{})
 		if err != nil {
-			return nil, s3Error("read", key, err)
+			return nil, s.explain("read", key, err)
 		}
 		data, err := readObject(body, info.Size, maxBytes, buf)
 		if err = errors.Join(err, body.Close()); err == nil {
 			return data, nil
 		}
 		if attempt == maxAttempts || errors.Is(err, starling.ErrCorrupt) {
-			return nil, s3Error("read", key, err)
+			return nil, s.explain("read", key, err)
 		}
 	}
 }
@@ -77,7 +82,7 @@ func (s *s3) List(ctx context.Context, prefix string, depth Depth) ([]string, er
 		_, refused := errors.AsType[minio.ErrorResponse](err)
 		_, unreachable := errors.AsType[*url.Error](err)
 		if failures++; failures == maxAttempts || refused || unreachable || errors.Is(err, errTooManyKeys) {
-			return nil, s3Error("list", prefix, err)
+			return nil, s.explain("list", prefix, err)
 		}
 	}
 }
@@ -98,22 +103,24 @@ func (s *s3) listFrom(ctx context.Context, options minio.ListObjectsOptions, max
 }
 
 func (s *s3) Delete(ctx context.Context, key string) error {
-	err := s3Error("delete", key, s.client.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{}))
+	err := s.explain("delete", key, s.client.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{}))
 	if errors.Is(err, starling.ErrNotFound) {
 		return nil
 	}
 	return err
 }
 
-// s3Error omits the service's message, which may quote the request's credentials.
-func s3Error(operation, key string, err error) error {
+// explain omits the service's message, which may quote the request's credentials.
+func (s *s3) explain(operation, key string, err error) error {
 	switch reply, ok := errors.AsType[minio.ErrorResponse](err); {
 	case err == nil:
 		return nil
 	case ok && reply.Code == minio.NoSuchKey:
 		err = starling.ErrNotFound
 	case ok:
-		err = fmt.Errorf("the service answered %d %.60q", reply.StatusCode, reply.Code)
+		err = fmt.Errorf("the service answered %d %.60q", reply.StatusCode, s.secrets.Mask(reply.Code))
+	default:
+		err = s.secrets.MaskError(err)
 	}
 	return fmt.Errorf("%s %s: %w", operation, key, err)
 }

@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/outbound"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -177,9 +178,10 @@ func (c *Collector) post(ctx context.Context, body []byte) (again time.Duration,
 		req.Header.Set(name, value)
 	}
 	req.Header.Set("Content-Type", "application/json")
+	secrets := outbound.SecretsOf(req, c.Headers)
 	res, err := c.Transport.RoundTrip(req)
 	if err != nil {
-		return pauseMin, err
+		return pauseMin, secrets.MaskError(err)
 	}
 	defer res.Body.Close()
 	switch res.StatusCode {
@@ -187,7 +189,7 @@ func (c *Collector) post(ctx context.Context, body []byte) (again time.Duration,
 		var answer wireResponse
 		_ = json.NewDecoder(io.LimitReader(res.Body, maxAnswerBytes)).Decode(&answer) // some collectors send an empty body
 		if p := answer.PartialSuccess; p.Rejected != "" && p.Rejected != "0" {
-			return 0, fmt.Errorf("the collector rejected %.20s spans: %.200q", p.Rejected, p.Message)
+			return 0, fmt.Errorf("the collector rejected %.20s spans: %.200q", p.Rejected, secrets.Mask(p.Message))
 		}
 		return 0, nil
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:

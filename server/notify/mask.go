@@ -1,37 +1,28 @@
 package notify
 
 import (
-	"html"
 	"net/http"
-	"net/url"
 	"strings"
 
-	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/internal/outbound"
 )
 
 // minPathSecret is the length from which a path segment may be a token.
 const minPathSecret = 9
 
-// maskRequest hides the credentials of a request in its response, because error pages often repeat the URL or a header.
-func maskRequest(req *http.Request, response string) string {
-	var secrets [][]byte
-	add := func(values ...string) {
-		for _, v := range values {
-			secrets = append(secrets, []byte(v), []byte(url.QueryEscape(v)), []byte(html.EscapeString(v)))
-		}
-	}
+// secretsOf returns the credentials of a request. Any part of a sink's URL may be one.
+func secretsOf(req *http.Request) *outbound.Secrets {
+	secrets := outbound.SecretsOf(req, nil)
 	for segment := range strings.SplitSeq(req.URL.Path+req.URL.EscapedPath(), "/") {
 		if len(segment) >= minPathSecret {
-			add(segment)
+			secrets.Add(segment)
 		}
 	}
 	for field := range strings.SplitSeq(req.URL.RawQuery, "&") {
-		add(field[strings.IndexByte(field, '=')+1:])
+		secrets.Add(field[strings.IndexByte(field, '=')+1:])
 	}
 	for _, values := range req.URL.Query() {
-		add(values...)
+		secrets.Add(values...)
 	}
-	password, _ := req.URL.User.Password()
-	add(password, strings.TrimPrefix(req.Header.Get("Authorization"), "Bearer "), req.Header.Get("Private-Token"))
-	return starling.MaskSecrets(secrets...).Replace(response)
+	return secrets
 }

@@ -169,7 +169,7 @@ type answer struct {
 func (a *answer) taken() bool { return a.status < 300 }
 
 func (a *answer) refusal(now time.Time) *Refusal {
-	return &Refusal{Status: a.status, Text: strconv.QuoteToASCII(starling.Clip(maskRequest(a.to, string(a.body)), maxAnswerInErrors)), After: waitOf(a.header, now)}
+	return &Refusal{Status: a.status, Text: strconv.QuoteToASCII(starling.Clip(secretsOf(a.to).Mask(string(a.body)), maxAnswerInErrors)), After: waitOf(a.header, now)}
 }
 
 func (p *Poster) ask(ctx context.Context, method, to string, body []byte, h http.Header) (*answer, error) {
@@ -180,7 +180,7 @@ func (p *Poster) ask(ctx context.Context, method, to string, body []byte, h http
 	req.Header = h
 	res, err := p.client.Do(req)
 	if err != nil {
-		return nil, fmt.Errorf("post to %s: %w", req.URL.Host, withoutURL(err))
+		return nil, fmt.Errorf("post to %s: %w", req.URL.Host, secretsOf(req).MaskError(withoutURL(err)))
 	}
 	defer res.Body.Close()
 	a := &answer{status: res.StatusCode, header: res.Header, to: req}

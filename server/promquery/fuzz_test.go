@@ -2,6 +2,7 @@ package promquery
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 )
 
@@ -10,7 +11,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add(http.StatusOK, []byte(`{"status":"success","warnings":["PromQL info: x"],"data":{"resultType":"scalar","result":[1,"NaN"]}}`))
 	f.Add(http.StatusBadRequest, []byte(`{"status":"error","errorType":"bad_data","error":"parse error"}`))
 	f.Fuzz(func(t *testing.T, status int, body []byte) {
-		if got, err := decode(status, body); err == nil && (status != http.StatusOK || len(got) > maxSeries) {
+		if got, err := decode(status, body, strings.Clone); err == nil && (status != http.StatusOK || len(got) > maxSeries) {
 			t.Errorf("status %d gives %d series", status, len(got))
 		}
 	})

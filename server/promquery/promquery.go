@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/input"
+	"github.com/starlingdeploy/starling/internal/outbound"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -43,19 +44,20 @@ func (s *Source) Query(ctx context.Context, query string, at time.Time) ([]starl
 	if err != nil {
 		return nil, err
 	}
+	secrets := outbound.SecretsOf(req, s.Headers)
 	res, err := s.Transport.RoundTrip(req)
 	if err != nil {
-		return nil, unanswered(err)
+		return nil, unanswered(secrets.MaskError(err))
 	}
 	defer res.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(res.Body, maxAnswerBytes+1))
 	switch {
 	case err != nil:
-		return nil, unanswered(err)
+		return nil, unanswered(secrets.MaskError(err))
 	case len(body) > maxAnswerBytes:
 		return nil, errTooMany
 	}
-	return decode(res.StatusCode, body)
+	return decode(res.StatusCode, body, secrets.Mask)
 }
 
 func unanswered(err error) error {
@@ -101,7 +103,7 @@ func ReadToken(file string) (string, error) {
 	return words[0], nil
 }
 
-func decode(status int, body []byte) ([]starling.Sample, error) {
+func decode(status int, body []byte, mask func(string) string) ([]starling.Sample, error) {
 	var a struct {
 		Status, ErrorType, Error string
 		Warnings                 []string
@@ -115,15 +117,15 @@ func decode(status int, body []byte) ([]starling.Sample, error) {
 	case err != nil || a.Status == "":
 		return nil, fmt.Errorf("%d %s is not a Prometheus API response: check its url and credentials in the agent file", status, http.StatusText(status))
 	case a.ErrorType == "bad_data":
-		return nil, fmt.Errorf("%w: %.300s", ErrQuery, a.Error)
+		return nil, fmt.Errorf("%w: %.300s", ErrQuery, mask(a.Error))
 	case a.Status != "success" || status != http.StatusOK:
-		return nil, fmt.Errorf("%d %s: %.300s", status, http.StatusText(status), a.Error)
+		return nil, fmt.Errorf("%d %s: %.300s", status, http.StatusText(status), mask(a.Error))
 	case a.IsPartial:
 		return nil, errors.New("the response is incomplete (isPartial)")
 	}
 	for _, w := range a.Warnings { // a store may be down, and it may hold the series that show errors
 		if !strings.HasPrefix(w, "PromQL info:") {
-			return nil, fmt.Errorf("the response may be incomplete: %.300s", w)
+			return nil, fmt.Errorf("the response may be incomplete: %.300s", mask(w))
 		}
 	}
 	return samples(a.Data.ResultType, a.Data.Result)

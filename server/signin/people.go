@@ -17,6 +17,7 @@ import (
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
+	"github.com/starlingdeploy/starling/internal/outbound"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -25,7 +26,9 @@ import (
 type client struct {
 	*Provider
 	issuer    *issuer
+	http      *http.Client
 	anonymous *http.Client
+	secrets   outbound.Secrets // sent by either HTTP client
 	known     *discovered
 	oauth     oauth2.Config
 	log       *slog.Logger
@@ -42,10 +45,19 @@ func (t *trusted) client(ctx context.Context) (*client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &client{Provider: p, issuer: i, anonymous: t.anonymous, known: d, log: t.log}
+	c := &client{Provider: p, issuer: i, known: d, log: t.log}
+	c.http, c.anonymous = c.recording(i.http), c.recording(t.anonymous)
 	c.configure()
 	return c, nil
 }
+
+func (c *client) recording(shared *http.Client) *http.Client {
+	own := *shared
+	own.Transport = c.secrets.Record(shared.Transport)
+	return &own
+}
+
+func (c *client) unavailable(err error) error { return c.issuer.unavailable(c.secrets.MaskError(err)) }
 
 func (c *client) configure() {
 	at := c.known.provider.Endpoint()
@@ -68,7 +80,7 @@ func (c *client) useDeviceClient() bool {
 }
 
 func (c *client) withHTTPClient(ctx context.Context) context.Context {
-	return oidc.ClientContext(ctx, c.issuer.http)
+	return oidc.ClientContext(ctx, c.http)
 }
 
 // classifyError classifies an error as a rejection by the provider or as an outage. Only a rejection ends a session.
@@ -76,7 +88,7 @@ func (c *client) classifyError(err error) error {
 	if no, ok := errors.AsType[*oauth2.RetrieveError](err); ok && slices.Contains([]string{"invalid_grant", "access_denied", "expired_token"}, no.ErrorCode) {
 		return refusedf("the identity provider returned %s", no.ErrorCode) // its description may quote a secret
 	}
-	return c.issuer.unavailable(err)
+	return c.unavailable(err)
 }
 
 // Browser starts the authorization code flow. redirectURI must be registered with the provider.
@@ -89,7 +101,7 @@ func (s *Sessions) Browser(ctx context.Context, redirectURI string) (*starling.B
 		return nil, err
 	}
 	if err := checkURL("authorization_endpoint", c.oauth.Endpoint.AuthURL); err != nil {
-		return nil, c.issuer.unavailable(err)
+		return nil, c.unavailable(err)
 	}
 	b := &starling.BrowserSignIn{State: rand.Text(), Verifier: oauth2.GenerateVerifier()}
 	c.oauth.RedirectURL = redirectURI
@@ -199,7 +211,7 @@ func (c *client) identify(ctx context.Context, t *oauth2.Token, nonce string, p 
 			return err
 		}
 		if err := id.Claims(&claims); err != nil {
-			return c.issuer.unavailable(err)
+			return c.unavailable(err)
 		}
 		if party, ok := claims["azp"]; ok && party != c.ClientID || nonce != "" && id.Nonce != nonce {
 			return refusedf("the ID token belongs to a different sign-in")
@@ -265,13 +277,13 @@ func (c *client) revoke(ctx context.Context, p *pass) error {
 	if basic {
 		req.SetBasicAuth(url.QueryEscape(c.ClientID), url.QueryEscape(c.ClientSecret))
 	}
-	res, err := c.issuer.http.Do(req)
+	res, err := c.http.Do(req)
 	if err != nil {
-		return err
+		return c.secrets.MaskError(err)
 	}
 	defer res.Body.Close()
 	if res.StatusCode != http.StatusOK {
-		return fmt.Errorf("it answered %s", res.Status)
+		return fmt.Errorf("it answered %s", c.secrets.Mask(res.Status))
 	}
 	return nil
 }

@@ -78,7 +78,7 @@ func (c *client) addUserInfo(ctx context.Context, t *oauth2.Token, subject strin
 		err = info.Claims(&more)
 	}
 	if err != nil {
-		return c.issuer.unavailable(err)
+		return c.unavailable(err)
 	}
 	if info.Subject != subject {
 		return refusedf("the provider's user info belongs to a different person")
@@ -114,21 +114,21 @@ func (c *client) addOverageGroups(ctx context.Context, t *oauth2.Token, claims m
 	}
 	req.Header.Set("Content-Type", "application/json")
 	t.SetAuthHeader(req)
-	res, err := c.issuer.http.Do(req)
+	res, err := c.http.Do(req)
 	if err != nil {
-		return c.issuer.unavailable(err)
+		return c.unavailable(err)
 	}
 	defer res.Body.Close()
 	switch {
 	case res.StatusCode == http.StatusTooManyRequests || res.StatusCode >= http.StatusInternalServerError:
-		return c.issuer.unavailable(fmt.Errorf("listing groups: %s", res.Status))
+		return c.unavailable(fmt.Errorf("listing groups: %s", res.Status))
 	case res.StatusCode != http.StatusOK: // rules that name the person still work
-		c.log.Warn("a person has too many groups for an ID token, and Microsoft Graph does not list them: grant the client User.Read", "status", res.Status, "subject", claims["sub"])
+		c.log.Warn("a person has too many groups for an ID token, and Microsoft Graph does not list them: grant the client User.Read", "status", c.secrets.Mask(res.Status), "subject", claims["sub"])
 		return nil
 	}
 	var groups struct{ Value []any }
 	if err := json.NewDecoder(res.Body).Decode(&groups); err != nil {
-		return c.issuer.unavailable(fmt.Errorf("listing groups: %w", err))
+		return c.unavailable(fmt.Errorf("listing groups: %w", err))
 	}
 	claims[c.GroupsClaim] = groups.Value
 	return nil
