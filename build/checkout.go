@@ -73,8 +73,11 @@ func (c *checkout) run(ctx context.Context) (commit, error) {
 	if id == "" {
 		limited, cancel := limitGit(ctx)
 		defer cancel()
-		var err error
-		if id, err = c.resolve(limited, c.repo, c.ref, c.out); err != nil {
+		err := c.retryTransient(limited, c.out, func() (err error) {
+			id, err = c.resolve(limited, c.repo, c.ref, c.out)
+			return err
+		})
+		if err != nil {
 			return commit{}, err
 		}
 	}

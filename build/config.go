@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/tracing"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -30,7 +31,7 @@ const (
 	janitorEvery  = 10 * time.Minute
 	logPostEvery  = 200 * time.Millisecond // at most
 	unusedFor     = 30 * 24 * time.Hour    // after which mirrors and caches are removed
-	uploadFor     = time.Minute            // retries of one call to the caches
+	uploadFor     = retry.OutageSpan       // retries of one call to the caches
 	storeLogFor   = 15 * time.Second       // retries of storing the log
 	reportAtLeast = 30 * time.Second       // to tell the leader the result, even past the deadline
 	windowPieces  = 32                     // pieces per question to the caches

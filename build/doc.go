@@ -20,6 +20,7 @@
 //
 //   - worker.go, lease.go, job.go: slots that ask for jobs, heartbeats, and one build. hook.go: the
 //     same for hooks that run once.
+//   - outage.go, gitstall.go: the services that a build uses, and which of their errors are waited out.
 //   - mirror.go, loose.go, ref.go, late.go, commits.go: repositories, which commit a branch names, whether a
 //     newer push has overtaken it, and what it brings.
 //   - reuse.go, sourcepaths.go, tags.go: comparing a job's inputs with earlier builds (package buildinputs).

@@ -353,7 +353,7 @@ func (r *rig) open(t testing.TB) {
 		t.Fatal(err)
 	}
 	w.heartbeatEvery, w.logPostEvery, w.uploadFor = 20*time.Millisecond, 20*time.Millisecond, 100*time.Millisecond
-	w.mirrors.patience = 100 * time.Millisecond
+	w.mirrors.patience, w.mirrors.outageSpan = 100*time.Millisecond, 100*time.Millisecond
 	r.worker = w
 }
 

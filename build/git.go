@@ -9,6 +9,7 @@ import (
 	"io"
 	"os/exec"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -30,6 +31,8 @@ type gitError struct {
 	what string
 	said string
 	err  error
+
+	transient bool
 }
 
 func (e *gitError) Error() string {
@@ -40,6 +43,8 @@ func (e *gitError) Error() string {
 }
 
 func (e *gitError) Unwrap() error { return e.err }
+
+func (e *gitError) Is(target error) bool { return e.transient && target == errHostDown }
 
 // gitCall says how to run git.
 type gitCall struct {
@@ -64,6 +69,7 @@ func (g *git) execute(ctx context.Context, c gitCall, args ...string) (string, e
 	if ctx.Err() != nil {
 		return "", context.Cause(ctx)
 	}
+	caller := ctx
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	all := args
@@ -85,27 +91,38 @@ func (g *git) execute(ctx context.Context, c gitCall, args ...string) (string, e
 	if err := cmd.Start(); err != nil {
 		return "", fmt.Errorf("git %s: %w", args[0], errors.Join(context.Cause(ctx), err))
 	}
-	watched := make(chan struct{})
-	go func() { // ends with the command
-		defer close(watched)
+	var watchers sync.WaitGroup // they end with the command
+	if args[0] == "fetch" || args[0] == "ls-remote" {
+		watchers.Go(func() {
+			if g.waitForStall(ctx, c, cmd.Process.Pid) {
+				cancel(errStalled)
+			}
+		})
+	}
+	watchers.Go(func() {
 		for retry.Sleep(ctx, time.Second) == nil {
 			if err := checkFree(cmd.Dir, g.minFree); err != nil {
 				cancel(err)
 				return
 			}
 		}
-	}()
+	})
 	err := cmd.Wait()
-	if ctx.Err() != nil { // its helpers, should they have missed the signal
+	stopped := ctx.Err() != nil
+	if stopped { // its helpers, should they have missed the signal
 		if kerr := syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL); kerr != nil && !errors.Is(kerr, syscall.ESRCH) {
 			err = errors.Join(err, kerr)
 		}
 		err = errors.Join(context.Cause(ctx), err)
 	}
 	cancel(nil)
-	<-watched
+	watchers.Wait()
+	if errors.Is(err, errStalled) {
+		return "", &gitError{what: args[0], err: errStalled, transient: true}
+	}
 	if err != nil {
-		return "", &gitError{what: args[0], said: tidy(mask(stderr.String(), c.url)), err: err}
+		transient := c.url != "" && !stopped && g.isOutage(caller, stderr.String())
+		return "", &gitError{what: args[0], said: tidy(mask(stderr.String(), c.url)), err: err, transient: transient}
 	}
 	return stdout.String(), nil
 }

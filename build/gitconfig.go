@@ -1,15 +1,18 @@
 package build
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"os/exec"
 	"os/user"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 )
 
 // gitConfig is git's entire configuration for local operations: no hooks, helpers, filters or background work.
@@ -70,6 +73,9 @@ type git struct {
 	minFree int64
 	// fileRepos: URLs may name repositories on this disk.
 	fileRepos bool
+
+	stallTimeout time.Duration
+	lookupHost   func(ctx context.Context, host string) ([]string, error)
 }
 
 // newGit finds git and writes its settings below dir.
@@ -103,6 +109,7 @@ func newGit(dir string, cfg *Config) (*git, error) {
 		remote.WriteString(include(cfg.GitConfigFile))
 	}
 	g := &git{program: program, minFree: cfg.MinFreeBytes, fileRepos: cfg.AllowFileRepos}
+	g.stallTimeout, g.lookupHost = gitStallTimeout, net.DefaultResolver.LookupHost
 	for name, text := range map[string]string{"gitconfig": ours, "gitconfig-remote": remote.String()} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte("# Written by starling at every start.\n"+text), 0o600); err != nil {
 			return nil, fmt.Errorf("build: git settings: %w", err)

@@ -124,7 +124,7 @@ func inOwnSteps(err error) bool {
 	_, suspect := errors.AsType[suspectError](err)
 	_, upload := errors.AsType[*uploadError](err)
 	_, low := errors.AsType[*diskLowError](err)
-	return suspect || upload || low || selftest.FaultOf(err) != ""
+	return suspect || upload || low || errors.Is(err, errStalled) || selftest.FaultOf(err) != ""
 }
 
 // reclaim frees space after a build has failed on a full disk, so that what it left cannot keep the worker broken.

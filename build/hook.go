@@ -183,7 +183,7 @@ func (w *Worker) doHook(ctx context.Context, job *rpc.HookJob, out *buildLog, st
 	if err := ws.make(); err != nil {
 		return err
 	}
-	m, err := w.layOut(ctx, ws, job.Artifact)
+	m, err := w.layOut(ctx, ws, job.Artifact, out)
 	if err != nil {
 		return preferCause(ctx, suspectError{fmt.Errorf("artifact %s: %w", job.Artifact.Short(), err)})
 	}
@@ -300,8 +300,9 @@ func expandSecrets(hooks *starling.OnceHooks, env map[string]string) map[string]
 
 // layOut fetches an artifact from the region's caches and puts its files where a build's
 // checkout would be.
-func (w *Worker) layOut(ctx context.Context, ws workspace, digest starling.Digest) (*starling.Manifest, error) {
-	m, err := artifact.Fetch(ctx, ws.dir, digest, w.cfg.Artifacts, func(envelope []byte, want starling.Digest) (*starling.Manifest, []byte, error) {
+func (w *Worker) layOut(ctx context.Context, ws workspace, digest starling.Digest, out *buildLog) (*starling.Manifest, error) {
+	from := &loggedArtifacts{from: w.cfg.Artifacts, out: out}
+	m, err := artifact.Fetch(ctx, ws.dir, digest, from, func(envelope []byte, want starling.Digest) (*starling.Manifest, []byte, error) {
 		m, payload, err := w.cfg.Verify(envelope, want)
 		if err == nil {
 			m, err = m.ForArch(runtime.GOARCH)

@@ -18,7 +18,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// imagesDir, in the data directory, keeps the layers that each app used last. Apps do not share layers here, because
+// imagesDir, in the data directory, keeps the images that each app used last. Apps do not share layers here, because
 // knowing the digest of a private layer must not be enough to read it.
 const imagesDir = "images"
 
@@ -71,6 +71,7 @@ func (w *Worker) pull(ctx context.Context, job *rpc.Job, purpose, image, secret 
 	access.Logf = out.printf
 	dir := filepath.Join(w.cfg.DataDir, imagesDir, job.App.Name)
 	cache := filepath.Join(dir, purpose)
+	access.Documents = cache + "-documents"
 	if err := (workspace{cache: dir}).disown(job.App.DeletedAt); err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -35,12 +36,14 @@ type mirrors struct {
 	app   string // see forApp
 	// patience is how long a commit that the far side does not have is waited for.
 	patience time.Duration
+	// outageSpan is how long an unavailable host is waited for.
+	outageSpan time.Duration
 	// tagged holds the paths of the mirrors whose tags this build has fetched. It is nil outside a build.
 	tagged *sync.Map
 }
 
 func newMirrors(dir string, g *git) *mirrors {
-	return &mirrors{dir: dir, git: g, locks: newLocks(), patience: commitPatience}
+	return &mirrors{dir: dir, git: g, locks: newLocks(), patience: commitPatience, outageSpan: retry.OutageSpan}
 }
 
 // forBuild is forApp for all steps of one build, which then need not fetch the same tags again.
@@ -144,6 +147,9 @@ func (m *mirrors) fetch(ctx context.Context, path, repo, id string) (string, err
 	}
 	oneErr := m.fetchRefs(ctx, path, repo, fmt.Sprintf("+%s:refs/starling/%s", id, id[:2]), allTags)
 	commit := m.commitOf(ctx, path, id)
+	if commit == "" && errors.Is(oneErr, errStalled) {
+		return "", oneErr
+	}
 	if commit == "" && oneErr != nil && ctx.Err() == nil {
 		if err := m.fetchRefs(ctx, path, repo, allBranches, allTags); err != nil {
 			return "", err

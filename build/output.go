@@ -134,7 +134,10 @@ func (p *packer) addOutput(ctx context.Context, ws workspace, arch string) error
 }
 
 func (p *packer) uploader(ctx context.Context) *uploader {
-	return &uploader{ctx: ctx, blobs: p.w.cfg.Blobs, span: p.w.uploadFor, draft: p.list, log: p.w.log, seen: make(map[starling.Digest]struct{})}
+	return &uploader{
+		ctx: ctx, blobs: p.w.cfg.Blobs, span: p.w.uploadFor, draft: p.list, log: p.w.log, logf: p.out.printf,
+		seen: make(map[starling.Digest]struct{}),
+	}
 }
 
 // add cuts a tree into chunks, and uploads those that the caches lack while cutting. kept is the checkout that

@@ -112,26 +112,24 @@ func (m *mirrors) resolveShort(ctx context.Context, repo, short, anyID string) (
 	return id, err
 }
 
-// transientHTTPRE matches git's message for a transient HTTP error: 429 or 5xx.
-var transientHTTPRE = regexp.MustCompile(`returned error: (429|5\d\d)`)
-
-func isTransientHostError(err error) bool {
-	g, ok := errors.AsType[*gitError](err)
-	return ok && transientHTTPRE.MatchString(g.said)
-}
-
 // retryTransient retries f with backoff, for up to m.patience, while a commit is missing from the repository or its branch,
-// or the git host returns a transient error.
+// and waits out an outage of the git host.
 func (m *mirrors) retryTransient(ctx context.Context, out *buildLog, f func() error) error {
 	var end time.Time // counted from the first failure, since fetching a large repository is slow
 	pause := m.patience / 64
+	outage := retry.Outage{Span: m.outageSpan, Logf: out.printf}
 	for {
 		err := f()
 		what := ""
 		if missing, ok := errors.AsType[*missingError](err); ok {
 			what = fmt.Sprintf("commit %s is not in %s yet", missing.id, starling.MaskURLs(missing.repo))
-		} else if _, aside := errors.AsType[*notOnBranchError](err); aside || isTransientHostError(err) {
+		} else if _, aside := errors.AsType[*notOnBranchError](err); aside {
 			what = err.Error()
+		} else if errors.Is(err, errHostDown) {
+			if err := outage.Wait(ctx, err, 0); err != nil {
+				return err
+			}
+			continue
 		}
 		if end.IsZero() {
 			end = time.Now().Add(m.patience)

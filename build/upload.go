@@ -39,6 +39,7 @@ type uploader struct {
 	older *older        // what the chunks may be made of
 	pace  pace
 	log   *slog.Logger
+	logf  func(format string, args ...any) // of the build; optional
 
 	uploads  *inflight.Group // set by pack
 	newBytes atomic.Int64    // uploaded
@@ -168,11 +169,16 @@ func (u *uploader) upload(ctx context.Context, p *artifact.Piece) error {
 	})
 }
 
-// call calls the caches, again and again for a while.
+// call calls the caches, and waits out their outage.
 func (u *uploader) call(ctx context.Context, what string, f func(context.Context) error) error {
-	err := retry.For(ctx, u.span, f)
-	if err == nil || ctx.Err() != nil {
-		return err
+	outage := retry.Outage{Span: u.span, Logf: u.logf}
+	for {
+		err := f(ctx)
+		if err == nil {
+			return nil
+		}
+		if err := outage.Wait(ctx, &uploadError{what, err}, 0); err != nil {
+			return preferCause(ctx, err)
+		}
 	}
-	return &uploadError{what, err}
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/opencontainers/go-digest"
@@ -19,17 +20,17 @@ import (
 	"oras.land/oras-go/v2/registry/remote/auth"
 	"oras.land/oras-go/v2/registry/remote/errcode"
 
+	"github.com/starlingdeploy/starling/internal/outbound"
 	"github.com/starlingdeploy/starling/internal/retry"
 )
 
-// retryLimits bound the requests for one file. The counts start again whenever new bytes of a blob arrive.
+// retryLimits bound the requests for one file. The span starts again whenever new bytes of a blob arrive.
 type retryLimits struct {
-	failures, timeouts int
-	stall              time.Duration // without a byte from the registry
-	minPause, maxPause time.Duration // maxPause also caps Retry-After
+	span, maxPause time.Duration // see retry.Outage
+	stall          time.Duration // without a byte from the registry
 }
 
-var defaultLimits = retryLimits{failures: 8, timeouts: 3, stall: time.Minute, minPause: 400 * time.Millisecond, maxPause: 30 * time.Second}
+var defaultLimits = retryLimits{span: retry.OutageSpan, stall: time.Minute}
 
 const maxErrorBytes = 8 << 10
 
@@ -45,9 +46,12 @@ var errInterrupted = errors.New("the download was interrupted")
 type repository struct {
 	client *auth.Client
 	ref    registry.Reference
-	scheme string
 	limits retryLimits
 	logf   func(format string, args ...any)
+
+	secrets    *outbound.Secrets
+	allowsHTTP bool
+	usesHTTP   atomic.Bool // set once the registry turns out to lack TLS
 }
 
 // request is the series of attempts to read one file.
@@ -56,14 +60,30 @@ type request struct {
 	ctx        context.Context
 	path, what string
 
-	failures, timeouts int
-	retryAfter         time.Duration
+	outage     retry.Outage
+	retryAfter time.Duration
+}
+
+func (r *repository) newRequest(ctx context.Context, path, what string) request {
+	logf := func(format string, args ...any) { r.logf("%s: %s", what, fmt.Sprintf(format, args...)) }
+	outage := retry.Outage{Span: r.limits.span, MaxPause: r.limits.maxPause, Logf: logf}
+	return request{repository: r, ctx: ctx, path: path, what: what, outage: outage}
 }
 
 // get always starts at the registry, which renews expired tokens and signed redirects.
 func (r *request) get(offset int64) (*http.Response, error) {
+	if !r.usesHTTP.Load() {
+		if resp, err := r.getWith("https", offset); !r.allowsHTTP || !lacksTLS(err) {
+			return resp, err
+		}
+		r.usesHTTP.Store(true)
+	}
+	return r.getWith("http", offset)
+}
+
+func (r *request) getWith(scheme string, offset int64) (*http.Response, error) {
 	ctx := auth.AppendRepositoryScope(r.ctx, r.ref, auth.ActionPull)
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, r.scheme+"://"+r.ref.Host()+"/v2/"+r.ref.Repository+"/"+r.path, nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+r.ref.Host()+"/v2/"+r.ref.Repository+"/"+r.path, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -90,25 +110,16 @@ func (r *request) get(offset int64) (*http.Response, error) {
 
 // pause waits before the next attempt, or returns the error for the user if there is to be none.
 func (r *request) pause(cause error) error {
-	err := explain(r.ref.String()+" has no "+r.what, cause)
+	err := r.secrets.MaskError(r.explain(r.ref.String()+" has no "+r.what, cause))
 	if r.ctx.Err() != nil || !transient(cause) {
 		return err
 	}
-	if op, ok := errors.AsType[*net.OpError](cause); ok && op.Timeout() {
-		if r.timeouts++; op.Op == "read" {
-			err = fmt.Errorf("the registry sent nothing for %s", r.limits.stall)
-		}
+	if op, ok := errors.AsType[*net.OpError](cause); ok && op.Timeout() && op.Op == "read" {
+		err = fmt.Errorf("the registry sent nothing for %s", r.limits.stall)
 	}
-	if r.failures++; r.failures >= r.limits.failures || r.timeouts >= r.limits.timeouts {
-		return fmt.Errorf("%w (%d attempts without progress)", err, r.failures)
-	}
-	r.logf("%s: %v; retrying", r.what, err)
-	wait := max(retry.Pause(r.failures-1, r.limits.minPause, r.limits.maxPause), min(r.retryAfter, r.limits.maxPause))
+	retryAfter := r.retryAfter
 	r.retryAfter = 0
-	if ended := retry.Sleep(r.ctx, wait); ended != nil {
-		return fmt.Errorf("%w: %w", ended, err)
-	}
-	return nil
+	return r.outage.Wait(r.ctx, err, retryAfter)
 }
 
 // statusOf returns the HTTP status that caused err, or 0.
@@ -124,6 +135,9 @@ func transient(err error) bool {
 		return status == http.StatusRequestTimeout || status == http.StatusTooManyRequests || status >= http.StatusInternalServerError
 	}
 	if errors.Is(err, errInterrupted) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return true
+	}
+	if strings.HasSuffix(err.Error(), "server closed idle connection") { // net/http does not export this error
 		return true
 	}
 	if dns, ok := errors.AsType[*net.DNSError](err); ok {
@@ -156,7 +170,7 @@ func (r *repository) fetch(ctx context.Context, d v1.Descriptor) (io.ReadCloser,
 	if slices.Contains(manifestTypes, d.MediaType) {
 		kind = "manifests/"
 	}
-	return &download{request: request{repository: r, ctx: ctx, path: kind + d.Digest.String(), what: d.Digest.String()}, size: d.Size}, nil
+	return &download{request: r.newRequest(ctx, kind+d.Digest.String(), d.Digest.String()), size: d.Size}, nil
 }
 
 // download reads content of a known size over as many connections as it takes. The caller verifies the content.
@@ -175,7 +189,8 @@ func (d *download) Read(p []byte) (n int, _ error) {
 		}
 		var err error
 		if n, err = d.readOnce(p[:min(int64(len(p)), d.size-d.offset)]); n > 0 {
-			d.offset, d.failures, d.timeouts = d.offset+int64(n), 0, 0
+			d.offset += int64(n)
+			d.outage.Reset()
 		}
 		if err != nil && d.offset < d.size {
 			d.err = errors.Join(d.Close(), d.pause(err))

@@ -22,7 +22,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-var quickLimits = retryLimits{failures: 8, timeouts: 3, stall: time.Minute, minPause: time.Millisecond, maxPause: time.Millisecond}
+// quickLimits allow three attempts without progress.
+var quickLimits = retryLimits{stall: time.Minute, maxPause: time.Millisecond}
 
 // faultyRegistry has an image with one incompressible layer.
 type faultyRegistry struct {
@@ -142,7 +143,7 @@ func TestEveryRequestIsRetried(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r, limits := newFaultyRegistry(t), quickLimits
-			limits.stall, limits.failures, limits.timeouts = 200*time.Millisecond, 1000, 1000 // a slow host only adds attempts
+			limits.stall, limits.span = 200*time.Millisecond, time.Minute // a slow host only adds attempts
 			var failed sync.Map
 			r.Inject(func(w http.ResponseWriter, req *http.Request, normal http.HandlerFunc) {
 				probe := httptest.NewRecorder()
@@ -166,12 +167,12 @@ func TestAttemptsAreBounded(t *testing.T) {
 		requests int64
 		want     string
 	}{
-		{status(http.StatusServiceUnavailable), 8, "HTTP 503 (8 attempts"},
+		{status(http.StatusServiceUnavailable), 3, "HTTP 503 (3 attempts"},
 		{status(http.StatusForbidden), 1, "denied access"},
 		{func(w http.ResponseWriter, req *http.Request, normal http.HandlerFunc) {
 			req.Header.Del("Range")
 			cut(5000)(w, req, normal)
-		}, 8, "interrupted at byte 5000"},
+		}, 3, "interrupted at byte 5000"},
 	} {
 		r := newFaultyRegistry(t)
 		requests := r.onLayer(c.fault)
@@ -197,8 +198,27 @@ func TestRefusedConnectionsAreRetried(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = conn.Close() }()
-	if _, err := pullWithin(t, conn.LocalAddr().String(), quickLimits); !errors.Is(err, syscall.ECONNREFUSED) || !strings.Contains(err.Error(), "8 attempts") {
+	if _, err := pullWithin(t, conn.LocalAddr().String(), quickLimits); !errors.Is(err, syscall.ECONNREFUSED) || !strings.Contains(err.Error(), "3 attempts") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestRegistryErrorsMaskCredentials(t *testing.T) {
+	t.Parallel()
+	for _, path := range []string{"/token", "/manifests/", "/blobs/"} {
+		r := newFaultyRegistry(t)
+		r.Inject(func(w http.ResponseWriter, req *http.Request, normal http.HandlerFunc) {
+			_, sent, ok := strings.Cut(req.Header.Get("Authorization"), " ")
+			if !ok || !strings.Contains(req.URL.Path, path) {
+				normal(w, req)
+				return
+			}
+			w.WriteHeader(http.StatusBadRequest)
+			_, _ = fmt.Fprintf(w, `{"errors": [{"code": "DENIED", "message": "<%s %s>"}]}`, sent, testimage.Credentials)
+		})
+		if _, err := pullWithin(t, r.Host, quickLimits); !strings.Contains(fmt.Sprint(err), "<*** robot:***>") {
+			t.Errorf("%s: %v", path, err)
+		}
 	}
 }
 

@@ -41,6 +41,8 @@ type Source struct {
 	close func() error
 	log   func(format string, args ...any) // may be nil
 	used  []string                         // names in Cache
+
+	documents documentCache
 }
 
 // Digest returns the digest of the manifest or index that the source was resolved to.
@@ -103,12 +105,16 @@ func (s *Source) configOf(ctx context.Context, doc *document, arch, dir string) 
 	return config, img, nil
 }
 
-// PruneCache removes the cached layers that no import of this source has used.
+// PruneCache removes the cached layers and documents that no import of this source has used.
 func (s *Source) PruneCache() error {
-	entries, err := os.ReadDir(s.Cache)
+	return errors.Join(removeExcept(s.Cache, s.used), s.documents.prune())
+}
+
+func removeExcept(dir string, keep []string) error {
+	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
-		if !slices.Contains(s.used, e.Name()) {
-			err = errors.Join(err, os.Remove(filepath.Join(s.Cache, e.Name())))
+		if !slices.Contains(keep, e.Name()) {
+			err = errors.Join(err, os.Remove(filepath.Join(dir, e.Name())))
 		}
 	}
 	return err
@@ -173,6 +179,9 @@ func (s *Source) read(ctx context.Context, d v1.Descriptor) ([]byte, error) {
 	if err := checkDigest(d.Digest); err != nil {
 		return nil, err
 	}
+	if text := s.documents.get(d.Digest); text != nil {
+		return text, nil
+	}
 	r, err := s.fetch(ctx, d)
 	if err != nil {
 		return nil, err
@@ -181,7 +190,10 @@ func (s *Source) read(ctx context.Context, d v1.Descriptor) ([]byte, error) {
 	if got := digest.FromBytes(text); err == nil && got != d.Digest {
 		err = mismatch(d.Digest, got)
 	}
-	return text, err
+	if err != nil {
+		return nil, err
+	}
+	return text, s.documents.put(text)
 }
 
 var (

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/opencontainers/go-digest"
 	"oras.land/oras-go/v2/registry"
 	"oras.land/oras-go/v2/registry/remote/auth"
 	"oras.land/oras-go/v2/registry/remote/credentials"
@@ -34,6 +35,9 @@ type Access struct {
 	Insecure []string
 	// Logf reports progress and retries. Optional.
 	Logf func(format string, args ...any)
+	// Documents is a directory that keeps manifests and configurations. With it and Source.Cache, importing a digest again
+	// needs no registry, and thus no authorization: do not share it between apps. Optional.
+	Documents string
 
 	limits retryLimits // zero: defaultLimits
 }
@@ -47,34 +51,46 @@ func OpenRegistry(ctx context.Context, ref starling.ImageRef, access Access) (*S
 	transport := outbound.ClientCert{}.Transport(nil)
 	limits := cmp.Or(access.limits, defaultLimits)
 	transport.DialContext = limits.dial
+	transport.OnProxyConnectResponse = checkTunnel
+	secrets := new(outbound.Secrets)
 	s := &Source{log: access.Logf, close: func() error { transport.CloseIdleConnections(); return nil }}
 	repo := &repository{
-		ref: registry.Reference{Registry: ref.Registry, Repository: ref.Repository}, scheme: "https", limits: limits, logf: s.logf,
+		ref: registry.Reference{Registry: ref.Registry, Repository: ref.Repository}, limits: limits, logf: s.logf,
+		allowsHTTP: access.allowsHTTP(ref.Registry), secrets: secrets,
 		client: &auth.Client{
-			Client: &http.Client{Transport: transport},
+			Client: &http.Client{Transport: secrets.Record(transport)},
 			Header: http.Header{"User-Agent": {"starling"}}, Cache: auth.NewCache(), Credential: credential,
 		},
 	}
-	s.fetch = repo.fetch
+	s.fetch, s.documents = repo.fetch, documentCache{dir: access.Documents, repository: ref.Name()}
 	kind, version := "tag", cmp.Or(ref.Tag, "latest")
 	if !ref.Digest.IsZero() {
 		kind, version = "digest", ref.Digest.String()
+		if s.root = s.documents.get(digest.Digest(version)); s.root != nil {
+			return s, nil
+		}
 	}
-	root := request{repository: repo, ctx: ctx, path: "manifests/" + version, what: kind + " " + version}
+	root := repo.newRequest(ctx, "manifests/"+version, kind+" "+version)
 	for {
 		if s.root, err = root.manifest(); err == nil {
 			break
 		}
-		if lacksTLS(err) && repo.scheme == "https" && access.allowsHTTP(ref.Registry) {
-			repo.scheme = "http"
-		} else if err := root.pause(err); err != nil {
+		if err := root.pause(err); err != nil {
 			return nil, err
 		}
 	}
 	if !ref.Digest.IsZero() && s.Digest() != ref.Digest {
 		return nil, fmt.Errorf("the manifest of %s: %w: expected %s, got %s", ref.Name(), errMismatch, ref.Digest, s.Digest())
 	}
-	return s, nil
+	return s, s.documents.put(s.root)
+}
+
+// checkTunnel makes it a transient error that a proxy cannot reach the registry.
+func checkTunnel(_ context.Context, _ *url.URL, _ *http.Request, res *http.Response) error {
+	if res.StatusCode < http.StatusInternalServerError {
+		return nil
+	}
+	return &net.OpError{Op: "proxyconnect", Net: "tcp", Err: fmt.Errorf("the proxy answered HTTP %d", res.StatusCode)}
 }
 
 func (a Access) credential(ref starling.ImageRef) (auth.CredentialFunc, error) {
@@ -99,7 +115,7 @@ func (a Access) allowsHTTP(registry string) bool {
 }
 
 // explain words a registry's error for users. It leaves out URLs, which may be signed.
-func explain(notFound string, err error) error {
+func (r *repository) explain(notFound string, err error) error {
 	response, refused := errors.AsType[*errcode.ErrorResponse](err)
 	switch {
 	case errors.Is(err, errInterrupted):
@@ -115,7 +131,7 @@ func explain(notFound string, err error) error {
 	case refused && len(response.Errors) == 0:
 		return fmt.Errorf("the registry answered HTTP %d", response.StatusCode)
 	case refused:
-		return fmt.Errorf("the registry answered HTTP %d: %.300q", response.StatusCode, response.Errors.Error())
+		return fmt.Errorf("the registry answered HTTP %d: %.300q", response.StatusCode, r.secrets.Mask(response.Errors.Error()))
 	}
 	if request, ok := errors.AsType[*url.Error](err); ok {
 		err = request.Err
