@@ -257,7 +257,7 @@ func (w *Worker) hookEnv(job *rpc.HookJob, hooks *starling.OnceHooks, root *hook
 	}
 	base := maps.Clone(told)
 	if root == nil { // for PATH = "bin:$PATH"
-		base["PATH"] = cmp.Or(w.cfg.Env["PATH"], w.box.path)
+		base["PATH"] = expandPath(cmp.Or(w.cfg.Env["PATH"], "$PATH"), w.box.path)
 	}
 	if err := addSecrets(base, hooks.Secrets, job.Secrets); err != nil {
 		return nil, err
@@ -272,9 +272,13 @@ func (w *Worker) hookEnv(job *rpc.HookJob, hooks *starling.OnceHooks, root *hook
 			env[name] = withImage[name]
 		}
 	}
-	maps.Copy(env, expandSecrets(hooks, env))
+	overlayEnv(env, expandSecrets(hooks, env))
 	maps.Copy(env, told)
-	return w.envWith(env), nil
+	env = w.envWith(env)
+	if path, set := env["PATH"]; set && root != nil {
+		env["PATH"] = expandPath(path, root.env["PATH"])
+	}
+	return env, nil
 }
 
 // expandSecrets returns a hook's own variables. Values that refer to one of its secrets are

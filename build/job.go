@@ -297,6 +297,9 @@ func (w *Worker) runBuild(ctx context.Context, job *rpc.Job, arch string, ws wor
 	if err := addSecrets(env, job.App.Build.Secrets, job.Secrets); err != nil {
 		return 0, err
 	}
+	if err := w.useCargoCache(ctx, &job.App, ws, env); err != nil {
+		out.printf("Cargo builds without its cache: %v", err)
+	}
 	env["STARLING_SHA"] = got.id
 	env["STARLING_APP"] = job.App.Name
 	if arch != "" {
@@ -361,6 +364,6 @@ func addSecrets(env map[string]string, names []string, values rpc.SecretValues) 
 func (w *Worker) envWith(own map[string]string) map[string]string {
 	env := make(map[string]string)
 	maps.Copy(env, w.cfg.Env)
-	maps.Copy(env, own)
+	overlayEnv(env, own)
 	return env
 }

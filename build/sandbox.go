@@ -258,7 +258,7 @@ func (b *box) environment(c *command, src, cache, tmp, home string) map[string]s
 	case b.rust.home != "":
 		env["RUSTUP_HOME"] = b.rust.home
 	}
-	maps.Copy(env, c.env)
+	overlayEnv(env, c.env)
 	return env
 }
 

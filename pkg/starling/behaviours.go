@@ -23,6 +23,7 @@ const (
 	RevertsAfterFirstCheck
 	SkipsEmptyRegions
 	NeverRepeatsHooks
+	CachesCargoBuilds
 	behaviourCount
 )
 
@@ -69,6 +70,8 @@ var behaviours = [behaviourCount]struct {
 		change: "a region without a machine of the app does not hold its deployments"},
 	NeverRepeatsHooks: {since: Defaults5, affects: hasWorkerHooks,
 		change: "a hook whose worker is lost while it runs fails the deployment, instead of running again"},
+	CachesCargoBuilds: {since: Defaults5, affects: noApp,
+		change: "Cargo keeps compiled dependencies in the build cache, and target holds only final artifacts"},
 }
 
 func anyApp(*DeploySpec) bool             { return true }
