@@ -3,6 +3,7 @@ package objectstore
 import (
 	"net/http"
 	"os"
+	"regexp"
 	"strings"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
@@ -64,11 +65,23 @@ func (k accessKeys) Retrieve() (credentials.Value, error) {
 func defaultProfile(text string) map[string]string {
 	values, selected := map[string]string{}, true
 	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(line); strings.HasPrefix(line, "[") {
-			selected = line == "[default]"
+		if line = input.Word(line); strings.HasPrefix(line, "[") {
+			section, _, _ := strings.Cut(line[1:], "]")
+			selected = input.Word(section) == "default"
 		} else if name, value, ok := strings.Cut(line, "="); ok && selected {
-			values[strings.ToUpper(strings.TrimSpace(name))] = strings.Trim(value, " \t\"'")
+			values[strings.ToUpper(input.Word(name))] = profileValue(value)
 		}
 	}
 	return values
+}
+
+var quotedValueRE = regexp.MustCompile(`^(?:"([^"]*)"|'([^']*)')[\s\pZ]*(?:[#;]|$)`)
+
+// profileValue removes white space, quotes and a trailing comment. A key may itself start with # or contain it.
+func profileValue(text string) string {
+	text = input.Word(text)
+	if m := quotedValueRE.FindStringSubmatch(text); m != nil {
+		return input.Word(m[1] + m[2])
+	}
+	return strings.Trim(input.Word(input.CutComment(text, "#;")), `"'`)
 }

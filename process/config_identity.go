@@ -75,7 +75,7 @@ func (b *IdentityBlock) token(ctx context.Context) (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("identity.token_file: %w", err)
 		}
-		return checkIdentityToken(string(text))
+		return checkIdentityToken(input.Credential(string(text)))
 	}
 	ctx, cancel := context.WithTimeout(ctx, identityCommandTimeout)
 	defer cancel()

@@ -3,7 +3,6 @@ package process
 import (
 	"crypto/x509"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/input"
@@ -149,7 +148,7 @@ func readClientSecret(field, file string) (string, error) {
 	if err != nil {
 		return "", ofField(signInBlock+"."+field, err)
 	}
-	secret := strings.TrimSpace(string(b))
+	secret := input.Credential(string(b))
 	if secret == "" {
 		return "", starling.Invalidf(signInBlock+"."+field, "%s is empty: put the secret in it, or remove the setting", file)
 	}

@@ -10,7 +10,6 @@ import (
 	"os"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/enrol"
@@ -75,7 +74,7 @@ func (s *settings) readJoinToken() (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("join_token_file: %w", err)
 	}
-	return strings.TrimSpace(string(b)), nil
+	return input.Credential(string(b)), nil
 }
 
 // becomeMachine gets this process the certificate of a machine, from disk or by enrolling. It returns with what the

@@ -10,9 +10,8 @@ import (
 type Variable struct{ Name, Value string }
 
 var (
-	assignmentRE    = regexp.MustCompile(`^(?:export[ \t]+)?([A-Za-z_][\w.-]*)[ \t]*=`)
-	inlineCommentRE = regexp.MustCompile(`[ \t]#.*`)
-	unescaper       = strings.NewReplacer(`\n`, "\n", `\r`, "\r", `\t`, "\t", `\"`, `"`, `\$`, `$`, `\\`, `\`)
+	assignmentRE = regexp.MustCompile(`^(?:export[\pZ\t]+)?([A-Za-z_][\w.-]*)[\pZ\t]*=`)
+	unescaper    = strings.NewReplacer(`\n`, "\n", `\r`, "\r", `\t`, "\t", `\"`, `"`, `\$`, `$`, `\\`, `\`)
 )
 
 // ParseDotenv parses the text of a .env file, as Read returns it. Quoted values may span lines, and double quotes take
@@ -21,7 +20,7 @@ func ParseDotenv(text string) ([]Variable, error) {
 	var all []Variable
 	seen := map[string]bool{}
 	for rest := text; ; {
-		if rest = strings.TrimLeft(rest, " \t\n"); rest == "" {
+		if rest = strings.TrimLeftFunc(rest, isBlank); rest == "" {
 			return all, nil
 		}
 		at := len(text) - len(rest)
@@ -49,10 +48,10 @@ func ParseDotenv(text string) ([]Variable, error) {
 
 // dotenvValue reads what follows an equals sign, up to the end of the value's last line.
 func dotenvValue(text string) (value, rest, problem string) {
-	quoted := strings.TrimLeft(text, " \t")
+	quoted := strings.TrimLeftFunc(text, func(r rune) bool { return r != '\n' && isBlank(r) })
 	if quoted == "" || !strings.ContainsRune("\"'`", rune(quoted[0])) {
 		value, rest, _ = strings.Cut(text, "\n")
-		return strings.Trim(inlineCommentRE.ReplaceAllString(value, ""), " \t"), rest, ""
+		return strings.TrimFunc(CutComment(value, "#"), isBlank), rest, ""
 	}
 	quote, end := quoted[0], 1
 	for ; end < len(quoted) && quoted[end] != quote; end++ {

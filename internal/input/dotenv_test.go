@@ -22,3 +22,15 @@ func TestParseDotenv(t *testing.T) {
 		}
 	}
 }
+
+func TestCommentsAndNoBreakSpaces(t *testing.T) {
+	all, err := ParseDotenv("\u00a0A\u00a0=\u00a0a#b\u00a0# note\nB=\u00a0'b\u00a0'")
+	if err != nil || len(all) != 2 || all[0].Value != "a#b" || all[1].Value != "b\u00a0" {
+		t.Errorf("got %q, %v", all, err)
+	}
+	for text, want := range map[string]string{"# ours\n\u200ba#b\u00a0# note\n": "a#b", "#a\n": "#a", "a b #c\n": "a b #c"} {
+		if got := Credential(text); got != want {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+}

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"path"
 	"regexp"
@@ -83,22 +82,6 @@ func (r repo) first(names ...string) string {
 	return ""
 }
 
-// read returns up to maxSourceBytes of a file, or nothing if it is missing or no regular file.
-func (r repo) read(name string) string { return r.readUpTo(name, maxSourceBytes) }
-
-func (r repo) readUpTo(name string, limit int64) string {
-	if info, err := fs.Stat(r.FS, name); err != nil || !info.Mode().IsRegular() {
-		return ""
-	}
-	f, err := r.Open(name)
-	if err != nil {
-		return ""
-	}
-	defer f.Close()
-	text, _ := io.ReadAll(io.LimitReader(f, limit)) // an unreadable file only makes the detection less precise
-	return strings.ReplaceAll(strings.TrimPrefix(string(text), "\ufeff"), "\r\n", "\n")
-}
-
 var skippedDirs = []string{"node_modules", "vendor", "venv", "testdata", "test", "tests", "spec", "examples", "dist"}
 
 var testFileRE = regexp.MustCompile(`[._](?:test|spec)\.\w+$|\bmock_\w+\.go$`)
@@ -150,6 +133,9 @@ func (r repo) unknown() error {
 // Detect inspects the root directory of an app.
 func Detect(dir fs.FS) (*App, error) {
 	r, a := repo{dir}, &App{buildEnv: map[string]string{}, env: map[string]string{}, workers: map[string]string{}}
+	if err := r.checkManifests(); err != nil {
+		return nil, err
+	}
 	a.readProcfile(r)
 	switch {
 	case a.web == "" && r.isJekyll():
@@ -190,7 +176,7 @@ func Detect(dir fs.FS) (*App, error) {
 	return a, nil
 }
 
-var procfileRE = regexp.MustCompile(`(?m)^([A-Za-z][\w-]{0,31}):[ \t]*(\S.*?)\s*$`)
+var procfileRE = regexp.MustCompile(`(?m)^([A-Za-z][\w-]{0,31}):[\pZ\t]*([^\s\pZ].*?)[\s\pZ]*$`)
 
 func (a *App) readProcfile(r repo) {
 	for _, m := range procfileRE.FindAllStringSubmatch(r.read("Procfile"), -1) {

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/starlingdeploy/starling/internal/doctor"
+	"github.com/starlingdeploy/starling/internal/input"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 )
@@ -36,7 +37,7 @@ type RegionKeys struct {
 
 // readKeys returns the keys in a file, or none if it does not exist.
 func readKeys(file string) ([]string, error) {
-	text, err := os.ReadFile(file)
+	text, err := input.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

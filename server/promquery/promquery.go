@@ -96,7 +96,7 @@ func ReadToken(file string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("read the token: %w", err)
 	}
-	words := strings.Fields(string(text))
+	words := strings.Fields(input.Credential(string(text)))
 	if len(words) != 1 {
 		return "", fmt.Errorf("%s must contain only a token", file)
 	}
