@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
-	"github.com/hashicorp/hcl/v2/gohcl"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 
 	"github.com/starlingdeploy/starling/internal/hclfile"
@@ -213,7 +212,7 @@ func LoadBy(read func(path string) ([]byte, error), paths []string) (*Config, er
 		}
 		files = append(files, f.File)
 	}
-	if diags := gohcl.DecodeBody(hcl.MergeFiles(files), nil, cfg); diags.HasErrors() {
+	if diags := hclfile.DecodeBody(hcl.MergeFiles(files), cfg); diags.HasErrors() {
 		return nil, fmt.Errorf("configuration: %w", diags)
 	}
 	dir, err := filepath.Abs(filepath.Dir(paths[0]))
@@ -239,7 +238,7 @@ func DataDirOf(paths []string) string {
 			DataDir string   `hcl:"data_dir,optional"`
 			Rest    hcl.Body `hcl:",remain"`
 		}
-		if f, err := hclfile.Parse(p, text); err != nil || gohcl.DecodeBody(f.Body, nil, &only).HasErrors() || only.DataDir == "" {
+		if f, err := hclfile.Parse(p, text); err != nil || hclfile.DecodeBody(f.Body, &only).HasErrors() || only.DataDir == "" {
 			continue
 		}
 		if filepath.IsAbs(only.DataDir) {

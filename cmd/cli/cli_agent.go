@@ -4,6 +4,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"log/slog"
 	"os"
@@ -38,7 +39,11 @@ func agentCommand() *cobra.Command {
 			signal.Notify(hangups, syscall.SIGHUP)
 			defer signal.Stop(hangups)
 			started, service := time.Now(), underSystemd(envOf(cmd.Context()))
-			dataDir := cmp.Or(*flags.text["data-dir"], process.DataDirOf(files))
+			dataDir, err := untilInterrupted(cmd.Context(), func() (string, error) { return process.DataDirOf(files), nil })
+			if err != nil {
+				return err
+			}
+			dataDir = cmp.Or(*flags.text["data-dir"], dataDir)
 			early := func(err error) error { // for errors before the logger is configured
 				if !service {
 					return err
@@ -146,6 +151,10 @@ func (f *agentFlags) register(c *cobra.Command) {
 
 // read loads the agent files, applies the flags, and returns the finished configuration.
 func (f *agentFlags) read(cmd *cobra.Command, files []string, dev bool) (*process.Config, error) {
+	return untilInterrupted(cmd.Context(), func() (*process.Config, error) { return f.load(cmd, files, dev) })
+}
+
+func (f *agentFlags) load(cmd *cobra.Command, files []string, dev bool) (*process.Config, error) {
 	names := make([]string, len(files))
 	for i, file := range files {
 		names[i] = inputName(file)
@@ -228,4 +237,8 @@ func (f *agentFlags) apply(cmd *cobra.Command, c *process.Config) error {
 // joins reports whether --join-token was given without any role, which implies the machine role.
 func (f *agentFlags) joins(cmd *cobra.Command, c *process.Config) bool {
 	return cmd.Flags().Changed("join-token") && len(c.Roles()) == 0
+}
+
+func loadAgentFiles(ctx context.Context, files []string) (*process.Config, error) {
+	return untilInterrupted(ctx, func() (*process.Config, error) { return process.Load(files) })
 }

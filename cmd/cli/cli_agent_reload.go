@@ -58,9 +58,9 @@ applied and what needs a restart. Nothing is interrupted. Run it as the agent's 
 Exit 2: a file is wrong, and nothing has changed.`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			dataDir, err := local.dataDir()
+			dataDir, err := untilInterrupted(cmd.Context(), local.dataDir)
 			if err != nil {
-				return &exitError{exitUsage, "nothing has changed: " + err.Error()}
+				return invalidFile(fmt.Errorf("nothing has changed: %w", err))
 			}
 			r, err := process.Reload(cmd.Context(), dataDir)
 			if err != nil {

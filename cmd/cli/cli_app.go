@@ -15,8 +15,6 @@ import (
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
-	"github.com/starlingdeploy/starling/internal/appcheck"
-	"github.com/starlingdeploy/starling/internal/appfile"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -105,7 +103,7 @@ func appApplyCommand() *cobra.Command {
 			if err != nil {
 				return usageError{err}
 			}
-			apps, err := appfile.Parse(inputName(args[0]), src)
+			apps, err := parseApps(cmd.Context(), inputName(args[0]), src)
 			if err != nil {
 				return usageError{err}
 			}
@@ -142,7 +140,7 @@ func appApplyCommand() *cobra.Command {
 					return err
 				}
 			}
-			return printWarnings(cmd.ErrOrStderr(), appcheck.ZeroWarnings(inputName(args[0]), src))
+			return printZeroWarnings(cmd, inputName(args[0]), src)
 		})
 	c.Flags().Uint64Var(&revision, "check-revision", 0, "apply only if the app is at this revision, which plan and show print (0: the app must not exist)")
 	c.Flags().Var(new(environmentFlag), "env", "only this environment of the file")

@@ -63,9 +63,9 @@ func diagnose(ctx context.Context, files []string, roles []starling.Role, offlin
 	var agents doctor.Findings
 	worker := "starling"
 	for _, file := range files {
-		cfg, err := process.Load([]string{file})
+		cfg, err := loadAgentFiles(ctx, []string{file})
 		if err != nil {
-			return nil, &exitError{exitUsage, err.Error()}
+			return nil, invalidFile(err)
 		}
 		roles = append(roles, cfg.Roles()...)
 		if owner := ownerName(cfg.DataDir); owner != "" && slices.Contains(cfg.Roles(), starling.RoleWorker) {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
-	"github.com/starlingdeploy/starling/internal/appcheck"
 	"github.com/starlingdeploy/starling/internal/appfile"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -121,11 +120,11 @@ func appsToPlan(cmd *cobra.Command, c *client.Client, file, name string) ([]star
 		return nil, err
 	}
 	file = inputName(file)
-	all, err := appfile.Parse(file, src)
+	all, err := parseApps(cmd.Context(), file, src)
 	if err != nil {
 		return nil, err
 	}
-	if err := printWarnings(cmd.ErrOrStderr(), appcheck.ZeroWarnings(file, src)); err != nil {
+	if err := printZeroWarnings(cmd, file, src); err != nil {
 		return nil, err
 	}
 	apps := slices.DeleteFunc(slices.Clone(all), func(a starling.App) bool { return a.Name != name && blockOf(&a) != name })

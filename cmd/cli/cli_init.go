@@ -51,8 +51,10 @@ func (f *initFlags) run(cmd *cobra.Command, dir string) error {
 	if err != nil {
 		return err
 	}
-	app, err := scaffold.Detect(os.DirFS(absolute))
-	if err != nil {
+	app, err := untilInterrupted(cmd.Context(), func() (*scaffold.App, error) { return scaffold.Detect(os.DirFS(absolute)) })
+	if err != nil && !errors.Is(err, scaffold.ErrUnknown) {
+		return fmt.Errorf("%s: %w", dir, err)
+	} else if err != nil {
 		return starling.Advise(fmt.Errorf("%s: %w", dir, err), `add a Procfile with the line "web: COMMAND", or see docs/containers.md to deploy an image`)
 	}
 	root := gitOutput(cmd.Context(), dir, "rev-parse", "--show-toplevel")

@@ -146,7 +146,7 @@ or not. Deployments under way end as failed. The other servers must never start 
 with their old files: erase their data_dir/raft first.`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg, err := process.Load(files)
+			cfg, err := loadAgentFiles(cmd.Context(), files)
 			if err != nil {
 				return &exitError{exitUsage, err.Error()}
 			}

@@ -46,9 +46,9 @@ func rulesApplyCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			rules, err := parseRulesFile(inputName(args[0]), src)
+			rules, err := untilInterrupted(cmd.Context(), func() ([]starling.Rule, error) { return parseRulesFile(inputName(args[0]), src) })
 			if err != nil {
-				return &exitError{exitUsage, err.Error()}
+				return invalidFile(err)
 			}
 			if len(rules) == 0 && !none {
 				return &exitError{exitUsage, inputName(args[0]) + ": has no rule block: to remove all rules, pass --allow-empty"}

@@ -40,7 +40,7 @@ func serveCommand() *cobra.Command {
 			}
 			defer site.Close()
 			if check {
-				if err := site.Check(); err != nil {
+				if _, err := untilInterrupted(cmd.Context(), func() (any, error) { return nil, site.Check() }); err != nil {
 					return usageError{err}
 				}
 			}

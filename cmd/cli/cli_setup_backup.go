@@ -123,7 +123,7 @@ func clusterSaveKeysCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "save-keys DIR", Short: "Add this server's gossip and seal keys to the offline folder", Args: exactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			cfg, err := process.Load([]string{file})
+			cfg, err := loadAgentFiles(cmd.Context(), []string{file})
 			if err != nil {
 				return usageError{err}
 			}

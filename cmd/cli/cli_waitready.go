@@ -34,9 +34,9 @@ It exits 1 at the timeout.`,
 			if files := setup.AgentFiles(); len(files) > 0 && !cmd.Flags().Changed("config") {
 				local.files = files[:1]
 			}
-			dataDir, err := local.dataDir()
+			dataDir, err := untilInterrupted(cmd.Context(), local.dataDir)
 			if err != nil {
-				return &exitError{exitUsage, err.Error()}
+				return invalidFile(err)
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/appfile"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -27,7 +26,7 @@ func unappliedChanges(ctx context.Context, c *client.Client, name string) []stri
 		if err != nil {
 			continue
 		}
-		apps, err := appfile.Parse(path, text)
+		apps, err := parseApps(ctx, path, text)
 		i := slices.IndexFunc(apps, func(a starling.App) bool { return a.Name == name })
 		if err != nil || i < 0 {
 			continue

@@ -175,19 +175,25 @@ func Parse(name string, src []byte) ([]starling.App, error) {
 	if len(file.Apps) == 0 {
 		return nil, fmt.Errorf("%s: has no app block", name)
 	}
+	defined := map[string]bool{}
 	for i, b := range file.Apps {
-		if slices.ContainsFunc(file.Apps[:i], func(o appBlock) bool { return o.Name == b.Name }) {
+		if defined[b.Name] {
 			return nil, fmt.Errorf("%s: app %q is defined twice: remove or rename one", placeInApp(parsed, i, nil), b.Name)
 		}
+		defined[b.Name] = true
 	}
+	clear(defined)
 	var apps []starling.App
 	for i := range file.Apps {
 		own, err := file.Apps[i].apps(parsed, i)
 		if err != nil {
 			return nil, err
 		}
-		if j := slices.IndexFunc(own, func(a starling.App) bool { return Contains(apps, a.Name) }); j >= 0 {
+		if j := slices.IndexFunc(own, func(a starling.App) bool { return defined[a.Name] }); j >= 0 {
 			return nil, fmt.Errorf("%s: app %q is defined twice, because an environment's app is named APP-NAME: rename one", placeInApp(parsed, i, nil), own[j].Name)
+		}
+		for j := range own {
+			defined[own[j].Name] = true
 		}
 		apps = append(apps, own...)
 	}

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/hashicorp/hcl/v2"
-	"github.com/hashicorp/hcl/v2/gohcl"
 
 	"github.com/starlingdeploy/starling/internal/hclfile"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -97,7 +96,7 @@ func (e *environmentBlock) over(b appBlock, first bool) (*appBlock, error) {
 			base = b.Deploy.Body
 		}
 		b.Deploy = &deployBlock{}
-		if diags := gohcl.DecodeBody(hclfile.Overlay(base, e.Deploy.Body), nil, b.Deploy); diags.HasErrors() {
+		if diags := hclfile.DecodeBody(hclfile.Overlay(base, e.Deploy.Body), b.Deploy); diags.HasErrors() {
 			return nil, hclfile.Explain(diags)
 		}
 	}

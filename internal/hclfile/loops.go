@@ -12,11 +12,14 @@ import (
 // and no variables but those of loops, so it can be computed without evaluating anything.
 const (
 	nodeCost    = 64
-	maxLoopCost = 16 << 20 // of all loops of a file
+	maxLoopCost = 16 << 20         // of all loops of a file
+	maxNesting  = 2 * maxOperators // of nodes; each index in a[b][c] adds a level
 )
 
 // cost accumulates the cost of one node while its children are visited.
 type cost struct {
+	breadth
+	computed bool // the node is, or is inside, a loop or an operation
 	node     hclsyntax.Node
 	total    float64
 	largest  float64 // of its children
@@ -27,7 +30,9 @@ type cost struct {
 
 // loopMeter is a hclsyntax.Walker that finds the loop at which a file exceeds maxLoopCost.
 type loopMeter struct {
+	refused  *hcl.Diagnostic // the first node that exceeds another limit
 	stack    []*cost
+	loops    []*cost // the loops in stack
 	spent    float64
 	tooLarge *hclsyntax.ForExpr
 }
@@ -40,20 +45,40 @@ func (m *loopMeter) Enter(node hclsyntax.Node) hcl.Diagnostics {
 			c.total += float64(len(e.Val.AsString()))
 		}
 	case *hclsyntax.ScopeTraversalExpr:
-		c.total += m.variableCost(e.Traversal.RootName())
+		if from := m.collectionOf(e.Traversal.RootName()); from != nil {
+			c.total += from.largest
+			c.values, c.widest = from.widest, max(0, from.widest-1)
+		}
+	case *hclsyntax.ForExpr:
+		m.loops, c.computed = append(m.loops, c), true
+	case *hclsyntax.BinaryOpExpr:
+		c.computed = true
+	}
+	c.computed = c.computed || len(m.stack) > 0 && m.stack[len(m.stack)-1].computed
+	if c.computed && hasLongExpansion(node) {
+		m.refuse(node, "Number is too long", "It would have more than 10,000 digits. Put it in quotes.")
+	}
+	if len(m.stack) > maxNesting {
+		m.refuse(node, "Expression is too long", "It chains more than 2,000 indexes and operators. Write the value out.")
 	}
 	m.stack = append(m.stack, c)
 	return nil
 }
 
-// variableCost returns the cost of the largest element of the innermost loop that defines name.
-func (m *loopMeter) variableCost(name string) float64 {
-	for _, c := range slices.Backward(m.stack) {
+func (m *loopMeter) refuse(node hclsyntax.Node, summary, detail string) {
+	if m.refused == nil {
+		m.refused = &hcl.Diagnostic{Severity: hcl.DiagError, Subject: node.Range().Ptr(), Summary: summary, Detail: detail}
+	}
+}
+
+// collectionOf returns the collection of the innermost loop that defines name, or nil.
+func (m *loopMeter) collectionOf(name string) *cost {
+	for _, c := range slices.Backward(m.loops) {
 		if loop, ok := c.node.(*hclsyntax.ForExpr); ok && c.collection != nil && (name == loop.KeyVar || name == loop.ValVar) {
-			return c.collection.largest
+			return c.collection
 		}
 	}
-	return 0
+	return nil
 }
 
 func (m *loopMeter) Exit(hclsyntax.Node) hcl.Diagnostics {
@@ -70,7 +95,7 @@ func (m *loopMeter) Exit(hclsyntax.Node) hcl.Diagnostics {
 		if c.largest = c.total; m.tooLarge == nil && m.spent+c.total > maxLoopCost {
 			m.tooLarge = e
 		}
-		if !slices.ContainsFunc(m.stack, func(outer *cost) bool { _, ok := outer.node.(*hclsyntax.ForExpr); return ok }) {
+		if m.loops = m.loops[:len(m.loops)-1]; len(m.loops) == 0 {
 			m.spent += c.total
 		}
 	default:
@@ -85,6 +110,7 @@ func (m *loopMeter) Exit(hclsyntax.Node) hcl.Diagnostics {
 	} else {
 		parent.total, parent.largest = parent.total+c.total, max(parent.largest, c.total)
 	}
+	m.addBreadth(c, parent)
 	return nil
 }
 
@@ -92,6 +118,9 @@ func checkLoops(body *hclsyntax.Body) error {
 	var m loopMeter
 	if diags := hclsyntax.Walk(body, &m); diags.HasErrors() {
 		return diags
+	}
+	if m.tooLarge == nil && m.refused != nil {
+		return hcl.Diagnostics{m.refused}
 	}
 	if m.tooLarge == nil {
 		return nil

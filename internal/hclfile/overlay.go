@@ -11,7 +11,12 @@ import (
 
 // Overlay merges two bodies, with over taking precedence over base. Blocks of the same type and labels are merged
 // recursively, and maps are merged key by key. A null in over removes a field or a key.
-func Overlay(base, over hcl.Body) hcl.Body { return overlay{base, over} }
+func Overlay(base, over hcl.Body) hcl.Body {
+	if decoded, ok := base.(typedBody); ok { // merging needs the values as they are written
+		base = decoded.Body
+	}
+	return overlay{base, over}
+}
 
 type overlay struct{ base, over hcl.Body }
 
@@ -48,15 +53,21 @@ func optional(schema *hcl.BodySchema) *hcl.BodySchema {
 func mergeContent(schema *hcl.BodySchema, base, over *hcl.BodyContent, diags hcl.Diagnostics) (*hcl.BodyContent, hcl.Diagnostics) {
 	out := &hcl.BodyContent{Attributes: mergeAttributes(base.Attributes, over.Attributes), MissingItemRange: over.MissingItemRange}
 	rest := slices.Clone(over.Blocks)
+	header := func(b *hcl.Block) string { return fmt.Sprintf("%s%q", b.Type, b.Labels) }
+	unmerged := map[string][]int{} // indexes in rest, by header
+	for i, b := range rest {
+		unmerged[header(b)] = append(unmerged[header(b)], i)
+	}
 	for _, b := range base.Blocks {
-		if i := slices.IndexFunc(rest, func(o *hcl.Block) bool { return o.Type == b.Type && slices.Equal(o.Labels, b.Labels) }); i >= 0 {
-			both := *rest[i]
+		if same := unmerged[header(b)]; len(same) > 0 {
+			unmerged[header(b)] = same[1:]
+			both := *rest[same[0]]
 			both.Body = overlay{b.Body, both.Body}
-			b, rest = &both, slices.Delete(rest, i, i+1)
+			b, rest[same[0]] = &both, nil
 		}
 		out.Blocks = append(out.Blocks, b)
 	}
-	out.Blocks = append(out.Blocks, rest...)
+	out.Blocks = append(out.Blocks, slices.DeleteFunc(rest, func(b *hcl.Block) bool { return b == nil })...)
 	for _, a := range schema.Attributes {
 		if a.Required && out.Attributes[a.Name] == nil {
 			diags = diags.Append(&hcl.Diagnostic{

@@ -1,10 +1,11 @@
 // Package hclfile parses user-written HCL: app files, agent files, rules and scenarios. It rejects input that would
 // take minutes to parse (parse.go), detects values that HCL would silently change (values.go), and finds the line of a
-// field (place.go). overlay.go merges blocks.
+// field (place.go). overlay.go merges blocks, and collections.go decodes long lists in linear time.
 package hclfile
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,7 +14,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/hashicorp/hcl/v2"
-	"github.com/hashicorp/hcl/v2/gohcl"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 	hcljson "github.com/hashicorp/hcl/v2/json"
 
@@ -49,7 +49,7 @@ func Decode(name string, src []byte, into any) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if diags := gohcl.DecodeBody(f.Body, nil, into); diags.HasErrors() {
+	if diags := DecodeBody(f.Body, into); diags.HasErrors() {
 		return nil, Explain(diags)
 	}
 	return f, nil
@@ -98,7 +98,10 @@ func checkTokens(text []byte) error {
 		hclsyntax.TokenOBrace: hclsyntax.TokenCBrace, hclsyntax.TokenOBrack: hclsyntax.TokenCBrack, hclsyntax.TokenOParen: hclsyntax.TokenCParen,
 		hclsyntax.TokenTemplateInterp: hclsyntax.TokenTemplateSeqEnd, hclsyntax.TokenTemplateControl: hclsyntax.TokenTemplateSeqEnd,
 	}
-	tokens, _ := hclsyntax.LexConfig(text, "", hcl.InitialPos) // the parser reports the same errors
+	tokens, err := lex(text)
+	if err != nil {
+		return err
+	}
 	var open []hclsyntax.TokenType
 	operators, checked := 0, 0
 	for _, t := range tokens {
@@ -132,7 +135,7 @@ func checkTokens(text []byte) error {
 			open = open[:len(open)-1]
 		}
 	}
-	return input.CheckUTF8(text, checked, len(text))
+	return cmp.Or(input.CheckUTF8(text, checked, len(text)), checkLiterals(text, tokens))
 }
 
 // parseJSON parses HCL's JSON syntax. Duplicate keys are left to HCL, which accepts them for blocks and rejects them

@@ -91,7 +91,7 @@ func (w *walk) number(field string, at *hclsyntax.Expression) {
 	place := (*at).Range()
 	switch written := place.SliceBytes(w.file.Bytes); {
 	case !number.Match(written) || plainNumber.Match(written):
-	case w.in(field):
+	case w.in(field), hasLongExpansion(*at):
 		*at = &hclsyntax.LiteralValueExpr{Val: cty.StringVal(string(written)), SrcRange: place}
 	default:
 		w.report(func(text []byte) error {

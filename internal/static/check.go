@@ -12,7 +12,10 @@ import (
 	"golang.org/x/net/html"
 )
 
-const maxCheckedBytes = 4 << 20
+const (
+	maxCheckedBytes = 4 << 20
+	maxBaseBytes    = 512 // every resource repeats the base URL, so those of a page with a longer one are not checked
+)
 
 // Check fails if a browser could not use the first page: it is missing, it loads uncompiled source, or all of its local
 // scripts or all of its style sheets are missing. Working sites often lack a few of those, so that is only logged.
@@ -62,7 +65,7 @@ type resource struct {
 // localResources returns the scripts and style sheets that a page at / loads from its own host, by the name of their element.
 func localResources(page io.Reader) map[string][]resource {
 	all := map[string][]resource{}
-	base := &url.URL{Path: "/"}
+	base, hasBase := &url.URL{Path: "/"}, false
 	for tokens := html.NewTokenizer(page); tokens.Next() != html.ErrorToken; {
 		tag, attributes := tokens.Token(), map[string]string{}
 		for _, a := range tag.Attr {
@@ -72,8 +75,11 @@ func localResources(page io.Reader) map[string][]resource {
 		u, err := base.Parse(target)
 		switch {
 		case target == "" || err != nil:
-		case tag.Data == "base":
-			base = u
+		case tag.Data == "base" && !hasBase: // browsers ignore all but the first
+			if len(target) > maxBaseBytes {
+				return nil
+			}
+			base, hasBase = u, true
 		case u.Scheme != "" || u.Host != "":
 		case tag.Data == "script", tag.Data == "link" && slices.Contains([]string{"stylesheet", "modulepreload"}, strings.ToLower(attributes["rel"])):
 			all[tag.Data] = append(all[tag.Data], resource{u.Path, attributes["type"] == "module"})

@@ -10,6 +10,7 @@ func TestCheck(t *testing.T) {
 	const passes = "<nil>"
 	for page, want := range map[string]string{
 		`<p>Hello`: passes,
+		`<base href="js/"><base href="js/"><script src="a.js"></script>`:       passes,
 		`<script src="js\a.js?v=1"></script><script src="gone.js"></script>`:   passes,
 		`<script src="//cdn.example/b.js"></script><link rel=icon href=b.ico>`: passes,
 		`<!-- <script src="b.js"></script> --><script>run()</script>`:          passes,
@@ -28,5 +29,26 @@ func TestCheck(t *testing.T) {
 	check(t, newSite(t, "200.html", map[string]string{"200.html": ""}).Check())
 	if newSite(t, "", map[string]string{"dist/index.html": ""}).Check() == nil {
 		t.Error("a site without a first page passes")
+	}
+}
+
+func TestResourcePathsAreBounded(t *testing.T) {
+	for _, base := range []string{strings.Repeat(`<base href="a/">`, 1000), `<base href="` + strings.Repeat("a/", 1000) + `">`} {
+		for _, r := range localResources(strings.NewReader(base + "<script src=b></script>"))["script"] {
+			if len(r.path) > maxBaseBytes {
+				t.Errorf("%.30s: a path has %d bytes", base, len(r.path))
+			}
+		}
+	}
+}
+
+func BenchmarkLocalResources(b *testing.B) {
+	for _, n := range []int{6000, 60_000} {
+		page := strings.Repeat(`<base href="a/"><script src=b></script>`, n)
+		b.Run(fmt.Sprint(n), func(b *testing.B) {
+			for b.Loop() {
+				localResources(strings.NewReader(page))
+			}
+		})
 	}
 }

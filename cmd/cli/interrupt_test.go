@@ -1,0 +1,23 @@
+package cli
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/bubble"
+)
+
+func TestSlowReadingIsInterrupted(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		for takes, want := range map[time.Duration]int{time.Millisecond: 0, time.Minute: exitInterrupted} {
+			_, err := untilInterrupted(ctx, func() (int, error) { time.Sleep(takes); return 1, nil })
+			if exitCode(err) != want {
+				t.Errorf("reading for %s: %v", takes, err)
+			}
+			time.Sleep(takes)
+		}
+	})
+}
