@@ -46,7 +46,9 @@ func rulesApplyCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			rules, err := untilInterrupted(cmd.Context(), func() ([]starling.Rule, error) { return parseRulesFile(inputName(args[0]), src) })
+			rules, err := untilInterrupted(cmd.Context(), func() ([]starling.Rule, error) {
+				return parseRulesFile(inputName(args[0]), src)
+			})
 			if err != nil {
 				return invalidFile(err)
 			}

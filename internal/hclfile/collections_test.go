@@ -78,7 +78,8 @@ func TestQuadraticConstructsAreBounded(t *testing.T) {
 func BenchmarkDecode(b *testing.B) {
 	for _, c := range []struct{ name, file, item string }{
 		{"list", "list = [%s]", `"%d",`}, {"lists", "lists = [%s]", `["%d"],`}, {"object", "groups = {%s}", `a%d = ["a"],`},
-		{"json", `{"list": [%s""]}`, `"%d",`}, {"blocks", "%s", "part {} # %d\n"}, {"arguments", "list = true ? [] : [\"a${f(%s)}\"]", "%d,"},
+		{"json", `{"list": [%s""]}`, `"%d",`}, {"blocks", "%s", "part {} # %d\n"},
+		{"arguments", "list = true ? [] : [\"a${f(%s)}\"]", "%d,"},
 	} {
 		for _, n := range []int{6000, 60_000} {
 			var items []byte

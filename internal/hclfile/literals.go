@@ -25,7 +25,8 @@ func checkLiterals(text []byte, tokens hclsyntax.Tokens) error {
 		switch t.Type {
 		case hclsyntax.TokenNumberLit:
 			if len(t.Bytes) > maxNumberBytes {
-				return input.At(text, t.Range.Start.Byte, fmt.Sprintf("has a number of more than %d digits", maxNumberBytes), "put it in quotes")
+				problem := fmt.Sprintf("has a number of more than %d digits", maxNumberBytes)
+				return input.At(text, t.Range.Start.Byte, problem, "put it in quotes")
 			}
 		case hclsyntax.TokenOQuote, hclsyntax.TokenOHeredoc:
 			depth++
