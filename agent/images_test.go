@@ -250,7 +250,7 @@ func TestLayersAreSharedAndCollected(t *testing.T) {
 	awaitLayers := func(n int) {
 		t.Helper()
 		testenv.Until(t, time.Minute, fmt.Sprint(n, " layers are left"), func() bool {
-			layers, err := filepath.Glob(filepath.Join(m.dir, containersDir, "*", strings.Repeat("?", 64)+"*")) // of either format
+			layers, err := filepath.Glob(filepath.Join(m.dir, containersDir, "*s", strings.Repeat("?", 64)+"*")) // layers and stubs
 			return err == nil && len(layers) == n
 		})
 	}

@@ -66,9 +66,13 @@ var accepted = []struct {
 		"Hooks that were written for 0.3.0 use them.",
 		[]rule{worker(`env \w+: \S*=/cache(/[\w-]+)?, not |env (USER|GOFLAGS): .*, not |(type|mode) /(cache|home/build): .*, not `)},
 	}, {
-		"On workers, a parent directory that a layer omits keeps its mode or stays a symlink, and link counts omit deleted names.",
+		"A parent directory that a layer omits keeps its mode and owner.",
+		"Overlay drivers reset them, which can make `/tmp` read-only for the image's user.",
+		[]rule{anywhere(`mode /implied: 775, .*`), machine(`owner /implied: 70:0, .*`)},
+	}, {
+		"On workers, a parent directory that a layer omits stays a symlink, and link counts omit deleted names.",
 		"Layers are applied to one directory, as by Docker's vfs driver.",
-		[]rule{worker(`(mode /implied|\w+ (/lib|(/usr)?/lib/added)): .*`), worker(`inode .*`).when(lostALink)},
+		[]rule{worker(`\w+ (/lib|(/usr)?/lib/added): .*`), worker(`inode .*`).when(lostALink)},
 	},
 }
 

@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 
 	securejoin "github.com/cyphar/filepath-securejoin"
@@ -82,28 +81,34 @@ type layerStack []string
 
 // find returns the entry that is visible at an absolute path, which may be a whiteout, or nil. It follows no symlink.
 func (l layerStack) find(name string) (layer string, found fs.FileInfo) {
-	at := "/"
-	for part := range strings.SplitSeq(filepath.Clean(name)[1:], "/") {
-		var merged layerStack
-		at, found = filepath.Join(at, part), nil
-		for _, root := range l {
-			info, err := os.Lstat(root + at)
-			if err != nil {
-				continue
-			}
-			if found == nil {
-				layer, found = root, info
-			}
-			if info.IsDir() {
-				merged = append(merged, root)
-			}
-			if !info.IsDir() || oci.IsOpaque(root+at) {
-				break
-			}
+	name = filepath.Clean(name)
+	for _, root := range l.merging(filepath.Dir(name)) {
+		if info, err := os.Lstat(root + name); err == nil {
+			return root, info
 		}
-		l = merged
 	}
-	return layer, found
+	return "", nil
+}
+
+// merging returns the layers whose entries are visible in the directory with a clean, absolute path. It follows no symlink.
+func (l layerStack) merging(dir string) (merged layerStack) {
+	parent := filepath.Dir(dir)
+	if parent == dir {
+		return l
+	}
+	for _, root := range l.merging(parent) {
+		info, err := os.Lstat(root + dir)
+		if err != nil {
+			continue
+		}
+		if info.IsDir() {
+			merged = append(merged, root)
+		}
+		if !info.IsDir() || oci.IsOpaque(root+dir) {
+			break
+		}
+	}
+	return merged
 }
 
 // Lstat implements securejoin.VFS.

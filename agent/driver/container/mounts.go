@@ -38,6 +38,9 @@ func (o *order) mountBundle() ([]bind, error) {
 	m.mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, "")
 	m.mount("tmpfs", m.dir, "tmpfs", unix.MS_NODEV, "mode=0711")
 	m.overlay(scratch, len(lower), stubs)
+	if m.err == nil {
+		m.err = o.restoreImplied(filepath.Join(m.dir, rootName))
+	}
 	m.keptData(o)
 	m.linkMtab()
 	m.bind(filepath.Join(o.Store, initDir), initDir, unix.MS_RDONLY, initMount)

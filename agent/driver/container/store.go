@@ -24,9 +24,10 @@ var IDs = oci.IDRange{First: 1_900_000_000, Count: 1 << 26}
 
 // Directories of a Store.
 const (
-	layersDir  = "layers" // layers that hold their own content, by diffID; earlier versions know only these
-	stubsDir   = "stubs"  // layers whose content is in filesDir, by diffID
-	filesDir   = "files"  // an oci.FileStore
+	layersDir  = "layers"  // layers that hold their own content, by diffID; earlier versions know only these
+	stubsDir   = "stubs"   // layers whose content is in filesDir, by diffID
+	filesDir   = "files"   // an oci.FileStore
+	impliedDir = "implied" // by diffID: the directories that a layer only implies, separated by NUL
 	probeDir   = "probe"
 	scratchDir = "scratch" // what each running container writes
 	initDir    = "init"    // a copy of this program
@@ -99,6 +100,13 @@ func (s *Store) Unpack(ctx context.Context, files, marker string, verified []*oc
 		shared := func(other *oci.Image) bool { return img.SharesLayer(other, i) }
 		if err == nil && !unpacked && unverified != nil && !slices.ContainsFunc(verified, shared) { // or an image could name another app's layer without having it
 			err = img.VerifyLayer(ctx, i)
+		}
+		if err == nil && i > 0 {
+			err = s.recordImplied(ctx, img, i, unpacked)
+			if err != nil && unverified == nil && !unpacked { // an image that an earlier version unpacked must start, even on a full disk
+				s.Log.Warn("cannot record the parent directories that an image layer omits", "error", err)
+				err = ctx.Err()
+			}
 		}
 		if err != nil {
 			return fmt.Errorf("unpack the image: %w", err)
@@ -216,5 +224,5 @@ func (s *Store) discard(inUse map[string]bool, releases func() ([]string, error)
 			}
 		}
 	}
-	return errors.Join(err, s.sweepIfDue())
+	return errors.Join(err, s.discardImplied(), s.sweepIfDue())
 }
