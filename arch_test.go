@@ -50,6 +50,7 @@ var floors = map[string]int{
 	"webhook":                1,
 	"server/rights":          1,
 	"internal/hclfile":       1,
+	"internal/treecheck":     1,
 	"internal/scaffold":      1,
 	"internal/logtext":       0,
 	"internal/static":        0,

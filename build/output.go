@@ -16,6 +16,7 @@ import (
 
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/treecheck"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -164,6 +165,9 @@ func (p *packer) add(ctx context.Context, arch string, root *os.Root, kept *kept
 	}
 	for _, l := range packing.Lost {
 		p.out.printf("machines will receive the files without %s", l)
+	}
+	for _, text := range treecheck.Warnings(root.FS(), m.Files, arch) {
+		p.out.printf("warning: %s", text)
 	}
 	p.trees[arch] = m
 	p.newBytes += up.newBytes.Load()

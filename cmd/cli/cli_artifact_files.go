@@ -21,6 +21,7 @@ import (
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/inflight"
+	"github.com/starlingdeploy/starling/internal/treecheck"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -33,20 +34,29 @@ func artifactPushCommand() *cobra.Command {
 	var from pushSource
 	c := apiCommand("push PATH", "Store a directory or a container image as an artifact; only data missing from the caches is uploaded", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) (err error) {
+			filter, err := treecheck.NewFilter(from.excludes)
+			if err != nil {
+				return usageError{fmt.Errorf("--exclude %w", err)}
+			}
 			dirs, err := from.trees(cmd, args[0])
 			defer func() { err = errors.Join(err, from.close()) }()
 			if err != nil {
 				return err
 			}
-			if err := checkPushQuota(cmd.Context(), c, app, dirs); err != nil {
+			selection := &pushSelection{filter: filter}
+			selection.readApp(cmd.Context(), c, app)
+			if err := checkPushQuota(cmd.Context(), c, selection, dirs); err != nil {
 				return err
 			}
-			record, sent, lost, err := push(cmd.Context(), c, app, dirs)
+			record, sent, notes, err := push(cmd.Context(), c, app, dirs, filter)
 			if err != nil {
 				return err
 			}
-			for _, l := range lost {
-				if _, err := fmt.Fprintf(cmd.ErrOrStderr(), "machines get the files without %s\n", l); err != nil {
+			if err := selection.report(cmd); err != nil {
+				return err
+			}
+			for _, note := range notes {
+				if _, err := fmt.Fprintln(cmd.ErrOrStderr(), note); err != nil {
 					return err
 				}
 			}
@@ -64,22 +74,36 @@ func artifactPushCommand() *cobra.Command {
 	c.Flags().StringVar(&app, "app", "", "the app that it belongs to")
 	c.Flags().BoolVar(&from.image, "image", false, "PATH is an OCI layout or the output of docker save (default for a file)")
 	c.Flags().StringSliceVar(&from.archs, "arch", nil, "architectures to store, such as amd64,arm64: from an image index, or from PATH/amd64 and PATH/arm64")
+	c.Flags().StringArrayVar(&from.excludes, "exclude", nil,
+		"leave out a name at any depth, such as '*.log', or a path from the top, such as /tmp; may be repeated")
 	c.Flags().BoolVarP(&quiet, "quiet", "q", false, "print the digest only, for deploy --artifact")
 	return c
 }
 
 // push packs a folder for each architecture (see starling.JoinArchs), uploads the chunks that the caches lack and registers the
-// artifact. lost is what the folders had and the artifact does not carry.
-func push(ctx context.Context, c *client.Client, app string, dirs map[string]string) (record *starling.Artifact, sent int64, lost []artifact.Loss, err error) {
+// artifact. filter may be nil. notes are lines for standard error.
+func push(ctx context.Context, c *client.Client, app string, dirs map[string]string, filter *treecheck.Filter) (
+	record *starling.Artifact, sent int64, notes []string, err error,
+) {
 	p := &pusher{api: c, uploads: inflight.New(ctx), batch: map[starling.Digest][]byte{}}
 	trees := map[string]*starling.Manifest{}
 	var newest time.Time
-	for arch, dir := range dirs {
+	for _, arch := range slices.Sorted(maps.Keys(dirs)) {
 		var packing artifact.Packing
-		if trees[arch], err = p.pack(ctx, &packing, dir); err != nil {
+		tree := os.DirFS(dirs[arch])
+		if filter != nil {
+			packing.Skip = func(name string) bool { return filter.Skips(tree, name) }
+		}
+		if trees[arch], err = p.pack(ctx, &packing, dirs[arch]); err != nil {
 			break
 		}
-		if lost = append(lost, packing.Lost...); packing.Newest.After(newest) {
+		for _, l := range packing.Lost {
+			notes = append(notes, "machines get the files without "+l.String())
+		}
+		for _, text := range treecheck.Warnings(tree, packing.Files, arch) {
+			notes = append(notes, "warning: "+text)
+		}
+		if packing.Newest.After(newest) {
 			newest = packing.Newest
 		}
 	}
@@ -101,7 +125,7 @@ func push(ctx context.Context, c *client.Client, app string, dirs map[string]str
 		return nil, p.sent.Load(), nil, err
 	}
 	record, err = c.RegisterArtifact(ctx, app, encoded)
-	return record, p.sent.Load(), lost, err
+	return record, p.sent.Load(), notes, err
 }
 
 func (p *pusher) pack(ctx context.Context, packing *artifact.Packing, dir string) (*starling.Manifest, error) {

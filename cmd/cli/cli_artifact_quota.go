@@ -9,18 +9,18 @@ import (
 	"os"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/treecheck"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // checkPushQuota refuses a push whose size alone exceeds the app's quota. If it cannot tell, for example because the
 // caller may not read the quota, the server decides after the upload.
-func checkPushQuota(ctx context.Context, c *client.Client, app string, dirs map[string]string) error {
-	if app == "" {
+func checkPushQuota(ctx context.Context, c *client.Client, s *pushSelection, dirs map[string]string) error {
+	if s.app == nil {
 		return nil
 	}
-	if a, err := c.App(ctx, app); err == nil && a.Upkeep.Quota.ArtifactBytes > 0 {
-		quota := a.Upkeep.Quota.ArtifactBytes
-		if size, err := sizeOfTrees(dirs); err == nil && size > quota && !mayBeRunning(ctx, c, app, size) {
+	if app, quota := s.app.Name, s.app.Upkeep.Quota.ArtifactBytes; quota > 0 {
+		if size, err := sizeOfTrees(dirs, s.filter); err == nil && size > quota && !mayBeRunning(ctx, c, app, size) {
 			return fmt.Errorf("%w: the artifact has %d bytes, more than the quota of app %s, %d, so nothing was uploaded: make it smaller, or ask an operator for starling app quota set %s --artifact-bytes",
 				starling.ErrConflict, size, app, quota, app)
 		}
@@ -38,9 +38,16 @@ func mayBeRunning(ctx context.Context, c *client.Client, app string, size int64)
 	return err != nil || a.Bytes == size
 }
 
-func sizeOfTrees(dirs map[string]string) (size int64, err error) {
+func sizeOfTrees(dirs map[string]string, filter *treecheck.Filter) (size int64, err error) {
 	for _, dir := range dirs {
-		err := fs.WalkDir(os.DirFS(dir), ".", func(_ string, entry fs.DirEntry, err error) error {
+		tree := os.DirFS(dir)
+		err := fs.WalkDir(tree, ".", func(name string, entry fs.DirEntry, err error) error {
+			if err == nil && name != "." && filter.Skips(tree, name) {
+				if entry.IsDir() {
+					return fs.SkipDir
+				}
+				return nil
+			}
 			if err != nil || !entry.Type().IsRegular() {
 				return err
 			}

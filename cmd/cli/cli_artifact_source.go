@@ -19,9 +19,10 @@ import (
 
 // pushSource turns the argument of artifact push into folders to pack.
 type pushSource struct {
-	image bool
-	archs []string
-	tmp   string // holds converted images; empty: there are none
+	image    bool
+	archs    []string
+	excludes []string
+	tmp      string // holds converted images; empty: there are none
 }
 
 // trees returns a folder for each architecture, or one under the key "". The caller calls close in any case.
@@ -31,6 +32,9 @@ func (s *pushSource) trees(cmd *cobra.Command, path string) (map[string]string, 
 		return nil, &exitError{exitUsage, "artifact: " + err.Error()}
 	}
 	s.image = s.image || !info.IsDir()
+	if s.image && len(s.excludes) > 0 {
+		return nil, usageError{errors.New("--exclude applies only to folders, not to container images")}
+	}
 	if !s.image && oci.IsLayout(os.DirFS(path)) {
 		cmd.PrintErrf("note: %s is an OCI layout, and is stored as plain files; add --image to run it as a container\n", path)
 	}

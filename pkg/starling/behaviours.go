@@ -24,6 +24,7 @@ const (
 	SkipsEmptyRegions
 	NeverRepeatsHooks
 	CachesCargoBuilds
+	OmitsVersionControl
 	behaviourCount
 )
 
@@ -72,6 +73,8 @@ var behaviours = [behaviourCount]struct {
 		change: "a hook whose worker is lost while it runs fails the deployment, instead of running again"},
 	CachesCargoBuilds: {since: Defaults5, affects: noApp,
 		change: "Cargo keeps compiled dependencies in the build cache, and target holds only final artifacts"},
+	OmitsVersionControl: {since: Defaults5, affects: hasNoContainer,
+		change: "artifact push --app leaves out version-control data, such as .git"},
 }
 
 func anyApp(*DeploySpec) bool             { return true }
@@ -81,6 +84,7 @@ func hasMemoryLimit(d *DeploySpec) bool   { return d.LimitsOrNone().MemoryMB > 0
 func hasWorkerHooks(d *DeploySpec) bool   { return d.Hooks.Once() }
 func hasProxy(d *DeploySpec) bool         { return d.Switch == SwitchProxy }
 func hasContainer(d *DeploySpec) bool     { return d.Container != nil }
+func hasNoContainer(d *DeploySpec) bool   { return d.Container == nil }
 func hasRestartAfter(d *DeploySpec) bool  { return d.Health != nil && d.Health.RestartAfter != 0 }
 func hasExclusiveData(d *DeploySpec) bool { return d.exclusiveData() != "" }
 func hasSecrets(d *DeploySpec) bool       { return len(d.Secrets) > 0 }

@@ -1,0 +1,116 @@
+package treecheck
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+)
+
+// Filter selects the files of a push, and records what it has seen. It is not safe for concurrent use.
+type Filter struct {
+	OmitVersionControl bool
+
+	patterns       []pattern
+	versionControl map[string]bool // by path
+}
+
+type pattern struct {
+	text, glob string
+	anchored   bool // it matches the whole path instead of the last element
+	dirsOnly   bool
+	used       bool
+}
+
+// NewFilter accepts patterns of [path.Match]. Slashes mean the same as in gitignore(5).
+func NewFilter(excludes []string) (*Filter, error) {
+	f := &Filter{versionControl: map[string]bool{}}
+	for _, text := range excludes {
+		p, err := parsePattern(text)
+		if err != nil {
+			return nil, fmt.Errorf("%.200q: %w", text, err)
+		}
+		f.patterns = append(f.patterns, p)
+	}
+	return f, nil
+}
+
+func parsePattern(text string) (pattern, error) {
+	glob, dirsOnly := strings.CutSuffix(text, "/")
+	p := pattern{text: text, dirsOnly: dirsOnly, anchored: strings.Contains(glob, "/")}
+	p.glob = strings.TrimPrefix(strings.TrimPrefix(glob, "./"), "/")
+	switch {
+	case p.glob == "." || !fs.ValidPath(p.glob):
+		return p, errors.New("expected a name or a path inside the folder")
+	case strings.Contains(glob, "**"):
+		return p, errors.New("** is not supported: a name without a slash matches at any depth, and a folder is excluded with its content")
+	case strings.HasPrefix(glob, "!") || strings.Contains(glob, "[!"):
+		return p, errors.New(`negation with ! is not supported: write \! for the character`)
+	}
+	_, err := path.Match(p.glob, "")
+	return p, err
+}
+
+func (p *pattern) matches(tree fs.FS, name string) bool {
+	subject := name
+	if !p.anchored {
+		subject = path.Base(name)
+	}
+	if ok, err := path.Match(p.glob, subject); err != nil || !ok {
+		return false
+	}
+	if !p.dirsOnly {
+		return true
+	}
+	info, err := fs.Lstat(tree, name) // packing reports an error
+	return err == nil && info.IsDir()
+}
+
+// Skips reports whether an entry of tree is left out, with everything below it.
+func (f *Filter) Skips(tree fs.FS, name string) bool {
+	excluded := false
+	for i := range f.patterns {
+		if p := &f.patterns[i]; p.matches(tree, name) {
+			p.used, excluded = true, true
+		}
+	}
+	if excluded || !isVersionControl(tree, name) {
+		return excluded
+	}
+	f.versionControl[name] = true
+	return f.OmitVersionControl
+}
+
+func isVersionControl(tree fs.FS, name string) bool {
+	switch path.Base(name) {
+	case ".git", ".hg", ".svn", ".bzr", ".jj", ".pijul", "_darcs", ".fslckout": // .git is a file in submodules and worktrees
+		return true
+	case "CVS": // also an ordinary name
+		_, err := fs.Lstat(tree, name+"/Root")
+		return err == nil
+	}
+	return false
+}
+
+// VersionControl names the version-control data that no pattern has excluded. It is empty if there is none.
+func (f *Filter) VersionControl() string {
+	all := slices.Sorted(maps.Keys(f.versionControl))
+	text := strings.Join(all[:min(len(all), maxNamedFiles)], ", ")
+	if more := len(all) - maxNamedFiles; more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
+
+// Unused returns the patterns that have excluded nothing.
+func (f *Filter) Unused() (patterns []string) {
+	for _, p := range f.patterns {
+		if !p.used {
+			patterns = append(patterns, p.text)
+		}
+	}
+	return patterns
+}
