@@ -25,6 +25,7 @@ const (
 	NeverRepeatsHooks
 	CachesCargoBuilds
 	OmitsVersionControl
+	KeepsBusyProcesses
 	behaviourCount
 )
 
@@ -71,6 +72,8 @@ var behaviours = [behaviourCount]struct {
 		change: "a region without a machine of the app does not hold its deployments"},
 	NeverRepeatsHooks: {since: Defaults5, affects: hasWorkerHooks,
 		change: "a hook whose worker is lost while it runs fails the deployment, instead of running again"},
+	KeepsBusyProcesses: {since: Defaults5, affects: hasProxy,
+		change: "a process whose health checks only time out keeps its clients"},
 	CachesCargoBuilds: {since: Defaults5, affects: noApp,
 		change: "Cargo keeps compiled dependencies in the build cache, and target holds only final artifacts"},
 	OmitsVersionControl: {since: Defaults5, affects: hasNoContainer,

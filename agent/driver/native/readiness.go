@@ -121,7 +121,7 @@ func (m *member) observeCheck(err error) {
 	switch {
 	case err == nil:
 		m.setReadiness(p, ready)
-	case onlyBusy:
+	case onlyBusy && (deploy.Strategy.Traffic != nil || starling.KeepsBusyProcesses.AppliesTo(deploy)): // 503s would fail the analysis
 		m.setReadiness(p, lastResort)
 	case !listened && (starling.RefusesClientsWhileUnhealthy.AppliesTo(deploy) || !m.failsSinceStart() || !m.listening(p)):
 	case !deploy.ChecksOwnPort(), !starling.RefusesClientsWhileUnhealthy.AppliesTo(deploy): // the former may go through the proxy
