@@ -77,7 +77,7 @@ func (p *packer) artifactsSince(ctx context.Context, sha string, committed time.
 				p.w.times.put(a.Digest, m.Time)
 			}
 		}
-		earlier = append(earlier, filetime.Earlier{Digest: a.Digest, Bytes: a.Bytes, Time: p.w.times.get(a.Digest), SameCommit: a.SHA == sha})
+		earlier = append(earlier, filetime.Earlier{Digest: a.Digest, Bytes: a.Bytes, Time: p.w.times.get(a.Digest), Displaced: a.SHA == sha})
 	}
 	return earlier
 }

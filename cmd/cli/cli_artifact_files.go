@@ -23,6 +23,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/inflight"
 	"github.com/starlingdeploy/starling/internal/treecheck"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/internal/filetime"
 )
 
 // pushBatch is how many chunks a push asks about at once.
@@ -115,7 +116,7 @@ func push(ctx context.Context, c *client.Client, app string, dirs map[string]str
 		m, err = starling.JoinArchs(trees)
 	}
 	if err == nil {
-		err = date(ctx, c, m, newest)
+		err = date(ctx, c, app, m, newest)
 	}
 	if err != nil {
 		return nil, p.sent.Load(), nil, err
@@ -140,10 +141,12 @@ func (p *pusher) pack(ctx context.Context, packing *artifact.Packing, dir string
 // maxAlike is how many artifacts are compared with a folder that is pushed.
 const maxAlike = 3
 
+const runningManifestTimeout = 10 * time.Second
+
 // date gives a folder's files one time: that of SOURCE_DATE_EPOCH (reproducible-builds.org)
 // or that of the newest. A folder that was pushed before with the same content keeps its
-// time and so its digest, since another digest would start its app again.
-func date(ctx context.Context, c *client.Client, m *starling.Manifest, newest time.Time) error {
+// time and so its digest, since another digest would start its app again. See package filetime.
+func date(ctx context.Context, c *client.Client, app string, m *starling.Manifest, newest time.Time) error {
 	if text := envOf(ctx)("SOURCE_DATE_EPOCH"); text != "" {
 		seconds, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || seconds < 0 || seconds > starling.MaxManifestTime {
@@ -157,19 +160,37 @@ func date(ctx context.Context, c *client.Client, m *starling.Manifest, newest ti
 	if err != nil {
 		return err
 	}
+	var earlier []filetime.Earlier
+	if running, before := runningManifest(ctx, c, app); before != nil && before.Time > 0 {
+		// Files that are no newer than the release have fixed times, as from an archive.
+		earlier = append(earlier, filetime.Earlier{Digest: running, Bytes: before.Bytes(), Time: before.Time, Displaced: before.Time > m.Time})
+	}
 	for _, a := range alike {
 		_, before, err := fetchManifest(ctx, c, a.Digest.String())
-		if err != nil || before.Time == 0 {
-			continue // it is gone meanwhile, or of a program that gave files no time
+		if err != nil { // it is lost, and this push may restore it
+			earlier = append(earlier, filetime.Earlier{Digest: a.Digest, Bytes: a.Bytes})
+			continue
 		}
-		again := *m
-		again.Time = before.Time
-		if encoded, err := again.Encode(); err == nil && starling.DigestOf(encoded) == a.Digest {
-			m.Time = before.Time
-			return nil
+		earlier = append(earlier, filetime.Earlier{Digest: a.Digest, Bytes: before.Bytes(), Time: before.Time})
+	}
+	m.Time, _ = filetime.Choose(m, m.Time, time.Now().Unix(), earlier)
+	return nil
+}
+
+// runningManifest returns the manifest of an app's release. It is nil if there is none, if it is lost, or if the token
+// may only push; none of these may fail a push.
+func runningManifest(ctx context.Context, c *client.Client, app string) (starling.Digest, *starling.Manifest) {
+	if app == "" {
+		return starling.Digest{}, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, runningManifestTimeout)
+	defer cancel()
+	if goal, err := c.Goal(ctx, app); err == nil && !goal.Artifact.IsZero() {
+		if _, m, err := fetchManifest(ctx, c, goal.Artifact.String()); err == nil {
+			return goal.Artifact, m
 		}
 	}
-	return nil
+	return starling.Digest{}, nil
 }
 
 // pusher gathers chunks into batches and uploads those that the caches lack.

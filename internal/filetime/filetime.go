@@ -12,10 +12,10 @@ import (
 
 // Earlier is another artifact of the app.
 type Earlier struct {
-	Digest     starling.Digest
-	Bytes      int64
-	Time       int64 // 0: unknown, or its files have no time
-	SameCommit bool  // its commit's time may belong to a still earlier artifact
+	Digest    starling.Digest
+	Bytes     int64
+	Time      int64 // 0: unknown, or its files have no time
+	Displaced bool  // it may have been denied the preferred time, which a still earlier artifact then has
 }
 
 // Choose returns a time for m, in seconds since 1970: that of the first earlier artifact with the same files, else
@@ -31,7 +31,7 @@ func Choose(m *starling.Manifest, preferred, now int64, earlier []Earlier) (seco
 			return same.Time, false
 		}
 	}
-	if !slices.ContainsFunc(earlier, func(e Earlier) bool { return e.SameCommit || e.Time == preferred }) {
+	if !slices.ContainsFunc(earlier, func(e Earlier) bool { return e.Displaced || e.Time == preferred && preferred != 0 }) {
 		return preferred, false
 	}
 	for now == preferred || slices.ContainsFunc(earlier, func(e Earlier) bool { return e.Time == now }) {

@@ -34,7 +34,7 @@ func (s *Service) carry(ctx context.Context, v raftfsm.View, app *starling.App, 
 		if err != nil {
 			return err
 		}
-		return s.attestCarried(app, sub, envelopes)
+		return s.attestCarried(app, sub, &rpc.Proof{Attestations: envelopes, BuiltSHA: s.builtSHA(app, rel)})
 	case e.PromotionsOnly():
 		return promotionsOnly(e)
 	}
@@ -130,6 +130,16 @@ func (s *Service) attestCarried(app *starling.App, sub *raftfsm.Submit, proof *r
 		"require the same provenance in the environment that builds, and deploy the commit there again")
 }
 
+// builtSHA returns rpc.Proof.BuiltSHA for a release of an app.
+func (s *Service) builtSHA(app *starling.App, rel *starling.Release) string {
+	if own := rel.Deploy.Attestation; own != "" && len(app.Source.PathList()) > 0 {
+		if a, err := s.cfg.VerifyAttestation([]byte(own), rel.Artifact); err == nil { // attestCarried reports the error
+			return a.SHA
+		}
+	}
+	return rel.SHA
+}
+
 // attestationsOf returns this region's attestation envelopes for a release, starting with the one stored in the release.
 func (s *Service) attestationsOf(ctx context.Context, rel *starling.Release) (envelopes []string, err error) {
 	all, err := s.cfg.Artifacts.Attestations(ctx, rel.Artifact)
@@ -165,15 +175,10 @@ func (s *Service) proof(ctx context.Context, q rpc.ProofRequest) (out rpc.Proof,
 	}
 	out.Release, out.Commits = summarizeRelease(rel), control.AncestryOf(v, v.Family(app.Environment.Family)).Between(q.Since, rel.SHA)
 	out.PushedBy = s.pusherOf(v, app, rel.SHA, rel.Artifact)
-	if !q.Attest {
-		return out, nil
+	if q.Attest {
+		out.BuiltSHA = s.builtSHA(app, rel)
+		out.Attestations, err = s.attestationsOf(ctx, rel)
 	}
-	if own := rel.Deploy.Attestation; own != "" && len(app.Source.PathList()) > 0 {
-		if a, err := s.cfg.VerifyAttestation([]byte(own), rel.Artifact); err == nil { // attestCarried reports the error
-			out.BuiltSHA = a.SHA
-		}
-	}
-	out.Attestations, err = s.attestationsOf(ctx, rel)
 	return out, err
 }
 
