@@ -15,7 +15,7 @@ func TestClientsWaitWhileAllCopiesAreBusy(t *testing.T) {
 	for _, protocol := range []string{starling.ProxyHTTP, starling.ProxyTCP} {
 		t.Run(protocol, func(t *testing.T) {
 			_, m := sharing(t)
-			report := m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, proxied, follows(starling.Defaults4), func(g *starling.Goal) {
+			report := m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, proxied, follows(starling.Defaults5), func(g *starling.Goal) {
 				g.Deploy.Proxy, g.Deploy.Health.Timeout = &starling.Proxy{Protocol: protocol}, testapp.Dur(time.Second)
 			}, twoCopies)
 			var pids []int

@@ -39,17 +39,18 @@ func (k *knownTimes) put(d starling.Digest, seconds int64) {
 
 // fileTime returns the time of the files in m. sha is their commit, or empty for an imported image.
 func (p *packer) fileTime(ctx context.Context, m *starling.Manifest, sha string, epoch int64) int64 {
+	isImage := sha == "" || p.job.App.Deploy.Container != nil // layers have their own times
+	isFixed := !isImage && p.w.envWith(p.job.App.Build.Env)["SOURCE_DATE_EPOCH"] != ""
 	var earlier []filetime.Earlier
 	if before := p.before(); before != nil {
 		p.w.times.put(p.job.Running, before.Time)
 		running := filetime.Earlier{Digest: p.job.Running, Time: before.Time, Bytes: -1}
-		if slices.Equal(m.Chunks, before.Chunks) { // cheaper than encoding m
+		running.Displaced = before.Time > epoch && !isFixed // If-Modified-Since needs a later time
+		if slices.Equal(m.Chunks, before.Chunks) {          // cheaper than encoding m
 			running.Bytes = before.Bytes()
 		}
 		earlier = append(earlier, running)
 	}
-	isImage := sha == "" || p.job.App.Deploy.Container != nil // layers have their own times
-	isFixed := !isImage && p.w.envWith(p.job.App.Build.Env)["SOURCE_DATE_EPOCH"] != ""
 	if !isImage && !isFixed {
 		earlier = append(earlier, p.artifactsSince(ctx, sha, time.Unix(epoch, 0))...)
 	}

@@ -149,8 +149,7 @@ func (s *selection) attested(ctx context.Context, app *starling.App, c *candidat
 // sameTags reports whether the repository's tags allow a build to be reused.
 func (s *selection) sameTags(ctx context.Context, job *rpc.Job, c *candidate, out *buildLog) (bool, error) {
 	before := buildinputs.TagsOf(c.statement)
-	unrelatedPush := job.Pushed && c.SHA != s.sha && c.Artifact == job.Running // it must not restart the app
-	if unrelatedPush || before == buildinputs.TagsUnread {
+	if before == buildinputs.TagsUnread {
 		return true, nil
 	}
 	if err := s.fetchTags(ctx, s.mirror, s.repo); err != nil {
@@ -162,6 +161,10 @@ func (s *selection) sameTags(ctx context.Context, job *rpc.Job, c *candidate, ou
 	}
 	if before == buildinputs.TagsUnknown { // only a request for a tag suggests that tags matter
 		return !slices.ContainsFunc(tags, func(t buildinputs.Tag) bool { return t.Name == job.Ref || t.Name == "refs/tags/"+job.Ref }), nil
+	}
+	unrelatedPush := job.Pushed && c.SHA != s.sha && c.Artifact == job.Running
+	if unrelatedPush && !slices.ContainsFunc(tags, func(t buildinputs.Tag) bool { return t.Exact }) {
+		return true, nil // only the push of a tagged commit may restart the app
 	}
 	if before != buildinputs.DigestTags(tags) {
 		out.printf("not reusing the build of commit %.12s: it read the repository's tags, which differ now", c.SHA)

@@ -26,6 +26,7 @@ type selection struct {
 	// pathspecs are compared group by group, so that an exclusion does not apply to a symlink's target.
 	// Without any, the selection is the commit itself.
 	pathspecs [][]string
+	doubtful  bool // a path matches no file; if it is misspelt, reuse would ship old files
 }
 
 // ensure returns the commit that id names, and fetches it if the mirror lacks it.
@@ -52,9 +53,9 @@ func (s *selection) restrict(ctx context.Context, source *starling.SourceSpec, o
 		}
 		if unmatched, err := s.equalIn(ctx, empty, ":(glob)"+p); err != nil {
 			return err
-		} else if unmatched { // with a misspelt path, the app would never be rebuilt
+		} else if unmatched {
 			out.printf("warning: %q in source.paths matches no file, so every commit is built", p)
-			return nil
+			s.doubtful = true
 		}
 	}
 	targets, err := s.linkTargets(ctx, empty, source.Pathspecs())
@@ -86,8 +87,11 @@ func (s *selection) sameAs(ctx context.Context, other string) (bool, error) {
 
 // sameCheckoutAs is sameAs that also compares the attributes with which git writes the files.
 func (s *selection) sameCheckoutAs(ctx context.Context, other string) (bool, error) {
-	if same, err := s.sameAs(ctx, other); !same || other == s.sha {
-		return same, err
+	if other == s.sha || s.doubtful {
+		return other == s.sha, nil
+	}
+	if same, err := s.sameAs(ctx, other); !same {
+		return false, err
 	}
 	return s.equalIn(ctx, other, ":(glob)**/.gitattributes")
 }

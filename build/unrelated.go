@@ -7,11 +7,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/starlingdeploy/starling/internal/buildinputs"
 	"github.com/starlingdeploy/starling/internal/rpc"
 )
 
 // errUnrelatedPush ends the job of a push that must leave the app as it is. See rpc.Pin.
-var errUnrelatedPush = errors.New("the push changes no file in source.paths")
+var errUnrelatedPush = errors.New(buildinputs.UnrelatedPush)
 
 // checkPin returns errUnrelatedPush if deploying the selected commit would only undo an earlier decision. pin may be nil.
 func (s *selection) checkPin(ctx context.Context, pin *rpc.Pin) error {

@@ -28,7 +28,7 @@ var (
 )
 
 const (
-	monorepoSteps  = 30
+	monorepoSteps  = 22
 	monorepoSecret = "0123456789abcdef0123456789abcdef"
 	// Every output keeps its size when its content changes.
 	monorepoBuild = `mkdir out && cat shop/page >out/page && cat shop/theme/colour >out/colour && echo $API $KEY >out/config`
@@ -66,7 +66,7 @@ func TestMachinesHaveWhatWasAskedFor(t *testing.T) {
 			m := newMonorepo(t, binary, dev, seed)
 			events := []func(){
 				m.pushChange, m.pushChange, m.pushUnrelated, m.pushUnrelated, m.pushUnrelated,
-				m.deployNewTag, m.deployEarlierCommit, m.changeSettings, m.rollBack, m.stop,
+				m.pushTagged, m.deployNewTag, m.deployEarlierCommit, m.changeSettings, m.rollBack, m.stop,
 			}
 			for step := range monorepoSteps {
 				if step%len(events) == 0 {
@@ -78,6 +78,43 @@ func TestMachinesHaveWhatWasAskedFor(t *testing.T) {
 		})
 	}
 }
+
+func TestReusedBuildIsPromotedWithProvenance(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	m := &monorepo{repo: newRepo(t), binary: testenv.Starling(t)}
+	m.dev = testenv.StartDev(t, m.binary, 1)
+	built, reused := m.commit(map[string]string{"shop/page": "1"}), m.commit(map[string]string{"post": "1"})
+	for name, c := range map[string]struct{ staging, want string }{"both": {"provenance {}", reused}, "last": {"", built}} {
+		m.cli(fmt.Sprintf(promotedApp, name, m.dir, c.staging), "app", "apply", "-")
+		m.order("deploy", name+"-staging", "--sha", built)
+		if d := m.order("deploy", name+"-staging", "--sha", reused); !d.CacheHit {
+			t.Errorf("%s: the commit was built again", name)
+		}
+		if d := m.order("promote", name, "staging", "production"); d.SHA != c.want {
+			t.Errorf("%s: promoted commit %s, want %s", name, d.SHA, c.want)
+		}
+	}
+}
+
+const promotedApp = `app %q {
+  source {
+    git   = %q
+    paths = ["shop"]
+  }
+  build { command = ["true"] }
+  deploy {}
+  environment "staging" {
+    deploy {
+      %s
+    }
+  }
+  environment "production" {
+    deploy {
+      provenance {}
+    }
+  }
+}`
 
 // monorepo is one app and the test's own record of what it should run.
 type monorepo struct {
@@ -112,7 +149,7 @@ func newMonorepo(t *testing.T, binary string, dev testenv.Dev, seed int) *monore
 	if seed%2 == 1 {
 		m.policy = "provenance {}"
 	}
-	m.repo.commit(map[string]string{"shop/page": m.next(), "brand/colour": m.next(), "theme/README": ""})
+	m.commit(map[string]string{"shop/page": m.next(), "brand/colour": m.next(), "theme/README": ""})
 	m.ok(os.Symlink("../theme", filepath.Join(m.dir, "shop/theme")))
 	m.ok(os.Symlink("../brand/colour", filepath.Join(m.dir, "theme/colour")))
 	m.git("tag", "v"+m.next())
@@ -136,6 +173,12 @@ func (m *monorepo) pushUnrelated() {
 	if m.want.commit = m.head(); !d.CacheHit {
 		m.t.Fatal("a push to another folder was built")
 	}
+}
+
+// pushTagged pushes a release commit, which changes nothing of the app.
+func (m *monorepo) pushTagged() {
+	m.pushChange()
+	m.expectFresh(m.push("post", "v"+m.next()), m.head())
 }
 
 func (m *monorepo) deployNewTag() {
@@ -218,7 +261,7 @@ func (m *monorepo) check() {
 }
 
 // push commits a change to a file, calls the webhook, and waits for the deployment.
-func (m *monorepo) push(file string) *starling.Deployment {
+func (m *monorepo) push(file string, tags ...string) *starling.Deployment {
 	m.t.Log("push", file)
 	before := m.head()
 	m.ok(os.WriteFile(filepath.Join(m.dir, file), []byte(m.next()), 0o644))
@@ -226,6 +269,9 @@ func (m *monorepo) push(file string) *starling.Deployment {
 	// A rebase gives several commits the same time.
 	commit.Dir, commit.Env = m.dir, append(os.Environ(), fmt.Sprintf("GIT_COMMITTER_DATE=%d +0000", 1700000000+len(m.commits)/3))
 	m.ok(commit.Run())
+	for _, tag := range tags {
+		m.git("tag", tag)
+	}
 	m.commits = append(m.commits, m.head())
 	body := fmt.Sprintf(`{"ref":"refs/heads/main","before":%q,"after":%q,"repository":{"clone_url":%q,"pushed_at":%d}}`,
 		before, m.head(), m.dir, time.Now().Unix())

@@ -164,6 +164,7 @@ type Submit struct {
 
 	SkipHooks bool `json:"skip_hooks,omitempty"` // with Rollback
 	Rebuild   bool `json:"-"`                    // as requested: the leader sets Ref or NoReuse for it
+	KeepQueue bool `json:"-"`                    // the leader leaves Supersede unset
 	NoReuse   bool `json:"no_reuse,omitempty"`
 
 	// BuildAgain makes a rollback build its release's commit with these settings, because the artifact is gone.

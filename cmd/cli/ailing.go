@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/buildinputs"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -76,7 +78,10 @@ func whyOf(ctx context.Context, c *client.Client, name, machine, region string) 
 			return c.Why(ctx, a.Deployment, machine, region)
 		}
 	}
-	newest, derr := c.Deployments(ctx, starling.DeploymentFilter{App: name, Limit: 1})
+	newest, derr := c.Deployments(ctx, starling.DeploymentFilter{App: name, Limit: recentDeployments})
+	if i := slices.IndexFunc(newest, func(d *starling.Deployment) bool { return !buildinputs.IsUnrelatedPush(d) }); i > 0 {
+		newest = newest[i:]
+	}
 	if derr != nil || len(newest) == 0 {
 		if !strings.HasPrefix(name, "d-") { // an app was meant
 			if _, appErr := c.App(ctx, name); appErr != nil || derr != nil {

@@ -20,10 +20,10 @@ import (
 
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/filetime"
 	"github.com/starlingdeploy/starling/internal/inflight"
 	"github.com/starlingdeploy/starling/internal/treecheck"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/internal/filetime"
 )
 
 // pushBatch is how many chunks a push asks about at once.

@@ -2,10 +2,14 @@ package buildinputs
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
+
+// UnrelatedPush begins the reason of a deployment that was cancelled because its push changed no input.
+const UnrelatedPush = "the push changes no file in source.paths"
 
 // Earlier is what the leader knows of a build with the same build key.
 type Earlier struct {
@@ -34,3 +38,6 @@ func Statement(all []*starling.Attestation, app, sha string) (found *starling.At
 	}
 	return found
 }
+
+// IsUnrelatedPush reports whether a deployment ended with UnrelatedPush. It says nothing about the app's condition.
+func IsUnrelatedPush(d *starling.Deployment) bool { return strings.HasPrefix(d.Reason, UnrelatedPush) }

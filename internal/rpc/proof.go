@@ -18,6 +18,8 @@ type Proof struct {
 	PushedBy     starling.Origin             `json:"pushed_by,omitzero"`
 	// BuiltSHA is the commit in the release's own attestation. With source.paths, it may precede the release's commit.
 	BuiltSHA string `json:"built_sha,omitempty"`
+	// MayBeReused says that the app has source.paths, so the artifact may have been built from an earlier commit.
+	MayBeReused bool `json:"may_be_reused,omitempty"`
 }
 
 // GoalHealth counts a region's machines by health, for the region's current goal of an app.

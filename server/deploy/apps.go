@@ -236,7 +236,7 @@ func (s *Service) Enqueue(ctx context.Context, actor string, sub raftfsm.Submit)
 			return nil, false, err
 		}
 	}
-	sub.ID, sub.Supersede = id, sub.Order == "" && supersedes(v, sub.App) // an order brings nothing in place of what waits
+	sub.ID, sub.Supersede = id, sub.Order == "" && !sub.KeepQueue && supersedes(v, sub.App) // an order brings nothing in place of what waits
 	sub.Regions = append(s.replica.OtherRegions(v), s.replica.Region)
 	slices.Sort(sub.Regions)
 	sub.Scoped = v.ExcludesAny(sub.App, sub.Regions)

@@ -115,6 +115,7 @@ func (s *Service) sourceOf(ctx context.Context, app *starling.App, environment s
 // attestCarried attaches an attestation that matches the submission's commit and satisfies the app's provenance policy.
 func (s *Service) attestCarried(app *starling.App, sub *raftfsm.Submit, proof *rpc.Proof) error {
 	why := errors.New("no worker has attested to building it from this commit")
+	var earlier *starling.Attestation
 	for _, envelope := range proof.Attestations {
 		a, err := s.cfg.VerifyAttestation([]byte(envelope), sub.Artifact)
 		if err != nil {
@@ -124,7 +125,13 @@ func (s *Service) attestCarried(app *starling.App, sub *raftfsm.Submit, proof *r
 				sub.Attested, sub.Attestation = sub.Artifact, envelope
 				return nil
 			}
+		} else if proof.MayBeReused && artifacts.Meets(app, a) == nil {
+			earlier = cmp.Or(earlier, a)
 		}
+	}
+	if earlier != nil { // no accepted signer has compared the two commits, so the release names the attested one
+		sub.Attested, sub.Attestation, sub.Carried.SHA = sub.Artifact, earlier.Envelope, earlier.SHA
+		return nil
 	}
 	return starling.Advise(fmt.Errorf("%w: app %s requires provenance for artifact %s: %w", starling.ErrConflict, app.Name, sub.Artifact.Short(), why),
 		"require the same provenance in the environment that builds, and deploy the commit there again")
@@ -176,7 +183,7 @@ func (s *Service) proof(ctx context.Context, q rpc.ProofRequest) (out rpc.Proof,
 	out.Release, out.Commits = summarizeRelease(rel), control.AncestryOf(v, v.Family(app.Environment.Family)).Between(q.Since, rel.SHA)
 	out.PushedBy = s.pusherOf(v, app, rel.SHA, rel.Artifact)
 	if q.Attest {
-		out.BuiltSHA = s.builtSHA(app, rel)
+		out.BuiltSHA, out.MayBeReused = s.builtSHA(app, rel), len(app.Source.PathList()) > 0
 		out.Attestations, err = s.attestationsOf(ctx, rel)
 	}
 	return out, err

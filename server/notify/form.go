@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/buildinputs"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/webhook"
 )
@@ -69,9 +70,13 @@ func (m *Message) words(kind starling.SinkKind) map[string]string {
 	if i := strings.LastIndexByte(project, '/'); i >= 0 {
 		owner, repo = project[:i], project[i+1:]
 	}
+	state := stateOf(kind, m.phase)
+	if strings.HasPrefix(m.Data.Reason, buildinputs.UnrelatedPush) { // nothing is wrong with the commit
+		state = stateOf(kind, starling.PhaseSucceeded)
+	}
 	return map[string]string{
 		"app": m.Data.App, "deployment": m.Data.Deployment, "sha": m.Data.SHA, "phase": string(m.phase),
-		"text": statusText(m.Text), "state": stateOf(kind, m.phase),
+		"text": statusText(m.Text), "state": state,
 		"owner": owner, "repo": repo, "project": project,
 	}
 }

@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 
+	"github.com/starlingdeploy/starling/internal/buildinputs"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -15,7 +17,7 @@ import (
 
 // Beginnings of the reasons for which pushes are cancelled. Stored deployments are recognized by them.
 const (
-	reasonUnrelated = "the push changes no file in source.paths"
+	reasonUnrelated = buildinputs.UnrelatedPush
 	reasonLate      = "the branch has moved on"
 )
 
@@ -67,14 +69,18 @@ func effectOf(d *starling.Deployment, app *starling.App) effect {
 		return followedBranch
 	case d.Phase == starling.PhaseSucceeded:
 		return choseRelease
-	case strings.HasPrefix(d.Reason, reasonUnrelated):
+	case buildinputs.IsUnrelatedPush(d):
 		return skippedPush
 	case endedBy(starling.ActionCancel), endedBy(starling.ActionAbort):
 		return refusedRelease
-	case d.Machines.Failed+len(d.Verdicts) > 0 && d.Spec.Revision == app.Revision: // new settings may repair it
+	case failedOnMachines(d) && d.Spec.Revision == app.Revision: // new settings may repair it
 		return refusedRelease
 	}
 	return noEffect
+}
+
+func failedOnMachines(d *starling.Deployment) bool {
+	return d.Machines.Failed > 0 || slices.ContainsFunc(d.Verdicts, func(v starling.MetricVerdict) bool { return v.State == starling.VerdictFailed })
 }
 
 // pinOf reads an app's finished deployments, newest first, back to the last decision and the last push before it.
@@ -114,7 +120,7 @@ func pinOf(app *starling.App, stopped bool, history iter.Seq[*starling.Deploymen
 
 // CancelUnrelated ends the deployment of a push that would only have undone a rollback, a stop or another decision.
 func (s *Service) CancelUnrelated(ctx context.Context, d *starling.Deployment) error {
-	state := "keeps its current release"
+	state := "keeps the release that an earlier rollback, failure or deployment by hand has left"
 	if goal, ok := s.replica.View().Goal(d.App); ok && goal.Stopped() {
 		state = "stays stopped"
 	}

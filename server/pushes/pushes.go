@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/starlingdeploy/starling/internal/buildinputs"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -60,7 +61,10 @@ func (s *Service) deployPush(ctx context.Context, actor string, req rpc.PushRequ
 	if v.Level() >= raftfsm.LevelTeams { // which exclude_pusher in any environment has raised; older servers would drop these fields
 		sub.From = starling.Origin{Pusher: req.Pusher, PusherEmail: req.PusherEmail}
 	}
-	if app, ok := v.App(req.App); ok {
+	if app, ok := v.App(req.App); ok && len(app.Source.PathList()) > 0 { // the push may prove unrelated
+		sub.KeepQueue = slices.ContainsFunc(v.ActiveOf(req.App), func(d *starling.Deployment) bool {
+			return d.Phase == starling.PhaseQueued && !IsPush(d)
+		})
 		if _, built := v.ArtifactByBuildKey(app.BuildKey(req.SHA)); built && s.Pin(v, app, "") != nil {
 			sub.Ref = sub.SHA // only a worker can compare files
 		}
@@ -130,7 +134,7 @@ func (s *Service) supersedingDeployment(v raftfsm.View, req *rpc.PushRequest) *s
 func effectiveDeployments(ds []*starling.Deployment) []*starling.Deployment {
 	return slices.DeleteFunc(ds, func(d *starling.Deployment) bool {
 		gone := d.Phase == starling.PhaseFailed || d.Phase == starling.PhaseCancelled && d.SupersededBy == ""
-		gone = gone && !strings.HasPrefix(d.Reason, reasonUnrelated)
+		gone = gone && !buildinputs.IsUnrelatedPush(d)
 		return gone || d.SHA == "" || d.RollbackOf != ""
 	})
 }

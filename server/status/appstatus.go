@@ -3,9 +3,11 @@ package status
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/buildinputs"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -61,7 +63,8 @@ func (s *Service) addDeployments(v raftfsm.View, st *starling.AppStatus, active 
 	if len(active) > 0 {
 		st.Next, st.Behind = s.briefOf(v, currentOrNext(active)), len(active)-1
 	}
-	if last := v.WithoutFormer(v.Deployments(starling.DeploymentFilter{App: st.Name, Limit: 1})); len(last) == 1 && last[0].Phase == starling.PhaseFailed {
+	recent := v.WithoutFormer(v.Deployments(starling.DeploymentFilter{App: st.Name, Limit: deploy.MaxLookBack}))
+	if last := slices.DeleteFunc(recent, buildinputs.IsUnrelatedPush); len(last) > 0 && last[0].Phase == starling.PhaseFailed {
 		st.Failed = s.briefOf(v, last[0])
 	}
 	for _, r := range s.cache.regions {
