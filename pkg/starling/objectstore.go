@@ -15,4 +15,21 @@ type ObjectStoreStatus struct {
 
 	LastSnapshot time.Time `json:"last_snapshot,omitzero"`
 	Error        string    `json:"error,omitempty"` // of the operations whose last attempt failed
+
+	// Healthy says that a restore would bring back everything up to RestorableUntil, and that no problem is known.
+	Healthy bool `json:"healthy"`
+	// RestorableUntil is the time of the newest state in the store. It is the present if nothing has changed since.
+	RestorableUntil time.Time `json:"restorable_until,omitzero"`
+	UnsavedMS       int64     `json:"unsaved_ms"`          // how far RestorableUntil lies back
+	Incomplete      int       `json:"incomplete"`          // artifacts of running releases and rollback targets that a restore would lack
+	CheckedAt       time.Time `json:"checked_at,omitzero"` // when the leader last began to look for missing objects
+	// Problems would make a restore or a refill fail: unsaved keys, and the store's refusals on any node.
+	Problems []ObjectStoreProblem `json:"problems,omitempty"`
+}
+
+// ObjectStoreProblem is a reason why a restore or a refill would fail.
+type ObjectStoreProblem struct {
+	Node string `json:"node"`
+	Text string `json:"text"`
+	Hint string `json:"hint,omitempty"`
 }

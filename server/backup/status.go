@@ -87,7 +87,9 @@ func (r *report) count(wants []want) *starling.ObjectStoreStatus {
 // Status returns nil unless this server leads and has a store.
 func (s *Service) Status() *starling.ObjectStoreStatus {
 	if r := s.report.Load(); r != nil {
-		return r.count(s.states.current().wants)
+		status := r.count(s.states.current().wants)
+		status.Problems = s.problems()
+		return status
 	}
 	return nil
 }
