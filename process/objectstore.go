@@ -22,7 +22,7 @@ func (p *Process) backupConfig() (backup.Config, error) {
 	bucket, err := p.cfg.openBucket()
 	return backup.Config{
 		Bucket: bucket, URL: s.block.URL, Cluster: p.Credentials().Identity.Cluster, Verify: p.verifiedManifest,
-		SnapshotEvery: s.snapshotEvery, SnapshotsKept: s.snapshotsKept,
+		SnapshotEvery: s.snapshotEvery, SnapshotsKept: s.snapshotsKept, Differential: s.block.SnapshotEvery == "",
 	}, err
 }
 

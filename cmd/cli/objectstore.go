@@ -35,5 +35,34 @@ func objectStoreText(regions []starling.RegionStatus) string {
 	if s.Listed {
 		summary = fmt.Sprintf("artifacts %d, backlog %d (%s), last snapshot %s", s.Stored, s.Backlog, humanBytes(s.BacklogBytes), snapshot)
 	}
-	return fmt.Sprintf("\nObject store %s: %s\n", oneLine(s.URL), summary)
+	return fmt.Sprintf("\nObject store %s: %s\n", oneLine(s.URL), summary) + backupHealthText(s)
+}
+
+// backupHealthText says what a restore would lose. It is empty for a server that has not read the store, or is too old to tell.
+func backupHealthText(s *starling.ObjectStoreStatus) string {
+	if s.CheckedAt.IsZero() {
+		return ""
+	}
+	text := "  The backup is not healthy."
+	if s.Healthy {
+		text = "  The backup is healthy."
+	}
+	switch unsaved := time.Duration(s.UnsavedMS) * time.Millisecond; {
+	case s.RestorableUntil.IsZero():
+		text += " It has no snapshot yet."
+	case len(s.Problems) > 0, unsaved == 0 && s.Error != "":
+		text += " A restore or a refill may fail: see the warnings."
+	case unsaved > 0:
+		text += fmt.Sprintf(" A restore would lose the changes of the last %s, since %s.",
+			max(time.Second, unsaved.Round(time.Second)), s.RestorableUntil.Local().Format(time.DateTime))
+	case s.Healthy:
+		text += " A restore would lose no changes."
+	}
+	if s.Incomplete > 0 {
+		text += fmt.Sprintf("\n  Running releases and rollback targets whose files it lacks: %d", s.Incomplete)
+	}
+	if s.Directory != "" {
+		text += "\n  Live directory: " + oneLine(s.Directory)
+	}
+	return text + "\n"
 }

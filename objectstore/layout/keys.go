@@ -4,8 +4,8 @@
 //
 //	chunks/XX/DIGEST.TAG     a chunk, or the signed envelope of a manifest
 //	indexes/XX/DIGEST.TAG    a list: the envelope of the artifact DIGEST, then its chunks; written after them
-//	snapshots/NAME.pins      a list: the artifacts that the snapshot needs; written before it
-//	snapshots/NAME.snapshot  the region's state, compressed and encrypted
+//	snapshots/NAME.pins      a list: the artifacts that the snapshot needs, beyond its base's; written before it
+//	snapshots/NAME.snapshot  the region's state or its differences from a base, compressed and encrypted
 //	garbage/TAG              a list: chunks and indexes that are being deleted
 //
 // TAG is random, so a key is never used again after its object was deleted. A delayed deletion therefore cannot remove

@@ -31,7 +31,7 @@ func directory(n int64) Directory { return NewDirectory("c", "main", time.Unix(n
 func TestRestoreAcceptsOnlyAnAuthenticSnapshot(t *testing.T) {
 	b, ctx := bucketIn(t, t.TempDir()), t.Context()
 	put := func(dir Directory, sequence uint64, secret, text string) Snapshot {
-		s := Snapshot{dir, sequence, 1000 - int64(sequence), KeyID([]byte(secret))} // the clock runs backwards
+		s := Snapshot{dir, sequence, 1000 - int64(sequence), KeyID([]byte(secret)), 0} // the clock runs backwards
 		must(t, s.Put(ctx, b, []byte(secret), func(w io.Writer) error { _, err := io.WriteString(w, text); return err }))
 		return s
 	}

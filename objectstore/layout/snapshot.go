@@ -34,6 +34,7 @@ type Snapshot struct {
 	Sequence uint64 // orders the snapshots of a directory, regardless of clocks
 	UnixTime int64
 	KeyID    string
+	Base     uint64 // of a differential snapshot: the Sequence of the full one that it modifies; otherwise 0
 }
 
 // KeyID identifies a sealing key without revealing it.
@@ -45,7 +46,11 @@ func KeyID(secret []byte) string {
 func (s Snapshot) Time() time.Time { return time.Unix(s.UnixTime, 0).UTC() }
 
 func (s Snapshot) name() string {
-	return fmt.Sprintf("%ssnapshots/%010d-%s-%s", s.Dir, s.Sequence, s.Time().Format(timeFormat), s.KeyID)
+	name := fmt.Sprintf("%ssnapshots/%010d-%s-%s", s.Dir, s.Sequence, s.Time().Format(timeFormat), s.KeyID)
+	if s.Base != 0 { // 0.4.0 ignores a name with four parts
+		name += fmt.Sprintf("-%010d", s.Base)
+	}
+	return name
 }
 
 // Key returns the key of the snapshot.
@@ -57,14 +62,15 @@ func (s Snapshot) PinsKey() string { return s.name() + ".pins" }
 // ParseSnapshot is the inverse of Snapshot.Key and Snapshot.PinsKey.
 func (d Directory) ParseSnapshot(key string) (s Snapshot, ok bool) {
 	name, _, _ := strings.Cut(path.Base(key), ".")
-	parts := strings.Split(name, "-")
-	if len(parts) != 3 {
+	parts := append(strings.Split(name, "-"), "0")
+	if len(parts) < 4 {
 		return s, false
 	}
 	sequence, sequenceErr := strconv.ParseUint(parts[0], 10, 64)
 	at, timeErr := time.Parse(timeFormat, parts[1])
-	s = Snapshot{d, sequence, at.Unix(), parts[2]}
-	return s, sequenceErr == nil && timeErr == nil && (key == s.Key() || key == s.PinsKey())
+	base, baseErr := strconv.ParseUint(parts[3], 10, 64)
+	s = Snapshot{d, sequence, at.Unix(), parts[2], base}
+	return s, errors.Join(sequenceErr, timeErr, baseErr) == nil && (key == s.Key() || key == s.PinsKey())
 }
 
 // Put encrypts and stores what write produces. secret must match s.KeyID.
@@ -103,7 +109,11 @@ func (s Snapshot) Get(ctx context.Context, b objectstore.Bucket, secrets [][]byt
 	if !ok || err != nil {
 		return nil, fmt.Errorf("%w: %s is damaged, renamed or forged", starling.ErrCorrupt, s.Key())
 	}
-	return gzip.NewReader(bytes.NewReader(packed))
+	content, err := gzip.NewReader(bytes.NewReader(packed))
+	if err != nil || s.Base == 0 {
+		return content, err
+	}
+	return s.applyDifferences(ctx, b, secrets, content)
 }
 
 func (s Snapshot) secretAmong(secrets [][]byte) []byte {

@@ -19,9 +19,6 @@ func (w *writer) collect(ctx context.Context, wants []want) error {
 		return err
 	}
 	w.leftovers = nil
-	if err := w.expireSnapshots(ctx); err != nil {
-		return err
-	}
 	garbage := w.garbage(wants, w.pruneUploads(wants))
 	if len(garbage) == 0 {
 		return nil

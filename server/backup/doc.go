@@ -2,8 +2,9 @@
 // One goroutine of the leader does all of it, in short steps, so that no job delays the others for long.
 //
 //   - wanted.go: what to store. inventory.go: what is stored, and what is garbage. Neither does I/O.
-//   - writer.go: opening the directory. upload.go, snapshots.go, collect.go, verify.go: the jobs.
-//   - schedule.go: when each job runs. service.go: the leader's loop. status.go, metrics.go: progress.
+//   - writer.go: opening the directory. upload.go, snapshots.go, collect.go, verify.go, audit.go: the jobs.
+//   - schedule.go: when each job runs. saving.go: when a snapshot is due.
+//   - service.go: the leader's loop. status.go, metrics.go: progress.
 //
 // Safety depends neither on clocks nor on conditional writes, only on listings that include completed writes:
 //
@@ -23,8 +24,22 @@ const (
 	sourceWithin     = 2 * time.Minute // to read one chunk or manifest from the caches
 
 	idlePause    = 250 * time.Millisecond
-	collectEvery = 10 * time.Minute // and after each snapshot
-	listEvery    = 6 * time.Hour
+	collectEvery = 10 * time.Minute // and after each full snapshot
+	listEvery    = 6 * time.Hour    // unless the region is idle
+
+	changesEvery      = 20 * time.Second
+	differentialsKept = 3                // so that a reader has time to fetch the one that it listed
+	maxUploadWait     = 10 * time.Minute // of a snapshot for its releases' files
+	overdueAfter      = 5 * time.Minute  // beyond the interval
+
+	auditEvery        = time.Minute
+	keysPerAudit      = 100
+	auditBytesPerDay  = 45e6
+	sampleBytesPerDay = 20e6
+	budgetBurst       = 3 * time.Hour
+	listedKeyBytes    = 450      // in S3's XML, with a long prefix
+	listingCost       = 16 << 10 // bytes charged for the request itself, which bounds the number of requests
+	sampleCost        = 64 << 10 // the same
 
 	sampleEvery      = 10 * time.Minute
 	verifyAgainAfter = time.Hour // an artifact that was intact

@@ -91,23 +91,39 @@ func (v *inventory) newestFirst() []layout.Snapshot {
 	return slices.SortedFunc(maps.Keys(v.snapshots), func(a, b layout.Snapshot) int { return cmp.Compare(b.Sequence, a.Sequence) })
 }
 
+// lastSnapshot returns the newest snapshot that is stored with its base.
 func (v *inventory) lastSnapshot() (layout.Snapshot, bool) {
 	for _, s := range v.newestFirst() {
-		if v.snapshots[s].written {
+		if _, hasBase := v.fullOf(s); hasBase && v.snapshots[s].written {
 			return s, true
 		}
 	}
 	return layout.Snapshot{}, false
 }
 
-// expired returns everything older than the newest keep snapshots. Newer pins without a snapshot stay, because its
-// upload may yet complete.
+// fullOf returns a full snapshot itself, or the base of a differential one, if that is stored.
+func (v *inventory) fullOf(s layout.Snapshot) (layout.Snapshot, bool) {
+	for full, info := range v.snapshots {
+		if full.Sequence == cmp.Or(s.Base, s.Sequence) {
+			return full, info.written
+		}
+	}
+	return layout.Snapshot{}, false
+}
+
+// expired returns everything older than the newest keep full snapshots, and the differential ones that have
+// differentialsKept successors with the same key. The last ones with an earlier key stay, because the offline folder may
+// lack the new key. Newer pins without a snapshot stay, because its upload may yet complete.
 func (v *inventory) expired(keep int) (old []layout.Snapshot) {
+	successors := map[string]int{}
 	for _, s := range v.newestFirst() {
-		if keep == 0 {
+		switch {
+		case keep == 0, s.Base != 0 && successors[s.KeyID] >= differentialsKept:
 			old = append(old, s)
-		} else if v.snapshots[s].written {
-			keep--
+		case v.snapshots[s].written:
+			if successors[s.KeyID]++; s.Base == 0 {
+				keep--
+			}
 		}
 	}
 	return old

@@ -88,10 +88,10 @@ func (m *model) ifLeading(term int, f func()) bool {
 
 func (m *model) lead(ctx context.Context, term int) {
 	s := m.leader(m.seed<<16 + uint64(term))
-	var last state
-	s.Bucket = m
+	last := new(world).state(nil)
+	s.Bucket, s.Differential = m, m.seed%2 == 1
 	s.current = func() state { // a snapshot's content is what must be readable when it is restored
-		m.ifLeading(term, func() { last = state{m.fence, m.wants, nil, asJSON(maps.Clone(m.promised))} })
+		m.ifLeading(term, func() { last = m.state(maps.Clone(m.promised)) })
 		return last
 	}
 	s.commit = func(ctx context.Context, p raftfsm.StoreAdvance) error {
@@ -150,6 +150,7 @@ func runModel(t *testing.T, seed uint64) {
 			if err := m.check(t.Context()); err != nil {
 				t.Fatal(err)
 			}
+			m.revision++
 			if x := all[r.IntN(len(all))]; r.IntN(5) == 0 {
 				elect()
 			} else if i := slices.Index(m.wants, x); i >= 0 {

@@ -18,8 +18,13 @@ import (
 type state struct {
 	fence          raftfsm.StoreFence
 	wants, foreign []want
-	write          func(io.Writer) error // a snapshot file
+	write          func(io.Writer) error    // a snapshot file
+	revision       uint64                   // changes with anything but the fence
+	needs          func() []starling.Digest // see raftfsm.RestoreNeed
 }
+
+// untilTriggered is the interval of a job that another one makes due.
+const untilTriggered = 365 * 24 * time.Hour
 
 // job records the outcome of something that is retried with backoff.
 type job struct {
@@ -48,6 +53,16 @@ type scheduler struct {
 	verify, sample job
 	verifying      map[starling.Digest]*verification
 	damaged        map[layout.Ref]bool // the last writer's
+
+	expiry   job
+	captured *capture    // nil: no snapshot is due
+	saved    *savedState // nil: the directory has no snapshot
+
+	audit                     job
+	auditRound                byte
+	auditBudget, sampleBudget readBudget
+	checkedAt                 time.Time
+	listedRevision            uint64
 }
 
 // step runs each job that is due once, and reports whether any was.
@@ -73,16 +88,22 @@ func (s *scheduler) step(ctx context.Context) (worked bool) {
 	if s.w != nil && s.w.fence != s.current().fence {
 		s.close()
 	}
+	if s.w != nil && s.listedRevision == s.current().revision {
+		s.open.due = s.now().Add(listEvery)
+	}
 	before := s.w
 	run(&s.open, "read the region's directory", s.reopen)
 	run(&s.discover, "list other directories", func(ctx context.Context) (_ time.Duration, err error) {
 		s.elsewhere, err = s.w.storedElsewhere(ctx)
-		return listEvery, err
+		return untilTriggered, err
 	})
 	if s.w == nil || s.w != before { // rollbacks are waiting for the listing
 		return worked
 	}
 	wants := s.current().wants
+	if s.captured != nil {
+		wants = slices.Concat(s.captured.awaited, wants)
+	}
 	if i := slices.IndexFunc(wants, s.dueAt(s.now())); i >= 0 {
 		run(&s.transfer, "copy an artifact", func(ctx context.Context) (time.Duration, error) { return 0, s.upload(ctx, wants[i]) })
 	} else if s.transfer.err != nil {
@@ -90,9 +111,15 @@ func (s *scheduler) step(ctx context.Context) (worked bool) {
 	}
 	if artifact, found := s.suspect(); found {
 		run(&s.verify, "verify an artifact", func(ctx context.Context) (time.Duration, error) { return 0, s.verifyStep(ctx, artifact) })
+	} else if s.verify.err != nil {
+		s.verify, worked = job{}, true
 	}
 	run(&s.sample, "verify chunks", s.verifySample)
-	run(&s.save, "save a snapshot", s.saveSnapshot)
+	run(&s.audit, "find all stored objects", s.auditStep)
+	if s.readyToSave() {
+		run(&s.save, "save a snapshot", s.saveSnapshot)
+	}
+	run(&s.expiry, "delete old snapshots", func(ctx context.Context) (time.Duration, error) { return untilTriggered, s.w.expireSnapshots(ctx) })
 	run(&s.cleaning, "delete old objects", s.collect)
 	return worked
 }
@@ -101,22 +128,20 @@ func (s *scheduler) close() { s.w, s.open.due = nil, time.Time{} }
 
 func (s *scheduler) reopen(ctx context.Context) (time.Duration, error) {
 	s.w = nil
-	w, err := openWriter(ctx, s.environment, s.current().fence)
+	began, now := s.now(), s.current()
+	w, err := openWriter(ctx, s.environment, now.fence)
 	if err != nil {
 		return 0, err
 	}
 	for r := range s.damaged {
 		w.markDamaged(r)
 	}
-	s.damaged, s.sample.due = w.damaged, s.now().Add(sampleEvery)
+	s.damaged, s.sample = w.damaged, job{due: s.now().Add(sampleEvery)}
+	s.listedRevision, s.checkedAt = now.revision, began
+	s.audit, s.auditRound = job{due: s.now().Add(auditEvery)}, byte(s.random())
 	s.w, s.unreadable, s.discover.due = w, map[starling.Digest]job{}, time.Time{}
 	s.cleaning.due = s.now().Add(min(collectEvery, s.SnapshotEvery)) // interrupted uploads resume first
-	if s.save.err == nil {
-		s.save.due = time.Time{}
-		if last, ok := w.lastSnapshot(); ok && !last.Time().After(s.now()) {
-			s.save.due = last.Time().Add(s.SnapshotEvery)
-		}
-	}
+	s.adoptSnapshot()
 	return listEvery, nil
 }
 
@@ -160,24 +185,13 @@ func (s *scheduler) upload(ctx context.Context, x want) error {
 	return nil
 }
 
-func (s *scheduler) saveSnapshot(ctx context.Context) (time.Duration, error) {
-	secret, err := s.secret()
-	if err != nil {
-		return 0, err
-	}
-	now := s.current()
-	if err := s.w.saveSnapshot(ctx, now.wants, secret, now.write); err != nil {
-		return 0, err
-	}
-	if len(s.w.expired(s.SnapshotsKept)) > 0 {
-		s.cleaning.due = time.Time{}
-	}
-	return s.SnapshotEvery, nil
-}
-
 func (s *scheduler) collect(ctx context.Context) (time.Duration, error) {
 	now := s.current()
-	if err := s.w.collect(ctx, slices.Concat(now.wants, now.foreign)); err != nil || s.w.collecting() {
+	kept := slices.Concat(now.wants, now.foreign)
+	if s.captured != nil {
+		kept = append(kept, s.captured.wants...)
+	}
+	if err := s.w.collect(ctx, kept); err != nil || s.w.collecting() {
 		return 0, err
 	}
 	return collectEvery, nil

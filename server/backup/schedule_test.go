@@ -20,7 +20,7 @@ func runFor(t *testing.T, s *scheduler, d time.Duration) *starling.ObjectStoreSt
 			time.Sleep(time.Second)
 		}
 	}
-	return s.report().count(s.current().wants)
+	return s.report().judge(s.current, nil)
 }
 
 func (w *world) wantReadable(t *testing.T, wants ...want) {
@@ -119,7 +119,7 @@ func TestMetricsAppearOnTheLeader(t *testing.T) {
 	for _, f := range families { // sorted by name
 		got = append(got, f.GetMetric()[0].GetGauge().GetValue())
 	}
-	if err != nil || !slices.Equal(got, []float64{0, 0, 1, 7}) {
+	if err != nil || !slices.Equal(got, []float64{0, 0, 1, 0, 7}) {
 		t.Errorf("%v, %v", families, err)
 	}
 }

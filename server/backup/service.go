@@ -26,7 +26,8 @@ type Config struct {
 	Cluster       string
 	Verify        layout.Verify
 	SnapshotEvery time.Duration
-	SnapshotsKept int // at least 1
+	SnapshotsKept int  // at least 1
+	Differential  bool // changes are saved between the full snapshots
 }
 
 // NewReader returns a reader of the cluster's artifacts in the store.
@@ -110,6 +111,8 @@ type stateCache struct {
 	mu             sync.Mutex
 	edition        [2]raftfsm.Edition
 	wants, foreign []want
+	last           raftfsm.View
+	revision       uint64
 }
 
 func (c *stateCache) current() state {
@@ -119,5 +122,15 @@ func (c *stateCache) current() state {
 	if e := [2]raftfsm.Edition{v.Edition(), v.AppsEdition()}; e != c.edition {
 		c.edition, c.wants, c.foreign = e, wanted(v), foreign(v)
 	}
-	return state{fence: v.StoreFence(), wants: c.wants, foreign: c.foreign, write: v.WriteSnapshot}
+	if c.revision == 0 || !v.SameRecords(c.last) {
+		c.last = v
+		c.revision++
+	}
+	needs := func() (all []starling.Digest) {
+		for _, n := range v.RestoreNeeds() {
+			all = append(all, n.Artifact)
+		}
+		return all
+	}
+	return state{fence: v.StoreFence(), wants: c.wants, foreign: c.foreign, write: v.WriteSnapshot, revision: c.revision, needs: needs}
 }

@@ -3,6 +3,7 @@ package backup
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,15 +15,24 @@ import (
 type report struct {
 	status         starling.ObjectStoreStatus // without counts
 	complete, lost map[starling.Digest]bool
+
+	saved    *savedState   // nil: there is no snapshot
+	interval time.Duration // within which a change should be saved
+	now      func() time.Time
 }
 
 func (s *scheduler) report() *report {
 	r := &report{status: starling.ObjectStoreStatus{URL: s.URL}, complete: map[starling.Digest]bool{}, lost: map[starling.Digest]bool{}}
+	r.saved, r.interval, r.now, r.status.CheckedAt = s.saved, s.SnapshotEvery, s.now, s.checkedAt
+	if s.Differential {
+		r.interval = changesEvery
+	}
 	var readErr error
 	if s.w != nil {
 		r.status.Listed, r.status.Directory = true, string(s.w.dir)
-		if last, ok := s.w.lastSnapshot(); ok {
-			r.status.LastSnapshot = last.Time()
+		if s.saved != nil {
+			r.status.LastSnapshot = s.saved.snapshot.Time()
+			r.status.Incomplete = len(slices.DeleteFunc(slices.Clone(s.saved.needed), s.w.has))
 		}
 		for _, x := range s.current().wants {
 			switch err := s.unreadable[x.digest].err; {
@@ -36,7 +46,8 @@ func (s *scheduler) report() *report {
 		}
 	}
 	var texts []string
-	for _, err := range []error{s.open.err, s.discover.err, s.transfer.err, readErr, s.save.err, s.cleaning.err} {
+	for _, err := range []error{s.open.err, s.discover.err, s.transfer.err, readErr, s.save.err,
+		s.expiry.err, s.cleaning.err, s.verify.err, s.sample.err, s.audit.err} {
 		if err != nil {
 			texts = append(texts, fmt.Sprintf("%.500s", err))
 		}
@@ -84,12 +95,28 @@ func (r *report) count(wants []want) *starling.ObjectStoreStatus {
 	return &status
 }
 
+// judge completes the status with what a restore would lose now.
+func (r *report) judge(current func() state, problems []starling.ObjectStoreProblem) *starling.ObjectStoreStatus {
+	status := r.count(current().wants)
+	if status.Problems = problems; r.saved == nil {
+		return status
+	}
+	at := r.now() // before the state is read
+	status.RestorableUntil = time.UnixMilli(r.saved.until.Load()).UTC()
+	if r.saved.holds(current()) {
+		status.RestorableUntil = at.UTC()
+	}
+	unsaved := max(0, at.Sub(status.RestorableUntil))
+	status.UnsavedMS = unsaved.Milliseconds()
+	working := status.Listed && status.Error == "" && len(problems) == 0
+	status.Healthy = working && status.Incomplete == 0 && unsaved < r.interval+overdueAfter
+	return status
+}
+
 // Status returns nil unless this server leads and has a store.
 func (s *Service) Status() *starling.ObjectStoreStatus {
 	if r := s.report.Load(); r != nil {
-		status := r.count(s.states.current().wants)
-		status.Problems = s.problems()
-		return status
+		return r.judge(s.states.current, s.problems())
 	}
 	return nil
 }
@@ -105,10 +132,16 @@ func (s *Service) Warnings() (out []starling.Warning) {
 			"add the object_store block to every server; if you removed it on purpose, this warning ends after 7 days")
 	}
 	status := s.Status()
-	if status != nil && status.Error != "" {
+	if status == nil {
+		return out
+	}
+	for _, p := range status.Problems {
+		out = append(out, starling.Warning{Kind: starling.WarningObjectStore, Subject: p.Node, Text: "object store: " + p.Text, Hint: p.Hint})
+	}
+	if status.Error != "" {
 		warn("object store: "+status.Error, "deployments continue; check the store and the object_store block of server "+s.replica.Name)
 	}
-	if status != nil && status.Unavailable > 0 {
+	if status.Unavailable > 0 {
 		warn(fmt.Sprintf("object store: releases that cannot be copied because the caches lack their files: %d", status.Unavailable),
 			"`starling app releases APP` shows which")
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/starlingdeploy/starling/artifact"
@@ -29,7 +30,7 @@ func (s *scheduler) verifyStep(ctx context.Context, artifact starling.Digest) er
 		s.w.markDamaged(v.index)
 	}
 	refs = refs[min(v.next, len(refs)):]
-	if err := s.w.verifyChunks(ctx, refs[:min(len(refs), chunksPerStep)]); err != nil {
+	if _, err := s.w.verifyChunks(ctx, refs[:min(len(refs), chunksPerStep)]); err != nil {
 		return err
 	}
 	if v.next += chunksPerStep; len(refs) <= chunksPerStep {
@@ -51,15 +52,18 @@ func (s *scheduler) doubt(artifact starling.Digest, again bool) {
 	}
 }
 
-// verifySample verifies a few chunks, which the map's order chooses at random.
+// verifySample verifies as many chunks as its budget allows. The map's order chooses them at random.
 func (s *scheduler) verifySample(ctx context.Context) (time.Duration, error) {
-	var refs []layout.Ref
 	for d, tags := range s.w.chunks {
-		if refs = append(refs, layout.Ref{Kind: layout.Chunk, Digest: d, Tag: tags[0]}); len(refs) == chunksPerStep {
-			break
+		read, err := s.w.verifyChunks(ctx, []layout.Ref{{Kind: layout.Chunk, Digest: d, Tag: tags[0]}})
+		if err != nil {
+			return 0, err
+		}
+		if wait := s.sampleBudget.spend(s.now(), sampleCost+read, sampleBytesPerDay); wait > 0 {
+			return max(sampleEvery, wait), nil
 		}
 	}
-	return sampleEvery, s.w.verifyChunks(ctx, refs)
+	return sampleEvery, nil
 }
 
 // suspect returns an artifact that is due for verification.
@@ -81,10 +85,12 @@ func (s *scheduler) suspect() (artifact starling.Digest, found bool) {
 	return artifact, found
 }
 
-func (w *writer) verifyChunks(ctx context.Context, refs []layout.Ref) error {
+func (w *writer) verifyChunks(ctx context.Context, refs []layout.Ref) (bytesRead int, _ error) {
 	var mu sync.Mutex
-	return forEach(ctx, refs, func(ctx context.Context, r layout.Ref) error {
+	var read atomic.Int64
+	err := forEach(ctx, refs, func(ctx context.Context, r layout.Ref) error {
 		data, err := w.Bucket.Get(ctx, w.dir.Key(r), artifact.MaxEnvelopeBytes, nil)
+		read.Add(int64(len(data)))
 		switch {
 		case errors.Is(err, starling.ErrNotFound), errors.Is(err, starling.ErrCorrupt):
 		case err != nil, starling.DigestOf(data) == r.Digest:
@@ -96,4 +102,5 @@ func (w *writer) verifyChunks(ctx context.Context, refs []layout.Ref) error {
 		w.markDamaged(r)
 		return nil
 	})
+	return int(read.Load()), err
 }

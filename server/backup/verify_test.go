@@ -31,6 +31,7 @@ func TestDamagedObjectsAreFoundAndReplaced(t *testing.T) {
 				w.blobs, s.failing = nil, func() []starling.Digest { return []starling.Digest{x.digest} }
 				s.step(t.Context())
 				s.failing = func() []starling.Digest { return nil } // the deployment was cancelled
+				w.revision++
 				if status := runFor(t, s, listEvery+time.Hour); s.stored()[x.digest] || status.Unavailable == 0 {
 					t.Errorf("the damaged artifact counts as stored: %+v", status)
 				}

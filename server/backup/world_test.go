@@ -83,9 +83,10 @@ type world struct {
 	bucket *memory
 	blobs  map[starling.Digest][]byte
 
-	mu    sync.Mutex
-	fence raftfsm.StoreFence
-	wants []want
+	mu       sync.Mutex
+	fence    raftfsm.StoreFence
+	wants    []want
+	revision uint64
 }
 
 const testSecret = "secret"
@@ -130,9 +131,18 @@ func asJSON(v any) func(io.Writer) error {
 	return func(w io.Writer) error { return json.NewEncoder(w).Encode(v) }
 }
 
+// state returns the current state, whose snapshot is content. It needs the first of its artifacts.
+func (w *world) state(content any) state {
+	var needed []starling.Digest
+	if len(w.wants) > 0 {
+		needed = append(needed, w.wants[0].digest)
+	}
+	return state{w.fence, w.wants, nil, asJSON(content), w.revision, func() []starling.Digest { return needed }}
+}
+
 func (w *world) leader(seed uint64) *scheduler {
 	return &scheduler{
-		current: func() state { return state{w.fence, w.wants, nil, asJSON(nil)} },
+		current: func() state { return w.state(w.revision) },
 		secret:  func() ([]byte, error) { return []byte(testSecret), nil },
 		environment: &environment{
 			Config: Config{Bucket: w.bucket, Cluster: "c", Verify: verify, SnapshotEvery: time.Minute, SnapshotsKept: 2},

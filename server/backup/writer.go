@@ -39,6 +39,7 @@ type writer struct {
 	dir     layout.Directory
 	reader  *layout.Reader
 	uploads map[starling.Digest]*upload // unfinished
+	base    *layout.Base                // of differential snapshots; nil: not loaded
 
 	deleting  []layout.Ref // what remains of the committed garbage list
 	leftovers []string     // keys of temporary files and of obsolete garbage lists
