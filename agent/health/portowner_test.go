@@ -82,6 +82,25 @@ func programAs(t *testing.T, name string) string {
 	return path
 }
 
+// portWithoutConnections skips ports at which another test has left a connection in TIME_WAIT, which looks like a proxy's.
+func portWithoutConnections(t *testing.T) int {
+	t.Helper()
+	for {
+		port := testenv.FreePort(t)
+		v4, err := os.ReadFile("/proc/net/tcp")
+		if err != nil {
+			t.Fatal(err)
+		}
+		v6, err := os.ReadFile("/proc/net/tcp6")
+		if err != nil && !os.IsNotExist(err) {
+			t.Fatal(err)
+		}
+		if !strings.Contains(string(v4)+string(v6), fmt.Sprintf(":%04X ", port)) {
+			return port
+		}
+	}
+}
+
 func TestWhoAnswersAHealthCheck(t *testing.T) {
 	t.Parallel()
 	const dir = "/data/apps/hello"
@@ -92,7 +111,7 @@ func TestWhoAnswersAHealthCheck(t *testing.T) {
 	me := testapp.Exe(t)
 	// behind starts a release at a port of its own, to which a proxy may have connected.
 	behind := func(connect bool) []int {
-		at := "127.0.0.1:" + strconv.Itoa(testenv.FreePort(t))
+		at := "127.0.0.1:" + strconv.Itoa(portWithoutConnections(t))
 		pid := neighbour(t, me, nil, at)
 		if connect {
 			conn, err := net.Dial("tcp", at)
