@@ -1,7 +1,8 @@
 // Package objectstore reads and writes objects in an S3-compatible service or in a directory. It knows nothing about
 // their content: see objectstore/layout.
 //
-//   - config.go: the object_store block. credentials.go: access keys.
+//   - config.go: the object_store block. credentials.go: access keys. export.go: what other hosts get of them.
+//   - probe.go: a test of access, with advice for each failure.
 //   - s3.go, transport.go: S3 and the bounds of its requests. directory.go: file systems.
 package objectstore
 

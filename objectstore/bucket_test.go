@@ -118,6 +118,9 @@ func TestBadSettings(t *testing.T) {
 		{URL: "s3://bucket?key=hunter2"}, {URL: "file://mnt/backup"}, {URL: "/mnt/backup"}, {URL: "file:///mnt", Region: "eu"},
 		{URL: "s3://bucket", Endpoint: "localhost:9000"}, {URL: "s3://bucket", Endpoint: "http://u:hunter2@localhost"},
 		{URL: "s3://bucket", Endpoint: "http://localhost/bucket"}, {URL: "s3://bucket", InstanceRole: true, CredentialsFile: "keys"},
+		{URL: "s3://bucket", Encryption: "hunter2"}, {URL: "s3://bucket", Encryption: "AES256", KMSKeyID: "k"},
+		{URL: "s3://bucket", Encryption: "aws:kms", KMSKeyID: "k\n"}, {URL: "file:///mnt", Encryption: "AES256"},
+		{URL: "s3://bucket", Endpoint: "http://127.0.0.1:9000", VirtualHost: true},
 	} {
 		if err := c.Check(); err == nil || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%+v: %v", c, err)

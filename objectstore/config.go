@@ -2,11 +2,13 @@ package objectstore
 
 import (
 	"io/fs"
+	"net"
 	"net/http"
 	"net/url"
 	"path"
 	"strings"
 
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -17,6 +19,8 @@ type Config struct {
 	URL, Endpoint, Region string
 	CredentialsFile       string
 	InstanceRole          bool
+	VirtualHost           bool
+	Encryption, KMSKeyID  string
 }
 
 // Check validates the fields without any I/O. Its errors do not quote URLs, which may contain passwords.
@@ -41,7 +45,7 @@ func (c Config) parse() (location, endpoint *url.URL, _ error) {
 	location, ok := parseURL(c.URL)
 	if ok && location.Scheme == "file" && location.Host == "" && path.IsAbs(location.Path) {
 		if c != (Config{URL: c.URL}) {
-			return nil, nil, starling.Invalidf("object_store.url", "a directory takes no endpoint, region or credentials")
+			return nil, nil, starling.Invalidf("object_store.url", "a directory takes no endpoint, region, credentials or other S3 setting")
 		}
 		return location, nil, nil
 	}
@@ -54,6 +58,9 @@ func (c Config) parse() (location, endpoint *url.URL, _ error) {
 	if c.InstanceRole && c.CredentialsFile != "" {
 		return nil, nil, starling.Invalidf("object_store.instance_role", "cannot be combined with credentials_file")
 	}
+	if _, err := c.serverSide(); err != nil {
+		return nil, nil, err
+	}
 	if c.Endpoint == "" {
 		return location, &url.URL{Scheme: "https", Host: "s3.amazonaws.com"}, nil
 	}
@@ -61,7 +68,35 @@ func (c Config) parse() (location, endpoint *url.URL, _ error) {
 	if !ok || endpoint.Host == "" || endpoint.Scheme != "http" && endpoint.Scheme != "https" || strings.Trim(endpoint.Path, "/") != "" {
 		return nil, nil, starling.Invalidf("object_store.endpoint", "want a URL without a path or credentials, such as https://storage.googleapis.com")
 	}
+	if c.VirtualHost && net.ParseIP(endpoint.Hostname()) != nil {
+		return nil, nil, starling.Invalidf("object_store.virtual_host", "needs an endpoint with a host name, not an IP address")
+	}
 	return location, endpoint, nil
+}
+
+// serverSide returns the encryption that writes ask for, or nil.
+func (c Config) serverSide() (encrypt.ServerSide, error) {
+	switch {
+	case strings.ContainsFunc(c.KMSKeyID, func(r rune) bool { return r <= ' ' || r > '~' }):
+		return nil, starling.Invalidf("object_store.kms_key_id", "want a key's ID, alias or ARN, in ASCII without spaces")
+	case c.Encryption == "aws:kms":
+		return encrypt.NewSSEKMS(c.KMSKeyID, nil)
+	case c.KMSKeyID != "":
+		return nil, starling.Invalidf("object_store.kms_key_id", `needs encryption = "aws:kms"`)
+	case c.Encryption == "AES256":
+		return encrypt.NewSSE(), nil
+	case c.Encryption != "":
+		return nil, starling.Invalidf("object_store.encryption", `want "AES256" or "aws:kms"`)
+	}
+	return nil, nil
+}
+
+// Directory returns the path of a store in a file system, and otherwise "".
+func (c Config) Directory() string {
+	if location, ok := parseURL(c.URL); ok && location.Scheme == "file" {
+		return path.Clean(location.Path)
+	}
+	return ""
 }
 
 func parseURL(text string) (*url.URL, bool) {

@@ -21,6 +21,21 @@ func (c Config) CheckCredentials() error {
 	return err
 }
 
+// UsesEnvironment reports whether access keys come from environment variables.
+func (c Config) UsesEnvironment() bool {
+	return c.Directory() == "" && c.CredentialsFile == "" && !c.InstanceRole
+}
+
+func (c Config) credentialsSource() string {
+	switch {
+	case c.InstanceRole:
+		return "the instance role"
+	case c.UsesEnvironment():
+		return "this command's AWS_ variables"
+	}
+	return "the default profile of " + c.CredentialsFile
+}
+
 // credentials returns exactly one source. The library's chains would fall back to the instance metadata service.
 func (c Config) credentials() *credentials.Credentials {
 	if c.InstanceRole {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 
 	"github.com/starlingdeploy/starling/internal/outbound"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -24,15 +25,34 @@ type s3 struct {
 	client         *minio.Core
 	bucket, prefix string
 	secrets        *outbound.Secrets
+	encryption     encrypt.ServerSide // nil: the bucket's default
+}
+
+// refusal is an error reply of the service.
+type refusal struct {
+	status int
+	code   string
+}
+
+func (r *refusal) Error() string {
+	return fmt.Sprintf("the service answered %d %.60q", r.status, r.code)
 }
 
 func newS3(c Config, location, endpoint *url.URL, transport *http.Transport) (Bucket, error) {
 	transport.DisableKeepAlives, transport.DisableCompression = false, true
 	transport.MaxIdleConnsPerHost, transport.IdleConnTimeout = maxConnections, 15*time.Second
 	transport.TLSHandshakeTimeout, transport.MaxResponseHeaderBytes = requestWithin, 64<<10
+	encryption, err := c.serverSide()
+	if err != nil {
+		return nil, err
+	}
+	lookup := minio.BucketLookupAuto
+	if c.VirtualHost {
+		lookup = minio.BucketLookupDNS
+	}
 	secrets := new(outbound.Secrets)
 	client, err := minio.NewCore(endpoint.Host, &minio.Options{
-		Creds: c.credentials(), Secure: endpoint.Scheme == "https", Region: c.Region,
+		Creds: c.credentials(), Secure: endpoint.Scheme == "https", Region: c.Region, BucketLookup: lookup,
 		Transport: secrets.Record(boundedTransport{transport}), MaxRetries: maxAttempts,
 	})
 	if err != nil {
@@ -40,13 +60,14 @@ func newS3(c Config, location, endpoint *url.URL, transport *http.Transport) (Bu
 	}
 	client.SetS3EnableDualstack(false) // private endpoints of a VPC may serve only the plain host names
 	prefix := strings.TrimPrefix(strings.Trim(location.Path, "/")+"/", "/")
-	return &s3{client: client, bucket: location.Host, prefix: prefix, secrets: secrets}, nil
+	return &s3{client: client, bucket: location.Host, prefix: prefix, secrets: secrets, encryption: encryption}, nil
 }
 
 func (s *s3) Put(ctx context.Context, key string, data []byte) error {
 	sum := md5.Sum(data) // the one checksum that all services verify
+	options := minio.PutObjectOptions{DisableContentSha256: true, ServerSideEncryption: s.encryption}
 	_, err := s.client.PutObject(ctx, s.bucket, s.prefix+key, bytes.NewReader(data), int64(len(data)),
-		base64.StdEncoding.EncodeToString(sum[:]), "", minio.PutObjectOptions{DisableContentSha256: true})
+		base64.StdEncoding.EncodeToString(sum[:]), "", options)
 	return s.explain("write", key, err)
 }
 
@@ -118,7 +139,7 @@ func (s *s3) explain(operation, key string, err error) error {
 	case ok && reply.Code == minio.NoSuchKey:
 		err = starling.ErrNotFound
 	case ok:
-		err = fmt.Errorf("the service answered %d %.60q", reply.StatusCode, s.secrets.Mask(reply.Code))
+		err = &refusal{reply.StatusCode, s.secrets.Mask(reply.Code)}
 	default:
 		err = s.secrets.MaskError(err)
 	}

@@ -33,6 +33,9 @@ type ObjectStoreBlock struct {
 	CA              string `hcl:"ca,optional"`               // default: the system's
 	CredentialsFile string `hcl:"credentials_file,optional"` // default: the environment
 	InstanceRole    bool   `hcl:"instance_role,optional"`
+	VirtualHost     bool   `hcl:"virtual_host,optional"`
+	Encryption      string `hcl:"encryption,optional"`
+	KMSKeyID        string `hcl:"kms_key_id,optional"`
 	SnapshotEvery   string `hcl:"snapshot_every,optional"`
 	SnapshotsKept   *int   `hcl:"snapshots_kept,optional"`
 }
@@ -59,6 +62,7 @@ func (c *Config) readObjectStore(s *settings) error {
 	}
 	s.store = &storeSettings{block: *b, snapshotEvery: every, snapshotsKept: kept, bucket: objectstore.Config{
 		URL: b.URL, Endpoint: b.Endpoint, Region: b.Region, CredentialsFile: b.CredentialsFile, InstanceRole: b.InstanceRole,
+		VirtualHost: b.VirtualHost, Encryption: b.Encryption, KMSKeyID: b.KMSKeyID,
 	}}
 	return s.store.bucket.Check()
 }
@@ -83,7 +87,7 @@ func (s *settings) checkStoreFiles() error {
 	return s.store.bucket.CheckCredentials()
 }
 
-// export returns the block and its files in the form that another host installs.
+// export returns the block and the used parts of its files, in the form that another host installs.
 func (b ObjectStoreBlock) export() (files rpc.StoreFiles, err error) {
 	take := func(file *string, installedAs string) []byte {
 		if *file == "" {
@@ -93,7 +97,8 @@ func (b ObjectStoreBlock) export() (files rpc.StoreFiles, err error) {
 		*file, err = installedAs, errors.Join(err, readErr)
 		return text
 	}
-	files.Credentials, files.CA = take(&b.CredentialsFile, rpc.StoreCredentialsFile), take(&b.CA, rpc.StoreCAFile)
+	files.Credentials = objectstore.UsedCredentials(take(&b.CredentialsFile, rpc.StoreCredentialsFile))
+	files.CA = objectstore.UsedCertificates(take(&b.CA, rpc.StoreCAFile))
 	block := gohcl.EncodeAsBlock(b, "object_store")
 	for field, value := range reflect.ValueOf(b).Fields() {
 		if name, _, _ := strings.Cut(field.Tag.Get("hcl"), ","); value.IsZero() {

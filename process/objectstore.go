@@ -8,6 +8,7 @@ import (
 
 	"github.com/starlingdeploy/starling/blobcache/refill"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/objectstore"
 	"github.com/starlingdeploy/starling/objectstore/layout"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/backup"
@@ -49,6 +50,12 @@ func LoadObjectStore(file string) (*ObjectStore, error) {
 	}
 	o := &ObjectStore{}
 	return o, c.located(cmp.Or(c.readOutbound(&o.settings), c.readObjectStore(&o.settings), o.settings.checkStoreFiles()))
+}
+
+// Probe returns a test of access to the store, without contacting it.
+func (o *ObjectStore) Probe() (*objectstore.Probe, error) {
+	bucket, err := o.settings.openBucket()
+	return &objectstore.Probe{Config: o.settings.store.bucket, Bucket: bucket}, err
 }
 
 // Files returns what a host installs to use the store.

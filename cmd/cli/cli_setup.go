@@ -50,7 +50,7 @@ func hostCommand(c *cobra.Command, run func(*cobra.Command, *setup.Host, []strin
 		if h.Root, err = filepath.Abs(h.Root); err != nil {
 			return err
 		}
-		h.Out, h.Flags = cmd.OutOrStdout(), map[string]string{}
+		h.Out, h.Warnings, h.Flags = cmd.OutOrStdout(), cmd.ErrOrStderr(), map[string]string{}
 		for _, name := range []string{"name", "advertise", "bind", "zone", "rack", "tag", "host", "cluster", "region", "role", objectStoreFlag} {
 			if f := cmd.Flags().Lookup(name); f != nil {
 				if h.Flags[name] = f.Value.String(); f.Changed {

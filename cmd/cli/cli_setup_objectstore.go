@@ -28,6 +28,9 @@ func useObjectStore(h *setup.Host, file string) error {
 	if err != nil {
 		return usageError{err}
 	}
+	if h.StoreProbe, err = store.Probe(); err != nil {
+		return err
+	}
 	h.ObjectStore, err = store.Files()
 	return err
 }
@@ -48,6 +51,9 @@ func openStoredSnapshot(ctx context.Context, storeFile, offline, from string) (s
 // openStored selects the snapshot for a restore. A repeated command continues with the same one, although the restored
 // server has written newer ones by then.
 func (r *clusterRestoreFlags) openStored(ctx context.Context, h *setup.Host) (content io.Reader, err error) {
+	if err := h.ListStore(ctx, r.CA.Cluster()); err != nil {
+		return nil, err
+	}
 	from, err := h.RestoredKey()
 	if err != nil {
 		return nil, err

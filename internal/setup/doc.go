@@ -6,6 +6,7 @@
 //
 //   - setup.go: the two commands. found.go and join.go: where a host's files come from.
 //   - restore.go: a region from its backup. survivors.go: who answers at the backup's addresses.
+//   - objectstore.go: the files of an object store. storeprobe.go: trying it first.
 //   - token.go: the text that one command prints and the other takes.
 //   - files.go: agent files and keys. units.go: systemd. start.go: waiting for the agents, and a region's first tokens.
 package setup

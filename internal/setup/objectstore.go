@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/objectstore"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -34,5 +35,7 @@ func (h *Host) storeFiles(p *plan) rpc.StoreFiles {
 	case h.ObjectStore.Block != nil:
 		return h.ObjectStore
 	}
-	return p.ObjectStore
+	files := p.ObjectStore // a server of 0.4.0 sends whole files
+	files.Credentials, files.CA = objectstore.UsedCredentials(files.Credentials), objectstore.UsedCertificates(files.CA)
+	return files
 }

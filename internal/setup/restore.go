@@ -43,6 +43,9 @@ func (h *Host) Restore(ctx context.Context, r Restore, roles []starling.Role) er
 	if err := checkFirstRoles(roles); err != nil {
 		return err
 	}
+	if err := h.tryStoreForRestore(ctx, r); err != nil {
+		return err
+	}
 	makePlan := func() (*plan, error) { return h.planRestore(ctx, r, roles) }
 	if !r.DryRun {
 		return h.run(ctx, func(have *record) error {

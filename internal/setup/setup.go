@@ -21,6 +21,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/hostaddr"
 	"github.com/starlingdeploy/starling/internal/portcheck"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/objectstore"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -40,6 +41,7 @@ type Host struct {
 	DNSNames         []string // for a server's HTTPS certificate
 	Tags             map[string]string
 	ObjectStore      rpc.StoreFiles
+	StoreProbe       *objectstore.Probe // of ObjectStore; nil without one
 
 	// Flags has the values of the flags that describe the host, and Given the names of those on the command line.
 	Flags map[string]string
@@ -49,6 +51,8 @@ type Host struct {
 	NoStart bool   // do not create users or use systemd
 	Dial    func(bind string) enrol.Dial
 	Out     io.Writer
+
+	Warnings io.Writer
 }
 
 // record describes a completed setup. It is stored in setup.json.
@@ -103,6 +107,9 @@ func checkFirstRoles(roles []starling.Role) error {
 // Init creates a cluster.
 func (h *Host) Init(ctx context.Context, cluster, region string, roles []starling.Role) error {
 	if err := errors.Join(checkFirstRoles(roles), starling.CheckName("--cluster", cluster), starling.CheckName("--region", region)); err != nil {
+		return err
+	}
+	if err := h.tryStore(ctx, cluster, region, false); err != nil {
 		return err
 	}
 	return h.run(ctx, func(r *record) error {

@@ -1,0 +1,80 @@
+package setup
+
+import (
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/objectstore"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+func hostWithStore(t *testing.T, c objectstore.Config) *Host {
+	bucket, err := c.Open(&http.Transport{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	probe := &objectstore.Probe{Config: c, Bucket: bucket}
+	return &Host{Name: "a", Bind: "127.0.0.1", Root: t.TempDir(), NoStart: true, Out: io.Discard, StoreProbe: probe}
+}
+
+func TestInitTriesTheStoreFirst(t *testing.T) {
+	dir := t.TempDir() + "/store"
+	h := hostWithStore(t, objectstore.Config{URL: "file://" + dir})
+	testenv.WantError(t, h.Init(t.Context(), "c", "r", starling.Roles[:]), os.ErrNotExist, "cannot use the object store")
+	if err := errors.Join(os.Mkdir(dir, 0o700), h.tryStore(t.Context(), "c", "r", false)); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(os.Remove(h.Root), os.Remove(dir)); err != nil {
+		t.Fatalf("files were left: %v", err)
+	}
+	if err := errors.Join(os.MkdirAll(h.etc(""), 0o700), h.writeRecord(&record{Roles: starling.Roles[:]})); err != nil {
+		t.Fatal(err)
+	}
+	if err := h.tryStore(t.Context(), "c", "r", false); err != nil {
+		t.Errorf("a repeated command needs the store: %v", err)
+	}
+}
+
+func TestStoreIsNotTriedWithoutTheServicesKey(t *testing.T) {
+	t.Setenv("AWS_ACCESS_KEY_ID", "")
+	var warnings strings.Builder
+	h := hostWithStore(t, objectstore.Config{URL: "s3://bucket"})
+	h.Warnings, h.StoreProbe.Bucket = &warnings, nil
+	if err := h.tryStore(t.Context(), "c", "r", false); err != nil || !strings.Contains(warnings.String(), "not tried") {
+		t.Errorf("%v, with warnings %q", err, &warnings)
+	}
+}
+
+func TestDirectoryIsTriedAsTheAgentsUser(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.Chown(t.TempDir(), nobodyID, nobodyID); err != nil || os.Geteuid() != 0 {
+		t.Skip("needs root")
+	}
+	if err := checkWritableBy(t.Context(), "root", dir); err != nil {
+		t.Error(err)
+	}
+	for name, want := range map[string]string{"nobody": "chown", "not-created-yet": "useradd"} {
+		err := checkWritableBy(t.Context(), name, dir)
+		if a, ok := errors.AsType[*starling.Advised](err); !ok || !strings.Contains(a.Hint, want) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestJoiningHostInstallsOnlyUsedCredentials(t *testing.T) {
+	const used = "[default]\naws_access_key_id = a\n"
+	sent := rpc.HostFiles{ObjectStore: rpc.StoreFiles{Credentials: []byte(used + "[admin]\naws_access_key_id = b\n"), CA: []byte("key")}}
+	want := map[starling.Role]string{starling.RoleServer: used, starling.RoleCache: used}
+	for _, role := range starling.Roles {
+		got := new(Host).storeFiles(&plan{record: record{Roles: []starling.Role{role}}, HostFiles: sent})
+		if string(got.Credentials) != want[role] || got.CA != nil {
+			t.Errorf("a %s installs %s", role, got)
+		}
+	}
+}
