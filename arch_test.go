@@ -103,6 +103,8 @@ var floors = map[string]int{
 	"server/internal/servertest":  7, // for tests only
 	"internal/pipenet":            0, // for tests only
 
+	"objectstore/backupcheck": 3,
+
 	"objectstore":           1,
 	"objectstore/layout":    2,
 	"objectstore/storetest": 2, // for tests only

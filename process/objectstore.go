@@ -67,7 +67,11 @@ func (o *ObjectStore) OpenSnapshot(ctx context.Context, cluster, from string, ke
 	if err != nil {
 		return "", nil, err
 	}
-	return layout.OpenNewest(ctx, bucket, cluster, from, func(region string) (secrets [][]byte, _ error) {
+	return layout.OpenNewest(ctx, bucket, cluster, from, snapshotSecrets(keysOf))
+}
+
+func snapshotSecrets(keysOf func(region string) ([]string, error)) layout.Secrets {
+	return func(region string) (secrets [][]byte, _ error) {
 		texts, err := keysOf(region)
 		for n, text := range texts {
 			key, err := parseKey(fmt.Sprintf("key %d of region %s", n+1, region), text)
@@ -80,5 +84,5 @@ func (o *ObjectStore) OpenSnapshot(ctx context.Context, cluster, from string, ke
 			secrets = append(secrets, key)
 		}
 		return secrets, err
-	})
+	}
 }

@@ -25,19 +25,7 @@ import (
 // newest is the highest index that a surviving machine or another region has seen.
 func RestoreRisks(ctx context.Context, state raftfsm.View, as *pki.Credentials, bind, addr string, keys []string) (_ []starling.RestoreChange, newest uint64, err error) {
 	region := as.Identity.Region
-	unreadable, err := secrets.Unreadable(state, &seal.Sealer{Region: region, Keys: func(region string) (derived [][]byte, _ error) {
-		for _, text := range keys {
-			key, err := parseKey("--restore", text)
-			if err == nil {
-				key, err = secretKey(key, region)
-			}
-			if err != nil {
-				return nil, err
-			}
-			derived = append(derived, key)
-		}
-		return derived, nil
-	}})
+	unreadable, err := UnreadableSecrets(state, keys)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -52,6 +40,23 @@ func RestoreRisks(ctx context.Context, state raftfsm.View, as *pki.Credentials, 
 	orphans, newest := reconnect.Orphans(ctx, via, state, raftfsm.New(region).View(), []string{addr})
 	running, seen := askOtherRegions(ctx, endpoint, state, addr)
 	return slices.Concat(unreadable, orphans, running), max(newest, seen), nil
+}
+
+// UnreadableSecrets lists the secrets that keys, in the form that key files have, cannot decrypt.
+func UnreadableSecrets(state raftfsm.View, keys []string) ([]starling.RestoreChange, error) {
+	return secrets.Unreadable(state, &seal.Sealer{Region: state.Region(), Keys: func(region string) (derived [][]byte, _ error) {
+		for _, text := range keys {
+			key, err := parseKey("offline folder", text)
+			if err == nil {
+				key, err = secretKey(key, region)
+			}
+			if err != nil {
+				return nil, err
+			}
+			derived = append(derived, key)
+		}
+		return derived, nil
+	}})
 }
 
 // Identify returns the verified identity of the agent at a QUIC address.

@@ -26,7 +26,7 @@ var allRoles = []string{"server", "cache", "worker", "machine"}
 
 func clusterCommand() *cobra.Command {
 	return group("cluster", "Set up a cluster with one command on each host", clusterInitCommand(), clusterJoinCommand(), clusterTokenCommand(),
-		clusterSaveKeysCommand(), clusterFetchSnapshotCommand(), clusterRefreshUnitsCommand())
+		clusterSaveKeysCommand(), clusterCheckBackupCommand(), clusterFetchSnapshotCommand(), clusterRefreshUnitsCommand())
 }
 
 func asRoles(names []string) (roles []starling.Role) {

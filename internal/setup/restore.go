@@ -146,6 +146,12 @@ func (h *Host) planRestore(ctx context.Context, r Restore, roles []starling.Role
 	return p, nil
 }
 
+// Keys returns the keys with which the restored server would decrypt secrets, and the risks caused by missing keys.
+func (r *Restore) Keys() ([]string, []starling.RestoreChange, error) {
+	_, risks, keys, err := r.readKeys(r.Backup.Region())
+	return keys, risks, err
+}
+
 // readKeys returns the region's files from the offline folder, the risks caused by missing keys, and all keys for secrets.
 func (r *Restore) readKeys(name string) (region newRegion, risks []starling.RestoreChange, keys []string, _ error) {
 	region, regionErr := authorities(r.CA, name)

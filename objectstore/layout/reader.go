@@ -16,7 +16,7 @@ import (
 // Bounds of a Reader.
 const (
 	maxLookups      = 32 // artifacts whose locations are cached
-	maxCopies       = 16 // indexes read for one artifact in one directory
+	MaxCopies       = 16 // indexes read for one artifact in one directory
 	lookupLifetime  = time.Minute
 	failureLifetime = 5 * time.Second // of a lookup that found nothing
 )
@@ -135,7 +135,7 @@ func (r *Reader) search(ctx context.Context, digest starling.Digest) (copies []l
 		keys, err := r.Bucket.List(ctx, dir.copiesPrefix(Index, digest), objectstore.Shallow)
 		failure = worse(failure, err)
 		keys = slices.DeleteFunc(keys, func(key string) bool { _, ok := dir.ParseKey(key); return !ok })
-		for _, key := range keys[:min(len(keys), maxCopies)] {
+		for _, key := range keys[:min(len(keys), MaxCopies)] {
 			refs, err := GetList(ctx, r.Bucket, key)
 			if failure = worse(failure, err); len(refs) == 0 {
 				continue

@@ -47,7 +47,28 @@ func OpenNewest(ctx context.Context, b objectstore.Bucket, cluster, from string,
 	return c.snapshots[0].Key(), content, err
 }
 
-func (c candidate) opens(s Snapshot) bool { return s.secretAmong(c.secrets) != nil }
+func (c candidate) opens(s Snapshot) bool { return s.OpensWith(c.secrets) }
+
+// OpensWith reports whether the snapshot's key is among secrets.
+func (s Snapshot) OpensWith(secrets [][]byte) bool { return s.secretAmong(secrets) != nil }
+
+// Snapshots lists the snapshots whose keys start with from, newest first.
+func (d Directory) Snapshots(ctx context.Context, b objectstore.Bucket, from string) (found []Snapshot, _ error) {
+	if valid := starling.CheckName("region", d.Region()) == nil; !valid {
+		return nil, nil
+	}
+	keys, err := b.List(ctx, string(d)+"snapshots/", objectstore.Recursive)
+	if err != nil {
+		return nil, err
+	}
+	slices.Sort(keys)
+	for _, key := range slices.Backward(keys) {
+		if s, ok := d.ParseSnapshot(key); ok && key == s.Key() && strings.HasPrefix(key, from) {
+			found = append(found, s)
+		}
+	}
+	return found, nil
+}
 
 func candidates(ctx context.Context, b objectstore.Bucket, cluster, from string, secrets Secrets) (found []candidate, _ error) {
 	dirs, err := Directories(ctx, b, cluster)
@@ -55,22 +76,15 @@ func candidates(ctx context.Context, b objectstore.Bucket, cluster, from string,
 		return nil, err
 	}
 	for _, dir := range dirs {
-		if starling.CheckName("region", dir.Region()) != nil {
+		var c candidate
+		if c.snapshots, err = dir.Snapshots(ctx, b, from); err != nil {
+			return nil, err
+		}
+		if len(c.snapshots) == 0 {
 			continue
 		}
-		var c candidate
 		if c.secrets, err = secrets(dir.Region()); err != nil {
 			return nil, err
-		}
-		keys, err := b.List(ctx, string(dir)+"snapshots/", objectstore.Recursive)
-		if err != nil {
-			return nil, err
-		}
-		slices.Sort(keys)
-		for _, key := range slices.Backward(keys) {
-			if s, ok := dir.ParseSnapshot(key); ok && key == s.Key() && strings.HasPrefix(key, from) {
-				c.snapshots = append(c.snapshots, s)
-			}
 		}
 		if slices.ContainsFunc(c.snapshots, c.opens) {
 			found = append(found, c)
