@@ -63,6 +63,8 @@ func TestEverythingIsRestoredFromTheObjectStore(t *testing.T) {
 
 	offline := t.TempDir()
 	s.ok(os.CopyFS(offline, os.DirFS(s.etc("h1", "offline"))))
+	check := []string{"cluster", "check-backup", "--offline", offline, "--object-store", block, "--read-data"}
+	s.shows("2 of 2 complete", check...)
 	s.destroy("h1")
 	s.setUp("h2", "cluster", "init", "--role=server", "--restore", offline, "--object-store", block)
 	api = s.operate("h2")

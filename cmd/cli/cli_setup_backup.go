@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -61,7 +62,16 @@ func (r *clusterRestoreFlags) run(cmd *cobra.Command, h *setup.Host, roles []sta
 	}
 	r.Risks, r.Identify = process.RestoreRisks, process.Identify
 	r.Print = func(changes []starling.RestoreChange) error { return printRestoreChanges(h.Out, changes) }
-	return h.Restore(cmd.Context(), r.Restore, roles)
+	if h.ObjectStore.Block == nil {
+		return h.Restore(cmd.Context(), r.Restore, roles)
+	}
+	check, err := newRestoreCheck(&r.Restore, h.Flags[objectStoreFlag])
+	if err != nil {
+		return err
+	}
+	r.CheckStore = check.run
+	err = h.Restore(cmd.Context(), r.Restore, roles)
+	return cmp.Or(err, check.printWarnings(cmd.ErrOrStderr())) // last, so that they stay on the screen
 }
 
 // digest identifies the contents of the snapshot and the feed.

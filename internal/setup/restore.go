@@ -34,6 +34,8 @@ type Restore struct {
 	Risks func(ctx context.Context, state raftfsm.View, as *pki.Credentials, bind, addr string, keys []string) ([]starling.RestoreChange, uint64, error)
 	// Identify returns the verified identity of the agent at a QUIC address.
 	Identify func(ctx context.Context, as *pki.Credentials, bind, addr string) (starling.Identity, error)
+	// CheckStore checks the backup in the object store. It is nil without a store.
+	CheckStore func(context.Context) StoreActivity
 	// Print shows the effects before anything is written.
 	Print func([]starling.RestoreChange) error
 }
@@ -136,14 +138,28 @@ func (h *Host) planRestore(ctx context.Context, r Restore, roles []starling.Role
 	p.state = &state
 	risks = append(risks, slices.DeleteFunc(more, func(c starling.RestoreChange) bool { return c.Kind == "machines" && p.allLost(state, c.Name) })...)
 	changes = append(changes, h.listAbsent(p, state, identify)...)
+	if r.CheckStore != nil {
+		lost, remaining := identify.separateLostCells(r.Backup.View, r.CheckStore(ctx), risks)
+		changes, risks = append(changes, lost...), remaining
+	}
 	if err := errors.Join(r.Print(slices.Concat(changes, risks)), stillRunning, nameTaken); err != nil { // print the list even if the old servers still run, as in a rehearsal
 		return nil, err
 	}
 	if len(risks) > 0 && !r.Force {
-		return nil, starling.Advise(fmt.Errorf("%w: the restore would leave secrets unreadable or hosts orphaned, or may duplicate a server, as listed; nothing was changed", starling.ErrConflict),
-			"complete the folder %q if keys are missing, and check the network if hosts are listed; or accept this with --force", r.Dir)
+		return nil, r.refusal(risks)
 	}
 	return p, nil
+}
+
+func (r *Restore) refusal(risks []starling.RestoreChange) error {
+	if !slices.ContainsFunc(risks, func(c starling.RestoreChange) bool { return !isOrphanedCell(c) }) {
+		const text = "the listed machines may be orphaned, or the region may still run where this host cannot reach it"
+		return starling.Advise(fmt.Errorf("%w: %s; nothing was changed", starling.ErrConflict, text),
+			"no key is missing: check the network, and if all earlier servers are gone, confirm that with --force")
+	}
+	const text = "the restore would leave secrets unreadable or hosts orphaned, or may duplicate a server, as listed"
+	return starling.Advise(fmt.Errorf("%w: %s; nothing was changed", starling.ErrConflict, text),
+		"complete the folder %q if keys are missing, and check the network if hosts are listed; or accept this with --force", r.Dir)
 }
 
 // Keys returns the keys with which the restored server would decrypt secrets, and the risks caused by missing keys.

@@ -13,10 +13,12 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
+// MaxCopies bounds the indexes that are read for one artifact in one directory.
+const MaxCopies = 16
+
 // Bounds of a Reader.
 const (
 	maxLookups      = 32 // artifacts whose locations are cached
-	MaxCopies       = 16 // indexes read for one artifact in one directory
 	lookupLifetime  = time.Minute
 	failureLifetime = 5 * time.Second // of a lookup that found nothing
 )
