@@ -11,8 +11,6 @@ import (
 	"strconv"
 	"syscall"
 	"time"
-
-	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 const (
@@ -72,14 +70,17 @@ func (h *Host) tryDirectory(ctx context.Context, prefix string) error {
 	case err != nil && !rootSquashed:
 		return err
 	case !h.NoStart:
-		return checkWritableBy(ctx, serviceUser, h.StoreProbe.Config.Directory())
+		dir := h.StoreProbe.Config.Directory()
+		if err := checkWritableBy(ctx, serviceUser, dir); err != nil { // this command may be about to create the user
+			return h.warn(fmt.Sprintf("%v; afterwards, run `chown -R %s: %s`", err, serviceUser, dir))
+		}
 	case rootSquashed:
 		return h.warn("the object store refuses root, so check that the agents' user can write to it: " + err.Error())
 	}
 	return nil
 }
 
-// tryStoreForRestore lets --force override a failure, so that a read-only store cannot prevent a recovery.
+// tryStoreForRestore only warns of a failure, so that a read-only store cannot prevent a recovery.
 func (h *Host) tryStoreForRestore(ctx context.Context, r Restore) error {
 	if try, err := h.storeToTry(); !try {
 		return err
@@ -88,14 +89,10 @@ func (h *Host) tryStoreForRestore(ctx context.Context, r Restore) error {
 	if err != nil {
 		return err
 	}
-	switch err := h.tryStore(ctx, r.CA.Cluster(), info.Region, r.DryRun); {
-	case err == nil || ctx.Err() != nil:
+	if err = h.tryStore(ctx, r.CA.Cluster(), info.Region, r.DryRun); err == nil || ctx.Err() != nil {
 		return err
-	case r.Force:
-		return h.warn(err.Error())
-	default:
-		return fmt.Errorf("%w; --force restores without a working backup", err)
 	}
+	return h.warn("the restored region will have no backup: " + err.Error())
 }
 
 func (h *Host) storeError(err error) error {
@@ -112,12 +109,9 @@ func (h *Host) warn(text string) error {
 
 // checkWritableBy tests a directory in a process of the user, so that parent directories, ACLs and NFS all count.
 func checkWritableBy(ctx context.Context, name, dir string) error {
-	advice := fmt.Sprintf("run `chown -R %s: %s`, and let that user enter the parent directories", name, dir)
 	as, err := credentialOf(name)
 	if _, unknown := errors.AsType[user.UnknownUserError](err); unknown {
 		as = &syscall.Credential{Uid: nobodyID, Gid: nobodyID}
-		advice = fmt.Sprintf("run `useradd --system --user-group --home-dir %s --shell /usr/sbin/nologin --uid ID %s` "+
-			"with the same ID on every host; then %s", dataDir, name, advice)
 	} else if err != nil {
 		return err
 	}
@@ -127,7 +121,7 @@ func checkWritableBy(ctx context.Context, name, dir string) error {
 	cmd.Env, cmd.SysProcAttr = []string{}, &syscall.SysProcAttr{Credential: as}
 	err = cmd.Run()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.Exited() {
-		return starling.Advise(fmt.Errorf("the agents' user %s cannot read and write %s", name, dir), "%s", advice)
+		return fmt.Errorf("the agents' user %s cannot read and write %s", name, dir)
 	}
 	return err
 }

@@ -59,9 +59,8 @@ func TestDirectoryIsTriedAsTheAgentsUser(t *testing.T) {
 	if err := checkWritableBy(t.Context(), "root", dir); err != nil {
 		t.Error(err)
 	}
-	for name, want := range map[string]string{"nobody": "chown", "not-created-yet": "useradd"} {
-		err := checkWritableBy(t.Context(), name, dir)
-		if a, ok := errors.AsType[*starling.Advised](err); !ok || !strings.Contains(a.Hint, want) {
+	for _, name := range []string{"nobody", "not-created-yet"} {
+		if err := checkWritableBy(t.Context(), name, dir); err == nil || !strings.Contains(err.Error(), "cannot read and write") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

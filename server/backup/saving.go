@@ -30,6 +30,12 @@ type savedState struct {
 
 func (s *savedState) holds(now state) bool { return s != nil && s.own && s.revision == now.revision }
 
+// hasKey reports whether the snapshot has the current key. Nothing checks that an earlier key was ever saved.
+func (s *savedState) hasKey(current func() ([]byte, error)) bool {
+	secret, err := current()
+	return err == nil && layout.KeyID(secret) == s.snapshot.KeyID // saveSnapshot reports the error
+}
+
 // adoptSnapshot follows a listing, which may have found another newest snapshot than was known.
 func (s *scheduler) adoptSnapshot() {
 	switch last, ok := s.w.lastSnapshot(); {
@@ -87,11 +93,7 @@ func (s *scheduler) fullIsDue(at time.Time) bool {
 }
 
 func (s *scheduler) hasUnsavedChanges(now state) bool {
-	if !s.Differential {
-		return false
-	}
-	secret, err := s.secret()
-	return err != nil || !s.saved.holds(now) || layout.KeyID(secret) != s.saved.snapshot.KeyID // saveSnapshot reports the error
+	return s.Differential && !s.saved.holds(now) || !s.saved.hasKey(s.secret)
 }
 
 func (s *scheduler) saveSnapshot(ctx context.Context) (time.Duration, error) {

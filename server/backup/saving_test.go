@@ -71,6 +71,10 @@ func TestExplicitIntervalSavesNothingInBetween(t *testing.T) {
 		if runFor(t, s, 11*time.Minute); w.restoredRevision(t) != 1 {
 			t.Error("the change was not saved after an hour")
 		}
+		s.secret = func() ([]byte, error) { return []byte("new"), nil }
+		if runFor(t, s, 0).Healthy || !runFor(t, s, time.Minute).Healthy {
+			t.Error("a new key must make the backup unhealthy until a snapshot has it, and cause that snapshot")
+		}
 	})
 }
 

@@ -19,11 +19,13 @@ type report struct {
 	saved    *savedState   // nil: there is no snapshot
 	interval time.Duration // within which a change should be saved
 	now      func() time.Time
+	secret   func() ([]byte, error)
 }
 
 func (s *scheduler) report() *report {
 	r := &report{status: starling.ObjectStoreStatus{URL: s.URL}, complete: map[starling.Digest]bool{}, lost: map[starling.Digest]bool{}}
-	r.saved, r.interval, r.now, r.status.CheckedAt = s.saved, s.SnapshotEvery, s.now, s.checkedAt
+	r.saved, r.interval, r.status.CheckedAt = s.saved, s.SnapshotEvery, s.checkedAt
+	r.now, r.secret = s.now, s.secret
 	if s.Differential {
 		r.interval = changesEvery
 	}
@@ -109,7 +111,8 @@ func (r *report) judge(current func() state, problems []starling.ObjectStoreProb
 	unsaved := max(0, at.Sub(status.RestorableUntil))
 	status.UnsavedMS = unsaved.Milliseconds()
 	working := status.Listed && status.Error == "" && len(problems) == 0
-	status.Healthy = working && status.Incomplete == 0 && unsaved < r.interval+overdueAfter
+	restorable := status.Incomplete == 0 && r.saved.hasKey(r.secret)
+	status.Healthy = working && restorable && unsaved < r.interval+overdueAfter
 	return status
 }
 
