@@ -56,6 +56,7 @@ var floors = map[string]int{
 	"internal/static":        0,
 	"internal/hostnet":       0,
 	"internal/hostaddr":      0,
+	"internal/savedkeys":     0,
 	"internal/mounts":        0,
 	"internal/operatorenv":   1,
 	"process/upgrade":        1,
@@ -106,6 +107,7 @@ var floors = map[string]int{
 	"objectstore/backupcheck": 3,
 
 	"objectstore":           1,
+	"objectstore/watch":     2,
 	"objectstore/layout":    2,
 	"objectstore/storetest": 2, // for tests only
 

@@ -51,6 +51,8 @@ func TestAlertsFireInTheirFaults(t *testing.T) {
 	}
 	tried["NodesBroken"] = true
 	t.Run("nodes-broken", checkBrokenNodesAlert)
+	tried["BackupUnhealthy"], tried["BackupStopped"] = true, true
+	t.Run("backup", checkBackupAlerts)
 	page := textOf(t, "../docs/monitor.md")
 	for _, m := range regexp.MustCompile(`alert: Starling(\w+)`).FindAllStringSubmatch(textOf(t, monitoringDir+"alerts.yml"), -1) {
 		if !tried[m[1]] || !strings.Contains(page, "`Starling"+m[1]+"`") {
@@ -70,6 +72,24 @@ func checkBrokenNodesAlert(t *testing.T) {
 	test.wantNone(firing, 10)
 	test.Queries = append(test.Queries, promQuery{Expr: firing, At: scrapeTime(15), Want: []promSample{{`{role="machine",fault="disk_full"}`, 1}}})
 	test.wantNone(firing, 16)
+	test.run(t)
+}
+
+// A short fault does not fire, and an election neither fires nor ends an alert.
+func checkBackupAlerts(t *testing.T) {
+	test := promTest{Series: []promSeries{
+		{`starling_object_store_healthy{region="broken",instance="a"}`, "1 1 1 0x20 stale"},
+		{`starling_object_store_healthy{region="broken",instance="b"}`, "_x25 1 0x14 1x19"},
+		{`starling_object_store_healthy{region="brief",instance="a"}`, "1x9 0x7 1 stale"},
+		{`starling_object_store_healthy{region="brief",instance="b"}`, "_x21 0 1x39"},
+		{`starling_object_store_healthy{region="stopped",instance="a"}`, "1x9 stale _x30 1x19"},
+	}}
+	const firing = `group by (alertname, region) (ALERTS{alertname=~"StarlingBackup.*",alertstate="firing"})`
+	test.wantNone(firing, 20)
+	test.Queries = append(test.Queries, promQuery{Expr: firing, At: scrapeTime(36), Want: []promSample{
+		{`{alertname="StarlingBackupUnhealthy",region="broken"}`, 1}, {`{alertname="StarlingBackupStopped",region="stopped"}`, 1},
+	}})
+	test.wantNone(firing, 55)
 	test.run(t)
 }
 

@@ -220,7 +220,7 @@ func LoadBy(read func(path string) ([]byte, error), paths []string) (*Config, er
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
 	cfg.resolvePaths(dir)
-	cfg.source = &source{files: strings.Join(paths, ", "), lines: map[string]string{}, said: cfg.fields(), warnings: warnings}
+	cfg.source = &source{dir: dir, files: strings.Join(paths, ", "), lines: map[string]string{}, said: cfg.fields(), warnings: warnings}
 	for _, f := range files {
 		cfg.source.note("", f.Body.(*hclsyntax.Body))
 	}

@@ -34,6 +34,9 @@ func (c *Config) Finish() error {
 		name: c.Name, region: c.Region, zone: c.Zone, rack: c.Rack, roles: c.Roles(), onlyMachine: c.isOnlyMachine(),
 		bind: c.Bind, advertise: c.Advertise, join: c.Join, servers: c.firstServers(), regions: c.Regions,
 	}
+	if c.source != nil {
+		s.configDir = c.source.dir
+	}
 	if c.isMachine() {
 		s.machine = c.Machine
 	}

@@ -36,6 +36,7 @@ func (f fields) add(block string, v reflect.Value) {
 
 // source records where the fields of a Config were defined.
 type source struct {
+	dir   string // of the first file
 	files string
 	lines map[string]string // file:line, by the name of a field or a block
 	said  fields            // the values before flags are applied

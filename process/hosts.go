@@ -49,6 +49,7 @@ func (p *Process) hostFiles(roles []starling.Role) (files rpc.HostFiles, err err
 // network returns, for `starling doctor`, the peers that this process must reach and the result of a server's probe of it.
 func (p *Process) network(ctx context.Context) doctor.Network {
 	n := doctor.Network{Advertise: p.cfg.advertise, GossipBlocked: p.place != nil && p.place.unreachable.Load()}
+	n.Store = p.store.findings(ctx)
 	servers := slices.DeleteFunc(p.ownServers(), func(addr string) bool { return addr == p.endpoint.Addr() })
 	n.QUIC = slices.Clone(servers[:min(len(servers), maxProbedPeers)])
 	for _, m := range p.members.Members() {

@@ -22,7 +22,8 @@ func (p *Process) backupConfig() (backup.Config, error) {
 	}
 	bucket, err := p.cfg.openBucket()
 	return backup.Config{
-		Bucket: bucket, URL: s.block.URL, Cluster: p.Credentials().Identity.Cluster, Verify: p.verifiedManifest,
+		Bucket: p.store.watch.Observe(bucket), Keys: p.store.keys,
+		URL: s.block.URL, Cluster: p.Credentials().Identity.Cluster, Verify: p.verifiedManifest,
 		SnapshotEvery: s.snapshotEvery, SnapshotsKept: s.snapshotsKept, Differential: s.block.SnapshotEvery == "",
 	}, err
 }
@@ -30,7 +31,7 @@ func (p *Process) backupConfig() (backup.Config, error) {
 // backupSource returns nil if there is no store.
 func (p *Process) backupSource() (refill.Source, error) {
 	c, err := p.backupConfig()
-	if c.Bucket == nil {
+	if err != nil || c.Bucket == nil {
 		return nil, err
 	}
 	return c.NewReader(), nil

@@ -62,6 +62,8 @@ type Process struct {
 
 	machine atomic.Pointer[agent.Agent] // nil until the machine role has started
 
+	store storeHealth
+
 	serverWarnedAt atomic.Int64 // Unix time; see followNames
 
 	removals *removal.List // of a server

@@ -105,6 +105,7 @@ func (p *Process) startRoles(ctx context.Context, g *errgroup.Group) error {
 		on    bool
 		start func(context.Context, *errgroup.Group) error
 	}{
+		{p.cfg.server != nil || p.cfg.cache != nil, p.watchStore},
 		{p.cfg.server != nil, p.runServer},
 		{p.cfg.machine != nil, p.runMachine},
 		{p.cfg.cache != nil, p.runCache},

@@ -21,6 +21,7 @@ type settings struct {
 	roles                    []starling.Role
 	onlyMachine              bool // no other role
 	dataDir                  string
+	configDir                string // of the first agent file; empty: there is none
 	logLevel                 slog.Level
 
 	embedding Embedding

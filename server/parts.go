@@ -80,6 +80,7 @@ func (s *Server) routeTable() []rpcapi.Handler {
 	return slices.Concat(
 		s.Access.Routes(), s.AppIO.Routes(), s.Artifacts.Routes(), s.Caches.Routes(), s.Copies.Routes(), s.Deploy.Routes(), s.Fleet.Routes(),
 		s.Jobs.Routes(), s.Operator.Routes(), s.Pushes.Routes(), s.Regions.Routes(), s.Secrets.Routes(), s.Status.Routes(),
+		s.Backup.Routes(),
 	)
 }
 

@@ -27,8 +27,8 @@ func doctorCommand() *cobra.Command {
 		Use:   "doctor",
 		Short: "Check this host and its network, and say how to fix each problem",
 		Long: `Checks the kernel, socket buffers and clock, and for workers git and the sandbox. For each agent
-that runs here it also checks ports in both directions, the MTU, and the clock against a server's.
-Run it as root. It changes nothing, and exits 1 if a check fails.`,
+that runs here it also checks ports in both directions, the MTU, the clock against a server's,
+and access to the object store. Run it as root. It changes nothing, and exits 1 if a check fails.`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(files) == 0 {
@@ -71,15 +71,17 @@ func diagnose(ctx context.Context, files []string, roles []starling.Role, offlin
 		if owner := ownerName(cfg.DataDir); owner != "" && slices.Contains(cfg.Roles(), starling.RoleWorker) {
 			worker = owner
 		}
-		if cfg.Server != nil && (cfg.Server.HostJoins || offline != "") {
+		network, err := process.Network(ctx, cfg.DataDir)
+		agentChecksKeys := err == nil && len(network.Store) > 0 // it also knows what other servers have saved
+		if cfg.Server != nil && (cfg.Server.HostJoins && !agentChecksKeys || offline != "") {
 			agents = append(agents, regionKeys(cfg, file).Check(offline))
 		}
-		network, err := process.Network(ctx, cfg.DataDir)
 		if err != nil {
 			agents = append(agents, doctor.Finding{Check: "agent", Status: doctor.Failed, Detail: file + ": " + err.Error(), Fix: "start the agent, and run this as root"})
 			continue
 		}
 		agents = append(append(agents, doctor.Finding{Check: "agent", Status: doctor.OK, Detail: file}), network.Check(ctx)...)
+		agents = append(agents, network.Store...)
 	}
 	if _, err := os.Stat(filepath.Join(setup.OfflineDir, setup.CAKeyFile)); err == nil {
 		agents = append(agents, doctor.Finding{Check: "CA key", Status: doctor.Warning, Detail: "it is still on this host", Fix: "move " + setup.OfflineDir + " offline"})

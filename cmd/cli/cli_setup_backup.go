@@ -125,6 +125,9 @@ func (r *clusterRestoreFlags) readBackup(ctx context.Context, h *setup.Host) (b 
 func regionKeys(cfg *process.Config, file string) setup.RegionKeys {
 	k := setup.RegionKeys{Region: cfg.Region, AgentFile: file, Keyring: filepath.Join(cfg.DataDir, "keyring.json")}
 	k.Gossip, k.Seal, k.CA, k.Upgrade = cfg.KeyFiles()
+	if cfg.Gossip != nil {
+		k.InlineGossip = cfg.Gossip.Key
+	}
 	return k
 }
 

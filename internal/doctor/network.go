@@ -27,6 +27,8 @@ type Network struct {
 	Seen        *rpc.ProbeResponse `json:"seen"` // nil: no server on another host answered
 	ProbeError  string             `json:"probe_error"`
 	ClockOffset time.Duration      `json:"clock_offset"`
+
+	Store Findings `json:"store,omitempty"` // of the object store and saved keys; empty if the region has no store
 }
 
 // Check probes the outbound paths, and evaluates the server's probe of the inbound paths and the clock offset.

@@ -104,8 +104,7 @@ func (h *Host) files(p *plan) []file {
 		}
 	}
 	if p.has(starling.RoleServer) {
-		keys := strings.Fields(string(p.GossipKey) + " " + string(p.SealKeys))
-		all = append(all, file{h.etc(savedKeysFile), lines(keyDigests(keys)), 0o600})
+		all = append(all, file{h.etc(savedKeysFile), p.keyRecord(), 0o644})
 	}
 	if p.has(starling.RoleMachine) {
 		config, _ := h.machinePaths(&p.record)

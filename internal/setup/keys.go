@@ -15,6 +15,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/doctor"
 	"github.com/starlingdeploy/starling/internal/input"
+	"github.com/starlingdeploy/starling/internal/savedkeys"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 )
@@ -23,14 +24,16 @@ import (
 func gossipKeysFile(region string) string { return region + ".gossip.key" }
 func sealKeysFile(region string) string   { return region + ".seal.key" }
 
-// savedKeysFile, beside a server's agent file, has the digests of the keys that are known to be in the offline folder.
-const savedKeysFile = "saved-keys"
+// savedKeysFile, beside a server's agent file, has the digests of the keys that are known to be in the offline folder,
+// for Check, and their IDs, for the agent.
+const savedKeysFile = savedkeys.File
 
 // RegionKeys names the files of a server with the keys that a restore needs.
 type RegionKeys struct {
 	Region       string
 	AgentFile    string
 	Gossip, Seal string // Seal may be empty
+	InlineGossip string // the key itself, if the agent file has it in place of a file
 	Keyring      string // of the running server, whose first key is in use; it need not exist
 	CA, Upgrade  string // the CA certificates that it trusts; the public keys of upgrades, which may be empty
 }
@@ -60,6 +63,9 @@ func (k RegionKeys) current() (map[string][]string, error) {
 	if err := errors.Join(gossipErr, sealErr); err != nil {
 		return nil, err
 	}
+	if len(gossip) == 0 {
+		gossip = strings.Fields(k.InlineGossip)
+	}
 	if len(gossip) == 0 || k.Seal != "" && len(seal) == 0 {
 		return nil, fmt.Errorf("a key file of %s is missing or empty, or it has no gossip.key_file", k.AgentFile)
 	}
@@ -73,6 +79,11 @@ func (k RegionKeys) current() (map[string][]string, error) {
 	}
 	if len(ring) > 0 && ring[0] != gossip[0] { // a rotation has not reached the key file
 		gossip = append([]string{ring[0]}, gossip...)
+	}
+	for _, key := range ring { // a key can be saved before it is used
+		if !slices.Contains(gossip, key) {
+			gossip = append(gossip, key)
+		}
 	}
 	return map[string][]string{gossipKeysFile(k.Region): gossip, sealKeysFile(k.Region): seal}, nil
 }
@@ -92,6 +103,9 @@ func (k RegionKeys) Save(dir string) error {
 		if err != nil {
 			return err
 		}
+		if len(keys) == 0 && len(earlier) > 0 { // the gossip key encrypts again, and SnapshotKeys reads only this file
+			keys = files[gossipKeysFile(k.Region)]
+		}
 		saved = append(saved, keys...)
 		all := slices.Concat(keys, slices.DeleteFunc(earlier, func(key string) bool { return slices.Contains(keys, key) }))
 		if len(all) == 0 {
@@ -101,7 +115,11 @@ func (k RegionKeys) Save(dir string) error {
 			return err
 		}
 	}
-	return writeFile(filepath.Join(filepath.Dir(k.AgentFile), savedKeysFile), lines(keyDigests(saved)), 0o600, -1)
+	ids, err := k.folderIDs(dir)
+	if err != nil {
+		return err
+	}
+	return writeFile(filepath.Join(filepath.Dir(k.AgentFile), savedKeysFile), lines(append(keyDigests(saved), ids...)), 0o644, -1)
 }
 
 // Check reports whether an offline folder has all that a restore needs. If dir is empty, it uses this host's record

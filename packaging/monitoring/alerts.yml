@@ -150,6 +150,27 @@ groups:
           summary: 'Most deployments in {{ $labels.region }} fail.'
           description: 'Look for a common cause with `starling status --all` and `starling why ID`.'
 
+      # The window bridges elections, after which a leader needs a few seconds to hear of problems.
+      - alert: StarlingBackupUnhealthy
+        expr: min by (region) (avg_over_time(starling_object_store_healthy[2m])) < 0.5
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'A restore or a refill from the object store may fail in {{ $labels.region }}.'
+          description: '`starling status` names the cause, such as an unsaved key or a node that the store refuses.'
+
+      - alert: StarlingBackupStopped
+        expr: >-
+          group by (region) (last_over_time(starling_object_store_healthy[1d]))
+          unless group by (region) (starling_object_store_healthy)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'No server of {{ $labels.region }} writes to the object store any more.'
+          description: 'Check that the leader has the object_store block. If you removed it on purpose, this ends after a day.'
+
       - alert: StarlingExpiresSoon
         expr: >-
           min by (region, kind, name) (starling_expiry_timestamp_seconds - time()

@@ -11,6 +11,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/replica"
 )
 
 // runFor runs a leader, and returns its status.
@@ -111,7 +112,8 @@ func TestLossesAreRepairedOrReported(t *testing.T) {
 }
 
 func TestMetricsAppearOnTheLeader(t *testing.T) {
-	s, registry := &Service{states: &stateCache{view: raftfsm.New("main").View}}, prometheus.NewRegistry()
+	s, registry := &Service{replica: &replica.Replica{Config: replica.Config{Now: time.Now}},
+		states: &stateCache{view: raftfsm.New("main").View}}, prometheus.NewRegistry()
 	registry.MustRegister(s.Metrics())
 	s.report.Store(&report{status: starling.ObjectStoreStatus{Listed: true, Error: "down", LastSnapshot: time.Unix(7, 0)}})
 	families, err := registry.Gather()

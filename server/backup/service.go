@@ -12,6 +12,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/savedkeys"
 	"github.com/starlingdeploy/starling/objectstore"
 	"github.com/starlingdeploy/starling/objectstore/layout"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -25,6 +26,7 @@ type Config struct {
 	URL           string // for status
 	Cluster       string
 	Verify        layout.Verify
+	Keys          *savedkeys.Record // nil: they are not checked
 	SnapshotEvery time.Duration
 	SnapshotsKept int  // at least 1
 	Differential  bool // changes are saved between the full snapshots
@@ -41,6 +43,7 @@ type Service struct {
 	cfg     Config
 	caches  source
 	states  *stateCache
+	nodes   nodeReports
 	report  atomic.Pointer[report] // nil unless this server leads with a store
 }
 
