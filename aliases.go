@@ -1549,6 +1549,11 @@ type IssuedJoinToken = starling.IssuedJoinToken
 // See [github.com/starlingdeploy/starling/pkg/starling.ObjectStoreStatus] for its definition and methods.
 type ObjectStoreStatus = starling.ObjectStoreStatus
 
+// ObjectStoreProblem is a reason why a restore or a refill would fail.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.ObjectStoreProblem] for its definition and methods.
+type ObjectStoreProblem = starling.ObjectStoreProblem
+
 // Order is a lifecycle operation that a deployment performs on the app's current release. A deployment without an
 // order rolls out a release, which also starts a stopped app.
 //
