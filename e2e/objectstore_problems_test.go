@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestUnsavedKeysAndUnreadableStoresAreReported(t *testing.T) {
@@ -30,7 +31,7 @@ func TestUnsavedKeysAndUnreadableStoresAreReported(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			if o := regions[0].ObjectStore; o == nil || !regexp.MustCompile(pattern).MatchString(fmt.Sprint(o.Problems)) {
+			if o := regions[0].ObjectStore; o == nil || !regexp.MustCompile(pattern).MatchString(problemsText(o)) {
 				return fmt.Errorf("want problems %s: %+v", pattern, o)
 			}
 			return nil
@@ -68,4 +69,11 @@ func TestUnsavedKeysAndUnreadableStoresAreReported(t *testing.T) {
 	problems("h3.* cannot read the store: list [^ ]*/…: ")
 	s.destroy("h3")
 	problems(none)
+}
+
+func problemsText(o *starling.ObjectStoreStatus) string {
+	if o.Problems == nil {
+		return "[]"
+	}
+	return fmt.Sprint(*o.Problems)
 }

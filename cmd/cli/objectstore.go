@@ -50,7 +50,7 @@ func backupHealthText(s *starling.ObjectStoreStatus) string {
 	switch unsaved := time.Duration(s.UnsavedMS) * time.Millisecond; {
 	case s.RestorableUntil.IsZero():
 		text += " It has no snapshot yet."
-	case len(s.Problems) > 0, unsaved == 0 && s.Error != "":
+	case s.Problems != nil, unsaved == 0 && s.Error != "":
 		text += " A restore or a refill may fail: see the warnings."
 	case unsaved > 0:
 		text += fmt.Sprintf(" A restore would lose the changes of the last %s, since %s.",

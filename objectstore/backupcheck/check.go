@@ -45,7 +45,7 @@ type Report struct {
 	Restorable   bool      `json:"restorable"`
 	SnapshotTime time.Time `json:"snapshot_time,omitzero"` // the earliest among Regions
 	Regions      []Region  `json:"regions,omitempty"`
-	NotChecked   []string  `json:"not_checked,omitempty"` // other directories and regions, with reasons
+	NotChecked   []string  `json:"not_checked,omitempty"` // other directories, with reasons
 	Problems     []string  `json:"problems,omitempty"`
 }
 
@@ -95,7 +95,7 @@ func (c *Checker) Run(ctx context.Context) (r Report) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(peers)) {
 		if skip[name] == "" && c.From == "" {
-			r.NotChecked = append(r.NotChecked, "region "+name+": it has no snapshot in this store")
+			r.Problems = append(r.Problems, "region "+name+": it has no snapshot in this store; if that is intended, select a region with --from")
 		}
 	}
 	r.Restorable = len(r.Problems) == 0

@@ -24,7 +24,8 @@ type ObjectStoreStatus struct {
 	Incomplete      int       `json:"incomplete"`          // artifacts of running releases and rollback targets that a restore would lack
 	CheckedAt       time.Time `json:"checked_at,omitzero"` // when the leader last began to look for missing objects
 	// Problems would make a restore or a refill fail: unsaved keys, and the store's refusals on any node.
-	Problems []ObjectStoreProblem `json:"problems,omitempty"`
+	// It is nil without any, and a pointer so that ObjectStoreStatus stays comparable.
+	Problems *[]ObjectStoreProblem `json:"problems,omitempty"`
 }
 
 // ObjectStoreProblem is a reason why a restore or a refill would fail.

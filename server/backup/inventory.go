@@ -114,14 +114,17 @@ func (v *inventory) fullOf(s layout.Snapshot) (layout.Snapshot, bool) {
 // expired returns everything older than the newest keep full snapshots, and the differential ones that have
 // differentialsKept successors with the same key. The last ones with an earlier key stay, because the offline folder may
 // lack the new key. Newer pins without a snapshot stay, because its upload may yet complete.
-func (v *inventory) expired(keep int) (old []layout.Snapshot) {
-	successors := map[string]int{}
+// With eachKey, so does the newest full snapshot of every key, however old.
+func (v *inventory) expired(keep int, eachKey bool) (old []layout.Snapshot) {
+	successors, hasFull := map[string]int{}, map[string]bool{}
 	for _, s := range v.newestFirst() {
+		lastOfKey := eachKey && !hasFull[s.KeyID]
 		switch {
-		case keep == 0, s.Base != 0 && successors[s.KeyID] >= differentialsKept:
+		case keep <= 0 && !lastOfKey, s.Base != 0 && successors[s.KeyID] >= differentialsKept:
 			old = append(old, s)
 		case v.snapshots[s].written:
 			if successors[s.KeyID]++; s.Base == 0 {
+				hasFull[s.KeyID] = true
 				keep--
 			}
 		}

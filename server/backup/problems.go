@@ -86,6 +86,11 @@ func (s *Service) samplePrefix() string {
 	return ""
 }
 
+func (s *Service) keysUnsaved() bool {
+	_, saved := s.nodes.current(s.replica.Now())
+	return s.cfg.Keys != nil && s.cfg.Keys.Check(saved) != nil
+}
+
 // problems lists this server's unsaved keys, and what the region's live nodes have reported. It reads the key files on
 // each call, as encryption does, so a key is never used before it is listed here.
 func (s *Service) problems() (all []starling.ObjectStoreProblem) {

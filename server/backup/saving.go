@@ -22,7 +22,7 @@ type capture struct {
 // savedState describes the newest snapshot. Reports share it.
 type savedState struct {
 	snapshot layout.Snapshot
-	own      bool // this leader wrote it; otherwise revision is unknown, and needed is that of a later state
+	own      bool // this leader wrote it; otherwise revision is unknown
 	revision uint64
 	needed   []starling.Digest
 	until    atomic.Int64 // when the state was last seen unchanged, in Unix milliseconds
@@ -36,15 +36,35 @@ func (s *savedState) hasKey(current func() ([]byte, error)) bool {
 	return err == nil && layout.KeyID(secret) == s.snapshot.KeyID // saveSnapshot reports the error
 }
 
-// adoptSnapshot follows a listing, which may have found another newest snapshot than was known.
-func (s *scheduler) adoptSnapshot() {
-	switch last, ok := s.w.lastSnapshot(); {
-	case !ok:
-		s.saved = nil
-	case s.saved == nil || s.saved.snapshot != last:
-		s.saved = &savedState{snapshot: last, needed: s.current().needs()}
-		s.saved.until.Store(last.Time().UnixMilli())
+// adoptSnapshot follows a listing, and reads the newest snapshot unless it is the known one. If that cannot be read, the
+// directory counts as having none, so a full one is due.
+func (s *scheduler) adoptSnapshot(ctx context.Context) {
+	last, ok := s.w.lastSnapshot()
+	if ok && s.saved != nil && s.saved.snapshot == last {
+		return
 	}
+	if s.saved = nil; !ok {
+		return
+	}
+	needed, err := s.readNeeds(ctx, last)
+	if err != nil {
+		s.log.Warn("object store: cannot read the newest snapshot; writing a new one", "err", err)
+		return
+	}
+	s.saved = &savedState{snapshot: last, needed: needed}
+	s.saved.until.Store(last.Time().UnixMilli())
+}
+
+func (s *scheduler) readNeeds(ctx context.Context, of layout.Snapshot) ([]starling.Digest, error) {
+	secret, err := s.secret()
+	if err != nil {
+		return nil, err
+	}
+	content, err := of.Get(ctx, s.Bucket, [][]byte{secret})
+	if err != nil {
+		return nil, err
+	}
+	return s.needsIn(content)
 }
 
 // readyToSave captures the state when a snapshot is due, and reports whether that capture can be written now.
@@ -70,14 +90,14 @@ func (s *scheduler) readyToSave() bool {
 
 func (s *scheduler) capture(now state, at time.Time) *capture {
 	c := &capture{state: now, at: at, needed: now.needs()}
-	if s.saved == nil { // any snapshot is better than none
+	if _, exists := s.w.lastSnapshot(); !exists { // any snapshot is better than none
 		return c
 	}
 	for _, d := range c.needed {
 		if s.w.has(d) || s.elsewhere[d] {
 			continue
 		}
-		if lackedBefore := s.saved.own && slices.Contains(s.saved.needed, d); !lackedBefore {
+		if lackedBefore := s.saved != nil && slices.Contains(s.saved.needed, d); !lackedBefore {
 			c.awaited = append(c.awaited, want{digest: d, release: true})
 		}
 	}
@@ -109,7 +129,7 @@ func (s *scheduler) saveSnapshot(ctx context.Context) (time.Duration, error) {
 	}
 	s.saved = &savedState{snapshot: written, own: true, revision: c.revision, needed: c.needed}
 	s.saved.until.Store(c.at.UnixMilli())
-	if s.expiry.due = (time.Time{}); written.Base == 0 && len(s.w.expired(s.SnapshotsKept)) > 0 {
+	if s.expiry.due = (time.Time{}); written.Base == 0 && len(s.w.expired(s.SnapshotsKept, false)) > 0 {
 		s.cleaning.due = time.Time{}
 	}
 	return c.at.Add(min(s.SnapshotEvery, changesEvery)).Sub(s.now()), nil

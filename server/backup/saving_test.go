@@ -108,10 +108,27 @@ func TestLastChangesUnderAnEarlierKeyAreKept(t *testing.T) {
 		for w.revision = range 20 {
 			if runFor(t, s, time.Minute); w.revision == 5 {
 				s.secret = func() ([]byte, error) { return []byte("new"), nil }
+				s.SnapshotsKept, s.keysUnsaved = 1, func() bool { return true }
 			}
 		}
 		if got := w.restoredRevision(t); got != 5 {
 			t.Errorf("the earlier key opens revision %d", got)
+		}
+		s.keysUnsaved = func() bool { return false }
+		if runFor(t, s, time.Hour); len(w.bucket.containing(".snapshot")) != 1 {
+			t.Errorf("after the key was saved: %v", w.bucket.containing(".snapshot"))
+		}
+	})
+}
+
+func TestNewLeaderJudgesTheStoredSnapshot(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld()
+		w.wants = []want{{digest: starling.Digest{1}, release: true}}
+		runFor(t, w.leader(1), time.Second)
+		w.wants, w.revision = []want{w.artifact(1, 3)}, 1
+		if status := runFor(t, w.leader(2), time.Second); status.Healthy || status.Incomplete != 1 {
+			t.Errorf("the snapshot needs a lost release: %+v", status)
 		}
 	})
 }

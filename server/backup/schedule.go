@@ -141,7 +141,7 @@ func (s *scheduler) reopen(ctx context.Context) (time.Duration, error) {
 	s.audit, s.auditRound = job{due: s.now().Add(auditEvery)}, byte(s.random())
 	s.w, s.unreadable, s.discover.due = w, map[starling.Digest]job{}, time.Time{}
 	s.cleaning.due = s.now().Add(min(collectEvery, s.SnapshotEvery)) // interrupted uploads resume first
-	s.adoptSnapshot()
+	s.adoptSnapshot(ctx)
 	return listEvery, nil
 }
 

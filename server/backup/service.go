@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"io"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -60,6 +61,7 @@ func (s *Service) Lead(ctx context.Context, t *replica.Term) error {
 	defer s.report.Store(nil)
 	jobs := &scheduler{current: s.states.current, secret: s.secret, failing: t.State.Caches.FailedRefills, environment: &environment{
 		Config: s.cfg, region: s.replica.Region, caches: s.caches, now: t.Now, random: rand.Uint64, log: s.replica.Logger,
+		needsIn: s.needsIn, keysUnsaved: s.keysUnsaved,
 		commit: func(ctx context.Context, p raftfsm.StoreAdvance) error {
 			_, err := s.replica.Propose(ctx, t.Actor(), raftfsm.TypeStoreAdvance, p)
 			return err
@@ -108,6 +110,14 @@ func (s *Service) secret() ([]byte, error) {
 	return keys[0], nil
 }
 
+func (s *Service) needsIn(snapshot io.Reader) ([]starling.Digest, error) {
+	b, err := raftfsm.ReadBackup(snapshot, s.replica.Region)
+	if err != nil {
+		return nil, err
+	}
+	return neededArtifacts(b.View), nil
+}
+
 // stateCache computes the wanted artifacts only when goals, releases, artifacts or the homes of apps change.
 type stateCache struct {
 	view           func() raftfsm.View
@@ -129,11 +139,6 @@ func (c *stateCache) current() state {
 		c.last = v
 		c.revision++
 	}
-	needs := func() (all []starling.Digest) {
-		for _, n := range v.RestoreNeeds() {
-			all = append(all, n.Artifact)
-		}
-		return all
-	}
+	needs := func() []starling.Digest { return neededArtifacts(v) }
 	return state{fence: v.StoreFence(), wants: c.wants, foreign: c.foreign, write: v.WriteSnapshot, revision: c.revision, needs: needs}
 }

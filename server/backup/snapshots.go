@@ -87,7 +87,7 @@ func (w *writer) checkStillThere(ctx context.Context) error {
 
 // expireSnapshots needs no fence: a snapshot that has expired for one writer has for all later ones.
 func (w *writer) expireSnapshots(ctx context.Context) error {
-	for _, s := range w.expired(w.SnapshotsKept) {
+	for _, s := range w.expired(w.SnapshotsKept, w.keysUnsaved()) {
 		for _, key := range []string{s.Key(), s.PinsKey()} {
 			if err := w.Bucket.Delete(ctx, key); err != nil {
 				return err

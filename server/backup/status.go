@@ -100,7 +100,10 @@ func (r *report) count(wants []want) *starling.ObjectStoreStatus {
 // judge completes the status with what a restore would lose now.
 func (r *report) judge(current func() state, problems []starling.ObjectStoreProblem) *starling.ObjectStoreStatus {
 	status := r.count(current().wants)
-	if status.Problems = problems; r.saved == nil {
+	if len(problems) > 0 {
+		status.Problems = &problems
+	}
+	if r.saved == nil {
 		return status
 	}
 	at := r.now() // before the state is read
@@ -138,7 +141,7 @@ func (s *Service) Warnings() (out []starling.Warning) {
 	if status == nil {
 		return out
 	}
-	for _, p := range status.Problems {
+	for _, p := range s.problems() {
 		out = append(out, starling.Warning{Kind: starling.WarningObjectStore, Subject: p.Node, Text: "object store: " + p.Text, Hint: p.Hint})
 	}
 	if status.Error != "" {

@@ -86,3 +86,11 @@ func appsOf(a *starling.Artifact) []string {
 	}
 	return names
 }
+
+// neededArtifacts lists the artifacts of raftfsm.View.RestoreNeeds.
+func neededArtifacts(v raftfsm.View) (all []starling.Digest) {
+	for _, n := range v.RestoreNeeds() {
+		all = append(all, n.Artifact)
+	}
+	return all
+}

@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -137,7 +138,8 @@ func (w *world) state(content any) state {
 	if len(w.wants) > 0 {
 		needed = append(needed, w.wants[0].digest)
 	}
-	return state{w.fence, w.wants, nil, asJSON(content), w.revision, func() []starling.Digest { return needed }}
+	write := func(to io.Writer) error { return errors.Join(asJSON(content)(to), asJSON(needed)(to)) }
+	return state{w.fence, w.wants, nil, write, w.revision, func() []starling.Digest { return needed }}
 }
 
 func (w *world) leader(seed uint64) *scheduler {
@@ -147,6 +149,12 @@ func (w *world) leader(seed uint64) *scheduler {
 		environment: &environment{
 			Config: Config{Bucket: w.bucket, Cluster: "c", Verify: verify, SnapshotEvery: time.Minute, SnapshotsKept: 2},
 			region: "main", commit: w.commit, now: time.Now, random: rand.New(rand.NewPCG(seed, 1)).Uint64, log: slog.New(slog.DiscardHandler),
+			keysUnsaved: func() bool { return false },
+			needsIn: func(snapshot io.Reader) (needed []starling.Digest, err error) {
+				d := json.NewDecoder(snapshot)
+				err = errors.Join(d.Decode(new(any)), d.Decode(&needed))
+				return needed, err
+			},
 			caches: func(_ context.Context, q rpc.BlobRequest) ([]byte, error) {
 				if data, ok := w.blobs[q.Digest]; ok {
 					return data, nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"strings"
 	"sync"
@@ -29,6 +30,9 @@ type environment struct {
 	now    func() time.Time
 	random func() uint64
 	log    *slog.Logger
+
+	needsIn     func(snapshot io.Reader) ([]starling.Digest, error)
+	keysUnsaved func() bool
 }
 
 // writer changes the region's directory. It is not safe for concurrent use.
