@@ -57,6 +57,8 @@ func backupHealthText(s *starling.ObjectStoreStatus) string {
 			max(time.Second, unsaved.Round(time.Second)), s.RestorableUntil.Local().Format(time.DateTime))
 	case s.Healthy:
 		text += " A restore would lose no changes."
+	case s.Incomplete == 0:
+		text += " The key has changed, and the first snapshot with it is due within 30s."
 	}
 	if s.Incomplete > 0 {
 		text += fmt.Sprintf("\n  Running releases and rollback targets whose files it lacks: %d", s.Incomplete)

@@ -96,7 +96,7 @@ func (h *Host) files(p *plan) []file {
 	if p.isMember() {
 		all = append(all, file{h.etc(agentFile), h.memberConfig(p), 0o644})
 		for name, content := range map[string][]byte{
-			"node.pem": p.Cert, nodeKeyFile: p.nodeKey, "http.pem": p.httpCert, "http-key.pem": p.httpKey, "gossip.key": p.GossipKey, "seal.key": p.SealKeys,
+			"node.pem": p.Cert, nodeKeyFile: p.nodeKey, "http.pem": p.httpCert, "http-key.pem": p.httpKey, "gossip.key": p.GossipKey, "seal.key": keyFile(p.SealKeys),
 			"enrol.pem": p.EnrolCert, "enrol-key.pem": p.EnrolKey, "renew.pem": p.RenewCert, "renew-key.pem": p.RenewKey,
 			rpc.StoreCredentialsFile: h.storeFiles(p).Credentials, rpc.StoreCAFile: h.storeFiles(p).CA,
 		} {

@@ -3,6 +3,7 @@ package setup
 import (
 	"bytes"
 	"cmp"
+	"encoding/base64"
 	"encoding/json"
 	"encoding/pem"
 	"errors"
@@ -38,8 +39,26 @@ type RegionKeys struct {
 	CA, Upgrade  string // the CA certificates that it trusts; the public keys of upgrades, which may be empty
 }
 
-// readKeys returns the keys in a file, or none if it does not exist.
+// readKeys returns the keys in a file, or none if it does not exist. It refuses a malformed key, so that none is saved.
 func readKeys(file string) ([]string, error) {
+	keys, err := readWords(file)
+	for i, text := range keys {
+		if key, err := base64.StdEncoding.DecodeString(text); err != nil || !slices.Contains([]int{16, 24, 32}, len(key)) {
+			return nil, fmt.Errorf("%s: key %d is malformed: put each key on a line of its own, and remove anything else", file, i+1)
+		}
+	}
+	return keys, err
+}
+
+// keyFile ends each key with a newline, so that another can be appended. It returns nil without keys.
+func keyFile(text []byte) []byte {
+	if len(text) == 0 {
+		return nil
+	}
+	return lines(strings.Fields(string(text)))
+}
+
+func readWords(file string) ([]string, error) {
 	text, err := input.ReadFile(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -186,7 +205,7 @@ func (k RegionKeys) missing(dir string) (names []string, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	saved, err := readKeys(filepath.Join(filepath.Dir(k.AgentFile), savedKeysFile))
+	saved, err := readWords(filepath.Join(filepath.Dir(k.AgentFile), savedKeysFile))
 	if err != nil {
 		return nil, err
 	}
