@@ -112,6 +112,15 @@ verdicts: tools build
 verdicts-short:
 	$(MAKE) verdicts SEED=1 ONLY='(same-probes|hotfix-busy|dropped-busy|crash-none)-node|(same-none|fix404-busy|404-busy)-gunicorn|(same-probes|hotfix-busy|5xx-busy)-grpc'
 
+# Restores from MinIO after random changes, faults and the loss of all hosts: docs/contributing/testing.md. It needs root.
+.PHONY: backups backups-short
+backups: build
+	@packaging/need.sh ip:iproute2 unshare:util-linux mount
+	minio=$$(packaging/minio.sh) && $(GOTEST) ./bench/backups -parallel $$((4 * $$(nproc))) -timeout 0 \
+		-binary $(CURDIR)/bin/starling -minio "$$minio" -seed $(SEED) -seeds $(or $(SEEDS),48) -steps $(or $(STEPS),10)
+backups-short:
+	$(MAKE) backups SEED=1 SEEDS=4 STEPS=4
+
 # Generated images under Starling and podman, and images like those of popular servers under load: docs/contributing/testing.md. Both need root.
 .PHONY: test-imagediff test-imageapps
 test-imagediff: tools build
@@ -149,7 +158,7 @@ test-behaviour: tools build
 
 # Every stage of .ci/run at full size, and those that it omits. It needs root, 16 GB of memory, 50 GB of disk and several hours.
 test-all:
-	packaging/stages.sh ci-tools lint compat cross test test-slow 'test-race FULL=1' test-behaviour demo test-switching verdicts test-imagediff test-imageapps \
+	packaging/stages.sh ci-tools lint compat cross test test-slow 'test-race FULL=1' test-behaviour demo test-switching verdicts backups test-imagediff test-imageapps \
 		test-images test-web test-clients fuzz model soak histories wan wan-short cell-short 'cell MISSED=0' 'growth MISSED=0' day-short 'day MISSED=0' bench-update chaos test-hosts test-package test-vm
 
 # Compiles what test-slow and test-race need.

@@ -135,6 +135,7 @@ var floors = map[string]int{
 	"bench/soak":     4,
 	"bench":          5,
 
+	"bench/backups":   5, // for tests only
 	"bench/switching": 5, // for tests only
 	"bench/verdicts":  5, // for tests only
 

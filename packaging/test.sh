@@ -15,7 +15,7 @@ raced+='|WholeWay|Kills|OperatorAndEngineer|CellsSplitAndMergeInMidDeployment|Ro
 
 # These have nothing concurrent to test, or only drive other processes.
 sequential=(. ./pkg/starling ./swarm ./agent/appstate ./delta ./server/{control,rights} ./internal/{appfile,scaffold,hclfile,input,units,logtext,operatorenv}
-	./bench/{plane,rollouts,imageapps,imagediff,switching,verdicts} ./packaging ./packaging/{behaviour,compat,released,skips,units})
+	./bench/{backups,plane,rollouts,imageapps,imagediff,switching,verdicts} ./packaging ./packaging/{behaviour,compat,released,skips,units})
 
 except() { grep -vxFf <(printf '%s\n' "$@"); }
 
