@@ -69,6 +69,7 @@ func TestCampaign(t *testing.T) {
 }
 
 // play uses three hosts for every third seed. Odd seeds cancel no claim after the repair, so they always test one.
+// Even seeds end with a key change or expired objects.
 func (c *campaign) play(seed uint64) {
 	hosts := 1
 	if seed%3 == 0 {
@@ -85,10 +86,15 @@ func (c *campaign) play(seed uint64) {
 		c.saveKeys()
 	}
 	c.awaitHealthy()
-	if seed%2 == 1 {
-		all = keeping
+	c.mix(keeping, 1+c.random.IntN(*steps/2+1))
+	switch seed % 8 {
+	case 0, 4:
+		c.expireObjects()
+	case 2:
+		c.changeSealKey()
+	case 6:
+		c.changeGossipKey()
 	}
-	c.mix(all, 1+c.random.IntN(*steps/2+1))
 	c.watch(c.upTo(time.Duration(*steps) * 3 * time.Second))
 	if c.random.IntN(2) == 0 {
 		c.deploy(pick(c, c.apps), "--detach")

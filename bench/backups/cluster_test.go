@@ -78,14 +78,19 @@ func (c *cluster) initialize(hosts int, flags ...string) error {
 	return nil
 }
 
-// addHost repeats a command, and starts the agents that it asks for.
+// addHost repeats a command, and starts the agents that it asks for. A restore only warns of missing files, because a
+// cache may have them. No cache survives here, so that warning counts as a failure.
 func (c *cluster) addHost(args ...string) (out string, err error) {
 	c.created++
 	h := host(c.must(filepath.Abs(fmt.Sprint("h", c.created))))
 	c.hosts = append(c.hosts, h)
 	args = append(args, "--no-start", "--root", string(h), "--name", h.name(), "--bind", fmt.Sprint("127.0.1.", c.created))
 	c.await("the setup of "+h.name(), func() error {
-		out, err = c.run(c.program, args...)
+		var stderr string
+		out, stderr, err = c.capture(c.program, args...)
+		if err == nil && strings.Contains(stderr, "the backup is incomplete") {
+			err = fmt.Errorf("exit code 0, but %s", stderr)
+		}
 		asked := regexp.MustCompile(`starling agent --config=(\S+)`).FindStringSubmatch(out)
 		if err == nil && asked != nil {
 			if file := asked[1]; c.agents[file] == nil {

@@ -6,5 +6,5 @@
 // A claim is a healthy status or a successful check-backup, with the time that it states. Everything acknowledged before
 // that time must run again with its files and secrets, and roll back. Claims outlast outages, revoked credentials and
 // restarts. Only an unsaved key or an outside deletion cancels them, and a status covers no deletion after its checked_at.
-// With or without a claim, check-backup must predict whether the restore succeeds.
+// With or without a claim, check-backup must predict whether the restore succeeds without a warning of missing files.
 package backups

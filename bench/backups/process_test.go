@@ -53,14 +53,18 @@ func isolate(t *testing.T, body func()) string {
 	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
 	runtime.LockOSThread() // Pdeathsig is sent when the starting thread exits
 	defer runtime.UnlockOSThread()
-	out, err := cmd.CombinedOutput()
-	t.Log(strings.ReplaceAll("\n"+string(out), "\n", "\n| "))
+	log, err := os.Create(dir + "/test.log") // readable while the test runs
+	s.ok(err)
+	cmd.Stdout, cmd.Stderr = log, log
+	err = errors.Join(cmd.Run(), log.Close())
+	out := s.read(log.Name())
+	t.Log(strings.ReplaceAll("\n"+out, "\n", "\n| "))
 	if err != nil {
 		t.Errorf("%v; the logs and the bucket are in %s", err, dir)
 	} else {
 		s.ok(os.RemoveAll(dir))
 	}
-	return string(out)
+	return out
 }
 
 // shell runs programs and edits files for a test.
@@ -97,13 +101,20 @@ func (s shell) write(file, text string) {
 
 // run returns a command's standard output.
 func (s shell) run(program string, args ...string) (string, error) {
+	out, _, err := s.capture(program, args...)
+	return out, err
+}
+
+func (s shell) capture(program string, args ...string) (stdout, stderr string, err error) {
 	ctx, cancel := context.WithTimeout(s.t.Context(), patience)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, program, args...).Output()
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
-		err = fmt.Errorf("%s: %w\n%s%s", strings.Join(args, " "), err, out, exit.Stderr)
+	var out, errs strings.Builder
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Stdout, cmd.Stderr = &out, &errs
+	if err = cmd.Run(); err != nil {
+		err = fmt.Errorf("%s: %w\n%s%s", strings.Join(args, " "), err, &out, &errs)
 	}
-	return string(out), err
+	return out.String(), errs.String(), err
 }
 
 func (s shell) start(logFile string, args ...string) *exec.Cmd {
