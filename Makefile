@@ -116,7 +116,7 @@ verdicts-short:
 .PHONY: backups backups-short
 backups: build
 	@packaging/need.sh ip:iproute2 unshare:util-linux mount
-	minio=$$(packaging/minio.sh) && $(GOTEST) ./bench/backups -parallel $$((4 * $$(nproc))) -timeout 0 \
+	minio=$$(packaging/minio.sh) && $(GOTEST) ./bench/backups -parallel 8 -timeout 0 \
 		-binary $(CURDIR)/bin/starling -minio "$$minio" -seed $(SEED) -seeds $(or $(SEEDS),48) -steps $(or $(STEPS),10)
 backups-short:
 	$(MAKE) backups SEED=1 SEEDS=4 STEPS=4

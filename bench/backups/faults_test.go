@@ -46,7 +46,7 @@ func (c *campaign) expireObjects() {
 		return !strings.Contains(key, kind) || random.Float64() >= share
 	})
 	if len(keys) > 0 {
-		c.store.mc(append([]string{"rm", "--force"}, keys...)...)
+		c.store.remove(keys)
 		c.claimed, c.expiredAt = time.Time{}, time.Now()
 	}
 	c.logf("%d objects in %s expired", len(keys), kind)

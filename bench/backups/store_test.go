@@ -8,6 +8,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 )
 
 const (
@@ -91,4 +93,19 @@ func (s *store) addUser() {
 func (s *store) removeUser() {
 	s.mc("admin", "user", "remove", "store", s.user)
 	s.user = ""
+}
+
+// remove deletes objects. mc fails if Starling deletes one of them first, so a listing decides whether it succeeded.
+func (s *store) remove(keys []string) {
+	s.await("the deletion of objects", func() error {
+		_, err := s.run(filepath.Join(*minioDir, "mc"), append([]string{"rm", "--force"}, keys...)...)
+		if err == nil {
+			return nil
+		}
+		keys = slices.DeleteFunc(strings.Fields(s.mc("find", bucket)), func(key string) bool { return !slices.Contains(keys, key) })
+		if len(keys) == 0 {
+			return nil
+		}
+		return err
+	})
 }
