@@ -32,6 +32,7 @@ var floors = map[string]int{
 	"internal/selftest":      1,
 	"internal/buildinputs":   1,
 	"internal/filetime":      1,
+	"internal/basestore":     1,
 	"internal/traffic":       1,
 	"raftfsm":                1,
 	"swarm":                  1,
