@@ -67,6 +67,8 @@ var floors = map[string]int{
 	"packaging/skips":        0,
 	"packaging/units":        0,
 	"internal/outbound":      1,
+	"internal/patchbase":     2,
+	"internal/chunkpush":     3,
 	"artifact/oci":           2,
 	"transport":              2,
 	"internal/membership":    2,

@@ -30,7 +30,7 @@
 //   - keptcheckouts.go, incremental.go: checkouts between builds, and updating one (package pristine).
 //   - sandbox.go, bwrap.go, toolchains.go, task.go, limits.go, priority.go: the command.
 //   - attest.go: the signed statement of a build.
-//   - output.go, relocate.go, upload.go, older.go, pace.go, draft.go: what it leaves, into the caches, and told to other
+//   - output.go, relocate.go, upload.go, older.go, draft.go: what it leaves, into the caches, and told to other
 //     regions while it is under way.
 //   - savecache.go, restorecache.go, cachestate.go: tool caches that all workers share (package buildcache).
 //   - log.go: the log. janitor.go: old mirrors and caches.

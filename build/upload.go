@@ -12,6 +12,7 @@ import (
 
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/internal/inflight"
+	"github.com/starlingdeploy/starling/internal/patchbase"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -34,10 +35,10 @@ func (e *uploadError) Unwrap() error { return e.err }
 type uploader struct {
 	ctx   context.Context // of the build
 	blobs Blobs
-	span  time.Duration // to retry one call
-	draft *draft        // learns what the caches hold
-	older *older        // what the chunks may be made of
-	pace  pace
+	span  time.Duration      // to retry one call
+	draft *draft             // learns what the caches hold
+	older *patchbase.Release // what the chunks may be made of
+	pace  patchbase.Pace
 	log   *slog.Logger
 	logf  func(format string, args ...any) // of the build; optional
 
@@ -154,15 +155,15 @@ func (u *uploader) list(ctx context.Context, chunks ...starling.Chunk) {
 
 // upload brings one chunk to the caches, which lack it.
 func (u *uploader) upload(ctx context.Context, p *artifact.Piece) error {
-	like := u.older.like(p)
-	if len(like) > 0 && !u.pace.patches(time.Now()) {
+	like := u.older.Like(p)
+	if len(like) > 0 && !u.pace.Patches(time.Now()) {
 		like = nil
 	}
 	return u.call(ctx, "store a chunk", func(ctx context.Context) error {
 		began := time.Now()
-		sent, err := u.blobs.Upload(ctx, p.Digest, p.Data, like, u.older.read)
+		sent, err := u.blobs.Upload(ctx, p.Digest, p.Data, like, u.older.Read)
 		if err == nil {
-			u.pace.note(len(like) > 0, len(p.Data), time.Since(began))
+			u.pace.Note(len(like) > 0, len(p.Data), time.Since(began))
 			u.newBytes.Add(int64(sent))
 		}
 		return err

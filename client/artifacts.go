@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -45,6 +47,29 @@ func (c *Client) PutChunk(ctx context.Context, d starling.Digest, data []byte) e
 	c, release := c.forChunk()
 	defer release()
 	return c.do(ctx, http.MethodPut, "/v1/artifacts/chunks/"+url.PathEscape(d.String()), nil, data, nil)
+}
+
+// EncodedChunk is a shorter representation of a chunk.
+type EncodedChunk struct {
+	Data  []byte
+	Zstd  bool              // Data is compressed as one zstd frame that states its content size
+	Bases []starling.Digest // if any, Data is a patch (package delta) against the concatenation of these chunks
+}
+
+// PutEncodedChunk is PutChunk for a compressed chunk or a patch. It returns ErrNotFound if the caches cannot read a base.
+// Servers up to 0.4.0 reject the request as invalid.
+func (c *Client) PutEncodedChunk(ctx context.Context, chunk starling.Chunk, e EncodedChunk) error {
+	query := url.Values{"size": {strconv.Itoa(chunk.Size)}, "zstd": {strconv.FormatBool(e.Zstd)}}
+	var bases []string
+	for _, d := range e.Bases {
+		bases = append(bases, d.String())
+	}
+	if len(bases) > 0 {
+		query.Set("bases", strings.Join(bases, ","))
+	}
+	c, release := c.forChunk()
+	defer release()
+	return c.do(ctx, http.MethodPut, "/v1/artifacts/chunks/"+url.PathEscape(chunk.Digest.String())+"?"+query.Encode(), nil, e.Data, nil)
 }
 
 // RegisterArtifact makes an artifact of chunks that the caches hold; app may be empty.

@@ -73,6 +73,7 @@ func setenv(t *testing.T, name, value string) {
 // It hides the cluster and the session of whoever runs the tests.
 func environ(t *testing.T) []string {
 	env := append(os.Environ(), "STARLING_ADDR=", "STARLING_TOKEN=", "STARLING_CACERT=", "STARLING_CREDENTIALS="+os.DevNull+"/none")
+	env = append(env, "STARLING_PUSH_CACHE_SIZE=0")
 	variables.Lock()
 	defer variables.Unlock()
 	parts := strings.Split(t.Name(), "/")

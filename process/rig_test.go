@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/starlingdeploy/starling/bench/history"
+	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/testenv"
@@ -510,6 +511,10 @@ func (b *rigBlobs) Missing(_ context.Context, ds []starling.Digest) ([]starling.
 
 func (b *rigBlobs) Lacking(ctx context.Context, ds []starling.Digest) ([]starling.Digest, error) {
 	return b.Missing(ctx, ds)
+}
+
+func (b *rigBlobs) PutEncoded(context.Context, starling.Chunk, blobcache.Patch) error {
+	return starling.Invalidf("chunk", "this store accepts only plain chunks")
 }
 
 func (b *rigBlobs) Put(_ context.Context, d starling.Digest, data []byte) error {

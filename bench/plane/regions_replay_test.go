@@ -149,7 +149,9 @@ func (r *replay) push(region string, a starling.Artifact) {
 		r.must(os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))
 	}
 	addr := "http://" + r.world.Named(region+"-server-1").HTTP
-	out, err := exec.Command(testenv.Starling(r.t), "artifact", "push", dir, "--app", a.App, "--quiet", "--addr", addr).Output()
+	push := exec.Command(testenv.Starling(r.t), "artifact", "push", dir, "--app", a.App, "--quiet", "--addr", addr)
+	push.Env = append(push.Environ(), "STARLING_PUSH_CACHE_SIZE=0")
+	out, err := push.Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		r.t.Fatalf("artifact push: %v: %s", err, exit.Stderr)
 	}

@@ -99,7 +99,8 @@ func (m *machine) address() string { return fmt.Sprintf("127.0.0.1:%d", m.agent.
 
 func (m *machine) starling(t *testing.T, args ...string) string {
 	t.Helper()
-	return command(t, "env", append([]string{"STARLING_ADDR=http://" + m.world.Procs[0].HTTP, filepath.Join(m.programs, "starling")}, args...)...)
+	prefix := []string{"STARLING_ADDR=http://" + m.world.Procs[0].HTTP, "STARLING_PUSH_CACHE_SIZE=0", filepath.Join(m.programs, "starling")}
+	return command(t, "env", append(prefix, args...)...)
 }
 
 func (m *machine) apply(t *testing.T, appFile string) {

@@ -54,7 +54,7 @@ func (c *cluster) try(args ...string) ([]byte, error) {
 	defer cancel()
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, *binary, append(args, "--addr", c.Address)...)
-	cmd.Stderr = &stderr
+	cmd.Env, cmd.Stderr = append(cmd.Environ(), "STARLING_PUSH_CACHE_SIZE=0"), &stderr
 	out, err := cmd.Output()
 	if err != nil {
 		err = fmt.Errorf("%s: %w\n%s%s", cmd, err, out, &stderr)

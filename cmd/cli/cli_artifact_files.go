@@ -4,6 +4,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,15 +14,16 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/chunkpush"
 	"github.com/starlingdeploy/starling/internal/filetime"
 	"github.com/starlingdeploy/starling/internal/inflight"
+	"github.com/starlingdeploy/starling/internal/patchbase"
 	"github.com/starlingdeploy/starling/internal/treecheck"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -86,7 +88,14 @@ func artifactPushCommand() *cobra.Command {
 func push(ctx context.Context, c *client.Client, app string, dirs map[string]string, filter *treecheck.Filter) (
 	record *starling.Artifact, sent int64, notes []string, err error,
 ) {
-	p := &pusher{api: c, uploads: inflight.New(ctx), batch: map[starling.Digest][]byte{}}
+	store, storeErr := openBases(envOf(ctx), app)
+	sender, last := chunkpush.New(c, store), lastRelease(ctx, c, app)
+	defer func() {
+		if err := cmp.Or(storeErr, sender.Close()); err != nil {
+			notes = append(notes, "note: cannot keep patch bases, so the next push may send more: "+err.Error())
+		}
+	}()
+	p := &pusher{api: c, sender: sender, uploads: inflight.New(ctx), batch: map[starling.Digest]pushedPiece{}}
 	trees := map[string]*starling.Manifest{}
 	var newest time.Time
 	for _, arch := range slices.Sorted(maps.Keys(dirs)) {
@@ -95,7 +104,7 @@ func push(ctx context.Context, c *client.Client, app string, dirs map[string]str
 		if filter != nil {
 			packing.Skip = func(name string) bool { return filter.Skips(tree, name) }
 		}
-		if trees[arch], err = p.pack(ctx, &packing, dirs[arch]); err != nil {
+		if trees[arch], err = p.pack(ctx, &packing, dirs[arch], last.tree(arch)); err != nil {
 			break
 		}
 		for _, l := range packing.Lost {
@@ -116,26 +125,27 @@ func push(ctx context.Context, c *client.Client, app string, dirs map[string]str
 		m, err = starling.JoinArchs(trees)
 	}
 	if err == nil {
-		err = date(ctx, c, app, m, newest)
+		err = date(ctx, c, app, m, newest, last)
 	}
 	if err != nil {
-		return nil, p.sent.Load(), nil, err
+		return nil, sender.SentBytes(), nil, err
 	}
 	encoded, err := m.Encode()
 	if err != nil {
-		return nil, p.sent.Load(), nil, err
+		return nil, sender.SentBytes(), nil, err
 	}
 	record, err = c.RegisterArtifact(ctx, app, encoded)
-	return record, p.sent.Load(), notes, err
+	return record, sender.SentBytes(), notes, err
 }
 
-func (p *pusher) pack(ctx context.Context, packing *artifact.Packing, dir string) (*starling.Manifest, error) {
+func (p *pusher) pack(ctx context.Context, packing *artifact.Packing, dir string, last *starling.Manifest) (*starling.Manifest, error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return nil, &exitError{exitUsage, "artifact: " + err.Error()}
 	}
 	defer root.Close()
-	return packing.Pack(ctx, root, func(piece artifact.Piece) error { return p.add(ctx, piece) })
+	previous := patchbase.New(last, packing, p.sender.Load)
+	return packing.Pack(ctx, root, func(piece artifact.Piece) error { return p.add(ctx, pushedPiece{piece, previous}) })
 }
 
 // maxAlike is how many artifacts are compared with a folder that is pushed.
@@ -146,7 +156,7 @@ const runningManifestTimeout = 10 * time.Second
 // date gives a folder's files one time: that of SOURCE_DATE_EPOCH (reproducible-builds.org)
 // or that of the newest. A folder that was pushed before with the same content keeps its
 // time and so its digest, since another digest would start its app again. See package filetime.
-func date(ctx context.Context, c *client.Client, app string, m *starling.Manifest, newest time.Time) error {
+func date(ctx context.Context, c *client.Client, app string, m *starling.Manifest, newest time.Time, last appRelease) error {
 	if text := envOf(ctx)("SOURCE_DATE_EPOCH"); text != "" {
 		seconds, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || seconds < 0 || seconds > starling.MaxManifestTime {
@@ -161,9 +171,12 @@ func date(ctx context.Context, c *client.Client, app string, m *starling.Manifes
 		return err
 	}
 	var earlier []filetime.Earlier
-	if running, before := runningManifest(ctx, c, app); before != nil && before.Time > 0 {
+	running := runningRelease(ctx, c, app, last)
+	if before := running.manifest; before != nil && before.Time > 0 {
 		// Files that are no newer than the release have fixed times, as from an archive.
-		earlier = append(earlier, filetime.Earlier{Digest: running, Bytes: before.Bytes(), Time: before.Time, Displaced: before.Time > m.Time})
+		earlier = append(earlier, filetime.Earlier{
+			Digest: running.digest, Bytes: before.Bytes(), Time: before.Time, Displaced: before.Time > m.Time,
+		})
 	}
 	for _, a := range alike {
 		_, before, err := fetchManifest(ctx, c, a.Digest.String())
@@ -177,47 +190,39 @@ func date(ctx context.Context, c *client.Client, app string, m *starling.Manifes
 	return nil
 }
 
-// runningManifest returns the manifest of an app's release. It is nil if there is none, if it is lost, or if the token
-// may only push; none of these may fail a push.
-func runningManifest(ctx context.Context, c *client.Client, app string) (starling.Digest, *starling.Manifest) {
-	if app == "" {
-		return starling.Digest{}, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, runningManifestTimeout)
-	defer cancel()
-	if goal, err := c.Goal(ctx, app); err == nil && !goal.Artifact.IsZero() {
-		if _, m, err := fetchManifest(ctx, c, goal.Artifact.String()); err == nil {
-			return goal.Artifact, m
-		}
-	}
-	return starling.Digest{}, nil
+// pushedPiece is a chunk with the release to patch it against.
+type pushedPiece struct {
+	artifact.Piece
+	previous *patchbase.Release
 }
 
 // pusher gathers chunks into batches and uploads those that the caches lack.
 type pusher struct {
 	api     *client.Client
 	uploads *inflight.Group
-	sent    atomic.Int64 // bytes
+	sender  *chunkpush.Sender
 
 	mu    sync.Mutex
-	batch map[starling.Digest][]byte
+	batch map[starling.Digest]pushedPiece
 }
 
 // add takes a piece; whoever fills the batch starts its uploads.
-func (p *pusher) add(ctx context.Context, piece artifact.Piece) error {
+func (p *pusher) add(ctx context.Context, piece pushedPiece) error {
+	p.sender.Keep(piece.Digest, piece.Data)
+	piece.Data = bytes.Clone(piece.Data)
 	p.mu.Lock()
-	p.batch[piece.Digest] = bytes.Clone(piece.Data)
+	p.batch[piece.Digest] = piece
 	if len(p.batch) < pushBatch {
 		p.mu.Unlock()
 		return nil
 	}
 	full := p.batch
-	p.batch = map[starling.Digest][]byte{}
+	p.batch = map[starling.Digest]pushedPiece{}
 	p.mu.Unlock()
 	return p.flush(ctx, full)
 }
 
-func (p *pusher) flush(ctx context.Context, batch map[starling.Digest][]byte) error {
+func (p *pusher) flush(ctx context.Context, batch map[starling.Digest]pushedPiece) error {
 	if len(batch) == 0 {
 		return nil
 	}
@@ -228,13 +233,12 @@ func (p *pusher) flush(ctx context.Context, batch map[starling.Digest][]byte) er
 	}
 	p.uploads.ObserveRTT(time.Since(start))
 	for _, d := range missing {
-		data, ok := batch[d]
+		piece, ok := batch[d]
 		if !ok {
 			return fmt.Errorf("the server requested chunk %s, which was not offered", d)
 		}
-		err := p.uploads.Go(len(data), func(ctx context.Context) error {
-			p.sent.Add(int64(len(data)))
-			return p.api.PutChunk(ctx, d, data)
+		err := p.uploads.Go(len(piece.Data), func(ctx context.Context) error {
+			return p.sender.Send(ctx, &piece.Piece, piece.previous)
 		})
 		if err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/rawenvelope"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -49,6 +50,13 @@ func (s *Store) PutChunk(ctx context.Context, d starling.Digest, data []byte) er
 	}
 	if err := s.cfg.Blobs.Put(ctx, d, data); err != nil {
 		return fmt.Errorf("store chunk %s: %w", d, err)
+	}
+	return nil
+}
+
+func (s *Store) PutEncodedChunk(ctx context.Context, c starling.Chunk, p blobcache.Patch) error {
+	if err := s.cfg.Blobs.PutEncoded(ctx, c, p); err != nil {
+		return fmt.Errorf("store chunk %s: %w", c.Digest, err)
 	}
 	return nil
 }

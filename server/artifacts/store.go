@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/replica"
@@ -37,6 +38,7 @@ type Chunks interface {
 	// absence is uncertain.
 	Lacking(ctx context.Context, ds []starling.Digest) ([]starling.Digest, error)
 	Put(ctx context.Context, d starling.Digest, data []byte) error
+	PutEncoded(ctx context.Context, c starling.Chunk, p blobcache.Patch) error
 	Get(ctx context.Context, d starling.Digest) ([]byte, error)
 }
 

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 
+	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/privacy"
 )
@@ -16,6 +18,9 @@ type (
 	}
 	chunkWrite struct {
 		Digest starling.Digest `path:"digest"`
+		Size   int             `query:"size" minimum:"0" doc:"Size of the decoded chunk in bytes; required with zstd or bases"`
+		Zstd   bool            `query:"zstd" doc:"The body is compressed as one zstd frame"`
+		Bases  string          `query:"bases" maxLength:"575" doc:"The body is a patch against these chunks: up to 8 comma-separated digests"`
 		Conditional
 	}
 	none struct{}
@@ -165,7 +170,19 @@ func (a *api) putChunk(ctx context.Context, in *chunkWrite) (*none, error) {
 			return nil, err
 		}
 	}
-	return nothing(a.Artifacts.PutChunk(ctx, in.Digest, c.body))
+	if !in.Zstd && in.Bases == "" {
+		return nothing(a.Artifacts.PutChunk(ctx, in.Digest, c.body))
+	}
+	// Naming a base grants nothing: get-chunk serves any caller who knows a digest, and private manifests hide theirs.
+	encoded := blobcache.Patch{Data: c.body, Frame: in.Zstd}
+	for text := range strings.FieldsFuncSeq(in.Bases, func(r rune) bool { return r == ',' }) {
+		base, err := starling.ParseDigest(text)
+		if err != nil {
+			return nil, starling.Invalidf("bases", "%.80q is not a digest", text)
+		}
+		encoded.Bases = append(encoded.Bases, base)
+	}
+	return nothing(a.Artifacts.PutEncodedChunk(ctx, starling.Chunk{Digest: in.Digest, Size: in.Size}, encoded))
 }
 
 func (a *api) missingChunks(ctx context.Context, _ *none) (*answer[missingAnswer], error) {

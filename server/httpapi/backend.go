@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -256,6 +257,8 @@ type Artifacts interface {
 	Attestations(ctx context.Context, d starling.Digest) ([]*starling.Attestation, error)
 	// MissingChunks returns those of the digests that the caches lack.
 	MissingChunks(ctx context.Context, ds []starling.Digest) ([]starling.Digest, error)
+	// PutEncodedChunk is PutChunk for a compressed chunk or a patch; ErrNotFound if a base is missing.
+	PutEncodedChunk(ctx context.Context, c starling.Chunk, p blobcache.Patch) error
 	// PutChunk stores a chunk; ErrCorrupt if the data does not match.
 	PutChunk(ctx context.Context, d starling.Digest, data []byte) error
 	// RegisterArtifact checks that the caches hold every chunk, signs and records it. uploader is a privacy.Caller.

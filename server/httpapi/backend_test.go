@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -308,6 +309,10 @@ func (b *backend) MissingChunks(_ context.Context, ds []starling.Digest) ([]star
 		}
 	}
 	return out, nil
+}
+
+func (b *backend) PutEncodedChunk(context.Context, starling.Chunk, blobcache.Patch) error {
+	return starling.Invalidf("chunk", "this store accepts only plain chunks")
 }
 
 func (b *backend) PutChunk(_ context.Context, d starling.Digest, data []byte) error {

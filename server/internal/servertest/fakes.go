@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/pipenet"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -282,6 +283,10 @@ func (b *memBlobs) Missing(_ context.Context, ds []starling.Digest) ([]starling.
 
 func (b *memBlobs) Lacking(ctx context.Context, ds []starling.Digest) ([]starling.Digest, error) {
 	return b.Missing(ctx, ds)
+}
+
+func (b *memBlobs) PutEncoded(context.Context, starling.Chunk, blobcache.Patch) error {
+	return starling.Invalidf("chunk", "this store accepts only plain chunks")
 }
 
 func (b *memBlobs) Put(_ context.Context, d starling.Digest, data []byte) error {

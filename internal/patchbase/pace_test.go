@@ -1,4 +1,4 @@
-package build
+package patchbase
 
 import (
 	"testing"
@@ -14,11 +14,11 @@ func TestPaceTakesTheFasterWay(t *testing.T) {
 		"a slow link": {100 * time.Millisecond, 400 * time.Millisecond, 970, 999},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var p pace
+			var p Pace
 			now := time.Unix(1_800_000_000, 0)
 			began, patches := now, 0
 			for n := 0; n < 1000; {
-				patched, took := p.patches(now), c.whole
+				patched, took := p.Patches(now), c.whole
 				if patched {
 					took = c.patched
 				}
@@ -32,7 +32,7 @@ func TestPaceTakesTheFasterWay(t *testing.T) {
 					t.Fatal("at first all are patches")
 				}
 				now = now.Add(took)
-				p.note(patched, 1<<20, took)
+				p.Note(patched, 1<<20, took)
 			}
 			if patches < c.least || patches > c.most {
 				t.Errorf("%d patches", patches)

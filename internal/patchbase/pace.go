@@ -1,20 +1,20 @@
-package build
+package patchbase
 
 import (
 	"sync"
 	"time"
 )
 
-// Bounds of pace.
+// Bounds of Pace.
 const (
 	patchesFirst = 20 * time.Second // an upload always uses patches for this long
 	paceProbe    = 64               // one in this many chunks probes the slower method
 	paceMemory   = 8                // approximate number of chunks in the moving average
 )
 
-// pace measures whether chunks upload faster as patches, which cost CPU, or whole, which costs bandwidth. This keeps
+// Pace measures whether chunks upload faster as patches, which cost CPU, or whole, which costs bandwidth. This keeps
 // patches from slowing down a long upload over a fast link. It is safe for concurrent use.
-type pace struct {
+type Pace struct {
 	mu      sync.Mutex
 	began   time.Time // zero: no chunk was uploaded yet
 	asked   int
@@ -22,8 +22,8 @@ type pace struct {
 	whole   float64
 }
 
-// patches reports whether to upload the next chunk as a patch.
-func (p *pace) patches(now time.Time) bool {
+// Patches reports whether to upload the next chunk as a patch.
+func (p *Pace) Patches(now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.began.IsZero() {
@@ -38,8 +38,8 @@ func (p *pace) patches(now time.Time) bool {
 	return p.patched >= p.whole != (p.asked%paceProbe == 0)
 }
 
-// note records the duration of a chunk's upload.
-func (p *pace) note(patched bool, bytes int, took time.Duration) {
+// Note records the duration of a chunk's upload.
+func (p *Pace) Note(patched bool, bytes int, took time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	rate, of := float64(bytes)/max(took, time.Microsecond).Seconds(), &p.whole

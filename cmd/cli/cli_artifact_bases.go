@@ -1,0 +1,95 @@
+//go:build linux
+
+package cli
+
+import (
+	"cmp"
+	"context"
+	"path/filepath"
+	"slices"
+
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/basestore"
+	"github.com/starlingdeploy/starling/internal/units"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+const (
+	pushCacheVariable    = "STARLING_PUSH_CACHE_SIZE"
+	defaultPushCacheSize = "2GiB"
+)
+
+// openBases opens the user's store of patch bases. It returns nil if the push keeps none.
+func openBases(env Env, app string) (*basestore.Store, error) {
+	if app == "" || env(pushCacheVariable) == "0" {
+		return nil, nil
+	}
+	limit, err := units.ParseBytes(pushCacheVariable, cmp.Or(env(pushCacheVariable), defaultPushCacheSize))
+	if err != nil {
+		return nil, err
+	}
+	dir := env("XDG_CACHE_HOME")
+	if !filepath.IsAbs(dir) {
+		dir = filepath.Join(env("HOME"), ".cache")
+	}
+	if !filepath.IsAbs(dir) {
+		return nil, nil
+	}
+	return basestore.Open(filepath.Join(dir, "starling", "bases"), limit)
+}
+
+// appRelease is an artifact of an app. It is zero if there is none, if it is lost, or if the token may not read it;
+// none of these may fail a push.
+type appRelease struct {
+	digest   starling.Digest
+	manifest *starling.Manifest
+}
+
+// runningRelease returns the release that an app runs. It does not download known again.
+func runningRelease(ctx context.Context, c *client.Client, app string, known appRelease) appRelease {
+	if app == "" {
+		return appRelease{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, runningManifestTimeout)
+	defer cancel()
+	switch goal, err := c.Goal(ctx, app); {
+	case err != nil || goal.Artifact.IsZero():
+		return appRelease{}
+	case goal.Artifact == known.digest:
+		return known
+	default:
+		return readRelease(ctx, c, goal.Artifact)
+	}
+}
+
+// lastRelease returns the release to patch against: the running one, which machines have too, or else the app's newest.
+func lastRelease(ctx context.Context, c *client.Client, app string) appRelease {
+	ctx, cancel := context.WithTimeout(ctx, runningManifestTimeout)
+	defer cancel()
+	if running := runningRelease(ctx, c, app, appRelease{}); app == "" || running.manifest != nil {
+		return running
+	}
+	all, err := c.Artifacts(ctx)
+	i := slices.IndexFunc(all, func(a *starling.Artifact) bool { return a.App == app })
+	if err != nil || i < 0 {
+		return appRelease{}
+	}
+	return readRelease(ctx, c, all[i].Digest)
+}
+
+func readRelease(ctx context.Context, c *client.Client, d starling.Digest) appRelease {
+	if _, m, err := fetchManifest(ctx, c, d.String()); err == nil {
+		return appRelease{d, m}
+	}
+	return appRelease{}
+}
+
+// tree returns the release's files for an architecture, or nil.
+func (r appRelease) tree(arch string) *starling.Manifest {
+	if r.manifest != nil {
+		if m, err := r.manifest.ForArch(arch); err == nil {
+			return m
+		}
+	}
+	return nil
+}
