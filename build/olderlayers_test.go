@@ -52,7 +52,7 @@ func TestOlderChunksAreReadFromCachedLayers(t *testing.T) {
 		cache := &countedChunks{chunks: chunks}
 		o := newOlder(cache, release, &artifact.Packing{}, layers)
 		for d, want := range chunks {
-			if got, err := o.read(t.Context(), d, nil); err != nil || !bytes.Equal(got, want) {
+			if got, err := o.Read(t.Context(), d, nil); err != nil || !bytes.Equal(got, want) {
 				t.Errorf("%s: wrong chunk: %v", name, err)
 			}
 		}

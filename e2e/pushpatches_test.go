@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/client"
@@ -26,18 +27,27 @@ import (
 func TestPushCompressesAndPatches(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1})
+	c := &company{cluster: planInProcess(t, world.Size{Regions: 1, Servers: 1, Together: true})}
+	c.near, c.far = c.w.Procs[0], c.w.Procs[0]
+	c.edit(c.near, "acl = false", "acl = true")
+	c.run(c.near)
+	c.bootstrap()
+	root := c.at(c.near, c.token)
 	app := starling.App{Name: "files"}
 	app.SetDefaults()
-	c.apply(c.apis["r1"], app)
+	c.apply(root, app)
 	var sent atomic.Int64
-	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: c.w.Named("r1-server-1").HTTP})
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: c.near.HTTP})
 	relay := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		sent.Add(r.ContentLength)
 		proxy.ServeHTTP(w, r)
 	}))
 	defer relay.Close()
 	setenv(t, "STARLING_ADDR", relay.URL)
+	setenv(t, "STARLING_TOKEN", c.token)
+	words := strings.Fields(mustCLI(t, "acl", "token", "create", "--name=ci", "--role=deployer", "--act=deploy", "--app=files"))
+	setenv(t, "STARLING_TOKEN", words[len(words)-1])
+	c.eventually(time.Minute, func() error { return root.PutChunk(t.Context(), starling.DigestOf([]byte("a")), []byte("a")) })
 
 	content := make([]byte, 2<<20)
 	for block := range slices.Chunk(content, 1024) {
@@ -77,7 +87,7 @@ func TestPushCompressesAndPatches(t *testing.T) {
 	if err := os.Remove(unused); err != nil {
 		t.Errorf("the cache was not turned off: %v", err)
 	}
-	checkInvalidEncodedChunks(t, c.apis["r1"])
+	checkInvalidEncodedChunks(t, root)
 }
 
 func checkInvalidEncodedChunks(t *testing.T, api *client.Client) {
