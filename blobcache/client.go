@@ -39,7 +39,8 @@ type Client struct {
 	elders    elders // know no frames
 	patchless elders // take no patches
 
-	plainManifests elders // know neither hasm nor gete
+	plainManifests       elders // know neither hasm nor gete
+	plainManifestUploads elders // do not know pute
 
 	health    peerHealth
 	open      context.Context // of pings; ends with Close

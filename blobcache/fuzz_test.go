@@ -41,6 +41,8 @@ func FuzzServe(f *testing.F) {
 		{op: opPutFrame, digest: d, arg: uint32(len(frame))}: frame,
 		{op: opPutPatch, digest: d, bases: 1, arg: 3}:        append(base[:], 0, 0, 0, 1, 14, 1, 2, 3),
 		{op: opGetFrame, digest: base, bases: 1}:             base[:],
+		{op: opPutEncodedManifest, bases: 1, arg: 1}:         append(base[:], 1),
+		{op: opPutEncodedManifest, arg: 10}:                  manifestAnswer(1, nil, nil, []byte{1}),
 		{op: opHas, arg: 1}:                                  base[:],
 		{op: opDrop, arg: 1}:                                 append([]byte{0, 0, 0, 0}, base[:]...),
 	} {

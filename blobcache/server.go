@@ -192,7 +192,7 @@ func (s *Server) serveRequest(ctx context.Context, conn net.Conn, peer starling.
 		return s.hasManifest(ctx, conn, q)
 	case opGetManifest, opGetEncodedManifest:
 		return s.getManifest(ctx, conn, peer, q)
-	case opPutManifest:
+	case opPutManifest, opPutEncodedManifest:
 		return s.putManifest(ctx, conn, peer, q)
 	case opGetPatch, opGetFrame:
 		return s.getPatch(ctx, conn, peer, q)
@@ -217,7 +217,7 @@ func (s *Server) authorize(q request, peer starling.Identity) error {
 	}
 	trusted := peer.Has(starling.RoleServer) || peer.Has(starling.RoleCache) || peer.Has(starling.RoleWorker)
 	switch q.op {
-	case opPut, opPutFrame, opPutPatch, opPutManifest:
+	case opPut, opPutFrame, opPutPatch, opPutManifest, opPutEncodedManifest:
 		switch {
 		case !trusted:
 			return fmt.Errorf("%w: only workers, servers and caches may upload", starling.ErrForbidden)
@@ -376,16 +376,25 @@ func (s *Server) put(ctx context.Context, conn net.Conn, q request) error {
 }
 
 func (s *Server) putManifest(ctx context.Context, conn net.Conn, peer starling.Identity, q request) error {
-	if err := s.buffers.reserve(ctx, q.bodyBytes()); err != nil {
+	memory := q.bodyBytes()
+	if q.op == opPutEncodedManifest { // its size is not known yet; nearly all are smaller than a chunk
+		memory = max(memory, starling.MaxChunkBytes)
+	}
+	if err := s.buffers.reserve(ctx, memory); err != nil {
 		if err := discard(conn, q.bodyBytes()); err != nil {
 			return err
 		}
 		return respondError(conn, err)
 	}
-	defer s.buffers.unreserve(q.bodyBytes())
+	defer s.buffers.unreserve(memory)
 	envelope, err := readBody(conn, q.bodyBytes())
 	if err != nil {
 		return fmt.Errorf("upload of manifest %s was interrupted: %w", q.digest.Short(), err)
+	}
+	if q.op == opPutEncodedManifest {
+		if envelope, err = s.decodeEnvelope(ctx, q, envelope); err != nil {
+			return s.answer(ctx, conn, err)
+		}
 	}
 	if s.cfg.VerifyManifest != nil {
 		if err := s.cfg.VerifyManifest(envelope, q.digest); err != nil {

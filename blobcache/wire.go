@@ -45,6 +45,8 @@ import (
 //	                                                        the envelope before and after its payload (4 each); those
 //	                                                        parts; the payload (package manifestcodec), or nothing if
 //	                                                        the first part is the whole envelope
+//	pute  size after the  artifact  0..8 digests, 32 each;  -
+//	      digests                   as the answer to a gete
 //
 // Other statuses are followed by a text for people, maxTextBytes at most. The role
 // says as what the caller acts, when its certificate allows several (0: any of
@@ -52,11 +54,12 @@ import (
 // sent when it is its turn. The digests of a getp or getz are chunks that the caller holds: those used, in this order, are
 // the patch's base. Those of a putp are its base, and whoever is asked may lack them: then it says missing.
 // A has that names an artifact is a probe, and does not count as a use of the chunks.
-// The digests of a gete are artifacts whose manifests the caller holds.
+// The digests of a gete are artifacts whose manifests the caller holds. So are those of a pute, which says
+// missing if its patch cannot be applied.
 //
 // A drop with the largest idle time deletes nothing: see demoteIdleMS.
 // Commit 2effe5a knows neither getz, putz, putp nor drop, and closes the stream without an answer: see elders.
-// Releases up to commit df3a4fba do the same for hasm and gete.
+// Releases up to commit df3a4fba do the same for hasm and gete, and releases up to 0.4.0 for pute.
 const (
 	wireVersion = 1
 
@@ -90,6 +93,7 @@ const (
 	opDrop
 	opHasManifest
 	opGetEncodedManifest
+	opPutEncodedManifest
 )
 
 type status byte
@@ -159,7 +163,7 @@ func decodeRequest(b [requestBytes]byte) (request, error) {
 	case opHas, opDrop:
 		limit = maxHasDigests
 	case opGetManifest, opGetEncodedManifest, opGetAccount:
-	case opPutManifest:
+	case opPutManifest, opPutEncodedManifest:
 		limit = artifact.MaxEnvelopeBytes
 	default:
 		return q, fmt.Errorf("%w: operation %d", errProtocol, q.op)
@@ -175,7 +179,7 @@ func decodeRequest(b [requestBytes]byte) (request, error) {
 
 // hasBases reports whether digests of older chunks or artifacts may follow the request.
 func (o op) hasBases() bool {
-	return o == opGetPatch || o == opGetFrame || o == opPutPatch || o == opGetEncodedManifest
+	return o == opGetPatch || o == opGetFrame || o == opPutPatch || o == opGetEncodedManifest || o == opPutEncodedManifest
 }
 
 // waits reports whether the argument is how long to wait for a chunk or manifest.
@@ -194,6 +198,8 @@ func (q request) bodyBytes() int64 {
 		return int64(q.arg) * digestBytes
 	case opGetPatch, opGetFrame, opGetEncodedManifest:
 		return int64(q.bases) * digestBytes
+	case opPutEncodedManifest:
+		return int64(q.bases)*digestBytes + int64(q.arg)
 	case opPutPatch:
 		return int64(q.bases)*digestBytes + patchFormBytes + int64(q.arg)
 	default:
