@@ -37,45 +37,75 @@ const (
 // cache still when the hash rolls over it.
 const pieceBytes = 256 << 10
 
+// scanned is a chunk that scan has found. Of the Piece, scan sets Data, and Digest if the index recognized the chunk.
+type scanned struct {
+	Piece
+	atCut bool // false if it ends only because the content does; otherwise its buffer holds its decidingBytes
+}
+
 // scan cuts what src holds. It reads into buffers of MaxChunkBytes that take gives it
-// and hands each chunk on in the buffer that it was read into: emit owns it then.
-func scan(src io.Reader, take func() ([]byte, error), emit func(i int, chunk []byte) error) error {
-	buf, err := take()
-	if err != nil {
+// and hands each chunk on in the buffer that it was read into: emit owns it then. index may be nil.
+func scan(src io.Reader, index *ChunkIndex, take func() ([]byte, error), emit func(scanned) error) (err error) {
+	in := scanBuffer{src: src}
+	if in.buf, err = take(); err != nil {
 		return err
 	}
-	end := 0 // of what is read
-	for i := 0; ; i++ {
-		var c cutter
-		n, found, last := 0, false, false
-		for !found && !last {
-			if n, found = c.cut(buf[:end]); found {
-				break
-			}
-			read, err := src.Read(buf[end:min(end+pieceBytes, len(buf))])
-			end += read
-			if errors.Is(err, io.EOF) {
-				n, found = c.cut(buf[:end])
-				last = true
-			} else if err != nil {
-				return err
-			}
+	for {
+		chunk, err := in.next(index)
+		if err != nil || len(chunk.Data) == 0 {
+			return err
 		}
-		if !found {
-			if end == 0 {
-				return nil
-			}
-			return emit(i, buf[:end])
+		if !chunk.atCut {
+			return emit(chunk)
 		}
 		rest, err := take()
 		if err != nil {
 			return err
 		}
-		end = copy(rest, buf[n:end])
-		if err := emit(i, buf[:n]); err != nil {
+		in.end = copy(rest, in.buf[len(chunk.Data):in.end])
+		in.buf = rest
+		if err := emit(chunk); err != nil {
 			return err
 		}
-		buf = rest
+	}
+}
+
+// scanBuffer holds the content from the start of a chunk.
+type scanBuffer struct {
+	src io.Reader
+	buf []byte
+	end int // of what is read
+	eof bool
+}
+
+// fill reads until the buffer has n bytes. It returns false after an error, or if the content is shorter.
+func (in *scanBuffer) fill(n int) (bool, error) {
+	for in.end < n && !in.eof {
+		read, err := in.src.Read(in.buf[in.end:n])
+		in.end += read
+		if in.eof = errors.Is(err, io.EOF); err != nil && !in.eof {
+			return false, err
+		}
+	}
+	return in.end >= n, nil
+}
+
+// next returns the chunk at the start of the buffer, which is empty at the end of the content.
+func (in *scanBuffer) next(index *ChunkIndex) (scanned, error) {
+	if known, err := index.recognize(in); err != nil || known.Size > 0 {
+		return scanned{Piece: Piece{Data: in.buf[:known.Size], Digest: known.Digest}, atCut: true}, err
+	}
+	var c cutter
+	for {
+		if n, found := c.cut(in.buf[:in.end]); found {
+			return scanned{Piece: Piece{Data: in.buf[:n]}, atCut: true}, nil
+		}
+		if in.eof {
+			return scanned{Piece: Piece{Data: in.buf[:in.end]}}, nil
+		}
+		if _, err := in.fill(min(in.end+pieceBytes, len(in.buf))); err != nil {
+			return scanned{}, err
+		}
 	}
 }
 

@@ -43,6 +43,8 @@ type Packing struct {
 	Skip func(name string) bool
 	// Incremental avoids reading unchanged files; nil: all are read.
 	Incremental *Incremental
+	// Index avoids cutting and hashing content that was packed before; nil: all is hashed.
+	Index *ChunkIndex
 
 	Files []starling.File // of the manifest; there when the first chunk is
 
@@ -65,7 +67,7 @@ func (p *Packing) Pack(ctx context.Context, root *os.Root, sink func(Piece) erro
 	if err != nil {
 		return nil, fmt.Errorf("pack: %w", err)
 	}
-	chunks, err := (&chunking{root: root, lost: w.lost, known: known}).run(ctx, files, sink)
+	chunks, err := (&chunking{root: root, lost: w.lost, known: known, seen: p.Index}).run(ctx, files, sink)
 	if err != nil {
 		return nil, fmt.Errorf("pack: %w", err)
 	}

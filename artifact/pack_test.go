@@ -252,14 +252,17 @@ func TestPackBoundsConcurrency(t *testing.T) {
 // scanAll is scan for tests: emit gets a chunk's data until it returns.
 func scanAll(src io.Reader, emit func(i int, data []byte) error) error {
 	var bufs [2][]byte
-	n := 0
-	return scan(src, func() ([]byte, error) { // one is handed on while the other takes the rest
+	n, i := 0, -1
+	return scan(src, nil, func() ([]byte, error) { // one is handed on while the other takes the rest
 		n++
 		if bufs[n%2] == nil {
 			bufs[n%2] = make([]byte, MaxChunkBytes)
 		}
 		return bufs[n%2], nil
-	}, emit)
+	}, func(chunk scanned) error {
+		i++
+		return emit(i, chunk.Data)
+	})
 }
 
 // TestCutPointsAreGolden fails when cut points move, which would make every fleet

@@ -19,8 +19,9 @@ type chunking struct {
 	root  *os.Root
 	lost  *losses
 	known map[int64]starling.Chunk // chunks to skip, by offset
+	seen  *ChunkIndex              // may be nil
 
-	pieces chan Piece
+	pieces chan scanned
 	free   chan []byte
 	index  int   // of the next chunk
 	offset int64 // of the next chunk
@@ -32,7 +33,7 @@ type chunking struct {
 // run returns the chunks of files, and passes those that it reads to sink.
 func (c *chunking) run(ctx context.Context, files []starling.File, sink func(Piece) error) ([]starling.Chunk, error) {
 	g, ctx := errgroup.WithContext(ctx)
-	c.pieces, c.free = make(chan Piece), make(chan []byte, packBuffers)
+	c.pieces, c.free = make(chan scanned), make(chan []byte, packBuffers)
 	for range packBuffers {
 		c.free <- nil // allocated when first needed: most trees are small
 	}
@@ -43,9 +44,9 @@ func (c *chunking) run(ctx context.Context, files []starling.File, sink func(Pie
 	for range PackWorkers {
 		g.Go(func() error {
 			for p := range c.pieces {
-				p.Digest = starling.DigestOf(p.Data)
+				c.hash(&p)
 				c.set(p.Index, starling.Chunk{Digest: p.Digest, Size: len(p.Data)})
-				if err := sink(p); err != nil {
+				if err := sink(p.Piece); err != nil {
 					return err
 				}
 				c.free <- p.Data[:MaxChunkBytes]
@@ -55,6 +56,17 @@ func (c *chunking) run(ctx context.Context, files []starling.File, sink func(Pie
 	}
 	err := g.Wait()
 	return c.chunks, err
+}
+
+// hash sets the digest of a chunk that was not recognized.
+func (c *chunking) hash(p *scanned) {
+	if !p.Digest.IsZero() {
+		return
+	}
+	p.Digest = starling.DigestOf(p.Data)
+	if p.atCut {
+		c.seen.add(starling.Chunk{Digest: p.Digest, Size: len(p.Data)}, p.Data[:MaxChunkBytes])
+	}
 }
 
 func (c *chunking) set(i int, chunk starling.Chunk) {
@@ -101,13 +113,14 @@ func (c *chunking) read(ctx context.Context, src *content) error {
 			return nil, ctx.Err()
 		}
 	}
-	err := scan(src, take, func(_ int, chunk []byte) error {
+	err := scan(src, c.seen, take, func(chunk scanned) error {
+		chunk.Index, chunk.Offset = c.index, c.offset
 		select {
-		case c.pieces <- Piece{Index: c.index, Offset: c.offset, Data: chunk}:
+		case c.pieces <- chunk:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		c.advance(len(chunk))
+		c.advance(len(chunk.Data))
 		if _, ok := c.known[c.offset]; ok {
 			return errKnownChunk
 		}
