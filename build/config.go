@@ -59,7 +59,8 @@ type Blobs interface {
 	// which read reads.
 	Upload(ctx context.Context, d starling.Digest, data []byte, older []starling.Digest,
 		read func(ctx context.Context, d starling.Digest, buf []byte) ([]byte, error)) (sent int, err error)
-	PutManifest(ctx context.Context, artifact starling.Digest, envelope []byte) error
+	// UploadManifest stores an envelope. It may send a patch against base, an earlier encoded manifest or nil.
+	UploadManifest(ctx context.Context, artifact starling.Digest, envelope, base []byte) error
 }
 
 // SandboxMode says when builds run in a sandbox.

@@ -12,6 +12,7 @@
 //	cache/<app>       tool caches that survive from one build of an app to its next
 //	checkouts/<app>   the committed files that the app's last build left unmodified; gone when Run ends
 //	saved/<app>       what of them the region's caches hold
+//	bases/<app>       chunks of the app's latest releases, as patch bases: see keptbases.go
 //	work/job-*        one directory per build: src, tmp, home; gone when the build ends
 //	work/job-*-git    the objects of its repositories, as hard links: see dotgit.go
 //	work/hook-*       the same for a hook, src being the artifact

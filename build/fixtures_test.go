@@ -206,7 +206,7 @@ func (b *testBlobs) Put(ctx context.Context, d starling.Digest, data []byte) err
 	return nil
 }
 
-func (b *testBlobs) PutManifest(_ context.Context, artifact starling.Digest, envelope []byte) error {
+func (b *testBlobs) UploadManifest(_ context.Context, artifact starling.Digest, envelope, _ []byte) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.manifests[artifact] = envelope

@@ -199,7 +199,7 @@ func (w *Worker) doHook(ctx context.Context, job *rpc.HookJob, out *buildLog, st
 		}
 		size *= 3 // the unpacked copy, whose small files take whole blocks
 	}
-	guard := &diskGuard{dirs: []string{dir}, limitBytes: limits.DiskMB<<20 + size, minFree: w.cfg.MinFreeBytes, makeRoom: w.checkouts.trim}
+	guard := &diskGuard{dirs: []string{dir}, limitBytes: limits.DiskMB<<20 + size, minFree: w.cfg.MinFreeBytes, makeRoom: w.makeRoom}
 	ctx, unwatch := guard.beside(ctx)
 	defer unwatch()
 	env, err := w.hookEnv(job, hooks, root)

@@ -110,7 +110,7 @@ func (b *testBlobs) store(t testing.TB, nameContent ...string) starling.Digest {
 		t.Fatal(err)
 	}
 	d := starling.DigestOf(payload)
-	if err := b.PutManifest(t.Context(), d, append([]byte("signed:"), payload...)); err != nil {
+	if err := b.UploadManifest(t.Context(), d, append([]byte("signed:"), payload...), nil); err != nil {
 		t.Fatal(err)
 	}
 	return d

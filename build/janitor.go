@@ -33,7 +33,8 @@ type kept struct {
 }
 
 func (w *Worker) clean(ctx context.Context) error {
-	w.checkouts.trim() // first, since checkouts are the cheapest to restore
+	w.bases.trim() // first, since bases and checkouts are the cheapest to restore
+	w.checkouts.trim()
 	var all []kept
 	for dir, l := range map[string]*locks{"mirrors": w.mirrors.locks, "cache": w.caches, imagesDir: w.caches} {
 		entries, err := os.ReadDir(filepath.Join(w.cfg.DataDir, dir))

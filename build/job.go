@@ -127,6 +127,7 @@ func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *dr
 	tidyUp = func() error {
 		defer release()
 		defer unlock()
+		w.bases.trim()
 		w.checkouts.keep(ws)
 		err := errors.Join(removeTree(ws.objects()), ws.remove(maxCacheBytes(spec)))
 		if imageDir != "" {
@@ -144,7 +145,7 @@ func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *dr
 		return nil, tidyUp, err
 	}
 
-	guard := &diskGuard{dirs: []string{ws.cache, ws.dir}, limitBytes: spec.DiskMB << 20, minFree: w.cfg.MinFreeBytes, makeRoom: w.checkouts.trim}
+	guard := &diskGuard{dirs: []string{ws.cache, ws.dir}, limitBytes: spec.DiskMB << 20, minFree: w.cfg.MinFreeBytes, makeRoom: w.makeRoom}
 	if job.Image != "" {
 		guard.dirs, guard.limitBytes = []string{ws.dir}, starling.MaxArtifactBytes
 	}

@@ -102,6 +102,7 @@ type packer struct {
 	out    *buildLog
 	before func() *starling.Manifest // of the release that runs; nil: none
 	layers cachedLayers              // of the previous import
+	bases  *buildBases               // nil: none are kept
 
 	trees    map[string]*starling.Manifest // by architecture; see archsOf
 	newBytes int64
@@ -109,7 +110,11 @@ type packer struct {
 
 func (w *Worker) newPacker(ctx context.Context, job *rpc.Job, what string, list *draft, out *buildLog) *packer {
 	before := sync.OnceValue(func() *starling.Manifest { return w.manifestOf(ctx, job.Running) })
-	return &packer{w: w, job: job, what: what, list: list, out: out, before: before, trees: map[string]*starling.Manifest{}}
+	p := &packer{w: w, job: job, what: what, list: list, out: out, before: before, trees: map[string]*starling.Manifest{}}
+	if job.Image == "" && w.cfg.Artifacts != nil { // an import keeps its layers instead
+		p.bases = w.bases.open(job.App.Name, w.cfg.Artifacts)
+	}
+	return p
 }
 
 // know avoids fetching the manifest of the running release if that is built, which may be nil.
@@ -148,12 +153,16 @@ func (p *packer) add(ctx context.Context, arch string, root *os.Root, kept *kept
 	if before != nil {
 		before, _ = before.ForArch(arch) // a new architecture has nothing to patch against
 	}
-	packing := artifact.Packing{Skip: func(name string) bool { return isLent(root, name) }}
+	packing := artifact.Packing{Index: p.w.chunkIndex, Skip: func(name string) bool { return isLent(root, name) }}
 	up := p.uploader(ctx)
 	if kept.recorded() {
 		packing.Incremental = &artifact.Incremental{History: &kept.history, Version: kept.record.Version, Missing: up.missing}
 	}
-	up.older = newOlder(p.w.cfg.Artifacts, before, &packing, p.layers)
+	source := p.w.cfg.Artifacts
+	if p.bases != nil {
+		source, up.keep = p.bases, p.bases.keeper(&packing, before != nil)
+	}
+	up.older = newOlder(source, before, &packing, p.layers)
 	m, err := up.pack(&packing, root)
 	switch {
 	case ctx.Err() != nil:
@@ -194,8 +203,17 @@ func (p *packer) finish(ctx context.Context, epoch int64, facts *artifact.Build)
 	}
 	done := &packed{digest: starling.DigestOf(encoded), manifest: m, newBytes: p.newBytes, attestation: attestation}
 	p.w.times.put(done.digest, m.Time)
+	var base []byte
+	if before := p.before(); before != nil {
+		if base, err = before.Encode(); err != nil {
+			p.w.log.Warn("cannot encode the running release's manifest as a patch base", "err", err)
+		}
+	}
+	if p.bases != nil {
+		p.bases.retain(m, p.before())
+	}
 	return done, p.uploader(ctx).call(ctx, "store the manifest", func(ctx context.Context) error {
-		return p.w.cfg.Blobs.PutManifest(ctx, done.digest, envelope)
+		return p.w.cfg.Blobs.UploadManifest(ctx, done.digest, envelope, base)
 	})
 }
 

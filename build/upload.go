@@ -1,7 +1,6 @@
 package build
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/internal/bufpool"
 	"github.com/starlingdeploy/starling/internal/inflight"
 	"github.com/starlingdeploy/starling/internal/patchbase"
 	"github.com/starlingdeploy/starling/internal/retry"
@@ -40,15 +40,30 @@ type uploader struct {
 	older *patchbase.Release // what the chunks may be made of
 	pace  patchbase.Pace
 	log   *slog.Logger
-	logf  func(format string, args ...any) // of the build; optional
+	logf  func(format string, args ...any)    // of the build; optional
+	keep  func(p *artifact.Piece, isNew bool) // gets each piece once the caches hold it; optional
 
 	uploads  *inflight.Group // set by pack
 	newBytes atomic.Int64    // uploaded
 
 	mu    sync.Mutex
 	seen  map[starling.Digest]struct{}
-	gap   []artifact.Piece // the window being filled
+	gap   []pooledPiece // the window being filled
 	bytes int
+}
+
+// pooledPiece is a piece whose data is in buf, from bufpool.
+type pooledPiece struct {
+	artifact.Piece
+	buf *[]byte
+}
+
+// release frees a piece that the caches hold.
+func (u *uploader) release(p *pooledPiece, isNew bool) {
+	if u.keep != nil {
+		u.keep(&p.Piece, isNew)
+	}
+	bufpool.Put(p.buf)
 }
 
 // pack packs the tree below root and returns when the caches hold all of its chunks.
@@ -69,8 +84,9 @@ func (u *uploader) add(p artifact.Piece) error {
 		return nil
 	}
 	u.seen[p.Digest] = struct{}{}
-	p.Data = bytes.Clone(p.Data)
-	u.gap = append(u.gap, p)
+	buf := bufpool.Get(len(p.Data))
+	p.Data = append((*buf)[:0], p.Data...)
+	u.gap = append(u.gap, pooledPiece{p, buf})
 	u.bytes += len(p.Data)
 	if len(u.gap) < windowPieces && u.bytes < windowBytes {
 		u.mu.Unlock()
@@ -89,13 +105,13 @@ func (u *uploader) flush() error {
 	return u.send(last)
 }
 
-func (u *uploader) take() []artifact.Piece {
+func (u *uploader) take() []pooledPiece {
 	w := u.gap
 	u.gap, u.bytes = nil, 0
 	return w
 }
 
-func (u *uploader) send(window []artifact.Piece) error {
+func (u *uploader) send(window []pooledPiece) error {
 	if len(window) == 0 {
 		return nil
 	}
@@ -118,12 +134,14 @@ func (u *uploader) send(window []artifact.Piece) error {
 		chunk := starling.Chunk{Digest: p.Digest, Size: len(p.Data)}
 		if !lacks[p.Digest] {
 			held = append(held, chunk)
+			u.release(&p, false)
 			continue
 		}
 		err := u.uploads.Go(chunk.Size, func(ctx context.Context) error {
-			err := u.upload(ctx, &p)
+			err := u.upload(ctx, &p.Piece)
 			if err == nil {
 				u.list(ctx, chunk)
+				u.release(&p, true)
 			}
 			return err
 		})

@@ -108,7 +108,7 @@ func upload(t *testing.T, caches *blobcache.Region, dir string, before *starling
 	return m, up.newBytes.Load()
 }
 
-func processorTime(t *testing.T) time.Duration {
+func processorTime(t testing.TB) time.Duration {
 	t.Helper()
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/internal/broadcast"
 	"github.com/starlingdeploy/starling/internal/fsutil"
 	"github.com/starlingdeploy/starling/internal/retry"
@@ -31,6 +32,8 @@ type Worker struct {
 	health     health
 	mirrors    *mirrors
 	checkouts  *keptCheckouts
+	bases      *keptBases
+	chunkIndex *artifact.ChunkIndex
 	caches     *locks // one per app
 	states     *cacheStates
 	saver      *cacheSaver
@@ -59,7 +62,7 @@ func New(ctx context.Context, cfg Config) (*Worker, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	for _, d := range []string{"mirrors", "cache", "saved", "work", imagesDir, checkoutsDir, mirrorUsersDir} {
+	for _, d := range []string{"mirrors", "cache", "saved", "work", imagesDir, checkoutsDir, basesDir, mirrorUsersDir} {
 		if err := os.MkdirAll(filepath.Join(cfg.DataDir, d), 0o700); err != nil {
 			return nil, fmt.Errorf("build: data directory: %w", err)
 		}
@@ -80,6 +83,10 @@ func New(ctx context.Context, cfg Config) (*Worker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("build: data directory: %w", err)
 	}
+	chunkIndex, err := artifact.NewChunkIndex()
+	if err != nil { // as in FIPS-only mode
+		cfg.Logger.Warn("unchanged build output will be hashed again", "err", err)
+	}
 	sum := sha256.Sum256([]byte(cfg.DataDir))
 	w := &Worker{
 		cfg:            cfg,
@@ -88,6 +95,8 @@ func New(ctx context.Context, cfg Config) (*Worker, error) {
 		health:         health{disk: selftest.NewDisk(cfg.DataDir, filepath.Join(cfg.DataDir, "work"))},
 		mirrors:        newMirrors(filepath.Join(cfg.DataDir, "mirrors"), g),
 		checkouts:      checkouts,
+		bases:          newKeptBases(&cfg),
+		chunkIndex:     chunkIndex,
 		caches:         newLocks(),
 		states:         states,
 		saver:          newCacheSaver(),
@@ -245,7 +254,7 @@ func (w *Worker) lease(ctx context.Context, slot int) (*rpc.Job, error) {
 }
 
 func (w *Worker) askForJob(ctx context.Context, slot int) (*rpc.Job, error) {
-	w.checkouts.trim()
+	w.makeRoom()
 	if err := w.quickTest(ctx); err != nil {
 		return nil, err
 	}
