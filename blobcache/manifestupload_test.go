@@ -49,7 +49,9 @@ func TestManifestsAreUploadedEncoded(t *testing.T) {
 			if c.byMachine {
 				caller = machine
 			}
-			store, _ := startServer(n, func(s *ServerConfig) { s.VerifyManifest = func([]byte, starling.Digest) error { return c.verdict } })
+			store, _ := startServer(n, func(s *ServerConfig) {
+				s.VerifyManifest = func([]byte, starling.Digest) error { return c.verdict }
+			})
 			if c.stored != nil {
 				if err := store.PutManifest(t.Context(), v1, c.stored); err != nil {
 					t.Fatal(err)

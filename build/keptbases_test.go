@@ -41,7 +41,7 @@ func TestWarmWorkerDownloadsNoBases(t *testing.T) {
 		received, sent := caches.downloaded.Swap(0), a.leader.completed.NewBytes
 		t.Logf("%s: %d bytes received, %d sent", what, received, sent)
 		if (received > 0) != downloads || sent > 1000 || caches.manifestBase != running {
-			t.Errorf("%s: want downloads: %v, and patches against %s; the manifest's base is %s", what, downloads, running, caches.manifestBase)
+			t.Errorf("%s: want downloads: %v, and base %s; the manifest's is %s", what, downloads, running, caches.manifestBase)
 		}
 	}
 	a.update(t)
