@@ -16,6 +16,7 @@ const module = "github.com/starlingdeploy/starling"
 // floors holds each package's floor, see ARCHITECTURE.md. Imports go down only;
 // packages on one floor never import each other.
 var floors = map[string]int{
+	"internal/lazyregexp":    -1,
 	"pkg/starling":           0,
 	"":                       1, // aliases for outside programs
 	"internal/fsutil":        0,

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 	"github.com/starlingdeploy/starling/internal/logtext"
 )
 
@@ -70,13 +71,13 @@ func commandFailure(exit error, program string, out *buildLog, offline bool) err
 	return withLog(reason, out)
 }
 
-var compilerErrorRE = regexp.MustCompile(`(?m)^.{0,120}(?:[Ee]rror: |error TS\d|error\[E\d|ERROR in ).{0,180}`)
+var compilerErrorRE = lazyregexp.New(`(?m)^.{0,120}(?:[Ee]rror: |error TS\d|error\[E\d|ERROR in ).{0,180}`)
 
 // withLog adds the first error and the end of a command's output to a reason.
 func withLog(reason string, out *buildLog) error {
 	text := out.lastLines(searchedLines, searchedBytes)
 	if last := logtext.LastLines(text, reasonLines); last != "" {
-		if first := compilerErrorRE.FindString(logtext.WithoutColours(text)); !strings.Contains(last, strings.TrimSpace(first)) {
+		if first := compilerErrorRE().FindString(logtext.WithoutColours(text)); !strings.Contains(last, strings.TrimSpace(first)) {
 			reason += "\n" + first + "\n…"
 		}
 		reason += "\n" + strings.ToValidUTF8(last[max(0, len(last)-reasonLogBytes):], "")

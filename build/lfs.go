@@ -12,12 +12,12 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -28,7 +28,7 @@ const (
 	maxPointerBytes = 1024 // github.com/git-lfs/git-lfs/blob/main/docs/spec.md
 )
 
-var pointerRE = regexp.MustCompile(`^version https?://[^\n]*/spec/[^\n]*\n(?:[^\n]*\n)*?oid sha256:([0-9a-f]{64})\nsize ([0-9]+)\n`)
+var pointerRE = lazyregexp.New(`^version https?://[^\n]*/spec/[^\n]*\n(?:[^\n]*\n)*?oid sha256:([0-9a-f]{64})\nsize ([0-9]+)\n`)
 
 // pointer is a parsed Git LFS pointer file.
 type pointer struct {
@@ -124,7 +124,7 @@ func readPointer(root *os.Root, name string) (pointer, bool) {
 	if err != nil {
 		return pointer{}, false
 	}
-	said := pointerRE.FindSubmatch(b)
+	said := pointerRE().FindSubmatch(b)
 	if said == nil {
 		return pointer{}, false
 	}

@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -28,10 +29,10 @@ var errHostDown = errors.New("the git host is unavailable")
 // Git has one exit status for all failures, so these match the messages of git, curl, ssh and git-lfs.
 var (
 	// permanentRE takes precedence, because a host also closes the connection after a refusal.
-	permanentRE = regexp.MustCompile(`(?i)permission denied|access denied|authentication fail|verification failed|certificate problem|` +
+	permanentRE = lazyregexp.New(`(?i)permission denied|access denied|authentication fail|verification failed|certificate problem|` +
 		`x509:|not our ref|repository not found|does not appear to be|no such host|no space left|quota exceeded|repository corruption|` +
 		`read-only file system|input/output error|file too large|(returned error:|HTTP) 40[0-7]`)
-	transientRE = regexp.MustCompile(`(?im)(returned error:|HTTP|HTTP code|failed, response) (408|429|5\d\d)\b|server error|rate limit|` +
+	transientRE = lazyregexp.New(`(?im)(returned error:|HTTP|HTTP code|failed, response) (408|429|5\d\d)\b|server error|rate limit|` +
 		`connection (was )?(reset|refused|closed)|closed by remote|broken pipe|(failed to|couldn't|could not) connect|` +
 		`timed out|(i/o|handshake|connection) timeout|not responding|too slow|no route to host|network is unreachable|` +
 		`(early|unexpected|:) EOF|unexpected disconnect|hung up|empty reply|transfer closed|(recv|send) failure|bytes missing|` +
@@ -52,7 +53,7 @@ func (g *git) isOutage(ctx context.Context, stderr string) bool {
 		dns, failed := errors.AsType[*net.DNSError](err)
 		return !failed || !dns.IsNotFound
 	}
-	return !permanentRE.MatchString(stderr) && transientRE.MatchString(stderr)
+	return !permanentRE().MatchString(stderr) && transientRE().MatchString(stderr)
 }
 
 // loggedArtifacts writes the caches' first error to a hook's log. artifact.Fetch retries it.

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -20,7 +21,7 @@ const commitPatience = 45 * time.Second
 const maxRefBytes = 250
 
 var (
-	shortIDRE = regexp.MustCompile(`^[0-9a-f]{4,63}$`)
+	shortIDRE = lazyregexp.New(`^[0-9a-f]{4,63}$`)
 	// badRefRE matches names that git rejects (git-check-ref-format) or parses as a revision expression.
 	badRefRE = regexp.MustCompile(`^[-/.]|[\x00-\x20\x7f~^:?*\[\\]|\.\.|@\{|//|[/.]$`)
 )
@@ -69,7 +70,7 @@ func (m *mirrors) resolve(ctx context.Context, repo, ref string, out *buildLog) 
 	switch {
 	case id != "":
 		return id, nil
-	case shortIDRE.MatchString(ref):
+	case shortIDRE().MatchString(ref):
 		return m.resolveShort(ctx, repo, ref, anyID)
 	}
 	return "", fmt.Errorf("%s has no branch or tag named %s", starling.MaskURLs(repo), ref)

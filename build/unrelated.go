@@ -40,7 +40,7 @@ func (s *selection) previousHead(ctx context.Context, pin *rpc.Pin) (string, err
 		return "", err
 	}
 	newestManual := ""
-	for _, id := range strings.Fields(said.lines()) {
+	for id := range strings.FieldsSeq(said.lines()) {
 		if id == pin.Pushed {
 			return cmp.Or(newestManual, id), nil
 		}

@@ -84,7 +84,7 @@ func insertChain(x *txn, l *line) error {
 		return err
 	}
 	for c := range rows[AuditChain](x.scan(tableAuditChains, byID, nil)) {
-		if !chainRE.MatchString(c.rec.Chain) {
+		if !chainRE().MatchString(c.rec.Chain) {
 			return fmt.Errorf("%.80q is not an audit chain name", c.rec.Chain)
 		}
 	}

@@ -6,10 +6,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -19,7 +19,7 @@ const (
 	maxAuditHeadBytes = 16 << 10
 )
 
-var chainRE = regexp.MustCompile(`^[a-z0-9-]{1,63}\.[0-9A-Za-z-]{1,40}$`)
+var chainRE = lazyregexp.New(`^[a-z0-9-]{1,63}\.[0-9A-Za-z-]{1,40}$`)
 
 // AuditBlock holds the entries First to Last of a chain. Entry hashes are computed on reading, because they would take
 // more space than the rest.
@@ -76,7 +76,7 @@ func (b *AuditBlock) corrupt(why string) error {
 
 // continues checks that b goes beyond a chain's end and agrees with it, unless it begins after a gap.
 func (b *AuditBlock) continues(end starling.AuditMark) error {
-	if !chainRE.MatchString(b.Chain) || b.First == 0 || len(b.Head) > maxAuditHeadBytes || len(b.Data) > MaxRecordBytes/2 {
+	if !chainRE().MatchString(b.Chain) || b.First == 0 || len(b.Head) > maxAuditHeadBytes || len(b.Data) > MaxRecordBytes/2 {
 		return b.corrupt("out of bounds")
 	}
 	joint, last := b.Prev, b.Prev

@@ -171,7 +171,7 @@ func quoteNumbers(text []byte) ([]byte, error) {
 		case json.Delim('}'), json.Delim(']'):
 			depth--
 		}
-		if n, ok := t.(json.Number); ok && !plainNumber.MatchString(string(n)) {
+		if n, ok := t.(json.Number); ok && !plainNumber().MatchString(string(n)) {
 			out, copied = fmt.Appendf(out, "%s%q", text[copied:end-len(n)], n), end
 		}
 	}

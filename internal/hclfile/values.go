@@ -12,14 +12,15 @@ import (
 	"github.com/zclconf/go-cty/cty/convert"
 
 	"github.com/starlingdeploy/starling/internal/input"
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 const maxAmbiguities = 20 // reported per file
 
 var (
 	number      = regexp.MustCompile(`^-?[0-9][0-9.eE+-]*$`)
-	plainNumber = regexp.MustCompile(`^-?(0|[1-9][0-9]{0,30})(\.[0-9]{0,30}[1-9])?$`) // HCL preserves the spelling of these
-	date        = regexp.MustCompile(`^[0-9]{4}-[0-9]{2}-[0-9]{2}$`)                  // HCL evaluates a date as two subtractions
+	plainNumber = lazyregexp.New(`^-?(0|[1-9][0-9]{0,30})(\.[0-9]{0,30}[1-9])?$`) // HCL preserves the spelling of these
+	date        = regexp.MustCompile(`^[0-9]{4}-[0-9]{2}-[0-9]{2}$`)              // HCL evaluates a date as two subtractions
 )
 
 // KeepNumbers preserves the spelling of numbers such as 1.10 and 010 in each field for whose dotted path in returns
@@ -90,7 +91,7 @@ func (w *walk) value(field string, at *hclsyntax.Expression) {
 func (w *walk) number(field string, at *hclsyntax.Expression) {
 	place := (*at).Range()
 	switch written := place.SliceBytes(w.file.Bytes); {
-	case !number.Match(written) || plainNumber.Match(written):
+	case !number.Match(written) || plainNumber().Match(written):
 	case w.in(field), hasLongExpansion(*at):
 		*at = &hclsyntax.LiteralValueExpr{Val: cty.StringVal(string(written)), SrcRange: place}
 	default:

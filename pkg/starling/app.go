@@ -4,9 +4,10 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 // Duration is a time.Duration whose text form is that of time.ParseDuration ("15m").
@@ -185,21 +186,21 @@ const (
 )
 
 // Names of apps, regions and nodes: DNS labels.
-var nameRE = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
+var nameRE = lazyregexp.New(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
 // CheckName refuses anything that is not a DNS label of at most 63 bytes.
 func CheckName(field, s string) error {
-	if !nameRE.MatchString(s) {
+	if !nameRE().MatchString(s) {
 		return Invalidf(field, "%.80q: use at most 63 lower-case letters, digits and dashes, starting and ending with a letter or digit", s)
 	}
 	return nil
 }
 
-var shaRE = regexp.MustCompile(`^[0-9a-f]{40}([0-9a-f]{24})?$`)
+var shaRE = lazyregexp.New(`^[0-9a-f]{40}([0-9a-f]{24})?$`)
 
 // CheckSHA refuses anything that is not a full git object name.
 func CheckSHA(s string) error {
-	if !shaRE.MatchString(s) {
+	if !shaRE().MatchString(s) {
 		return Invalidf("sha", "%.80q: want the full commit SHA, 40 or 64 lower-case hex digits (git rev-parse HEAD)", s)
 	}
 	return nil

@@ -3,10 +3,11 @@ package starling
 import (
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 // Bounds of provenance.
@@ -37,7 +38,7 @@ type ProvenanceDemand struct {
 	BuiltFor []string `json:"built_for,omitempty"` // other apps whose builds are accepted too
 }
 
-var signerRE = regexp.MustCompile(`^[a-z0-9*-]{1,63}/[a-z0-9*-]{1,63}$`)
+var signerRE = lazyregexp.New(`^[a-z0-9*-]{1,63}/[a-z0-9*-]{1,63}$`)
 
 func (p *ProvenanceDemand) validate() error {
 	switch {
@@ -49,7 +50,7 @@ func (p *ProvenanceDemand) validate() error {
 		return Invalidf("deploy.provenance", "a list exceeds the limit of %d names: use * to match several signers", MaxDemandNames)
 	}
 	for _, s := range p.Signers {
-		if !signerRE.MatchString(s) {
+		if !signerRE().MatchString(s) {
 			return Invalidf("deploy.provenance.signers", "%.80q: want a worker's region and name, such as us-east/builder-1 or */builder-*", s)
 		}
 	}

@@ -5,9 +5,10 @@ import (
 	"maps"
 	"math"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 // Container says that an app's artifacts are container images, and how machines run them.
@@ -70,7 +71,7 @@ func (d *DeploySpec) validateContainer() error {
 		return Invalidf("deploy.systemd_unit", "cannot be combined with a container image")
 	case d.User != "":
 		return WithHint("deploy.user", "set user in the container block", "names a user of the host, and containers have their own")
-	case c.User != "" && !containerUserRE.MatchString(c.User):
+	case c.User != "" && !containerUserRE().MatchString(c.User):
 		return Invalidf("deploy.container.user", "%.80q: use a name or number, optionally followed by :GROUP", c.User)
 	case c.DataDir != "" && (!path.IsAbs(c.DataDir) || CheckPath(c.DataDir[1:]) != nil):
 		return Invalidf("deploy.container.data_dir", "%.80q is not a clean absolute path below /", c.DataDir)
@@ -134,7 +135,7 @@ func (c *Container) validateVolumes() error {
 		at := c.Volumes[name]
 		top, _, _ := strings.Cut(strings.TrimPrefix(at, "/"), "/")
 		switch {
-		case !volumeNameRE.MatchString(name):
+		case !volumeNameRE().MatchString(name):
 			return WithHint(field, `write volumes = { data = "/var/lib/app" }`, "%.40q: a name has at most 64 lower-case letters, digits, dashes and underscores", name)
 		case !path.IsAbs(at) || CheckPath(at[1:]) != nil:
 			return Invalidf(field+"."+name, "%.80q is not a clean absolute path below /", at)
@@ -148,4 +149,4 @@ func (c *Container) validateVolumes() error {
 	return nil
 }
 
-var volumeNameRE = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,63}$`)
+var volumeNameRE = lazyregexp.New(`^[a-z0-9][a-z0-9_-]{0,63}$`)

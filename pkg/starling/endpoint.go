@@ -87,7 +87,7 @@ func (s *Serving) Plain() *Serving {
 		return nil
 	}
 	for _, p := range s.Processes {
-		if !processNameRE.MatchString(p.Name) || !validPorts(p.Ports) || len(p.Copies) > MaxCopies ||
+		if !processNameRE().MatchString(p.Name) || !validPorts(p.Ports) || len(p.Copies) > MaxCopies ||
 			slices.ContainsFunc(p.Copies, func(c EndpointCopy) bool { return !validPorts(c.Ports) }) {
 			return nil
 		}
@@ -104,7 +104,7 @@ const maxDeploymentID = 64
 
 func validPorts(ports map[string]int) bool {
 	for name, port := range ports {
-		if port < 1 || port > 65535 || name != "" && !portNameRE.MatchString(name) {
+		if port < 1 || port > 65535 || name != "" && !portNameRE().MatchString(name) {
 			return false
 		}
 	}

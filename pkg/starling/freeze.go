@@ -2,10 +2,11 @@ package starling
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 // Freeze is a window in which no step of a roll-out begins. It recurs, every day or on some
@@ -32,7 +33,7 @@ const maxFreezeChain = 400
 
 var weekdays = []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
 
-var zoneRE = regexp.MustCompile(`^[A-Za-z0-9_+-]{1,32}(/[A-Za-z0-9_+-]{1,32}){0,2}$`)
+var zoneRE = lazyregexp.New(`^[A-Za-z0-9_+-]{1,32}(/[A-Za-z0-9_+-]{1,32}){0,2}$`)
 
 func checkFreezes(field string, all []Freeze) error {
 	if len(all) > MaxFreezes {
@@ -72,7 +73,7 @@ func (f *Freeze) Validate(field string) error {
 	if _, err := clockTime(f.To); err != nil {
 		return Invalidf(field+".to", "%.40q: want a time of day like 06:00, no later than 24:00", f.To)
 	}
-	if f.Zone != "" && !zoneRE.MatchString(f.Zone) {
+	if f.Zone != "" && !zoneRE().MatchString(f.Zone) {
 		return Invalidf(field+".zone", "%.40q: want a name like Europe/Berlin or UTC", f.Zone)
 	}
 	return nil

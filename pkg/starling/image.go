@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 // ImageRef is a parsed reference such as registry.example/shop:1.4.
@@ -22,8 +24,8 @@ const maxImageRefBytes = 512
 var (
 	registryRE      = regexp.MustCompile(`^(?:[A-Za-z0-9](?:[A-Za-z0-9.-]*[A-Za-z0-9])?|\[[0-9A-Fa-f:]+\])(?::[0-9]{1,5})?$`)
 	repositoryRE    = regexp.MustCompile(`^[a-z0-9]+(?:(?:[._/]|__|-+)[a-z0-9]+)*$`)
-	imageTagRE      = regexp.MustCompile(`^\w[\w.-]{0,127}$`)
-	containerUserRE = regexp.MustCompile(`^[\w.-]{1,32}(?::[\w.-]{1,32})?$`)
+	imageTagRE      = lazyregexp.New(`^\w[\w.-]{0,127}$`)
+	containerUserRE = lazyregexp.New(`^[\w.-]{1,32}(?::[\w.-]{1,32})?$`)
 )
 
 // ParseImageRef parses a reference as Docker does: a name without a registry is on docker.io. field names it in errors.
@@ -38,7 +40,7 @@ func ParseImageRef(field, text string) (ImageRef, error) {
 		}
 	}
 	if i := strings.LastIndexByte(name, ':'); i > strings.LastIndexByte(name, '/') {
-		if name, ref.Tag = name[:i], name[i+1:]; !imageTagRE.MatchString(ref.Tag) {
+		if name, ref.Tag = name[:i], name[i+1:]; !imageTagRE().MatchString(ref.Tag) {
 			return ImageRef{}, invalid
 		}
 	}

@@ -5,10 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 const (
@@ -175,7 +176,7 @@ func (d *ImageDeclarations) volumeWarnings(c, previous *Container) (out []string
 	return append(out, fmt.Sprintf(lost, strings.Join(missing, ", "), "in the container block, set volumes = { "+strings.Join(entries, ", ")+" }"))
 }
 
-var volumeWordRE = regexp.MustCompile(`[a-z][a-z0-9_-]{3,31}`) // longer than HCL's keyword "for"
+var volumeWordRE = lazyregexp.New(`[a-z][a-z0-9_-]{3,31}`) // longer than HCL's keyword "for"
 
 // suggestVolumeName returns the name that a path had in the previous release, or else one that neither release uses.
 func suggestVolumeName(at string, taken, previous map[string]string) string {
@@ -184,7 +185,7 @@ func suggestVolumeName(at string, taken, previous map[string]string) string {
 			return name
 		}
 	}
-	word := cmp.Or(volumeWordRE.FindString(strings.ToLower(path.Base(at))), "data")
+	word := cmp.Or(volumeWordRE().FindString(strings.ToLower(path.Base(at))), "data")
 	name := word
 	for n := 2; taken[name] != "" || previous[name] != ""; n++ {
 		name = word + strconv.Itoa(n)

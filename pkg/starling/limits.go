@@ -2,8 +2,9 @@ package starling
 
 import (
 	"maps"
-	"regexp"
 	"slices"
+
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 // Limits bounds the resources that a release may use on a machine. A zero field means no limit.
@@ -47,7 +48,7 @@ func AddUsers(a, b map[string]int) map[string]int {
 }
 
 // userRE matches a Unix user name.
-var userRE = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.-]{0,31}$`)
+var userRE = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_.-]{0,31}$`)
 
 // LimitsOrNone returns the limits, all zero where the spec has none.
 func (d *DeploySpec) LimitsOrNone() Limits {
@@ -61,7 +62,7 @@ func (d *DeploySpec) LimitsOrNone() Limits {
 func (d *DeploySpec) validateLimits() error {
 	l := d.LimitsOrNone()
 	switch {
-	case d.User != "" && !userRE.MatchString(d.User):
+	case d.User != "" && !userRE().MatchString(d.User):
 		return Invalidf("deploy.user", "%.40q: want a user name on the machines, e.g. web", d.User)
 	case d.SystemdUnit != "" && (d.User != "" || d.Limits != nil):
 		return Invalidf("deploy.systemd_unit", "user and limits belong in the systemd unit: remove them")

@@ -2,10 +2,11 @@ package starling
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 // Limits on reading apps' output.
@@ -17,11 +18,11 @@ const (
 	maxMachinePlaceBytes = 40
 )
 
-var partRE = regexp.MustCompile(`^[a-z][a-z0-9-]{0,31}(\.[1-9][0-9]?)?$`)
+var partRE = lazyregexp.New(`^[a-z][a-z0-9-]{0,31}(\.[1-9][0-9]?)?$`)
 
 // checkPart validates the name of a process or of one of its copies. The empty name is allowed.
 func checkPart(name string) error {
-	if name != "" && !partRE.MatchString(name) {
+	if name != "" && !partRE().MatchString(name) {
 		return WithHint("process", "use the name from the app file, or a name like web.2 for one copy", "%.80q is not a process name", name)
 	}
 	return nil

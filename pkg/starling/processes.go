@@ -3,10 +3,11 @@ package starling
 import (
 	"errors"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 // Process is one of several programs that a release runs side by side. Unset fields are inherited from the DeploySpec.
@@ -42,7 +43,7 @@ const (
 // MainProcess names the process that keeps the app's ports when a single-process app is split into several.
 const MainProcess = "web"
 
-var processNameRE = regexp.MustCompile(`^[a-z][a-z0-9-]{0,31}$`)
+var processNameRE = lazyregexp.New(`^[a-z][a-z0-9-]{0,31}$`)
 
 // Part is a separately supervised unit of a release: the whole release, one process, or one copy of a process.
 type Part struct {
@@ -162,7 +163,7 @@ func (d *DeploySpec) validateProcesses() error {
 		field := "deploy.process." + name
 		copies += max(1, p.Count)
 		switch {
-		case !processNameRE.MatchString(name):
+		case !processNameRE().MatchString(name):
 			return Invalidf("deploy.process", "%.40q: a process name must be at most 32 lower-case letters, digits and dashes, starting with a letter", name)
 		case len(p.Run) == 0 && d.Container == nil:
 			return Invalidf(field+".run", "is missing: specify the command that starts the process")

@@ -22,4 +22,4 @@ func CheckRef(s string) error {
 }
 
 // IsSHA reports whether s is the full id of a commit.
-func IsSHA(s string) bool { return shaRE.MatchString(s) }
+func IsSHA(s string) bool { return shaRE().MatchString(s) }

@@ -5,10 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 // Act is a permission that a rule or token can grant.
@@ -137,7 +138,7 @@ func (g *Grant) Check(at string) error {
 			return Invalidf(field, "%s is not permitted for role %s: use %s", a, g.Role, a.Role())
 		}),
 		checkItems(at+"apps", g.Apps, func(field, s string) error {
-			if !nameRE.MatchString(strings.ReplaceAll(s, "*", "x")) {
+			if !nameRE().MatchString(strings.ReplaceAll(s, "*", "x")) {
 				return Invalidf(field, "%.80q: want an app name, with * as a wildcard", s)
 			}
 			return nil
@@ -168,14 +169,14 @@ func checkSubject(field, s string) error {
 	return nil
 }
 
-var appLabelRE = regexp.MustCompile(`^[A-Za-z0-9_./-]{1,63}$`)
+var appLabelRE = lazyregexp.New(`^[A-Za-z0-9_./-]{1,63}$`)
 
 func checkLabels(field string, labels map[string]string) error {
 	if len(labels) > MaxLabels {
 		return Invalidf(field, "%d labels exceed the limit of %d", len(labels), MaxLabels)
 	}
 	for _, k := range slices.Sorted(maps.Keys(labels)) {
-		if !appLabelRE.MatchString(k) || !appLabelRE.MatchString(labels[k]) {
+		if !appLabelRE().MatchString(k) || !appLabelRE().MatchString(labels[k]) {
 			return Invalidf(field, "%.80q = %.80q: use 1 to 63 letters, digits and _./- for each", k, labels[k])
 		}
 	}

@@ -3,10 +3,11 @@ package starling
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 // Bounds of secrets.
@@ -39,11 +40,11 @@ type SecretStatus struct {
 	Named   bool      `json:"named" doc:"Whether the app's current spec references the secret"`
 }
 
-var secretNameRE = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$`)
+var secretNameRE = lazyregexp.New(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$`)
 
 // CheckSecretName rejects a name that is reserved, or valid for neither a variable nor a file.
 func CheckSecretName(field, name string) error {
-	if !secretNameRE.MatchString(name) {
+	if !secretNameRE().MatchString(name) {
 		return Invalidf(field, "%.80q: a secret name must be at most 128 letters, digits, underscores, dashes and dots, and must not start with a dash or a dot", name)
 	}
 	if strings.HasPrefix(name, ownPrefix) {

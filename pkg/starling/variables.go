@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 // EnvFor sets environment variables on the machines that a selector matches.
@@ -32,7 +34,7 @@ const (
 var envNameRE = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 
 // portNameRE matches a port name, which becomes the variable $PORT_NAME.
-var portNameRE = regexp.MustCompile(`^[a-z][a-z0-9_]{0,31}$`)
+var portNameRE = lazyregexp.New(`^[a-z][a-z0-9_]{0,31}$`)
 
 // Surrounded reports whether the spec sets variables, secrets, ports or processes. If so, expanding an unset variable
 // is an error. Otherwise the reference stays literal, for compatibility with the first release.
@@ -89,7 +91,7 @@ func (d *DeploySpec) validateSurroundings() error {
 	for _, name := range slices.Sorted(maps.Keys(d.Ports)) {
 		port := d.Ports[name]
 		switch {
-		case !portNameRE.MatchString(name):
+		case !portNameRE().MatchString(name):
 			return Invalidf("deploy.ports", "%.40q: a port name must consist of lower-case letters, digits and _, starting with a letter", name)
 		case port < 0 || port > 65535:
 			return Invalidf("deploy.ports."+name, "%d is not between 0 and 65535", port)

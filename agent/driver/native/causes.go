@@ -14,6 +14,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/agent/sockets"
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 // likelyCause implements portHandler.
@@ -38,11 +39,11 @@ func (m *member) likelyCause(failure error) string {
 }
 
 // dependencyInitRE matches the stack frame of a Go package's initialization, in a module other than the app's.
-var dependencyInitRE = regexp.MustCompile(`(?m)^(\S{1,100})\.init(?:\.\d+)?\(\)\n\t\S+@v\d`)
+var dependencyInitRE = lazyregexp.New(`(?m)^(\S{1,100})\.init(?:\.\d+)?\(\)\n\t\S+@v\d`)
 
 // dependencyAdvice explains a panic before a Go program's own code runs.
 func dependencyAdvice(failure error) string {
-	m := dependencyInitRE.FindStringSubmatch(failure.Error())
+	m := dependencyInitRE().FindStringSubmatch(failure.Error())
 	if m == nil {
 		return ""
 	}
