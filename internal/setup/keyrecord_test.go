@@ -22,7 +22,7 @@ func TestSaveRecordsOnlyWhatARestoreWouldUse(t *testing.T) {
 		}
 	}
 	write := func(file string, content []byte) { must(os.WriteFile(file, content, 0o600)) }
-	first, second, text := randomBytes(32), randomBytes(32), base64.StdEncoding.EncodeToString
+	first, second, text := randomBytes(32), randomBytes(16), base64.StdEncoding.EncodeToString
 	ca, err := pki.NewCA("c", time.Now())
 	must(err)
 	k := RegionKeys{Region: "r", AgentFile: etc + "/agent.hcl", InlineGossip: text(first), Keyring: etc + "/ring", CA: etc + "/ca.pem"}

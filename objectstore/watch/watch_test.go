@@ -51,7 +51,12 @@ func TestRefusalsAreFoundAndClearedAtLowCost(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
 		go func() { done <- w.Run(ctx) }()
-		defer func() { cancel(); <-done }()
+		defer func() {
+			cancel()
+			if err := <-done; !errors.Is(err, context.Canceled) {
+				t.Error(err)
+			}
+		}()
 		after := func(d time.Duration, denied string, want error) {
 			t.Helper()
 			store.denied.Store(denied)
