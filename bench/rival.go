@@ -36,7 +36,7 @@ type post struct {
 
 var rivals = []rival{aria2, libtorrent}
 
-// Rivals names the programs that a swarm can be compared with.
+// Rivals names the BitTorrent clients that a swarm can be compared with.
 func Rivals() []string {
 	var names []string
 	for _, r := range rivals {
@@ -45,18 +45,26 @@ func Rivals() []string {
 	return names
 }
 
+func compareChoices() string {
+	return strings.Join(append(Rivals(), krakenShipped, krakenTuned), ", ")
+}
+
 func rivalNamed(name string) (rival, error) {
 	for _, r := range rivals {
 		if r.name == name {
 			return r, nil
 		}
 	}
-	return rival{}, starling.Invalidf("--compare", "%.40q is not known, these are: %s", name, strings.Join(Rivals(), ", "))
+	return rival{}, starling.Invalidf("--compare", "%.40q is not known, these are: %s", name, compareChoices())
 }
 
 // systems of the rivals that are wanted, with notes on those that are not installed.
 func (c SwarmConfig) rivals(s *stand) (out []system, notes []string, err error) {
 	for _, name := range c.Compare {
+		if isKraken(name) {
+			out = append(out, c.krakenSystem(name, s))
+			continue
+		}
 		r, err := rivalNamed(name)
 		if err != nil {
 			return nil, nil, err

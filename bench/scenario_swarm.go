@@ -3,7 +3,6 @@ package bench
 import (
 	"context"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/bench/trial"
@@ -29,7 +28,8 @@ func swarmScenario(env Env) *trial.Scenario {
 	p.IntVar(&c.CellSize, "cell-size", 0, "machines of a cell at most, in a region of several; then watches the idle agents, too; 0: one cell")
 	p.DurationVar(&c.Rest, "rest", 10*time.Second, "`time` that machines are given to come to rest, with --cell-size; they close what they do not use within four minutes")
 	p.IntVar(&c.Rounds, "rounds", 1, "rounds of each system, in turns; medians are reported")
-	p.StringSliceVar(&c.Compare, "compare", nil, "measure other `programs` beside it: "+strings.Join(Rivals(), ", "))
+	p.StringSliceVar(&c.Compare, "compare", nil, "measure other `programs` beside it: "+compareChoices())
+	p.StringVar(&c.Kraken, "kraken", "", "`folder` with a built checkout of github.com/uber/kraken, for --compare")
 	p.BoolVar(&c.Baseline, "baseline", false, "measure one stream of bare quic-go beside it")
 	p.IntVar(&c.Deployments, "deployments", 1, "deployments of new content in each round; every one must reach all machines")
 	p.StringVar(&faults, "faults", "", "a failure `script`, like \"kill 10% at 50%; slow 1 at 0%; kill cache at 3s; cut 50% at 30% for 30s\"")
@@ -40,6 +40,7 @@ func swarmScenario(env Env) *trial.Scenario {
 	folder(s, &c.Dir, env.Temp)
 	starlingBinary(s, &c.Bin, env)
 	trial.Place(p, "curves") // of what is printed, not of what is measured
+	trial.Place(p, "kraken")
 	trial.Optional(p, "tcp", "baseline", "deployments")
 	s.Metrics = swarmMetrics()
 	s.Check = func() (err error) {
@@ -54,6 +55,11 @@ func swarmScenario(env Env) *trial.Scenario {
 		}
 		if c.Tree != "" {
 			if c.Tree, err = filepath.Abs(c.Tree); err != nil {
+				return err
+			}
+		}
+		if c.Kraken != "" {
+			if c.Kraken, err = filepath.Abs(c.Kraken); err != nil {
 				return err
 			}
 		}

@@ -35,6 +35,7 @@ type SwarmConfig struct {
 	Seed        uint64
 	Dir         string        // where the data goes; "": where temporary files go
 	Compare     []string      // other programs to measure beside it, see Rivals
+	Kraken      string        // absolute path of a built checkout, for "kraken" and "kraken-tuned" in Compare
 	Faults      []Fault       // befall Starling only; not with Delta
 	Delta       float64       // over 0: a second artifact with this share of the bytes changed follows
 	Simulate    bool          // the same in the simulator, too
@@ -89,9 +90,12 @@ type PeerResult struct {
 // Check refuses what cannot be measured.
 func (c SwarmConfig) Check() error {
 	for _, name := range c.Compare {
-		if _, err := rivalNamed(name); err != nil {
+		if _, err := rivalNamed(name); err != nil && !isKraken(name) {
 			return err
 		}
+	}
+	if err := c.checkKraken(); err != nil {
+		return err
 	}
 	switch {
 	case c.RateMbit < 0:
