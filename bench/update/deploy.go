@@ -1,6 +1,7 @@
 package update
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,35 +30,75 @@ const (
 	maxIdleChecks = 20
 )
 
-// cluster has a server, a cache, a worker and the machines, each on its own host.
+// cluster has a server, a cache, a worker and the machines, each on its own host. A pusher replaces the worker.
 type cluster struct {
 	*world.World
 	network *lab.Lab
 	api     *client.Client
 	src     *source
+	cfg     *config
+
+	gitDir   string // holds the worker's git wrapper
+	pushAddr string
 }
 
-func (c *config) measureStarling(ctx context.Context, src *source, dir string, out costs) (err error) {
-	r := &cluster{src: src}
-	if r.network, err = lab.Up(3 + c.machines); err != nil {
-		return err
+// newNetwork creates hosts, and limits all of their links to the configured rate.
+func (c *config) newNetwork(hosts int) (*lab.Lab, error) {
+	network, err := lab.Up(hosts)
+	if err != nil || c.rateMbit == 0 {
+		return network, err
 	}
-	defer func() { err = errors.Join(err, r.network.Down()) }()
+	for _, h := range network.Hosts() {
+		if err := network.Shape(h, float64(c.rateMbit)); err != nil {
+			return nil, errors.Join(err, network.Down())
+		}
+	}
+	return network, nil
+}
+
+func (r *cluster) newWorld(dir string) (*world.World, error) {
 	var hosts []world.Host
 	for _, h := range r.network.Hosts() {
 		hosts = append(hosts, world.Host{IP: h.IP, Prefix: h.Prefix(), Dial: h.Dial})
 	}
-	if r.World, err = world.New(c.bin, dir, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: c.machines}, hosts...); err != nil {
+	size := world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: r.cfg.machines}
+	if r.cfg.push {
+		return world.New(r.cfg.bin, dir, size, hosts[:len(hosts)-1]...)
+	}
+	if err := installGitWrapper(r.gitDir); err != nil {
+		return nil, err
+	}
+	size.Workers = 1
+	worker := &hosts[size.Servers+size.Caches]
+	worker.Prefix = append(worker.Prefix, "env", "PATH="+r.gitDir+":"+os.Getenv("PATH"))
+	return world.New(r.cfg.bin, dir, size, hosts...)
+}
+
+func (c *config) measureStarling(ctx context.Context, src *source, dir string, out costs) (err error) {
+	r := &cluster{src: src, cfg: c, gitDir: dir + "-git"}
+	if r.network, err = c.newNetwork(3 + c.machines); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, r.network.Down()) }()
+	if r.World, err = r.newWorld(dir); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, trial.Wrong(r.Crashed()), r.Close(), os.RemoveAll(dir)) }()
+	if c.push {
+		stop, proxyErr := r.proxyAPI()
+		if proxyErr != nil {
+			return proxyErr
+		}
+		defer func() { err = errors.Join(err, stop()) }()
+	}
 	if err := r.start(ctx); err != nil {
 		return err
 	}
+	early := cmp.Or(r.app().Deploy.Keep, starling.DefaultKeep) - 1
 	for _, step := range []struct {
 		name, script string
 		rounds       int
-	}{{stepFirst, src.change, 1}, {stepEarly, src.change, 1}, {stepUpdate, src.change, c.rounds}, {stepInsertion, src.insert, 1}} {
+	}{{stepFirst, src.change, 1}, {stepEarly, src.change, early}, {stepUpdate, src.change, c.rounds}, {stepInsertion, src.insert, 1}} {
 		if step.script == "" {
 			continue
 		}
@@ -80,41 +121,92 @@ func (r *cluster) start(ctx context.Context) error {
 		return err
 	}
 	r.api = clients["r1"]
-	_, err = r.api.ApplyApp(ctx, starling.App{
+	_, err = r.api.ApplyApp(ctx, r.app(), nil)
+	return err
+}
+
+func (r *cluster) app() starling.App {
+	app := starling.App{
 		Name: appName, Source: starling.SourceSpec{Git: r.src.repo},
 		Build: &starling.BuildSpec{Command: []string{"true"}, Output: "out", DiskMB: 20_000},
 		Deploy: starling.DeploySpec{
 			Keep: 2, Run: []string{"sleep", "1000000"}, Drain: starling.Duration(time.Millisecond), Strategy: starling.Strategy{Waves: []string{"100%"}},
 			Health: &starling.Health{Exec: []string{"true"}, HealthyAfter: starling.Duration(time.Millisecond)},
 		},
-	}, nil)
-	return err
+	}
+	if r.src.rewritten {
+		app.Build, app.Deploy = &starling.BuildSpec{Command: []string{"cp", "-R", "out", "dist"}, Output: "dist"}, starling.DeploySpec{}
+	}
+	if r.cfg.push {
+		app.Source, app.Build = starling.SourceSpec{}, nil
+	}
+	return app
 }
 
-// deploy commits a change and measures its deployment.
-func (r *cluster) deploy(ctx context.Context, script string) (none cost, _ error) {
+// deploy makes a change and measures its deployment.
+func (r *cluster) deploy(ctx context.Context, script string) (cost, error) {
+	began := time.Now()
 	if err := r.src.edit(ctx, script); err != nil {
+		return cost{}, err
+	}
+	if r.cfg.push {
+		return r.deployPushed(ctx, time.Since(began))
+	}
+	return r.deployCommitted(ctx)
+}
+
+func (r *cluster) deployPushed(ctx context.Context, build time.Duration) (none cost, _ error) {
+	_, _, syncErr := shell(ctx, r.src.dir(), "sync -f .")
+	before, err := r.totals()
+	if err = errors.Join(syncErr, err); err != nil {
 		return none, err
 	}
+	began := time.Now()
+	digest, pushed, err := r.push(ctx)
+	if err != nil {
+		return none, err
+	}
+	c, d, err := r.submit(ctx, starling.Submission{App: appName, Artifact: digest}, before)
+	if err != nil {
+		return none, err
+	}
+	c.Wall = d.EndedAt.Sub(began).Seconds()
+	c.Starling, c.Build, c.Push, c.SenderCPU = c.Wall, build.Seconds(), pushed.Push, pushed.SenderCPU
+	return c, nil
+}
+
+func (r *cluster) deployCommitted(ctx context.Context) (none cost, _ error) {
 	sha, commitErr := r.src.commit(ctx)
 	before, err := r.totals()
 	if err = errors.Join(commitErr, err); err != nil {
 		return none, err
 	}
-	d, err := r.api.Submit(ctx, starling.Submission{App: appName, SHA: sha})
+	c, d, err := r.submit(ctx, starling.Submission{App: appName, SHA: sha}, before)
+	if err != nil {
+		return none, err
+	}
+	log, err := os.ReadFile(filepath.Join(r.gitDir, "git.log"))
+	c.Git, c.GitCPU = gitTime(string(log), d.CreatedAt, d.EndedAt)
+	c.Wall, c.Build = d.EndedAt.Sub(d.CreatedAt).Seconds(), float64(d.AppTime.CommandMS)/1e3
+	c.Starling = c.Wall - c.Git - c.Build
+	return c, err
+}
+
+// submit waits for a deployment, and returns how much the totals have grown.
+func (r *cluster) submit(ctx context.Context, s starling.Submission, before cost) (none cost, _ *starling.Deployment, _ error) {
+	d, err := r.api.Submit(ctx, s)
 	if err == nil {
 		d, err = r.api.Wait(ctx, d.ID, pollEvery, nil)
 	}
 	if err != nil {
-		return none, err
+		return none, nil, err
 	}
 	if d.Phase != starling.PhaseSucceeded {
-		return none, trial.Wrong(fmt.Errorf("the deployment is %s: %s", d.Phase, d.Reason))
+		return none, nil, trial.Wrong(fmt.Errorf("the deployment is %s: %s", d.Phase, d.Reason))
 	}
 	c, err := r.totalsWhenIdle(ctx)
 	c.subtract(before)
-	c.Wall = d.EndedAt.Sub(d.CreatedAt).Seconds()
-	return c, err
+	return c, d, err
 }
 
 func (r *cluster) totalsWhenIdle(ctx context.Context) (cost, error) {
@@ -138,6 +230,7 @@ func (r *cluster) totals() (c cost, _ error) {
 		return c, err
 	}
 	machines := float64(len(r.WithRole(starling.RoleMachine)))
+	sender := traffic[len(traffic)-1] // the pusher, unless there is a worker
 	for i, p := range r.Procs {
 		proc, err := procfs.NewProc(p.PID())
 		if err != nil {
@@ -156,9 +249,11 @@ func (r *cluster) totals() (c cost, _ error) {
 			c.Wire += float64(traffic[i].InBytes+traffic[i].OutBytes) / machines
 		case starling.RoleWorker:
 			c.WorkerCPU, c.WorkerWritten = cpu, written
+			c.SenderCPU, sender = float64(stat.UTime+stat.STime)/ticksPerSecond, traffic[i]
 		case starling.RoleCache:
 			c.CacheCPU = cpu
 		}
 	}
+	c.Sent, c.Received = float64(sender.OutBytes), float64(sender.InBytes)
 	return c, nil
 }

@@ -2,6 +2,7 @@ package update
 
 import (
 	"context"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -29,6 +30,16 @@ func (c *config) measureRsync(ctx context.Context, src *source, dir string, out 
 	return src.compare(ctx, filepath.Join(dir, "current"))
 }
 
+// usageOf returns the CPU time and the writes of an exited process, with its children.
+func usageOf(state *os.ProcessState) cost {
+	const sectorBytes = 512
+	c := cost{CPU: (state.UserTime() + state.SystemTime()).Seconds()}
+	if usage, ok := state.SysUsage().(*syscall.Rusage); ok {
+		c.Written = float64(usage.Oublock) * sectorBytes
+	}
+	return c
+}
+
 func timeRsync(ctx context.Context, src *source, dir, script string) (cost, error) {
 	if err := src.edit(ctx, src.change+"; sync -f ."); err != nil {
 		return cost{}, err
@@ -38,11 +49,8 @@ func timeRsync(ctx context.Context, src *source, dir, script string) (cost, erro
 	if err != nil {
 		return cost{}, err
 	}
-	const sectorBytes = 512
-	c := cost{Wall: time.Since(began).Seconds(), CPU: (state.UserTime() + state.SystemTime()).Seconds()}
-	if usage, ok := state.SysUsage().(*syscall.Rusage); ok {
-		c.Written = float64(usage.Oublock) * sectorBytes
-	}
+	c := usageOf(state)
+	c.Wall = time.Since(began).Seconds()
 	for _, match := range rsyncTotals.FindAllStringSubmatch(stats, -1) {
 		n, err := strconv.ParseFloat(match[1], 64)
 		if c.Wire += n; err != nil {

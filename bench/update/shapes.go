@@ -21,11 +21,14 @@ type shape struct {
 	generate func(dir string, percent int) error // may be nil
 	change   string
 	insert   string // adds a line to the middle of a large file; may be empty
+
+	// rewritten selects default app settings, and a worker's build that copies the whole release.
+	rewritten bool
 }
 
 func (c *config) allShapes() map[string]shape {
 	const middle = `middle=$(($(stat -c %s data.bin) / 2)); `
-	return map[string]shape{
+	shapes := map[string]shape{
 		"tree": {generate: generateTree, change: `echo "// version $1" >>node_modules/package-001/lib0/module-100.js`},
 		"file": {
 			generate: func(dir string, percent int) error {
@@ -46,6 +49,8 @@ func (c *config) allShapes() map[string]shape {
 			}' >../main.go; go build -trimpath -o server ../main.go`},
 		"large": {generate: generateLarge, change: `echo "version $1" >>part-000.txt`},
 	}
+	c.addRewrittenShapes(shapes)
+	return shapes
 }
 
 // generateTree writes files of 0.5 to 60 kB, twenty to a directory. They are base64, which compresses a little.
@@ -133,13 +138,23 @@ func (s *source) compare(ctx context.Context, dir string) error {
 	return trial.Wrong(err)
 }
 
-func shell(ctx context.Context, dir, script, arg string) (string, *os.ProcessState, error) {
+func shell(ctx context.Context, dir, script string, args ...string) (string, *os.ProcessState, error) {
+	cmd := exec.CommandContext(ctx, "sh", append([]string{"-ec", script, "sh"}, args...)...)
+	cmd.Dir = dir
+	out, err := output(cmd)
+	if err != nil {
+		return "", nil, fmt.Errorf("%.80s: %w", strings.TrimSpace(script), err)
+	}
+	return out, cmd.ProcessState, nil
+}
+
+// output runs a command, and includes its standard error in a failure.
+func output(cmd *exec.Cmd) (string, error) {
 	var stderr strings.Builder
-	cmd := exec.CommandContext(ctx, "sh", "-ec", script, "sh", arg)
-	cmd.Dir, cmd.Stderr = dir, &stderr
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return "", nil, fmt.Errorf("%.80s: %w: %.1000s", strings.TrimSpace(script), err, &stderr)
+		return "", fmt.Errorf("%w: %.1000s", err, &stderr)
 	}
-	return string(out), cmd.ProcessState, nil
+	return string(out), nil
 }
