@@ -229,13 +229,14 @@ bench-refill:
 
 # One changed line in large releases, beside rsync: docs/contributing/benchmarks.md. It needs root, and 50 GB of disk.
 .PHONY: bench-update bench-update-short
-UPDATE_APPS = --go-app cmd/starling-bench --node-app bin/_node
+# The Go app keeps its debug information, as in a plain go build.
+UPDATE_APPS = --go-app cmd/starling --node-app bin/_node
 bench-update: tools build
 	@packaging/need.sh ip:iproute2 rsync npm javac:default-jdk-headless
 	npm install --prefix bin/_node --silent --ignore-scripts express@4 ejs@3 pg@8 sequelize@6 date-fns@3 typescript@5
 	bin/starling-bench update --shapes tree,file,node,go,large --node-app bin/_node
-	bin/starling-bench update --shapes go-relinked,jar,node-copied,large-copied $(UPDATE_APPS)
-	bin/starling-bench update --shapes go-relinked,jar,node-copied $(UPDATE_APPS) --push --machines 16 --rate 100
+	GOFLAGS=-tags=hashicorpmetrics bin/starling-bench update --shapes go-relinked,jar,node-copied,large-copied $(UPDATE_APPS)
+	GOFLAGS=-tags=hashicorpmetrics bin/starling-bench update --shapes go-relinked,jar,node-copied $(UPDATE_APPS) --push --machines 16 --rate 100
 bench-update-short: tools build
 	@packaging/need.sh ip:iproute2 rsync
 	bin/starling-bench run bench/scenarios/update.hcl
