@@ -19,7 +19,8 @@ go build -overlay "$repo/overlay.json" -o "$repo/out/server" .`
 const rebuildJAR = `
 cd ..
 jdk=$(dirname "$(readlink -f "$(command -v javac)")")/..
-[ -d classes ] || "$jdk/bin/jimage" extract --dir classes --include 'regex:/java.(base|management|naming|net.http|security.jgss|rmi)/.*/.*' "$jdk/lib/modules"
+modules='base|management|naming|net.http|security.jgss|rmi'
+[ -d classes ] || "$jdk/bin/jimage" extract --dir classes --include "regex:/java.($modules)/.*/.*" "$jdk/lib/modules"
 echo 'class Main { public static void main(String[] args) { System.out.println("'$(seq -s. 0 "$1")'"); } }' >Main.java
 javac Main.java
 find classes -exec touch -d "@$((1700000000 + 600 * $1))" {} +
