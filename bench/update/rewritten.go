@@ -6,13 +6,14 @@ import (
 	"strconv"
 )
 
-// relinkGo adds a line to a main package through an overlay, which leaves its source untouched.
-// The line's length changes with each version, so that addresses move.
+// relinkGo adds a package to a program through an overlay, which leaves its source untouched.
+// That package is linked early, and its one line grows with each version, so that the code after it moves.
 const relinkGo = `
 repo=$(dirname "$PWD")
 cd -P ../package
-echo 'package main; import "os"; func init() { os.Setenv("VERSION", "'$(seq -s. 0 $((20 * $1)))'") }' >"$repo/line.go"
-printf '{"Replace": {"starling_bench_line.go": "%s"}}' "$repo/line.go" >"$repo/overlay.json"
+echo "package line; func init() { println($(seq -s, 0 $((10 * $1)))) }" >"$repo/line.go"
+printf 'package main; import _ "%s/line"' "$(go list -find)" >"$repo/import.go"
+printf '{"Replace": {"0.go": "%s", "line/line.go": "%s"}}' "$repo/import.go" "$repo/line.go" >"$repo/overlay.json"
 go build -overlay "$repo/overlay.json" -o "$repo/out/server" .`
 
 // rebuildJAR packs one changed class before about 16 MB of the JDK's classes. As in a clean build, all get a new time.
