@@ -61,6 +61,8 @@ func (r *Region) PutEncoded(ctx context.Context, c starling.Chunk, p Patch) erro
 
 // forwardPatch sends a patch to the caches, which apply it, verify the result and keep the patch for machines.
 func (r *Region) forwardPatch(ctx context.Context, c starling.Chunk, p *Patch) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	var refusal atomic.Pointer[error]
 	err := r.spread(ctx, c.Digest, func(ctx context.Context, addr string) error {
 		err := r.client.putPatch(ctx, addr, c, p)
@@ -69,7 +71,7 @@ func (r *Region) forwardPatch(ctx context.Context, c starling.Chunk, p *Patch) e
 		}
 		if errors.Is(err, starling.ErrNotFound) || errors.Is(err, starling.ErrCorrupt) {
 			refusal.Store(&err)
-			return nil // the chunk belongs on this cache, so do not try the next
+			cancel() // the chunk belongs on this cache, so do not try the next
 		}
 		return err
 	})

@@ -200,11 +200,7 @@ func (w *Worker) buildCommit(ctx context.Context, job rpc.Job, ws *workspace, gu
 		}
 		began := time.Now()
 		step = tracing.Step(ctx, "command")
-		tagsWereRead := w.watchTags(*ws)
-		epoch, err = w.runBuild(ctx, &job, arch, *ws, guard, got, out)
-		if tagsWereRead() {
-			facts.Tags = string(got.tags)
-		}
+		epoch, err = w.runBuild(ctx, &job, arch, *ws, guard, got, facts, out)
 		step.End(tracing.Failed(err))
 		if err != nil {
 			return nil, err
@@ -292,8 +288,8 @@ func (w *Worker) checkJob(job *rpc.Job) error {
 
 // runBuild runs the app's command and says in words why it failed. It returns the time that
 // everything made of the commit has, in seconds since 1970: the commit's or, by
-// SOURCE_DATE_EPOCH, the app's own (reproducible-builds.org/specs/source-date-epoch).
-func (w *Worker) runBuild(ctx context.Context, job *rpc.Job, arch string, ws workspace, guard *diskGuard, got commit, out *buildLog) (epoch int64, err error) {
+// SOURCE_DATE_EPOCH, the app's own (reproducible-builds.org/specs/source-date-epoch). If the command reads tags, facts records them.
+func (w *Worker) runBuild(ctx context.Context, job *rpc.Job, arch string, ws workspace, guard *diskGuard, got commit, facts *artifact.Build, out *buildLog) (epoch int64, err error) {
 	env := w.envWith(job.App.Build.Env)
 	if err := addSecrets(env, job.App.Build.Secrets, job.Secrets); err != nil {
 		return 0, err
@@ -313,7 +309,12 @@ func (w *Worker) runBuild(ctx context.Context, job *rpc.Job, arch string, ws wor
 	if _, set := env["SOURCE_DATE_EPOCH"]; !set {
 		env["SOURCE_DATE_EPOCH"] = strconv.FormatInt(epoch, 10)
 	}
-	return epoch, w.runCommand(ctx, job.App.Build, ws, env, guard, out)
+	tagsWereRead := w.watchTags(ws)
+	err = w.runCommand(ctx, job.App.Build, ws, env, guard, out)
+	if tagsWereRead() {
+		facts.Tags = string(got.tags)
+	}
+	return epoch, err
 }
 
 func (w *Worker) runCommand(ctx context.Context, spec *starling.BuildSpec, ws workspace, env map[string]string, guard *diskGuard, out *buildLog) error {

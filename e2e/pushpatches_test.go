@@ -61,6 +61,7 @@ func TestPushCompressesAndPatches(t *testing.T) {
 		{"first push", cache, "", 1.3e6},
 		{"local bases", cache, "", 20e3},
 		{"unwritable cache", os.DevNull, "", 1.3e6},
+		{"unwritable cache with a size", os.DevNull, "1GB", 1.3e6},
 		{"cache turned off", unused, "0", 1.3e6},
 	} {
 		for at := i; at < len(content); at += 100e3 {
@@ -72,7 +73,7 @@ func TestPushCompressesAndPatches(t *testing.T) {
 		setenv(t, "XDG_CACHE_HOME", step.cache)
 		setenv(t, "STARLING_PUSH_CACHE_SIZE", step.limit)
 		digest, notes, code := cli(t, "artifact", "push", dir, "--app", "files", "--quiet")
-		if code != 0 || strings.Contains(notes, "cannot keep") != (step.cache == os.DevNull) {
+		if code != 0 || strings.Contains(notes, "cannot keep") != (step.limit == "1GB") {
 			t.Fatalf("%s: exit %d: %s", step.name, code, notes)
 		}
 		if n := sent.Swap(0); n <= 0 || n > step.maxBytes {

@@ -126,7 +126,7 @@ func deleteAll(ctx context.Context, w *world.World, apps []*app) error {
 		return err
 	}
 	return eventually(ctx, func() error {
-		for _, pattern := range []string{"build/mirror*/*", "build/cache/*", "build/checkouts/*", "build/saved/*", "machine/apps/*/releases/*"} {
+		for _, pattern := range []string{"build/mirror*/*", "build/cache/*", "build/bases/*", "build/checkouts/*", "build/saved/*", "machine/apps/*/releases/*"} {
 			left, err := filepath.Glob(filepath.Join(w.Dir, "*", "data", pattern))
 			if err != nil {
 				return err

@@ -35,7 +35,7 @@ func openBases(env Env, app string) (*basestore.Store, error) {
 	if !filepath.IsAbs(dir) {
 		return nil, nil
 	}
-	return basestore.Open(filepath.Join(dir, "starling", "bases"), limit)
+	return basestore.OpenShare(filepath.Join(dir, "starling", "bases"), limit)
 }
 
 // appRelease is an artifact of an app. It is zero if there is none, if it is lost, or if the token may not read it;
@@ -45,8 +45,14 @@ type appRelease struct {
 	manifest *starling.Manifest
 }
 
+// releaseReader reads the manifests of earlier artifacts, from the local store if it can.
+type releaseReader struct {
+	*client.Client
+	store *basestore.Store // may be nil
+}
+
 // runningRelease returns the release that an app runs. It does not download known again.
-func runningRelease(ctx context.Context, c *client.Client, app string, known appRelease) appRelease {
+func (c releaseReader) runningRelease(ctx context.Context, app string, known appRelease) appRelease {
 	if app == "" {
 		return appRelease{}
 	}
@@ -58,15 +64,15 @@ func runningRelease(ctx context.Context, c *client.Client, app string, known app
 	case goal.Artifact == known.digest:
 		return known
 	default:
-		return readRelease(ctx, c, goal.Artifact)
+		return c.readRelease(ctx, goal.Artifact)
 	}
 }
 
 // lastRelease returns the release to patch against: the running one, which machines have too, or else the app's newest.
-func lastRelease(ctx context.Context, c *client.Client, app string) appRelease {
+func (c releaseReader) lastRelease(ctx context.Context, app string) appRelease {
 	ctx, cancel := context.WithTimeout(ctx, runningManifestTimeout)
 	defer cancel()
-	if running := runningRelease(ctx, c, app, appRelease{}); app == "" || running.manifest != nil {
+	if running := c.runningRelease(ctx, app, appRelease{}); app == "" || running.manifest != nil {
 		return running
 	}
 	all, err := c.Artifacts(ctx)
@@ -74,11 +80,16 @@ func lastRelease(ctx context.Context, c *client.Client, app string) appRelease {
 	if err != nil || i < 0 {
 		return appRelease{}
 	}
-	return readRelease(ctx, c, all[i].Digest)
+	return c.readRelease(ctx, all[i].Digest)
 }
 
-func readRelease(ctx context.Context, c *client.Client, d starling.Digest) appRelease {
-	if _, m, err := fetchManifest(ctx, c, d.String()); err == nil {
+func (c releaseReader) readRelease(ctx context.Context, d starling.Digest) appRelease {
+	if kept, err := c.store.Get(d); err == nil {
+		if m, err := starling.DecodeManifest(kept); err == nil {
+			return appRelease{d, m}
+		}
+	}
+	if _, m, err := fetchManifest(ctx, c.Client, d.String()); err == nil {
 		return appRelease{d, m}
 	}
 	return appRelease{}

@@ -89,9 +89,10 @@ func push(ctx context.Context, c *client.Client, app string, dirs map[string]str
 	record *starling.Artifact, sent int64, notes []string, err error,
 ) {
 	store, storeErr := openBases(envOf(ctx), app)
-	sender, last := chunkpush.New(c, store), lastRelease(ctx, c, app)
+	releases := releaseReader{c, store}
+	sender, last := chunkpush.New(c, store), releases.lastRelease(ctx, app)
 	defer func() {
-		if err := cmp.Or(storeErr, sender.Close()); err != nil {
+		if err := cmp.Or(storeErr, sender.Close()); err != nil && envOf(ctx)(pushCacheVariable) != "" { // many CI jobs have no home
 			notes = append(notes, "note: cannot keep patch bases, so the next push may send more: "+err.Error())
 		}
 	}()
@@ -125,7 +126,7 @@ func push(ctx context.Context, c *client.Client, app string, dirs map[string]str
 		m, err = starling.JoinArchs(trees)
 	}
 	if err == nil {
-		err = date(ctx, c, app, m, newest, last)
+		err = date(ctx, releases, app, m, newest, last)
 	}
 	if err != nil {
 		return nil, sender.SentBytes(), nil, err
@@ -133,6 +134,9 @@ func push(ctx context.Context, c *client.Client, app string, dirs map[string]str
 	encoded, err := m.Encode()
 	if err != nil {
 		return nil, sender.SentBytes(), nil, err
+	}
+	if len(encoded) <= starling.MaxChunkBytes {
+		sender.Keep(starling.DigestOf(encoded), encoded)
 	}
 	record, err = c.RegisterArtifact(ctx, app, encoded)
 	return record, sender.SentBytes(), notes, err
@@ -156,7 +160,7 @@ const runningManifestTimeout = 10 * time.Second
 // date gives a folder's files one time: that of SOURCE_DATE_EPOCH (reproducible-builds.org)
 // or that of the newest. A folder that was pushed before with the same content keeps its
 // time and so its digest, since another digest would start its app again. See package filetime.
-func date(ctx context.Context, c *client.Client, app string, m *starling.Manifest, newest time.Time, last appRelease) error {
+func date(ctx context.Context, c releaseReader, app string, m *starling.Manifest, newest time.Time, last appRelease) error {
 	if text := envOf(ctx)("SOURCE_DATE_EPOCH"); text != "" {
 		seconds, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || seconds < 0 || seconds > starling.MaxManifestTime {
@@ -171,7 +175,7 @@ func date(ctx context.Context, c *client.Client, app string, m *starling.Manifes
 		return err
 	}
 	var earlier []filetime.Earlier
-	running := runningRelease(ctx, c, app, last)
+	running := c.runningRelease(ctx, app, last)
 	if before := running.manifest; before != nil && before.Time > 0 {
 		// Files that are no newer than the release have fixed times, as from an archive.
 		earlier = append(earlier, filetime.Earlier{
@@ -179,8 +183,11 @@ func date(ctx context.Context, c *client.Client, app string, m *starling.Manifes
 		})
 	}
 	for _, a := range alike {
-		_, before, err := fetchManifest(ctx, c, a.Digest.String())
-		if err != nil { // it is lost, and this push may restore it
+		before := running.manifest
+		if a.Digest != running.digest {
+			before = c.readRelease(ctx, a.Digest).manifest
+		}
+		if before == nil { // it is lost, and this push may restore it
 			earlier = append(earlier, filetime.Earlier{Digest: a.Digest, Bytes: a.Bytes})
 			continue
 		}

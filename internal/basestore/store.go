@@ -45,6 +45,14 @@ func Open(dir string, limitBytes int64) (*Store, error) {
 
 func (s *Store) path(d starling.Digest) string { return filepath.Join(s.dir, d.Hex()) }
 
+// LimitBytes returns the most that the store keeps.
+func (s *Store) LimitBytes() int64 {
+	if s == nil {
+		return 0
+	}
+	return s.limitBytes
+}
+
 // Has reports whether the chunk is present, without verifying it.
 func (s *Store) Has(d starling.Digest) bool {
 	if s == nil {

@@ -21,6 +21,7 @@ import (
 const (
 	minColdBytes    = 64 << 10 // a smaller upload takes about one round trip: it neither shows a rate nor justifies a download
 	downloadTimeout = 30 * time.Second
+	maxRefusals     = 8 // of patches; then the caches probably lack the whole release
 	probeFactor     = 4 // the probe's download may take this many times as long as its upload, since chunk sizes differ
 )
 
@@ -38,9 +39,10 @@ type Sender struct {
 	patcher *blobcache.Patcher
 	pace    patchbase.Pace
 
-	sent      atomic.Int64
-	plainOnly atomic.Bool           // a server has rejected an encoded chunk, as those up to 0.4.0 do
-	storeErr  atomic.Pointer[error] // ends the writing of bases
+	sent, kept atomic.Int64
+	refusals   atomic.Int64
+	plainOnly  atomic.Bool           // a server has rejected an encoded chunk, as those up to 0.4.0 do
+	storeErr   atomic.Pointer[error] // ends the writing of bases
 
 	probeOnce sync.Once
 	mu        sync.Mutex
@@ -56,8 +58,9 @@ func New(api API, store *basestore.Store) *Sender {
 func (s *Sender) SentBytes() int64 { return s.sent.Load() }
 
 // Keep stores a chunk as a base for later pushes. Close reports failures.
+// One push may use half of the store, so that a large release does not evict the bases that it is about to need.
 func (s *Sender) Keep(d starling.Digest, data []byte) {
-	if s.storeErr.Load() != nil {
+	if s.storeErr.Load() != nil || s.kept.Add(int64(len(data))) > s.store.LimitBytes()/2 {
 		return
 	}
 	if err := s.store.Put(d, data); err != nil {
@@ -102,6 +105,9 @@ func (s *Sender) Send(ctx context.Context, p *artifact.Piece, previous *patchbas
 		return s.putPlain(ctx, p)
 	}
 	began, bases := time.Now(), previous.Like(p)
+	if s.refusals.Load() >= maxRefusals {
+		bases = nil
+	}
 	local := slices.DeleteFunc(slices.Clone(bases), func(d starling.Digest) bool { return !s.store.Has(d) })
 	if len(local) < len(bases) {
 		return s.sendCold(ctx, p, previous, s.patcher.Encode(ctx, p.Digest, p.Data, local, previous.Read))
@@ -165,6 +171,7 @@ func (s *Sender) put(ctx context.Context, p *artifact.Piece, e blobcache.Patch) 
 		s.plainOnly.Store(true)
 		return s.putPlain(ctx, p)
 	case err != nil && isPatch && !errors.Is(err, starling.ErrForbidden): // for example, a cache lacks a base
+		s.refusals.Add(1)
 		return s.put(ctx, p, s.patcher.Encode(ctx, p.Digest, p.Data, nil, nil))
 	default:
 		return err
