@@ -32,6 +32,7 @@ type wire struct {
 	slow   string        // the address whose packets a slow reader takes from an unbounded queue
 	each   time.Duration // for each of those packets
 	chance *rand.Rand
+	order  map[string][]int     // the rest of each address's current group of packets; 0 is lost
 	free   map[string]time.Time // when an address's link has sent all that it was given
 }
 
@@ -42,13 +43,26 @@ func (w *wire) bound(most int, only string) {
 	w.most, w.only = most, only
 }
 
+// loses drops one random packet in each group of 1/loss. Independent losses would occasionally outlast the idle timeout.
+func (w *wire) loses(from string) bool {
+	if w.loss == 0 || w.loss == 1 {
+		return w.loss == 1
+	}
+	if len(w.order[from]) == 0 {
+		w.order[from] = w.chance.Perm(int(1 / w.loss))
+	}
+	lost := w.order[from][0] == 0
+	w.order[from] = w.order[from][1:]
+	return lost
+}
+
 // SendPacket implements simnet.Router.
 func (w *wire) SendPacket(p simnet.Packet) error {
 	const queueFor = time.Second
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	from := p.From.String()
-	if w.most > 0 && len(p.Data) > w.most && (w.only == "" || w.only == from) || w.chance.Float64() < w.loss {
+	if w.most > 0 && len(p.Data) > w.most && (w.only == "" || w.only == from) || w.loses(from) {
 		return nil
 	}
 	if w.pace == 0 && from != w.slow {
@@ -84,7 +98,7 @@ func (p simPort) count(*Stats)          {}
 func onWire(t *testing.T, test func(t *testing.T, w *wire, a, b *Endpoint)) {
 	t.Helper()
 	bubble.Test(t, func(t *testing.T) {
-		w := &wire{free: map[string]time.Time{}, chance: rand.New(rand.NewPCG(1, 2))}
+		w := &wire{free: map[string]time.Time{}, order: map[string][]int{}, chance: rand.New(rand.NewPCG(1, 2))}
 		w.net.Router = w
 		nodes := newWorld(t, "c")
 		var ends [2]*Endpoint
