@@ -55,7 +55,10 @@ func (k *keptBases) report(err error) {
 }
 
 // trim removes the bases of the least recently built apps until the rest are within the bounds and enough disk is free.
-func (k *keptBases) trim() {
+func (k *keptBases) trim() { k.trimTo(k.minFree) }
+
+// trimTo is trim with another amount of free disk.
+func (k *keptBases) trimTo(freeBytes int64) {
 	k.trimming.Lock()
 	defer k.trimming.Unlock()
 	entries, err := os.ReadDir(k.dir)
@@ -73,7 +76,7 @@ func (k *keptBases) trim() {
 	slices.SortFunc(apps, func(a, b fs.FileInfo) int { return a.ModTime().Compare(b.ModTime()) })
 	for i, app := range apps {
 		fits := total <= k.maxBytes && len(apps)-i <= maxBasesApps
-		if fits && time.Since(app.ModTime()) < unusedFor && !k.diskIsLow() {
+		if fits && time.Since(app.ModTime()) < unusedFor && checkFree(k.dir, freeBytes) == nil {
 			return
 		}
 		k.report(removeTree(filepath.Join(k.dir, app.Name())))
@@ -87,6 +90,17 @@ func (w *Worker) makeRoom() {
 		w.bases.trim()
 	}
 	w.checkouts.trim()
+}
+
+// makeRoomFor removes bases, then checkouts, until bytes can be written to dir. It returns a *diskLowError if that fails.
+func (w *Worker) makeRoomFor(dir string, bytes int64) error {
+	freeBytes := w.cfg.MinFreeBytes + bytes
+	if checkFree(dir, freeBytes) == nil {
+		return nil
+	}
+	w.bases.trimTo(freeBytes)
+	w.checkouts.trimTo(freeBytes)
+	return checkFree(dir, freeBytes)
 }
 
 // buildBases is one build's source of patch bases: the app's kept chunks, then the caches.

@@ -100,21 +100,24 @@ func (s *keptCheckouts) add(k *keptCheckout, src string) error {
 }
 
 // trim removes the least recently used checkouts until the rest are within the bounds and enough disk is free.
-func (s *keptCheckouts) trim() {
+func (s *keptCheckouts) trim() { s.trimTo(s.minFree) }
+
+// trimTo is trim with another amount of free disk.
+func (s *keptCheckouts) trimTo(freeBytes int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for len(s.idle) > 0 && s.exceedsBounds() {
+	for len(s.idle) > 0 && s.exceedsBounds(freeBytes) {
 		s.dropLocked(s.idle[0].key.app)
 	}
 }
 
-func (s *keptCheckouts) exceedsBounds() bool {
+func (s *keptCheckouts) exceedsBounds(freeBytes int64) bool {
 	entries, bytes := 0, int64(0)
 	for _, k := range s.idle {
 		entries, bytes = entries+k.record.Len(), bytes+k.bytes
 	}
 	return len(s.idle) > maxKeptCheckouts || entries > maxKeptEntries || bytes > s.maxBytes ||
-		time.Since(s.idle[0].used) > keptUnusedFor || checkFree(s.dir, s.minFree) != nil
+		time.Since(s.idle[0].used) > keptUnusedFor || checkFree(s.dir, freeBytes) != nil
 }
 
 // drop removes an app's checkout.

@@ -92,7 +92,7 @@ func (w *Worker) restoreCache(ctx context.Context, job *rpc.Job, ws workspace, h
 	defer giveUp(nil)
 	patience := time.AfterFunc(restoreUnknown, func() { giveUp(errSlowRestore) })
 	defer patience.Stop()
-	x, err := w.openIndex(ctx, job, ws)
+	x, err := w.openIndex(ctx, job)
 	if err != nil {
 		return 0, preferCause(ctx, err)
 	}
@@ -105,6 +105,9 @@ func (w *Worker) restoreCache(ctx context.Context, job *rpc.Job, ws workspace, h
 	}
 	if had != nil && w.states.lease(job.App.Name) >= x.Begun && float64(listing.Lacks(had)) < outdatedShare*float64(x.Bytes) {
 		return 0, nil
+	}
+	if err := w.makeRoomFor(ws.dir, x.Bytes); err != nil {
+		return 0, err
 	}
 	if err := os.Mkdir(ws.spare(), 0o700); err != nil {
 		return 0, err
@@ -125,8 +128,8 @@ func (w *Worker) restoreCache(ctx context.Context, job *rpc.Job, ws workspace, h
 }
 
 // openIndex fetches the index that the job names. It checks that a worker signed it for this app, and that the cache
-// fits on disk.
-func (w *Worker) openIndex(ctx context.Context, job *rpc.Job, ws workspace) (*buildcache.Index, error) {
+// is within the app's limit.
+func (w *Worker) openIndex(ctx context.Context, job *rpc.Job) (*buildcache.Index, error) {
 	envelope, err := w.cfg.Artifacts.Chunk(ctx, job.Cache.Index, nil)
 	if err != nil {
 		return nil, err
@@ -142,7 +145,7 @@ func (w *Worker) openIndex(ctx context.Context, job *rpc.Job, ws workspace) (*bu
 	if most := maxCacheBytes(job.App.Build); x.Bytes > most {
 		return nil, fmt.Errorf("the saved cache is %d MB, more than half of disk_mb", x.Bytes>>20)
 	}
-	return x, checkFree(ws.dir, w.cfg.MinFreeBytes+x.Bytes)
+	return x, nil
 }
 
 // maxCacheBytes is how much of an app's disk allowance its cache may take from one build to the next.
