@@ -1,7 +1,10 @@
 package client
 
 import (
+	"bytes"
+	"compress/gzip"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -72,14 +75,34 @@ func (c *Client) PutEncodedChunk(ctx context.Context, chunk starling.Chunk, e En
 	return c.do(ctx, http.MethodPut, "/v1/artifacts/chunks/"+url.PathEscape(chunk.Digest.String())+"?"+query.Encode(), nil, e.Data, nil)
 }
 
+// minGzipManifestBytes is the size from which compression saves more than a round trip.
+const minGzipManifestBytes = 64 << 10
+
 // RegisterArtifact makes an artifact of chunks that the caches hold; app may be empty.
 func (c *Client) RegisterArtifact(ctx context.Context, app string, manifest []byte) (*starling.Artifact, error) {
 	// Twice is as once: so a server may send it again when the leader changes.
 	again := idempotent(starling.DigestOf(manifest).String())
-	return fetch[*starling.Artifact](ctx, c, http.MethodPost, "/v1/artifacts", again, struct {
-		App      string `json:"app,omitempty"`
-		Manifest []byte `json:"manifest"`
-	}{app, manifest})
+	post := func(data []byte, compressed bool) (*starling.Artifact, error) {
+		return fetch[*starling.Artifact](ctx, c, http.MethodPost, "/v1/artifacts", again, struct {
+			App      string `json:"app,omitempty"`
+			Manifest []byte `json:"manifest"`
+			Gzip     bool   `json:"gzip,omitempty"`
+		}{app, data, compressed})
+	}
+	if len(manifest) < minGzipManifestBytes {
+		return post(manifest, false)
+	}
+	var compressed bytes.Buffer
+	z := gzip.NewWriter(&compressed)
+	_, err := z.Write(manifest)
+	if err := errors.Join(err, z.Close()); err != nil {
+		return nil, fmt.Errorf("compress manifest: %w", err)
+	}
+	record, err := post(compressed.Bytes(), true)
+	if starling.IsInvalid(err) { // servers up to 0.4.0 reject the field
+		return post(manifest, false)
+	}
+	return record, err
 }
 
 // Manifest returns an artifact's manifest bytes, whose SHA-256 is d; the caller checks them.

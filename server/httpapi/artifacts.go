@@ -1,8 +1,11 @@
 package httpapi
 
 import (
+	"bytes"
+	"compress/gzip"
 	"context"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -44,6 +47,25 @@ type missingAnswer struct {
 type registerBody struct {
 	App      string `json:"app,omitempty" doc:"App that the artifact belongs to; empty means any app"`
 	Manifest []byte `json:"manifest" doc:"The manifest's bytes, in base64; their SHA-256 is the artifact's digest"`
+	Gzip     bool   `json:"gzip,omitempty" doc:"The manifest is compressed with gzip; the digest is that of the uncompressed bytes"`
+}
+
+// manifest returns the uncompressed manifest.
+func (b registerBody) manifest() (data []byte, _ error) {
+	if !b.Gzip {
+		return b.Manifest, nil
+	}
+	z, err := gzip.NewReader(bytes.NewReader(b.Manifest))
+	if err == nil {
+		data, err = io.ReadAll(io.LimitReader(z, starling.MaxManifestBytes+1))
+	}
+	if err != nil {
+		return nil, starling.Invalidf("manifest", "cannot be decompressed: %v", err)
+	}
+	if len(data) > starling.MaxManifestBytes {
+		return nil, starling.Invalidf("manifest", "is longer than %d bytes when decompressed", starling.MaxManifestBytes)
+	}
+	return data, nil
 }
 
 type artifactsRead struct {
@@ -151,7 +173,11 @@ func (a *api) registerArtifact(ctx context.Context, _ *none) (*answer[*starling.
 			return nil, err
 		}
 	}
-	art, err := a.Artifacts.RegisterArtifact(ctx, c.actor, privacy.Caller(c.token), body.App, body.Manifest)
+	manifest, err := body.manifest()
+	if err != nil {
+		return nil, err
+	}
+	art, err := a.Artifacts.RegisterArtifact(ctx, c.actor, privacy.Caller(c.token), body.App, manifest)
 	if err != nil {
 		return nil, err
 	}

@@ -86,6 +86,8 @@ func (w *witness) outcome() starling.AuditOutcome {
 		return starling.AuditRefused
 	case !w.route.audited() && !w.session:
 		return ""
+	case w.route.id == "put-chunk" && w.status == http.StatusNotFound: // a patch's base is missing, so the whole chunk follows
+		return ""
 	case w.status >= http.StatusInternalServerError:
 		return starling.AuditFailed
 	case w.status >= http.StatusBadRequest:

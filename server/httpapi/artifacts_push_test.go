@@ -1,0 +1,90 @@
+package httpapi
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// pushBackend accepts any manifest, and answers encoded chunks with chunkErr.
+type pushBackend struct {
+	*backend
+	chunkErr error
+}
+
+func (b pushBackend) PutEncodedChunk(context.Context, starling.Chunk, blobcache.Patch) error {
+	return b.chunkErr
+}
+
+func (pushBackend) RegisterArtifact(_ context.Context, _, _, _ string, manifest []byte) (*starling.Artifact, error) {
+	return &starling.Artifact{Digest: starling.DigestOf(manifest)}, nil
+}
+
+func TestMissingPatchBaseIsNotAudited(t *testing.T) {
+	d := starling.DigestOf(nil)
+	path := fmt.Sprintf("/v1/artifacts/chunks/%s?size=9&bases=%[1]s", d)
+	for err, want := range map[error]int{starling.ErrNotFound: 0, starling.ErrCorrupt: 1, starling.ErrForbidden: 1} {
+		b := pushBackend{newBackend("r1"), err}
+		req := httptest.NewRequestWithContext(t.Context(), http.MethodPut, "http://localhost"+path, strings.NewReader("patch"))
+		New(Config{Services: servicesOf(b)}).ServeHTTP(httptest.NewRecorder(), req)
+		if len(b.notes) != want {
+			t.Errorf("%v: got %+v, want %d entries", err, b.notes, want)
+		}
+	}
+}
+
+func TestLargeManifestIsCompressedIfTheServerAcceptsIt(t *testing.T) {
+	manifest := bytes.Repeat([]byte("file"), 100_000)
+	for field, compressed := range map[string]bool{`"gzip"`: true, `"none"`: false} { // an older server does not know the field
+		var sent atomic.Int64
+		h := New(Config{Services: servicesOf(pushBackend{backend: newBackend("r1")})})
+		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			body, err := io.ReadAll(r.Body)
+			if err != nil {
+				t.Error(err)
+			}
+			sent.Add(int64(len(body)))
+			r.Body = io.NopCloser(strings.NewReader(strings.Replace(string(body), `"gzip"`, field, 1)))
+			h.ServeHTTP(w, r)
+		}))
+		t.Cleanup(srv.Close)
+		c, err := client.New(client.Config{Addr: srv.URL})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got, err := c.RegisterArtifact(t.Context(), "", manifest)
+		if err != nil || got.Digest != starling.DigestOf(manifest) || (sent.Load() < 10_000) != compressed {
+			t.Errorf("%s: got %+v, %v after %d bytes", field, got, err, sent.Load())
+		}
+	}
+}
+
+func TestInvalidCompressedManifests(t *testing.T) {
+	var member bytes.Buffer
+	z := gzip.NewWriter(&member)
+	_, err := z.Write(make([]byte, 1<<20))
+	if err := errors.Join(err, z.Close()); err != nil {
+		t.Fatal(err)
+	}
+	for name, data := range map[string][]byte{
+		"plain":     []byte("{}"),
+		"truncated": member.Bytes()[:member.Len()-1],
+		"too large": bytes.Repeat(member.Bytes(), starling.MaxManifestBytes>>20+1),
+	} {
+		if _, err := (registerBody{Manifest: data, Gzip: true}).manifest(); !starling.IsInvalid(err) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
