@@ -6,3 +6,12 @@ scenario "update" {
   rounds   = 1
   machines = 2
 }
+
+scenario "update" "pushed" {
+  shapes   = "tree"
+  percent  = 1
+  rounds   = 1
+  machines = 1
+  push     = true
+  rate     = 1000
+}
