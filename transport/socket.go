@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/net/ipv4"
+
+	"github.com/starlingdeploy/starling/internal/rawsock"
 )
 
 // yieldPackets is after how many packets the reader lets connections process them. quic-go queues
@@ -22,7 +24,8 @@ const yieldPackets = 192
 // by that name, and sending through WriteMsgUDP. Everything else goes straight to the *net.UDPConn.
 type socket struct {
 	*net.UDPConn
-	batch batchReader
+	batch  batchReader
+	writer messageWriter
 
 	gro          bool
 	merger       *writeMerger // nil: each write is a system call
@@ -67,9 +70,13 @@ func bind(cfg *Config) (*socket, error) {
 	case err != nil:
 		return nil, fmt.Errorf("listen on %s: %w", cfg.Bind, err)
 	}
-	s := &socket{UDPConn: conn, batch: ipv4.NewPacketConn(conn), delay: receiveDelay{most: cfg.ReceiveCoalesce}}
+	raw, err := rawsock.NewUDP(conn)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("listen on %s: %w", cfg.Bind, err), conn.Close())
+	}
+	s := &socket{UDPConn: conn, batch: raw, writer: raw, delay: receiveDelay{most: cfg.ReceiveCoalesce}}
 	if cfg.MergeWrites {
-		s.merger = &writeMerger{conn: conn}
+		s.merger = &writeMerger{conn: raw}
 	}
 	if s.receiveBytes, err = growBuffers(conn); err != nil || s.receiveBytes < socketBufferBytes {
 		cfg.Logger.Warn("the UDP buffers are small, which limits throughput: set the sysctls net.core.rmem_max and net.core.wmem_max to 7500000",
@@ -178,5 +185,5 @@ func (s *socket) WriteMsgUDP(b, oob []byte, addr *net.UDPAddr) (n, oobn int, err
 	if s.merger != nil && s.merger.take(b, oob, addr) {
 		return len(b), len(oob), nil
 	}
-	return s.UDPConn.WriteMsgUDP(b, oob, addr)
+	return s.writer.WriteMsgUDP(b, oob, addr)
 }
