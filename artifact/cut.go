@@ -33,6 +33,22 @@ const (
 	looseMask  uint64 = 0x9249249249249000 // bits 63, 60, … 12
 )
 
+// chunker is a set of FastCDC parameters.
+type chunker struct {
+	name                            string
+	minBytes, normalBytes, maxBytes int
+	strictMask, looseMask           uint64
+}
+
+var (
+	standardChunker = chunker{ChunkerName, MinChunkBytes, NormalChunkBytes, MaxChunkBytes, strictMask, looseMask}
+	// smallChunker's masks have 17 and 14 bits. Its sizes vary little, because the largest chunks arrive last.
+	smallChunker = chunker{ChunkerName + "-128k", 96 << 10, 128 << 10, 256 << 10, 0xAAAAAAAA80000000, 0x9249249249000000}
+)
+
+// maxSmallTreeBytes is the largest tree to which Packing.SmallChunks applies.
+const maxSmallTreeBytes = 32 << 20
+
 // pieceBytes is how much is read at a time: little enough to be in the processor's
 // cache still when the hash rolls over it.
 const pieceBytes = 256 << 10
@@ -45,13 +61,13 @@ type scanned struct {
 
 // scan cuts what src holds. It reads into buffers of MaxChunkBytes that take gives it
 // and hands each chunk on in the buffer that it was read into: emit owns it then. index may be nil.
-func scan(src io.Reader, index *ChunkIndex, take func() ([]byte, error), emit func(scanned) error) (err error) {
+func (k *chunker) scan(src io.Reader, index *ChunkIndex, take func() ([]byte, error), emit func(scanned) error) (err error) {
 	in := scanBuffer{src: src}
 	if in.buf, err = take(); err != nil {
 		return err
 	}
 	for {
-		chunk, err := in.next(index)
+		chunk, err := in.next(k, index)
 		if err != nil || len(chunk.Data) == 0 {
 			return err
 		}
@@ -91,11 +107,11 @@ func (in *scanBuffer) fill(n int) (bool, error) {
 }
 
 // next returns the chunk at the start of the buffer, which is empty at the end of the content.
-func (in *scanBuffer) next(index *ChunkIndex) (scanned, error) {
+func (in *scanBuffer) next(k *chunker, index *ChunkIndex) (scanned, error) {
 	if known, err := index.recognize(in); err != nil || known.Size > 0 {
 		return scanned{Piece: Piece{Data: in.buf[:known.Size], Digest: known.Digest}, atCut: true}, err
 	}
-	var c cutter
+	c := cutter{chunker: k}
 	for {
 		if n, found := c.cut(in.buf[:in.end]); found {
 			return scanned{Piece: Piece{Data: in.buf[:n]}, atCut: true}, nil
@@ -111,6 +127,7 @@ func (in *scanBuffer) next(index *ChunkIndex) (scanned, error) {
 
 // cutter looks for the end of one chunk while its data grows.
 type cutter struct {
+	*chunker
 	at   int // how far the hash has rolled
 	hash uint64
 }
@@ -118,17 +135,18 @@ type cutter struct {
 // cut returns the length of the chunk that data begins with, false if more data is needed
 // to tell. Each call's data begins with that of the call before.
 func (c *cutter) cut(data []byte) (n int, found bool) {
-	if len(data) <= MinChunkBytes {
+	if len(data) <= c.minBytes {
 		return 0, false
 	}
-	c.at = max(c.at, MinChunkBytes)
-	if c.at < NormalChunkBytes {
-		c.at, c.hash, found = roll(data[:min(len(data), NormalChunkBytes)], c.at, c.hash, strictMask)
+	data = data[:min(len(data), c.maxBytes)]
+	c.at = max(c.at, c.minBytes)
+	if c.at < c.normalBytes {
+		c.at, c.hash, found = roll(data[:min(len(data), c.normalBytes)], c.at, c.hash, c.strictMask)
 	}
-	if !found && c.at >= NormalChunkBytes {
-		c.at, c.hash, found = roll(data, c.at, c.hash, looseMask)
+	if !found && c.at >= c.normalBytes {
+		c.at, c.hash, found = roll(data, c.at, c.hash, c.looseMask)
 	}
-	return c.at, found || len(data) == MaxChunkBytes
+	return c.at, found || len(data) == c.maxBytes
 }
 
 // roll moves the gear hash over data from index i on, until the bits of mask are

@@ -45,6 +45,9 @@ type Packing struct {
 	Incremental *Incremental
 	// Index avoids cutting and hashing content that was packed before; nil: all is hashed.
 	Index *ChunkIndex
+	// SmallChunks cuts a tree of up to 32 MiB into chunks of about 140 kB, which changes its digest. A machine passes on only
+	// complete chunks, so most links of a swarm are idle while an artifact of few chunks spreads.
+	SmallChunks bool
 
 	Files []starling.File // of the manifest; there when the first chunk is
 
@@ -63,16 +66,21 @@ func (p *Packing) Pack(ctx context.Context, root *os.Root, sink func(Piece) erro
 		return nil, fmt.Errorf("pack: %w", err)
 	}
 	p.Files = files
-	known, err := p.Incremental.skippable(ctx, files, w.versions)
+	m := &starling.Manifest{Version: starling.ManifestVersion, Files: files}
+	c := &chunking{chunker: &standardChunker, root: root, lost: w.lost, seen: p.Index}
+	if p.SmallChunks && contentBytes(files) <= maxSmallTreeBytes {
+		c.chunker, c.seen = &smallChunker, nil // the index has only standard chunks
+	}
+	m.Chunker = c.chunker.name
+	c.known, err = p.Incremental.skippable(ctx, m, w.versions)
 	if err != nil {
 		return nil, fmt.Errorf("pack: %w", err)
 	}
-	chunks, err := (&chunking{root: root, lost: w.lost, known: known, seen: p.Index}).run(ctx, files, sink)
+	m.Chunks, err = c.run(ctx, files, sink)
 	if err != nil {
 		return nil, fmt.Errorf("pack: %w", err)
 	}
 	p.Lost, p.Newest = w.lost.list(), w.newest
-	m := &starling.Manifest{Version: starling.ManifestVersion, Chunker: ChunkerName, Files: files, Chunks: chunks}
 	if err := m.Validate(); err != nil {
 		return nil, fmt.Errorf("pack: %w", err)
 	}
@@ -80,4 +88,11 @@ func (p *Packing) Pack(ctx context.Context, root *os.Root, sink func(Piece) erro
 		*p.Incremental.History = newPackHistory(m, w.versions)
 	}
 	return m, nil
+}
+
+func contentBytes(files []starling.File) (n int64) {
+	for i := range files {
+		n += files[i].Size
+	}
+	return n
 }

@@ -253,7 +253,7 @@ func TestPackBoundsConcurrency(t *testing.T) {
 func scanAll(src io.Reader, emit func(i int, data []byte) error) error {
 	var bufs [2][]byte
 	n, i := 0, -1
-	return scan(src, nil, func() ([]byte, error) { // one is handed on while the other takes the rest
+	return standardChunker.scan(src, nil, func() ([]byte, error) { // one is handed on while the other takes the rest
 		n++
 		if bufs[n%2] == nil {
 			bufs[n%2] = make([]byte, MaxChunkBytes)

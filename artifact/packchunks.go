@@ -16,10 +16,11 @@ var errKnownChunk = errors.New("the next chunk is known")
 
 // chunking streams the content of files through the chunker to the workers that hash it.
 type chunking struct {
-	root  *os.Root
-	lost  *losses
-	known map[int64]starling.Chunk // chunks to skip, by offset
-	seen  *ChunkIndex              // may be nil
+	chunker *chunker
+	root    *os.Root
+	lost    *losses
+	known   map[int64]starling.Chunk // chunks to skip, by offset
+	seen    *ChunkIndex              // may be nil
 
 	pieces chan scanned
 	free   chan []byte
@@ -113,7 +114,7 @@ func (c *chunking) read(ctx context.Context, src *content) error {
 			return nil, ctx.Err()
 		}
 	}
-	err := scan(src, c.seen, take, func(chunk scanned) error {
+	err := c.chunker.scan(src, c.seen, take, func(chunk scanned) error {
 		chunk.Index, chunk.Offset = c.index, c.offset
 		select {
 		case c.pieces <- chunk:

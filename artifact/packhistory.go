@@ -26,13 +26,14 @@ type Incremental struct {
 
 // PackHistory records the chunks of a Pack, and where its files were in them. The zero value is empty.
 type PackHistory struct {
+	chunker string
 	offsets map[uint64]int64 // in the concatenated content, by file version
 	chunks  []starling.Chunk
 	starts  []int64 // the offset of each chunk, followed by the length of the content
 }
 
 func newPackHistory(m *starling.Manifest, versions map[string]uint64) PackHistory {
-	h := PackHistory{offsets: make(map[uint64]int64, len(versions)), chunks: slices.Clone(m.Chunks), starts: []int64{0}}
+	h := PackHistory{chunker: m.Chunker, offsets: make(map[uint64]int64, len(versions)), chunks: slices.Clone(m.Chunks), starts: []int64{0}}
 	var at int64
 	for i := range m.Files {
 		if v := versions[m.Files[i].Path]; v != 0 {
@@ -81,12 +82,12 @@ func (h *PackHistory) predict(files []starling.File, versions map[string]uint64)
 	return known
 }
 
-// skippable returns the predicted chunks that the sink does not need, by offset.
-func (inc *Incremental) skippable(ctx context.Context, files []starling.File, versions map[string]uint64) (map[int64]starling.Chunk, error) {
-	if inc == nil {
+// skippable returns the predicted chunks that the sink does not need, by offset. m has no chunks yet.
+func (inc *Incremental) skippable(ctx context.Context, m *starling.Manifest, versions map[string]uint64) (map[int64]starling.Chunk, error) {
+	if inc == nil || inc.History.chunker != m.Chunker {
 		return nil, nil
 	}
-	known := inc.History.predict(files, versions)
+	known := inc.History.predict(m.Files, versions)
 	needed := make(map[starling.Digest]bool, len(known))
 	for _, c := range known {
 		needed[c.Digest] = false

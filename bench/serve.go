@@ -231,7 +231,7 @@ func (s *serving) prepareApp(ctx context.Context) error {
 		if err := os.WriteFile(filepath.Join(s.dir, "release"), []byte(strconv.Itoa(i)), 0o644); err != nil {
 			return err
 		}
-		a, err := pushFolder(ctx, s.api, s.dir)
+		a, err := pushFolder(ctx, s.api, s.dir, artifact.Packing{})
 		if err != nil {
 			return err
 		}
@@ -265,13 +265,13 @@ func (s *serving) switchTo(ctx context.Context, release int) error {
 }
 
 // pushFolder stores a folder as an artifact.
-func pushFolder(ctx context.Context, api *client.Client, dir string) (*starling.Artifact, error) {
+func pushFolder(ctx context.Context, api *client.Client, dir string, packing artifact.Packing) (*starling.Artifact, error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return nil, err
 	}
 	defer root.Close()
-	m, err := artifact.Pack(ctx, root, func(p artifact.Piece) error { return api.PutChunk(ctx, p.Digest, p.Data) })
+	m, err := packing.Pack(ctx, root, func(p artifact.Piece) error { return api.PutChunk(ctx, p.Digest, p.Data) })
 	if err != nil {
 		return nil, err
 	}

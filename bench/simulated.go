@@ -35,6 +35,8 @@ func (c SwarmConfig) checkSimulated() error {
 		return nil
 	case c.RateMbit < 1 || c.RateMbit > simulatedMaxSpeed:
 		return starling.Invalidf("--simulate", "needs links of a known --rate, 1 to %d Mbit/s", simulatedMaxSpeed)
+	case c.SmallChunks:
+		return starling.Invalidf("--simulate", "cannot be combined with --small-chunks")
 	case len(c.Faults) > 0 || c.Delta > 0 || c.CapMbit > 0:
 		return starling.Invalidf("--simulate", "knows no --faults, --delta or --cap")
 	}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/bench/lab"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
@@ -28,6 +29,7 @@ type SwarmConfig struct {
 	RateMbit    int    // of each cache's and machine's link, in each direction; 0: unshaped
 	CapMbit     int    // upload and download limit that caches and machines are told to keep; 0: none
 	Cores       int    // that each machine's agent is given; 0: the default
+	SmallChunks bool   // see artifact.Packing
 	TCP         bool   // chunks travel over TCP instead of QUIC
 	Rounds      int    // of each system, in turns; 0: 1
 	Deployments int    // of new content in each round, one after the other; 0: 1
@@ -315,13 +317,19 @@ func (c SwarmConfig) round(ctx context.Context, s *stand, seed uint64) (*Round, 
 
 // pushRandom stores random content of n bytes, which edit (nil: nobody) may change, as an artifact.
 func pushRandom(ctx context.Context, api *client.Client, dir string, n int64, seed uint64, edit func(name string) error) (*starling.Artifact, error) {
+	return SwarmConfig{Bytes: n}.pushRandom(ctx, api, dir, seed, edit)
+}
+
+func (c SwarmConfig) pushRandom(
+	ctx context.Context, api *client.Client, dir string, seed uint64, edit func(name string) error,
+) (*starling.Artifact, error) {
 	content := filepath.Join(dir, "content")
 	if err := os.Mkdir(content, 0o755); err != nil {
 		return nil, err
 	}
 	defer os.RemoveAll(content)
 	blob := filepath.Join(content, "blob")
-	if err := writeRandom(blob, n, seed); err != nil {
+	if err := writeRandom(blob, c.Bytes, seed); err != nil {
 		return nil, err
 	}
 	if edit != nil {
@@ -329,5 +337,5 @@ func pushRandom(ctx context.Context, api *client.Client, dir string, n int64, se
 			return nil, err
 		}
 	}
-	return pushFolder(ctx, api, content)
+	return pushFolder(ctx, api, content, artifact.Packing{SmallChunks: c.SmallChunks})
 }

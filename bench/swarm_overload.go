@@ -41,7 +41,7 @@ func countSymptoms(procs []*world.Proc) (*Symptoms, error) {
 func (d *distribution) runAgain(ctx context.Context, seed uint64) (lastS []float64, err error) {
 	for i := 1; i < d.cfg.Deployments; i++ {
 		d.cfg.Tell.Tell("pushing the next artifact", float64(i), float64(d.cfg.Deployments), "deployments")
-		artifact, err := pushRandom(ctx, d.api, d.world.Dir, d.cfg.Bytes, seed+uint64(i)<<8, nil)
+		artifact, err := d.cfg.pushRandom(ctx, d.api, d.world.Dir, seed+uint64(i)<<8, nil)
 		if err != nil {
 			return nil, err
 		}

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 
+	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -46,9 +47,9 @@ func (c *SwarmConfig) measureTree() error {
 // push stores what is to be distributed as an artifact.
 func (c *SwarmConfig) push(ctx context.Context, api *client.Client, dir string, seed uint64) (*starling.Artifact, error) {
 	if c.Tree != "" {
-		return pushFolder(ctx, api, c.Tree)
+		return pushFolder(ctx, api, c.Tree, artifact.Packing{SmallChunks: c.SmallChunks})
 	}
-	return pushRandom(ctx, api, dir, c.Bytes, seed, nil)
+	return c.pushRandom(ctx, api, dir, seed, nil)
 }
 
 // write creates the file that the compared tools distribute.

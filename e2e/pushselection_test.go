@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
@@ -51,6 +52,16 @@ func TestPushSelectsFilesAndWarns(t *testing.T) {
 		}
 		if files := mustCLI(t, "artifact", "inspect", strings.TrimSpace(out)); strings.Contains(files, ".git") != want.hasGit {
 			t.Errorf("%s stored:\n%s", want.flags, files)
+		}
+	}
+	zeros := t.TempDir()
+	if err := os.WriteFile(filepath.Join(zeros, "a"), make([]byte, 1<<20), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	for app, want := range map[string]int{"four": 1, "five": 4} {
+		var pushed struct{ Chunks int }
+		if err := json.Unmarshal([]byte(mustCLI(t, "artifact", "push", zeros, "--app", app, "--json")), &pushed); err != nil || pushed.Chunks != want {
+			t.Errorf("%s has %d chunks, want %d: %v", app, pushed.Chunks, want, err)
 		}
 	}
 }

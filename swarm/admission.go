@@ -60,6 +60,9 @@ func (a *Admission) admits(now time.Duration, slots int, b Backlog, size int64, 
 	if b.uploads == 0 && now-a.latestAt > rampResetAfter {
 		a.completed = 0
 	}
+	if size <= maxSmallChunkBytes && b.bytes <= smallBacklogBytes {
+		return true
+	}
 	chunks := firstBacklogChunks + float64(a.completed*slots)/rampUploads
 	if a.completed < serial {
 		chunks = serialBacklogChunks

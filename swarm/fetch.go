@@ -64,7 +64,11 @@ func (p *Peer) pressing(d *download) int64 {
 // with the bandwidth-delay product of the whole.
 func (p *Peer) window(d *download) int64 {
 	bdp := int64(windowGain * p.rate * p.base.Seconds())
-	chunks := min(firstWindowChunks+d.fetched/windowRampChunks, minWindowChunks) + p.extraBytes/max(d.mean, 1)
+	chunks := min(firstWindowChunks+d.fetched/windowRampChunks, minWindowChunks)
+	if d.hasSmallChunks() {
+		chunks = minWindowChunks
+	}
+	chunks += p.extraBytes / max(d.mean, 1)
 	return min(max(chunks*d.mean, bdp), p.cfg.MaxInFlightBytes)
 }
 

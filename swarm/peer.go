@@ -288,7 +288,8 @@ func (p *Peer) got(ev Got) {
 }
 
 // measure learns the pace of the whole from a chunk that took so long.
-func (p *Peer) measure(s *source, f *fetch, took time.Duration) {
+func (p *Peer) measure(s *source, f *fetch, total time.Duration) {
+	took := p.transferTime(s, f, total)
 	if pace := took.Seconds() / float64(f.size); f.d.bestPace == 0 || pace < f.d.bestPace {
 		f.d.bestPace = pace
 	}
@@ -309,9 +310,9 @@ func (p *Peer) measure(s *source, f *fetch, took time.Duration) {
 	}
 	if s.origin {
 		if p.cacheTook == 0 {
-			p.cacheTook = took
+			p.cacheTook = total
 		}
-		p.cacheTook += (took - p.cacheTook) / 4
+		p.cacheTook += (total - p.cacheTook) / 4
 		return
 	}
 	p.spellBytes += f.size

@@ -7,7 +7,10 @@ import "time"
 // against UploadSlots: the next begins beside it, so that a few such receivers, of the
 // many in a cell, do not hold up the others. The zero value knows nothing.
 type SendPace struct {
-	perByte float64 // seconds, a mean; 0: nothing was sent yet
+	perByte float64 // seconds, a mean; 0: too little was sent yet
+
+	firstBytes int64
+	firstTime  time.Duration
 }
 
 const (
@@ -15,6 +18,10 @@ const (
 	slotSlack = 1.0 / 4               // of a chunk, that it may be behind that from the start
 	minSlot   = 20 * time.Millisecond // however fast the others are
 	slowest   = 4                     // times the mean, that one transfer counts as at most
+
+	// firstSampleBytes is more than the buffers of an idle link absorb. A pace from less would make every later
+	// transfer seem stalled, so that all waiting ones start at once.
+	firstSampleBytes = 640 << 10
 
 	// minSlotRate, in bytes a second, is a quarter of a 1 Mbit/s link.
 	minSlotRate = 30_000
@@ -24,7 +31,10 @@ const (
 func (p *SendPace) Sent(size int64, took time.Duration) {
 	x := took.Seconds() / float64(max(size, 1))
 	if p.perByte == 0 {
-		p.perByte = x
+		p.firstBytes, p.firstTime = p.firstBytes+size, p.firstTime+took
+		if p.firstBytes >= firstSampleBytes {
+			p.perByte = p.firstTime.Seconds() / float64(p.firstBytes)
+		}
 		return
 	}
 	p.perByte += (min(x, slowest*p.perByte) - p.perByte) / 8

@@ -137,6 +137,8 @@ func (s *source) room(d *download, size int64) bool {
 		return true
 	case s.doubted || s.samples == 0 && !s.origin: // on probation
 		return false
+	case d.hasSmallChunks() && d.hops() > 0 && !s.origin && n > s.extraChunks(d): // one slow peer must not fill the window
+		return false
 	case s.inFlightBytes+size > maxDepthBytes:
 		return false
 	case n < minDepthChunks:

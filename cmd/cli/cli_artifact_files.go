@@ -51,7 +51,7 @@ func artifactPushCommand() *cobra.Command {
 			if err := checkPushQuota(cmd.Context(), c, selection, dirs); err != nil {
 				return err
 			}
-			record, sent, notes, err := push(cmd.Context(), c, app, dirs, filter)
+			record, sent, notes, err := push(cmd.Context(), c, app, dirs, selection)
 			if err != nil {
 				return err
 			}
@@ -84,8 +84,8 @@ func artifactPushCommand() *cobra.Command {
 }
 
 // push packs a folder for each architecture (see starling.JoinArchs), uploads the chunks that the caches lack and registers the
-// artifact. filter may be nil. notes are lines for standard error.
-func push(ctx context.Context, c *client.Client, app string, dirs map[string]string, filter *treecheck.Filter) (
+// artifact. notes are lines for standard error.
+func push(ctx context.Context, c *client.Client, app string, dirs map[string]string, selection *pushSelection) (
 	record *starling.Artifact, sent int64, notes []string, err error,
 ) {
 	store, storeErr := openBases(envOf(ctx), app)
@@ -100,9 +100,9 @@ func push(ctx context.Context, c *client.Client, app string, dirs map[string]str
 	trees := map[string]*starling.Manifest{}
 	var newest time.Time
 	for _, arch := range slices.Sorted(maps.Keys(dirs)) {
-		var packing artifact.Packing
+		packing := artifact.Packing{SmallChunks: selection.smallChunks()}
 		tree := os.DirFS(dirs[arch])
-		if filter != nil {
+		if filter := selection.filter; filter != nil {
 			packing.Skip = func(name string) bool { return filter.Skips(tree, name) }
 		}
 		if trees[arch], err = p.pack(ctx, &packing, dirs[arch], last.tree(arch)); err != nil {

@@ -34,6 +34,10 @@ func (s *pushSelection) readApp(ctx context.Context, c *client.Client, name stri
 	}
 }
 
+func (s *pushSelection) smallChunks() bool {
+	return s.app != nil && s.app.Deploy.Container == nil && starling.CutsSmallChunks.AppliesTo(&s.app.Deploy)
+}
+
 // report prints what the filter has found.
 func (s *pushSelection) report(cmd *cobra.Command) error {
 	var warnings []string

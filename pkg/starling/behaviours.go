@@ -26,6 +26,7 @@ const (
 	CachesCargoBuilds
 	OmitsVersionControl
 	KeepsBusyProcesses
+	CutsSmallChunks
 	behaviourCount
 )
 
@@ -78,6 +79,8 @@ var behaviours = [behaviourCount]struct {
 		change: "Cargo keeps compiled dependencies in the build cache, and target holds only final artifacts"},
 	OmitsVersionControl: {since: Defaults5, affects: hasNoContainer,
 		change: "artifact push --app leaves out version-control data, such as .git"},
+	CutsSmallChunks: {since: Defaults5, affects: noApp,
+		change: "a release of up to 32 MiB is cut into smaller chunks, so the same files get another digest"},
 }
 
 func anyApp(*DeploySpec) bool             { return true }
