@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"golang.org/x/sys/unix"
 )
 
 // maxLooseObjects bounds the objects copied for one commit. More are fetched as a pack.
@@ -60,11 +62,20 @@ func isLoose(objects, id string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// copyObject copies a loose object, whole or not at all.
+// mayLink reports whether an object has the owner and mode that a copy would get, so that no other user can change it.
+func mayLink(path string) bool {
+	var st unix.Stat_t
+	return unix.Lstat(path, &st) == nil && st.Mode == unix.S_IFREG|0o444 && int(st.Uid) == os.Geteuid()
+}
+
+// copyObject copies a loose object, whole or not at all. Like git clone, it prefers a hard link.
 func copyObject(from, to, id string) error {
 	target, temp := loosePath(to, id), filepath.Join(to, "tmp_loose")
 	if err := errors.Join(os.MkdirAll(filepath.Dir(target), 0o755), os.RemoveAll(temp)); err != nil {
 		return err
+	}
+	if mayLink(loosePath(from, id)) && os.Link(loosePath(from, id), target) == nil {
+		return nil // otherwise it is copied, for example from another file system
 	}
 	if err := copyFile(loosePath(from, id), temp); err != nil {
 		return err

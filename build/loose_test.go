@@ -1,6 +1,8 @@
 package build
 
 import (
+	"errors"
+	"os"
 	"path/filepath"
 	"strconv"
 	"testing"
@@ -36,6 +38,20 @@ func TestFreshCommitsOnThisDiskAreCopiedAndOthersFetched(t *testing.T) {
 		files = append(files, strconv.Itoa(i), strconv.Itoa(i))
 	}
 	check(repo.commit(files...), "many", 2)
+}
+
+func TestOnlyReadOnlyObjectsAreLinked(t *testing.T) {
+	const id = "abcdef"
+	for mode, want := range map[os.FileMode]bool{0o444: true, 0o666: false, 0o400: false} {
+		from, to := t.TempDir(), t.TempDir()
+		path := loosePath(from, id)
+		err := errors.Join(os.Mkdir(filepath.Dir(path), 0o755), os.WriteFile(path, nil, mode), os.Chmod(path, mode), copyObject(from, to, id))
+		source, sourceErr := os.Stat(path)
+		target, targetErr := os.Stat(loosePath(to, id))
+		if err := errors.Join(err, sourceErr, targetErr); err != nil || os.SameFile(source, target) != want {
+			t.Errorf("mode %o: want linked = %v: %v", mode, want, err)
+		}
+	}
 }
 
 func TestTheBuildCommandIsTimed(t *testing.T) {
