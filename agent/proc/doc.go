@@ -1,6 +1,7 @@
 // Package proc starts, limits and stops the processes of releases.
 //
 //   - process.go: one command and everything it starts. tree.go: how those processes are recognised. user.go: their user.
+//     table.go: the list of the host's processes, and which of them need no further inspection.
 //   - keeperproc.go: the keeper, a process that holds one release and outlives the agent. keeperconn.go is the
 //     agent's end and keeperwire.go their protocol. restarts.go: the restart policy. trim.go: a keeper's memory.
 //     keeperbind.go: telling the agent before a release binds a port.

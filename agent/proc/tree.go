@@ -59,7 +59,7 @@ func (k *Tree) mark(pid int) {
 		return
 	}
 	for _, child := range ChildrenOf(pid) {
-		if soft, _ := locksOf(child); soft != k.TreeID {
+		if soft, _ := locksOf(processID{pid: child}); soft != k.TreeID {
 			k.mark(child)
 		}
 	}
@@ -67,12 +67,8 @@ func (k *Tree) mark(pid int) {
 
 // Look returns the live processes of k, except the calling process.
 func (k *Tree) Look() ([]int, error) {
-	proc, err := os.Open("/proc")
+	all, err := hostProcesses.list()
 	if err != nil {
-		return nil, fmt.Errorf("list processes: %w", err)
-	}
-	names, err := proc.Readdirnames(-1)
-	if err = errors.Join(err, proc.Close()); err != nil {
 		return nil, fmt.Errorf("list processes: %w", err)
 	}
 	known := map[int]bool{}
@@ -80,25 +76,25 @@ func (k *Tree) Look() ([]int, error) {
 		known[pid] = true
 	}
 	var out []int
-	for _, name := range names {
-		pid, err := strconv.Atoi(name)
-		if err == nil && pid != os.Getpid() && (known[pid] || k.has(pid)) && Living(pid) {
-			out = append(out, pid)
+	self, mark := os.Getpid(), appMark(k.App)
+	for _, id := range all {
+		if id.pid != self && (known[id.pid] || k.has(id, mark)) && Living(id.pid) {
+			out = append(out, id.pid)
 		}
 	}
 	return out, nil
 }
 
-// has reports whether a process is marked as one of k.
-func (k *Tree) has(pid int) bool {
-	soft, hard := locksOf(pid)
+// has reports whether a process is marked as one of k. mark is that of k's app.
+func (k *Tree) has(id processID, mark uint64) bool {
+	soft, hard := locksOf(id)
 	switch {
-	case hard == appMark(k.App):
+	case hard == mark:
 		return k.TreeID == soft || k.TreeID == 0 && !slices.Contains(k.Spare, soft)
 	case k.TreeID != 0:
 		return false
 	}
-	return namesApp(pid, k.App) // started by an agent that did not set limits, or where it could not
+	return namesApp(id, k.App) // started by an agent that did not set limits, or where it could not
 }
 
 // lineage lists the first process and its descendants, for a tree that could not be marked.
@@ -162,7 +158,7 @@ func (k *Tree) spareLater(pids []int, known map[uint64]bool, early bool) []int {
 		return pids
 	}
 	return slices.DeleteFunc(pids, func(pid int) bool {
-		tree, app := locksOf(pid)
+		tree, app := locksOf(processID{pid: pid})
 		if early || known[tree] || app != appMark(k.App) {
 			known[tree] = true
 			return false
@@ -210,21 +206,24 @@ func (k *Tree) kill(pids []int) {
 }
 
 // locksOf returns a process's RLIMIT_LOCKS, or zeros if it has exited.
-func locksOf(pid int) (soft, hard uint64) {
+func locksOf(id processID) (soft, hard uint64) {
 	var limit unix.Rlimit
-	if err := unix.Prlimit(pid, unix.RLIMIT_LOCKS, nil, &limit); err == nil {
+	if err := unix.Prlimit(id.pid, unix.RLIMIT_LOCKS, nil, &limit); err == nil {
 		return limit.Cur, limit.Max
 	} else if !errors.Is(err, unix.EPERM) {
 		return 0, 0
 	}
-	b, err := os.ReadFile(File(pid, "limits")) // readable even for another user's process
-	if err != nil {
-		return 0, 0
-	}
-	_, rest, _ := strings.Cut(string(b), "Max file locks")
-	if _, err := fmt.Sscan(rest, &soft, &hard); err != nil {
-		return 0, 0 // unlimited
-	}
+	hostProcesses.inspect(id, limitsFile, func() bool {
+		b, err := os.ReadFile(File(id.pid, "limits")) // readable even for another user's process
+		if err != nil {
+			return false
+		}
+		_, rest, found := strings.Cut(string(b), "Max file locks")
+		if _, err := fmt.Sscan(rest, &soft, &hard); err != nil {
+			soft, hard = 0, 0 // unlimited
+		}
+		return found && hard == 0
+	})
 	return soft, hard
 }
 
@@ -239,22 +238,25 @@ func Living(pid int) bool {
 }
 
 // namesApp reports whether a process's environment names an app's directory.
-func namesApp(pid int, app string) bool {
-	f, err := os.Open(File(pid, "environ"))
-	if err != nil {
-		return false // ended, or another user's
-	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxEnvironBytes))
-	if err != nil {
-		return false // it has just ended
-	}
-	for entry := range bytes.SplitSeq(b, []byte{0}) {
-		if string(entry) == EnvAppDir+"="+app {
-			return true
+func namesApp(id processID, app string) (named bool) {
+	hostProcesses.inspect(id, environFile, func() bool {
+		f, err := os.Open(File(id.pid, "environ"))
+		if err != nil {
+			return false // ended, or another user's
 		}
-	}
-	return false
+		defer f.Close()
+		b, err := io.ReadAll(io.LimitReader(f, maxEnvironBytes))
+		if err != nil {
+			return false // it has just ended
+		}
+		if bytes.Contains(b, []byte(EnvAppDir+"=")) {
+			named = slices.Contains(strings.Split(string(b), "\x00"), EnvAppDir+"="+app)
+			return false
+		}
+		_, err = f.ReadAt(make([]byte, 1), 0) // fails if an exec has cut the read short
+		return len(b) > 0 && err == nil
+	})
+	return named
 }
 
 // ChildrenOf lists the children of a process; none if it has ended.
