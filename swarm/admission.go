@@ -13,6 +13,7 @@ import "time"
 // so that the requester can choose a neighbour that is free. The zero value is ready for use.
 type Admission struct {
 	completed int
+	largest   int64         // of the requested uploads
 	latestAt  time.Duration // of the latest completed upload
 }
 
@@ -60,7 +61,7 @@ func (a *Admission) admits(now time.Duration, slots int, b Backlog, size int64, 
 	if b.uploads == 0 && now-a.latestAt > rampResetAfter {
 		a.completed = 0
 	}
-	if size <= maxSmallChunkBytes && b.bytes <= smallBacklogBytes {
+	if a.largest = max(a.largest, size); a.largest <= maxSmallChunkBytes && b.bytes <= smallBacklogBytes {
 		return true
 	}
 	chunks := firstBacklogChunks + float64(a.completed*slots)/rampUploads

@@ -19,7 +19,7 @@ const (
 	minSlot   = 20 * time.Millisecond // however fast the others are
 	slowest   = 4                     // times the mean, that one transfer counts as at most
 
-	// firstSampleBytes is more than the buffers of an idle link absorb. A pace from less would make every later
+	// firstSampleBytes is more than the buffers of an idle link absorb. A pace from fewer small chunks would make every later
 	// transfer seem stalled, so that all waiting ones start at once.
 	firstSampleBytes = 640 << 10
 
@@ -32,7 +32,7 @@ func (p *SendPace) Sent(size int64, took time.Duration) {
 	x := took.Seconds() / float64(max(size, 1))
 	if p.perByte == 0 {
 		p.firstBytes, p.firstTime = p.firstBytes+size, p.firstTime+took
-		if p.firstBytes >= firstSampleBytes {
+		if size > maxSmallChunkBytes || p.firstBytes >= firstSampleBytes {
 			p.perByte = p.firstTime.Seconds() / float64(p.firstBytes)
 		}
 		return
