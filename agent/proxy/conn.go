@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/internal/rawsock"
 )
 
 const (
@@ -73,10 +75,11 @@ func (c *conn) peek() (unread []byte, err error) {
 	if len(c.unread) > 0 {
 		return c.unread, nil
 	}
+	threads.noteRead()
 	waitErr := c.raw.Read(func(fd uintptr) bool {
 		buffer := readBuffers.Get().(*[readBufferBytes]byte)
 		var n int
-		if n, err = c.transfer(unix.Read, fd, buffer[:]); n > 0 {
+		if n, err = c.transfer(rawsock.Read, fd, buffer[:]); n > 0 {
 			c.buffer, c.unread = buffer, buffer[:n]
 		} else {
 			readBuffers.Put(buffer)
@@ -109,7 +112,7 @@ func (c *conn) Write(b []byte) (written int, err error) {
 	waitErr := c.raw.Write(func(fd uintptr) bool {
 		for err = nil; written < len(b) && err == nil; {
 			var n int
-			n, err = c.transfer(unix.Write, fd, b[written:])
+			n, err = c.transfer(rawsock.Write, fd, b[written:])
 			written += n
 		}
 		return err != unix.EAGAIN
@@ -123,13 +126,7 @@ func (c *conn) Write(b []byte) (written int, err error) {
 // poll returns the events of poll(2) that are pending. POLLHUP and POLLERR need not be asked for.
 func (c *conn) poll(events int16) (pending int16) {
 	pending = unix.POLLHUP // if the connection is closed
-	_ = c.raw.Control(func(fd uintptr) {
-		fds := [1]unix.PollFd{{Fd: int32(fd), Events: events}}
-		for _, err := unix.Poll(fds[:], 0); err == unix.EINTR; {
-			_, err = unix.Poll(fds[:], 0)
-		}
-		pending = fds[0].Revents
-	})
+	_ = c.raw.Control(func(fd uintptr) { pending = rawsock.Pending(int(fd), events) })
 	return pending
 }
 

@@ -8,6 +8,7 @@
 //
 //   - server.go: the listeners and the life of the process. control.go: the control protocol and its client. answer.go: its server.
 //   - process.go: starting the process, and its main function. handover.go: replacing it without closing the port.
+//     threads.go: how many threads it uses.
 //   - pool.go: the backends, how one is chosen, and how requests wait while there is none. dial.go: connecting to one.
 //   - conn.go: a TCP connection that tells a reset from a close. tcp.go: plain TCP and upgraded connections.
 //   - http1.go: a client's HTTP/1 connection. http1exchange.go: one request and its response.

@@ -14,10 +14,14 @@ const (
 	// settleTimeout is how long the last write of a request may take to return after the app has read it.
 	settleTimeout = 100 * time.Millisecond
 	hangUpPoll    = time.Second
+	// A request of up to maxInlineBytes fits into an empty socket buffer. Its client is watched only after watchAfter.
+	maxInlineBytes = 8 << 10
+	watchAfter     = 100 * time.Millisecond
 )
 
 // exchange is one HTTP/1 request and its response. The session's goroutine forwards the request and then watches the
 // client, while a second goroutine forwards the response. So both bodies flow at once, and each side's end is passed on.
+// A small request with a prompt response needs no second goroutine: see runInline.
 type exchange struct {
 	*http1Session
 	request *request1
@@ -42,19 +46,16 @@ type exchange struct {
 // run reports whether the client may send another request.
 func (x *exchange) run() bool {
 	x.sent, x.headed, x.over, x.directions = make(chan struct{}), make(chan struct{}), make(chan struct{}), 2
-	app := x.app
-	go x.respond(app)
-	err := x.sendRequest(app)
 	var appGone bool
-	switch {
-	case err == nil, isWriteError(err) && x.request.repeatable():
-		appGone = x.watchClient()
-	case isWriteError(err): // the app may have answered early, and the client reads that only once it has sent everything
-		x.endRequest(x.discard())
-	default:
-		x.endRequest(err)
+	var err error
+	if app := x.app; x.fitsInline() {
+		x.runInline(app)
+	} else {
+		go x.respond(app)
+		err = x.sendRequest(app)
+		appGone = x.followClient(err)
+		<-x.over
 	}
-	<-x.over
 	if x.response.tunnel {
 		x.endDirection()
 	}
@@ -71,6 +72,42 @@ func (x *exchange) run() bool {
 	}
 	x.app.close()
 	return x.kept && x.clientEnded == io.EOF && len(x.unread) > 0 // it has pipelined more before its half-close
+}
+
+// fitsInline reports whether the request can be sent without waiting for either side.
+func (x *exchange) fitsInline() bool {
+	r := x.request
+	arrived := x.spool == nil && r.body.kind == counted && r.body.left <= int64(len(x.unread))
+	return arrived && !r.upgrade && int64(len(r.head))+r.body.left <= maxInlineBytes
+}
+
+// runInline forwards the request and then the response. A second goroutine watches the client only if that takes long.
+func (x *exchange) runInline(app *upstream) {
+	err := x.sendRequest(app)
+	var following sync.WaitGroup
+	following.Add(1)
+	late := time.AfterFunc(watchAfter, func() {
+		defer following.Done()
+		x.followClient(err)
+	})
+	if x.respond(app); !late.Stop() {
+		following.Wait()
+	} else if !x.kept {
+		x.followClient(err)
+	}
+}
+
+// followClient handles the client's stream after sendRequest. It reports the same as watchClient.
+func (x *exchange) followClient(sendErr error) (appGone bool) {
+	switch {
+	case sendErr == nil, isWriteError(sendErr) && x.request.repeatable():
+		return x.watchClient()
+	case isWriteError(sendErr): // the app may have answered early, and the client reads that only once it has sent everything
+		x.endRequest(x.discard())
+	default:
+		x.endRequest(sendErr)
+	}
+	return false
 }
 
 func (x *exchange) sendRequest(app *upstream) (err error) {

@@ -111,6 +111,7 @@ func Main(ctx context.Context, args []string) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	threads.start()
 	go trimWhenIdle(ctx)
 	s.run(ctx, control)
 	return nil
