@@ -19,7 +19,7 @@ func serveScenario(env Env) *trial.Scenario {
 	s.Params.StringSliceVar(&c.Command, "command", nil, "its `words`, parted by commas: what serves HTTP at $PORT there")
 	s.Params.BoolVar(&c.Given, "listen-fds", false, "give the program its sockets, as sd_listen_fds(3) says")
 	s.Params.StringVar(&c.Switch, "switch", "", "the app's switch `method`: proxy, sockets or stop-first; not set by default")
-	s.Params.StringSliceVar(&c.Compare, "compare", nil, "`proxies` to measure in front of the same program: traefik")
+	s.Params.StringSliceVar(&c.Compare, "compare", nil, "`proxies` to measure in front of the same program: haproxy, traefik")
 	s.Params.DurationVar(&c.Idle, "idle", 20*time.Second, "`time` without requests before the memory of proxies is read")
 	trial.Optional(s.Params, "switch", "compare", "idle")
 	starlingBinary(s, &c.Bin, env)
@@ -33,7 +33,18 @@ func serveScenario(env Env) *trial.Scenario {
 		{Name: "proxy_idle_mb", Unit: "MB", Better: trial.Lower, Help: "resident memory of the idle proxy, with --switch proxy"},
 		{Name: "traefik_ratio", Unit: "times", Better: trial.Higher, Help: "requests each second, as an app to behind Traefik"},
 		{Name: "traefik_idle_mb", Unit: "MB", Help: "resident memory of the idle Traefik"},
+		{Name: "haproxy_ratio", Unit: "times", Better: trial.Higher, Help: "requests each second, as an app to behind HAProxy"},
+		{Name: "haproxy_idle_mb", Unit: "MB", Help: "resident memory of the idle HAProxy"},
+		{Name: "haproxy_cpu_kept_ratio", Unit: "times", Better: trial.Lower, Help: "CPU per request, Starling to HAProxy, kept connections"},
+		{Name: "haproxy_cpu_new_ratio", Unit: "times", Better: trial.Lower, Help: "CPU per request, Starling to HAProxy, new connections"},
 	}, quantiles("switching.ms", "a request while releases are switched")...)
+	for _, name := range []string{ownProxy, haproxy, traefik} {
+		for _, kind := range []string{"kept", "new"} {
+			s.Metrics = append(s.Metrics, trial.Metric{
+				Name: "cpu." + name + "." + kind + ".us", Unit: "µs", Help: "CPU per request at 1,000 a second, " + kind + " connections",
+			})
+		}
+	}
 	s.Check = c.Check
 	s.Run = func(ctx context.Context, tell trial.Progress) (*trial.Outcome, error) {
 		c.Tell = tell

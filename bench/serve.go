@@ -36,7 +36,7 @@ type ServeConfig struct {
 	Given    bool          // the program uses socket activation, see sd_listen_fds(3)
 	Drain    time.Duration // time for an old release to finish its requests
 	Switch   string        // the app's switch setting; empty: not set
-	Compare  []string      // proxies to measure in front of the program by itself: only "traefik"
+	Compare  []string      // proxies to measure in front of the program by itself: "haproxy", "traefik"
 	Idle     time.Duration // without requests, before the memory of proxies is read
 	Tell     trial.Progress
 }
@@ -61,6 +61,16 @@ type ServeResult struct {
 	Traefik       *Served `json:"traefik,omitempty"`
 	TraefikRatio  float64 `json:"traefik_ratio,omitempty"`
 	TraefikIdleMB float64 `json:"traefik_idle_mb,omitempty"`
+	// The same for HAProxy.
+	HAProxy       *Served `json:"haproxy,omitempty"`
+	HAProxyRatio  float64 `json:"haproxy_ratio,omitempty"`
+	HAProxyIdleMB float64 `json:"haproxy_idle_mb,omitempty"`
+
+	// CPU is measured only if HAProxy is compared. Its keys are the compared proxies, and "starling" if the app has a proxy.
+	CPU map[string]*ProxyCPU `json:"cpu,omitempty"`
+	// Starling's CPU time per request divided by HAProxy's, with kept and with new connections.
+	HAProxyCPUKeptRatio float64 `json:"haproxy_cpu_kept_ratio,omitempty"`
+	HAProxyCPUNewRatio  float64 `json:"haproxy_cpu_new_ratio,omitempty"`
 }
 
 // Check validates the configuration.
@@ -80,8 +90,8 @@ func (c *ServeConfig) Check() error {
 		return starling.Invalidf("--switch", "%.40q: use proxy, sockets or stop-first", c.Switch)
 	case c.Given && c.proxied():
 		return starling.Invalidf("--listen-fds", "cannot be combined with --switch proxy")
-	case slices.ContainsFunc(c.Compare, func(name string) bool { return name != traefik }):
-		return starling.Invalidf("--compare", "%.40q: use traefik", strings.Join(c.Compare, ","))
+	case slices.ContainsFunc(c.Compare, func(name string) bool { return name != haproxy && name != traefik }):
+		return starling.Invalidf("--compare", "%.40q: use haproxy, traefik or both", strings.Join(c.Compare, ","))
 	case c.Idle < 0 || c.Idle > time.Hour:
 		return starling.Invalidf("--idle", "%s is not between 0s and 1h", c.Idle)
 	}
@@ -103,8 +113,8 @@ func (c ServeConfig) Run(ctx context.Context) (*ServeResult, error) {
 	if err := c.Check(); err != nil {
 		return nil, err
 	}
-	if len(c.Compare) > 0 {
-		if _, err := exec.LookPath(traefik); err != nil {
+	for _, name := range c.Compare {
+		if _, err := exec.LookPath(proxyProgram(name)); err != nil {
 			return nil, fmt.Errorf("--compare: %w", err)
 		}
 	}
@@ -143,27 +153,32 @@ func (s *serving) measure(ctx context.Context, res *ServeResult) (err error) {
 	}
 	defer func() { err = errors.Join(err, direct.end()) }()
 	targets := []target{{at: direct.at, served: &res.Direct}, {at: s.appAt, served: &res.App}}
-	var rival *sideServer
-	if len(s.Compare) > 0 {
-		if rival, err = s.startTraefik(ctx, direct.at); err != nil {
+	rivals := s.rivalProxies(res)
+	for i := range rivals {
+		r := &rivals[i]
+		if r.server, err = r.start(ctx, direct.at); err != nil {
 			return err
 		}
-		defer func() { err = errors.Join(err, rival.end()) }()
-		res.Traefik = new(Served)
-		targets = append(targets, target{at: rival.at, served: res.Traefik})
+		defer func() { err = errors.Join(err, r.server.end()) }()
+		targets = append(targets, target{at: r.server.at, served: r.served})
 	}
 	if err := s.measureInTurns(ctx, targets); err != nil {
 		return err
 	}
 	res.ThroughputRatio = res.App.PerS / res.Direct.PerS
 	res.P99Ratio = res.App.MS.P99 / res.Direct.MS.P99
-	if rival != nil {
-		res.TraefikRatio = res.App.PerS / res.Traefik.PerS
+	for _, r := range rivals {
+		*r.ratio = res.App.PerS / r.served.PerS
+	}
+	if slices.Contains(s.Compare, haproxy) {
+		if err := s.measureCPU(ctx, res, rivals); err != nil {
+			return err
+		}
 	}
 	if err := s.measureSwitches(ctx, res); err != nil {
 		return err
 	}
-	return s.measureIdle(ctx, res, rival)
+	return s.measureIdle(ctx, res, rivals)
 }
 
 // target is an address whose throughput is measured.

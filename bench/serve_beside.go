@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -16,7 +17,47 @@ import (
 	"github.com/starlingdeploy/starling/agent/proxy"
 )
 
-const traefik = "traefik"
+const (
+	ownProxy = "starling"
+	haproxy  = "haproxy"
+	traefik  = "traefik"
+)
+
+// rivalProxy is a compared proxy, with its fields of the result.
+type rivalProxy struct {
+	name          string
+	start         func(ctx context.Context, backend string) (*sideServer, error)
+	server        *sideServer // nil until started
+	served        *Served
+	ratio, idleMB *float64
+}
+
+// rivalProxies returns the compared proxies, and adds them to res.
+func (s *serving) rivalProxies(res *ServeResult) (rivals []rivalProxy) {
+	if slices.Contains(s.Compare, haproxy) {
+		res.HAProxy = new(Served)
+		rivals = append(rivals, rivalProxy{
+			name: haproxy, start: s.startHAProxy, served: res.HAProxy, ratio: &res.HAProxyRatio, idleMB: &res.HAProxyIdleMB,
+		})
+	}
+	if slices.Contains(s.Compare, traefik) {
+		res.Traefik = new(Served)
+		rivals = append(rivals, rivalProxy{
+			name: traefik, start: s.startTraefik, served: res.Traefik, ratio: &res.TraefikRatio, idleMB: &res.TraefikIdleMB,
+		})
+	}
+	return rivals
+}
+
+// proxyProgram returns the command of a proxy. Debian installs HAProxy in /usr/sbin, which is only in root's PATH.
+func proxyProgram(name string) string {
+	for _, candidate := range []string{name, "/usr/sbin/" + name} {
+		if path, err := exec.LookPath(candidate); err == nil {
+			return path
+		}
+	}
+	return name
+}
 
 // sideServer is an HTTP server that runs without Starling, for comparison.
 type sideServer struct {
@@ -43,10 +84,29 @@ url = "http://%s"
 	}
 	return s.startSideServer(ctx, func(at string) []string {
 		return []string{
-			traefik, "--entrypoints.web.address=" + at, "--providers.file.filename=" + routes,
+			proxyProgram(traefik), "--entrypoints.web.address=" + at, "--providers.file.filename=" + routes,
 			"--global.checknewversion=false", "--global.sendanonymoususage=false",
 		}
 	})
+}
+
+// startHAProxy starts HAProxy in front of backend, as one process without a log, and with its default threads and connection reuse.
+func (s *serving) startHAProxy(ctx context.Context, backend string) (*sideServer, error) {
+	config := filepath.Join(filepath.Dir(s.dir), "haproxy.cfg")
+	text := fmt.Sprintf(`defaults
+  mode http
+  option forwardfor
+  timeout connect 5s
+  timeout client 1m
+  timeout server 1m
+listen app
+  bind "127.0.0.1:${PORT}"
+  server app %s
+`, backend)
+	if err := os.WriteFile(config, []byte(text), 0o644); err != nil {
+		return nil, err
+	}
+	return s.startSideServer(ctx, func(string) []string { return []string{proxyProgram(haproxy), "-db", "-f", config} })
 }
 
 // startSideServer runs a command with a free port as $PORT, and waits until it answers a request there.
@@ -85,28 +145,33 @@ func (s *sideServer) end() error {
 	return err
 }
 
-// measureIdle reads the resident memory of the proxies after the idle time. rival may be nil.
-func (s *serving) measureIdle(ctx context.Context, res *ServeResult, rival *sideServer) (err error) {
-	if !s.proxied() && rival == nil {
+// measureIdle reads the resident memory of the proxies after the idle time.
+func (s *serving) measureIdle(ctx context.Context, res *ServeResult, rivals []rivalProxy) (err error) {
+	if !s.proxied() && len(rivals) == 0 {
 		return nil
 	}
 	s.Tell.Tell("waiting until the proxies are idle", 0, 0, "")
 	if wait(ctx, s.Idle); ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if rival != nil {
-		if res.TraefikIdleMB, _, _, err = residentMB(procPath(rival.cmd.Process.Pid, "status")); err != nil {
+	for _, r := range rivals {
+		if *r.idleMB, _, _, err = residentMB(procPath(r.server.cmd.Process.Pid, "status")); err != nil {
 			return err
 		}
 	}
-	if s.proxied() {
-		res.ProxyIdleMB, err = proxyMB(s.agent.PID())
+	if !s.proxied() {
+		return nil
 	}
+	pid, err := proxyPID(s.agent.PID())
+	if err != nil {
+		return err
+	}
+	res.ProxyIdleMB, _, _, err = residentMB(procPath(pid, "status"))
 	return err
 }
 
-// proxyMB returns the resident memory of the proxy that an agent has started.
-func proxyMB(agent int) (float64, error) {
+// proxyPID returns the process ID of the proxy that an agent has started.
+func proxyPID(agent int) (int, error) {
 	children, err := childrenOf(procPath(agent, ""))
 	if err != nil {
 		return 0, err
@@ -117,8 +182,7 @@ func proxyMB(agent int) (float64, error) {
 			return 0, err
 		}
 		if bytes.Contains(args, []byte("\x00"+proxy.Arg+"\x00")) {
-			resident, _, _, err := residentMB(procPath(pid, "status"))
-			return resident, err
+			return pid, nil
 		}
 	}
 	return 0, errors.New("the machine's agent has no proxy process")
