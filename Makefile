@@ -145,8 +145,8 @@ test-unit:
 	packaging/test.sh unit $(TESTFLAGS)
 test: tools
 	packaging/test.sh default $(TESTFLAGS)
-test-slow: test-tools
-	rclone=$$(packaging/rclone.sh) && STARLING_TEST_RCLONE=$$rclone packaging/test.sh slow $(TESTFLAGS)
+test-slow: test-tools h2spec
+	rclone=$$(packaging/rclone.sh) && STARLING_TEST_RCLONE=$$rclone STARLING_TEST_H2SPEC=$(CURDIR)/bin/h2spec packaging/test.sh slow $(TESTFLAGS)
 test-race: test-tools
 	@packaging/need.sh gcc /usr/include/stdlib.h:libc6-dev
 	STARLING_TEST_SAMPLE=$(if $(FULL),,1) packaging/test.sh race $(TESTFLAGS)
@@ -176,6 +176,11 @@ test-tools: tools
 	@packaging/need.sh dbus-daemon zsh /usr/share/bash-completion/bash_completion:bash-completion runc crun slirp4netns ip:iproute2 \
 		/sbin/mkfs.ext4:e2fsprogs /sbin/mkfs.xfs:xfsprogs openssl git-lfs ssh:openssh-client curl jq node:nodejs npm $(OPTIONAL)
 	@for p in promtool:prometheus prometheus:prometheus caddy:caddy; do packaging/need.sh --unpack $$p $(OPTIONAL) || exit; done
+
+# The HTTP/2 conformance suite, which test-slow runs against the proxy.
+.PHONY: h2spec
+h2spec:
+	go -C tools build -ldflags='-s -w' -o ../bin/ github.com/summerwind/h2spec/cmd/h2spec
 
 # Toolchains and servers that only a few tests need. CI installs them, so that those tests are not skipped.
 ci-tools: test-tools

@@ -107,9 +107,14 @@ func (s *http2Session) open(f *http2.MetaHeadersFrame) {
 		s.front.reset(f.StreamID, http2.ErrCodeRefusedStream)
 		return
 	}
+	st := newStream(s, f.PseudoValue("method"))
+	malformed := !f.Truncated && !st.client.message.request(f)
+	if malformed || f.Priority.StreamDep == f.StreamID {
+		s.front.refuse(f.StreamID, http2.ErrCodeProtocol)
+		return
+	}
 	s.lastID = f.StreamID
 	forwarded := s.forwarding()
-	st := newStream(s, f.PseudoValue("method") == "HEAD")
 	st.record.begin(s.client, s.pool.currentRoutes(), traitsOf(f.Fields), f.StreamEnded())
 	fields := slices.DeleteFunc(f.Fields, func(h hpack.HeaderField) bool { return !forwarded.keep(h.Name, h.Value) })
 	request := frame{fields: append(fields, hpack.HeaderField{Name: forwardedFor, Value: forwarded.chain()}), end: f.StreamEnded()}
@@ -122,6 +127,7 @@ func (s *http2Session) open(f *http2.MetaHeadersFrame) {
 		s.idleTimer.Stop()
 	}
 	if f.Truncated {
+		st.client.message.inContent = true // its data must not cancel the answer
 		st.fail(errHeadTooLarge)
 		return
 	}
@@ -295,10 +301,10 @@ func (st *stream) fail(f *failure) {
 	case complete:
 	case !st.responding:
 		st.session.server.failures.add(f)
-		st.client.enqueue(frame{end: st.headRequest, fields: []hpack.HeaderField{
+		st.client.enqueue(frame{end: st.method == "HEAD", fields: []hpack.HeaderField{
 			{Name: ":status", Value: strconv.Itoa(f.status)}, {Name: "content-type", Value: "text/plain; charset=utf-8"},
 		}})
-		if !st.headRequest {
+		if st.method != "HEAD" {
 			st.client.enqueue(frame{data: []byte(f.body()), end: true})
 		}
 	case st.grpc: // what gRPC reports for a lost connection; a reset would be INTERNAL, which clients do not retry

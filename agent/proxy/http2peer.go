@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	"golang.org/x/net/http2"
@@ -41,6 +42,7 @@ type peer struct {
 
 	streams map[uint32]*streamEnd
 	blocked []*streamEnd // by sendWindow
+	history streamHistory
 
 	sendWindow, receiveWindow         int64
 	initialSend, initialReceive, size int64           // windows: of new streams, and of the connection
@@ -105,7 +107,11 @@ func (p *peer) closeWrite() {
 func (p *peer) goAway(lastID uint32, code http2.ErrCode) {
 	p.wrote(p.framer.WriteGoAway(lastID, code, nil))
 }
-func (p *peer) reset(id uint32, code http2.ErrCode) { p.wrote(p.framer.WriteRSTStream(id, code)) }
+
+func (p *peer) reset(id uint32, code http2.ErrCode) {
+	p.history.highestReset = max(p.history.highestReset, id)
+	p.wrote(p.framer.WriteRSTStream(id, code))
+}
 
 func (p *peer) headers(id uint32, fields []hpack.HeaderField, end bool) {
 	p.encoded.Reset()
@@ -211,6 +217,7 @@ func (p *peer) refuse(id uint32, code http2.ErrCode) {
 	if p.reset(id, code); p.backend == nil {
 		p.session.server.failures.add(errBadRequest.withoutResponse())
 		p.session.lastID = max(p.session.lastID, id)
+		p.history.highestOpened = max(p.history.highestOpened, id)
 	}
 	if e := p.streams[id]; e != nil && p.backend != nil {
 		e.stream.fail(errBadResponse)
@@ -223,6 +230,11 @@ func (p *peer) handle(f http2.Frame) error {
 	s, e := p.session, p.streams[f.Header().StreamID]
 	if _, settings := f.(*http2.SettingsFrame); !p.ready && !settings {
 		return http2.ConnectionError(http2.ErrCodeProtocol)
+	}
+	if e == nil && p == s.front && f.Header().StreamID != 0 {
+		if err := p.receiveWithoutStream(f); err != nil {
+			return err
+		}
 	}
 	switch f := f.(type) {
 	case *http2.SettingsFrame:
@@ -252,15 +264,17 @@ func (p *peer) handle(f http2.Frame) error {
 }
 
 func (p *peer) receiveHeaders(f *http2.MetaHeadersFrame, e *streamEnd) error {
-	switch s := p.session; {
-	case e != nil && (e.received || f.Truncated):
+	if p.backend != nil { // Go's server sends some of these if a handler sets them, and its client accepts them
+		f.Fields = slices.DeleteFunc(f.Fields, connectionSpecific)
+	}
+	switch {
+	case e == nil:
+	case e.received:
+		p.refuse(f.StreamID, http2.ErrCodeStreamClosed)
+	case f.Truncated || !e.checkHeaders(f):
 		p.refuse(f.StreamID, http2.ErrCodeProtocol)
-	case e != nil:
+	default:
 		e.receive(frame{fields: append([]hpack.HeaderField{}, f.Fields...), end: f.StreamEnded()})
-	case p.backend == nil && f.StreamID%2 == 0:
-		return http2.ConnectionError(http2.ErrCodeProtocol)
-	case p.backend == nil && f.StreamID > s.lastID:
-		s.open(f)
 	}
 	if p.session.headerBytes > maxQueuedHeaderBytes {
 		return http2.ConnectionError(http2.ErrCodeEnhanceYourCalm)
@@ -279,6 +293,8 @@ func (p *peer) receiveData(f *http2.DataFrame, e *streamEnd) error {
 		p.refuse(f.StreamID, http2.ErrCodeStreamClosed)
 	case length > e.receiveWindow:
 		p.refuse(f.StreamID, http2.ErrCodeFlowControl)
+	case !e.message.data(len(f.Data()), f.StreamEnded()):
+		p.refuse(f.StreamID, http2.ErrCodeProtocol)
 	default:
 		e.receiveWindow -= length
 		length -= int64(len(f.Data())) // only the padding is free at once
@@ -331,6 +347,9 @@ func (p *peer) applySettings(f *http2.SettingsFrame) error {
 	if change := initial - p.initialSend; change != 0 {
 		p.initialSend = initial
 		for _, e := range p.streams {
+			if e.sendWindow+change > maxWindow {
+				return http2.ConnectionError(http2.ErrCodeFlowControl)
+			}
 			e.openWindow(change)
 		}
 	}

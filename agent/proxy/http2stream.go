@@ -40,12 +40,13 @@ type stream struct {
 	attempt     attempt
 	stopWaiting context.CancelFunc
 
-	headRequest, grpc bool
-	responding        bool // the final response has begun
+	method     string
+	grpc       bool
+	responding bool // the final response has begun
 }
 
-func newStream(s *http2Session, headRequest bool) *stream {
-	st := &stream{session: s, headRequest: headRequest}
+func newStream(s *http2Session, method string) *stream {
+	st := &stream{session: s, method: method}
 	st.client, st.app = streamEnd{stream: st, other: &st.app}, streamEnd{stream: st, other: &st.client}
 	st.attempt.record = &st.record
 	return st
@@ -61,6 +62,9 @@ func (st *stream) start() {
 	if st.app.flush(); st.client.closed && !st.app.closed { // it was cancelled, and flow control holds up its reset
 		st.app.sendReset(http2.ErrCodeCancel)
 	}
+	if p.initialReceive < defaultWindow { // the client began with a small window, perhaps 0, and may have opened it since
+		st.app.grant(true)
+	}
 }
 
 // streamEnd is a stream on one of its two connections.
@@ -72,6 +76,8 @@ type streamEnd struct {
 	other  *streamEnd
 	peer   *peer  // nil: not routed, or closed
 	id     uint32 // zero: not started
+
+	message messageCheck // from the peer
 
 	queue       []frame // for the peer
 	queuedBytes int64
@@ -141,6 +147,14 @@ func (e *streamEnd) drop(f frame) {
 	}
 }
 
+// checkHeaders reports whether a response's headers, or either side's trailers, are well-formed.
+func (e *streamEnd) checkHeaders(f *http2.MetaHeadersFrame) bool {
+	if e.message.inContent {
+		return e.message.trailers(f)
+	}
+	return e.message.response(f, e.stream.method)
+}
+
 // receive forwards headers or data from the peer.
 func (e *streamEnd) receive(f frame) {
 	if st := e.stream; e == &st.app && !st.responding && len(f.fields) > 0 && !strings.HasPrefix(f.fields[0].Value, "1") { // :status
@@ -148,7 +162,7 @@ func (e *streamEnd) receive(f frame) {
 		st.grpc = slices.ContainsFunc(f.fields, func(h hpack.HeaderField) bool {
 			return h.Name == "content-type" && strings.HasPrefix(h.Value, "application/grpc")
 		})
-		status, _ := strconv.Atoi(f.fields[0].Value) // the client judges an invalid one
+		status, _ := strconv.Atoi(f.fields[0].Value) // messageCheck has validated it
 		st.record.responded(status, traitsOf(f.fields).events)
 	}
 	if f.end {
