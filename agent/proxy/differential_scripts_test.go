@@ -36,11 +36,11 @@ func contentSize(random *rand.Rand) int {
 var (
 	targets = []string{
 		"/", "/a%2Fb//c/../d?x=1;y=%zz", "/%zz%", "//host/path", "/caf\xc3\xa9/\xff", "/a|b{c}\"d\"^`", "/p?", "/p#fragment", "*",
-		"http://other.example/x", "/a b", "/" + strings.Repeat("long", 5000),
+		"http://other.example/x", "/" + strings.Repeat("long", 5000),
 	}
 	headerLines = []string{
 		"x-lower-case: a", "SHOUTED: b", "X_Under_Score: c", "X-Twice: 1\r\nAccept: */*\r\nX-Twice: 2", "X-Empty:", "X-Spaces:   padded \t",
-		"X-Bytes: \xff\xfe", "Cookie: a=1\r\nCookie: b=2", "Pragma: no-cache", "X-Folded: a\r\n b", "Keep-Alive: timeout=5", "TE: trailers",
+		"X-Bytes: \xff\xfe", "Cookie: a=1\r\nCookie: b=2", "Pragma: no-cache", "Keep-Alive: timeout=5", "TE: trailers",
 		"Proxy-Authorization: x", "X-Forwarded-Proto: https", "Content-Encoding: gzip", "X-Large: " + strings.Repeat("v", 70_000),
 	}
 )

@@ -242,44 +242,6 @@ func TestBufferedRequestReachesTheAppOnlyWhenComplete(t *testing.T) {
 	}
 }
 
-// net/http is the source of truth: where it accepts a request as the proxy forwards it, both must agree on its end.
-func FuzzRequestFraming(f *testing.F) {
-	f.Add([]byte("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\nabGET"))
-	f.Add([]byte("POST / HTTP/1.1\nTransfer-Encoding: chunked\nX: a\n b\n\n1;e\r\na\r\n0\r\nT: 1\r\n\r\nGET"))
-	f.Fuzz(func(t *testing.T, sent []byte) {
-		if len(sent) == 0 {
-			return
-		}
-		_ = new(origin).readProxyHeader(bytes.NewReader(sent))
-		client := &conn{unread: sent, raw: endedConn{}}
-		head, err := readHead(client, plausibleRequest, errBadRequest)
-		if err != nil {
-			return
-		}
-		r, refused := parseRequest(head, forwarding{client: netip.IPv6Loopback()}, false)
-		parseResponse(head, r)
-		normalizeResponse(head, time.Time{})
-		if refused == nil && len(sent)%2 == 0 {
-			r.head = normalizeRequest(r.head, r.method)
-		}
-		var forwarded bytes.Buffer
-		if refused != nil || copyBody(&forwarded, client, r.head, &r.body) != nil {
-			return
-		}
-		in := bufio.NewReader(io.MultiReader(&forwarded, strings.NewReader("next")))
-		got, err := http.ReadRequest(in)
-		if err != nil {
-			return
-		}
-		if _, err := io.Copy(io.Discard, got.Body); err != nil {
-			return
-		}
-		if rest := string(must(io.ReadAll(in))); rest != "next" || got.Header.Get("X-Forwarded-For") != "::1" {
-			t.Errorf("the app takes %q for the next request, after headers %v", rest, got.Header)
-		}
-	})
-}
-
 // endedConn is a socket from which nothing more can be read.
 type endedConn struct{}
 

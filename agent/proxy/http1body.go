@@ -22,11 +22,15 @@ type chunkState int
 const (
 	inSizeStart chunkState = iota
 	inSize
+	afterSize
 	inExtension
+	inQuotes
+	inEscape
 	inData
 	inDataEnd
 	inTrailerStart
-	inTrailer
+	inTrailerName
+	inTrailerValue
 	inLineFeed
 	atEnd
 )
@@ -93,34 +97,69 @@ func (b *body) step(c byte) bool {
 			b.state, b.left = inSize, b.left<<4|int64(digit)
 			return fits
 		}
-		if b.state == inSizeStart || strings.IndexByte("; \t\r", c) < 0 {
+		if b.state == inSizeStart {
 			return false
 		}
-		b.state = inExtension
+		b.state = afterSize
+	case inTrailerStart:
+		if c == '\r' {
+			return endLine(atEnd)
+		}
+		b.state = inTrailerName
+		return isNameByte(c)
+	case inTrailerName:
+		if c == ':' {
+			b.state = inTrailerValue
+		}
+		return c == ':' || isNameByte(c)
+	case inTrailerValue:
+		if c == '\r' {
+			return endLine(inTrailerStart)
+		}
+		return c != '\n' && c != 0
 	}
 	switch {
-	case c != '\r':
-		if b.state == inTrailerStart {
-			b.state = inTrailer
-		}
-		return c != '\n'
-	case b.state == inTrailerStart:
-		return endLine(atEnd)
+	case c != '\r', b.state == inQuotes, b.state == inEscape:
+		return b.stepExtension(c)
 	case b.left > 0:
 		return endLine(inData)
 	}
 	return endLine(inTrailerStart)
 }
 
+// stepExtension accepts one byte between a chunk's size and the end of its line.
+func (b *body) stepExtension(c byte) bool {
+	switch {
+	case b.state == afterSize && c != ';':
+		return isBlank(c)
+	case b.state == afterSize, b.state == inQuotes && c == '"':
+		b.state = inExtension
+	case b.state == inEscape, c == '"':
+		b.state = inQuotes
+	case b.state == inQuotes && c == '\\':
+		b.state = inEscape
+	}
+	return c == '\t' || c >= ' ' && c != 0x7f
+}
+
+// accepts reports whether scan would succeed.
+func (b *body) accepts(next []byte) bool {
+	trial := *b
+	_, err := trial.scan(next)
+	return err == nil
+}
+
 // copyBody sends head and then the body, each piece as soon as it arrives. A failure of to is a writeError.
+// It sends nothing if a malformed chunk has arrived with the head.
 func copyBody(to io.Writer, from *conn, head []byte, b *body) error {
 	if len(head) > 0 {
 		n, err := b.scan(from.unread) // a small message takes one write
+		if err != nil {
+			return err
+		}
 		_, writeErr := to.Write(append(head, from.unread[:n]...))
 		if from.consume(n); writeErr != nil {
 			return writeError{writeErr}
-		} else if err != nil {
-			return err
 		}
 	}
 	for !b.done() {

@@ -234,8 +234,11 @@ func (x *exchange) respond(app *upstream) {
 	if x.kept = err == nil && x.response.persistent && x.awaitRequestEnd(app); x.kept {
 		return
 	}
-	if err == nil && !last || errors.Is(err, errBadChunk) { // the client judges what follows
-		err = copyBody(x.conn, app.conn, nil, &body{kind: untilClose})
+	if err == nil && !last {
+		_, err = app.peek() // waits for the app to close; further bytes belong to no response
+	}
+	if len(app.unread) > 0 { // an app that is blocked in a write may never read the rest of the request
+		app.writeUntil(time.Now().Add(lingerTimeout))
 	}
 	switch {
 	case isWriteError(err):
@@ -270,10 +273,10 @@ func (x *exchange) finalHead(app *upstream) ([]byte, *upstream, error) {
 			return nil, app, err
 		}
 		response, ok := parseResponse(head, x.request)
-		if !ok {
+		if !ok || !response.body.accepts(app.unread) {
 			return nil, app, errBadResponse
 		}
-		if !response.interim {
+		if head = response.head; !response.interim {
 			x.response = response
 			if x.pool.currentRoutes().Normalize {
 				head = normalizeResponse(head, time.Now())

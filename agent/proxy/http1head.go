@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"bytes"
-	"iter"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,7 +20,7 @@ func readHead(c *conn, plausible func(start []byte) bool, invalid error) (head [
 			return head, err
 		}
 		if head == nil {
-			head = make([]byte, 0, min(len(next), 4<<10))
+			head = make([]byte, 0, min(len(next), 4<<10)+64) // with room for X-Forwarded-For
 		}
 		n := bytes.IndexByte(next, '\n') + 1
 		complete := n > 0
@@ -51,7 +50,7 @@ func plausibleRequest(start []byte) bool {
 	}
 	line := trimLineEnd(string(start))
 	version := line[strings.LastIndexByte(line, ' ')+1:]
-	return line == http2PrefaceLine || len(version) == len("HTTP/1.1") && strings.HasPrefix(version, "HTTP/1.") && strings.Count(line, " ") >= 2
+	return line == http2PrefaceLine || isHTTP1(version) && strings.Count(line, " ") >= 2
 }
 
 func plausibleResponse(start []byte) bool {
@@ -62,75 +61,13 @@ func plausibleResponse(start []byte) bool {
 
 func trimLineEnd(line string) string { return strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r") }
 
-// field is one header.
-type field struct {
-	raw         string // with continuation lines and line ends
-	name, value string // the name is in lower case
-}
-
-// splitHead returns the first line without its end, and the headers.
-func splitHead(head []byte) (first string, fields iter.Seq[field]) {
-	first, rest, _ := strings.Cut(string(head), "\n")
-	return trimLineEnd(first), func(yield func(field) bool) {
-		for rest := rest; ; {
-			n := strings.IndexByte(rest, '\n') + 1
-			if n == len(rest) { // the empty line
-				return
-			}
-			for rest[n] == ' ' || rest[n] == '\t' {
-				n += strings.IndexByte(rest[n:], '\n') + 1
-			}
-			name, value, _ := strings.Cut(rest[:n], ":")
-			if !yield(field{rest[:n], strings.ToLower(name), strings.Trim(value, " \t\r\n")}) {
-				return
-			}
-			rest = rest[n:]
-		}
-	}
+func isHTTP1(version string) bool {
+	minor, ok := strings.CutPrefix(version, "HTTP/1.")
+	return ok && len(minor) == 1 && '0' <= minor[0] && minor[0] <= '9'
 }
 
 func hasToken(list, token string) bool {
 	return httpguts.HeaderValuesContainsToken([]string{list}, token)
-}
-
-// framing collects the headers that delimit a message and decide whether its connection is kept.
-type framing struct {
-	length, coding       string
-	hasLength, hasCoding bool
-	conflicting          bool
-	close, keepAlive     bool
-}
-
-func (f *framing) add(h field) {
-	switch h.name {
-	case "content-length":
-		f.conflicting = f.conflicting || f.hasLength && f.length != h.value
-		f.length, f.hasLength = h.value, true
-	case "transfer-encoding":
-		f.conflicting = f.conflicting || hasToken(f.coding, "chunked")
-		f.coding, f.hasCoding = h.value, true
-	case "connection":
-		f.close, f.keepAlive = f.close || hasToken(h.value, "close"), f.keepAlive || hasToken(h.value, "keep-alive")
-	}
-}
-
-// body returns false if the headers can be read in more than one way.
-func (f *framing) body(version string) (b body, ok bool) {
-	switch {
-	case f.conflicting:
-		return b, false
-	case f.hasCoding:
-		last := strings.Trim(f.coding[strings.LastIndexByte(f.coding, ',')+1:], " \t")
-		return body{kind: chunked}, strings.EqualFold(last, "chunked") && version != "HTTP/1.0"
-	case f.hasLength:
-		n, err := strconv.ParseUint(f.length, 10, 63)
-		return body{left: int64(n)}, err == nil
-	}
-	return b, true
-}
-
-func (f *framing) persistent(version string) bool {
-	return !f.close && (version != "HTTP/1.0" || f.keepAlive)
 }
 
 // request1 is the head of an HTTP/1 request.
@@ -151,56 +88,68 @@ func (r *request1) repeatable() bool {
 
 // parseRequest refuses what the app might delimit differently than the proxy, because a client could then send
 // a request with a forged X-Forwarded-For. With answerExpect, it removes Expect: 100-continue.
+// It overwrites head.
 func parseRequest(head []byte, forwarded forwarding, answerExpect bool) (*request1, *failure) {
-	first, fields := splitHead(head)
-	r := &request1{head: make([]byte, 0, len(head)+64)}
-	r.method, _, _ = strings.Cut(first, " ")
-	version := first[strings.LastIndexByte(first, ' ')+1:]
-	r.target = strings.TrimSpace(strings.TrimSuffix(first[len(r.method):], version))
-	var f framing
-	var h2c bool
-	for h := range fields {
-		folded := strings.Count(h.raw, "\n") > 1
-		if h.name == "" || strings.ContainsFunc(h.name, func(c rune) bool { return c <= ' ' }) ||
-			folded && (h.name == "content-length" || h.name == "transfer-encoding" || h.name == forwardedFor) {
-			return r, errBadRequest
-		}
-		f.add(h)
-		r.add(h.name, h.value)
-		h2c = h2c || h.name == "upgrade" && hasToken(h.value, "h2c")
-	}
-	var ok bool
-	if r.body, ok = f.body(version); !ok || bytes.Count(head, []byte("\r")) != bytes.Count(head, []byte("\r\n")) {
+	var s headScanner
+	r := new(request1)
+	version, ok := r.parseLine(s.start(head))
+	if !ok {
 		return r, errBadRequest
 	}
-	r.persistent, r.upgrade, r.last = f.persistent(version), r.method == "CONNECT", f.hasCoding && f.hasLength
-	r.head = appendLines(r.head, first)
-	for h := range fields {
-		switch {
-		case !forwarded.keep(h.name, h.value), h.name == "content-length" && f.hasCoding:
-		case h2c && (h.name == "upgrade" || h.name == "http2-settings"): // as a tunnel, the connection would not follow a switch
-		case h2c && h.name == "connection" && !f.close:
-		case answerExpect && h.name == "expect" && strings.EqualFold(h.value, "100-continue"):
+	r.head = appendLine(head[:0], r.method, " ", r.target, " ", version)
+	var f framing
+	var h2c bool
+	for h, more := s.next(); more; h, more = s.next() {
+		critical := h.name == "content-length" || h.name == "transfer-encoding" || h.name == forwardedFor
+		if h.folded && critical || h.name == "host" && r.hasHost {
+			return r, errBadRequest
+		}
+		r.add(h.name, h.value)
+		if h.name == "upgrade" {
+			r.upgrade, h2c = true, h2c || hasToken(h.value, "h2c")
+		}
+		if answerExpect && h.name == "expect" && strings.EqualFold(h.value, "100-continue") {
 			r.expects = version != "HTTP/1.0"
-		default:
-			r.upgrade = r.upgrade || h.name == "upgrade"
-			r.head = appendLines(r.head, h.raw)
+		} else if forwarded.keep(h.name, h.value) {
+			r.head = append(r.head, f.add(h)...)
 		}
 	}
-	r.head = append(append(append(r.head, "X-Forwarded-For: "...), forwarded.chain()...), "\r\n\r\n"...)
+	if r.body, ok = f.body(version, counted); !ok || f.badLength || s.badByte || s.badName {
+		return r, errBadRequest
+	}
+	r.persistent, r.upgrade = f.persistent(version), r.upgrade && !h2c || r.method == "CONNECT"
+	if r.last = f.hasCoding && f.hasLength; r.last {
+		r.head = withoutFields(r.head, "content-length")
+	}
+	if h2c { // as a tunnel, the connection would not follow a switch
+		if r.head = withoutFields(r.head, "upgrade", "http2-settings"); !f.close {
+			r.head = withoutFields(r.head, "connection")
+		}
+	}
+	r.head = appendLine(r.head, "X-Forwarded-For: ", forwarded.chain(), "\r\n")
 	return r, nil
 }
 
-// appendLines ends each line with CRLF.
-func appendLines(b []byte, text string) []byte {
-	for line := range strings.Lines(text) {
-		b = append(append(b, trimLineEnd(line)...), "\r\n"...)
+// parseLine reads the request line. It allows additional white space only around the target.
+func (r *request1) parseLine(line string) (version string, ok bool) {
+	r.method, line, _ = strings.Cut(line, " ")
+	n := strings.LastIndexByte(line, ' ') + 1
+	r.target, version = trimBlanks(line[:n]), line[n:]
+	oneWord := r.target != "" && !strings.ContainsAny(r.target, " \t\v\f")
+	return version, oneWord && isToken(r.method) && isHTTP1(version)
+}
+
+// appendLine appends the parts and CRLF.
+func appendLine(b []byte, parts ...string) []byte {
+	for _, part := range parts {
+		b = append(b, part...)
 	}
-	return b
+	return append(b, "\r\n"...)
 }
 
 // response1 is the head of an HTTP/1 response.
 type response1 struct {
+	head       []byte // as the client gets it
 	status     int
 	grpcStatus string
 	events     bool
@@ -210,48 +159,46 @@ type response1 struct {
 	persistent bool
 }
 
-// parseResponse returns false without a status code. If it cannot tell where the body ends, it lets the client decide:
-// the response lasts until the connection closes.
+// parseResponse returns false for what the client might delimit differently than the proxy. It overwrites head.
 func parseResponse(head []byte, to *request1) (r response1, ok bool) {
-	first, fields := splitHead(head)
-	version, rest, _ := strings.Cut(first, " ")
-	code, _, _ := strings.Cut(strings.TrimLeft(rest, " "), " ")
+	var s headScanner
+	version, rest, _ := strings.Cut(s.start(head), " ")
+	rest = strings.TrimLeft(rest, " ")
+	code, _, _ := strings.Cut(rest, " ")
 	status, err := strconv.Atoi(code)
-	if err != nil || status < 100 || status > 999 {
+	if err != nil || status < 100 || len(code) != 3 || !isHTTP1(version) {
 		return r, false
 	}
+	r.head = appendLine(head[:0], version, " ", rest)
 	var f framing
 	var t traits
-	for h := range fields {
-		f.add(h)
+	for h, more := s.next(); more; h, more = s.next() {
+		if h.name == "transfer-encoding" && strings.EqualFold(h.value, "identity") {
+			continue // in RFC 2616 it means no coding, so Content-Length applies
+		}
+		r.head = append(r.head, f.add(h)...)
 		t.add(h.name, h.value)
 	}
+	if f.badLength || f.hasLength && f.hasCoding {
+		r.head = withoutFields(r.head, "content-length")
+	}
+	r.head = appendLine(r.head)
 	r.status, r.events, r.grpcStatus = status, t.events, t.grpcStatus
-	delimited := true
 	switch {
 	case status == 101, to.method == "CONNECT" && status/100 == 2:
-		r.tunnel, delimited = to.upgrade, false
+		r.tunnel, r.body.kind = to.upgrade, untilClose
 	case status < 200:
 		r.interim = true
 	case to.method != "HEAD" && status != 204 && status != 304:
-		r.body, delimited = f.body(version)
-		delimited = delimited && (f.hasLength || f.hasCoding)
+		if r.body, ok = f.body(version, untilClose); !ok {
+			return r, false
+		}
 	}
-	if !delimited {
-		r.body = body{kind: untilClose}
-	}
-	r.persistent = delimited && to.persistent && f.persistent(version)
-	return r, true
+	r.persistent = r.body.kind != untilClose && to.persistent && f.persistent(version)
+	return r, !s.badByte
 }
 
 // withConnectionClose returns a response's head that tells the client to send no further request.
 func withConnectionClose(head []byte) []byte {
-	first, fields := splitHead(head)
-	out := appendLines(nil, first)
-	for h := range fields {
-		if h.name != "connection" && h.name != "keep-alive" {
-			out = append(out, h.raw...)
-		}
-	}
-	return append(out, "Connection: close\r\n\r\n"...)
+	return append(withoutFields(head, "connection", "keep-alive"), "Connection: close\r\n\r\n"...)
 }

@@ -34,9 +34,9 @@ func normalizeTarget(head []byte, method string) []byte {
 	if err != nil || method == "CONNECT" || u.Opaque != "" || !httpguts.ValidHostHeader(u.Host) {
 		return head
 	}
-	out := appendLines(nil, method+" "+u.RequestURI()+first[end:])
+	out := appendLine(nil, method+" "+u.RequestURI()+first[end:])
 	if u.Host != "" {
-		out = appendLines(out, "Host: "+u.Host)
+		out = appendLine(out, "Host: "+u.Host)
 	}
 	for h := range fields {
 		if h.name != "host" || u.Host == "" {
@@ -50,7 +50,7 @@ func normalizeTarget(head []byte, method string) []byte {
 func normalizeResponse(head []byte, now time.Time) []byte {
 	out, has := normalizeFields(head)
 	if !has["date"] {
-		out = appendLines(out, "Date: "+now.UTC().Format(http.TimeFormat))
+		out = appendLine(out, "Date: "+now.UTC().Format(http.TimeFormat))
 	}
 	return append(out, "\r\n"...)
 }
@@ -58,28 +58,22 @@ func normalizeResponse(head []byte, now time.Time) []byte {
 // normalizeFields returns a head without its empty line, and the names of its headers. It never changes where the body ends.
 func normalizeFields(head []byte) (out []byte, has map[string]bool) {
 	first, fields := splitHead(head)
-	var f framing
 	var noCache bool
+	out, has = appendLine(nil, first), map[string]bool{}
 	for h := range fields {
-		f.add(h)
 		noCache = noCache || h.name == "pragma" && h.value == "no-cache"
-	}
-	out, has = appendLines(nil, first), map[string]bool{}
-	for h := range fields {
-		redundant := h.name == "content-length" && !f.conflicting && (has[h.name] || f.hasCoding && !strings.HasPrefix(first, "HTTP/1.0"))
-		name, _, isHeader := strings.Cut(h.raw, ":")
-		if redundant || !isHeader || slices.Contains(hopHeaders, h.name) || h.name == "te" && !hasToken(h.value, "trailers") {
+		if slices.Contains(hopHeaders, h.name) || h.name == "te" && !hasToken(h.value, "trailers") {
 			continue
 		}
 		has[h.name] = true
-		out = append(append(out, textproto.CanonicalMIMEHeaderKey(name)...), ':')
-		for line := range strings.Lines(h.value) { // unfolds continuation lines
-			out = append(append(out, ' '), textproto.TrimString(line)...)
+		out = append(append(out, textproto.CanonicalMIMEHeaderKey(h.raw[:len(h.name)])...), ':')
+		if h.value != "" {
+			out = append(append(out, ' '), h.value...)
 		}
 		out = append(out, "\r\n"...)
 	}
 	if noCache && !has["cache-control"] {
-		out = appendLines(out, "Cache-Control: no-cache")
+		out = appendLine(out, "Cache-Control: no-cache")
 	}
 	return out, has
 }

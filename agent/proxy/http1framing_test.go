@@ -1,0 +1,187 @@
+package proxy
+
+import (
+	"bufio"
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+const (
+	putHead      = "PUT / HTTP/1.1\r\nHost: a\r\n"
+	okHead       = "HTTP/1.1 200 OK\r\nDate: d\r\n"
+	chunkedField = "Transfer-Encoding: chunked\r\n"
+	inChunks     = chunkedField + "\r\n2\r\nok\r\n0\r\n\r\n"
+	withLength   = "Content-Length: 2\r\n\r\nok"
+
+	// Outcomes other than a repaired message.
+	asSent, badHead, badBody = "as sent", "bad head", "bad body"
+)
+
+// framingCases maps messages to what their receiver gets.
+func framingCases(start string, cases map[string]string) map[string]string {
+	for _, rest := range []string{
+		withLength, inChunks, "Content-Length: 02\r\n\r\nok", "Transfer-Encoding: gzip\r\n" + inChunks, "A[]: \x01\xff\r\n" + withLength,
+		chunkedField + "\r\n02 ; a = \"b\\\";\";c\r\nok\r\n0 \r\nT: 1\r\nU:\r\n\r\n",
+	} {
+		cases[start+rest] = asSent
+	}
+	for rest, want := range map[string]string{
+		"Content-Length: 2\r\n" + withLength: withLength,
+		"Content-Length: 2, 2\r\n\r\nok":     withLength,
+		"Content-Length: 2\n\nok":            withLength,
+		"Content-Length: 1\r\n" + inChunks:   inChunks,
+		"A: b\r\n\tc\n d\r\n" + withLength:   "A: b c d\r\n" + withLength,
+	} {
+		cases[start+rest] = start + want
+	}
+	for _, fields := range []string{
+		"Content-Length: 1\r\nContent-Length: 2", "Content-Length: 1, 2", "Content-Length: +2", "Content-Length:", "Content-Length: 0x2",
+		"Content-Length: 9223372036854775808", "Transfer-Encoding: chunked, chunked", chunkedField + "Transfer-Encoding: chunked",
+		"Transfer-Encoding: chun\u212aed", "Transfer-Encoding: chunked;a=b", "Transfer-Encoding:", "Transfer-Encoding: a;b=\", chunked",
+		"A: \x00", "A: b\rC: d", "A: b\r\n\r",
+	} {
+		cases[start+fields+"\r\n\r\n0\r\n\r\n"] = badHead
+	}
+	cases[strings.Replace(start, "1.1", "1.0", 1)+inChunks] = badHead
+	for _, size := range []string{"", " 2", "+2", "0x2", "2 2", "1", "10000000000000002", "2\n", "2;\ra", "2;\x00", "2;a=\"b", "2;a=\"\\"} {
+		cases[start+chunkedField+"\r\n"+size+"\r\nok\r\n0\r\n\r\n"] = badBody
+	}
+	for _, trailer := range []string{"GET / HTTP/1.1", "T", ": 1", "T : 1", "T: 1\r\n 2", "T: \x00", "T: 1\n"} {
+		cases[start+chunkedField+"\r\n0\r\n"+trailer+"\r\n\r\n"] = badBody
+	}
+	return cases
+}
+
+func requestCases() map[string]string {
+	cases := map[string]string{"PUT  /  HTTP/1.1\r\nHost: a\r\n" + withLength: putHead + withLength}
+	for _, head := range []string{
+		"GET /a b HTTP/1.1", "GET /a\tb HTTP/1.1", "GET /\x00 HTTP/1.1", "GET  HTTP/1.1", "G\vT / HTTP/1.1", "GET / HTTP/1.x",
+		"GET / HTTP/1.1\r\n A: b", putHead + "host: b", putHead + "A : b", putHead + "A", putHead + "Content-Length\xa0: 2",
+		putHead + "Content-Length:\r\n 0", putHead + "Transfer-Encoding: chunked, gzip", putHead + "Transfer-Encoding: identity",
+	} {
+		cases[head+"\r\n\r\n"] = badHead
+	}
+	return framingCases(putHead, cases)
+}
+
+func responseCases() map[string]string {
+	const notModified, closing = "HTTP/1.1 304\r\nDate: d\r\n", okHead + "Connection: close\r\n" + withLength
+	return framingCases(okHead, map[string]string{
+		okHead + "\r\nok": asSent,
+		okHead + "Transfer-Encoding: chunked, gzip\r\n\r\nok":   asSent,
+		okHead + "Content-Length : 2\r\n\r\nok":                 okHead + withLength,
+		okHead + "Content-Length:\r\n 2\r\n\r\nok":              okHead + withLength,
+		okHead + "Transfer-Encoding: identity\r\n" + withLength: okHead + withLength,
+		okHead + "no colon\r\n" + withLength:                    okHead + withLength,
+		"HTTP/1.1  200 OK\r\n A: b\r\nDate: d\r\n" + withLength: okHead + withLength,
+		"HTTP/1.1 103\nA: b\n c\n\n" + closing:                  "HTTP/1.1 103\r\nA: b c\r\n\r\n" + closing,
+		notModified + "Content-Length: -1\r\n\r\n":              notModified + "\r\n",
+		closing + closing:                    closing,
+		"HTTP/1.1 +200 OK\r\n" + withLength:  badHead,
+		"HTTP/x 200 OK\r\n" + withLength:     badHead,
+		"HTTP/1.1 200 O\rK\r\n" + withLength: badHead,
+	})
+}
+
+// sendAndRecord sends a message, ends the stream, and returns what arrives until the peer closes.
+func sendAndRecord(t *testing.T, c net.Conn, message string, split bool) string {
+	defer c.Close()
+	var from io.Reader = strings.NewReader(message)
+	if split {
+		from = oneByteReader{from}
+	}
+	// These fail if the proxy has already refused the message.
+	_ = c.SetDeadline(time.Now().Add(time.Minute))
+	_, _ = io.Copy(c, from)
+	_ = c.(*net.TCPConn).CloseWrite()
+	got, err := io.ReadAll(c)
+	if isTimeout(err) {
+		t.Errorf("%q: the connection stays open", message)
+	}
+	return string(got)
+}
+
+func inFramingModes(t *testing.T, test func(t *testing.T, p *running, routes Routes, split bool)) {
+	for name, routes := range map[string]Routes{"plain": {}, "normalized": {Normalize: true}, "buffered": {BufferBytes: 1000}} {
+		routes.Protocol = starling.ProxyHTTP
+		t.Run(name, func(t *testing.T) { test(t, start(t), routes, false) })
+		t.Run(name+" and split", func(t *testing.T) { test(t, start(t), routes, true) })
+	}
+}
+
+// isCutOff reports whether got lacks at least the last line of sent.
+func isCutOff(got, sent string) bool { return strings.HasPrefix(sent[:len(sent)-2], got) }
+
+func TestRequestsAreRefusedOrForwardedInOneForm(t *testing.T) {
+	inFramingModes(t, func(t *testing.T, p *running, routes Routes, split bool) {
+		recorded := make(chan string, len(requestCases()))
+		routes.Backends = []string{listen(t, func(c *net.TCPConn) {
+			defer c.Close()
+			got, _ := io.ReadAll(c) // a malformed chunk ends it with a reset
+			recorded <- strings.Replace(string(got), forwardedLine, "", 1)
+		})}
+		p.set(routes)
+		for sent, want := range requestCases() {
+			c, _ := p.dial()
+			answer, got := sendAndRecord(t, c, sent, split), ""
+			refused := answer == string(errBadRequest.http1Response(true))
+			if !refused || want == badBody && routes.BufferBytes == 0 { // the proxy has connected to the app
+				got = <-recorded
+			}
+			ok := got == want || want == asSent && got == sent
+			if want == badHead || want == badBody {
+				ok = refused && (got == "" || split && isCutOff(got, sent))
+			}
+			if !ok {
+				t.Errorf("%q arrived as %q and got %.12q, want %q", sent, got, answer, want)
+			}
+		}
+		if len(recorded) > 0 {
+			t.Errorf("the app also got %q", <-recorded)
+		}
+	})
+}
+
+func TestResponsesAreRefusedOrForwardedInOneForm(t *testing.T) {
+	inFramingModes(t, func(t *testing.T, p *running, routes Routes, split bool) {
+		accepted := make(chan net.Conn, 1)
+		routes.Backends = []string{listen(t, func(c *net.TCPConn) { accepted <- c })}
+		p.set(routes)
+		for sent, want := range responseCases() {
+			c, _ := p.dial()
+			answer := make(chan string)
+			go func() { answer <- sendAndRecord(t, c, putHead+"\r\n", false) }()
+			app := <-accepted
+			must(bufio.NewReader(app).ReadString('\n'))
+			sendAndRecord(t, app, sent, split)
+			got := <-answer
+			ok := got == want || want == asSent && got == sent
+			if want == badHead || want == badBody {
+				ok = got == string(errBadResponse.http1Response(true)) || want == badBody && split && isCutOff(got, sent)
+			}
+			if !ok {
+				t.Errorf("%q arrived as %q, want %q", sent, got, want)
+			}
+		}
+	})
+}
+
+func TestLateMalformedChunkResetsTheClient(t *testing.T) {
+	const head = okHead + chunkedField + "\r\n"
+	p, accepted := start(t), make(chan net.Conn, 1)
+	p.route(listen(t, func(c *net.TCPConn) { accepted <- c }))
+	c, in := p.dial()
+	must(io.WriteString(c, putHead+"\r\n"))
+	app := <-accepted
+	must(io.WriteString(app, head))
+	must(in.Discard(len(head)))
+	sendAndRecord(t, app, "x\r\n0\r\n\r\n", false)
+	if got, err := io.ReadAll(in); len(got) > 0 || err == nil {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
