@@ -31,9 +31,11 @@ type conn struct {
 	socket socket
 	raw    syscall.RawConn
 
-	buffer *[readBufferBytes]byte
-	unread []byte
-	resets atomic.Bool // see resetOnClose
+	buffer  *[readBufferBytes]byte
+	unread  []byte
+	readErr error
+	tryRead func(fd uintptr) bool // readOnce, allocated once
+	resets  atomic.Bool           // see resetOnClose
 
 	mu     sync.Mutex // held during system calls, which do not block
 	broken error
@@ -49,7 +51,9 @@ type socket interface {
 
 func newConn(s socket) *conn {
 	raw, _ := s.SyscallConn() // fails only for nil
-	return &conn{socket: s, raw: raw}
+	c := &conn{socket: s, raw: raw}
+	c.tryRead = c.readOnce
+	return c
 }
 
 // transfer calls read(2) or write(2).
@@ -71,25 +75,26 @@ func (c *conn) transfer(call func(int, []byte) (int, error), fd uintptr, b []byt
 }
 
 // peek returns the unread bytes, and waits for some if there are none. They are valid until consume.
-func (c *conn) peek() (unread []byte, err error) {
+func (c *conn) peek() ([]byte, error) {
 	if len(c.unread) > 0 {
 		return c.unread, nil
 	}
 	threads.noteRead()
-	waitErr := c.raw.Read(func(fd uintptr) bool {
-		buffer := readBuffers.Get().(*[readBufferBytes]byte)
-		var n int
-		if n, err = c.transfer(rawsock.Read, fd, buffer[:]); n > 0 {
-			c.buffer, c.unread = buffer, buffer[:n]
-		} else {
-			readBuffers.Put(buffer)
-		}
-		return err != unix.EAGAIN
-	})
-	if waitErr != nil {
-		return nil, waitErr
+	if err := c.raw.Read(c.tryRead); err != nil {
+		return nil, err
 	}
-	return c.unread, err
+	return c.unread, c.readErr
+}
+
+func (c *conn) readOnce(fd uintptr) (done bool) {
+	buffer := readBuffers.Get().(*[readBufferBytes]byte)
+	var n int
+	if n, c.readErr = c.transfer(rawsock.Read, fd, buffer[:]); n > 0 {
+		c.buffer, c.unread = buffer, buffer[:n]
+	} else {
+		readBuffers.Put(buffer)
+	}
+	return c.readErr != unix.EAGAIN
 }
 
 func (c *conn) consume(n int) {

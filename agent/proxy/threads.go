@@ -4,6 +4,7 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -12,8 +13,9 @@ import (
 const (
 	sampleEveryReads = 128
 	// A proxy doubles its threads when they are busier than highLoad, and halves them if the rest would stay below lowLoad.
-	highLoad, lowLoad      = 0.5, 0.35
-	growAfter, shrinkAfter = 50 * time.Millisecond, time.Second
+	highLoad, lowLoad               = 0.5, 0.35
+	growAfter, shrinkAfter          = 50 * time.Millisecond, time.Second
+	defaultSlack, singleThreadSlack = 50 * time.Microsecond, 5 * time.Millisecond
 )
 
 // threadScaler keeps GOMAXPROCS near the load. With spare threads, every request wakes one that finds no work.
@@ -31,7 +33,19 @@ type threadScaler struct {
 var threads threadScaler
 
 func (t *threadScaler) start() {
-	t.policy, t.sampled = threadPolicy{count: 1, limit: runtime.GOMAXPROCS(1)}, time.Now()
+	t.policy, t.sampled = threadPolicy{count: 1, limit: runtime.GOMAXPROCS(0)}, time.Now()
+	useThreads(1)
+}
+
+// useThreads also sets the timer slack. With more slack, the runtime's monitor thread polls less often, and need not be
+// woken for each accepted or closed connection. Several threads keep the default, since they sleep briefly to wait for each other.
+func useThreads(count int) {
+	slack := defaultSlack
+	if count == 1 {
+		slack = singleThreadSlack
+	}
+	_, _, _ = syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_TIMERSLACK, uintptr(slack), 0) // optional, and unavailable with cgo
+	runtime.GOMAXPROCS(count)
 }
 
 func (t *threadScaler) noteRead() {
@@ -45,7 +59,9 @@ func (t *threadScaler) noteRead() {
 		return
 	}
 	cpu := time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
-	runtime.GOMAXPROCS(t.policy.next(cpu-t.cpu, elapsed))
+	if before := t.policy.count; t.policy.next(cpu-t.cpu, elapsed) != before {
+		useThreads(t.policy.count)
+	}
 	t.sampled, t.cpu = t.sampled.Add(elapsed), cpu
 }
 
