@@ -207,7 +207,7 @@ histories:
 
 # The main figures of docs/performance.md. It needs root.
 bench: demo
-	@packaging/need.sh ip:iproute2 zstd aria2c:aria2 opentracker
+	@packaging/need.sh ip:iproute2 zstd aria2c:aria2 opentracker haproxy
 	@/usr/bin/python3 -c 'import libtorrent' 2>/dev/null || packaging/need.sh python3-libtorrent
 	bin/starling-bench build --json
 	bin/starling-bench swarm --json --compare aria2,libtorrent --rate 200
@@ -216,7 +216,7 @@ bench: demo
 	bin/starling-bench swarm --json --tcp --machines 1 --bytes 1GB
 	bin/starling-bench swarm --json --tcp
 	bin/starling-bench run bench/scenarios/global.hcl
-	bin/starling-bench serve --json --switch proxy $$(command -v traefik >/dev/null && echo --compare traefik)
+	bin/starling-bench serve --json --switch proxy --compare haproxy$$(command -v traefik >/dev/null && echo ,traefik)
 	bin/starling-bench serve --json
 	bin/starling-bench fleet --json --machines 100000
 	go test ./artifact -run - -bench ManySmallFiles -benchtime 2x

@@ -167,6 +167,12 @@ func (f *framing) addLengths(h field) string {
 	return h.raw
 }
 
+// redundantCoding reports whether a response's Transfer-Encoding header adds nothing. In RFC 2616, identity means no coding.
+// An app that relays another server's headers repeats chunked.
+func (f *framing) redundantCoding(value string) bool {
+	return strings.EqualFold(value, "identity") || f.endsChunked && strings.EqualFold(value, "chunked")
+}
+
 func (f *framing) addCodings(list string) {
 	for coding := range strings.SplitSeq(list, ",") {
 		name, parameters, hasParameters := strings.Cut(coding, ";")

@@ -41,13 +41,12 @@ func framingCases(start string, cases map[string]string) map[string]string {
 	}
 	for _, fields := range []string{
 		"Content-Length: 1\r\nContent-Length: 2", "Content-Length: 1, 2", "Content-Length: +2", "Content-Length:", "Content-Length: 0x2",
-		"Content-Length: 9223372036854775808", "Transfer-Encoding: chunked, chunked", chunkedField + "Transfer-Encoding: chunked",
+		"Content-Length: 9223372036854775808", "Transfer-Encoding: chunked, chunked",
 		"Transfer-Encoding: chun\u212aed", "Transfer-Encoding: chunked;a=b", "Transfer-Encoding:", "Transfer-Encoding: a;b=\", chunked",
 		"A: \x00", "A: b\rC: d", "A: b\r\n\r",
 	} {
 		cases[start+fields+"\r\n\r\n0\r\n\r\n"] = badHead
 	}
-	cases[strings.Replace(start, "1.1", "1.0", 1)+inChunks] = badHead
 	for _, size := range []string{"", " 2", "+2", "0x2", "2 2", "1", "10000000000000002", "2\n", "2;\ra", "2;\x00", "2;a=\"b", "2;a=\"\\"} {
 		cases[start+chunkedField+"\r\n"+size+"\r\nok\r\n0\r\n\r\n"] = badBody
 	}
@@ -63,9 +62,11 @@ func requestCases() map[string]string {
 		"GET /a b HTTP/1.1", "GET /a\tb HTTP/1.1", "GET /\x00 HTTP/1.1", "GET  HTTP/1.1", "G\vT / HTTP/1.1", "GET / HTTP/1.x",
 		"GET / HTTP/1.1\r\n A: b", putHead + "host: b", putHead + "A : b", putHead + "A", putHead + "Content-Length\xa0: 2",
 		putHead + "Content-Length:\r\n 0", putHead + "Transfer-Encoding: chunked, gzip", putHead + "Transfer-Encoding: identity",
+		putHead + chunkedField + "Transfer-Encoding: chunked", "PUT / HTTP/1.0\r\nTransfer-Encoding: chunked",
 	} {
 		cases[head+"\r\n\r\n"] = badHead
 	}
+	cases[putHead+"Host: a\r\n"+withLength] = putHead + withLength
 	return framingCases(putHead, cases)
 }
 
@@ -81,6 +82,8 @@ func responseCases() map[string]string {
 		"HTTP/1.1  200 OK\r\n A: b\r\nDate: d\r\n" + withLength: okHead + withLength,
 		"HTTP/1.1 103\nA: b\n c\n\n" + closing:                  "HTTP/1.1 103\r\nA: b c\r\n\r\n" + closing,
 		notModified + "Content-Length: -1\r\n\r\n":              notModified + "\r\n",
+		okHead + chunkedField + inChunks:                        okHead + inChunks,
+		"HTTP/1.0 200 OK\r\nDate: d\r\n" + inChunks:             okHead + chunkedField + "Connection: close\r\n" + inChunks[len(chunkedField):],
 		closing + closing:                    closing,
 		"HTTP/1.1 +200 OK\r\n" + withLength:  badHead,
 		"HTTP/x 200 OK\r\n" + withLength:     badHead,

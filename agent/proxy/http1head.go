@@ -99,10 +99,16 @@ func parseRequest(head []byte, forwarded forwarding, answerExpect bool) (*reques
 	r.head = appendLine(head[:0], r.method, " ", r.target, " ", version)
 	var f framing
 	var h2c bool
+	var host string
 	for h, more := s.next(); more; h, more = s.next() {
 		critical := h.name == "content-length" || h.name == "transfer-encoding" || h.name == forwardedFor
-		if h.folded && critical || h.name == "host" && r.hasHost {
+		switch secondHost := h.name == "host" && r.hasHost; {
+		case h.folded && critical, secondHost && h.value != host:
 			return r, errBadRequest
+		case secondHost:
+			continue
+		case h.name == "host":
+			host = h.value
 		}
 		r.add(h.name, h.value)
 		if h.name == "upgrade" {
@@ -173,8 +179,8 @@ func parseResponse(head []byte, to *request1) (r response1, ok bool) {
 	var f framing
 	var t traits
 	for h, more := s.next(); more; h, more = s.next() {
-		if h.name == "transfer-encoding" && strings.EqualFold(h.value, "identity") {
-			continue // in RFC 2616 it means no coding, so Content-Length applies
+		if h.name == "transfer-encoding" && f.redundantCoding(h.value) {
+			continue
 		}
 		r.head = append(r.head, f.add(h)...)
 		t.add(h.name, h.value)
@@ -190,6 +196,11 @@ func parseResponse(head []byte, to *request1) (r response1, ok bool) {
 	case status < 200:
 		r.interim = true
 	case to.method != "HEAD" && status != 204 && status != 304:
+		if version == "HTTP/1.0" && f.endsChunked { // as from Python's http.server; only some clients would decode the chunks
+			version, f.close = "HTTP/1.1", true
+			r.head = withConnectionClose(r.head)
+			copy(r.head, version)
+		}
 		if r.body, ok = f.body(version, untilClose); !ok {
 			return r, false
 		}
