@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"os/exec"
 	"os/user"
@@ -58,9 +59,20 @@ func (h *Host) tryStore(ctx context.Context, cluster, region string, readOnly bo
 	case readOnly:
 		return h.storeError(h.StoreProbe.List(ctx, prefix))
 	case c.Directory() == "":
-		return h.storeError(h.StoreProbe.All(ctx, prefix))
+		return h.tryService(ctx, prefix)
 	}
 	return h.storeError(h.tryDirectory(ctx, prefix))
+}
+
+// tryService only warns of a service that does not answer, because a script may start it afterwards.
+func (h *Host) tryService(ctx context.Context, prefix string) error {
+	err := h.storeError(h.StoreProbe.All(ctx, prefix))
+	op, isNetwork := errors.AsType[*net.OpError](err)
+	down := isNetwork && op.Op == "dial" || errors.Is(err, context.DeadlineExceeded)
+	if down && ctx.Err() == nil {
+		return h.warn("the region has no backup until object_store.endpoint answers: " + err.Error())
+	}
+	return err
 }
 
 func (h *Host) tryDirectory(ctx context.Context, prefix string) error {

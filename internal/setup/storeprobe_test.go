@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"strings"
 	"testing"
@@ -75,5 +76,18 @@ func TestJoiningHostInstallsOnlyUsedCredentials(t *testing.T) {
 		if string(got.Credentials) != want[role] || got.CA != nil {
 			t.Errorf("a %s installs %s", role, got)
 		}
+	}
+}
+
+func TestInitOnlyWarnsOfAStoreThatIsDown(t *testing.T) {
+	t.Setenv("AWS_ACCESS_KEY_ID", "id")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	store := httptest.NewServer(nil)
+	store.Close()
+	var warnings strings.Builder
+	h := hostWithStore(t, objectstore.Config{URL: "s3://bucket", Endpoint: store.URL})
+	h.Warnings = &warnings
+	if err := h.tryStore(t.Context(), "c", "r", false); err != nil || !strings.Contains(warnings.String(), "no backup") {
+		t.Errorf("%v, with warnings %q", err, &warnings)
 	}
 }
