@@ -23,17 +23,17 @@ import (
 	"github.com/starlingdeploy/starling/world"
 )
 
-// judgeExample returns the example of docs/canary-analysis.md that begins with some words.
+// judgeExample returns the example of docs/traffic-analysis.md that begins with some words.
 func judgeExample(t *testing.T, begin string, fromTo ...string) string {
 	t.Helper()
-	page, err := os.ReadFile("../docs/canary-analysis.md")
+	page, err := os.ReadFile("../docs/traffic-analysis.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	text := string(regexp.MustCompile(`(?s) {8}` + begin + `.*?\n\n`).Find(page))
 	for i := 0; i < len(fromTo); i += 2 {
 		if !strings.Contains(text, fromTo[i]) {
-			t.Fatalf("docs/canary-analysis.md has no %q in %q", fromTo[i], text)
+			t.Fatalf("docs/traffic-analysis.md has no %q in %q", fromTo[i], text)
 		}
 	}
 	return strings.NewReplacer(fromTo...).Replace(text)
@@ -143,7 +143,7 @@ func TestPrometheusJudgesWaves(t *testing.T) {
 			t.Skip("NOT TESTED: no prometheus here: make test-slow gets it")
 		}
 	}
-	doc := readManualOf(t, "canary-analysis.md", "Overrule it")
+	doc := readManualOf(t, "traffic-analysis.md", "Overrule it")
 	s := &judgedShop{company: &company{cluster: planInProcess(t, world.Size{Regions: 1, Servers: 3, Caches: 1, Machines: 2})}, dir: t.TempDir()}
 	if out, err := exec.Command("go", "build", "-ldflags=-s", "-o", s.dir, "./testdata/metered").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
