@@ -71,7 +71,7 @@ func TestManualNeverLockedOut(t *testing.T) {
 		return words[1]
 	}
 
-	m := readManualOf(t, "recovery.md", "The last operator token")
+	m := readManualOf(t, "rights.md", "The last operator token")
 	first := use(mustCLI(t, "acl", "bootstrap"))
 	last := use(mustCLI(t, "acl", "token", "create", "--role", "operator", "--name", "ann"))
 	m.run("starling acl token revoke ID", "ID", first)
@@ -85,7 +85,7 @@ func TestManualNeverLockedOut(t *testing.T) {
 	soon(false, "acl", "token", "list")
 	refuses(t, "operator token already")(cli(t, "acl", "bootstrap"))
 
-	m = readManualOf(t, "recovery.md", "Reset")
+	m = readManualOf(t, "backup.md", "Operator tokens are lost")
 	const reset = "starling acl reset /var/lib/starling --addr https://localhost:7470"
 	data := filepath.Join(filepath.Dir(follower.Config), "data")
 	refuses(t, "specify a server's data_dir")(m.try(reset, "/var/lib/starling", t.TempDir(), "https://localhost:7470", "http://"+follower.HTTP))
@@ -93,7 +93,7 @@ func TestManualNeverLockedOut(t *testing.T) {
 	use(m.run(reset, "/var/lib/starling", data, "https://localhost:7470", "http://"+follower.HTTP))
 	proofsAreGoodOnce(t, api, filepath.Join(data, starling.ResetFile))
 
-	m = readManualOf(t, "recovery.md", "Another leader")
+	m = readManualOf(t, "operate.md", "Another leader")
 	refuses(t, "see list-peers for the names")(m.try("starling operator raft transfer-leadership s2"))
 	for range 2 {
 		if out := m.run("starling operator raft transfer-leadership s2", "s2", follower.Name); !strings.HasPrefix(out, follower.Name+" leads") {
@@ -102,7 +102,7 @@ func TestManualNeverLockedOut(t *testing.T) {
 	}
 	m.run("starling operator raft transfer-leadership")
 
-	m = readManualOf(t, "recovery.md", "Without a leader")
+	m = readManualOf(t, "backup.md", "Without a leader")
 	health := func(want string) {
 		t.Helper()
 		c.eventually(time.Minute, func() error {

@@ -54,7 +54,7 @@ func (c *cluster) oneCellKeyBut(old string, machines ...*world.Proc) (key string
 func TestRegionsGossipKeyRotates(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	doc := readManualOf(t, "keys.md", "The gossip key")
+	doc := readManualOf(t, "certificates.md", "The gossip key")
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Enrol: true})
 	api := c.apis["r1"]
 	server, cache, worker := c.w.WithRole(starling.RoleServer)[0], c.w.WithRole(starling.RoleCache)[0], c.w.WithRole(starling.RoleWorker)[0]
@@ -148,7 +148,7 @@ func TestRegionsGossipKeyRotates(t *testing.T) {
 func TestHookSecretsOverlap(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	doc := readManualOf(t, "keys.md", "Secrets of webhooks and sinks")
+	doc := readManualOf(t, "certificates.md", "Secrets of webhooks and sinks")
 	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Together: true})
 	api, addr, ctx := c.apis["r1"], "http://"+c.w.Procs[0].HTTP, t.Context()
 	rotate := func(command string, with ...string) string {

@@ -87,7 +87,7 @@ func TestManualTakesOverAndGivesBack(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	const show = "starling region show us-east --addr https://s1.us-east.example:7470"
-	m := readManual(t, "A region is lost")
+	m := readManualOf(t, "backup.md", "A region is lost")
 	c := asProcesses(t, world.Size{Regions: 2, Servers: 1})
 	east, west := c.w.Named("r1-server-1"), c.w.Named("r2-server-1")
 	names := []string{"https://s1.us-east.example:7470", "http://" + east.HTTP, "us-east", "r1", "eu-west", "r2"}
@@ -115,7 +115,7 @@ func TestManualTakesOverAndGivesBack(t *testing.T) {
 	home("r1", east, west)
 }
 
-// The packages' examples are good, and the server's stays so with each setting that docs/operate.md shows.
+// The packages' examples are good, and the server's stays so with each setting that docs/operate.md and docs/backup.md show.
 func TestManualsSettingsFitTheExamples(t *testing.T) {
 	t.Parallel()
 	read := func(name string) string {
@@ -132,9 +132,9 @@ func TestManualsSettingsFitTheExamples(t *testing.T) {
 	for _, file := range files {
 		files = append(files, off.ReplaceAllString(file, "$1"))
 	}
-	blocks := regexp.MustCompile(`(?s)\n    (server \{\n.*?)\n    \}`).FindAllStringSubmatch(read("docs/operate.md"), -1)
+	blocks := regexp.MustCompile(`(?s)\n    (server \{\n.*?)\n    \}`).FindAllStringSubmatch(read("docs/operate.md")+read("docs/backup.md"), -1)
 	if len(blocks) == 0 {
-		t.Error("docs/operate.md shows no settings")
+		t.Error("the manual shows no settings")
 	}
 	for _, block := range blocks {
 		files = append(files, strings.Replace(off.ReplaceAllString(server, "$1"), "server {", block[1], 1))

@@ -67,7 +67,7 @@ func (c *cluster) lose(p *world.Proc) {
 func TestRegionIsRestoredOntoNewMachines(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	m := readManual(t, "Back up and restore")
+	m := readManualOf(t, "backup.md", "Snapshots by hand")
 	c := asProcesses(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 2})
 	old, other := c.w.Named("r1-server-1"), c.w.Named("r2-server-1")
 	file := filepath.Join(t.TempDir(), "r1.snapshot")
@@ -170,7 +170,7 @@ func (c *cluster) holds(p *world.Proc, path string) error {
 func TestQuorumIsLostAndFound(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	lost, grow := readManual(t, "Quorum is lost"), readManual(t, "Grow, shrink, replace")
+	lost, grow := readManualOf(t, "backup.md", "Quorum is lost"), readManual(t, "Grow, shrink, replace")
 	c := asProcesses(t, world.Size{Regions: 1, Servers: 3})
 	servers := c.w.WithRole(starling.RoleServer)
 	left := servers[2]

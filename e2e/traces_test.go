@@ -70,8 +70,8 @@ func (o *otlpReceiver) trace(id string, after time.Time) (lines []string) {
 func TestDeploymentIsOneTrace(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	doc := readManualOf(t, "traces.md", "Turn it on")
-	page, err := os.ReadFile("../docs/traces.md")
+	doc := readManualOf(t, "monitor.md", "Traces")
+	page, err := os.ReadFile("../docs/monitor.md")
 	if err != nil {
 		t.Fatal(err)
 	}

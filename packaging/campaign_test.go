@@ -290,7 +290,7 @@ func (c *campaign) restore() {
 		c.hosts[i] = c.newHost(h.name)
 	}
 	first := c.hosts[0]
-	restore := "./" + c.doc.block("init --restore")
+	restore := "./" + readManual(c.t, "backup.md").block("init --restore offline --snapshot")
 	first.says(restore+" --dry-run; test ! -e /etc/starling", "nothing was changed")
 	out := first.run(restore)
 	c.useCredentialsOf(first)

@@ -239,12 +239,12 @@ func (r *region) reload() {
 
 // resetAccess has root leave a proof that the server's user must read.
 func (r *region) resetAccess() {
-	r.s1.says("STARLING_CACERT=/etc/starling/ca.pem "+readManual(r.t, "recovery.md").block("acl reset"), "operator")
+	r.s1.says("STARLING_CACERT=/etc/starling/ca.pem "+readManual(r.t, "backup.md").block("acl reset"), "operator")
 }
 
 // recoverQuorum has root work on the files of the server's user.
 func (r *region) recoverQuorum() {
-	doc := readManual(r.t, "operate.md")
+	doc := readManual(r.t, "backup.md")
 	for _, h := range []*host{r.s3, r.s2, r.s1} {
 		h.run("systemctl stop starling")
 	}
@@ -258,12 +258,12 @@ func (r *region) recoverQuorum() {
 	for _, h := range []*host{r.s2, r.s3} {
 		h.run("rm -r /var/lib/starling/raft; sed -i 's/bootstrap_expect = 3/bootstrap_expect = 0/' /etc/starling/agent.hcl; systemctl start starling")
 	}
-	r.own.await(doc.block("raft list-peers"), healthy)
+	r.own.await(doc.block("raft list-peers\n"), healthy)
 }
 
 // restore gives a snapshot to servers that have lost everything, and so know no token.
 func (r *region) restore() {
-	doc := readManual(r.t, "operate.md")
+	doc := readManual(r.t, "backup.md")
 	r.own.run(doc.block("snapshot save"))
 	servers := []*host{r.s1, r.s2, r.s3}
 	for _, h := range servers {
