@@ -187,6 +187,7 @@ ci-tools: test-tools
 	@packaging/need.sh gcc /usr/include/stdlib.h:libc6-dev ruby cargo php:php-cli javac:default-jdk-headless mvn:maven haproxy
 	@python3 -c 'import ensurepip' 2>/dev/null || packaging/need.sh python3-venv
 	@ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || packaging/need.sh postgresql
+	@packaging/need.sh /usr/bin/gunicorn:gunicorn /usr/lib/python3/dist-packages/psycopg2/__init__.py:python3-psycopg2
 
 # aliases.go, after a change to the public API or to comments in pkg/starling.
 generate:

@@ -32,6 +32,7 @@ type site struct {
 
 	addresses map[string]string // last byte by host; default: the number in its name
 	binary    string            // for agents; default: this version
+	agentEnv  []string          // more variables for agents
 }
 
 func newSite(t *testing.T) *site {
@@ -75,6 +76,7 @@ func (s *site) startAgent(file string) {
 	log, err := os.OpenFile(file+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	s.ok(err)
 	cmd := exec.CommandContext(s.t.Context(), cmp.Or(s.binary, testenv.Starling(s.t)), "agent", "--config", file)
+	cmd.Env = append(os.Environ(), s.agentEnv...)
 	cmd.Stderr, s.agents[file] = log, cmd
 	s.ok(errors.Join(cmd.Start(), log.Close()))
 	s.t.Cleanup(func() {

@@ -1,7 +1,9 @@
 #!/bin/sh
 # Keeps HAProxy's servers in step with the machines that serve an app: follow.sh APP FILE PIDFILE
 # Needs curl and jq, STARLING_ADDR, and STARLING_TOKEN of role viewer where there are tokens.
+# STARLING_CACERT names the CA certificate of a cluster with HTTPS.
 app=$1 file=$2 pid=$3 index=0
+[ -z "$STARLING_CACERT" ] || export CURL_CA_BUNDLE="$STARLING_CACERT"
 new=$(mktemp -d) || exit
 trap 'rm -r "$new"' EXIT
 trap exit INT TERM

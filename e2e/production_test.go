@@ -1,0 +1,225 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// TestProductionGuide runs every command of docs/production.md in order. With -v, it logs what they print.
+func TestProductionGuide(t *testing.T) {
+	testenv.Slow(t)
+	const needs = `set -e; test "$(id -u)" = 0; for p in haproxy curl jq openssl /usr/bin/gunicorn; do command -v $p; done
+		ls /usr/lib/postgresql/*/bin/initdb; /usr/bin/python3 -c 'import psycopg2'; unshare --mount true`
+	if out, code := sh(t, needs); code != 0 {
+		t.Skip("needs root, and the programs of make ci-tools:\n", out)
+	}
+	t.Parallel()
+	g := newProductionGuide(t)
+	everywhere := func(price int) map[string]int { return map[string]int{"h2": price, "h3": price, "h4": price} }
+
+	g.step("app apply")
+	g.step("secret set")
+	g.step("starling deploy")
+	g.startBalancer(g.step("token create"))
+	g.wantPrices(everywhere(10))
+	g.step("curl")
+
+	g.git.setWebhook(t, g.step("webhook create"), g.etc("h1", "ca.pem"))
+	g.push("002_email.sql", starling.PhaseSucceeded)
+	g.wantPrices(everywhere(12))
+	g.wantRow("shop", "SELECT count(email) FROM orders", "0")
+
+	g.push("PRICE = unknown", starling.PhaseFailed)
+	if out := g.step("starling history"); !strings.Contains(out, "NameError") {
+		t.Error("the history does not show the app's error")
+	}
+	g.wantPrices(everywhere(12))
+	g.push("PRICE = 0", starling.PhaseSucceeded)
+	g.wantPrices(everywhere(0))
+	g.step("rollback")
+	g.wantPrices(everywhere(12))
+
+	repair := mountReadOnly(t, filepath.Join(g.roots["h3"], "var/lib/starling/machine/apps"))
+	g.shows("h3", "node", "list", "--state", "broken")
+	g.step("--state broken")
+	g.push("PRICE = 15", starling.PhaseSucceeded)
+	g.wantPrices(map[string]int{"h2": 15, "h3": 12, "h4": 15})
+	g.step("node drain")
+	g.wantPrices(map[string]int{"h2": 15, "h4": 15})
+	repair()
+	g.step("node undrain")
+	g.wantPrices(everywhere(15))
+
+	g.awaitBackup()
+	g.dir = g.etc("h1", "")
+	g.step("check-backup")
+	g.step("pg_dump")
+	g.wantRow("shop_check", "SELECT count(*) FROM migrations", "2")
+	g.wantRow("shop_check", "SELECT array_agg(DISTINCT price ORDER BY price) FROM orders", "{0,10,12,15}")
+	if len(g.blocks) > 0 {
+		t.Errorf("these commands were not run: %q", g.blocks)
+	}
+}
+
+// productionGuide is a reader of the guide, with everything that it asks for.
+type productionGuide struct {
+	*site
+	api      *client.Client
+	git      *privateGitHost
+	balancer string   // HAProxy's address
+	dir      string   // where commands run
+	blocks   []string // code blocks that have not run yet
+	names    []string // pairs of a placeholder and its value
+}
+
+func newProductionGuide(t *testing.T) *productionGuide {
+	g := &productionGuide{site: newSite(t), dir: t.TempDir(), balancer: fmt.Sprint("127.0.0.1:", testenv.FreePort(t))}
+	g.blocks = regexp.MustCompile(`(?m)(^    .*\n)+`).FindAllString(textOf(t, "../docs/production.md"), -1)
+	g.names = []string{"db.example", startPostgres(t), "shop.example", g.balancer, "LISTEN=:80", "LISTEN=" + g.balancer}
+	g.git = startPrivateGitHost(t)
+	setenv(t, "PATH", filepath.Dir(testenv.Starling(t))+":"+os.Getenv("PATH"))
+	g.ok(os.CopyFS(g.dir, os.DirFS("../examples/production")))
+	g.shell(fmt.Sprintf(`sed -i s/git.example/%s/ starling.hcl; git init -b main; git add .; git commit -m 'Add the shop'
+		git init --bare -b main %[2]q; git remote add origin %[2]q; git push -u origin main`, g.git.address, g.git.dir))
+
+	block := fmt.Sprintf("object_store {\nurl = %q\nsnapshot_every = \"3s\"\n}\n", "file://"+t.TempDir())
+	g.agentEnv = []string{"GIT_SSL_CAINFO=" + g.git.ca}
+	g.setUp("h1", "cluster", "init", "--role=server,cache,worker", "--object-store", testenv.WriteFile(t, "store.hcl", block))
+	g.ok(os.WriteFile(g.etc("h1", "store.hcl"), []byte(block), 0o600))
+	g.api = g.operate("h1")
+	token := tokenIn(mustCLI(t, "cluster", "token", "--role=machine", "--tag=role=web", "--uses=3"))
+	for _, host := range []string{"h2", "h3", "h4"} {
+		g.addMachine(host, token)
+	}
+	return g
+}
+
+// addMachine joins a machine with its own range of ports, because all of them share this host.
+func (g *productionGuide) addMachine(host, token string) {
+	if out, errs, code := g.try(host, "cluster", "join", token); code != 0 {
+		g.t.Fatal(out, errs)
+	}
+	file, first := g.etc(host, "agent.hcl"), testenv.PortBlock(g.t)
+	ports := fmt.Sprintf("machine {\nports = \"%d-%d\"", first, first+testenv.BlockPorts-1)
+	g.ok(os.WriteFile(file, []byte(strings.Replace(textOf(g.t, file), "machine {", ports, 1)), 0o600))
+	g.setUp(host, "cluster", "join", token)
+}
+
+// next takes the next code block, which must contain part.
+func (g *productionGuide) next(part string) string {
+	g.t.Helper()
+	if len(g.blocks) == 0 || !strings.Contains(g.blocks[0], part) {
+		g.t.Fatalf("the guide does not continue with %q: %q", part, g.blocks)
+	}
+	block := g.blocks[0]
+	g.blocks = g.blocks[1:]
+	return strings.NewReplacer(g.names...).Replace(block)
+}
+
+func (g *productionGuide) shell(script string) string {
+	g.t.Helper()
+	cmd := exec.CommandContext(g.t.Context(), "bash", "-e", "-o", "pipefail", "-c", script)
+	cmd.Dir, cmd.Env = g.dir, environ(g.t)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		g.t.Fatalf("%s: %v\n%s", script, err, out)
+	}
+	return string(out)
+}
+
+func (g *productionGuide) step(part string) string {
+	g.t.Helper()
+	script := g.next(part)
+	out := g.shell(script)
+	g.t.Logf("\n%s%s", script, out)
+	if strings.Contains(out, g.git.token) {
+		g.t.Error("the output contains the repository's token")
+	}
+	return out
+}
+
+// push runs a step that pushes, and waits for the webhook's deployment.
+func (g *productionGuide) push(part string, want starling.Phase) {
+	g.t.Helper()
+	g.step(part)
+	commits := strings.Fields(g.shell("git rev-parse origin/main~ origin/main"))
+	d, err := g.api.Deployment(g.t.Context(), g.git.announce(g.t, commits[0], commits[1]))
+	g.ok(err)
+	if ended := g.wait(g.api, d); ended.Phase != want {
+		g.t.Fatalf("%s, want %s: %s", ended.Phase, want, ended.Reason)
+	}
+}
+
+// startBalancer starts HAProxy with the token in the output of `acl token create`.
+func (g *productionGuide) startBalancer(printed string) {
+	cmd := exec.Command("sh", "-ec", g.next("haproxy -W"))
+	cmd.Dir, cmd.Env = g.t.TempDir(), append(environ(g.t), "STARLING_TOKEN="+printedSecret(g.t, printed))
+	g.ok(os.CopyFS(cmd.Dir, os.DirFS("../examples/haproxy")))
+	cmd.Env = append(cmd.Env, "TMPDIR="+cmd.Dir)
+	startProcessGroup(g.t, cmd, nil, syscall.SIGKILL)
+}
+
+// wantPrices orders through HAProxy until exactly these machines answer, each with its price.
+// The database must have those orders, and the worker processes must ship them.
+func (g *productionGuide) wantPrices(want map[string]int) {
+	g.t.Helper()
+	customer := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Minute}
+	rows := make([]string, 6)
+	testenv.Eventually(g.t, 2*time.Minute, func() error {
+		got := map[string]int{}
+		for i := range rows {
+			res, err := customer.Post("http://"+g.balancer+"/orders", "", nil)
+			if err != nil {
+				return err
+			}
+			var answer struct {
+				Machine      string
+				Order, Price int
+			}
+			err = json.NewDecoder(res.Body).Decode(&answer)
+			if g.ok(res.Body.Close()); err != nil {
+				return fmt.Errorf("%s: %w", res.Status, err)
+			}
+			got[answer.Machine], rows[i] = answer.Price, fmt.Sprintf("(%d, %d)", answer.Order, answer.Price)
+		}
+		if !maps.Equal(got, want) {
+			return fmt.Errorf("prices by machine are %v, want %v", got, want)
+		}
+		return nil
+	})
+	g.wantRow("shop", "SELECT count(*) FROM orders WHERE shipped AND (id, price) IN ("+strings.Join(rows, ",")+")", fmt.Sprint(len(rows)))
+}
+
+func (g *productionGuide) wantRow(database, query, want string) {
+	g.t.Helper()
+	testenv.Eventually(g.t, time.Minute, func() error {
+		if got := strings.TrimSpace(g.shell(fmt.Sprintf("psql -XAtc %q %s", query, database))); got != want {
+			return fmt.Errorf("%s: got %s, want %s", query, got, want)
+		}
+		return nil
+	})
+}
+
+func (g *productionGuide) awaitBackup() {
+	since := time.Now()
+	testenv.Until(g.t, 2*time.Minute, "the backup is current", func() bool {
+		regions, err := g.api.Regions(g.t.Context())
+		g.ok(err)
+		store := regions[0].ObjectStore
+		return store != nil && store.Backlog == 0 && store.LastSnapshot.After(since)
+	})
+}

@@ -1,0 +1,46 @@
+# The app of docs/production.md.
+app "shop" {
+  source {
+    # Replace the placeholder when you apply this file. Do not commit the token.
+    git    = "https://deploy:GIT_TOKEN@git.example/shop.git"
+    branch = "main"
+  }
+
+  build {
+    command = ["/usr/bin/python3", "-m", "compileall", "-f", "-q", "."]
+  }
+
+  deploy {
+    defaults = 5
+
+    targets = "role == web"
+    secrets = ["DATABASE_URL"]
+
+    process "web" {
+      run    = ["/usr/bin/gunicorn", "--bind", "127.0.0.1:$PORT", "web:app"]
+      switch = "proxy"
+      health {
+        http          = "http://127.0.0.1:$PORT/healthz"
+        timeout       = "10s"
+        healthy_after = "1s"
+      }
+    }
+
+    process "worker" {
+      run = ["/usr/bin/python3", "-u", "worker.py"]
+    }
+
+    hooks {
+      deployment {
+        pre              = ["/usr/bin/python3", "migrate.py"]
+        secrets          = ["DATABASE_URL"] # hooks do not inherit deploy.secrets
+        skip_on_rollback = ["pre"]
+      }
+    }
+
+    strategy {
+      waves             = ["1", "100%"]
+      progress_deadline = "5m"
+    }
+  }
+}
