@@ -228,7 +228,7 @@ bench: demo
 	bin/starling-bench queue --json
 	bin/starling-bench sim --json
 
-# An empty cache refills 2 GB from an S3 server, against `rclone copy`: docs/object-store.md.
+# An empty cache refills 2 GB from an S3 server, against `rclone copy`: docs/backup.md.
 .PHONY: bench-refill
 bench-refill:
 	rclone=$$(packaging/rclone.sh) && STARLING_TEST_RCLONE=$$rclone go test ./e2e -v -count=1 -timeout 30m -run TestRefillSpeed -refill.bytes 2000000000

@@ -63,7 +63,7 @@ func (c *campaign) changeSealKey() {
 	c.finishKeyChange()
 }
 
-// changeGossipKey follows docs/keys.md.
+// changeGossipKey follows docs/certificates.md.
 func (c *campaign) changeGossipKey() {
 	c.logf("change the gossip key")
 	c.write("old.key", c.read(c.hosts[0].etc("gossip.key")))

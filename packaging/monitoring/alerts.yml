@@ -20,7 +20,7 @@ groups:
           severity: critical
         annotations:
           summary: '{{ $labels.region }} has no leader, so nothing can be deployed there. Apps keep running.'
-          description: 'Restore a majority of its servers. If they are permanently lost, see "Quorum is lost" in docs/operate.md.'
+          description: 'Restore a majority of its servers. If they are permanently lost, see "Quorum is lost" in docs/backup.md.'
 
       - alert: StarlingNoSpareServer
         expr: min by (region) (starling_server_failure_tolerance and starling_raft_voters > 1) == 0
@@ -64,7 +64,7 @@ groups:
           severity: critical
         annotations:
           summary: '{{ $labels.region }} cannot reach {{ $labels.peer_region }}.'
-          description: 'Restore the region or the link, or see "A region is lost" in docs/operate.md.'
+          description: 'Restore the region or the link, or see "A region is lost" in docs/backup.md.'
 
       - alert: StarlingCacheAlmostFull
         expr: starling_cache_fill_ratio >= 0.9 < 1
