@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +13,16 @@ import (
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
+
+// A server reports both of these states in the same way.
+const (
+	silentCauses = "unreachable, or waiting for machines to report after an election or restore"
+	silentAdvice = silentCauses + "; if this lasts, check `starling region list`"
+)
+
+func silentHeading(regions []string) string {
+	return "Regions that have not reported: " + strings.Join(regions, ", ")
+}
 
 // checkStatus implements `status --check` for one app, which may be deleted, or for all.
 func checkStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string) error {
@@ -37,7 +48,7 @@ func checkStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string) 
 	case a.json:
 		err = printJSON(cmd.OutOrStdout(), list)
 	case failed:
-		_, err = io.WriteString(cmd.OutOrStdout(), strings.TrimPrefix(divergenceText(list), "\n"))
+		_, err = io.WriteString(cmd.OutOrStdout(), strings.TrimPrefix(wordingOf(cmd.OutOrStdout()).divergenceText(list), "\n"))
 	default:
 		_, err = fmt.Fprintln(cmd.OutOrStdout(), "ok: all machines run what was asked for")
 	}
@@ -50,27 +61,32 @@ func checkStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string) 
 func diverges(s starling.AppStatus) bool { return s.Census != nil && !s.Census.Converged }
 
 // divergenceText names the silent regions and the apps that have not converged. It is empty if there are none.
-func divergenceText(list *starling.AppStatusList) string {
+func (w wording) divergenceText(list *starling.AppStatusList) string {
 	var b strings.Builder
 	if len(list.Unheard) > 0 {
-		fmt.Fprintf(&b, "\nRegions that do not answer: %s\n", strings.Join(list.Unheard, ", "))
+		released := "Regions that do not answer: " + strings.Join(list.Unheard, ", ")
+		fmt.Fprintf(&b, "\n%s\n", w.choose(released, silentHeading(list.Unheard)+"\n  "+silentAdvice))
 	}
-	heading := "\nNot converged:\n"
+	heading := w.choose("\nNot converged:\n", "\nNeeds attention:\n")
 	for _, s := range slices.Concat(list.Apps, list.Deleted) {
 		if diverges(s) {
-			b.WriteString(heading + censusLines(s.Name, s.Census))
+			b.WriteString(heading + w.censusLines(s.Name, s.Census))
 			heading = ""
 		}
 	}
 	return b.String()
 }
 
-func censusLines(label string, c *starling.AppCensus) string {
+func (w wording) censusLines(label string, c *starling.AppCensus) string {
 	if c == nil || c.Converged && c.Total == 0 {
 		return ""
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "  %s: %d of %d on the wanted release, %d other, %d unknown\n", label, c.Wanted, c.Total, c.Other, c.Unknown)
+	rest := fmt.Sprintf("%d other, %d unknown", c.Other, c.Unknown)
+	if c.Wanted == c.Total && len(c.Problems) > 0 {
+		rest = w.choose(rest, "but:")
+	}
+	fmt.Fprintf(&b, "  %s: %d of %d on the wanted release, %s\n", label, c.Wanted, c.Total, rest)
 	for _, p := range c.Problems {
 		fmt.Fprintf(&b, "    %s\n", oneLine(p))
 	}
@@ -78,9 +94,19 @@ func censusLines(label string, c *starling.AppCensus) string {
 }
 
 // censusCaveat qualifies a count of healthy machines, which leaves out unknown ones and ignores releases.
-func censusCaveat(s starling.AppStatus) string {
+func (w wording) censusCaveat(s starling.AppStatus) string {
 	if !diverges(s) || s.Census.Wanted == s.Census.Total && s.Condition != starling.ConditionHealthy {
 		return ""
 	}
-	return fmt.Sprintf(" (not converged: %d other, %d unknown)", s.Census.Other, s.Census.Unknown)
+	if w == forScripts {
+		return fmt.Sprintf(" (not converged: %d other, %d unknown)", s.Census.Other, s.Census.Unknown)
+	}
+	var parts []string
+	if n := s.Census.Other; n > 0 {
+		parts = append(parts, fmt.Sprintf("%d not on the wanted release", n))
+	}
+	if n := s.Census.Unknown; n > 0 {
+		parts = append(parts, fmt.Sprintf("%d in an unknown state", n))
+	}
+	return " (" + cmp.Or(strings.Join(parts, ", "), "needs attention") + ")"
 }

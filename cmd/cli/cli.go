@@ -74,10 +74,9 @@ func (a *apiFlags) show(cmd *cobra.Command, v any, header string, fill func(row 
 	return printTable(cmd.OutOrStdout(), header, fill)
 }
 
-// printTable prints tab-separated cells as aligned columns.
-func printTable(w io.Writer, header string, fill func(row func(cells ...any))) error {
+// alignTable prints tab-separated cells as aligned columns.
+func alignTable(w io.Writer, colours palette, header string, fill func(row func(cells ...any))) error {
 	tw := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-	colours := paletteOf(w)
 	fmt.Fprintln(tw, colours.header(header))
 	fill(func(cells ...any) {
 		for i, c := range cells {

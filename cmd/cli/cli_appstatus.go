@@ -40,10 +40,11 @@ func appListCommand() *cobra.Command {
 				statuses[s.Name] = s
 			}
 		}
+		caveat := wordingOf(cmd.OutOrStdout()).censusCaveat
 		return printTable(cmd.OutOrStdout(), "APP\tHEALTH\tMACHINES\tCOMMIT\tHOME\tREVISION\tTARGETS", func(row func(...any)) {
 			for _, app := range apps {
 				s := statuses[app.Name]
-				row(app.Name, conditionWord(cmd, &s), healthyOf(s.Regions...)+cordonedCaveat(&s)+censusCaveat(s), versionOf(s.Release), homeText(app), app.Revision, app.Deploy.Targets)
+				row(app.Name, conditionWord(cmd, &s), healthyOf(s.Regions...)+cordonedCaveat(&s)+caveat(s), versionOf(s.Release), homeText(app), app.Revision, app.Deploy.Targets)
 			}
 		})
 	})
@@ -108,7 +109,7 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 		return printJSON(cmd.OutOrStdout(), s)
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s: %s; %s machines are healthy%s\n", s.Name, conditionWord(cmd, &s), healthyOf(s.Regions...), cordonedCaveat(&s)+censusCaveat(s))
+	fmt.Fprintf(&b, "%s: %s; %s machines are healthy%s\n", s.Name, conditionWord(cmd, &s), healthyOf(s.Regions...), cordonedCaveat(&s)+wordingOf(cmd.OutOrStdout()).censusCaveat(s))
 	label := "running"
 	unreverted := unrevertedLine(&s)
 	if unreverted != "" {
@@ -135,9 +136,9 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 		}
 	}
 	for _, region := range list.Unheard {
-		fmt.Fprintf(&b, "  region %s: unreachable\n", region)
+		fmt.Fprintf(&b, "  region %s: %s\n", region, wordingOf(cmd.OutOrStdout()).choose("unreachable", silentCauses))
 	}
-	b.WriteString(censusLines("machines", s.Census) + trafficLines(s.Traffic))
+	b.WriteString(wordingOf(cmd.OutOrStdout()).censusLines("machines", s.Census) + trafficLines(s.Traffic))
 	_, err = fmt.Fprint(cmd.OutOrStdout(), b.String())
 	defer cmd.PrintErr(revertingLine(app, s.Reverting))
 	if s.Release != nil && !s.Release.Container {
@@ -182,7 +183,7 @@ func showAppProblems(cmd *cobra.Command, c *client.Client, app string) error {
 		cmd.PrintErrln("cannot check what machines run:", err)
 		return nil
 	}
-	if _, err := fmt.Fprint(cmd.OutOrStdout(), divergenceText(list)); err != nil {
+	if _, err := fmt.Fprint(cmd.OutOrStdout(), wordingOf(cmd.OutOrStdout()).divergenceText(list)); err != nil {
 		return err
 	}
 	var b strings.Builder

@@ -276,7 +276,8 @@ func printSummary(w io.Writer, d *starling.Deployment, verbose bool) error {
 			humanBytes(d.Bytes.Artifact), humanBytes(d.Bytes.New),
 			humanBytes(d.Bytes.WAN), humanBytes(d.Bytes.CacheOut), humanBytes(d.Bytes.Peer), humanBytes(d.Bytes.Local))
 	}
-	_, err := fmt.Fprintf(w, "%s %s in %s%s\n  machines: %s%s\n", d.ID, paletteOf(w).value(d.Phase), ms(took), stages, machinesText(&d.Machines), transfers)
+	_, err := fmt.Fprintf(w, "%s %s in %s%s\n  machines: %s%s\n", d.ID, paletteOf(w).value(d.Phase), ms(took), stages,
+		wordingOf(w).choose(machinesText(&d.Machines), outcomeText(d)), transfers)
 	if err == nil {
 		_, err = io.WriteString(w, imageLine(d.Image, d.ImageDigest)+overhead+rollbackLines(d, "  ")+unreachableLine(d)+verdictLines(d))
 	}
@@ -284,7 +285,7 @@ func printSummary(w io.Writer, d *starling.Deployment, verbose bool) error {
 		err = printHooks(w, d)
 	}
 	if err == nil && d.Reason != "" {
-		_, err = fmt.Fprintln(w, "  reason: "+d.Reason)
+		_, err = fmt.Fprintln(w, "  reason: "+indentReason(w, d.Reason))
 	}
 	if err == nil && verbose && d.Fence != nil {
 		_, err = fmt.Fprintln(w, "  "+fenceText(d.Fence))
@@ -409,6 +410,9 @@ func printActed(w io.Writer, d *starling.Deployment, verbose bool) error {
 	}
 	if verbose && d.Hold != nil {
 		text += "  " + holdText(d.Hold) + "\n"
+	}
+	if d.Hold != nil && writesToTerminal(w) {
+		text += "  held until you run `starling resume " + d.ID + "`\n"
 	}
 	text += unreachableLine(d) + approvalLines(d) + verdictLines(d)
 	if d.IgnoreFreeze != nil {

@@ -102,15 +102,21 @@ func printWhy(out io.Writer, y *starling.Why) error {
 	if !y.Phase.Terminal() {
 		since = " for " + ms(y.PhaseMS)
 	}
-	fmt.Fprintf(out, "%s of %s is %s%s; took: %s\n", y.Deployment, y.App, y.Phase, since, stagesOf(y.Timings))
+	took, onTerminal := "; took: "+stagesOf(y.Timings), writesToTerminal(out)
+	if onTerminal && y.Timings == (starling.Timings{}) {
+		took = ""
+	}
+	fmt.Fprintf(out, "%s of %s is %s%s%s\n", y.Deployment, y.App, y.Phase, since, took)
 	if y.Reason != "" {
-		fmt.Fprintln(out, "  reason: "+y.Reason)
+		fmt.Fprintln(out, "  reason: "+indentReason(out, y.Reason))
 	}
-	if y.Fence != nil {
-		fmt.Fprintln(out, "  "+fenceText(y.Fence))
-	}
+	fmt.Fprint(out, wordingOf(out).fenceLine(y.Fence))
 	for _, sentence := range y.Answer {
 		fmt.Fprintln(out, "  "+oneLine(sentence))
+	}
+	if onTerminal && !reachedRegions(y) {
+		fmt.Fprint(out, trafficLines(y.Traffic))
+		return printNamed(out, &y.Machines)
 	}
 	fmt.Fprintln(out, trafficLines(y.Traffic))
 	if err := printBytes(out, y.Bytes, "between regions", humanBytes(y.Bytes.WAN), "artifact", humanBytes(y.Bytes.Artifact)); err != nil {
@@ -134,6 +140,12 @@ func printWhy(out io.Writer, y *starling.Why) error {
 		return err
 	}
 	return printNamed(out, &y.Machines)
+}
+
+// reachedRegions reports whether the tables of transfers and regions have anything to show.
+func reachedRegions(y *starling.Why) bool {
+	began := func(r starling.RegionWhy) bool { return r.Heard || r.Placed || r.ChunksTotal > 0 }
+	return y.Bytes != (starling.Bytes{}) || slices.ContainsFunc(y.Regions, began)
 }
 
 func stagesOf(t starling.Timings) string {
@@ -173,7 +185,7 @@ func printNamed(out io.Writer, c *starling.Counts) error {
 		}
 	}
 	for _, f := range c.Samples {
-		fmt.Fprintf(out, "failed: %s/%s: %s\n", f.Region, f.Node, f.Reason)
+		fmt.Fprintf(out, "failed: %s/%s: %s\n", f.Region, f.Node, indentReason(out, f.Reason))
 	}
 	return nil
 }

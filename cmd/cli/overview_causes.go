@@ -64,7 +64,7 @@ func silentSection(regions []string) section {
 	if len(regions) == 0 {
 		return section{}
 	}
-	return section{heading: "Regions that do not answer: " + strings.Join(regions, ", ")}
+	return section{heading: silentHeading(regions) + " (starling region list)"}
 }
 
 // appProblem is one problem of an app. Its region and hint may be empty.
@@ -132,7 +132,7 @@ func divergenceSection(list *starling.AppStatusList) section {
 			all = append(all, p)
 		}
 	}
-	return appSection("Not converged", all)
+	return appSection("Needs attention", all)
 }
 
 func proxySection(list *starling.AppStatusList) section {

@@ -76,7 +76,7 @@ func TestStatusSummaryFitsAScreen(t *testing.T) {
 	if rows := (screenSize{columns: 80}).rowsOf(out); rows >= 24 {
 		t.Errorf("%d rows", rows)
 	}
-	wantParts(t, out, "60 active deployments: 60 replicating", "d-59 ", "more deployments", "do not answer: r9", "Unhealthy: 40 apps", "Broken nodes: 9",
+	wantParts(t, out, "60 active deployments: 60 replicating", "d-59 ", "more deployments", "have not reported: r9", "Unhealthy: 40 apps", "Broken nodes: 9",
 		"the disk is full: r0/m2", "300 apps (app-0, app-1 and 298 more) in r9: the region does not answer", "not caught up yet",
 		"Warnings: 9 machine_absent\n", "`starling node remove m3`", "starling status --full")
 }

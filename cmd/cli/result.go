@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -20,6 +21,9 @@ func printResult(cmd *cobra.Command, c *client.Client, d *starling.Deployment) e
 		return err
 	}
 	text := "the goal was set back to the previous release: " + d.RevertedTo.Short() + "; `starling status " + d.App + "` shows what machines run"
+	if writesToTerminal(cmd.OutOrStdout()) {
+		text = "reverting to the previous release: " + d.RevertedTo.Short() + "; `starling status " + d.App + "` shows what machines run"
+	}
 	if d.RollbackOf != "" {
 		text = "machines keep or return to artifact " + d.RevertedTo.Short()
 	} else if revertConfirmed(cmd, c, d) {
@@ -27,6 +31,26 @@ func printResult(cmd *cobra.Command, c *client.Client, d *starling.Deployment) e
 	}
 	_, err := fmt.Fprintln(cmd.OutOrStdout(), "  "+text)
 	return err
+}
+
+// indentReason indents a reason's further lines on a terminal, so that an app's output is not taken for Starling's.
+func indentReason(w io.Writer, reason string) string {
+	if !writesToTerminal(w) {
+		return reason
+	}
+	return strings.ReplaceAll(reason, "\n", "\n    ")
+}
+
+// outcomeText is machinesText for a summary. It qualifies the counts if the release failed in a way that they do not include.
+func outcomeText(d *starling.Deployment) string {
+	text := machinesText(&d.Machines)
+	switch {
+	case d.RevertedBy != "":
+		return strings.Replace(text, " failed", " failed when the rollout ended", 1)
+	case strings.Contains(d.Reason, " crashed or failed, "):
+		return strings.Replace(text, " failed", " failed to start", 1)
+	}
+	return text
 }
 
 // revertConfirmed reports whether all machines are known to run the release that d went back to. A failed query confirms nothing.

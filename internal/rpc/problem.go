@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -60,10 +61,25 @@ func (p Problem) Err() error {
 	}
 	for _, k := range kinds {
 		if k.kind == p.Kind {
-			return fmt.Errorf("%w: %s", k.err, p.Detail)
+			return &remoteError{kind: k.err, detail: p.Detail}
 		}
 	}
 	return errors.New(p.Detail)
+}
+
+// remoteError is a peer's error. Its text names the kind only if the peer's text does not.
+type remoteError struct {
+	kind   error
+	detail string
+}
+
+func (e *remoteError) Unwrap() error { return e.kind }
+
+func (e *remoteError) Error() string {
+	if strings.Contains(": "+e.detail+": ", ": "+e.kind.Error()+": ") {
+		return e.detail
+	}
+	return e.kind.Error() + ": " + e.detail
 }
 
 // WriteProblem answers a request with err.

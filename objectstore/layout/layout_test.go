@@ -46,8 +46,9 @@ func TestRestoreAcceptsOnlyAnAuthenticSnapshot(t *testing.T) {
 		}
 		return err
 	}
-	put(directory(9), 50, "theirs", "another cluster of the same name")
 	testenv.WantError(t, opens("", ""), starling.ErrNotFound, "no snapshot")
+	put(directory(9), 50, "theirs", "another cluster of the same name")
+	testenv.WantError(t, opens("", ""), starling.ErrNotFound, "the offline keys open none")
 	old, newest := put(directory(1), 9, "ours", "old"), put(directory(1), 10, "ours", "the newest state")
 	must(t, errors.Join(opens("", "the newest state"), opens(old.Key(), "old")))
 

@@ -14,7 +14,7 @@ import (
 // Secrets returns the sealing keys of a region, or none.
 type Secrets func(region string) ([][]byte, error)
 
-// candidate is a directory in which the keys open some snapshot.
+// candidate is a directory that has snapshots.
 type candidate struct {
 	snapshots []Snapshot // newest first
 	secrets   [][]byte
@@ -28,8 +28,13 @@ func OpenNewest(ctx context.Context, b objectstore.Bucket, cluster, from string,
 		return "", nil, err
 	}
 	if len(found) == 0 {
-		return "", nil, starling.Advise(fmt.Errorf("%w: the object store has no snapshot of cluster %s that the offline keys open", starling.ErrNotFound, cluster),
-			"check the store's url, --from, and the region's seal key in the offline folder")
+		return "", nil, starling.Advise(fmt.Errorf("%w: the object store has no snapshot of cluster %s", starling.ErrNotFound, cluster),
+			"check the store's url, and --from")
+	}
+	found = slices.DeleteFunc(found, func(c candidate) bool { return !slices.ContainsFunc(c.snapshots, c.opens) })
+	if len(found) == 0 {
+		err := fmt.Errorf("%w: the object store has snapshots of cluster %s, but the offline keys open none", starling.ErrNotFound, cluster)
+		return "", nil, starling.Advise(err, "check that the offline folder belongs to this cluster, and has the region's seal key")
 	}
 	if len(found) > 1 {
 		var names []string
@@ -86,9 +91,7 @@ func candidates(ctx context.Context, b objectstore.Bucket, cluster, from string,
 		if c.secrets, err = secrets(dir.Region()); err != nil {
 			return nil, err
 		}
-		if slices.ContainsFunc(c.snapshots, c.opens) {
-			found = append(found, c)
-		}
+		found = append(found, c)
 	}
 	return found, nil
 }
