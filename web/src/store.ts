@@ -25,6 +25,10 @@ export const now = signal(Date.now())
 /** Whether the list of deployments has reached its limit, so that older finished ones may be missing. */
 export const truncated = signal(false)
 export const loaded = signal(false)
+/** Why the deployments and regions are not loaded yet. */
+export const loadProblem = signal<Problem | null>(null)
+/** Why the last read of warnings and unhealthy apps failed. */
+export const troublesProblem = signal<Problem | null>(null)
 /** Grows whenever something outside of this store should be read again. */
 export const refresh = signal(0)
 /** The last changes of the deployment or app that a page shows, by its key. */
@@ -56,6 +60,7 @@ export async function begin(): Promise<void> {
       self.value = null
       return
     } // else the stream below tries until a server answers
+    if (err instanceof Problem) loadProblem.value = err
   }
   follow({ change, gap, progress, refused: () => void begin(), opened: (resumed) => { if (!resumed || !loaded.value) void reload(); else refresh.value++ } }, mine.signal)
   void tick(mine.signal)
@@ -67,6 +72,8 @@ function forget(): void {
   position.value = ''
   self.value = null
   loaded.value = false
+  loadProblem.value = null
+  troublesProblem.value = null
   deployments.value = new Map()
   leaderless.value = null
   orphans.value = new Map()
@@ -123,7 +130,9 @@ async function readTroubles(signal: AbortSignal): Promise<void> {
     const [ill, warned] = await Promise.all([get<Ailment[]>('/v1/ailments', signal), get<Warning[]>('/v1/warnings', signal)])
     if (!leaderless.value) ailments.value = ill // other servers know of none
     warnings.value = warned
+    troublesProblem.value = null
   } catch (err) {
+    if (err instanceof Problem && err.status >= 500 && !leaderless.value) troublesProblem.value = err
     if (!(err instanceof Problem && err.status === 404)) throw err // a server of before has none to tell
   }
 }
@@ -141,10 +150,12 @@ export async function reload(): Promise<void> {
     truncated.value = ds.length === listLimit
     deployments.value = next
     loaded.value = true
+    loadProblem.value = null
     refresh.value++
     await takeRegions(rs, stop.signal)
   } catch (err) {
     if (!(err instanceof Problem) || err.status === 401) return
+    loadProblem.value = err
     clearTimeout(reloading)
     reloading = setTimeout(() => void reload(), tickMS)
   }

@@ -39,6 +39,13 @@ test('the page shows broken nodes, and active deployments beyond the newest thou
   assert.equal(await page.locator('.left-behind').textContent(), '3 broken and left behind: r1/r1-machine-1 (the disk is full); r1/m2 (the disk or network has stalled) and 1 more. They catch up after repair.')
   await shoot(page, 'left-behind')
 
+  const status = await api(addr, 'GET', '/v1/status/apps')
+  const counts = { total: 2, wanted: 1, other: 1, unknown: 0 }
+  const census = { ...counts, converged: false, regions: [{ ...counts, name: 'r1', others: [{ reason: 'broken' }] }] }
+  await answer('**/v1/status/apps', { ...status, apps: [{ ...status.apps[0], condition: 'updating', census }] })
+  await page.goto(`${addr}/ui/apps`)
+  assert.match(await page.locator('.grid-row').innerText(), /needs attention\s+1 of 2 up to date\s+1 out of date/)
+
   await page.goto(`${addr}/ui/`)
   await page.locator('.flights').getByText('oldest').waitFor()
   await page.getByText('Only active and recent deployments').waitFor()

@@ -4,7 +4,7 @@ import { useEffect } from 'preact/hooks'
 import { textOf } from '../commits'
 import { age, ago, count, day, who } from '../format'
 import { narrow } from '../narrow'
-import { censusText, Divergence } from '../parts/census'
+import { Divergence, restText, upToDateText } from '../parts/census'
 import { CommitOf } from '../parts/commit'
 import { Condition, machinesText, statusEveryMS, Unheard, unwell, type AppStatus, type AppStatusList } from '../parts/condition'
 import { Empty } from '../parts/panel'
@@ -29,8 +29,8 @@ function Where({ a }: { a: AppStatus }): VNode {
   if (a.census && a.census.wanted < a.census.total && a.condition !== 'ailing') {
     return (
       <span role="gridcell" class="a-where" title={a.census.problems?.join('\n')}>
-        <span class="num">{censusText({ ...a.census, other: 0, unknown: 0 })}</span>
-        <span class="sub">{count(a.census.other)} other, {count(a.census.unknown)} unknown</span>
+        <span class="num">{upToDateText(a.census)}</span>
+        <span class="sub">{restText(a.census)}</span>
       </span>
     )
   }
@@ -88,7 +88,7 @@ export function AppsPage(): VNode {
         <h1>Apps</h1>
         <div class="panel-aside">
           <div class="tabs" role="group" aria-label="Show">
-            {Object.entries(filters).map(([name, fits]) => <button key={name} type="button" aria-pressed={name === filter} onClick={() => { chosen.value = { text, filter: name } }}>{name} <b class="num">{count(found.filter(fits).length)}</b></button>)}
+            {Object.entries(filters).map(([name, fits]) => <button key={name} type="button" aria-pressed={name === filter} onClick={() => { chosen.value = { text, filter: name } }}>{name} <b class="num">{value ? count(found.filter(fits).length) : '–'}</b></button>)}
           </div>
           <input id="filter" type="search" aria-label="Filter by app, commit, user or region" placeholder="filter  /" value={text} onInput={(e) => { chosen.value = { text: e.currentTarget.value, filter } }} />
         </div>

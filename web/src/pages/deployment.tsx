@@ -65,7 +65,7 @@ function useDeployment(id: string): { d: Deployment | undefined; problem: Proble
 
 const moments: Record<string, string> = {
   build_began: 'build started', first_chunk_uploaded: 'first chunk uploaded', manifest_known: 'manifest ready', first_byte: 'first byte from another region', placed: 'replicated to caches',
-  first_fetch: 'first fetch started', first_staged: 'first machine staged', all_staged: 'all machines staged', gate_open: 'gate open', rollout_began: 'rollout started', ended: 'ended',
+  first_fetch: 'first fetch started', first_staged: 'first machine staged', all_staged: 'all machines staged', gate_open: 'enough regions have the artifact', rollout_began: 'rollout started', ended: 'ended',
 }
 
 function Timeline({ list, home }: { list: Moment[]; home: string }) {
@@ -108,9 +108,8 @@ function Facts({ d }: { d: Deployment }) {
       <div><dt>Home</dt><dd>{d.home}</dd></div>
       {d.worker && <div><dt>Worker</dt><dd class="mono">{d.worker}{d.attempt > 1 ? `, attempt ${d.attempt}` : ''}</dd></div>}
       {d.superseded_by && <div><dt>Superseded by</dt><dd><Link to={`/deployments/${d.superseded_by}`} class="mono">{d.superseded_by}</Link></dd></div>}
-      {d.hold && <div><dt>Held</dt><dd>since log entry <span class="num">{d.hold.index}</span>{d.hold.by ? ` by ${who(d.hold.by)}` : ''}</dd></div>}
+      {d.hold && <div><dt>Held</dt><dd>{d.hold.by ? `by ${who(d.hold.by)}` : 'yes'}</dd></div>}
       {d.ignore_freeze && <div><dt>Freezes</dt><dd>overridden by {who(d.ignore_freeze.by)}</dd></div>}
-      {d.fence && <div><dt>Fenced</dt><dd>late results are ignored since log entry {d.fence.index}</dd></div>}
       {d.cache_hit && <div><dt>Build</dt><dd>reused</dd></div>}
       {d.rollback_of && <div><dt>Rolls back to</dt><dd><Link to={`/deployments/${d.rollback_of}`} class="mono">{d.rollback_of}</Link></dd></div>}
     </dl>
@@ -238,7 +237,7 @@ export function DeploymentPage({ id }: { id: string }) {
           {!under && d.timings.rollout_ms > 0 && <Panel title="Waves"><Waves d={d} now={now.value} /></Panel>}
           {why.value?.traffic && <DeploymentTraffic d={d} />}
           <Metrics d={d} />
-          {spreads && <Panel title="Regions and stages"><Matrix d={d} why={why.value?.regions ?? []} /></Panel>}
+          {spreads && <Panel title="Regions and stages"><Matrix d={d} why={why.value && (why.value.regions ?? [])} /></Panel>}
           {spreads && <Swarm d={d} />}
         </div>
         <div class="stack">

@@ -8,14 +8,14 @@ import { CommitOf } from '../parts/commit'
 import { Feed } from '../parts/feed'
 import { Flight } from '../parts/flight'
 import { MachineBar } from '../parts/machines'
-import { Empty, Panel } from '../parts/panel'
+import { Empty, Panel, Pending } from '../parts/panel'
 import { PhaseBadge } from '../parts/phase'
 import { Spark } from '../parts/spark'
 import { RegionStrip } from '../parts/strip'
 import { VirtualList } from '../parts/virtual'
 import { Warnings } from '../parts/warnings'
 import { Link, navigate } from '../route'
-import { active, ailments, feed, list, loaded, now, rate, rates, regions, truncated } from '../store'
+import { active, ailments, feed, list, loaded, loadProblem, now, rate, rates, regions, truncated } from '../store'
 
 const maxInFlight = 12 // shown with large bars
 
@@ -84,11 +84,13 @@ function List() {
             {(Object.keys(filters) as Filter[]).map((f) => <button key={f} type="button" aria-pressed={f === filter} onClick={() => setFilter(f)}>{f}</button>)}
           </div>
           <input id="filter" type="search" aria-label="Filter by app, commit, user or ID" placeholder="filter  /" value={text} onInput={(e) => setText(e.currentTarget.value)} />
-          <span class="num dim" role="status">{count(items.length)}</span>
+          <span class="num dim" role="status">{loaded.value && count(items.length)}</span>
         </>
       }
     >
-      {items.length === 0 ? <Empty>{!loaded.value ? 'Loading…' : all.length === 0 ? <>Nothing has been deployed yet. Start with <code>starling app apply</code> and <code>starling deploy</code>.</> : 'No matching deployments.'}</Empty> : (
+      {!loaded.value ? <Pending problem={loadProblem.value} /> : items.length === 0 ? (
+        <Empty>{all.length === 0 ? <>Nothing has been deployed yet. Start with <code>starling app apply</code> and <code>starling deploy</code>.</> : 'No matching deployments.'}</Empty>
+      ) : (
         <VirtualList items={items} rowHeight={narrow.value ? 82 : 36} label="Deployments" keyOf={(d) => d.id} open={(d) => navigate(`/deployments/${d.id}`)} row={(d) => <Row d={d} />} />
       )}
       {truncated.value && <Empty>Only active and recent deployments are listed. For older ones: <code>starling history APP</code></Empty>}
@@ -101,10 +103,10 @@ export function Overview() {
   return (
     <div class="page overview">
       <h1 class="hidden">Overview</h1>
-      <Numbers />
-      <Warnings />
+      {loaded.value && <Numbers />}
       <Ailing of={ailments.value} />
-      <Panel title="Regions" class="panel-bare">{regions.value.length > 0 ? <RegionStrip regions={regions.value} active={active.value} /> : <Empty>Loading…</Empty>}</Panel>
+      <Warnings />
+      <Panel title="Regions" class="panel-bare"><RegionStrip regions={regions.value} active={active.value} /></Panel>
       {active.value.length + feed.value.length > 0 && (
         <div class="two">
           <div class="stack">{active.value.length > 0 && <Panel title="In flight"><InFlight /></Panel>}</div>

@@ -1,19 +1,26 @@
 import type { VNode } from 'preact'
 import { count } from '../format'
 import type { AppStatus, CensusCounts } from './condition'
+import { withCode } from './warnings'
 
-/** censusText says how many machines report the wanted release. */
-export function censusText(c: CensusCounts): string {
-  return `${count(c.wanted)} of ${count(c.total)} as wanted${c.other ? `, ${count(c.other)} other` : ''}${c.unknown ? `, ${count(c.unknown)} unknown` : ''}`
+/** upToDateText says how many machines report the wanted release. */
+export const upToDateText = (c: CensusCounts): string => `${count(c.wanted)} of ${count(c.total)} up to date`
+
+/** restText counts the other machines. */
+export function restText(c: CensusCounts): string {
+  return [c.other && `${count(c.other)} out of date`, c.unknown && `${count(c.unknown)} unknown`].filter(Boolean).join(', ')
 }
 
+export const censusText = (c: CensusCounts): string => [upToDateText(c), restText(c)].filter(Boolean).join(', ')
+
 /** Lists why an app is not known to run what was asked for. */
-export function Divergence({ a, title = 'Not converged' }: { a: AppStatus; title?: string }): VNode | null {
+export function Divergence({ a, title }: { a: AppStatus; title?: string }): VNode | null {
   if (!a.census || a.census.converged) return null
+  title ??= a.next || a.reverting ? 'Change in progress' : 'Needs attention'
   return (
     <section class="divergence" aria-label={title}>
-      <b>{title}: {censusText(a.census)}</b>
-      <ul>{a.census.problems?.map((p) => <li key={p}>{p}</li>)}</ul>
+      <b>{title}{a.census.wanted < a.census.total && `: ${censusText(a.census)}`}</b>
+      <ul>{a.census.problems?.map((p) => <li key={p}>{withCode(p)}</li>)}</ul>
     </section>
   )
 }

@@ -13,7 +13,8 @@ const looks = {
 export interface Brief extends Brought { phase: Phase; phase_at: string; paused?: boolean; frozen?: string; actor?: string; watched_until?: string; rollback_reason?: string }
 export interface AppRegion { name: string; machines: number; healthy: number; ailing?: number; absent?: number; traffic?: AppTraffic }
 export interface CensusCounts { total: number; wanted: number; other: number; unknown: number }
-export interface Census extends CensusCounts { regions: (CensusCounts & { name: string; silent?: boolean })[]; converged: boolean; problems?: string[] }
+interface RegionCensus extends CensusCounts { name: string; silent?: boolean; others?: { reason?: string }[] }
+export interface Census extends CensusCounts { regions: RegionCensus[]; converged: boolean; problems?: string[] }
 export interface AppStatus {
   name: string; environment?: { name: string }; condition: keyof typeof looks; ailing_since?: string; regions: AppRegion[]
   release?: Brief; next?: Brief; behind?: number; failed?: Brief; census?: Census; cordoned?: number; reverting?: Revert; traffic?: AppTraffic
@@ -22,13 +23,20 @@ export interface AppStatusList { apps: AppStatus[]; unheard: string[]; deleted?:
 
 export const statusEveryMS = 3000
 
+/** Servers call an app updating while a broken machine lacks its release, although only a repair can change that. */
+function awaitsRepair(a: AppStatus): boolean {
+  if (a.condition !== 'updating' || a.next) return false
+  return a.census?.regions.some((r) => r.others?.some((g) => g.reason === 'broken')) ?? false
+}
+
 /** The machines that answer are well, but some are unknown or run another release. */
-const diverged = (a: AppStatus): boolean => a.census?.converged === false && ['healthy', 'stopped', 'undeployed'].includes(a.condition)
+const diverged = (a: AppStatus): boolean =>
+  awaitsRepair(a) || (a.census?.converged === false && ['healthy', 'stopped', 'undeployed'].includes(a.condition))
 
 export const unwell = (a: AppStatus): boolean => ['down', 'ailing', 'mixed'].includes(a.condition) || diverged(a)
 
 export function Condition({ a, large = false }: { a: AppStatus; large?: boolean }): VNode {
-  const [like, word]: [Phase, string] = a.reverting ? ['rolling_out', 'reverting'] : diverged(a) ? ['awaiting_approval', 'not converged'] : looks[a.condition] ?? looks.unknown
+  const [like, word]: [Phase, string] = a.reverting ? ['rolling_out', 'reverting'] : diverged(a) ? ['awaiting_approval', 'needs attention'] : looks[a.condition] ?? looks.unknown
   return (
     <span class={`phase phase-${like}${large ? ' phase-large' : ''}`} data-condition={a.condition}>
       <PhaseIcon phase={like} />{word}{!a.reverting && a.ailing_since && ` for ${age(a.ailing_since, now.value)}`}

@@ -31,6 +31,7 @@ export function Log({ id, growing }: { id: string; growing: boolean }) {
   const [text, setText] = useState('')
   const [cut, setCut] = useState(false)
   const [problem, setProblem] = useState('')
+  const [loaded, setLoaded] = useState(false)
   const more = useRef(growing)
   more.current = growing
   useEffect(() => {
@@ -43,6 +44,7 @@ export function Log({ id, growing }: { id: string; growing: boolean }) {
         try {
           const part = new Uint8Array(await (await open(`/v1/deployments/${id}/logs?offset=${offset}`, { signal: stop.signal })).arrayBuffer())
           setProblem('')
+          setLoaded(true)
           if (part.length > 0) {
             offset += part.length
             const piece = decoder.decode(part, { stream: true })
@@ -51,7 +53,8 @@ export function Log({ id, growing }: { id: string; growing: boolean }) {
           } else if (last) return
         } catch (err) {
           if (stop.signal.aborted) return
-          setProblem(err instanceof Problem ? err.message : String(err))
+          if (!last && err instanceof Problem && err.status === 404) setLoaded(true) // the build has not written yet
+          else setProblem(err instanceof Problem ? err.message : String(err))
           if (last && err instanceof Problem && err.status === 404) return
         }
         await new Promise((r) => setTimeout(r, pollMS))
@@ -60,10 +63,11 @@ export function Log({ id, growing }: { id: string; growing: boolean }) {
     void read()
     return () => stop.abort()
   }, [id, growing, outage.value])
+  const empty = growing ? 'no output yet…' : 'this build produced no output'
   return (
     <>
       {cut && <p class="empty">Only the end of the log is shown. Full log: <code>starling logs {id}</code></p>}
-      <LogText text={text} empty={growing ? 'no output yet…' : problem || 'this build produced no output'} />
+      <LogText text={text} empty={problem || (loaded ? empty : 'Loading…')} />
     </>
   )
 }

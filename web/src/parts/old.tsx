@@ -2,10 +2,14 @@ import type { VNode } from 'preact'
 import { leaderless, outage } from '../api/outage'
 import { day } from '../format'
 import { standing } from '../live'
+import { loaded } from '../store'
 
 /** Says that what is shown is old, and why. */
 export function Old(): VNode | null {
-  if (standing.value === 'broken') return <p class="broken" role="status">The server is not responding. This page shows the last known state, and will reconnect automatically.</p>
+  if (standing.value === 'broken') {
+    const shows = loaded.value ? 'shows the last known state, and ' : ''
+    return <p class="broken" role="status">The server is not responding. This page {shows}will reconnect automatically.</p>
+  }
   const own = leaderless.value
   if (own) {
     return (

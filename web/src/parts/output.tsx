@@ -26,6 +26,7 @@ export function Output({ app }: { app: string }): VNode {
 function Followed({ app, machine }: { app: string; machine: string }): VNode {
   const [text, setText] = useState('')
   const [problem, setProblem] = useState('')
+  const [loaded, setLoaded] = useState(false)
   useEffect(() => {
     const stop = new AbortController()
     let last = '' // where to go on after a break
@@ -50,6 +51,7 @@ function Followed({ app, machine }: { app: string; machine: string }): VNode {
             kind: 'output', path: `/v1/apps/${app}/logs?follow=true&tail=100${machine ? `&machine=${encodeURIComponent(machine)}` : ''}`, after: last,
             take: (events, id) => {
               setProblem('')
+              setLoaded(true)
               for (const e of events) if (e.name !== 'end') add(JSON.parse(e.data) as Piece)
               last = id
             },
@@ -68,7 +70,7 @@ function Followed({ app, machine }: { app: string; machine: string }): VNode {
   return (
     <>
       {problem && <p class="problem" role="alert">{problem}</p>}
-      <LogText text={text} empty="no output yet…" />
+      <LogText text={text} empty={problem ? '' : loaded ? 'no output yet…' : 'Loading…'} />
     </>
   )
 }

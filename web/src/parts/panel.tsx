@@ -1,5 +1,6 @@
 import type { ComponentChildren } from 'preact'
 import { useId } from 'preact/hooks'
+import type { Problem } from '../api/http'
 
 export function Panel({ title, aside, children, class: extra = '' }: { title: string; aside?: ComponentChildren; children: ComponentChildren; class?: string }) {
   const id = useId()
@@ -12,6 +13,11 @@ export function Panel({ title, aside, children, class: extra = '' }: { title: st
       {children}
     </section>
   )
+}
+
+/** Pending replaces data that is still loading, or has failed to load. */
+export function Pending({ problem }: { problem: Problem | null }) {
+  return <Empty>{problem ? <><b class="bad">Could not load:</b> {problem.message}</> : 'Loading…'}</Empty>
 }
 
 export function Empty({ children }: { children: ComponentChildren }) {

@@ -45,18 +45,20 @@ export function Serving({ app }: { app: string }): VNode | null {
   const shown = [...ill, ...value.filter((e) => e.health === 'healthy')].slice(0, maxShown)
   const mixed = new Set(value.map((e) => e.release)).size > 1 // while they are switched
   return (
-    <Panel title="Endpoints" aside={<span class="num dim">{count(value.length)}{ill.length > 0 && `, ${count(ill.length)} unhealthy`}</span>}>
+    <Panel title="Endpoints" aside={<span class="num dim">{count(value.length)} in total{ill.length > 0 && `, ${count(ill.length)} unhealthy`}</span>}>
       <div class="scroll" tabIndex={0}>
         <table class="plain">
-          <thead><tr><th scope="col">Machine</th><th scope="col">Address</th><th scope="col">Zone</th><th scope="col">Health</th>{mixed && <th scope="col">Release</th>}</tr></thead>
+          <thead><tr><th scope="col">Machine</th><th scope="col">Address</th><th scope="col">Zone</th><th scope="col">Health</th></tr></thead>
           <tbody>
             {shown.map((e) => (
               <tr key={`${e.region}/${e.machine}/${e.port}`}>
-                <td class="mono">{e.machine}{e.process && <span class="dim"> {e.process}</span>}</td>
+                <td class="mono">
+                  {e.machine}{e.process && <span class="dim"> {e.process}</span>}
+                  {mixed && <div class="small"><Link to={`/deployments/${e.release}`} title="Deployment">{e.release}</Link></div>}
+                </td>
                 <td class="mono num"><Address of={e} /></td>
                 <td class="dim">{e.zone || e.region}</td>
                 <td>{e.health === 'healthy' ? e.health : <span class="pill bad">{e.health === 'ailing' ? 'unhealthy' : 'unreachable'}</span>}{e.stale_since && <div class="sub" title="No report since then">{age(e.stale_since, now.value)} ago</div>}</td>
-                {mixed && <td class="mono"><Link to={`/deployments/${e.release}`}>{e.release}</Link></td>}
               </tr>
             ))}
           </tbody>

@@ -2,6 +2,8 @@ import { leaderless } from '../api/outage'
 import type { Deployment, Region } from '../api/types'
 import { terminal } from '../api/types'
 import { count } from '../format'
+import { loaded, loadProblem } from '../store'
+import { Pending } from './panel'
 
 // Where names of regions lie, as degrees of longitude; the longest match counts.
 const places: [RegExp, number][] = [
@@ -32,11 +34,13 @@ function standingOf(r: Region): { word: string; kind: string } {
   if (!r.seen) return { word: r.local ? 'no leader' : 'unreachable', kind: 'bad' }
   if (alive <= r.servers.length / 2) return { word: 'no quorum', kind: 'bad' }
   if (alive < r.servers.length) return { word: 'degraded', kind: 'warn' }
-  return { word: 'quorum', kind: 'good' }
+  if (r.broken) return { word: 'broken nodes', kind: 'warn' }
+  return { word: 'available', kind: 'good' }
 }
 
 /** The regions from west to east, with lines from home to where artifacts are being replicated. */
 export function RegionStrip({ regions, active }: { regions: Region[]; active: Deployment[] }) {
+  if (regions.length === 0) return <Pending problem={loadProblem.value} />
   const all = westToEast(regions)
   const x = new Map(all.map((r, i) => [r.name, (100 * (i + 0.5)) / all.length]))
   const flows = new Map<string, number>()
@@ -65,13 +69,13 @@ export function RegionStrip({ regions, active }: { regions: Region[]; active: De
               <span class="region-dot" aria-hidden="true" />
               <h3>{r.name}{r.local && <span class="pill">here</span>}</h3>
               <p class={`region-word ${s.kind}`}>{s.word}</p>
-              <p class="region-machines"><b class="num">{r.machines < 0 ? '–' : count(r.machines)}</b> machine{r.machines === 1 ? '' : 's'}</p>
+              <p class="region-machines"><b class="num">{r.machines < 0 ? '–' : count(r.machines)}</b> live machine{r.machines === 1 ? '' : 's'}</p>
               {(r.local || r.leader || !leaderless.value) && <dl>
                 <div><dt>Leader</dt><dd class="mono" title={r.leader}>{r.leader ? r.leader.replace(`${r.name}-`, '') : 'none'}</dd></div>
                 <div><dt>Servers</dt><dd><Squares n={r.servers.length} alive={alive} shape="sq" /><span class="num">{alive}/{r.servers.length}</span></dd></div>
                 <div><dt>Caches</dt><dd class="num">{r.caches}</dd></div>
                 <div><dt>Workers</dt><dd class="num">{r.workers}</dd></div>
-                <div><dt>In flight</dt><dd class="num">{flying}</dd></div>
+                <div><dt>In flight</dt><dd class="num">{loaded.value ? flying : '–'}</dd></div>
                 {!!r.broken && <div><dt>Broken</dt><dd class="num"><b class="bad">{count(r.broken)}</b></dd></div>}
               </dl>}
             </li>
