@@ -25,11 +25,11 @@ func (s *framedSide) sendScript(stream int, script string) {
 	}
 }
 
-func (s *framedSide) expectNo(stream int, event string) {
+func (s *framedSide) expectNo(event string) {
 	s.t.Helper()
 	s.update(func() {
-		if seen := s.streams[stream].events.String(); strings.Contains(seen, event) {
-			s.t.Errorf("stream %d has %s:\n%s", stream, event, seen)
+		if seen := s.streams[0].events.String(); strings.Contains(seen, event) {
+			s.t.Errorf("the first stream has %s:\n%s", event, seen)
 		}
 	})
 }
@@ -67,7 +67,7 @@ func TestHTTP2MalformedRequestsAreReset(t *testing.T) {
 			client.expect(0, "reset PROTOCOL_ERROR")
 			client.request(1, true)
 			app.expect(1, "; end")
-			app.expectNo(0, "; end")
+			app.expectNo("; end")
 		})
 	}
 }
@@ -109,8 +109,8 @@ func TestHTTP2UnusualMessagesPass(t *testing.T) {
 			app.expect(0, "; end")
 			app.sendScript(0, response)
 			client.expect(0, "; end")
-			client.expectNo(0, `"502"`)
-			client.expectNo(0, "hop")
+			client.expectNo(`"502"`)
+			client.expectNo("hop")
 		})
 	}
 }
@@ -150,7 +150,7 @@ func TestHTTP2FramesInFlightAfterAResetAreIgnored(t *testing.T) {
 			app.expect(1, "; end")
 			app.sendScript(1, ":status=200.")
 			client.expect(1, `"200"`)
-			sides[at].expectNo(0, "STREAM_CLOSED")
+			sides[at].expectNo("STREAM_CLOSED")
 		})
 	}
 }
