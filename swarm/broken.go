@@ -14,7 +14,8 @@ const (
 )
 
 func (d *download) small() bool {
-	return d.n <= smallChunks && len(d.members) <= smallMembers && int64(d.n)*d.mean*int64(len(d.members)) <= smallSwarmBytes
+	few := d.n <= smallChunks || d.hasSmallChunks()
+	return few && len(d.members) <= smallMembers && int64(d.n)*d.mean*int64(len(d.members)) <= smallSwarmBytes
 }
 
 // lapsed reports whether a cache has failed recently, and later than the other one.

@@ -33,3 +33,11 @@ func TestSmallChunksMayQueueFromTheStart(t *testing.T) {
 		}
 	}
 }
+
+func TestSmallChunksKeepTheEarlyFallback(t *testing.T) {
+	for members, want := range map[int]bool{3: true, 40: false} {
+		if d := (&download{n: 29, mean: 140_000, members: make([]Member, members)}); d.small() != want {
+			t.Errorf("4 MB to %d members: small is %t", members, !want)
+		}
+	}
+}

@@ -80,7 +80,7 @@ func nodesApart(t *testing.T, w *wire, rtt time.Duration, role starling.Role, cf
 
 func nodesWithRoles(t *testing.T, w *wire, rtt time.Duration, roles [2]starling.Role, cfg Config) (ends [2]*Endpoint) {
 	t.Helper()
-	w.free, w.chance = map[string]time.Time{}, rand.New(rand.NewPCG(1, 2))
+	w.free, w.order, w.chance = map[string]time.Time{}, map[string][]int{}, rand.New(rand.NewPCG(1, 2))
 	w.net.Router = w
 	var ports [2]simPort
 	for i := range ports {

@@ -48,9 +48,9 @@ func (s *pushSelection) report(cmd *cobra.Command) error {
 	default:
 		warnings = append(warnings, "the release contains version-control data, which may include credentials: "+found+
 			"; leave it out with --exclude, or with --app for an app that has defaults = 5")
-		if s.appErr != nil {
-			warnings = append(warnings, fmt.Sprintf("cannot read the app's defaults: %v", s.appErr))
-		}
+	}
+	if s.appErr != nil {
+		warnings = append(warnings, fmt.Sprintf("cannot read the app's defaults, so the digest may differ from other pushes: %v", s.appErr))
 	}
 	for _, pattern := range s.filter.Unused() {
 		warnings = append(warnings, fmt.Sprintf("--exclude %.200q excluded nothing", pattern))
