@@ -32,7 +32,7 @@ type wire struct {
 	slow   string        // the address whose packets a slow reader takes from an unbounded queue
 	each   time.Duration // for each of those packets
 	chance *rand.Rand
-	order  map[string][]int     // the rest of each address's current group of packets; 0 is lost
+	order  map[string][]int     // the rest of each flow's current group of packets; 0 is lost
 	free   map[string]time.Time // when an address's link has sent all that it was given
 }
 
@@ -43,16 +43,18 @@ func (w *wire) bound(most int, only string) {
 	w.most, w.only = most, only
 }
 
-// loses drops one random packet in each group of 1/loss. Independent losses would occasionally outlast the idle timeout.
-func (w *wire) loses(from string) bool {
+// loses drops one random packet in each group of 1/loss, for each connection and for small and large packets apart.
+// Among the many connections of a striped stream, independent losses would occasionally outlast a timeout.
+func (w *wire) loses(p simnet.Packet) bool {
 	if w.loss == 0 || w.loss == 1 {
 		return w.loss == 1
 	}
-	if len(w.order[from]) == 0 {
-		w.order[from] = w.chance.Perm(int(1 / w.loss))
+	flow := string(p.Data[1:1+connectionIDBytes]) + fmt.Sprint(len(p.Data) > initialPacketBytes/2)
+	if len(w.order[flow]) == 0 {
+		w.order[flow] = w.chance.Perm(int(1 / w.loss))
 	}
-	lost := w.order[from][0] == 0
-	w.order[from] = w.order[from][1:]
+	lost := w.order[flow][0] == 0
+	w.order[flow] = w.order[flow][1:]
 	return lost
 }
 
@@ -62,7 +64,7 @@ func (w *wire) SendPacket(p simnet.Packet) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	from := p.From.String()
-	if w.most > 0 && len(p.Data) > w.most && (w.only == "" || w.only == from) || w.loses(from) {
+	if w.most > 0 && len(p.Data) > w.most && (w.only == "" || w.only == from) || w.loses(p) {
 		return nil
 	}
 	if w.pace == 0 && from != w.slow {
