@@ -12,7 +12,7 @@ import (
 const baseReadTimeout = 5 * time.Second // timeout for reading one base chunk
 
 // newOlder provides the chunks of the running release, which may be nil, as patch bases for uploading the next one.
-// Any worker can use them, because from reads those that the worker has not kept from the caches.
+// Any worker can use them: those that it has not kept are read from the caches.
 func newOlder(from Artifacts, release *starling.Manifest, packing *artifact.Packing, layers cachedLayers) *patchbase.Release {
 	if from == nil {
 		release = nil
