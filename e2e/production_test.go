@@ -31,6 +31,7 @@ func TestProductionGuide(t *testing.T) {
 	g := newProductionGuide(t)
 	everywhere := func(price int) map[string]int { return map[string]int{"h2": price, "h3": price, "h4": price} }
 
+	testenv.WantLines(t, g.shell("! starling app apply starling.hcl"), "--git-credentials -")
 	g.step("app apply")
 	g.step("secret set")
 	g.step("starling deploy")
@@ -50,7 +51,9 @@ func TestProductionGuide(t *testing.T) {
 	g.wantPrices(everywhere(12))
 	g.push("PRICE = 0", starling.PhaseSucceeded)
 	g.wantPrices(everywhere(0))
-	g.step("rollback")
+	g.shell(`psql -c "CREATE USER shop2 PASSWORD 'second-password' IN ROLE shop"
+		echo postgres://shop2:second-password@127.0.0.1:$PGPORT/shop | starling secret set shop DATABASE_URL`)
+	testenv.WantLines(t, g.step("rollback"), "restores earlier values of secrets: DATABASE_URL")
 	g.wantPrices(everywhere(12))
 
 	repair := mountReadOnly(t, filepath.Join(g.roots["h3"], "var/lib/starling/machine/apps"))
@@ -59,6 +62,7 @@ func TestProductionGuide(t *testing.T) {
 	g.push("PRICE = 15", starling.PhaseSucceeded)
 	g.wantPrices(map[string]int{"h2": 15, "h3": 12, "h4": 15})
 	g.step("node drain")
+	testenv.WantLines(t, g.shell("starling status --full=false"), "Drained or cordoned in main: h3")
 	g.wantPrices(map[string]int{"h2": 15, "h4": 15})
 	repair()
 	g.step("node undrain")
@@ -166,7 +170,8 @@ func (g *productionGuide) push(part string, want starling.Phase) {
 
 // startBalancer starts HAProxy with the token in the output of `acl token create`.
 func (g *productionGuide) startBalancer(printed string) {
-	cmd := exec.Command("sh", "-ec", g.next("haproxy -W"))
+	deadServerFirst := fmt.Sprintf("STARLING_ADDR=https://127.0.0.1:%d,$STARLING_ADDR\n", testenv.FreePort(g.t))
+	cmd := exec.Command("sh", "-ec", deadServerFirst+g.next("haproxy -W"))
 	cmd.Dir, cmd.Env = g.t.TempDir(), append(environ(g.t), "STARLING_TOKEN="+printedSecret(g.t, printed))
 	g.ok(os.CopyFS(cmd.Dir, os.DirFS("../examples/haproxy")))
 	cmd.Env = append(cmd.Env, "TMPDIR="+cmd.Dir)

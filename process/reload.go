@@ -168,6 +168,7 @@ func (f fields) changes(next fields) (live, restart []string) {
 		block, _, _ := strings.Cut(name, ".")
 		switch {
 		case f[name] == next[name]:
+		case name == "server.bootstrap_expect" && next[name] == "": // `cluster init` removes it once the region exists
 		case isLive(name) && f[block+".enabled"] == next[block+".enabled"]:
 			live = append(live, name)
 		default:

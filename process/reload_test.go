@@ -36,6 +36,13 @@ func TestRoleThatGoesKeepsItsSettings(t *testing.T) {
 	}
 }
 
+func TestFinishedBootstrapNeedsNoRestart(t *testing.T) {
+	before, after := Config{Server: &ServerBlock{Enabled: true, BootstrapExpect: 1}}, Config{Server: &ServerBlock{Enabled: true}}
+	if _, restart := before.fields().changes(after.fields()); len(restart) > 0 {
+		t.Errorf("needs a restart: %v", restart)
+	}
+}
+
 func TestJSONLogHasEachKeyOnce(t *testing.T) {
 	c := Config{Name: "s1", Region: "us", LogJSON: true}
 	if err := c.readLog(&settings{}); err != nil {

@@ -40,7 +40,7 @@ func printAilments(out io.Writer, all []starling.Ailment, choose func(*starling.
 	if len(some) == 0 {
 		return nil
 	}
-	if _, err := fmt.Fprintln(out, "\nNot well now:"); err != nil {
+	if _, err := fmt.Fprintln(out, wordingOf(out).choose("\nNot well now:", "\nUnhealthy:")); err != nil {
 		return err
 	}
 	err := printTable(out, "APP\tREGION\tMACHINES\tFOR\tDEPLOYMENT\tREASON", func(row func(...any)) {

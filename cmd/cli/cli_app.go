@@ -96,9 +96,13 @@ func shortSHA(sha string) string { return sha[:min(12, len(sha))] }
 func appApplyCommand() *cobra.Command {
 	var revision uint64
 	var force bool
+	var credentials string
 	var c *cobra.Command
 	c = apiCommand("apply FILE", "Create or change the apps of a file (- for standard input)", exactArgs(1),
 		func(cmd *cobra.Command, api *client.Client, a *apiFlags, args []string) error {
+			if credentials == stdio && args[0] == stdio {
+				return &exitError{exitUsage, "the app file and --git-credentials cannot both be read from standard input"}
+			}
 			src, err := readInput(cmdline.Stdin(cmd), args[0])
 			if err != nil {
 				return usageError{err}
@@ -114,6 +118,11 @@ func appApplyCommand() *cobra.Command {
 			if apps, err = appsToApply(cmd, api, inputName(args[0]), apps); err != nil {
 				return err
 			}
+			if credentials != "" {
+				if err := insertGitCredentials(apps, cmdline.Stdin(cmd), credentials); err != nil {
+					return usageError{fmt.Errorf("--git-credentials: %w", err)}
+				}
+			}
 			for _, app := range apps {
 				condition := &revision
 				var changes []starling.FieldChange
@@ -128,7 +137,7 @@ func appApplyCommand() *cobra.Command {
 				}
 				applied, err := api.ApplyApp(cmd.Context(), app, condition)
 				if err != nil {
-					return fmt.Errorf("app %s: %w", app.Name, err)
+					return fmt.Errorf("app %s: %w", app.Name, explainMissingCredentials(&app, err))
 				}
 				if err := printApplied(cmd.OutOrStdout(), a, applied, changes); err != nil {
 					return err
@@ -144,17 +153,10 @@ func appApplyCommand() *cobra.Command {
 		})
 	c.Flags().Uint64Var(&revision, "check-revision", 0, "apply only if the app is at this revision, which plan and show print (0: the app must not exist)")
 	c.Flags().Var(new(environmentFlag), "env", "only this environment of the file")
+	c.Flags().StringVar(&credentials, "git-credentials", "",
+		"`file` with USER:TOKEN (- for standard input) to store for a source.git that begins with "+maskedSource)
 	c.Flags().BoolVar(&force, "force", false, "overwrite a concurrent change to the app")
 	return c
-}
-
-// sourceWarnings warns if an app gets another repository. init names apps after their directories, so two projects can collide.
-func sourceWarnings(app string, changes []starling.FieldChange) []string {
-	if !slices.ContainsFunc(changes, func(c starling.FieldChange) bool { return c.Field == "source.git" && c.Old != "" && c.New != "" }) {
-		return nil
-	}
-	return []string{"app " + app + " had another repository. The next deployment replaces it, and gets its data and secrets. " +
-		"If this is a different app, rename it in this file, and apply the earlier file again"}
 }
 
 // readRevision reads the app that is about to be changed: its revision is the condition of

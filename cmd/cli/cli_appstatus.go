@@ -121,8 +121,12 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 	}
 	for i, d := range []*starling.DeploymentBrief{s.Release, s.Next, s.Failed} {
 		if d != nil {
-			fmt.Fprintf(&b, "  %s: %s, %s, %s since %s, by %s\n", []string{label, "next", "last attempt"}[i],
-				d.ID, describeVersion(d), d.Phase, d.PhaseAt.Local().Format(time.DateTime), orDash(oneLine(d.Actor)))
+			when := "since"
+			if d.Phase.Terminal() {
+				when = wordingOf(cmd.OutOrStdout()).choose(when, "at")
+			}
+			fmt.Fprintf(&b, "  %s: %s, %s, %s %s %s, by %s\n", []string{label, "next", "last attempt"}[i],
+				d.ID, describeVersion(d), d.Phase, when, d.PhaseAt.Local().Format(time.DateTime), orDash(oneLine(d.Actor)))
 			for line := range strings.Lines(imageLine(d.Image, d.ImageDigest) + watchLine(d.WatchedUntil) + automaticRollbackLine(d.RollbackReason)) {
 				b.WriteString("  " + line)
 			}

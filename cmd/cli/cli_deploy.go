@@ -211,6 +211,7 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 	f := &follower{client: c, id: d.ID, after: after, story: newStory(d), screen: &lineScreen{cmd.ErrOrStderr()}}
 	if stderr, ok := cmd.ErrOrStderr().(*os.File); ok && canDraw(stderr) && !a.json {
 		f.screen = newLiveScreen(stderr, isVerbose(cmd))
+		f.story.words = forPeople
 	}
 	end, err := f.run(cmd.Context(), d)
 	f.screen.close()
@@ -262,35 +263,6 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 	default:
 		return &exitError{exitFailed, ""}
 	}
-}
-
-func printSummary(w io.Writer, d *starling.Deployment, verbose bool) error {
-	took := d.Timings.TotalMS
-	if !d.Phase.Terminal() && !d.CreatedAt.IsZero() { // the total is recorded at the end
-		took = max(0, time.Since(d.CreatedAt).Milliseconds())
-	}
-	var stages, transfers, overhead string
-	if verbose {
-		stages, overhead = ": "+stagesOf(d.Took()), overheadLine(d)
-		transfers = fmt.Sprintf("; bytes: artifact %s, new %s, between regions %s, from caches %s, between machines %s, reused on disk %s",
-			humanBytes(d.Bytes.Artifact), humanBytes(d.Bytes.New),
-			humanBytes(d.Bytes.WAN), humanBytes(d.Bytes.CacheOut), humanBytes(d.Bytes.Peer), humanBytes(d.Bytes.Local))
-	}
-	_, err := fmt.Fprintf(w, "%s %s in %s%s\n  machines: %s%s\n", d.ID, paletteOf(w).value(d.Phase), ms(took), stages,
-		wordingOf(w).choose(machinesText(&d.Machines), outcomeText(d)), transfers)
-	if err == nil {
-		_, err = io.WriteString(w, imageLine(d.Image, d.ImageDigest)+overhead+rollbackLines(d, "  ")+unreachableLine(d)+verdictLines(d))
-	}
-	if err == nil {
-		err = printHooks(w, d)
-	}
-	if err == nil && d.Reason != "" {
-		_, err = fmt.Fprintln(w, "  reason: "+indentReason(w, d.Reason))
-	}
-	if err == nil && verbose && d.Fence != nil {
-		_, err = fmt.Fprintln(w, "  "+fenceText(d.Fence))
-	}
-	return err
 }
 
 // fenceText says what can no longer move a deployment that has ended badly.
@@ -362,6 +334,7 @@ func statusCommand() *cobra.Command {
 	c.Flag("region").Usage = "ask this region for warnings and unhealthy apps; other regions know only the first of them"
 	c.Flags().BoolVar(&check, "check", false, "exit 1 unless all machines, or those of APP, are known to run what was asked for")
 	c.Flags().BoolVar(&timeline, "timeline", false, "draw a timeline of the deployment")
+	addVerboseFlag(c)
 	return c
 }
 

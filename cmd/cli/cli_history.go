@@ -79,10 +79,14 @@ func printHistory(w io.Writer, all []starling.HistoryEntry) error {
 		if e.Order != "" {
 			what = string(e.Order) + " of " + what
 		}
-		fmt.Fprintf(w, "%s  %s  %s  %s by %s%s\n", e.CreatedAt.Local().Format(time.DateTime), e.ID, e.Phase, what, e.Actor, fromText(e.From))
+		from := fromText(e.From)
+		if e.From != nil && e.From.Addr == "" {
+			from = wordingOf(w).choose(from, "")
+		}
+		fmt.Fprintf(w, "%s  %s  %s  %s by %s%s\n", e.CreatedAt.Local().Format(time.DateTime), e.ID, e.Phase, what, e.Actor, from)
 		fmt.Fprint(w, imageLine(e.Image, e.ImageDigest))
 		if e.Reason != "" {
-			fmt.Fprintf(w, "  reason: %s\n", e.Reason)
+			fmt.Fprintf(w, "  reason: %s\n", indentReason(w, e.Reason))
 		}
 		if e.Approval != nil && e.Approval.Emergency != "" {
 			fmt.Fprintf(w, "  EMERGENCY by %s, %s: %s\n", e.Approval.By, e.Approval.At.Local().Format(time.DateTime), e.Approval.Emergency)

@@ -58,7 +58,11 @@ func (f *initFlags) run(cmd *cobra.Command, dir string) error {
 		return starling.Advise(fmt.Errorf("%s: %w", dir, err), `add a Procfile with the line "web: COMMAND", or see docs/containers.md to deploy an image`)
 	}
 	root := gitOutput(cmd.Context(), dir, "rev-parse", "--show-toplevel")
-	source := cmp.Or(f.git, withoutCredentials(gitOutput(cmd.Context(), dir, "config", "--get", "remote.origin.url")))
+	remote := gitOutput(cmd.Context(), dir, "config", "--get", "remote.origin.url")
+	source := cmp.Or(f.git, withoutCredentials(remote))
+	if f.git == "" && strings.HasPrefix(starling.MaskURLs(remote), maskedSource) {
+		cmd.PrintErrln("warning: the remote's credentials are left out of the file. If workers need them, " + gitCredentialsAdvice)
+	}
 	if source == "" {
 		source = cmp.Or(root, absolute)
 		app.Notes = append(app.Notes, "source.git is a local path, which only starling dev accepts. For a real cluster, use the repository's URL.")

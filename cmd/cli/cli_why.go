@@ -103,16 +103,27 @@ func printWhy(out io.Writer, y *starling.Why) error {
 		since = " for " + ms(y.PhaseMS)
 	}
 	took, onTerminal := "; took: "+stagesOf(y.Timings), writesToTerminal(out)
-	if onTerminal && y.Timings == (starling.Timings{}) {
+	verb, reason, brief := "is", y.Reason, onTerminal && concernsRelease(y)
+	if brief || onTerminal && y.Timings == (starling.Timings{}) {
 		took = ""
 	}
-	fmt.Fprintf(out, "%s of %s is %s%s%s\n", y.Deployment, y.App, y.Phase, since, took)
-	if y.Reason != "" {
-		fmt.Fprintln(out, "  reason: "+indentReason(out, y.Reason))
+	if onTerminal && (y.Phase == starling.PhaseFailed || y.Phase == starling.PhaseSucceeded) {
+		verb = "has"
+	}
+	if brief {
+		reason = reasonWithoutSample(y)
+	}
+	fmt.Fprintf(out, "%s of %s %s %s%s%s\n", y.Deployment, y.App, verb, y.Phase, since, took)
+	if reason != "" {
+		fmt.Fprintln(out, "  reason: "+indentReason(out, reason))
 	}
 	fmt.Fprint(out, wordingOf(out).fenceLine(y.Fence))
 	for _, sentence := range y.Answer {
 		fmt.Fprintln(out, "  "+oneLine(sentence))
+	}
+	if brief {
+		_, err := fmt.Fprint(out, trafficLines(y.Traffic), failedMachinesText(y.Machines.Samples))
+		return err
 	}
 	if onTerminal && !reachedRegions(y) {
 		fmt.Fprint(out, trafficLines(y.Traffic))

@@ -49,6 +49,7 @@ func TestMessageOfACrashAgreesWithTheCounts(t *testing.T) {
 		"0 failed when the rollout ended\n": {RevertedBy: "d-2"},
 		"0 failed\n":                        {},
 	} {
+		d.Machines.Target = 1
 		shown, piped := printedBy(t, func(w io.Writer) error { return printSummary(w, d, false) })
 		wantParts(t, strings.ReplaceAll(shown, "\r", ""), want)
 		wantParts(t, piped, "0 failed\n")

@@ -90,8 +90,10 @@ func problemSections(cmd *cobra.Command, c *client.Client, app string) []section
 	report("for broken nodes", err)
 	warnings, err := c.Warnings(cmd.Context())
 	report("for warnings", err)
+	drained, err := c.FindNodes(cmd.Context(), starling.NodeFilter{State: string(starling.StandingDraining), Limit: maxDrainedNamed + 1})
+	report("for drained machines", err)
 	return []section{
 		silentSection(apps.Unheard), revertingSection(apps), ailmentSection(ailments), brokenSection(regions), divergenceSection(apps), proxySection(apps),
-		warningSection(withoutBroken(warnings, regions)), {heading: strings.TrimSpace(objectStoreText(regions))},
+		drainedSection(drained), warningSection(withoutBroken(warnings, regions)), {heading: strings.TrimSpace(objectStoreText(regions))},
 	}
 }

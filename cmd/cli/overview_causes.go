@@ -173,6 +173,20 @@ func brokenSection(regions []starling.RegionStatus) section {
 	return s
 }
 
+const maxDrainedNamed = 3
+
+// drainedSection names machines of one region that get no releases, so that they are not forgotten after a repair.
+func drainedSection(nodes []starling.NodeStatus) section {
+	if len(nodes) == 0 {
+		return section{}
+	}
+	names := distinct(nodes, func(n starling.NodeStatus) string { return n.Name })
+	if len(names) > maxDrainedNamed {
+		names = append(names[:maxDrainedNamed], "and more")
+	}
+	return section{heading: "Drained or cordoned in " + nodes[0].Region + ": " + strings.Join(names, ", ") + " (starling node undrain NAME)"}
+}
+
 // withoutBroken removes the warnings that brokenSection covers.
 func withoutBroken(all []starling.Warning, regions []starling.RegionStatus) []starling.Warning {
 	return slices.DeleteFunc(all, func(w starling.Warning) bool {

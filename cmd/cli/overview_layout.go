@@ -49,9 +49,11 @@ func (z screenSize) render(sections []section, footer string, colours palette) s
 func (z screenSize) draw(sections []section, shown []int, footer string, colours palette) string {
 	var b strings.Builder
 	for i, s := range sections {
-		fmt.Fprintln(&b, colours.paint(bold, oneLine(s.heading)))
+		for line := range strings.Lines(s.heading) {
+			fmt.Fprintln(&b, colours.paint(bold, oneLine(line)))
+		}
 		for _, item := range s.items[:shown[i]] {
-			fmt.Fprintln(&b, cutTo("  "+oneLine(item.text), 2*z.columns))
+			fmt.Fprintln(&b, fit("  "+oneLine(item.text), 2*z.columns))
 			if item.hint != "" {
 				fmt.Fprintln(&b, "    "+oneLine(item.hint))
 			}

@@ -20,14 +20,18 @@ func printResult(cmd *cobra.Command, c *client.Client, d *starling.Deployment) e
 		_, err := fmt.Fprint(cmd.OutOrStdout(), revertedLine(cmd, c, d))
 		return err
 	}
-	text := "the goal was set back to the previous release: " + d.RevertedTo.Short() + "; `starling status " + d.App + "` shows what machines run"
-	if writesToTerminal(cmd.OutOrStdout()) {
-		text = "reverting to the previous release: " + d.RevertedTo.Short() + "; `starling status " + d.App + "` shows what machines run"
-	}
-	if d.RollbackOf != "" {
+	words := wordingOf(cmd.OutOrStdout())
+	previous := " to the previous release: " + words.choose("", "artifact ") + d.RevertedTo.Short()
+	var text string
+	switch {
+	case words == forPeople && failedBeforeSwitch(d):
+		text = "machines keep their release; `starling logs " + d.ID + "` shows what the hook did before it failed"
+	case d.RollbackOf != "":
 		text = "machines keep or return to artifact " + d.RevertedTo.Short()
-	} else if revertConfirmed(cmd, c, d) {
-		text = "reverted to the previous release: " + d.RevertedTo.Short()
+	case revertConfirmed(cmd, c, d):
+		text = "reverted" + previous
+	default:
+		text = words.choose("the goal was set back", "reverting") + previous + "; `starling status " + d.App + "` shows what machines run"
 	}
 	_, err := fmt.Fprintln(cmd.OutOrStdout(), "  "+text)
 	return err
@@ -45,10 +49,14 @@ func indentReason(w io.Writer, reason string) string {
 func outcomeText(d *starling.Deployment) string {
 	text := machinesText(&d.Machines)
 	switch {
+	case failedBeforeSwitch(d):
+		return "none switched"
 	case d.RevertedBy != "":
 		return strings.Replace(text, " failed", " failed when the rollout ended", 1)
 	case strings.Contains(d.Reason, " crashed or failed, "):
 		return strings.Replace(text, " failed", " failed to start", 1)
+	case d.Phase == starling.PhaseFailed, d.Phase == starling.PhaseCancelled:
+		return strings.Replace(text, " healthy", " became healthy on this release", 1)
 	}
 	return text
 }

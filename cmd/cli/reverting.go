@@ -3,7 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
-	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,12 +16,26 @@ import (
 // failureWithin bounds the query for the details of a failure.
 const failureWithin = 5 * time.Second
 
-// conditionWord is an app's condition. Scripts never see "reverting" in its place.
+// conditionWord is an app's condition. Only terminals get a more exact word in its place.
 func conditionWord(cmd *cobra.Command, s *starling.AppStatus) string {
-	if out, ok := cmd.OutOrStdout().(*os.File); ok && s.Reverting != nil && isTerminal(out) {
+	switch {
+	case !writesToTerminal(cmd.OutOrStdout()):
+	case s.Reverting != nil:
 		return "reverting"
+	case awaitsRepair(s):
+		return "needs attention"
 	}
 	return conditionText(s.Condition)
+}
+
+// awaitsRepair reports whether an app counts as updating because a broken machine lacks its release.
+func awaitsRepair(s *starling.AppStatus) bool {
+	if s.Condition != starling.ConditionUpdating || s.Next != nil || s.Census == nil {
+		return false
+	}
+	return slices.ContainsFunc(s.Census.Regions, func(r starling.RegionCensus) bool {
+		return slices.ContainsFunc(r.Others, func(g starling.MachineGroup) bool { return g.Reason == starling.CensusBroken })
+	})
 }
 
 // revertingLine is empty if r is nil.

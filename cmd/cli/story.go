@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +17,7 @@ const storyStandEvery = 10 * time.Second // between two lines on how far a phase
 // story tells how a deployment goes, a line for each fact and each fact once, whether it
 // comes as an event, with the progress, or from the record after a gap. It reads no clock.
 type story struct {
+	words   wording
 	created time.Time
 	phase   starling.Phase // told last
 	since   time.Time      // the record told all up to here; zero: events did
@@ -58,7 +60,12 @@ func (s *story) begin(d *starling.Deployment) []string {
 		return lines
 	}
 	for _, plan := range d.Spec.Deploy.SwitchPlans() {
-		lines = append(lines, s.once("switch "+plan.Process, d.CreatedAt, "switch", switchText(plan))...)
+		text := switchText(plan)
+		isWorker := func(p starling.Part) bool { return p.Process == plan.Process && !p.Serves() }
+		if s.words == forPeople && !plan.Overlap && slices.ContainsFunc(d.Spec.Deploy.Parts(), isWorker) {
+			text = "process " + plan.Process + ": the previous release stops first"
+		}
+		lines = append(lines, s.once("switch "+plan.Process, d.CreatedAt, "switch", text)...)
 	}
 	return lines
 }
@@ -115,7 +122,7 @@ func (s *story) progress(p *starling.DeploymentProgress) []string {
 	for _, a := range p.Ailments {
 		for _, f := range a.Samples {
 			if machine := f.Region + "/" + f.Node; !p.Phase.Terminal() {
-				out = append(out, s.once("ailing "+machine, p.At, "ailing", machine+": "+oneLine(f.Reason))...)
+				out = append(out, s.once("ailing "+machine, p.At, s.words.choose("ailing", "unhealthy"), machine+": "+oneLine(f.Reason))...)
 			}
 		}
 	}

@@ -12,17 +12,12 @@ func addVerboseFlag(c *cobra.Command) {
 }
 
 // isVerbose reports whether a result includes timings, transferred bytes and log indexes. Scripts parse those, so they
-// are left out only on a terminal or with --verbose=false, and never by a command without the flag.
+// are left out only on a terminal or with --verbose=false.
 func isVerbose(cmd *cobra.Command) bool {
-	flag := cmd.Flags().Lookup("verbose")
-	if flag == nil {
-		return true
-	}
-	if flag.Changed {
+	if flag := cmd.Flags().Lookup("verbose"); flag != nil && flag.Changed {
 		return flag.Value.String() == "true"
 	}
-	out, ok := cmd.OutOrStdout().(*os.File)
-	return !ok || !isTerminal(out)
+	return !writesToTerminal(cmd.OutOrStdout())
 }
 
 // isMergedOutput reports whether standard output and standard error go to the same pipe or file, as after 2>&1.

@@ -1,8 +1,8 @@
 # The app of docs/production.md.
 app "shop" {
   source {
-    # Replace the placeholder when you apply this file. Do not commit the token.
-    git    = "https://deploy:GIT_TOKEN@git.example/shop.git"
+    # *** stands for the token that `starling app apply --git-credentials` has stored.
+    git    = "https://***@git.example/shop.git"
     branch = "main"
   }
 

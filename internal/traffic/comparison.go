@@ -131,7 +131,7 @@ func (c *comparison) harm(alpha float64, neverServed bool) string {
 		return reason
 	}
 	if c.servesNobody(alpha) == shown {
-		return "nearly every request is refused or fails: " + c.sum.String()
+		return "nearly every request gets 4xx or fails: " + c.sum.String()
 	}
 	for i := range c.signals {
 		if s := &c.signals[i]; s.differs.value() >= 1/alpha && s.exceeds.value() >= 1/smallEffectRate {

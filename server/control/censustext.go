@@ -16,7 +16,7 @@ var censusReasons = map[starling.CensusReason]string{
 	starling.CensusWaiting:      "waiting for a later wave",
 	starling.CensusFetching:     "fetching the wanted release",
 	starling.CensusFailed:       "the switch failed",
-	starling.CensusBroken:       "broken, and catches up after its repair (`starling node status NAME` has the cause)",
+	starling.CensusBroken:       "a broken machine cannot switch; repair it, or drain it to stop its apps",
 	starling.CensusCordoned:     "cordoned or draining",
 	starling.CensusUntargeted:   "no longer targeted",
 	starling.CensusStopped:      "the app should not run",

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -21,6 +22,7 @@ func (s *Service) submitRollback(ctx context.Context, actor string, sub raftfsm.
 	if err != nil {
 		return nil, false, err
 	}
+	warnings = append(warnings, earlierSecretWarnings(s.replica.View(), &sub)...)
 	if sub.BuildAgain != nil {
 		return s.queueRollback(ctx, actor, sub, warnings)
 	}
@@ -36,6 +38,25 @@ func (s *Service) submitRollback(ctx context.Context, actor string, sub raftfsm.
 		}
 	}
 	return withWarnings(d, warnings), created, err
+}
+
+// earlierSecretWarnings warns if a rollback restores values that have since been replaced, such as a rotated password.
+func earlierSecretWarnings(v raftfsm.View, sub *raftfsm.Submit) []string {
+	spec, ok := v.RollbackSpec(sub)
+	if _, retried := v.Submitted(sub.App, sub.IdempotencyKey); !ok || retried && sub.IdempotencyKey != "" {
+		return nil
+	}
+	var changed []string
+	for _, secret := range v.Secrets(sub.App) {
+		if version, used := spec.SecretVersions[secret.Name]; used && version != secret.Version {
+			changed = append(changed, secret.Name)
+		}
+	}
+	if len(changed) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("this rollback also restores earlier values of secrets: %s. If they no longer work, "+
+		"deploy that release's commit or artifact with `starling deploy %s`, which uses the current values", strings.Join(changed, ", "), sub.App)}
 }
 
 // checkRollback refuses a rollback that would run a pre hook on a worker although its secrets are unreadable. One without

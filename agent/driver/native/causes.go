@@ -58,7 +58,7 @@ var connectErrorRE = regexp.MustCompile(`(?is)its last output:.*(ECONNREFUSED|EN
 // lacksService recognizes a failed connection in a process's own output.
 func lacksService(failure error) bool { return connectErrorRE.MatchString(failure.Error()) }
 
-var conflictRE = regexp.MustCompile(`(?i)\bf?lock|in use|already|busy|another|\bexists|EEXIST|\bpid|temporarily unavailable|timeout`)
+var conflictRE = regexp.MustCompile(`(?i)\bf?lock|in use|already|busy|another|\bexists|EEXIST|\.pid\b|\bpid[ _-]?file|temporarily unavailable|timeout`)
 
 // mayConflict reports whether a process that has exited printed nothing, or something that suggests a second copy as the cause.
 func mayConflict(failure error) bool {
