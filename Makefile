@@ -82,7 +82,7 @@ test-web: tools
 bench-web:
 	STARLING_MEASURE=1 $(MAKE) test-web
 
-# Clients for TypeScript and Python, generated as docs/api.md says, against a real `starling dev`.
+# Clients for TypeScript and Python, generated as examples/clients/README.md says, against a real `starling dev`.
 .PHONY: test-clients
 test-clients: tools
 	@packaging/need.sh node:nodejs npm curl java:default-jre-headless

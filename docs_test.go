@@ -33,7 +33,8 @@ func TestManualLinksResolveAndEveryPageIsInTheIndex(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, page := range append(slices.Concat(pages, contributing), "docs/ui/README.md", "README.md", "ARCHITECTURE.md", "CONTRIBUTING.md") {
+	references := []string{"packaging/monitoring/METRICS.md", "server/audit/AUDIT.md"}
+	for _, page := range append(slices.Concat(pages, contributing, references), "docs/ui/README.md", "README.md", "ARCHITECTURE.md", "CONTRIBUTING.md") {
 		for _, m := range link.FindAllStringSubmatch(read(page), -1) {
 			target := page
 			if m[1] != "" {

@@ -78,10 +78,10 @@ func TestTroublesAreSeen(t *testing.T) {
 	c.again(c.w.Named("r1-machine-2"))
 	status(false, "absent", "full")
 
-	page := textOf(t, "../docs/monitor.md")
+	page := textOf(t, monitoringDir+"METRICS.md")
 	for _, name := range regexp.MustCompile(`# TYPE starling_(\w+)`).FindAllStringSubmatch(strings.Join(texts, ""), -1) {
 		if !strings.Contains(page, "`"+name[1]+"`") && !strings.Contains(page, "`"+name[1]+"{") {
-			t.Errorf("docs/monitor.md lacks %s", name[1])
+			t.Errorf("METRICS.md lacks %s", name[1])
 		}
 	}
 	t.Run("names", func(t *testing.T) {

@@ -86,7 +86,7 @@ func (r *region) build(shared string) {
 	if program.Section(".interp") != nil {
 		r.t.Error("the program is not static")
 	}
-	r.commit = sh(r.t, "git rev-parse --short=12 HEAD")
+	r.commit = sh(r.t, "git rev-parse HEAD")[:8]
 	sh(r.t, `cp -r packaging "$1"
 		git init --quiet --bare --initial-branch main "$2"
 		git push --quiet "$2" HEAD:refs/heads/main
@@ -173,7 +173,8 @@ func (r *region) deploy() {
 	r.own.run("git init -b main /srv/site.git; systemd-run git daemon --export-all --base-path=/srv")
 	r.commitPage("first page")
 	r.own.await("git ls-remote git://10.0.0.1/site.git")
-	r.own.write("site.hcl", r.doc.block(`app "site"`, "https://git.example", "git://10.0.0.1"))
+	r.own.write("site.hcl", readManual(r.t, "quickstart.md").block(`app "site"`,
+		"https://git.example", "git://10.0.0.1", "deploy {", "deploy {\ntargets = \"role == web\""))
 	r.own.says(r.doc.block("starling deploy"), "first page")
 	if user := r.m1.run("ps -o uid= -p $(pgrep -ox busybox)"); user == "0" {
 		r.t.Error("the app runs as root")

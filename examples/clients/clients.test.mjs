@@ -1,4 +1,4 @@
-// The commands of docs/api.md generate clients, which deploy an app on a real `starling dev`: make test-clients.
+// The commands of README.md generate clients, which deploy an app on a real `starling dev`: make test-clients.
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { copyFileSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -8,7 +8,7 @@ import { promisify } from 'node:util'
 import { api, Repo, root, startWorld, until } from '../../web/test/world.mjs'
 
 function commandsOf(section) {
-  const text = readFileSync(path.join(root, 'docs', 'api.md'), 'utf8').split(`\n### ${section}\n`)[1].split('\n#')[0]
+  const text = readFileSync(path.join(root, 'examples', 'clients', 'README.md'), 'utf8').split(`\n## ${section}\n`)[1].split('\n#')[0]
   return text.split('\n').filter((line) => line.startsWith('    ')).join('\n')
 }
 

@@ -1,6 +1,6 @@
 """deploy.py APP REPOSITORY applies an app, deploys its branch main, and waits until that has ended.
 
-docs/api.md says how to generate the package starling.
+README.md says how to generate the package starling.
 """
 import os
 import sys

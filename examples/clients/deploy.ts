@@ -1,5 +1,5 @@
 // deploy.js APP REPOSITORY applies an app, deploys its branch main, shows the log, and waits for the end.
-// docs/api.md says how to generate ./typescript.
+// README.md says how to generate ./typescript.
 import { randomUUID } from 'node:crypto'
 import { applyApp, getBuildLog, getDeployment, submit } from './typescript'
 import { client } from './typescript/client.gen'

@@ -81,14 +81,14 @@ func TestReleasedInterfaces(t *testing.T) {
 		}
 		return
 	}
-	now, manual := describe(t, testenv.Root(t)), read(t, "../../docs/upgrade.md")
+	now, manual := describe(t, testenv.Root(t)), read(t, "DIFFERENCES.md")
 	released.Each(t, func(t *testing.T, r released.Release) {
 		broken, unused := compare(strings.Split(read(t, filepath.Join("testdata", r.Commit+".txt")), "\n"), now, accepted(manual, r.Version))
 		if len(broken) > 0 {
-			t.Errorf("no longer true; restore it, or list it in docs/upgrade.md:\n%s", strings.Join(broken, "\n"))
+			t.Errorf("no longer true; restore it, or list it in DIFFERENCES.md:\n%s", strings.Join(broken, "\n"))
 		}
 		if len(unused) > 0 {
-			t.Errorf("docs/upgrade.md lists differences that do not exist: %q", unused)
+			t.Errorf("DIFFERENCES.md lists differences that do not exist: %q", unused)
 		}
 	})
 }
