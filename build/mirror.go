@@ -244,15 +244,16 @@ func accessHint(err error) string {
 	if !errors.As(err, &g) {
 		return ""
 	}
+	const passToken = "pipe USER:TOKEN into `starling app apply FILE --git-credentials -`"
 	const untrustedHost = "for a private CA, set http.sslCAInfo in the file that worker.git_config names"
 	const needsAccess = "the worker needs access: a credential helper in the .gitconfig of its user, or an ssh key and an ssh URL; " +
-		"or give the app a token with `starling app apply --git-credentials`"
+		"or begin source.git with https://***@ and " + passToken
 	for _, h := range []struct{ sign, hint string }{
 		{"Host key verification failed", "the worker's ssh does not know this host: add its key to the known_hosts of the worker's user"},
 		{"Permission denied (", "the worker's user needs an ssh key with read access to this repository"},
 		{"could not read Username", needsAccess},
 		{"could not read Password", needsAccess},
-		{"Authentication failed", "the git host refused the worker's password or token; if it is the app's, replace it with `starling app apply --git-credentials`"},
+		{"Authentication failed", "the git host refused the worker's password or token; if it is the app's, " + passToken},
 		{"certificate verification failed", untrustedHost},
 		{"SSL certificate problem", untrustedHost},
 	} {

@@ -174,7 +174,7 @@ func describeTree(t *testing.T, root string, firstID uint32) map[string]string {
 	tree, linked := map[string]string{}, map[uint64]string{}
 	err := fs.WalkDir(os.DirFS(root), ".", func(name string, e fs.DirEntry, err error) error {
 		switch {
-		case err != nil || name == "etc/hosts" || name == "etc/resolv.conf":
+		case err != nil || slices.Contains([]string{"etc/hosts", "etc/resolv.conf", "etc/hostname", "etc/mtab"}, name): // as in Docker
 			return err
 		case slices.Contains([]string{"proc", "sys", "dev", "tmp", "run", "var/lib/nginx"}, name):
 			return fs.SkipDir

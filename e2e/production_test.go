@@ -22,7 +22,7 @@ import (
 // TestProductionGuide runs every command of docs/production.md in order. With -v, it logs what they print.
 func TestProductionGuide(t *testing.T) {
 	testenv.Slow(t)
-	const needs = `set -e; test "$(id -u)" = 0; for p in haproxy curl jq openssl /usr/bin/gunicorn; do command -v $p; done
+	const needs = `set -e; test "$(id -u)" = 0; for p in haproxy curl jq openssl script /usr/bin/gunicorn; do command -v $p; done
 		ls /usr/lib/postgresql/*/bin/initdb; /usr/bin/python3 -c 'import psycopg2'; unshare --mount true`
 	if out, code := sh(t, needs); code != 0 {
 		t.Skip("needs root, and the programs of make ci-tools:\n", out)
@@ -44,15 +44,22 @@ func TestProductionGuide(t *testing.T) {
 	g.wantPrices(everywhere(12))
 	g.wantRow("shop", "SELECT count(email) FROM orders", "0")
 
-	g.push("PRICE = unknown", starling.PhaseFailed)
+	bad := g.push("PRICE = unknown", starling.PhaseFailed)
 	if out := g.step("starling history"); !strings.Contains(out, "NameError") {
 		t.Error("the history does not show the app's error")
+	}
+	for _, command := range []string{"why shop", "status " + bad} {
+		out := g.onTerminal("starling " + command)
+		if !strings.Contains(out, "NameError") || regexp.MustCompile(`log index|alone = true|same rack`).MatchString(out) {
+			t.Errorf("%s lacks the app's error, or shows internals", command)
+		}
 	}
 	g.wantPrices(everywhere(12))
 	g.push("PRICE = 0", starling.PhaseSucceeded)
 	g.wantPrices(everywhere(0))
 	g.shell(`psql -c "CREATE USER shop2 PASSWORD 'second-password' IN ROLE shop"
 		echo postgres://shop2:second-password@127.0.0.1:$PGPORT/shop | starling secret set shop DATABASE_URL`)
+	testenv.WantLines(t, g.onTerminal("starling status shop"), "earlier values of secrets: DATABASE_URL", "--current")
 	testenv.WantLines(t, g.step("rollback"), "restores earlier values of secrets: DATABASE_URL")
 	g.wantPrices(everywhere(12))
 
@@ -62,12 +69,13 @@ func TestProductionGuide(t *testing.T) {
 	g.push("PRICE = 15", starling.PhaseSucceeded)
 	g.wantPrices(map[string]int{"h2": 15, "h3": 12, "h4": 15})
 	g.step("node drain")
-	testenv.WantLines(t, g.shell("starling status --full=false"), "Drained or cordoned in main: h3")
+	testenv.WantLines(t, g.onTerminal("starling status"), "Drained or cordoned in main: h3")
 	g.wantPrices(map[string]int{"h2": 15, "h4": 15})
 	repair()
 	g.step("node undrain")
 	g.wantPrices(everywhere(15))
 
+	g.createEnvironments()
 	g.awaitBackup()
 	g.dir = g.etc("h1", "")
 	g.step("check-backup")
@@ -97,6 +105,8 @@ func newProductionGuide(t *testing.T) *productionGuide {
 	g.git = startPrivateGitHost(t)
 	setenv(t, "PATH", filepath.Dir(testenv.Starling(t))+":"+os.Getenv("PATH"))
 	g.ok(os.CopyFS(g.dir, os.DirFS("../examples/production")))
+	// Waves get no visitors here, and latency depends on the other tests.
+	g.shell(`sed -i 's/patience = .*/patience = "2s"\nwarm_up = "5m"/' starling.hcl`)
 	g.shell(fmt.Sprintf(`sed -i s/git.example/%s/ starling.hcl; git init -b main; git add .; git commit -m 'Add the shop'
 		git init --bare -b main %[2]q; git remote add origin %[2]q; git push -u origin main`, g.git.address, g.git.dir))
 
@@ -156,8 +166,24 @@ func (g *productionGuide) step(part string) string {
 	return out
 }
 
+func (g *productionGuide) onTerminal(command string) string {
+	g.t.Helper()
+	out := g.shell(fmt.Sprintf("NO_COLOR=1 script -qec %q /dev/null", command))
+	g.t.Logf("\n%s\n%s", command, out)
+	return out
+}
+
+// createEnvironments gives the token to another app, whose environments are checked before any is applied.
+func (g *productionGuide) createEnvironments() {
+	text := strings.Replace(textOf(g.t, filepath.Join(g.dir, "starling.hcl")), `app "shop" {`,
+		"app \"outlet\" {\nenvironment \"staging\" {}\nenvironment \"production\" {}", 1)
+	apply := "starling app apply " + testenv.WriteFile(g.t, "outlet.hcl", text)
+	testenv.WantLines(g.t, g.shell("! "+apply), "no credentials are stored", "--git-credentials -")
+	testenv.WantLines(g.t, g.shell(`echo "deploy:$GIT_TOKEN" | `+apply+" --git-credentials -; "+apply), "credentials are stored", "outlet-production")
+}
+
 // push runs a step that pushes, and waits for the webhook's deployment.
-func (g *productionGuide) push(part string, want starling.Phase) {
+func (g *productionGuide) push(part string, want starling.Phase) (id string) {
 	g.t.Helper()
 	g.step(part)
 	commits := strings.Fields(g.shell("git rev-parse origin/main~ origin/main"))
@@ -166,6 +192,7 @@ func (g *productionGuide) push(part string, want starling.Phase) {
 	if ended := g.wait(g.api, d); ended.Phase != want {
 		g.t.Fatalf("%s, want %s: %s", ended.Phase, want, ended.Reason)
 	}
+	return d.ID
 }
 
 // startBalancer starts HAProxy with the token in the output of `acl token create`.

@@ -47,7 +47,8 @@ func printAilments(out io.Writer, all []starling.Ailment, choose func(*starling.
 		for _, a := range some {
 			example := ""
 			if len(a.Samples) > 0 {
-				example = a.Samples[0].Node + ": " + starling.Clip(oneLine(a.Samples[0].Reason), 400)
+				reason := oneLine(a.Samples[0].Reason)
+				example = a.Samples[0].Node + ": " + wordingOf(out).choose(starling.Clip(reason, 400), reason)
 			}
 			row(a.App, a.Region, fmt.Sprintf("%d/%d", a.Machines, a.Targets), max(0, now.Sub(a.Since)).Truncate(time.Second), a.Deployment, example)
 		}

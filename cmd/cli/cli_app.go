@@ -115,13 +115,13 @@ func appApplyCommand() *cobra.Command {
 			if given && force {
 				return &exitError{exitUsage, "--force and --check-revision cannot be used together"}
 			}
-			if apps, err = appsToApply(cmd, api, inputName(args[0]), apps); err != nil {
-				return err
-			}
 			if credentials != "" {
 				if err := insertGitCredentials(apps, cmdline.Stdin(cmd), credentials); err != nil {
 					return usageError{fmt.Errorf("--git-credentials: %w", err)}
 				}
+			}
+			if apps, err = appsToApply(cmd, api, inputName(args[0]), apps); err != nil {
+				return err
 			}
 			for _, app := range apps {
 				condition := &revision
@@ -141,6 +141,9 @@ func appApplyCommand() *cobra.Command {
 				}
 				if err := printApplied(cmd.OutOrStdout(), a, applied, changes); err != nil {
 					return err
+				}
+				if credentials != "" && strings.HasPrefix(applied.Source.Git, maskedSource) {
+					cmd.PrintErrln("  its git credentials are stored")
 				}
 				if err := printWarnings(cmd.ErrOrStderr(), slices.Concat(applied.Deploy.ArgumentWarnings(), sourceWarnings(app.Name, changes), compatWarnings(cmd, applied, creates))); err != nil {
 					return err
@@ -179,7 +182,12 @@ func printApplied(w io.Writer, a *apiFlags, app *starling.App, changes []starlin
 	if _, err := fmt.Fprintf(w, "app %s: revision %d, home %s\n", app.Name, app.Revision, app.Home); err != nil {
 		return err
 	}
-	return printChanges(w, changes)
+	affectsRelease := func(c starling.FieldChange) bool { return strings.HasPrefix(c.Field, "deploy.") }
+	if err := printChanges(w, changes); err != nil || !writesToTerminal(w) || !slices.ContainsFunc(changes, affectsRelease) {
+		return err
+	}
+	_, err := fmt.Fprintln(w, "the next deployment will use these settings; "+rollOutAdvice(app.Name))
+	return err
 }
 
 func appReleasesCommand() *cobra.Command {

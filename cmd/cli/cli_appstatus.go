@@ -148,7 +148,11 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 	if s.Release != nil && !s.Release.Container {
 		defer showWrittenFiles(cmd, c, app)
 	}
-	return errors.Join(err, showImageWarnings(cmd, c, s.Release), showAilments(cmd, c, func(x *starling.Ailment) bool { return x.App == app }))
+	err = errors.Join(err, showImageWarnings(cmd, c, s.Release), showAilments(cmd, c, func(x *starling.Ailment) bool { return x.App == app }))
+	if err != nil || !writesToTerminal(cmd.OutOrStdout()) {
+		return err
+	}
+	return printWarnings(cmd.ErrOrStderr(), undeployedSecrets(cmd.Context(), c, &s))
 }
 
 // unrevertedLine says how many machines run a failed deployment that is still the app's goal. It is empty if there is none.

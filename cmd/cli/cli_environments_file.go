@@ -89,7 +89,7 @@ func appsToApply(cmd *cobra.Command, c *client.Client, file string, all []starli
 		case errors.Is(err, starling.ErrNotFound):
 			return nil, starling.Advise(fmt.Errorf("the server cannot apply environments: %w", starling.ErrOldProgram), "upgrade the servers")
 		default:
-			return nil, fmt.Errorf("%s: nothing was applied: app %s: %w", file, app.Name, err)
+			return nil, fmt.Errorf("%s: nothing was applied: app %s: %w", file, app.Name, explainMissingCredentials(&app, err))
 		}
 	}
 	return out, nil

@@ -42,7 +42,7 @@ func secretCommand() *cobra.Command {
 				return printJSON(cmd.OutOrStdout(), s)
 			}
 			then := "the next deployment of " + args[0] + " will use it"
-			then = wordingOf(cmd.OutOrStdout()).choose(then, then+"; to update a running app: starling deploy "+args[0]+" --current")
+			then = wordingOf(cmd.OutOrStdout()).choose(then, then+"; "+rollOutAdvice(args[0]))
 			if !s.Named {
 				then = "the app file for " + args[0] + " does not list it yet: add secrets = [" + fmt.Sprintf("%q", s.Name) + "] in deploy"
 			}

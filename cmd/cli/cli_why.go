@@ -122,7 +122,7 @@ func printWhy(out io.Writer, y *starling.Why) error {
 		fmt.Fprintln(out, "  "+oneLine(sentence))
 	}
 	if brief {
-		_, err := fmt.Fprint(out, trafficLines(y.Traffic), failedMachinesText(y.Machines.Samples))
+		_, err := fmt.Fprint(out, startingAdvice(y), trafficLines(y.Traffic), failedMachinesText(y.Machines.Samples))
 		return err
 	}
 	if onTerminal && !reachedRegions(y) {

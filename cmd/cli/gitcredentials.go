@@ -58,6 +58,9 @@ func insertGitCredentials(apps []starling.App, stdin io.Reader, file string) err
 // explainMissingCredentials adds a hint if a server refused an app because it has no credentials for the masked source.git.
 func explainMissingCredentials(app *starling.App, err error) error {
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Field == "source.git" && strings.HasPrefix(app.Source.Git, maskedSource) {
+		if strings.Contains(e.Detail, "masked secret") {
+			e.Detail = "source.git: no credentials are stored for this repository"
+		}
 		e.Hint = "pass USER:TOKEN on standard input to `starling app apply FILE --git-credentials -`"
 	}
 	return err

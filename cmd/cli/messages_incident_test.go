@@ -98,3 +98,24 @@ func TestMessageOfChangedCredentialsNamesNoOtherRepository(t *testing.T) {
 	wantParts(t, warning("***@git.example/a", "git.example/a"), "no longer has credentials")
 	wantParts(t, warning("***@git.example/a", "***@git.example/b"), "another repository")
 }
+
+func TestMessageOfARolloutThatAwaitsAHealthCheck(t *testing.T) {
+	y := &starling.Why{App: "api", Phase: starling.PhaseRollingOut, Machines: starling.Counts{Target: 3, Staged: 3, Due: 1}}
+	y.Bytes.Artifact = 1
+	shown, piped := printedBy(t, func(w io.Writer) error { return printWhy(w, y) })
+	wantParts(t, shown, "starling logs api")
+	wantOnlyPiped(t, shown, piped, "FROM")
+}
+
+func TestMessageAsksForNoAttentionToAnOrdinaryRollout(t *testing.T) {
+	for reason, want := range map[starling.CensusReason]int{starling.CensusWaiting: 0, starling.CensusBroken: 1} {
+		regions := []starling.RegionCensus{{Others: []starling.MachineGroup{{Reason: reason}}}}
+		s := starling.AppStatus{
+			Condition: starling.ConditionUpdating, Next: &starling.DeploymentBrief{Phase: starling.PhaseRollingOut},
+			Census: &starling.AppCensus{Regions: regions, Problems: []string{string(reason)}},
+		}
+		if got := divergenceSection(&starling.AppStatusList{Apps: []starling.AppStatus{s}}); len(got.items) != want {
+			t.Errorf("%s: %+v", reason, got)
+		}
+	}
+}

@@ -115,10 +115,22 @@ func ailmentSection(ailments []starling.Ailment) section {
 // censusProblemRE finds the region and the cause in a census problem about machines. Any other problem is its own cause.
 var censusProblemRE = regexp.MustCompile(`^(\S+): (?:\S+|number of) machines? (?:.*: )?([^:]+)$`)
 
+// onlyRollsOut reports whether an active deployment accounts for all machines that lack the wanted release.
+func onlyRollsOut(s *starling.AppStatus) bool {
+	if s.Next == nil || s.Next.Phase != starling.PhaseRollingOut || s.Condition != starling.ConditionUpdating {
+		return false
+	}
+	expected := []starling.CensusReason{starling.CensusWaiting, starling.CensusFetching, starling.CensusSwitching}
+	unexpected := func(g starling.MachineGroup) bool { return !slices.Contains(expected, g.Reason) }
+	return !slices.ContainsFunc(s.Census.Regions, func(r starling.RegionCensus) bool {
+		return r.Silent || r.Unknown > 0 || slices.ContainsFunc(r.Others, unexpected)
+	})
+}
+
 func divergenceSection(list *starling.AppStatusList) section {
 	var all []appProblem
 	for _, s := range slices.Concat(list.Apps, list.Deleted) {
-		if !diverges(s) {
+		if !diverges(s) || onlyRollsOut(&s) {
 			continue
 		}
 		for _, text := range s.Census.Problems {

@@ -10,9 +10,24 @@ import (
 // outputLabel separates a machine's reason from the output of the app.
 const outputLabel = "; its last output:"
 
-// concernsRelease reports whether an explanation is about a release that failed or is unhealthy, rather than about its transfer.
+// concernsRelease reports whether an explanation is about how a release runs, rather than about its transfer.
 func concernsRelease(y *starling.Why) bool {
-	return y.Phase == starling.PhaseFailed && y.Timings.RolloutMS > 0 || y.Phase == starling.PhaseSucceeded && len(y.Ailments) > 0
+	switch y.Phase {
+	case starling.PhaseRollingOut:
+		return y.Machines.Target > 0 && y.Machines.Staged >= y.Machines.Target
+	case starling.PhaseFailed:
+		return y.Timings.RolloutMS > 0
+	default:
+		return y.Phase == starling.PhaseSucceeded && len(y.Ailments) > 0
+	}
+}
+
+// startingAdvice is for machines that have the release's files, but are not healthy yet.
+func startingAdvice(y *starling.Why) string {
+	if n := &y.Machines; y.Phase != starling.PhaseRollingOut || n.Healthy+n.Failed >= n.Due {
+		return ""
+	}
+	return "  A failing health check is reported at its deadline. To see the app's output now: starling logs " + y.App + "\n"
 }
 
 // reasonWithoutSample leaves out the shortened output that failedMachinesText shows in full.

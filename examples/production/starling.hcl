@@ -41,6 +41,12 @@ app "shop" {
     strategy {
       waves             = ["1", "100%"]
       progress_deadline = "5m"
+
+      # Revert on failing requests or crashes, also for a while after the deployment.
+      traffic {
+        patience = "30s"
+        watch    = "2m"
+      }
     }
   }
 }
