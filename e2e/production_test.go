@@ -60,7 +60,7 @@ func TestProductionGuide(t *testing.T) {
 	g.shell(`psql -c "CREATE USER shop2 PASSWORD 'second-password' IN ROLE shop"
 		echo postgres://shop2:second-password@127.0.0.1:$PGPORT/shop | starling secret set shop DATABASE_URL`)
 	testenv.WantLines(t, g.onTerminal("starling status shop"), "earlier values of secrets: DATABASE_URL", "--current")
-	testenv.WantLines(t, g.step("rollback"), "restores earlier values of secrets: DATABASE_URL")
+	testenv.WantLines(t, g.step("rollback"), "uses earlier values of secrets: DATABASE_URL")
 	g.wantPrices(everywhere(12))
 
 	repair := mountReadOnly(t, filepath.Join(g.roots["h3"], "var/lib/starling/machine/apps"))

@@ -84,7 +84,7 @@ func appsToApply(cmd *cobra.Command, c *client.Client, file string, all []starli
 		switch err := c.CheckApp(ctx, app); {
 		case err == nil:
 			out = append(out, app)
-		case errors.Is(err, starling.ErrForbidden) && unchanged(ctx, c, &app):
+		case errors.Is(err, starling.ErrForbidden) && !cmd.Flags().Changed("git-credentials") && unchanged(ctx, c, &app):
 			fmt.Fprintf(cmd.ErrOrStderr(), "app %s: unchanged (you do not have permission to change it)\n", app.Name)
 		case errors.Is(err, starling.ErrNotFound):
 			return nil, starling.Advise(fmt.Errorf("the server cannot apply environments: %w", starling.ErrOldProgram), "upgrade the servers")

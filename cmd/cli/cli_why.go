@@ -119,6 +119,9 @@ func printWhy(out io.Writer, y *starling.Why) error {
 	}
 	fmt.Fprint(out, wordingOf(out).fenceLine(y.Fence))
 	for _, sentence := range y.Answer {
+		if brief {
+			sentence = slowestRE.ReplaceAllString(sentence, "$1")
+		}
 		fmt.Fprintln(out, "  "+oneLine(sentence))
 	}
 	if brief {

@@ -52,7 +52,7 @@ func TestMessageOfAQueuedDeploymentCountsNoMachines(t *testing.T) {
 func TestMessageOfAFailedStartShowsItsOutputOnce(t *testing.T) {
 	const cause = "exit status 3; its last output:\nNameError"
 	y := &starling.Why{Phase: starling.PhaseFailed, Reason: "1 of 3 machines failed: main/h3: " + cause}
-	y.Bytes.Artifact, y.Timings.RolloutMS = 1, 1
+	y.Bytes.Artifact, y.Machines.Target, y.Machines.Staged = 1, 3, 3
 	y.Machines.Samples = []starling.FailureSample{{Node: "h3", Reason: cause}, {Node: "h2", Reason: cause}}
 	shown, piped := printedBy(t, func(w io.Writer) error { return printWhy(w, y) })
 	if n := strings.Count(shown, "NameError"); n != 1 {
@@ -60,6 +60,10 @@ func TestMessageOfAFailedStartShowsItsOutputOnce(t *testing.T) {
 	}
 	wantParts(t, shown, "h2")
 	wantOnlyPiped(t, shown, piped, "is failed", "FROM", "REGION")
+
+	y.Machines.Staged = 1 // the transfer may be the cause
+	shown, _ = printedBy(t, func(w io.Writer) error { return printWhy(w, y) })
+	wantParts(t, shown, "FROM")
 }
 
 func TestMessageOfAPushInTheHistory(t *testing.T) {
@@ -101,10 +105,10 @@ func TestMessageOfChangedCredentialsNamesNoOtherRepository(t *testing.T) {
 
 func TestMessageOfARolloutThatAwaitsAHealthCheck(t *testing.T) {
 	y := &starling.Why{App: "api", Phase: starling.PhaseRollingOut, Machines: starling.Counts{Target: 3, Staged: 3, Due: 1}}
-	y.Bytes.Artifact = 1
+	y.Bytes.Artifact, y.Answer = 1, []string{"Waiting for h1. Slowest to fetch: h1 (1.5s, bound by preparing). Failed: h2."}
 	shown, piped := printedBy(t, func(w io.Writer) error { return printWhy(w, y) })
-	wantParts(t, shown, "starling logs api")
-	wantOnlyPiped(t, shown, piped, "FROM")
+	wantParts(t, shown, "starling logs api", "Waiting for h1. Failed: h2.")
+	wantOnlyPiped(t, shown, piped, "FROM", "Slowest")
 }
 
 func TestMessageAsksForNoAttentionToAnOrdinaryRollout(t *testing.T) {

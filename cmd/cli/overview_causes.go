@@ -123,7 +123,7 @@ func onlyRollsOut(s *starling.AppStatus) bool {
 	expected := []starling.CensusReason{starling.CensusWaiting, starling.CensusFetching, starling.CensusSwitching}
 	unexpected := func(g starling.MachineGroup) bool { return !slices.Contains(expected, g.Reason) }
 	return !slices.ContainsFunc(s.Census.Regions, func(r starling.RegionCensus) bool {
-		return r.Silent || r.Unknown > 0 || slices.ContainsFunc(r.Others, unexpected)
+		return r.Silent || r.Unknown+r.Unhealthy > 0 || slices.ContainsFunc(r.Others, unexpected)
 	})
 }
 

@@ -2,6 +2,8 @@ package cli
 
 import (
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -10,13 +12,16 @@ import (
 // outputLabel separates a machine's reason from the output of the app.
 const outputLabel = "; its last output:"
 
+// slowestRE matches the part of a server's answer that no longer matters once all machines have the files.
+var slowestRE = regexp.MustCompile(` Slowest to fetch: .*?\.( |$)`)
+
 // concernsRelease reports whether an explanation is about how a release runs, rather than about its transfer.
 func concernsRelease(y *starling.Why) bool {
+	n := &y.Machines
 	switch y.Phase {
-	case starling.PhaseRollingOut:
-		return y.Machines.Target > 0 && y.Machines.Staged >= y.Machines.Target
-	case starling.PhaseFailed:
-		return y.Timings.RolloutMS > 0
+	case starling.PhaseRollingOut, starling.PhaseFailed:
+		unplaced := slices.ContainsFunc(y.Regions, func(r starling.RegionWhy) bool { return r.ChunksDone < r.ChunksTotal && !r.Placed })
+		return !unplaced && len(n.Distrusted) == 0 && n.Target > 0 && n.Staged+n.Failed >= n.Target
 	default:
 		return y.Phase == starling.PhaseSucceeded && len(y.Ailments) > 0
 	}

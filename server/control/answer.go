@@ -250,11 +250,7 @@ func (c *Deciding) whyMachines(s *AnswerInput) []string {
 		if silent := c.Obs.Now.Sub(r.At); silent >= RegionSeenWithin {
 			text += c.Ails(s, p.Name, r, true)
 		}
-		text += "." + c.awaitedText(r)
-		if r.Counts.Staged < r.Counts.Target {
-			text += slowest(r.Counts.Slowest)
-		}
-		out = append(out, text+failed(r.Counts.Samples))
+		out = append(out, text+"."+c.awaitedText(r)+slowest(r.Counts.Slowest)+failed(r.Counts.Samples))
 	}
 	if text := c.missingEvidence(); len(out) == 0 && text != "" {
 		out = append(out, capital(text)+".")

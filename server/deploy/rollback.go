@@ -55,7 +55,7 @@ func earlierSecretWarnings(v raftfsm.View, sub *raftfsm.Submit) []string {
 	if len(changed) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("this rollback also restores earlier values of secrets: %s. If they no longer work, "+
+	return []string{fmt.Sprintf("the restored release uses earlier values of secrets: %s. If they no longer work, "+
 		"deploy that release's commit or artifact with `starling deploy %s`, which uses the current values", strings.Join(changed, ", "), sub.App)}
 }
 

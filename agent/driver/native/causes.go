@@ -58,12 +58,15 @@ var connectErrorRE = regexp.MustCompile(`(?is)its last output:.*(ECONNREFUSED|EN
 // lacksService recognizes a failed connection in a process's own output.
 func lacksService(failure error) bool { return connectErrorRE.MatchString(failure.Error()) }
 
-var conflictRE = regexp.MustCompile(`(?i)\bf?lock|in use|already|busy|another|\bexists|EEXIST|\.pid\b|\bpid[ _-]?file|temporarily unavailable|timeout`)
+var conflictRE = regexp.MustCompile(`(?i)\bf?lock|in use|already|busy|another|\bexists|EEXIST|\bpid|temporarily unavailable|timeout`)
+
+// ownPIDRE matches what gunicorn logs about its own workers.
+var ownPIDRE = regexp.MustCompile(`(?i)worker (with |exiting \(|\()pid:`)
 
 // mayConflict reports whether a process that has exited printed nothing, or something that suggests a second copy as the cause.
 func mayConflict(failure error) bool {
 	_, output, _ := strings.Cut(failure.Error(), "its last output:")
-	return output == "" || conflictRE.MatchString(output)
+	return output == "" || conflictRE.MatchString(ownPIDRE.ReplaceAllString(output, ""))
 }
 
 // lacksDependency recognizes the errors of shells, Node.js, Python and Ruby for a missing program or library.

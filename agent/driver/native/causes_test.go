@@ -31,7 +31,7 @@ func TestADependencyThatPanicsAtStartIsNamed(t *testing.T) {
 func TestOnlyConflictsSuggestRunningAlone(t *testing.T) {
 	for output, want := range map[string]bool{
 		"": true, "database is locked": true, "A server is already running": true, "TypeError: block is not a function": false, "index.html does not exist": false,
-		"NameError\n[INFO] Worker exiting (pid: 6203)": false, "cannot write the PID file": true, "check tmp/server.pid": true,
+		"NameError\n[INFO] Worker exiting (pid: 6203)": false, "running as pid 12": true, "check tmp/server.pid": true,
 	} {
 		if mayConflict(errors.New("exit status 1; its last output:"+output)) != want {
 			t.Errorf("%q: want %t", output, want)
