@@ -246,8 +246,7 @@ func accessHint(err error) string {
 	}
 	const passToken = "pipe USER:TOKEN into `starling app apply FILE --git-credentials -`"
 	const untrustedHost = "for a private CA, set http.sslCAInfo in the file that worker.git_config names"
-	const needsAccess = "the worker needs access: a credential helper in the .gitconfig of its user, or an ssh key and an ssh URL; " +
-		"or begin source.git with https://***@ and " + passToken
+	const needsAccess = "the worker needs access: a credential helper in the .gitconfig of its user, or an ssh key and an ssh URL; or " + passToken
 	for _, h := range []struct{ sign, hint string }{
 		{"Host key verification failed", "the worker's ssh does not know this host: add its key to the known_hosts of the worker's user"},
 		{"Permission denied (", "the worker's user needs an ssh key with read access to this repository"},

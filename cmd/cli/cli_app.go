@@ -116,7 +116,7 @@ func appApplyCommand() *cobra.Command {
 				return &exitError{exitUsage, "--force and --check-revision cannot be used together"}
 			}
 			if credentials != "" {
-				if err := insertGitCredentials(apps, cmdline.Stdin(cmd), credentials); err != nil {
+				if err := useGitCredentials(cmd, apps, args[0], credentials); err != nil {
 					return usageError{fmt.Errorf("--git-credentials: %w", err)}
 				}
 			}
@@ -143,7 +143,7 @@ func appApplyCommand() *cobra.Command {
 					return err
 				}
 				if credentials != "" && strings.HasPrefix(applied.Source.Git, maskedSource) {
-					cmd.PrintErrln("  its git credentials are stored")
+					cmd.PrintErrln("  its git credentials are stored; the next deployment builds with them")
 				}
 				if err := printWarnings(cmd.ErrOrStderr(), slices.Concat(applied.Deploy.ArgumentWarnings(), sourceWarnings(app.Name, changes), compatWarnings(cmd, applied, creates))); err != nil {
 					return err
@@ -157,7 +157,7 @@ func appApplyCommand() *cobra.Command {
 	c.Flags().Uint64Var(&revision, "check-revision", 0, "apply only if the app is at this revision, which plan and show print (0: the app must not exist)")
 	c.Flags().Var(new(environmentFlag), "env", "only this environment of the file")
 	c.Flags().StringVar(&credentials, "git-credentials", "",
-		"`file` with USER:TOKEN (- for standard input) to store for a source.git that begins with "+maskedSource)
+		"`file` with USER:TOKEN (- for standard input) to store for the repository; source.git in the app file is changed to "+maskedSource+"…")
 	c.Flags().BoolVar(&force, "force", false, "overwrite a concurrent change to the app")
 	return c
 }

@@ -86,7 +86,7 @@ func deployCommand() *cobra.Command {
 	f.BoolVar(&sub.IgnoreFreeze, "ignore-freeze", false, "roll out despite freeze windows; your name is recorded")
 	f.StringVar(&sub.IgnoreMetrics, "ignore-metrics", "", "deploy without canary and traffic analysis, and record this `reason`; needs the permission to approve")
 	f.BoolVar(&sub.SkipUnreachable, "skip-unreachable", false, skipUnreachableUsage)
-	f.BoolVar(&current, "current", false, "redeploy the running release with the current settings and secrets; rebuilds only if the build block, a build secret or a tag that the build read changed")
+	f.BoolVar(&current, "current", false, "redeploy the running release with the current settings and secrets; rebuilds only if the source or build block, git credentials, a build secret or a tag that the build read changed")
 	f.BoolVar(&sub.Rebuild, "rebuild", false, "build the commit even if it was built before")
 	f.BoolVar(&detach, "detach", false, "return without waiting for the result")
 	addVerboseFlag(c)

@@ -58,11 +58,7 @@ func (f *initFlags) run(cmd *cobra.Command, dir string) error {
 		return starling.Advise(fmt.Errorf("%s: %w", dir, err), `add a Procfile with the line "web: COMMAND", or see docs/containers.md to deploy an image`)
 	}
 	root := gitOutput(cmd.Context(), dir, "rev-parse", "--show-toplevel")
-	remote := gitOutput(cmd.Context(), dir, "config", "--get", "remote.origin.url")
-	source := cmp.Or(f.git, withoutCredentials(remote))
-	if f.git == "" && strings.HasPrefix(starling.MaskURLs(remote), maskedSource) {
-		cmd.PrintErrln("warning: the remote's credentials are left out of the file. If workers need them, " + gitCredentialsAdvice)
-	}
+	source := cmp.Or(f.git, withoutCredentials(gitOutput(cmd.Context(), dir, "config", "--get", "remote.origin.url")))
 	if source == "" {
 		source = cmp.Or(root, absolute)
 		app.Notes = append(app.Notes, "source.git is a local path, which only starling dev accepts. For a real cluster, use the repository's URL.")
@@ -89,6 +85,9 @@ func (f *initFlags) run(cmd *cobra.Command, dir string) error {
 	fmt.Fprintf(&b, "Wrote %s (%s).\n", path, app.Kind)
 	for _, note := range append(app.AllNotes(), dropped...) {
 		fmt.Fprintf(&b, "  - %s\n", note)
+	}
+	if strings.HasPrefix(source, "https://") && writesToTerminal(cmd.OutOrStdout()) {
+		b.WriteString("  - If the repository is private, " + gitCredentialsAdvice + " once.\n")
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s\nTo deploy it:\n\n  starling app apply %s\n  starling deploy %s\n  starling app endpoints %s\n", b.String(), path, name, name)
 	return err

@@ -5,15 +5,22 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"os"
+	"regexp"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/internal/input"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // maskedSource begins a source.git whose credentials are not in the file. Servers keep the stored ones for such a URL.
 const maskedSource = "https://" + starling.Mask + "@"
+
+const gitCredentialsAdvice = "pipe USER:TOKEN into `starling app apply FILE --git-credentials -`"
 
 // readGitCredentials reads USER:TOKEN or TOKEN. Its errors never quote the content.
 func readGitCredentials(stdin io.Reader, file string) (*url.Userinfo, error) {
@@ -32,12 +39,47 @@ func readGitCredentials(stdin io.Reader, file string) (*url.Userinfo, error) {
 	return url.User(user), nil
 }
 
-// insertGitCredentials replaces the mask in each app's source.git with the credentials in a file.
-func insertGitCredentials(apps []starling.App, stdin io.Reader, file string) error {
-	credentials, err := readGitCredentials(stdin, file)
+// useGitCredentials gives the apps of a file the credentials that --git-credentials names.
+func useGitCredentials(cmd *cobra.Command, apps []starling.App, appFile, credentialsFile string) error {
+	credentials, err := readGitCredentials(cmdline.Stdin(cmd), credentialsFile)
 	if err != nil {
 		return err
 	}
+	masked, err := maskSourceInFile(apps, appFile)
+	if err != nil {
+		return err
+	}
+	if masked != "" {
+		cmd.PrintErrf("%s: changed source.git to %s, so that applying the file keeps the credentials. Commit this change.\n", appFile, masked)
+	}
+	return insertGitCredentials(apps, credentials)
+}
+
+// maskSourceInFile adds the mask to the apps and their file, if they have one HTTPS repository that is written without credentials.
+// It returns the new URL, or "" if it has changed nothing.
+func maskSourceInFile(apps []starling.App, file string) (string, error) {
+	sources := distinct(apps, func(a starling.App) string { return a.Source.Git })
+	if file == stdio || len(sources) != 1 || !strings.HasPrefix(sources[0], "https://") || strings.ContainsAny(sources[0], "@?") {
+		return "", nil
+	}
+	info, err := os.Lstat(file)
+	if err != nil || !info.Mode().IsRegular() {
+		return "", err
+	}
+	text, err := os.ReadFile(file)
+	setting := regexp.MustCompile(`(\bgit\s*=\s*")https://(` + regexp.QuoteMeta(strings.TrimPrefix(sources[0], "https://")) + `")`)
+	if err != nil || !setting.Match(text) {
+		return "", err
+	}
+	masked := strings.Replace(sources[0], "https://", maskedSource, 1)
+	for i := range apps {
+		apps[i].Source.Git = masked
+	}
+	return masked, os.WriteFile(file, setting.ReplaceAll(text, []byte("${1}"+maskedSource+"${2}")), info.Mode())
+}
+
+// insertGitCredentials replaces the mask in each app's source.git.
+func insertGitCredentials(apps []starling.App, credentials *url.Userinfo) error {
 	hosts := map[string]bool{}
 	for i := range apps {
 		if repository, ok := strings.CutPrefix(apps[i].Source.Git, maskedSource); ok {
@@ -61,7 +103,7 @@ func explainMissingCredentials(app *starling.App, err error) error {
 		if strings.Contains(e.Detail, "masked secret") {
 			e.Detail = "source.git: no credentials are stored for this repository"
 		}
-		e.Hint = "pass USER:TOKEN on standard input to `starling app apply FILE --git-credentials -`"
+		e.Hint = gitCredentialsAdvice
 	}
 	return err
 }
@@ -82,5 +124,3 @@ func sourceWarnings(app string, changes []starling.FieldChange) []string {
 	}
 	return nil
 }
-
-const gitCredentialsAdvice = "begin source.git with " + maskedSource + " and apply the file once with --git-credentials"

@@ -1,10 +1,15 @@
 package cli
 
 import (
+	"io"
 	"net/url"
+	"os"
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -18,7 +23,7 @@ func appsFrom(sources ...string) (apps []starling.App) {
 func TestGitCredentialsAreEscapedAndGoOnlyToMaskedSources(t *testing.T) {
 	const masked, public, token = "https://***@git.example/a.git", "https://other.example/b.git", "p/@:#?%***&x"
 	apps := appsFrom(masked, public)
-	if err := insertGitCredentials(apps, strings.NewReader("\ufeffme@example.com:"+token+"\r\n"), "-"); err != nil {
+	if err := useGitCredentials(commandReading(t, "\ufeffme@example.com:"+token+"\r\n"), apps, "app.hcl", "-"); err != nil {
 		t.Fatal(err)
 	}
 	u, err := url.Parse(apps[0].Source.Git)
@@ -41,12 +46,35 @@ func TestGitCredentialsAreRefusedWithoutBeingPrinted(t *testing.T) {
 		{masked, "-", "deploy\nhunter2\n", "expected one line"},
 		{masked, "-", "https://deploy:hunter2@git.example", "expected one line"},
 		{masked, "deploy:hunter2", "", "cannot read the file"},
-		{"https://git.example/a", "-", "hunter2", "must begin with https://***@"},
+		{"https://git.example/a https://git.example/b", "-", "hunter2", "must begin with https://***@"},
 		{masked + " https://***@other.example/a", "-", "hunter2", "different git hosts"},
 	} {
-		err := insertGitCredentials(appsFrom(strings.Fields(c.sources)...), strings.NewReader(c.stdin), c.file)
+		err := useGitCredentials(commandReading(t, c.stdin), appsFrom(strings.Fields(c.sources)...), "app.hcl", c.file)
 		if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%+v: %v", c, err)
 		}
+	}
+}
+
+func commandReading(t *testing.T, stdin string) *cobra.Command {
+	cmd := &cobra.Command{}
+	cmd.SetContext(t.Context())
+	cmd.SetIn(strings.NewReader(stdin))
+	cmd.SetErr(io.Discard)
+	return cmd
+}
+
+func TestGitCredentialsLeaveOnlyTheMaskInTheFile(t *testing.T) {
+	const rest = `git.example/a" }
+deploy { env = { SOURCE = "https://git.example/a" } }`
+	file, apps := testenv.WriteFile(t, "starling.hcl", `source { git = "https://`+rest), appsFrom("https://git.example/a")
+	if err := useGitCredentials(commandReading(t, "me:hunter2"), apps, file, "-"); err != nil {
+		t.Fatal(err)
+	}
+	if text, err := os.ReadFile(file); err != nil || string(text) != `source { git = "https://***@`+rest {
+		t.Errorf("the file has %q, %v", text, err)
+	}
+	if got := apps[0].Source.Git; got != "https://me:hunter2@git.example/a" {
+		t.Errorf("the app has %s", got)
 	}
 }

@@ -123,3 +123,15 @@ func TestMessageAsksForNoAttentionToAnOrdinaryRollout(t *testing.T) {
 		}
 	}
 }
+
+func TestMessageOnOneLineKeepsTheError(t *testing.T) {
+	for output, want := range map[string]string{
+		"Traceback:\n  File x\nNameError: y\n[INFO] Shutting down":                 "NameError: y",
+		"  throw new Error('x')\nError: queue gone\n    at Timeout\n\nNode.js v20": "Error: queue gone",
+		"starting\nno database\n": "no database",
+	} {
+		if got := headline("process web: exit status 1" + outputLabel + "\n" + output); got != "process web: exit status 1: "+want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -102,7 +102,7 @@ func ailmentSection(ailments []starling.Ailment) section {
 	for _, a := range ailments {
 		p := appProblem{app: a.App, region: a.Region, cause: "no reason was reported"}
 		if len(a.Samples) > 0 {
-			p.cause = a.Samples[0].Reason
+			p.cause = headline(a.Samples[0].Reason)
 		}
 		if a.Rollback != "" {
 			p.hint = "to roll back: " + a.Rollback

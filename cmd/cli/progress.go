@@ -72,10 +72,10 @@ func columnsOf(f *os.File) int {
 
 func (s *liveScreen) lines(all []string) {
 	for _, l := range all {
-		if !strings.HasPrefix(l, "warning: ") { // those end with what to change
-			l = s.colours.storyLine(fit(l, 2*s.columns())) // a long one may fill two rows
+		if strings.HasPrefix(l, logLinePrefix) && !strings.HasPrefix(l, logLinePrefix+"starling: ") { // Starling's own messages stay whole
+			l = fit(l, 2*s.columns())
 		}
-		fmt.Fprintln(s.pool, l)
+		fmt.Fprintln(s.pool, s.colours.storyLine(l))
 	}
 }
 

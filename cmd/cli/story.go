@@ -14,6 +14,9 @@ import (
 
 const storyStandEvery = 10 * time.Second // between two lines on how far a phase is
 
+// logLinePrefix marks the output of builds and hooks.
+const logLinePrefix = "          | "
+
 // story tells how a deployment goes, a line for each fact and each fact once, whether it
 // comes as an event, with the progress, or from the record after a gap. It reads no clock.
 type story struct {
@@ -85,7 +88,7 @@ func (s *story) record(d *starling.Deployment) []string {
 	out = append(out, s.failures(s.since, d.Machines.Samples)...)
 	if d.Phase != s.phase {
 		s.phase, s.stand = d.Phase, s.since
-		out = append(out, s.line(s.since, string(d.Phase), oneLine(d.Reason)))
+		out = append(out, s.line(s.since, string(d.Phase), s.words.reasonLine(d.Reason)))
 	}
 	return out
 }
@@ -100,7 +103,7 @@ func (s *story) event(e *client.ServerEvent) []string {
 			return nil
 		}
 		s.phase, s.stand = e.Phase, e.At
-		return []string{s.line(e.At, string(e.Phase), oneLine(e.Detail))}
+		return []string{s.line(e.At, string(e.Phase), s.words.reasonLine(e.Detail))}
 	case starling.EventDeploymentPlaced:
 		return s.once("placed "+e.Detail, e.At, "placed", e.Detail)
 	}
@@ -122,7 +125,7 @@ func (s *story) progress(p *starling.DeploymentProgress) []string {
 	for _, a := range p.Ailments {
 		for _, f := range a.Samples {
 			if machine := f.Region + "/" + f.Node; !p.Phase.Terminal() {
-				out = append(out, s.once("ailing "+machine, p.At, s.words.choose("ailing", "unhealthy"), machine+": "+oneLine(f.Reason))...)
+				out = append(out, s.once("ailing "+machine, p.At, s.words.choose("ailing", "unhealthy"), machine+": "+s.words.reasonLine(f.Reason))...)
 			}
 		}
 	}
@@ -143,7 +146,7 @@ func (s *story) progress(p *starling.DeploymentProgress) []string {
 func (s *story) failures(at time.Time, samples []starling.FailureSample) []string {
 	var out []string
 	for _, f := range samples {
-		out = append(out, s.once("failed "+f.Region+"/"+f.Node+" "+f.Reason, at, "failed", fmt.Sprintf("%s/%s: %s", f.Region, f.Node, oneLine(f.Reason)))...)
+		out = append(out, s.once("failed "+f.Region+"/"+f.Node+" "+f.Reason, at, "failed", fmt.Sprintf("%s/%s: %s", f.Region, f.Node, s.words.reasonLine(f.Reason)))...)
 	}
 	return out
 }
@@ -168,7 +171,7 @@ func (s *story) logLines(last bool) []string {
 	s.logText.WriteString(text[end:])
 	var out []string
 	for l := range strings.Lines(text[:end]) {
-		out = append(out, "          | "+printable(strings.TrimRight(l, "\r\n")))
+		out = append(out, logLinePrefix+printable(strings.TrimRight(l, "\r\n")))
 	}
 	return out
 }

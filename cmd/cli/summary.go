@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -31,7 +32,7 @@ func printSummary(w io.Writer, d *starling.Deployment, verbose bool) error {
 		machines = ""
 	}
 	_, err := fmt.Fprint(w, d.ID+" "+state+stages+"\n", machines,
-		imageLine(d.Image, d.ImageDigest), overhead, rollbackLines(d, "  "), unreachableLine(d), verdictLines(d))
+		imageLine(d.Image, d.ImageDigest), overhead, rollbackLines(d, "  "), unreachableLine(d), verdictLines(d), words.choose("", lowTrafficAdvice(d)))
 	if err == nil {
 		err = printHooks(w, d)
 	}
@@ -54,4 +55,11 @@ func failedBeforeSwitch(d *starling.Deployment) bool {
 	return slices.ContainsFunc(d.Hooks, func(h starling.HookRun) bool {
 		return h.Scope == starling.HookDeployment && !h.Post && h.State == starling.HookFailed
 	})
+}
+
+func lowTrafficAdvice(d *starling.Deployment) string {
+	if untestedWavesLine(d) == "" || !strings.Contains(verdictLines(d), "too little traffic") {
+		return ""
+	}
+	return "  a wave needs about 400 requests to pass; raise traffic.patience to collect more\n"
 }

@@ -44,7 +44,7 @@ app "shop" {
 
       # Revert on failing requests or crashes, also for a while after the deployment.
       traffic {
-        patience = "30s"
+        patience = "1m" # how long a wave may collect requests
         watch    = "2m"
       }
     }

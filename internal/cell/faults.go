@@ -183,7 +183,11 @@ func failureReason(r *starling.MachineReport) string {
 	if r.Fault == "" {
 		return r.Reason
 	}
-	return brokenReason + r.Fault.Text() + "): " + r.Reason
+	fault := r.Fault.Text()
+	if r.Fault == starling.FaultPreviousRelease {
+		fault += ", which an outdated secret or a failing dependency can also cause"
+	}
+	return brokenReason + fault + "): " + r.Reason
 }
 
 // OnlyMachineFaults reports whether all samples of an ailment are about broken machines or missing reports, and none about the release.
