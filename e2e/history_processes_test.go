@@ -28,6 +28,13 @@ func TestHistoriesOfProcesses(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	span, seed := history.Span(5 * time.Second)
+	const round = 15 * time.Second // much longer histories exceed the checker's time limit
+	for i := 0; span > 0; i, span = i+1, span-round {
+		t.Run(fmt.Sprint("round ", i), func(t *testing.T) { checkHistoryOfProcesses(t, min(span, round), seed+uint64(i)) })
+	}
+}
+
+func checkHistoryOfProcesses(t *testing.T, span time.Duration, seed uint64) {
 	c, workers := withoutWorkers(t, world.Size{Regions: 1, Servers: 3, Caches: 2, Workers: 2})
 	_, api := c.leader()
 	apps := []string{"a00", "b00", "c00", "d00"}

@@ -19,7 +19,7 @@ if [ ! -d "$root" ]; then
 	mkdir -p "$dir"
 	release=$(. /etc/os-release && echo "$VERSION_CODENAME")
 	mmdebstrap --quiet --variant=extract --architectures="$arch" \
-		--include="busybox,bash,dash,coreutils,grep,libc-bin,runc,crun,linux-image-cloud-$arch" \
+		--include="busybox,bash,dash,coreutils,grep,util-linux,libc-bin,runc,crun,linux-image-cloud-$arch" \
 		"$release" "$root.new" "$(packaging/debian-mirror.sh)"
 	mv "$root.new"/boot/vmlinuz-* "$dir/kernel"
 	find "$root.new"/{,usr/}lib -path '*/modules/*' \( -name 'overlay.ko*' -o -name '*_diag.ko*' \) -exec mv -t "$root.new" {} +

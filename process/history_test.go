@@ -2,6 +2,7 @@ package process
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -39,7 +40,7 @@ func TestHistoriesUnderFaultsInOneProcess(t *testing.T) {
 }
 
 func appName(prefix string, round int) string {
-	return prefix + string(rune('0'+round/10%10)) + string(rune('0'+round%10))
+	return fmt.Sprintf("%s%02d", prefix, round)
 }
 
 // faults does one harm after the other, never to more than one server, and mends each.
