@@ -66,10 +66,12 @@ func (c Caches) Order(d starling.Digest) []string {
 // Group returns the addresses, for Among and PreferResponsive.
 func (c Caches) Group() []string { return slices.Collect(maps.Values(c.Addrs)) }
 
+var errNoLiveCache = fmt.Errorf("%w: the region has no live cache", starling.ErrUnavailable)
+
 func (r *Region) caches() (Caches, error) {
 	c := CachesOf(r.members())
 	if len(c.Names) == 0 {
-		return c, fmt.Errorf("%w: the region has no live cache", starling.ErrUnavailable)
+		return c, errNoLiveCache
 	}
 	return c, nil
 }
@@ -83,7 +85,7 @@ func (r *Region) Missing(ctx context.Context, ds []starling.Digest) ([]starling.
 	}
 	var missing []starling.Digest
 	err := PreferResponsive(ctx, func(ctx context.Context) (err error) {
-		missing, _, err = r.missing(ctx, ds)
+		missing, _, err = r.missing(ctx, CachesOf(r.members()), ds)
 		return err
 	}, CachesOf(r.members()).Group())
 	return missing, err
@@ -92,14 +94,15 @@ func (r *Region) Missing(ctx context.Context, ds []starling.Digest) ([]starling.
 // Lacking is Missing for a caller that would refuse for good what is missing: it fails with
 // ErrUnavailable where a cache does not answer, or is thought dead, and may hold it.
 func (r *Region) Lacking(ctx context.Context, ds []starling.Digest) ([]starling.Digest, error) {
-	missing, errs, err := r.missing(Among(ctx, CachesOf(r.members()).Group()), ds)
+	members := r.members() // once, or a cache that returns meanwhile would be neither asked nor counted as dead
+	missing, errs, err := r.missing(Among(ctx, CachesOf(members).Group()), CachesOf(members), ds)
 	if errors.Is(err, ErrUnresponsive) || len(missing) > 0 && errors.Is(joinErrors(errs), ErrUnresponsive) {
-		missing, errs, err = r.missing(ctx, ds)
+		missing, errs, err = r.missing(ctx, CachesOf(members), ds)
 	}
 	if err != nil || len(missing) == 0 {
 		return missing, err
 	}
-	for _, n := range r.members() {
+	for _, n := range members {
 		if n.Has(starling.RoleCache) && !n.Alive {
 			errs[n.Name] = errors.New("it is presumed dead")
 		}
@@ -112,10 +115,9 @@ func (r *Region) Lacking(ctx context.Context, ds []starling.Digest) ([]starling.
 }
 
 // missing is Missing with the errors of caches that did not answer.
-func (r *Region) missing(ctx context.Context, ds []starling.Digest) ([]starling.Digest, map[string]error, error) {
-	c, err := r.caches()
-	if err != nil {
-		return nil, nil, err
+func (r *Region) missing(ctx context.Context, c Caches, ds []starling.Digest) ([]starling.Digest, map[string]error, error) {
+	if len(c.Names) == 0 {
+		return nil, nil, errNoLiveCache
 	}
 	seen := make(map[starling.Digest]bool, len(ds))
 	var missing []starling.Digest

@@ -100,6 +100,30 @@ func TestRegionSpreadsCopies(t *testing.T) {
 	}
 }
 
+func TestChunkOfAReturningCacheIsNeverLacking(t *testing.T) {
+	n := newNetwork(t, false)
+	stores, _, nodes := startCaches(n, "eu", 2)
+	ctx := within(t, 60*time.Second)
+	d, data := chunkOf(t, 0, 1000)
+	if err := stores["eu-1"].Put(ctx, d, data); err != nil {
+		t.Fatal(err)
+	}
+	client := n.client(worker)
+	for returnsAfter := range 4 {
+		reads := 0
+		members := func() []starling.Node {
+			reads++
+			now := slices.Clone(nodes)
+			now[1].Alive = reads > returnsAfter
+			return now
+		}
+		got, err := NewRegion(client, members, 2).Lacking(ctx, []starling.Digest{d})
+		if len(got) > 0 || err != nil && !errors.Is(err, starling.ErrUnavailable) {
+			t.Errorf("back after %d reads of the members: %d lacking, %v", returnsAfter, len(got), err)
+		}
+	}
+}
+
 func TestRegionMissing(t *testing.T) {
 	n := newNetwork(t, false)
 	stores, stop, nodes := startCaches(n, "eu", 4)

@@ -101,7 +101,8 @@ func (c Config) Run(ctx context.Context) (res *Result, err error) {
 	r := &run{Config: &c, cells: Cells(c.Kinds, c.Regions), ledger: newLedger(), machines: newGenerations(), missed: map[Cell]int{}}
 	r.board = newBoard(r.ledger)
 	defer func() {
-		if c.Keep || res != nil && res.Verdict() != nil {
+		aborted := err != nil && ctx.Err() == nil && r.stage != nil
+		if c.Keep || aborted || res != nil && res.Verdict() != nil {
 			c.Log.Info("the logs of all processes are kept", "dir", dir)
 			return
 		}
