@@ -27,8 +27,8 @@ import (
 func TestHistoriesOfProcesses(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	span, seed := history.Span(5 * time.Second)
-	const round = 15 * time.Second // much longer histories exceed the checker's time limit
+	const round = 5 * time.Second // longer histories can exceed the checker's time limit
+	span, seed := history.Span(round)
 	for i := 0; span > 0; i, span = i+1, span-round {
 		t.Run(fmt.Sprint("round ", i), func(t *testing.T) { checkHistoryOfProcesses(t, min(span, round), seed+uint64(i)) })
 	}
