@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 const shutdownTimeout = time.Minute
@@ -98,10 +100,9 @@ func (h *host) powerOn() {
 		"bash", "-euc", bootScript, "bash", h.disk, cgroup, h.name, h.shared+":"+sharedFolder)
 	var console strings.Builder
 	cmd.Stdout, cmd.Stderr = &console, &console
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = shutdownTimeout
-	if err := cmd.Start(); err != nil {
+	if err := testenv.StartChild(cmd, syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
 	var result error

@@ -52,8 +52,8 @@ listen app
   server second %[8]s check %[2]s
 `, address, proto, check, s.healthPath, balancerHost, expect, backends[0], backends[1])
 	cmd := exec.CommandContext(t.Context(), "haproxy", "-db", "-f", testenv.WriteFile(t, "haproxy.cfg", config))
-	cmd.Stderr, cmd.SysProcAttr = t.Output(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	must(t, cmd.Start())
+	cmd.Stderr = t.Output()
+	must(t, testenv.StartChild(cmd, syscall.SIGKILL))
 	t.Cleanup(func() {
 		if err := cmd.Wait(); cmd.ProcessState.Exited() {
 			t.Error("HAProxy ended early:", err)

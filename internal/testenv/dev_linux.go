@@ -35,10 +35,10 @@ func StartDev(t testing.TB, binary string, machines int) Dev {
 	log, err := os.Create(d.Dir + ".log")
 	check(errors.Join(err, os.Chmod(root, 0o755)))
 	cmd := exec.CommandContext(t.Context(), binary, "dev", "--empty", "--regions=1", "--servers=1", "--caches=1", "--workers=1", fmt.Sprint("--machines=", machines), "--dir", d.Dir)
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay, cmd.SysProcAttr = log, log, timeout, &syscall.SysProcAttr{Pdeathsig: syscall.SIGINT}
+	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = log, log, timeout
 	cmd.ExtraFiles = []*os.File{20: log} // lets tests check that no app inherits it
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
-	check(errors.Join(cmd.Start(), log.Close()))
+	check(errors.Join(StartChild(cmd, syscall.SIGINT), log.Close()))
 	t.Cleanup(func() {
 		if err := cmd.Wait(); !errors.Is(err, context.Canceled) || t.Failed() {
 			t.Fatalf("starling dev: %s; its logs are in %s", cmd.ProcessState, root)
