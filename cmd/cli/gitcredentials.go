@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -75,7 +76,11 @@ func maskSourceInFile(apps []starling.App, file string) (string, error) {
 	for i := range apps {
 		apps[i].Source.Git = masked
 	}
-	return masked, os.WriteFile(file, setting.ReplaceAll(text, []byte("${1}"+maskedSource+"${2}")), info.Mode())
+	text = setting.ReplaceAll(text, []byte("${1}"+maskedSource+"${2}"))
+	if err := replaceFile(file, info.Mode(), copyFrom(bytes.NewReader(text))); err != nil {
+		return "", err
+	}
+	return masked, restoreOwner(file, info)
 }
 
 // insertGitCredentials replaces the mask in each app's source.git.

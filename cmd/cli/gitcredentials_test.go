@@ -1,10 +1,13 @@
 package cli
 
 import (
+	"cmp"
+	"errors"
 	"io"
 	"net/url"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -76,5 +79,27 @@ deploy { env = { SOURCE = "https://git.example/a" } }`
 	}
 	if got := apps[0].Source.Git; got != "https://me:hunter2@git.example/a" {
 		t.Errorf("the app has %s", got)
+	}
+}
+
+func TestGitCredentialsReplaceTheFileAtomically(t *testing.T) {
+	const original = `source { git = "https://git.example/a" }`
+	file := testenv.WriteFile(t, "starling.hcl", original)
+	// The link keeps the original file, which must never be truncated.
+	if err := errors.Join(os.Link(file, file+".link"), os.Chmod(file, 0o640), os.Chown(file, cmp.Or(os.Getuid(), 1234), -1)); err != nil {
+		t.Fatal(err)
+	}
+	if err := useGitCredentials(commandReading(t, "me:hunter2"), appsFrom("https://git.example/a"), file, "-"); err != nil {
+		t.Fatal(err)
+	}
+	if text, err := os.ReadFile(file + ".link"); err != nil || string(text) != original {
+		t.Errorf("the original was changed to %q, %v", text, err)
+	}
+	var before, after syscall.Stat_t
+	if err := errors.Join(syscall.Stat(file+".link", &before), syscall.Stat(file, &after)); err != nil {
+		t.Fatal(err)
+	}
+	if after.Uid != before.Uid || after.Mode != before.Mode {
+		t.Errorf("owner %d and mode %o, want %d and %o", after.Uid, after.Mode, before.Uid, before.Mode)
 	}
 }

@@ -5,6 +5,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"os"
 	"runtime"
 
 	"github.com/spf13/cobra"
@@ -18,6 +19,8 @@ func prepareProcess() (code int, done bool) { return 0, false }
 func runKeeper(context.Context, []string) (code int, done bool) { return 0, false }
 
 func notLetInCode(error) int { return 0 }
+
+func restoreOwner(string, os.FileInfo) error { return nil }
 
 func agentCommand() *cobra.Command         { return linuxCommand("agent") }
 func nodeWaitReadyCommand() *cobra.Command { return linuxCommand("wait-ready") }
