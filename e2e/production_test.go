@@ -62,6 +62,7 @@ func TestProductionGuide(t *testing.T) {
 	testenv.WantLines(t, g.onTerminal("starling status shop"), "earlier values of secrets: DATABASE_URL", "--current")
 	testenv.WantLines(t, g.step("rollback"), "uses earlier values of secrets: DATABASE_URL")
 	g.wantPrices(everywhere(12))
+	g.checkUndeployedSettings()
 
 	repair := mountReadOnly(t, filepath.Join(g.roots["h3"], "var/lib/starling/machine/apps"))
 	g.shows("h3", "node", "list", "--state", "broken")
@@ -85,6 +86,17 @@ func TestProductionGuide(t *testing.T) {
 	if len(g.blocks) > 0 {
 		t.Errorf("these commands were not run: %q", g.blocks)
 	}
+}
+
+// checkUndeployedSettings expects no warning for what a rollback changes in a spec, and one for an applied variable.
+func (g *productionGuide) checkUndeployedSettings() {
+	const warning = "does not run with its applied settings"
+	if out := g.onTerminal("starling status shop"); strings.Contains(out, warning) {
+		g.t.Errorf("a warning although no setting has changed:\n%s", out)
+	}
+	g.shell(`sed 's/defaults = 5/&\nenv = { MODE = "sale" }/' starling.hcl | starling app apply -`)
+	testenv.WantLines(g.t, g.onTerminal("starling status shop"), warning+": deploy.env.MODE")
+	g.shell("starling app apply starling.hcl")
 }
 
 // productionGuide is a reader of the guide, with everything that it asks for.

@@ -148,16 +148,16 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 	if s.Release != nil && !s.Release.Container {
 		defer showWrittenFiles(cmd, c, app)
 	}
-	var secrets []string
+	var pending undeployed
 	if writesToTerminal(cmd.OutOrStdout()) {
-		secrets = undeployedSecrets(cmd.Context(), c, &s)
+		pending = findUndeployed(cmd.Context(), c, &s)
 	}
 	return errors.Join(err, showImageWarnings(cmd, c, s.Release), showAilments(cmd, c, func(x *starling.Ailment) bool {
-		if secrets != nil { // an earlier release would have outdated values too
+		if pending.secrets != nil { // an earlier release would have outdated values too
 			x.Rollback = ""
 		}
 		return x.App == app
-	}), printWarnings(cmd.ErrOrStderr(), secrets))
+	}), printWarnings(cmd.ErrOrStderr(), pending.warnings(app)))
 }
 
 // unrevertedLine says how many machines run a failed deployment that is still the app's goal. It is empty if there is none.

@@ -79,6 +79,9 @@ func printHistory(w io.Writer, all []starling.HistoryEntry) error {
 		if e.Order != "" {
 			what = string(e.Order) + " of " + what
 		}
+		if e.Phase == starling.PhaseSucceeded && e.Order == "" && e.Release != 0 {
+			what = wordingOf(w).choose(what, fmt.Sprintf("release %d, %s", e.Release, what))
+		}
 		from := fromText(e.From)
 		if e.From != nil && e.From.Addr == "" {
 			from = wordingOf(w).choose(from, "")

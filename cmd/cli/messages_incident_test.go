@@ -135,3 +135,11 @@ func TestMessageOnOneLineKeepsTheError(t *testing.T) {
 		}
 	}
 }
+
+func TestHistoryShowsTheNumberThatRollbackTakes(t *testing.T) {
+	all := []starling.HistoryEntry{{Phase: starling.PhaseFailed, Release: 8}, {Phase: starling.PhaseSucceeded, Release: 7}}
+	shown, piped := printedBy(t, func(w io.Writer) error { return printHistory(w, all) })
+	if !strings.Contains(shown, "release 7") || strings.Contains(shown, "release 8") || strings.Contains(piped, "release") {
+		t.Errorf("on a terminal:\n%s\nin a pipe:\n%s", shown, piped)
+	}
+}

@@ -92,8 +92,9 @@ func problemSections(cmd *cobra.Command, c *client.Client, app string) []section
 	report("for warnings", err)
 	drained, err := c.FindNodes(cmd.Context(), starling.NodeFilter{State: string(starling.StandingDraining), Limit: maxDrainedNamed + 1})
 	report("for drained machines", err)
+	outdated := outdatedSecretsByApp(cmd.Context(), c, apps.Apps, ailments)
 	return []section{
-		silentSection(apps.Unheard), revertingSection(apps), ailmentSection(ailments), brokenSection(regions), divergenceSection(apps), proxySection(apps),
+		silentSection(apps.Unheard), revertingSection(apps), ailmentSection(ailments, outdated), brokenSection(regions), divergenceSection(apps), proxySection(apps),
 		drainedSection(drained), warningSection(withoutBroken(warnings, regions)), {heading: strings.TrimSpace(objectStoreText(regions))},
 	}
 }

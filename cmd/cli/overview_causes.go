@@ -97,14 +97,16 @@ func appSection(title string, all []appProblem) section {
 	return s
 }
 
-func ailmentSection(ailments []starling.Ailment) section {
+func ailmentSection(ailments []starling.Ailment, outdatedSecrets map[string][]string) section {
 	var all []appProblem
 	for _, a := range ailments {
 		p := appProblem{app: a.App, region: a.Region, cause: "no reason was reported"}
 		if len(a.Samples) > 0 {
 			p.cause = headline(a.Samples[0].Reason)
 		}
-		if a.Rollback != "" {
+		if secrets := outdatedSecrets[a.App]; len(secrets) > 0 {
+			p.hint = outdatedSecretsText(a.App, secrets)
+		} else if a.Rollback != "" {
 			p.hint = "to roll back: " + a.Rollback
 		}
 		all = append(all, p)
