@@ -143,3 +143,15 @@ func TestHistoryShowsTheNumberThatRollbackTakes(t *testing.T) {
 		t.Errorf("on a terminal:\n%s\nin a pipe:\n%s", shown, piped)
 	}
 }
+
+func TestMessageOfLowTrafficAllowsForFailedRequests(t *testing.T) {
+	d := &starling.Deployment{ID: "d-1", Phase: starling.PhaseSucceeded}
+	d.Spec.Deploy.Strategy = starling.Strategy{Waves: []string{"100%"}, Traffic: &starling.TrafficAnalysis{}}
+	d.Verdicts = []starling.MetricVerdict{{Metric: starling.TrafficMetric, State: starling.VerdictSkipped, Reason: "too little traffic: 17 of 619 requests failed"}}
+	serveEndpoints(t, d, 0)
+	shown, piped := outputOf(t, "status", "d-1")
+	wantParts(t, shown, "more if some fail", "traffic.patience")
+	if strings.Contains(piped, "traffic.patience") {
+		t.Errorf("a pipe has the hint:\n%s", piped)
+	}
+}

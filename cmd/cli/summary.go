@@ -61,5 +61,5 @@ func lowTrafficAdvice(d *starling.Deployment) string {
 	if untestedWavesLine(d) == "" || !strings.Contains(verdictLines(d), "too little traffic") {
 		return ""
 	}
-	return "  a wave needs about 400 requests to pass; raise traffic.patience to collect more\n"
+	return "  a wave needs about 400 requests to pass, and more if some fail or are slow; raise traffic.patience to collect more\n"
 }
