@@ -123,9 +123,11 @@ func (c *chapter) String() string {
 // explore visits states until there are no new ones, or so many; it takes up the oldest
 // and the newest of those that wait in turn.
 func (m *model) explore(b modelBounds, states int) (all bool) {
+	// A waiting state holds whole state machines. Beyond this many, the search is depth-first, which adds few more.
+	const maxWaiting = 5000
 	for waiting := []*world{m.begin(b)}; len(waiting) > 0; {
 		var w *world
-		if last := len(waiting) - 1; m.steps%2 == 0 {
+		if last := len(waiting) - 1; m.steps%2 == 0 && last < maxWaiting {
 			w, waiting = waiting[0], waiting[1:]
 		} else {
 			w, waiting = waiting[last], waiting[:last]
