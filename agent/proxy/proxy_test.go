@@ -9,9 +9,11 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httptrace"
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -83,7 +85,18 @@ func (p *running) client(http2 bool) *http.Client {
 
 // post sends a request that cannot be repeated, and returns the status and the body.
 func (p *running) post(client *http.Client) string {
-	res, err := client.Post("http://"+p.address, "text/plain", io.MultiReader(strings.NewReader("body")))
+	var sent atomic.Bool
+	ctx := httptrace.WithClientTrace(context.Background(), &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }})
+	newBody := func() (io.ReadCloser, error) {
+		if sent.Load() {
+			return nil, errors.New("the request was sent, and must not be repeated")
+		}
+		return io.NopCloser(strings.NewReader("body")), nil
+	}
+	req := must(http.NewRequestWithContext(ctx, http.MethodPost, "http://"+p.address, must(newBody())))
+	req.Header.Set("Content-Type", "text/plain")
+	req.GetBody = newBody // Go's client closes the unsent body if GOAWAY arrives just after it has chosen a connection
+	res, err := client.Do(req)
 	if err != nil {
 		return err.Error()
 	}
