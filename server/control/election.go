@@ -42,6 +42,7 @@ type Election struct {
 	stamps   map[string]rpc.Stamp    // the newest of each region
 	echoes   map[string]rpc.Echo     // the newest of each region
 	promised map[string]promise      // votes that are committed or on their way, by line
+	adopted  map[string]uint64       // by line; see adoptFloor
 	backed   time.Time               // when a majority last let this region act
 	listens  time.Time               // since when others could be heard: the term's beginning, moved on by stalls
 	retry    map[string]time.Time    // when to campaign for a line again
@@ -63,6 +64,7 @@ func NewElection(self, term string, after time.Duration, since time.Time) *Elect
 		self: self, term: term, after: after, since: since, backed: since, listens: since,
 		lines: map[[2]string]time.Time{}, answered: map[string]time.Time{}, stamps: map[string]rpc.Stamp{}, echoes: map[string]rpc.Echo{},
 		promised: map[string]promise{}, retry: map[string]time.Time{}, tries: map[string]int{}, cursors: map[string]uint64{},
+		adopted: map[string]uint64{},
 	}
 }
 
@@ -84,6 +86,7 @@ func (s *Election) Heard(v raftfsm.View, region string, st *rpc.Standing, now ti
 		s.stamps[region] = st.Stamp
 	}
 	for _, c := range st.Claims[:min(len(st.Claims), MaxRegions)] {
+		s.adoptFloor(v, c.Line)
 		if c.Epoch >= s.floor(v, c.Line) {
 			s.lines[[2]string{c.Line, region}] = now
 		}
@@ -134,7 +137,25 @@ func (s *Election) stalled(now time.Time, took time.Duration) {
 
 // floor returns the epoch of a line below which no claim is believed.
 func (s *Election) floor(v raftfsm.View, line string) uint64 {
-	return max(v.Floor(line), s.promised[line].epoch)
+	return max(v.Floor(line), s.promised[line].epoch, s.adopted[line])
+}
+
+// adoptFloor rejects the claims to a line that can no longer get a majority, because too many regions have voted in a later
+// epoch. Otherwise a returned region and its successor, which both claim the line, would each wait for the other forever.
+// This is safe: the floor never falls during a term, and Echo withdraws support from every claim that Heard ignores.
+func (s *Election) adoptFloor(v raftfsm.View, line string) {
+	known := v.KnownRegions()
+	if s.after == 0 || len(known) < minVoters { // there are no elections
+		return
+	}
+	var floors []uint64
+	for _, region := range known {
+		floors = append(floors, s.echoes[region].Floors[line])
+	}
+	slices.Sort(floors)
+	if blocking := floors[len(floors)/2]; blocking > s.adopted[line] {
+		s.adopted[line] = blocking
+	}
 }
 
 // Supported returns why this region may not act as a home now, nil if it may.
@@ -285,7 +306,7 @@ func (s *Election) Due(v raftfsm.View, now time.Time) (raftfsm.Vote, bool) {
 // told returns the newest epoch of a line of which this region knows, though its state may
 // not: its own promise may be on its way into the log, and others say what they voted.
 func (s *Election) told(line string) uint64 {
-	epoch := s.promised[line].epoch
+	epoch := max(s.promised[line].epoch, s.adopted[line])
 	for _, e := range s.echoes {
 		epoch = max(epoch, e.Floors[line])
 	}

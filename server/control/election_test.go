@@ -30,20 +30,48 @@ func TestSuccession(t *testing.T) {
 	if n, err := strconv.Atoi(os.Getenv("STARLING_SEEDS")); err == nil {
 		seeds = n
 	}
-	takeovers, handed := 0, 0
+	played, takeovers, handed := 0, 0, 0
 	for seed := range seeds {
-		p := newPlay(t, int64(seed), 3+2*(seed%2))
-		p.run(3 * time.Minute)
-		p.heal()
-		p.run(2 * time.Minute)
-		p.settled()
-		takeovers += p.takeovers
-		handed += len(p.acted) - 1
+		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
+			p := newPlay(t, int64(seed), 3+2*(seed%2))
+			p.run(3 * time.Minute)
+			p.heal()
+			p.run(2 * time.Minute)
+			p.settled()
+			played++
+			takeovers += p.takeovers
+			handed += len(p.acted) - 1
+		})
 	}
-	t.Logf("%d schedules, %d takeovers, the app changed hands %d times", seeds, takeovers, handed)
-	if handed < seeds/4 || takeovers == 0 {
+	t.Logf("%d schedules, %d takeovers, the app changed hands %d times", played, takeovers, handed)
+	if handed < played/4 || takeovers == 0 {
 		t.Error("hardly any takeover: the test shows nothing")
 	}
+}
+
+// Three of five regions vote in a later epoch, but their candidate never takes over. Neither the successor nor the
+// returned region has voted.
+func TestSuccessorRecoversFromAnAbandonedElection(t *testing.T) {
+	testenv.Integration(t)
+	p := newPlay(t, 1, 5)
+	p.calm, p.regions[0].up = true, false
+	p.run(3 * playAfter)
+	p.heal()
+	p.run(2 * playAfter)
+	p.settled()
+	voters := slices.DeleteFunc(slices.Clone(p.regions[1:]), (*player).acts)
+	if len(voters) != 3 {
+		t.Fatal("no region has taken over")
+	}
+	v := voters[0].view()
+	vote := raftfsm.Vote{Lost: "a", Epoch: v.NextEpoch("a"), Candidate: v.name, Regions: v.KnownRegions(), Mirror: p.regions[0].index}
+	for _, r := range voters {
+		if err := r.apply(raftfsm.TypeVote, vote).Err; err != nil {
+			t.Fatal(err)
+		}
+	}
+	p.run(5 * playAfter)
+	p.settled()
 }
 
 // playAfter is takeover_after in the play.
