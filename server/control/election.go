@@ -225,6 +225,9 @@ func (s *Election) may(v raftfsm.View, p raftfsm.Vote, now time.Time) error {
 	if made, ok := s.promised[p.Lost]; ok && (made.epoch > p.Epoch || made.epoch == p.Epoch && made.candidate != p.Candidate) {
 		return fmt.Errorf("%w: region %s already voted for %s in epoch %d of %s", starling.ErrConflict, s.self, made.candidate, made.epoch, p.Lost)
 	}
+	if later := s.adopted[p.Lost]; p.Epoch < later {
+		return fmt.Errorf("%w: other regions have already voted in epoch %d of %s", starling.ErrConflict, later, p.Lost)
+	}
 	limit := cmp.Or(s.after, RegionSeenWithin)
 	if silent := now.Sub(s.lastClaimed(v, p.Lost, p.Candidate)); silent < limit {
 		return fmt.Errorf("%w: region %s last heard from the home of %s's apps %s ago, and only votes after %s",
