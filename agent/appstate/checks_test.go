@@ -46,12 +46,17 @@ func (m *machine) noteGoal() {
 	case m.drained():
 		m.owedRevert = nil
 	case g.IsRevert():
-		if g != before && m.wants(g) && m.files[g.Artifact] {
+		if g != before && m.wants(g) && m.files[g.Artifact] && !m.removes(g.Artifact) {
 			m.owedRevert = g
 		}
 	case urgent(g), m.owedRevert != nil && m.owedRevert.Artifact != g.Previous:
 		m.owedRevert = nil
 	}
+}
+
+// removes reports whether the removal of a release has begun, so that its files can no longer be used.
+func (m *machine) removes(artifact starling.Digest) bool {
+	return slices.ContainsFunc(m.tasks, func(t *task) bool { return t.effect == appstate.Remove{Artifact: artifact} })
 }
 
 func (m *machine) noteCrash(g *starling.Goal, out appstate.Switched) {
