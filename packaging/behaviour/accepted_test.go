@@ -9,9 +9,9 @@ import (
 
 var differenceLine = regexp.MustCompile(`^([^/ ]+)/\S+ [-+]( |$)`)
 
-// parseAccepted returns the differences in the text of testdata/accepted.txt, by scenario.
-func parseAccepted(text string, scenarios []string) (map[string][]string, error) {
-	accepted := map[string][]string{}
+// parseAccepted returns the differences in the text of a scenario's file in testdata/accepted.
+func parseAccepted(text, scenario string) ([]string, error) {
+	var accepted []string
 	hasReason := false
 	for i, line := range strings.Split(text, "\n") {
 		line = strings.TrimSpace(line)
@@ -26,10 +26,10 @@ func parseAccepted(text string, scenarios []string) (map[string][]string, error)
 			return nil, fmt.Errorf("line %d is neither a reason nor a difference", i+1)
 		case !hasReason:
 			return nil, fmt.Errorf("line %d: the paragraph does not start with a reason", i+1)
-		case !slices.Contains(scenarios, match[1]):
-			return nil, fmt.Errorf("line %d: unknown scenario %s", i+1, match[1])
+		case match[1] != scenario:
+			return nil, fmt.Errorf("line %d: belongs to scenario %s", i+1, match[1])
 		default:
-			accepted[match[1]] = append(accepted[match[1]], line)
+			accepted = append(accepted, line)
 		}
 	}
 	return accepted, nil

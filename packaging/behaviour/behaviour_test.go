@@ -7,6 +7,7 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -17,24 +18,44 @@ import (
 
 var enabled = flag.Bool("behaviour.run", false, "run the tests that start clusters")
 
-func TestSameAsLastRelease(t *testing.T) {
+// compared are the releases that today's code must behave like.
+var compared = []string{"0.4.0", "0.5.0"}
+
+func TestSameAsReleases(t *testing.T) {
 	needClusters(t)
-	accepted, all := readAccepted(t), released.All(t)
-	last, today := release(t, all[len(all)-1].Version), subject{name: "today", binary: testenv.Starling(t)}
+	today := subject{name: "today", binary: testenv.Starling(t)}
 	concurrently(t, scenarios(t), func(t *testing.T, scenario string) {
-		found := compare(recordBoth(t, scenario, last, today))
-		if unlisted := subtract(found, accepted[scenario]); len(unlisted) > 0 {
-			t.Errorf("%s (-) and today's code (+) differ. Restore the behaviour, or give the reason in testdata/accepted.txt:\n%s",
-				last.name, strings.Join(unlisted, "\n"))
-		}
-		if stale := subtract(accepted[scenario], found); len(stale) > 0 {
-			t.Errorf("these differences no longer occur. Remove them from testdata/accepted.txt:\n%s", strings.Join(stale, "\n"))
-		}
+		concurrently(t, compared, func(t *testing.T, version string) {
+			found, accepted := compare(recordBoth(t, scenario, release(t, version), today)), readAccepted(t, version, scenario)
+			if unlisted := subtract(found, accepted); len(unlisted) > 0 {
+				t.Errorf("%s (-) and today's code (+) differ. Restore the behaviour, or give the reason in %s:\n%s",
+					version, acceptedFile(version, scenario), strings.Join(unlisted, "\n"))
+			}
+			if stale := subtract(accepted, found); len(stale) > 0 {
+				t.Errorf("these differences no longer occur. Remove them from %s:\n%s", acceptedFile(version, scenario), strings.Join(stale, "\n"))
+			}
+		})
 	})
 }
 
-func TestAcceptedFileIsValid(t *testing.T) {
-	readAccepted(t)
+func TestLastReleaseIsCompared(t *testing.T) {
+	all := released.All(t)
+	if last := all[len(all)-1].Version; !slices.Contains(compared, last) {
+		t.Errorf("add %s to the compared releases", last)
+	}
+}
+
+func TestAcceptedFilesAreValid(t *testing.T) {
+	var read []string
+	for _, version := range compared {
+		for _, scenario := range scenarios(t) {
+			readAccepted(t, version, scenario)
+			read = append(read, acceptedFile(version, scenario))
+		}
+	}
+	for _, file := range subtract(released.Files(t, "testdata/accepted", "*/*"), read) {
+		t.Errorf("%s belongs to no compared release and scenario", file)
+	}
 }
 
 func needClusters(t *testing.T) {
@@ -68,24 +89,30 @@ func scenarios(t *testing.T) []string {
 	return names
 }
 
-func readAccepted(t *testing.T) map[string][]string {
+func acceptedFile(version, scenario string) string {
+	return filepath.Join("testdata", "accepted", version, scenario+".txt")
+}
+
+// readAccepted returns the explained differences between a release and today's code.
+func readAccepted(t *testing.T, version, scenario string) []string {
 	t.Helper()
-	text, err := os.ReadFile("testdata/accepted.txt")
-	if err != nil {
+	file := acceptedFile(version, scenario)
+	text, err := os.ReadFile(file)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		t.Fatal(err)
 	}
-	accepted, err := parseAccepted(string(text), scenarios(t))
+	accepted, err := parseAccepted(string(text), scenario)
 	if err != nil {
-		t.Fatalf("testdata/accepted.txt: %v", err)
+		t.Fatalf("%s: %v", file, err)
 	}
 	return accepted
 }
 
-// concurrently runs a subtest for each scenario. With t.Parallel, only one would run on each core.
-func concurrently(t *testing.T, scenarios []string, test func(t *testing.T, scenario string)) {
+// concurrently runs a subtest for each name. With t.Parallel, only one would run on each core.
+func concurrently(t *testing.T, names []string, test func(t *testing.T, name string)) {
 	var group sync.WaitGroup
-	for _, scenario := range scenarios {
-		group.Go(func() { t.Run(scenario, func(t *testing.T) { test(t, scenario) }) })
+	for _, name := range names {
+		group.Go(func() { t.Run(name, func(t *testing.T) { test(t, name) }) })
 	}
 	group.Wait()
 }

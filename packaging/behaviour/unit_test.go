@@ -63,21 +63,21 @@ func TestEmptyRecordingIsAnError(t *testing.T) {
 func TestInvalidAcceptedFile(t *testing.T) {
 	for text, want := range map[string]string{
 		"reason: r\n\ns/a + x":   "does not start with a reason",
-		"reason: r\nother/a + x": "unknown scenario",
+		"reason: r\nother/a + x": "belongs to scenario",
 		"reason: r\ns/a":         "neither",
 	} {
-		_, err := parseAccepted(text, []string{"s"})
+		_, err := parseAccepted(text, "s")
 		testenv.WantError(t, err, nil, want)
 	}
 }
 
 func TestEntryAcceptsOneOccurrence(t *testing.T) {
-	accepted, err := parseAccepted("# comment\nreason: r\ns/a + x\ns/a - y\n", []string{"s"})
+	accepted, err := parseAccepted("# comment\nreason: r\ns/a + x\ns/a - y\n", "s")
 	if err != nil {
 		t.Fatal(err)
 	}
 	found := []string{"s/a + x", "s/a + x"}
-	unlisted, stale := subtract(found, accepted["s"]), subtract(accepted["s"], found)
+	unlisted, stale := subtract(found, accepted), subtract(accepted, found)
 	if !slices.Equal(unlisted, []string{"s/a + x"}) || !slices.Equal(stale, []string{"s/a - y"}) {
 		t.Errorf("unlisted %q, stale %q", unlisted, stale)
 	}
