@@ -151,7 +151,7 @@ test-race: test-tools
 	@packaging/need.sh gcc /usr/include/stdlib.h:libc6-dev
 	STARLING_TEST_SAMPLE=$(if $(FULL),,1) packaging/test.sh race $(TESTFLAGS)
 
-# The same scripts and app files on the last release and on this code. It needs root.
+# The same scripts and app files on the last two releases and on this code. It needs root.
 test-behaviour: tools build
 	@packaging/need.sh runc ip:iproute2 curl jq python3 /usr/share/doc/busybox-static/copyright:busybox-static
 	STARLING_TEST_BINARY=$(CURDIR)/bin/starling $(GOTEST) ./packaging/behaviour -timeout 30m -behaviour.run

@@ -44,7 +44,7 @@ func TestAppsKeepTheirBehaviourAcrossAnUpgrade(t *testing.T) {
 	for i, r := range released.All(t) {
 		t.Run(r.Commit, func(t *testing.T) {
 			t.Parallel()
-			appsKeepTheirBehaviour(t, r, starling.Defaults(i+1), program)
+			appsKeepTheirBehaviour(t, r, min(starling.Defaults(i+1), starling.Defaults4), program) // higher ones are opt-in
 		})
 	}
 }

@@ -46,6 +46,10 @@ func initWritesWhatTheClusterAccepts(t *testing.T, from released.Release) {
 			return err
 		})
 	}
+	if from.Level >= 7 { // it knows all that init writes
+		initAndApply(true)
+		return
+	}
 	initAndApply(false)
 	_, errs, _ := cli(t, "app", "apply", "../examples/hello/starling.hcl")
 	testenv.WantLines(t, errs, "the servers are too old")
