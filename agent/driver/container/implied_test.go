@@ -33,14 +33,15 @@ func TestImpliedDirectoriesKeepTheMetadataOfLowerLayers(t *testing.T) {
 	s := storeOn(t, testdisk.New(t, "ext4"))
 	middle := layerOf(9, "tmp/a .wh.deleted")
 	top := layerOf(9, "./tmp/deep/b deleted/a .wh.replaced replaced/a opaque/.wh..wh..opq opaque/deep/a late/a late/ file/a new/a")
-	for owner := 1; owner <= 3; owner++ { // the images share their upper layers
+	for owner := 1; owner <= 4; owner++ { // the images share their upper layers
 		r := newRelease(t, 1, layerOf(owner, "tmp/ tmp/deep/ deleted/ replaced/ opaque/ opaque/deep/ late/ file"), middle, top)
 		must(t, r.unpack(t.Context(), s))
-		if owner == 3 { // as unpacked by 0.4.0
-			must(t, errors.Join(os.RemoveAll(filepath.Join(s.Dir, impliedDir)), r.unpack(t.Context(), s)))
-		}
 		const untouched = "700 -1:-1 "
 		inherited := fmt.Sprintf("1770 %d:%[1]d x", owner)
+		if owner == 3 { // 0.4.0 stored it, and it restarts
+			must(t, errors.Join(os.RemoveAll(filepath.Join(s.Dir, impliedDir)), r.unpack(t.Context(), s)))
+			inherited = untouched
+		}
 		want := map[string]string{
 			"tmp": inherited, "tmp/deep": inherited, "opaque": inherited,
 			"deleted": untouched, "replaced": untouched, "opaque/deep": untouched, "late": untouched, "file": untouched, "new": untouched,

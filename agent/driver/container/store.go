@@ -101,12 +101,8 @@ func (s *Store) Unpack(ctx context.Context, files, marker string, verified []*oc
 		if err == nil && !unpacked && unverified != nil && !slices.ContainsFunc(verified, shared) { // or an image could name another app's layer without having it
 			err = img.VerifyLayer(ctx, i)
 		}
-		if err == nil && i > 0 {
+		if err == nil && i > 0 && (unpacked || unverified != nil) { // an image that 0.4.0 stored keeps the modes with which it has run
 			err = s.recordImplied(ctx, img, i, unpacked)
-			if err != nil && unverified == nil && !unpacked { // an image that an earlier version unpacked must start, even on a full disk
-				s.Log.Warn("cannot record the parent directories that an image layer omits", "error", err)
-				err = ctx.Err()
-			}
 		}
 		if err != nil {
 			return fmt.Errorf("unpack the image: %w", err)
