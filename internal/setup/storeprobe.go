@@ -5,17 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 	"os/exec"
 	"os/user"
 	"strconv"
 	"syscall"
 	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 const (
 	directoryCheckWithin = 10 * time.Second
+	noBackup             = "the region has no backup until this is corrected"
 	nobodyID             = 65534
 )
 
@@ -40,11 +42,23 @@ func (h *Host) ListStore(ctx context.Context, cluster string) error {
 	return h.storeError(h.StoreProbe.List(ctx, cluster+"/"))
 }
 
-// tryStore fails with advice if a region's servers could not use the store. It changes nothing on the host.
+// tryStore warns if a region's servers could not use the store. That is no error: a script may create the store or grant
+// access afterwards, and a read-only store must not prevent a recovery. It changes nothing on the host.
 func (h *Host) tryStore(ctx context.Context, cluster, region string, readOnly bool) error {
 	if try, err := h.storeToTry(); !try {
 		return err
 	}
+	err := h.probeStore(ctx, cluster, region, readOnly)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	if advised, ok := errors.AsType[*starling.Advised](err); ok {
+		return h.warn(fmt.Sprintf("%s: %v\nhint: %s", noBackup, err, advised.Hint))
+	}
+	return h.warn(noBackup + ": " + err.Error())
+}
+
+func (h *Host) probeStore(ctx context.Context, cluster, region string, readOnly bool) error {
 	c, prefix := h.StoreProbe.Config, cluster+"/"+region+"/"
 	if c.UsesEnvironment() {
 		const need = "object_store has no credentials_file, so each server and cache needs the AWS_ variables in its service's environment"
@@ -59,20 +73,9 @@ func (h *Host) tryStore(ctx context.Context, cluster, region string, readOnly bo
 	case readOnly:
 		return h.storeError(h.StoreProbe.List(ctx, prefix))
 	case c.Directory() == "":
-		return h.tryService(ctx, prefix)
+		return h.storeError(h.StoreProbe.All(ctx, prefix))
 	}
 	return h.storeError(h.tryDirectory(ctx, prefix))
-}
-
-// tryService only warns of a service that does not answer, because a script may start it afterwards.
-func (h *Host) tryService(ctx context.Context, prefix string) error {
-	err := h.storeError(h.StoreProbe.All(ctx, prefix))
-	op, isNetwork := errors.AsType[*net.OpError](err)
-	down := isNetwork && op.Op == "dial" || errors.Is(err, context.DeadlineExceeded)
-	if down && ctx.Err() == nil {
-		return h.warn("the region has no backup until object_store.endpoint answers: " + err.Error())
-	}
-	return err
 }
 
 func (h *Host) tryDirectory(ctx context.Context, prefix string) error {
@@ -92,7 +95,6 @@ func (h *Host) tryDirectory(ctx context.Context, prefix string) error {
 	return nil
 }
 
-// tryStoreForRestore only warns of a failure, so that a read-only store cannot prevent a recovery.
 func (h *Host) tryStoreForRestore(ctx context.Context, r Restore) error {
 	if try, err := h.storeToTry(); !try {
 		return err
@@ -101,10 +103,7 @@ func (h *Host) tryStoreForRestore(ctx context.Context, r Restore) error {
 	if err != nil {
 		return err
 	}
-	if err = h.tryStore(ctx, r.CA.Cluster(), info.Region, r.DryRun); err == nil || ctx.Err() != nil {
-		return err
-	}
-	return h.warn("the restored region will have no backup: " + err.Error())
+	return h.tryStore(ctx, r.CA.Cluster(), info.Region, r.DryRun)
 }
 
 func (h *Host) storeError(err error) error {

@@ -27,7 +27,13 @@ func hostWithStore(t *testing.T, c objectstore.Config) *Host {
 func TestInitTriesTheStoreFirst(t *testing.T) {
 	dir := t.TempDir() + "/store"
 	h := hostWithStore(t, objectstore.Config{URL: "file://" + dir})
-	testenv.WantError(t, h.Init(t.Context(), "c", "r", starling.Roles[:]), os.ErrNotExist, "cannot use the object store")
+	var warnings strings.Builder
+	h.Warnings = &warnings
+	if err := h.tryStore(t.Context(), "c", "r", false); err != nil {
+		t.Errorf("a store that does not exist yet: %v", err)
+	}
+	testenv.WantLines(t, warnings.String(), "no backup", "create "+dir)
+	warnings.Reset()
 	if err := errors.Join(os.Mkdir(dir, 0o700), h.tryStore(t.Context(), "c", "r", false)); err != nil {
 		t.Fatal(err)
 	}
@@ -37,8 +43,8 @@ func TestInitTriesTheStoreFirst(t *testing.T) {
 	if err := errors.Join(os.MkdirAll(h.etc(""), 0o700), h.writeRecord(&record{Roles: starling.Roles[:]})); err != nil {
 		t.Fatal(err)
 	}
-	if err := h.tryStore(t.Context(), "c", "r", false); err != nil {
-		t.Errorf("a repeated command needs the store: %v", err)
+	if err := h.tryStore(t.Context(), "c", "r", false); err != nil || warnings.Len() > 0 {
+		t.Errorf("a repeated command needs the store: %v, with warnings %q", err, &warnings)
 	}
 }
 
