@@ -75,6 +75,16 @@ func (c *Client) PutEncodedChunk(ctx context.Context, chunk starling.Chunk, e En
 	return c.do(ctx, http.MethodPut, "/v1/artifacts/chunks/"+url.PathEscape(chunk.Digest.String())+"?"+query.Encode(), nil, e.Data, nil)
 }
 
+// compressionLevel is the first level at which servers accept encoded chunks and compressed manifests.
+const compressionLevel = 7
+
+// AcceptsCompression reports false if the region has a server older than 0.5.0, which would refuse PutEncodedChunk and
+// audit it as a corrupt upload. It reports true if the server cannot be asked.
+func (c *Client) AcceptsCompression(ctx context.Context) bool {
+	l, err := c.Leader(ctx)
+	return err != nil || l.Level >= compressionLevel
+}
+
 // minGzipManifestBytes is the size from which compression saves more than a round trip.
 const minGzipManifestBytes = 64 << 10
 
@@ -89,7 +99,7 @@ func (c *Client) RegisterArtifact(ctx context.Context, app string, manifest []by
 			Gzip     bool   `json:"gzip,omitempty"`
 		}{app, data, compressed})
 	}
-	if len(manifest) < minGzipManifestBytes {
+	if len(manifest) < minGzipManifestBytes || !c.AcceptsCompression(ctx) {
 		return post(manifest, false)
 	}
 	var compressed bytes.Buffer

@@ -27,6 +27,7 @@ const (
 
 // API is the part of *client.Client that transfers chunks.
 type API interface {
+	AcceptsCompression(ctx context.Context) bool
 	Chunk(ctx context.Context, d starling.Digest) ([]byte, error)
 	PutChunk(ctx context.Context, d starling.Digest, data []byte) error
 	PutEncodedChunk(ctx context.Context, c starling.Chunk, e client.EncodedChunk) error
@@ -41,12 +42,12 @@ type Sender struct {
 
 	sent, kept atomic.Int64
 	refusals   atomic.Int64
-	plainOnly  atomic.Bool           // a server has rejected an encoded chunk, as those up to 0.4.0 do
+	plainOnly  atomic.Bool           // a server accepts no encoded chunks, as up to 0.4.0
 	storeErr   atomic.Pointer[error] // ends the writing of bases
 
-	probeOnce sync.Once
-	mu        sync.Mutex
-	rates     rates
+	askOnce, probeOnce sync.Once
+	mu                 sync.Mutex
+	rates              rates
 }
 
 // New returns a sender that keeps bases in store, which may be nil.
@@ -101,6 +102,7 @@ func (s *Sender) download(ctx context.Context, d starling.Digest, timeout time.D
 
 // Send uploads a chunk that the caches lack.
 func (s *Sender) Send(ctx context.Context, p *artifact.Piece, previous *patchbase.Release) error {
+	s.askOnce.Do(func() { s.plainOnly.Store(!s.api.AcceptsCompression(ctx)) })
 	if s.plainOnly.Load() {
 		return s.putPlain(ctx, p)
 	}

@@ -20,7 +20,10 @@ type link struct {
 	readErr, patchErr, frameErr error
 	chunks                      map[starling.Digest][]byte
 	uploads                     string
+	old                         bool
 }
+
+func (l *link) AcceptsCompression(context.Context) bool { return !l.old }
 
 func transfer(data []byte, mbit time.Duration) {
 	time.Sleep(time.Duration(len(data)) * 8 * time.Microsecond / mbit)
@@ -71,6 +74,7 @@ func TestPushWithoutLocalBases(t *testing.T) {
 		"faster than CPU":  {link{upMbit: 1000, downMbit: 10000}, "zzz"},
 		"unreadable bases": {link{upMbit: 10, downMbit: 100, readErr: starling.ErrForbidden}, "zzz"},
 		"evicted bases":    {link{upMbit: 10, downMbit: 100, patchErr: starling.ErrNotFound}, "zpzpz"},
+		"older region":     {link{old: true}, "rrr"},
 		"older server":     {link{upMbit: 10, downMbit: 100, frameErr: &client.Error{Status: 400}}, "zrrr"},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -22,10 +22,15 @@ import (
 type pushBackend struct {
 	*backend
 	chunkErr error
+	level    int
 }
 
 func (b pushBackend) PutEncodedChunk(context.Context, starling.Chunk, blobcache.Patch) error {
 	return b.chunkErr
+}
+
+func (b pushBackend) RaftPeers() ([]starling.RaftPeer, error) {
+	return []starling.RaftPeer{{Name: "s1", Level: b.level}}, nil
 }
 
 func (pushBackend) RegisterArtifact(_ context.Context, _, _, _ string, manifest []byte) (*starling.Artifact, error) {
@@ -36,7 +41,7 @@ func TestMissingPatchBaseIsNotAudited(t *testing.T) {
 	d := starling.DigestOf(nil)
 	path := fmt.Sprintf("/v1/artifacts/chunks/%s?size=9&bases=%[1]s", d)
 	for err, want := range map[error]int{starling.ErrNotFound: 0, starling.ErrCorrupt: 1, starling.ErrForbidden: 1} {
-		b := pushBackend{newBackend("r1"), err}
+		b := pushBackend{backend: newBackend("r1"), chunkErr: err}
 		req := httptest.NewRequestWithContext(t.Context(), http.MethodPut, "http://localhost"+path, strings.NewReader("patch"))
 		New(Config{Services: servicesOf(b)}).ServeHTTP(httptest.NewRecorder(), req)
 		if len(b.notes) != want {
@@ -47,9 +52,14 @@ func TestMissingPatchBaseIsNotAudited(t *testing.T) {
 
 func TestLargeManifestIsCompressedIfTheServerAcceptsIt(t *testing.T) {
 	manifest := bytes.Repeat([]byte("file"), 100_000)
-	for field, compressed := range map[string]bool{`"gzip"`: true, `"none"`: false} { // an older server does not know the field
+	for _, server := range []struct {
+		level      int
+		field      string // an older server does not know "gzip"
+		compressed bool
+	}{{7, `"gzip"`, true}, {7, `"none"`, false}, {6, `"gzip"`, false}} {
+		field, compressed := server.field, server.compressed
 		var sent atomic.Int64
-		h := New(Config{Services: servicesOf(pushBackend{backend: newBackend("r1")})})
+		h := New(Config{Services: servicesOf(pushBackend{backend: newBackend("r1"), level: server.level})})
 		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			body, err := io.ReadAll(r.Body)
 			if err != nil {
