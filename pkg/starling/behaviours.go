@@ -27,6 +27,7 @@ const (
 	OmitsVersionControl
 	KeepsBusyProcesses
 	CutsSmallChunks
+	ConvergesWhileCordoned
 	behaviourCount
 )
 
@@ -81,6 +82,8 @@ var behaviours = [behaviourCount]struct {
 		change: "artifact push --app leaves out version-control data, such as .git"},
 	CutsSmallChunks: {since: Defaults5, affects: noApp,
 		change: "a release of up to 32 MiB is cut into smaller chunks, so the same files get another digest"},
+	ConvergesWhileCordoned: {since: Defaults5, affects: noApp,
+		change: "status --check passes if all machines are cordoned, but run the wanted release"},
 }
 
 func anyApp(*DeploySpec) bool             { return true }

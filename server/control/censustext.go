@@ -3,6 +3,7 @@ package control
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -66,7 +67,17 @@ func censusProblems(v raftfsm.View, st *starling.AppStatus, lagging []string, no
 	if text := conditionProblems[st.Condition]; text != "" && (len(out) == 0 || st.Condition == starling.ConditionMixed) {
 		out = append(out, text)
 	}
+	if len(out) == 0 && lacksTargets(v, st) {
+		out = append(out, "all of the app's machines are cordoned")
+	}
 	return out
+}
+
+// lacksTargets reports whether all machines of an app are cordoned, and its defaults count that as a problem.
+func lacksTargets(v raftfsm.View, st *starling.AppStatus) bool {
+	app, ok := v.App(st.Name)
+	targeted := slices.ContainsFunc(st.Regions, func(r starling.AppRegion) bool { return r.Machines > 0 })
+	return ok && st.Condition == starling.ConditionHealthy && !targeted && !starling.ConvergesWhileCordoned.AppliesTo(&app.Deploy)
 }
 
 func describeGroup(region string, g *starling.MachineGroup, state string) string {

@@ -140,6 +140,7 @@ func TestCensusOfCordonedAndAbsentMachines(t *testing.T) {
 
 func TestAppOnCordonedMachinesIsNotDown(t *testing.T) {
 	b := newTwoReleases(t)
+	b.Reapply(func(a *starling.App) { a.Deploy.Defaults = starling.Defaults5 })
 	for ailing, want := range map[bool]starling.Condition{false: starling.ConditionHealthy, true: starling.ConditionDown} {
 		for _, name := range []string{"m0", "m1"} {
 			b.Must(raftfsm.TypeMachineStanding, raftfsm.MachineStanding{Name: name, Standing: starling.StandingDraining, Cordon: true})
@@ -149,6 +150,17 @@ func TestAppOnCordonedMachinesIsNotDown(t *testing.T) {
 		}
 		if got := b.merge(b.answers()).Apps[0]; got.Condition != want || got.Census.Converged == ailing {
 			t.Errorf("%+v, want %s", got, want)
+		}
+	}
+}
+
+func TestOlderDefaultsDoNotConvergeOnCordonedMachinesAlone(t *testing.T) {
+	b := newTwoReleases(t)
+	for _, name := range []string{"m0", "m1"} {
+		b.Must(raftfsm.TypeMachineStanding, raftfsm.MachineStanding{Name: name, Standing: starling.StandingDraining, Cordon: true})
+		b.Say(b.term, running(b.Bench, name, "d2", starling.MachineHealthy))
+		if got := b.merge(b.answers()).Apps[0]; got.Census.Converged != (name == "m0") || got.Condition != starling.ConditionHealthy {
+			t.Errorf("after the cordon of %s: %s, %+v", name, got.Condition, got.Census)
 		}
 	}
 }
