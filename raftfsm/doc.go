@@ -45,6 +45,7 @@
 //   - restore.go: the state with which a restored region goes on. restoremerge.go, restorefeed.go: what it keeps
 //     of the present. restorechanges.go: the list of its effects. lostenrolment.go: machines that it missed.
 //     undone.go: the settings of the deployments that it removed.
+//   - formernames.go: the names of removed machines.
 //
 // What a command does to the state reads as a story in testdata/*.txt.
 package raftfsm

@@ -40,6 +40,7 @@ func (t *tx) machinePrune(p *MachinePrune) (Result, error) {
 			remembered = append(remembered, removal{Name: m.Name, At: t.now})
 		}
 	}
+	t.rememberNames(names...)
 	if len(remembered) > 0 {
 		t.rememberRemovals(remembered...)
 	}

@@ -326,6 +326,7 @@ func (t *tx) machineRemove(p *MachineRemove) (Result, error) {
 			starling.ErrConflict, p.Name, p.Name)
 	}
 	t.dropMachine(old)
+	t.rememberNames(p.Name)
 	if p.Replaced {
 		t.rememberRemovals(removal{Name: p.Name, At: t.now, ReplacedKey: old.rec.Key})
 	} else if p.Remember {

@@ -84,6 +84,9 @@ func (v View) Restore(b Backup, at time.Time, actor string) (View, []starling.Re
 		}
 		t.suspendStops(v)
 		t.rememberRemovals(v.meta.Removed...)
+		if len(v.meta.FormerNames) > 0 { // they are newer than the backup's
+			t.meta.FormerNames = v.meta.FormerNames
+		}
 		t.keepMachines(b.View, v, diff.inPlace)
 		t.keepRevocations(v)
 		if v.continues(b.View) {

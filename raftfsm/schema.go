@@ -86,6 +86,8 @@ type meta struct {
 	Gap period `json:"gap,omitzero"`
 	// Removed lists machines that no receipt or restore may bring back, oldest first. It is replaced, never changed in place.
 	Removed []removal `json:"removed,omitempty"`
+	// FormerNames lists the names of removed machines, oldest first. It is replaced, never changed in place. No transition reads it.
+	FormerNames []string `json:"former_names,omitempty"`
 	// Undone lists deployments that restores have removed, oldest first. It is replaced, never changed in place. Only status uses it.
 	Undone []undone `json:"undone,omitempty"`
 	// Replaced lists the last apps that gave way to another region's app of the same name.

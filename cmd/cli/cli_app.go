@@ -68,7 +68,7 @@ func orderCommand(order starling.Order, short string) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := printWarnings(cmd.ErrOrStderr(), d.Warnings); err != nil {
+			if err := printWarnings(notesOf(cmd), d.Warnings); err != nil {
 				return err
 			}
 			if err := follow(cmd, c, a, d, after, detach); err != nil || order != starling.OrderDelete || detach {
@@ -143,12 +143,12 @@ func appApplyCommand() *cobra.Command {
 					return err
 				}
 				if credentials != "" && strings.HasPrefix(applied.Source.Git, maskedSource) {
-					cmd.PrintErrln("  its git credentials are stored; the next deployment builds with them")
+					fmt.Fprintln(notesOf(cmd), "  its git credentials are stored; the next deployment builds with them")
 				}
-				if err := printWarnings(cmd.ErrOrStderr(), slices.Concat(applied.Deploy.ArgumentWarnings(), sourceWarnings(app.Name, changes), compatWarnings(cmd, applied, creates))); err != nil {
+				if err := printWarnings(notesOf(cmd), slices.Concat(applied.Deploy.ArgumentWarnings(), sourceWarnings(app.Name, changes), compatWarnings(cmd, applied, creates))); err != nil {
 					return err
 				}
-				if err := warnOfSpec(cmd.Context(), cmd.ErrOrStderr(), api, app, applied); err != nil {
+				if err := warnOfSpec(cmd.Context(), notesOf(cmd), api, app, applied); err != nil {
 					return err
 				}
 			}

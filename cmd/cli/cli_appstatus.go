@@ -157,7 +157,7 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 			x.Rollback = ""
 		}
 		return x.App == app
-	}), printWarnings(cmd.ErrOrStderr(), pending.warnings(app)))
+	}), printWarnings(notesOf(cmd), pending.warnings(app)))
 }
 
 // unrevertedLine says how many machines run a failed deployment that is still the app's goal. It is empty if there is none.
@@ -182,9 +182,9 @@ func showImageWarnings(cmd *cobra.Command, c *client.Client, release *starling.D
 	}
 	d, err := c.Stale().Deployment(cmd.Context(), release.ID)
 	if err != nil {
-		return printWarnings(cmd.ErrOrStderr(), []string{"the image's volumes and ports were not checked: " + err.Error()})
+		return printWarnings(notesOf(cmd), []string{"the image's volumes and ports were not checked: " + err.Error()})
 	}
-	return printWarnings(cmd.ErrOrStderr(), d.Warnings)
+	return printWarnings(notesOf(cmd), d.Warnings)
 }
 
 // showAppProblems lists silent regions, machines that do not run the wanted release, and recent proxy errors, of one app or of all.

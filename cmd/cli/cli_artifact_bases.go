@@ -28,14 +28,23 @@ func openBases(env Env, app string) (*basestore.Store, error) {
 	if err != nil {
 		return nil, err
 	}
+	dir := basesDir(env)
+	if dir == "" {
+		return nil, nil
+	}
+	return basestore.OpenShare(dir, limit)
+}
+
+// basesDir returns the directory of the user's patch bases, or "" if the user has no home.
+func basesDir(env Env) string {
 	dir := env("XDG_CACHE_HOME")
 	if !filepath.IsAbs(dir) {
 		dir = filepath.Join(env("HOME"), ".cache")
 	}
 	if !filepath.IsAbs(dir) {
-		return nil, nil
+		return ""
 	}
-	return basestore.OpenShare(filepath.Join(dir, "starling", "bases"), limit)
+	return filepath.Join(dir, "starling", "bases")
 }
 
 // appRelease is an artifact of an app. It is zero if there is none, if it is lost, or if the token may not read it;

@@ -46,7 +46,7 @@ func artifactPushCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			selection := &pushSelection{filter: filter}
+			selection := &pushSelection{filter: filter, bases: basesDir(envOf(cmd.Context()))}
 			selection.readApp(cmd.Context(), c, app)
 			if err := checkPushQuota(cmd.Context(), c, selection, dirs); err != nil {
 				return err
@@ -58,8 +58,8 @@ func artifactPushCommand() *cobra.Command {
 			if err := selection.report(cmd); err != nil {
 				return err
 			}
-			for _, note := range notes {
-				if _, err := fmt.Fprintln(cmd.ErrOrStderr(), note); err != nil {
+			for _, text := range notes {
+				if _, err := fmt.Fprintln(notesOf(cmd), text); err != nil {
 					return err
 				}
 			}
@@ -100,18 +100,14 @@ func push(ctx context.Context, c *client.Client, app string, dirs map[string]str
 	trees := map[string]*starling.Manifest{}
 	var newest time.Time
 	for _, arch := range slices.Sorted(maps.Keys(dirs)) {
-		packing := artifact.Packing{SmallChunks: selection.smallChunks()}
-		tree := os.DirFS(dirs[arch])
-		if filter := selection.filter; filter != nil {
-			packing.Skip = func(name string) bool { return filter.Skips(tree, name) }
-		}
+		packing := artifact.Packing{SmallChunks: selection.smallChunks(), Skip: selection.skips(dirs[arch])}
 		if trees[arch], err = p.pack(ctx, &packing, dirs[arch], last.tree(arch)); err != nil {
 			break
 		}
 		for _, l := range packing.Lost {
 			notes = append(notes, "machines get the files without "+l.String())
 		}
-		for _, text := range treecheck.Warnings(tree, packing.Files, arch) {
+		for _, text := range treecheck.Warnings(os.DirFS(dirs[arch]), packing.Files, arch) {
 			notes = append(notes, "warning: "+text)
 		}
 		if packing.Newest.After(newest) {

@@ -9,7 +9,6 @@ import (
 	"os"
 
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/treecheck"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -20,7 +19,7 @@ func checkPushQuota(ctx context.Context, c *client.Client, s *pushSelection, dir
 		return nil
 	}
 	if app, quota := s.app.Name, s.app.Upkeep.Quota.ArtifactBytes; quota > 0 {
-		if size, err := sizeOfTrees(dirs, s.filter); err == nil && size > quota && !mayBeRunning(ctx, c, app, size) {
+		if size, err := sizeOfTrees(dirs, s); err == nil && size > quota && !mayBeRunning(ctx, c, app, size) {
 			return fmt.Errorf("%w: the artifact has %d bytes, more than the quota of app %s, %d, so nothing was uploaded: make it smaller, or ask an operator for starling app quota set %s --artifact-bytes",
 				starling.ErrConflict, size, app, quota, app)
 		}
@@ -38,11 +37,11 @@ func mayBeRunning(ctx context.Context, c *client.Client, app string, size int64)
 	return err != nil || a.Bytes == size
 }
 
-func sizeOfTrees(dirs map[string]string, filter *treecheck.Filter) (size int64, err error) {
+func sizeOfTrees(dirs map[string]string, s *pushSelection) (size int64, err error) {
 	for _, dir := range dirs {
-		tree := os.DirFS(dir)
-		err := fs.WalkDir(tree, ".", func(name string, entry fs.DirEntry, err error) error {
-			if err == nil && name != "." && filter.Skips(tree, name) {
+		skips := s.skips(dir)
+		err := fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
+			if err == nil && name != "." && skips(name) {
 				if entry.IsDir() {
 					return fs.SkipDir
 				}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 
 	"github.com/spf13/cobra"
 
@@ -17,6 +18,7 @@ import (
 // pushSelection decides which files a push stores.
 type pushSelection struct {
 	filter *treecheck.Filter
+	bases  string        // the push's own cache, which CI jobs may keep inside the pushed folder
 	app    *starling.App // nil: none was named, or it cannot be read
 	appErr error
 }
@@ -34,6 +36,12 @@ func (s *pushSelection) readApp(ctx context.Context, c *client.Client, name stri
 	}
 }
 
+// skips returns the test for the entries of a folder that are left out.
+func (s *pushSelection) skips(folder string) func(name string) bool {
+	tree, own := os.DirFS(folder), treecheck.EntryOf(folder, s.bases)
+	return func(name string) bool { return s.filter.Skips(tree, name) || name == own }
+}
+
 func (s *pushSelection) smallChunks() bool {
 	return s.app != nil && s.app.Deploy.Container == nil && starling.CutsSmallChunks.AppliesTo(&s.app.Deploy)
 }
@@ -44,7 +52,7 @@ func (s *pushSelection) report(cmd *cobra.Command) error {
 	switch found := s.filter.VersionControl(); {
 	case found == "":
 	case s.filter.OmitVersionControl:
-		cmd.PrintErrln("note: left out version-control data: " + oneLine(found))
+		note(cmd, "note: left out version-control data: %s", found)
 	default:
 		warnings = append(warnings, "the release contains version-control data, which may include credentials: "+found+
 			"; leave it out with --exclude, or with --app for an app that has defaults = 5")
@@ -55,5 +63,5 @@ func (s *pushSelection) report(cmd *cobra.Command) error {
 	for _, pattern := range s.filter.Unused() {
 		warnings = append(warnings, fmt.Sprintf("--exclude %.200q excluded nothing", pattern))
 	}
-	return printWarnings(cmd.ErrOrStderr(), warnings)
+	return printWarnings(notesOf(cmd), warnings)
 }

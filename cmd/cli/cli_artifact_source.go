@@ -36,7 +36,7 @@ func (s *pushSource) trees(cmd *cobra.Command, path string) (map[string]string, 
 		return nil, usageError{errors.New("--exclude applies only to folders, not to container images")}
 	}
 	if !s.image && oci.IsLayout(os.DirFS(path)) {
-		cmd.PrintErrf("note: %s is an OCI layout, and is stored as plain files; add --image to run it as a container\n", path)
+		note(cmd, "note: %s is an OCI layout, and is stored as plain files; add --image to run it as a container", path)
 	}
 	dirs := map[string]string{}
 	for _, arch := range s.archs {

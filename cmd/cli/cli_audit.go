@@ -88,7 +88,7 @@ func auditListCommand() *cobra.Command {
 				return err
 			}
 			if more {
-				defer a.note(cmd, "showing the newest %d entries; for more, raise --limit or use starling audit export", len(all))
+				defer note(cmd, "showing the newest %d entries; for more, raise --limit or use starling audit export", len(all))
 			}
 			return a.show(cmd, all, "TIME\tWHO\tFROM\tACTION\tAPP\tOUTCOME\tWHAT", func(row func(...any)) {
 				for i := range all {

@@ -70,7 +70,7 @@ func deployCommand() *cobra.Command {
 			if !current {
 				local = append(local, uncommittedChanges(cmd.Context(), sub.SHA, sub.Ref)...)
 			}
-			if err := printWarnings(cmd.ErrOrStderr(), append(d.Warnings, local...)); err != nil {
+			if err := printWarnings(notesOf(cmd), append(d.Warnings, local...)); err != nil {
 				return err
 			}
 			return follow(cmd, c, a, d, after, detach)
@@ -125,7 +125,7 @@ func rollbackCommand() *cobra.Command {
 				return err
 			}
 			if a.json {
-				err = printWarnings(cmd.ErrOrStderr(), d.Warnings)
+				err = printWarnings(notesOf(cmd), d.Warnings)
 			} else {
 				err = announceRollback(cmd.ErrOrStderr(), d)
 			}
@@ -321,7 +321,7 @@ func statusCommand() *cobra.Command {
 					return printJSON(cmd.OutOrStdout(), d)
 				}
 				defer showFailure(cmd, c, d)
-				if err := errors.Join(printResult(cmd, c, d), showTraffic(cmd, c, d), printWarnings(cmd.ErrOrStderr(), d.Warnings), showAilments(cmd, c, func(x *starling.Ailment) bool { return x.Deployment == d.ID })); err != nil || !timeline {
+				if err := errors.Join(printResult(cmd, c, d), showTraffic(cmd, c, d), printWarnings(notesOf(cmd), d.Warnings), showAilments(cmd, c, func(x *starling.Ailment) bool { return x.Deployment == d.ID })); err != nil || !timeline {
 					return err
 				}
 				return printTimeline(cmd.OutOrStdout(), d, time.Now())

@@ -28,7 +28,7 @@ func appEndpointsCommand() *cobra.Command {
 			if len(all.Silent) > 0 {
 				fmt.Fprintf(cmd.ErrOrStderr(), "no response from %s: machines there are not listed\n", strings.Join(all.Silent, ", "))
 			}
-			cmd.PrintErr(staleEndpointsText(all.List, time.Now()), listenAddressText(args[0], all.List))
+			fmt.Fprint(notesOf(cmd), staleEndpointsText(all.List, time.Now()), listenAddressText(args[0], all.List))
 			header := "MACHINE\tREGION\tZONE\tADDRESS\tPORT\tHEALTH\tRELEASE"
 			several := slices.ContainsFunc(all.List, func(e starling.Endpoint) bool { return e.Process != "" })
 			if several {

@@ -31,7 +31,7 @@ func planCommand() *cobra.Command {
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			req.App = args[0]
 			if file == "" && !a.json {
-				if err := printWarnings(cmd.ErrOrStderr(), unappliedChanges(cmd.Context(), c, req.App)); err != nil {
+				if err := printWarnings(notesOf(cmd), unappliedChanges(cmd.Context(), c, req.App)); err != nil {
 					return &codeError{err, exitNoPlan}
 				}
 			}
@@ -96,13 +96,13 @@ func planApp(cmd *cobra.Command, c *client.Client, a *apiFlags, req starling.Pla
 		return false, err
 	}
 	if a.json {
-		return p.Change, errors.Join(printJSON(cmd.OutOrStdout(), p), printWarnings(cmd.ErrOrStderr(), appcheck.Warnings(app, p)))
+		return p.Change, errors.Join(printJSON(cmd.OutOrStdout(), p), printWarnings(notesOf(cmd), appcheck.Warnings(app, p)))
 	}
 	if !p.Previous.Artifact.IsZero() {
 		defer showWrittenFiles(cmd, c, p.App)
 	}
 	err = errors.Join(printPlan(cmd.OutOrStdout(), p), printHigherDefaults(cmd.ErrOrStderr(), p),
-		printWarnings(cmd.ErrOrStderr(), append(appcheck.Warnings(app, p), uncommittedChanges(cmd.Context(), req.SHA, req.Ref)...)))
+		printWarnings(notesOf(cmd), append(appcheck.Warnings(app, p), uncommittedChanges(cmd.Context(), req.SHA, req.Ref)...)))
 	if err != nil || file == "" {
 		return p.Change, err
 	}

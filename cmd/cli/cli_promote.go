@@ -36,7 +36,7 @@ func promoteCommand() *cobra.Command {
 				return err
 			}
 			fmt.Fprintf(cmd.ErrOrStderr(), "%s: commit %s, artifact %s%s\n", d.App, cmp.Or(shortSHA(d.SHA), "none"), d.Artifact.Short(), promotionText(d.Promotion))
-			if err := printWarnings(cmd.ErrOrStderr(), d.Warnings); err != nil {
+			if err := printWarnings(notesOf(cmd), d.Warnings); err != nil {
 				return err
 			}
 			return follow(cmd, c, a, d, after, detach)

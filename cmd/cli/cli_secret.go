@@ -81,7 +81,7 @@ func reseal(cmd *cobra.Command, c *client.Client, a *apiFlags, _ []string) error
 	if err != nil {
 		return err
 	}
-	cmd.PrintErrln("note: a restore needs the current key; unless it is saved already, run `starling cluster save-keys DIR` on one server")
+	note(cmd, "note: a restore needs the current key; unless it is saved already, run `starling cluster save-keys DIR` on one server")
 	if a.json {
 		return printJSON(cmd.OutOrStdout(), r)
 	}

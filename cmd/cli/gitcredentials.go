@@ -51,7 +51,7 @@ func useGitCredentials(cmd *cobra.Command, apps []starling.App, appFile, credent
 		return err
 	}
 	if masked != "" {
-		cmd.PrintErrf("%s: changed source.git to %s, so that applying the file keeps the credentials. Commit this change.\n", appFile, masked)
+		note(cmd, "%s: changed source.git to %s, so that applying the file keeps the credentials. Commit this change.", appFile, masked)
 	}
 	return insertGitCredentials(apps, credentials)
 }

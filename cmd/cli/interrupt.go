@@ -46,7 +46,7 @@ func printZeroWarnings(cmd *cobra.Command, name string, src []byte) error {
 	if err != nil {
 		return err
 	}
-	return printWarnings(cmd.ErrOrStderr(), warnings)
+	return printWarnings(notesOf(cmd), warnings)
 }
 
 // invalidFile gives an error of untilInterrupted the exit code for bad input, unless it is the interruption.

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -18,13 +17,6 @@ const (
 	defaultAuditEntries = 50
 	recentDeployments   = 50 // listed by status --all
 )
-
-// note writes a line to standard error, unless that would corrupt JSON output.
-func (a *apiFlags) note(cmd *cobra.Command, format string, args ...any) {
-	if !a.json || !isMergedOutput(cmd) {
-		cmd.PrintErrln(oneLine(fmt.Sprintf(format, args...)))
-	}
-}
 
 // activeDeployments returns all active deployments that were created before the given one, if any, newest first.
 func activeDeployments(ctx context.Context, c *client.Client, app, before string) ([]*starling.Deployment, error) {
@@ -48,7 +40,7 @@ func statusDeployments(cmd *cobra.Command, c *client.Client, a *apiFlags, app st
 		return recent, err
 	}
 	recent = recent[:recentDeployments]
-	a.note(cmd, "showing the newest %d deployments and all active ones; starling history APP lists more", recentDeployments)
+	note(cmd, "showing the newest %d deployments and all active ones; starling history APP lists more", recentDeployments)
 	older, err := activeDeployments(cmd.Context(), c, app, recent[len(recent)-1].ID)
 	return slices.Concat(recent, older), err
 }
@@ -63,9 +55,9 @@ func noteOlderHistory(cmd *cobra.Command, c *client.Client, a *apiFlags, app str
 	}
 	last := page[len(page)-1].ID
 	if older, err := c.History(cmd.Context(), app, last, 1); err != nil {
-		a.note(cmd, "cannot check for more deployments: %v", err)
+		note(cmd, "cannot check for more deployments: %v", err)
 	} else if len(older) > 0 {
-		a.note(cmd, "there are more deployments: starling history %s --before %s%s", app, last, serverFlags(cmd))
+		note(cmd, "there are more deployments: starling history %s --before %s%s", app, last, serverFlags(cmd))
 	}
 }
 

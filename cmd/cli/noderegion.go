@@ -36,7 +36,7 @@ func namedNodeCommand(use, short string, args cobra.PositionalArgs, run apiRun) 
 	c := regionalCommand(use, short, args, func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) (err error) {
 		// revoke --unknown names a machine that its region does not list, so a match elsewhere is another machine.
 		if len(args) > 0 && !cmd.Flags().Changed("region") && !cmd.Flags().Changed("unknown") {
-			if c, err = locateNode(cmd, c, a, args[0]); err != nil {
+			if c, err = locateNode(cmd, c, args[0]); err != nil {
 				return err
 			}
 		}
@@ -48,7 +48,7 @@ func namedNodeCommand(use, short string, args cobra.PositionalArgs, run apiRun) 
 
 // locateNode returns a client for the region of a node. If no other region can have it, or the caller is refused, it
 // returns c, so that the command's own request reports the error and is audited.
-func locateNode(cmd *cobra.Command, c *client.Client, a *apiFlags, name string) (*client.Client, error) {
+func locateNode(cmd *cobra.Command, c *client.Client, name string) (*client.Client, error) {
 	ctx := cmd.Context()
 	others, err := otherRegions(ctx, c)
 	if errors.Is(err, starling.ErrUnavailable) {
@@ -56,7 +56,9 @@ func locateNode(cmd *cobra.Command, c *client.Client, a *apiFlags, name string) 
 	} else if len(others) == 0 {
 		return c, nil
 	}
-	if _, err := c.Node(ctx, name); !errors.Is(err, starling.ErrNotFound) {
+	_, err = c.Node(ctx, name)
+	local, answered := errors.AsType[*client.Error](err)
+	if !answered || !errors.Is(err, starling.ErrNotFound) {
 		return c, nil
 	}
 	var found, failures []string
@@ -68,18 +70,18 @@ func locateNode(cmd *cobra.Command, c *client.Client, a *apiFlags, name string) 
 		}
 	}
 	for _, failure := range failures {
-		a.note(cmd, "warning: node %s was not looked up in %s", name, failure)
+		note(cmd, "warning: node %s was not looked up in %s", name, failure)
 	}
 	switch len(found) {
 	case 0:
 		return c, nil
 	case 1:
-		// A script that is repeated after its local node is gone must not disable another region's node of that name.
-		if cmd.Name() == "revoke" || cmd.Flags().Changed("force") {
-			a.note(cmd, "region %s has a node %s: if you mean that one, add --region %[1]s", found[0], name)
+		// A script that is repeated after its local node is gone must not reach another region's node of that name.
+		if local.Removed || cmd.Name() == "revoke" || cmd.Flags().Changed("force") {
+			note(cmd, "region %s has a node %s: if you mean that one, add --region %[1]s", found[0], name)
 			return c, nil
 		}
-		a.note(cmd, "node %s is in region %s", name, found[0])
+		note(cmd, "node %s is in region %s", name, found[0])
 		return c.InRegion(ctx, found[0])
 	}
 	return nil, starling.Advise(fmt.Errorf("several regions have a node %s: %s", name, strings.Join(found, ", ")), "choose one, for example with --region %s", found[0])
@@ -123,9 +125,9 @@ func listRegionNodes(cmd *cobra.Command, c *client.Client, a *apiFlags, f starli
 		return err
 	}
 	if others, err := otherRegions(cmd.Context(), c); err != nil {
-		a.note(cmd, "cannot check for other regions: %v", err)
+		note(cmd, "cannot check for other regions: %v", err)
 	} else if len(others) > 0 {
-		a.note(cmd, "this is 1 of %d regions; for the others, use starling node list --all-regions, or --region NAME", len(others)+1)
+		note(cmd, "this is 1 of %d regions; for the others, use starling node list --all-regions, or --region NAME", len(others)+1)
 	}
 	return nil
 }

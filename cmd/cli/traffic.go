@@ -64,7 +64,7 @@ func showTraffic(cmd *cobra.Command, c *client.Client, d *starling.Deployment) e
 	if errors.Is(err, starling.ErrNotFound) || err == nil && len(list.Apps) == 0 { // the app is deleted
 		return nil
 	} else if err != nil {
-		return printWarnings(cmd.ErrOrStderr(), []string{"the app's traffic is unknown: " + err.Error()})
+		return printWarnings(notesOf(cmd), []string{"the app's traffic is unknown: " + err.Error()})
 	}
 	text := trafficLines(list.Apps[0].TrafficFor(d.ID))
 	if r := list.Apps[0].Release; r != nil && r.ID == d.ID {

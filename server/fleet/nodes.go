@@ -127,7 +127,11 @@ func (s *Service) Node(ctx context.Context, name string) (*starling.NodeDetail, 
 	case member:
 		d.NodeStatus = members[i]
 	default:
-		return nil, fmt.Errorf("node %.80q: %w in region %s", name, starling.ErrNotFound, s.replica.Region)
+		err := fmt.Errorf("node %.80q: %w in region %s", name, starling.ErrNotFound, s.replica.Region)
+		if v.HadMachine(name) {
+			err = &starling.RemovedError{Err: err}
+		}
+		return nil, err
 	}
 	if t != nil {
 		defer func() { // beside what its cell tells

@@ -26,6 +26,7 @@ type Problem struct {
 	Hint    string `json:"hint" doc:"Suggestion for resolving the problem"`
 
 	UnreachableHome string `json:"unreachable_home,omitempty" doc:"In a 503 response to a rollback, stop, cancel or abort: the app's home region, where no leader is responding"`
+	Removed         bool   `json:"removed,omitempty" doc:"In a 404 response to a read of a node: the region had a machine of this name, which was removed"`
 }
 
 // Error implements error.
@@ -107,6 +108,7 @@ func problemOf(err error) (*Problem, bool) {
 			if home, ok := errors.AsType[*forward.UnreachableError](err); ok {
 				p.UnreachableHome = home.Region
 			}
+			_, p.Removed = errors.AsType[*starling.RemovedError](err)
 			return p, true
 		}
 	}

@@ -30,6 +30,21 @@ stop_cluster() {
   wait "$cluster_pid"
 }
 
+# set_up NAME ADDRESS ARGUMENT... creates a host in the directory NAME, starts its agent and sets $agent_pid. $HOST names it otherwise.
+# Without systemd, the command names the agent to start, and completes its work when it is repeated.
+set_up() {
+  local command=(starling cluster "${@:3}" --name "${HOST:-$1}" --root "$WORK/$1" --bind "$2" --no-start) config
+  "${command[@]}" >"$1-setup.log" 2>&1
+  config=$(grep -oP -m 1 'starling agent --config=\K\S+' "$1-setup.log")
+  starling agent --config "$config" >"$1-agent.log" 2>&1 &
+  agent_pid=$!
+  await completes "$1-setup.log" "${command[@]}"
+}
+
+completes() {
+  "${@:2}" >"$1" 2>&1 && ! grep 'starling agent --config' "$1"
+}
+
 # quietly ARGUMENT... runs a starling command that must succeed, and records nothing.
 quietly() {
   starling "$@" >>commands.log 2>&1

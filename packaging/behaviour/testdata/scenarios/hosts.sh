@@ -1,19 +1,5 @@
 # The files that `cluster init` and `cluster join` write, and the commands of a cluster that has TLS and tokens.
 
-# set_up NAME ADDRESS ARGUMENT... creates a host in the directory NAME and starts its agent.
-# Without systemd, the command names the agent to start, and completes its work when it is repeated.
-set_up() {
-  local command=(starling cluster "${@:3}" --name "$1" --root "$WORK/$1" --bind "$2" --no-start) config
-  "${command[@]}" >"$1-setup.log" 2>&1
-  config=$(grep -oP -m 1 'starling agent --config=\K\S+' "$1-setup.log")
-  starling agent --config "$config" >"$1-agent.log" 2>&1 &
-  await completes "$1-setup.log" "${command[@]}"
-}
-
-completes() {
-  "${@:2}" >"$1" 2>&1 && ! grep 'starling agent --config' "$1"
-}
-
 # shows_by_name is `shows` for lists that are ordered by random IDs.
 shows_by_name() {
   starling "${@:2}" | { sed -u 1q && sort -b -k 2; } | save "$1.stdout"

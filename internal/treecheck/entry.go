@@ -1,0 +1,39 @@
+package treecheck
+
+import (
+	"os"
+	"path/filepath"
+)
+
+// EntryOf returns the entry of folder to leave out so that dir leaves no trace in a release: dir itself, or its
+// highest parent that contains nothing else. It returns "" if dir does not exist inside folder.
+func EntryOf(folder, dir string) string {
+	folder, dir = resolve(folder), resolve(dir)
+	entry, err := filepath.Rel(folder, dir)
+	if err != nil || folder == "" || dir == "" || !filepath.IsLocal(entry) {
+		return ""
+	}
+	for parent := filepath.Dir(entry); parent != "."; parent = filepath.Dir(entry) {
+		if children, err := os.ReadDir(filepath.Join(folder, parent)); err != nil || len(children) > 1 {
+			break
+		}
+		entry = parent
+	}
+	return filepath.ToSlash(entry)
+}
+
+// resolve returns an absolute path without symbolic links, or "" if there is no such file.
+func resolve(path string) string {
+	if path == "" {
+		return ""
+	}
+	absolute, err := filepath.Abs(path)
+	if err != nil {
+		return ""
+	}
+	resolved, err := filepath.EvalSymlinks(absolute)
+	if err != nil {
+		return ""
+	}
+	return resolved
+}
