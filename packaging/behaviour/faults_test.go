@@ -52,6 +52,27 @@ func TestFindsKnownFaults(t *testing.T) {
 	})
 }
 
+// brokenIn05 are the observations in which 0.5.0 broke programs for 0.4.0, by scenario.
+var brokenIn05 = map[string][]string{
+	"pipelines":    {"all-cordoned.exit", "merged-apply.txt", "merged-plan.txt", "merged-push.txt", "workspace-digests.txt"},
+	"provisioning": {"init-before-the-store.exit", "other-regions-machine.txt", "repeated-drain.exit"},
+}
+
+// TestRelease05FailsAgainst04 puts 0.5.0 in the place of today's code.
+func TestRelease05FailsAgainst04(t *testing.T) {
+	needClusters(t)
+	older, newer := release(t, "0.4.0"), release(t, "0.5.0")
+	concurrently(t, slices.Sorted(maps.Keys(brokenIn05)), func(t *testing.T, scenario string) {
+		unlisted := subtract(compare(recordBoth(t, scenario, older, newer)), readAccepted(t, older.name, scenario))
+		t.Logf("unexplained differences between 0.4.0 (-) and 0.5.0 (+):\n%s", strings.Join(unlisted, "\n"))
+		for _, name := range brokenIn05[scenario] {
+			if !slices.ContainsFunc(unlisted, func(line string) bool { return strings.HasPrefix(line, scenario+"/"+name+" ") }) {
+				t.Errorf("%s shows no difference", name)
+			}
+		}
+	})
+}
+
 func TestCompatRestoresRelease03(t *testing.T) {
 	needClusters(t)
 	older, today := release(t, "0.3.0"), subject{name: "today-compat", binary: testenv.Starling(t), compat: "0.3"}

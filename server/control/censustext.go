@@ -68,7 +68,7 @@ func censusProblems(v raftfsm.View, st *starling.AppStatus, lagging []string, no
 		out = append(out, text)
 	}
 	if len(out) == 0 && lacksTargets(v, st) {
-		out = append(out, "all of the app's machines are cordoned")
+		out = append(out, conditionProblems[starling.ConditionDown]+" besides cordoned ones")
 	}
 	return out
 }

@@ -30,19 +30,24 @@ stop_cluster() {
   wait "$cluster_pid"
 }
 
-# set_up NAME ADDRESS ARGUMENT... creates a host in the directory NAME, starts its agent and sets $agent_pid. $HOST names it otherwise.
-# Without systemd, the command names the agent to start, and completes its work when it is repeated.
+# set_up NAME ADDRESS ARGUMENT... creates a host in the directory NAME and starts its agents. $HOST names it otherwise.
+# Without systemd, the command names the agents to start, and completes its work when it is repeated.
 set_up() {
-  local command=(starling cluster "${@:3}" --name "${HOST:-$1}" --root "$WORK/$1" --bind "$2" --no-start) config
-  "${command[@]}" >"$1-setup.log" 2>&1
-  config=$(grep -oP -m 1 'starling agent --config=\K\S+' "$1-setup.log")
-  starling agent --config "$config" >"$1-agent.log" 2>&1 &
-  agent_pid=$!
-  await completes "$1-setup.log" "${command[@]}"
+  started=
+  await completes "$1" starling cluster "${@:3}" --name "${HOST:-$1}" --root "$WORK/$1" --bind "$2" --no-start
 }
 
+# completes NAME COMMAND... starts the agents that the command asks for, and sets $agent_pid. It succeeds if it asks for none.
 completes() {
-  "${@:2}" >"$1" 2>&1 && ! grep 'starling agent --config' "$1"
+  local config configs
+  "${@:2}" >"$1-setup.log" 2>&1 || return
+  configs=$(grep -oP 'starling agent --config=\K\S+' "$1-setup.log") || return 0
+  for config in $configs; do
+    [[ $started != *"$config"* ]] || continue
+    starling agent --config "$config" >>"$1-agent.log" 2>&1 &
+    agent_pid=$! started+=$config
+  done
+  return 1
 }
 
 # quietly ARGUMENT... runs a starling command that must succeed, and records nothing.

@@ -29,6 +29,8 @@ sees_eu() {
 await sees_eu
 
 # The job that retired the machine of us runs again.
-observe repeated-status in_region us node status web
+status=0
+in_region us node status web >>commands.log 2>&1 || status=$?
+echo "$status" | save repeated-status.exit
 observe repeated-drain in_region us node drain web
 in_region eu node status web --json | jq -r .standing | save other-regions-machine.txt
