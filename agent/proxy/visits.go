@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"cmp"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -43,6 +44,8 @@ func (r *record) visit(o outcome) traffic.Request {
 		q.Result = traffic.TimedOut
 	case o == failed, o == cutOff:
 		q.Result = traffic.Failed
+	case r.status == http.StatusBadRequest, r.status == http.StatusNotFound, r.grpcStatus == grpcInvalidArgument, r.grpcStatus == grpcNotFound:
+		q.Result = traffic.Unrecognized
 	case r.status/100 == 4, r.grpcStatus != "" && r.grpcStatus != grpcOK:
 		q.Result = traffic.ClientError
 	case o == canceled:
@@ -55,7 +58,9 @@ func (r *record) visit(o outcome) traffic.Request {
 
 const (
 	grpcOK               = "0"
+	grpcInvalidArgument  = "3"
 	grpcDeadlineExceeded = "4"
+	grpcNotFound         = "5"
 )
 
 // gotGRPCStatus follows a head or trailers, whose status may be empty.

@@ -39,7 +39,7 @@ func TestOnlyVisitorsSuccessesAreTimedForTheAnalysis(t *testing.T) {
 		backend, _ := backendOf(t, answersAsAsked("a"))
 		p.release("a", backend)
 		var all, visits starling.TrafficCounts
-		for i, path := range []string{"/healthz", "/status/200", "/status/404", "/status/500", "/trailers-only/5", "/trailers-only/4"} {
+		for i, path := range []string{"/healthz", "/status/200", "/status/404", "/status/401", "/status/500", "/trailers-only/5", "/trailers-only/4"} {
 			res, err := client.Get("http://" + p.address + path)
 			if err != nil {
 				t.Fatal(err)
@@ -52,8 +52,8 @@ func TestOnlyVisitorsSuccessesAreTimedForTheAnalysis(t *testing.T) {
 				return all.Requests > int64(i)
 			})
 		}
-		got := []int64{visits.Probes, visits.Requests, visits.Timed(), visits.ClientErrors, visits.Refused, visits.Errors, visits.TimedOut}
-		if !slices.Equal(got, []int64{1, 5, 1, 2, 1, 2, 1}) || all.Timed() != 4 || visits.AsLogged().Requests != all.Requests {
+		got := []int64{visits.Probes, visits.Requests, visits.Timed(), visits.ClientErrors, visits.Refused, visits.Unrecognized, visits.Errors, visits.TimedOut}
+		if !slices.Equal(got, []int64{1, 6, 1, 3, 2, 1, 2, 1}) || all.Timed() != 5 || visits.AsLogged().Requests != all.Requests {
 			t.Errorf("for the analysis %+v, for metrics %+v", visits, all)
 		}
 	})

@@ -58,8 +58,10 @@ func play(fault Case, seed uint64) Outcome {
 	if fault.judgedInFirstWave() || fault == Identical && seed%2 == 1 {
 		settings.LowTraffic = starling.LowTrafficWait
 	}
-	r := &rollout{fleet: f, analysis: traffic.NewAnalysis(newRelease, settings), cells: map[string]*cell{}, heard: map[string]*starling.TrafficReport{}}
+	r := &rollout{fleet: f, cells: map[string]*cell{}, heard: map[string]*starling.TrafficReport{}}
 	r.goal.Stage, r.goal.Deadline, r.goal.Deploy.Strategy.Traffic = starling.StageActivate, clock(1e6), settings
+	r.goal.Deploy.Defaults = starling.LatestDefaults
+	r.analysis = traffic.NewAnalysis(newRelease, &r.goal.Deploy)
 	for r.now = start; r.now < 0; {
 		r.now = min(0, r.now+traffic.IdleInterval.Seconds())
 		r.serve(r.now)

@@ -18,15 +18,30 @@ type Analysis struct {
 	reports    map[string]*starling.TrafficReport // the last of each region
 	regions    map[string]*comparison
 	wave       wave
+
+	rules
+	// logged sees the same traffic through asLogged. It can end a wave that cannot wait, but never fails one. Nil with strict rules.
+	logged *Analysis
 }
 
-// NewAnalysis returns an analysis without evidence.
-func NewAnalysis(deployment string, settings *starling.TrafficAnalysis) *Analysis {
-	return &Analysis{deployment: deployment, settings: settings.WithDefaults(), regions: map[string]*comparison{}}
+// NewAnalysis returns an analysis without evidence. spec must have a traffic block.
+func NewAnalysis(deployment string, spec *starling.DeploySpec) *Analysis {
+	with := func(r rules) *Analysis {
+		return &Analysis{deployment: deployment, settings: spec.Strategy.Traffic.WithDefaults(), regions: map[string]*comparison{}, rules: r}
+	}
+	if starling.JudgesTrafficStrictly.AppliesTo(spec) {
+		return with(strictRules())
+	}
+	a := with(lenientRules())
+	a.logged = with(lenientRules())
+	return a
 }
 
 // Observe takes the present report of each region, and keeps the map. Reports may be nil or repeated.
 func (a *Analysis) Observe(reports map[string]*starling.TrafficReport, now time.Time) {
+	if a.logged != nil {
+		a.logged.Observe(asLogged(reports, a.deployment), now)
+	}
 	readings := make(map[string]reading, len(reports))
 	var everywhere starling.ReleaseTraffic
 	var ofWave reading
@@ -38,6 +53,9 @@ func (a *Analysis) Observe(reports map[string]*starling.TrafficReport, now time.
 			} else {
 				r.baseline = Add(r.baseline, t)
 			}
+		}
+		if !a.strict {
+			r.fresh.Total = withIntendedRefusalsServed(r.fresh.Total)
 		}
 		readings[region], everywhere = r, Add(everywhere, r.baseline)
 		if slices.Contains(a.wave.Regions, region) {
@@ -58,7 +76,7 @@ func (a *Analysis) Observe(reports map[string]*starling.TrafficReport, now time.
 			}
 		}
 		if a.regions[region] == nil {
-			a.regions[region] = newComparison()
+			a.regions[region] = newComparison(a.rules)
 		}
 		a.regions[region].observe(&r, a.settings.WarmUp.D(), now)
 	}
@@ -78,7 +96,7 @@ func (a *Analysis) harm(settled bool) (string, *reading) {
 		release = release.Add(c.sum.fresh.Total)
 	}
 	neverServed := settled && release.Errors == release.Requests && release.Errors >= totalFailureErrors
-	for _, region := range slices.Sorted(maps.Keys(a.regions)) {
+	for _, region := range a.regionNames() {
 		if c := a.regions[region]; c.suspect() {
 			if reason := c.harm(falseAlarmRate/float64(testsPerRegion*len(a.reports)), neverServed); reason != "" {
 				return "in region " + region + ", " + reason, &c.suspected
@@ -87,6 +105,8 @@ func (a *Analysis) harm(settled bool) (string, *reading) {
 	}
 	return "", nil
 }
+
+func (a *Analysis) regionNames() []string { return slices.Sorted(maps.Keys(a.regions)) }
 
 func (a *Analysis) suspect() bool {
 	for _, c := range a.regions {

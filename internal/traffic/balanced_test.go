@@ -23,7 +23,7 @@ const probePath = "/healthz"
 func normal(path string, _ time.Duration) (Result, time.Duration) {
 	switch path {
 	case "/wp-login.php", "/item/0":
-		return ClientError, time.Millisecond
+		return Unrecognized, time.Millisecond
 	case "/legacy":
 		return Failed, time.Millisecond
 	case "/report":
@@ -66,6 +66,12 @@ type site struct {
 	before, after []string // their paths, until and from the switch
 	checksBody    bool     // the balancer rejects the new release's successful probes
 	sticky        bool     // the first machine's visitors leave at the switch
+	namedProbes   bool     // the balancer has a known User-Agent, so its probes are not logged
+	probeLoad     int      // further requests a second for probePath, on each machine
+
+	defaults   starling.Defaults // 0: 5
+	deadline   time.Duration
+	lowTraffic string
 }
 
 type siteMachine struct {
@@ -79,7 +85,9 @@ type siteMachine struct {
 // deploy switches one machine in each wave, and then watches for two minutes. It returns the harm, and when the last wave ended.
 func (s site) deploy(seed uint64) (harm string, took time.Duration) {
 	rng, start := rand.New(rand.NewPCG(seed, 0)), time.Unix(1e9, 0)
-	now, a, merger := start.Add(-5*time.Minute), NewAnalysis("new", &starling.TrafficAnalysis{}), new(Merger)
+	spec, deadline := specWith(cmp.Or(s.defaults, starling.Defaults5)), start.Add(cmp.Or(s.deadline, starling.DefaultDeadline))
+	spec.Strategy.Traffic.LowTraffic = s.lowTraffic
+	now, a, merger := start.Add(-5*time.Minute), NewAnalysis("new", spec), new(Merger)
 	machines := make([]*siteMachine, s.machines)
 	for i := range machines {
 		machines[i] = &siteMachine{Meter: NewMeter(now)}
@@ -99,8 +107,11 @@ func (s site) deploy(seed uint64) (harm string, took time.Duration) {
 		m.Run("new")
 		m.switchedAt = now
 		for v := (starling.MetricVerdict{}); !v.State.Clears(); {
-			second(s.after)
-			if v = a.Verdict(Step{Index: i, Regions: []string{"eu"}, Healthy: i + 1, Settled: true, Baked: true}, now); v.State == starling.VerdictFailed {
+			if second(s.after); !now.Before(deadline) {
+				return fmt.Sprintf("wave %d: deadline", i+1), now.Sub(start)
+			}
+			spare := deadline.Sub(now) - time.Duration(len(machines)-1-i)*time.Minute
+			if v = a.Verdict(Step{Index: i, Regions: []string{"eu"}, Healthy: i + 1, Settled: true, Baked: true, Spare: spare}, now); v.State == starling.VerdictFailed {
 				return fmt.Sprintf("wave %d: %s", i+1, v.Reason), now.Sub(start)
 			}
 		}
@@ -123,6 +134,11 @@ func (s site) serve(rng *rand.Rand, machines []*siteMachine, paths []string, now
 		name, answer := release(m)
 		result, latency := answer(path, now.Sub(m.switchedAt))
 		m.routes.Count(&m.unread, name, Request{RouteOf("GET", path), path == probePath, result, time.Duration(float64(latency) * (0.8 + 0.4*rng.Float64()))})
+		if path == probePath {
+			if m.unread.LoggedProbes++; result == Failed || result == TimedOut {
+				m.unread.LoggedProbeErrors++
+			}
+		}
 		return result == Served && (name == "old" || !s.checksBody)
 	}
 	up := slices.DeleteFunc(slices.Clone(machines), func(m *siteMachine) bool { return m.failedInRow >= 3 })
@@ -138,6 +154,12 @@ func (s site) serve(rng *rand.Rand, machines []*siteMachine, paths []string, now
 				m.failedInRow = 0
 			}
 		}
+		if s.namedProbes {
+			m.unread.LoggedProbes, m.unread.LoggedProbeErrors = 0, 0
+		}
+		for range s.probeLoad {
+			ask(m, probePath)
+		}
 		name, _ := release(m)
 		m.Add(name, m.unread, now)
 		m.unread, reports[strconv.Itoa(i)] = counts{}, m.Report(now, false).Checked(1)
@@ -148,6 +170,7 @@ func (s site) serve(rng *rand.Rand, machines []*siteMachine, paths []string, now
 func TestVerdictsBehindALoadBalancer(t *testing.T) {
 	const mix = "/ / / / / /logo /logo /item/1 /item/2 /item/3 /item/0 /wp-login.php /report /legacy"
 	const stays, firstWave = "^$", "^wave 1: .*"
+	lenient := map[string]string{"404 except for a file": stays + "|nearly every request", "dropped for its answer": stays}
 	for name, c := range map[string]struct {
 		site
 		before, after, want string
@@ -155,8 +178,8 @@ func TestVerdictsBehindALoadBalancer(t *testing.T) {
 		"same":                           {site{old: normal, fresh: normal}, mix, mix, stays},
 		"slow to warm":                   {site{old: normal, fresh: stallsAtFirst}, "/", "/", stays},
 		"slower hotfix of 5xx":           {site{old: answers(Failed, probePath, "/logo"), fresh: takesTimes(9)}, mix, mix, stays},
-		"slower hotfix of 404":           {site{old: answers(ClientError, probePath, "/logo"), fresh: takesTimes(9)}, "/ / / /logo", "/ / / /logo", stays},
-		"hotfix of 404 shows old errors": {site{old: answers(ClientError, probePath), fresh: normal}, mix, mix, stays},
+		"slower hotfix of 404":           {site{old: answers(Unrecognized, probePath, "/logo"), fresh: takesTimes(9)}, "/ / / /logo", "/ / / /logo", stays},
+		"hotfix of 404 shows old errors": {site{old: answers(Unrecognized, probePath), fresh: normal}, mix, mix, stays},
 		"more slow pages":                {site{old: normal, fresh: normal}, mix, "/ /report /report", stays},
 		"a new slow page":                {site{old: normal, fresh: normal}, "/", "/ /report", stays},
 		"more failing pages":             {site{old: normal, fresh: normal}, mix, "/ / /legacy", stays},
@@ -164,12 +187,12 @@ func TestVerdictsBehindALoadBalancer(t *testing.T) {
 		"only a scanner":                 {site{old: normal, fresh: normal}, "/", "/wp-login.php", stays},
 		"visitors leave":                 {site{old: normal, fresh: normal, sticky: true}, "/", "/", stays},
 		"5xx":                            {site{old: normal, fresh: answers(Failed, probePath, "/wp-login.php")}, mix, mix, firstWave},
-		"404":                            {site{old: normal, fresh: answers(ClientError, probePath)}, mix, mix, firstWave + "4xx"},
-		"404 except for a file":          {site{old: normal, fresh: answers(ClientError, probePath, "/logo"), machines: 2}, mix, mix, firstWave + "4xx"},
+		"404":                            {site{old: normal, fresh: answers(Unrecognized, probePath)}, mix, mix, firstWave + "4xx"},
+		"404 except for a file":          {site{old: normal, fresh: answers(Unrecognized, probePath, "/logo"), machines: 2}, mix, mix, firstWave + "4xx"},
 		"errors after a scanner":         {site{old: normal, fresh: answers(Failed, probePath, "/")}, "/ / /item/1" + strings.Repeat(" /wp-login.php", 5), "/ / /item/1", "errors have risen"},
 		"hangs":                          {site{old: normal, fresh: answers(TimedOut, probePath)}, "/", "/", firstWave},
 		"slow":                           {site{old: normal, fresh: takesTimes(3)}, mix, mix, "latency|slower"},
-		"refuses probes":                 {site{old: normal, fresh: answers(ClientError, "/")}, "/", "/", firstWave + "health checks"},
+		"refuses probes":                 {site{old: normal, fresh: answers(Unrecognized, "/")}, "/", "/", firstWave + "health checks"},
 		"dropped for its answer":         {site{old: normal, fresh: normal, checksBody: true, machines: 2}, "/", "/", firstWave + "moved"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -177,8 +200,15 @@ func TestVerdictsBehindALoadBalancer(t *testing.T) {
 				s := c.site
 				s.before, s.after = strings.Fields(c.before), strings.Fields(c.after)
 				s.machines, s.rate = cmp.Or(s.machines, 1+int(seed%2)), []float64{30, 2}[seed/2%2]
-				if harm, took := s.deploy(seed); !regexp.MustCompile(c.want).MatchString(harm) {
-					t.Errorf("seed %d, %d machines, %g requests/s: %q after %s", seed, s.machines, s.rate, harm, took)
+				wants := map[starling.Defaults]string{starling.Defaults5: c.want}
+				if seed%8 < 4 { // each number of machines at each rate
+					wants[starling.Defaults4] = cmp.Or(lenient[name], c.want)
+				}
+				for defaults, want := range wants {
+					s.defaults = defaults
+					if harm, took := s.deploy(seed); !regexp.MustCompile(want).MatchString(harm) {
+						t.Errorf("defaults %d, seed %d, %d machines, %g requests/s: %q after %s", defaults, seed, s.machines, s.rate, harm, took)
+					}
 				}
 			}
 		})
@@ -189,7 +219,7 @@ func TestProbesAloneDelayNoWave(t *testing.T) {
 	if harm, took := (site{old: normal, fresh: normal, machines: 2}).deploy(0); harm != "" || took > 2*(quietIfUnused+time.Second) {
 		t.Errorf("a good release: %q after %s", harm, took)
 	}
-	if harm, _ := (site{old: normal, fresh: answers(ClientError), machines: 2}).deploy(0); !strings.HasPrefix(harm, "wave 1") {
+	if harm, _ := (site{old: normal, fresh: answers(Unrecognized), machines: 2}).deploy(0); !strings.HasPrefix(harm, "wave 1") {
 		t.Errorf("a release that refuses probes: %q", harm)
 	}
 }
@@ -207,7 +237,7 @@ func TestReleaseThatFailsItsFewVisitorsDoesNotPass(t *testing.T) {
 		{refused, 3, 60, starling.VerdictFailed},
 		{refused, 15, 1, starling.VerdictSkipped},
 	} {
-		now, a := time.Unix(1e9, 0), NewAnalysis("new", &starling.TrafficAnalysis{})
+		now, a := time.Unix(1e9, 0), NewAnalysis("new", specWith(starling.Defaults5))
 		r := starling.ReleaseTraffic{Deployment: "new", Machines: 1, Before: answered(30, time.Millisecond)}
 		var v starling.MetricVerdict
 		for s := int64(0); !v.State.Final(); s++ {

@@ -38,6 +38,7 @@ func (r *reading) accumulate(in *reading) {
 
 // comparison holds the tests of one set of machines.
 type comparison struct {
+	rules
 	signals    [5]signal // errors first
 	machines   int       // on the new release at switchedAt
 	switchedAt time.Time
@@ -51,8 +52,8 @@ type comparison struct {
 	proven   bool   // see provenAfter
 }
 
-func newComparison() *comparison {
-	return &comparison{signals: [5]signal{
+func newComparison(r rules) *comparison {
+	return &comparison{rules: r, signals: [5]signal{
 		{harm: "errors have risen"},
 		{harm: "more clients give up", subject: canceledRequests},
 		{harm: "pages that worked now answer with 4xx", subject: refusedRequests},
@@ -77,6 +78,8 @@ func (c *comparison) observe(in *reading, warmUp time.Duration, now time.Time) {
 	for i := range c.signals {
 		switch s := &c.signals[i]; {
 		case s.subject == failedRequests && c.sum.hidErrors():
+			s.suspend()
+		case s.subject == refusedRequests && !c.strict: // a release may remove some routes
 			s.suspend()
 		case s.subject == failedRequests, s.subject == refusedRequests:
 			s.observe(in, true, now)

@@ -79,6 +79,12 @@ func (b *balancer) probesFail() finding {
 	return nothing // visitors still arrive, so these probes do not route them
 }
 
+func (b *balancer) describeProbes() string {
+	now, before := b.failing.fresh.Total, b.failing.fresh.Before
+	return fmt.Sprintf("it fails the load balancer's health checks, and serves no visitors: %d of %d checks failed (before the switch: %d of %d)",
+		now.FailedProbes, now.Probes, before.FailedProbes, before.Probes)
+}
+
 // visitorsMoved tells a dropped release from one whose visitors have left, by the rise of the previous release's traffic.
 func (b *balancer) visitorsMoved(switchedAt time.Time) finding {
 	p := &b.idle
@@ -96,11 +102,9 @@ func (b *balancer) visitorsMoved(switchedAt time.Time) finding {
 
 func (c *comparison) droppedHarm() string {
 	switch b := &c.balancer; {
-	case c.warming:
+	case c.warming, !c.strict: // see unrecognizedProbes
 	case b.probesFail() == shown:
-		now, before := b.failing.fresh.Total, b.failing.fresh.Before
-		return fmt.Sprintf("it fails the load balancer's health checks, and serves no visitors: %d of %d checks failed (before the switch: %d of %d)",
-			now.FailedProbes, now.Probes, before.FailedProbes, before.Probes)
+		return b.describeProbes()
 	case b.visitorsMoved(c.switchedAt) == shown:
 		return fmt.Sprintf("its traffic has moved to the previous release: it served %d requests in %s instead of about %.0f; check why the load balancer avoids it",
 			served(b.idle.fresh.Total), b.idle.length().Round(time.Second), b.idle.expected(b.idle.fresh))

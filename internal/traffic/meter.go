@@ -121,7 +121,7 @@ func (m *Meter) Add(deployment string, c starling.TrafficCounts, now time.Time) 
 		return
 	}
 	r := m.releases[i]
-	if s := (slot{c, now, cmp.Or(r.readAt, now)}); c.Requests+c.Probes > 0 {
+	if s := (slot{c, now, cmp.Or(r.readAt, now)}); c.Requests+c.Probes+c.LoggedProbes > 0 {
 		r.total = r.total.Add(c)
 		r.recent = addToSlots(r.recent, s, 0, int(starling.RecentTraffic/slotLength))
 		r.history = addToSlots(r.history, s, slotRequests, historySlots)

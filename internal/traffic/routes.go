@@ -46,10 +46,11 @@ type Result int
 
 // The results.
 const (
-	Served      Result = iota
-	Incomplete         // the client left during a successful response
-	Canceled           // the client left early
-	ClientError        // status 4xx, or its equivalent in gRPC
+	Served       Result = iota
+	Incomplete          // the client left during a successful response
+	Canceled            // the client left early
+	Unrecognized        // status 400 or 404, or its equivalent in gRPC
+	ClientError         // any other 4xx or equivalent
 	Failed
 	TimedOut
 )
@@ -160,7 +161,9 @@ func (rs *Routes) Count(c *starling.TrafficCounts, release string, q Request) {
 		r.stats(q.Route).served = true
 	case known: // otherwise it may be a scanner's guess
 		c.Probes++
-		c.FailedProbes++
+		if c.FailedProbes++; q.Result == Unrecognized {
+			c.UnrecognizedProbes++
+		}
 	}
 }
 
@@ -177,6 +180,11 @@ func (r *releaseRoutes) countVisit(c *counts, q Request, known bool) {
 	case ClientError:
 		if c.ClientErrors++; known {
 			c.Refused++
+		}
+	case Unrecognized:
+		if c.ClientErrors++; known {
+			c.Refused++
+			c.Unrecognized++
 		}
 	case TimedOut:
 		c.Errors++

@@ -57,7 +57,7 @@ func (r *reading) hidErrors() bool {
 func (c *comparison) servesNobody(alpha float64) finding {
 	fresh, baseline, history := errorsOf(Unserved(c.sum.fresh.Total)), errorsOf(Unserved(c.sum.baseline.Total)), errorsOf(Unserved(c.sum.history()))
 	switch {
-	case c.proven, fresh.rate() < streakErrorRate:
+	case c.proven, fresh.rate() < streakErrorRate, fresh.events < float64(c.unservedToHold):
 		return nothing
 	case max(baseline.rate(), history.rate()) >= maxBaselineRate:
 		return nothing
@@ -97,7 +97,6 @@ func (c *comparison) observeUnserved(in *reading, now time.Time) {
 
 // failsItsFewVisitors reports whether a release that has had too few requests for any test has served none of them.
 func (a *Analysis) failsItsFewVisitors() bool {
-	const least = 3
 	var failed int64
 	for _, c := range a.regions {
 		if served(c.sum.fresh.Total) > 0 {
@@ -107,5 +106,5 @@ func (a *Analysis) failsItsFewVisitors() bool {
 			failed += Unserved(c.sum.fresh.Total).Errors
 		}
 	}
-	return failed >= least
+	return failed >= a.unservedToFail
 }

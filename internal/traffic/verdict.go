@@ -24,6 +24,8 @@ type Step struct {
 	Healthy int  // machines of these regions that run the release
 	Settled bool // all machines of the wave have switched
 	Baked   bool
+	// Spare is the time until the deadline that later waves do not need. It may be negative.
+	Spare time.Duration
 }
 
 // wave is the evidence since the last step that has added machines settled.
@@ -69,7 +71,7 @@ func (a *Analysis) Verdict(s Step, now time.Time) starling.MetricVerdict {
 		return starling.MetricVerdict{State: starling.VerdictMeasuring, Reason: "machines are switching"}
 	}
 	if w.comparison == nil || s.Index != w.Index && (s.Healthy != w.Healthy || !slices.Equal(s.Regions, w.Regions)) {
-		*w = wave{Step: s, comparison: newComparison(), began: now, lastRequest: now}
+		*w = wave{Step: s, comparison: newComparison(a.rules), began: now, lastRequest: now}
 		a.Observe(a.reports, now)
 	}
 	w.Step = s
@@ -79,6 +81,11 @@ func (a *Analysis) Verdict(s Step, now time.Time) starling.MetricVerdict {
 		state = starling.VerdictGood
 	} else if !s.Baked && state == starling.VerdictSkipped {
 		state = starling.VerdictUnknown
+	}
+	if a.logged != nil {
+		if v := a.logged.Verdict(s, now); v.State.Clears() && w.cannotWait(state, now) {
+			return v
+		}
 	}
 	if missing := s.Healthy - w.sum.fresh.Machines; missing > 0 && state != starling.VerdictMeasuring {
 		reason += fmt.Sprintf("; no data from %d of %d machines, whose agent or cell speaker may be too old", missing, s.Healthy)
@@ -99,6 +106,8 @@ func (a *Analysis) progress(now time.Time) (starling.VerdictState, string) {
 		return starling.VerdictSkipped, "no machine of this wave runs the release"
 	case waited >= longestWait(a.settings) && a.failsItsFewVisitors():
 		return starling.VerdictFailed, "no request has succeeded: " + w.sum.String()
+	case waited >= a.settings.WarmUp.D()+a.settings.Patience.D() && a.unrecognizedProbes() != "":
+		return starling.VerdictFailed, a.unrecognizedProbes()
 	case a.suspect():
 		over, why = waited >= longestWait(a.settings), "it may be worse, but the evidence is too weak: "+w.sum.String()
 	case w.passed && w.sum.endsOutage():

@@ -26,6 +26,7 @@ const (
 	CachesCargoBuilds
 	OmitsVersionControl
 	KeepsBusyProcesses
+	JudgesTrafficStrictly
 	CutsSmallChunks
 	ConvergesWhileCordoned
 	behaviourCount
@@ -76,6 +77,8 @@ var behaviours = [behaviourCount]struct {
 		change: "a hook whose worker is lost while it runs fails the deployment, instead of running again"},
 	KeepsBusyProcesses: {since: Defaults5, affects: hasProxy,
 		change: "a process whose health checks only time out keeps its clients"},
+	JudgesTrafficStrictly: {since: Defaults5, affects: hasTraffic,
+		change: "traffic analysis never counts probes, and also fails a release for 401 or 403, or for being unready after warm_up"},
 	CachesCargoBuilds: {since: Defaults5, affects: noApp,
 		change: "Cargo keeps compiled dependencies in the build cache, and target holds only final artifacts"},
 	OmitsVersionControl: {since: Defaults5, affects: hasNoContainer,
@@ -92,6 +95,7 @@ func hasNoSwitch(d *DeploySpec) bool      { return d.Switch == "" && d.Container
 func hasMemoryLimit(d *DeploySpec) bool   { return d.LimitsOrNone().MemoryMB > 0 }
 func hasWorkerHooks(d *DeploySpec) bool   { return d.Hooks.Once() }
 func hasProxy(d *DeploySpec) bool         { return d.Switch == SwitchProxy }
+func hasTraffic(d *DeploySpec) bool       { return d.Strategy.Traffic != nil }
 func hasContainer(d *DeploySpec) bool     { return d.Container != nil }
 func hasNoContainer(d *DeploySpec) bool   { return d.Container == nil }
 func hasRestartAfter(d *DeploySpec) bool  { return d.Health != nil && d.Health.RestartAfter != 0 }

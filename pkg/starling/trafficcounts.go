@@ -47,6 +47,8 @@ type TrafficCounts struct {
 	// ClientErrors are responses with status 4xx. Refused are those of them whose route has been served before.
 	ClientErrors int64 `json:"client_errors,omitempty"`
 	Refused      int64 `json:"refused,omitempty"`
+	// Unrecognized are the Refused with status 400 or 404, which is rarely intended. Agents up to 0.5.0 report none.
+	Unrecognized int64 `json:"unrecognized,omitempty"`
 	// TimedOut are the Errors that had no response in time.
 	TimedOut int64 `json:"timed_out,omitempty"`
 	// UsualErrors and UsualLatency are the Errors and timed responses that were no worse than their route's under the previous release.
@@ -56,6 +58,8 @@ type TrafficCounts struct {
 	// Probes are the health checks of load balancers. They are not among the Requests.
 	Probes       int64 `json:"probes,omitempty"`
 	FailedProbes int64 `json:"failed_probes,omitempty"`
+	// UnrecognizedProbes are the FailedProbes with status 400 or 404.
+	UnrecognizedProbes int64 `json:"unrecognized_probes,omitempty"`
 	// LoggedProbes are those that metrics and the access log show as requests, and LoggedProbeErrors as errors.
 	LoggedProbes      int64 `json:"logged_probes,omitempty"`
 	LoggedProbeErrors int64 `json:"logged_probe_errors,omitempty"`
@@ -71,7 +75,7 @@ func (c TrafficCounts) Add(o TrafficCounts) TrafficCounts { return c.combine(o, 
 
 // Since returns what a counter has counted since an earlier reading, or nothing if it was reset in between.
 func (c TrafficCounts) Since(earlier TrafficCounts) TrafficCounts {
-	if d := c.combine(earlier, -1); d.Requests+d.Probes > 0 && d.valid() {
+	if d := c.combine(earlier, -1); d.Requests+d.Probes+d.LoggedProbes > 0 && d.valid() {
 		return d
 	}
 	return TrafficCounts{}
@@ -91,11 +95,13 @@ func (c TrafficCounts) combine(o TrafficCounts, sign int64) TrafficCounts {
 	c.Canceled += sign * o.Canceled
 	c.ClientErrors += sign * o.ClientErrors
 	c.Refused += sign * o.Refused
+	c.Unrecognized += sign * o.Unrecognized
 	c.TimedOut += sign * o.TimedOut
 	c.UsualErrors += sign * o.UsualErrors
 	c.UsualLatency += sign * o.UsualLatency
 	c.Probes += sign * o.Probes
 	c.FailedProbes += sign * o.FailedProbes
+	c.UnrecognizedProbes += sign * o.UnrecognizedProbes
 	c.LoggedProbes += sign * o.LoggedProbes
 	c.LoggedProbeErrors += sign * o.LoggedProbeErrors
 	return c
@@ -107,6 +113,7 @@ func (c TrafficCounts) valid() bool {
 		{c.ClientErrors, c.Requests - c.Errors}, {c.Refused, c.ClientErrors}, {c.TimedOut, c.Errors}, {c.UsualErrors, c.Errors},
 		{c.Probes, maxTrafficCount}, {c.FailedProbes, c.Probes}, {int64(len(c.Latency)), LatencyBuckets},
 		{c.LoggedProbes, maxTrafficCount}, {c.LoggedProbeErrors, c.LoggedProbes},
+		{c.Unrecognized, c.Refused}, {c.UnrecognizedProbes, c.FailedProbes},
 	} {
 		if n.part < 0 || n.part > n.whole {
 			return false

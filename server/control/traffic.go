@@ -43,7 +43,7 @@ type analysis struct {
 func (c *Deciding) observeTraffic() *analysis {
 	a := c.decider.analyses[c.Dep.ID]
 	if a == nil {
-		a = &analysis{Analysis: traffic.NewAnalysis(c.Dep.ID, c.Dep.Spec.Deploy.Strategy.Traffic), wave: c.Dep.Wave}
+		a = &analysis{Analysis: traffic.NewAnalysis(c.Dep.ID, &c.Dep.Spec.Deploy), wave: c.Dep.Wave}
 		c.decider.analyses[c.Dep.ID] = a
 	}
 	reports := map[string]*starling.TrafficReport{}
@@ -68,7 +68,7 @@ func (c *Deciding) analyseTraffic(settled, baked bool) (failure string) {
 	if reason := c.failingMachines(&watch{}); reason != "" {
 		return reason
 	}
-	step := traffic.Step{Index: d.Wave, Regions: d.Step().Regions, Settled: settled, Baked: baked}
+	step := traffic.Step{Index: d.Wave, Regions: d.Step().Regions, Settled: settled, Baked: baked, Spare: c.spareTime()}
 	for _, region := range step.Regions {
 		if r, ok := c.report(region); ok {
 			step.Healthy += r.Counts.Healthy
@@ -93,6 +93,18 @@ func (c *Deciding) analyseTraffic(settled, baked bool) (failure string) {
 		return "metric " + d.VerdictText(v)
 	}
 	return ""
+}
+
+// spareTime returns the time until the deadline, less what the later steps take if each uses up its patience.
+func (c *Deciding) spareTime() time.Duration {
+	spec, spare := &c.Dep.Spec.Deploy, c.Dep.Deadline.Sub(c.Obs.Now)
+	each := spec.HealthWindow() + max(spec.Strategy.Traffic.WithDefaults().Patience.D(), spec.Strategy.Bake.D(), spec.Strategy.MetricsTake())
+	for _, step := range c.Dep.Steps() {
+		if step.Index > c.Dep.Wave {
+			spare -= each
+		}
+	}
+	return spare
 }
 
 // whyTrafficWaits continues the text of an unknown traffic verdict.

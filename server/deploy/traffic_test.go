@@ -96,6 +96,17 @@ func TestTrafficWithoutData(t *testing.T) {
 	}
 }
 
+func TestProbesEndWavesBeforeTheDeadlineBelowDefaults5(t *testing.T) {
+	for defaults, want := range map[starling.Defaults]starling.Phase{starling.Defaults4: starling.PhaseSucceeded, starling.Defaults5: starling.PhaseFailed} {
+		s := servertest.NewServing(t, nil, unchanged)
+		s.Release("v1")
+		s.Edit(func(d *starling.DeploySpec) { d.Defaults, d.Deadline = defaults, starling.Duration(25*time.Second) })
+		s.Requests, s.Probes = 1, 100
+		s.Begin("v2")
+		s.Await("v2", want)
+	}
+}
+
 func TestTrafficVerdictsAreBoundedAcrossElections(t *testing.T) {
 	s := secondRollout(t, waitForTraffic)
 	s.Requests = 0

@@ -21,6 +21,7 @@ type Serving struct {
 	*ServingRegion // the app's home
 	Regions        []*ServingRegion
 	Requests       int64 // of a machine in one tick
+	Probes         int64 // further requests for the health path
 	OldAgents      bool  // machines report no traffic
 	// Faults says how the artifact with a name behaves on a machine. Other artifacts work.
 	Faults map[string]func(region, machine string) Fault
@@ -230,7 +231,8 @@ func (s *Serving) serve(r *ServingRegion, m *servingMachine, g *starling.Goal) s
 		report.State, report.Fault = starling.MachineFailed, f.Machine
 	}
 	failed := int64(f.ErrorRate * float64(s.Requests))
-	m.meter.Add(m.running.Deployment, starling.TrafficCounts{Requests: s.Requests, Errors: failed, Latency: []int64{0, s.Requests - failed}}, r.Clock.Now())
+	counts := starling.TrafficCounts{Requests: s.Requests, Errors: failed, Latency: []int64{0, s.Requests - failed}, Probes: s.Probes, LoggedProbes: s.Probes}
+	m.meter.Add(m.running.Deployment, counts, r.Clock.Now())
 	if !s.OldAgents {
 		report.Traffic = m.meter.Report(r.Clock.Now(), f.Crashed)
 	}

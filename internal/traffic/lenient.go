@@ -1,0 +1,66 @@
+package traffic
+
+import (
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// rules say how an analysis treats evidence that a good release can produce too.
+//
+// With lenient rules, such evidence holds a wave for a limited time, or is ignored. They are for apps without
+// starling.JudgesTrafficStrictly, whose deployments were written for an analysis that knew neither 4xx nor probes.
+type rules struct {
+	strict bool
+	// Of requests to a release that has served none: so many hold its wave, and so many fail it after longestWait.
+	unservedToHold, unservedToFail int64
+}
+
+func strictRules() rules  { return rules{strict: true, unservedToHold: 1, unservedToFail: 3} }
+func lenientRules() rules { return rules{unservedToHold: 2, unservedToFail: streakErrors} }
+
+// withIntendedRefusalsServed counts the refusals that a release may intend, such as those of a new login, as successes.
+func withIntendedRefusalsServed(c counts) counts {
+	c.ClientErrors, c.Refused = c.ClientErrors-c.Refused+c.Unrecognized, c.Unrecognized
+	return c
+}
+
+// asLogged returns reports in which probes are requests, and 4xx are successes. Neither is timed, so a region in which
+// they are most of the deployment's requests has no latency to compare with.
+func asLogged(reports map[string]*starling.TrafficReport, deployment string) map[string]*starling.TrafficReport {
+	out := make(map[string]*starling.TrafficReport, len(reports))
+	for region, report := range reports {
+		if out[region] = nil; report == nil {
+			continue
+		}
+		recent, releases := report.Of(deployment).Recent.AsLogged(), slices.Clone(report.Releases)
+		for i := range releases {
+			t := &releases[i]
+			t.Total, t.Recent, t.Before, t.RateBefore = t.Total.AsLogged(), t.Recent.AsLogged(), t.Before.AsLogged(), 0
+			if 2*recent.Timed() < recent.Requests {
+				t.Before.Latency = nil
+			}
+		}
+		out[region] = &starling.TrafficReport{Stream: report.Stream, Releases: releases}
+	}
+	return out
+}
+
+// cannotWait reports whether visitors have not decided a wave within its patience, or within half of the spare time.
+// The other half is left to the rest of the deployment.
+func (w *wave) cannotWait(state starling.VerdictState, now time.Time) bool {
+	return state == starling.VerdictUnknown || state == starling.VerdictMeasuring && now.Sub(w.began) >= w.Spare
+}
+
+// unrecognizedProbes describes a release that still answers the balancer's probes with 400 or 404, or returns "".
+// One that is merely not ready answers otherwise.
+func (a *Analysis) unrecognizedProbes() string {
+	for _, region := range a.regionNames() {
+		b := &a.regions[region].balancer
+		if p := b.failing.fresh.Total; b.probesFail() == shown && 2*p.UnrecognizedProbes > p.FailedProbes {
+			return "in region " + region + ", " + b.describeProbes()
+		}
+	}
+	return ""
+}
