@@ -12,7 +12,7 @@
 //   - pool.go: the backends, how one is chosen, and how requests wait while there is none. dial.go: connecting to one.
 //   - conn.go: a TCP connection that tells a reset from a close. tcp.go: plain TCP and upgraded connections.
 //   - http1.go: a client's HTTP/1 connection. http1exchange.go: one request and its response.
-//     http1head.go, http1fields.go, http1body.go: their syntax. spool.go: buffered request bodies.
+//     http1head.go, http1fields.go, http1framing.go, http1body.go: their syntax. spool.go: buffered request bodies.
 //   - http2.go: a client's HTTP/2 connection and its routing. http2peer.go: frames. http2stream.go: flow control.
 //     http2states.go, http2message.go: the rules for closed streams and for messages.
 //   - origin.go: the client's address, forwarding headers and the PROXY protocol.

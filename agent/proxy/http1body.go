@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"strings"
@@ -29,44 +30,58 @@ const (
 	inData
 	inDataEnd
 	inTrailerStart
-	inTrailerName
-	inTrailerValue
+	inTrailers
 	inLineFeed
 	atEnd
 )
 
-// body finds the end of a message's body, without changing it.
+// body finds the end of a message's body. It repairs chunk framing, and never changes the content.
 type body struct {
-	kind bodyKind
-	left int64 // of the body, or of the chunk
+	kind     bodyKind
+	left     int64 // of the body, or of the chunk
+	response bool  // see framing.response
 
 	state, afterLine chunkState
+	trailers         []byte // held until they are complete; at most maxHeadBytes
 }
 
 func (b *body) done() bool {
 	return b.kind == counted && b.left == 0 || b.kind == chunked && b.state == atEnd
 }
 
-// scan returns how many of the next bytes belong to the body. With an error, it is those before the malformed one.
-func (b *body) scan(next []byte) (n int, err error) {
+// scan returns how many of the next bytes belong to the body, and what to forward for them.
+// With an error, it is those before the malformed one.
+func (b *body) scan(next []byte) (forward []byte, n int, err error) {
 	switch b.kind {
 	case untilClose:
-		return len(next), nil
+		return next, len(next), nil
 	case counted:
-		return b.take(len(next)), nil
+		n = b.take(len(next))
+		return next[:n], n, nil
 	}
-	for n < len(next) && b.state != atEnd {
+	unchanged := 0 // next[unchanged:n] follows forward
+	for n < len(next) && b.state != atEnd && err == nil {
 		if b.state == inData {
 			if n += b.take(len(next) - n); b.left == 0 {
 				b.state = inDataEnd
 			}
-		} else if b.step(next[n]) {
+			continue
+		}
+		switch v := b.step(next[n]); {
+		case v.refused:
+			err = errBadChunk
+		case v.replaced:
+			forward = append(append(forward, next[unchanged:n]...), v.with...)
 			n++
-		} else {
-			return n, errBadChunk
+			unchanged = n
+		default:
+			n++
 		}
 	}
-	return n, nil
+	if len(forward) == 0 {
+		return next[unchanged:n], n, err
+	}
+	return append(forward, next[unchanged:n]...), n, err
 }
 
 func (b *body) take(available int) int {
@@ -75,19 +90,26 @@ func (b *body) take(available int) int {
 	return int(n)
 }
 
-// step accepts one byte outside a chunk's data. Lines must end with CRLF: if the app read a bare LF differently,
-// a client could hide a request from the proxy.
-func (b *body) step(c byte) bool {
-	endLine := func(next chunkState) bool {
-		b.state, b.afterLine = inLineFeed, next
-		return c == '\r'
-	}
+// verdict is what happens to one byte of chunk framing. By default it is forwarded.
+type verdict struct {
+	refused, replaced bool
+	with              string
+}
+
+func forwardIf(ok bool) verdict   { return verdict{refused: !ok} }
+func replace(with string) verdict { return verdict{replaced: true, with: with} }
+
+// step takes one byte outside a chunk's data.
+func (b *body) step(c byte) verdict {
 	switch b.state {
 	case inLineFeed:
+		if c == '\r' && b.response {
+			return replace("")
+		}
 		b.state = b.afterLine
-		return c == '\n'
+		return forwardIf(c == '\n')
 	case inDataEnd:
-		return endLine(inSizeStart)
+		return b.endLine(c, inSizeStart)
 	case inSizeStart, inSize:
 		if digit := strings.IndexByte("0123456789abcdefABCDEF", c); digit >= 0 {
 			if digit > 15 {
@@ -95,43 +117,52 @@ func (b *body) step(c byte) bool {
 			}
 			fits := b.left < 1<<58
 			b.state, b.left = inSize, b.left<<4|int64(digit)
-			return fits
+			return forwardIf(fits)
 		}
 		if b.state == inSizeStart {
-			return false
+			return verdict{replaced: true, refused: !b.response || !isBlank(c) && c != '+'}
 		}
 		b.state = afterSize
 	case inTrailerStart:
-		if c == '\r' {
-			return endLine(atEnd)
+		if isLineEnd(c) {
+			return b.endLine(c, atEnd)
 		}
-		b.state = inTrailerName
-		return isNameByte(c)
-	case inTrailerName:
-		if c == ':' {
-			b.state = inTrailerValue
-		}
-		return c == ':' || isNameByte(c)
-	case inTrailerValue:
-		if c == '\r' {
-			return endLine(inTrailerStart)
-		}
-		return c != '\n' && c != 0
+		b.state, b.trailers = inTrailers, []byte("\r\n") // in place of a head's first line
+		return b.stepTrailers(c)
+	case inTrailers:
+		return b.stepTrailers(c)
 	}
 	switch {
-	case c != '\r', b.state == inQuotes, b.state == inEscape:
+	case !isLineEnd(c):
 		return b.stepExtension(c)
+	case b.state == inQuotes, b.state == inEscape: // some parsers read on until the closing quote
+		return forwardIf(false)
 	case b.left > 0:
-		return endLine(inData)
+		return b.endLine(c, inData)
 	}
-	return endLine(inTrailerStart)
+	return b.endLine(c, inTrailerStart)
 }
 
-// stepExtension accepts one byte between a chunk's size and the end of its line.
-func (b *body) stepExtension(c byte) bool {
+func isLineEnd(c byte) bool { return c == '\r' || c == '\n' }
+
+// endLine takes the first byte of a line's end. A request's lines must end with CRLF: if a load balancer
+// has read a bare LF differently, a client could hide a request from it.
+func (b *body) endLine(c byte, next chunkState) verdict {
+	if c == '\n' && b.response {
+		b.state = next
+		return replace("\r\n")
+	}
+	b.state, b.afterLine = inLineFeed, next
+	return forwardIf(c == '\r')
+}
+
+// stepExtension takes one byte between a chunk's size and the end of its line.
+func (b *body) stepExtension(c byte) verdict {
 	switch {
 	case b.state == afterSize && c != ';':
-		return isBlank(c)
+		return forwardIf(isBlank(c))
+	case c < ' ' && c != '\t', c == 0x7f:
+		return replace("")
 	case b.state == afterSize, b.state == inQuotes && c == '"':
 		b.state = inExtension
 	case b.state == inEscape, c == '"':
@@ -139,13 +170,38 @@ func (b *body) stepExtension(c byte) bool {
 	case b.state == inQuotes && c == '\\':
 		b.state = inEscape
 	}
-	return c == '\t' || c >= ' ' && c != 0x7f
+	return verdict{}
+}
+
+// stepTrailers holds the trailers until their empty line, and then repairs them like a head.
+// In a request, a line that is no header could be the start of the next request.
+func (b *body) stepTrailers(c byte) verdict {
+	before := b.trailers
+	switch b.trailers = append(before, c); {
+	case len(b.trailers) > maxHeadBytes, c == '\n' && !b.response && before[len(before)-1] != '\r':
+		return forwardIf(false)
+	case c != '\n' || !bytes.HasSuffix(bytes.TrimRight(before, "\r"), []byte("\n")):
+		return replace("")
+	}
+	var s headScanner
+	s.start(b.trailers)
+	repaired := b.trailers[:0]
+	for h, more := s.next(); more; h, more = s.next() {
+		if !h.nonASCII {
+			repaired = append(repaired, h.raw...)
+		}
+	}
+	if !b.response && (s.bareCR || s.skipped) {
+		return forwardIf(false)
+	}
+	b.state, b.trailers = atEnd, nil
+	return replace(string(appendLine(repaired)))
 }
 
 // accepts reports whether scan would succeed.
 func (b *body) accepts(next []byte) bool {
 	trial := *b
-	_, err := trial.scan(next)
+	_, _, err := trial.scan(next)
 	return err == nil
 }
 
@@ -153,11 +209,11 @@ func (b *body) accepts(next []byte) bool {
 // It sends nothing if a malformed chunk has arrived with the head.
 func copyBody(to io.Writer, from *conn, head []byte, b *body) error {
 	if len(head) > 0 {
-		n, err := b.scan(from.unread) // a small message takes one write
+		forward, n, err := b.scan(from.unread) // a small message takes one write
 		if err != nil {
 			return err
 		}
-		_, writeErr := to.Write(append(head, from.unread[:n]...))
+		_, writeErr := to.Write(append(head, forward...))
 		if from.consume(n); writeErr != nil {
 			return writeError{writeErr}
 		}
@@ -167,8 +223,8 @@ func copyBody(to io.Writer, from *conn, head []byte, b *body) error {
 		if err != nil {
 			return err
 		}
-		n, err := b.scan(next)
-		_, writeErr := to.Write(next[:n])
+		forward, n, err := b.scan(next)
+		_, writeErr := to.Write(forward)
 		if from.consume(n); writeErr != nil {
 			return writeError{writeErr}
 		} else if err != nil {

@@ -3,25 +3,28 @@ package proxy
 import (
 	"iter"
 	"slices"
-	"strconv"
 	"strings"
+	"unicode"
 
 	"golang.org/x/net/http/httpguts"
 )
 
 // field is one header.
 type field struct {
-	raw         string // one line with CRLF: as it was received, if that was well-formed
-	name, value string // the name is in lower case
-	folded      bool
+	raw            string // one line with CRLF: as it was received, if that was well-formed
+	name, value    string // the name is in lower case
+	folded, hadNUL bool   // each has become a space
+	nonASCII       bool   // in the name
 }
 
-// headScanner splits a head into headers, and repairs them as RFC 9112 allows in sections 2.2, 5.1 and 5.2.
+// headScanner splits a head into headers, and repairs them as RFC 9112 allows in sections 2.2, 5.1 and 5.2,
+// and RFC 9110 in section 5.5. It notes the repairs that could hide a second message.
 type headScanner struct {
 	text    strings.Builder // a copy of the head and then the names in lower case, so that all take one allocation
 	rest    string
-	badByte bool // NUL or a bare CR
-	badName bool // white space before a colon was removed, or a line that is no header was skipped
+	bareCR  bool // was removed, or has become a space
+	gap     bool // white space before a colon was removed
+	skipped bool // a line that is no header
 }
 
 // start returns the first line without its end.
@@ -29,16 +32,18 @@ func (s *headScanner) start(head []byte) string {
 	s.text.Grow(len(head) + min(len(head), 512))
 	s.text.Write(head)
 	s.rest = s.text.String()
-	s.badByte = strings.IndexByte(s.rest, 0) >= 0
 	line, _ := s.line()
 	return line
 }
 
-// line returns the next line without and with its end.
+// line returns the next line without its end. raw has the end, and is empty if the line was changed.
 func (s *headScanner) line() (line, raw string) {
 	raw = s.rest[:strings.IndexByte(s.rest, '\n')+1]
 	line, s.rest = trimLineEnd(raw), s.rest[len(raw):]
-	s.badByte = s.badByte || strings.IndexByte(line, '\r') >= 0
+	if strings.IndexByte(line, '\r') >= 0 {
+		s.bareCR = true
+		return strings.ReplaceAll(strings.Trim(line, "\r"), "\r", " "), ""
+	}
 	return line, raw
 }
 
@@ -60,36 +65,55 @@ func (s *headScanner) next() (field, bool) {
 		if folded {
 			line = s.unfold(line)
 		}
-		name := s.lowerName(line)
+		name, nonASCII := s.lowerName(line)
 		gap, value, hasColon := strings.Cut(line[len(name):], ":")
 		if name == "" || !hasColon || trimBlanks(gap) != "" {
-			s.badName = true
+			s.skipped = true
 			continue
 		}
-		if folded || gap != "" || len(raw) != len(line)+len("\r\n") {
-			raw, s.badName = line[:len(name)]+":"+value+"\r\n", s.badName || gap != ""
+		hadNUL := strings.IndexByte(value, 0) >= 0
+		if hadNUL {
+			value = strings.ReplaceAll(value, "\x00", " ")
 		}
-		return field{raw, name, trimBlanks(value), folded}, true
+		if folded || hadNUL || gap != "" || len(raw) != len(line)+len("\r\n") {
+			raw, s.gap = line[:len(name)]+":"+value+"\r\n", s.gap || gap != ""
+		}
+		return field{raw, name, trimBlanks(value), folded, hadNUL, nonASCII}, true
 	}
 	return field{}, false
 }
 
-// lowerName returns the name at the start of a line.
-func (s *headScanner) lowerName(line string) string {
+// lowerName returns the name at the start of a line. It allows more than a token does.
+func (s *headScanner) lowerName(line string) (lower string, nonASCII bool) {
 	name := make([]byte, 0, 64)
-	for i := 0; i < len(line) && isNameByte(line[i]); i++ {
+	for i := 0; i < len(line) && line[i] > ' ' && line[i] != ':'; i++ {
 		c := line[i]
 		if 'A' <= c && c <= 'Z' {
 			c += 'a' - 'A'
 		}
-		name = append(name, c)
+		name, nonASCII = append(name, c), nonASCII || c > '~'
 	}
 	s.text.Write(name)
-	return s.text.String()[s.text.Len()-len(name):]
+	return s.text.String()[s.text.Len()-len(name):], nonASCII
 }
 
-// isNameByte allows more than a token does, but nothing that a receiver could trim or convert to a letter.
-func isNameByte(c byte) bool { return ' ' < c && c < 0x7f && c != ':' }
+// asciiName returns the name that a receiver could read if it converts case or trims white space by Unicode's rules.
+func asciiName(name string) string {
+	return strings.Map(func(r rune) rune {
+		if r = unicode.ToLower(unicode.ToUpper(r)); r > '~' {
+			return -1
+		}
+		return r
+	}, name)
+}
+
+// isVisible reports whether s is not empty, and has only visible ASCII characters.
+func isVisible(s string) bool {
+	return s != "" && !strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r > '~' })
+}
+
+// with returns the header's line with another value.
+func (h field) with(value string) string { return h.raw[:len(h.name)] + ": " + value + "\r\n" }
 
 func isBlank(c byte) bool { return c == ' ' || c == '\t' }
 
@@ -125,82 +149,4 @@ func withoutFields(head []byte, names ...string) []byte {
 		}
 	}
 	return out
-}
-
-// framing collects the headers that delimit a message and decide whether its connection is kept (RFC 9112, section 6).
-type framing struct {
-	length                  int64
-	hasLength, hasCoding    bool
-	badLength, badCoding    bool
-	hasChunked, endsChunked bool
-	close, keepAlive        bool
-}
-
-// add returns the line to forward, which is empty for a repeated length.
-func (f *framing) add(h field) string {
-	switch h.name {
-	case "content-length":
-		return f.addLengths(h)
-	case "transfer-encoding":
-		f.addCodings(h.value)
-	case "connection":
-		f.close, f.keepAlive = f.close || hasToken(h.value, "close"), f.keepAlive || hasToken(h.value, "keep-alive")
-	}
-	return h.raw
-}
-
-func (f *framing) addLengths(h field) string {
-	repeated := f.hasLength
-	for value := range strings.SplitSeq(h.value, ",") {
-		n, err := strconv.ParseUint(trimBlanks(value), 10, 63)
-		if err != nil || f.hasLength && f.length != int64(n) {
-			f.badLength = true
-		}
-		f.length, f.hasLength = int64(n), true
-	}
-	if repeated {
-		return ""
-	}
-	if first, _, isList := strings.Cut(h.raw, ","); isList {
-		return first + "\r\n"
-	}
-	return h.raw
-}
-
-// redundantCoding reports whether a response's Transfer-Encoding header adds nothing. In RFC 2616, identity means no coding.
-// An app that relays another server's headers repeats chunked.
-func (f *framing) redundantCoding(value string) bool {
-	return strings.EqualFold(value, "identity") || f.endsChunked && strings.EqualFold(value, "chunked")
-}
-
-func (f *framing) addCodings(list string) {
-	for coding := range strings.SplitSeq(list, ",") {
-		name, parameters, hasParameters := strings.Cut(coding, ";")
-		name = trimBlanks(name)
-		f.endsChunked = strings.EqualFold(name, "chunked")
-		openQuote := strings.Count(parameters, `"`)%2 != 0 || strings.Contains(parameters, `\`) // it could include the next coding
-		if !isToken(name) || openQuote || f.endsChunked && (f.hasChunked || hasParameters) {
-			f.badCoding = true
-		}
-		f.hasCoding, f.hasChunked = true, f.hasChunked || f.endsChunked
-	}
-}
-
-// body returns false if the headers can be read in more than one way. Without any, the body is of the given kind.
-func (f *framing) body(version string, otherwise bodyKind) (b body, ok bool) {
-	switch {
-	case f.badCoding, f.hasCoding && version == "HTTP/1.0":
-		return b, false
-	case f.endsChunked:
-		return body{kind: chunked}, true
-	case f.hasCoding:
-		return body{kind: untilClose}, otherwise == untilClose
-	case f.hasLength:
-		return body{left: f.length}, !f.badLength
-	}
-	return body{kind: otherwise}, true
-}
-
-func (f *framing) persistent(version string) bool {
-	return !f.close && (version != "HTTP/1.0" || f.keepAlive)
 }

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"bufio"
+	"errors"
 	"io"
 	"net"
 	"strings"
@@ -15,7 +16,9 @@ const (
 	putHead      = "PUT / HTTP/1.1\r\nHost: a\r\n"
 	okHead       = "HTTP/1.1 200 OK\r\nDate: d\r\n"
 	chunkedField = "Transfer-Encoding: chunked\r\n"
-	inChunks     = chunkedField + "\r\n2\r\nok\r\n0\r\n\r\n"
+	chunks       = "\r\n2\r\nok\r\n0\r\n\r\n"
+	inChunks     = chunkedField + chunks
+	lastChunk    = chunkedField + "\r\n0\r\n"
 	withLength   = "Content-Length: 2\r\n\r\nok"
 
 	// Outcomes other than a repaired message.
@@ -31,48 +34,74 @@ func framingCases(start string, cases map[string]string) map[string]string {
 		cases[start+rest] = asSent
 	}
 	for rest, want := range map[string]string{
-		"Content-Length: 2\r\n" + withLength: withLength,
-		"Content-Length: 2, 2\r\n\r\nok":     withLength,
-		"Content-Length: 2\n\nok":            withLength,
-		"Content-Length: 1\r\n" + inChunks:   inChunks,
-		"A: b\r\n\tc\n d\r\n" + withLength:   "A: b c d\r\n" + withLength,
+		"Content-Length: 2\r\n" + withLength:                      withLength,
+		"Content-Length: 2, 2\r\n\r\nok":                          withLength,
+		"Content-Length: 2\n\nok":                                 withLength,
+		"Content-Length: 1\r\n" + inChunks:                        inChunks,
+		"A: b\r\n\tc\n d\r\n" + withLength:                        "A: b c d\r\n" + withLength,
+		"A: b\x00c\r\n" + withLength:                              "A: b c\r\n" + withLength,
+		"Content-Length: many\r\n" + inChunks:                     inChunks,
+		"Transfer-Encoding:\r\n" + inChunks:                       inChunks,
+		"Transfer-Encoding: ,chunked\r\n" + chunks:                inChunks,
+		chunkedField + "\r\n2;a\x00\x7f\r\nok\r\n0\r\n\r\n":       chunkedField + "\r\n2;a\r\nok\r\n0\r\n\r\n",
+		lastChunk + "T : 1\r\n 2\r\nU: a\x00b\r\n\xff: 3\r\n\r\n": lastChunk + "T: 1 2\r\nU: a b\r\n\r\n",
 	} {
 		cases[start+rest] = start + want
 	}
 	for _, fields := range []string{
-		"Content-Length: 1\r\nContent-Length: 2", "Content-Length: 1, 2", "Content-Length: +2", "Content-Length:", "Content-Length: 0x2",
-		"Content-Length: 9223372036854775808", "Transfer-Encoding: chunked, chunked",
-		"Transfer-Encoding: chun\u212aed", "Transfer-Encoding: chunked;a=b", "Transfer-Encoding:", "Transfer-Encoding: a;b=\", chunked",
-		"A: \x00", "A: b\rC: d", "A: b\r\n\r",
+		"Content-Length: 1\r\nContent-Length: 2", "Content-Length: 1, 2", "Content-Length: x\r\nContent-Length: 2",
+		"Transfer-Encoding: chunked, gzip, chunked",
+		"Transfer-Encoding: chun\u212aed", "Transfer-Encoding: chunked;a=b", "Transfer-Encoding: a;b=\", chunked",
 	} {
 		cases[start+fields+"\r\n\r\n0\r\n\r\n"] = badHead
 	}
-	for _, size := range []string{"", " 2", "+2", "0x2", "2 2", "1", "10000000000000002", "2\n", "2;\ra", "2;\x00", "2;a=\"b", "2;a=\"\\"} {
+	for _, size := range []string{"", "0x2", "2 2", "1", "10000000000000002", "2;\ra", "2;a=\"b", "2;a=\"\\"} {
 		cases[start+chunkedField+"\r\n"+size+"\r\nok\r\n0\r\n\r\n"] = badBody
-	}
-	for _, trailer := range []string{"GET / HTTP/1.1", "T", ": 1", "T : 1", "T: 1\r\n 2", "T: \x00", "T: 1\n"} {
-		cases[start+chunkedField+"\r\n0\r\n"+trailer+"\r\n\r\n"] = badBody
 	}
 	return cases
 }
 
 func requestCases() map[string]string {
-	cases := map[string]string{"PUT  /  HTTP/1.1\r\nHost: a\r\n" + withLength: putHead + withLength}
+	cases := map[string]string{
+		putHead + "Host: a\r\n" + withLength:                        putHead + withLength,
+		putHead + "host: a:80\r\n" + withLength:                     putHead + withLength,
+		putHead + "X-Forwarded-For\xa0: 192.0.2.1\r\n" + withLength: putHead + withLength,
+		// Python's parser ignores the headers that follow such a name.
+		putHead + "Größe: 1\r\n" + withLength: putHead + "Content-Length: 2\r\nGröße: 1\r\n\r\nok",
+	}
+	for line, want := range map[string]string{
+		"PUT  / ": "PUT /", "PUT\t /": "PUT /", "PUT ": "PUT /", "P/T /": "P/T /",
+		"PUT /a b?c d": "PUT /a%20b?c%20d", "PUT /a\t\v\f\x00b": "PUT /a%09%0B%0C%00b",
+	} {
+		const rest = " HTTP/1.1\r\nHost: a\r\n" + withLength
+		cases[line+rest] = want + rest
+	}
 	for _, head := range []string{
-		"GET /a b HTTP/1.1", "GET /a\tb HTTP/1.1", "GET /\x00 HTTP/1.1", "GET  HTTP/1.1", "G\vT / HTTP/1.1", "GET / HTTP/1.x",
-		"GET / HTTP/1.1\r\n A: b", putHead + "host: b", putHead + "A : b", putHead + "A", putHead + "Content-Length\xa0: 2",
-		putHead + "Content-Length:\r\n 0", putHead + "Transfer-Encoding: chunked, gzip", putHead + "Transfer-Encoding: identity",
-		putHead + chunkedField + "Transfer-Encoding: chunked", "PUT / HTTP/1.0\r\nTransfer-Encoding: chunked",
+		"HEAD\xa0 / HTTP/1.1", "GET / HTTP/1.x", "GET /\r HTTP/1.1", "GET / HTTP/1.1\r\n A: b", "PUT / HTTP/1.0\r\nTransfer-Encoding: chunked",
 	} {
 		cases[head+"\r\n\r\n"] = badHead
 	}
-	cases[putHead+"Host: a\r\n"+withLength] = putHead + withLength
+	for _, fields := range []string{
+		"A : b", "A", "A: b\rC: d", "A: b\r\n\r", "Content-Length\xa0: 2", "Tranſfer-Encoding: chunked",
+		"Content-Length:\r\n 0", "Content-Length: 0\x00", "Content-Length: +2", "Content-Length: 2.0", "Content-Length:", "Content-Length: ,",
+		"Content-Length: 0x2", "Content-Length: 9223372036854775808", chunkedField + "Content-Length: 1, 2",
+		"Transfer-Encoding: chunked, gzip", "Transfer-Encoding: identity", "Transfer-Encoding:", "Transfer-Encoding: \x00chunked",
+		"Transfer-Encoding: chunked, chunked", chunkedField + "Transfer-Encoding: chunked", chunkedField + "Transfer-Encoding:",
+	} {
+		cases[putHead+fields+"\r\n\r\n"] = badHead
+	}
+	for _, size := range []string{" 2", "+2", "2\n", "2\r"} {
+		cases[putHead+chunkedField+"\r\n"+size+"\r\nok\r\n0\r\n\r\n"] = badBody
+	}
+	for _, trailer := range []string{"GET / HTTP/1.1", "GET /a:b HTTP/1.1", "T", ": 1", " ", "T: 1\n", "T: 1\r2"} {
+		cases[putHead+lastChunk+trailer+"\r\n\r\n"] = badBody
+	}
 	return framingCases(putHead, cases)
 }
 
 func responseCases() map[string]string {
 	const notModified, closing = "HTTP/1.1 304\r\nDate: d\r\n", okHead + "Connection: close\r\n" + withLength
-	return framingCases(okHead, map[string]string{
+	cases := map[string]string{
 		okHead + "\r\nok": asSent,
 		okHead + "Transfer-Encoding: chunked, gzip\r\n\r\nok":   asSent,
 		okHead + "Content-Length : 2\r\n\r\nok":                 okHead + withLength,
@@ -84,11 +113,39 @@ func responseCases() map[string]string {
 		notModified + "Content-Length: -1\r\n\r\n":              notModified + "\r\n",
 		okHead + chunkedField + inChunks:                        okHead + inChunks,
 		"HTTP/1.0 200 OK\r\nDate: d\r\n" + inChunks:             okHead + chunkedField + "Connection: close\r\n" + inChunks[len(chunkedField):],
-		closing + closing:                    closing,
-		"HTTP/1.1 +200 OK\r\n" + withLength:  badHead,
-		"HTTP/x 200 OK\r\n" + withLength:     badHead,
-		"HTTP/1.1 200 O\rK\r\n" + withLength: badHead,
-	})
+		closing + closing: closing,
+		"HTTP/1.0 200 OK\r\nDate: d\r\nTransfer-Encoding: binary\r\n" + withLength: "HTTP/1.0 200 OK\r\nDate: d\r\n" + withLength,
+		"HTTP/1.0 200 OK\r\nTransfer-Encoding: chunked, gzip\r\n\r\n":              badHead,
+		"HTTP/1.1 20 OK\r\n" + withLength:                                          badHead,
+		"HTTP/1.1 2000 OK\r\n" + withLength:                                        badHead,
+	}
+	for line, want := range map[string]string{
+		"HTTP/1.1 +200 OK": "HTTP/1.1 200 OK", "HTTP/1.1 0200": "HTTP/1.1 200", "HTTP/2 200 OK": "HTTP/1.1 200 OK", "HTTP/1 200 OK": "HTTP/1.0 200 OK",
+		"HTTP/1.1 200 a\rb\x00c\r": "HTTP/1.1 200 a b c",
+	} {
+		const rest = "\r\nDate: d\r\n" + withLength
+		cases[line+rest] = want + rest
+	}
+	for rest, want := range map[string]string{
+		"A: b\r\r\n" + withLength:                           "A: b\r\n" + withLength,
+		"A: b\rC: d\r\n" + withLength:                       "A: b C: d\r\n" + withLength,
+		"Größe: 1\r\n" + withLength:                         withLength,
+		"Content-Length: 2\r\n\r\r\nok":                     withLength,
+		"Transfer-Encoding:\r\n" + withLength:               withLength,
+		"Transfer-Encoding: chunked, chunked,\r\n" + chunks: inChunks,
+		chunkedField + "\r\n +2\nok\n0\n\n":                 inChunks,
+		chunkedField + "\r\n2\r\r\nok\r\r\n0\r\n\r\r\n":     inChunks,
+		lastChunk + "no colon\r\nT: 1\r2\n\n":               lastChunk + "T: 1 2\r\n\r\n",
+	} {
+		cases[okHead+rest] = okHead + want
+	}
+	for _, length := range []string{"2.0", "+2", "2,", "2\r", "2, 2.0"} {
+		cases[okHead+"Content-Length: "+length+"\r\n\r\nok"] = okHead + withLength
+	}
+	for _, length := range []string{"", "None", "-1", "1.5", "0x1", "9223372036854775808"} {
+		cases[okHead+"Content-Length: "+length+"\r\n\r\nok"] = okHead + "\r\nok"
+	}
+	return framingCases(okHead, cases)
 }
 
 // sendAndRecord sends a message, ends the stream, and returns what arrives until the peer closes.
@@ -172,6 +229,13 @@ func TestResponsesAreRefusedOrForwardedInOneForm(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestTrailersAreBounded(t *testing.T) {
+	from := &conn{unread: []byte("0\r\nT: " + strings.Repeat("a", maxHeadBytes)), raw: endedConn{}}
+	if err := copyBody(io.Discard, from, nil, &body{kind: chunked}); !errors.Is(err, errBadChunk) {
+		t.Errorf("got %v", err)
+	}
 }
 
 func TestLateMalformedChunkResetsTheClient(t *testing.T) {

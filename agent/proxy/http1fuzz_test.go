@@ -56,7 +56,7 @@ func compareEnds(t *testing.T, sent []byte, from *conn, head []byte, b body, to 
 			received.err = errors.New("net/http keeps the space before a colon, which a proxy must remove")
 		}
 	}
-	if to != nil && b.kind == chunked && bytes.HasPrefix(sent, []byte("HTTP/1.0")) {
+	if to != nil && b.kind == chunked && string(sent) < "HTTP/1.1" {
 		received.err = errors.New("net/http ignores the coding, so the proxy forwards the response as HTTP/1.1")
 	}
 	var out bytes.Buffer

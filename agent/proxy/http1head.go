@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"bytes"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -99,16 +100,21 @@ func parseRequest(head []byte, forwarded forwarding, answerExpect bool) (*reques
 	r.head = appendLine(head[:0], r.method, " ", r.target, " ", version)
 	var f framing
 	var h2c bool
-	var host string
+	var nonASCII []byte // these come last, because Python's parser ignores all headers from the first of them
 	for h, more := s.next(); more; h, more = s.next() {
-		critical := h.name == "content-length" || h.name == "transfer-encoding" || h.name == forwardedFor
-		switch secondHost := h.name == "host" && r.hasHost; {
-		case h.folded && critical, secondHost && h.value != host:
+		if h.nonASCII {
+			h.name = asciiName(h.name)
+		}
+		switch {
+		case isFramingHeader(h.name) && (h.folded || h.hadNUL || h.nonASCII), h.name == forwardedFor && h.folded:
 			return r, errBadRequest
-		case secondHost:
+		case h.name == "host" && r.hasHost:
 			continue
-		case h.name == "host":
-			host = h.value
+		case h.nonASCII:
+			if !isForwardingHeader(h.name) && !slices.Contains([]string{"host", "connection", "upgrade", "expect"}, h.name) {
+				nonASCII = append(nonASCII, h.raw...)
+			}
+			continue
 		}
 		r.add(h.name, h.value)
 		if h.name == "upgrade" {
@@ -120,11 +126,11 @@ func parseRequest(head []byte, forwarded forwarding, answerExpect bool) (*reques
 			r.head = append(r.head, f.add(h)...)
 		}
 	}
-	if r.body, ok = f.body(version, counted); !ok || f.badLength || s.badByte || s.badName {
+	if r.body, ok = f.body(version); !ok || s.bareCR || s.gap || s.skipped {
 		return r, errBadRequest
 	}
 	r.persistent, r.upgrade = f.persistent(version), r.upgrade && !h2c || r.method == "CONNECT"
-	if r.last = f.hasCoding && f.hasLength; r.last {
+	if r.last = f.hasCoding && (f.hasLength || f.sloppy); r.last {
 		r.head = withoutFields(r.head, "content-length")
 	}
 	if h2c { // as a tunnel, the connection would not follow a switch
@@ -132,17 +138,35 @@ func parseRequest(head []byte, forwarded forwarding, answerExpect bool) (*reques
 			r.head = withoutFields(r.head, "connection")
 		}
 	}
-	r.head = appendLine(r.head, "X-Forwarded-For: ", forwarded.chain(), "\r\n")
+	r.head = appendLine(r.head, "X-Forwarded-For: ", forwarded.chain())
+	r.head = appendLine(append(r.head, nonASCII...))
 	return r, nil
 }
 
-// parseLine reads the request line. It allows additional white space only around the target.
+// separators are the bytes at which some servers split or end a request line.
+const separators = " \t\v\f\x00"
+
+// parseLine reads the request line. The target is everything between the method and the version.
 func (r *request1) parseLine(line string) (version string, ok bool) {
-	r.method, line, _ = strings.Cut(line, " ")
-	n := strings.LastIndexByte(line, ' ') + 1
-	r.target, version = trimBlanks(line[:n]), line[n:]
-	oneWord := r.target != "" && !strings.ContainsAny(r.target, " \t\v\f")
-	return version, oneWord && isToken(r.method) && isHTTP1(version)
+	first, last := strings.IndexAny(line, separators), strings.LastIndexByte(line, ' ')
+	if first == last || last < 0 {
+		return "", false
+	}
+	r.method, r.target, version = line[:first], encodeSeparators(strings.Trim(line[first:last], separators)), line[last+1:]
+	if r.target == "" {
+		r.target = "/"
+	}
+	return version, isVisible(r.method) && isHTTP1(version)
+}
+
+func encodeSeparators(target string) string {
+	if !strings.ContainsAny(target, separators) {
+		return target
+	}
+	for _, c := range separators {
+		target = strings.ReplaceAll(target, string(c), fmt.Sprintf("%%%02X", c))
+	}
+	return target
 }
 
 // appendLine appends the parts and CRLF.
@@ -165,27 +189,51 @@ type response1 struct {
 	persistent bool
 }
 
-// parseResponse returns false for what the client might delimit differently than the proxy. It overwrites head.
+// parseStatus returns a status code and its usual form. The text is empty if the code is invalid.
+func parseStatus(code string) (status int, text string) {
+	switch status, err := strconv.Atoi(code); {
+	case err != nil, status < 100, status > 999:
+		return 0, ""
+	default:
+		return status, code[len(code)-3:]
+	}
+}
+
+// nearestVersion returns the version of HTTP/1 to use for a response, which may say HTTP/2 if the app has relayed it.
+func nearestVersion(version string) string {
+	switch {
+	case isHTTP1(version):
+		return version
+	case version < "HTTP/1.1":
+		return "HTTP/1.0"
+	}
+	return "HTTP/1.1"
+}
+
+// parseResponse returns false without a status, or if the body's end is ambiguous. It overwrites head.
 func parseResponse(head []byte, to *request1) (r response1, ok bool) {
 	var s headScanner
-	version, rest, _ := strings.Cut(s.start(head), " ")
+	version, rest, _ := strings.Cut(strings.ReplaceAll(s.start(head), "\x00", " "), " ")
 	rest = strings.TrimLeft(rest, " ")
 	code, _, _ := strings.Cut(rest, " ")
-	status, err := strconv.Atoi(code)
-	if err != nil || status < 100 || len(code) != 3 || !isHTTP1(version) {
+	status, text := parseStatus(code)
+	if text == "" {
 		return r, false
 	}
-	r.head = appendLine(head[:0], version, " ", rest)
-	var f framing
+	version = nearestVersion(version)
+	r.head = appendLine(head[:0], version, " ", text, rest[len(code):])
+	f := framing{response: true}
 	var t traits
 	for h, more := s.next(); more; h, more = s.next() {
-		if h.name == "transfer-encoding" && f.redundantCoding(h.value) {
-			continue
+		if !h.nonASCII { // many clients would reject the response
+			r.head = append(r.head, f.add(h)...)
+			t.add(h.name, h.value)
 		}
-		r.head = append(r.head, f.add(h)...)
-		t.add(h.name, h.value)
 	}
-	if f.badLength || f.hasLength && f.hasCoding {
+	if version == "HTTP/1.0" && f.hasCoding && !f.hasChunked && !f.badCoding { // that version has no codings
+		r.head, f.hasCoding = withoutFields(r.head, "transfer-encoding"), false
+	}
+	if f.conflicting || f.hasLength && f.hasCoding {
 		r.head = withoutFields(r.head, "content-length")
 	}
 	r.head = appendLine(r.head)
@@ -201,12 +249,12 @@ func parseResponse(head []byte, to *request1) (r response1, ok bool) {
 			r.head = withConnectionClose(r.head)
 			copy(r.head, version)
 		}
-		if r.body, ok = f.body(version, untilClose); !ok {
+		if r.body, ok = f.body(version); !ok {
 			return r, false
 		}
 	}
 	r.persistent = r.body.kind != untilClose && to.persistent && f.persistent(version)
-	return r, !s.badByte
+	return r, true
 }
 
 // withConnectionClose returns a response's head that tells the client to send no further request.

@@ -2,16 +2,14 @@ package proxy
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 
-	"golang.org/x/net/http/httpguts"
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 )
 
-// messageCheck follows a request or response. Its methods return false for a frame that makes the message malformed
-// (RFC 9113, section 8.1.1). The framer has checked the characters of fields, and that pseudo-headers are known, unique and first.
+// messageCheck follows a request or response, and repairs its headers. Its methods return false for a frame that leaves the message
+// malformed (RFC 9113, section 8.1.1). The framer has checked the characters of fields, and that pseudo-headers are known, unique and first.
 type messageCheck struct {
 	inContent bool // the final header section has arrived
 	hasLength bool
@@ -19,24 +17,28 @@ type messageCheck struct {
 }
 
 func (m *messageCheck) request(f *http2.MetaHeadersFrame) bool {
-	method := f.PseudoValue("method")
-	switch {
-	case slices.ContainsFunc(f.Fields, connectionSpecific), f.PseudoValue("protocol") != "":
+	if slices.ContainsFunc(f.Fields, mustBeRefused) {
 		return false
+	}
+	f.Fields = slices.DeleteFunc(f.Fields, connectionSpecific)
+	switch method := f.PseudoValue("method"); {
 	case method == "CONNECT":
-		m.inContent = true
-		return len(f.PseudoFields()) == 2 && f.PseudoValue("authority") != ""
-	case !httpguts.ValidHeaderFieldName(method), f.PseudoValue("scheme") == "", f.PseudoValue("path") == "":
+		if m.inContent = true; f.PseudoValue("protocol") == "" {
+			f.Fields = slices.DeleteFunc(f.Fields, func(h hpack.HeaderField) bool { return h.Name == ":scheme" || h.Name == ":path" })
+		}
+		return f.PseudoValue("authority") != ""
+	case !isVisible(method), f.PseudoValue("scheme") == "", f.PseudoValue("path") == "":
 		return false
 	}
 	return m.beginContent(f)
 }
 
 func (m *messageCheck) response(f *http2.MetaHeadersFrame, method string) bool {
-	text := f.PseudoValue("status")
-	switch status, err := strconv.Atoi(text); {
-	case err != nil, len(text) != 3, status < 100, status == 101:
+	status, text := parseStatus(f.PseudoValue("status"))
+	if text == "" || status == 101 {
 		return false
+	}
+	switch f.Fields[0].Value = text; { // a response has no other pseudo-header
 	case status < 200:
 		return !f.StreamEnded()
 	case method == "HEAD", status == 204, status == 304, method == "CONNECT" && status < 300: // content-length does not describe the data
@@ -47,18 +49,18 @@ func (m *messageCheck) response(f *http2.MetaHeadersFrame, method string) bool {
 }
 
 func (m *messageCheck) beginContent(f *http2.MetaHeadersFrame) bool {
+	var l lengths
+	kept := f.Fields[:0]
 	for _, h := range f.Fields {
-		if h.Name != "content-length" {
-			continue
+		if h.Name == "content-length" {
+			if h.Value = l.addLengths(h.Value); h.Value == "" {
+				continue
+			}
 		}
-		n, err := strconv.ParseUint(h.Value, 10, 63)
-		if err != nil || m.hasLength && m.left != int64(n) {
-			return false
-		}
-		m.hasLength, m.left = true, int64(n)
+		kept = append(kept, h)
 	}
-	m.inContent = true
-	return m.data(0, f.StreamEnded())
+	f.Fields, m.inContent, m.hasLength, m.left = kept, true, l.counted(), l.length
+	return !l.conflicting && m.data(0, f.StreamEnded())
 }
 
 func (m *messageCheck) data(bytes int, end bool) bool {
@@ -70,10 +72,12 @@ func (m *messageCheck) data(bytes int, end bool) bool {
 }
 
 func (m *messageCheck) trailers(f *http2.MetaHeadersFrame) bool {
-	if len(f.PseudoFields()) > 0 || slices.ContainsFunc(f.Fields, connectionSpecific) {
-		return false
-	}
-	return f.StreamEnded() && m.data(0, true)
+	return len(f.PseudoFields()) == 0 && f.StreamEnded() && m.data(0, true)
+}
+
+// mustBeRefused reports whether a request's field is one of the connection-specific ones for which h2spec requires a reset.
+func mustBeRefused(h hpack.HeaderField) bool {
+	return h.Name == "connection" || h.Name == "te" && connectionSpecific(h)
 }
 
 // connectionSpecific reports whether RFC 9113, section 8.2.2 forbids the field.

@@ -264,7 +264,7 @@ func (p *peer) handle(f http2.Frame) error {
 }
 
 func (p *peer) receiveHeaders(f *http2.MetaHeadersFrame, e *streamEnd) error {
-	if p.backend != nil { // Go's server sends some of these if a handler sets them, and its client accepts them
+	if e != nil { // a response or trailers; Go's server sends some of these if a handler sets them
 		f.Fields = slices.DeleteFunc(f.Fields, connectionSpecific)
 	}
 	switch {

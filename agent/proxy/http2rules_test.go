@@ -47,16 +47,16 @@ const scriptedPost = ":method=POST :scheme=http :path=/ x-stream=0"
 func TestHTTP2MalformedRequestsAreReset(t *testing.T) {
 	scripts := []string{
 		":scheme=http :path=/ x-stream=0.", ":method=GET :path=/ x-stream=0.", ":method=GET :scheme=http :path= x-stream=0.",
-		":method=G/T :scheme=http :path=/ x-stream=0.", ":method=CONNECT x-stream=0.", ":method=CONNECT :authority=a :path=/ x-stream=0.",
+		":method=CONNECT x-stream=0.",
 	}
-	for _, pseudo := range []string{":path=/", ":status=200", ":other=1", ":protocol=websocket", "a=b"} {
+	for _, pseudo := range []string{":path=/", ":status=200", ":other=1", "a=b"} {
 		scripts = append(scripts, pseudo+" "+scriptedPost+".")
 	}
 	for _, rest := range []string{
-		"connection=close.", "keep-alive=1.", "proxy-connection=close.", "transfer-encoding=chunked.", "upgrade=h2c.", "te=gzip.",
-		"a=b\rc.", "a=b\nc.", "a=b\x00c.", "A=b.", "a=b|c=d", "a=b|:path=/.", "a=b|connection=close.",
+		"connection=close.", "te=gzip.",
+		"a=b\rc.", "a=b\nc.", "a=b\x00c.", "A=b.", "a=b|c=d", "a=b|:path=/.",
 		"content-length=1.", "content-length=1|ab", "content-length=3|a|b.", "content-length=3|a|b=c.",
-		"content-length=+1|a.", "content-length=|a.", "content-length=2 content-length=1|a.",
+		"content-length=+2|a.", "content-length=2 content-length=1|a.",
 	} {
 		scripts = append(scripts, scriptedPost+" "+rest)
 	}
@@ -111,6 +111,30 @@ func TestHTTP2UnusualMessagesPass(t *testing.T) {
 			client.expect(0, "; end")
 			client.expectNo(`"502"`)
 			client.expectNo("hop")
+		})
+	}
+}
+
+func TestHTTP2SloppyMessagesAreRepaired(t *testing.T) {
+	for _, c := range []struct{ request, response, removed string }{
+		{scriptedPost + " keep-alive=hop proxy-connection=hop transfer-encoding=hop upgrade=hop.", ":status=200.", "hop"},
+		{scriptedPost + "|a|b=c connection=hop te=hop.", ":status=200.", "hop"},
+		{scriptedPost + " content-length=None|a.", ":status=200 content-length=None|a.", "None"},
+		{scriptedPost + " content-length=+1|a.", ":status=+200 content-length=+1|a.", "+"},
+		{scriptedPost + " content-length=1.0,1|a.", ":status=200 content-length=1.0|a.", "1.0"},
+		{":method=CONNECT :authority=a :path=/hop :scheme=hop x-stream=0.", ":status=200.", "hop"},
+		{":method=CONNECT :protocol=websocket :authority=a :path=/ :scheme=http x-stream=0.", ":status=200 upgrade=hop.", "hop"},
+		{":method=G/T :scheme=http :path=/ x-stream=0.", ":status=0200.", "0200"},
+	} {
+		t.Run(c.request, func(t *testing.T) {
+			client, app := framedPair(t)
+			client.sendScript(0, c.request)
+			app.expect(0, "; end")
+			app.expectNo(c.removed)
+			app.sendScript(0, c.response)
+			client.expect(0, `":status" = "200"`)
+			client.expect(0, "; end")
+			client.expectNo(c.removed)
 		})
 	}
 }
