@@ -34,7 +34,8 @@ type Routes struct {
 	ProxyProtocol bool     `json:"proxy_protocol,omitempty"`
 	Backends      []string `json:"backends"` // host:port; without any, clients wait
 	// FailFast makes clients fail instead of wait, because no backend is expected.
-	FailFast bool `json:"fail_fast,omitempty"`
+	FailFast bool   `json:"fail_fast,omitempty"`
+	Doubt    *Doubt `json:"doubt,omitempty"` // ignored by proxies up to 0.5.0
 	// Restarting become backends if the agent goes silent, because their keepers restart them and nobody checks them.
 	Restarting []string `json:"restarting,omitempty"`
 	// Copies are further ports, each for one backend alone. An empty address means that the copy is down.

@@ -29,6 +29,7 @@ type upstream struct {
 	*conn
 	backend   *backend
 	reused    bool
+	doubted   bool // when the request was routed; see Doubt
 	idleSince time.Time
 }
 
@@ -178,6 +179,7 @@ func (s *http1Session) connect(r *record, reuse bool) (u *upstream, f *failure) 
 		s.pool.release(b)
 		return nil, nil
 	}
+	u.doubted = b.silence.measured.Load()
 	return u, nil
 }
 

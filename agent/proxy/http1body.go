@@ -1,8 +1,8 @@
 package proxy
 
 import (
-	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 )
@@ -30,7 +30,10 @@ const (
 	inData
 	inDataEnd
 	inTrailerStart
-	inTrailers
+	inTrailerIndent
+	inTrailerName
+	afterTrailerName
+	inTrailerValue
 	inLineFeed
 	atEnd
 )
@@ -42,7 +45,7 @@ type body struct {
 	response bool  // see framing.response
 
 	state, afterLine chunkState
-	trailers         []byte // held until they are complete; at most maxHeadBytes
+	hasTrailer       bool
 }
 
 func (b *body) done() bool {
@@ -123,14 +126,15 @@ func (b *body) step(c byte) verdict {
 			return verdict{replaced: true, refused: !b.response || !isBlank(c) && c != '+'}
 		}
 		b.state = afterSize
-	case inTrailerStart:
+	case inTrailerStart, inTrailerIndent:
+		return b.stepTrailerStart(c)
+	case inTrailerName, afterTrailerName:
+		return b.stepTrailerName(c)
+	case inTrailerValue:
 		if isLineEnd(c) {
-			return b.endLine(c, atEnd)
+			return b.endLine(c, inTrailerStart)
 		}
-		b.state, b.trailers = inTrailers, []byte("\r\n") // in place of a head's first line
-		return b.stepTrailers(c)
-	case inTrailers:
-		return b.stepTrailers(c)
+		return verdict{replaced: c == 0, with: " "}
 	}
 	switch {
 	case !isLineEnd(c):
@@ -173,29 +177,52 @@ func (b *body) stepExtension(c byte) verdict {
 	return verdict{}
 }
 
-// stepTrailers holds the trailers until their empty line, and then repairs them like a head.
-// In a request, a line that is no header could be the start of the next request.
-func (b *body) stepTrailers(c byte) verdict {
-	before := b.trailers
-	switch b.trailers = append(before, c); {
-	case len(b.trailers) > maxHeadBytes, c == '\n' && !b.response && before[len(before)-1] != '\r':
-		return forwardIf(false)
-	case c != '\n' || !bytes.HasSuffix(bytes.TrimRight(before, "\r"), []byte("\n")):
+// insert adds text before a byte, which is then read in the given state.
+func (b *body) insert(text string, state chunkState, c byte) verdict {
+	b.state = state
+	v := b.step(c)
+	if !v.replaced {
+		v.with = string([]byte{c})
+	}
+	return verdict{refused: v.refused, replaced: true, with: text + v.with}
+}
+
+// stepTrailerStart takes one byte before the first visible one of a line.
+func (b *body) stepTrailerStart(c byte) verdict {
+	switch indented := b.state == inTrailerIndent; {
+	case isBlank(c):
+		b.state = inTrailerIndent
 		return replace("")
-	}
-	var s headScanner
-	s.start(b.trailers)
-	repaired := b.trailers[:0]
-	for h, more := s.next(); more; h, more = s.next() {
-		if !h.nonASCII {
-			repaired = append(repaired, h.raw...)
-		}
-	}
-	if !b.response && (s.bareCR || s.skipped) {
+	case isLineEnd(c) && indented, c == ':' && !indented && !b.response: // some parsers end the message at a line of blanks
 		return forwardIf(false)
+	case isLineEnd(c):
+		return b.endLine(c, atEnd)
+	case indented && b.hasTrailer: // the previous line has been sent, so the fold stays
+		return b.insert(" ", inTrailerValue, c)
 	}
-	b.state, b.trailers = atEnd, nil
-	return replace(string(appendLine(repaired)))
+	if b.state, b.hasTrailer = inTrailerName, true; c == ':' {
+		return replace("%3A")
+	}
+	return b.stepTrailerName(c)
+}
+
+// stepTrailerName takes one byte up to a trailer's colon. In a request, a line without one could be the start of the next request.
+func (b *body) stepTrailerName(c byte) verdict {
+	switch {
+	case c == ':':
+		b.state = inTrailerValue
+	case isBlank(c):
+		b.state = afterTrailerName
+		return replace("")
+	case isLineEnd(c), b.state == afterTrailerName:
+		if !b.response {
+			return forwardIf(false)
+		}
+		return b.insert(": ", inTrailerValue, c)
+	case c < ' ' || c > '~':
+		return replace(fmt.Sprintf("%%%02X", c))
+	}
+	return verdict{}
 }
 
 // accepts reports whether scan would succeed.

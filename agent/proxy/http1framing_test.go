@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"bufio"
-	"errors"
 	"io"
 	"net"
 	"strings"
@@ -44,7 +43,7 @@ func framingCases(start string, cases map[string]string) map[string]string {
 		"Transfer-Encoding:\r\n" + inChunks:                       inChunks,
 		"Transfer-Encoding: ,chunked\r\n" + chunks:                inChunks,
 		chunkedField + "\r\n2;a\x00\x7f\r\nok\r\n0\r\n\r\n":       chunkedField + "\r\n2;a\r\nok\r\n0\r\n\r\n",
-		lastChunk + "T : 1\r\n 2\r\nU: a\x00b\r\n\xff: 3\r\n\r\n": lastChunk + "T: 1 2\r\nU: a b\r\n\r\n",
+		lastChunk + "T : 1\r\n 2\r\nU: a\x00b\r\n\xff: 3\r\n\r\n": lastChunk + "T: 1\r\n 2\r\nU: a b\r\n%FF: 3\r\n\r\n",
 	} {
 		cases[start+rest] = start + want
 	}
@@ -135,7 +134,7 @@ func responseCases() map[string]string {
 		"Transfer-Encoding: chunked, chunked,\r\n" + chunks: inChunks,
 		chunkedField + "\r\n +2\nok\n0\n\n":                 inChunks,
 		chunkedField + "\r\n2\r\r\nok\r\r\n0\r\n\r\r\n":     inChunks,
-		lastChunk + "no colon\r\nT: 1\r2\n\n":               lastChunk + "T: 1 2\r\n\r\n",
+		lastChunk + " no colon\r\nT\n:a\n\n":                lastChunk + "no: colon\r\nT: \r\n%3Aa: \r\n\r\n",
 	} {
 		cases[okHead+rest] = okHead + want
 	}
@@ -229,13 +228,6 @@ func TestResponsesAreRefusedOrForwardedInOneForm(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestTrailersAreBounded(t *testing.T) {
-	from := &conn{unread: []byte("0\r\nT: " + strings.Repeat("a", maxHeadBytes)), raw: endedConn{}}
-	if err := copyBody(io.Discard, from, nil, &body{kind: chunked}); !errors.Is(err, errBadChunk) {
-		t.Errorf("got %v", err)
-	}
 }
 
 func TestLateMalformedChunkResetsTheClient(t *testing.T) {

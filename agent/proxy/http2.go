@@ -146,6 +146,9 @@ func (s *http2Session) streamEnded() {
 
 // route gives a stream to a backend, or lets it wait for one.
 func (s *http2Session) route(st *stream) {
+	if st.stopWaiting != nil {
+		st.stopWaiting()
+	}
 	for {
 		b := s.pool.acquire(&st.attempt)
 		if b == nil {
@@ -154,7 +157,9 @@ func (s *http2Session) route(st *stream) {
 		}
 		if app := s.connectionTo(b); app != nil {
 			st.app.peer = app
-			app.assigned++
+			if app.assigned++; b.silence.measured.Load() {
+				st.failIfHung(b)
+			}
 			if app.ready {
 				st.start()
 			} else {

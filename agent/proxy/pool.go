@@ -24,6 +24,7 @@ type backend struct {
 	routed  context.Context // ends when it gets no new requests
 	remove  context.CancelFunc
 	active  int // requests and connections; guarded by pool.mu
+	silence silence
 }
 
 // pool holds the routes of one listener. A removed backend stays in it until its last request has ended.
@@ -61,6 +62,9 @@ func (p *pool) route(r Routes) {
 		b.routed, b.remove = context.WithCancel(context.Background())
 		p.backends = append(p.backends, b)
 	}
+	for _, b := range p.backends {
+		b.silence.follow(r.Doubt)
+	}
 	for _, b := range removed {
 		if b.remove(); b.active > 0 {
 			p.draining = append(p.draining, b)
@@ -77,7 +81,7 @@ type attempt struct {
 	changed  <-chan struct{}
 }
 
-// acquire returns the least busy backend that has not refused, or nil. Equally busy ones take turns.
+// acquire returns the least busy backend that has not refused and does not hang, or nil. Equally busy ones take turns.
 func (p *pool) acquire(a *attempt) (best *backend) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -85,12 +89,13 @@ func (p *pool) acquire(a *attempt) (best *backend) {
 	a.record.routed(p.routes)
 	for i := range p.backends {
 		b := p.backends[(p.next+i)%len(p.backends)]
-		if !slices.Contains(a.refused, b) && (best == nil || b.active < best.active) {
+		if !slices.Contains(a.refused, b) && !b.silence.hangs() && (best == nil || b.active < best.active) {
 			best = b
 		}
 	}
 	if a.changed = p.changed.Next(); best != nil {
 		best.active++
+		best.silence.ask()
 	}
 	return best
 }
@@ -153,7 +158,7 @@ func (p *pool) beginWait(a *attempt, pause time.Duration) *failure {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
-	case p.routes.FailFast && a.changed == p.changed.Next():
+	case p.routes.FailFast && a.changed == p.changed.Next(), p.allHang():
 		return errUnavailable
 	case pause <= 0:
 		return errHoldTimeout

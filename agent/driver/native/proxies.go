@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/proxy"
@@ -35,7 +36,7 @@ type proxies struct {
 
 	mu     sync.Mutex
 	ports  map[uint16]*publicPort
-	routed map[*member]bool // the processes of the release that has the traffic, whether or not they can serve now
+	routed map[*member]time.Time // the processes of the release that has the traffic, whether or not they can serve now, and since when
 }
 
 type publicPort struct {
@@ -51,7 +52,7 @@ type publicPort struct {
 }
 
 func newProxies(conf Config) *proxies {
-	s := &proxies{conf: conf, health: newProxyHealth(conf), ports: map[uint16]*publicPort{}, routed: map[*member]bool{}}
+	s := &proxies{conf: conf, health: newProxyHealth(conf), ports: map[uint16]*publicPort{}, routed: map[*member]time.Time{}}
 	s.requests = requests.New(requests.Config{
 		Take: s.takeTraffic, AccessLog: conf.AccessLog, Changed: s.health.changed, BaselineFile: filepath.Join(conf.AppDir, "traffic.json"), Log: conf.Log,
 	})
@@ -205,7 +206,9 @@ func (s *proxies) trySwap(from, to members) (err error) {
 		delete(s.routed, m)
 	}
 	for _, m := range to.where(func(m *member) bool { return m.private != nil && !m.retiring.Load() }) {
-		s.routed[m] = true
+		if _, known := s.routed[m]; !known {
+			s.routed[m] = time.Now()
+		}
 	}
 	for _, public := range s.ports {
 		err = errors.Join(err, s.send(public))
@@ -230,7 +233,8 @@ func (s *proxies) distrustRoutes() {
 func (s *proxies) routesFor(public *publicPort) (_ proxy.Routes, release *starling.Goal, known bool) {
 	routes, backends, copies := public.routes, map[readiness][]string{}, map[int]string{}
 	var restarting []string
-	for m := range s.routed {
+	var doubt *proxy.Doubt
+	for m, since := range s.routed {
 		for name, number := range m.part.Ports {
 			if uint16(number) != public.number {
 				continue
@@ -239,7 +243,12 @@ func (s *proxies) routesFor(public *publicPort) (_ proxy.Routes, release *starli
 				release = g
 			}
 			state, addresses := m.readiness()
-			routes, backends[state] = routesOf(&m.part, name), append(backends[state], addresses[name])
+			if routes = routesOf(&m.part, name); state == doubted && routes.Protocol != starling.ProxyHTTP {
+				state = unavailable // the proxy sees no answers in TCP
+			} else if state == doubted && (doubt == nil || m.doubt(since).NotBefore.After(doubt.NotBefore)) {
+				doubt = m.doubt(since)
+			}
+			backends[state] = append(backends[state], addresses[name])
 			if address := m.restartAddress(name); state == expected && address != "" {
 				restarting = append(restarting, address)
 			}
@@ -250,6 +259,9 @@ func (s *proxies) routesFor(public *publicPort) (_ proxy.Routes, release *starli
 	}
 	if routes.Backends = backends[ready]; len(routes.Backends) == 0 {
 		routes.Backends = backends[lastResort]
+	}
+	if routes.Doubt = nil; len(routes.Backends) == 0 {
+		routes.Backends, routes.Doubt = backends[doubted], doubt
 	}
 	slices.Sort(routes.Backends)
 	slices.Sort(restarting)

@@ -22,6 +22,7 @@ const (
 	unavailable readiness = iota // gets no clients, and they do not wait for it
 	expected                     // is starting, so clients wait for it
 	unchecked                    // keeps the routing that the previous agent chose
+	doubted                      // its checks time out: like lastResort, until it also leaves requests unanswered
 	lastResort                   // gets clients only while no copy is ready
 	ready                        // its last health check has passed
 )
@@ -121,14 +122,25 @@ func (m *member) observeCheck(err error) {
 	switch {
 	case err == nil:
 		m.setReadiness(p, ready)
-	case onlyBusy && (deploy.Strategy.Traffic != nil || starling.KeepsBusyProcesses.AppliesTo(deploy)): // 503s would fail the analysis
+	case onlyBusy && starling.KeepsBusyProcesses.AppliesTo(deploy):
 		m.setReadiness(p, lastResort)
 	case !listened && (starling.RefusesClientsWhileUnhealthy.AppliesTo(deploy) || !m.failsSinceStart() || !m.listening(p)):
 	case !deploy.ChecksOwnPort(), !starling.RefusesClientsWhileUnhealthy.AppliesTo(deploy): // the former may go through the proxy
 		m.setReadiness(p, lastResort)
+	case onlyBusy && deploy.Strategy.Traffic != nil: // 503s for a busy process would fail the analysis
+		m.setReadiness(p, doubted)
 	default:
 		m.setReadiness(p, unavailable)
 	}
+}
+
+// maxSilence is how long a doubted process may leave all requests unanswered, once it has warmed up.
+const maxSilence = 10 * time.Second
+
+// doubt bounds the wait for a doubted process that has had the clients since routedAt.
+func (m *member) doubt(routedAt time.Time) *proxy.Doubt {
+	warmUp := m.part.Goal.Deploy.Strategy.Traffic.WithDefaults().WarmUp.D()
+	return &proxy.Doubt{MaxSilence: maxSilence, NotBefore: routedAt.Add(warmUp)}
 }
 
 func (m *member) listening(p *proc.Process) bool {
