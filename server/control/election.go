@@ -86,7 +86,7 @@ func (s *Election) Heard(v raftfsm.View, region string, st *rpc.Standing, now ti
 		s.stamps[region] = st.Stamp
 	}
 	for _, c := range st.Claims[:min(len(st.Claims), MaxRegions)] {
-		s.adoptFloor(v, c.Line)
+		s.adoptFloor(v, c.Line, now)
 		if c.Epoch >= s.floor(v, c.Line) {
 			s.lines[[2]string{c.Line, region}] = now
 		}
@@ -140,22 +140,38 @@ func (s *Election) floor(v raftfsm.View, line string) uint64 {
 	return max(v.Floor(line), s.promised[line].epoch, s.adopted[line])
 }
 
-// adoptFloor rejects the claims to a line that can no longer get a majority, because too many regions have voted in a later
-// epoch. Otherwise a returned region and its successor, which both claim the line, would each wait for the other forever.
-// This is safe: the floor never falls during a term, and Echo withdraws support from every claim that Heard ignores.
-func (s *Election) adoptFloor(v raftfsm.View, line string) {
+// adoptFloor raises the floor of a line to the lowest epoch that a majority could still support. Only regions that
+// answer count towards that majority. A claim below that epoch gets no lease, yet it would block every election: a
+// returned region and its successor both claim the line, and each would wait for the other forever. A claim that
+// a majority of answering regions supports is unaffected, so a few votes do not depose a working home.
+//
+// Safety does not depend on which floor is adopted or when, so a region may be wrong about who is down, and others may
+// adopt fewer floors (0.5.0) or none (0.4.0):
+//   - Adopting gives no support and no vote, and shortens no wait for a claim that was already heard.
+//   - Heard ignores only claims below the floor. Every later Echo of the term carries at least that floor, so it
+//     extends no lease for such a claim. All releases read an echoed floor in this way.
+//   - A new leader forgets the floor, but also the stamps, and waits takeover_after before it votes.
+//   - Epochs only rise: candidates choose one above the floor, and may refuses those below it.
+func (s *Election) adoptFloor(v raftfsm.View, line string, now time.Time) {
 	known := v.KnownRegions()
 	if s.after == 0 || len(known) < minVoters { // there are no elections
 		return
 	}
 	var floors []uint64
 	for _, region := range known {
-		floors = append(floors, s.echoes[region].Floors[line])
+		if !s.silent(region, now) {
+			floors = append(floors, s.echoes[region].Floors[line])
+		}
 	}
 	slices.Sort(floors)
-	if blocking := floors[len(floors)/2]; blocking > s.adopted[line] {
-		s.adopted[line] = blocking
+	if last := len(known) / 2; last < len(floors) && floors[last] > s.adopted[line] { // of the smallest majority
+		s.adopted[line] = floors[last]
 	}
+}
+
+// silent reports whether this leader has listened for takeover_after without an answer from another region.
+func (s *Election) silent(region string, now time.Time) bool {
+	return region != s.self && now.Sub(s.listens) >= s.after && now.Sub(s.answered[region]) >= s.after
 }
 
 // Supported returns why this region may not act as a home now, nil if it may.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -21,8 +22,8 @@ import (
 
 // TestSuccession plays regions on virtual time: links fail in either direction, messages
 // and commits take long, leaders and regions die and return, clocks run at rates of their
-// own. At no moment may two regions act as the home of one app; and when all is well
-// again, one does. STARLING_SEEDS sets how many schedules are played.
+// own. At no moment may two regions act as the home of one app; and whenever a majority
+// is connected, one does. STARLING_SEEDS sets how many schedules are played.
 func TestSuccession(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -34,10 +35,22 @@ func TestSuccession(t *testing.T) {
 	for seed := range seeds {
 		t.Run(fmt.Sprint("seed-", seed), func(t *testing.T) {
 			p := newPlay(t, int64(seed), 3+2*(seed%2))
-			p.run(3 * time.Minute)
-			p.heal()
-			p.run(2 * time.Minute)
-			p.settled()
+			if seed%3 == 2 {
+				p.mixReleases()
+			}
+			p.run(90 * time.Second)
+			down := p.minority()
+			if seed%4 == 1 {
+				p.staysDown, down[0].up = down[0], false
+				p.say("%s stays down", down[0].name)
+			}
+			p.run(90 * time.Second)
+			p.upgrade()
+			p.restart(down)
+			if len(p.regions) == 5 {
+				p.abandonElection(p.minority()...)
+				p.restart(p.minority())
+			}
 			played++
 			takeovers += p.takeovers
 			handed += len(p.acted) - 1
@@ -47,31 +60,6 @@ func TestSuccession(t *testing.T) {
 	if handed < played/4 || takeovers == 0 {
 		t.Error("hardly any takeover: the test shows nothing")
 	}
-}
-
-// Three of five regions vote in a later epoch, but their candidate never takes over. Neither the successor nor the
-// returned region has voted.
-func TestSuccessorRecoversFromAnAbandonedElection(t *testing.T) {
-	testenv.Integration(t)
-	p := newPlay(t, 1, 5)
-	p.calm, p.regions[0].up = true, false
-	p.run(3 * playAfter)
-	p.heal()
-	p.run(2 * playAfter)
-	p.settled()
-	voters := slices.DeleteFunc(slices.Clone(p.regions[1:]), (*player).acts)
-	if len(voters) != 3 {
-		t.Fatal("no region has taken over")
-	}
-	v := voters[0].view()
-	vote := raftfsm.Vote{Lost: "a", Epoch: v.NextEpoch("a"), Candidate: v.name, Regions: v.KnownRegions(), Mirror: p.regions[0].index}
-	for _, r := range voters {
-		if err := r.apply(raftfsm.TypeVote, vote).Err; err != nil {
-			t.Fatal(err)
-		}
-	}
-	p.run(5 * playAfter)
-	p.settled()
 }
 
 // playAfter is takeover_after in the play.
@@ -87,6 +75,8 @@ type play struct {
 	regions   []*player
 	cut       map[[2]int]bool // from, to
 	calm      bool
+	staysDown *player // trouble does not restart it
+	epoch     uint64  // the newest in which a home has acted
 	takeovers int
 	acted     []string // homes that acted, in order
 	story     []string
@@ -105,6 +95,8 @@ type player struct {
 	terms  int
 	busy   bool // campaigning
 	asking map[int]bool
+
+	release string // an earlier release that it runs; empty: this code
 }
 
 type agenda []event
@@ -173,12 +165,17 @@ func (p *play) run(d time.Duration) {
 	}
 }
 
-// look checks that one region at most acts as the home.
+// look checks that one region at most acts as the home, and never in an older epoch than one before it.
 func (p *play) look() {
 	var acting []string
 	for _, r := range p.regions {
 		if r.acts() {
 			acting = append(acting, r.name)
+			a, _ := r.view().App("x")
+			if a.CurrentEpoch() < p.epoch {
+				p.fail("%s acts in epoch %d, after a home in epoch %d", r.name, a.CurrentEpoch(), p.epoch)
+			}
+			p.epoch = a.CurrentEpoch()
 		}
 	}
 	if len(acting) > 1 {
@@ -207,7 +204,7 @@ func (p *play) trouble() {
 	o := p.regions[p.rnd.Intn(len(p.regions))]
 	switch p.rnd.Intn(6) {
 	case 0:
-		r.up = !r.up
+		r.up = !r.up && r != p.staysDown
 		p.say("%s is up: %v", r.name, r.up)
 		if r.up {
 			r.elect()
@@ -228,16 +225,58 @@ func (p *play) trouble() {
 	p.after(p.span(time.Second, 15*time.Second), p.trouble)
 }
 
-func (p *play) heal() {
+// heal ends all trouble, except that the given regions are down.
+func (p *play) heal(down ...*player) {
 	p.calm = true
 	p.cut = map[[2]int]bool{}
 	for _, r := range p.regions {
-		if !r.up {
+		switch {
+		case slices.Contains(down, r):
+			r.up = false
+			p.say("%s is down", r.name)
+		case !r.up:
 			r.up = true
 			r.elect()
 		}
 	}
-	p.say("all is well again")
+	p.say("all others are up and connected")
+}
+
+// minority picks at least one region, and fewer than half.
+func (p *play) minority() (some []*player) {
+	for _, i := range p.rnd.Perm(len(p.regions))[:1+p.rnd.Intn(len(p.regions)/2)] {
+		some = append(some, p.regions[i])
+	}
+	return some
+}
+
+// restart connects all but the given regions, and lets those return one by one. Each majority must find a home.
+func (p *play) restart(down []*player) {
+	p.t.Helper()
+	for n := len(down); n >= 0; n-- {
+		p.heal(down[:n]...)
+		p.awaitHome()
+	}
+	p.settled()
+}
+
+// awaitHome wants the app to have a home, and every region that is up its lease, for longer than an old lease can last.
+func (p *play) awaitHome() {
+	p.t.Helper()
+	waits := func(r *player) bool { return r.up && r.leader.Supported(r.fsm.View(), r.now()) != nil }
+	for end, since := p.at+15*playAfter, p.at; p.at-since < playAfter; p.run(time.Second) {
+		if slices.ContainsFunc(p.regions, (*player).acts) && !slices.ContainsFunc(p.regions, waits) {
+			continue
+		}
+		if since = p.at; p.at < end {
+			continue
+		}
+		for _, r := range p.regions {
+			v := r.view()
+			p.say("%s: up %v, hosts %v, waits %v, claims %v, floors %v", r.name, r.up, v.hosts(), waits(r), v.Claims(), r.leader.Echo(v.View, "").Floors)
+		}
+		p.fail("a majority is connected, but the app has no home or a region has no lease")
+	}
 }
 
 // settled wants one home that acts, known to all, and nobody lost.
@@ -358,19 +397,35 @@ func (r *player) live() {
 		r.apply(d.Type, d.Payload)
 	}
 	if vote, due := r.leader.Due(r.fsm.View(), r.now()); due && !r.busy {
+		if r.p.calm && !r.couldWin(vote) {
+			r.leader.Failed(vote.Lost, r.now())
+			return
+		}
 		r.campaign(vote)
 	}
+}
+
+// couldWin is the dry run that precedes a server's campaign. Without it, a candidate that cannot
+// win would keep its voters from voting for one that can.
+func (r *player) couldWin(vote raftfsm.Vote) bool {
+	votes := 0
+	for _, o := range r.p.regions {
+		if o.up && !r.p.cut[[2]int{r.i, o.i}] && o.leader.May(o.fsm.View(), vote, o.now()) == nil {
+			votes++
+		}
+	}
+	return 2*votes > len(vote.Regions)
 }
 
 // pull is one question and its answer; nothing else is asked until it comes, or 3 s.
 func (r *player) pull(o *player) {
 	term := r.terms
 	r.asking[o.i] = true
-	free := func() {
+	free := sync.OnceFunc(func() {
 		if r.terms == term {
 			r.asking[o.i] = false
 		}
-	}
+	})
 	r.p.after(3*time.Second, free)
 	echo, index := r.leader.Echo(r.fsm.View(), o.name), r.fsm.View().MirrorIndex(o.name)
 	r.p.send(r, o, func() {
@@ -382,7 +437,7 @@ func (r *player) pull(o *player) {
 				if r.terms != term {
 					return
 				}
-				r.leader.Heard(r.fsm.View(), o.name, st, r.now())
+				r.hear(o, st)
 				if m.Index > r.fsm.View().MirrorIndex(o.name) {
 					r.apply(raftfsm.TypeMirror, raftfsm.Mirror{Batch: m})
 				}
@@ -392,7 +447,7 @@ func (r *player) pull(o *player) {
 	})
 }
 
-// campaign asks everybody for votes, without asking first who would give theirs: that
+// campaign asks everybody for votes. Until the play is calm, no dry run precedes it: that
 // makes for more trouble.
 func (r *player) campaign(vote raftfsm.Vote) {
 	term := r.terms
