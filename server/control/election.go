@@ -26,7 +26,7 @@ const minVoters = 3
 // to other regions carry a stamp, the leader's clock, and the claims; they echo the
 // newest stamp in their next question, and the epoch of each line below which they
 // believe no claim. A home acts while a majority has echoed a stamp of less than half of
-// takeover_after ago and does not gainsay its claims. A region votes only for lines that
+// takeover_after ago that came with its claims, and does not gainsay them. A region votes only for lines that
 // it has heard nobody claim for all of takeover_after, and gainsays the old claim from the
 // moment that it decides to vote. So the lease is over before there can be a majority,
 // whatever delays messages suffer; only clocks must run equally fast within a factor of 2.
@@ -48,6 +48,9 @@ type Election struct {
 	retry    map[string]time.Time    // when to campaign for a line again
 	tries    map[string]int          // campaigns for a line that failed
 	cursors  map[string]uint64       // how much of this region's log each region has seen
+
+	nextMS    int64                    // above every stamp of this term
+	announced map[starling.Claim]int64 // the stamp from which on every answer has made a claim
 }
 
 // promise is a vote of this term.
@@ -70,7 +73,19 @@ func NewElection(self, term string, after time.Duration, since time.Time) *Elect
 
 // Standing is what an answer to another region says of this leader.
 func (s *Election) Standing(v raftfsm.View, now time.Time) *rpc.Standing {
-	return &rpc.Standing{Stamp: rpc.Stamp{Term: s.term, MS: now.Sub(s.since).Milliseconds()}, Claims: v.Claims()}
+	st := &rpc.Standing{Stamp: rpc.Stamp{Term: s.term, MS: now.Sub(s.since).Milliseconds()}, Claims: v.Claims()}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	announced := make(map[starling.Claim]int64, len(st.Claims))
+	for _, c := range st.Claims {
+		from, ok := s.announced[c]
+		if !ok {
+			from = s.nextMS
+		}
+		announced[c] = from
+	}
+	s.announced, s.nextMS = announced, max(s.nextMS, st.Stamp.MS+1)
+	return st
 }
 
 // Heard takes in another region's answer. An answer without a standing claims
@@ -151,7 +166,7 @@ func (s *Election) floor(v raftfsm.View, line string) uint64 {
 //   - Heard ignores only claims below the floor. Every later Echo of the term carries at least that floor, so it
 //     extends no lease for such a claim. All releases read an echoed floor in this way.
 //   - A new leader forgets the floor, but also the stamps, and waits takeover_after before it votes.
-//   - Epochs only rise: candidates choose one above the floor, and may refuses those below it.
+//   - Epochs only rise: a region campaigns above its floor, and refuses to vote below it.
 func (s *Election) adoptFloor(v raftfsm.View, line string, now time.Time) {
 	known := v.KnownRegions()
 	if s.after == 0 || len(known) < minVoters { // there are no elections
@@ -215,6 +230,9 @@ func (s *Election) supports(v raftfsm.View, region string, c starling.Claim, now
 	e, ok := s.echoes[region]
 	if !ok || e.Floors[c.Line] > c.Epoch {
 		return false
+	}
+	if from, ok := s.announced[c]; !ok || e.Stamp.MS < from {
+		return false // it had not heard the claim, so it may have voted for another since
 	}
 	lease := s.after
 	if e.AfterMS > 0 { // its votes keep to its own

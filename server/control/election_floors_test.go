@@ -30,7 +30,7 @@ func (p *play) upgrade() {
 	}
 }
 
-// hear takes in an answer as the region's release does. Releases differ only in the floors that they adopt:
+// hear takes in an answer, and adopts the floors that the region's release does:
 // 0.4.0 adopts none, and 0.5.0 those that too many regions have echoed for a lower claim to get a majority.
 func (r *player) hear(o *player, st *rpc.Standing) {
 	s := r.leader
