@@ -26,6 +26,7 @@ type Build struct {
 	Sandboxed          bool
 	StartedAt, EndedAt time.Time
 	Tags               string // digest of the tags that the build read, or "unread"; empty: unknown
+	VersionTags        string // digest of those that look like versions
 }
 
 // statement is an in-toto Statement v1 whose predicate is SLSA Provenance v1.
@@ -49,8 +50,9 @@ type definition struct {
 	Type     string     `json:"buildType"`
 	External parameters `json:"externalParameters"`
 	Internal struct {
-		Sandboxed bool   `json:"sandboxed"`
-		Tags      string `json:"tags,omitempty"`
+		Sandboxed   bool   `json:"sandboxed"`
+		Tags        string `json:"tags,omitempty"`
+		VersionTags string `json:"versionTags,omitempty"`
 	} `json:"internalParameters"`
 	Resolved []resource `json:"resolvedDependencies"`
 }
@@ -82,7 +84,8 @@ func (b *Build) statement(builder string) *statement {
 	}
 	repo := starling.MaskURLs(b.App.Source.Git)
 	def, run := &s.Predicate.Definition, &s.Predicate.Run
-	def.Type, def.Internal.Sandboxed, def.Internal.Tags = buildType, b.Sandboxed, b.Tags
+	def.Type, def.Internal.Sandboxed = buildType, b.Sandboxed
+	def.Internal.Tags, def.Internal.VersionTags = b.Tags, b.VersionTags
 	def.External = parameters{App: b.App.Name, Repository: repo, Ref: b.Ref, Build: b.App.Build}
 	def.Resolved = []resource{{URI: gitURI(repo) + "@" + b.Ref, Digest: map[string]string{"gitCommit": b.SHA}}}
 	if spec := b.App.Build; spec != nil && spec.Image != "" {

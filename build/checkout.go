@@ -37,7 +37,7 @@ type source struct {
 type commit struct {
 	id   string
 	at   time.Time
-	tags buildinputs.Tags // not for submodules
+	tags []buildinputs.Tag // not for submodules
 }
 
 // part is one repository of a checkout: the app's, or that of a submodule.
@@ -188,11 +188,9 @@ func (c *checkout) fill(ctx context.Context, mirror, repo, id string, p *part) (
 	}
 	got.at = time.Unix(seconds, 0)
 	if p.path == "" {
-		tags, err := c.tagsOf(ctx, mirror, got.id)
-		if err != nil {
+		if got.tags, err = c.tagsOf(ctx, mirror, got.id); err != nil {
 			return got, nil, fmt.Errorf("tags of commit %s: %w", got.id, err)
 		}
-		got.tags = buildinputs.DigestTags(tags)
 	}
 	if modules, err = c.submodules(ctx, t, p); err != nil {
 		return got, nil, err

@@ -25,6 +25,7 @@
 //   - mirror.go, loose.go, ref.go, late.go, commits.go: repositories, which commit a branch names, whether a
 //     newer push has overtaken it, and what it brings.
 //   - reuse.go, sourcepaths.go, tags.go: comparing a job's inputs with earlier builds (package buildinputs).
+//     tagwatch.go: whether a build reads tags.
 //     unrelated.go: pushes that must leave an app as it is. filetime.go: the time of an artifact's files.
 //   - look.go: branches and commits, for people who choose one.
 //   - checkout.go, submodule.go, lfs.go, dotgit.go: a commit's files.

@@ -169,7 +169,7 @@ func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *dr
 // buildCommit builds the job's commit once for each architecture, each time from exactly the commit's files.
 func (w *Worker) buildCommit(ctx context.Context, job rpc.Job, ws *workspace, guard *diskGuard, packer *packer, out *buildLog) (*packed, error) {
 	facts := &artifact.Build{Deployment: job.Deployment, App: &job.App, Ref: cmp.Or(job.Ref, job.SHA), Sandboxed: w.box.sandboxed(), StartedAt: time.Now()}
-	facts.Tags = string(buildinputs.TagsUnread)
+	facts.Tags = buildinputs.Unread
 	left := builtCache{BuildCache: rpc.BuildCache{App: job.App.Name, Deployment: job.Deployment, Lease: job.Lease}}
 	var commits *starling.CommitLog
 	var listing sync.WaitGroup // sets commits
@@ -309,10 +309,16 @@ func (w *Worker) runBuild(ctx context.Context, job *rpc.Job, arch string, ws wor
 	if _, set := env["SOURCE_DATE_EPOCH"]; !set {
 		env["SOURCE_DATE_EPOCH"] = strconv.FormatInt(epoch, 10)
 	}
-	tagsWereRead := w.watchTags(ws)
+	watch := watchTags(filepath.Join(ws.src(), ".git"), got.tags)
+	guard.tags.Store(watch)
 	err = w.runCommand(ctx, job.App.Build, ws, env, guard, out)
-	if tagsWereRead() {
-		facts.Tags = string(got.tags)
+	tagsWereRead, watchErr := watch.end()
+	if watchErr != nil {
+		w.log.Debug("cannot watch a checkout's tags", "err", watchErr)
+	}
+	if tagsWereRead {
+		read := buildinputs.DigestTags(got.tags)
+		facts.Tags, facts.VersionTags = read.All, read.Versions
 	}
 	return epoch, err
 }

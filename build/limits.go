@@ -77,7 +77,8 @@ type diskGuard struct {
 	minFree    int64
 	makeRoom   func() // called before the free space is checked
 
-	entries atomic.Int64 // files that are known to be in dirs, from which the cost of the first look is estimated
+	entries atomic.Int64             // files that are known to be in dirs, from which the cost of the first look is estimated
+	tags    atomic.Pointer[tagWatch] // nil: none
 }
 
 // watch returns an error as soon as the allowance is used up or the disk nearly full,
@@ -119,7 +120,7 @@ func (g *diskGuard) beside(ctx context.Context) (_ context.Context, end func()) 
 
 // check returns a *limitError if the allowance is used up.
 func (g *diskGuard) check() error {
-	used, err := diskUsage(g.dirs...)
+	used, err := diskUsageExcept(func(dir string) bool { return g.tags.Load().hides(dir) }, g.dirs...)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/buildinputs"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -71,7 +72,9 @@ func (w *Worker) answerLook(ctx context.Context, q *rpc.Look) {
 	case q.Image != nil:
 		result.Image, err = w.inspectImage(ctx, q.Image)
 	case q.Tags && len(q.SHAs) == 1:
-		result.TagsDigest, err = w.currentTags(ctx, q)
+		var tags buildinputs.Tags
+		tags, err = w.currentTags(ctx, q)
+		result.TagsDigest, result.VersionTagsDigest = tags.All, tags.Versions
 	default:
 		result.Repository, err = w.look(ctx, q)
 		result.Repository = result.Plain()

@@ -149,26 +149,35 @@ func (s *selection) attested(ctx context.Context, app *starling.App, c *candidat
 // sameTags reports whether the repository's tags allow a build to be reused.
 func (s *selection) sameTags(ctx context.Context, job *rpc.Job, c *candidate, out *buildLog) (bool, error) {
 	before := buildinputs.TagsOf(c.statement)
-	if before == buildinputs.TagsUnread {
+	if before.All == buildinputs.Unread || !before.WereRead() && job.Ref == "" {
 		return true, nil
 	}
-	if err := s.fetchTags(ctx, s.mirror, s.repo); err != nil {
+	anyTag := starling.RebuildsForAnyTag.AppliesTo(&job.App.Deploy)
+	if err := s.fetchTags(ctx, s.mirror, s.repo); err != nil && !anyTag {
+		out.printf("warning: no check for new tags (%v); if the build needs one, use --rebuild", err)
+		return true, nil
+	} else if err != nil {
 		out.printf("continuing with the locally known tags: %v", err)
 	}
 	tags, err := s.tagsOf(ctx, s.mirror, s.sha)
 	if err != nil {
 		return false, err
 	}
-	if before == buildinputs.TagsUnknown { // only a request for a tag suggests that tags matter
-		return !slices.ContainsFunc(tags, func(t buildinputs.Tag) bool { return t.Name == job.Ref || t.Name == "refs/tags/"+job.Ref }), nil
+	requested := slices.IndexFunc(tags, func(t buildinputs.Tag) bool { return t.Name == job.Ref || t.Name == "refs/tags/"+job.Ref })
+	if !before.WereRead() { // only a request for a tag suggests that tags matter
+		return requested < 0, nil
 	}
 	unrelatedPush := job.Pushed && c.SHA != s.sha && c.Artifact == job.Running
 	if unrelatedPush && !slices.ContainsFunc(tags, func(t buildinputs.Tag) bool { return t.Exact }) {
 		return true, nil // only the push of a tagged commit may restart the app
 	}
-	if before != buildinputs.DigestTags(tags) {
+	now := buildinputs.DigestTags(tags)
+	if before.Outdated(now, anyTag || requested >= 0 && !tags[requested].IsVersion()) {
 		out.printf("not reusing the build of commit %.12s: it read the repository's tags, which differ now", c.SHA)
 		return false, nil
+	}
+	if before.All != now.All {
+		out.printf("warning: tags that are not versions have changed since the build; if it needs them, use --rebuild")
 	}
 	return true, nil
 }

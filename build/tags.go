@@ -3,11 +3,8 @@ package build
 import (
 	"context"
 	"errors"
-	"path/filepath"
 	"slices"
 	"strings"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/internal/buildinputs"
 	"github.com/starlingdeploy/starling/internal/rpc"
@@ -27,10 +24,10 @@ func (m *mirrors) tagsOf(ctx context.Context, mirror, sha string) (tags []buildi
 }
 
 // currentTags asks the git host for the tags in the history of a commit.
-func (w *Worker) currentTags(ctx context.Context, q *rpc.Look) (digest string, err error) {
+func (w *Worker) currentTags(ctx context.Context, q *rpc.Look) (digest buildinputs.Tags, err error) {
 	m, repo, sha := w.mirrors.forBuild(q.App), q.Git, q.SHAs[0]
 	if err := errors.Join(starling.CheckSHA(sha), checkRepoURL(repo, w.cfg.AllowFileRepos)); err != nil {
-		return "", err
+		return digest, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, tagsWithin)
 	defer cancel()
@@ -42,27 +39,8 @@ func (w *Worker) currentTags(ctx context.Context, q *rpc.Look) (digest string, e
 			return err
 		}
 		tags, err := m.tagsOf(ctx, mirror, sha)
-		digest = string(buildinputs.DigestTags(tags))
+		digest = buildinputs.DigestTags(tags)
 		return err
 	})
 	return digest, err
-}
-
-// watchTags observes the one file that holds a checkout's tags. Call the result once: it reports whether any process has
-// opened that file. If inotify is unavailable it reports true, which can only cause an extra build.
-func (w *Worker) watchTags(ws workspace) (wereRead func() bool) {
-	fd, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
-	if err != nil {
-		w.log.Debug("cannot watch a checkout's tags", "err", err)
-		return func() bool { return true }
-	}
-	_, watchErr := unix.InotifyAddWatch(fd, filepath.Join(ws.src(), ".git", "packed-refs"), unix.IN_OPEN|unix.IN_ONESHOT)
-	return func() bool {
-		_, readErr := unix.Read(fd, make([]byte, unix.SizeofInotifyEvent+unix.NAME_MAX+1))
-		if err := errors.Join(watchErr, unix.Close(fd)); err != nil {
-			w.log.Debug("cannot watch a checkout's tags", "err", err)
-			return true
-		}
-		return !errors.Is(readErr, unix.EAGAIN)
-	}
 }

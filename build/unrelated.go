@@ -26,6 +26,11 @@ func (s *selection) checkPin(ctx context.Context, pin *rpc.Pin) error {
 	if unchanged, err := s.sameAs(ctx, previous); !unchanged {
 		return err
 	}
+	if pin.RetryIfEmpty {
+		if empty, err := s.equalIn(ctx, previous); empty || err != nil {
+			return err
+		}
+	}
 	if current, err := s.sameAs(ctx, pin.Chosen); current || err != nil {
 		return err
 	}

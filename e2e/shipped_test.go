@@ -46,6 +46,7 @@ const (
     secrets = ["KEY"]
   }
   deploy {
+    defaults = 5 # waits for a slow worker's check of tags
     %s
   }
 }`

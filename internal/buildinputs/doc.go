@@ -7,7 +7,7 @@
 //	the values of build.secrets                               the leader: Earlier.Outdated
 //	the commit; with source.paths, only the selected files,   a worker: Links.Follow
 //	  the targets of their symlinks, and .gitattributes
-//	the tags in the commit's history, if the build read tags  a worker: Tags
+//	the tags in the commit's history, if the build read tags  a worker: Tags.Outdated
 //
 // A worker's toolchains and environment, the build cache and downloads are not inputs. With source.paths, nor are the
 // commit's ID and time. `deploy --rebuild` covers those.

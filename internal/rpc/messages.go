@@ -106,6 +106,8 @@ type Pin struct {
 	Pushed string   `json:"pushed,omitempty"` // commit of the previous push
 	Manual []string `json:"manual,omitempty"` // commits deployed by hand since, which may be on the branch
 	Chosen string   `json:"chosen,omitempty"` // the commit that runs, if somebody deployed it
+	// RetryIfEmpty lets a push through that changes no file of the whole repository, because it can only be a retry.
+	RetryIfEmpty bool `json:"retry_if_empty,omitempty"`
 }
 
 // EarlierArtifact is an artifact that an app has deployed, with any settings.

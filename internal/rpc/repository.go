@@ -33,7 +33,8 @@ type LookResult struct {
 	Image   *starling.ImageInfo `json:"image,omitempty"`
 	Problem string              `json:"problem,omitempty"`
 
-	TagsDigest string `json:"tags_digest,omitempty"` // see buildinputs.Tags
+	TagsDigest        string `json:"tags_digest,omitempty"` // see buildinputs.Tags
+	VersionTagsDigest string `json:"version_tags_digest,omitempty"`
 }
 
 // SubjectsRequest asks for commits of an app.

@@ -29,6 +29,8 @@ type Attestation struct {
 	Past bool `json:"past,omitempty"`
 	// Tags is internalParameters.tags of the statement.
 	Tags string `json:"-"`
+	// VersionTags is internalParameters.versionTags of the statement.
+	VersionTags string `json:"-"`
 }
 
 // ProvenanceDemand restricts an app to artifacts whose build provenance a worker has signed.

@@ -29,6 +29,8 @@ const (
 	JudgesTrafficStrictly
 	CutsSmallChunks
 	ConvergesWhileCordoned
+	RebuildsForAnyTag
+	IgnoresEmptyPushes
 	behaviourCount
 )
 
@@ -87,6 +89,10 @@ var behaviours = [behaviourCount]struct {
 		change: "a release of up to 32 MiB is cut into smaller chunks, so the same files get another digest"},
 	ConvergesWhileCordoned: {since: Defaults5, affects: noApp,
 		change: "status --check passes if all machines are cordoned, but run the wanted release"},
+	RebuildsForAnyTag: {since: Defaults5, affects: noApp,
+		change: "a build that read tags is repeated after any new tag, not only a version, and waits for a slow git host"},
+	IgnoresEmptyPushes: {since: Defaults5, affects: noApp,
+		change: "with source.paths, the push of an empty commit does not retry a release"},
 }
 
 func anyApp(*DeploySpec) bool             { return true }

@@ -14,14 +14,14 @@ import (
 func (s *Service) CurrentTags(ctx context.Context, app *starling.App, sha string) (buildinputs.Tags, error) {
 	t := s.replica.LeaderTerm()
 	if t == nil {
-		return "", fmt.Errorf("%s: %w", s.replica.Name, starling.ErrNotLeader)
+		return buildinputs.Tags{}, fmt.Errorf("%s: %w", s.replica.Name, starling.ErrNotLeader)
 	}
 	r, err := s.askWorker(ctx, t, app, rpc.Look{SHAs: []string{sha}, Tags: true})
 	if err != nil {
-		return "", err
+		return buildinputs.Tags{}, err
 	}
 	if r.TagsDigest == "" {
-		return "", errors.New("the worker runs an older version")
+		return buildinputs.Tags{}, errors.New("the worker runs an older version")
 	}
-	return buildinputs.Tags(r.TagsDigest), nil
+	return buildinputs.Tags{All: r.TagsDigest, Versions: r.VersionTagsDigest}, nil
 }

@@ -32,7 +32,7 @@ func (s *Service) Pin(v raftfsm.View, app *starling.App, own string) *rpc.Pin {
 		return nil
 	}
 	goal, ok := v.Goal(app.Name)
-	return pinOf(app, ok && goal.Stopped(), func(yield func(*starling.Deployment) bool) {
+	return pinOf(settings{app, v.Secrets(app.Name)}, ok && goal.Stopped(), func(yield func(*starling.Deployment) bool) {
 		for _, listed := range v.History(starling.DeploymentFilter{App: app.Name, Limit: deploy.MaxLookBack}) {
 			ds, err := archive.Records([]raftfsm.Listed{listed}) // one at a time: the first usually decides
 			if err != nil {
@@ -47,18 +47,42 @@ func (s *Service) Pin(v raftfsm.View, app *starling.App, own string) *rpc.Pin {
 	})
 }
 
+// settings are an app's current spec, which includes its git credentials, and its current secrets.
+type settings struct {
+	app     *starling.App
+	secrets []*starling.Secret
+}
+
+// changedSince reports whether a deployment would now get another spec or another value of a secret.
+func (s settings) changedSince(d *starling.Deployment) bool {
+	if d.RollbackOf == "" && d.Spec.Revision != s.app.Revision { // a rollback has the spec of an earlier release
+		return true
+	}
+	return slices.ContainsFunc(s.secrets, func(secret *starling.Secret) bool {
+		return secret.SetAt.After(d.CreatedAt) && s.app.NamesSecret(secret.Name)
+	})
+}
+
+// retriable reports whether an empty commit may deploy the branch in spite of d. The cause of a failure may have been
+// outside the settings. A rollback or a cancellation stands until they change, because the commit may be meant for another app.
+func (s settings) retriable(d *starling.Deployment, e effect) bool {
+	return (e == failedRelease || e == repairedRelease) && IsPush(d) || e == refusedRelease && s.changedSince(d)
+}
+
 // effect is what a finished deployment has decided about an app's release.
 type effect int
 
 const (
-	noEffect       effect = iota // a restart, or a deployment that is worth trying again
-	followedBranch               // a push was deployed
-	choseRelease                 // somebody deployed a commit or an artifact
-	refusedRelease               // a rollback, a cancellation, or a release that failed on machines
-	skippedPush                  // an earlier decision was kept
+	noEffect        effect = iota // a restart, or a deployment that is worth trying again
+	followedBranch                // a push was deployed
+	choseRelease                  // somebody deployed a commit or an artifact
+	refusedRelease                // a rollback or a cancellation
+	failedRelease                 // it failed on machines
+	repairedRelease               // it failed on machines, and the settings have changed since
+	skippedPush                   // an earlier decision was kept
 )
 
-func effectOf(d *starling.Deployment, app *starling.App) effect {
+func effectOf(d *starling.Deployment, now settings) effect {
 	endedBy := func(a starling.Action) bool { return strings.HasPrefix(d.Reason, deploy.EndText(a, "")) }
 	switch {
 	case d.Order != "":
@@ -73,8 +97,10 @@ func effectOf(d *starling.Deployment, app *starling.App) effect {
 		return skippedPush
 	case endedBy(starling.ActionCancel), endedBy(starling.ActionAbort):
 		return refusedRelease
-	case failedOnMachines(d) && d.Spec.Revision == app.Revision: // new settings may repair it
-		return refusedRelease
+	case failedOnMachines(d) && now.changedSince(d):
+		return repairedRelease
+	case failedOnMachines(d):
+		return failedRelease
 	}
 	return noEffect
 }
@@ -84,14 +110,18 @@ func failedOnMachines(d *starling.Deployment) bool {
 }
 
 // pinOf reads an app's finished deployments, newest first, back to the last decision and the last push before it.
-func pinOf(app *starling.App, stopped bool, history iter.Seq[*starling.Deployment]) *rpc.Pin {
+func pinOf(now settings, stopped bool, history iter.Seq[*starling.Deployment]) *rpc.Pin {
 	var pin rpc.Pin
-	decided, skipped := false, false
+	var decided, skipped, retriable bool
 	for d := range history {
-		switch e := effectOf(d, app); {
+		switch e := effectOf(d, now); {
 		case decided:
-		case stopped && d.Order == starling.OrderStop, e == refusedRelease:
-			decided = true
+			retriable = retriable || e == repairedRelease && now.retriable(d, e) // as after `deploy --current` with the new secret
+		case stopped && d.Order == starling.OrderStop, e == refusedRelease, e == failedRelease:
+			decided, retriable = true, now.retriable(d, e)
+		case e == repairedRelease: // the pushes that it made the app skip no longer count
+			pin, skipped = rpc.Pin{}, false
+			continue
 		case e == choseRelease:
 			decided, pin.Chosen = true, d.SHA
 		case e == followedBranch:
@@ -115,6 +145,7 @@ func pinOf(app *starling.App, stopped bool, history iter.Seq[*starling.Deploymen
 	if !decided && !skipped {
 		return nil
 	}
+	pin.RetryIfEmpty = retriable && !stopped && !starling.IgnoresEmptyPushes.AppliesTo(&now.app.Deploy)
 	return &pin
 }
 

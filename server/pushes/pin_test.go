@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -25,30 +26,66 @@ func TestPinOf(t *testing.T) {
 		"stop":           {Phase: ok, Order: starling.OrderStop},
 		"start":          {Phase: ok, Order: starling.OrderStart},
 	}
-	for history, want := range map[string]string{ // oldest first; a pin is {pushed [manual] chosen}
+	// Oldest first. Upper-case words set a secret, and "5" sets defaults. A pin is {pushed [manual] chosen retry-if-empty}.
+	for history, want := range map[string]string{
 		"rollback push:a":                  "<nil>",
 		"push:a unbuilt:b":                 "<nil>",
 		"push:a other-settings:b":          "<nil>",
 		"push:a stop skipped:b start":      "<nil>",
-		"push:a crashed:b":                 "&{b [] }",
-		"push:a cancelled:b":               "&{b [] }",
-		"push:a stop":                      "&{a [] }",
-		"push:b late:a rollback":           "&{b [] }",
-		"push:a superseded:b rollback":     "&{b [] }",
-		"push:a rollback superseded:b":     "&{a [] }",
-		"push:a rollback unbuilt:b":        "&{a [] }",
-		"push:a manual:b rollback":         "&{a [b] }",
-		"push:a manual:fix skipped:b":      "&{b [] fix}",
-		"skipped:a skipped:b superseded:c": "&{b [] }",
+		"push:a crashed:b":                 "&{b []  true}",
+		"push:a cancelled:b":               "&{b []  false}",
+		"push:a stop":                      "&{a []  false}",
+		"push:b late:a rollback":           "&{b []  false}",
+		"push:a superseded:b rollback":     "&{b []  false}",
+		"push:a rollback superseded:b":     "&{a []  false}",
+		"push:a rollback unbuilt:b":        "&{a []  false}",
+		"push:a manual:b rollback":         "&{a [b]  false}",
+		"push:a manual:fix skipped:b":      "&{b [] fix false}",
+		"skipped:a skipped:b superseded:c": "&{b []  false}",
+
+		"push:a crashed:b DEPLOY":                    "<nil>",
+		"push:a crashed:b FILE":                      "<nil>",
+		"push:a crashed:b BUILD":                     "<nil>",
+		"push:a crashed:b HOOK":                      "<nil>",
+		"push:a crashed:b IMAGE":                     "<nil>",
+		"5 push:a crashed:b DEPLOY":                  "<nil>",
+		"crashed:a skipped:b DEPLOY":                 "<nil>",
+		"other-settings:a skipped:b":                 "<nil>",
+		"push:a crashed:b UNUSED":                    "&{b []  true}",
+		"push:a crashed:b DEPLOY crashed:c":          "&{c []  true}",
+		"push:a crashed:b skipped:c":                 "&{c []  true}",
+		"5 push:a crashed:b":                         "&{b []  false}",
+		"push:a rollback crashed:b skipped:c DEPLOY": "&{a []  true}",
+		"push:a rollback DEPLOY":                     "&{a []  true}",
+		"5 push:a rollback DEPLOY":                   "&{a []  false}",
+		"push:a cancelled:b DEPLOY":                  "&{b []  true}",
+		"push:a crashed:b DEPLOY manual:a":           "&{b [a] a true}",
+		"push:a crashed:b manual:fix":                "&{b [fix] fix false}",
+		"push:a manual:fix DEPLOY":                   "&{a [fix] fix false}",
+		"push:a crashed:b DEPLOY stop":               "&{b []  false}",
 	} {
+		now := settings{app: &starling.App{
+			Build: &starling.BuildSpec{Secrets: []string{"BUILD"}, ImageSecret: "IMAGE"},
+			Deploy: starling.DeploySpec{
+				Secrets: []string{"DEPLOY"}, SecretFiles: []string{"FILE"},
+				Hooks: starling.Hooks{Region: &starling.OnceHooks{Secrets: []string{"HOOK"}}},
+			},
+		}}
 		var ds []*starling.Deployment
-		for _, word := range slices.Backward(strings.Fields(history)) {
+		for i, word := range slices.Backward(strings.Fields(history)) {
+			at := time.Unix(int64(i), 0)
 			kind, sha, _ := strings.Cut(word, ":")
-			d := kinds[kind]
-			d.SHA = sha
-			ds = append(ds, &d)
+			switch d, isDeployment := kinds[kind]; {
+			case isDeployment:
+				d.SHA, d.CreatedAt = sha, at
+				ds = append(ds, &d)
+			case word == "5":
+				now.app.Deploy.Defaults = starling.Defaults5
+			default:
+				now.secrets = append(now.secrets, &starling.Secret{Name: word, SetAt: at})
+			}
 		}
-		if got := fmt.Sprint(pinOf(new(starling.App), strings.HasSuffix(history, "stop"), slices.Values(ds))); got != want {
+		if got := fmt.Sprint(pinOf(now, strings.HasSuffix(history, "stop"), slices.Values(ds))); got != want {
 			t.Errorf("%s: %s, want %s", history, got, want)
 		}
 	}
