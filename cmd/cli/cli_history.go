@@ -43,7 +43,7 @@ func historyCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				defer noteOlderHistory(cmd, c, a, args[0], all, limit)
+				defer noteOlderHistory(cmd, c, args[0], all, limit)
 				if a.json {
 					return printJSON(cmd.OutOrStdout(), all)
 				}

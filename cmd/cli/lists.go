@@ -31,7 +31,7 @@ func activeDeployments(ctx context.Context, c *client.Client, app, before string
 }
 
 // statusDeployments returns the active deployments, and with finished also the newest others.
-func statusDeployments(cmd *cobra.Command, c *client.Client, a *apiFlags, app string, finished bool) ([]*starling.Deployment, error) {
+func statusDeployments(cmd *cobra.Command, c *client.Client, app string, finished bool) ([]*starling.Deployment, error) {
 	if !finished {
 		return activeDeployments(cmd.Context(), c, app, "")
 	}
@@ -46,7 +46,7 @@ func statusDeployments(cmd *cobra.Command, c *client.Client, a *apiFlags, app st
 }
 
 // noteOlderHistory says how to continue a page of history, if the limit has truncated it.
-func noteOlderHistory(cmd *cobra.Command, c *client.Client, a *apiFlags, app string, page []starling.HistoryEntry, limit int) {
+func noteOlderHistory(cmd *cobra.Command, c *client.Client, app string, page []starling.HistoryEntry, limit int) {
 	if limit <= 0 {
 		limit = defaultPageEntries
 	}

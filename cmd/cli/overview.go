@@ -17,7 +17,7 @@ import (
 
 // showOverview implements status without an argument: a summary on a terminal, and otherwise every item.
 func showOverview(cmd *cobra.Command, c *client.Client, a *apiFlags, app string, finished bool) error {
-	ds, err := statusDeployments(cmd, c, a, app, finished)
+	ds, err := statusDeployments(cmd, c, app, finished)
 	if err != nil {
 		return err
 	}
