@@ -54,6 +54,11 @@ func TestFindsKnownFaults(t *testing.T) {
 
 // brokenIn05 are the observations in which 0.5.0 broke programs for 0.4.0, by scenario.
 var brokenIn05 = map[string][]string{
+	"malformed": {
+		"hung-process.txt", "request-space-in-path.txt", "request-second-host.txt", "request-non-ascii-name.txt",
+		"response-bare-cr.txt", "response-float-length.txt", "response-empty-coding.txt",
+	},
+	"traffic":      {"warms-up.txt", "adds-login.txt", "one-failed-visit.txt", "health-path-load.txt"},
 	"pipelines":    {"all-cordoned.exit", "merged-apply.txt", "merged-plan.txt", "merged-push.txt", "workspace-digests.txt"},
 	"provisioning": {"init-before-the-store.exit", "other-regions-machine.txt", "repeated-drain.exit"},
 }
