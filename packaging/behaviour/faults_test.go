@@ -58,6 +58,10 @@ var brokenIn05 = map[string][]string{
 		"hung-process.txt", "request-space-in-path.txt", "request-second-host.txt", "request-non-ascii-name.txt",
 		"response-bare-cr.txt", "response-float-length.txt", "response-empty-coding.txt",
 	},
+	"reuse": {
+		"corrected-secret-push.txt", "database-up-push.txt", "marker-tag-current.txt", "marker-tag-plan.exit",
+		"slow-host-current.txt", "slow-host-plan.exit", "unread-tag-current.txt", "unread-tag-plan.exit",
+	},
 	"traffic":      {"warms-up.txt", "adds-login.txt", "one-failed-visit.txt", "health-path-load.txt"},
 	"pipelines":    {"all-cordoned.exit", "merged-apply.txt", "merged-plan.txt", "merged-push.txt", "workspace-digests.txt"},
 	"provisioning": {"init-before-the-store.exit", "other-regions-machine.txt", "repeated-drain.exit"},
