@@ -198,6 +198,9 @@ func (b *body) stepTrailerStart(c byte) verdict {
 	case isLineEnd(c):
 		return b.endLine(c, atEnd)
 	case indented && b.hasTrailer: // the previous line has been sent, so the fold stays
+		if c < ' ' || c > '~' { // a receiver could trim it, and see a line of blanks
+			return forwardIf(false)
+		}
 		return b.insert(" ", inTrailerValue, c)
 	}
 	if b.state, b.hasTrailer = inTrailerName, true; c == ':' {

@@ -92,7 +92,7 @@ func requestCases() map[string]string {
 	for _, size := range []string{" 2", "+2", "2\n", "2\r"} {
 		cases[putHead+chunkedField+"\r\n"+size+"\r\nok\r\n0\r\n\r\n"] = badBody
 	}
-	for _, trailer := range []string{"GET / HTTP/1.1", "GET /a:b HTTP/1.1", "T", ": 1", " ", "T: 1\n", "T: 1\r2"} {
+	for _, trailer := range []string{"GET / HTTP/1.1", "GET /a:b HTTP/1.1", "T", ": 1", " ", "T: 1\n", "T: 1\r2", "T: 1\r\n \x00", "T: 1\r\n \x0b", "T: 1\r\n \xa0"} {
 		cases[putHead+lastChunk+trailer+"\r\n\r\n"] = badBody
 	}
 	return framingCases(putHead, cases)
