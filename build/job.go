@@ -312,7 +312,7 @@ func (w *Worker) runBuild(ctx context.Context, job *rpc.Job, arch string, ws wor
 	watch := watchTags(filepath.Join(ws.src(), ".git"), got.tags)
 	guard.tags.Store(watch)
 	err = w.runCommand(ctx, job.App.Build, ws, env, guard, out)
-	tagsWereRead, watchErr := watch.end()
+	tagsWereRead, watchErr := watch.end(starling.RebuildsForAnyTag.AppliesTo(&job.App.Deploy))
 	if watchErr != nil {
 		w.log.Debug("cannot watch a checkout's tags", "err", watchErr)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/internal/buildinputs"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestProvenanceSaysWhetherTagsWereRead(t *testing.T) {
@@ -30,22 +31,38 @@ func TestProvenanceSaysWhetherTagsWereRead(t *testing.T) {
 		{untagged, "git describe --always", true},
 		{untagged, "git for-each-ref refs/tags", true},
 	} {
-		r := newRig(t, SandboxOff, jobFor(c.repo.dir, c.repo.git("rev-parse", "HEAD"), "set -e; mkdir out; touch out/f; "+c.script))
-		var recorded buildinputs.Tags
-		r.cfg.Artifacts = r.blobs
-		r.cfg.SignBuild = func(m []byte, b *artifact.Build) (envelope, attestation []byte, err error) {
-			recorded = buildinputs.Tags{All: b.Tags, Versions: b.VersionTags}
-			envelope, err = r.cfg.Sign(m)
-			return envelope, nil, err
-		}
-		r.open(t)
-		stop := r.start(t)
-		r.wait(t)
-		stop()
-		if r.mustComplete(t); recorded.WereRead() != c.reads || (recorded.Versions != "") != c.reads {
+		job := jobFor(c.repo.dir, c.repo.git("rev-parse", "HEAD"), "set -e; mkdir out; touch out/f; "+c.script)
+		if recorded := recordedTags(t, job); recorded.WereRead() != c.reads || (recorded.Versions != "") != c.reads {
 			t.Errorf("%s: %+v", c.script, recorded)
 		}
 	}
+}
+
+func TestLookupOfAMissingTagCountsWithDefaults5(t *testing.T) {
+	repo := newRepo(t)
+	job := jobFor(repo.dir, repo.commit("a", "1"), "mkdir out; git rev-parse -q --verify refs/tags/v1 >out/version || true")
+	job.App.Deploy.Defaults = starling.Defaults5
+	if recorded := recordedTags(t, job); !recorded.WereRead() {
+		t.Errorf("a later tag v1 would not cause a new build: %+v", recorded)
+	}
+}
+
+// recordedTags builds a job, and returns what its provenance says of tags.
+func recordedTags(t *testing.T, job *rpc.Job) (recorded buildinputs.Tags) {
+	t.Helper()
+	r := newRig(t, SandboxOff, job)
+	r.cfg.Artifacts = r.blobs
+	r.cfg.SignBuild = func(m []byte, b *artifact.Build) (envelope, attestation []byte, err error) {
+		recorded = buildinputs.Tags{All: b.Tags, Versions: b.VersionTags}
+		envelope, err = r.cfg.Sign(m)
+		return envelope, nil, err
+	}
+	r.open(t)
+	stop := r.start(t)
+	r.wait(t)
+	stop()
+	r.mustComplete(t)
+	return recorded
 }
 
 func TestDiskGuardDoesNotReadTags(t *testing.T) {
@@ -67,7 +84,7 @@ func TestDiskGuardDoesNotReadTags(t *testing.T) {
 		if err := guard.check(); (err != nil) != (written > 0) {
 			t.Errorf("%d bytes among the tags: %v", written, err)
 		}
-		if read, err := watch.end(); read != (written > 0) || err != nil {
+		if read, err := watch.end(false); read != (written > 0) || err != nil {
 			t.Errorf("%d bytes among the tags: read %t, %v", written, read, err)
 		}
 	}

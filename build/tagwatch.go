@@ -58,8 +58,9 @@ func (t *tagWatch) writeLoose(gitDir string, tags []buildinputs.Tag) (dirs []str
 func (t *tagWatch) hides(dir string) bool { return t != nil && dir == t.dir && !t.loose.accessed() }
 
 // end reports whether the tags were read. If they could not be watched, it assumes so and returns the cause.
-func (t *tagWatch) end() (wereRead bool, err error) {
-	wereRead = t.loose.accessed() && t.packed.accessed()
+// The lookup of a tag that does not exist opens only packed-refs, as resolving HEAD does. With anyRef, both count.
+func (t *tagWatch) end(anyRef bool) (wereRead bool, err error) {
+	wereRead = (anyRef || t.loose.accessed()) && t.packed.accessed()
 	return wereRead, errors.Join(t.loose.close(), t.packed.close())
 }
 
