@@ -46,7 +46,8 @@ func artifactPushCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			selection := &pushSelection{filter: filter, bases: basesDir(envOf(cmd.Context()))}
+			env := envOf(cmd.Context())
+			selection := &pushSelection{filter: filter, bases: basesDir(env), home: env("HOME")}
 			selection.readApp(cmd.Context(), c, app)
 			if err := checkPushQuota(cmd.Context(), c, selection, dirs); err != nil {
 				return err
@@ -55,16 +56,17 @@ func artifactPushCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := selection.report(cmd); err != nil {
-				return err
-			}
+			notes = append(selection.notes(), notes...)
 			for _, text := range notes {
 				if _, err := fmt.Fprintln(notesOf(cmd), text); err != nil {
 					return err
 				}
 			}
 			if a.json {
-				return printJSON(cmd.OutOrStdout(), record)
+				return printJSON(cmd.OutOrStdout(), struct {
+					*starling.Artifact
+					Notes []string `json:"notes,omitempty"` // standard error omits them where it is merged with the JSON
+				}{record, notes})
 			}
 			if quiet {
 				_, err = fmt.Fprintln(cmd.OutOrStdout(), record.Digest)

@@ -7,8 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
-
-	"github.com/spf13/cobra"
+	"path"
+	"strings"
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/treecheck"
@@ -19,8 +19,11 @@ import (
 type pushSelection struct {
 	filter *treecheck.Filter
 	bases  string        // the push's own cache, which CI jobs may keep inside the pushed folder
+	home   string        // the user's home directory
 	app    *starling.App // nil: none was named, or it cannot be read
 	appErr error
+
+	homeFile string // a hidden file or directory of home that the release includes
 }
 
 // readApp applies the app's defaults. A push does not depend on the app's home, so a failure only becomes a warning.
@@ -39,29 +42,41 @@ func (s *pushSelection) readApp(ctx context.Context, c *client.Client, name stri
 // skips returns the test for the entries of a folder that are left out.
 func (s *pushSelection) skips(folder string) func(name string) bool {
 	tree, own := os.DirFS(folder), treecheck.EntryOf(folder, s.bases)
-	return func(name string) bool { return s.filter.Skips(tree, name) || name == own }
+	home := treecheck.PathIn(folder, s.home)
+	return func(name string) bool {
+		skipped := s.filter.Skips(tree, name) || name == own
+		if !skipped && strings.HasPrefix(path.Base(name), ".") && path.Dir(name) == home {
+			s.homeFile = name
+		}
+		return skipped
+	}
 }
 
 func (s *pushSelection) smallChunks() bool {
 	return s.app != nil && s.app.Deploy.Container == nil && starling.CutsSmallChunks.AppliesTo(&s.app.Deploy)
 }
 
-// report prints what the filter has found.
-func (s *pushSelection) report(cmd *cobra.Command) error {
-	var warnings []string
+// notes describes what the filter has found.
+func (s *pushSelection) notes() (notes []string) {
+	warn := func(format string, args ...any) {
+		notes = append(notes, "warning: "+oneLine(fmt.Sprintf(format, args...)))
+	}
 	switch found := s.filter.VersionControl(); {
 	case found == "":
 	case s.filter.OmitVersionControl:
-		note(cmd, "note: left out version-control data: %s", found)
+		notes = append(notes, "note: left out version-control data: "+oneLine(found))
 	default:
-		warnings = append(warnings, "the release contains version-control data, which may include credentials: "+found+
-			"; leave it out with --exclude, or with --app for an app that has defaults = 5")
+		warn("the release contains version-control data, which may include credentials: %s; "+
+			"leave it out with --exclude, or with --app for an app that has defaults = 5", found)
+	}
+	if s.homeFile != "" {
+		warn("the release contains files of your home directory, such as %s, which may include credentials; leave them out with --exclude", s.homeFile)
 	}
 	if s.appErr != nil {
-		warnings = append(warnings, fmt.Sprintf("cannot read the app's defaults, so the digest may differ from other pushes: %v", s.appErr))
+		warn("cannot read the app's defaults, so the digest may differ from other pushes: %v", s.appErr)
 	}
 	for _, pattern := range s.filter.Unused() {
-		warnings = append(warnings, fmt.Sprintf("--exclude %.200q excluded nothing", pattern))
+		warn("--exclude %.200q excluded nothing", pattern)
 	}
-	return printWarnings(notesOf(cmd), warnings)
+	return notes
 }

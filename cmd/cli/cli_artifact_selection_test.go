@@ -1,0 +1,47 @@
+//go:build linux
+
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/starlingdeploy/starling/internal/treecheck"
+)
+
+func TestPushWarnsOfAHomeInsideTheFolder(t *testing.T) {
+	folder := t.TempDir()
+	home := filepath.Join(folder, "home")
+	bases := filepath.Join(home, ".cache", "starling", "bases")
+	if err := os.MkdirAll(bases, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	push := func(excludes ...string) (size int64, notes string) {
+		t.Helper()
+		filter, err := treecheck.NewFilter(excludes)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := &pushSelection{filter: filter, bases: bases, home: home}
+		if size, err = sizeOfTrees(map[string]string{"": folder}, s); err != nil {
+			t.Fatal(err)
+		}
+		return size, strings.Join(s.notes(), "\n")
+	}
+	for _, step := range []struct {
+		file, note string
+		size       int64
+	}{{filepath.Join(bases, "chunk"), "", 0}, {filepath.Join(home, ".git-credentials"), "home/.git-credentials", 1}} {
+		if err := os.WriteFile(step.file, []byte("x"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if size, notes := push(); size != step.size || !strings.Contains(notes, step.note) || (notes == "") != (step.note == "") {
+			t.Errorf("with %s: %d bytes, notes %q", step.file, size, notes)
+		}
+	}
+	if size, notes := push("/home"); size != 0 || notes != "" {
+		t.Errorf("with --exclude: %d bytes, notes %q", size, notes)
+	}
+}
