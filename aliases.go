@@ -681,9 +681,9 @@ type Defaults = starling.Defaults
 
 // The versions of defaults.
 const (
-	Defaults1 Defaults = starling.Defaults1 // of commit 2effe5a: the previous release always stops first
-	Defaults2 Defaults = starling.Defaults2 // of commit 41ffba1: releases overlap whatever their check, and memory_mb may be per process
-	Defaults3 Defaults = starling.Defaults3 // of commit df3a4fba: releases overlap with an HTTP check
+	Defaults1 Defaults = starling.Defaults1 // of 0.1.0: the previous release always stops first
+	Defaults2 Defaults = starling.Defaults2 // of 0.2.0: releases overlap whatever their check, and memory_mb may be per process
+	Defaults3 Defaults = starling.Defaults3 // of 0.3.0: releases overlap with an HTTP check
 	Defaults4 Defaults = starling.Defaults4 // the proxy sends no client to a process that fails its check
 	Defaults5 Defaults = starling.Defaults5 // applies only if the app file asks for it
 )

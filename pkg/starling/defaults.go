@@ -12,9 +12,9 @@ type Defaults int
 
 // The versions of defaults.
 const (
-	Defaults1 Defaults = 1 + iota // of commit 2effe5a: the previous release always stops first
-	Defaults2                     // of commit 41ffba1: releases overlap whatever their check, and memory_mb may be per process
-	Defaults3                     // of commit df3a4fba: releases overlap with an HTTP check
+	Defaults1 Defaults = 1 + iota // of 0.1.0: the previous release always stops first
+	Defaults2                     // of 0.2.0: releases overlap whatever their check, and memory_mb may be per process
+	Defaults3                     // of 0.3.0: releases overlap with an HTTP check
 	Defaults4                     // the proxy sends no client to a process that fails its check
 	Defaults5                     // applies only if the app file asks for it
 )
@@ -31,18 +31,18 @@ func (d Defaults) Describe() string {
 }
 
 // EffectiveDefaults returns the app file's setting, or else what servers have recorded.
-// Without a record the spec was last handled by df3a4fba.
+// Without a record the spec was last handled by 0.3.0.
 func (d *DeploySpec) EffectiveDefaults() Defaults {
 	return cmp.Or(d.Defaults, d.RecordedDefaults, Defaults3)
 }
 
-// OverlapsByDefault reports whether the spec switches as in 41ffba1: any process starts beside the previous release, and the
+// OverlapsByDefault reports whether the spec switches as in 0.2.0: any process starts beside the previous release, and the
 // link "current" moves before it does.
 func (d *DeploySpec) OverlapsByDefault() bool {
 	return OverlapsWithAnyCheck.AppliesTo(d) && hasNoSwitch(d)
 }
 
-// KeepsPlainSockets reports whether the program binds its ports as in 2effe5a: Starling neither filters its
+// KeepsPlainSockets reports whether the program binds its ports as in 0.1.0: Starling neither filters its
 // system calls nor sets SO_REUSEPORT for it.
 func (d *DeploySpec) KeepsPlainSockets() bool {
 	return !SharesPort.AppliesTo(d) && hasNoSwitch(d) && !d.ListenFDs
@@ -55,7 +55,7 @@ func (d *DeploySpec) validateDefaults() error {
 	return nil
 }
 
-// UsesLevel6Settings reports whether the spec has a setting that commit df3a4fba and earlier would ignore.
+// UsesLevel6Settings reports whether the spec has a setting that 0.3.0 and earlier would ignore.
 func (d *DeploySpec) UsesLevel6Settings() bool {
 	if d.Defaults != 0 || d.Proxy.usesLevel6Settings() || d.Container.usesLevel6Settings() {
 		return true

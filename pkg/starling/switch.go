@@ -197,7 +197,7 @@ func (d *DeploySpec) ProxyProtocolOf(port string) Proxy {
 }
 
 // UsesSwitchSettings reports whether the spec has a setting for switching, stopping or checking
-// releases that agents of commit 41ffba1 and earlier would ignore.
+// releases that agents of 0.2.0 and earlier would ignore.
 func (d *DeploySpec) UsesSwitchSettings() bool {
 	uses := func(d *DeploySpec) bool {
 		return d.Switch != "" || d.ListenAddress != "" || d.Proxy != nil || d.StopScope != "" ||
