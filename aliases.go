@@ -324,6 +324,11 @@ func CheckSHA(s string) error { return starling.CheckSHA(s) }
 // See [github.com/starlingdeploy/starling/pkg/starling.AppCensus] for its definition and methods.
 type AppCensus = starling.AppCensus
 
+// CensusProblem is one thing that keeps an app from being converged. Region and Reason are set if it is about a region's machines.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.CensusProblem] for its definition and methods.
+type CensusProblem = starling.CensusProblem
+
 // CensusCounts divides machines by what they run. Total is the sum of the other fields.
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.CensusCounts] for its definition and methods.
@@ -369,6 +374,9 @@ const (
 	CensusRegionSilent CensusReason = starling.CensusRegionSilent
 	CensusTakenOver    CensusReason = starling.CensusTakenOver
 )
+
+// CensusUnhealthy is the reason of a CensusProblem about machines that run the wanted release, but are unhealthy.
+const CensusUnhealthy CensusReason = starling.CensusUnhealthy
 
 // AppIdentity distinguishes the apps that have had the same name.
 //
@@ -587,6 +595,36 @@ type BrokenNode = starling.BrokenNode
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.FaultGroup] for its definition and methods.
 type FaultGroup = starling.FaultGroup
+
+// Cause is the code of a reason. Programs decide by the code, and people read the reason. Most reasons have no code, and
+// later releases may add values.
+//
+// Releases up to 0.5.0 neither set nor forward codes, so use methods such as Deployment.EndCause, which also recognize their sentences.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Cause] for its definition and methods.
+type Cause = starling.Cause
+
+// Causes of a deployment's end.
+const (
+	CauseCancelled     Cause = starling.CauseCancelled     // by a user
+	CauseAborted       Cause = starling.CauseAborted       // by a user
+	CausePreempted     Cause = starling.CausePreempted     // a rollback or a stop has cancelled it
+	CauseUnrelatedPush Cause = starling.CauseUnrelatedPush // its push changed no file in source.paths
+	CauseLatePush      Cause = starling.CauseLatePush      // the push of a newer commit arrived first
+	CauseCrashed       Cause = starling.CauseCrashed       // during traffic analysis, too many machines crashed or failed
+	CauseMetric        Cause = starling.CauseMetric        // a verdict has failed
+)
+
+// Causes of a verdict.
+const (
+	CauseLittleTraffic Cause = starling.CauseLittleTraffic // there were too few requests to judge
+)
+
+// Causes of a machine's problem.
+const (
+	CauseCheckTimeout Cause = starling.CauseCheckTimeout // a health check timed out, so the process may only be busy
+	CauseUnreported   Cause = starling.CauseUnreported   // its reports do not reach its cell's speaker
+)
 
 // Census counts machines by selector key, then by value, so that misspelled values can be reported. Machines that lack
 // a tag count under the empty value.
@@ -1882,7 +1920,7 @@ const (
 	MaxAbsentSamples   = starling.MaxAbsentSamples
 )
 
-// FailureSample is one machine's failure, for people.
+// FailureSample is one machine's failure.
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.FailureSample] for its definition and methods.
 type FailureSample = starling.FailureSample

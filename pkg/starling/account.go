@@ -329,6 +329,8 @@ type Why struct {
 	Reverting *Reverting `json:"reverting,omitempty"`
 	// Output is the most likely error message that the app printed before its release failed, if a machine's log still has it.
 	Output *Output `json:"output,omitempty"`
+	// Brief is Answer without the machines that were slowest to fetch, if that differs. Read it with BriefAnswer.
+	Brief []string `json:"brief,omitempty"`
 }
 
 // RegionWhy is one region's part in a deployment.

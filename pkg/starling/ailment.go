@@ -62,4 +62,5 @@ type Ailment struct {
 }
 
 // StillRunningText precedes, in a machine's reason, a problem of the release that its goal has yet to replace.
+// Servers of 0.5.0 decide by it.
 const StillRunningText = "the release still running: "

@@ -1,6 +1,9 @@
 package starling
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // AppCensus compares what an app's machines report with what was asked for. It counts each machine once: every target,
 // and every other machine that still runs the app or may do so.
@@ -13,6 +16,15 @@ type AppCensus struct {
 	// Converged says that everything is known to run what was asked for, and is healthy. Otherwise Problems says why not.
 	Converged bool     `json:"converged"`
 	Problems  []string `json:"problems,omitempty"`
+	// ProblemDetails has one entry for each of Problems. Read it with TypedProblems.
+	ProblemDetails []CensusProblem `json:"problem_details,omitempty"`
+}
+
+// CensusProblem is one thing that keeps an app from being converged. Region and Reason are set if it is about a region's machines.
+type CensusProblem struct {
+	Region string       `json:"region,omitempty"`
+	Reason CensusReason `json:"reason,omitempty"`
+	Text   string       `json:"text"` // the whole sentence
 }
 
 // CensusCounts divides machines by what they run. Total is the sum of the other fields.
@@ -73,3 +85,28 @@ const (
 	CensusRegionSilent CensusReason = "region_silent"
 	CensusTakenOver    CensusReason = "taken_over"
 )
+
+// CensusUnhealthy is the reason of a CensusProblem about machines that run the wanted release, but are unhealthy.
+const CensusUnhealthy CensusReason = "unhealthy"
+
+var censusTexts = map[CensusReason]string{
+	CensusBehind:       "not caught up yet",
+	CensusGoalDiffers:  "the region and this server have different goals",
+	CensusHeld:         "held until the region's hook has run",
+	CensusWaiting:      "waiting for a later wave",
+	CensusFetching:     "fetching the wanted release",
+	CensusFailed:       "the switch failed",
+	CensusBroken:       "a broken machine cannot switch; repair it, or drain it to stop its apps",
+	CensusCordoned:     "cordoned or draining",
+	CensusUntargeted:   "no longer targeted",
+	CensusStopped:      "the app should not run",
+	CensusDeleted:      "the app was deleted",
+	CensusUnreported:   "no report yet",
+	CensusOldVersion:   "an agent or server is too old to report releases",
+	CensusTruncated:    "too many different releases to list",
+	CensusRegionSilent: "the region does not answer",
+	CensusTakenOver:    "the region was taken over and does not answer",
+}
+
+// Text describes the reason in a few words.
+func (r CensusReason) Text() string { return cmp.Or(censusTexts[r], string(r)) }

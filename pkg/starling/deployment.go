@@ -85,6 +85,10 @@ type Deployment struct {
 	EndedAt   time.Time `json:"ended_at,omitzero"`
 	PhaseAt   time.Time `json:"phase_at"` // when the current phase began
 
+	// Cause is the code of Reason. Read it with EndCause. AbortedBy is set with CauseAborted.
+	Cause     Cause  `json:"cause,omitempty" audit:"-"`
+	AbortedBy string `json:"aborted_by,omitempty" audit:"-"`
+
 	Attempt    int    `json:"attempt"` // builds begun
 	Worker     string `json:"worker,omitempty"`
 	Lease      uint64 `json:"lease,omitempty"` // Raft index that granted the lease; 0: none

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// HealthTimeoutText is part of a machine's reason if its health check has timed out. Servers recognize a busy process by it.
+// HealthTimeoutText is part of a machine's reason if its health check has timed out. Servers of 0.5.0 decide by it.
 const HealthTimeoutText = "no answer within health.timeout"
 
 func (h *Health) setDefaults() {

@@ -55,6 +55,9 @@ type MachineReport struct {
 	// Fault is set if the machine's own fault keeps it from the goal. FaultAfterStart is as in FaultGroup.
 	Fault           NodeFault `json:"fault,omitempty"`
 	FaultAfterStart bool      `json:"fault_after_start,omitempty"`
+	// Cause is the code of Reason. Previous says that Reason names a problem of the release that the goal has yet to replace.
+	Cause    Cause `json:"cause,omitempty"`
+	Previous bool  `json:"previous,omitempty"`
 }
 
 // Bounds of what a merged report names.
@@ -65,11 +68,17 @@ const (
 	MaxAbsentSamples   = 5
 )
 
-// FailureSample is one machine's failure, for people.
+// FailureSample is one machine's failure.
 type FailureSample struct {
 	Node   string `json:"node"`
 	Region string `json:"region"`
-	Reason string `json:"reason"`
+	Reason string `json:"reason"` // for people
+
+	// Cause and Previous are as in MachineReport. Fault is set if the machine is to blame. All three can apply at once.
+	// Read them with EffectiveCause, ConcernsPrevious and ConcernsMachine.
+	Cause    Cause     `json:"cause,omitempty" audit:"-"`
+	Previous bool      `json:"previous,omitempty" audit:"-"`
+	Fault    NodeFault `json:"fault,omitempty" audit:"-"`
 }
 
 // MachineName names a machine, for people.

@@ -40,7 +40,8 @@ type MetricVerdict struct {
 	Metric string       `json:"metric"`
 	Wave   int          `json:"wave"` // as Deployment.Wave
 	State  VerdictState `json:"state"`
-	Reason string       `json:"reason"` // human-readable
+	Reason string       `json:"reason"`                    // human-readable
+	Cause  Cause        `json:"cause,omitempty" audit:"-"` // of Reason; read it with EffectiveCause
 	At     time.Time    `json:"at"`
 	// Value is from the series that is nearest to a bound, or furthest beyond it. Old is the old release's value. Both are
 	// strings because JSON has no infinity.

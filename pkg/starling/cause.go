@@ -1,0 +1,95 @@
+package starling
+
+import "cmp"
+
+// Cause is the code of a reason. Programs decide by the code, and people read the reason. Most reasons have no code, and
+// later releases may add values.
+//
+// Releases up to 0.5.0 neither set nor forward codes, so use methods such as Deployment.EndCause, which also recognize their sentences.
+type Cause string
+
+// Causes of a deployment's end.
+const (
+	CauseCancelled     Cause = "cancelled"      // by a user
+	CauseAborted       Cause = "aborted"        // by a user
+	CausePreempted     Cause = "preempted"      // a rollback or a stop has cancelled it
+	CauseUnrelatedPush Cause = "unrelated_push" // its push changed no file in source.paths
+	CauseLatePush      Cause = "late_push"      // the push of a newer commit arrived first
+	CauseCrashed       Cause = "crashed"        // during traffic analysis, too many machines crashed or failed
+	CauseMetric        Cause = "metric"         // a verdict has failed
+)
+
+// Causes of a verdict.
+const (
+	CauseLittleTraffic Cause = "little_traffic" // there were too few requests to judge
+)
+
+// Causes of a machine's problem.
+const (
+	CauseCheckTimeout Cause = "check_timeout" // a health check timed out, so the process may only be busy
+	CauseUnreported   Cause = "unreported"    // its reports do not reach its cell's speaker
+)
+
+// EndCause returns why d failed or was cancelled, or "" if that has no code.
+func (d *Deployment) EndCause() Cause {
+	if d.Cause != "" {
+		return d.Cause
+	}
+	return endCauseOf(d.Reason)
+}
+
+// WasAbortedBy reports whether an abort by actor has ended d.
+func (d *Deployment) WasAbortedBy(actor string) bool {
+	if d.Cause != "" {
+		return d.Cause == CauseAborted && d.AbortedBy == actor
+	}
+	return statesAbortBy(d.Reason, actor)
+}
+
+// EndedBy reports whether d's reason already states one of its verdicts.
+func (d *Deployment) EndedBy(v MetricVerdict) bool {
+	failed := 0
+	for _, other := range d.Verdicts {
+		if other.State == VerdictFailed {
+			failed++
+		}
+	}
+	if d.Cause == CauseMetric && failed == 1 {
+		return v.State == VerdictFailed
+	}
+	return statesVerdict(d, v)
+}
+
+// EffectiveCause returns the code of v's reason, or "" if it has none.
+func (v *MetricVerdict) EffectiveCause() Cause { return cmp.Or(v.Cause, verdictCauseOf(v.Reason)) }
+
+// EffectiveCause returns the code of s's reason, or "" if it has none.
+func (s *FailureSample) EffectiveCause() Cause { return cmp.Or(s.Cause, sampleCauseOf(s.Reason)) }
+
+// ConcernsPrevious reports whether s names a problem of the release that the machine's goal has yet to replace.
+func (s *FailureSample) ConcernsPrevious() bool { return s.Previous || statesPrevious(s.Reason) }
+
+// ConcernsMachine reports whether s is about a broken machine or its missing reports, and not about the release.
+func (s *FailureSample) ConcernsMachine() bool {
+	return s.Fault != "" || s.EffectiveCause() == CauseUnreported || statesFault(s.Reason)
+}
+
+// BriefAnswer returns Answer without the machines that were slowest to fetch.
+func (y *Why) BriefAnswer() []string {
+	if y.Brief != nil {
+		return y.Brief
+	}
+	return withoutSlowest(y.Answer)
+}
+
+// TypedProblems returns one entry for each of Problems, in order.
+func (c *AppCensus) TypedProblems() []CensusProblem {
+	if len(c.ProblemDetails) == len(c.Problems) {
+		return c.ProblemDetails
+	}
+	out := make([]CensusProblem, len(c.Problems))
+	for i, text := range c.Problems {
+		out[i] = censusProblemOf(text)
+	}
+	return out
+}

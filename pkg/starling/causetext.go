@@ -1,0 +1,150 @@
+package starling
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// This file alone reads Starling's own sentences. It recognizes those of releases 0.1.0 to 0.5.0, whose records and reports
+// have no codes, and it separates a reason from the app's output. The sentences are copies, because released text never
+// changes. A new cause gets no entry here.
+
+// endPrefixes are the beginnings of deployments' reasons. The first match counts.
+var endPrefixes = []struct {
+	text  string
+	cause Cause
+}{
+	{"cancelled by rollback ", CausePreempted},
+	{"cancelled by stop ", CausePreempted},
+	{"cancelled by", CauseCancelled},
+	{"aborted by", CauseAborted},
+	{"the push changes no file in source.paths", CauseUnrelatedPush},
+	{"the branch has moved on", CauseLatePush},
+	{"metric ", CauseMetric},
+}
+
+func endCauseOf(reason string) Cause {
+	summary, _, _ := SplitReason(withoutRollbackPrefix(reason))
+	for _, p := range endPrefixes {
+		if strings.HasPrefix(summary, p.text) {
+			return p.cause
+		}
+	}
+	if strings.Contains(summary, " crashed or failed, ") {
+		return CauseCrashed
+	}
+	return ""
+}
+
+// withoutRollbackPrefix removes what a failed rollback's reason says about the release that still runs.
+func withoutRollbackPrefix(reason string) string {
+	if _, cause, ok := strings.Cut(reason, ". Cause: "); ok && strings.HasPrefix(reason, "the rollback failed: ") {
+		return cause
+	}
+	return reason
+}
+
+func statesAbortBy(reason, actor string) bool {
+	rest, ok := strings.CutPrefix(withoutRollbackPrefix(reason), strings.TrimSpace("aborted by "+actor))
+	return ok && (rest == "" || strings.HasPrefix(rest, ": "))
+}
+
+func statesVerdict(d *Deployment, v MetricVerdict) bool {
+	return strings.HasSuffix(d.Reason, d.VerdictText(v))
+}
+
+func verdictCauseOf(reason string) Cause {
+	if strings.Contains(reason, "too little traffic") {
+		return CauseLittleTraffic
+	}
+	return ""
+}
+
+func sampleCauseOf(reason string) Cause {
+	switch {
+	case strings.HasPrefix(reason, "its state is unknown, because its reports do not reach "):
+		return CauseUnreported
+	case strings.Contains(reason, "no answer within health.timeout"):
+		return CauseCheckTimeout
+	}
+	return ""
+}
+
+func statesPrevious(reason string) bool {
+	return strings.Contains(reason, "the release still running: ")
+}
+
+func statesFault(reason string) bool {
+	return strings.HasPrefix(reason, "the machine appears to be broken (")
+}
+
+var slowestRE = regexp.MustCompile(` Slowest to fetch: .*?\.( |$)`)
+
+func withoutSlowest(answer []string) (out []string) {
+	for _, sentence := range answer {
+		out = append(out, slowestRE.ReplaceAllString(sentence, "$1"))
+	}
+	return out
+}
+
+// censusProblemRE finds the region and the reason in a census problem about machines.
+var censusProblemRE = regexp.MustCompile(`^(\S+): (?:\S+|number of) machines? (?:.*: )?([^:]+)$`)
+
+// releasedCensusTexts omits the reasons whose text is their code.
+var releasedCensusTexts = map[string]CensusReason{
+	"not caught up yet": CensusBehind,
+	"the region and this server have different goals":                         CensusGoalDiffers,
+	"held until the region's hook has run":                                    CensusHeld,
+	"waiting for a later wave":                                                CensusWaiting,
+	"fetching the wanted release":                                             CensusFetching,
+	"the switch failed":                                                       CensusFailed,
+	"a broken machine cannot switch; repair it, or drain it to stop its apps": CensusBroken,
+	"cordoned or draining":                                                    CensusCordoned,
+	"no longer targeted":                                                      CensusUntargeted,
+	"the app should not run":                                                  CensusStopped,
+	"the app was deleted":                                                     CensusDeleted,
+	"no report yet":                                                           CensusUnreported,
+	"an agent or server is too old to report releases":                        CensusOldVersion,
+	"too many different releases to list":                                     CensusTruncated,
+	"the region does not answer":                                              CensusRegionSilent,
+	"the region was taken over and does not answer":                           CensusTakenOver,
+}
+
+func censusProblemOf(text string) CensusProblem {
+	m := censusProblemRE.FindStringSubmatch(text)
+	if m == nil {
+		return CensusProblem{Text: text}
+	}
+	reason, ok := releasedCensusTexts[m[2]]
+	if !ok {
+		reason = CensusReason(m[2])
+	}
+	return CensusProblem{Region: m[1], Reason: reason, Text: text}
+}
+
+const outputLabel = "; its last output:"
+
+// SplitReason separates a machine's reason from the output of the app. The output keeps its leading line break.
+func SplitReason(reason string) (summary, output string, hasOutput bool) {
+	return strings.Cut(reason, outputLabel)
+}
+
+// errorLineRE matches the line in which most runtimes name an error.
+var errorLineRE = regexp.MustCompile(`^\s*([\w.]*(Error|Exception)\b|panic:|earlier output:)`)
+
+// Headline shortens a reason for places that have no room for a program's output: to its first line, and the likeliest error.
+func Headline(reason string) string {
+	lines := strings.Split(strings.TrimSpace(reason), "\n")
+	if len(lines) == 1 {
+		return reason
+	}
+	likeliest := lines[len(lines)-1]
+	for _, line := range slices.Backward(lines[1:]) {
+		if errorLineRE.MatchString(line) {
+			likeliest = line
+			break
+		}
+	}
+	return strings.TrimSuffix(lines[0], outputLabel) + ": " + strings.TrimPrefix(strings.TrimSpace(likeliest), "earlier output: ")
+}
