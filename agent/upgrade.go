@@ -37,7 +37,7 @@ func inheritedFrom(running *starling.Goal, firstRelease bool) *appstate.Inherite
 	in := &appstate.Inherited{SurvivesDrain: firstRelease, UnmaskedLogs: true, Literal: map[string]bool{}}
 	if firstRelease {
 		in.Defaults = starling.Defaults1
-	} else if running != nil { // df3a4fba left the record of a stopped app as it was
+	} else if running != nil { // 0.3.0 left the record of a stopped app as it was
 		in.Defaults = starling.Defaults2
 	}
 	if running != nil && !running.Deploy.ExpandsArguments() {

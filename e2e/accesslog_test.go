@@ -31,7 +31,7 @@ func TestAccessLogHasEveryRequestAcrossUpgrades(t *testing.T) {
 		t.Fatal(err)
 	}
 	deploy := func() { c.succeeds(api, c.submit(api, starling.Submission{App: app.Name, Artifact: record.Digest}), 1) }
-	deploy() // the agent of df3a4fba ignores the traffic block
+	deploy() // the agent of 0.3.0 ignores the traffic block
 
 	c.exchange(testenv.Starling(t), machine)
 	app.Deploy.Proxy = &starling.Proxy{AccessLog: true}

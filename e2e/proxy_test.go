@@ -96,7 +96,7 @@ func TestUpgradeReplacesTheProxyUnderLoad(t *testing.T) {
 				}
 				return pids
 			}
-			// df3a4fba reports success without waiting for its proxy, which may still exit and be restarted.
+			// 0.3.0 reports success without waiting for its proxy, which may still exit and be restarted.
 			testenv.Until(t, time.Minute, "the proxy forwards requests", func() bool {
 				stop := postUntilStopped(t, address, 1)
 				time.Sleep(time.Second)

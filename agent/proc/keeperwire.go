@@ -103,7 +103,7 @@ type keptRun struct {
 	Backup   bool           `json:"backup,omitempty"`  // it is a backup keeper that has not taken over
 }
 
-// ports falls back on the process's environment, because keepers of release df3a4fba and earlier do not report them.
+// ports falls back on the process's environment, because keepers of 0.3.0 and earlier do not report them.
 func (r *keptRun) ports() []uint16 {
 	if r.Ports != nil {
 		return r.Ports

@@ -47,7 +47,7 @@ type Routes struct {
 	AcceptProxyProtocol bool `json:"accept_proxy_protocol,omitempty"`
 	// BufferBytes, if positive, is the largest HTTP/1 request body, and each is received before the app is involved.
 	BufferBytes int64 `json:"buffer_bytes,omitempty"`
-	// Normalize rewrites HTTP/1 headers as the proxy of release df3a4fba did, for apps that may rely on that.
+	// Normalize rewrites HTTP/1 headers as the proxy of 0.3.0 did, for apps that may rely on that.
 	Normalize bool `json:"normalize,omitempty"`
 
 	// Release is the deployment for which HTTP requests are counted. Empty: they are not.
@@ -73,7 +73,7 @@ type request struct {
 type Status struct {
 	PID     int    `json:"pid"`
 	Address string `json:"address"` // as in Launch
-	// Program identifies the proxy's executable. It is empty for a proxy of df3a4fba, which has none of the fields
+	// Program identifies the proxy's executable. It is empty for a proxy of 0.3.0, which has none of the fields
 	// below, and ignores Retire, Finish and Listener.
 	Program        string       `json:"program,omitempty"`
 	Retired        bool         `json:"retired,omitempty"`

@@ -26,7 +26,7 @@ func programID(path string) string {
 // Outdated reports whether a proxy runs another executable than the one that l would start.
 func (l Launch) Outdated(s Status) bool { return s.Program != programID(l.Program[0]) }
 
-// Listener returns the proxy's public socket, for its successor. A proxy of df3a4fba cannot pass it. It is then
+// Listener returns the proxy's public socket, for its successor. A proxy of 0.3.0 cannot pass it. It is then
 // taken from the process, which needs Linux 5.6 and the right to trace it.
 func (c Client) Listener(status Status, port uint16) (*os.File, error) {
 	if status.Program == "" {

@@ -16,7 +16,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// The proxy of release df3a4fba was an httputil.ReverseProxy, which is therefore the reference.
+// The proxy of 0.3.0 was an httputil.ReverseProxy, which is therefore the reference.
 func TestNormalizedHeadersAreThoseOfTheEarlierProxy(t *testing.T) {
 	headers := func(in *bufio.Reader) (lines []string) {
 		lines = strings.Fields(must(in.ReadString('\n')))[1:2] // the target or the status

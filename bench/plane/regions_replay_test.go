@@ -37,7 +37,7 @@ func TestRegionsWithProcesses(t *testing.T) {
 	})
 	for _, c := range []struct {
 		seed   uint64
-		oldR2  bool // region r2 runs df3a4fba
+		oldR2  bool // region r2 runs 0.3.0
 		covers []string
 	}{
 		{13, false, []string{"take over", "delete", "machine"}},

@@ -18,7 +18,7 @@ var (
 // Digests has the SHA-256 of every version of the units. A host's unit that matches one was not edited, and is updated.
 // Add to it with each change.
 var Digests = []string{
-	"79db9b2fc0144e7474fc68c3f1d3669629ce65df1ca0956d0481069a2bd25599", // df3a4fba
+	"79db9b2fc0144e7474fc68c3f1d3669629ce65df1ca0956d0481069a2bd25599", // 0.3.0
 	"953368023002b82003b50720d078519805b68849e832ed7584d5052da62010cf",
 	"fbd98ee4671eda0e34ad4b8a7bee4dedef6cff281349a7207b411a59d3b37b38",
 	"e4d6de0caf32d8b43c91b44510ae93fd59df39f650035a8102280d14f83fa624",

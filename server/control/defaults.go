@@ -8,13 +8,13 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// inheritedDefaults returns the defaults of the release from which the region was upgraded, or 0 if that is df3a4fba
+// inheritedDefaults returns the defaults of the release from which the region was upgraded, or 0 if that is 0.3.0
 // or later. own is the region's record, which stores the first result permanently.
 func (r *LeaderState) inheritedDefaults(own raftfsm.Region) starling.Defaults {
 	switch {
 	case own.Defaults != 0 || !r.Conf.UpgradedFromLevel4:
 		return own.Defaults
-	case slices.ContainsFunc(own.Nodes, func(n starling.Node) bool { return n.Tags[rpc.TagCertificates] != "" }): // 2effe5a wrote no tags
+	case slices.ContainsFunc(own.Nodes, func(n starling.Node) bool { return n.Tags[rpc.TagCertificates] != "" }): // 0.1.0 wrote no tags
 		return starling.Defaults2
 	}
 	return starling.Defaults1

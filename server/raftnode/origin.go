@@ -9,10 +9,10 @@ import (
 	"github.com/starlingdeploy/starling/internal/fsutil"
 )
 
-// upgradedFile is an empty marker file. It exists if the directory was upgraded directly from commit 41ffba1 or earlier.
+// upgradedFile is an empty marker file. It exists if the directory was upgraded directly from 0.2.0 or earlier.
 const upgradedFile = "upgraded-from-level-4"
 
-// UpgradedFromLevel4 reports whether the server in dir was upgraded directly from commit 41ffba1 or earlier.
+// UpgradedFromLevel4 reports whether the server in dir was upgraded directly from 0.2.0 or earlier.
 // Call it before Open, which creates a file that those releases lacked.
 func UpgradedFromLevel4(dir string) (bool, error) {
 	exists := map[string]bool{}

@@ -173,7 +173,7 @@ func (s *proxies) finish(ctx context.Context) {
 	for _, socket := range s.sockets() {
 		finishing.Go(func() {
 			err := socket.Finish(ctx)
-			if err == nil { // a proxy of df3a4fba has ignored it
+			if err == nil { // a proxy of 0.3.0 has ignored it
 				err = socket.Route(proxy.Routes{Protocol: starling.ProxyHTTP, FailFast: true})
 			}
 			if ctx.Err() == nil {

@@ -108,7 +108,7 @@ func (s *proxies) setAside(public *publicPort, old proxy.Status) error {
 	return os.Link(string(public.client), aside)
 }
 
-// retire makes a proxy stop accepting connections. A proxy of release df3a4fba can only be closed.
+// retire makes a proxy stop accepting connections. A proxy of 0.3.0 can only be closed.
 func retire(client proxy.Client, status proxy.Status) error {
 	if status.Program == "" {
 		return client.Close()
@@ -172,7 +172,7 @@ func (s *proxies) retireReplaced(public *publicPort) {
 	}
 }
 
-// awaitExit waits for a replaced proxy of df3a4fba. It cannot be asked about its requests, and exits after the last one.
+// awaitExit waits for a replaced proxy of 0.3.0. It cannot be asked about its requests, and exits after the last one.
 func (s *proxies) awaitExit(ctx context.Context, socket proxySocket) {
 	for s.isProxy(socket.pid, socket.port) && retry.Sleep(ctx, pollPause) == nil {
 	}
@@ -219,7 +219,7 @@ func (s *proxies) tend(public *publicPort, status proxy.Status, err error, renew
 	}
 	public.sent = public.sent && len(status.UnopenedCopies) == 0 && !status.Unattended
 	s.logFailure(s.send(public))                                                // the wait for a process may have expired
-	holdsClients := len(public.routes.Backends) == 0 && !public.routes.FailFast // a proxy of df3a4fba would fail them
+	holdsClients := len(public.routes.Backends) == 0 && !public.routes.FailFast // a proxy of 0.3.0 would fail them
 	if !public.current && !holdsClients && time.Now().After(*renewAt) {
 		*renewAt = time.Now().Add(proxyRenewPause)
 		s.logFailure(s.renew(public))
