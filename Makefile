@@ -15,24 +15,33 @@ LDFLAGS  := -X main.version=$(VERSION)
 
 .PHONY: histories build release test-package web test-web test demo bench chaos chaos-short lint fuzz model soak clean tools
 
-build:
+build: ## Build: Build the programs into bin/ (the default)
 	@packaging/page.sh
 	go build -trimpath -ldflags "$(LDFLAGS)" -o bin/ ./cmd/...
 
-# Programs, clients, .deb, .rpm and checksums in bin/release. ARCHS=amd64 makes fewer; VERSION=1.2.0 stands in for a tag.
-release:
+# Each rule ends with "## Group: description", and its group is one of these.
+HELP_GROUPS := Build Check Integration Faults Benchmarks Prerequisites
+.PHONY: help
+help: ## Build: List the targets
+	@for group in $(HELP_GROUPS); do \
+		printf '\n%s\n' $$group; \
+		sed -n "s/^\([a-z0-9-]*\):.* ## $$group: /\1 /p" Makefile | sort | while read -r target text; do printf '  %-22s%s\n' $$target "$$text"; done; \
+	done
+
+# ARCHS=amd64 makes fewer packages; VERSION=1.2.0 stands in for a tag.
+release: ## Build: Pack programs, clients, .deb, .rpm and checksums into bin/release
 	packaging/release.sh
 
-# Whether the program compiles and links for the other systems of a release; not optimised, which takes less time.
+# The programs are not optimised, which takes less time.
 .PHONY: cross
-cross:
+cross: ## Build: Check that the program compiles for the other systems of a release
 	for to in darwin/arm64 windows/amd64 linux/arm64; do \
 		CGO_ENABLED=0 GOOS=$${to%/*} GOARCH=$${to#*/} go build -gcflags='all=-N -l -dwarf=false' -ldflags '-s -w' -o bin/cross/$$to/ ./cmd/starling || exit; \
 	done
 
 # docs/install.md on fresh Debian hosts with systemd, and `go install`. It needs root.
 DEBIAN_ROOT ?= bin/_debian
-test-package:
+test-package: ## Integration: Follow the installation guide on fresh Debian hosts (root)
 	@packaging/need.sh git debootstrap systemd-nspawn:systemd-container ip:iproute2
 	packaging/debian-root.sh $(DEBIAN_ROOT)
 	STARLING_DEBIAN_ROOT=$(abspath $(DEBIAN_ROOT)) $(GOTEST) ./packaging -timeout 30m -skip TestCampaign
@@ -40,18 +49,18 @@ test-package:
 # Faults of hosts with systemd, and a restore from the backup: docs/contributing/testing.md. It needs root. HOST_FAULTS=0 plays each kind once.
 HOST_FAULTS ?= 0
 .PHONY: test-hosts test-hosts-short
-test-hosts: build
+test-hosts: build ## Faults: Inject faults into hosts with systemd, and restore a backup (root)
 	@packaging/need.sh debootstrap systemd-nspawn:systemd-container ip:iproute2 dnsmasq:dnsmasq-base
 	packaging/debian-root.sh $(DEBIAN_ROOT)
 	STARLING_DEBIAN_ROOT=$(abspath $(DEBIAN_ROOT)) $(GOTEST) ./packaging -timeout 0 -run TestCampaign \
 		-campaign.bin $(CURDIR)/bin/starling -campaign.seed $(SEED) -campaign.faults $(HOST_FAULTS) -campaign.only '$(ONLY)'
-test-hosts-short:
+test-hosts-short: ## Faults: Run seven kinds of fault from test-hosts (root)
 	$(MAKE) test-hosts SEED=1 ONLY='crash|power-cut|late-network|link-down|wrong-clock|full-disk|replaced'
 
 # Images that buildah and Docker make of Debian's packages, deployed from docker-registry under load. It needs root.
 IMAGES ?= bin/_images
 .PHONY: test-images
-test-images: tools
+test-images: tools ## Integration: Deploy images from buildah and Docker under load (root)
 	@packaging/need.sh debootstrap buildah skopeo umoci runc psql:postgresql-client
 	@for p in docker-registry:docker-registry docker:docker.io dockerd:docker.io containerd:containerd containerd-shim-runc-v2:containerd; do packaging/need.sh --unpack $$p || exit; done
 	packaging/debian-root.sh $(DEBIAN_ROOT)
@@ -61,30 +70,29 @@ test-images: tools
 # Containers and limits on an emulated machine with cgroups v2. VM_ARCH=amd64 chooses the other architecture.
 VM_ARCH ?= arm64
 .PHONY: test-vm
-test-vm:
+test-vm: ## Integration: Test containers and limits on an emulated machine with cgroups v2
 	@packaging/need.sh mmdebstrap cpio qemu-system-aarch64:qemu-system-arm qemu-system-x86_64:qemu-system-x86
 	packaging/vm.sh $(VM_ARCH) 'TestContainer|TestReleasesHaveLimits|TestDriverConformance'
 
 # The web page, which servers show under /ui; `make build` makes it too where npm is. Commit web/dist with its sources.
-web:
+web: ## Build: Build the web page into web/dist
 	@packaging/need.sh npm
 	@packaging/page.sh --must
 
 # The page in a real Chromium against a real `starling dev`. SCREENSHOTS=docs/ui renews the pictures there.
-test-web: tools
+test-web: tools ## Integration: Test the web page in Chromium
 	@packaging/need.sh node:nodejs npm chromium
 	@packaging/page.sh --must
 	go build -trimpath -ldflags "$(LDFLAGS)" -o bin/ ./cmd/starling
 	node --test --test-reporter=spec --test-concurrency=$(if $(STARLING_MEASURE),1,3) web/test/*.test.mjs
 
-# The same, one file at a time and with the page's speed targets. It needs an idle computer.
 .PHONY: bench-web
-bench-web:
+bench-web: ## Benchmarks: Run test-web with the page's speed targets, on an idle computer
 	STARLING_MEASURE=1 $(MAKE) test-web
 
 # Clients for TypeScript and Python, generated as examples/clients/README.md says, against a real `starling dev`.
 .PHONY: test-clients
-test-clients: tools
+test-clients: tools ## Integration: Test the generated TypeScript and Python clients
 	@packaging/need.sh node:nodejs npm curl java:default-jre-headless
 	@/usr/bin/python3 -c 'import urllib3, six, certifi, dateutil' 2>/dev/null || packaging/need.sh python3-urllib3 python3-six python3-certifi python3-dateutil
 	go build -trimpath -ldflags "$(LDFLAGS)" -o bin/ ./cmd/starling
@@ -92,122 +100,114 @@ test-clients: tools
 
 # Real servers under each switch method: docs/contributing/switching-results.md. It needs root. ONLY=puma-proxy runs fewer cases.
 .PHONY: test-switching
-test-switching: build
+test-switching: build ## Integration: Switch real servers by each method (root)
 	@packaging/need.sh gunicorn puma /usr/sbin/nginx:nginx-light node:nodejs redis-server setpriv:util-linux
 	go -C bench/switching/testdata/programs build -o $(CURDIR)/bin/switching-programs .
 	$(GOTEST) ./bench/switching -parallel 12 -timeout 30m -switching.bin $(CURDIR)/bin -switching.only '$(ONLY)'
 
 # What CI runs of it: every server behind the proxy, one for each other method, and gRPC's interoperability cases.
 .PHONY: test-switching-short
-test-switching-short:
+test-switching-short: ## Integration: Run CI's part of test-switching (root)
 	$(MAKE) test-switching ONLY='-proxy-root$$$$|^(gunicorn-(proxy-user|sockets-user|unset-root)|redis-stop-first-root)$$$$'
 
 # Traffic analysis with real servers behind HAProxy: docs/contributing/verdicts.md. VERDICTFLAGS adds or overrides flags.
 .PHONY: verdicts verdicts-short
-verdicts: tools build
+verdicts: tools build ## Integration: Test traffic analysis with real servers behind HAProxy
 	@packaging/need.sh gunicorn node:nodejs haproxy
 	go -C bench/switching/testdata/programs build -o $(CURDIR)/bin/switching-programs .
 	$(GOTEST) ./bench/verdicts -parallel $$((10 * $$(nproc))) -timeout 0 -binary $(CURDIR)/bin/starling -seed $(SEED) -only '$(ONLY)' $(VERDICTFLAGS)
-# Only scenarios whose verdict does not depend on the host's speed.
-verdicts-short:
+verdicts-short: ## Integration: Run the verdicts that do not depend on the host's speed
 	$(MAKE) verdicts SEED=1 ONLY='(same-probes|hotfix-busy|dropped-busy|crash-none)-node|(same-none|fix404-busy|404-busy)-gunicorn|(same-probes|hotfix-busy|5xx-busy)-grpc'
 
 # Restores from MinIO after random changes, faults and the loss of all hosts: docs/contributing/testing.md. It needs root.
 .PHONY: backups backups-short
-backups: build
+backups: build ## Faults: Restore from MinIO after random changes and faults (root)
 	@packaging/need.sh ip:iproute2 unshare:util-linux mount
 	minio=$$(packaging/minio.sh) && $(GOTEST) ./bench/backups -parallel 8 -timeout 0 \
 		-binary $(CURDIR)/bin/starling -minio "$$minio" -seed $(SEED) -seeds $(or $(SEEDS),48) -steps $(or $(STEPS),10)
-backups-short:
+backups-short: ## Faults: Run four short seeds of backups (root)
 	$(MAKE) backups SEED=1 SEEDS=4 STEPS=4
 
 # Generated images under Starling and podman, and images like those of popular servers under load: docs/contributing/testing.md. Both need root.
 .PHONY: test-imagediff test-imageapps
-test-imagediff: tools build
+test-imagediff: tools build ## Integration: Compare generated images under Starling and podman (root)
 	@packaging/need.sh podman runc crun slirp4netns gcc
 	$(GOTEST) ./bench/imagediff -parallel 4 -timeout 30m -imagediff.bin $(CURDIR)/bin/starling -imagediff.seeds $(or $(SEEDS),8)
-test-imageapps: build
+test-imageapps: build ## Integration: Run images like those of popular servers under load (root)
 	@packaging/need.sh runc slirp4netns
 	$(GOTEST) ./bench/imageapps -parallel 7 -timeout 30m -imageapps.bin $(CURDIR)/bin/starling -imageapps.only '$(ONLY)'
 
 # The Go API, flags and OpenAPI document against those of each release in packaging/previous: docs/contributing/testing.md.
 .PHONY: compat
-compat: build
+compat: build ## Check: Compare the Go API, flags and OpenAPI document with each release
 	$(GOTEST) ./packaging/compat -bin $(realpath .)/bin
 
-# The main job, end to end, on this computer.
-demo: tools build
+demo: tools build ## Build: Deploy an app to a whole cluster on this computer
 	bin/starling dev --regions 2 --servers 3 --machines 8 --once
 
 # The test tiers: docs/contributing/testing.md. TESTFLAGS=-count=1 ignores cached results.
 .PHONY: test-unit test-slow test-race test-behaviour test-all test-tools ci-tools prebuild check-skips generate
-test-unit:
+test-unit: ## Check: Run the unit tier, while you work
 	packaging/test.sh unit $(TESTFLAGS)
-test: tools
+test: tools ## Check: Run the default tier, before you commit
 	packaging/test.sh default $(TESTFLAGS)
-test-slow: test-tools h2spec
+test-slow: test-tools h2spec ## Check: Run the slow tier
 	rclone=$$(packaging/rclone.sh) && STARLING_TEST_RCLONE=$$rclone STARLING_TEST_H2SPEC=$(CURDIR)/bin/h2spec packaging/test.sh slow $(TESTFLAGS)
-test-race: test-tools
+test-race: test-tools ## Check: Run tests under the race detector; FULL=1 runs more than a sample
 	@packaging/need.sh gcc /usr/include/stdlib.h:libc6-dev
 	STARLING_TEST_SAMPLE=$(if $(FULL),,1) packaging/test.sh race $(TESTFLAGS)
 
-# The same scripts and app files on the last two releases and on this code. It needs root.
-test-behaviour: tools build
+test-behaviour: tools build ## Check: Compare what apps and scripts see with the last two releases (root)
 	@packaging/need.sh runc ip:iproute2 curl jq python3 /usr/share/doc/busybox-static/copyright:busybox-static
 	STARLING_TEST_BINARY=$(CURDIR)/bin/starling $(GOTEST) ./packaging/behaviour -timeout 30m -behaviour.run
 
 # Every stage of .ci/run at full size, and those that it omits. It needs root, 16 GB of memory, 50 GB of disk and several hours.
-test-all:
+test-all: ## Check: Run every stage of CI at full size, and those that it omits (root, hours)
 	packaging/stages.sh ci-tools lint compat cross test test-slow 'test-race FULL=1' test-behaviour demo test-switching verdicts backups test-imagediff test-imageapps \
 		test-images test-web test-clients fuzz model soak histories wan wan-short cell-short 'cell MISSED=0' 'growth MISSED=0' day-short 'day MISSED=0' bench-update chaos test-hosts test-package test-vm
 
-# Compiles what test-slow and test-race need.
-prebuild:
+prebuild: ## Prerequisites: Compile what test-slow and test-race need
 	go test -vet=off -count=1 -timeout 0 ./packaging/released -run TestEveryReleaseBuilds
 	packaging/test.sh race-build
 
 # The last stage of packaging/stages.sh.
-check-skips:
+check-skips: ## Check: Find tests that no stage has run
 	@go run ./packaging/skips $$(ls -tr bin/results/*.json)
 
 # Programs that some tests need. Without one, its tests are skipped.
 OPTIONAL := || [ "$$(id -u)" -ne 0 ]
-test-tools: tools
+test-tools: tools ## Prerequisites: Install the programs that some tests need
 	@packaging/need.sh dbus-daemon zsh /usr/share/bash-completion/bash_completion:bash-completion runc crun slirp4netns ip:iproute2 \
 		/sbin/mkfs.ext4:e2fsprogs /sbin/mkfs.xfs:xfsprogs openssl git-lfs ssh:openssh-client curl jq node:nodejs npm $(OPTIONAL)
 	@for p in promtool:prometheus prometheus:prometheus caddy:caddy; do packaging/need.sh --unpack $$p $(OPTIONAL) || exit; done
 
 # The HTTP/2 conformance suite, which test-slow runs against the proxy.
 .PHONY: h2spec
-h2spec:
+h2spec: ## Prerequisites: Build the HTTP/2 conformance suite
 	go -C tools build -ldflags='-s -w' -o ../bin/ github.com/summerwind/h2spec/cmd/h2spec
 
 # Toolchains and servers that only a few tests need. CI installs them, so that those tests are not skipped.
-ci-tools: test-tools
+ci-tools: test-tools ## Prerequisites: Install test-tools, and the toolchains and servers that a few tests need
 	@packaging/need.sh gcc /usr/include/stdlib.h:libc6-dev ruby cargo php:php-cli javac:default-jdk-headless mvn:maven haproxy
 	@python3 -c 'import ensurepip' 2>/dev/null || packaging/need.sh python3-venv
 	@ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || packaging/need.sh postgresql
 	@packaging/need.sh /usr/bin/gunicorn:gunicorn /usr/lib/python3/dist-packages/psycopg2/__init__.py:python3-psycopg2
 
-# aliases.go, after a change to the public API or to comments in pkg/starling.
-generate:
+generate: ## Build: Update aliases.go after a change to the names or comments of pkg/starling
 	go test ./pkg/starling -run TestRootAliases -count=1 -update
 
-# The series on which alerts are tested, from real faults.
 .PHONY: recordings
-recordings: tools build
+recordings: tools build ## Build: Record the series on which alerts are tested, from real faults
 	go test ./e2e -run TestRecordFaults -parallel 20 -count=1 -faults.record
 
 # Every run of faults has another seed, which it prints; SEED=n repeats one.
 SEED ?= $(shell date +%s)
 
-# Recorded histories under faults, for as long as HISTORY says.
 HISTORY ?= 10m
-histories:
+histories: ## Faults: Record and check histories under faults; HISTORY=10m sets the duration
 	go test ./process ./e2e -run TestHistories -v -timeout 0 -history.for=$(HISTORY) -history.seed=$(SEED)
 
-# The main figures of docs/performance.md. It needs root.
-bench: demo
+bench: demo ## Benchmarks: Measure the main figures of docs/performance.md (root)
 	@packaging/need.sh ip:iproute2 zstd aria2c:aria2 opentracker haproxy
 	@/usr/bin/python3 -c 'import libtorrent' 2>/dev/null || packaging/need.sh python3-libtorrent
 	bin/starling-bench build --json
@@ -230,27 +230,27 @@ bench: demo
 
 # An empty cache refills 2 GB from an S3 server, against `rclone copy`: docs/backup.md.
 .PHONY: bench-refill
-bench-refill:
+bench-refill: ## Benchmarks: Refill an empty cache from S3, beside rclone
 	rclone=$$(packaging/rclone.sh) && STARLING_TEST_RCLONE=$$rclone go test ./e2e -v -count=1 -timeout 30m -run TestRefillSpeed -refill.bytes 2000000000
 
 # One changed line in large releases, beside rsync: docs/contributing/benchmarks.md. It needs root, and 50 GB of disk.
 .PHONY: bench-update bench-update-short
 # The Go app keeps its debug information, as in a plain go build.
 UPDATE_APPS = --go-app cmd/starling --node-app bin/_node
-bench-update: tools build
+bench-update: tools build ## Benchmarks: Deploy one changed line in large releases, beside rsync (root)
 	@packaging/need.sh ip:iproute2 rsync npm javac:default-jdk-headless
 	npm install --prefix bin/_node --silent --ignore-scripts express@4 ejs@3 pg@8 sequelize@6 date-fns@3 typescript@5
 	bin/starling-bench update --shapes tree,file,node,go,large --node-app bin/_node
 	GOFLAGS=-tags=hashicorpmetrics bin/starling-bench update --shapes go-relinked,jar,node-copied,large-copied $(UPDATE_APPS)
 	GOFLAGS=-tags=hashicorpmetrics bin/starling-bench update --shapes go-relinked,jar,node-copied $(UPDATE_APPS) --push --machines 16 --rate 100
-bench-update-short: tools build
+bench-update-short: tools build ## Benchmarks: Run a small scenario of bench-update (root)
 	@packaging/need.sh ip:iproute2 rsync
 	bin/starling-bench run bench/scenarios/update.hcl
 
 # Processes, disks, links and clocks fail while deployments go on: docs/contributing/testing.md. It needs root.
-chaos: tools build
+chaos: tools build ## Faults: Fail processes, disks, links and clocks during deployments (root)
 	bin/starling-bench chaos --seed $(SEED)
-chaos-short: tools build
+chaos-short: tools build ## Faults: Run chaos for 60 s (root)
 	bin/starling-bench chaos --seed $(SEED) --duration 60s --json
 
 # The exit code of a benchmark whose results are correct, but which misses a target. A wrong result gives 1.
@@ -258,18 +258,18 @@ MISSED ?= 3
 
 # A whole cell of real agents on virtual time: docs/contributing/full-cell.md. The full run needs 16 GB of memory and 25 GB of disk.
 .PHONY: cell cell-short
-cell: build
+cell: build ## Benchmarks: Run a cell of 1,000 real agents on virtual time
 	bin/starling-bench cell --missed-exit-code $(MISSED) --machines 1000 --steps update,rollback,power,partition,upgrade,idle,rack,relays,rotate,replace
-cell-short: build
+cell-short: build ## Benchmarks: Run a cell of 150 agents; MACHINES=n changes that
 	bin/starling-bench cell --machines $(or $(MACHINES),150) --steps all --json
 
 # Deployments while 5% of the nodes are broken: docs/load-testing.md. It needs root. The short run does not fail on latency.
 # DAYFLAGS adds or overrides flags, such as --starling, --keep and --out.
 .PHONY: day day-short
-day: tools build
+day: tools build ## Faults: Run 5,000 deployments while 5% of the nodes are broken (root, hours)
 	bin/starling-bench load --seed $(SEED) --regions 10 --machines 100 --slots 5 --apps 300 --deployments 5000 --broken 5% \
 		--concurrency $$((3 * $$(nproc))) --duration 8h --fault-time 1m --timeout 5m --missed-exit-code $(MISSED) $(DAYFLAGS)
-day-short: tools build
+day-short: tools build ## Faults: Run day with 80 deployments (root)
 	bin/starling-bench load --seed $(SEED) --regions 2 --machines 10 --apps 12 --deployments 60 --broken 5% \
 		--fault-time 8s --json $(DAYFLAGS)
 	@# No deployment can outwait these faults: a machine, a worker and a cache stay broken until the end.
@@ -278,27 +278,28 @@ day-short: tools build
 
 # Growth over 5,000 deployments: docs/contributing/benchmarks.md. It needs root. The short run checks only the outcomes.
 .PHONY: growth growth-short
-growth: tools build
+growth: tools build ## Benchmarks: Measure growth over 5,000 deployments (root)
 	bin/starling-bench soak --missed-exit-code $(MISSED)
-growth-short: tools build
+growth-short: tools build ## Benchmarks: Run a small scenario of growth, and check only the outcomes (root)
 	bin/starling-bench run bench/scenarios/soak.hcl
 
 # Replication over emulated long links: docs/contributing/benchmarks.md. It needs root. The short run fails on wrong results, not on timing.
 .PHONY: wan wan-short
-wan: build
+wan: build ## Benchmarks: Measure replication over emulated long links (root)
 	@packaging/need.sh ip:iproute2
 	bin/starling-bench run bench/scenarios/wan.hcl
-wan-short: tools build
+wan-short: tools build ## Benchmarks: Check the results of a small replication, but not its timing (root)
 	@packaging/need.sh ip:iproute2
 	bin/starling-bench wan --build --regions 3 --bytes 60MB --rtt 20ms --loss 0.01% --rate 100 --cut 2s --tcp=false --duration 5m --json
 
 # vet, staticcheck and the page's type checker look at everything, packaging/lint-new.sh at what is new.
 .PHONY: lint-page lint-code
-lint: lint-page lint-code
-lint-page:
+lint: lint-page lint-code ## Check: Run lint-page and lint-code
+lint-page: ## Check: Check the web page's types, and that web/dist matches its sources
 	@packaging/need.sh npm /usr/bin/pyflakes3:pyflakes3 /usr/bin/mypy:mypy
 	@packaging/page.sh --check
-lint-code: # after lint-page, which installs its tools
+# It runs after lint-page, which installs its tools.
+lint-code: ## Check: Run vet, staticcheck, and the stricter linters on new files
 	go vet ./...
 	go -C tools build -ldflags='-s -w' -o ../bin/ honnef.co/go/tools/cmd/staticcheck github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 	GOGC=300 bin/staticcheck ./...
@@ -307,12 +308,12 @@ lint-code: # after lint-page, which installs its tools
 # A short run of every fuzz target; FUZZTIME=10000000x for a long one. Counted in runs: with a duration, Go before
 # 1.27 at times fails a target when its time is over (go.dev/issue/75804).
 FUZZTIME ?= 5000x
-fuzz:
+fuzz: ## Faults: Run every fuzz target; FUZZTIME=5000x sets the number of runs
 	packaging/fuzz.sh $(FUZZTIME)
 
 # All that can become of three regions and a lost one, within bounds, and many schedules of their elections.
 # Then many more seeds of a machine's decisions than make test plays.
-model:
+model: ## Faults: Explore takeovers, elections and a machine's decisions in depth
 	STARLING_MODEL_STATES=1000000 go test ./raftfsm -run TestTakeoverModel -v -count=1 -timeout 0
 	STARLING_SEEDS=500 go test ./server/control -run TestSuccession -v -count=1 -timeout 0
 	go test ./agent/appstate -run TestRandomEvents -v -count=1 -timeout 0 -seeds 100000
@@ -321,12 +322,12 @@ model:
 # played again by go test ./bench/plane -run TestPlane -seed N.
 SECONDS ?= 60
 FIRST   ?= 0
-soak:
+soak: ## Faults: Simulate the control plane with new seeds; SECONDS=60 sets the duration
 	go test ./bench/plane -run TestPlane -v -count=1 -timeout 0 -soak $(SECONDS)s -first $(FIRST)
 
 # git and bubblewrap are what builds need; installs them on Debian, or says how.
-tools:
+tools: ## Prerequisites: Install git and bubblewrap, which builds need
 	@packaging/need.sh git bwrap:bubblewrap
 
-clean:
+clean: ## Build: Remove bin/ and .starling/
 	rm -rf bin .starling
