@@ -34,6 +34,7 @@ func TestManualLinksResolveAndEveryPageIsInTheIndex(t *testing.T) {
 		t.Fatal(err)
 	}
 	references := []string{"packaging/monitoring/METRICS.md", "packaging/compat/DIFFERENCES.md", "server/audit/AUDIT.md"}
+	references = append(references, designNotes(t)...)
 	for _, page := range append(slices.Concat(pages, contributing, references), "docs/ui/README.md", "README.md", "ARCHITECTURE.md", "CONTRIBUTING.md") {
 		for _, m := range link.FindAllStringSubmatch(read(page), -1) {
 			target := page
@@ -49,6 +50,43 @@ func TestManualLinksResolveAndEveryPageIsInTheIndex(t *testing.T) {
 			}
 			if !found {
 				t.Errorf("%s: broken link %s", page, m[0])
+			}
+		}
+	}
+}
+
+// designNotes lists the pages beside the code that explain decisions.
+func designNotes(t *testing.T) []string {
+	t.Helper()
+	notes := []string{"agent/driver/native/SWITCHING.md", "agent/proxy/PROTOCOL.md", "internal/traffic/README.md"}
+	for _, pattern := range []string{"*/DESIGN.md", "*/*/DESIGN.md", "*/*/*/DESIGN.md"} {
+		found, err := filepath.Glob(pattern)
+		if err != nil {
+			t.Fatal(err)
+		}
+		notes = append(notes, found...)
+	}
+	// bin can hold other projects' files.
+	return slices.DeleteFunc(notes, func(note string) bool { return strings.HasPrefix(note, "bin/") })
+}
+
+func TestDesignNotesAreLinkedAndNameRealFiles(t *testing.T) {
+	architecture, err := os.ReadFile("ARCHITECTURE.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	source := regexp.MustCompile("`([a-z]+/[a-z_/]+\\.go)`")
+	for _, note := range designNotes(t) {
+		if !strings.Contains(string(architecture), "]("+note+")") {
+			t.Errorf("ARCHITECTURE.md does not link to %s", note)
+		}
+		text, err := os.ReadFile(note)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range source.FindAllStringSubmatch(string(text), -1) {
+			if _, err := os.Stat(m[1]); err != nil {
+				t.Errorf("%s: %v", note, err)
 			}
 		}
 	}
