@@ -57,8 +57,8 @@ func TestClientsWaitWhileAllCopiesAreBusy(t *testing.T) {
 			}
 			signalAll(syscall.SIGSTOP)
 			m.until("both copies are unhealthy", func() bool { return m.report().Serves.Processes[0].Ailing })
-			if reason := m.report().Reason; !strings.Contains(reason, starling.HealthTimeoutText) {
-				t.Errorf("reason: %s", reason)
+			if r := m.report(); !strings.Contains(r.Reason, starling.HealthTimeoutText) || r.Cause != starling.CauseCheckTimeout {
+				t.Errorf("cause %q, reason: %s", r.Cause, r.Reason)
 			}
 			answer := make(chan string, 1)
 			go func() { answer <- m.version() }()

@@ -5,6 +5,7 @@ import (
 	"syscall"
 
 	"github.com/starlingdeploy/starling/agent/appstate"
+	"github.com/starlingdeploy/starling/agent/health"
 	"github.com/starlingdeploy/starling/internal/selftest"
 )
 
@@ -13,7 +14,7 @@ func problemOf(err error) *appstate.Problem {
 	if err == nil {
 		return nil
 	}
-	p := &appstate.Problem{Text: err.Error(), Disk: selftest.FaultOf(err)}
+	p := &appstate.Problem{Text: err.Error(), Cause: health.CauseOf(err), Disk: selftest.FaultOf(err)}
 	for _, errno := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT} {
 		if errors.Is(err, errno) {
 			p.Errno = errno.Error()

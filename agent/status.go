@@ -17,7 +17,7 @@ func (p *app) observe() {
 	}
 	if conditions != nil {
 		condition, remark := conditions.Status()
-		o.Health, o.Remark = healthOf[condition], remark
+		o.Health, o.Remark, o.Cause = healthOf[condition], remark, conditions.Cause()
 	}
 	if p.download != nil {
 		o.Download = problemOf(p.download.problem)

@@ -203,6 +203,17 @@ func (c *cluster) sameState() {
 	})
 }
 
+// dropCodes removes the codes of reasons, which servers up to 0.5.0 do not store.
+func dropCodes(d *starling.Deployment) {
+	d.Cause, d.AbortedBy = "", ""
+	for i := range d.Verdicts {
+		d.Verdicts[i].Cause = ""
+	}
+	for i, s := range d.Machines.Samples {
+		d.Machines.Samples[i] = starling.FailureSample{Node: s.Node, Region: s.Region, Reason: s.Reason}
+	}
+}
+
 // stateAt is one server's own copy of what has ended and of the apps, by name, in the
 // words of this program.
 func stateAt(ctx context.Context, api *client.Client) (map[string]string, error) {
@@ -227,6 +238,7 @@ func stateAt(ctx context.Context, api *client.Client) (map[string]string, error)
 		d.Machines.AbsentSamples, d.Machines.Leaving, d.Machines.Joining = nil, starling.Leaving{}, 0 // which the version before passes over, as no transition reads them
 		d.AppTime = starling.AppTime{}                                                                // likewise
 		d.Spec.Deploy.RecordedDefaults = 0                                                            // likewise
+		dropCodes(d)
 		if d.Phase.Terminal() {
 			err = errors.Join(err, add(d.ID, d))
 		}

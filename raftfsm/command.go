@@ -142,6 +142,10 @@ type Submit struct {
 	Supersede      bool            `json:"supersede,omitempty"`
 	IgnoreFreeze   bool            `json:"ignore_freeze,omitempty"` // by who submits
 
+	// CancelCause is only recorded, in the deployments that this one preempts. It is in the command so that the replay of an
+	// entry without it gives the same state as before.
+	CancelCause starling.Cause `json:"cancel_cause,omitempty"`
+
 	SkipUnreachable bool `json:"skip_unreachable,omitempty"`
 	// IgnoreMetrics is the reason to apply the command IgnoreMetrics in the same log entry.
 	IgnoreMetrics string `json:"ignore_metrics,omitempty"`
@@ -253,6 +257,10 @@ type Finish struct {
 	Times  []starling.RegionTimes `json:"times,omitempty"` // none: as they were
 
 	Unreachable []string `json:"unreachable,omitempty"` // regions; recorded only
+
+	// Cause and AbortedBy are only recorded. Older servers drop them, so Reason must say the same.
+	Cause     starling.Cause `json:"cause,omitempty"`
+	AbortedBy string         `json:"aborted_by,omitempty"`
 }
 
 // Approve moves awaiting_approval to rolling_out. Plan, when not zero, is the hash of the

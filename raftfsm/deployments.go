@@ -102,7 +102,7 @@ func (t *tx) submit(p *Submit) (Result, error) {
 		return Result{}, err
 	}
 	if p.Preempt {
-		if d, err = t.preempt(d); err != nil {
+		if d, err = t.preempt(d, p.CancelCause); err != nil {
 			return Result{}, err
 		}
 	}

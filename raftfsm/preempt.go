@@ -19,7 +19,7 @@ type HookDrop struct {
 
 // preempt cancels the app's unfinished deployments and starts the rollback or stop d, which is stored as queued.
 // A rollback skips the gate and staging: each machine switches as soon as it holds the release.
-func (t *tx) preempt(d *starling.Deployment) (*starling.Deployment, error) {
+func (t *tx) preempt(d *starling.Deployment, cause starling.Cause) (*starling.Deployment, error) {
 	next, reason := *d, "cancelled by stop "+d.ID
 	var summary starling.RollbackSummary
 	if d.Rollback != nil {
@@ -36,6 +36,7 @@ func (t *tx) preempt(d *starling.Deployment) (*starling.Deployment, error) {
 			continue
 		}
 		old := *r.rec
+		old.Cause = cause
 		if err := t.become(&old, starling.PhaseCancelled, reason); err != nil {
 			return nil, err
 		}

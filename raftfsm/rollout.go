@@ -240,6 +240,7 @@ func (t *tx) finish(p *Finish) (Result, error) {
 		return Result{}, err
 	}
 	d.UnreachableRegions = unreachableOf(&d, p.Unreachable)
+	d.Cause, d.AbortedBy = p.Cause, p.AbortedBy
 	if err := t.end(&d, p.Phase, p.Reason); err != nil {
 		return Result{}, err
 	}

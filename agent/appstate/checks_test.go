@@ -128,6 +128,8 @@ func (m *machine) checkState() {
 	if kind != appstate.KeepReport {
 		m.report = report
 	}
+	text := starling.FailureSample{Reason: report.Reason}
+	m.require(text.EffectiveCause() == report.Cause && text.ConcernsPrevious() == report.Previous, "a report's codes agree with its reason")
 	if report.State == starling.MachineHealthy {
 		m.require(!m.switching(), "a machine that is switching is not healthy")
 		if m.wants(g) && !m.drained() {

@@ -86,6 +86,7 @@ type (
 // Problem describes an error.
 type Problem struct {
 	Text  string
+	Cause starling.Cause     // the code of Text, if any
 	Disk  starling.NodeFault // the fault of the disk that the error shows, if any
 	Errno string             // of a full disk; unlike Text, it names no file, so it stays the same between retries
 }
@@ -119,8 +120,9 @@ const (
 
 // Observation holds the caller's current measurements.
 type Observation struct {
-	Health   Health // of the release that has the clients
-	Remark   string // on Health
+	Health   Health         // of the release that has the clients
+	Remark   string         // on Health
+	Cause    starling.Cause // the code of Remark, if any
 	Disk     starling.NodeFault
 	Download *Problem // of the last attempt, which the download retries itself
 }

@@ -51,6 +51,7 @@ func (s *State) noteAttempt(g *starling.Goal, e Switched) {
 // diagnose describes a failed operation, and schedules its retry if the machine is at fault.
 func (s *State) diagnose(g *starling.Goal, e Switched) *Failure {
 	f := failureOf(g, e.Problem.Text)
+	f.Cause = e.Problem.Cause
 	if !leavesBroken(g) {
 		return f
 	}
@@ -141,10 +142,10 @@ func (s *State) flagFault(m *starling.MachineReport) {
 	case m.State == starling.MachineFailed:
 	case m.Fault != "" && leavesBroken(s.rec.Goal):
 		if s.Unhealthy() == "" { // an app that leaves the machine behind does not become unhealthy by it
-			m.Ailing, m.Reason = false, m.Fault.Text()
+			m.Ailing, m.Reason, m.Cause = false, m.Fault.Text(), ""
 		}
 	case problem.diskFull() && !m.Ailing: // cells forward the reasons of ailing and failed machines only
-		m.Ailing, m.Reason = true, "the machine's disk is full: "+problem.Errno
+		m.Ailing, m.Reason, m.Cause = true, "the machine's disk is full: "+problem.Errno, ""
 	}
 }
 

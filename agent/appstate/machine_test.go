@@ -133,7 +133,7 @@ func (m *machine) observe() {
 	switch {
 	case m.process == nil, !m.supervised:
 	case m.unhealthy:
-		o.Health, o.Remark = appstate.Down, "the check fails"
+		o.Health, o.Remark, o.Cause = appstate.Down, starling.HealthTimeoutText, starling.CauseCheckTimeout
 	default:
 		o.Health = appstate.Up
 	}
@@ -246,6 +246,9 @@ func (m *machine) perform(t *task) []appstate.Event {
 func problemIf(g *starling.Goal, d defect) *appstate.Problem {
 	if defectOf(g) != d {
 		return nil
+	}
+	if d == crashes {
+		return &appstate.Problem{Text: starling.HealthTimeoutText, Cause: starling.CauseCheckTimeout}
 	}
 	return &appstate.Problem{Text: fmt.Sprint("defect ", d)}
 }

@@ -38,6 +38,7 @@ type Record struct {
 type Failure struct {
 	Generation starling.Generation `json:"generation"`
 	Reason     string              `json:"reason"`
+	Cause      starling.Cause      `json:"cause,omitempty"`
 
 	// The rest is recorded from defaults = 5.
 	Artifact starling.Digest `json:"artifact,omitzero"`

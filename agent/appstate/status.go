@@ -44,6 +44,7 @@ func (s *State) Status() (starling.MachineReport, ReportKind) {
 		if m.State, m.Reason = s.progress(); m.State == "" {
 			return starling.MachineReport{}, KeepReport
 		}
+		m.Cause = s.progressCause()
 		s.flagUnhealthy(&m)
 		s.flagFault(&m)
 	}
@@ -122,6 +123,27 @@ func (s *State) progress() (starling.MachineState, string) {
 	return starling.MachineFetching, cmp.Or(s.observed.Download, s.saving.problem).text()
 }
 
+// progressCause returns the code of the reason that progress returns.
+func (s *State) progressCause() starling.Cause {
+	switch {
+	case s.Failed():
+		return s.rec.Failed.Cause
+	case !s.reached():
+		return ""
+	case s.restoration.problem == nil && (!s.saved() || s.Phase() != Idle):
+		return ""
+	}
+	return s.unhealthyCause()
+}
+
+// unhealthyCause returns the code of what Unhealthy returns.
+func (s *State) unhealthyCause() starling.Cause {
+	if p := s.restoration.problem; p != nil {
+		return p.Cause
+	}
+	return s.observed.Cause
+}
+
 // condition is the progress of a goal that was reached.
 func (s *State) condition() (starling.MachineState, string) {
 	switch {
@@ -156,6 +178,7 @@ func (s *State) flagUnhealthy(m *starling.MachineReport) {
 			m.Reason += "; "
 		}
 		m.Ailing, m.Reason = true, m.Reason+starling.StillRunningText+why
+		m.Previous, m.Cause = true, cmp.Or(m.Cause, s.unhealthyCause())
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/health"
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Condition is the health of an accepted release, which is one that has passed its trial.
@@ -32,7 +33,8 @@ type Board struct {
 	mu      sync.Mutex
 	now     Condition
 	reason  string
-	news    chan struct{} // capacity 1
+	cause   starling.Cause // of reason
+	news    chan struct{}  // capacity 1
 	Crashes crashHistory
 	bug     sync.Once // logs only the first panic
 }
@@ -46,10 +48,23 @@ func (b *Board) Status() (Condition, string) {
 	return b.now, b.reason
 }
 
-func (b *Board) Set(c Condition, reason string) {
+// Cause returns the code of the reason that Status returns, or "".
+func (b *Board) Cause() starling.Cause {
 	b.mu.Lock()
-	same := b.now == c && b.reason == reason
-	b.now, b.reason = c, reason
+	defer b.mu.Unlock()
+	return b.cause
+}
+
+// Set records a condition whose reason has no code.
+func (b *Board) Set(c Condition, reason string) { b.set(c, reason, "") }
+
+// SetDown records the error that makes the release unhealthy, with its code.
+func (b *Board) SetDown(err error) { b.set(Down, err.Error(), health.CauseOf(err)) }
+
+func (b *Board) set(c Condition, reason string, cause starling.Cause) {
+	b.mu.Lock()
+	same := b.now == c && b.reason == reason && b.cause == cause
+	b.now, b.reason, b.cause = c, reason, cause
 	b.mu.Unlock()
 	if same {
 		return
@@ -66,21 +81,35 @@ func (b *Board) Await(ctx context.Context, limit time.Duration) error {
 	t := time.NewTimer(limit)
 	defer t.Stop()
 	for {
-		now, reason := b.Status()
+		b.mu.Lock()
+		now, problem := b.now, codedError{b.reason, b.cause}
+		b.mu.Unlock()
 		switch now {
 		case Up:
 			return nil
 		case Ended:
-			return fmt.Errorf("%w: %s", proc.ErrExited, reason)
+			return fmt.Errorf("%w: %s", proc.ErrExited, problem.reason)
 		}
 		select {
 		case <-b.news:
 		case <-t.C:
-			return fmt.Errorf("not healthy within %s: %s", limit, reason)
+			return fmt.Errorf("not healthy within %s: %w", limit, problem)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
+}
+
+// codedError is a recorded reason as an error. It matches health.ErrTimeout if its code says so, and no other error.
+type codedError struct {
+	reason string
+	cause  starling.Cause
+}
+
+func (e codedError) Error() string { return e.reason }
+
+func (e codedError) Is(target error) bool {
+	return target == health.ErrTimeout && e.cause == starling.CauseCheckTimeout
 }
 
 // healthProbe is a driver's way to check the health of an accepted release.
@@ -113,7 +142,7 @@ func (b *Board) Tend(ctx context.Context, p healthProbe) {
 		case errors.Is(err, ErrGivenUp):
 			b.Set(Ended, err.Error())
 		case err != nil:
-			b.Set(Down, err.Error())
+			b.SetDown(err)
 		case rest > 0:
 			b.Set(Down, "it is running again, but "+recentCrashes)
 		default:

@@ -50,6 +50,8 @@ type Instance interface {
 type Conditions interface {
 	// Status returns the condition of the least healthy part, and the reason or a remark.
 	Status() (Condition, string)
+	// Cause returns the code of that reason, or "".
+	Cause() starling.Cause
 	// PartCondition returns the condition of one part.
 	PartCondition(name string) Condition
 }

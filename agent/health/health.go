@@ -128,6 +128,14 @@ func awaitHealthy(ctx context.Context, spec starling.Health, probe func(context.
 // ErrTimeout marks a check that used up its timeout. The process may only be busy.
 var ErrTimeout = errors.New(starling.HealthTimeoutText)
 
+// CauseOf returns the code of an error that may come from a check, or "" if it has none.
+func CauseOf(err error) starling.Cause {
+	if errors.Is(err, ErrTimeout) {
+		return starling.CauseCheckTimeout
+	}
+	return ""
+}
+
 var (
 	errHealthDeadline = errors.New("health check deadline exceeded")
 	errTooShort       = errors.New("no check has passed for long enough")

@@ -2,7 +2,6 @@ package buildinputs
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -40,4 +39,4 @@ func Statement(all []*starling.Attestation, app, sha string) (found *starling.At
 }
 
 // IsUnrelatedPush reports whether a deployment ended with UnrelatedPush. It says nothing about the app's condition.
-func IsUnrelatedPush(d *starling.Deployment) bool { return strings.HasPrefix(d.Reason, UnrelatedPush) }
+func IsUnrelatedPush(d *starling.Deployment) bool { return d.EndCause() == starling.CauseUnrelatedPush }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -176,23 +175,31 @@ func oneIf(b bool) int {
 
 func faultCode(f starling.NodeFault) int { return max(0, slices.Index(wordFaults, f)) }
 
-const brokenReason = "the machine appears to be broken ("
+// sampleOf returns a machine's reason with its codes.
+func sampleOf(region string, r *starling.MachineReport) starling.FailureSample {
+	return starling.FailureSample{Node: r.Node, Region: region, Reason: r.Reason, Cause: r.Cause, Previous: r.Previous}
+}
 
-// failureReason names the machine's fault, if any, before the error.
-func failureReason(r *starling.MachineReport) string {
+// sampleWithFault also names the machine's fault, if any, before the error.
+func sampleWithFault(region string, r *starling.MachineReport) starling.FailureSample {
+	s := sampleOf(region, r)
 	if r.Fault == "" {
-		return r.Reason
+		return s
 	}
 	fault := r.Fault.Text()
 	if r.Fault == starling.FaultPreviousRelease {
 		fault += ", which an outdated secret or a failing dependency can also cause"
 	}
-	return brokenReason + fault + "): " + r.Reason
+	s.Fault, s.Reason = r.Fault, "the machine appears to be broken ("+fault+"): "+r.Reason
+	return s
 }
 
 // OnlyMachineFaults reports whether all samples of an ailment are about broken machines or missing reports, and none about the release.
 func OnlyMachineFaults(samples []starling.FailureSample) bool {
-	return len(samples) > 0 && !slices.ContainsFunc(samples, func(s starling.FailureSample) bool {
-		return !strings.HasPrefix(s.Reason, undeliveredReason) && !strings.HasPrefix(s.Reason, brokenReason)
-	})
+	return len(samples) > 0 && !slices.ContainsFunc(samples, func(s starling.FailureSample) bool { return !s.ConcernsMachine() })
 }
+
+const maxCodeBytes = 32
+
+// ClipCode bounds a code that another node has sent. It keeps unknown codes, which newer releases may understand.
+func ClipCode[T ~string](code T) T { return T(starling.Clip(string(code), maxCodeBytes)) }

@@ -51,7 +51,9 @@ func (a *appTally) countLeavers(region string, now time.Time) {
 		case failed:
 			c.Leaving.Failed++
 			if len(c.Samples) < starling.MaxFailureSamples {
-				c.Samples = append(c.Samples, starling.FailureSample{Node: r.Node, Region: region, Reason: "stop the app: " + r.Reason})
+				sample := sampleOf(region, r)
+				sample.Reason = "stop the app: " + r.Reason
+				c.Samples = append(c.Samples, sample)
 			}
 		case heard && m.due && r.State == starling.MachineHealthy:
 			c.Leaving.Stopped++

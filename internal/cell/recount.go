@@ -101,9 +101,9 @@ func (a *appTally) lastKnown(slots map[string]int) (last rpc.LastKnown) {
 func count(out *rpc.CellApp, due bool, region string, r *starling.MachineReport) {
 	c := &out.Counts
 	if r.Ailing && r.State != starling.MachineFailed {
-		sample := starling.FailureSample{Node: r.Node, Region: region, Reason: r.Reason}
+		sample := sampleOf(region, r)
 		if r.Fault == starling.FaultPreviousRelease {
-			sample.Reason = failureReason(r)
+			sample = sampleWithFault(region, r)
 		}
 		out.Ailing = out.Ailing.Add(&starling.Ailing{Machines: 1, Samples: []starling.FailureSample{sample}})
 	}
@@ -124,7 +124,7 @@ func count(out *rpc.CellApp, due bool, region string, r *starling.MachineReport)
 			c.Due++
 		}
 		if len(c.Samples) < starling.MaxFailureSamples {
-			c.Samples = append(c.Samples, starling.FailureSample{Node: r.Node, Region: region, Reason: failureReason(r)})
+			c.Samples = append(c.Samples, sampleWithFault(region, r))
 		}
 	}
 	out.Progress.Count(r.ChunksDone, r.ChunksTotal)

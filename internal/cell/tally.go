@@ -214,7 +214,7 @@ func (a *appTally) sumServing(e *entry, addr string) {
 
 // clean bounds what a machine says: nonsense must not spoil the sums.
 func clean(r *starling.MachineReport) {
-	r.Reason = starling.Clip(r.Reason, starling.MaxReasonBytes)
+	r.Reason, r.Cause = starling.Clip(r.Reason, starling.MaxReasonBytes), ClipCode(r.Cause)
 	r.Kept = r.Kept[:min(len(r.Kept), maxKeptPerApp)]
 	var plain []starling.Distrust
 	for _, d := range r.Distrusted[:min(len(r.Distrusted), starling.MaxDistrusted)] {

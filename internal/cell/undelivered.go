@@ -18,8 +18,6 @@ const undeliveredAfter = 35 * time.Second
 // resignFor is how long a speaker that its members cannot reach stays out of elections. It cannot test whether they can again.
 const resignFor = time.Hour
 
-const undeliveredReason = "its state is unknown, because its reports do not reach "
-
 // resignIfUnreachable makes the speaker give up its role if most members cannot post to it, or if any cannot and it is cordoned.
 func (b *Brain) resignIfUnreachable() {
 	if b.speaker == nil || !b.speaker.speaking || b.speaker.slots == nil || b.feed == nil || b.word.Muted || b.now.Sub(b.speaker.since) < undeliveredAfter {
@@ -91,8 +89,11 @@ func (t *Tally) addUndelivered(a *appTally) {
 		e := m.entry
 		counted := e.report.Generation == a.goal.Generation && (e.report.Ailing || e.report.State == starling.MachineFailed)
 		if e.delivery != Delivered && !counted {
-			reason := undeliveredReason + t.speaker + ": open the QUIC port (UDP) between them"
-			a.merged.Ailing = a.merged.Ailing.Add(&starling.Ailing{Machines: 1, Samples: []starling.FailureSample{{Node: e.node, Region: t.region, Reason: reason}}})
+			sample := starling.FailureSample{
+				Node: e.node, Region: t.region, Cause: starling.CauseUnreported,
+				Reason: "its state is unknown, because its reports do not reach " + t.speaker + ": open the QUIC port (UDP) between them",
+			}
+			a.merged.Ailing = a.merged.Ailing.Add(&starling.Ailing{Machines: 1, Samples: []starling.FailureSample{sample}})
 		}
 	}
 }

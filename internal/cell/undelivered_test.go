@@ -46,6 +46,12 @@ func TestMemberThatGossipsButCannotReport(t *testing.T) {
 			if warned := got.Ailing != nil && strings.Contains(got.Ailing.Samples[0].Reason, speaker.node.Name); warned != step.wantWarning {
 				t.Errorf("%s: ailing = %+v", step.name, got.Ailing)
 			}
+			if step.wantWarning && got.Ailing != nil {
+				s := got.Ailing.Samples[0]
+				if text := (&starling.FailureSample{Reason: s.Reason}).EffectiveCause(); s.Cause != starling.CauseUnreported || text != s.Cause {
+					t.Errorf("%s: %+v, whose reason gives %q", step.name, s, text)
+				}
+			}
 			speaker.mu.Lock()
 			serving, err := speaker.brain.Serving(g.App)
 			speaker.mu.Unlock()

@@ -76,7 +76,7 @@ func (a *Analysis) Verdict(s Step, now time.Time) starling.MetricVerdict {
 	}
 	w.Step = s
 	w.passed = w.passed || w.harmless()
-	state, reason := a.progress(now)
+	state, cause, reason := a.progress(now)
 	if !s.Baked && state == starling.VerdictPassed {
 		state = starling.VerdictGood
 	} else if !s.Baked && state == starling.VerdictSkipped {
@@ -90,46 +90,51 @@ func (a *Analysis) Verdict(s Step, now time.Time) starling.MetricVerdict {
 	if missing := s.Healthy - w.sum.fresh.Machines; missing > 0 && state != starling.VerdictMeasuring {
 		reason += fmt.Sprintf("; no data from %d of %d machines, whose agent or cell speaker may be too old", missing, s.Healthy)
 	}
-	return verdict(state, reason, &w.sum)
+	v := verdict(state, reason, &w.sum)
+	v.Cause = cause
+	return v
 }
 
 // progress returns the state of a settled wave without harm, as if its bake were over.
-func (a *Analysis) progress(now time.Time) (starling.VerdictState, string) {
+func (a *Analysis) progress(now time.Time) (state starling.VerdictState, cause starling.Cause, reason string) {
 	w := &a.wave
 	waited, quiet := now.Sub(w.began), quietIfUsed
 	if w.lastRequest.Equal(w.began) && !w.expectsRequests() {
 		quiet = quietIfUnused
 	}
-	over, why := waited >= a.settings.Patience.D() || now.Sub(w.lastRequest) >= quiet, "too little traffic: "+w.sum.String()
+	over := waited >= a.settings.Patience.D() || now.Sub(w.lastRequest) >= quiet
+	var why string
 	switch {
 	case w.Healthy == 0:
-		return starling.VerdictSkipped, "no machine of this wave runs the release"
+		return starling.VerdictSkipped, "", "no machine of this wave runs the release"
 	case waited >= longestWait(a.settings) && a.failsItsFewVisitors():
-		return starling.VerdictFailed, "no request has succeeded: " + w.sum.String()
+		return starling.VerdictFailed, "", "no request has succeeded: " + w.sum.String()
 	case waited >= a.settings.WarmUp.D()+a.settings.Patience.D() && a.unrecognizedProbes() != "":
-		return starling.VerdictFailed, a.unrecognizedProbes()
+		return starling.VerdictFailed, "", a.unrecognizedProbes()
 	case a.suspect():
 		over, why = waited >= longestWait(a.settings), "it may be worse, but the evidence is too weak: "+w.sum.String()
 	case w.passed && w.sum.endsOutage():
-		return starling.VerdictPassed, w.sum.String() + "; latency was not judged, because the release ends an outage"
+		return starling.VerdictPassed, "", w.sum.String() + "; latency was not judged, because the release ends an outage"
 	case w.passed && w.sum.history().Timed() < minTimedHistory:
-		return starling.VerdictPassed, w.sum.String() + "; latency was not judged, because there is none to compare with"
+		return starling.VerdictPassed, "", w.sum.String() + "; latency was not judged, because there is none to compare with"
 	case w.passed:
-		return starling.VerdictPassed, w.sum.String()
+		return starling.VerdictPassed, "", w.sum.String()
 	case w.sum.fresh.Machines == 0:
 		why = "no request counts"
 	case Worse(w.sum.baseline.Total, w.sum.baseline.Before), w.sum.history().ErrorRate() > streakBaselineRate:
 		why = "the previous release has errors too: " + w.sum.String()
 	case w.signals[0].harmless.blocks >= 20:
 		why = "no clear result: " + w.sum.String()
+	default:
+		cause, why = starling.CauseLittleTraffic, "too little traffic: "+w.sum.String()
 	}
 	switch {
 	case !over:
-		return starling.VerdictMeasuring, "checking its requests for errors and delays"
+		return starling.VerdictMeasuring, "", "checking its requests for errors and delays"
 	case a.settings.LowTraffic == starling.LowTrafficWait:
-		return starling.VerdictUnknown, why
+		return starling.VerdictUnknown, cause, why
 	}
-	return starling.VerdictSkipped, why
+	return starling.VerdictSkipped, cause, why
 }
 
 func verdict(state starling.VerdictState, reason string, r *reading) starling.MetricVerdict {

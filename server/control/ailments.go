@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -65,9 +64,7 @@ func onlyPreviousFails(g *starling.Goal, ailing *starling.Ailing, report *starli
 	if t := report.Of(g.Deployment); requestsFail(t.Recent, t.AllBefore()) {
 		return false
 	}
-	return ailing == nil || !slices.ContainsFunc(ailing.Samples, func(s starling.FailureSample) bool {
-		return !strings.Contains(s.Reason, starling.StillRunningText)
-	})
+	return ailing == nil || !slices.ContainsFunc(ailing.Samples, func(s starling.FailureSample) bool { return !s.ConcernsPrevious() })
 }
 
 // beingReplaced reports whether a rollout is replacing the ailing release, which a rollback would restore.
@@ -195,6 +192,7 @@ func boundSamples(all []starling.FailureSample, region string, reasonBytes int) 
 	for i := range out {
 		f := &out[i]
 		f.Region, f.Node, f.Reason = region, starling.Clip(f.Node, 63), starling.Clip(f.Reason, reasonBytes)
+		f.Cause, f.Fault = cell.ClipCode(f.Cause), cell.ClipCode(f.Fault)
 	}
 	return out
 }

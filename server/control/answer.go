@@ -22,6 +22,8 @@ type AnswerInput struct {
 
 	line     *JobLine
 	failedOn []string // workers that have lost or failed its build
+
+	brief bool // omit the machines that were slowest to fetch
 }
 
 // answer says in whole sentences what a deployment under way waits for, who or what can
@@ -250,7 +252,11 @@ func (c *Deciding) whyMachines(s *AnswerInput) []string {
 		if silent := c.Obs.Now.Sub(r.At); silent >= RegionSeenWithin {
 			text += c.Ails(s, p.Name, r, true)
 		}
-		out = append(out, text+"."+c.awaitedText(r)+slowest(r.Counts.Slowest)+failed(r.Counts.Samples))
+		text += "." + c.awaitedText(r)
+		if !s.brief {
+			text += slowest(r.Counts.Slowest)
+		}
+		out = append(out, text+failed(r.Counts.Samples))
 	}
 	if text := c.missingEvidence(); len(out) == 0 && text != "" {
 		out = append(out, capital(text)+".")

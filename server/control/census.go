@@ -75,7 +75,10 @@ func mergeApp(v raftfsm.View, a *starling.App, answers []RegionAnswer, now time.
 	st.Census, lagging = takeCensus(v, a.Name, answers)
 	st.Reverting, st.Cordoned = revertingOf(v, a.Name, answers), healthyCordoned(reportedGroups(a.Name, answers))
 	st.Condition = ConditionOf(v, &st, allHeard)
-	st.Census.Problems = censusProblems(v, &st, lagging, now)
+	st.Census.ProblemDetails = censusProblems(v, &st, lagging, now)
+	for _, p := range st.Census.ProblemDetails {
+		st.Census.Problems = append(st.Census.Problems, p.Text)
+	}
 	st.Census.Converged = len(st.Census.Problems) == 0
 	return st
 }

@@ -1,7 +1,6 @@
 package control
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -9,25 +8,6 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
-
-var censusReasons = map[starling.CensusReason]string{
-	starling.CensusBehind:       "not caught up yet",
-	starling.CensusGoalDiffers:  "the region and this server have different goals",
-	starling.CensusHeld:         "held until the region's hook has run",
-	starling.CensusWaiting:      "waiting for a later wave",
-	starling.CensusFetching:     "fetching the wanted release",
-	starling.CensusFailed:       "the switch failed",
-	starling.CensusBroken:       "a broken machine cannot switch; repair it, or drain it to stop its apps",
-	starling.CensusCordoned:     "cordoned or draining",
-	starling.CensusUntargeted:   "no longer targeted",
-	starling.CensusStopped:      "the app should not run",
-	starling.CensusDeleted:      "the app was deleted",
-	starling.CensusUnreported:   "no report yet",
-	starling.CensusOldVersion:   "an agent or server is too old to report releases",
-	starling.CensusTruncated:    "too many different releases to list",
-	starling.CensusRegionSilent: "the region does not answer",
-	starling.CensusTakenOver:    "the region was taken over and does not answer",
-}
 
 var conditionProblems = map[starling.Condition]string{
 	starling.ConditionAiling:   "the app is unhealthy",
@@ -38,7 +18,7 @@ var conditionProblems = map[starling.Condition]string{
 }
 
 // censusProblems lists everything that keeps an app from being converged.
-func censusProblems(v raftfsm.View, st *starling.AppStatus, lagging []string, now time.Time) (out []string) {
+func censusProblems(v raftfsm.View, st *starling.AppStatus, lagging []string, now time.Time) (out []starling.CensusProblem) {
 	for _, r := range st.Census.Regions {
 		for _, g := range r.Others {
 			out = append(out, describeGroup(r.Name, &g, "on "+describeRunning(&g)))
@@ -51,24 +31,28 @@ func censusProblems(v raftfsm.View, st *starling.AppStatus, lagging []string, no
 			out = append(out, describeGroup(r.Name, &g, state))
 		}
 		if r.Unhealthy > 0 {
-			out = append(out, fmt.Sprintf("%s: %s unhealthy", r.Name, CountMachines(r.Unhealthy)))
+			out = append(out, starling.CensusProblem{
+				Region: r.Name, Reason: starling.CensusUnhealthy, Text: fmt.Sprintf("%s: %s unhealthy", r.Name, CountMachines(r.Unhealthy)),
+			})
 		}
 		if reason := starling.CensusRegionSilent; r.Silent && r.Total == 0 {
 			if v.Lost(r.Name) {
 				reason = starling.CensusTakenOver
 			}
-			out = append(out, r.Name+": number of machines unknown: "+censusReasons[reason])
+			out = append(out, uncounted(r.Name, reason))
 		}
 	}
-	out = append(out, missedHookProblems(v, st)...)
+	for _, text := range missedHookProblems(v, st) {
+		out = append(out, starling.CensusProblem{Text: text})
+	}
 	for _, region := range lagging {
-		out = append(out, region+": number of machines unknown: "+censusReasons[starling.CensusGoalDiffers])
+		out = append(out, uncounted(region, starling.CensusGoalDiffers))
 	}
 	if text := conditionProblems[st.Condition]; text != "" && (len(out) == 0 || st.Condition == starling.ConditionMixed) {
-		out = append(out, text)
+		out = append(out, starling.CensusProblem{Text: text})
 	}
 	if len(out) == 0 && lacksTargets(v, st) {
-		out = append(out, conditionProblems[starling.ConditionDown]+" besides cordoned ones")
+		out = append(out, starling.CensusProblem{Text: conditionProblems[starling.ConditionDown] + " besides cordoned ones"})
 	}
 	return out
 }
@@ -80,14 +64,18 @@ func lacksTargets(v raftfsm.View, st *starling.AppStatus) bool {
 	return ok && st.Condition == starling.ConditionHealthy && !targeted && !starling.ConvergesWhileCordoned.AppliesTo(&app.Deploy)
 }
 
-func describeGroup(region string, g *starling.MachineGroup, state string) string {
+func uncounted(region string, reason starling.CensusReason) starling.CensusProblem {
+	return starling.CensusProblem{Region: region, Reason: reason, Text: region + ": number of machines unknown: " + reason.Text()}
+}
+
+func describeGroup(region string, g *starling.MachineGroup, state string) starling.CensusProblem {
 	who := CountMachines(g.Machines)
 	if g.Example != "" && g.Machines == 1 {
 		who += " (" + g.Example + ")"
 	} else if g.Example != "" {
 		who += " (such as " + g.Example + ")"
 	}
-	return fmt.Sprintf("%s: %s %s: %s", region, who, state, cmp.Or(censusReasons[g.Reason], string(g.Reason)))
+	return starling.CensusProblem{Region: region, Reason: g.Reason, Text: fmt.Sprintf("%s: %s %s: %s", region, who, state, g.Reason.Text())}
 }
 
 func describeRunning(g *starling.MachineGroup) string {

@@ -228,11 +228,19 @@ func (c *Deciding) advance(to starling.Phase, t tally) {
 
 func (c *Deciding) finish(reason string) { c.finishCounts(reason, c.tally()) }
 
-func (c *Deciding) finishCounts(reason string, t tally) { c.end(starling.PhaseFailed, reason, t) }
+func (c *Deciding) finishCounts(reason string, t tally) {
+	c.end(starling.PhaseFailed, ending{reason: reason}, t)
+}
 
-func (c *Deciding) end(phase starling.Phase, reason string, t tally) {
+// ending says why a deployment must end. The zero value means that it may go on.
+type ending struct {
+	cause  starling.Cause // may be empty
+	reason string
+}
+
+func (c *Deciding) end(phase starling.Phase, why ending, t tally) {
 	c.propose(raftfsm.TypeFinish, raftfsm.Finish{
-		ID: c.Dep.ID, Phase: phase, Reason: starling.Clip(reason, starling.MaxReasonBytes),
+		ID: c.Dep.ID, Phase: phase, Cause: why.cause, Reason: starling.Clip(why.reason, starling.MaxReasonBytes),
 		Counts: t.counts, Bytes: t.bytes, Times: c.times(), Unreachable: c.unreachableRegions(),
 	})
 }

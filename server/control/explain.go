@@ -10,12 +10,18 @@ import (
 )
 
 // Explain fills in w with the home leader's view of a deployment in progress. It reads w.Links.
+// If it sets w.Brief, that covers only the first sentences of w.Answer, and the caller must add the others.
 func (r *LeaderState) Explain(v raftfsm.View, d *starling.Deployment, w *starling.Why, now time.Time) {
 	c := r.look(v, d, now)
 	w.WaitsFor = append(w.WaitsFor, c.waits()...)
-	w.Answer = c.answer(&AnswerInput{Nodes: r.nodes(), links: w.Links, line: &r.Line, failedOn: r.Workers.failedOn(d.ID), heard: r.Builds.of(d.ID, d.Lease), Regions: func(name string) (starling.RegionStatus, bool) {
+	in := &AnswerInput{Nodes: r.nodes(), links: w.Links, line: &r.Line, failedOn: r.Workers.failedOn(d.ID), heard: r.Builds.of(d.ID, d.Lease), Regions: func(name string) (starling.RegionStatus, bool) {
 		return r.Dirs.Status(name, c.Obs.Now)
-	}})
+	}}
+	w.Answer = c.answer(in)
+	in.brief = true
+	if brief := c.answer(in); !slices.Equal(brief, w.Answer) {
+		w.Brief = brief
+	}
 	w.Answer = append(w.Answer, r.whyCaches(d)...)
 	if cache, problem := r.Caches.failure(d.Artifact); cache != "" {
 		w.Answer = append(w.Answer, fmt.Sprintf("Cache %s lacks files of the artifact: %s.", cache, problem))

@@ -41,9 +41,9 @@ func (r *LeaderState) Questions() []Question {
 
 // measure advances the current step's metric checks, and returns the reason if one has failed. It uses only committed
 // times, so neither an election nor a machine joining or leaving restarts a window.
-func (c *Deciding) measure(settled, baked bool) (failure string) {
+func (c *Deciding) measure(settled, baked bool) ending {
 	if c.Dep.Paused {
-		return ""
+		return ending{}
 	}
 	for _, name := range c.Dep.OpenMetrics() {
 		m, queried := c.Dep.Spec.Deploy.Strategy.Metrics[name]
@@ -51,7 +51,7 @@ func (c *Deciding) measure(settled, baked bool) (failure string) {
 		regions, _ := c.switched()
 		switch {
 		case v.State == starling.VerdictFailed:
-			return "metric " + c.Dep.VerdictText(v)
+			return c.failedVerdict(v)
 		case !queried: // see analyseTraffic
 		case begun:
 			if c.Obs.Now.Sub(v.At) >= nextCheckDelay(&m, v.State, baked) {
@@ -65,7 +65,11 @@ func (c *Deciding) measure(settled, baked bool) (failure string) {
 			c.propose(raftfsm.TypeJudge, raftfsm.Judge{ID: c.Dep.ID, Verdict: v})
 		}
 	}
-	return ""
+	return ending{}
+}
+
+func (c *Deciding) failedVerdict(v starling.MetricVerdict) ending {
+	return ending{starling.CauseMetric, "metric " + c.Dep.VerdictText(v)}
 }
 
 // nextCheckDelay returns the delay between a verdict and the next check. The window after a breach does not overlap the

@@ -79,8 +79,8 @@ func (c *Deciding) rollingOut() {
 		c.finishCounts(c.vacantReason(), t)
 	case settled && last && t.counts.Healthy == 0 && t.counts.Target > 0: // max_failed lets all of them fail
 		c.finishCounts(t.failedReason(), t)
-	case failure != "":
-		c.finishCounts(failure, t)
+	case failure != (ending{}):
+		c.end(starling.PhaseFailed, failure, t)
 	case c.stuck(&t, hooks || complete):
 		c.finishCounts(c.stuckReason(), t)
 	case len(c.Dep.OpenMetrics()) > 0:

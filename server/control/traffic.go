@@ -58,15 +58,15 @@ func (c *Deciding) observeTraffic() *analysis {
 }
 
 // analyseTraffic advances the current step's traffic verdict, and returns the reason if the release does harm.
-func (c *Deciding) analyseTraffic(settled, baked bool) (failure string) {
+func (c *Deciding) analyseTraffic(settled, baked bool) ending {
 	d := c.Dep
 	if !d.Spec.Deploy.ComparesRequests() || d.IgnoreMetrics != nil || d.Paused {
 		delete(c.decider.analyses, d.ID)
-		return ""
+		return ending{}
 	}
 	// A crash loop would hold the wave until the deadline. The empty watch ignores unhealthy machines, which may still run the previous release.
 	if reason := c.failingMachines(&watch{}); reason != "" {
-		return reason
+		return ending{starling.CauseCrashed, reason}
 	}
 	step := traffic.Step{Index: d.Wave, Regions: d.Step().Regions, Settled: settled, Baked: baked, Spare: c.spareTime()}
 	for _, region := range step.Regions {
@@ -82,7 +82,7 @@ func (c *Deciding) analyseTraffic(settled, baked bool) (failure string) {
 	if v.State == starling.VerdictFailed && a.promoted {
 		// Harm must be shown again without the overruled evidence. Dropping it earlier would also drop the baseline of a shared outage.
 		delete(c.decider.analyses, d.ID)
-		return ""
+		return ending{}
 	}
 	v.Metric, v.Wave, v.Looks = last.Metric, last.Wave, last.Looks+1
 	changed := settled && v.State != last.State && (!begun || c.Obs.Now.Sub(last.At) >= trafficVerdictRest && last.Looks < maxTrafficVerdicts)
@@ -90,9 +90,9 @@ func (c *Deciding) analyseTraffic(settled, baked bool) (failure string) {
 		c.propose(raftfsm.TypeJudge, raftfsm.Judge{ID: d.ID, Verdict: v})
 	}
 	if v.State == starling.VerdictFailed { // also after the wave has passed, while something else holds the deployment
-		return "metric " + d.VerdictText(v)
+		return c.failedVerdict(v)
 	}
-	return ""
+	return ending{}
 }
 
 // spareTime returns the time until the deadline, less what the later steps take if each uses up its patience.

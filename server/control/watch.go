@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -152,6 +151,6 @@ func warmingUp(d *starling.Deployment, now time.Time) bool {
 
 func onlyTimeouts(samples []starling.FailureSample) bool {
 	return len(samples) > 0 && !slices.ContainsFunc(samples, func(s starling.FailureSample) bool {
-		return !strings.Contains(s.Reason, starling.HealthTimeoutText)
+		return s.EffectiveCause() != starling.CauseCheckTimeout
 	})
 }

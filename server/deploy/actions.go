@@ -63,12 +63,12 @@ func endedBy(d *starling.Deployment, a starling.Action, actor string) bool {
 	case starling.ActionCancel:
 		return d.Phase == starling.PhaseCancelled
 	case starling.ActionAbort:
-		return d.Phase == starling.PhaseFailed && strings.HasPrefix(d.Reason, EndText(a, actor))
+		return d.Phase == starling.PhaseFailed && d.WasAbortedBy(actor)
 	}
 	return false
 }
 
-func EndText(a starling.Action, actor string) string {
+func endText(a starling.Action, actor string) string {
 	word := "cancelled"
 	if a == starling.ActionAbort {
 		word = "aborted"
@@ -79,9 +79,9 @@ func EndText(a starling.Action, actor string) string {
 // ending keeps the counts of the moment in the record. What is cancelled goes back in any
 // case, what is aborted as the strategy says.
 func (s *Service) ending(actor, id string, a starling.Action, reason string) raftfsm.Finish {
-	f := raftfsm.Finish{ID: id, Phase: starling.PhaseCancelled, Reason: EndText(a, actor)}
+	f := raftfsm.Finish{ID: id, Phase: starling.PhaseCancelled, Cause: starling.CauseCancelled, Reason: endText(a, actor)}
 	if a == starling.ActionAbort {
-		f.Phase = starling.PhaseFailed
+		f.Phase, f.Cause, f.AbortedBy = starling.PhaseFailed, starling.CauseAborted, actor
 	}
 	if reason != "" {
 		f.Reason += ": " + reason

@@ -241,6 +241,9 @@ func (s *Service) Enqueue(ctx context.Context, actor string, sub raftfsm.Submit)
 	slices.Sort(sub.Regions)
 	sub.Scoped = v.ExcludesAny(sub.App, sub.Regions)
 	sub.ExactWaves = wantsExactWaves(v, &sub)
+	if sub.Preempt || sub.StopNow {
+		sub.CancelCause = starling.CausePreempted
+	}
 	res, err := s.replica.Propose(ctx, actor, raftfsm.TypeSubmit, sub)
 	if (sub.Scoped || sub.ExactWaves) && errors.Is(err, raftnode.ErrServerTooOld) { // until the home is upgraded, every region takes part and waves are approximate
 		sub.Scoped, sub.ExactWaves = false, false

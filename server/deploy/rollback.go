@@ -111,7 +111,7 @@ func (s *Service) queueRollback(ctx context.Context, actor string, sub raftfsm.S
 			continue
 		}
 		finish := s.ending(actor, old.ID, starling.ActionCancel, "")
-		finish.Reason = raftfsm.CancelledByRollback(d.ID)
+		finish.Cause, finish.Reason = starling.CausePreempted, raftfsm.CancelledByRollback(d.ID)
 		switch _, err := s.replica.Propose(ctx, actor, raftfsm.TypeFinish, finish); {
 		case errors.Is(err, starling.ErrConflict): // it has ended meanwhile
 		case err != nil:

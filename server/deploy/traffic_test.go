@@ -35,6 +35,9 @@ func wantVerdict(t *testing.T, d *starling.Deployment, wave int, state starling.
 		t.Fatalf("wave %d has %+v, want wave %d %s", d.Wave, d.Verdicts, wave, state)
 	}
 	servertest.Contains(t, v.Reason, parts...)
+	if text := (&starling.MetricVerdict{Reason: v.Reason}).EffectiveCause(); v.Cause != text {
+		t.Errorf("the verdict has the code %q, but its reason %q gives %q", v.Cause, v.Reason, text)
+	}
 }
 
 func wantEverywhere(t *testing.T, s *servertest.Serving, name string) {

@@ -104,7 +104,9 @@ func TestPausedRolloutShowsFailingRequests(t *testing.T) {
 }
 
 func TestNoAdviceToRollAHotfixBackToTheOutage(t *testing.T) {
-	for _, outage := range []servertest.Fault{{ErrorRate: 1}, {Ailing: true, Reason: starling.StillRunningText + "it crashes"}} {
+	for _, outage := range []servertest.Fault{
+		{ErrorRate: 1}, {Ailing: true, Reason: starling.StillRunningText + "it crashes"}, {Ailing: true, Reason: "reworded", Previous: true},
+	} {
 		s := secondRollout(t, watchOneMinute)
 		outage.Stays = true
 		s.Break("v1", outage)

@@ -98,15 +98,19 @@ func TestWatchToleratesMaxFailedAndShortAilments(t *testing.T) {
 }
 
 func TestWatchToleratesTimeoutsOnlyDuringWarmUp(t *testing.T) {
-	s := secondRollout(t, watchOneMinute)
-	s.Await("v2", starling.PhaseSucceeded)
-	s.Break("v2", servertest.Fault{Ailing: true, Reason: starling.HealthTimeoutText})
-	s.For(5 * time.Second)
-	if got := s.Term.State.AllAilments(s.FSM.View(), s.Clock.Now()); len(got) == 0 || got[0].Rollback != "" {
-		t.Errorf("during the warm-up: %+v", got)
+	for _, fault := range []servertest.Fault{
+		{Ailing: true, Reason: starling.HealthTimeoutText}, {Ailing: true, Reason: "reworded", Cause: starling.CauseCheckTimeout},
+	} {
+		s := secondRollout(t, watchOneMinute)
+		s.Await("v2", starling.PhaseSucceeded)
+		s.Break("v2", fault)
+		s.For(5 * time.Second)
+		if got := s.Term.State.AllAilments(s.FSM.View(), s.Clock.Now()); len(got) == 0 || got[0].Rollback != "" {
+			t.Errorf("during the warm-up: %+v", got)
+		}
+		wantNoRevert(t, s, "v2")
+		awaitRevert(t, s)
 	}
-	wantNoRevert(t, s, "v2")
-	awaitRevert(t, s)
 }
 
 func TestWatchNeedsNoProxyFromDefaults5(t *testing.T) {

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/buildinputs"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/webhook"
 )
@@ -71,7 +70,7 @@ func (m *Message) words(kind starling.SinkKind) map[string]string {
 		owner, repo = project[:i], project[i+1:]
 	}
 	state := stateOf(kind, m.phase)
-	if strings.HasPrefix(m.Data.Reason, buildinputs.UnrelatedPush) { // nothing is wrong with the commit
+	if m.cause == starling.CauseUnrelatedPush { // nothing is wrong with the commit
 		state = stateOf(kind, starling.PhaseSucceeded)
 	}
 	return map[string]string{

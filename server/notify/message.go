@@ -18,6 +18,7 @@ type Message struct {
 	Data      Data           `json:"data"`
 	git       string         // of the app's source
 	phase     starling.Phase // of which the notice is
+	cause     starling.Cause // of Data.Reason
 }
 
 // Data is what a message tells of the deployment, as it stands when it is told.
@@ -133,6 +134,7 @@ func (m *Message) about(d *starling.Deployment, p starling.Phase) {
 		m.Data.RollbackReason = d.Rollback.Reason
 	}
 	if p.Terminal() {
+		m.cause = d.EndCause()
 		m.Data.Reason, m.Data.RevertedTo, m.Data.UnreachableRegions = d.Reason, d.RevertedTo, d.UnreachableRegions
 		m.Data.Broken, m.Data.BrokenSamples = d.Machines.Broken, d.Machines.BrokenSamples
 	}

@@ -216,3 +216,21 @@ func TestWhereMessagesDoNotGo(t *testing.T) {
 		}
 	}
 }
+
+func TestUnrelatedPushIsNoErrorOfItsCommit(t *testing.T) {
+	for _, c := range []struct {
+		cause         starling.Cause
+		reason, state string
+	}{
+		{starling.CauseUnrelatedPush, "reworded", "success"},
+		{"", "the push changes no file in source.paths, so the app stays stopped", "success"},
+		{starling.CauseCancelled, "cancelled by ann", "error"},
+	} {
+		d := deployment()
+		d.Cause, d.Reason = c.cause, c.reason
+		m := For(&starling.Sink{Kind: starling.SinkGitHub, Notices: starling.Notices()}, phase(starling.PhaseCancelled), d)
+		if got := m.words(starling.SinkGitHub)["state"]; got != c.state {
+			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+}

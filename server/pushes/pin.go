@@ -15,12 +15,6 @@ import (
 	"github.com/starlingdeploy/starling/server/deploy"
 )
 
-// Beginnings of the reasons for which pushes are cancelled. Stored deployments are recognized by them.
-const (
-	reasonUnrelated = buildinputs.UnrelatedPush
-	reasonLate      = "the branch has moved on"
-)
-
 // IsPush reports whether a webhook submitted a deployment.
 func IsPush(d *starling.Deployment) bool {
 	return strings.HasPrefix(d.Actor, pushActor) && d.RollbackOf == ""
@@ -83,8 +77,7 @@ const (
 )
 
 func effectOf(d *starling.Deployment, now settings) effect {
-	endedBy := func(a starling.Action) bool { return strings.HasPrefix(d.Reason, deploy.EndText(a, "")) }
-	switch {
+	switch cause := d.EndCause(); {
 	case d.Order != "":
 		return noEffect
 	case d.RollbackOf != "":
@@ -93,9 +86,9 @@ func effectOf(d *starling.Deployment, now settings) effect {
 		return followedBranch
 	case d.Phase == starling.PhaseSucceeded:
 		return choseRelease
-	case buildinputs.IsUnrelatedPush(d):
+	case cause == starling.CauseUnrelatedPush:
 		return skippedPush
-	case endedBy(starling.ActionCancel), endedBy(starling.ActionAbort):
+	case cause == starling.CauseCancelled, cause == starling.CauseAborted, cause == starling.CausePreempted:
 		return refusedRelease
 	case failedOnMachines(d) && now.changedSince(d):
 		return repairedRelease
@@ -132,7 +125,7 @@ func pinOf(now settings, stopped bool, history iter.Seq[*starling.Deployment]) *
 			continue
 		}
 		switch {
-		case pin.Pushed != "", d.SHA == "", strings.HasPrefix(d.Reason, reasonLate):
+		case pin.Pushed != "", d.SHA == "", d.EndCause() == starling.CauseLatePush:
 		case IsPush(d):
 			pin.Pushed = d.SHA
 		default:
@@ -156,8 +149,8 @@ func (s *Service) CancelUnrelated(ctx context.Context, d *starling.Deployment) e
 		state = "stays stopped"
 	}
 	_, err := s.replica.Propose(ctx, d.Actor, raftfsm.TypeFinish, raftfsm.Finish{
-		ID: d.ID, Phase: starling.PhaseCancelled,
-		Reason: fmt.Sprintf("%s, so the app %s; to deploy the commit anyway: starling deploy %s --sha %s", reasonUnrelated, state, d.App, d.SHA),
+		ID: d.ID, Phase: starling.PhaseCancelled, Cause: starling.CauseUnrelatedPush,
+		Reason: fmt.Sprintf("%s, so the app %s; to deploy the commit anyway: starling deploy %s --sha %s", buildinputs.UnrelatedPush, state, d.App, d.SHA),
 	})
 	return err
 }

@@ -11,16 +11,23 @@ import (
 )
 
 func TestPinOf(t *testing.T) {
+	t.Run("codes dropped", func(t *testing.T) { testPinOf(t, func(d *starling.Deployment) { d.Cause = "" }) })
+	t.Run("sentences changed", func(t *testing.T) { testPinOf(t, func(d *starling.Deployment) { d.Reason = "reworded" }) })
+}
+
+func testPinOf(t *testing.T, change func(*starling.Deployment)) {
 	const ok, failed, cancelled = starling.PhaseSucceeded, starling.PhaseFailed, starling.PhaseCancelled
 	kinds := map[string]starling.Deployment{
 		"push":           {Actor: pushActor, Phase: ok},
 		"unbuilt":        {Actor: pushActor, Phase: failed},
 		"crashed":        {Actor: pushActor, Phase: failed, Machines: starling.Counts{Failed: 1}},
 		"other-settings": {Actor: pushActor, Phase: failed, Machines: starling.Counts{Failed: 1}, Spec: starling.App{Revision: 7}},
-		"cancelled":      {Actor: pushActor, Phase: cancelled, Reason: "cancelled by an operator"},
+		"cancelled":      {Actor: pushActor, Phase: cancelled, Cause: starling.CauseCancelled, Reason: "cancelled by an operator"},
+		"aborted":        {Actor: pushActor, Phase: failed, Cause: starling.CauseAborted, Reason: "aborted by an operator"},
+		"preempted":      {Actor: pushActor, Phase: cancelled, Cause: starling.CausePreempted, Reason: "cancelled by stop d"},
 		"superseded":     {Actor: pushActor, Phase: cancelled, Reason: "superseded"},
-		"skipped":        {Actor: pushActor, Phase: cancelled, Reason: reasonUnrelated},
-		"late":           {Actor: pushActor, Phase: cancelled, Reason: reasonLate},
+		"skipped":        {Actor: pushActor, Phase: cancelled, Cause: starling.CauseUnrelatedPush, Reason: "the push changes no file in source.paths"},
+		"late":           {Actor: pushActor, Phase: cancelled, Cause: starling.CauseLatePush, Reason: "the branch has moved on"},
 		"manual":         {Phase: ok},
 		"rollback":       {Phase: ok, RollbackOf: "d"},
 		"stop":           {Phase: ok, Order: starling.OrderStop},
@@ -34,6 +41,8 @@ func TestPinOf(t *testing.T) {
 		"push:a stop skipped:b start":      "<nil>",
 		"push:a crashed:b":                 "&{b []  true}",
 		"push:a cancelled:b":               "&{b []  false}",
+		"push:a aborted:b":                 "&{b []  false}",
+		"push:a preempted:b":               "&{b []  false}",
 		"push:a stop":                      "&{a []  false}",
 		"push:b late:a rollback":           "&{b []  false}",
 		"push:a superseded:b rollback":     "&{b []  false}",
@@ -78,6 +87,7 @@ func TestPinOf(t *testing.T) {
 			switch d, isDeployment := kinds[kind]; {
 			case isDeployment:
 				d.SHA, d.CreatedAt = sha, at
+				change(&d)
 				ds = append(ds, &d)
 			case word == "5":
 				now.app.Deploy.Defaults = starling.Defaults5

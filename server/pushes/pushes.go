@@ -4,9 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
-	"github.com/starlingdeploy/starling/internal/buildinputs"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -105,7 +103,7 @@ func nextPushAttempt(v raftfsm.View, req *rpc.PushRequest) (key string, had *sta
 // unbuilt reports whether a deployment failed before it had an artifact, as when the git host did not serve its
 // commit. Cancelled and aborted deployments are excluded, so they are not retried.
 func unbuilt(d *starling.Deployment) bool {
-	return d.Phase == starling.PhaseFailed && d.Artifact.IsZero() && !strings.HasPrefix(d.Reason, deploy.EndText(starling.ActionAbort, ""))
+	return d.Phase == starling.PhaseFailed && d.Artifact.IsZero() && d.EndCause() != starling.CauseAborted
 }
 
 // supersedingDeployment returns an app's newest deployment if that makes a push redundant. Either the push has the same commit
@@ -134,7 +132,7 @@ func (s *Service) supersedingDeployment(v raftfsm.View, req *rpc.PushRequest) *s
 func effectiveDeployments(ds []*starling.Deployment) []*starling.Deployment {
 	return slices.DeleteFunc(ds, func(d *starling.Deployment) bool {
 		gone := d.Phase == starling.PhaseFailed || d.Phase == starling.PhaseCancelled && d.SupersededBy == ""
-		gone = gone && !buildinputs.IsUnrelatedPush(d)
+		gone = gone && d.EndCause() != starling.CauseUnrelatedPush
 		return gone || d.SHA == "" || d.RollbackOf != ""
 	})
 }
@@ -169,7 +167,8 @@ func (s *Service) CancelLate(ctx context.Context, d *starling.Deployment, newer 
 		return err
 	}
 	_, err := s.replica.Propose(ctx, d.Actor, raftfsm.TypeFinish, raftfsm.Finish{
-		ID: d.ID, Phase: starling.PhaseCancelled, Reason: reasonLate + ": commit " + newer + " is newer, and its push was received earlier",
+		ID: d.ID, Phase: starling.PhaseCancelled, Cause: starling.CauseLatePush,
+		Reason: "the branch has moved on: commit " + newer + " is newer, and its push was received earlier",
 	})
 	return err
 }

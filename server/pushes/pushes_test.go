@@ -12,6 +12,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
 	"github.com/starlingdeploy/starling/server/pushes"
 	"github.com/starlingdeploy/starling/server/replica"
@@ -108,6 +109,7 @@ func TestPushesToldLate(t *testing.T) {
 			t.Fatalf("%+v", job)
 		}
 		p.fail(job, rpc.FailRequest{Reason: "late", Newer: commit(3)})
+		servertest.WantCause(t, p.Deployment(late.ID), starling.CauseLatePush)
 		d := p.Deployment(late.ID)
 		if servertest.WantPhase(t, d, starling.PhaseCancelled); !strings.Contains(d.Reason, commit(3)) {
 			t.Errorf("reason: %s", d.Reason)
@@ -291,5 +293,34 @@ func TestPushesSentAgainLongAfter(t *testing.T) {
 	}
 	if job := p.job(); !slices.Equal(job.Told, []string{commit(2), commit(1)}) {
 		t.Errorf("%+v", job)
+	}
+}
+
+func TestUnrelatedPushHasItsCause(t *testing.T) {
+	p := newPusher(t, nil)
+	id := p.deploys("k", 0, 1).ID
+	if err := p.Server.Pushes.CancelUnrelated(t.Context(), p.Deployment(id)); err != nil {
+		t.Fatal(err)
+	}
+	servertest.WantCause(t, p.Deployment(id), starling.CauseUnrelatedPush)
+}
+
+func TestPushesDecideByCodeAndByText(t *testing.T) {
+	for _, f := range []raftfsm.Finish{
+		{Phase: starling.PhaseFailed, Reason: "aborted by ann"},
+		{Phase: starling.PhaseFailed, Reason: "reworded", Cause: starling.CauseAborted},
+		{Phase: starling.PhaseCancelled, Reason: "the push changes no file in source.paths"},
+		{Phase: starling.PhaseCancelled, Reason: "reworded", Cause: starling.CauseUnrelatedPush},
+	} {
+		p := newPusher(t, nil)
+		f.ID = p.deploys("k", 1, 2).ID
+		p.Must(raftfsm.TypeFinish, f)
+		key := "k"
+		if f.Phase == starling.PhaseCancelled {
+			key = "another webhook"
+		}
+		if again := p.deploys(key, 1, 2); again.Created || again.ID != f.ID {
+			t.Errorf("after %+v: %+v", f, again)
+		}
 	}
 }

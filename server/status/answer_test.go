@@ -1,6 +1,7 @@
 package status_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,6 +19,13 @@ func says(t *testing.T, b *servertest.Bench, id string, words ...string) string 
 	w, err := b.Server.Status.Why(t.Context(), id, "", "")
 	if err != nil {
 		t.Fatal(err)
+	}
+	fromText := (&starling.Why{Answer: w.Answer}).BriefAnswer()
+	if slices.Equal(fromText, w.Answer) {
+		fromText = nil
+	}
+	if !slices.Equal(w.Brief, fromText) {
+		t.Errorf("why %s: the brief answer is %q, but the sentences give %q", id, w.Brief, fromText)
 	}
 	text := strings.Join(w.Answer, " ")
 	for _, word := range words {

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/buildinputs"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -64,7 +63,8 @@ func (s *Service) addDeployments(v raftfsm.View, st *starling.AppStatus, active 
 		st.Next, st.Behind = s.briefOf(v, currentOrNext(active)), len(active)-1
 	}
 	recent := v.WithoutFormer(v.Deployments(starling.DeploymentFilter{App: st.Name, Limit: deploy.MaxLookBack}))
-	if last := slices.DeleteFunc(recent, buildinputs.IsUnrelatedPush); len(last) > 0 && last[0].Phase == starling.PhaseFailed {
+	unrelated := func(d *starling.Deployment) bool { return d.EndCause() == starling.CauseUnrelatedPush }
+	if last := slices.DeleteFunc(recent, unrelated); len(last) > 0 && last[0].Phase == starling.PhaseFailed {
 		st.Failed = s.briefOf(v, last[0])
 	}
 	for _, r := range s.cache.regions {

@@ -41,6 +41,9 @@ func wantCensus(t testing.TB, list *starling.AppStatusList, want string) *starli
 	if got := strings.Join(parts, ", "); got != want || c.Total != c.Wanted+c.Other+c.Unknown || c.Converged != (len(parts) == 1) {
 		t.Fatalf("got %q, want %q: %+v", got, want, c)
 	}
+	if text := (&starling.AppCensus{Problems: c.Problems}).TypedProblems(); !slices.Equal(c.ProblemDetails, text) {
+		t.Errorf("the problems are %+v, but their sentences give %+v", c.ProblemDetails, text)
+	}
 	return c
 }
 

@@ -51,6 +51,9 @@ func (s *Service) Why(ctx context.Context, id, machine, region string) (*starlin
 	s.explainAilments(w)
 	s.explainFailure(ctx, d, w)
 	s.explainProxies(ctx, d, w)
+	if w.Brief != nil {
+		w.Brief = append(w.Brief, w.Answer[len(w.Brief):]...) // the later sentences are the same in both
+	}
 	if machine == "" {
 		return w, nil
 	}

@@ -3,8 +3,6 @@ package native
 import (
 	"fmt"
 	"time"
-
-	"github.com/starlingdeploy/starling/agent/driver"
 )
 
 // startupGrace is how long a restarted process counts as starting, not as failing, before it has passed a check.
@@ -24,6 +22,6 @@ func (s *service) failsSinceStart() bool {
 // reportFailing gives the result of a check as the reason why such a process is down, without waiting for the check's deadline.
 func (s *service) reportFailing(err error) {
 	if p := s.runs.Load(); err != nil && s.failsSinceStart() && s.reported.Swap(p) != p {
-		s.Set(driver.Down, s.withReason(fmt.Errorf("it runs, but has not passed its check: %w", err)).Error())
+		s.SetDown(s.withReason(fmt.Errorf("it runs, but has not passed its check: %w", err)))
 	}
 }

@@ -133,6 +133,19 @@ func (ms members) Status() (driver.Condition, string) {
 	return worst, strings.Join(reasons, "; ")
 }
 
+// Cause implements driver.Conditions. It is the first code among the reasons that Status joins.
+func (ms members) Cause() starling.Cause {
+	worst, _ := ms.Status()
+	for _, m := range ms {
+		if now, _ := m.Status(); now == worst {
+			if cause := m.Cause(); cause != "" {
+				return cause
+			}
+		}
+	}
+	return ""
+}
+
 // PartCondition implements driver.Conditions.
 func (ms members) PartCondition(name string) driver.Condition {
 	status := ms.Status

@@ -43,6 +43,8 @@ type Fault struct {
 	ErrorRate               float64
 	Crashed, Failed, Ailing bool
 	Reason                  string             // of Failed and Ailing; empty: "out of memory"
+	Cause                   starling.Cause     // the code of Reason
+	Previous                bool               // as in MachineReport
 	Stays                   bool               // the switch to the next release does not finish
 	Machine                 starling.NodeFault // the cause of Failed
 }
@@ -225,7 +227,7 @@ func (s *Serving) serve(r *ServingRegion, m *servingMachine, g *starling.Goal) s
 	}
 	f := s.faultOf(r, m)
 	if report.Running, report.Ailing = m.running.Artifact, f.Ailing; f.Failed || f.Ailing {
-		report.Reason = cmp.Or(f.Reason, "out of memory")
+		report.Reason, report.Cause, report.Previous = cmp.Or(f.Reason, "out of memory"), f.Cause, f.Previous
 	}
 	if f.Failed && report.State == starling.MachineHealthy {
 		report.State, report.Fault = starling.MachineFailed, f.Machine

@@ -1,0 +1,23 @@
+package raftfsm
+
+import (
+	"reflect"
+	"testing"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// Older servers drop the codes, and must compute the same audit entries.
+func TestCodesAreNotAudited(t *testing.T) {
+	plain := starling.Deployment{
+		Reason: "a", Verdicts: []starling.MetricVerdict{{Reason: "b"}}, Machines: starling.Counts{Samples: []starling.FailureSample{{Reason: "c"}}},
+	}
+	coded := starling.Deployment{
+		Reason: "a", Cause: starling.CauseAborted, AbortedBy: "ann",
+		Verdicts: []starling.MetricVerdict{{Reason: "b", Cause: starling.CauseLittleTraffic}},
+		Machines: starling.Counts{Samples: []starling.FailureSample{{Reason: "c", Cause: starling.CauseCheckTimeout, Previous: true, Fault: starling.FaultDiskFull}}},
+	}
+	if a, b := auditValue(reflect.ValueOf(plain), ""), auditValue(reflect.ValueOf(coded), ""); !reflect.DeepEqual(a, b) {
+		t.Errorf("without codes: %v\nwith codes: %v", a, b)
+	}
+}
