@@ -19,8 +19,6 @@ var reasonReaders = map[string]string{
 	"raftfsm/rollbackhooks.go":  "the replay of old log entries must store the same reason",
 	"build/causes.go":           "it reads the messages of build tools, and only chooses advice",
 	"bench/soak/app.go":         "it checks the reason that users see",
-
-	"cmd/cli": "its printing does not use the codes yet",
 }
 
 // Decisions read a starling.Cause, so that a reworded sentence changes none.
@@ -30,7 +28,7 @@ func TestNoMatchingOnReasons(t *testing.T) {
 		switch {
 		case err != nil:
 			return err
-		case e.IsDir() && slices.Contains([]string{".git", "node_modules", "testdata"}, e.Name()):
+		case e.IsDir() && slices.Contains([]string{".git", "bin", "node_modules", "testdata"}, e.Name()):
 			return fs.SkipDir
 		case !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go"):
 			return nil

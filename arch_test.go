@@ -145,6 +145,7 @@ var floors = map[string]int{
 	"bench/verdicts":  5, // for tests only
 
 	"cmd/cmdline":        5,
+	"cmd/cli/view":       2,
 	"cmd/cli":            6,
 	"e2e":                9,
 	"internal/appfile":   2,
@@ -230,6 +231,11 @@ var forbidden = []struct{ pkg, imported, reason string }{
 	{"swarm", "github.com/hashicorp", "the brain is plain Go"},
 	{"internal/cell", module + "/transport", "only cmd and bench wire transport"},
 	{"internal/cell", module + "/internal/membership", "a benchmark's cells gossip in memory"},
+	{"cmd/cli/view", "os", "the view does no I/O"},
+	{"cmd/cli/view", "io", "the view returns text"},
+	{"cmd/cli/view", "net/http", "the view does no I/O"},
+	{"cmd/cli/view", "github.com/", "the view knows neither cobra nor terminals"},
+	{"cmd/cli/view", module + "/client", "the view gets values, and asks for none"},
 	{"delta", "net", "patches are made of what is given"},
 	{"delta", "os", "patches are made of what is given"},
 	{"webhook", "os", "what comes in is judged by what is given"},
@@ -324,7 +330,7 @@ func TestArchitectureNamesRealFiles(t *testing.T) {
 
 func TestNoClockInPureCores(t *testing.T) {
 	out, err := exec.Command("grep", "-rnE", `time\.(Now|Since|Until|After|Sleep|NewTimer|NewTicker|Tick|AfterFunc)\(`,
-		"--include=*.go", "--exclude=*_test.go", "raftfsm", "swarm", "server/control", "bench/plane", "agent/appstate", "agent/diagnosis").CombinedOutput()
+		"--include=*.go", "--exclude=*_test.go", "raftfsm", "swarm", "server/control", "bench/plane", "agent/appstate", "agent/diagnosis", "cmd/cli/view").CombinedOutput()
 	if err == nil {
 		t.Errorf("the pure cores read a clock:\n%s", out)
 	} else if exit, ok := err.(*exec.ExitError); !ok || exit.ExitCode() != 1 {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/buildinputs"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -27,38 +25,13 @@ func showAilments(cmd *cobra.Command, c *client.Client, choose func(*starling.Ai
 		_, err = fmt.Fprintf(cmd.ErrOrStderr(), "cannot check for unhealthy apps: %v\n", err)
 		return err
 	}
-	return printAilments(cmd.OutOrStdout(), all, choose, time.Now())
-}
-
-func printAilments(out io.Writer, all []starling.Ailment, choose func(*starling.Ailment) bool, now time.Time) error {
-	var some []*starling.Ailment
-	for i := range all {
-		if choose(&all[i]) {
-			some = append(some, &all[i])
+	var chosen []starling.Ailment
+	for _, a := range all {
+		if choose(&a) { // it may change a
+			chosen = append(chosen, a)
 		}
 	}
-	if len(some) == 0 {
-		return nil
-	}
-	if _, err := fmt.Fprintln(out, wordingOf(out).choose("\nNot well now:", "\nUnhealthy:")); err != nil {
-		return err
-	}
-	err := printTable(out, "APP\tREGION\tMACHINES\tFOR\tDEPLOYMENT\tREASON", func(row func(...any)) {
-		for _, a := range some {
-			example := ""
-			if len(a.Samples) > 0 {
-				reason := oneLine(a.Samples[0].Reason)
-				example = a.Samples[0].Node + ": " + wordingOf(out).choose(starling.Clip(reason, 400), reason)
-			}
-			row(a.App, a.Region, fmt.Sprintf("%d/%d", a.Machines, a.Targets), max(0, now.Sub(a.Since)).Truncate(time.Second), a.Deployment, example)
-		}
-	})
-	for i, a := range some {
-		if err == nil && a.Rollback != "" && (i == 0 || some[i-1].Rollback != a.Rollback) {
-			_, err = fmt.Fprintf(out, "The release of %s became unhealthy. To roll back, run: %s\n", a.App, a.Rollback)
-		}
-	}
-	return err
+	return show(cmd, outputStyle(cmd).Ailments(chosen, time.Now()))
 }
 
 // whyOf explains the named deployment. If name is an app, it explains the deployment of its unhealthy release or the rollout that replaces it, or else
@@ -80,7 +53,7 @@ func whyOf(ctx context.Context, c *client.Client, name, machine, region string) 
 		}
 	}
 	newest, derr := c.Deployments(ctx, starling.DeploymentFilter{App: name, Limit: recentDeployments})
-	if i := slices.IndexFunc(newest, func(d *starling.Deployment) bool { return !buildinputs.IsUnrelatedPush(d) }); i > 0 {
+	if i := slices.IndexFunc(newest, func(d *starling.Deployment) bool { return d.EndCause() != starling.CauseUnrelatedPush }); i > 0 {
 		newest = newest[i:]
 	}
 	if derr != nil || len(newest) == 0 {

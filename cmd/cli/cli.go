@@ -2,9 +2,7 @@ package cli
 
 import (
 	"encoding/json"
-	"fmt"
 	"io"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -72,32 +70,4 @@ func (a *apiFlags) show(cmd *cobra.Command, v any, header string, fill func(row 
 		return printJSON(cmd.OutOrStdout(), v)
 	}
 	return printTable(cmd.OutOrStdout(), header, fill)
-}
-
-// alignTable prints tab-separated cells as aligned columns.
-func alignTable(w io.Writer, colours palette, header string, fill func(row func(cells ...any))) error {
-	tw := tabwriter.NewWriter(w, 0, 4, 2, ' ', 0)
-	fmt.Fprintln(tw, colours.header(header))
-	fill(func(cells ...any) {
-		for i, c := range cells {
-			if i > 0 {
-				fmt.Fprint(tw, "\t")
-			}
-			fmt.Fprint(tw, colours.value(c))
-		}
-		fmt.Fprintln(tw)
-	})
-	return tw.Flush()
-}
-
-// humanBytes writes n bytes for people, e.g. 33.6 MB.
-func humanBytes(n int64) string {
-	if n < 1000 {
-		return fmt.Sprintf("%d B", n)
-	}
-	v, i := float64(n)/1000, 0
-	for v >= 1000 && i < 3 {
-		v, i = v/1000, i+1
-	}
-	return fmt.Sprintf("%.1f %cB", v, "kMGT"[i])
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -43,7 +44,7 @@ func appCommand() *cobra.Command {
 				}
 				return printTable(cmd.OutOrStdout(), "RELEASE\tARTIFACT\tSHA\tDEPLOYMENT\tSINCE", func(row func(...any)) {
 					for _, r := range releases {
-						row(r.Generation.Number(), r.Artifact.Short(), shortSHA(r.SHA), r.Deployment, r.At.Format("2006-01-02 15:04:05"))
+						row(r.Generation.Number(), r.Artifact.Short(), view.ShortSHA(r.SHA), r.Deployment, r.At.Format("2006-01-02 15:04:05"))
 					}
 				})
 			}))
@@ -90,8 +91,6 @@ func orderCommand(order starling.Order, short string) *cobra.Command {
 	addVerboseFlag(c)
 	return c
 }
-
-func shortSHA(sha string) string { return sha[:min(12, len(sha))] }
 
 func appApplyCommand() *cobra.Command {
 	var revision uint64
@@ -183,7 +182,7 @@ func printApplied(w io.Writer, a *apiFlags, app *starling.App, changes []starlin
 		return err
 	}
 	affectsRelease := func(c starling.FieldChange) bool { return strings.HasPrefix(c.Field, "deploy.") }
-	if err := printChanges(w, changes); err != nil || !writesToTerminal(w) || !slices.ContainsFunc(changes, affectsRelease) {
+	if err := write(w, styleOf(w).Changes(changes)); err != nil || !writesToTerminal(w) || !slices.ContainsFunc(changes, affectsRelease) {
 		return err
 	}
 	_, err := fmt.Fprintln(w, "the next deployment will use these settings; "+rollOutAdvice(app.Name))
@@ -201,15 +200,15 @@ func appReleasesCommand() *cobra.Command {
 				for i := range all {
 					r := &all[i]
 					name := fmt.Sprint(r.Generation.Number())
-					back := "about " + ms(r.Readiness.RollbackMS)
+					back := "about " + view.MS(r.Readiness.RollbackMS)
 					switch {
 					case r.Readiness.Current:
 						name, back = name+" *", "runs"
 					case r.Readiness.RollbackMS == 0:
 						back = "-"
 					}
-					row(name, r.Artifact.Short(), cmp.Or(shortSHA(r.SHA), r.Image), r.At.Local().Format(time.DateTime),
-						fmt.Sprintf("%d/%d", r.Readiness.Held, r.Readiness.Machines), percent(int64(r.Readiness.Held), int64(r.Readiness.Machines)), byRegion(r.Readiness), back, r.Readiness.Copies.String())
+					row(name, r.Artifact.Short(), cmp.Or(view.ShortSHA(r.SHA), r.Image), r.At.Local().Format(time.DateTime),
+						fmt.Sprintf("%d/%d", r.Readiness.Held, r.Readiness.Machines), view.Percent(int64(r.Readiness.Held), int64(r.Readiness.Machines)), byRegion(r.Readiness), back, r.Readiness.Copies.String())
 				}
 			})
 		})

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -21,7 +22,7 @@ func artifactCommand() *cobra.Command {
 				}
 				return a.show(cmd, list, "DIGEST\tAPP\tSHA\tBYTES\tFILES\tCHUNKS\tREGION\tBY", func(row func(...any)) {
 					for _, x := range list {
-						row(x.Digest, x.App, shortSHA(x.SHA), humanBytes(x.Bytes), x.Files, x.Chunks, x.Region, x.Actor)
+						row(x.Digest, x.App, view.ShortSHA(x.SHA), view.HumanBytes(x.Bytes), x.Files, x.Chunks, x.Region, x.Actor)
 					}
 				})
 			}),

@@ -20,6 +20,7 @@ import (
 
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/internal/chunkpush"
 	"github.com/starlingdeploy/starling/internal/filetime"
 	"github.com/starlingdeploy/starling/internal/inflight"
@@ -73,7 +74,7 @@ func artifactPushCommand() *cobra.Command {
 				return err
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s\n%d files, %s in %d chunks, %s sent\n",
-				record.Digest, record.Files, humanBytes(record.Bytes), record.Chunks, humanBytes(sent))
+				record.Digest, record.Files, view.HumanBytes(record.Bytes), record.Chunks, view.HumanBytes(sent))
 			return err
 		})
 	c.Flags().StringVar(&app, "app", "", "the app that it belongs to")

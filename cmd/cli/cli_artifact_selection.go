@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/internal/treecheck"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -59,12 +60,12 @@ func (s *pushSelection) smallChunks() bool {
 // notes describes what the filter has found.
 func (s *pushSelection) notes() (notes []string) {
 	warn := func(format string, args ...any) {
-		notes = append(notes, "warning: "+oneLine(fmt.Sprintf(format, args...)))
+		notes = append(notes, "warning: "+view.OneLine(fmt.Sprintf(format, args...)))
 	}
 	switch found := s.filter.VersionControl(); {
 	case found == "":
 	case s.filter.OmitVersionControl:
-		notes = append(notes, "note: left out version-control data: "+oneLine(found))
+		notes = append(notes, "note: left out version-control data: "+view.OneLine(found))
 	default:
 		warn("the release contains version-control data, which may include credentials: %s; "+
 			"leave it out with --exclude, or with --app for an app that has defaults = 5", found)

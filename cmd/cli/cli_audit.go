@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/internal/units"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -35,7 +36,7 @@ func showAudit(w io.Writer, a *apiFlags, st starling.AuditStatus) error {
 	if st.Chain == "" {
 		return starling.ErrNoAudit
 	}
-	_, err := fmt.Fprintf(w, "region %s keeps its audit trail for %.0f days: %s of %s used\n", st.Region, st.Retention.MaxAge.D().Hours()/24, humanBytes(st.Bytes), humanBytes(st.Retention.MaxBytes))
+	_, err := fmt.Fprintf(w, "region %s keeps its audit trail for %.0f days: %s of %s used\n", st.Region, st.Retention.MaxAge.D().Hours()/24, view.HumanBytes(st.Bytes), view.HumanBytes(st.Retention.MaxBytes))
 	if len(st.Chains) > 0 && err == nil {
 		err = printTable(w, "\nCHAIN\tFIRST\tLAST\tHASH", func(row func(...any)) {
 			for _, m := range st.Chains {

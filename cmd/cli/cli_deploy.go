@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"os"
 	"os/exec"
@@ -16,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -127,7 +127,7 @@ func rollbackCommand() *cobra.Command {
 			if a.json {
 				err = printWarnings(notesOf(cmd), d.Warnings)
 			} else {
-				err = announceRollback(cmd.ErrOrStderr(), d)
+				err = write(cmd.ErrOrStderr(), view.RollbackSubmitted(d))
 			}
 			if err != nil {
 				return err
@@ -208,10 +208,10 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 		_, err := fmt.Fprintln(cmd.OutOrStdout(), d.ID)
 		return err
 	}
-	f := &follower{client: c, id: d.ID, after: after, story: newStory(d), screen: &lineScreen{cmd.ErrOrStderr()}}
+	f := &follower{client: c, id: d.ID, after: after, story: view.NewStory(d, view.Style{}), screen: &lineScreen{cmd.ErrOrStderr()}}
 	if stderr, ok := cmd.ErrOrStderr().(*os.File); ok && canDraw(stderr) && !a.json {
 		f.screen = newLiveScreen(stderr, isVerbose(cmd))
-		f.story.words = forPeople
+		f.story = view.NewStory(d, styleOf(stderr))
 	}
 	end, err := f.run(cmd.Context(), d)
 	f.screen.close()
@@ -238,21 +238,12 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 	} else if err := printResult(cmd, c, end); err != nil {
 		return err
 	} else if end.RevertedBy == "" {
-		fmt.Fprint(cmd.OutOrStdout(), watchLine(end.WatchedUntil()))
+		fmt.Fprint(cmd.OutOrStdout(), view.WatchLine(end.WatchedUntil()))
 	}
 	switch end.Phase {
 	case starling.PhaseSucceeded:
-		if len(end.HeldRegions) > 0 {
-			return &exitError{exitFailed, fmt.Sprintf("%s did not follow, because a missed region hook has not succeeded there: see `starling history %s`", strings.Join(end.HeldRegions, ", "), end.App)}
-		}
-		if unconfirmed(end) && end.Machines.Broken > 0 {
-			return &exitError{exitFailed, "no machine confirmed " + end.ID + ": " + leftBehindText(&end.Machines)}
-		}
-		if unconfirmed(end) && len(end.UnreachableRegions) == 0 {
-			return &exitError{exitFailed, "no machine confirmed " + end.ID + ": `starling status " + end.App + "` names the absent ones"}
-		}
-		if unconfirmed(end) {
-			return &exitError{exitFailed, "no machine confirmed " + end.ID + ", because these regions are unreachable: " + strings.Join(end.UnreachableRegions, ", ")}
+		if text := view.Shortfall(end); text != "" {
+			return &exitError{exitFailed, text}
 		}
 		if !a.json && !merged { // on standard error, because scripts read the last line of standard output
 			cmd.PrintErr(addressesText(cmd, c, end))
@@ -263,29 +254,6 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 	default:
 		return &exitError{exitFailed, ""}
 	}
-}
-
-// fenceText says what can no longer move a deployment that has ended badly.
-func fenceText(f *starling.Fence) string {
-	s := fmt.Sprintf("fenced at log index %d", f.Index)
-	if f.Lease != 0 {
-		s += fmt.Sprintf("; the worker's lease %d is revoked", f.Lease)
-	}
-	if !f.Goal.IsZero() {
-		s += fmt.Sprintf("; release %d was withdrawn", f.Generation.Number())
-	}
-	return s
-}
-
-func ms(n int64) string { return (time.Duration(n) * time.Millisecond).String() }
-
-// commitOf names what a deployment builds or has built: the commit, or what was asked for while
-// that is not known.
-func commitOf(d *starling.Deployment) string {
-	if d.SHA == "" {
-		return cmp.Or(d.Ref, d.Image)
-	}
-	return shortSHA(d.SHA)
 }
 
 func statusCommand() *cobra.Command {
@@ -324,7 +292,7 @@ func statusCommand() *cobra.Command {
 				if err := errors.Join(printResult(cmd, c, d), showTraffic(cmd, c, d), printWarnings(notesOf(cmd), d.Warnings), showAilments(cmd, c, func(x *starling.Ailment) bool { return x.Deployment == d.ID })); err != nil || !timeline {
 					return err
 				}
-				return printTimeline(cmd.OutOrStdout(), d, time.Now())
+				return show(cmd, view.Timeline(d, time.Now()))
 			}
 			return showOverview(cmd, c, a, app, all)
 		})
@@ -366,40 +334,5 @@ func act(cmd *cobra.Command, c *client.Client, a *apiFlags, id string, action st
 	if a.json {
 		return printJSON(cmd.OutOrStdout(), d)
 	}
-	return printActed(cmd.OutOrStdout(), d, isVerbose(cmd))
-}
-
-// printActed says where a deployment stands after an action, and what can no longer move it.
-func printActed(w io.Writer, d *starling.Deployment, verbose bool) error {
-	text := fmt.Sprintf("%s is %s\n", d.ID, d.Phase)
-	switch {
-	case d.Paused:
-		text = fmt.Sprintf("%s is %s, paused\n", d.ID, d.Phase)
-	case d.Phase == starling.PhaseRollingOut:
-		text = fmt.Sprintf("%s is %s, %s: %s\n", d.ID, d.Phase, d.StepText(), d.Step().Share)
-	}
-	if verbose && d.Fence != nil {
-		text += "  " + fenceText(d.Fence) + "\n"
-	}
-	if verbose && d.Hold != nil {
-		text += "  " + holdText(d.Hold) + "\n"
-	}
-	if d.Hold != nil && writesToTerminal(w) {
-		text += "  held until you run `starling resume " + d.ID + "`\n"
-	}
-	text += unreachableLine(d) + approvalLines(d) + verdictLines(d)
-	if d.IgnoreFreeze != nil {
-		text += "  freezes are ignored: " + d.IgnoreFreeze.By + "\n"
-	}
-	_, err := io.WriteString(w, text)
-	return err
-}
-
-// holdText says where a paused deployment stands still.
-func holdText(h *starling.Hold) string {
-	s := fmt.Sprintf("held at log index %d", h.Index)
-	if !h.Generation.IsZero() {
-		s += fmt.Sprintf(": release %d stays at revision %d", h.Generation.Number(), h.Revision)
-	}
-	return s
+	return show(cmd, outputStyle(cmd).Acted(d))
 }

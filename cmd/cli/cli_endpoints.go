@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -74,7 +75,7 @@ func listenAddressText(app string, list []starling.Endpoint) string {
 		if net.ParseIP(e.ListenAddress).IsLoopback() {
 			note += ": that port is reachable only from its own machine. Behind the proxy, the program must also bind its $PORT to 127.0.0.1 to stay private"
 		}
-		notes[oneLine(note)+"\n"] = true
+		notes[view.OneLine(note)+"\n"] = true
 	}
 	return strings.Join(slices.Sorted(maps.Keys(notes)), "")
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -155,7 +156,7 @@ func appEnvironmentsCommand() *cobra.Command {
 					e := &all[i]
 					number, sha, artifact, proven := "-", "-", "-", "yes"
 					if r := e.Release; r != nil {
-						number, sha, artifact = fmt.Sprint(r.Number), cmp.Or(shortSHA(r.SHA), "-"), r.Artifact.Short()
+						number, sha, artifact = fmt.Sprint(r.Number), cmp.Or(view.ShortSHA(r.SHA), "-"), r.Artifact.Short()
 					}
 					if e.Unproven != "" {
 						proven = "no: " + e.Unproven

@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -116,7 +117,7 @@ func loginByBrowser(ctx context.Context, api *client.Client, port uint16, tell i
 	if err != nil {
 		return nil, err
 	}
-	fmt.Fprintf(tell, "Sign in at %s\n", oneLine(begun.URL))
+	fmt.Fprintf(tell, "Sign in at %s\n", view.OneLine(begun.URL))
 	if err := openBrowser(envOf(ctx), begun.URL); err != nil {
 		fmt.Fprintf(tell, "Could not start a browser; open the URL manually: %v\n", err)
 	}
@@ -167,7 +168,7 @@ func loginByDevice(ctx context.Context, api *client.Client, tell io.Writer) (*st
 	if err != nil {
 		return nil, err
 	}
-	fmt.Fprintf(tell, "On any device, open %s and confirm the code %s within %s\n", oneLine(begun.URL), oneLine(begun.UserCode), min(begun.ExpiresIn.D(), loginWithin))
+	fmt.Fprintf(tell, "On any device, open %s and confirm the code %s within %s\n", view.OneLine(begun.URL), view.OneLine(begun.UserCode), min(begun.ExpiresIn.D(), loginWithin))
 	for pause := max(begun.Interval.D(), time.Second); ; {
 		select {
 		case <-time.After(pause):
@@ -176,7 +177,7 @@ func loginByDevice(ctx context.Context, api *client.Client, tell io.Writer) (*st
 		}
 		switch s, err := api.OpenSession(ctx, starling.SessionProof{DeviceCode: begun.DeviceCode}); {
 		case errors.Is(err, starling.ErrUnavailable):
-			fmt.Fprintf(tell, "trying again: %s\n", oneLine(err.Error()))
+			fmt.Fprintf(tell, "trying again: %s\n", view.OneLine(err.Error()))
 			pause *= 2
 		case err != nil || !s.Pending:
 			return s, err

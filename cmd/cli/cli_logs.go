@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"io"
 	"regexp"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/internal/units"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -112,51 +112,11 @@ func deploymentLog(cmd *cobra.Command, c *client.Client, id, from string, follow
 	if err != nil {
 		return &exitError{exitUsage, err.Error()}
 	}
-	out := &logPrinter{w: cmd.OutOrStdout()}
-	err = c.Log(cmd.Context(), id, at, follow, out.chunk)
+	var log view.Log
+	showChunk := func(c starling.LogChunk) error { return show(cmd, forWriter(cmd.OutOrStdout(), log.Chunk(c))) }
+	err = c.Log(cmd.Context(), id, at, follow, showChunk)
 	if err != nil && len(at) > 0 {
 		return fmt.Errorf("%w\nresume with --from %s", err, at)
 	}
 	return err
-}
-
-// logPrinter prints the pieces of a log. Whatever is not of the section before begins on a
-// line of its own, below the name of its section.
-type logPrinter struct {
-	w       io.Writer
-	section string
-	midLine bool
-}
-
-func (p *logPrinter) chunk(c starling.LogChunk) error {
-	var b strings.Builder
-	if c.Section != p.section && (p.section != "" || c.Section != starling.BuildSection(1)) {
-		if p.midLine {
-			b.WriteString("\n")
-		}
-		fmt.Fprintf(&b, "--- %s ---\n", logTitle(c.Section))
-		p.midLine = false
-	}
-	p.section = c.Section
-	if c.Lost != "" {
-		if p.midLine {
-			b.WriteString("\n")
-		}
-		fmt.Fprintf(&b, "starling: the rest of this section %s\n", c.Lost)
-		p.midLine = false
-	}
-	b.Write(c.Data)
-	if len(c.Data) > 0 {
-		p.midLine = c.Data[len(c.Data)-1] != '\n'
-	}
-	_, err := io.WriteString(p.w, forWriter(p.w, b.String()))
-	return err
-}
-
-// logTitle names a section for people.
-func logTitle(section string) string {
-	if n, ok := strings.CutPrefix(section, "build."); ok {
-		return "build, attempt " + n
-	}
-	return section
 }

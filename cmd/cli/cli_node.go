@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -73,19 +74,11 @@ func showNodes(cmd *cobra.Command, a *apiFlags, nodes []starling.NodeStatus) err
 				runs = append(runs, app+"@"+n.Running[app].Short())
 			}
 			if len(runs) > 1 && writesToTerminal(cmd.OutOrStdout()) {
-				runs = []string{appsText(slices.Sorted(maps.Keys(n.Running)))}
+				runs = []string{view.AppsText(slices.Sorted(maps.Keys(n.Running)))}
 			}
 			row(n.Name, n.Region, n.Zone, n.Rack, strings.Join(roles, ","), n.Addr, n.Alive, n.Cell, shownStanding(n.Standing, n.Cordoned), strings.Join(runs, " "), n.Problem, n.Version)
 		}
 	})
-}
-
-// appsText names apps if they fit into a table's cell, and otherwise counts them.
-func appsText(names []string) string {
-	if text := strings.Join(names, " "); len(text) <= maxExplanationColumns {
-		return text
-	}
-	return countOf(len(names), "app")
 }
 
 func nodeStatusCommand() *cobra.Command {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -35,7 +36,7 @@ func promoteCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.ErrOrStderr(), "%s: commit %s, artifact %s%s\n", d.App, cmp.Or(shortSHA(d.SHA), "none"), d.Artifact.Short(), promotionText(d.Promotion))
+			fmt.Fprintf(cmd.ErrOrStderr(), "%s: commit %s, artifact %s%s\n", d.App, cmp.Or(view.ShortSHA(d.SHA), "none"), d.Artifact.Short(), view.PromotionText(d.Promotion))
 			if err := printWarnings(notesOf(cmd), d.Warnings); err != nil {
 				return err
 			}
@@ -75,12 +76,4 @@ func promoteArgs(cmd *cobra.Command, args []string) error {
 		}
 	}
 	return cmp.Or(starling.CheckName("FROM", args[1]), starling.CheckName("TO", args[2]))
-}
-
-// promotionText returns a suffix that names the origin of a promoted release, or "" if p is nil.
-func promotionText(p *starling.Promotion) string {
-	if p == nil {
-		return ""
-	}
-	return fmt.Sprintf(", proven in %s as release %d", p.Environment, p.Release)
 }

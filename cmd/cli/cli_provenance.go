@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -41,7 +42,7 @@ func artifactProvenanceCommand() *cobra.Command {
 					if x.Past {
 						authority = "retired or revoked"
 					}
-					row(x.Deployment, x.App, shortSHA(x.SHA), x.Signer, authority)
+					row(x.Deployment, x.App, view.ShortSHA(x.SHA), x.Signer, authority)
 				}
 			})
 		})

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/internal/retry"
@@ -195,7 +196,7 @@ func printRestoreChanges(out io.Writer, changes []starling.RestoreChange) error 
 	}
 	return printTable(out, "EFFECT\tKIND\tNAME\tDETAIL", func(row func(...any)) {
 		for _, c := range changes {
-			row(c.Effect, c.Kind, orDash(c.Name), orDash(c.Detail))
+			row(c.Effect, c.Kind, view.OrDash(c.Name), view.OrDash(c.Detail))
 		}
 	})
 }

@@ -148,14 +148,3 @@ func grantFlags(c *cobra.Command) func() *starling.Grant {
 		return &g
 	}
 }
-
-// approvalLines describes missing approvals, or the emergency override that bypassed them.
-func approvalLines(d *starling.Deployment) string {
-	switch missing := d.MissingApprovals(); {
-	case d.Approval != nil && d.Approval.Emergency != "":
-		return fmt.Sprintf("  EMERGENCY by %s: %s\n", d.Approval.By, d.Approval.Emergency)
-	case d.Phase == starling.PhaseAwaitingApproval && missing != "":
-		return "  " + missing + "\n"
-	}
-	return ""
-}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/units"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -131,7 +132,7 @@ func showRetention(cmd *cobra.Command, a *apiFlags, r *starling.Retention) error
 	}
 	q := r.Quota
 	err := a.show(cmd, r, "WHAT\tUSED\tQUOTA\tTO DELETE", func(row func(...any)) {
-		row("artifact-bytes", humanBytes(r.Used.ArtifactBytes), bound(q.ArtifactBytes > 0, humanBytes(q.ArtifactBytes)), humanBytes(r.Excess.ArtifactBytes))
+		row("artifact-bytes", view.HumanBytes(r.Used.ArtifactBytes), bound(q.ArtifactBytes > 0, view.HumanBytes(q.ArtifactBytes)), view.HumanBytes(r.Excess.ArtifactBytes))
 		row("artifacts", r.Used.Artifacts, bound(q.Artifacts > 0, q.Artifacts), r.Excess.Artifacts)
 		row("logs", r.Used.Logs, bound(q.Logs > 0, q.Logs), r.Excess.Logs)
 		row("history", r.Used.History, bound(q.History > 0, q.History), r.Excess.History)
@@ -142,7 +143,7 @@ func showRetention(cmd *cobra.Command, a *apiFlags, r *starling.Retention) error
 	}
 	return printTable(cmd.OutOrStdout(), "\nTO DELETE\tWHICH", func(row func(...any)) {
 		for _, x := range r.Artifacts {
-			row("artifact", fmt.Sprintf("%s, %s of %s", x.Digest, humanBytes(x.Bytes), x.CreatedAt.Local().Format(time.DateTime)))
+			row("artifact", fmt.Sprintf("%s, %s of %s", x.Digest, view.HumanBytes(x.Bytes), x.CreatedAt.Local().Format(time.DateTime)))
 		}
 		for _, id := range r.Logs {
 			row("log of", id)
@@ -179,12 +180,4 @@ func appMoveCommand() *cobra.Command {
 		})
 	c.Flags().DurationVar(&within, "timeout", 5*time.Minute, "how long to wait for it")
 	return c
-}
-
-// homeText names an app's home region, and the destination of a move in progress.
-func homeText(a *starling.App) string {
-	if a.Moving() {
-		return a.Home + ", moving to " + a.Upkeep.Move.To
-	}
-	return a.Home
 }

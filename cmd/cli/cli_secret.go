@@ -42,7 +42,9 @@ func secretCommand() *cobra.Command {
 				return printJSON(cmd.OutOrStdout(), s)
 			}
 			then := "the next deployment of " + args[0] + " will use it"
-			then = wordingOf(cmd.OutOrStdout()).choose(then, then+"; "+rollOutAdvice(args[0]))
+			if writesToTerminal(cmd.OutOrStdout()) {
+				then += "; " + rollOutAdvice(args[0])
+			}
 			if !s.Named {
 				then = "the app file for " + args[0] + " does not list it yet: add secrets = [" + fmt.Sprintf("%q", s.Name) + "] in deploy"
 			}

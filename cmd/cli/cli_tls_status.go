@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -53,7 +54,7 @@ func warnOfExpiries(cmd *cobra.Command, c *client.Client) error {
 	var lines []string
 	for _, w := range all {
 		if w.Kind == starling.WarningExpiry {
-			lines = append(lines, oneLine(w.Region+": "+w.Text)+": "+oneLine(w.Hint))
+			lines = append(lines, view.OneLine(w.Region+": "+w.Text)+": "+view.OneLine(w.Hint))
 		}
 	}
 	return printWarnings(cmd.OutOrStdout(), lines)

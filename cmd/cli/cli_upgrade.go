@@ -128,7 +128,7 @@ func planUpgrade(cmd *cobra.Command, c *client.Client, a *apiFlags, app *starlin
 	if a.json {
 		return printJSON(cmd.OutOrStdout(), p)
 	}
-	return printPlan(cmd.OutOrStdout(), p)
+	return show(cmd, outputStyle(cmd).Plan(p))
 }
 
 // upgradeMembers describes which servers, caches and workers of the contacted region will be upgraded. It fails if an

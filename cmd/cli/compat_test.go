@@ -8,8 +8,6 @@ import (
 	"testing"
 
 	"github.com/starlingdeploy/starling/internal/compatmode"
-	"github.com/starlingdeploy/starling/internal/testenv"
-	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestCompatSelectsTheLastColumn(t *testing.T) {
@@ -29,17 +27,5 @@ func TestCompatSelectsTheLastColumn(t *testing.T) {
 		if code != want.code || !strings.Contains(out.String(), want.text) {
 			t.Errorf("%q: exit %d:\n%s", mode, code, &out)
 		}
-	}
-}
-
-func TestPlanSaysWhatHigherDefaultsChange(t *testing.T) {
-	var out strings.Builder
-	steps := []starling.DefaultsStep{{Defaults: 4, Changes: []string{"one", "two"}}, {Defaults: 5, Changes: []string{"three"}}, {Defaults: 6}}
-	if err := printHigherDefaults(&out, &starling.Plan{App: "web", Defaults: 4, HigherDefaults: steps}); err != nil {
-		t.Fatal(err)
-	}
-	testenv.WantLines(t, out.String(), "defaults = 4 changes this for web: - one - two", "defaults = 5 would change this for web: - three")
-	if strings.Contains(out.String(), "6") {
-		t.Errorf("a script gets a note without content:\n%s", &out)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -121,7 +122,7 @@ func regionNames(ctx context.Context, c *client.Client, _ string) (names []cobra
 func artifactDigests(ctx context.Context, c *client.Client, _ string) (names []cobra.Completion, err error) {
 	all, err := c.Artifacts(ctx)
 	for _, a := range all {
-		names = append(names, cobra.CompletionWithDesc(a.Digest.String(), a.App+" "+shortSHA(a.SHA)))
+		names = append(names, cobra.CompletionWithDesc(a.Digest.String(), a.App+" "+view.ShortSHA(a.SHA)))
 	}
 	return names, err
 }
@@ -131,7 +132,7 @@ func deploymentIDs(f starling.DeploymentFilter) lister {
 	return func(ctx context.Context, c *client.Client, _ string) (names []cobra.Completion, err error) {
 		all, err := c.Deployments(ctx, f)
 		for _, d := range all {
-			names = append(names, cobra.CompletionWithDesc(d.ID, fmt.Sprintf("%s %s %s", d.App, d.Phase, shortSHA(d.SHA))))
+			names = append(names, cobra.CompletionWithDesc(d.ID, fmt.Sprintf("%s %s %s", d.App, d.Phase, view.ShortSHA(d.SHA))))
 		}
 		return names, err
 	}

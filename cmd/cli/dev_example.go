@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/internal/appfile"
 )
 
@@ -124,7 +125,7 @@ func (e *devExample) commit(ctx context.Context) error {
 
 // guide returns instructions to deploy, change and roll back the example from any directory of another terminal. Each
 // command has --addr, because STARLING_ADDR may name a real cluster there.
-func (e *devExample) guide(colours palette, addr string) string {
+func (e *devExample) guide(style view.Style, addr string) string {
 	command := func(words string) string { return fmt.Sprintf("%s %s --addr %s", e.called(), words, addr) }
 	dir := shellWord(e.dir)
 	deploy := command("deploy " + exampleName + " --ref main")
@@ -135,7 +136,7 @@ func (e *devExample) guide(colours palette, addr string) string {
 		deploy = command(fmt.Sprintf(`deploy %s --artifact "$(%s)"`, exampleName, command("artifact push -q "+dir+"/site --app "+exampleName)))
 	}
 	return fmt.Sprintf("The app %q is in %s. In another terminal:\n\n1. Deploy it\n    %s\n2. Change it\n    %s\n3. Roll it back\n    %s\n\nFind its address: %s\n",
-		exampleName, e.dir, colours.paint(bold, deploy), colours.paint(bold, change+deploy), colours.paint(bold, command("rollback "+exampleName)),
+		exampleName, e.dir, style.Bold(deploy), style.Bold(change+deploy), style.Bold(command("rollback "+exampleName)),
 		command("app endpoints "+exampleName))
 }
 

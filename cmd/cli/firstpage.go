@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -35,7 +36,7 @@ func firstPageWarning(ctx context.Context, d *starling.Deployment, endpoints []s
 		}
 		if status == http.StatusBadRequest || status == http.StatusNotFound || status >= http.StatusInternalServerError {
 			return fmt.Sprintf("warning: %s answers %d %s, which the TCP health check does not notice.\n"+
-				"  If that is wrong, see starling logs %s. Set health.http to a page that must work.\n", oneLine(url), status, http.StatusText(status), d.App)
+				"  If that is wrong, see starling logs %s. Set health.http to a page that must work.\n", view.OneLine(url), status, http.StatusText(status), d.App)
 		}
 		break
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -26,7 +27,7 @@ type follower struct {
 	client *client.Client
 	id     string
 	after  string // id of an event before the submission
-	story  *story
+	story  *view.Story
 	screen screen
 	news   chan any // of the readers
 	last   starling.DeploymentProgress
@@ -51,9 +52,9 @@ func (f *follower) run(ctx context.Context, d *starling.Deployment) (*starling.D
 	defer cancel()
 	f.news, f.streams = make(chan any, maxFollowNews), true
 	f.warned, f.awaitsImage = slices.Clone(d.Warnings), d.Spec.Deploy.Container != nil
-	f.screen.lines(f.story.begin(d))
+	f.screen.lines(f.story.Begin(d))
 	if d.Phase != starling.PhaseQueued { // a rollback, or its key was used before
-		f.screen.lines(f.story.record(d))
+		f.screen.lines(f.story.Record(d))
 	}
 	f.show(progressFrom(d))
 	send := func(m any) {
@@ -92,7 +93,7 @@ func (f *follower) loop(ctx context.Context) (*starling.Deployment, error) {
 	var end *starling.Deployment
 	var late <-chan time.Time // set with end
 	logDone := false
-	for end == nil || !logDone || f.story.phase != end.Phase {
+	for end == nil || !logDone || f.story.Phase() != end.Phase {
 		select {
 		case m := <-f.news:
 			switch m := m.(type) {
@@ -132,8 +133,8 @@ func (f *follower) loop(ctx context.Context) (*starling.Deployment, error) {
 
 // end tells what was not told yet.
 func (f *follower) end(d *starling.Deployment) *starling.Deployment {
-	f.screen.lines(f.story.logLines(true))
-	f.screen.lines(f.story.record(d))
+	f.screen.lines(f.story.LogLines(true))
+	f.screen.lines(f.story.Record(d))
 	f.show(progressFrom(d))
 	return d
 }
@@ -142,18 +143,18 @@ func (f *follower) end(d *starling.Deployment) *starling.Deployment {
 func (f *follower) take(m any) (look bool) {
 	switch m := m.(type) {
 	case starling.LogChunk:
-		f.screen.lines(f.story.chunk(m))
+		f.screen.lines(f.story.Chunk(m))
 	case client.ServerEvent:
 		switch {
 		case m.Gap:
 			f.gap = true
 			return true
 		case m.Progress != nil:
-			f.screen.lines(f.story.progress(m.Progress))
+			f.screen.lines(f.story.Progress(m.Progress))
 			f.show(m.Progress)
 			return f.needsRecord(m.Progress.Phase)
 		default:
-			f.screen.lines(f.story.event(&m))
+			f.screen.lines(f.story.Event(&m.Event))
 			return f.needsRecord(m.Phase)
 		}
 	}
@@ -171,7 +172,7 @@ func (f *follower) warn(d *starling.Deployment) {
 	for _, text := range d.Warnings {
 		if !slices.Contains(f.warned, text) {
 			f.warned = append(f.warned, text)
-			f.screen.lines([]string{"warning: " + oneLine(text)})
+			f.screen.lines([]view.Line{view.WarningLine(text)})
 		}
 	}
 }
@@ -208,9 +209,9 @@ func (f *follower) look(ctx context.Context) (*starling.Deployment, error) {
 		return d, nil // what happened comes by the stream, and in its order
 	}
 	f.gap = false
-	f.screen.lines(f.story.record(d))
+	f.screen.lines(f.story.Record(d))
 	p := progressFrom(d)
-	f.screen.lines(f.story.progress(p))
+	f.screen.lines(f.story.Progress(p))
 	f.show(p)
 	return d, nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/internal/input"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -59,7 +60,7 @@ func useGitCredentials(cmd *cobra.Command, apps []starling.App, appFile, credent
 // maskSourceInFile adds the mask to the apps and their file, if they have one HTTPS repository that is written without credentials.
 // It returns the new URL, or "" if it has changed nothing.
 func maskSourceInFile(apps []starling.App, file string) (string, error) {
-	sources := distinct(apps, func(a starling.App) string { return a.Source.Git })
+	sources := view.Distinct(apps, func(a starling.App) string { return a.Source.Git })
 	if file == stdio || len(sources) != 1 || !strings.HasPrefix(sources[0], "https://") || strings.ContainsAny(sources[0], "@?") {
 		return "", nil
 	}

@@ -2,7 +2,7 @@
 // one command line in the calling process.
 //
 // Commands are in cli_*.go, by their first word. What `starling deploy`
-// shows of a deployment comes from follow.go (what it hears), story.go (lines) and frame.go (bars).
+// shows of a deployment comes from follow.go (what it hears) and progress.go (the screen). Package view makes the text of results.
 // dev_example.go is the app that `starling dev` begins with, tour.go the demo.
 //
 // On macOS and Windows it is the client alone: files that import a part of the agent are built for Linux only, and
@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -57,7 +58,7 @@ type usageError struct{ error }
 func (e usageError) Unwrap() error { return e.error }
 
 // told is an error for people: what is wrong, and on a line of its own what to do about it.
-func told(err error) string {
+func told(style view.Style, err error) string {
 	text, hint := strings.Replace(err.Error(), ": unavailable\n", ": unavailable: ", 1), "" // client joins it with its cause
 	var problem *client.Error
 	var field *starling.FieldError
@@ -73,10 +74,7 @@ func told(err error) string {
 			hint = starling.HintOf(field.Field)
 		}
 	}
-	if hint == "" {
-		return "starling: " + text + "\n"
-	}
-	return "starling: " + text + "\nhint: " + hint + "\n"
+	return style.Error(text, hint)
 }
 
 func exitCode(err error) int {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -73,7 +74,11 @@ func TestStatusSummaryFitsAScreen(t *testing.T) {
 	serveBusyDay(t, 60, 7)
 	out := mustCLI(t, "status", "--full=false")
 	t.Log("\n" + out)
-	if rows := (screenSize{columns: 80}).rowsOf(out); rows >= 24 {
+	rows := 0
+	for line := range strings.Lines(out) {
+		rows += 1 + (utf8.RuneCountInString(line)-2)/80 // without its end
+	}
+	if rows >= 24 {
 		t.Errorf("%d rows", rows)
 	}
 	wantParts(t, out, "60 active deployments: 60 replicating", "d-59 ", "more deployments", "have not reported: r9", "Unhealthy: 40 apps", "Broken nodes: 9",

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -12,12 +11,13 @@ import (
 	"github.com/vbauerster/mpb/v8/decor"
 	"golang.org/x/term"
 
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // screen shows a deployment's way: lines that stay, and how it stands now.
 type screen interface {
-	lines([]string)
+	lines([]view.Line)
 	stand(p *starling.DeploymentProgress)
 	close()
 }
@@ -25,9 +25,9 @@ type screen interface {
 // lineScreen prints the lines only, for files and pipes.
 type lineScreen struct{ w io.Writer }
 
-func (s *lineScreen) lines(all []string) {
+func (s *lineScreen) lines(all []view.Line) {
 	for _, l := range all {
-		fmt.Fprintln(s.w, l)
+		fmt.Fprintln(s.w, view.Style{}.Line(l))
 	}
 }
 
@@ -40,7 +40,7 @@ const screenEvery = 200 * time.Millisecond // the frame is drawn anew
 type liveScreen struct {
 	pool    *mpb.Progress
 	columns func() int
-	colours palette
+	colour  bool
 	verbose bool // the frame stays after the end
 	now     atomic.Pointer[standNow]
 	rows    []*mpb.Bar // there are never fewer than before
@@ -56,7 +56,7 @@ func newLiveScreen(f *os.File, verbose bool) *liveScreen {
 	return &liveScreen{
 		pool:    mpb.New(mpb.WithOutput(f), mpb.WithWidth(80), mpb.WithRefreshRate(screenEvery)),
 		columns: func() int { return columnsOf(f) },
-		colours: paletteOf(f),
+		colour:  styleOf(f).Colour,
 		verbose: verbose,
 	}
 }
@@ -70,12 +70,10 @@ func columnsOf(f *os.File) int {
 	return columns
 }
 
-func (s *liveScreen) lines(all []string) {
+func (s *liveScreen) lines(all []view.Line) {
+	style := view.Style{Colour: s.colour, Columns: s.columns()}
 	for _, l := range all {
-		if strings.HasPrefix(l, logLinePrefix) && !strings.HasPrefix(l, logLinePrefix+"starling: ") { // Starling's own messages stay whole
-			l = fit(l, 2*s.columns())
-		}
-		fmt.Fprintln(s.pool, s.colours.storyLine(l))
+		fmt.Fprintln(s.pool, style.Line(l))
 	}
 }
 
@@ -96,7 +94,7 @@ func (s *liveScreen) stand(p *starling.DeploymentProgress) {
 // wraps it.
 func (s *liveScreen) drawn() []string {
 	n := s.now.Load()
-	return frame(&n.p, n.p.At.Add(time.Since(n.heard)), s.columns()-1)
+	return view.Frame(&n.p, n.p.At.Add(time.Since(n.heard)), s.columns()-1)
 }
 
 func (s *liveScreen) close() {

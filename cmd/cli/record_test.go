@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -21,11 +22,7 @@ func TestPlanReadsWell(t *testing.T) {
 		Changes:  []starling.FieldChange{{Field: "deploy.keep", Old: "3", New: "5"}, {Field: "deploy.health.tcp", New: `"127.0.0.1:80"`}},
 		WaitsFor: []starling.PlanWait{{Kind: starling.WaitApproval, Text: "somebody with the role approver must approve it"}},
 	}
-	var out strings.Builder
-	if err := printPlan(&out, p); err != nil {
-		t.Fatal(err)
-	}
-	testenv.WantLines(t, out.String(), "web: commit abababababab, to be built; replaces release 4", "new on each machine 2.0 MB (it is to be built", "hash: sha256:",
+	testenv.WantLines(t, view.Style{}.Plan(p), "web: commit abababababab, to be built; replaces release 4", "new on each machine 2.0 MB (it is to be built", "hash: sha256:",
 		"eu no answer - - false", "us 40 1 12 true", "build 1m30s the app's last 10", "rollout 0s no data", "total 1m30s",
 		"deploy.keep: 3 → 5", `deploy.health.tcp: (not set) → "127.0.0.1:80"`, "waits for: somebody with the role approver")
 	for want, as := range map[string]starling.Plan{
@@ -33,11 +30,7 @@ func TestPlanReadsWell(t *testing.T) {
 		"runs as: a dedicated unprivileged user (machines: 1), user root (machines: 2)": {Users: map[string]int{"root": 2, starling.OwnUser: 1}},
 		"runs as: the app's user on each machine":                                       {},
 	} {
-		out.Reset()
-		if err := printPlan(&out, &as); err != nil {
-			t.Fatal(err)
-		}
-		testenv.WantLines(t, out.String(), want)
+		testenv.WantLines(t, view.Style{}.Plan(&as), want)
 	}
 	asked := func(answer string) error {
 		var seen strings.Builder

@@ -59,7 +59,7 @@ func Run(ctx context.Context, args []string, env Env, stdio Stdio) int {
 		err = cmdline.Execute(context.WithValue(ctx, envKey{}, env), root, args)
 	}
 	if err != nil && err.Error() != "" {
-		fmt.Fprint(stdio.Err, paletteOf(stdio.Err).failure(told(err)))
+		fmt.Fprint(stdio.Err, told(styleOf(stdio.Err), err))
 	}
 	return exitCode(err)
 }

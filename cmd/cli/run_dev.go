@@ -135,7 +135,7 @@ func introduceWorld(ctx context.Context, out io.Writer, w *world.World, example 
 		if err := example.create(ctx, apis[server.Region]); err != nil {
 			return starling.Advise(fmt.Errorf("the example app: %w", err), "--empty starts without it")
 		}
-		next = example.guide(paletteOf(out), addr)
+		next = example.guide(styleOf(out), addr)
 	}
 	if err := printTable(out, "PROCESS\tREGION\tPID\tHTTP\tLOG", func(row func(...any)) {
 		for _, p := range w.Procs {

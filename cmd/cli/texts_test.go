@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/notify"
@@ -59,7 +60,7 @@ func TestTextsKeepTheirEnd(t *testing.T) {
 		"a webhook":               told(starling.SinkWebhook, ""),
 		"a chat message":          told(starling.SinkSlack, ""),
 		"a commit status":         told(starling.SinkGitHub, `{"description": "{text}"}`),
-		"a terminal":              strings.Join(frame(&starling.DeploymentProgress{Deployment: "d-1", App: "web", Phase: starling.PhaseFailed, Reason: failed.Reason}, time.Now(), 80), "\n"),
+		"a terminal":              strings.Join(view.Frame(&starling.DeploymentProgress{Deployment: "d-1", App: "web", Phase: starling.PhaseFailed, Reason: failed.Reason}, time.Now(), 80), "\n"),
 		"a table": func() string {
 			var out strings.Builder
 			if err := printTable(&out, "REASON", func(row func(...any)) { row(failed.Reason) }); err != nil {
@@ -69,7 +70,7 @@ func TestTextsKeepTheirEnd(t *testing.T) {
 		}(),
 		"a changed field": func() string {
 			var out strings.Builder
-			if err := printChanges(&out, []starling.FieldChange{{Field: "build.command", New: long}}); err != nil {
+			if err := write(&out, view.Style{}.Changes([]starling.FieldChange{{Field: "build.command", New: long}})); err != nil {
 				t.Error(err)
 			}
 			return out.String()

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/internal/appfile"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
@@ -121,7 +122,7 @@ func (t *tour) makeRepo(ctx context.Context, example string) error {
 	if err != nil {
 		return err
 	}
-	t.say("commit %s, with %s of data in addition to the program", shortSHA(sha), humanBytes(catalogBytes))
+	t.say("commit %s, with %s of data in addition to the program", view.ShortSHA(sha), view.HumanBytes(catalogBytes))
 	return t.applyApp(ctx, example)
 }
 
@@ -196,7 +197,7 @@ func (t *tour) deploy(ctx context.Context, what, version string, seed uint64) (*
 }
 
 func (t *tour) follow(ctx context.Context, what string, d *starling.Deployment) (*starling.Deployment, error) {
-	f := &follower{client: t.api, id: d.ID, story: newStory(d), screen: &lineScreen{t.out}}
+	f := &follower{client: t.api, id: d.ID, story: view.NewStory(d, view.Style{}), screen: &lineScreen{t.out}}
 	if file, ok := t.out.(*os.File); ok && canDraw(file) {
 		f.screen = newLiveScreen(file, true)
 	}
@@ -226,9 +227,9 @@ func (t *tour) second(ctx context.Context, title string) error {
 		return err
 	}
 	each := (d.Bytes.CacheOut + d.Bytes.Peer) / int64(max(d.Machines.Target, 1))
-	t.say("of %s, %s were new, and each machine received %s", humanBytes(d.Bytes.Artifact), humanBytes(d.Bytes.New), humanBytes(each))
+	t.say("of %s, %s were new, and each machine received %s", view.HumanBytes(d.Bytes.Artifact), view.HumanBytes(d.Bytes.New), view.HumanBytes(each))
 	if each > d.Bytes.Artifact/4 {
-		return fmt.Errorf("each machine received %s of %s: more than expected for a small change", humanBytes(each), humanBytes(d.Bytes.Artifact))
+		return fmt.Errorf("each machine received %s of %s: more than expected for a small change", view.HumanBytes(each), view.HumanBytes(d.Bytes.Artifact))
 	}
 	return nil
 }
@@ -254,7 +255,7 @@ func (t *tour) rollBack(ctx context.Context, title string) error {
 		return err
 	}
 	if moved := d.Bytes.New + d.Bytes.WAN + d.Bytes.CacheOut + d.Bytes.Peer; moved != 0 {
-		return fmt.Errorf("%s transferred, although every machine already had the release", humanBytes(moved))
+		return fmt.Errorf("%s transferred, although every machine already had the release", view.HumanBytes(moved))
 	}
 	t.say("0 bytes moved")
 	return nil
@@ -370,11 +371,11 @@ func (t *tour) summary() error {
 			name, _, _ = strings.Cut(name, " without")
 			command, health, overhead := "-", "-", "-"
 			if o := d.Overhead(); o != nil {
-				command, health, overhead = ms(o.CommandMS), ms(o.WindowsMS), ms(o.OverheadMS)
+				command, health, overhead = view.MS(o.CommandMS), view.MS(o.WindowsMS), view.MS(o.OverheadMS)
 			}
-			row(name, d.Phase, ms(d.Timings.QueuedMS), ms(d.Timings.BuildMS), ms(d.Timings.ReplicateMS), ms(d.Timings.StageMS), ms(d.Timings.RolloutMS), ms(d.Timings.TotalMS),
+			row(name, d.Phase, view.MS(d.Timings.QueuedMS), view.MS(d.Timings.BuildMS), view.MS(d.Timings.ReplicateMS), view.MS(d.Timings.StageMS), view.MS(d.Timings.RolloutMS), view.MS(d.Timings.TotalMS),
 				command, health, overhead,
-				humanBytes(d.Bytes.Artifact), humanBytes(d.Bytes.New), humanBytes(d.Bytes.WAN), humanBytes(d.Bytes.CacheOut), humanBytes(d.Bytes.Peer), humanBytes(d.Bytes.Local))
+				view.HumanBytes(d.Bytes.Artifact), view.HumanBytes(d.Bytes.New), view.HumanBytes(d.Bytes.WAN), view.HumanBytes(d.Bytes.CacheOut), view.HumanBytes(d.Bytes.Peer), view.HumanBytes(d.Bytes.Local))
 		}
 	})
 	counts := map[starling.Phase]int{}

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -45,7 +46,7 @@ func TestTranscripts(t *testing.T) {
 	t.Run("deploy-frames", func(t *testing.T) {
 		var b strings.Builder
 		for _, p := range progressOfEachPhase() {
-			b.WriteString(strings.Join(frame(p, p.At, 79), "\n") + "\n\n")
+			b.WriteString(strings.Join(view.Frame(p, p.At, 79), "\n") + "\n\n")
 		}
 		compareTranscript(t, filepath.Join(dir, "deploy-frames.txt"), b.String())
 	})

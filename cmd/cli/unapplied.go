@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -36,14 +37,7 @@ func unappliedChanges(ctx context.Context, c *client.Client, name string) []stri
 			return nil
 		}
 		return []string{fmt.Sprintf("%s differs from the applied app in %s%s; this deployment uses the applied settings. To change them, run: starling app apply %s",
-			path, changes[0].Field, andMore(len(changes)-1), path)}
+			path, changes[0].Field, view.AndMore(len(changes)-1), path)}
 	}
 	return nil
-}
-
-func andMore(n int) string {
-	if n == 0 {
-		return ""
-	}
-	return fmt.Sprintf(" and %d more", n)
 }

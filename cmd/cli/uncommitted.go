@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"strings"
+
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 )
 
 // uncommittedChanges warns of changed and untracked files if the deployment is of the commit or branch that is checked
@@ -21,5 +23,5 @@ func uncommittedChanges(ctx context.Context, sha, ref string) []string {
 	first, _, _ := strings.Cut(status, "\n")
 	_, path, _ := strings.Cut(first, " ")
 	return []string{fmt.Sprintf("uncommitted changes are not deployed (%s%s): to include them, commit them and deploy again",
-		strings.TrimSpace(path), andMore(strings.Count(status, "\n")))}
+		strings.TrimSpace(path), view.AndMore(strings.Count(status, "\n")))}
 }

@@ -2,12 +2,11 @@ package cli
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -17,14 +16,8 @@ func rollOutAdvice(app string) string {
 	return "to update a running app: starling deploy " + app + " --current"
 }
 
-// undeployed is what has changed since an app's running release was deployed.
-type undeployed struct {
-	secrets  []string
-	settings []starling.FieldChange
-}
-
 // findUndeployed is advice only: it omits what the caller may not read, or cannot read in time.
-func findUndeployed(ctx context.Context, c *client.Client, s *starling.AppStatus) (u undeployed) {
+func findUndeployed(ctx context.Context, c *client.Client, s *starling.AppStatus) (u view.Undeployed) {
 	if s.Release == nil || s.Next != nil || s.Condition == starling.ConditionStopped {
 		return u
 	}
@@ -35,7 +28,7 @@ func findUndeployed(ctx context.Context, c *client.Client, s *starling.AppStatus
 		return u
 	}
 	if app, err := c.Stale().App(ctx, s.Name); err == nil && app != nil {
-		u.settings = runtimeChanges(d.Spec.Deploy, app.Deploy)
+		u.Settings = runtimeChanges(d.Spec.Deploy, app.Deploy)
 	}
 	if len(d.Spec.Deploy.SecretVersions) == 0 {
 		return u
@@ -46,7 +39,7 @@ func findUndeployed(ctx context.Context, c *client.Client, s *starling.AppStatus
 	}
 	for _, secret := range secrets {
 		if version, used := d.Spec.Deploy.SecretVersions[secret.Name]; used && version != secret.Version {
-			u.secrets = append(u.secrets, secret.Name)
+			u.Secrets = append(u.Secrets, secret.Name)
 		}
 	}
 	return u
@@ -59,22 +52,6 @@ func runtimeChanges(running, applied starling.DeploySpec) []starling.FieldChange
 	return starling.DiffSpecs(&starling.App{Deploy: running}, &starling.App{Deploy: applied})
 }
 
-func (u undeployed) warnings(app string) (warnings []string) {
-	if len(u.secrets) > 0 {
-		warnings = append(warnings, outdatedSecretsText(app, u.secrets))
-	}
-	if len(u.settings) > 0 {
-		warnings = append(warnings, fmt.Sprintf("%[1]s does not run with its applied settings: %[2]s. "+
-			"Its next deployment, such as `starling deploy %[1]s --current`, will use them", app, u.settings[0].Field+andMore(len(u.settings)-1)))
-	}
-	return warnings
-}
-
-func outdatedSecretsText(app string, secrets []string) string {
-	return fmt.Sprintf("%[1]s runs with earlier values of secrets: %[2]s. If those no longer work, "+
-		"run `starling deploy %[1]s --current` instead of a rollback", app, strings.Join(secrets, ", "))
-}
-
 // outdatedSecretsByApp checks the first few unhealthy apps, since a summary has no space for more hints.
 func outdatedSecretsByApp(ctx context.Context, c *client.Client, apps []starling.AppStatus, ailments []starling.Ailment) map[string][]string {
 	const maxApps = 5
@@ -83,7 +60,7 @@ func outdatedSecretsByApp(ctx context.Context, c *client.Client, apps []starling
 	secrets := map[string][]string{}
 	for _, s := range apps {
 		if len(secrets) < maxApps && slices.ContainsFunc(ailments, func(a starling.Ailment) bool { return a.App == s.Name }) {
-			secrets[s.Name] = findUndeployed(ctx, c, &s).secrets
+			secrets[s.Name] = findUndeployed(ctx, c, &s).Secrets
 		}
 	}
 	return secrets

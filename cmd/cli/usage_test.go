@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/retry"
@@ -133,7 +134,7 @@ func TestHintsNameTheSetting(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = c.Apps(t.Context())
-	if text := told(a.explain(t.Context(), err)); !strings.Contains(text, "hint: STARLING_ADDR is not set") {
+	if text := told(view.Style{}, a.explain(t.Context(), err)); !strings.Contains(text, "hint: STARLING_ADDR is not set") {
 		t.Error(text)
 	}
 }
@@ -150,7 +151,7 @@ func TestInterruptedSubmission(t *testing.T) {
 				return &starling.Deployment{}, retry.Sleep(ctx, takes)
 			})
 			if takes < submitGrace && (d == nil || err != nil) ||
-				takes > submitGrace && (exitCode(err) != exitInterrupted || !strings.Contains(told(err), "may have been submitted")) {
+				takes > submitGrace && (exitCode(err) != exitInterrupted || !strings.Contains(told(view.Style{}, err), "may have been submitted")) {
 				t.Errorf("an answer after %s: %v", takes, err)
 			}
 		})

@@ -3,11 +3,11 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -21,10 +21,5 @@ func listWarnings(cmd *cobra.Command, c *client.Client) error {
 		_, err = fmt.Fprintf(cmd.ErrOrStderr(), "cannot check for warnings: %v\n", err)
 		return err
 	}
-	var text strings.Builder
-	for _, w := range all {
-		fmt.Fprintf(&text, "%s: %s\n    %s\n", w.Region, oneLine(w.Text), oneLine(w.Hint))
-	}
-	_, err = fmt.Fprint(cmd.OutOrStdout(), "\nWarnings:\n", text.String())
-	return err
+	return show(cmd, view.ClusterWarnings(all))
 }

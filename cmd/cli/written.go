@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"path"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -42,7 +42,7 @@ func warnOfWrittenFiles(cmd *cobra.Command, c *client.Client, d *starling.Deploy
 			select {
 			case all := <-answers:
 				if all = slices.DeleteFunc(all, func(w starling.WrittenFiles) bool { return warned[path.Base(w.Dir)] }); len(all) > 0 {
-					cmd.PrintErr(writtenWarning(all))
+					cmd.PrintErr(view.WrittenWarning(all))
 				}
 				for _, w := range all {
 					warned[path.Base(w.Dir)] = true
@@ -74,7 +74,7 @@ func findWrittenFiles(ctx context.Context, c *client.Client, app string, limit t
 // showWrittenFiles prints the warning for commands that change nothing.
 func showWrittenFiles(cmd *cobra.Command, c *client.Client, app string) {
 	if all := findWrittenFiles(cmd.Context(), c, app, writtenWaitAfter); len(all) > 0 {
-		cmd.PrintErr(writtenWarning(all))
+		cmd.PrintErr(view.WrittenWarning(all))
 	}
 }
 
@@ -91,50 +91,14 @@ func warnBeforeStopping(cmd *cobra.Command, c *client.Client, app string, order 
 	switch all := findWrittenFiles(cmd.Context(), c, app, limit); {
 	case len(all) == 0:
 	case order != starling.OrderDelete:
-		cmd.PrintErr(writtenWarning(all))
+		cmd.PrintErr(view.WrittenWarning(all))
 	default:
 		cmd.PrintErrf("warning: this also deletes the files that the app has written beside its code, below %s on %s: %s\n",
-			oneLine(all[0].Dir), oneLine(all[0].Machine), oneLine(strings.Join(all[0].Paths, ", ")))
+			view.OneLine(all[0].Dir), view.OneLine(all[0].Machine), view.OneLine(strings.Join(all[0].Paths, ", ")))
 		if out, ok := cmd.ErrOrStderr().(*os.File); ok && isTerminal(out) {
 			cmd.PrintErrf("  To keep them, press Ctrl-C within %s.\n", deletionPause)
 			return retry.Sleep(cmd.Context(), deletionPause)
 		}
 	}
 	return nil
-}
-
-// writtenWarning has one warning for each release.
-func writtenWarning(all []starling.WrittenFiles) string {
-	var b strings.Builder
-	byRelease := map[string][]starling.WrittenFiles{}
-	for _, w := range all {
-		byRelease[path.Base(w.Dir)] = append(byRelease[path.Base(w.Dir)], w)
-	}
-	for _, w := range all {
-		if same := byRelease[path.Base(w.Dir)]; same != nil {
-			b.WriteString(releaseWarning(w, same[1:]))
-			delete(byRelease, path.Base(w.Dir))
-		}
-	}
-	return b.String() + "  Store such files in $STARLING_DATA_DIR, which is kept across releases.\n"
-}
-
-func releaseWarning(w starling.WrittenFiles, others []starling.WrittenFiles) string {
-	problem, advice := "the app has written files beside its code, which it loses at a deployment, and may lose at a crash or restart", "Copy them now."
-	if w.Previous {
-		problem, advice = "an earlier release left files beside its code, which the running one does not have", "Move them now: the next deployment may delete them, and a rollback moves them to aside/."
-	}
-	files, where := strings.Join(w.Paths, ", ")+andMore(w.Count-len(w.Paths)), w.Region+"/"+w.Machine
-	if w.Partial {
-		files = "at least " + files
-	}
-	if len(others) > 0 {
-		where += " (there are more on " + others[0].Region + "/" + others[0].Machine + andMore(len(others)-1) + ")"
-	}
-	if slices.ContainsFunc(w.Paths, func(name string) bool { return strings.HasPrefix(name, "aside/") }) {
-		files += " (a restart has moved those in aside/, so the app no longer sees them)"
-	}
-	return fmt.Sprintf("warning: %s: %s\n"+
-		"  They remain below %s on %s until later deployments, even failed ones, or restarts replace them, or the app is deleted. %s\n",
-		problem, oneLine(files), oneLine(w.Dir), where, advice)
 }

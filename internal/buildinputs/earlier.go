@@ -37,6 +37,3 @@ func Statement(all []*starling.Attestation, app, sha string) (found *starling.At
 	}
 	return found
 }
-
-// IsUnrelatedPush reports whether a deployment ended with UnrelatedPush. It says nothing about the app's condition.
-func IsUnrelatedPush(d *starling.Deployment) bool { return d.EndCause() == starling.CauseUnrelatedPush }

@@ -1,0 +1,59 @@
+package view
+
+import (
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+const maxShownAddresses = 5
+
+// Addresses says where the app of d answers, or is empty if no endpoint is healthy. command lists all of them.
+func Addresses(d *starling.Deployment, parts []starling.Part, endpoints []starling.Endpoint, command string) string {
+	lines := addressLines(endpoints, parts)
+	if len(lines) == 0 {
+		return ""
+	}
+	if more := len(lines) - maxShownAddresses; more > 0 {
+		lines = append(lines[:maxShownAddresses], fmt.Sprintf("and %d more: %s", more, command))
+	} else if len(lines) < d.Machines.Healthy {
+		lines = append(lines, "for other machines: "+command)
+	}
+	heading := d.App + " answers at:"
+	if !slices.ContainsFunc(parts, knownToListen) {
+		heading = "If " + d.App + " listens on $PORT, it answers at:"
+	}
+	return heading + "\n  " + strings.Join(lines, "\n  ") + "\n"
+}
+
+func knownToListen(p starling.Part) bool {
+	return p.Deploy.Switch == starling.SwitchProxy || p.Deploy.Health != nil && len(p.Deploy.Health.Exec) == 0
+}
+
+// addressLines returns the address and machine of each healthy endpoint. The address is a URL if the port speaks HTTP.
+func addressLines(endpoints []starling.Endpoint, parts []starling.Part) []string {
+	var lines []string
+	for _, e := range endpoints {
+		i := slices.IndexFunc(parts, func(p starling.Part) bool { return p.Name() == e.Process })
+		if i < 0 || e.Port == 0 || e.Health != starling.EndpointHealthy {
+			continue
+		}
+		spec, host, label := &parts[i].Deploy, e.Address, strings.TrimSpace(e.Machine+" "+e.Process)
+		if ip := net.ParseIP(spec.ListenAddress); ip != nil && !ip.IsUnspecified() {
+			host = spec.ListenAddress
+			if ip.IsLoopback() && !net.ParseIP(e.Address).IsLoopback() {
+				label += " (only from that machine)"
+			}
+		}
+		address := net.JoinHostPort(host, strconv.Itoa(e.Port))
+		if spec.ProxyProtocolOf("").Protocol == starling.ProxyHTTP {
+			address = "http://" + address
+		}
+		lines = append(lines, OneLine(address+"  "+label))
+	}
+	return lines
+}

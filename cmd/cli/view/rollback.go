@@ -1,0 +1,74 @@
+package view
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// RollbackSubmitted says what a rollback that was just submitted does.
+func RollbackSubmitted(d *starling.Deployment) string {
+	text := rollbackLines(d, "")
+	if d.Phase == starling.PhaseAwaitingApproval {
+		text += "no machine switches until it is approved: starling approve " + d.ID + "\n"
+	}
+	return text + Warnings(d.Warnings)
+}
+
+// rollbackLines names the releases of a rollback and the deployments that it cancelled.
+func rollbackLines(d *starling.Deployment, indent string) string {
+	r := d.Rollback
+	if r == nil {
+		return ""
+	}
+	text := fmt.Sprintf("%srollback %s of %s from %s to %s\n", indent, d.ID, d.App, releaseLabel(r.From), releaseLabel(r.To))
+	if len(r.Cancelled) > 0 {
+		text += indent + "cancelled: " + strings.Join(r.Cancelled, ", ") + "\n"
+	}
+	return text + automaticRollbackLine(r.Reason)
+}
+
+func releaseLabel(r starling.PlanRelease) string {
+	if r.SHA != "" {
+		return fmt.Sprintf("release %d (commit %s)", r.Generation.Number(), ShortSHA(r.SHA))
+	}
+	return fmt.Sprintf("release %d (artifact %s)", r.Generation.Number(), r.Artifact.Short())
+}
+
+// WatchLine says until when a release is watched. It is empty for the zero time.
+func WatchLine(until time.Time) string {
+	if until.IsZero() {
+		return ""
+	}
+	return "  watched until " + until.Local().Format(time.DateTime) + ": the release is rolled back if it fails\n"
+}
+
+func automaticRollbackLine(reason string) string {
+	if reason == "" {
+		return ""
+	}
+	return "  automatic rollback: " + OneLine(reason) + "\n"
+}
+
+// RolledBackBy names an automatic rollback. Its record, back, may be nil.
+func RolledBackBy(id string, back *starling.Deployment) string {
+	text := "  rolled back automatically by " + id
+	if back != nil && back.Rollback != nil {
+		text += fmt.Sprintf(" (%s): %s", back.Phase, OneLine(back.Rollback.Reason))
+	}
+	return text + "\n"
+}
+
+// RevertingLine is empty if r is nil.
+func RevertingLine(app string, r *starling.Reverting) string {
+	if r == nil {
+		return ""
+	}
+	text := fmt.Sprintf("%s is reverting from %s to the previous release (%s)", app, r.From, r.To.Short())
+	if r.Machines > 0 {
+		text += ", " + countOf(r.Machines, "machine") + " left"
+	}
+	return text + "; no rollback is needed\n"
+}

@@ -1,0 +1,46 @@
+package view
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// verdictLines formats the metric verdicts of a deployment's waves.
+func verdictLines(d *starling.Deployment) string {
+	var b strings.Builder
+	for _, v := range d.Verdicts {
+		if !d.EndedBy(v) {
+			fmt.Fprintf(&b, "  metric %s\n", OneLine(d.VerdictText(v)))
+		}
+	}
+	if w := d.IgnoreMetrics; w != nil {
+		fmt.Fprintf(&b, "  metrics are ignored by %s: %s\n", w.By, OneLine(w.Reason))
+	}
+	return b.String() + untestedWavesLine(d)
+}
+
+// untestedWavesLine warns of waves that continued although their traffic showed neither harm nor its absence.
+func untestedWavesLine(d *starling.Deployment) string {
+	waves := slices.DeleteFunc(slices.Clone(d.Verdicts), func(v starling.MetricVerdict) bool { return v.Metric != starling.TrafficMetric })
+	skipped := 0
+	for _, v := range waves {
+		if v.State == starling.VerdictSkipped {
+			skipped++
+		}
+	}
+	if skipped == 0 || d.Phase == starling.PhaseFailed || d.Spec.Deploy.Strategy.Traffic == nil || d.IgnoreMetrics != nil {
+		return ""
+	}
+	return fmt.Sprintf("  warning: %d of %d waves continued without passing traffic analysis, for the reasons above\n", skipped, len(waves))
+}
+
+func lowTrafficAdvice(d *starling.Deployment) string {
+	hadLittle := func(v starling.MetricVerdict) bool { return v.EffectiveCause() == starling.CauseLittleTraffic }
+	if untestedWavesLine(d) == "" || !slices.ContainsFunc(d.Verdicts, hadLittle) {
+		return ""
+	}
+	return "  a wave needs about 400 requests to pass, and more if some fail or are slow; raise traffic.patience to collect more\n"
+}

@@ -1,0 +1,68 @@
+package view
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// concernsRelease reports whether an explanation is about how a release runs, rather than about its transfer.
+func concernsRelease(y *starling.Why) bool {
+	n := &y.Machines
+	switch y.Phase {
+	case starling.PhaseRollingOut, starling.PhaseFailed:
+		unplaced := slices.ContainsFunc(y.Regions, func(r starling.RegionWhy) bool { return r.ChunksDone < r.ChunksTotal && !r.Placed })
+		return !unplaced && len(n.Distrusted) == 0 && n.Target > 0 && n.Staged+n.Failed >= n.Target
+	default:
+		return y.Phase == starling.PhaseSucceeded && len(y.Ailments) > 0
+	}
+}
+
+// startingAdvice is for machines that have the release's files, but are not healthy yet.
+func startingAdvice(y *starling.Why) string {
+	if n := &y.Machines; y.Phase != starling.PhaseRollingOut || n.Healthy+n.Failed >= n.Due {
+		return ""
+	}
+	return "  A failing health check is reported at its deadline. To see the app's output now: starling logs " + y.App + "\n"
+}
+
+// reasonWithoutSample leaves out the shortened output that failedMachinesText shows in full.
+func reasonWithoutSample(y *starling.Why) string {
+	reason, _, _ := starling.SplitReason(y.Reason)
+	for _, f := range y.Machines.Samples {
+		if _, _, hasOutput := starling.SplitReason(f.Reason); hasOutput {
+			return reason
+		}
+	}
+	return y.Reason
+}
+
+// failedMachinesText groups machines whose reasons differ only in numbers, such as times and process IDs.
+func failedMachinesText(samples []starling.FailureSample) string {
+	var b strings.Builder
+	for _, g := range groupBy(samples, func(f starling.FailureSample) string { return withoutDigits(f.Reason) }) {
+		fmt.Fprintf(&b, "failed: %s/%s: %s\n", g[0].Region, g[0].Node, strings.ReplaceAll(g[0].Reason, "\n", "\n    "))
+		if others := Distinct(g[1:], func(f starling.FailureSample) string { return f.Region + "/" + f.Node }); len(others) > 0 {
+			fmt.Fprintf(&b, "failed in a similar way: %s\n", strings.Join(others, ", "))
+		}
+	}
+	return b.String()
+}
+
+// FailureText has the app's error message and the progress of its revert. It is for standard error.
+func FailureText(w *starling.Why) string {
+	var b strings.Builder
+	switch o := w.Output; {
+	case o == nil:
+	case o.Note != "":
+		b.WriteString(OneLine(o.Note) + "\n")
+	default:
+		fmt.Fprintf(&b, "output of %s on %s/%s before the failure:\n", w.App, o.Region, o.Machine)
+		for line := range strings.Lines(EscapeControls(o.Text)) {
+			b.WriteString("  " + line)
+		}
+	}
+	return b.String() + RevertingLine(w.App, w.Reverting)
+}
