@@ -103,7 +103,10 @@ func TestClientsOfAHungAppGet503(t *testing.T) {
 				p := start(t)
 				p.set(Routes{Protocol: starling.ProxyHTTP, Backends: []string{app}, Doubt: &Doubt{MaxSilence: 200 * time.Millisecond}})
 				for range 2 {
-					res := must(p.client(http2).Get("http://" + p.address))
+					res, err := p.client(http2).Get("http://" + p.address)
+					if err != nil {
+						t.Fatal(err)
+					}
 					if res.Body.Close(); res.StatusCode != http.StatusServiceUnavailable {
 						t.Errorf("got %s", res.Status)
 					}

@@ -115,7 +115,7 @@ func ailments() []starling.Ailment {
 
 func endpoints() []starling.Endpoint {
 	var all []starling.Endpoint
-	for _, n := range strings.Split("123456", "") {
+	for n := range strings.SplitSeq("123456", "") {
 		all = append(all, starling.Endpoint{Machine: "m" + n, Address: "192.0.2." + n, Port: 8080, Health: starling.EndpointHealthy})
 	}
 	return all
