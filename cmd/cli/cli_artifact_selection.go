@@ -8,13 +8,16 @@ import (
 	"fmt"
 	"os"
 	"path"
-	"strings"
+	"slices"
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/internal/treecheck"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
+
+// credentialNames are the entries of a home directory in which common tools keep credentials.
+var credentialNames = []string{".aws", ".config", ".docker", ".git-credentials", ".gnupg", ".kube", ".netrc", ".npmrc", ".pypirc", ".ssh"}
 
 // pushSelection decides which files a push stores.
 type pushSelection struct {
@@ -24,7 +27,7 @@ type pushSelection struct {
 	app    *starling.App // nil: none was named, or it cannot be read
 	appErr error
 
-	homeFile string // a hidden file or directory of home that the release includes
+	homeFile string // one of the credentialNames that the release includes
 }
 
 // readApp applies the app's defaults. A push does not depend on the app's home, so a failure only becomes a warning.
@@ -46,7 +49,7 @@ func (s *pushSelection) skips(folder string) func(name string) bool {
 	home := treecheck.PathIn(folder, s.home)
 	return func(name string) bool {
 		skipped := s.filter.Skips(tree, name) || name == own
-		if !skipped && strings.HasPrefix(path.Base(name), ".") && path.Dir(name) == home {
+		if !skipped && path.Dir(name) == home && slices.Contains(credentialNames, path.Base(name)) {
 			s.homeFile = name
 		}
 		return skipped

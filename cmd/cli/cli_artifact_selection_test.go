@@ -33,7 +33,7 @@ func TestPushWarnsOfAHomeInsideTheFolder(t *testing.T) {
 	for _, step := range []struct {
 		file, note string
 		size       int64
-	}{{filepath.Join(bases, "chunk"), "", 0}, {filepath.Join(home, ".git-credentials"), "home/.git-credentials", 1}} {
+	}{{filepath.Join(bases, "chunk"), "", 0}, {filepath.Join(home, ".gitignore"), "", 1}, {filepath.Join(home, ".netrc"), "home/.netrc", 2}} {
 		if err := os.WriteFile(step.file, []byte("x"), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -13,11 +13,12 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// notesOf returns the writer for warnings and advice: standard error, unless that would corrupt JSON output.
+// notesOf returns the writer for warnings and advice: standard error, unless that would corrupt the output of --json or --quiet.
 // A command that follows a deployment writes its progress there anyway, so it keeps its notes.
 func notesOf(cmd *cobra.Command) io.Writer {
 	follows := cmd.Flag("detach") != nil && !flagIsTrue(cmd, "detach")
-	if flagIsTrue(cmd, "json") && !follows && isMergedOutput(cmd) {
+	parsed := flagIsTrue(cmd, "json") || flagIsTrue(cmd, "quiet")
+	if parsed && !follows && isMergedOutput(cmd) {
 		return io.Discard
 	}
 	return cmd.ErrOrStderr()
