@@ -19,7 +19,7 @@ import (
 // credentialNames are the entries of a home directory in which common tools keep credentials.
 var credentialNames = []string{".aws", ".config", ".docker", ".git-credentials", ".gnupg", ".kube", ".netrc", ".npmrc", ".pypirc", ".ssh"}
 
-// pushSelection decides which files a push stores.
+// pushSelection decides which files a push stores. The zero value selects all.
 type pushSelection struct {
 	filter *treecheck.Filter
 	bases  string        // the push's own cache, which CI jobs may keep inside the pushed folder
@@ -45,6 +45,9 @@ func (s *pushSelection) readApp(ctx context.Context, c *client.Client, name stri
 
 // skips returns the test for the entries of a folder that are left out.
 func (s *pushSelection) skips(folder string) func(name string) bool {
+	if s.filter == nil {
+		return func(string) bool { return false }
+	}
 	tree, own := os.DirFS(folder), treecheck.EntryOf(folder, s.bases)
 	home := treecheck.PathIn(folder, s.home)
 	return func(name string) bool {

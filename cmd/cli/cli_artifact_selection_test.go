@@ -45,3 +45,10 @@ func TestPushWarnsOfAHomeInsideTheFolder(t *testing.T) {
 		t.Errorf("with --exclude: %d bytes, notes %q", size, notes)
 	}
 }
+
+// operator upgrade pushes its binaries with the zero value.
+func TestZeroSelectionSkipsNothing(t *testing.T) {
+	if new(pushSelection).skips(t.TempDir())(".git") {
+		t.Error("a file is left out")
+	}
+}
