@@ -34,7 +34,11 @@ func TestReleasedExamples(t *testing.T) {
 			}
 		}
 		for _, file := range released.Files(t, source, "examples/*/*.hcl", "examples/hello/starling.hcl") { // hello last: another file has the same app
-			mustCLI(t, "app", "apply", file, addr)
+			apply := []string{"app", "apply", file, addr}
+			if strings.Contains(textOf(t, file), "https://***@") { // its guide passes the token
+				apply = append(apply, "--git-credentials", testenv.WriteFile(t, "token", "deploy:token"))
+			}
+			mustCLI(t, apply...)
 		}
 		dir := filepath.Join(source, "examples", "hello")
 		released.Run(t, dir, "go", "build", "-o", "out/hello", ".")
