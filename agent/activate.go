@@ -63,6 +63,13 @@ func (o *operator) changeOver(life, ctx, rollbackDue context.Context, goal *star
 		}
 		o.log.Info("switching without overlap", "reason", o.vault.MaskError(err))
 	}
+	if o.awaitTurn != nil {
+		done, err := o.awaitTurn(ctx, goal, was)
+		if err != nil {
+			return outcome{now: was, err: err, broken: true, moved: a.moved}
+		}
+		defer done()
+	}
 	out = a.stopFirst(ctx)
 	out.moved, out.stoppedFirst = a.moved, true
 	return out
