@@ -27,6 +27,7 @@ type app struct {
 	now         standing // what runs; lent to op while that is under way
 	reach       reachable
 	op          *operation
+	remark      operationRemark
 	download    *download
 	cancelCheck context.CancelFunc           // of the last image check
 	releases    map[starling.Digest]*release // complete ones

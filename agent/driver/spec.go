@@ -41,6 +41,8 @@ type Spec struct {
 	Secrets func() []byte // lines to mask in the output
 	Changed func()        // the status has changed
 	Crashed func()        // an accepted release has exited by itself
+	// Checked gets the result of each health check of a part that is starting. It may be nil.
+	Checked func(part string, err error)
 
 	// Verify repairs the release's files. Drivers call it before they start an accepted release.
 	Verify func(context.Context) error
@@ -118,7 +120,11 @@ func (s *Spec) Checker(p *Part, env proc.Env) *health.Checker {
 	if d.Health != nil {
 		check := *d.Health
 		check.Exec = d.EscapeLiterals(check.Exec, s.Literal)
-		return &health.Checker{Spec: check, Dir: s.Dir, Env: env, User: s.User, Secrets: s.Secrets(), Owner: &health.PortOwnerCheck{Env: env}}
+		c := &health.Checker{Spec: check, Dir: s.Dir, Env: env, User: s.User, Secrets: s.Secrets(), Owner: &health.PortOwnerCheck{Env: env}}
+		if s.Checked != nil {
+			c.Awaited = func(err error) { s.Checked(p.Name, OfPart(p.Name, err)) }
+		}
+		return c
 	}
 	if least := d.Strategy.MinHealthyTime; least.D() > health.SettleTime {
 		return health.Running(least)

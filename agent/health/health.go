@@ -53,6 +53,8 @@ type Checker struct {
 	PassedSockets bool
 	// FirstPass is called when the first check of an Await has passed. It may be nil.
 	FirstPass func()
+	// Awaited gets the result of each check of an Await. It may be nil.
+	Awaited func(err error)
 	// Observe is called after each check that passes, and after each that fails as its predecessor did. It may be nil.
 	Observe func(err error)
 	// Also is a further condition for a check that has passed. It may be nil.
@@ -75,6 +77,9 @@ func (c *Checker) Await(ctx context.Context) error {
 	passed := c.FirstPass == nil
 	return awaitHealthy(ctx, c.Spec, func(ctx context.Context) error {
 		err := c.Once(ctx)
+		if c.Awaited != nil && ctx.Err() == nil {
+			c.Awaited(err)
+		}
 		if err == nil && !passed {
 			passed = true
 			c.FirstPass()

@@ -19,6 +19,8 @@ type TrafficSummary struct {
 	Canceled   int64   `json:"canceled,omitempty" doc:"Other requests whose client left before the end of the response"`
 	MedianMS   float64 `json:"median_ms,omitempty" doc:"Of visitors' successful requests; omitted if there were none"`
 	P99MS      float64 `json:"p99_ms,omitempty"`
+
+	ClosedRoute int64 `json:"closed_route,omitempty" doc:"Requests to routes that the previous release served, and that now refuse all visitors"`
 }
 
 // TrafficFor returns the app's traffic if it concerns a deployment, and otherwise nil.

@@ -74,4 +74,5 @@ func (h *Hooks) validateSkips() error {
 type RollbackOptions struct {
 	To        uint64 `json:"to"`                   // release number; 0: the previous release
 	SkipHooks bool   `json:"skip_hooks,omitempty"` // on machines and on workers
+	AtOnce    bool   `json:"at_once,omitempty"`    // ignore max_unavailable and deregister_delay
 }

@@ -34,6 +34,8 @@ type DeploymentProgress struct {
 	Ailments []Ailment `json:"ailments,omitempty"`
 	// Obstacle names the workers whose full disks delay its build or a hook.
 	Obstacle string `json:"obstacle,omitempty"`
+	// Remarks say what activating machines are waiting for, such as a health check that has not passed.
+	Remarks []RemarkGroup `json:"remarks,omitempty"`
 	// Regions are in the events of a watcher who asks for one deployment, sorted by name.
 	Regions []RegionProgress `json:"regions,omitempty"`
 	At      time.Time        `json:"at"` // by the leader's clock

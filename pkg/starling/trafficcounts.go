@@ -49,6 +49,10 @@ type TrafficCounts struct {
 	Refused      int64 `json:"refused,omitempty"`
 	// Unrecognized are the Refused with status 400 or 404, which is rarely intended. Agents up to 0.5.0 report none.
 	Unrecognized int64 `json:"unrecognized,omitempty"`
+	// ClosedRoute are the Requests to routes that the previous release served, and that this one has only refused or failed.
+	// Reopened retracts those of a route that has served a visitor since. Both are only displayed.
+	ClosedRoute int64 `json:"closed_route,omitempty"`
+	Reopened    int64 `json:"reopened,omitempty"`
 	// TimedOut are the Errors that had no response in time.
 	TimedOut int64 `json:"timed_out,omitempty"`
 	// UsualErrors and UsualLatency are the Errors and timed responses that were no worse than their route's under the previous release.
@@ -96,6 +100,8 @@ func (c TrafficCounts) combine(o TrafficCounts, sign int64) TrafficCounts {
 	c.ClientErrors += sign * o.ClientErrors
 	c.Refused += sign * o.Refused
 	c.Unrecognized += sign * o.Unrecognized
+	c.ClosedRoute += sign * o.ClosedRoute
+	c.Reopened += sign * o.Reopened
 	c.TimedOut += sign * o.TimedOut
 	c.UsualErrors += sign * o.UsualErrors
 	c.UsualLatency += sign * o.UsualLatency
@@ -114,6 +120,7 @@ func (c TrafficCounts) valid() bool {
 		{c.Probes, maxTrafficCount}, {c.FailedProbes, c.Probes}, {int64(len(c.Latency)), LatencyBuckets},
 		{c.LoggedProbes, maxTrafficCount}, {c.LoggedProbeErrors, c.LoggedProbes},
 		{c.Unrecognized, c.Refused}, {c.UnrecognizedProbes, c.FailedProbes},
+		{c.ClosedRoute, c.Requests}, {c.Reopened, maxTrafficCount},
 	} {
 		if n.part < 0 || n.part > n.whole {
 			return false

@@ -85,6 +85,7 @@ type (
 type rollbackBody struct {
 	To        uint64 `json:"to,omitempty" doc:"Release number, or the sequence number of its generation; 0 selects the release before the current one"`
 	SkipHooks bool   `json:"skip_hooks,omitempty" doc:"Skip all of the release's hooks, on both workers and machines"`
+	AtOnce    bool   `json:"at_once,omitempty" doc:"Ignore max_unavailable and deregister_delay, and switch all machines together"`
 }
 
 func (a *api) registerApps() {
