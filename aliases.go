@@ -2384,7 +2384,7 @@ type Step = starling.Step
 // See [github.com/starlingdeploy/starling/pkg/starling.Allowance] for its definition and methods.
 type Allowance = starling.Allowance
 
-// ParseAllowance reads "5%" or "12".
+// ParseAllowance reads "5%", "12" or "auto".
 func ParseAllowance(s string) (Allowance, error) { return starling.ParseAllowance(s) }
 
 // ParsePercent reads "12.5%" as 0.125, within 0 and 1.

@@ -47,7 +47,7 @@ func (v View) baseline(g *starling.Goal) *starling.Goal {
 	case rel == nil, rel.Artifact != g.Previous, rel.Deployment == g.Deployment, slices.Contains(heldFor(rel), v.region):
 		return nil
 	default:
-		b.Deployment, b.SHA, b.Origin, b.Deploy = rel.Deployment, rel.SHA, rel.Origin, rel.Deploy.ForMachines()
+		b.Deployment, b.SHA, b.Origin, b.Deploy = rel.Deployment, rel.SHA, rel.Origin, rel.Deploy.ForMachines().WithAvailabilityOf(&g.Deploy)
 		b.Artifact, b.Previous = rel.Artifact, rel.Artifact
 	}
 	return b

@@ -153,7 +153,7 @@ type Submit struct {
 	From       starling.Origin `json:"from,omitzero"`         // kept, cut to its bounds
 	AllowEmpty bool            `json:"allow_empty,omitempty"` // kept
 	Order      starling.Order  `json:"order,omitempty"`       // in place of SHA, Artifact and Rollback; see orders.go
-	AtOnce     bool            `json:"at_once,omitempty"`     // an order in one wave
+	AtOnce     bool            `json:"at_once,omitempty"`     // an order in one wave; see also Deployment.AtOnce
 	Force      bool            `json:"force,omitempty"`       // delete the app whatever is under way
 	Wipe       bool            `json:"wipe,omitempty"`        // and its data
 	ExactWaves bool            `json:"exact_waves,omitempty"` // raises the level to LevelExactWaves

@@ -84,6 +84,7 @@ func (t *tx) submit(p *Submit) (Result, error) {
 	}
 	d.ExactWaves = p.ExactWaves && len(d.Spec.Deploy.Strategy.Waves) > 1 || d.Spec.Deploy.Strategy.HasCounts()
 	d.SkipUnreachable = p.SkipUnreachable
+	d.AtOnce = p.AtOnce && d.Spec.Deploy.DelaysStops()
 	if p.IgnoreFreeze {
 		d.IgnoreFreeze = &starling.Override{By: t.actor, At: t.now}
 	}

@@ -91,6 +91,9 @@ const (
 	LevelSkipUnreachable = 7
 	// LevelSubmitIgnoreMetrics covers Submit.IgnoreMetrics.
 	LevelSubmitIgnoreMetrics = 7
+
+	// LevelAvailability covers the settings of DeploySpec.UsesLevel8Settings.
+	LevelAvailability = 8
 )
 
 // levelHookCause is the level from which causedByHook uses hook states and labels. No command raises the level for it.
@@ -211,6 +214,11 @@ var features = []feature{
 	{"skip unreachable", LevelSkipUnreachable, anyOf(
 		inPayload(func(p Submit) bool { return p.SkipUnreachable }),
 		inDeployments(func(d *starling.Deployment) bool { return d.SkipUnreachable }),
+	)},
+
+	{"level 8 settings", LevelAvailability, anyOf(
+		inSpecs((*starling.DeploySpec).UsesLevel8Settings),
+		inDeployments(func(d *starling.Deployment) bool { return d.Spec.Deploy.UsesLevel8Settings() }),
 	)},
 }
 

@@ -20,7 +20,7 @@ func (t *tx) replicate(d *starling.Deployment) error {
 	g := &starling.Goal{
 		App: d.App, Home: t.region, Generation: starling.Generation{Epoch: d.CurrentEpoch(), Sequence: max(t.meta.Floor, t.meta.Buried) + 1}, Revision: 1,
 		Deployment: d.ID, SHA: t.commitForGoal(d.SHA), Artifact: d.Artifact, Origin: t.origin(d.Artifact),
-		Stage: starling.StageFetch, Deploy: d.Spec.Deploy.ForMachines(), Priority: d.Priority, Deadline: d.Deadline,
+		Stage: starling.StageFetch, Deploy: d.Spec.Deploy.ForMachines(), Priority: d.Priority, Deadline: d.Deadline, AtOnce: d.AtOnce,
 	}
 	if d.Order == starling.OrderRestart {
 		g.Anew = d.ID
@@ -96,7 +96,7 @@ func (t *tx) revert(d *starling.Deployment, old *row[starling.Goal]) starling.Ge
 		Stage: starling.StageActivate, Cutoff: starling.CutoffAll, Priority: starling.MaxPriority,
 	}
 	if rel := t.release(d.App); rel != nil {
-		g.Deployment, g.Artifact, g.Origin, g.Deploy = rel.Deployment, rel.Artifact, rel.Origin, rel.Deploy
+		g.Deployment, g.Artifact, g.Origin, g.Deploy = rel.Deployment, rel.Artifact, rel.Origin, rel.Deploy.WithAvailabilityOf(&d.Spec.Deploy)
 		g.Previous, g.SHA = rel.Artifact, t.commitForGoal(rel.SHA)
 		d.RevertedTo, g.Held = rel.Artifact, heldFor(rel)
 		if old.rec.Stage.AtLeast(starling.StageActivate) && len(g.Held) > 0 { // their machines may have switched, and cannot revert yet

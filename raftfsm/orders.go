@@ -51,7 +51,7 @@ func (t *tx) takeOrdered(d *starling.Deployment) error {
 		d.Sandboxed = a.rec.Sandboxed
 	}
 	strategy, deadline := d.Spec.Deploy.Strategy, d.Spec.Deploy.Deadline
-	d.Spec.Deploy = rel.Deploy
+	d.Spec.Deploy = rel.Deploy.WithAvailabilityOf(&d.Spec.Deploy)
 	d.Spec.Deploy.Strategy, d.Spec.Deploy.Deadline = strategy, deadline
 	switch d.Order {
 	case starling.OrderStop, starling.OrderDelete:

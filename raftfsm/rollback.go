@@ -19,19 +19,20 @@ func (t *tx) submitRollback(d *starling.Deployment, p *Submit) error {
 	if a := get[starling.Artifact](t.reader, tableArtifacts, byID, digKey(rel.Artifact)); a != nil {
 		d.Sandboxed = a.rec.Sandboxed
 	}
-	current := d.Spec.Deploy.Hooks
+	current := d.Spec.Deploy
 	d.Priority = starling.MaxPriority
 	approvers := d.Spec.Deploy.Strategy.Approvers // the current approvers, who may never have approved that release
 	d.Spec.Deploy = rel.Deploy
 	if t.meta.Level >= LevelSkipHooks {
 		d.Spec.Deploy = t.withOriginalHooks(d.App, rel.Restores, rel.Deploy)
 	}
+	d.Spec.Deploy = d.Spec.Deploy.WithAvailabilityOf(&current)
 	if p.Preempt {
 		t.planPreemption(d, rel)
 	} else if p.Stepwise {
 		t.keepTargets(d)
 	}
-	d.Spec.Deploy.Hooks, d.SkippedHooks = d.Spec.Deploy.Hooks.ForRollback(&current, p.SkipHooks)
+	d.Spec.Deploy.Hooks, d.SkippedHooks = d.Spec.Deploy.Hooks.ForRollback(&current.Hooks, p.SkipHooks)
 	s := &d.Spec.Deploy.Strategy
 	s.Waves, s.Regions, s.Bake, s.Approval, s.Approvers = []string{"100%"}, nil, 0, approvers != nil, approvers
 	s.Freeze, s.Metrics, s.Traffic, s.MinHealthyTime = nil, nil, nil, 0 // only approval may delay a rollback
@@ -157,7 +158,7 @@ func (r reader) placeOf(d *starling.Deployment) starling.Generation {
 // runtimeSettings serializes, for comparison, the settings that affect how machines run a release. It omits others, such as
 // targets, strategy and deadline.
 func runtimeSettings(s starling.DeploySpec) []byte {
-	s.Targets, s.Strategy, s.Deadline, s.Keep = "", starling.Strategy{}, 0, 0
+	s.Targets, s.Strategy, s.Deadline, s.Keep, s.DeregisterDelay = "", starling.Strategy{}, 0, 0, 0
 	s.Provenance, s.Attestation, s.DollarEscapes, s.RecordedDefaults = nil, "", false, 0
 	b, err := json.Marshal(s)
 	if err != nil { // impossible: the spec was decoded from JSON

@@ -26,7 +26,7 @@ var decisions = map[string]struct {
 	"DeploySpec": {
 		warned:   "Restart StopSignal StopTimeout Env EnvFor Secrets SecretFiles Port Ports Drain Switch ListenAddress Proxy StopScope Architectures Limits",
 		refused:  "Run SystemdUnit Logs ListenFDs User Health",
-		applies:  "Targets Processes Alone Defaults Container Provenance Deadline Keep Hooks Strategy",
+		applies:  "Targets Processes Alone DeregisterDelay Defaults Container Provenance Deadline Keep Hooks Strategy",
 		internal: "SecretVersions DollarEscapes RecordedDefaults Upgrade Attestation",
 	},
 	"Process": {
@@ -41,11 +41,11 @@ var decisions = map[string]struct {
 	"Proxy":            {refused: "ProxyProtocol Trusted AcceptProxyProtocol BufferRequests MaxRequestMB AccessLog AccessLogQuery", applies: "Protocol"},
 	"Container":        {warned: "Port ShareVolumes DataDir Volumes", refused: "Ports", applies: "Entrypoint User NoInit ShmMB"},
 	"ProvenanceDemand": {applies: "Signers BuiltFor", internal: "Required"},
-	"Hooks":            {warned: "Timeout SkipOnRollback", refused: "Region Deployment", applies: "Pre Post"},
+	"Hooks":            {warned: "Timeout SkipOnRollback", refused: "Region Deployment", applies: "Pre Post Deregister Register"},
 	"OnceHooks":        {warned: "Pre Post Env", refused: "Timeout", applies: "NoNetwork Secrets SkipOnRollback"},
 	"Strategy": {
 		warned: "Regions Bake MinHealthyTime ProgressDeadline", refused: "ApprovalPlan Approvers Traffic",
-		applies: "Gate Waves MaxFailed Freeze Queue AutoRevert Approval Metrics",
+		applies: "Gate Waves MaxFailed MaxUnavailable Freeze Queue AutoRevert Approval Metrics",
 	},
 	"Approvers":       {applies: "Count Groups Submitter ExcludePusher Stop"},
 	"Freeze":          {refused: "Days To Zone", applies: "Name From Until"},

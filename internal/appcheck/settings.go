@@ -72,7 +72,7 @@ func drainWithoutProcess(s *subject) []string {
 }
 
 func variablesWithoutProcess(s *subject) []string {
-	if s.Supervised() || s.hasMachineHooks() || s.Hooks.Once() {
+	if s.Supervised() || s.Hooks.OnMachines() || s.Hooks.Once() {
 		return nil
 	}
 	names := s.SecretNames()
@@ -169,7 +169,7 @@ func containerPortWithoutServer(s *subject) []string {
 func machineHookSettings(s *subject) []string {
 	h := &s.Hooks
 	ownTimeout := h.Timeout != 0 && h.Timeout.D() != starling.DefaultHookTimeout
-	names := when(ownTimeout && !s.hasMachineHooks(), "deploy.hooks.timeout")
+	names := when(ownTimeout && !s.Hooks.OnMachines(), "deploy.hooks.timeout")
 	for _, o := range []*starling.OnceHooks{h.Region, h.Deployment} {
 		if o == nil {
 			continue
@@ -181,8 +181,6 @@ func machineHookSettings(s *subject) []string {
 	}
 	return names
 }
-
-func (s *subject) hasMachineHooks() bool { return len(s.Hooks.Pre)+len(s.Hooks.Post) > 0 }
 
 func (s *subject) anyPart(match func(*starling.DeploySpec) bool) bool {
 	return slices.ContainsFunc(s.parts, func(p starling.Part) bool { return match(&p.Deploy) })

@@ -80,8 +80,10 @@ type deployBlock struct {
 	Drain     string            `hcl:"drain,optional"`
 	Alone     bool              `hcl:"alone,optional"`
 	ListenFDs bool              `hcl:"listen_fds,optional"`
-	User      string            `hcl:"user,optional"`
-	Limits    *limitsBlock      `hcl:"limits,block"`
+
+	DeregisterDelay string       `hcl:"deregister_delay,optional"`
+	User            string       `hcl:"user,optional"`
+	Limits          *limitsBlock `hcl:"limits,block"`
 
 	Switch        string      `hcl:"switch,optional"`
 	ListenAddress string      `hcl:"listen_address,optional"`
@@ -134,6 +136,7 @@ type strategyBlock struct {
 	Regions          [][]string    `hcl:"regions,optional"`
 	Bake             string        `hcl:"bake,optional"`
 	MaxFailed        string        `hcl:"max_failed,optional"`
+	MaxUnavailable   string        `hcl:"max_unavailable,optional"`
 	MinHealthyTime   string        `hcl:"min_healthy_time,optional"`
 	ProgressDeadline string        `hcl:"progress_deadline,optional"`
 	Freeze           []freezeBlock `hcl:"freeze,block"`
@@ -283,6 +286,7 @@ func (h *healthBlock) health(field string, d *durations) *starling.Health {
 func (s *strategyBlock) strategy(d *durations) starling.Strategy {
 	out := starling.Strategy{
 		Gate: starling.Gate(s.Gate), Waves: s.Waves, Regions: s.Regions, Bake: d.read("deploy.strategy.bake", s.Bake), MaxFailed: s.MaxFailed,
+		MaxUnavailable:   s.MaxUnavailable,
 		MinHealthyTime:   d.read("deploy.strategy.min_healthy_time", s.MinHealthyTime),
 		ProgressDeadline: d.read("deploy.strategy.progress_deadline", s.ProgressDeadline),
 		Queue:            starling.Queue(cmp.Or(s.Queue, string(starling.QueueLatest))), AutoRevert: s.AutoRevert == nil || *s.AutoRevert, Approval: s.Approval, ApprovalPlan: s.ApprovalPlan,

@@ -45,6 +45,8 @@ type hooksBlock struct {
 	Deployment *onceHooksBlock `hcl:"deployment,block"`
 
 	SkipOnRollback []string `hcl:"skip_on_rollback,optional"`
+	Deregister     []string `hcl:"deregister,optional"`
+	Register       []string `hcl:"register,optional"`
 }
 
 type onceHooksBlock struct {
@@ -70,6 +72,7 @@ func (b *deployBlock) surroundings(out *starling.DeploySpec, d *durations) {
 		out.Limits = (*starling.Limits)(b.Limits)
 	}
 	out.Drain = d.read("deploy.drain", b.Drain)
+	out.DeregisterDelay = d.read("deploy.deregister_delay", b.DeregisterDelay)
 	out.Secrets, out.SecretFiles = b.Secrets, b.SecretFiles
 	for _, e := range b.EnvFor {
 		out.EnvFor = append(out.EnvFor, starling.EnvFor(e))
@@ -103,6 +106,7 @@ func (r *restartBlock) restart(field string, d *durations) *starling.Restart {
 func (b *hooksBlock) hooks(d *durations) starling.Hooks {
 	return starling.Hooks{
 		Pre: b.Pre, Post: b.Post, Timeout: d.read("deploy.hooks.timeout", b.Timeout), SkipOnRollback: b.SkipOnRollback,
+		Deregister: b.Deregister, Register: b.Register,
 		Region:     b.Region.once("deploy.hooks.region", d),
 		Deployment: b.Deployment.once("deploy.hooks.deployment", d),
 	}

@@ -120,6 +120,8 @@ type DeploySpec struct {
 	Ports map[string]int `json:"ports,omitempty"`
 	// Drain is what the release before has for its connections when the next one has taken over.
 	Drain Duration `json:"drain,omitempty"`
+	// DeregisterDelay is how long a machine keeps serving after it has left the endpoints for a planned stop.
+	DeregisterDelay Duration `json:"deregister_delay,omitempty"`
 	// Alone says that no two releases may run at once: the one before ends first.
 	Alone bool `json:"alone,omitempty"`
 	// ListenFDs: the program is given sockets that listen at its ports, as sd_listen_fds(3) says.
@@ -350,6 +352,9 @@ func (d *DeploySpec) validate() error {
 		return err
 	}
 	if err := d.checkMetrics(); err != nil {
+		return err
+	}
+	if err := d.checkAvailability(); err != nil {
 		return err
 	}
 	return d.checkTrial()

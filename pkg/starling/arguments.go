@@ -16,7 +16,7 @@ func (d *DeploySpec) ExpandsArguments() bool {
 
 // ExpandableArguments lists the arguments of run, hooks and the health check that expansion can change, sorted.
 func (d *DeploySpec) ExpandableArguments() []string {
-	commands := [][]string{d.Run, d.Hooks.Pre, d.Hooks.Post}
+	commands := [][]string{d.Run, d.Hooks.Pre, d.Hooks.Post, d.Hooks.Deregister, d.Hooks.Register}
 	if d.Health != nil {
 		commands = append(commands, d.Health.Exec)
 	}

@@ -129,6 +129,8 @@ type Deployment struct {
 	SkippedRegions []string `json:"skipped_regions,omitempty"`
 	// SkipUnreachable says that its submitter asked not to wait for regions that do not answer.
 	SkipUnreachable bool `json:"skip_unreachable,omitempty"`
+	// AtOnce says that a rollback or order overrides the app's max_unavailable and deregister_delay.
+	AtOnce bool `json:"at_once,omitempty"`
 	// HeldRegions do not follow, because a pre hook that they had missed has not succeeded.
 	HeldRegions []string `json:"held_regions,omitempty" audit:"-"`
 	// UnreachableRegions were not answering when it ended, or are not now. They get the app's goal when they return.

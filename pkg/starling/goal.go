@@ -84,6 +84,8 @@ type Goal struct {
 	// Anew is the deployment that restarts the release: machines start it anew even if it runs already, unless that
 	// was for Anew. Machines of level 2 do not know it, and leave what runs.
 	Anew string `json:"anew,omitempty"`
+	// AtOnce is the deployment's: machines switch without regard to max_unavailable and deregister_delay.
+	AtOnce bool `json:"at_once,omitempty"`
 	// Deleted: the app is no more. Machines remove all that they have of it, but its data only with Wipe.
 	Deleted bool `json:"deleted,omitempty"`
 	Wipe    bool `json:"wipe,omitempty"`

@@ -16,6 +16,14 @@ type Hooks struct {
 	Deployment *OnceHooks `json:"deployment,omitempty"`
 	// SkipOnRollback lists which of "pre" and "post" machines do not run in a rollback or a revert.
 	SkipOnRollback []string `json:"skip_on_rollback,omitempty"`
+	// Deregister runs on a machine before every planned stop of the app, and Register when the machine serves again.
+	Deregister []string `json:"deregister,omitempty"`
+	Register   []string `json:"register,omitempty"`
+}
+
+// OnMachines reports whether there are hooks that machines run.
+func (h *Hooks) OnMachines() bool {
+	return len(h.Pre)+len(h.Post)+len(h.Deregister)+len(h.Register) > 0
 }
 
 // OnceHooks are commands that a worker runs, under a lease, in the sandbox of builds with

@@ -37,7 +37,9 @@ type Strategy struct {
 	// the last group. Empty: all at once.
 	Regions   [][]string `json:"regions,omitempty"`
 	Bake      Duration   `json:"bake"`       // wait after each step but the last
-	MaxFailed string     `json:"max_failed"` // a share of the targets ("5%") or a number of machines ("12")
+	MaxFailed string     `json:"max_failed"` // a share of the targets ("5%") or a number of machines ("12"), or MaxFailedAuto
+	// MaxUnavailable caps the machines of each region on which the app is stopped for a switch: "1" or "25%". Empty: no cap.
+	MaxUnavailable string `json:"max_unavailable,omitempty"`
 	// MinHealthyTime is for how long a machine must be healthy before it counts as that; the
 	// health check's healthy_after, where that is longer. 0: that alone.
 	MinHealthyTime Duration `json:"min_healthy_time,omitempty"`
@@ -293,10 +295,17 @@ func (d *Deployment) StepText() string {
 type Allowance struct {
 	Share    float64 // of the targets, 0 to 1
 	Machines int     // -1: Share counts
+	Auto     bool    // failures are compared with the previous release's
 }
 
-// ParseAllowance reads "5%" or "12".
+// MaxFailedAuto is the Strategy.MaxFailed that compares a release's failures with those of the previous one.
+const MaxFailedAuto = "auto"
+
+// ParseAllowance reads "5%", "12" or "auto".
 func ParseAllowance(s string) (Allowance, error) {
+	if s == MaxFailedAuto {
+		return Allowance{Auto: true}, nil
+	}
 	if n, err := strconv.Atoi(strings.TrimSpace(s)); err == nil && n >= 0 {
 		return Allowance{Machines: n}, nil
 	}

@@ -9,7 +9,7 @@ type privileges struct {
 }
 
 func privilegesOf(d *starling.DeploySpec) privileges {
-	commands := len(d.Hooks.Pre) > 0 || len(d.Hooks.Post) > 0 || d.Health != nil && len(d.Health.Exec) > 0
+	commands := d.Hooks.OnMachines() || d.Health != nil && len(d.Health.Exec) > 0
 	return privileges{d.User, d.SystemdUnit, commands && runsAsAgent(d)}
 }
 
