@@ -39,6 +39,7 @@ type traits struct {
 	grpc           bool
 	deadline       bool // of a gRPC call
 	events         bool // server-sent events
+	webSocket      bool
 	firstPage      bool // sent by `starling deploy`, which tries both versions of HTTP
 }
 
@@ -49,6 +50,8 @@ func (t *traits) add(name, value string) {
 		t.method = value
 	case ":path":
 		t.target = value
+	case "upgrade":
+		t.webSocket = strings.EqualFold(value, "websocket")
 	case "grpc-timeout":
 		t.deadline = true
 	case "grpc-status":

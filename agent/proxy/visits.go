@@ -36,6 +36,7 @@ func (t *traits) isProbe(path, healthPath string) bool {
 // visit describes a request for traffic analysis.
 func (r *record) visit(o outcome) traffic.Request {
 	q := traffic.Request{Route: r.route, Probe: r.probe, Latency: r.latency}
+	q.WebSocket, q.Upgraded = r.request.webSocket, r.status == http.StatusSwitchingProtocols
 	if r.request.events { // some servers send the head only with the first event
 		q.Latency = -1
 	}

@@ -61,6 +61,24 @@ func showFailure(cmd *cobra.Command, c *client.Client, d *starling.Deployment) {
 	cmd.PrintErr(view.FailureText(w))
 }
 
+// closedRouteWithin is short, because the query waits for unreachable regions.
+const closedRouteWithin = time.Second
+
+// closedRouteWarning covers deployments without traffic analysis, whose verdicts would say the same. It is advice, so a
+// failed query omits it.
+func closedRouteWarning(cmd *cobra.Command, c *client.Client, d *starling.Deployment) string {
+	if analysed := d.Spec.Deploy.ComparesRequests() && d.IgnoreMetrics == nil; analysed || !d.Spec.Deploy.HasHTTPProxy() || d.Order != "" {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), closedRouteWithin)
+	defer cancel()
+	list, err := c.AppStatuses(ctx, d.App)
+	if err != nil || len(list.Apps) == 0 || list.Apps[0].Traffic == nil {
+		return ""
+	}
+	return view.ClosedRouteLine(list.Apps[0].Traffic, d.ID)
+}
+
 // showTraffic prints the traffic of a deployment's release beside that of the app's other releases, and its watch period.
 func showTraffic(cmd *cobra.Command, c *client.Client, d *starling.Deployment) error {
 	if !d.Spec.Deploy.HasHTTPProxy() {

@@ -1,6 +1,6 @@
 // Package traffic decides from request counts whether a release is worse than the previous one. It does no I/O and reads no clock.
 //
-//   - routes.go: how a proxy counts one request.
+//   - routes.go: how a proxy counts one request. closedroutes.go: routes that now refuse all visitors.
 //   - meter.go: a machine's counts and their history. pace.go: how often it reports them.
 //   - merge.go: one report from those of many machines or cells.
 //   - evidence.go: the sequential test. signal.go: the test of one rate, such as that of errors.

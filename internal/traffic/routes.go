@@ -61,6 +61,8 @@ type Request struct {
 	Probe   bool
 	Result  Result
 	Latency time.Duration // negative: it has no meaning
+
+	WebSocket, Upgraded bool // it is a handshake; the app has accepted that
 }
 
 // Routes compares each request with those of the same route under the previous release, so that a changed mix of
@@ -72,6 +74,8 @@ type Routes struct {
 type releaseRoutes struct {
 	name           string
 	own, reference routeTable
+
+	visits, previousVisits visitTable
 }
 
 type routeTable map[Route]*routeStats
@@ -103,8 +107,9 @@ func (rs *Routes) release(name string) *releaseRoutes {
 	if i := slices.IndexFunc(rs.releases, func(r *releaseRoutes) bool { return r.name == name }); i >= 0 {
 		r = rs.releases[i]
 		rs.releases = slices.Delete(rs.releases, i, i+1)
-	} else if r = (&releaseRoutes{name: name, own: routeTable{}}); len(rs.releases) > 0 {
-		r.reference = rs.releases[len(rs.releases)-1].known()
+	} else if r = (&releaseRoutes{name: name, own: routeTable{}, visits: visitTable{}}); len(rs.releases) > 0 {
+		previous := rs.releases[len(rs.releases)-1]
+		r.reference, r.previousVisits = previous.known(), previous.visits
 	}
 	rs.releases = append(slices.Delete(rs.releases, 0, max(0, len(rs.releases)+1-meteredReleases)), r)
 	return r
@@ -152,6 +157,7 @@ func (t routeTable) describesTraffic() bool {
 // Count adds a request to a release to c.
 func (rs *Routes) Count(c *starling.TrafficCounts, release string, q Request) {
 	r := rs.release(release)
+	r.visits.count(c, q, r.previousVisits)
 	known := r.own.served(q.Route) || r.reference.served(q.Route)
 	switch {
 	case !q.Probe:

@@ -63,6 +63,18 @@ func longestWait(t *starling.TrafficAnalysis) time.Duration {
 
 // Verdict returns the state, reason and error rates of the current wave.
 func (a *Analysis) Verdict(s Step, now time.Time) starling.MetricVerdict {
+	v := a.judge(s, now)
+	var closed int64
+	for _, report := range a.reports {
+		closed += ClosedRouteRequests(report.Of(a.deployment))
+	}
+	if closed > 0 && v.State != starling.VerdictFailed {
+		v.Reason += "; warning: " + ClosedRouteText(closed)
+	}
+	return v
+}
+
+func (a *Analysis) judge(s Step, now time.Time) starling.MetricVerdict {
 	if reason, r := a.harm(s.Settled); r != nil {
 		return verdict(starling.VerdictFailed, reason, r)
 	}

@@ -60,7 +60,9 @@ func summarizeReleases(v raftfsm.View, reported []starling.ReleaseTraffic) []sta
 	out := []starling.TrafficSummary{}
 	for i, id := range slices.SortedFunc(maps.Keys(running), newestFirst) {
 		t := running[id]
-		out = append(out, summarize(id, t.Machines, t.Recent))
+		summary := summarize(id, t.Machines, t.Recent)
+		summary.ClosedRoute = traffic.ClosedRouteRequests(t)
+		out = append(out, summary)
 		// After a revert, Previous is the newer release, and Before mixes the requests of both.
 		if _, runs := running[t.Previous]; i == 0 && !runs && t.AllBefore().AsLogged().Requests > 0 && number(t.Previous) < number(id) {
 			out = append(out, summarize(t.Previous, 0, t.AllBefore()))

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/starlingdeploy/starling/internal/traffic"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -19,6 +20,7 @@ func TrafficLines(t *starling.AppTraffic) string {
 			period = "before the switch"
 		}
 		fmt.Fprintf(&b, "  traffic of %s %s: %s\n", OneLine(r.Deployment), period, trafficText(&r))
+		b.WriteString(ClosedRouteLine(t, r.Deployment))
 	}
 	if t.NoData > 0 {
 		fmt.Fprintf(&b, "  traffic: no data from %s\n", countOf(t.NoData, "machine"))
@@ -27,6 +29,16 @@ func TrafficLines(t *starling.AppTraffic) string {
 		fmt.Fprintf(&b, "  traffic: no data from unreachable regions: %s\n", strings.Join(t.Unheard, ", "))
 	}
 	return b.String()
+}
+
+// ClosedRouteLine warns if a deployment's release refuses all visitors of a route that worked.
+func ClosedRouteLine(t *starling.AppTraffic, deployment string) string {
+	for _, r := range t.Releases {
+		if r.Deployment == deployment && r.ClosedRoute > 0 {
+			return "  warning: " + traffic.ClosedRouteText(r.ClosedRoute) + "\n"
+		}
+	}
+	return ""
 }
 
 func trafficText(r *starling.TrafficSummary) string {
