@@ -45,6 +45,7 @@ func (p *app) publish() {
 	case appstate.LeavingReport:
 		m.Serves = p.serving()
 	case appstate.GoalReport:
+		m.Remark = p.remarkFor(m.State)
 		p.addMeasurements(&m)
 		p.trace.note(&m)
 	}

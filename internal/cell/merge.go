@@ -93,6 +93,7 @@ func AddApps(a, b rpc.CellApp) rpc.CellApp {
 	a.Revision = min(a.Revision, b.Revision)
 	a.Counts = a.Counts.Add(b.Counts)
 	a.Unheard += b.Unheard
+	a.Remarks = starling.AddRemarks(a.Remarks, b.Remarks...)
 	a.Faults = starling.AddFaultGroups(a.Faults, b.Faults...)
 	a.Awaited = starling.FirstNames(MaxAwaitedNames, a.Awaited, b.Awaited)
 	artifact := max(a.Bytes.Artifact, b.Bytes.Artifact)

@@ -73,7 +73,7 @@ func sameReport(a, b *starling.MachineReport) bool {
 	return a.Generation == b.Generation && a.State == b.State && a.Running == b.Running && a.ChunksDone == b.ChunksDone &&
 		a.ChunksTotal == b.ChunksTotal && a.Bytes == b.Bytes && a.Reason == b.Reason && a.Ailing == b.Ailing && a.FetchMS == b.FetchMS && a.Bound == b.Bound && a.Serves.Equal(b.Serves) &&
 		a.RunningDeployment == b.RunningDeployment && a.RunningRestart == b.RunningRestart && reflect.DeepEqual(a.Traffic, b.Traffic) &&
-		a.Fault == b.Fault && a.FaultAfterStart == b.FaultAfterStart && a.Cause == b.Cause && a.Previous == b.Previous &&
+		a.Fault == b.Fault && a.FaultAfterStart == b.FaultAfterStart && a.Remark == b.Remark && a.Cause == b.Cause && a.Previous == b.Previous &&
 		a.ProxyErrors == b.ProxyErrors && a.ProxyErrorText == b.ProxyErrorText && a.Leaving == b.Leaving && a.User == b.User && a.RankLimits == b.RankLimits && slices.Equal(a.Kept, b.Kept) && slices.Equal(a.Distrusted, b.Distrusted)
 }
 

@@ -40,6 +40,9 @@ func (a *appTally) recount(region string) {
 		}
 		out.Bytes = out.Bytes.Add(r.Bytes)
 		countAccused(accused, region, r)
+		if r.Remark.Text != "" {
+			out.Remarks = starling.AddRemarks(out.Remarks, starling.RemarkGroup{Cause: r.Remark.Cause, Machines: 1, Region: region, Node: r.Node, Text: r.Remark.Text})
+		}
 		if r.User != "" {
 			users[r.User]++
 		}

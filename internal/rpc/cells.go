@@ -241,6 +241,8 @@ type CellApp struct {
 	LastKnown LastKnown `json:"last_known,omitzero"`
 	// Inventory is nil from speakers of earlier releases.
 	Inventory *Inventory `json:"inventory,omitempty"`
+	// Remarks are those of the activating targets.
+	Remarks []starling.RemarkGroup `json:"remarks,omitempty"`
 	// Faults and Awaited are as in starling.RegionReport.
 	Faults  []starling.FaultGroup `json:"faults,omitempty"`
 	Awaited []string              `json:"awaited,omitempty"`

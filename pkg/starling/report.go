@@ -48,6 +48,8 @@ type MachineReport struct {
 	ProxyErrorText string `json:"proxy_error_text,omitempty"`
 	// Traffic is nil without the HTTP proxy, and from agents of earlier releases.
 	Traffic *TrafficReport `json:"traffic,omitempty"`
+	// Remark is set only while the machine is activating.
+	Remark Remark `json:"remark,omitzero"`
 	// RunningDeployment is the deployment of the current release. It is empty if nothing runs, and from agents of earlier releases.
 	RunningDeployment string `json:"running_deployment,omitempty"`
 	// RunningRestart is that deployment's generation if it was a restart.
@@ -181,6 +183,7 @@ type RegionReport struct {
 
 	Traffic  *TrafficReport `json:"traffic,omitempty"`
 	Upgrades MemberUpgrades `json:"upgrades,omitzero"`
+	Remarks  []RemarkGroup  `json:"remarks,omitempty"`
 	// CaughtUp says that the machines run the release before this goal, whose post hook the region has missed.
 	CaughtUp bool `json:"caught_up,omitempty"`
 

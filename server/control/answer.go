@@ -65,6 +65,9 @@ func (c *Deciding) answer(s *AnswerInput) []string {
 		}
 		say("It has been waiting for approval for %s: someone with an approver or operator token must run %s.", c.ago(c.Dep.PhaseAt), how)
 	default:
+		for _, line := range c.remarkLines() { // first, because the page shows only a few sentences
+			say("Machine %s.", line)
+		}
 		out = slices.Concat(out, c.whyMachines(s), c.whyBroken())
 	}
 	out = append(out, c.whyUnreachable()...)

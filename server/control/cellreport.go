@@ -39,6 +39,7 @@ func checkCellReport(r *rpc.CellReport, region string) error {
 		a := &r.Apps[i]
 		boundSlots(&a.LastKnown.Staged, &a.LastKnown.Healthy, &a.LastKnown.Failed)
 		a.Inventory, a.Traffic = boundInventory(a.Inventory), a.Traffic.Checked(starling.MaxCellMachines)
+		a.Remarks = boundRemarks(a.Remarks, region)
 		if err := checkCounts(&a.Counts, region); err != nil {
 			return err
 		}

@@ -93,6 +93,7 @@ func CheckReport(r *starling.RegionReport) error {
 		return err
 	}
 	r.Upgrades.Waiting, r.Upgrades.Failed = starling.Clip(r.Upgrades.Waiting, starling.MaxReasonBytes), starling.Clip(r.Upgrades.Failed, starling.MaxReasonBytes)
+	r.Remarks = boundRemarks(r.Remarks, r.Region)
 	r.Traffic = r.Traffic.Checked(math.MaxInt32)
 	if a := r.Ailing; a != nil {
 		r.Ailing = &starling.Ailing{Machines: max(0, a.Machines), Samples: boundSamples(a.Samples, r.Region, starling.MaxReasonBytes)}

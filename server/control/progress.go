@@ -150,7 +150,7 @@ func (r *LeaderState) progressOf(v raftfsm.View, d *starling.Deployment, now tim
 		p.Regions = append(p.Regions, c.regionProgress(place))
 	}
 	if d.Phase == starling.PhaseRollingOut {
-		p.Step = d.StepText()
+		p.Step, p.Remarks = d.StepText(), c.remarks()
 	}
 	p.LeftMS = p.Left().Milliseconds()
 	return p

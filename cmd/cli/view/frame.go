@@ -37,6 +37,9 @@ func Frame(p *starling.DeploymentProgress, now time.Time, columns int) []string 
 	if p.Phase != starling.PhaseQueued && p.Phase != starling.PhaseBuilding {
 		out = append(out, regionLines(p, columns)...)
 	}
+	for _, r := range p.Remarks {
+		out = append(out, OneLine(r.String()))
+	}
 	for i := range out {
 		out[i] = fit(out[i], columns)
 	}

@@ -55,11 +55,13 @@ type Story struct {
 	stand   time.Time // when it was last told how far the phase is
 	log     Log
 	logText strings.Builder
+
+	remarkLines map[string]int // by wave and cause
 }
 
 // NewStory returns a story that has told nothing yet.
 func NewStory(d *starling.Deployment, words Style) *Story {
-	return &Story{words: words, created: d.CreatedAt, told: map[string]bool{}}
+	return &Story{words: words, created: d.CreatedAt, told: map[string]bool{}, remarkLines: map[string]int{}}
 }
 
 // Phase returns the phase that was told last.
@@ -150,6 +152,7 @@ func (s *Story) Progress(p *starling.DeploymentProgress) []Line {
 	} else {
 		out = append(out, s.once("obstacle", p.At, "waiting", OneLine(p.Obstacle))...)
 	}
+	out = append(out, s.remarks(p)...)
 	for _, a := range p.Ailments {
 		for _, f := range a.Samples {
 			if machine := f.Region + "/" + f.Node; !p.Phase.Terminal() {
@@ -167,6 +170,20 @@ func (s *Story) Progress(p *starling.DeploymentProgress) []Line {
 			out = append(out, s.line(p.At, standingMark, text))
 		}
 		s.stand = p.At
+	}
+	return out
+}
+
+// maxRemarkLines bounds the lines for one cause in one wave, since a check's error may differ every time.
+const maxRemarkLines = 5
+
+func (s *Story) remarks(p *starling.DeploymentProgress) (out []Line) {
+	for _, r := range p.Remarks {
+		if key := fmt.Sprint("remark ", p.Wave, " ", r.Cause); s.remarkLines[key] < maxRemarkLines {
+			lines := s.once(key+r.Text, p.At, "waiting", OneLine(r.String()))
+			s.remarkLines[key] += len(lines)
+			out = append(out, lines...)
+		}
 	}
 	return out
 }
