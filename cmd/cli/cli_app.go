@@ -82,7 +82,7 @@ func orderCommand(order starling.Order, short string) *cobra.Command {
 			_, err = fmt.Fprintf(cmd.ErrOrStderr(), "app %s is deleted; its machines remove its releases and logs; %s\n", d.App, left)
 			return err
 		})
-	c.Flags().BoolVar(&o.AtOnce, "at-once", false, "on all machines at once, not in waves")
+	c.Flags().BoolVar(&o.AtOnce, "at-once", false, "on all machines at once, ignoring waves, max_unavailable and deregister_delay")
 	if order == starling.OrderDelete {
 		c.Flags().BoolVar(&o.Force, "force", false, "cancel any active deployment of the app")
 		c.Flags().BoolVar(&o.Data, "data", false, "also delete the app's data directory on its machines")

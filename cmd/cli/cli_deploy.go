@@ -111,36 +111,6 @@ func running(ctx context.Context, c *client.Client, app string) (sha string, art
 	return d.SHA, artifact, nil
 }
 
-func rollbackCommand() *cobra.Command {
-	var o starling.RollbackOptions
-	var detach bool
-	c := apiCommand("rollback APP", "Roll back to an earlier release", exactArgs(1),
-		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
-			key := rand.Text()
-			after := eventsUntilNow(cmd.Context(), c)
-			d, err := submitWithRetry(cmd, a, func(ctx context.Context) (*starling.Deployment, error) {
-				return c.RollbackWith(ctx, args[0], o, key)
-			})
-			if err != nil {
-				return err
-			}
-			if a.json {
-				err = printWarnings(notesOf(cmd), d.Warnings)
-			} else {
-				err = write(cmd.ErrOrStderr(), view.RollbackSubmitted(d))
-			}
-			if err != nil {
-				return err
-			}
-			return follow(cmd, c, a, d, after, detach)
-		})
-	c.Flags().BoolVar(&o.SkipHooks, "skip-hooks", false, "run none of that release's hooks, on workers or on machines")
-	c.Flags().Uint64Var(&o.To, "to", 0, "release number, as starling app show lists them (default: the previous release)")
-	c.Flags().BoolVar(&detach, "detach", false, "return without waiting for the result")
-	addVerboseFlag(c)
-	return c
-}
-
 const (
 	submitTimeout = 30 * time.Second // how long a submission is repeated while no server answers
 	submitGrace   = 3 * time.Second  // how long its answer is waited for after Ctrl-C: it has the deployment's ID
@@ -224,7 +194,7 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 	}
 	merged := isMergedOutput(cmd)
 	if merged && !a.json && end.Phase == starling.PhaseSucceeded { // the summary stays last for scripts
-		cmd.PrintErr(addressesText(cmd, c, end))
+		cmd.PrintErr(closedRouteWarning(cmd, c, end) + addressesText(cmd, c, end))
 	}
 	if merged && !a.json {
 		showFailure(cmd, c, end)
@@ -246,7 +216,7 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 			return &exitError{exitFailed, text}
 		}
 		if !a.json && !merged { // on standard error, because scripts read the last line of standard output
-			cmd.PrintErr(addressesText(cmd, c, end))
+			cmd.PrintErr(closedRouteWarning(cmd, c, end) + addressesText(cmd, c, end))
 		}
 		return nil
 	case starling.PhaseCancelled:

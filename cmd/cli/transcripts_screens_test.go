@@ -31,6 +31,9 @@ func following(command string, submitted, end *starling.Deployment, more respons
 	s.responses = responses{
 		"status/leader": starling.LeaderStatus{Region: "eu"}, "POST deployments": submitted, "POST apps/shop/rollback": submitted,
 		"deployments/d-1": end, "apps/shop/endpoints": endpoints(),
+		"deployments/d-8": record(starling.PhaseSucceeded, func(d *starling.Deployment) {
+			d.Spec.Deploy.Env, d.Spec.Deploy.SecretVersions = map[string]string{"DATABASE": "postgres"}, map[string]uint64{"DB_PASSWORD": 12}
+		}),
 	}
 	maps.Copy(s.responses, more)
 	return s
@@ -54,8 +57,12 @@ func deployScreens() map[string]*commandScreen {
 		"deploy-cancelled": following(deploy, queued, record(starling.PhaseCancelled, func(d *starling.Deployment) {
 			d.Reason, d.Timings.RolloutMS, d.Fence = "cancelled by token:ops", 0, &starling.Fence{Index: 67, Lease: 61}
 		}), nil),
-		"deploy-detached":    following(deploy+" --detach", warned, queued, nil),
-		"deploy-refused":     {command: deploy},
+		"deploy-detached": following(deploy+" --detach", warned, queued, nil),
+		"deploy-refused":  {command: deploy},
+		"rollback-dry-run": {command: "rollback shop --dry-run", responses: responses{"GET apps/shop/rollback": starling.RollbackPlan{
+			App: "shop", From: newRelease, To: oldRelease, Changes: envChange, Secrets: []starling.SecretChange{{Name: "DB_PASSWORD", Old: 12, New: 9}},
+			Cancels: []string{"d-2"}, SkippedHooks: []string{"pre"}, MaxUnavailable: "25%", DeregisterDelay: starling.Duration(30 * time.Second),
+		}}},
 		"rollback-succeeded": following("rollback shop", rollback, record(starling.PhaseSucceeded, asRollback), nil),
 		"rollback-unconfirmed": following("rollback shop", rollback, record(starling.PhaseSucceeded, asRollback, func(d *starling.Deployment) {
 			d.Machines, d.UnreachableRegions, d.SkippedHooks = starling.Counts{}, []string{"eu", "us"}, []string{"pre_once"}

@@ -15,7 +15,7 @@ var (
 	newCommit, oldCommit     = strings.Repeat("ab", 20), strings.Repeat("cd", 20)
 	newArtifact, oldArtifact = starling.DigestOf([]byte("new")), starling.DigestOf([]byte("old"))
 
-	newRelease = starling.PlanRelease{Generation: starling.Generation{Epoch: 1, Sequence: 8}, Artifact: newArtifact, SHA: newCommit}
+	newRelease = starling.PlanRelease{Generation: starling.Generation{Epoch: 1, Sequence: 8}, Artifact: newArtifact, SHA: newCommit, Deployment: "d-8"}
 	oldRelease = starling.PlanRelease{Generation: starling.Generation{Epoch: 1, Sequence: 7}, Artifact: oldArtifact}
 
 	transferred = starling.Bytes{Artifact: 80e6, New: 2e6, WAN: 2e6, CacheOut: 4e6, Peer: 8e6, PeerRack: 6e6, PeerZone: 2e6, Local: 468e6}

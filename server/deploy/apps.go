@@ -168,6 +168,12 @@ func (s *Service) Rollback(ctx context.Context, actor, app string, o starling.Ro
 	if err := starling.CheckIdempotencyKey("idempotency_key", key); err != nil {
 		return nil, false, err
 	}
+	sub := s.rollbackSubmission(app, o)
+	sub.IdempotencyKey, sub.From = key, from
+	return s.submitRollback(ctx, actor, sub)
+}
+
+func (s *Service) rollbackSubmission(app string, o starling.RollbackOptions) raftfsm.Submit {
 	to := o.To
 	for _, r := range s.replica.Releases(app) { // the state knows a release by its sequence
 		if to != 0 && r.Generation.Number() == to {
@@ -175,8 +181,7 @@ func (s *Service) Rollback(ctx context.Context, actor, app string, o starling.Ro
 			break
 		}
 	}
-	sub := raftfsm.Submit{App: app, Rollback: true, RollbackTo: to, SkipHooks: o.SkipHooks, Stepwise: true, IdempotencyKey: key, From: from}
-	return s.submitRollback(ctx, actor, sub)
+	return raftfsm.Submit{App: app, Rollback: true, RollbackTo: to, SkipHooks: o.SkipHooks, AtOnce: o.AtOnce, Stepwise: true}
 }
 
 func (s *Service) Order(ctx context.Context, actor, app string, order starling.Order, o starling.OrderOptions, key string, from starling.Origin) (*starling.Deployment, bool, error) {

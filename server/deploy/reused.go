@@ -42,6 +42,8 @@ func (s *Service) reused(v raftfsm.View, d *starling.Deployment, sub *raftfsm.Su
 		e.Had, e.Asked = "a rollback with hooks", "one without"
 	case sub.Rebuild && d.CacheHit:
 		e.Had, e.Asked = "one that reused a build", "a rebuild"
+	case sub.Rollback && sub.AtOnce && !d.AtOnce && d.Spec.Deploy.DelaysStops():
+		e.Had, e.Asked = "a gradual rollback", "one of all machines at once"
 	case sub.Rollback:
 		before, ok := s.replica.FindDeployment(v, d.RollbackOf)
 		if sub.RollbackTo == 0 || !ok || before.Generation.Sequence == sub.RollbackTo {

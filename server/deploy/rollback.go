@@ -15,14 +15,10 @@ import (
 
 // submitRollback submits a rollback in the best form that all of the region's servers can apply.
 func (s *Service) submitRollback(ctx context.Context, actor string, sub raftfsm.Submit) (*starling.Deployment, bool, error) {
-	if err := s.checkRollback(s.replica.View(), &sub); err != nil {
-		return nil, false, err
-	}
-	warnings, err := s.checkRollbackFiles(ctx, s.replica.View(), &sub)
+	warnings, err := s.prepareRollback(ctx, s.replica.View(), &sub)
 	if err != nil {
 		return nil, false, err
 	}
-	warnings = append(warnings, earlierSecretWarnings(s.replica.View(), &sub)...)
 	if sub.BuildAgain != nil {
 		return s.queueRollback(ctx, actor, sub, warnings)
 	}
@@ -38,6 +34,17 @@ func (s *Service) submitRollback(ctx context.Context, actor string, sub raftfsm.
 		}
 	}
 	return withWarnings(d, warnings), created, err
+}
+
+// prepareRollback checks a rollback's secrets and files, and sets sub.BuildAgain if the files are gone.
+func (s *Service) prepareRollback(ctx context.Context, v raftfsm.View, sub *raftfsm.Submit) (warnings []string, err error) {
+	if err := s.checkRollback(v, sub); err != nil {
+		return nil, err
+	}
+	if warnings, err = s.checkRollbackFiles(ctx, v, sub); err != nil {
+		return nil, err
+	}
+	return append(warnings, earlierSecretWarnings(v, sub)...), nil
 }
 
 // earlierSecretWarnings warns if a rollback restores values that have since been replaced, such as a rotated password.

@@ -20,7 +20,7 @@ func operations() []operation {
 	return []operation{
 		{"GET", "/v1/apps", viewer}, {"POST", "/v1/apps", deployer}, {"PUT", "/v1/apps", deployer},
 		{"GET", "/v1/apps/{app}", viewer}, {"PUT", "/v1/apps/{app}", deployer},
-		{"GET", "/v1/apps/{app}/releases", viewer}, {"POST", "/v1/apps/{app}/rollback", deployer},
+		{"GET", "/v1/apps/{app}/releases", viewer}, {"POST", "/v1/apps/{app}/rollback", deployer}, {"GET", "/v1/apps/{app}/rollback", viewer},
 		{"POST", "/v1/apps/{app}/restart", deployer}, {"POST", "/v1/apps/{app}/stop", deployer}, {"POST", "/v1/apps/{app}/start", deployer}, {"POST", "/v1/apps/{app}/delete", deployer},
 		{"GET", "/v1/apps/{app}/goal", viewer},
 		{"GET", "/v1/acl/rules", operator}, {"PUT", "/v1/acl/rules", operator}, {"POST", "/v1/acl/check", viewer}, {"GET", "/v1/acl/allowed", viewer}, {"POST", "/v1/deployments/{id}/emergency", operator},

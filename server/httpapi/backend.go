@@ -92,6 +92,7 @@ type Deploy interface {
 	Submit(ctx context.Context, actor string, s starling.Submission) (*starling.Deployment, bool, error)
 	// Rollback submits the release with the given generation sequence; 0: the previous one.
 	Rollback(ctx context.Context, actor, app string, o starling.RollbackOptions, key string, from starling.Origin) (*starling.Deployment, bool, error)
+	RollbackPlan(ctx context.Context, app string, o starling.RollbackOptions) (*starling.RollbackPlan, error)
 	// Order submits that an app is restarted, stopped, started or deleted.
 	Order(ctx context.Context, actor, app string, order starling.Order, o starling.OrderOptions, key string, from starling.Origin) (*starling.Deployment, bool, error)
 	Act(ctx context.Context, actor, id string, a starling.Action, o starling.ActionOptions) (*starling.Deployment, error)

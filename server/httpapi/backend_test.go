@@ -191,6 +191,13 @@ func (b *backend) Plan(_ context.Context, req starling.PlanRequest) (*starling.P
 	return p, nil
 }
 
+func (b *backend) RollbackPlan(_ context.Context, app string, _ starling.RollbackOptions) (*starling.RollbackPlan, error) {
+	if _, ok := b.App(app); !ok {
+		return nil, noApp(app)
+	}
+	return &starling.RollbackPlan{App: app}, nil
+}
+
 func (b *backend) WithImage(d *starling.Deployment) *starling.Deployment { return d }
 
 func (b *backend) Describe(_ context.Context, d *starling.Deployment) *starling.Deployment { return d }

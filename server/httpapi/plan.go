@@ -12,6 +12,12 @@ type (
 	planAsk struct {
 		App string `path:"app"`
 	}
+	rollbackPlanRead struct {
+		App       string `path:"app"`
+		To        uint64 `query:"to" doc:"Release number; 0 selects the release before the current one"`
+		SkipHooks bool   `query:"skip_hooks" doc:"As in a rollback"`
+		AtOnce    bool   `query:"at_once" doc:"As in a rollback"`
+	}
 	planRead struct {
 		ID string `path:"id"`
 	}
@@ -28,6 +34,11 @@ func (a *api) registerPlans() {
 		role: starling.ACLViewer, place: atApplied, body: starling.PlanRequest{}, reads: true,
 		demand: needsInspect(withSource((*api).onLiveApp)),
 	}, a.plan)
+	register(a, route{
+		method: http.MethodGet, path: "/v1/apps/{app}/rollback", id: "plan-rollback", summary: "Show which release, settings and secrets a rollback would restore",
+		role: starling.ACLViewer, place: atApp,
+		demand: needsInspect((*api).onApp),
+	}, a.rollbackPlan)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/deployments/{id}/plan", id: "get-plan", summary: "Show a deployment's plan, and the hash needed to approve it",
 		role: starling.ACLViewer, place: atDeployment,
@@ -116,6 +127,14 @@ func (a *api) deploymentPlan(ctx context.Context, in *planRead) (*answer[*starli
 		return nil, err
 	}
 	return &answer[*starling.Plan]{a.State.Leader().Index, p}, nil
+}
+
+func (a *api) rollbackPlan(ctx context.Context, in *rollbackPlanRead) (*answer[*starling.RollbackPlan], error) {
+	p, err := a.Deploy.RollbackPlan(ctx, in.App, starling.RollbackOptions{To: in.To, SkipHooks: in.SkipHooks, AtOnce: in.AtOnce})
+	if err != nil {
+		return nil, err
+	}
+	return &answer[*starling.RollbackPlan]{a.State.Leader().Index, p}, nil
 }
 
 func (a *api) approve(ctx context.Context, in *planRead) (*answer[deploymentDoc], error) {

@@ -321,6 +321,7 @@ func (r *tour) steering() {
 }
 
 func (r *tour) orders() {
+	r.do(200, "GET /v1/apps/shop/rollback", "")
 	for _, order := range []string{"rollback", "restart", "stop", "start"} {
 		r.begin("POST /v1/apps/shop/"+order, "", "succeeded")
 	}

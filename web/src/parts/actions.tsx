@@ -3,12 +3,12 @@ import { useEffect, useState } from 'preact/hooks'
 import { useAllowed } from '../allowed'
 import { get, post } from '../api/http'
 import { terminal, type Deployment, type Role } from '../api/types'
-import { digest, release } from '../format'
-import { navigate } from '../route'
+import { digest } from '../format'
 import { list, put, self } from '../store'
 import { CommitOf } from './commit'
 import { Confirm } from './dialog'
 import { PlanFacts, type Plan } from './plan'
+import { RollBack } from './rollback'
 import { nextStep } from './waves'
 
 const order: Role[] = ['viewer', 'deployer', 'approver', 'operator']
@@ -100,20 +100,5 @@ export function Actions({ d }: { d: Deployment }) {
       )}
       {back && <RollBack app={d.app} close={() => setBack(false)} />}
     </div>
-  )
-}
-
-/** Asks, and deploys an earlier release again; to is its sequence, the one before the present unless given. */
-export function RollBack({ app, to, children, close }: { app: string; to?: number; children?: ComponentChildren; close(): void }) {
-  return (
-    <Confirm title={`Roll ${app} back?`} confirm="Roll back" danger close={close}
-      act={async () => {
-        const d = await post<Deployment>(`/v1/apps/${app}/rollback`, to ? { to } : {})
-        put([d])
-        navigate(`/deployments/${d.id}`)
-      }}>
-      <p>{to ? <>Release <b class="num">{release({ sequence: to })}</b> of <b>{app}</b> is redeployed.</> : <>The previous release of <b>{app}</b> is redeployed.</>} Machines that still have it download nothing.</p>
-      {children}
-    </Confirm>
   )
 }

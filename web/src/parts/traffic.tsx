@@ -47,6 +47,7 @@ export function Traffic({ a }: { a: AppStatus }): VNode | null {
   return (
     <Panel title="Traffic" class="metrics traffic">
       <Table of={[{ name: '', traffic: a.traffic }]} />
+      {a.traffic.releases.map((r) => r.closed_route && <p key={r.deployment} class="metric warn">A route that worked before <span class="mono">{r.deployment}</span> now refuses all its visitors ({count(r.closed_route)} or more in the last minute).</p>)}
       {a.traffic.unheard && <p class="metric warn">No data from unreachable regions: {a.traffic.unheard.join(', ')}.</p>}
       {until && Date.parse(until) > now.value && <p class="metric"><span class="mono">{a.release?.id}</span> is watched until {day(until)}, and is rolled back if it fails.</p>}
       {a.regions.length > 1 && <details><summary class="metric">By region</summary><Table of={a.regions} /></details>}

@@ -1,0 +1,94 @@
+package cli
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"net/http"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
+	"github.com/starlingdeploy/starling/internal/rollbackdiff"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+func rollbackCommand() *cobra.Command {
+	var o starling.RollbackOptions
+	var detach, dryRun bool
+	c := apiCommand("rollback APP", "Roll back to an earlier release", exactArgs(1),
+		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
+			if dryRun {
+				return showRollbackPlan(cmd, c, a, args[0], o)
+			}
+			key := rand.Text()
+			after := eventsUntilNow(cmd.Context(), c)
+			d, err := submitWithRetry(cmd, a, func(ctx context.Context) (*starling.Deployment, error) {
+				return submitRollback(ctx, c, args[0], o, key)
+			})
+			if err != nil {
+				return err
+			}
+			if a.json {
+				err = printWarnings(notesOf(cmd), d.Warnings)
+			} else {
+				err = write(cmd.ErrOrStderr(), view.RollbackSubmitted(d)+restoredText(cmd, c, d))
+			}
+			if err != nil {
+				return err
+			}
+			return follow(cmd, c, a, d, after, detach)
+		})
+	f := c.Flags()
+	f.BoolVar(&o.SkipHooks, "skip-hooks", false, "run none of that release's hooks, on workers or on machines")
+	f.Uint64Var(&o.To, "to", 0, "release number, as starling app show lists them (default: the previous release)")
+	f.BoolVar(&o.AtOnce, "at-once", false, "switch all machines together, ignoring max_unavailable and deregister_delay")
+	f.BoolVar(&dryRun, "dry-run", false, "show which release, settings and secrets would be restored, and change nothing")
+	f.BoolVar(&detach, "detach", false, "return without waiting for the result")
+	addVerboseFlag(c)
+	return c
+}
+
+// submitRollback omits AtOnce if the server does not know it, because a rollback is too urgent to fail for that.
+func submitRollback(ctx context.Context, c *client.Client, app string, o starling.RollbackOptions, key string) (*starling.Deployment, error) {
+	d, err := c.RollbackWith(ctx, app, o, key)
+	if !refusesField(err, "at_once") {
+		return d, err
+	}
+	o.AtOnce = false
+	if d, err = c.RollbackWith(ctx, app, o, key); err == nil {
+		d.Warnings = append(d.Warnings, "the server is too old for --at-once, so the rollback was submitted without it")
+	}
+	return d, err
+}
+
+func showRollbackPlan(cmd *cobra.Command, c *client.Client, a *apiFlags, app string, o starling.RollbackOptions) error {
+	p, err := c.RollbackPlan(cmd.Context(), app, o)
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Status == http.StatusMethodNotAllowed {
+		return starling.Advise(errors.New("the servers are too old for rollback --dry-run: nothing was changed"),
+			"upgrade them, or run starling history %s, which lists the settings that each deployment changed", app)
+	}
+	if err != nil {
+		return err
+	}
+	if a.json {
+		return printJSON(cmd.OutOrStdout(), p)
+	}
+	return errors.Join(show(cmd, outputStyle(cmd).RollbackPlan(p)), printWarnings(notesOf(cmd), p.Warnings))
+}
+
+// restoredText tells a terminal what a rollback restores. It follows the submission, so it cannot delay or prevent that.
+func restoredText(cmd *cobra.Command, c *client.Client, d *starling.Deployment) string {
+	style := styleOf(cmd.ErrOrStderr())
+	if !style.Terminal || d.Rollback == nil {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), adviceTimeout)
+	defer cancel()
+	from, err := c.Deployment(ctx, d.Rollback.From.Deployment)
+	if err != nil {
+		return view.Warnings([]string{"cannot show which settings and secrets go back: " + err.Error()})
+	}
+	return style.Restored(rollbackdiff.Settings(from, d), rollbackdiff.Secrets(from, d))
+}

@@ -1,0 +1,47 @@
+package deploy
+
+import (
+	"context"
+
+	"github.com/starlingdeploy/starling/internal/rollbackdiff"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// RollbackPlan implements httpapi.Deploy. It changes nothing, and fails if the release or its files are missing.
+func (s *Service) RollbackPlan(ctx context.Context, app string, o starling.RollbackOptions) (*starling.RollbackPlan, error) {
+	v, sub := s.replica.View(), s.rollbackSubmission(app, o)
+	d, err := v.PlanRollback(&sub)
+	if err != nil {
+		return nil, err
+	}
+	warnings, err := s.prepareRollback(ctx, v, &sub)
+	if err != nil {
+		return nil, err
+	}
+	from := s.replacedBy(v, d)
+	p := &starling.RollbackPlan{
+		App: app, From: d.Rollback.From, To: d.Rollback.To, SkippedHooks: d.SkippedHooks, Warnings: warnings,
+		Changes: rollbackdiff.Settings(from, d), Secrets: rollbackdiff.Secrets(from, d),
+	}
+	if !o.AtOnce {
+		p.MaxUnavailable, p.DeregisterDelay = d.Spec.Deploy.Strategy.MaxUnavailable, d.Spec.Deploy.DeregisterDelay
+	}
+	active := v.ActiveOf(app)
+	for _, other := range active[:min(len(active), starling.MaxCancelledListed)] {
+		p.Cancels = append(p.Cancels, other.ID)
+	}
+	return p, nil
+}
+
+// replacedBy returns the deployment that a rollback replaces. If its record was pruned, only the release's settings are set.
+func (s *Service) replacedBy(v raftfsm.View, rollback *starling.Deployment) *starling.Deployment {
+	if d, ok := s.replica.FindDeployment(v, rollback.Rollback.From.Deployment); ok {
+		return d
+	}
+	pruned := new(starling.Deployment)
+	if rel, ok := v.Release(rollback.App); ok {
+		pruned.Spec.Deploy = rel.Deploy
+	}
+	return pruned
+}
