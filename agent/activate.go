@@ -50,6 +50,7 @@ func (o *operator) changeOver(life, ctx, rollbackDue context.Context, goal *star
 	patient, cancel := untilRollback(life, rollbackDue)
 	defer cancel()
 	a.spec.Life, a.spec.Patience, a.started = life, patient, true
+	remarkOnChecks(ctx, a.spec, o.remark)
 	o.boundOutput(goal)
 	if was.svc != nil {
 		svc, err := a.replace(ctx)

@@ -287,6 +287,7 @@ func (a *Agent) app(name string) *app {
 			StandbyWithoutCheck: a.conf.standbyWithoutCheck, AccessLog: p.ops.writeAccessLog}),
 		notify:  func() { a.run.post(serviceChanged{p: p}) },
 		crashed: p.noteCrash,
+		remark:  p.postRemark,
 		serves:  func(g *starling.Goal, c driver.Conditions) { a.run.post(servingChanged{p: p, goal: g, conditions: c}) },
 		gone:    func(rel *release, d starling.Digest) { a.run.post(releaseGone{p: p, rel: rel, artifact: d}) },
 		mender: &mender{node: &a.conf.Node, members: a.conf.Members, blobs: a.swarm.blobs, catalog: a.catalog,

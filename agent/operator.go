@@ -56,6 +56,7 @@ type operator struct {
 	notify    func()                                  // a service's status has changed
 	crashed   func(*starling.Goal)                    // an accepted release has exited unexpectedly
 	serves    func(*starling.Goal, driver.Conditions) // reports which release has the clients; nil arguments: the running one is about to stop
+	remark    func(starling.Cause, string)            // see app.postRemark
 	mender    *mender
 	repairing sync.Mutex // held while a release is verified before a restart
 	keeper    []string   // see Config.Keeper
