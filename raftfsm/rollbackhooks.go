@@ -58,12 +58,9 @@ func (r reader) withOriginalHooks(app string, original starling.Generation, s st
 // RollbackSpec returns the spec that a rollback would deploy now, without the hooks that it skips. It returns false if
 // the rollback would be refused.
 func (v View) RollbackSpec(p *Submit) (starling.DeploySpec, bool) {
-	app, ok := v.App(p.App)
-	if !ok {
+	d, err := v.PlanRollback(p)
+	if err != nil {
 		return starling.DeploySpec{}, false
 	}
-	t, d, preempting := tx{reader: v.reader, meta: v.meta}, starling.Deployment{App: p.App, Spec: *app}, *p
-	t.meta.Level, preempting.Preempt = Level, true
-	err := t.submitRollback(&d, &preempting)
-	return d.Spec.Deploy, err == nil
+	return d.Spec.Deploy, true
 }

@@ -133,7 +133,7 @@ func (s site) serve(rng *rand.Rand, machines []*siteMachine, paths []string, now
 	ask := func(m *siteMachine, path string) (accepted bool) {
 		name, answer := release(m)
 		result, latency := answer(path, now.Sub(m.switchedAt))
-		m.routes.Count(&m.unread, name, Request{RouteOf("GET", path), path == probePath, result, time.Duration(float64(latency) * (0.8 + 0.4*rng.Float64()))})
+		m.routes.Count(&m.unread, name, Request{Route: RouteOf("GET", path), Probe: path == probePath, Result: result, Latency: time.Duration(float64(latency) * (0.8 + 0.4*rng.Float64()))})
 		if path == probePath {
 			if m.unread.LoggedProbes++; result == Failed || result == TimedOut {
 				m.unread.LoggedProbeErrors++

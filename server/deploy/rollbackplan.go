@@ -11,11 +11,11 @@ import (
 // RollbackPlan implements httpapi.Deploy. It changes nothing, and fails if the release or its files are missing.
 func (s *Service) RollbackPlan(ctx context.Context, app string, o starling.RollbackOptions) (*starling.RollbackPlan, error) {
 	v, sub := s.replica.View(), s.rollbackSubmission(app, o)
-	d, err := v.PlanRollback(&sub)
+	warnings, err := s.prepareRollback(ctx, v, &sub)
 	if err != nil {
 		return nil, err
 	}
-	warnings, err := s.prepareRollback(ctx, v, &sub)
+	d, err := v.PlanRollback(&sub)
 	if err != nil {
 		return nil, err
 	}
