@@ -16,6 +16,7 @@ import (
 
 	"github.com/starlingdeploy/starling/bench/faults"
 	"github.com/starlingdeploy/starling/bench/lab"
+	"github.com/starlingdeploy/starling/bench/load/serving"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -77,6 +78,9 @@ func (c *config) runLocal(ctx context.Context, tell trial.Progress) (out *trial.
 	tell.Tell("starting the cluster", 0, 0, "")
 	if err := l.createWorld(dir); err != nil {
 		return nil, err
+	}
+	if c.serves {
+		return serving.Run(ctx, c.serving, l.world, l.hosts, tell)
 	}
 	if err := l.start(ctx); err != nil {
 		return nil, err
@@ -142,7 +146,7 @@ func (l *local) measure(ctx context.Context, tell trial.Progress, res *result) (
 
 // createWorld gives each process its own namespaces and disk, if it can.
 func (l *local) createWorld(dir string) (err error) {
-	size := l.cfg.size
+	size := l.cfg.worldSize()
 	var hosts []world.Host
 	if lab.Isolated() {
 		if l.lab, err = lab.Up(size.Regions*(size.Servers+size.Caches+size.Workers) + size.Machines); err != nil {

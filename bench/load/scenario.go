@@ -3,6 +3,7 @@
 // plan.go, faultplan.go, judge.go and result.go are pure. scenario.go has the parameters. driver.go runs the steps, with one
 // goroutine for each step in progress and for each of its deployments, and apps.go defines what they deploy. remote.go uses
 // an existing cluster. local.go starts one, with the repositories of git.go, the faults of inject.go and the observations of truth.go.
+// With the flags of servingflags.go, package serving uses the local cluster instead.
 package load
 
 import (
@@ -17,6 +18,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/starlingdeploy/starling/bench/load/serving"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/world"
@@ -38,6 +40,10 @@ type config struct {
 	brokenShare      float64
 	faultTime        time.Duration
 	keep             bool
+
+	serves  bool
+	churn   string
+	serving serving.Config
 }
 
 // Independent random streams of one seed.
@@ -62,9 +68,14 @@ Outcomes are then those that the API reports.
 
 Without --addr it starts real processes, breaks and repairs machines, workers and caches, disconnects
 one region for a while, and checks each outcome against the machines' files and processes.
-It needs git. Disk and network faults also need root, iproute2 and unshare.`
+It needs git. Disk and network faults also need root, iproute2 and unshare.
+
+With --serving it runs HTTP apps with the settings of starling init, sends them visitors through a
+balancer, and rolls back at random moments. With --churn, machines also reboot, join, return and are
+drained. It needs root, iproute2 and unshare, and --timeout defaults to 6m.`
 	s.Verifies = true
 	c.flags(s.Params)
+	c.servingFlags(s.Params)
 	s.Metrics = []trial.Metric{
 		{Name: "good_shipped", Unit: "commits", Better: trial.Higher, Help: "good commits that reached every working target"},
 		{Name: "good", Unit: "commits", Help: "good commits that were submitted"},
@@ -74,13 +85,20 @@ It needs git. Disk and network faults also need root, iproute2 and unshare.`
 		{Name: "p95_ratio", Unit: "times", Better: trial.Lower, Help: "p95 of good commits over that without faults"},
 		{Name: "latency_s.*.p95", Unit: "s", Better: trial.Lower, Help: "from the first attempt to submit until the end"},
 		{Name: "phases_s.*.p95", Unit: "s", Better: trial.Lower, Help: "time of good commits in each phase"},
+		{Name: "good_reverted", Unit: "releases", Better: trial.Lower, Help: "with --serving: good releases that failed, or that a watch rolled back"},
+		{Name: "requests", Unit: "requests", Help: "with --serving: that visitors sent"},
+		{Name: "requests_failed_without_cause", Unit: "requests", Better: trial.Lower, Help: "with --serving: that no bad release or injected fault explains"},
+		{Name: "max_unavailable_exceeded", Unit: "stops", Better: trial.Lower, Help: "with --serving: that left too many of an app's machines stopped"},
 	}
 	s.Check = func() error {
 		if c.addr != "" || s.Params.Changed("addr") {
-			return cmp.Or(refuse(s.Params, "cannot be used with --addr", "regions", "machines", "slots", "broken", "fault-time", "keep", "starling"), c.checkRemote(), c.checkLoad())
+			return cmp.Or(refuse(s.Params, "cannot be used with --addr", "regions", "machines", "slots", "broken", "fault-time", "keep", "starling", "serving"),
+				c.checkRemote(), c.checkLoad(), c.checkServing(s.Params))
 		}
-		s.Hosts = trial.HostsIfPossible
-		return cmp.Or(refuse(s.Params, "needs --addr", "token", "ca-cert", "targets", "git", "ref"), c.checkLocal(), c.checkLoad())
+		if s.Hosts = trial.HostsIfPossible; c.serves {
+			s.Hosts = trial.HostsNeeded
+		}
+		return cmp.Or(refuse(s.Params, "needs --addr", "token", "ca-cert", "targets", "git", "ref"), c.checkLocal(), c.checkLoad(), c.checkServing(s.Params))
 	}
 	s.Limit = func() time.Duration { return 0 } // every stage is bounded, so that a slow run still has a report
 	s.Run = func(ctx context.Context, tell trial.Progress) (*trial.Outcome, error) {
@@ -156,11 +174,19 @@ func (c *config) checkRemote() error {
 	return err
 }
 
-func (c *config) checkLocal() error {
-	number, isPercent := strings.CutSuffix(c.broken, "%")
+func parsePercent(name, text string) (float64, error) {
+	number, isPercent := strings.CutSuffix(text, "%")
 	percent, err := strconv.ParseFloat(number, 64)
 	if err != nil || !isPercent && percent != 0 {
-		return starling.Invalidf("broken", "%.40q is not a percentage such as 5%%", c.broken)
+		return 0, starling.Invalidf(name, "%.40q is not a percentage such as 5%%", text)
+	}
+	return percent, nil
+}
+
+func (c *config) checkLocal() error {
+	percent, err := parsePercent("broken", c.broken)
+	if err != nil {
+		return err
 	}
 	c.brokenShare = percent / 100
 	for _, path := range []*string{&c.bin, &c.dir} {

@@ -19,6 +19,8 @@ func TestLoadRefusesBadInput(t *testing.T) {
 		"--targets a==b": "needs --addr", "--addr= --targets a==b": "is empty", "--addr URL": "targets", "--addr URL --targets a": "targets",
 		"--addr URL --targets a==b --broken 5%": "cannot be used", "--broken 0.05": "percentage", "--broken NaN%": "broken", "--broken 90%": "broken",
 		"--machines 0": "machines", "--regions 11": "regions", "--apps 0": "apps", "--deployments 0": "deployments", "--prefix A": "prefix", "--rate -1": "rate",
+		"--churn 5%": "needs --serving", "--serving --churn 5": "percentage", "--serving --churn NaN%": "churn", "--serving --machines 5": "each region",
+		"--serving --broken 5%": "cannot be used", "--serving --addr URL --targets a==b": "cannot be used", "--serving --request-rate 0": "request-rate",
 	} {
 		if _, err := do(t, strings.Fields("load "+strings.ReplaceAll(args, "URL", server.URL))...); !isUsage(err) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", args, err)

@@ -20,6 +20,7 @@ import (
 	"github.com/starlingdeploy/starling/bench/faults"
 	"github.com/starlingdeploy/starling/bench/fullcell"
 	"github.com/starlingdeploy/starling/bench/load"
+	"github.com/starlingdeploy/starling/bench/load/testapp"
 	"github.com/starlingdeploy/starling/bench/soak"
 	"github.com/starlingdeploy/starling/bench/trial"
 	updatebench "github.com/starlingdeploy/starling/bench/update"
@@ -60,7 +61,7 @@ scenarios with repeats. Results can be kept, compared and drawn.`,
 	for _, s := range scenarios.All() {
 		root.AddCommand(newScenario(s, m))
 	}
-	root.AddCommand(newList(scenarios), newRun(scenarios, m), newCompare(), newReport(), newExecTrapped(), newAnswer(), newCellChild())
+	root.AddCommand(newList(scenarios), newRun(scenarios, m), newCompare(), newReport(), newExecTrapped(), newAnswer(), newCellChild(), newLoadApp())
 	return root
 }
 
@@ -80,6 +81,11 @@ func registry(m *meter) trial.Registry {
 
 func newCellChild() *cobra.Command {
 	return &cobra.Command{Use: fullcell.ChildCommand, Hidden: true, Args: exactly(1), RunE: func(_ *cobra.Command, args []string) error { return fullcell.Child(args[0]) }}
+}
+
+// newLoadApp is the program that "load --serving" deploys.
+func newLoadApp() *cobra.Command {
+	return &cobra.Command{Use: testapp.Command, Hidden: true, Args: exactly(1), RunE: func(cmd *cobra.Command, args []string) error { return testapp.Run(cmd.Context(), args[0]) }}
 }
 
 // newExecTrapped starts a process of a chaos run.
