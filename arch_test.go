@@ -35,6 +35,7 @@ var floors = map[string]int{
 	"internal/buildinputs":   1,
 	"internal/filetime":      1,
 	"internal/basestore":     1,
+	"internal/blame":         1,
 	"internal/traffic":       1,
 	"raftfsm":                1,
 	"swarm":                  1,
@@ -340,7 +341,7 @@ func TestNoClockInPureCores(t *testing.T) {
 
 // An allowlist also excludes indirect I/O, locks and randomness.
 func TestMachineCoreImportsOnlyPurePackages(t *testing.T) {
-	core := []string{module + "/agent/appstate", module + "/agent/diagnosis"}
+	core := []string{module + "/agent/appstate", module + "/agent/diagnosis", module + "/internal/blame"}
 	allowed := slices.Concat(core, []string{"cmp", "maps", "math", "slices", "time", module + "/pkg/starling"})
 	out, err := exec.Command("go", append([]string{"list", "-f", `{{join .Imports " "}}`}, core...)...).Output()
 	if err != nil {

@@ -124,7 +124,7 @@ func isOutcome(was, is *starling.MachineReport) bool {
 
 func sameState(a, b *starling.MachineReport) bool {
 	return a.Generation == b.Generation && a.State == b.State && a.Running == b.Running && a.Reason == b.Reason && a.Ailing == b.Ailing && a.ProxyErrorText == b.ProxyErrorText && a.Serves.Equal(b.Serves) &&
-		a.Fault == b.Fault && a.FaultAfterStart == b.FaultAfterStart && a.Remark == b.Remark && a.Cause == b.Cause && a.Previous == b.Previous &&
+		a.Fault == b.Fault && a.FaultAfterStart == b.FaultAfterStart && a.Remark == b.Remark && a.Cause == b.Cause && a.Previous == b.Previous && a.Stability == b.Stability &&
 		a.RunningDeployment == b.RunningDeployment && slices.Equal(a.Kept, b.Kept) && slices.Equal(a.Distrusted, b.Distrusted)
 }
 

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"github.com/starlingdeploy/starling/agent/applog"
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -40,6 +41,7 @@ func (p *app) noteCrash(g *starling.Goal) {
 	p.a.crashes.add(p.name, 1)
 	if !p.a.hostStopping.Load() { // at a shutdown, the init system may stop the app first
 		p.ops.native.Crashed(g)
+		p.a.run.post(effectDone{p: p, answer: appstate.Crashed{Goal: g}})
 	}
 }
 

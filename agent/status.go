@@ -10,7 +10,7 @@ var healthOf = map[driver.Condition]appstate.Health{driver.Up: appstate.Up, driv
 
 // observe gives the state the current measurements.
 func (p *app) observe() {
-	o := appstate.Observation{Disk: p.a.diskFault}
+	o := appstate.Observation{Disk: p.a.diskFault, HostStopping: p.a.hostStopping.Load()}
 	conditions := p.now.conditions()
 	if p.op != nil {
 		conditions = p.reach.conditions
@@ -35,6 +35,7 @@ func (p *app) publish() {
 		p.observe()
 	}
 	m, kind := p.state.Status()
+	p.ops.native.Requests().SetStarting(p.state.Starting())
 	m.Reason = starling.Clip(p.ops.vault.Mask(m.Reason), starling.MaxReasonBytes)
 	switch kind {
 	case appstate.KeepReport:
@@ -56,7 +57,9 @@ func (p *app) addMeasurements(m *starling.MachineReport) {
 	g := p.state.Record().Goal
 	m.Bytes, m.Distrusted, m.Serves, m.User = p.bytes, p.a.swarm.accused.list(), p.serving(), p.a.runsApps
 	m.ProxyErrors, m.ProxyErrorText = p.ops.native.ProxyErrors()
-	m.Traffic = p.ops.native.Requests().Report()
+	if !p.state.Starting() || g.Deploy.Strategy.Traffic == nil { // otherwise its visitors would seem to have left the release
+		m.Traffic = p.ops.native.Requests().Report()
+	}
 	rel := p.releases[g.Artifact]
 	if d := p.download; d != nil && d.artifact == g.Artifact {
 		rel, m.Bytes = d.rel, d.bytes

@@ -125,4 +125,6 @@ type Observation struct {
 	Cause    starling.Cause // the code of Remark, if any
 	Disk     starling.NodeFault
 	Download *Problem // of the last attempt, which the download retries itself
+
+	HostStopping bool // the machine is shutting down, which may stop the app first
 }

@@ -14,6 +14,9 @@ const (
 	repairPauseMax = 10 * time.Minute
 )
 
+// secondTrialPause gives the servers time to revert a bad release first.
+const secondTrialPause = 2 * time.Minute
+
 // attempts is what the machine has learned from trying the goal's generation.
 type attempts struct {
 	history  diagnosis.History
@@ -66,9 +69,19 @@ func (s *State) diagnose(g *starling.Goal, e Switched) *Failure {
 		f.Retry = false // nothing would show a repair, and each attempt would interrupt an older release that works
 	}
 	pause := max(s.attempts.pause, repairPauseMin)
+	if f.Fault == "" && e.Started && s.deservesSecondTrial() {
+		f.Retry, pause = true, secondTrialPause
+	}
 	jitter := float64(starling.RankOf(s.node.Name, g.Deployment)) / float64(starling.CutoffAll.Limit()) / 2
 	s.attempts.retryAt = s.now.Add(time.Duration(float64(pause) * (1 - jitter)))
 	return f
+}
+
+// deservesSecondTrial reports whether a deployment may succeed although its first trial has failed here, perhaps by chance.
+// The machine would otherwise keep the previous release until the next deployment.
+func (s *State) deservesSecondTrial() bool {
+	g := s.rec.Goal
+	return g.Deploy.Strategy.MaxFailed == starling.MaxFailedAuto && g.Deploy.Strategy.AutoRevert && s.attempts.pause == 0
 }
 
 // apply tries the goal again if the machine was at fault, and no longer appears to be.

@@ -3,6 +3,7 @@ package appstate
 import (
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -47,6 +48,7 @@ type State struct {
 	image        imageCheck
 	removing     map[starling.Digest]bool
 	attempts     attempts
+	history      blame.History
 	timerSet     bool
 
 	now     time.Time
@@ -78,6 +80,9 @@ func (s *State) Step(now time.Time, ev Event) []Effect {
 	if ev.apply(s) {
 		s.reconcile()
 		s.save()
+		s.updateHistory()
+		s.emit(Publish{})
+	} else if s.updateHistory() && s.Managed() {
 		s.emit(Publish{})
 	}
 	effects := s.effects

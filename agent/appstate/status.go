@@ -20,6 +20,7 @@ const (
 
 // Status returns the machine's report. The caller adds its measurements, and masks and clips the reason.
 func (s *State) Status() (starling.MachineReport, ReportKind) {
+	s.updateHistory() // the observation may be newer than the last step
 	kind := s.reportKind()
 	if kind == KeepReport || kind == DropReport {
 		return starling.MachineReport{}, kind
@@ -47,6 +48,7 @@ func (s *State) Status() (starling.MachineReport, ReportKind) {
 		m.Cause = s.progressCause()
 		s.flagUnhealthy(&m)
 		s.flagFault(&m)
+		s.history.Qualify(&m)
 	}
 	m.App, m.Generation = g.App, g.Generation
 	return m, kind

@@ -144,7 +144,7 @@ func (b *Board) Tend(ctx context.Context, p healthProbe) {
 		case err != nil:
 			b.SetDown(err)
 		case rest > 0:
-			b.Set(Down, "it is running again, but "+recentCrashes)
+			b.set(Down, "it is running again, but "+recentCrashes, starling.CauseRecovering)
 		default:
 			b.Set(Up, Join(recentCrashes, p.Remark()))
 			continue

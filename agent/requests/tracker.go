@@ -50,6 +50,9 @@ type Tracker struct {
 
 	changedAt time.Time // of goal or serving
 	reportDue time.Time
+
+	start     start
+	countedAt time.Time
 }
 
 // New returns a tracker that does nothing until Serve.
@@ -87,7 +90,7 @@ func rejects(goal, serving *starling.Goal) bool {
 func (t *Tracker) Crashed(release *starling.Goal) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.serving != nil {
+	if t.serving != nil && !t.start.active {
 		t.crashed[release.Generation] = true
 		t.publish(time.Now())
 	}
@@ -204,7 +207,8 @@ func (t *Tracker) count(release *starling.Goal, answers []*proxy.Traffic, asked,
 		t.meter.RestoreBefore(t.stored.Of(release.Deployment))
 		t.meter.Add(release.Deployment, inherited, now.Add(-starling.RecentTraffic))
 	}
-	t.meter.Add(release.Deployment, own, now)
+	t.meter.Add(release.Deployment, t.start.evidence(own, t.countedAt, release), now)
+	t.countedAt = now
 	t.keepTotal(release.Deployment)
 	t.addTotal(release.Deployment, ownTotal)
 }

@@ -120,6 +120,9 @@ func (t *Tally) countFaults(a *appTally, now time.Time) {
 			}
 			continue
 		}
+		if own, sum := m.entry.report.Stability, &a.merged.Stability; state != "" && !m.leaving { // its fault decides whether it is awaited
+			sum.Interrupted, sum.Starting = sum.Interrupted-own.Interrupted, sum.Starting-own.Starting
+		}
 		failed := state == starling.MachineFailed
 		group.Machines, group.Down, group.Names = 1, oneIf(failed && m.entry.report.Ailing), []string{m.entry.node}
 		switch due := oneIf(m.due || failed); {

@@ -65,7 +65,7 @@ func (b *Brain) ownReports(reports []starling.MachineReport) {
 // onlyProgress reports whether next differs from old in nothing but the numbers of a fetch or of requests.
 func onlyProgress(old starling.MachineReport, next *starling.MachineReport) bool {
 	old.ChunksDone, old.Bytes, old.FetchMS, old.Bound = next.ChunksDone, next.Bytes, next.FetchMS, next.Bound
-	old.Traffic = next.Traffic
+	old.Traffic, old.Stability.Recent.Seconds = next.Traffic, next.Stability.Recent.Seconds
 	return sameReport(&old, next)
 }
 
@@ -73,7 +73,7 @@ func sameReport(a, b *starling.MachineReport) bool {
 	return a.Generation == b.Generation && a.State == b.State && a.Running == b.Running && a.ChunksDone == b.ChunksDone &&
 		a.ChunksTotal == b.ChunksTotal && a.Bytes == b.Bytes && a.Reason == b.Reason && a.Ailing == b.Ailing && a.FetchMS == b.FetchMS && a.Bound == b.Bound && a.Serves.Equal(b.Serves) &&
 		a.RunningDeployment == b.RunningDeployment && a.RunningRestart == b.RunningRestart && reflect.DeepEqual(a.Traffic, b.Traffic) &&
-		a.Fault == b.Fault && a.FaultAfterStart == b.FaultAfterStart && a.Remark == b.Remark && a.Cause == b.Cause && a.Previous == b.Previous &&
+		a.Fault == b.Fault && a.FaultAfterStart == b.FaultAfterStart && a.Remark == b.Remark && a.Cause == b.Cause && a.Previous == b.Previous && a.Stability == b.Stability &&
 		a.ProxyErrors == b.ProxyErrors && a.ProxyErrorText == b.ProxyErrorText && a.Leaving == b.Leaving && a.User == b.User && a.RankLimits == b.RankLimits && slices.Equal(a.Kept, b.Kept) && slices.Equal(a.Distrusted, b.Distrusted)
 }
 

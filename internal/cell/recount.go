@@ -85,7 +85,7 @@ func (m target) catchingUp(g *starling.Goal) bool {
 func (a *appTally) lastKnown(slots map[string]int) (last rpc.LastKnown) {
 	for _, e := range a.dead {
 		slot, ok := slots[e.node]
-		if !ok || e.report.Generation != a.goal.Generation {
+		if !ok || e.report.Generation != a.goal.Generation || e.report.Stability.Inconclusive > 0 {
 			continue
 		}
 		switch e.report.State {
@@ -103,6 +103,7 @@ func (a *appTally) lastKnown(slots map[string]int) (last rpc.LastKnown) {
 // count adds one machine's state.
 func count(out *rpc.CellApp, due bool, region string, r *starling.MachineReport) {
 	c := &out.Counts
+	out.Stability = out.Stability.Add(r.Stability)
 	if r.Ailing && r.State != starling.MachineFailed {
 		sample := sampleOf(region, r)
 		if r.Fault == starling.FaultPreviousRelease {

@@ -180,7 +180,7 @@ func (t *Tally) record(r starling.MachineReport, seq uint64, at time.Time) (Chan
 	switch {
 	case old.State != r.State || old.Generation != r.Generation || old.Leaving != r.Leaving || old.Ailing != r.Ailing || !old.Serves.Equal(r.Serves) || !slices.Equal(old.Distrusted, r.Distrusted):
 		change = State
-	case old.Running != r.Running || old.RunningDeployment != r.RunningDeployment || old.Fault != r.Fault:
+	case old.Running != r.Running || old.RunningDeployment != r.RunningDeployment || old.Fault != r.Fault || old.Stability.Recent.Crashes != r.Stability.Recent.Crashes:
 		change = State
 	case !sameReport(old, &r):
 		change = Numbers
@@ -231,6 +231,7 @@ func clean(r *starling.MachineReport) {
 	r.ProxyErrorText = starling.Clip(r.ProxyErrorText, starling.MaxReasonBytes)
 	r.Serves, r.Traffic = r.Serves.Plain(), r.Traffic.Checked(1)
 	r.RunningDeployment = starling.Clip(r.RunningDeployment, maxDeploymentIDBytes)
+	r.Stability = r.Stability.Checked(1)
 	r.User = starling.Clip(r.User, maxUserBytes)
 	if !r.Fault.Known() {
 		r.Fault = ""

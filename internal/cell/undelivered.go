@@ -93,6 +93,7 @@ func (t *Tally) addUndelivered(a *appTally) {
 				Node: e.node, Region: t.region, Cause: starling.CauseUnreported,
 				Reason: "its state is unknown, because its reports do not reach " + t.speaker + ": open the QUIC port (UDP) between them",
 			}
+			a.merged.Stability.Excused++
 			a.merged.Ailing = a.merged.Ailing.Add(&starling.Ailing{Machines: 1, Samples: []starling.FailureSample{sample}})
 		}
 	}

@@ -246,6 +246,8 @@ type CellApp struct {
 	// Faults and Awaited are as in starling.RegionReport.
 	Faults  []starling.FaultGroup `json:"faults,omitempty"`
 	Awaited []string              `json:"awaited,omitempty"`
+
+	Stability starling.Stability `json:"stability,omitzero"`
 }
 
 // CellReportResponse tells a cell's speaker what it cannot know.

@@ -55,6 +55,8 @@ type Ailment struct {
 	Samples    []FailureSample `json:"samples,omitempty"` // some of the machines, with the reason
 	// Rollback is the command that restores the previous release. It is empty if there is none, during a busy warm-up, or while a rollback or revert is in progress.
 	Rollback string `json:"rollback,omitempty"`
+	// Excused says that these machines do not count against the release, for example because they are starting. Rollback is then empty.
+	Excused bool `json:"excused,omitempty"`
 	// Reverting says that Deployment has been withdrawn, and that its machines are returning to the previous release.
 	Reverting bool `json:"reverting,omitempty"`
 	// Privacy is set only between regions, for a private app. They use it to check that they agree on its permissions.

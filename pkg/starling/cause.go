@@ -28,6 +28,8 @@ const (
 const (
 	CauseCheckTimeout Cause = "check_timeout" // a health check timed out, so the process may only be busy
 	CauseUnreported   Cause = "unreported"    // its reports do not reach its cell's speaker
+	CauseStarting     Cause = "starting"      // the release is within the time that it may take to start
+	CauseRecovering   Cause = "recovering"    // it passes its check, but has crashed too recently to be healthy
 )
 
 // EndCause returns why d failed or was cancelled, or "" if that has no code.

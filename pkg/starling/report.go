@@ -60,6 +60,8 @@ type MachineReport struct {
 	// Cause is the code of Reason. Previous says that Reason names a problem of the release that the goal has yet to replace.
 	Cause    Cause `json:"cause,omitempty"`
 	Previous bool  `json:"previous,omitempty"`
+
+	Stability Stability `json:"stability,omitzero"`
 }
 
 // Bounds of what a merged report names.
@@ -189,4 +191,6 @@ type RegionReport struct {
 
 	Faults  []FaultGroup `json:"faults,omitempty"`
 	Awaited []string     `json:"awaited,omitempty"` // the first machines that have yet to do what the goal asks
+
+	Stability Stability `json:"stability,omitzero"`
 }

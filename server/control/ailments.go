@@ -41,12 +41,14 @@ func (r *LeaderState) OwnAilments(v raftfsm.View, now time.Time) []starling.Ailm
 		if d, ok := v.Deployment(g.Deployment); fleet.Counts.Failed > 0 && (!ok || d.Phase.Terminal()) {
 			sick = sick.Add(&starling.Ailing{Machines: fleet.Counts.Failed, Samples: fleet.Counts.Samples})
 		}
-		if sick = cmp.Or(sick, r.requests.check(v, g, fleet.Traffic, now)); sick == nil {
+		requests := r.requests.check(v, g, fleet.Traffic, now)
+		if sick = cmp.Or(sick, requests); sick == nil {
 			continue
 		}
 		a := starling.Ailment{
 			App: app, Region: r.Conf.Region, Deployment: g.Deployment, Generation: g.Generation, Artifact: g.Artifact,
 			Machines: sick.Machines, Targets: fleet.Counts.Target, Samples: sick.Samples,
+			Excused: requests == nil && releaseExcused(v, g, &fleet),
 		}
 		if d := r.Cells.reverting(v, app); d != nil { // the goal already names the previous release, which is not at fault
 			a.Deployment, a.Generation, a.Artifact = d.ID, d.Generation, d.Artifact
@@ -107,7 +109,7 @@ func (r *LeaderState) AllAilments(v raftfsm.View, now time.Time) []starling.Ailm
 		case known && !restoredFor(v, d).IsZero():
 			out[i].Reverting = true
 		case known && warmingUp(d, now) && onlyTimeouts(out[i].Samples), beingReplaced(v, &out[i]):
-		case !cell.OnlyMachineFaults(out[i].Samples):
+		case !out[i].Excused && !cell.OnlyMachineFaults(out[i].Samples):
 			out[i].Rollback = v.RollbackCommand(out[i].App)
 		}
 	}

@@ -40,6 +40,7 @@ func checkCellReport(r *rpc.CellReport, region string) error {
 		boundSlots(&a.LastKnown.Staged, &a.LastKnown.Healthy, &a.LastKnown.Failed)
 		a.Inventory, a.Traffic = boundInventory(a.Inventory), a.Traffic.Checked(starling.MaxCellMachines)
 		a.Remarks = boundRemarks(a.Remarks, region)
+		a.Stability = a.Stability.Checked(starling.MaxCellMachines)
 		if err := checkCounts(&a.Counts, region); err != nil {
 			return err
 		}

@@ -94,7 +94,7 @@ func CheckReport(r *starling.RegionReport) error {
 	}
 	r.Upgrades.Waiting, r.Upgrades.Failed = starling.Clip(r.Upgrades.Waiting, starling.MaxReasonBytes), starling.Clip(r.Upgrades.Failed, starling.MaxReasonBytes)
 	r.Remarks = boundRemarks(r.Remarks, r.Region)
-	r.Traffic = r.Traffic.Checked(math.MaxInt32)
+	r.Traffic, r.Stability = r.Traffic.Checked(math.MaxInt32), r.Stability.Checked(math.MaxInt32)
 	if a := r.Ailing; a != nil {
 		r.Ailing = &starling.Ailing{Machines: max(0, a.Machines), Samples: boundSamples(a.Samples, r.Region, starling.MaxReasonBytes)}
 	}

@@ -41,7 +41,7 @@ func (c *Deciding) judgeFaults(reports ...Report) exclusion.Verdict {
 	}
 	return exclusion.Decide(exclusion.Policy{
 		LeavesBroken: starling.LeavesBrokenMachines.AppliesTo(&c.Dep.Spec.Deploy),
-		MaxFailed:    allowanceOf(c.Dep),
+		MaxFailed:    allowanceOf(c.Dep), // "auto" covers no machine beyond the caps
 		Recovery:     c.Dep.RollbackOf != "" || skipsUnreachable(c.Dep),
 	}, fleet)
 }

@@ -3,6 +3,7 @@ package control
 import (
 	"fmt"
 
+	"github.com/starlingdeploy/starling/internal/blame"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -63,8 +64,9 @@ func unhealthyReason(g *starling.Goal, said map[string]rpc.Readiness) string {
 		}
 	}
 	allowed, err := starling.ParseAllowance(g.Deploy.Strategy.MaxFailed)
+	verdict, _ := blame.Evidence{Targets: all.Targets, Tried: all.Targets, Failed: all.Unwell}.Judge(allowed)
 	switch {
-	case all.Unwell > 0 && (err != nil || all.Unwell >= all.Targets || allowed.Exceeded(all.Unwell, all.Targets)):
+	case all.Unwell > 0 && (err != nil || all.Unwell >= all.Targets || verdict != blame.Acceptable):
 		return fmt.Sprintf("it is unhealthy on %d of %s", all.Unwell, CountMachines(all.Targets))
 	case all.Healthy == 0:
 		return "no machine currently reports it healthy"

@@ -176,7 +176,7 @@ func (r *LeaderState) ReportOn(v raftfsm.View, app string, now time.Time) (starl
 		Region: r.Conf.Region, App: app, Generation: g.Generation, Revision: g.Revision,
 		Placing: placingOf(r.Conf.Region, placed, r.Caches.holding(g.Artifact), artifact),
 		Counts:  fleet.Counts, Bytes: fleet.Bytes, Progress: fleet.Progress, Fetch: fleet.Fetch, Ailing: fleet.Ailing,
-		Upgrades: r.memberUpgrades(g, now), CaughtUp: r.caughtUp(v, g, now), Traffic: fleet.Traffic, Remarks: fleet.Remarks,
+		Upgrades: r.memberUpgrades(g, now), CaughtUp: r.caughtUp(v, g, now), Traffic: fleet.Traffic, Stability: fleet.Stability, Remarks: fleet.Remarks,
 	}
 	report.Pools = r.Cells.wavePools(v, g, &fleet.Counts, now)
 	report.Marks = r.marks.note(&report, ahead, since, now)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -69,7 +70,10 @@ func (c *Deciding) rollingOut() {
 	early := more && next.Group != c.Dep.Step().Group && t.behind > 0
 	complete := settled && !early && (!last || t.stragglers == 0)
 	over := complete && (last || baked)
-	failure := cmp.Or(c.analyseTraffic(complete, over), c.measure(complete, over))
+	failure := c.crashesInRollout()
+	if failure == (ending{}) {
+		failure = cmp.Or(c.analyseTraffic(complete, over), c.measure(complete, over))
+	}
 	switch {
 	case c.Dep.Paused:
 		c.checkpoint(t)
@@ -81,7 +85,7 @@ func (c *Deciding) rollingOut() {
 		c.finishCounts(t.failedReason(), t)
 	case failure != (ending{}):
 		c.end(starling.PhaseFailed, failure, t)
-	case c.stuck(&t, hooks || complete):
+	case c.stuck(&t, hooks || complete || blame.OnlyStarting(t.counts, t.stability)):
 		c.finishCounts(c.stuckReason(), t)
 	case len(c.Dep.OpenMetrics()) > 0:
 		c.checkpoint(t)

@@ -7,14 +7,16 @@ import (
 	"strings"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // tally is the merged word of the regions on one deployment.
 type tally struct {
-	dep    *starling.Deployment
-	counts starling.Counts
-	bytes  starling.Bytes
+	dep       *starling.Deployment
+	counts    starling.Counts
+	bytes     starling.Bytes
+	stability starling.Stability
 	// known: at least one region has reported on this generation. all: every region
 	// that takes part has. current: those whose machines are awaited have, about the goal's
 	// present revision.
@@ -66,7 +68,7 @@ func (c *Deciding) tally() tally {
 			t.current = t.current && !c.awaits(p.Name)
 			continue
 		}
-		t.counts = t.counts.Add(r.Counts)
+		t.counts, t.stability = t.counts.Add(r.Counts), t.stability.Add(r.Stability)
 		if c.goal != nil && r.Revision != c.goal.Revision && c.awaits(p.Name) {
 			t.current = false
 		}
@@ -105,7 +107,7 @@ func (c *Deciding) awaits(region string) bool {
 
 // settled reports whether every awaited machine is healthy, has stopped what it is to stop, or
 // has failed.
-func (t *tally) settled() bool { return t.current && t.counts.Settled() }
+func (t *tally) settled() bool { return t.current && blame.Settled(t.counts, t.stability) }
 
 func takesAll(dep *starling.Deployment) bool {
 	g := dep.Spec.Deploy.Strategy.Gate
@@ -123,7 +125,15 @@ func (t *tally) tooManyFailed() bool {
 	if !t.all { // the last checkpoint includes the machines of unreachable regions
 		all = max(all, t.dep.Machines.Target+t.dep.Machines.Leaving.Target)
 	}
-	return (!t.pending || allowed.Machines >= 0 || allowed.Share == 0) && allowed.Exceeded(failed, max(all, t.fleet))
+	e := evidenceOf(false, &t.counts, 0, t.stability, nil)
+	e.Targets, e.Tried, e.Failed = max(all, t.fleet), e.Tried+t.counts.Leaving.Due, e.Failed+t.counts.Leaving.Failed
+	e.Crashed, e.Recent.Crashes = 0, 0           // see crashesInRollout
+	if t.dep.Phase != starling.PhaseRollingOut { // all machines stage at once
+		e.Tried = e.Targets
+	}
+	verdict, _ := e.Judge(allowed)
+	isShare := allowed.Auto || allowed.Share > 0
+	return verdict == blame.Failing && (!t.pending || !isShare)
 }
 
 func allowanceOf(d *starling.Deployment) starling.Allowance {
@@ -142,12 +152,11 @@ func (t *tally) failed() (failed, all int) {
 }
 
 func (t *tally) failedReason() string {
-	s := &t.dep.Spec.Deploy.Strategy
 	var b strings.Builder
 	failed, all := t.failed()
 	fmt.Fprintf(&b, "%d of %s failed in phase %s", failed, CountMachines(all), t.dep.Phase)
 	if t.tooManyFailed() {
-		fmt.Fprintf(&b, ", more than the %s allowed", s.MaxFailed)
+		b.WriteString(", " + exceededText(t.dep))
 	} else {
 		b.WriteString(", and none runs it")
 	}

@@ -64,10 +64,6 @@ func (c *Deciding) analyseTraffic(settled, baked bool) ending {
 		delete(c.decider.analyses, d.ID)
 		return ending{}
 	}
-	// A crash loop would hold the wave until the deadline. The empty watch ignores unhealthy machines, which may still run the previous release.
-	if reason := c.failingMachines(&watch{}); reason != "" {
-		return ending{starling.CauseCrashed, reason}
-	}
 	step := traffic.Step{Index: d.Wave, Regions: d.Step().Regions, Settled: settled, Baked: baked, Spare: c.spareTime()}
 	for _, region := range step.Regions {
 		if r, ok := c.report(region); ok {

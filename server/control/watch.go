@@ -2,12 +2,11 @@ package control
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/cell"
+	"github.com/starlingdeploy/starling/internal/blame"
 	"github.com/starlingdeploy/starling/internal/traffic"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -15,8 +14,7 @@ import (
 
 const (
 	watchEvery        = 500 * time.Millisecond
-	watchAilingFor    = 10 * time.Second // before unhealthy machines count as failed
-	watchReportMargin = time.Minute      // regions report this much longer, because their clocks may be ahead of the home's
+	watchReportMargin = time.Minute // regions report this much longer, because their clocks may be ahead of the home's
 )
 
 // watcher follows the deployments that are watched after their success. Only due may be used outside Decide.
@@ -27,8 +25,8 @@ type watcher struct {
 }
 
 type watch struct {
-	ailingSince time.Time // since when too many machines have been unhealthy
-	failure     string    // kept until the rollback is submitted
+	machines blame.Watch
+	failure  string // kept until the rollback is submitted
 
 	previousFailed bool // kept, because a restarted agent forgets its history
 }
@@ -62,7 +60,7 @@ func (r *LeaderState) watchReport(g *starling.Goal, now time.Time) (starling.Reg
 	fleet := r.Cells.Count(g.In(r.Conf.Region), now)
 	return starling.RegionReport{
 		Region: r.Conf.Region, App: g.App, Generation: g.Generation, Revision: g.Revision,
-		Counts: fleet.Counts, Faults: fleet.Faults, Ailing: fleet.Ailing, Traffic: fleet.Traffic,
+		Counts: fleet.Counts, Faults: fleet.Faults, Ailing: fleet.Ailing, Traffic: fleet.Traffic, Stability: fleet.Stability,
 	}, true
 }
 
@@ -82,7 +80,7 @@ func (r *LeaderState) checkWatches(v raftfsm.View, o Observations) {
 		o.Reports[d.App] = r.HomeReports.Of(d.App)
 		w := r.watcher.watches[d.ID]
 		w.previousFailed = w.previousFailed || c.previousFailed()
-		machines := c.failingMachines(&w)
+		machines := c.failingMachines(&w.machines)
 		if w.failure = cmp.Or(w.failure, machines, c.observeTraffic().Harm()); w.failure != "" && !w.previousFailed && v.MayRevert(d, o.Now) {
 			due = append(due, raftfsm.Revert{Deployment: d.ID, Reason: w.failure})
 		} else {
@@ -103,42 +101,6 @@ func (c *Deciding) previousFailed() bool {
 	return mostlyFails(before) || traffic.RefusesNearlyAll(before)
 }
 
-// failingMachines returns a reason if more machines than max_failed allows have crashed, failed or stayed unhealthy.
-func (c *Deciding) failingMachines(w *watch) string {
-	var targets, failed, unhealthy int
-	var samples []starling.FailureSample
-	for _, p := range c.Dep.Regions {
-		r, ok := c.report(p.Name)
-		if !ok || c.Obs.since(r.At) >= RegionSeenWithin {
-			continue
-		}
-		// A crashed machine may also be failed or ailing, so the counts are not added.
-		crashed, ailing := r.Traffic.Of(c.Dep.ID).Crashed, cmp.Or(r.Ailing, &starling.Ailing{})
-		if cell.OnlyMachineFaults(ailing.Samples) || warmingUp(c.Dep, c.Obs.Now) && onlyTimeouts(ailing.Samples) {
-			ailing = &starling.Ailing{}
-		}
-		targets += r.Counts.Target
-		failed += max(crashed, r.Counts.Failed)
-		unhealthy += max(crashed, r.Counts.Failed+max(0, ailing.Machines-r.Counts.Broken)) // broken machines run another release
-		samples = slices.Concat(samples, r.Counts.Samples, ailing.Samples)
-	}
-	targets = max(targets, c.Dep.Machines.Target+c.Dep.Machines.Leaving.Target) // includes regions that do not report
-	allowed := allowanceOf(c.Dep)
-	if unhealthy == 0 || !allowed.Exceeded(unhealthy, targets) {
-		w.ailingSince = time.Time{}
-		return ""
-	}
-	w.ailingSince = cmp.Or(w.ailingSince, c.Obs.Now)
-	what := "crashed or failed"
-	if !allowed.Exceeded(failed, targets) {
-		if c.Obs.since(w.ailingSince) < watchAilingFor {
-			return ""
-		}
-		failed, what = unhealthy, "stayed unhealthy for "+Brief(watchAilingFor)
-	}
-	return fmt.Sprintf("%d of %s %s, more than the %s allowed%s", failed, CountMachines(targets), what, c.Dep.Spec.Deploy.Strategy.MaxFailed, firstSample(samples))
-}
-
 // warmingUp reports whether a machine may still be within warm_up, or within the health window that follows a busy period.
 // It counts from the end of the deployment, because reports do not say when a machine switched.
 func warmingUp(d *starling.Deployment, now time.Time) bool {
@@ -150,6 +112,7 @@ func warmingUp(d *starling.Deployment, now time.Time) bool {
 }
 
 func onlyTimeouts(samples []starling.FailureSample) bool {
+	samples = withoutExcused(samples)
 	return len(samples) > 0 && !slices.ContainsFunc(samples, func(s starling.FailureSample) bool {
 		return s.EffectiveCause() != starling.CauseCheckTimeout
 	})

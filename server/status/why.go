@@ -73,8 +73,8 @@ func (s *Service) explainAilments(w *starling.Why) {
 			w.Answer = append(w.Answer, ailmentText(&a, s.replica.Now()))
 		}
 	}
-	if len(w.Ailments) > 0 && w.Ailments[0].Rollback != "" {
-		w.Answer = append(w.Answer, "To roll back, run `"+w.Ailments[0].Rollback+"`.")
+	if i := slices.IndexFunc(w.Ailments, func(a starling.Ailment) bool { return a.Rollback != "" }); i >= 0 {
+		w.Answer = append(w.Answer, "To roll back, run `"+w.Ailments[i].Rollback+"`.")
 	}
 }
 

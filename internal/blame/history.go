@@ -1,0 +1,197 @@
+package blame
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+const (
+	startWithoutCheck = time.Minute // the default of health.deadline
+
+	// A release is judged by its crashes within recentWindow. Its running time is reported in doubling steps from
+	// minRunningTime, so that time alone changes a report only five times.
+	recentWindow     = 10 * time.Minute
+	minRunningTime   = 30 * time.Second
+	maxRecentCrashes = 100
+)
+
+// Machine is the present state of an app on a machine.
+type Machine struct {
+	Goal    *starling.Goal
+	Running *starling.Goal // nil: none
+
+	Suspended  bool // the app is not expected to run: the machine is booting, drained or not a target
+	Up         bool // Running is healthy
+	Recovering bool // Running passes its check, but has crashed too recently to be healthy
+
+	Due     bool // the goal's rollout has reached the machine
+	Staged  bool // the goal's release is on disk
+	Untried bool // no earlier release has run or failed here
+}
+
+// History is what a machine remembers about an app's starts and crashes. The zero value is ready to use.
+type History struct {
+	now     time.Time
+	machine Machine
+
+	arrivedAt time.Time // when the app was last suspended; zero once it has started, or has had the time to
+	newcomer  bool      // the machine was untried when it got the goal
+
+	current, previous run
+	early             run // crashes of a release whose switch is not complete
+}
+
+// run is the time that one release has spent on the machine.
+type run struct {
+	goal    *starling.Goal
+	length  time.Duration
+	crashes int64
+	recent  []time.Time // of crashes, oldest first
+}
+
+func (r *run) isOf(g *starling.Goal) bool { return r.goal != nil && r.goal.Deployment == g.Deployment }
+
+func (r *run) rate() starling.CrashRate {
+	return starling.CrashRate{Crashes: r.crashes, Seconds: int64(r.length / time.Second)}
+}
+
+// Observe takes the machine's state after every change, and about once a second. m.Goal must not be nil.
+func (h *History) Observe(m Machine, now time.Time) {
+	was := h.machine
+	if was.Running != nil {
+		h.current.length += max(0, now.Sub(h.now))
+	}
+	h.machine, h.now = m, now
+	if was.Goal == nil || was.Goal.Generation != m.Goal.Generation {
+		h.newcomer = m.Untried
+	}
+	if m.Running != nil && !h.current.isOf(m.Running) {
+		h.switchTo(m.Running)
+	}
+	for len(h.current.recent) > 0 && now.Sub(h.current.recent[0]) > recentWindow {
+		h.current.recent = h.current.recent[1:]
+	}
+	switch {
+	case m.Up, m.Running == nil && !replacesRelease(m.Goal):
+		h.arrivedAt = time.Time{}
+	case m.Suspended, was.Suspended:
+		h.arrivedAt = now
+	case !m.Recovering && !h.withinStartTime(h.arrivedAt):
+		h.arrivedAt = time.Time{}
+	}
+}
+
+// replacesRelease reports whether the goal's targets ran a release before it. A target without one has then arrived since.
+func replacesRelease(g *starling.Goal) bool { return !g.Previous.IsZero() && len(g.Former) == 0 }
+
+func (h *History) switchTo(g *starling.Goal) {
+	var next run
+	switch old := h.current.goal; {
+	case h.previous.isOf(g): // a revert
+		next, h.previous = h.previous, run{}
+		next.recent = nil
+	case old != nil && old.Artifact == g.Previous: // a release that has failed excuses nothing
+		h.previous = h.current
+	}
+	if h.early.isOf(g) {
+		next = h.early
+	}
+	next.goal = g
+	h.current, h.early = next, run{}
+}
+
+// Crash records an unexpected exit of a release that has passed its trial.
+func (h *History) Crash(release *starling.Goal, now time.Time) {
+	if h.withinStartTime(h.arrivedAt) { // for example, its database has not started yet
+		return
+	}
+	r := &h.current
+	if !r.isOf(release) {
+		if r = &h.early; !r.isOf(release) {
+			*r = run{goal: release}
+		}
+	}
+	h.arrivedAt = time.Time{}
+	r.crashes++
+	r.recent = append(r.recent[max(0, len(r.recent)+1-maxRecentCrashes):], now)
+}
+
+func (h *History) withinStartTime(since time.Time) bool {
+	if since.IsZero() {
+		return false
+	}
+	var longest time.Duration
+	for _, p := range cmp.Or(h.machine.Running, h.machine.Goal).Deploy.Parts() {
+		if check := p.Deploy.Health; check != nil {
+			longest = max(longest, check.Deadline.D())
+		}
+	}
+	return h.now.Sub(since) < cmp.Or(longest, startWithoutCheck)
+}
+
+func (h *History) compares() bool {
+	return h.machine.Goal != nil && h.machine.Goal.Deploy.Strategy.MaxFailed == starling.MaxFailedAuto
+}
+
+func (h *History) arriving() bool { return !h.arrivedAt.IsZero() }
+
+// restarting reports whether the release is down because of a crash that is compared with the previous release's.
+func (h *History) restarting() bool {
+	crashes := h.current.recent
+	if !h.compares() || h.machine.Up {
+		return false
+	}
+	return h.machine.Recovering || len(crashes) > 0 && h.withinStartTime(crashes[len(crashes)-1])
+}
+
+// Starting reports whether the app cannot be expected to answer yet, so that its requests say nothing about the release.
+func (h *History) Starting() bool { return !h.machine.Recovering && (h.arriving() || h.restarting()) }
+
+// Qualify adds to the machine's report on its goal what that shows about the release.
+func (h *History) Qualify(r *starling.MachineReport) {
+	m, s := &h.machine, &r.Stability
+	runs := m.Running != nil && m.Running.Generation == m.Goal.Generation
+	if r.State == starling.MachineFailed {
+		if !runs && r.Fault == "" {
+			arrived := h.newcomer && m.Running == nil && replacesRelease(m.Goal)
+			s.NotRunning, s.Inconclusive = 1, oneIf(arrived || h.compares() && !m.Staged)
+		}
+		return
+	}
+	if runs && h.compares() {
+		s.Recent, s.Previous = h.Recent(), h.previous.rate()
+		s.Crashed = oneIf(s.Recent.Crashes > 0)
+		if m.Recovering && usual(s.Recent, s.Previous) { // a wave would wait in vain for the crashes to end
+			r.State = starling.MachineHealthy
+		}
+	}
+	s.Excused = oneIf(r.Ailing && (!runs || h.arriving() || h.restarting()))
+	if runs && s.Excused > 0 && !m.Recovering {
+		r.Cause = cmp.Or(r.Cause, starling.CauseStarting)
+	}
+	if m.Due && r.State != starling.MachineHealthy && r.Fault == "" && !m.Goal.Deploy.Upgrade {
+		s.Starting = oneIf(h.arriving() && (runs || h.compares()))
+		s.Interrupted = max(s.Starting, oneIf(runs && r.Ailing && h.compares()))
+	}
+}
+
+// Recent returns the running release's recent crashes. It is zero unless max_failed is "auto".
+func (h *History) Recent() starling.CrashRate {
+	if !h.compares() {
+		return starling.CrashRate{}
+	}
+	length := minRunningTime
+	for length < min(h.current.length, recentWindow) {
+		length *= 2
+	}
+	return starling.CrashRate{Crashes: int64(len(h.current.recent)), Seconds: int64(min(length, recentWindow) / time.Second)}
+}
+
+func oneIf(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}
