@@ -1,5 +1,7 @@
 // Package rollouts measures the decisions of traffic analysis on simulated requests whose true rates it knows.
 // Meters, merging and verdicts are those of internal/traffic. internal/traffic/README.md lists the assumptions.
+//
+// Churn measures the decisions on crashes in a fleet whose machines come and go.
 package rollouts
 
 import (

@@ -2,6 +2,7 @@ package blame
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -31,7 +32,7 @@ type Machine struct {
 	Untried bool // no earlier release has run or failed here
 }
 
-// History is what a machine remembers about an app's starts and crashes. The zero value is ready to use.
+// History is what a machine remembers about an app's starts and crashes. The zero value is ready to use, and copies are independent.
 type History struct {
 	now     time.Time
 	machine Machine
@@ -115,7 +116,7 @@ func (h *History) Crash(release *starling.Goal, now time.Time) {
 	}
 	h.arrivedAt = time.Time{}
 	r.crashes++
-	r.recent = append(r.recent[max(0, len(r.recent)+1-maxRecentCrashes):], now)
+	r.recent = append(slices.Clip(r.recent[max(0, len(r.recent)+1-maxRecentCrashes):]), now)
 }
 
 func (h *History) withinStartTime(since time.Time) bool {

@@ -3,7 +3,6 @@ package control
 import (
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/starlingdeploy/starling/internal/blame"
 	"github.com/starlingdeploy/starling/internal/cell"
@@ -50,7 +49,7 @@ func (c *Deciding) evidence() (blame.Evidence, []starling.FailureSample) {
 	if !allowanceOf(c.Dep).Auto {
 		e.Crashed = proxiedCrashes
 	}
-	return e, slices.Concat(withoutExcused(samples), samples)
+	return e, slices.Concat(withoutStarting(samples), samples)
 }
 
 // failingMachines returns a reason if more machines than max_failed allows have crashed, failed or stayed unhealthy.
@@ -68,10 +67,13 @@ func (c *Deciding) failingMachines(w *blame.Watch) string {
 }
 
 // crashesInRollout ends a rollout whose crash loop would hold the wave until the deadline.
-func (c *Deciding) crashesInRollout() ending {
+func (c *Deciding) crashesInRollout(t *tally) ending {
 	d := c.Dep
 	compares := allowanceOf(d).Auto && d.RollbackOf == "" && d.Order == ""
 	if !compares && !d.Spec.Deploy.ComparesRequests() || d.IgnoreMetrics != nil || d.Paused {
+		return ending{}
+	}
+	if compares && !t.complete() {
 		return ending{}
 	}
 	if reason := c.failingMachines(new(blame.Watch)); reason != "" { // a new watch gives unhealthy machines more time
@@ -92,8 +94,8 @@ func releaseExcused(v raftfsm.View, g *starling.Goal, fleet *rpc.CellApp) bool {
 	return verdict == blame.Acceptable
 }
 
-// withoutExcused removes the samples of machines that are starting.
-func withoutExcused(samples []starling.FailureSample) []starling.FailureSample {
+// withoutStarting removes the samples of machines that are starting.
+func withoutStarting(samples []starling.FailureSample) []starling.FailureSample {
 	return slices.DeleteFunc(slices.Clone(samples), func(s starling.FailureSample) bool { return s.Cause == starling.CauseStarting })
 }
 
@@ -108,6 +110,6 @@ func crashRatesText(e blame.Evidence) string {
 	if e.Recent.Crashes == 0 || e.Previous.Seconds == 0 {
 		return ""
 	}
-	each := time.Duration(e.Previous.Seconds/int64(max(1, e.Tried))) * time.Second
-	return fmt.Sprintf(" (crashes: %d; previous release: %d in %s)", e.Recent.Crashes, e.Previous.Crashes, Brief(each))
+	perDay := func(r starling.CrashRate) float64 { return 86400 * float64(r.Crashes) / float64(max(1, r.Seconds)) }
+	return fmt.Sprintf(" (crashes per machine and day: %.0f, previously %.0f)", perDay(e.Recent), perDay(e.Previous))
 }

@@ -70,7 +70,7 @@ func (c *Deciding) rollingOut() {
 	early := more && next.Group != c.Dep.Step().Group && t.behind > 0
 	complete := settled && !early && (!last || t.stragglers == 0)
 	over := complete && (last || baked)
-	failure := c.crashesInRollout()
+	failure := c.crashesInRollout(&t)
 	if failure == (ending{}) {
 		failure = cmp.Or(c.analyseTraffic(complete, over), c.measure(complete, over))
 	}

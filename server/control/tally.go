@@ -29,7 +29,8 @@ type tally struct {
 	silent             int // regions that neither hold the artifact nor answer, under gate each or quorum
 	// skipped: the deployment goes on without an unreachable region. pending: a reachable one has not reported.
 	skipped, pending bool
-	fleet            int // with skipped: the last known number of machines in all regions
+	lagging          bool // a reachable region has yet to report on the current wave
+	fleet            int  // with skipped: the last known number of machines in all regions
 }
 
 // tally merges the reports of the regions that take part: all of them under gate
@@ -70,7 +71,7 @@ func (c *Deciding) tally() tally {
 		}
 		t.counts, t.stability = t.counts.Add(r.Counts), t.stability.Add(r.Stability)
 		if c.goal != nil && r.Revision != c.goal.Revision && c.awaits(p.Name) {
-			t.current = false
+			t.current, t.lagging = false, t.lagging || c.Obs.since(r.At) < RegionSeenWithin
 		}
 	}
 	if !t.known && !t.skipped { // nothing better than the last checkpoint
@@ -109,6 +110,9 @@ func (c *Deciding) awaits(region string) bool {
 // has failed.
 func (t *tally) settled() bool { return t.current && blame.Settled(t.counts, t.stability) }
 
+// complete reports whether the counts include every reachable machine whose turn has come.
+func (t *tally) complete() bool { return !t.pending && !t.lagging }
+
 func takesAll(dep *starling.Deployment) bool {
 	g := dep.Spec.Deploy.Strategy.Gate
 	return g != starling.GateEach && g != starling.GateQuorum
@@ -132,8 +136,8 @@ func (t *tally) tooManyFailed() bool {
 		e.Tried = e.Targets
 	}
 	verdict, _ := e.Judge(allowed)
-	isShare := allowed.Auto || allowed.Share > 0
-	return verdict == blame.Failing && (!t.pending || !isShare)
+	early := allowed.Auto && !t.complete() || allowed.Share > 0 && t.pending
+	return verdict == blame.Failing && !early
 }
 
 func allowanceOf(d *starling.Deployment) starling.Allowance {

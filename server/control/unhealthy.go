@@ -39,7 +39,7 @@ func (r *LeaderState) announceUnhealthy(v raftfsm.View, now time.Time) (out []De
 	for _, a := range r.mergedAilments(v, now) {
 		g, ok := v.Goal(a.App)
 		if !ok || a.App == previous || g.Home != r.Conf.Region || g.Generation != a.Generation || g.Stopped() || switching(v, g) ||
-			a.Excused || cell.OnlyMachineFaults(a.Samples) || now.Sub(a.Since) < announceAfter || !subscribed && !analysesTraffic(v, a.App) {
+			a.Excused && len(withoutStarting(a.Samples)) == 0 || cell.OnlyMachineFaults(a.Samples) || now.Sub(a.Since) < announceAfter || !subscribed && !analysesTraffic(v, a.App) {
 			continue
 		}
 		last, id := r.announcer.lastOf(v, a.App), v.ActivatedDeployment(a.App)

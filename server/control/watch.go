@@ -112,7 +112,7 @@ func warmingUp(d *starling.Deployment, now time.Time) bool {
 }
 
 func onlyTimeouts(samples []starling.FailureSample) bool {
-	samples = withoutExcused(samples)
+	samples = withoutStarting(samples)
 	return len(samples) > 0 && !slices.ContainsFunc(samples, func(s starling.FailureSample) bool {
 		return s.EffectiveCause() != starling.CauseCheckTimeout
 	})

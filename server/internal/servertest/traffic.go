@@ -47,6 +47,8 @@ type Fault struct {
 	Previous                bool               // as in MachineReport
 	Stays                   bool               // the switch to the next release does not finish
 	Machine                 starling.NodeFault // the cause of Failed
+	Down                    bool               // the machine is awaited again
+	Stability               starling.Stability
 }
 
 type servingMachine struct {
@@ -231,6 +233,12 @@ func (s *Serving) serve(r *ServingRegion, m *servingMachine, g *starling.Goal) s
 	}
 	if f.Failed && report.State == starling.MachineHealthy {
 		report.State, report.Fault = starling.MachineFailed, f.Machine
+	}
+	if report.State == starling.MachineHealthy && f.Down {
+		report.State = starling.MachineActivating
+	}
+	if m.running.Generation == g.Generation {
+		report.Stability = f.Stability
 	}
 	failed := int64(f.ErrorRate * float64(s.Requests))
 	counts := starling.TrafficCounts{Requests: s.Requests, Errors: failed, Latency: []int64{0, s.Requests - failed}, Probes: s.Probes, LoggedProbes: s.Probes}
