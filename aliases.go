@@ -624,6 +624,8 @@ const (
 const (
 	CauseCheckTimeout Cause = starling.CauseCheckTimeout // a health check timed out, so the process may only be busy
 	CauseUnreported   Cause = starling.CauseUnreported   // its reports do not reach its cell's speaker
+	CauseStarting     Cause = starling.CauseStarting     // the release is within the time that it may take to start
+	CauseRecovering   Cause = starling.CauseRecovering   // it passes its check, but has crashed too recently to be healthy
 )
 
 // Census counts machines by selector key, then by value, so that misspelled values can be reported. Machines that lack
@@ -1886,6 +1888,14 @@ func CheckRef(s string) error { return starling.CheckRef(s) }
 // IsSHA reports whether s is the full id of a commit.
 func IsSHA(s string) bool { return starling.IsSHA(s) }
 
+// CauseCheckPending is the cause of a remark that quotes the error of a new release's health check, before its deadline.
+const CauseCheckPending Cause = starling.CauseCheckPending
+
+// RemarkGroup counts the machines whose remarks have one cause, and quotes the first by region and name.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RemarkGroup] for its definition and methods.
+type RemarkGroup = starling.RemarkGroup
+
 // Rendezvous returns the n names that are responsible for key, best first, by
 // highest random weight (Thaler and Ravishankar, 1998): adding or losing one name
 // moves only its own share. It returns all names if there are n or fewer.
@@ -2336,6 +2346,17 @@ type IssuedSink = starling.IssuedSink
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.SinkTrial] for its definition and methods.
 type SinkTrial = starling.SinkTrial
+
+// Stability says what the problems of a set of machines show about a goal's release. It qualifies Counts and Ailing.
+// Nodes up to 0.5.0 report the zero value, with which every problem counts against the release.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Stability] for its definition and methods.
+type Stability = starling.Stability
+
+// CrashRate is the number of crashes in a running time. Both are sums over machines.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.CrashRate] for its definition and methods.
+type CrashRate = starling.CrashRate
 
 // Gate says when machines may begin.
 //

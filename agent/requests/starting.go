@@ -39,7 +39,7 @@ func (s *start) evidence(c starling.TrafficCounts, since time.Time, release *sta
 	case s.active, since.Before(s.ended.Add(backlogTime)):
 		return starling.TrafficCounts{}
 	case since.Before(s.ended.Add(settings.WithDefaults().WarmUp.D())):
-		c.Latency, c.UsualLatency = nil, nil
+		c.Latency, c.UsualLatency = nil, 0
 	}
 	return c
 }

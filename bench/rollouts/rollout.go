@@ -52,14 +52,11 @@ type Outcome struct {
 	Reason   string  `json:"reason"`
 }
 
-func play(fault Case, seed uint64) Outcome {
-	f, start := newFleet(fault, seed)
-	settings := &starling.TrafficAnalysis{}
-	if fault.judgedInFirstWave() || fault == Identical && seed%2 == 1 {
-		settings.LowTraffic = starling.LowTrafficWait
-	}
+// newRollout serves the requests before the first wave. machines is as for newFleet.
+func newRollout(fault Case, seed uint64, machines int, strategy starling.Strategy) *rollout {
+	f, start := newFleet(fault, seed, machines)
 	r := &rollout{fleet: f, cells: map[string]*cell{}, heard: map[string]*starling.TrafficReport{}}
-	r.goal.Stage, r.goal.Deadline, r.goal.Deploy.Strategy.Traffic = starling.StageActivate, clock(1e6), settings
+	r.goal.Stage, r.goal.Deadline, r.goal.Deploy.Strategy = starling.StageActivate, clock(1e6), strategy
 	r.goal.Deploy.Defaults = starling.LatestDefaults
 	r.analysis = traffic.NewAnalysis(newRelease, &r.goal.Deploy)
 	for r.now = start; r.now < 0; {
@@ -79,7 +76,16 @@ func play(fault Case, seed uint64) Outcome {
 		r.heard[region], r.cells[region].spokeAt = r.cells[region].report, -r.rng.Float64()
 	}
 	r.analysis.Observe(maps.Clone(r.heard), clock(0))
-	out := Outcome{Seed: seed, Rate: f.rate, Machines: len(f.machines)}
+	return r
+}
+
+func play(fault Case, seed uint64) Outcome {
+	settings := &starling.TrafficAnalysis{}
+	if fault.judgedInFirstWave() || fault == Identical && seed%2 == 1 {
+		settings.LowTraffic = starling.LowTrafficWait
+	}
+	r := newRollout(fault, seed, 0, starling.Strategy{Traffic: settings})
+	out := Outcome{Seed: seed, Rate: r.rate, Machines: len(r.machines)}
 	for i, share := range []float64{0.1, 0.5, 1} {
 		v := r.wave(i, r.machines[:int(math.Ceil(share*float64(len(r.machines))))])
 		out.Wave, out.Reverted, out.Reason = i, v.State == starling.VerdictFailed, string(v.State)+": "+v.Reason

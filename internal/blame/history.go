@@ -169,9 +169,6 @@ func (h *History) Qualify(r *starling.MachineReport) {
 		}
 	}
 	s.Excused = oneIf(r.Ailing && (!runs || h.arriving() || h.restarting()))
-	if runs && s.Excused > 0 && !m.Recovering {
-		r.Cause = cmp.Or(r.Cause, starling.CauseStarting)
-	}
 	if m.Due && r.State != starling.MachineHealthy && r.Fault == "" && !m.Goal.Deploy.Upgrade {
 		s.Starting = oneIf(h.arriving() && (runs || h.compares()))
 		s.Interrupted = max(s.Starting, oneIf(runs && r.Ailing && h.compares()))

@@ -109,6 +109,9 @@ func count(out *rpc.CellApp, due bool, region string, r *starling.MachineReport)
 		if r.Fault == starling.FaultPreviousRelease {
 			sample = sampleWithFault(region, r)
 		}
+		if s := r.Stability; s.Excused > 0 && s.Interrupted > 0 {
+			sample.Cause = cmp.Or(sample.Cause, starling.CauseStarting)
+		}
 		out.Ailing = out.Ailing.Add(&starling.Ailing{Machines: 1, Samples: []starling.FailureSample{sample}})
 	}
 	switch r.State {
