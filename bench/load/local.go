@@ -154,7 +154,7 @@ func (l *local) createWorld(dir string) (err error) {
 		}
 		l.closers = append(l.closers, l.lab.Down)
 		for i, h := range l.lab.Hosts() {
-			hosts = append(hosts, world.Host{IP: h.IP, Prefix: append(h.Prefix(), scheduling(size, i)...), Dial: h.Dial, OwnPIDs: true})
+			hosts = append(hosts, world.Host{IP: h.IP, Prefix: append(h.Prefix(), scheduling(size, i, l.cfg.serves)...), Dial: h.Dial, OwnPIDs: true})
 		}
 	} else if l.cfg.brokenShare > 0 {
 		l.cfg.log.Warn("no disk or network faults: nodes are only frozen or slow, and an absent region's server is frozen", "reason", lab.Possible())

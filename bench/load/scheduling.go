@@ -8,10 +8,13 @@ import (
 
 // scheduling returns the command prefix with which the i-th process of a world shares the computer. Wake-ups
 // of 150 agents would otherwise take most of two cores, and an equal share would starve the servers.
-func scheduling(size world.Size, i int) []string {
+// Machines that serve visitors keep their priority, because their delays would fail releases.
+func scheduling(size world.Size, i int, serves bool) []string {
 	const timerSlackNS = 1_000_000
 	nice, perRegion := 5, size.Servers+size.Caches+size.Workers
-	if i < size.Regions*perRegion {
+	if serves {
+		nice = 0
+	} else if i < size.Regions*perRegion {
 		if nice = 3; i%perRegion < size.Servers {
 			nice = 0
 		}

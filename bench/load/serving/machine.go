@@ -32,7 +32,7 @@ type machine struct {
 type process struct {
 	app     *app
 	machine string
-	conn    *net.TCPConn
+	conn    net.Conn
 	stopped chan struct{}
 }
 
@@ -73,14 +73,14 @@ func (m *machine) observe(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			g.Go(func() error { return m.follow(ctx, conn.(*net.TCPConn)) })
+			g.Go(func() error { return m.follow(ctx, conn) })
 		}
 	})
 	return g.Wait()
 }
 
 // follow reports one process's life. The end of its connection, with or without an error, is the end of the process.
-func (m *machine) follow(ctx context.Context, conn *net.TCPConn) error {
+func (m *machine) follow(ctx context.Context, conn net.Conn) error {
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	lines := bufio.NewScanner(conn)
@@ -123,7 +123,7 @@ func (m *machine) track(p *process) (untrack func()) {
 func (p *process) crash() bool {
 	p.app.report(func(j *outage.Judge, now time.Time) { j.Fault(now, p.machine, string(crash)) })
 	defer p.app.report(func(j *outage.Judge, now time.Time) { j.Repair(now, p.machine) })
-	err := p.conn.CloseWrite()
+	_, err := fmt.Fprintln(p.conn)
 	<-p.stopped
 	return err == nil
 }

@@ -24,7 +24,11 @@ import (
 	"github.com/starlingdeploy/starling/world"
 )
 
-const pollEvery = 500 * time.Millisecond
+const (
+	pollEvery = time.Second
+	// parallelFirstReleases keeps hundreds of starting processes from starving the agents.
+	parallelFirstReleases = 12
+)
 
 // Config describes a run. The flags of starling-bench load explain its fields.
 type Config struct {
@@ -116,7 +120,12 @@ func (r *run) measure(ctx context.Context) error {
 		operators = append(operators, &operator{run: r, app: a, index: i, rand: r.random(i)})
 		balancers = append(balancers, &balancer{app: a, delay: r.BalancerDelay, rate: requestRate(i, r.RequestRate)})
 	}
-	if err := each(operators, (*operator).prepare)(ctx); err != nil {
+	first, preparing := errgroup.WithContext(ctx)
+	first.SetLimit(parallelFirstReleases)
+	for _, o := range operators {
+		first.Go(func() error { return o.prepare(preparing) })
+	}
+	if err := first.Wait(); err != nil {
 		return err
 	}
 	start := time.Now()

@@ -1,7 +1,7 @@
 // Package testapp is the HTTP server that the load test deploys.
 //
 // Each process connects to ObserverAddr, and sends its Release as a line of JSON. It sends a second line when it listens, and a third
-// when it is told to stop. It crashes when the observer closes its side of the connection.
+// when it is told to stop. It crashes when the observer sends a byte.
 package testapp
 
 import (
@@ -84,8 +84,9 @@ func (r Release) serve(ctx context.Context, observer net.Conn) error {
 	server, failed := &http.Server{Handler: http.HandlerFunc(r.respond)}, make(chan error, 3)
 	go func() { failed <- server.Serve(listener) }()
 	go func() {
-		_, err := observer.Read(make([]byte, 1))
-		failed <- fmt.Errorf("injected crash: %w", err)
+		if _, err := observer.Read(make([]byte, 1)); err == nil { // otherwise the test has ended
+			failed <- errors.New("injected crash")
+		}
 	}()
 	if r.Defect == Crashes {
 		time.AfterFunc(crashAfter, func() { failed <- errors.New("this release crashes") })
