@@ -1,7 +1,7 @@
 // Package appcheck finds settings of a valid app that will not do what they say. They are warnings, because existing app files
 // must stay valid. Warnings name variables, but never quote their values, which may be passwords.
 //
-//   - rules.go: the table of rules. settings.go and hooks.go: their conditions.
+//   - rules.go: the table of rules. settings.go, availability.go and hooks.go: their conditions.
 //   - zeros.go: zeros that select a default, which only the file's text shows.
 package appcheck
 

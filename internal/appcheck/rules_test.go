@@ -57,6 +57,7 @@ func TestRules(t *testing.T) {
 		{`deploy {systemd_unit = "a.service"; env = {A = "1"}; health {tcp = "a:%s"}}`, "$PORT", "$A", "gets A,"},
 		{running(`port = 80; env = {PORT = "%s"}`), "81", "80", "overrides PORT"},
 		{running(`stop_timeout = "5s"; stop_signal = "%s"`), "SIGKILL", "SIGINT", "deploy.stop_timeout"},
+		{running(`deregister_delay = "%s"; strategy {progress_deadline = "3m"}`), "3m", "1m", "progress_deadline ends"},
 		{running(`restart {attempts = %s}`), "5", "4", "restart.attempts"},
 		{`deploy {switch = "proxy"; process "%s" {run = ["x"]}}`, "api", "web", "inherits deploy.switch:"},
 		{`deploy {limits {memory_mb = 64}; process "web" {run = ["x"]; %s}}`, "limits {cpu = 1}", "", "inherits deploy.limits:"},

@@ -20,7 +20,7 @@ func (a *App) AllNotes() []string {
 	notes := slices.Clone(a.Notes)
 	switch {
 	case a.web == "" || a.health != "" || a.plainTCP:
-	case a.Cluster == Current:
+	case a.Cluster <= Release05:
 		notes = append(notes, "No health route was found, so a new release counts as healthy unless / answers with a server error. Set health.http to a page that must work.")
 	default:
 		notes = append(notes, "No health route was found, so a release that only answers with errors counts as healthy. Set health.http to a page that must work.")

@@ -37,7 +37,7 @@ func (a *App) File(name, url, dir string) []byte {
 	line("network = %t # whether the build can download dependencies", !a.offline)
 	writeEnv(line, a.buildEnv)
 	line("}\n\ndeploy {")
-	if a.Cluster == Current {
+	if a.Cluster <= Release05 {
 		line("defaults = %d # the version of default behaviour; upgrades of Starling do not change it", starling.LatestDefaults)
 	}
 	line("# targets = \"role == web\" # without targets, every machine runs the app")
@@ -65,9 +65,20 @@ func (a *App) File(name, url, dir string) []byte {
 	}
 	line("\nstrategy {\nwaves = [\"1\", \"100%%\"] # one machine first; a failure reverts the deployment")
 	line(`progress_deadline = "3m" # also revert if machines stay unhealthy; raise it for slow hooks or starts`)
+	a.writeLimits(line)
 	a.writeTraffic(line)
 	line("}\n}\n}")
 	return hclwrite.Format([]byte(b.String()))
+}
+
+func (a *App) writeLimits(line func(string, ...any)) {
+	if a.Cluster != Current {
+		return
+	}
+	line(`max_failed = "auto" # tolerate as many crashes as the previous release had`)
+	if stopsFirst := a.fixedPort != "" || len(a.workers) > 0; stopsFirst {
+		line(`max_unavailable = "25%%" # of a region's machines, at least one, may be stopped at one time`)
+	}
 }
 
 func (a *App) writeTraffic(line func(string, ...any)) {
@@ -76,7 +87,7 @@ func (a *App) writeTraffic(line func(string, ...any)) {
 	case httpProxy && a.Cluster != Release03:
 		line(block + " # also revert on crashes, errors or slow requests, until this long after the deployment")
 	case a.plainTCP && a.fixedPort != "": // with the block, machines would send it an HTTP request
-	case a.Cluster == Current:
+	case a.Cluster <= Release05:
 		line(block + " # also roll back a release that crashes, until this long after the deployment")
 	}
 }

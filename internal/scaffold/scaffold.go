@@ -25,6 +25,7 @@ type Cluster int
 // The releases that differ in what they accept.
 const (
 	Current Cluster = iota
+	Release05
 	Release04
 	Release03 // or earlier
 )
@@ -36,6 +37,8 @@ func ClusterAt(level int) Cluster {
 		return Release03
 	case level == 6:
 		return Release04
+	case level == 7:
+		return Release05
 	}
 	return Current
 }
