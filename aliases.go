@@ -562,6 +562,9 @@ func AuditText(s string) string { return starling.AuditText(s) }
 // ErrNoAudit says that a region keeps no audit trail.
 var ErrNoAudit = starling.ErrNoAudit
 
+// CauseAwaitsTurn is the cause of the remark of a machine that waits because of max_unavailable.
+const CauseAwaitsTurn Cause = starling.CauseAwaitsTurn
+
 // DefaultsStep lists what one version of defaults changes for an app, compared with the version before it.
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.DefaultsStep] for its definition and methods.

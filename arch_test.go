@@ -81,6 +81,7 @@ var floors = map[string]int{
 	"server/notify":          2,
 	"internal/enrol":         2,
 	"server/signin":          2,
+	"internal/turns":         2,
 	"internal/cell":          2,
 	"world":                  2,
 	"server/control":         3,

@@ -294,6 +294,7 @@ func (a *Agent) app(name string) *app {
 			mended: func(r *release) { a.run.post(releaseMended{a: a, rel: r}) }},
 	}
 	p.ops.vault = vault.Open(vault.Config{DataDir: a.conf.DataDir, App: name, Request: a.conf.Secrets, User: p.ops.userOf, Output: p.ops.out, Log: p.log})
+	p.ops.awaitTurn = p.awaitTurn
 	a.apps[name] = p
 	a.drivers.Store(name, p.ops.native)
 	return p

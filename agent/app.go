@@ -28,6 +28,7 @@ type app struct {
 	reach       reachable
 	op          *operation
 	remark      operationRemark
+	turn        turn
 	download    *download
 	cancelCheck context.CancelFunc           // of the last image check
 	releases    map[starling.Digest]*release // complete ones
@@ -55,6 +56,7 @@ func (p *app) step(ev appstate.Event) {
 		for _, e := range effects {
 			p.a.of(p, func() { p.perform(e) })
 		}
+		p.a.of(p, p.returnTurn)
 	}
 }
 

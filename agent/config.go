@@ -10,6 +10,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/tracing"
+	"github.com/starlingdeploy/starling/internal/turns"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
 )
@@ -64,6 +65,7 @@ type Config struct {
 	FaultChanged func(starling.NodeFault) // gets each new result of the self-test; may be nil
 
 	Secrets SecretsFunc // nil: releases that name secrets are refused
+	Turn    turns.Ask   // nil: max_unavailable has no effect
 
 	// Upgrade makes the binary in a release's directory the agent's own, and returns once that runs and is healthy. It may
 	// restart the process, after which it is called again. Nil: upgrades are refused.

@@ -63,3 +63,13 @@ func (f *serverClients) Secrets(ctx context.Context, addr string, ask rpc.Signed
 func (f *peerClients) Secrets(ctx context.Context, to starling.Node, ask rpc.SignedText) (rpc.SignedText, error) {
 	return f.client(to).CellSecrets(ctx, ask)
 }
+
+// Turns implements Servers.
+func (f *serverClients) Turns(ctx context.Context, addr string, requests []rpc.TurnRequest) ([]rpc.TurnAnswer, error) {
+	return rpc.RouteTurns.Call(ctx, f.client(addr), requests)
+}
+
+// Turn implements Peers.
+func (f *peerClients) Turn(ctx context.Context, to starling.Node, req rpc.TurnRequest) (rpc.TurnAnswer, error) {
+	return f.client(to).CellTurn(ctx, req)
+}

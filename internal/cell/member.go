@@ -48,6 +48,7 @@ type Servers interface {
 	Feed(ctx context.Context, addr string, have rpc.FeedCursor, wait time.Duration) (rpc.FeedResponse, error)
 	Report(ctx context.Context, addr string, r rpc.CellReport) (rpc.CellReportResponse, error)
 	Secrets(ctx context.Context, addr string, ask rpc.SignedText) (rpc.SignedText, error)
+	Turns(ctx context.Context, addr string, requests []rpc.TurnRequest) ([]rpc.TurnAnswer, error)
 }
 
 // Peers are the other members. Who answers must be the node asked for.
@@ -56,6 +57,7 @@ type Peers interface {
 	Report(ctx context.Context, to starling.Node, from string, seq uint64, reports []starling.MachineReport) (rpc.CellReportsResponse, error)
 	Pull(ctx context.Context, from starling.Node, apps []string) (rpc.PulledReports, error)
 	Secrets(ctx context.Context, to starling.Node, ask rpc.SignedText) (rpc.SignedText, error)
+	Turn(ctx context.Context, to starling.Node, req rpc.TurnRequest) (rpc.TurnAnswer, error)
 }
 
 // Config makes a Member. Last, Moved, Keep and Logger may be left out.
@@ -83,6 +85,7 @@ type Member struct {
 	wake chan struct{} // room for one
 
 	asking chan struct{} // a place for each question for secrets that is passed on
+	turns  turnForwarder
 
 	mu      sync.Mutex
 	ctx     context.Context // Run's; nil before
@@ -109,7 +112,7 @@ func New(conf Config) *Member {
 		conf.Logger = slog.New(slog.DiscardHandler)
 	}
 	m := &Member{conf: conf, log: conf.Logger, wake: make(chan struct{}, 1), asking: make(chan struct{}, maxSecretAsks)}
-	m.offering = map[string]bool{}
+	m.offering, m.turns.sending = map[string]bool{}, make(chan struct{}, 1)
 	if conf.Last != nil {
 		feed, err := conf.Verify(conf.Last)
 		if err == nil {

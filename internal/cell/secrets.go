@@ -99,10 +99,10 @@ func signText(context string, payload []byte, by Signer) rpc.SignedText {
 	return rpc.SignedText{Payload: payload, Signature: by.SignText(context, payload), Chain: by.Chain()}
 }
 
-// Secrets sends a request from AskSecrets to a server: through a relay, or directly if no relay succeeds.
-func (m *Member) Secrets(ctx context.Context, ask rpc.SignedText) (rpc.SignedText, error) {
+// otherRelays returns the live relays, or none if this member is one.
+func (m *Member) otherRelays() (relays []starling.Node) {
 	m.mu.Lock()
-	var relays []starling.Node
+	defer m.mu.Unlock()
 	if m.brain.rank < 0 {
 		for _, name := range m.brain.view.relays {
 			if n := m.brain.view.living(name); n != nil {
@@ -110,7 +110,12 @@ func (m *Member) Secrets(ctx context.Context, ask rpc.SignedText) (rpc.SignedTex
 			}
 		}
 	}
-	m.mu.Unlock()
+	return relays
+}
+
+// Secrets sends a request from AskSecrets to a server: through a relay, or directly if no relay succeeds.
+func (m *Member) Secrets(ctx context.Context, ask rpc.SignedText) (rpc.SignedText, error) {
+	relays := m.otherRelays()
 	rand.Shuffle(len(relays), func(i, j int) { relays[i], relays[j] = relays[j], relays[i] })
 	var failed error
 	for _, to := range relays[:min(len(relays), maxSecretTries)] {

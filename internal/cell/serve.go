@@ -29,6 +29,7 @@ func (m *Member) Handler() http.Handler {
 		rpc.RouteCellReports: {starling.RoleMachine, m.serveReports},
 		rpc.RouteCellPull:    {starling.RoleMachine, m.servePull},
 		rpc.RouteCellSecrets: {starling.RoleMachine, m.serveSecrets},
+		rpc.RouteCellTurn:    {starling.RoleMachine, m.serveTurn},
 		rpc.RouteCellDisk:    {starling.RoleServer, m.serveDisk},
 		rpc.RouteCellMachine: {starling.RoleServer, m.serveMachine},
 		rpc.RouteCellMembers: {starling.RoleServer, m.serveMembers},

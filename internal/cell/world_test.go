@@ -38,7 +38,7 @@ type world struct {
 	changed chan struct{}
 	rosters map[string]*rpc.CellNews
 	reports map[string]map[string]*kept // by cell and relay
-	count   struct{ polls, asks, reports, cells, wholes int }
+	count   struct{ polls, asks, reports, cells, wholes, turns int }
 	asked   map[string]int // feed requests by peer
 }
 

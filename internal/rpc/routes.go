@@ -41,6 +41,8 @@ var (
 	RouteFeed = Route[None, FeedResponse]{Pattern: "GET /rpc/v1/feed", Role: starling.RoleMachine}
 	// RouteCellReport delivers a cell's merged report.
 	RouteCellReport = Route[CellReport, CellReportResponse]{Pattern: "POST /rpc/v1/cells/report", Role: starling.RoleMachine, Leader: true}
+	// RouteTurns answers the requests of machines under max_unavailable, in their order. The caller may be their relay.
+	RouteTurns = Route[[]TurnRequest, []TurnAnswer]{Pattern: "POST /rpc/v1/turns", Role: starling.RoleMachine, Leader: true}
 	// RouteSecrets returns secrets for the caller or a member of its cell, encrypted for the machine that signed the request.
 	RouteSecrets = Route[SignedText, SignedText]{Pattern: "POST /rpc/v1/secrets", Role: starling.RoleMachine}
 )

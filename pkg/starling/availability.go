@@ -5,6 +5,9 @@ import (
 	"time"
 )
 
+// CauseAwaitsTurn is the cause of the remark of a machine that waits because of max_unavailable.
+const CauseAwaitsTurn Cause = "awaits_turn"
+
 // maxDeregisterDelay bounds DeploySpec.DeregisterDelay.
 const maxDeregisterDelay = 10 * time.Minute
 

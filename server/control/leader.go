@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/turns"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/exclusion"
@@ -69,6 +70,7 @@ type LeaderState struct {
 	requests    requestBoard
 	watcher     watcher
 	announcer   announcer
+	turns       turns.Book
 	Caches      *CacheBoard
 	marks       *markBoard
 	HomeReports *homeBoard

@@ -2,6 +2,7 @@
 //
 //   - enrol.go, hosts.go, register.go, receipt.go, ephemeral.go: joining and leaving.
 //   - goals.go, feed.go, silentcells.go: what machines are sent. cellreport.go, distrust.go: what they report.
+//   - turns.go: their requests under max_unavailable.
 //   - nodes.go, nodeask.go, drill.go, versions.go: listings.
 //   - certificates.go, keyring.go, upgrades.go: renewals, gossip keys and self-upgrades.
 package fleet
@@ -80,6 +81,7 @@ func (s *Service) Routes() []rpcapi.Handler {
 		rpcapi.HandleNoContent(rpc.RouteLeave, s.serveLeave),
 		rpcapi.Handle(rpc.RouteFeed, s.serveFeed),
 		rpcapi.Handle(rpc.RouteCellReport, s.serveCellReport),
+		rpcapi.Handle(rpc.RouteTurns, s.serveTurns),
 		rpcapi.Handle(rpc.RouteMember, s.serveMember),
 		rpcapi.Handle(rpc.RouteAdmit, s.serveAdmit),
 		rpcapi.HandleNoContent(rpc.RouteAdmitHost, s.serveAdmitHost),

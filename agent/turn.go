@@ -1,0 +1,141 @@
+package agent
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/starlingdeploy/starling/agent/driver"
+	"github.com/starlingdeploy/starling/internal/turns"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// A release serves only errors if this share of at least so many requests has failed.
+const (
+	onlyErrorsShare    = 0.95
+	onlyErrorsRequests = 5
+)
+
+// turn is an app's turn under max_unavailable. Like app.now, it belongs to the operation in progress, or else to the loop.
+type turn struct {
+	*turns.Turn
+	generation starling.Generation // for which a serving release was stopped; zero: none was
+	finished   <-chan struct{}     // closed when the activation and its register hook have ended
+	downSince  time.Time           // since when no operation is in progress, and the app is not healthy
+}
+
+// awaitTurn returns when this machine may stop the running release. It implements operator.awaitTurn.
+func (p *app) awaitTurn(ctx context.Context, goal *starling.Goal, was standing) (done func(), err error) {
+	if goal.Deploy.Strategy.MaxUnavailable == "" || was.goal == nil || p.a.conf.Turn == nil {
+		return func() {}, nil
+	}
+	t := p.turn.Turn
+	if t == nil {
+		t = turns.New(p.name, p.a.conf.Turn, p.log)
+		p.a.run.work(func() { t.Run(p.a.run.ctx) })
+	}
+	inUse, done := context.WithCancel(context.Background())
+	p.turn = turn{Turn: t, finished: inUse.Done()}
+	granted := p.holdTurn(ctx, t, goal, was)
+	if ctx.Err() != nil {
+		done()
+		return nil, context.Cause(ctx)
+	}
+	if granted {
+		p.turn.generation = goal.Generation
+	}
+	return done, nil
+}
+
+// holdTurn waits until t is granted, and reports whether it was. It takes the turn without a grant if waiting helps no client.
+func (p *app) holdTurn(ctx context.Context, t *turns.Turn, goal *starling.Goal, was standing) (granted bool) {
+	defer p.postRemark(starling.CauseAwaitsTurn, "")
+	announce := sync.OnceFunc(func() {
+		p.postRemark(starling.CauseAwaitsTurn, "waiting for other machines to serve again (max_unavailable)")
+	})
+	requests := func() starling.ReleaseTraffic { return p.ops.native.Requests().Report().Of(was.goal.Deployment) }
+	for before := requests().Total; ctx.Err() == nil; {
+		now := requests()
+		if goal.AtOnce || onlyErrors(now.Recent) || onlyErrors(now.Total.Since(before)) || p.ops.servesNothing(ctx, was) {
+			t.Take()
+			break
+		}
+		select {
+		case <-t.Held():
+			return true
+		case <-time.After(time.Second):
+			announce()
+		case <-ctx.Done():
+		}
+	}
+	return false
+}
+
+func onlyErrors(c starling.TrafficCounts) bool {
+	return c.Requests >= onlyErrorsRequests && float64(c.Errors+c.Unrecognized) >= onlyErrorsShare*float64(c.Requests)
+}
+
+// servesNothing reports whether all of a release's servers are down, or all its processes if it has no server. It repeats
+// their checks, because a process that has just been adopted or restarted counts as down, although it may answer.
+func (o *operator) servesNothing(ctx context.Context, was standing) bool {
+	if was.svc == nil { // a release of only files is served by something that its hooks may restart
+		return o.driverOf(&was.goal.Deploy) != driver.Files{}
+	}
+	conditions := was.svc.Conditions()
+	if worst, _ := conditions.Status(); worst == driver.Up {
+		return false
+	}
+	spec := o.previousSpec(ctx, was.goal)
+	if spec == nil {
+		return false
+	}
+	hasServer := slices.ContainsFunc(spec.Parts, func(p driver.Part) bool { return p.Serves })
+	return !slices.ContainsFunc(spec.Parts, func(p driver.Part) bool {
+		switch {
+		case hasServer && !p.Serves:
+			return false
+		case conditions.PartCondition(p.Name) == driver.Up:
+			return true
+		}
+		return p.Goal.Deploy.Health != nil && spec.Checker(&p, p.Env).Once(ctx) == nil
+	})
+}
+
+// returnTurn ends the turn once it is no longer needed. The loop calls it after each event.
+func (p *app) returnTurn() {
+	if p.op != nil {
+		return
+	}
+	select {
+	case <-p.turn.finished: // nil without a turn
+		if !p.stillStopped() {
+			p.turn.End()
+			p.turn = turn{}
+		}
+	default:
+	}
+}
+
+// stillStopped reports whether a release that was stopped for a switch has no healthy successor. That halts the rollout
+// which caused it. It delays later ones only while the release may be starting, or one machine could block them all.
+func (p *app) stillStopped() bool {
+	if p.turn.generation.IsZero() || p.now.goal == nil || !p.state.Managed() {
+		return false
+	}
+	spec := &p.now.goal.Deploy
+	if p.now.svc != nil {
+		if worst, _ := p.now.svc.Conditions().Status(); worst == driver.Up {
+			return false
+		}
+	} else if p.ops.driverOf(spec) == (driver.Files{}) {
+		return false
+	}
+	if p.turn.downSince.IsZero() {
+		p.turn.downSince = time.Now()
+	}
+	mayBeStarting := slices.ContainsFunc(spec.Parts(), func(part starling.Part) bool {
+		return part.Deploy.Health != nil && time.Since(p.turn.downSince) < part.Deploy.Health.Deadline.D()
+	})
+	return mayBeStarting || p.turn.generation == p.state.Record().Goal.Generation
+}
