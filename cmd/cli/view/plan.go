@@ -34,7 +34,11 @@ func (s Style) Plan(p *starling.Plan) string {
 	if p.Copies != nil {
 		fmt.Fprintf(w, "  files: %s\n", p.Copies)
 	}
-	fmt.Fprintf(w, "  strategy: gate %s, waves %s, bake %s, max_failed %s\n", p.Strategy.Gate, strings.Join(p.Strategy.Waves, " "), p.Strategy.Bake, p.Strategy.MaxFailed)
+	fmt.Fprintf(w, "  strategy: gate %s, waves %s, bake %s, max_failed %s", p.Strategy.Gate, strings.Join(p.Strategy.Waves, " "), p.Strategy.Bake, p.Strategy.MaxFailed)
+	if limit := p.Strategy.MaxUnavailable; limit != "" {
+		fmt.Fprint(w, ", max_unavailable ", limit)
+	}
+	fmt.Fprintln(w)
 	fmt.Fprintf(w, "  runs as: %s\n", runsAs(p))
 	if p.Defaults != 0 {
 		fmt.Fprintf(w, "  defaults: %s\n", p.Defaults.Describe())
