@@ -58,3 +58,17 @@ func TestOnlyVisitorsSuccessesAreTimedForTheAnalysis(t *testing.T) {
 		}
 	})
 }
+
+func TestHandshakesAreToldFromPages(t *testing.T) {
+	for header, handshake := range map[string]bool{"Upgrade: WebSocket": true, "Upgrade: h2c": false, "Accept: */*": false} {
+		request, refused := parseRequest([]byte("GET / HTTP/1.1\r\nHost: shop\r\n"+header+"\r\n\r\n"), forwarding{}, false)
+		if refused != nil {
+			t.Fatal(refused)
+		}
+		for status, upgraded := range map[int]bool{http.StatusSwitchingProtocols: true, http.StatusOK: false} {
+			if q := (&record{request: request.traits, status: status}).visit(succeeded); q.WebSocket != handshake || q.Upgraded != upgraded {
+				t.Errorf("%s, answered with %d: %+v", header, status, q)
+			}
+		}
+	}
+}

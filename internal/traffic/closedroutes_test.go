@@ -3,6 +3,7 @@ package traffic
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -50,5 +51,19 @@ func TestClosedRoutes(t *testing.T) {
 		if got := ClosedRouteRequests(reported); got != c.want {
 			t.Errorf("%s: %d requests to closed routes, want %d", c.name, got, c.want)
 		}
+	}
+}
+
+func TestClosedRouteChangesOnlyAVerdictsReason(t *testing.T) {
+	verdictWith := func(closed int64) starling.MetricVerdict {
+		a := NewAnalysis("v2", &starling.DeploySpec{Strategy: starling.Strategy{Traffic: &starling.TrafficAnalysis{}}})
+		c, now := counts{Requests: 100, ClosedRoute: closed}, time.Unix(1, 0)
+		a.Observe(map[string]*starling.TrafficReport{"eu": {Releases: []starling.ReleaseTraffic{{Deployment: "v2", Machines: 1, Total: c, Recent: c}}}, "us": nil}, now)
+		return a.Verdict(Step{Regions: []string{"eu"}, Healthy: 1, Settled: true, Baked: true}, now)
+	}
+	want := verdictWith(0)
+	want.Reason += "; warning: " + ClosedRouteText(7)
+	if got := verdictWith(7); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }
