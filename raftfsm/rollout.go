@@ -258,6 +258,7 @@ func (t *tx) end(d *starling.Deployment, to starling.Phase, reason string) error
 	if g, err := t.goalOf(d); err == nil {
 		s := &d.Spec.Deploy.Strategy
 		if to == starling.PhaseCancelled || s.AutoRevert || !g.rec.Stage.AtLeast(starling.StageActivate) {
+			t.keepAutomaticRollback(d.App)
 			goal = t.revert(d, g)
 		}
 	}

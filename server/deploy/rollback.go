@@ -36,8 +36,11 @@ func (s *Service) submitRollback(ctx context.Context, actor string, sub raftfsm.
 	return withWarnings(d, warnings), created, err
 }
 
-// prepareRollback checks a rollback's secrets and files, and sets sub.BuildAgain if the files are gone.
+// prepareRollback skips reverted releases, checks a rollback's secrets and files, and sets sub.BuildAgain if the files are gone.
 func (s *Service) prepareRollback(ctx context.Context, v raftfsm.View, sub *raftfsm.Submit) (warnings []string, err error) {
+	if err := v.SkipReverted(sub, func(id string) (*starling.Deployment, bool) { return s.replica.FindDeployment(v, id) }); err != nil {
+		return nil, err
+	}
 	if err := s.checkRollback(v, sub); err != nil {
 		return nil, err
 	}
