@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/agent/diagnosis"
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/proc"
@@ -14,9 +15,9 @@ import (
 
 // activate is changeOver, after which only the secrets of the two releases stay in memory: the one before may still
 // be finishing what it has under way.
-func (o *operator) activate(life, ctx, rollbackDue context.Context, goal *starling.Goal, was standing) outcome {
-	before := was.goal
-	out := o.changeOver(life, ctx, rollbackDue, goal, was)
+func (o *operator) activate(life, ctx, rollbackDue context.Context, e appstate.Activate, was standing) outcome {
+	goal, before := e.Goal, was.goal
+	out := o.changeOver(life, ctx, rollbackDue, e, was)
 	out.err = o.vault.MaskError(out.err)
 	if out.err == nil && !out.broken {
 		o.vault.Retain(goal, before)
@@ -34,16 +35,22 @@ type activation struct {
 	inUse  bool           // the running release has the same files, so none may be replaced yet
 	moved  starling.Bytes // to repair the release
 
+	rejectsPrevious bool      // see appstate.Activate
+	departure       departure // of the previous release
+	departed        bool
+
 	started bool // see outcome
 }
 
 // changeOver brings the machine from what stands to goal, whose release is on disk. After verification and the
 // pre-hook, the release replaces the running one, or starts after that has stopped. If it fails, the previous release
 // stays or comes back. life outlives ctx, which a newer goal ends.
-func (o *operator) changeOver(life, ctx, rollbackDue context.Context, goal *starling.Goal, was standing) (out outcome) {
+func (o *operator) changeOver(life, ctx, rollbackDue context.Context, e appstate.Activate, was standing) (out outcome) {
+	goal := e.Goal
 	a := &activation{operator: o, driver: o.driverOf(&goal.Deploy), was: was, inUse: was.svc != nil && was.goal.Artifact == goal.Artifact}
+	a.rejectsPrevious, a.departure = e.RejectsPrevious, o.departureOf(ctx, was, goal)
 	// The new instance keeps its spec, whose callbacks refer to a. Through a.was, each release would keep all earlier ones.
-	defer func() { a.was, out.started = standing{}, a.started }()
+	defer func() { a.was, a.departure, out.started = standing{}, departure{}, a.started }()
 	if err := a.prepare(ctx, goal); err != nil || ctx.Err() != nil { // nothing was touched
 		return outcome{now: was, err: errors.Join(err, ctx.Err()), broken: ctx.Err() != nil, moved: a.moved}
 	}
@@ -54,22 +61,19 @@ func (o *operator) changeOver(life, ctx, rollbackDue context.Context, goal *star
 	o.boundOutput(goal)
 	if was.svc != nil {
 		svc, err := a.replace(ctx)
-		switch {
-		case err == nil:
-			return outcome{now: standing{goal: goal, svc: svc}, moved: a.moved}
-		case !errors.Is(err, driver.ErrStopFirst) || ctx.Err() != nil:
+		if svc != nil {
+			return outcome{now: standing{goal: goal, svc: svc}, err: err, broken: err != nil, moved: a.moved}
+		}
+		a.clientsReturn()
+		if !errors.Is(err, driver.ErrStopFirst) || ctx.Err() != nil {
 			out = outcome{now: was, err: err, broken: ctx.Err() != nil, moved: a.moved}
 			out.after.PreviousFails = a.previousCannotStart(ctx)
 			return out
 		}
 		o.log.Info("switching without overlap", "reason", o.vault.MaskError(err))
 	}
-	if o.awaitTurn != nil {
-		done, err := o.awaitTurn(ctx, goal, was)
-		if err != nil {
-			return outcome{now: was, err: err, broken: true, moved: a.moved}
-		}
-		defer done()
+	if err := a.beforeStop(ctx); err != nil {
+		return outcome{now: was, err: err, broken: true, moved: a.moved}
 	}
 	out = a.stopFirst(ctx)
 	out.moved, out.stoppedFirst = a.moved, true
@@ -160,7 +164,9 @@ func (a *activation) replace(ctx context.Context) (driver.Instance, error) {
 	a.spec.Demote = func() error { return a.dir.switchTo(a.was.goal.Artifact) }
 	a.spec.Commit = func(ctx context.Context) error { return a.commit(ctx, a.spec.Tree) }
 	a.spec.Switched = func(c driver.Conditions) { a.serves(a.spec.Goal, c) }
-	return a.driver.Replace(ctx, a.was.svc, a.spec)
+	return a.driver.Replace(ctx, a.was.svc, a.spec, driver.Handover{
+		BeforeStop: a.beforePartialStop, BeforeClientsMove: a.beforeClientsLeave, KeepsNext: a.keepsRestored,
+	})
 }
 
 // commit runs the post-hook in a process tree, and records that the switch will not be undone.
@@ -176,6 +182,21 @@ func (a *activation) commit(ctx context.Context, tree uint64) error {
 	return nil
 }
 
+// beforeStop precedes stopFirst. After an error the previous release still runs.
+func (a *activation) beforeStop(ctx context.Context) error {
+	if err := a.takeTurn(ctx); err != nil {
+		return err
+	}
+	if a.beforeClientsLeave(); a.was.svc == nil {
+		return nil
+	}
+	err := a.departOnce(ctx)
+	if err != nil && !a.keepsRestored(ctx) {
+		a.clientsReturn()
+	}
+	return err
+}
+
 // stopFirst stops the previous release and starts the new one. If that fails, the previous release is started again.
 func (a *activation) stopFirst(ctx context.Context) outcome {
 	goal, was, life := a.spec.Goal, a.was, a.spec.Life
@@ -185,7 +206,6 @@ func (a *activation) stopFirst(ctx context.Context) outcome {
 		previous = &was.goal.Deploy
 	}
 	if was.svc != nil {
-		a.serves(nil, nil)
 		was.svc.StopFor(a.spec.Patience, previous, &goal.Deploy)
 		was.svc = nil
 	}
@@ -197,6 +217,11 @@ func (a *activation) stopFirst(ctx context.Context) outcome {
 	svc, err := a.start(ctx)
 	if err == nil {
 		return outcome{now: standing{goal: goal, svc: svc}}
+	}
+	if a.keepsRestored(ctx) { // it is started again as an accepted release
+		was, previous = standing{goal: goal}, &goal.Deploy
+	} else {
+		a.clientsReturn()
 	}
 	if svc != nil {
 		svc.StopFor(life, &goal.Deploy, previous)

@@ -18,6 +18,7 @@
 //   - metrics.go: what Prometheus is told.
 //   - operator.go: selects a release's driver (package driver), restores and withdraws it. activate.go: hooks, the current
 //     link, and the way back. switchrecord.go: the commit of a switch. reserve.go: disk space for records.
+//     restoring.go: interrupted reverts and rollbacks. deregister.go, register.go: leaving and joining load balancers.
 //   - parts.go, ports.go, machineport.go, proxyports.go, user.go, users.go: a release's processes, ports and user.
 //   - host.go: scopes of systemd, and the host's shutdown. passwd.go: accounts for the users of apps.
 //   - upgrade.go: the behaviour of earlier agents that apps keep.
@@ -29,5 +30,5 @@
 // Long-lived goroutines: the loop (the apps, the swarm runner), the goal poller, the reporter
 // (the pace of reports), the acceptors of links and of blob streams, two for each
 // link, and those of the drivers. A reader of an app's output has one,
-// a command beside an app three; they end with it.
+// a command beside an app three; they end with it. An app has one until its register hook has succeeded.
 package agent

@@ -1,8 +1,9 @@
 package agent
 
 import (
+	"cmp"
 	"context"
-	"slices"
+	"sync"
 
 	"github.com/starlingdeploy/starling/agent/driver/systemd"
 	"github.com/starlingdeploy/starling/agent/proc"
@@ -28,7 +29,7 @@ func (a *Agent) scopeFunc() proc.ScopeFunc {
 }
 
 // BeforeStop is to be called before Run's context is cancelled, while reports still reach the servers.
-// If the host is shutting down, it takes the machine off the list of endpoints. Otherwise it does nothing.
+// If the host is shutting down, it takes all apps out of the load balancers. Otherwise it does nothing.
 func (a *Agent) BeforeStop(ctx context.Context) {
 	if !a.conf.Systemd {
 		return
@@ -42,9 +43,17 @@ func (a *Agent) BeforeStop(ctx context.Context) {
 	}
 	a.log.Info("the host is shutting down: deregistering from the endpoint list")
 	a.hostStopping.Store(true)
-	if slices.ContainsFunc(a.reports.latest(), func(m starling.MachineReport) bool { return m.Serves != nil }) {
-		a.run.post(hostStops{a: a})
-		_ = retry.Sleep(ctx, deregisterDelay) // cut short only if the agent has failed
+	select {
+	case <-a.appRoutes.ready:
+	default: // Run has not begun
+		return
+	}
+	departed := make(chan struct{})
+	a.run.post(hostStops{a: a, departed: departed})
+	select {
+	case <-departed: // bounded by hooks.timeout and deregister_delay
+	case <-ctx.Done():
+	case <-a.run.ctx.Done():
 	}
 }
 
@@ -58,11 +67,39 @@ func (a *Agent) AfterStop() error {
 	return stopApps(a.conf.DataDir, a.log)
 }
 
-// hostStops has all apps report that they cannot be reached.
+// hostStops has all apps leave the load balancers at the same time.
 type hostStops struct {
 	light
 	common
-	a *Agent
+	a        *Agent
+	departed chan struct{} // closed when they may be stopped
 }
 
-func (e hostStops) apply() { e.a.each((*app).publish) }
+func (e hostStops) apply() {
+	var departing sync.WaitGroup
+	e.a.each(func(p *app) {
+		goal, registration, listed := cmp.Or(p.reach.of.goal, p.state.Record().Running), p.now.registration, p.reach.now != nil
+		if p.publish(); goal != nil {
+			departing.Go(func() {
+				registration.stop()
+				p.ops.departForShutdown(e.a.run.ctx, goal, listed)
+			})
+		}
+	})
+	e.a.run.work(func() {
+		departing.Wait()
+		close(e.departed)
+	})
+}
+
+// departForShutdown is like depart, but may run beside an operation.
+func (o *operator) departForShutdown(ctx context.Context, goal *starling.Goal, listed bool) {
+	d := o.departureOf(ctx, standing{goal: goal}, nil)
+	if d.deregister != nil {
+		_ = d.deregister(ctx) // it logs its failure, and the host stops anyway
+	}
+	if listed {
+		d.delay = cmp.Or(d.delay, defaultDeregisterDelay)
+	}
+	_ = retry.Sleep(ctx, d.delay) // cut short only if the agent has failed
+}

@@ -16,7 +16,11 @@ type operation struct {
 }
 
 func (op *operation) interrupt(e appstate.Cancel) {
-	op.cancel(errors.New(e.Cause))
+	if e.PreviousWanted {
+		op.cancel(errPreviousWanted)
+	} else {
+		op.cancel(errors.New(e.Cause))
+	}
 	if e.Hurry {
 		op.signalRollback()
 	}
@@ -29,12 +33,13 @@ func (p *app) operate(effect appstate.Effect) {
 	rollbackDue, signal := context.WithCancel(context.Background())
 	p.op, p.now = &operation{cancel, signal}, standing{}
 	do := func() outcome {
+		was.registration.stop()
 		switch e := effect.(type) {
 		case appstate.Restore:
 			return p.ops.restore(ctx, e.Running, e.Since)
 		case appstate.Activate: // between checks that tell the machine's faults from the release's
 			before := diagnosis.Checks{Disk: p.a.testDisk(ctx).Fault, PreviousFails: e.PreviousFails || p.ops.unsupervisedFails(ctx, e.Goal, was)}
-			out := p.ops.activate(life, ctx, rollbackDue, e.Goal, was)
+			out := p.ops.activate(life, ctx, rollbackDue, e, was)
 			out.before, out.after.Disk = before, p.a.testDisk(ctx).Fault
 			return out
 		}
@@ -63,6 +68,7 @@ func (e operationDone) discard() {
 func (e operationDone) apply() {
 	p := e.p
 	p.op, p.now, p.bytes = nil, e.out.now, p.bytes.Add(e.out.moved)
+	p.a.of(p, func() { p.now.registration = p.startRegistration() })
 	p.a.of(p, func() { p.serving() }) // the next operation may start before this is reported, and reports what was served when it began
 	p.step(e.answer())
 }

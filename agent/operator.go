@@ -22,7 +22,6 @@ import (
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/agent/proxy"
 	"github.com/starlingdeploy/starling/agent/vault"
-	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -32,6 +31,8 @@ import (
 type standing struct {
 	goal *starling.Goal  // nil: nothing
 	svc  driver.Instance // nil: placed on disk only
+
+	registration *registration // nil: no register hook was due
 }
 
 // operator changes what an app runs. Only its methods move the link "current" and start or stop child processes. They
@@ -40,6 +41,8 @@ type operator struct {
 	upgrade func(ctx context.Context, dir, attempt string) error // see Config.Upgrade
 	// awaitTurn waits until this machine may stop the app for a switch. done ends its turn. Nil: no wait.
 	awaitTurn func(ctx context.Context, goal *starling.Goal, was standing) (done func(), err error)
+
+	balancer balancerState
 
 	dir       appDir
 	root      string // see Config.Root
@@ -185,10 +188,14 @@ func (o *operator) withdraw(life context.Context, was standing, temporary bool) 
 	if err := o.dir.forgetSwitch(); err != nil {
 		return outcome{now: was, err: err}
 	}
+	var byDefault time.Duration
+	if was.svc != nil && len(o.listens(was.goal)) > 0 {
+		byDefault = defaultDeregisterDelay
+	}
+	if o.depart(life, o.departureOf(life, was, nil), byDefault); life.Err() != nil { // the next agent repeats it
+		return outcome{now: was, err: life.Err(), broken: true}
+	}
 	if was.svc != nil {
-		if o.serves(nil, nil); len(o.listens(was.goal)) > 0 {
-			_ = retry.Sleep(life, deregisterDelay) // cut short if the agent exits
-		}
 		if was.svc.Drain(life, &was.goal.Deploy); life.Err() != nil { // the next agent continues
 			return outcome{now: was, err: life.Err(), broken: true}
 		}

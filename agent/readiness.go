@@ -41,6 +41,8 @@ type readinessAsked struct {
 func (e readinessAsked) apply() {
 	r := Readiness{Waiting: []string{}, Healthy: []string{}}
 	switch {
+	case e.a.hostStopping.Load():
+		r.Waiting = append(r.Waiting, "the host is shutting down")
 	case e.a.learned == nil:
 		r.Waiting = append(r.Waiting, "the machine does not know yet which apps to run")
 	case e.a.learned.standing.Drained:

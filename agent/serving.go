@@ -11,9 +11,9 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// deregisterDelay is how long an app keeps running after this machine has reported that it will stop. Clients of the endpoint
+// defaultDeregisterDelay applies without deploy.deregister_delay, unless another release follows. Clients of the endpoint
 // list learn of the removal in that time.
-const deregisterDelay = 2 * time.Second
+const defaultDeregisterDelay = 2 * time.Second
 
 // reachable holds an app's endpoints on this machine.
 type reachable struct {

@@ -19,6 +19,9 @@ func (p *app) observe() {
 		condition, remark := conditions.Status()
 		o.Health, o.Remark, o.Cause = healthOf[condition], remark, conditions.Cause()
 	}
+	if failure, pending := p.now.registration.unregistered(); pending && (conditions == nil || o.Health == appstate.Up) {
+		o.Health, o.Remark, o.Cause = appstate.Down, failure, ""
+	}
 	if p.download != nil {
 		o.Download = problemOf(p.download.problem)
 	}

@@ -15,6 +15,7 @@ import (
 // A switch has two durable steps. The app's record holds the goal before anything is touched. The switch record
 // is written when the new release is healthy and has the traffic, before the previous one is drained and stopped.
 // An agent that starts without it undoes the switch, and one that finds it finishes the switch.
+// A revert or rollback also writes it as unfinished, before any client leaves the previous release.
 
 const (
 	switchName    = "switch.json"
@@ -22,12 +23,18 @@ const (
 )
 
 type switchRecord struct {
-	Version int            `json:"version"`
-	Running *starling.Goal `json:"running"`
+	Version    int            `json:"version"`
+	Running    *starling.Goal `json:"running"`
+	Unfinished bool           `json:"unfinished,omitempty"` // see appstate.Record.Unfinished
 }
 
 func (d appDir) recordSwitch(goal *starling.Goal) error {
-	b, err := json.Marshal(switchRecord{switchVersion, goal})
+	return d.writeSwitch(switchRecord{Running: goal})
+}
+
+func (d appDir) writeSwitch(s switchRecord) error {
+	s.Version = switchVersion
+	b, err := json.Marshal(s)
 	if err != nil {
 		return err
 	}
@@ -63,6 +70,9 @@ func (p *app) recoverSwitch(rec *appstate.Record) error {
 	if before := rec.Running; rec.Holds(s.Running.Artifact) && (before == nil || s.Running.Generation.Compare(before.Generation) > 0) {
 		p.log.Info("finishing an interrupted switch", "generation", s.Running.Generation.String())
 		rec.Running, rec.Since = s.Running, starling.Generation{}
+		if s.Unfinished {
+			rec.Unfinished = s.Running.Generation
+		}
 		if b, err = json.Marshal(rec); err == nil {
 			err = writeDurably(p.dir.join(recordName), b)
 		}

@@ -9,7 +9,7 @@ import (
 
 // Adoptable reports whether the running release is what g asks for, so that nothing need be restarted.
 func (r *Record) Adoptable(g *starling.Goal) bool {
-	if !hasArtifact(r.Running, g.Artifact) || g.Deploy.Upgrade {
+	if !hasArtifact(r.Running, g.Artifact) || g.Deploy.Upgrade || r.unfinished() {
 		return false
 	}
 	if g.Anew != "" && g.Anew != r.Running.Anew {

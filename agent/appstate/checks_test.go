@@ -9,6 +9,8 @@ import (
 
 // These checks state what operators expect. They use none of the package's rules.
 
+const noReturn = "no client returns to a release that was reverted or rolled back"
+
 // history is what the checks remember.
 type history struct {
 	report       starling.MachineReport // the last
@@ -41,6 +43,7 @@ func (m *machine) noteGoal() {
 	if g != nil && !m.wants(g) { // a machine that becomes a target again starts afresh
 		m.failed, m.savedFailure = starling.Generation{}, starling.Generation{}
 	}
+	m.noteRejection(g)
 	switch m.accepted = g; {
 	case g == nil:
 	case m.drained():
@@ -51,6 +54,18 @@ func (m *machine) noteGoal() {
 		}
 	case urgent(g), m.owedRevert != nil && m.owedRevert.Artifact != g.Previous:
 		m.owedRevert = nil
+	}
+}
+
+func (m *machine) noteRejection(g *starling.Goal) {
+	if g == nil || !urgent(g) || !inWave(g) || !m.wants(g) {
+		return
+	}
+	if m.current != nil {
+		m.rejected = m.current
+	}
+	if m.rejected != nil && (m.rejected.Artifact == g.Artifact || m.state.Failed()) {
+		m.rejected = nil
 	}
 }
 
@@ -70,11 +85,15 @@ func (m *machine) checkEffect(effect appstate.Effect) {
 	switch e := effect.(type) {
 	case appstate.Restore:
 		m.checkOperation()
+		if r := m.rejected; r != nil && e.Running != nil && m.current == nil {
+			m.require(e.Running.Generation != r.Generation, noReturn)
+		}
 	case appstate.Stop:
 		m.checkSwitch()
 	case appstate.Adopt:
 		m.checkRelease(e.Goal)
 		m.require(m.runs(e.Goal), "only a running release is adopted")
+		m.require(m.untried == nil || m.untried != m.current, "an interrupted activation is repeated")
 	case appstate.Activate:
 		m.checkRelease(e.Goal)
 		m.require(m.files[e.Goal.Artifact] && defectOf(e.Goal) != badImage, "only a staged release starts")

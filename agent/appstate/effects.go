@@ -20,6 +20,9 @@ type (
 	Activate struct {
 		Goal          *starling.Goal
 		PreviousFails bool // the previous release is already known not to work here
+		// RejectsPrevious is set for a revert or rollback. If it is interrupted after clients have left the previous
+		// release, Goal's release stays, and Switched names it.
+		RejectsPrevious bool
 	}
 	// Stop stops the running release.
 	Stop struct {
@@ -31,6 +34,8 @@ type (
 	Cancel struct {
 		Cause string
 		Hurry bool // a rollback is ready: do not wait for connections to drain
+		// PreviousWanted says that the due goal asks for the release that is being replaced. It overrides RejectsPrevious.
+		PreviousWanted bool
 	}
 )
 

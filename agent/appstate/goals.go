@@ -100,6 +100,7 @@ func (s *State) beginGeneration(g *starling.Goal) {
 	} else if s.rec.Goal.IsRevert() {
 		s.revert = s.asUnfinishedRevert()
 	}
+	s.forgetRejected()
 	s.rec.Goal, s.noSpace, s.attempts = g, nil, attempts{}
 	s.place()
 	s.rec.endInheritedDrain()

@@ -79,6 +79,9 @@ func (s *State) interruptOperation() {
 	case s.reasonOf(t) == Current:
 		s.emit(Cancel{Cause: "this machine is being drained"})
 	default:
-		s.emit(Cancel{Cause: "superseded by a newer goal", Hurry: s.demand() == urgentDue && s.rec.Holds(s.Wanted())})
+		s.emit(Cancel{
+			Cause: "superseded by a newer goal", Hurry: s.demand() == urgentDue && s.rec.Holds(s.Wanted()),
+			PreviousWanted: s.due() && s.WantsRelease() && sameRelease(s.rec.Running, s.rec.Goal),
+		})
 	}
 }

@@ -46,6 +46,8 @@ type agent struct {
 	current    *starling.Goal // as the drivers know it
 	supervised bool           // the process has been adopted or started
 	verified   map[starling.Digest]bool
+	untried    *starling.Goal // kept after an interruption
+	rejected   *starling.Goal // it ran when a revert or rollback to another artifact became due
 	owedRevert *starling.Goal // accepted, and not yet attempted
 }
 
@@ -53,6 +55,8 @@ type agent struct {
 type task struct {
 	effect    appstate.Effect
 	cancelled bool
+	undo      bool                // see Cancel.PreviousWanted
+	goesBack  bool                // it activates the accepted revert or rollback
 	failure   starling.Generation // that a Save makes durable
 }
 
@@ -171,7 +175,12 @@ func (m *machine) begin(effect appstate.Effect) {
 	switch e := effect.(type) {
 	case appstate.Log, appstate.Publish, appstate.Measure:
 	case appstate.Cancel:
-		cancel[appstate.Activate](m)
+		if _, t := pending[appstate.Activate](m); t != nil && !t.cancelled {
+			t.cancelled, t.undo = true, e.PreviousWanted
+			m.require(!t.undo || m.wants(m.accepted) && m.accepted.Artifact == m.current.Artifact, noReturn)
+		}
+	case appstate.Activate:
+		m.tasks = append(m.tasks, &task{effect: e, goesBack: urgent(e.Goal) && e.Goal.Generation == m.accepted.Generation})
 	case appstate.CancelDownload:
 		cancel[appstate.Download](m)
 	case appstate.CancelImageCheck:
@@ -224,7 +233,7 @@ func (m *machine) perform(t *task) []appstate.Event {
 	case appstate.Restore:
 		return answer(m.restore(e.Running))
 	case appstate.Activate:
-		return m.activate(e, t.cancelled)
+		return m.activate(e, t)
 	case appstate.Stop:
 		m.process, m.current = nil, nil
 		return answer(appstate.Switched{})
@@ -294,10 +303,17 @@ func (m *machine) runs(g *starling.Goal) bool {
 	return m.process != nil && m.process.Artifact == g.Artifact
 }
 
-func (m *machine) activate(e appstate.Activate, cancelled bool) []appstate.Event {
+func (m *machine) activate(e appstate.Activate, t *task) []appstate.Event {
 	g, out := e.Goal, appstate.Switched{Running: m.current, Before: diagnosis.Checks{PreviousFails: e.PreviousFails}}
-	if cancelled && !m.oneIn(3) { // otherwise the cancellation came too late
+	if t.cancelled && !m.oneIn(3) { // otherwise the cancellation came too late
 		out.Problem, out.Interrupted = &appstate.Problem{Text: "cancelled"}, true
+		if clientsLeft := m.process != nil && m.current != nil && m.files[g.Artifact] && !m.lostSecrets[g.Artifact] && !m.oneIn(2); clientsLeft && !t.undo {
+			m.require(e.RejectsPrevious || !t.goesBack, noReturn)
+			if e.RejectsPrevious {
+				m.require(defectOf(g) == sound, "only a release that has succeeded stays without its trial")
+				m.process, m.current, m.untried, out.Running = g, g, g, g
+			}
+		}
 		return answer(out)
 	}
 	if m.owedRevert != nil && g.Generation.Compare(m.owedRevert.Generation) >= 0 {
@@ -319,7 +335,7 @@ func (m *machine) activate(e appstate.Activate, cancelled bool) []appstate.Event
 		m.noteCrash(g, out)
 	default:
 		m.process, m.current, m.supervised, m.unhealthy = g, g, true, false
-		out.Running, out.Started = g, true
+		out.Running, out.Started, m.untried = g, true, nil
 	}
 	return answer(out)
 }

@@ -70,6 +70,18 @@ func TestRareOrders(t *testing.T) {
 			m.hear()
 			m.drain(false)
 		},
+		"a drain ends between two rollbacks": func(m *machine) {
+			good := m.servers.release()
+			m.rollOut(sound)
+			m.succeed()
+			m.settle()
+			m.servers.beginUrgently(good.Artifact, good.Deploy)
+			m.drain(true)
+			m.settle()
+			m.servers.beginUrgently(good.Artifact, good.Deploy)
+			m.servers.goal.Held = []string{"us"}
+			m.drain(false)
+		},
 		"a revert is replaced while the failed release cannot start": func(m *machine) {
 			m.rollOut(sound)
 			m.settle()

@@ -20,6 +20,8 @@ type Record struct {
 	Running *starling.Goal `json:"running,omitempty"`
 	// Since is the generation for which what runs was started, if that was an earlier one.
 	Since starling.Generation `json:"since,omitzero"`
+	// Unfinished is the generation of Running if its revert or rollback was interrupted. Earlier releases drop it.
+	Unfinished starling.Generation `json:"unfinished,omitzero"`
 	// Failed is the generation that failed here last. It is tried again only if the machine was at fault, or becomes a target again.
 	Failed *Failure `json:"failed,omitempty"`
 	// Drained: the machine is to run nothing, whatever the goal.
@@ -100,7 +102,7 @@ func (r *Record) Urgent() bool {
 }
 
 func (r *Record) runs(g starling.Generation) bool {
-	return r.Running != nil && r.Running.Generation == g
+	return r.Running != nil && r.Running.Generation == g && !r.unfinished()
 }
 
 func (r *Record) failedAt(g starling.Generation) bool {

@@ -89,7 +89,7 @@ func (s *State) restore() {
 
 func (s *State) activate(t Target) {
 	s.operation = &t
-	s.emit(Activate{Goal: t.Goal, PreviousFails: s.Unhealthy() != "" || s.previousNeverRan(t.Goal)})
+	s.emit(Activate{Goal: t.Goal, PreviousFails: s.Unhealthy() != "" || s.previousNeverRan(t.Goal), RejectsPrevious: s.rejectsRunning(t)})
 }
 
 func (s *State) stop(t Target) {

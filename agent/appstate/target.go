@@ -59,10 +59,10 @@ func (s *State) returnsFromDrain() bool {
 	if s.rec.Stood == nil || s.rec.Running != nil {
 		return false
 	}
-	if s.baseline.goal != nil && !s.baseline.wanted { // the app was stopped or moved during the drain
+	before := s.rec.Stood.Running
+	if b := s.baseline.goal; b != nil && (!s.baseline.wanted || !sameRelease(before, b)) { // the app was stopped, moved or reverted during the drain
 		return false
 	}
-	before := s.rec.Stood.Running
 	stillCurrent := before != nil && before.Artifact == s.rec.Goal.Previous
 	waiting := s.Targeted() && !s.due()
 	return waiting && stillCurrent && s.rec.Holds(before.Artifact)

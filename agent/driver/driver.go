@@ -15,12 +15,23 @@ type Driver interface {
 	// It finishes or undoes a switch that was interrupted, so that only this release runs.
 	Adopt(ctx context.Context, spec *Spec) (Instance, error)
 	// Replace starts a release beside old, gives it the traffic once it is healthy, and stops old.
-	// After an error old is still the running release. ErrStopFirst asks for StopFor and Start instead.
-	Replace(ctx context.Context, old Instance, spec *Spec) (Instance, error)
+	// Unless it returns an Instance, old is still the running release. ErrStopFirst asks for StopFor and Start instead.
+	Replace(ctx context.Context, old Instance, spec *Spec, h Handover) (Instance, error)
 	// Exec runs a hook in the release's environment, and returns when it has ended.
 	Exec(ctx context.Context, spec *Spec, hook Hook) error
 	// Cleanup ends processes that a stopped release has left behind, except those of the trees in spare.
 	Cleanup(d *starling.DeploySpec, spare ...uint64) error
+}
+
+// Handover is the agent's part in taking clients from the previous release.
+type Handover struct {
+	// BeforeStop precedes the stop of processes that cannot overlap. serving is set if any of them has clients.
+	BeforeStop func(ctx context.Context, serving bool) error
+	// BeforeClientsMove is called before the new release gets clients.
+	BeforeClientsMove func()
+	// KeepsNext reports whether ctx has ended in a way that must not move them back. Replace then returns the new
+	// release together with the error.
+	KeepsNext func(ctx context.Context) bool
 }
 
 // Instance is a running release. It is on trial until Keep, unless Spec.Accepted is set.

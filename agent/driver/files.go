@@ -28,7 +28,7 @@ func (Files) Start(ctx context.Context, spec *Spec) (Instance, error) {
 func (f Files) Adopt(ctx context.Context, spec *Spec) (Instance, error) { return f.Start(ctx, spec) }
 
 // Replace implements Driver.
-func (Files) Replace(context.Context, Instance, *Spec) (Instance, error) {
+func (Files) Replace(context.Context, Instance, *Spec, Handover) (Instance, error) {
 	return nil, fmt.Errorf("%w: Starling does not start the next release's processes", ErrStopFirst)
 }
 

@@ -75,7 +75,7 @@ func CheckVariables(d *starling.DeploySpec, env Env, all bool) error {
 	for _, c := range []struct {
 		what string
 		argv []string
-	}{{"run", d.Run}, {"pre-hook", d.Hooks.Pre}, {"post-hook", d.Hooks.Post}} {
+	}{{"run", d.Run}, {"pre-hook", d.Hooks.Pre}, {"post-hook", d.Hooks.Post}, {"deregister hook", d.Hooks.Deregister}, {"register hook", d.Hooks.Register}} {
 		if _, missing := env.Argv(c.argv); missing != "" && all {
 			return fmt.Errorf("%s %q: %w; use $$ for a literal dollar sign", c.what, c.argv, env.notSet(missing))
 		}

@@ -74,6 +74,8 @@ func (c *Container) otherPrograms(d *starling.DeploySpec, searchPath string) (pa
 	}
 	require(d.Hooks.Pre, "hooks.pre")
 	require(d.Hooks.Post, "hooks.post")
+	require(d.Hooks.Deregister, "hooks.deregister")
+	require(d.Hooks.Register, "hooks.register")
 	if h := d.Health; h != nil && len(h.Exec) > 0 && !strings.Contains(h.Exec[0], "/") {
 		require(h.Exec, "health.exec: use another check, or the full path if the entrypoint installs it")
 	}

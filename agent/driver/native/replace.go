@@ -19,6 +19,7 @@ type replacement struct {
 	*overlapPlan
 	driver    *Driver
 	spec      *driver.Spec
+	handover  driver.Handover
 	old, next *group
 	gated     members       // of next: the processes of beside
 	replacing bool          // the processes in stopped were stopped
@@ -28,7 +29,7 @@ type replacement struct {
 }
 
 // Replace implements driver.Driver.
-func (d *Driver) Replace(ctx context.Context, old driver.Instance, spec *driver.Spec) (driver.Instance, error) {
+func (d *Driver) Replace(ctx context.Context, old driver.Instance, spec *driver.Spec, h driver.Handover) (driver.Instance, error) {
 	previous, ours := old.(*group)
 	if !ours || d.conf.Keeper == nil {
 		return nil, fmt.Errorf("%w: it is not run by a keeper", driver.ErrStopFirst)
@@ -45,12 +46,12 @@ func (d *Driver) Replace(ctx context.Context, old driver.Instance, spec *driver.
 	}
 	promoteFirst := slices.ContainsFunc(plan.beside, func(p driver.Part) bool { return p.Goal.Deploy.OverlapsByDefault() })
 	for ; ; promoteFirst = true {
-		r := &replacement{overlapPlan: plan, driver: d, spec: spec, old: previous, next: &group{driver: d}}
+		r := &replacement{overlapPlan: plan, driver: d, spec: spec, handover: h, old: previous, next: &group{driver: d}}
 		err := r.takeOver(ctx, promoteFirst)
-		if err == nil {
+		if err == nil || r.turned && h.KeepsNext(ctx) && r.keepInterrupted() {
 			spec.Switched(r.next.Conditions())
 			r.finish()
-			return r.next, nil
+			return r.next, err
 		}
 		if undoErr := r.undo(); undoErr != nil {
 			return nil, fmt.Errorf("%w; and the previous release: %w", err, undoErr)
@@ -99,6 +100,7 @@ func (r *replacement) moveClients(ctx context.Context) error {
 	if err := r.promote(); err != nil {
 		return err
 	}
+	r.handover.BeforeClientsMove()
 	r.turned = true
 	r.gated.each(func(m *member) { m.gated.Store(false) })
 	if err := errors.Join(r.driver.proxies.trySwap(r.drained, r.gated), r.turn(true)); err != nil {
@@ -225,6 +227,11 @@ func (r *replacement) verify() error {
 func (r *replacement) replaceStopped(ctx context.Context) error {
 	if len(r.after) == 0 {
 		return nil
+	}
+	if len(r.stopped) > 0 {
+		if err := r.handover.BeforeStop(ctx, slices.ContainsFunc(r.stopped, func(m *member) bool { return m.part.Serves })); err != nil {
+			return err
+		}
 	}
 	r.replacing = true
 	r.driver.stopFor(r.spec.Patience, r.stopped, r.spec.Previous, &r.spec.Goal.Deploy)

@@ -45,6 +45,22 @@ func (r *replacement) revert(ctx context.Context) error {
 	return r.spec.Commit(ctx)
 }
 
+// keepInterrupted accepts the new release, which has the clients, without the rest of its trial. It returns false if that has failed.
+func (r *replacement) keepInterrupted() bool {
+	r.gated.each(func(m *member) { // each has passed a check, and must stay in the endpoint list
+		m.healthy(m.runs.Load())
+		m.Set(driver.Up, m.Remark())
+	})
+	if err := r.next.Keep(); err != nil {
+		r.spec.Log.Error("cannot keep the restored release", "error", err)
+		return false
+	}
+	if !r.replacing { // the next operation stops them, and waits for its turn if it must
+		r.next.members = append(r.next.members, r.stopped...)
+	}
+	return true
+}
+
 // awaitFirstPass is AwaitTrial, but returns as soon as the process can take clients.
 func (m *member) awaitFirstPass(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)

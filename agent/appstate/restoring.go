@@ -1,0 +1,44 @@
+package appstate
+
+import "github.com/starlingdeploy/starling/pkg/starling"
+
+// goesBack reports whether a goal is a revert or a rollback. Goals do not mark a rollback, but it never follows the
+// newest release, and has no traffic analysis.
+func goesBack(g *starling.Goal) bool {
+	if g.Priority != starling.MaxPriority || g.Anew != "" || g.Stopped() {
+		return false
+	}
+	return g.IsRevert() || !g.FollowsRelease && g.Deploy.Strategy.Traffic == nil
+}
+
+// rejectsRunning reports whether t replaces the running release because that has failed or is rolled back.
+func (s *State) rejectsRunning(t Target) bool {
+	running := s.rec.Running
+	switch {
+	case !hasProcesses(running), !hasProcesses(t.Goal):
+		return false
+	case t.Reason == MissedRelease: // it always has the form of a revert
+		return running.Previous == t.Goal.Artifact
+	}
+	return goesBack(t.Goal)
+}
+
+// unfinished reports whether the running release was kept after an interruption. Its trial or post-hook may be missing,
+// so a goal that asks for it activates it again.
+func (r *Record) unfinished() bool {
+	return r.Running != nil && !r.Unfinished.IsZero() && r.Running.Generation == r.Unfinished
+}
+
+// sameRelease reports whether running is what g asks for.
+func sameRelease(running, g *starling.Goal) bool { return (&Record{Running: running}).Adoptable(g) }
+
+// forgetRejected keeps the end of a drain from starting a release that the goal, which is being replaced, has rejected.
+func (s *State) forgetRejected() {
+	g, stood := s.rec.Goal, s.rec.Stood
+	if g == nil || stood == nil {
+		return
+	}
+	if goesBack(g) && Due(g, &s.node, false) && !sameRelease(stood.Running, g) {
+		stood.Running = nil
+	}
+}
