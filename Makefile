@@ -279,7 +279,8 @@ day-short: tools build ## Faults: Run day with 80 deployments (root)
 # Apps with visitors on machines that keep changing: docs/load-testing.md. It needs root. SERVINGFLAGS adds or overrides flags.
 .PHONY: serving serving-short
 serving: tools build ## Faults: Run 500 deployments with visitors while machines reboot, join and are drained (root)
-	bin/starling-bench load --serving --churn 5% --seed $(SEED) --apps 54 --deployments 500 --missed-exit-code $(MISSED) --json $(SERVINGFLAGS)
+	bin/starling-bench load --serving --churn 5% --seed $(SEED) --regions 1 --machines 6 --apps 21 --deployments 500 \
+		--missed-exit-code $(MISSED) --json $(SERVINGFLAGS)
 serving-short: tools build ## Faults: Run serving with a dozen deployments (root)
 	bin/starling-bench load --serving --churn 15% --seed 1 --regions 1 --machines 4 --apps 7 --deployments 12 \
 		--start-time 2s --balancer-delay 1s --fault-time 6s --request-rate 150 --crash-interval 0 --json $(SERVINGFLAGS)

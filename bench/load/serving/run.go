@@ -128,6 +128,7 @@ func (r *run) measure(ctx context.Context) error {
 	if err := first.Wait(); err != nil {
 		return err
 	}
+	r.tell.Tell("deploying", 0, float64(r.Deployments), "deployments")
 	start := time.Now()
 	err := during(ctx, each(operators, (*operator).work), each(balancers, (*balancer).run), r.churn, r.crashProcesses)
 	r.result.WallS = time.Since(start).Round(time.Second).Seconds()
