@@ -47,10 +47,10 @@ func TestHAProxyThatChecksEveryTenSecondsLosesNoRequest(t *testing.T) {
 	}
 	deploy("v1")
 
-	var servers []string
+	var servers [][]string // each has its port at index 1
 	c.eventually(time.Minute, func() error {
 		listed := mustCLI(t, "app", "endpoints", "hello")
-		if servers = regexp.MustCompile(`127\.0\.0\.1:\d+`).FindAllString(listed, -1); len(servers) != 2 {
+		if servers = regexp.MustCompile(`127\.0\.0\.1 +(\d+)`).FindAllStringSubmatch(listed, -1); len(servers) != 2 {
 			return fmt.Errorf("endpoints: %s", listed)
 		}
 		return nil
@@ -65,9 +65,9 @@ func TestHAProxyThatChecksEveryTenSecondsLosesNoRequest(t *testing.T) {
 	retries 0
 	option httpchk GET /ready
 	default-server check inter 10s fall 1 rise 1
-	server m1 %s
-	server m2 %s
-`, listen, servers[0], servers[1])))
+	server m1 127.0.0.1:%s
+	server m2 127.0.0.1:%s
+`, listen, servers[0][1], servers[1][1])))
 	visitor := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: time.Minute}
 	ask := func() error {
 		res, err := visitor.Get("http://" + listen + "/")
@@ -109,7 +109,7 @@ func TestHAProxyThatChecksEveryTenSecondsLosesNoRequest(t *testing.T) {
 	if err := errors.Join(ask(), ask(), ask(), ask()); err != nil {
 		t.Errorf("after the drain: %v", err)
 	}
-	if conn, err := net.Dial("tcp", servers[0]); err == nil {
+	if conn, err := net.Dial("tcp", "127.0.0.1:"+servers[0][1]); err == nil {
 		conn.Close()
 		t.Error("the command returned before the app had stopped")
 	}
