@@ -1894,6 +1894,11 @@ func IsSHA(s string) bool { return starling.IsSHA(s) }
 // CauseCheckPending is the cause of a remark that quotes the error of a new release's health check, before its deadline.
 const CauseCheckPending Cause = starling.CauseCheckPending
 
+// Remark says what an activating machine is waiting for. It is only displayed, and never counts as a failure.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Remark] for its definition and methods.
+type Remark = starling.Remark
+
 // RemarkGroup counts the machines whose remarks have one cause, and quotes the first by region and name.
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.RemarkGroup] for its definition and methods.
@@ -2008,6 +2013,16 @@ type RollbackSummary = starling.RollbackSummary
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.Reverting] for its definition and methods.
 type Reverting = starling.Reverting
+
+// RollbackPlan is what a rollback would do now.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RollbackPlan] for its definition and methods.
+type RollbackPlan = starling.RollbackPlan
+
+// SecretChange is a secret whose version differs between two releases. A version is 0 if that release does not use the secret.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.SecretChange] for its definition and methods.
+type SecretChange = starling.SecretChange
 
 // Upkeep is the administrative state of an app, set by operators and servers. Applying a spec does not change it.
 //
