@@ -16,7 +16,20 @@ func (v View) SkipReverted(p *Submit, find func(id string) (*starling.Deployment
 	if err == nil && rel != first {
 		p.RollbackTo = rel.Generation.Sequence
 	}
+	if app, ok := v.App(p.App); ok && !app.Deploy.UsesLevel8Settings() {
+		return nil // an unchanged app's rollback must not be refused, even if only a reverted release remains
+	}
 	return err
+}
+
+// rejectedByWatch reports whether a watch has rolled a release back, and that rollback was not undone.
+func rejectedByWatch(rel *starling.Release, find func(id string) (*starling.Deployment, bool)) bool {
+	d, ok := find(rel.Deployment)
+	if !ok || d.RevertedBy == "" {
+		return false
+	}
+	back, ok := find(d.RevertedBy)
+	return ok && back.Phase != starling.PhaseFailed && back.RevertedTo.IsZero()
 }
 
 // unreverted returns the first target of a rollback, from rel backwards, that no watch has reverted.
@@ -27,7 +40,7 @@ func (v View) unreverted(rel *starling.Release, find func(id string) (*starling.
 		runs = current.Deploy
 	}
 	for {
-		if d, ok := find(rel.Deployment); !ok || d.RevertedBy == "" {
+		if !rejectedByWatch(rel, find) {
 			return rel, nil
 		}
 		earlier, err := v.releaseBefore(rel.App, &starling.Goal{Generation: rel.Generation, Artifact: g.Artifact, Deploy: runs}, true)
@@ -38,8 +51,8 @@ func (v View) unreverted(rel *starling.Release, find func(id string) (*starling.
 	}
 }
 
-// keepAutomaticRollback precedes a revert. If the newest release failed its watch, it records the release of
-// the unfinished automatic rollback, so that the revert does not return machines to the failed one.
+// keepAutomaticRollback precedes a revert. If the newest release failed its watch, and another rollback has preempted the
+// automatic one, it records the automatic one's release, so that the revert does not return machines to the failed one.
 func (t *tx) keepAutomaticRollback(app string) {
 	rel := t.release(app)
 	if rel == nil || t.meta.Level < LevelAvailability {
@@ -49,7 +62,8 @@ func (t *tx) keepAutomaticRollback(app string) {
 	if watched == nil || watched.rec.RevertedBy == "" {
 		return
 	}
-	if back := t.deployment(watched.rec.RevertedBy); back != nil && activated(back.rec) {
+	back := t.deployment(watched.rec.RevertedBy)
+	if preempted := back != nil && back.rec.Phase == starling.PhaseCancelled && back.rec.RevertedTo.IsZero(); preempted && activated(back.rec) {
 		t.addRelease(back.rec, &starling.Goal{Origin: t.origin(back.rec.Artifact)}, nil)
 	}
 }

@@ -12,7 +12,7 @@ import (
 // how to skip it. It is called after any revert of the goal.
 func (t *tx) failedRollbackReason(d *starling.Deployment, cause string) string {
 	text := "the rollback failed: the bad release is still running on machines that have not switched"
-	if rel := t.release(d.App); rel != nil && !d.RevertedTo.IsZero() && rel.Deployment != d.RollbackOf && rel.Deployment != d.ID {
+	if rel := t.release(d.App); rel != nil && !d.RevertedTo.IsZero() && rel.Deployment != d.RollbackOf {
 		text = fmt.Sprintf("the rollback failed: release %d (artifact %s) is still running", rel.Generation.Number(), rel.Artifact.Short())
 		if rel.Deploy.Targets == starling.StoppedTargets {
 			text = "the rollback failed: the app is still stopped"

@@ -39,16 +39,28 @@ func TestRollbackSkipsAReleaseThatAWatchReverted(t *testing.T) {
 
 func TestRevertSkipsAReleaseThatAWatchReverted(t *testing.T) {
 	for _, end := range []starling.Phase{starling.PhaseCancelled, starling.PhaseFailed} {
-		for _, secondRollback := range []bool{false, true} {
-			s, id := failedWatch(t)
-			if secondRollback {
-				id = "second"
-				s.Must(raftfsm.TypeSubmit, raftfsm.Submit{ID: id, App: "web", Rollback: true, Preempt: true, Regions: []string{"ap", "eu", "us"}})
-			}
-			s.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: id, Phase: end, Reason: "a test"})
-			if s.For(10 * time.Second); s.Running("v1") != 12 {
-				t.Errorf("%s is %s: %d machines run v1, and %d v2", id, end, s.Running("v1"), s.Running("v2"))
-			}
+		s, _ := failedWatch(t)
+		s.Must(raftfsm.TypeSubmit, raftfsm.Submit{ID: "second", App: "web", Rollback: true, Preempt: true, Regions: []string{"ap", "eu", "us"}})
+		s.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: "second", Phase: end, Reason: "a test"})
+		if s.For(10 * time.Second); s.Running("v1") != 12 {
+			t.Errorf("the second rollback is %s: %d machines run v1, and %d v2", end, s.Running("v1"), s.Running("v2"))
+		}
+	}
+}
+
+// The earlier release may be unable to start, as after a migration.
+func TestReleaseStaysATargetIfItsAutomaticRollbackWasUndone(t *testing.T) {
+	for _, end := range []starling.Phase{starling.PhaseCancelled, starling.PhaseFailed} {
+		s, back := failedWatch(t)
+		s.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: back, Phase: end, Reason: "a test"})
+		s.Break("v2", servertest.Fault{})
+		s.Release("v3")
+		d, _, err := s.Server.Deploy.Rollback(t.Context(), "ann", "web", starling.RollbackOptions{}, "", starling.Origin{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if d.RollbackOf != "v2" {
+			t.Errorf("the automatic rollback is %s: the next one restores %s", end, d.RollbackOf)
 		}
 	}
 }
