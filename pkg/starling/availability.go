@@ -34,6 +34,9 @@ func (d *DeploySpec) DelaysStops() bool {
 // that sets them. They describe today's fleet and load balancer, so a rollback, revert or restart must not lose them.
 func (d DeploySpec) WithAvailabilityOf(current *DeploySpec) DeploySpec {
 	d.Strategy.MaxUnavailable = cmp.Or(current.Strategy.MaxUnavailable, d.Strategy.MaxUnavailable)
+	if d.Strategy.ProgressDeadline > 0 { // it allowed only for the earlier delay
+		d.Strategy.ProgressDeadline = min(d.Strategy.ProgressDeadline+max(0, current.DeregisterDelay-d.DeregisterDelay), Duration(MaxDeadline))
+	}
 	d.DeregisterDelay = cmp.Or(current.DeregisterDelay, d.DeregisterDelay)
 	return d
 }

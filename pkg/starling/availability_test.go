@@ -18,3 +18,21 @@ func TestUnavailableLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestRollbackAllowsForTheInheritedDelay(t *testing.T) {
+	for earlier, want := range map[Duration]Duration{0: 0, 180: 480} {
+		spec := DeploySpec{Strategy: Strategy{ProgressDeadline: earlier}}.WithAvailabilityOf(&DeploySpec{DeregisterDelay: 300})
+		if got := spec.Strategy.ProgressDeadline; got != want {
+			t.Errorf("progress_deadline %d became %d, want %d", earlier, got, want)
+		}
+	}
+}
+
+func TestSkippingAllHooksIncludesThoseOfBalancers(t *testing.T) {
+	hooks := Hooks{Deregister: []string{"remove"}, Register: []string{"add"}}
+	for _, all := range []bool{false, true} {
+		if kept, _ := hooks.ForRollback(&hooks, all); kept.OnMachines() == all {
+			t.Errorf("skipping all is %t: kept %+v", all, kept)
+		}
+	}
+}

@@ -51,6 +51,8 @@ func (h *Hooks) ForRollback(current *Hooks, all bool) (kept Hooks, skipped []str
 		skip(b.prefix+"pre", b.pre)
 		skip(b.prefix+"post", b.post)
 	}
+	skip("deregister", &kept.Deregister)
+	skip("register", &kept.Register)
 	for _, o := range once {
 		if *o != nil && len((*o).Pre)+len((*o).Post) == 0 {
 			*o = nil
