@@ -51,7 +51,7 @@ type departure struct {
 	delay                time.Duration // zero: deregister_delay is not set, or is overridden
 }
 
-// departureOf prepares the departure of what runs. next is nil if no release follows.
+// departureOf prepares the departure of what runs. next is the goal that asks for it: nil in a drain or shutdown.
 func (o *operator) departureOf(ctx context.Context, was standing, next *starling.Goal) departure {
 	if was.goal == nil {
 		return departure{}
@@ -73,7 +73,7 @@ func (d *departure) configured() bool { return d.deregister != nil || d.delay > 
 // serve for the delay, or for byDefault if none is set. It returns early if ctx ends.
 func (o *operator) depart(ctx context.Context, d departure, byDefault time.Duration) {
 	wait := byDefault
-	if d.delay > 0 && !o.hasClients(ctx, d.was) { // before the hook, which may make probes fail
+	if d.delay > 0 && !o.hasClients(d.was) { // before the hook, which may make probes fail
 		d.delay, wait = 0, 0
 	}
 	o.serves(nil, nil)
@@ -94,9 +94,9 @@ func (o *operator) depart(ctx context.Context, d departure, byDefault time.Durat
 }
 
 // hasClients reports whether a delay before a release's stop can help any client.
-func (o *operator) hasClients(ctx context.Context, was standing) bool {
+func (o *operator) hasClients(was standing) bool {
 	hasServer := slices.ContainsFunc(was.goal.Deploy.Parts(), func(p starling.Part) bool { return p.Serves() })
-	return hasServer && !onlyErrors(o.native.Requests().Report().Of(was.goal.Deployment).Recent) && !o.servesNothing(ctx, was)
+	return hasServer && !onlyErrors(o.native.Requests().Report().Of(was.goal.Deployment).Recent) && !o.servesNothing(was, false)
 }
 
 // takeTurn waits until this machine may stop processes of the app. An activation needs one turn.

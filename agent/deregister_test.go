@@ -103,6 +103,15 @@ func TestDeregisterDelay(t *testing.T) {
 	delays("v5")
 }
 
+func TestStopAtOnceSkipsTheDelay(t *testing.T) {
+	_, m := sharing(t)
+	hooks := balanced(t, time.Hour)
+	m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, hooks)
+	m.submit(smallFiles("v1", "ok"), hooks, func(g *starling.Goal) { g.AtOnce, g.Deploy.Targets = true, starling.StoppedTargets })
+	m.untilClosed()
+	m.awaitHooks("+v1 -v1")
+}
+
 func TestFailingRegisterHookIsReportedAndRepeated(t *testing.T) {
 	_, m := sharing(t)
 	seq := m.submit(smallFiles("v1", "ok"), func(g *starling.Goal) { g.Deploy.Hooks.Register = []string{"test", "-e", m.app("data", "works")} })

@@ -43,7 +43,7 @@ func (p *app) operate(effect appstate.Effect) {
 			out.before, out.after.Disk = before, p.a.testDisk(ctx).Fault
 			return out
 		}
-		return p.ops.withdraw(life, was, effect.(appstate.Stop).Temporary)
+		return p.ops.withdraw(life, was, effect.(appstate.Stop))
 	}
 	_, restoring := effect.(appstate.Restore)
 	p.a.run.work(func() {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/applog"
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/agent/diagnosis"
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/driver/container"
@@ -184,7 +185,7 @@ func (o *operator) resume(goal *starling.Goal, secrets map[string]string) (*driv
 }
 
 // withdraw stops the running release and removes the link "current".
-func (o *operator) withdraw(life context.Context, was standing, temporary bool) outcome {
+func (o *operator) withdraw(life context.Context, was standing, stop appstate.Stop) outcome {
 	if err := o.dir.forgetSwitch(); err != nil {
 		return outcome{now: was, err: err}
 	}
@@ -192,7 +193,7 @@ func (o *operator) withdraw(life context.Context, was standing, temporary bool) 
 	if was.svc != nil && len(o.listens(was.goal)) > 0 {
 		byDefault = defaultDeregisterDelay
 	}
-	if o.depart(life, o.departureOf(life, was, nil), byDefault); life.Err() != nil { // the next agent repeats it
+	if o.depart(life, o.departureOf(life, was, stop.Goal), byDefault); life.Err() != nil { // the next agent repeats it
 		return outcome{now: was, err: life.Err(), broken: true}
 	}
 	if was.svc != nil {
@@ -202,7 +203,7 @@ func (o *operator) withdraw(life context.Context, was standing, temporary bool) 
 		was.svc.Stop()
 		was.svc = nil
 	}
-	if err := errors.Join(o.stopAll(was.goal), o.dir.removeCurrent(), o.releasePorts(temporary), o.vault.Clear()); err != nil {
+	if err := errors.Join(o.stopAll(was.goal), o.dir.removeCurrent(), o.releasePorts(stop.Temporary), o.vault.Clear()); err != nil {
 		now, backErr := o.goBack(life, was)
 		return outcome{now: now, err: errors.Join(err, backErr)}
 	}

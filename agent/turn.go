@@ -55,9 +55,13 @@ func (p *app) holdTurn(ctx context.Context, t *turns.Turn, goal *starling.Goal, 
 		p.postRemark(starling.CauseAwaitsTurn, "waiting for other machines to serve again (max_unavailable)")
 	})
 	requests := func() starling.ReleaseTraffic { return p.ops.native.Requests().Report().Of(was.goal.Deployment) }
-	for before := requests().Total; ctx.Err() == nil; {
+	// Timeouts that begin during the wait may come from the load of the stopped machines, so they must not stop this one too.
+	presumeHung := goal.Priority == starling.MaxPriority
+	for before := requests().Total; ctx.Err() == nil; presumeHung = false {
 		now := requests()
-		if goal.AtOnce || onlyErrors(now.Recent) || onlyErrors(now.Total.Since(before)) || p.ops.servesNothing(ctx, was) {
+		failing, down := onlyErrors(now.Recent) || onlyErrors(now.Total.Since(before)), p.ops.servesNothing(was, presumeHung)
+		if goal.AtOnce || failing || down {
+			p.log.Info("not waiting for max_unavailable", "at_once", goal.AtOnce, "only_errors", failing, "down", down)
 			t.Take()
 			break
 		}
@@ -76,29 +80,23 @@ func onlyErrors(c starling.TrafficCounts) bool {
 	return c.Requests >= onlyErrorsRequests && float64(c.Errors+c.Unrecognized) >= onlyErrorsShare*float64(c.Requests)
 }
 
-// servesNothing reports whether all of a release's servers are down, or all its processes if it has no server. It repeats
-// their checks, because a process that has just been adopted or restarted counts as down, although it may answer.
-func (o *operator) servesNothing(ctx context.Context, was standing) bool {
+// servesNothing reports whether all of a release's servers are known to be down, or all its processes if it has no server.
+// A process whose check times out may only be busy, so it counts as down only with presumeHung.
+func (o *operator) servesNothing(was standing, presumeHung bool) bool {
 	if was.svc == nil { // a release of only files is served by something that its hooks may restart
 		return o.driverOf(&was.goal.Deploy) != driver.Files{}
 	}
 	conditions := was.svc.Conditions()
-	if worst, _ := conditions.Status(); worst == driver.Up {
+	if _, reason := conditions.Status(); reason == "" || conditions.Cause() == starling.CauseRecovering {
+		return false // it has not been checked since the agent started, or it passes its check
+	}
+	if conditions.Cause() == starling.CauseCheckTimeout && !presumeHung {
 		return false
 	}
-	spec := o.previousSpec(ctx, was.goal)
-	if spec == nil {
-		return false
-	}
-	hasServer := slices.ContainsFunc(spec.Parts, func(p driver.Part) bool { return p.Serves })
-	return !slices.ContainsFunc(spec.Parts, func(p driver.Part) bool {
-		switch {
-		case hasServer && !p.Serves:
-			return false
-		case conditions.PartCondition(p.Name) == driver.Up:
-			return true
-		}
-		return p.Goal.Deploy.Health != nil && spec.Checker(&p, p.Env).Once(ctx) == nil
+	parts := was.goal.Deploy.Parts()
+	hasServer := slices.ContainsFunc(parts, func(p starling.Part) bool { return p.Serves() })
+	return !slices.ContainsFunc(parts, func(p starling.Part) bool {
+		return p.Serves() == hasServer && conditions.PartCondition(p.Name()) == driver.Up
 	})
 }
 

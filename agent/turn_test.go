@@ -82,6 +82,27 @@ func TestWhatEndsTheWaitForATurn(t *testing.T) {
 	}
 }
 
+func TestBusyMachineWaitsForItsTurnUnlessARollbackFindsItHung(t *testing.T) {
+	t.Parallel()
+	m := newTurnRig(t)
+	m.until("the other machine has the turn", m.rival(t).IsHeld)
+	busy := filepath.Join(t.TempDir(), "busy")
+	m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, oneAtATime, func(g *starling.Goal) {
+		h := g.Deploy.Health
+		h.HTTP, h.Exec, h.Timeout = "", []string{"sh", "-c", "test ! -e " + busy + " || exec sleep 60"}, starling.Duration(time.Second)
+	})
+	if err := os.WriteFile(busy, nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	m.until("the check times out", func() bool { return m.report().Cause == starling.CauseCheckTimeout })
+	m.submit(smallFiles("v2", "ok"), oneAtATime)
+	m.until("the machine waits or switches", func() bool { return m.refusals.Load() >= 8 || m.renewals.Load() > 0 })
+	if m.renewals.Load() > 0 {
+		t.Fatal("it did not wait")
+	}
+	m.deploy(smallFiles("v0", "ok"), starling.MachineHealthy, oneAtATime, func(g *starling.Goal) { g.Priority = starling.MaxPriority })
+}
+
 func TestMachineKeepsItsTurnWhileNeitherReleaseServes(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()

@@ -26,7 +26,8 @@ type (
 	}
 	// Stop stops the running release.
 	Stop struct {
-		Temporary bool // it returns when the drain ends
+		Goal      *starling.Goal // that asks for it; nil in a drain
+		Temporary bool           // it returns when the drain ends
 	}
 	// Adopt says that the running processes now belong to another goal.
 	Adopt struct{ Goal *starling.Goal }

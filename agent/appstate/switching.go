@@ -95,7 +95,11 @@ func (s *State) activate(t Target) {
 func (s *State) stop(t Target) {
 	if s.rec.Running != nil {
 		s.operation = &t
-		s.emit(Stop{Temporary: s.rec.Drained && s.asksToRun(t.Goal)})
+		if s.rec.Drained {
+			s.emit(Stop{Temporary: s.asksToRun(t.Goal)})
+		} else {
+			s.emit(Stop{Goal: t.Goal})
+		}
 	}
 }
 
