@@ -164,7 +164,7 @@ test-behaviour: tools build ## Check: Compare what apps and scripts see with the
 # Every stage of .ci/run at full size, and those that it omits. It needs root, 16 GB of memory, 50 GB of disk and several hours.
 test-all: ## Check: Run every stage of CI at full size, and those that it omits (root, hours)
 	packaging/stages.sh ci-tools lint compat cross test test-slow 'test-race FULL=1' test-behaviour demo test-switching verdicts backups test-imagediff test-imageapps \
-		test-images test-web test-clients fuzz model soak histories wan wan-short cell-short 'cell MISSED=0' 'growth MISSED=0' day-short 'day MISSED=0' bench-update chaos test-hosts test-package test-vm
+		test-images test-web test-clients fuzz model soak histories wan wan-short cell-short 'cell MISSED=0' 'growth MISSED=0' day-short 'day MISSED=0' 'serving MISSED=0' bench-update chaos test-hosts test-package test-vm
 
 prebuild: ## Prerequisites: Compile what test-slow and test-race need
 	go test -vet=off -count=1 -timeout 0 ./packaging/released -run TestEveryReleaseBuilds

@@ -46,7 +46,7 @@ func initWritesWhatTheClusterAccepts(t *testing.T, from released.Release) {
 			return err
 		})
 	}
-	if from.Level >= 7 { // it knows all that init writes
+	if from.Level >= 7 { // it knows defaults = 5
 		initAndApply(true)
 		return
 	}

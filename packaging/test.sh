@@ -14,7 +14,7 @@ raced='^Test(ReadersBesideTheLog|UnderRaft|FleetIsItsSeeds|WorkersBreakFirst|Eve
 raced+='|WholeWay|Kills|OperatorAndEngineer|CellsSplitAndMergeInMidDeployment|RollOutIsSteered|Takeover|ReloadOnEveryRole)$'
 
 # These have nothing concurrent to test, or only drive other processes.
-sequential=(. ./pkg/starling ./swarm ./agent/appstate ./delta ./server/{control,rights} ./internal/{appfile,scaffold,hclfile,input,units,logtext,operatorenv}
+sequential=(. ./pkg/starling ./swarm ./agent/appstate ./delta ./server/{control,rights} ./internal/{blame,appfile,scaffold,hclfile,input,units,logtext,operatorenv}
 	./bench/{backups,plane,rollouts,imageapps,imagediff,switching,verdicts} ./packaging ./packaging/{behaviour,compat,released,skips,units})
 
 except() { grep -vxFf <(printf '%s\n' "$@"); }

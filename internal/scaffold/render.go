@@ -110,6 +110,9 @@ func (a *App) writeWeb(line func(string, ...any)) {
 	line("run = %s", a.webCommand())
 	if a.fixedPort != "" {
 		line("port = %s\nswitch = \"stop-first\" # the previous release stops before the next one starts", a.fixedPort)
+		if a.Cluster == Current {
+			line(`# deregister_delay = "30s" # behind a load balancer: keep serving until it has removed the machine`)
+		}
 	} else {
 		line("# port = 8080 # where clients connect; by default each machine picks a free port")
 		line("switch = \"proxy\" # a new release gets traffic only when it is healthy")

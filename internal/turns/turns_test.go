@@ -11,6 +11,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
 // region has a leader that can be replaced, and counts the machines that are stopped.
@@ -62,20 +63,25 @@ func (r *region) roll(ctx context.Context, machines int, start func(machine int)
 
 func TestLimitHoldsAcrossAChangeOfLeader(t *testing.T) {
 	for machines, limit := range map[int]int{1: 1, 3: 1, 100: 25, 10000: 2500} {
-		bubble.Test(t, func(t *testing.T) {
-			r := &region{book: new(Book), limit: limit}
-			time.AfterFunc(2*time.Second, func() {
-				r.mu.Lock()
-				defer r.mu.Unlock()
-				r.book, r.since = new(Book), time.Now().Add(3*time.Second)
-			})
-			const start = 25 * time.Second // longer than the election and the handover
-			took := r.roll(t.Context(), machines, func(int) time.Duration { return start })
-			ideal, rate := time.Duration(machines/limit)*start, float64(r.requested)/took.Seconds()
-			t.Logf("%d machines: %s, at best %s; %.0f requests a second", machines, took, ideal, rate)
-			if r.most != limit || took > ideal*11/10 || rate > float64(2*max(limit, minRequestsPerSecond)) {
-				t.Errorf("%d of %d machines were stopped, with a limit of %d", r.most, machines, limit)
+		t.Run(fmt.Sprint(machines), func(t *testing.T) {
+			if machines > 100 {
+				testenv.NotInSample(t)
 			}
+			bubble.Test(t, func(t *testing.T) {
+				r := &region{book: new(Book), limit: limit}
+				time.AfterFunc(2*time.Second, func() {
+					r.mu.Lock()
+					defer r.mu.Unlock()
+					r.book, r.since = new(Book), time.Now().Add(3*time.Second)
+				})
+				const start = 25 * time.Second // longer than the election and the handover
+				took := r.roll(t.Context(), machines, func(int) time.Duration { return start })
+				ideal, rate := time.Duration(machines/limit)*start, float64(r.requested)/took.Seconds()
+				t.Logf("%d machines: %s, at best %s; %.0f requests a second", machines, took, ideal, rate)
+				if r.most != limit || took > ideal*11/10 || rate > float64(2*max(limit, minRequestsPerSecond)) {
+					t.Errorf("%d of %d machines were stopped, with a limit of %d", r.most, machines, limit)
+				}
+			})
 		})
 	}
 }
