@@ -61,6 +61,9 @@ func (o *operator) changeOver(life, ctx, rollbackDue context.Context, e appstate
 	o.boundOutput(goal)
 	if was.svc != nil {
 		svc, err := a.replace(ctx)
+		if svc == nil && a.deservesSecondStart(ctx, err) {
+			svc, err = a.replace(ctx)
+		}
 		if svc != nil {
 			return outcome{now: standing{goal: goal, svc: svc}, err: err, broken: err != nil, moved: a.moved}
 		}
@@ -215,6 +218,10 @@ func (a *activation) stopFirst(ctx context.Context) outcome {
 		}
 	}
 	svc, err := a.start(ctx)
+	if svc != nil && a.deservesSecondStart(ctx, err) {
+		svc.StopFor(life, &goal.Deploy, &goal.Deploy)
+		svc, err = a.start(ctx)
+	}
 	if err == nil {
 		return outcome{now: standing{goal: goal, svc: svc}}
 	}

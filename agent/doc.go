@@ -19,6 +19,7 @@
 //   - operator.go: selects a release's driver (package driver), restores and withdraws it. activate.go: hooks, the current
 //     link, and the way back. switchrecord.go: the commit of a switch. reserve.go: disk space for records.
 //     restoring.go: interrupted reverts and rollbacks. deregister.go, register.go: leaving and joining load balancers.
+//     turn.go: waiting under max_unavailable. secondstart.go: repeating a trial after a crash.
 //   - parts.go, ports.go, machineport.go, proxyports.go, user.go, users.go: a release's processes, ports and user.
 //   - host.go: scopes of systemd, and the host's shutdown. passwd.go: accounts for the users of apps.
 //   - upgrade.go: the behaviour of earlier agents that apps keep.
