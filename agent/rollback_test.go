@@ -90,8 +90,10 @@ func TestRevertWithEarlierDefaultsSkipsHealthyAfterOnlyIfRequestsFail(t *testing
 			m.deploy(smallFiles("v2", mode), starling.MachineHealthy, proxied, func(g *starling.Goal) {
 				g.Previous, g.Deploy.Strategy.Traffic = good, &starling.TrafficAnalysis{}
 			})
-			m.fresh("/")
-			m.awaitReport("the request", func(r starling.MachineReport) bool { return r.Traffic.Of("d1").Recent.Requests > 0 })
+			m.until("a request counts", func() bool { // a new machine's first second does not
+				m.fresh("/")
+				return m.report().Traffic.Of("d1").Recent.Requests > 0
+			})
 			r.leader.setGoal(goal(2, good, running(t), proxied, func(g *starling.Goal) {
 				g.Previous, g.Priority = good, starling.MaxPriority
 				g.Deploy.Health.HealthyAfter, g.Deploy.Health.Deadline = testapp.Dur(time.Hour), testapp.Dur(2*time.Hour)

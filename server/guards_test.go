@@ -30,7 +30,7 @@ func TestEachCertificateReachesItsRoutesOnly(t *testing.T) {
 	cancel() // no long poll waits
 	for who, own := range map[*starling.Node][]string{
 		nil: nil, &servertest.EUMachine: {rpc.RouteStatus.Pattern}, &servertest.EUWorker: {rpc.RouteStatus.Pattern}, &euCache: {rpc.RouteStatus.Pattern},
-		&servertest.USMachine: {rpc.RouteStatus.Pattern, rpc.RouteProbe.Pattern, rpc.RouteCertificates.Pattern, rpc.RouteFeed.Pattern, rpc.RouteRegister.Pattern, rpc.RouteLeave.Pattern, rpc.RouteCellReport.Pattern, rpc.RouteSecrets.Pattern, rpc.RouteRenew.Pattern},
+		&servertest.USMachine: {rpc.RouteStatus.Pattern, rpc.RouteProbe.Pattern, rpc.RouteCertificates.Pattern, rpc.RouteFeed.Pattern, rpc.RouteRegister.Pattern, rpc.RouteLeave.Pattern, rpc.RouteCellReport.Pattern, rpc.RouteSecrets.Pattern, rpc.RouteTurns.Pattern, rpc.RouteRenew.Pattern},
 		&servertest.USCache:   {rpc.RouteStatus.Pattern, rpc.RouteProbe.Pattern, rpc.RouteUpgrade.Pattern, rpc.RouteCertificates.Pattern, rpc.RouteRenewMember.Pattern, rpc.RouteWants.Pattern, rpc.RouteCacheReport.Pattern, rpc.RouteCacheChanges.Pattern, rpc.RouteHolders.Pattern, rpc.RouteListed.Pattern, rpc.RouteStoreReport.Pattern},
 		&servertest.USWorker: {
 			rpc.RouteStatus.Pattern, rpc.RouteProbe.Pattern, rpc.RouteUpgrade.Pattern, rpc.RouteCertificates.Pattern, rpc.RouteRenewMember.Pattern, rpc.RouteLease.Pattern, rpc.RouteHeartbeat.Pattern, rpc.RouteJobLog.Pattern, rpc.RouteComplete.Pattern,
