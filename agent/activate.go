@@ -49,6 +49,9 @@ func (o *operator) changeOver(life, ctx, rollbackDue context.Context, e appstate
 	goal := e.Goal
 	a := &activation{operator: o, driver: o.driverOf(&goal.Deploy), was: was, inUse: was.svc != nil && was.goal.Artifact == goal.Artifact}
 	a.rejectsPrevious, a.departure = e.RejectsPrevious, o.departureOf(ctx, was, goal)
+	if a.rejectsPrevious && len(goal.Deploy.Hooks.Register) == 0 && a.departure.register != nil {
+		a.departure.deregister = nil // only the rejected release's hook could undo it, and that may be what is broken
+	}
 	// The new instance keeps its spec, whose callbacks refer to a. Through a.was, each release would keep all earlier ones.
 	defer func() { a.was, a.departure, out.started = standing{}, departure{}, a.started }()
 	if err := a.prepare(ctx, goal); err != nil || ctx.Err() != nil { // nothing was touched
@@ -61,7 +64,7 @@ func (o *operator) changeOver(life, ctx, rollbackDue context.Context, e appstate
 	o.boundOutput(goal)
 	if was.svc != nil {
 		svc, err := a.replace(ctx)
-		if svc == nil && a.deservesSecondStart(ctx, err) {
+		if svc == nil && !errors.Is(err, driver.ErrStopFirst) && a.deservesSecondStart(ctx, err) {
 			svc, err = a.replace(ctx)
 		}
 		if svc != nil {

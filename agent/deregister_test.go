@@ -103,6 +103,13 @@ func TestDeregisterDelay(t *testing.T) {
 	delays("v5")
 }
 
+func TestRollbackWithoutHooksStaysRegistered(t *testing.T) {
+	_, m := sharing(t)
+	m.deploy(smallFiles("v2", "ok"), starling.MachineHealthy, withoutOverlap, balanced(t, time.Millisecond))
+	m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, withoutOverlap, func(g *starling.Goal) { g.Priority = starling.MaxPriority })
+	m.awaitHooks("+v2")
+}
+
 func TestStopAtOnceSkipsTheDelay(t *testing.T) {
 	_, m := sharing(t)
 	hooks := balanced(t, time.Hour)

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/internal/turns"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -22,7 +23,7 @@ type turn struct {
 	*turns.Turn
 	generation starling.Generation // for which a serving release was stopped; zero: none was
 	finished   <-chan struct{}     // closed when the activation and its register hook have ended
-	downSince  time.Time           // since when no operation is in progress, and the app is not healthy
+	idleSince  time.Time           // since when no operation is in progress
 }
 
 // awaitTurn returns when this machine may stop the running release. It implements operator.awaitTurn.
@@ -56,7 +57,7 @@ func (p *app) holdTurn(ctx context.Context, t *turns.Turn, goal *starling.Goal, 
 	})
 	requests := func() starling.ReleaseTraffic { return p.ops.native.Requests().Report().Of(was.goal.Deployment) }
 	// Timeouts that begin during the wait may come from the load of the stopped machines, so they must not stop this one too.
-	presumeHung := goal.Priority == starling.MaxPriority
+	presumeHung := appstate.GoesBack(goal)
 	for before := requests().Total; ctx.Err() == nil; presumeHung = false {
 		now := requests()
 		failing, down := onlyErrors(now.Recent) || onlyErrors(now.Total.Since(before)), p.ops.servesNothing(was, presumeHung)
@@ -100,40 +101,53 @@ func (o *operator) servesNothing(was standing, presumeHung bool) bool {
 	})
 }
 
-// returnTurn ends the turn once it is no longer needed. The loop calls it after each event.
+// returnTurn ends the turn once the app is available, or the turn is overdue. The loop calls it after each event.
 func (p *app) returnTurn() {
-	if p.op != nil {
+	if p.op != nil || p.turn.Turn == nil {
 		return
 	}
-	select {
-	case <-p.turn.finished: // nil without a turn
-		if !p.stillStopped() {
-			p.turn.End()
-			p.turn = turn{}
-		}
-	default:
+	if p.turn.idleSince.IsZero() {
+		p.turn.idleSince = time.Now()
 	}
+	if p.now.goal != nil && p.state.Managed() && p.stillUnavailable() && !p.turnOverdue() {
+		return
+	}
+	p.turn.End()
+	p.turn = turn{}
 }
 
-// stillStopped reports whether a release that was stopped for a switch has no healthy successor. That halts the rollout
-// which caused it. It delays later ones only while the release may be starting, or one machine could block them all.
-func (p *app) stillStopped() bool {
-	if p.turn.generation.IsZero() || p.now.goal == nil || !p.state.Managed() {
+// stillUnavailable reports whether the register hook is pending, or a release that served has no healthy successor.
+func (p *app) stillUnavailable() bool {
+	select {
+	case <-p.turn.finished:
+	default:
+		return true
+	}
+	switch {
+	case p.turn.generation.IsZero():
+		return false
+	case p.now.svc == nil:
+		return p.ops.servesNothing(p.now, true)
+	}
+	worst, _ := p.now.svc.Conditions().Status()
+	return worst != driver.Up
+}
+
+// turnOverdue reports whether an unavailable machine must give its turn up. It halts the rollout that made it unavailable.
+// It delays others only while it may be starting and registering, or one machine could block them all.
+func (p *app) turnOverdue() bool {
+	if p.turn.generation == p.state.Record().Goal.Generation {
 		return false
 	}
 	spec := &p.now.goal.Deploy
-	if p.now.svc != nil {
-		if worst, _ := p.now.svc.Conditions().Status(); worst == driver.Up {
-			return false
+	var limit starling.Duration
+	for _, part := range spec.Parts() {
+		if check := part.Deploy.Health; check != nil {
+			limit = max(limit, check.Deadline)
 		}
-	} else if p.ops.driverOf(spec) == (driver.Files{}) {
-		return false
 	}
-	if p.turn.downSince.IsZero() {
-		p.turn.downSince = time.Now()
+	if len(spec.Hooks.Register) > 0 {
+		limit += spec.Hooks.Timeout
 	}
-	mayBeStarting := slices.ContainsFunc(spec.Parts(), func(part starling.Part) bool {
-		return part.Deploy.Health != nil && time.Since(p.turn.downSince) < part.Deploy.Health.Deadline.D()
-	})
-	return mayBeStarting || p.turn.generation == p.state.Record().Goal.Generation
+	return time.Since(p.turn.idleSince) >= limit.D()
 }

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -125,5 +126,22 @@ func TestMachineKeepsItsTurnWhileNeitherReleaseServes(t *testing.T) {
 		t.Fatal("another machine may stop too")
 	}
 	open()
+	m.until("the turn is returned", rival.IsHeld)
+}
+
+func TestUnregisteredMachineBlocksOnlyItsOwnRollout(t *testing.T) {
+	t.Parallel()
+	m := newTurnRig(t)
+	m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, oneAtATime)
+	m.submit(smallFiles("v2", "ok"), oneAtATime, func(g *starling.Goal) {
+		g.Deploy.Health, g.Deploy.Hooks.Register, g.Deploy.Hooks.Timeout = nil, []string{"false"}, starling.Duration(time.Second)
+	})
+	m.until("the hook fails", func() bool { return strings.Contains(m.report().Reason, "register hook") })
+	rival, before := m.rival(t), m.renewals.Load()
+	m.until("the turn is renewed or lost", func() bool { return m.renewals.Load() >= before+2 || rival.IsHeld() })
+	if rival.IsHeld() {
+		t.Fatal("another machine may leave too")
+	}
+	m.submit(smallFiles("v3", "ok"), oneAtATime, func(g *starling.Goal) { g.Stage, g.Cutoff = starling.StageFetch, 0 })
 	m.until("the turn is returned", rival.IsHeld)
 }

@@ -2,9 +2,9 @@ package appstate
 
 import "github.com/starlingdeploy/starling/pkg/starling"
 
-// goesBack reports whether a goal is a revert or a rollback. Goals do not mark a rollback, but it never follows the
+// GoesBack reports whether a goal is a revert or a rollback. Goals do not mark a rollback, but it never follows the
 // newest release, and has no traffic analysis.
-func goesBack(g *starling.Goal) bool {
+func GoesBack(g *starling.Goal) bool {
 	if g.Priority != starling.MaxPriority || g.Anew != "" || g.Stopped() {
 		return false
 	}
@@ -20,7 +20,7 @@ func (s *State) rejectsRunning(t Target) bool {
 	case t.Reason == MissedRelease: // it always has the form of a revert
 		return running.Previous == t.Goal.Artifact
 	}
-	return goesBack(t.Goal)
+	return GoesBack(t.Goal)
 }
 
 // unfinished reports whether the running release was kept after an interruption. Its trial or post-hook may be missing,
@@ -38,7 +38,7 @@ func (s *State) forgetRejected() {
 	if g == nil || stood == nil {
 		return
 	}
-	if goesBack(g) && Due(g, &s.node, false) && !sameRelease(stood.Running, g) {
+	if GoesBack(g) && Due(g, &s.node, false) && !sameRelease(stood.Running, g) {
 		stood.Running = nil
 	}
 }
