@@ -4,6 +4,8 @@
 #
 # "&N A, B" runs stages in the background, one after the other, with the niceness N. They use the processor time in which
 # other stages wait for clusters. They must not write what others read, and at 19 they must not depend on timing.
+#
+# "?N A" runs a stage only if N minutes remain of STAGES_MINUTES, if that is set. Otherwise the summary lists it as NOT RUN.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 export STARLING_TEST_RESULTS=$PWD/bin/results TESTFLAGS=-count=1
@@ -39,6 +41,12 @@ for each; do
 		set -m # for a process group, which the trap ends after an interrupt
 		background "${BASH_REMATCH[@]:1}" </dev/null >"$(mktemp "$results/XXXXXX.background")" &
 		set +m
+	elif [[ $each =~ ^\?([0-9]+)\ (.*) ]]; then
+		if [ -n "${STAGES_MINUTES:-}" ] && ((SECONDS > (STAGES_MINUTES - BASH_REMATCH[1]) * 60)); then
+			row "${BASH_REMATCH[2]%% *}" '' '' '' 'NOT RUN: no time left'
+		else
+			(stage 0 "${BASH_REMATCH[2]}")
+		fi
 	else
 		(stage 0 "$each") # in a subshell, so that its CPU time excludes background stages that end meanwhile
 	fi
