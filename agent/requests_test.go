@@ -3,9 +3,11 @@ package agent
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/agent/proxy"
@@ -120,6 +122,28 @@ func TestAccessLogSurvivesAFullDiskAndIsRemovedWithTheApp(t *testing.T) {
 	m.version()
 	m.r.leader.setGoal(goal(2, starling.Digest{}, func(g *starling.Goal) { g.Deleted, g.Wipe = true, true }))
 	m.until("the app's directory is gone", func() bool { _, err := os.Stat(m.app()); return os.IsNotExist(err) })
+}
+
+func TestAdoptedProcessIsJudgedBeforeItsFirstCheck(t *testing.T) {
+	_, m := sharing(t)
+	gate := filepath.Join(t.TempDir(), "gate")
+	m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, analysed, func(g *starling.Goal) {
+		h := g.Deploy.Health
+		h.HTTP, h.Exec = "", []string{"sh", "-c", `while test -e "$0"; do echo waiting >"$0.seen"; sleep 0.1; done`, gate}
+		h.Timeout, g.Deploy.Proxy = starling.Duration(time.Minute), &starling.Proxy{Protocol: starling.ProxyHTTP}
+	})
+	m.stop()
+	if err := os.WriteFile(gate, nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	m.start()
+	m.until("the first check runs", func() bool { return testapp.ReadFileOr(gate+".seen", "") != "" })
+	m.send("/fail", 3)
+	time.Sleep(2 * time.Second) // a shorter start would not hide the requests
+	if err := os.Remove(gate); err != nil {
+		t.Fatal(err)
+	}
+	m.awaitTotal("d1", 3, 3)
 }
 
 func TestTrafficBeforeTheSwitchSurvivesARestart(t *testing.T) {

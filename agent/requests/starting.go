@@ -12,6 +12,7 @@ const backlogTime = time.Second
 // start is the last time that the app was starting outside a switch, as after a boot.
 type start struct {
 	active       bool
+	launched     bool // a process has started under this agent; adopted ones have served all along
 	began, ended time.Time
 }
 
@@ -25,17 +26,24 @@ func (t *Tracker) SetStarting(starting bool) {
 	case starting:
 		s.active, s.began = true, now
 	default:
-		if s.active = false; now.Sub(s.began) >= backlogTime {
+		if s.active = false; s.launched && now.Sub(s.began) >= backlogTime {
 			s.ended = now
 			t.schedule(backlogTime)
 		}
 	}
 }
 
+// Launching notes that a process of the app is about to start.
+func (t *Tracker) Launching() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.start.launched = true
+}
+
 // evidence returns the part of the counts since a time by which a release may be judged.
 func (s *start) evidence(c starling.TrafficCounts, since time.Time, release *starling.Goal) starling.TrafficCounts {
 	switch settings := release.Deploy.Strategy.Traffic; {
-	case settings == nil, !s.active && s.ended.IsZero():
+	case settings == nil, !s.launched, !s.active && s.ended.IsZero():
 	case s.active, since.Before(s.ended.Add(backlogTime)):
 		return starling.TrafficCounts{}
 	case since.Before(s.ended.Add(settings.WithDefaults().WarmUp.D())):

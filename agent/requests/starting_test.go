@@ -24,6 +24,7 @@ func TestAStartingMachineGivesNoEvidence(t *testing.T) {
 		}
 		g := goal(1, 1, starling.StageActivate)
 		tracker.SetStarting(true)
+		tracker.Launching()
 		tracker.Follow(g)
 		tracker.Serve(g)
 		tracker.Crashed(g)

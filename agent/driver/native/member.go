@@ -102,6 +102,9 @@ func (d *Driver) startMember(spec *driver.Spec, part driver.Part, how startOptio
 	if how.accepted && held.Process == nil {
 		m.restoredAt = time.Now()
 	}
+	if held.Process == nil {
+		d.Requests().Launching()
+	}
 	m.gated.Store(how.gated)
 	m.sharing.Store(how.sharing && !isProxied(&part))
 	if s := how.shared[part.Name]; s != nil {
@@ -429,6 +432,7 @@ func (m *member) finishRequests(ctx context.Context) {
 // crashed implements portHandler. Connections wait once: a process that never becomes healthy again refuses them.
 func (m *member) crashed(pause time.Duration) {
 	if m.private != nil {
+		m.driver.Requests().Launching()
 		m.expectRestart(pause)
 		m.driver.proxies.sync()
 	}
