@@ -16,6 +16,9 @@ const (
 	recentWindow     = 10 * time.Minute
 	minRunningTime   = 30 * time.Second
 	maxRecentCrashes = 100
+
+	// A release without crashes is better than its predecessor once that would have had this many (95% confidence).
+	missingCrashes = 3
 )
 
 // Machine is the present state of an app on a machine.
@@ -58,6 +61,16 @@ func (r *run) rate() starling.CrashRate {
 	return starling.CrashRate{Crashes: r.crashes, Seconds: int64(r.length / time.Second)}
 }
 
+// after returns r with the record of its predecessor added, if r had no crash but was too brief to show an improvement.
+// Otherwise two deployments in quick succession would make the app's usual crashes look new.
+func (r *run) after(earlier run) run {
+	out := *r
+	if r.crashes == 0 && float64(earlier.crashes)*r.length.Seconds() < missingCrashes*earlier.length.Seconds() {
+		out.crashes, out.length = earlier.crashes, r.length+earlier.length
+	}
+	return out
+}
+
 // Observe takes the machine's state after every change, and about once a second. m.Goal must not be nil.
 func (h *History) Observe(m Machine, now time.Time) {
 	was := h.machine
@@ -94,7 +107,7 @@ func (h *History) switchTo(g *starling.Goal) {
 		next, h.previous = h.previous, run{}
 		next.recent = nil
 	case old != nil && old.Artifact == g.Previous: // a release that has failed excuses nothing
-		h.previous = h.current
+		h.previous = h.current.after(h.previous)
 	}
 	if h.early.isOf(g) {
 		next = h.early
