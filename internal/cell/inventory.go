@@ -89,7 +89,7 @@ func runState(r *starling.MachineReport, g *starling.Goal) rpc.RunState {
 		s.Reason = starling.CensusFailed
 	case r.State == starling.MachineFetching:
 		s.Reason = starling.CensusFetching
-	case r.State == starling.MachineStaged:
+	case r.State == starling.MachineStaged && !g.IsRevert(): // a revert has no waves
 		s.Reason = starling.CensusWaiting
 	case r.State != starling.MachineHealthy:
 		s.Reason = starling.CensusSwitching

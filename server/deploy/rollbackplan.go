@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/starlingdeploy/starling/internal/rollbackdiff"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -24,6 +25,9 @@ func (s *Service) RollbackPlan(ctx context.Context, app string, o starling.Rollb
 		App: app, From: d.Rollback.From, To: d.Rollback.To, SkippedHooks: d.SkippedHooks, Warnings: warnings,
 		Changes: rollbackdiff.Settings(from, d), Secrets: rollbackdiff.Secrets(from, d),
 	}
+	if g, ok := v.Goal(app); ok && o.To == 0 {
+		p.Warnings = append(p.Warnings, furtherBackWarnings(g, from)...)
+	}
 	if !o.AtOnce {
 		p.MaxUnavailable, p.DeregisterDelay = d.Spec.Deploy.Strategy.MaxUnavailable, d.Spec.Deploy.DeregisterDelay
 	}
@@ -32,6 +36,18 @@ func (s *Service) RollbackPlan(ctx context.Context, app string, o starling.Rollb
 		p.Cancels = append(p.Cancels, other.ID)
 	}
 	return p, nil
+}
+
+// furtherBackWarnings warns if the release that a rollback replaces is itself being restored, or was restored by a revert.
+func furtherBackWarnings(g *starling.Goal, from *starling.Deployment) []string {
+	switch {
+	case from.Rollback != nil && !from.Phase.Terminal():
+		return []string{fmt.Sprintf("rollback %s is still restoring release %d. This one goes further back, and its changes are relative to that release",
+			from.ID, from.Rollback.To.Generation.Number())}
+	case g.IsRevert():
+		return []string{"the last deployment was already reverted. This rollback goes further back"}
+	}
+	return nil
 }
 
 // replacedBy returns the deployment that a rollback replaces. If its record was pruned, only the release's settings are set.

@@ -58,3 +58,25 @@ func TestRollbackPlan(t *testing.T) {
 		}
 	}
 }
+
+func TestRollbackPlanWarnsOfGoingFurtherBack(t *testing.T) {
+	b := servertest.OneRegion(t, 1)
+	b.App("web", nil)
+	term, service := b.Elect(), b.Server.Deploy
+	for _, id := range []string{"v1", "v2", "v3"} {
+		b.Submit(id, "web", b.Artifact(id))
+		b.RollOut(term, id, servertest.Names(servertest.MachineNodes("us", 1))...)
+	}
+	expect := func(want bool) {
+		t.Helper()
+		p, err := service.RollbackPlan(t.Context(), "web", starling.RollbackOptions{})
+		if err != nil || strings.Contains(strings.Join(p.Warnings, " "), "further back") != want {
+			t.Fatalf("want a warning: %t; got %s, %v", want, servertest.Text(t, p), err)
+		}
+	}
+	expect(false)
+	if _, _, err := service.Rollback(t.Context(), "ann", "web", starling.RollbackOptions{}, "", starling.Origin{}); err != nil {
+		t.Fatal(err)
+	}
+	expect(true)
+}
