@@ -62,6 +62,9 @@ type Checker struct {
 	// FirstPage adds a request for / to a TCP check, until the server has answered it or Await has returned.
 	FirstPage bool
 	pageErr   error // of the last answer to that request
+	// FirstAnswer makes a TCP check wait, during Await, until the server answers a request for / in any way.
+	FirstAnswer bool
+	awaitedAt   time.Time
 	// Greeting returns what is sent first on the connection of an HTTP or TCP check. It may be nil.
 	Greeting func(from, to netip.AddrPort) string
 	// Suspended makes checks pass without running. It is set while the next release shares the port.
@@ -73,7 +76,8 @@ type Checker struct {
 
 // Await returns nil once the checks have passed for HealthyAfter.
 func (c *Checker) Await(ctx context.Context) error {
-	defer func() { c.FirstPage = false }()
+	c.awaitedAt = time.Now()
+	defer func() { c.FirstPage, c.FirstAnswer = false, false }()
 	passed := c.FirstPass == nil
 	return awaitHealthy(ctx, c.Spec, func(ctx context.Context) error {
 		err := c.Once(ctx)
@@ -219,6 +223,9 @@ func (c *Checker) Once(ctx context.Context) error {
 	}
 	if err == nil && c.Also != nil {
 		err = c.Also()
+	}
+	if err == nil && c.FirstAnswer {
+		err = c.checkFirstAnswer(ctx)
 	}
 	if err == nil && c.FirstPage {
 		err = c.checkFirstPage(ctx)

@@ -10,6 +10,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/agent/proxy"
 	"github.com/starlingdeploy/starling/agent/sockets"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // setUpCheck directs a health check at this process. Its results decide whether the process gets clients.
@@ -19,6 +20,7 @@ func (m *member) setUpCheck(check *health.Checker, accepted bool) {
 	m.marked = deploy.OverlapsByDefault() && len(check.Spec.Exec) > 0 && d.conf.Keeper != nil && proc.CanSharePorts()
 	check.FirstPass = func() { m.healthy(m.runs.Load()) }
 	check.FirstPage = deploy.RequestsFirstPage() && m.checked != 0 && m.checked == m.mainPort() && !accepted && !m.spec.Goal.IsRevert()
+	check.FirstAnswer = awaitsFirstAnswer(deploy) && m.checked != 0 && m.checked == m.mainPort() && !accepted
 	check.PassedSockets = deploy.PassesSockets()
 	check.Shared = func() bool { return m.checked != 0 && (m.sharing.Load() || d.standby.holds([]uint16{m.checked})) }
 	switch {
@@ -46,6 +48,13 @@ func (m *member) setUpCheck(check *health.Checker, accepted bool) {
 	if deploy.Health != nil && m.checked != m.mainPort() && (!accepted && served || proxied && deploy.Port != 0 || m.forwarded()) {
 		check.Also = m.listensOnMainPort
 	}
+}
+
+// awaitsFirstAnswer reports whether an HTTP server's TCP check must wait for an answer. That delays switches, so it needs a
+// setting that earlier releases lack. Rollbacks and restarts keep this one, unlike the traffic block.
+func awaitsFirstAnswer(d *starling.DeploySpec) bool {
+	return d.Strategy.MaxFailed == starling.MaxFailedAuto && d.Health != nil && d.Health.TCP != "" &&
+		d.Switch == starling.SwitchProxy && d.ProxyProtocolOf("").Protocol == starling.ProxyHTTP
 }
 
 // checkedPort returns the port of an HTTP or TCP check if it is one of ports, else 0.
