@@ -32,6 +32,7 @@ func (s *State) updateHistory() bool {
 		Goal: g, Running: s.rec.Running,
 		Suspended:  booting || !s.Targeted() || s.observed.HostStopping,
 		Up:         s.observed.Health == Up,
+		RolledBack: s.rec.Running != nil && GoesBack(s.rec.Running),
 		Recovering: s.observed.Cause == starling.CauseRecovering,
 		Due:        Due(g, &s.node, false),
 		Staged:     s.rec.Holds(g.Artifact),

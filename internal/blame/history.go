@@ -28,6 +28,7 @@ type Machine struct {
 
 	Suspended  bool // the app is not expected to run: the machine is booting, drained or not a target
 	Up         bool // Running is healthy
+	RolledBack bool // Running has replaced a release that was rejected
 	Recovering bool // Running passes its check, but has crashed too recently to be healthy
 
 	Due     bool // the goal's rollout has reached the machine
@@ -106,7 +107,7 @@ func (h *History) switchTo(g *starling.Goal) {
 	case h.previous.isOf(g): // a revert
 		next, h.previous = h.previous, run{}
 		next.recent = nil
-	case old != nil && old.Artifact == g.Previous: // a release that has failed excuses nothing
+	case old != nil && old.Artifact == g.Previous && !h.machine.RolledBack: // a release that has failed excuses nothing
 		h.previous = h.current.after(h.previous)
 	}
 	if h.early.isOf(g) {
