@@ -11,9 +11,10 @@ import (
 // errPreviousWanted interrupts an activation because a newer goal asks for the release that it replaces.
 var errPreviousWanted = errors.New("superseded by a newer goal")
 
-// beforeClientsLeave makes the next agent restore the goal's release too, if this one ends during the switch.
+// beforeClientsLeave makes the next agent restore the goal's release too, if this one ends during the switch. The
+// machine then forgets the previous release, so this excludes a rollback whose failure no revert would repair.
 func (a *activation) beforeClientsLeave() {
-	if !a.rejectsPrevious {
+	if g := a.spec.Goal; !a.rejectsPrevious || !g.IsRevert() && !g.Deploy.Strategy.AutoRevert {
 		return
 	}
 	if err := a.dir.writeSwitch(switchRecord{Running: a.spec.Goal, Unfinished: true}); err != nil { // a full disk must not keep a bad release running

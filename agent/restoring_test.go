@@ -83,3 +83,17 @@ func TestInterruptedRevertDoesNotReturnToTheFailedRelease(t *testing.T) {
 		})
 	}
 }
+
+func TestFailingRollbackWithoutAutoRevertIsUndoneAfterAnAgentRestart(t *testing.T) {
+	_, m := sharing(t)
+	m.deploy(smallFiles("v2", "ok"), starling.MachineHealthy, withoutOverlap)
+	seq := m.submit(smallFiles("v1", "ok"), withoutOverlap, func(g *starling.Goal) {
+		g.Priority, g.Deploy.Strategy.AutoRevert = starling.MaxPriority, false
+		g.Deploy.Hooks.Post = []string{"sh", "-c", "cd " + m.app("data") + "; test -e began || { touch began; sleep 600; }; false"}
+	})
+	m.until("the post-hook runs", func() bool { _, err := os.Stat(m.app("data", "began")); return err == nil })
+	m.stop()
+	m.start()
+	m.await(seq, starling.MachineFailed)
+	m.until("v2 serves again", func() bool { return m.version() == "v2" })
+}
