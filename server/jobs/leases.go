@@ -186,9 +186,13 @@ func JobOf(v raftfsm.View, d *starling.Deployment) *rpc.Job {
 	if ref != "" { // the worker finds out the commit
 		sha, key = "", ""
 	}
+	app := d.Spec
+	if app.Deploy.Strategy.MaxFailed == starling.MaxFailedAuto { // builds ignore it, and workers of 0.5.0 refuse it
+		app.Deploy.Strategy.MaxFailed = "0%"
+	}
 	return &rpc.Job{
 		Since: since, Running: running, Built: deploy.ReusableBuilds(v, d), Artifacts: deploy.EarlierArtifacts(v, d.App), Pushed: pushes.IsPush(d),
-		Deployment: d.ID, App: d.Spec, SHA: sha, Ref: ref, Image: d.Image, BuildKey: key, Told: pushes.EarlierCommits(v, d),
+		Deployment: d.ID, App: app, SHA: sha, Ref: ref, Image: d.Image, BuildKey: key, Told: pushes.EarlierCommits(v, d),
 		Attempt: d.Attempt, Lease: d.Lease, Deadline: d.Deadline,
 	}
 }
