@@ -44,6 +44,9 @@ func (r *LeaderState) AppCounts(v raftfsm.View, now time.Time) (map[string]rpc.A
 		if !g.Previous.IsZero() {                          // machines of later waves are healthy if they report so, whichever release they run
 			n.Healthy += max(0, min(c.Target-c.Due-c.Joining, runningWell(inv)-c.Healthy))
 		}
+		if g.IsRevert() {
+			n.Healthy += unaffectedByRevert(inv, g)
+		}
 		n.Healthy = max(0, min(n.Healthy, n.Machines-n.Ailing))
 		count := rpc.AppCount{AppRegion: n, AilingSince: ailments[g.App].Since, Inventory: inv}
 		for _, t := range fleet.Traffic.All() {
@@ -62,6 +65,16 @@ func (r *LeaderState) AppCounts(v raftfsm.View, now time.Time) (map[string]rpc.A
 func runningWell(inv *rpc.RegionInventory) (n int) {
 	for _, g := range inv.Groups {
 		if g.Reason == starling.CensusOldVersion || g.Selectors != 0 && !g.Artifact.IsZero() && !g.Ailing && g.Reason != starling.CensusCordoned {
+			n += g.Machines
+		}
+	}
+	return n
+}
+
+// unaffectedByRevert counts the targets that still run the restored release, but have yet to report on the revert.
+func unaffectedByRevert(inv *rpc.RegionInventory, revert *starling.Goal) (n int) {
+	for _, g := range inv.Groups {
+		if g.Reason == starling.CensusBehind && g.Selectors != 0 && g.Deployment == revert.Deployment && !g.Ailing {
 			n += g.Machines
 		}
 	}

@@ -15,9 +15,14 @@ import (
 
 // submitRollback submits a rollback in the best form that all of the region's servers can apply.
 func (s *Service) submitRollback(ctx context.Context, actor string, sub raftfsm.Submit) (*starling.Deployment, bool, error) {
-	warnings, err := s.prepareRollback(ctx, s.replica.View(), &sub)
+	v, to := s.replica.View(), sub.RollbackTo
+	warnings, err := s.prepareRollback(ctx, v, &sub)
 	if err != nil {
 		return nil, false, err
+	}
+	_, retried := v.Submitted(sub.App, sub.IdempotencyKey)
+	if app, ok := v.App(sub.App); ok && app.Deploy.UsesLevel8Settings() && (!retried || sub.IdempotencyKey == "") { // unchanged apps keep their output
+		warnings = append(warnings, furtherBackWarnings(v, sub.App, to)...)
 	}
 	if sub.BuildAgain != nil {
 		return s.queueRollback(ctx, actor, sub, warnings)

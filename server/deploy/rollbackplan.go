@@ -25,9 +25,7 @@ func (s *Service) RollbackPlan(ctx context.Context, app string, o starling.Rollb
 		App: app, From: d.Rollback.From, To: d.Rollback.To, SkippedHooks: d.SkippedHooks, Warnings: warnings,
 		Changes: rollbackdiff.Settings(from, d), Secrets: rollbackdiff.Secrets(from, d),
 	}
-	if g, ok := v.Goal(app); ok && o.To == 0 {
-		p.Warnings = append(p.Warnings, furtherBackWarnings(g, from)...)
-	}
+	p.Warnings = append(p.Warnings, furtherBackWarnings(v, app, o.To)...)
 	if !o.AtOnce {
 		p.MaxUnavailable, p.DeregisterDelay = d.Spec.Deploy.Strategy.MaxUnavailable, d.Spec.Deploy.DeregisterDelay
 	}
@@ -39,11 +37,14 @@ func (s *Service) RollbackPlan(ctx context.Context, app string, o starling.Rollb
 }
 
 // furtherBackWarnings warns if the release that a rollback replaces is itself being restored, or was restored by a revert.
-func furtherBackWarnings(g *starling.Goal, from *starling.Deployment) []string {
-	switch {
-	case from.Rollback != nil && !from.Phase.Terminal():
-		return []string{fmt.Sprintf("rollback %s is still restoring release %d. This one goes further back, and its changes are relative to that release",
-			from.ID, from.Rollback.To.Generation.Number())}
+func furtherBackWarnings(v raftfsm.View, app string, to uint64) []string {
+	g, ok := v.Goal(app)
+	if !ok || to != 0 {
+		return nil
+	}
+	switch d, active := v.UnderWay(app); {
+	case active && d.RollbackOf != "" && v.ActivatedDeployment(app) == d.ID:
+		return []string{fmt.Sprintf("rollback %s has not finished. This one goes further back, and is compared with the release that it restores", d.ID)}
 	case g.IsRevert():
 		return []string{"the last deployment was already reverted. This rollback goes further back"}
 	}

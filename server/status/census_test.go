@@ -359,3 +359,16 @@ func TestCensusCountsAbsentMachinesAfterARestore(t *testing.T) {
 	}
 	wantWithoutReports("0/2, 2 absent") // a lost deployment may have targeted m1
 }
+
+func TestMachinesStayHealthyAsARevertBegins(t *testing.T) {
+	b := newTwoReleases(t)
+	b.Submit("d3", "web", b.Artifact("v3"))
+	b.Look(b.term)
+	if _, err := b.Server.Deploy.Act(t.Context(), "ann", "d3", starling.ActionCancel, starling.ActionOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	b.Look(b.term)
+	if got := b.answers()[0].Apps["web"]; got.Healthy != 2 {
+		t.Errorf("%+v", got)
+	}
+}
