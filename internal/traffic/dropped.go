@@ -92,6 +92,8 @@ func (b *balancer) visitorsMoved(switchedAt time.Time) finding {
 	switch rise := float64(served(p.baseline.Total)) - usual; {
 	case p.from.Sub(switchedAt) > droppedWithin, usual == 0:
 		return nothing
+	case p.fresh.Crashed > 0 && p.fresh.Crashed >= p.fresh.Machines: // the endpoint list has sent them away; max_failed judges crashes
+		return nothing
 	case p.length() < blockLength, missing < blockEvents, rise+2*math.Sqrt(usual+missing) < missing/2:
 		return nothing
 	case p.length() >= 2*droppedFor && missing >= minMovedVisits && rise >= max(missing/2, 3*math.Sqrt(usual)):
