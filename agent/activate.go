@@ -228,6 +228,9 @@ func (a *activation) stopFirst(ctx context.Context) outcome {
 	if err == nil {
 		return outcome{now: standing{goal: goal, svc: svc}}
 	}
+	if trial, ok := svc.(driver.Interruptible); ok && a.keepsRestored(ctx) && life.Err() == nil && trial.KeepIfPassing() {
+		return outcome{now: standing{goal: goal, svc: svc}, err: err, broken: true}
+	}
 	if a.keepsRestored(ctx) { // it is started again as an accepted release
 		was, previous = standing{goal: goal}, &goal.Deploy
 	} else {

@@ -35,6 +35,7 @@ func TestInterruptedRevertDoesNotReturnToTheFailedRelease(t *testing.T) {
 		"shared port, rollback":      {defaults, true, "rollback"},
 		"shared port, agent restart": {defaults, false, "restart"},
 		"stop-first, rollback":       {withoutOverlap, false, "rollback"},
+		"stop-first trial, rollback": {withoutOverlap, true, "rollback"},
 		"stop-first, drain":          {withoutOverlap, false, "drain"},
 		"stop-first, agent restart":  {withoutOverlap, false, "restart"},
 	} {
@@ -66,6 +67,9 @@ func TestInterruptedRevertDoesNotReturnToTheFailedRelease(t *testing.T) {
 			switch c.by {
 			case "rollback":
 				m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, c.method, urgent, func(g *starling.Goal) { g.Deploy.Hooks.Pre = []string{"sleep", "0.3"} })
+				if n := strings.Count(testapp.ReadFileOr(m.app(outputName), ""), "starting v2"); !c.inTrial && n != 1 {
+					t.Errorf("the restored release was started %d times", n)
+				}
 			case "drain":
 				r.leader.drain("m1")
 				m.awaitReport("the stop", func(r starling.MachineReport) bool { return r.Running.IsZero() })

@@ -73,3 +73,9 @@ var (
 	// ErrNotRunning is joined to an error of Adopt if no process of the release was found.
 	ErrNotRunning = errors.New("the release is not running")
 )
+
+// Interruptible is an Instance that can be accepted without the rest of its trial.
+type Interruptible interface {
+	// KeepIfPassing is Keep if all processes have passed a health check. It reports whether they were kept.
+	KeepIfPassing() bool
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -59,6 +60,20 @@ func (r *replacement) keepInterrupted() bool {
 		r.next.members = append(r.next.members, r.stopped...)
 	}
 	return true
+}
+
+// KeepIfPassing implements driver.Interruptible.
+func (g *group) KeepIfPassing() bool {
+	if slices.ContainsFunc(g.members, func(m *member) bool {
+		return m.check != nil && !m.check.PassedSince(time.Time{})
+	}) {
+		return false
+	}
+	g.each(func(m *member) {
+		m.healthy(m.runs.Load())
+		m.Set(driver.Up, m.Remark())
+	})
+	return g.Keep() == nil
 }
 
 // awaitFirstPass is AwaitTrial, but returns as soon as the process can take clients.
