@@ -146,13 +146,15 @@ demo: tools build ## Build: Deploy an app to a whole cluster on this computer
 	bin/starling dev --regions 2 --servers 3 --machines 8 --once
 
 # The test tiers: docs/contributing/testing.md. TESTFLAGS=-count=1 ignores cached results.
-.PHONY: test-unit test-slow test-race test-behaviour test-all test-tools ci-tools prebuild check-skips generate
+.PHONY: test-unit test-simulators test-slow test-race test-behaviour test-all test-tools ci-tools prebuild check-skips generate
 test-unit: ## Check: Run the unit tier, while you work
 	packaging/test.sh unit $(TESTFLAGS)
 test: tools ## Check: Run the default tier, before you commit
 	packaging/test.sh default $(TESTFLAGS)
 test-slow: test-tools h2spec ## Check: Run the slow tier
 	rclone=$$(packaging/rclone.sh) && STARLING_TEST_RCLONE=$$rclone STARLING_TEST_H2SPEC=$(CURDIR)/bin/h2spec packaging/test.sh slow $(TESTFLAGS)
+test-simulators: ## Check: Run the simulations of the slow tier, which test-slow SIMULATORS=0 omits
+	packaging/test.sh simulators $(TESTFLAGS)
 test-race: test-tools ## Check: Run tests under the race detector; FULL=1 runs more than a sample
 	@packaging/need.sh gcc /usr/include/stdlib.h:libc6-dev
 	STARLING_TEST_SAMPLE=$(if $(FULL),,1) packaging/test.sh race $(TESTFLAGS)

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # test.sh unit|default|slow|race [FLAG...]: runs one tier of tests, as docs/contributing/testing.md describes. Flags go to `go test`.
-# test.sh race-build only compiles the last tier.
+# test.sh race-build only compiles the last tier. test.sh simulators runs the part of the slow tier that SIMULATORS=0 omits.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 tier=$1
@@ -16,6 +16,9 @@ raced+='|WholeWay|Kills|OperatorAndEngineer|CellsSplitAndMergeInMidDeployment|Ro
 # These have nothing concurrent to test, or only drive other processes.
 sequential=(. ./pkg/starling ./swarm ./agent/appstate ./delta ./server/{control,rights} ./internal/{blame,appfile,scaffold,hclfile,input,units,logtext,operatorenv}
 	./bench/{backups,plane,rollouts,imageapps,imagediff,switching,verdicts} ./packaging ./packaging/{behaviour,compat,released,skips,units})
+
+# The slow tests of these do not depend on timing, so they use the processor time in which clusters wait.
+simulators=(./bench/{day,rollouts,sim} ./server/control ./agent/appstate)
 
 except() { grep -vxFf <(printf '%s\n' "$@"); }
 
@@ -33,6 +36,8 @@ slow_tests() {
 		/^func / { name = $2; sub(/\(.*/, "", name) }
 		/testenv\.Slow\(/ { dir = FILENAME; sub(/\/[^\/]*$/, "", dir); print dir, name }'
 }
+
+slow_names() { echo "^($(slow_tests | cut -d ' ' -f 2 | sort -u | paste -sd '|'))\$"; }
 
 prepare() {
 	local tmp=${TMPDIR:-/tmp} needed_gib=4
@@ -68,13 +73,14 @@ slow)
 		exit 1
 	fi
 	prepare
-	names="^($(cut -d ' ' -f 2 <<<"$slow" | sort -u | paste -sd '|'))\$"
-	# The simulators do not depend on timing, so they use the processor time in which clusters wait.
-	simulators=(./bench/{day,rollouts,sim} ./server/control)
+	names=$(slow_names)
 	run standard-quiet -p 4 -parallel 4 -run "$names" $(cut -d ' ' -f 1 <<<"$slow" | sort -u | except ./e2e "${simulators[@]}")
-	nice -n 19 packaging/gotest.sh standard-quiet "${flags[@]}" -p 1 -run "$names" "${simulators[@]}" &
+	{ [ "${SIMULATORS:-}" = 0 ] || nice -n 19 packaging/test.sh simulators "$@"; } &
 	run testname -parallel 8 -run "$names" ./e2e
 	wait $! || failed=1
+	;;
+simulators)
+	GOGC=400 run standard-quiet -timeout 90m -p 2 -run "$(slow_names)" "${simulators[@]}"
 	;;
 race)
 	prepare
