@@ -36,6 +36,7 @@ var floors = map[string]int{
 	"internal/filetime":      1,
 	"internal/basestore":     1,
 	"internal/blame":         1,
+	"internal/goaldiff":      1,
 	"internal/traffic":       1,
 	"raftfsm":                1,
 	"swarm":                  1,

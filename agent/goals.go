@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/appstate"
+	"github.com/starlingdeploy/starling/internal/goaldiff"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -17,7 +18,6 @@ const (
 	goalsWait       = 30 * time.Second // a server answers at once when there is news
 	goalsBackoffMin = 250 * time.Millisecond
 	goalsBackoffMax = 15 * time.Second
-	maxGoals        = 10_000 // of a region; more are ignored
 )
 
 // pollGoals asks the region's servers for goals until ctx ends.
@@ -47,7 +47,7 @@ func (a *Agent) pollGoals(ctx context.Context) {
 		listed := func(names []string) bool { return slices.Contains(names, a.conf.Node.Name) }
 		learned := goalsLearned{a: a, goals: goals.Goals, idle: slices.Concat(goals.Draining, goals.Cordoned),
 			standing: appstate.Standing{Drained: listed(goals.Draining), Evicted: listed(goals.Evicted), Cordoned: listed(goals.Cordoned)}}
-		learned.unchanged = seen.next(learned, time.Now())
+		learned.changed = seen.next(learned, time.Now())
 		a.run.post(learned)
 		if early { // the server does not wait for news: spare it
 			_ = retry.Sleep(ctx, goalsBackoffMin)
@@ -71,42 +71,35 @@ type goalsLearned struct {
 
 	idle []string // machines that fetch no new releases
 
-	unchanged map[*starling.Goal]bool // goals that need not be applied again
+	changed []*starling.Goal // those of goals that must be applied
 }
 
 // seenGoals remembers the previous goals, so that a change of one does not cost work for every app.
 type seenGoals struct {
-	goals        map[*starling.Goal]bool
+	goals        goaldiff.Tracker
 	standing     appstate.Standing
 	allAppliedAt time.Time
 }
 
-// next returns the goals that e may skip: none if the machine's standing has changed, and none once in goalsWait.
-func (s *seenGoals) next(e goalsLearned, now time.Time) map[*starling.Goal]bool {
-	unchanged := s.goals
+// next returns the goals that e must apply: all if the machine's standing has changed, and all once in goalsWait.
+func (s *seenGoals) next(e goalsLearned, now time.Time) []*starling.Goal {
 	if e.standing != s.standing || now.Sub(s.allAppliedAt) >= goalsWait {
-		*s, unchanged = seenGoals{standing: e.standing, allAppliedAt: now}, nil
+		*s = seenGoals{standing: e.standing, allAppliedAt: now}
 	}
-	s.goals = make(map[*starling.Goal]bool, len(e.goals))
-	for _, g := range e.goals {
-		s.goals[g] = true
-	}
-	return unchanged
+	changed, _ := s.goals.Next(e.goals)
+	return changed
 }
 
 func (e goalsLearned) apply() {
-	unchanged := e.unchanged
-	e.unchanged = nil // applying e.a.learned again covers all goals
+	changed := e.changed
+	e.changed = e.goals // applying e.a.learned again covers all goals
 	e.a.learned = &e
 	if e.standing.Drained {
 		e.a.stepAll(e.standing)
 	} else {
 		defer e.a.stepAll(e.standing) // what comes back is the newest
 	}
-	for _, g := range e.goals[:min(len(e.goals), maxGoals)] {
-		if unchanged[g] {
-			continue
-		}
+	for _, g := range changed {
 		if g == nil || starling.CheckName("app", g.App) != nil {
 			e.a.log.Error("ignoring a goal with an invalid name")
 			continue

@@ -13,9 +13,9 @@ func TestUnchangedGoalsAreSkippedUntilTheStandingChanges(t *testing.T) {
 	g, now := &starling.Goal{App: "web"}, time.Unix(0, 0)
 	for _, standing := range []appstate.Standing{{}, {Cordoned: true}, {}, {Drained: true}, {Drained: true, Evicted: true}} {
 		e := goalsLearned{goals: []*starling.Goal{g}, standing: standing}
-		first, second := seen.next(e, now)[g], seen.next(e, now)[g]
+		first, second := len(seen.next(e, now)) == 0, len(seen.next(e, now)) == 0
 		now = now.Add(goalsWait)
-		if later := seen.next(e, now)[g]; first || !second || later {
+		if later := len(seen.next(e, now)) == 0; first || !second || later {
 			t.Errorf("%+v: skipped at first %t, then %t, and after goalsWait %t", e, first, second, later)
 		}
 	}

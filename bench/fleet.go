@@ -30,6 +30,8 @@ type FleetConfig struct {
 	Machines int    // 1 to MaxFleetMachines
 	Enrol    int    // of them come with a join token and a handshake of their own; the rest registers through shared connections
 	CellMax  int    // machines of a cell; 0: the servers' default
+	Apps     int    // 0: only one, on all machines
+	InFlight int    // deployments of those apps during the churn and the change of leader
 	Churn    float64
 	Broken   float64       // share of the machines
 	Replace  int           // times that all machines are replaced by new ephemeral ones; 0: machines are not ephemeral
@@ -62,6 +64,8 @@ type FleetResult struct {
 	// BenchCores is what playing the machines took in the steady state, which is not the servers'.
 	BenchCores float64 `json:"bench_cores"`
 	BenchRSSMB float64 `json:"bench_rss_mb"`
+
+	*FleetApps // nil without FleetConfig.Apps
 
 	histograms []latencies
 }
@@ -138,7 +142,8 @@ type FleetKill struct {
 type fleet struct {
 	broken brokenRobots
 
-	instant atomic.Bool // machines stage and activate in no time
+	instant  atomic.Bool   // machines stage and activate in no time
+	releases atomic.Uint64 // of FleetConfig.Apps, so far
 
 	cfg     FleetConfig
 	ctx     context.Context
@@ -160,13 +165,15 @@ type fleet struct {
 	late        atomic.Int64 // ns, the longest that a machine's turn waited for this process
 	watch       atomic.Pointer[watch]
 
-	mu       sync.Mutex
-	cells    map[string]*fleetCell
-	homes    map[*robot]*fleetCell        // of machines that have moved
-	verified map[starling.Digest]verified // by what was signed
-	polls    map[*robotWire]string        // the server at which each relay waits
-	leader   *rpc.Client
-	noted    error
+	verifying sync.Mutex
+	verified  map[starling.Digest]*rpc.Feed // by signature
+
+	mu     sync.Mutex
+	cells  map[string]*fleetCell
+	homes  map[*robot]*fleetCell // of machines that have moved
+	polls  map[*robotWire]string // the server at which each relay waits
+	leader *rpc.Client
+	noted  error
 }
 
 // watch waits for a goal to reach machines.
@@ -190,6 +197,10 @@ func (c *FleetConfig) Check() error {
 		return starling.Invalidf("--enrol", "%d is not between 0 and the %d machines", c.Enrol, c.Machines)
 	case c.Broken > maxBrokenShare || c.Broken > 0 && c.Replace > 0:
 		return starling.Invalidf("--broken", "want at most %g%%, and no --replace", 100*maxBrokenShare)
+	case c.Apps != 0 && (c.Apps < realApps+measuredDeployments || c.Apps > maxFleetApps || c.Broken > 0 || c.Replace > 0):
+		return starling.Invalidf("--apps", "want %d to %d apps, and neither --broken nor --replace", realApps+measuredDeployments, maxFleetApps)
+	case c.InFlight < 0 || c.InFlight > c.Apps:
+		return starling.Invalidf("--in-flight", "%d is not between 0 and the %d of --apps", c.InFlight, c.Apps)
 	case c.Churn < 0 || c.Churn > 0.5:
 		return starling.Invalidf("--churn", "%g is not between 0 and 0.5", c.Churn)
 	case c.Replace < 0 || c.Replace > maxReplacements || c.Replace > 0 && c.Machines > MaxFleetMachines/4:
@@ -204,7 +215,11 @@ func (c *FleetConfig) Check() error {
 }
 
 func (c *FleetConfig) size() world.Size {
-	return world.Size{Regions: 1, Servers: c.Servers, Caches: 1, CellMax: c.CellMax, Enrol: true}
+	size := world.Size{Regions: 1, Servers: c.Servers, Caches: 1, CellMax: c.CellMax, Enrol: true}
+	if c.Apps > 0 {
+		size.Machines = realAgents
+	}
+	return size
 }
 
 // Run starts a region and plays a fleet to it.
@@ -213,12 +228,15 @@ func (c FleetConfig) Run(ctx context.Context) (*FleetResult, error) {
 		return nil, err
 	}
 	res := &FleetResult{Machines: c.Machines, Servers: c.Servers, Computer: trial.ThisComputer()}
+	if c.Apps > 0 {
+		res.FleetApps = &FleetApps{Apps: c.Apps, InFlight: c.InFlight}
+	}
 	c.Tell.Tell("starting a region", 0, 0, "")
 	err := inWorld(ctx, c.Bin, c.Dir, c.size(), c.Tell, func(w *world.World, api *client.Client) error {
 		ctx, cancel := context.WithCancel(ctx)
 		f := &fleet{
 			cfg: c, ctx: ctx, world: w, res: res, leaving: make(chan struct{}, registerInFlight), servers: w.WithRole(starling.RoleServer),
-			cells: map[string]*fleetCell{}, homes: map[*robot]*fleetCell{}, verified: map[starling.Digest]verified{}, polls: map[*robotWire]string{},
+			cells: map[string]*fleetCell{}, homes: map[*robot]*fleetCell{}, verified: map[starling.Digest]*rpc.Feed{}, polls: map[*robotWire]string{},
 		}
 		f.region = f.servers[0].Region
 		err := f.run(ctx, api)
@@ -243,15 +261,18 @@ func (f *fleet) close() error {
 	return f.endpoint.Close()
 }
 
+type fleetPhase func(context.Context, *client.Client) error
+
 func (f *fleet) run(ctx context.Context, api *client.Client) error {
 	if err := f.prepare(ctx, api); err != nil {
 		return fmt.Errorf("prepare: %w", err)
 	}
 	for _, phase := range []struct {
 		name string
-		do   func(context.Context, *client.Client) error
+		do   fleetPhase
 	}{
-		{"arrival", f.arrive}, {"steady state", f.rest}, {"deployment", f.deployOnce}, {"churn", f.churn}, {"replacement", f.replace}, {"leader's death", f.killLeader},
+		{"arrival", f.arrive}, {"first releases", f.createApps}, {"steady state", f.measureCosts}, {"deployment", f.deployOnce},
+		{"churn", f.withInFlight("churn", f.churn)}, {"replacement", f.replace}, {"leader's death", f.withInFlight("leader_kill", f.killLeader)},
 	} {
 		if err := phase.do(ctx, api); err != nil {
 			return fmt.Errorf("%s: %w", phase.name, err)
@@ -292,6 +313,9 @@ func (f *fleet) prepare(ctx context.Context, api *client.Client) error {
 	app := starling.App{Name: fleetApp}
 	app.Deploy.Strategy.Approval = true
 	app.Deploy.Strategy.MaxFailed = "100%"
+	if f.cfg.Apps > 0 {
+		app.Deploy.Targets = "zone != " + realZone
+	}
 	if f.cfg.Broken > 0 {
 		app.Deploy.Defaults, app.Deploy.Strategy.MaxFailed = starling.Defaults5, ""
 	}

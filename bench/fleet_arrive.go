@@ -34,12 +34,16 @@ const (
 	askLeaderEvery   = 50 * time.Millisecond
 )
 
-// robotNode is the node of the i-th machine.
-func robotNode(region string, i int) starling.Node {
-	return starling.Node{
-		Name: fmt.Sprintf("m%06d", i), Region: region, Zone: string(rune('a' + i/rackMachines%fleetZones)), Rack: fmt.Sprintf("r%d", i/rackMachines),
-		Roles: []starling.Role{starling.RoleMachine}, Addr: fmt.Sprintf("10.%d.%d.%d:7471", i>>16, i>>8&255, i&255), Alive: true,
+// robotNode is the node of the i-th machine. Servers may call its address, so that is on the loopback, at the discard port.
+func (f *fleet) robotNode(i int) starling.Node {
+	n := starling.Node{
+		Name: fmt.Sprintf("m%06d", i), Region: f.region, Zone: string(rune('a' + i/rackMachines%fleetZones)), Rack: fmt.Sprintf("r%d", i/rackMachines),
+		Roles: []starling.Role{starling.RoleMachine}, Addr: fmt.Sprintf("127.%d.%d.%d:9", 1+i>>16, i>>8&255, i&255), Alive: true,
 	}
+	if f.cfg.Apps > 0 {
+		n.Zone, n.Tags = "simulated-"+n.Zone, map[string]string{"pool": fmt.Sprint("p", i%f.pools())}
+	}
+	return n
 }
 
 // arrive has all machines come.
@@ -62,7 +66,7 @@ func (f *fleet) arrive(ctx context.Context, api *client.Client) error {
 	var done atomic.Int64
 	for i := f.cfg.Enrol; i < f.cfg.Machines; i++ {
 		g.Go(func() error {
-			n := robotNode(f.region, i)
+			n := f.robotNode(i)
 			t, err := f.place(registering, &n)
 			if err != nil {
 				return err
@@ -103,7 +107,7 @@ func (f *fleet) enrolAll(ctx context.Context, n int) error {
 			defer func() { err = errors.Join(err, d.Close()) }()
 			for i := range next {
 				began := time.Now()
-				node := robotNode(f.region, i)
+				node := f.robotNode(i)
 				t, busy, unanswered, err := f.tryEnrol(ctx, d, &node)
 				if err != nil {
 					return err
@@ -190,7 +194,7 @@ func (f *fleet) place(ctx context.Context, n *starling.Node) (t *rpc.Ticket, err
 func (f *fleet) start(n starling.Node, t *rpc.Ticket) {
 	n.Tags = t.Tags
 	c := f.cell(t.Cell)
-	c.post(f.ctx, func() { c.enter(&robot{node: n, brain: cell.NewBrain(n, rand.Uint64(), nil, nil)}, t) })
+	c.post(f.ctx, func() { c.enter(&robot{node: n, brain: cell.NewBrain(n, rand.Uint64(), nil)}, t) })
 }
 
 // move has a machine register again, and enter the cell that it is told.

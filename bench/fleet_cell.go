@@ -7,10 +7,12 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/internal/cell"
+	"github.com/starlingdeploy/starling/internal/goaldiff"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -61,8 +63,7 @@ type fleetCell struct {
 	relays []string
 	rng    *rand.Rand
 
-	aimed     *rpc.Feed // whose goals' selectors these are
-	selectors []starling.Selector
+	changes map[[2]*rpc.Feed]changedGoals // between two feeds
 }
 
 // timer is something to do at a time.
@@ -273,8 +274,8 @@ func (c *fleetCell) schedule(r *robot) {
 func (c *fleetCell) perform(r *robot, e cell.Effect) {
 	switch e := e.(type) {
 	case cell.Accepted:
-		r.feed = e.Feed
 		c.accepted(r, e)
+		r.feed = e.Feed
 	case cell.Announce:
 		c.announce(r, e.Index)
 	case cell.Offer:
@@ -292,9 +293,9 @@ func (c *fleetCell) perform(r *robot, e cell.Effect) {
 		if !e.Wait {
 			c.f.direct.Add(1)
 		}
-		wire := c.wire(r)
+		wire, base := c.wire(r), cmp.Or(r.feed, noFeed).Log
 		c.f.work.Go(func() {
-			ev := wire.poll(c.f.ctx, e)
+			ev := wire.poll(c.f.ctx, e, base)
 			c.post(c.f.ctx, func() {
 				c.step(r, ev)
 				c.unwire(r)
@@ -334,11 +335,8 @@ func (c *fleetCell) ask(r *robot, e cell.AskPeer) cell.Event {
 	if peer == nil {
 		return cell.PeerSaid{Err: errRobotGone}
 	}
-	said := cell.PeerSaid{Response: peer.brain.Answer(r.node.Name, e.Have)}
-	if len(said.Response.Signed) > 0 {
-		said.Feed = peer.feed // a relay has verified it
-	}
-	return said
+	response, newer := peer.brain.Answer(r.node.Name, e.Have)
+	return cell.PeerSaid{Response: response, Feed: newer} // a relay has verified it
 }
 
 // take has the speaker take a member's reports.
@@ -364,24 +362,48 @@ func (c *fleetCell) pull(speaker *robot, e cell.PullReports) cell.Event {
 	return cell.ReportsPulled{Sent: e, Response: res, Err: err}
 }
 
-// aims returns the selectors of a feed's goals, which the cell's members ask for one after the other.
-func (c *fleetCell) aims(feed *rpc.Feed) []starling.Selector {
-	if c.aimed == feed {
-		return c.selectors
+var noFeed = new(rpc.Feed)
+
+// changedGoals holds goals by the pool that they select, which is empty for those that name none.
+type changedGoals map[string][]selectedGoal
+
+type selectedGoal struct {
+	goal     *starling.Goal
+	selector starling.Selector
+}
+
+// changed returns the goals that differ between two feeds, which the cell's members ask for one after the other.
+func (c *fleetCell) changed(old, next *rpc.Feed) changedGoals {
+	key := [2]*rpc.Feed{old, next}
+	if known := c.changes[key]; known != nil {
+		return known
 	}
-	c.aimed, c.selectors = feed, nil
-	for _, g := range feed.Goals {
+	if c.changes == nil || len(c.changes) >= maxVerified {
+		c.changes = map[[2]*rpc.Feed]changedGoals{}
+	}
+	out := changedGoals{}
+	goals, _ := goaldiff.Between(old.Goals, next.Goals)
+	for _, g := range goals {
 		sel, err := starling.StoredSelector(g.Deploy.Targets)
 		c.f.note(err)
-		c.selectors = append(c.selectors, sel)
+		_, pool, _ := strings.Cut(g.Deploy.Targets, "pool == ")
+		pool, _, _ = strings.Cut(pool, " ")
+		out[pool] = append(out[pool], selectedGoal{g, sel})
 	}
-	return c.selectors
+	c.changes[key] = out
+	return out
 }
 
 // accepted has a robot do what the goals say, as a machine does that needs no time to fetch.
 func (c *fleetCell) accepted(r *robot, e cell.Accepted) {
-	for i, g := range e.Feed.Goals {
-		if !c.aims(e.Feed)[i].Matches(&r.node) {
+	changed := c.changed(cmp.Or(r.feed, noFeed), e.Feed)
+	goals := changed[""]
+	if pool := r.node.Tags["pool"]; pool != "" {
+		goals = slices.Concat(goals, changed[pool])
+	}
+	for _, one := range goals {
+		g := one.goal
+		if !one.selector.Matches(&r.node) {
 			continue
 		}
 		c.f.told(r, g)
@@ -407,6 +429,7 @@ func (c *fleetCell) reach(r *robot, g *starling.Goal, state starling.MachineStat
 	}
 	report := starling.MachineReport{
 		Node: r.node.Name, App: g.App, Generation: g.Generation, State: state, ChunksDone: 1, ChunksTotal: 1, FetchMS: max(1, d.Milliseconds()),
+		RankLimits: true,
 	}
 	if !c.f.broken.amend(&report, c.f.cfg.Broken) {
 		return

@@ -24,13 +24,9 @@ func (f *fleet) killLeader(ctx context.Context, api *client.Client) error {
 	if err != nil {
 		return err
 	}
-	status, err := api.Leader(ctx)
+	leader, err := f.leaderProc(ctx, api)
 	if err != nil {
 		return err
-	}
-	leader := f.world.Named(status.Name)
-	if leader == nil {
-		return fmt.Errorf("the leader %q is no process of the world", status.Name)
 	}
 	w, err := f.approve(ctx, api, d)
 	if err != nil {

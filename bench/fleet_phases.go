@@ -76,7 +76,7 @@ func (f *fleet) whole(ctx context.Context, api *client.Client) (float64, error) 
 		for _, c := range cells {
 			alive += c.Alive
 		}
-		if err == nil && alive >= f.cfg.Machines {
+		if err == nil && alive >= f.cfg.Machines+f.cfg.size().Machines {
 			return time.Since(began).Seconds(), nil
 		}
 		f.cfg.Tell.Tell("until the leader sees all", float64(alive), float64(f.cfg.Machines), "machines")

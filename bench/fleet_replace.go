@@ -41,7 +41,7 @@ type FleetFootprint struct {
 
 // enrolsItself reports whether a machine is one of those that arrive with a handshake of their own.
 func (f *fleet) enrolsItself(n *starling.Node) bool {
-	last := robotNode(f.region, f.cfg.Enrol).Name
+	last := f.robotNode(f.cfg.Enrol).Name
 	return len(n.Name) == len(last) && n.Name < last
 }
 
@@ -84,7 +84,7 @@ func (f *fleet) replaceStep(ctx context.Context, first, end int) error {
 	g.Go(func() error { return retry.Sleep(starting, replacePause) })
 	for i := first; i < end; i++ {
 		g.Go(func() error {
-			n := robotNode(f.region, i+f.cfg.Machines)
+			n := f.robotNode(i + f.cfg.Machines)
 			t, err := f.place(starting, &n)
 			if err == nil {
 				f.start(n, t)
@@ -101,7 +101,7 @@ func (f *fleet) replaceStep(ctx context.Context, first, end int) error {
 	for _, c := range cells {
 		c.post(ctx, func() {
 			for i := max(0, 2*first-end); i < end; i++ { // includes the previous step, whose machines may have been changing cells
-				c.terminate(robotNode(f.region, i).Name, i%killedShare != 0)
+				c.terminate(f.robotNode(i).Name, i%killedShare != 0)
 			}
 		})
 	}

@@ -38,6 +38,19 @@ func TestFleet(t *testing.T) {
 	}
 }
 
+func TestFleetWithManyApps(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	c := FleetConfig{Bin: testenv.Starling(t), Servers: 1, Machines: 100, Apps: 40, InFlight: 10, Steady: time.Second, Dir: t.TempDir()}
+	res, err := c.Run(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if res.Unended != 0 || res.Concurrent[0].Deployments < c.InFlight || res.StatusCPUMS <= 0 {
+		t.Errorf("%+v", res.FleetApps)
+	}
+}
+
 func TestFleetIsReplaced(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()

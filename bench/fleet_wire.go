@@ -96,8 +96,8 @@ func (w *robotWire) retire(ctx context.Context) {
 	w.close()
 }
 
-// poll does a relay's PollServer.
-func (w *robotWire) poll(ctx context.Context, e cell.PollServer) cell.Event {
+// poll does the PollServer of a relay that has the feed of base.
+func (w *robotWire) poll(ctx context.Context, e cell.PollServer, base rpc.FeedLog) cell.Event {
 	ctx, cancel := context.WithTimeout(ctx, fleetPollWithin)
 	defer cancel()
 	c, err := w.client(e.Server)
@@ -109,10 +109,14 @@ func (w *robotWire) poll(ctx context.Context, e cell.PollServer) cell.Event {
 		wait = rpc.MaxWait
 		defer w.f.waiting(w, e.Server)()
 	}
+	e.Have.Changes, e.Have.Chain = !base.Empty(), base.ChainTag()
 	r, err := c.Feed(ctx, e.Have, wait)
-	ev := cell.ServerSaid{Signed: r.Signed, Cell: r.Cell, Err: err}
-	if err == nil && len(r.Signed) > 0 {
-		ev.Signed, ev.Feed, ev.Err = w.f.verify(r.Signed)
+	ev := cell.ServerSaid{Cell: r.Cell, Err: err}
+	if err == nil && (r.Signed != nil || r.Changes != nil) {
+		ev.Feed, ev.Err = w.f.verify(base, r)
+	}
+	if errors.Is(ev.Err, starling.ErrCorrupt) && r.Changes != nil {
+		return w.poll(ctx, e, rpc.FeedLog{})
 	}
 	return ev
 }
@@ -130,31 +134,24 @@ func (w *robotWire) report(ctx context.Context, e cell.SendCell) cell.Event {
 
 // verify opens a feed from a server, and remembers it: each server signs one text for all its
 // relays, so that one copy serves the fleet.
-func (f *fleet) verify(signed json.RawMessage) (json.RawMessage, *rpc.Feed, error) {
-	text := starling.DigestOf(signed)
-	f.mu.Lock()
-	known, ok := f.verified[text]
-	f.mu.Unlock()
-	if ok {
-		return known.signed, known.feed, nil
+func (f *fleet) verify(base rpc.FeedLog, r rpc.FeedResponse) (*rpc.Feed, error) {
+	key, read := starling.DigestOf(r.Signed), func() (rpc.FeedLog, error) { return base.Read(r.Signed) }
+	if c := r.Changes; c != nil {
+		key, read = starling.DigestOf(c.Signature), func() (rpc.FeedLog, error) { return base.Apply(c) }
 	}
-	feed, err := cell.OpenFeed(signed, f.region, f.creds, time.Now())
-	if err != nil {
-		return nil, nil, err
+	f.verifying.Lock()
+	defer f.verifying.Unlock()
+	if known := f.verified[key]; known != nil {
+		return known, nil
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
 	if len(f.verified) >= maxVerified {
 		clear(f.verified)
 	}
-	f.verified[text] = verified{signed, feed}
-	return signed, feed, nil
-}
-
-// verified is a text of a server, and what it says.
-type verified struct {
-	signed json.RawMessage
-	feed   *rpc.Feed
+	log, err := read()
+	if err == nil {
+		f.verified[key], err = cell.VerifyFeed(log, f.region, f.creds, time.Now())
+	}
+	return f.verified[key], err
 }
 
 // waiting records a long poll until done is called.

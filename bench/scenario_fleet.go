@@ -24,7 +24,9 @@ used is its own.`
 	s.Params.IntVar(&c.Replace, "replace", 0, "`times` that all machines are replaced by new ephemeral ones, during deployments")
 	s.Params.DurationVar(&c.Steady, "steady", time.Minute, "`time` for which the steady state is measured")
 	broken := s.Params.String("broken", "0%", "`share` of the machines that are broken: half have a full disk, half never report")
-	trial.Optional(s.Params, "broken")
+	s.Params.IntVar(&c.Apps, "apps", 0, "`apps`, each on 1% of the machines; three run on five real agents, whose costs are measured")
+	s.Params.IntVar(&c.InFlight, "in-flight", 0, "with --apps: simultaneous `deployments` during the churn and the change of leader")
+	trial.Optional(s.Params, "broken", "apps", "in-flight")
 	folder(s, &c.Dir, env.Temp)
 	starlingBinary(s, &c.Bin, env)
 	lower := func(name, unit, help string) trial.Metric {
@@ -48,6 +50,12 @@ used is its own.`
 		lower("leader_kill.leader_s", "s", "until another server led"),
 		lower("leader_kill.whole_s", "s", "until that one saw all machines"),
 		lower("leader_kill.ended_s", "s", "from the approval until the deployment had succeeded"),
+		lower("bystander_cpu_ms", "ms", "with --apps: of an agent for a deployment of an app that it does not run"),
+		lower("bystander_written_bytes", "bytes", "with --apps: by that agent for such a deployment"),
+		lower("bystander_rss_mb", "MB", "with --apps: of that agent"),
+		lower("leader_cpu_ms", "ms", "with --apps: of the leader for a deployment"),
+		lower("status_cpu_ms", "ms", "with --apps: of the leader for one app's status"),
+		lower("unended", "deployments", "with --in-flight: that had not ended after three minutes"),
 	}, append(quantiles("enrol.ms", "from a machine's first attempt to its place"), quantiles("deployment.told_ms", "from the approval to a machine that has the goal")...)...)
 	s.Check = func() (err error) {
 		if c.Broken, err = starling.ParsePercent(*broken); err != nil {
@@ -56,17 +64,21 @@ used is its own.`
 		return c.Check()
 	}
 	s.Limit = func() time.Duration {
-		return 5*time.Minute + c.Steady + time.Duration(c.Enrol)*10*time.Millisecond + time.Duration(c.Machines*(1+2*c.Replace))*2*time.Millisecond + time.Duration(c.Replace)*time.Minute
+		forApps := time.Duration(min(c.Apps, 1))*(2*c.Steady+2*fleetWholeWithin) + time.Duration(c.Apps)*time.Second/2
+		return forApps + 5*time.Minute + c.Steady + time.Duration(c.Enrol)*10*time.Millisecond + time.Duration(c.Machines*(1+2*c.Replace))*2*time.Millisecond + time.Duration(c.Replace)*time.Minute
 	}
 	s.Run = func(ctx context.Context, tell trial.Progress) (*trial.Outcome, error) {
 		c.Tell = tell
 		res, err := c.Run(ctx)
-		if err != nil {
+		if measured := res != nil && res.FleetApps != nil && res.StatusCPUMS > 0; err != nil && !measured {
 			return nil, err
 		}
-		out := &trial.Outcome{Result: res, Notes: []string{
+		out := &trial.Outcome{Result: res, Broken: err, Notes: []string{
 			fmt.Sprintf("%d of %d machines enrolled with a handshake of their own, the rest through shared connections; gossip and calls within cells were in memory", res.Enrol.Enrolled, res.Machines),
 		}}
+		if err == nil && res.FleetApps != nil && res.Unended > 0 {
+			out.Broken = fmt.Errorf("%d deployments had not ended after %s", res.Unended, fleetWholeWithin)
+		}
 		for _, l := range res.histograms {
 			out.Pictures.Histograms = append(out.Pictures.Histograms, latencyHistogram(l.title, l.h))
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/starlingdeploy/starling/bench/history"
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -176,7 +177,7 @@ func (s *rigServer) open() (err error) {
 		DialControl: func(ctx context.Context, addr string) (net.Conn, error) {
 			return r.net.dial(s.name, addr, func() (net.Conn, error) { return endpoint.Dial(ctx, addr, transport.KindControl) })
 		},
-		Sign: r.blobs.sign, SignFeed: func(feed *rpc.Feed) (json.RawMessage, error) { return json.Marshal(feed) },
+		Sign: r.blobs.sign, FeedSigner: func() cell.Signer { return s.credentials },
 		Settle: -1, Metrics: metrics, Credentials: func() *pki.Credentials { return s.credentials },
 	})
 	if err != nil {

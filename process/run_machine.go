@@ -2,7 +2,6 @@ package process
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,7 +12,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/google/renameio/v2"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling/agent"
@@ -73,11 +71,6 @@ func (p *Process) runMachine(ctx context.Context, g *errgroup.Group) error {
 	return p.metrics.Register(a.Metrics())
 }
 
-const (
-	feedFile     = "feed.json" // in data_dir: what machines were told last, signed
-	maxFeedBytes = 64 << 20
-)
-
 // newMember makes this machine's part in cells.
 func (p *Process) newMember(node starling.Node, moved func()) (*cell.Member, error) {
 	name := filepath.Join(p.cfg.dataDir, feedFile)
@@ -86,27 +79,21 @@ func (p *Process) newMember(node starling.Node, moved func()) (*cell.Member, err
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("read saved goals: %w", err)
 	}
-	if len(last) > maxFeedBytes || !json.Valid(last) {
+	if len(last) > rpc.MaxSavedFeedBytes {
 		last = nil // the cell has them
 	}
-	var decoder rpc.FeedDecoder
 	return cell.New(cell.Config{
 		Node: node, DataDir: p.cfg.dataDir,
 		Servers: cell.ServerClients(func(addr string) *rpc.Client {
 			return &rpc.Client{HTTP: &http.Client{Transport: followNames{p, addr}}}
 		}),
 		Peers: cell.PeerClients(p.peer),
-		Verify: func(signed json.RawMessage) (*rpc.Feed, error) {
-			feed, err := cell.OpenNextFeed(&decoder, signed, p.cfg.region, p.Credentials(), time.Now())
+		Verify: func(signed rpc.FeedLog) (*rpc.Feed, error) {
+			feed, err := cell.VerifyFeed(signed, p.cfg.region, p.Credentials(), time.Now())
 			p.noteRefusal(err)
 			return feed, err
 		},
-		Last: last,
-		Keep: func(signed json.RawMessage) {
-			if err := p.writes.write(feedFile, func() error { return renameio.WriteFile(name, signed, 0o600) }); err != nil {
-				log.Warn("cannot save goals; until a retry succeeds, a restart without servers and peers uses older ones", "error", err)
-			}
-		},
+		Last: last, File: savedFeed{name, &p.writes},
 		Isolated: func() bool {
 			pool := p.peers.cellPool()
 			return pool != nil && pool.Isolated()

@@ -3,7 +3,6 @@ package process
 import (
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -101,7 +100,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 		Drop:  p.Caches.Drop, Demote: p.Caches.Demote, VerifyAttestation: p.verifyAttestation, ResetFile: filepath.Join(p.cfg.dataDir, starling.ResetFile),
 		Credentials: p.Credentials, AuditDir: filepath.Join(p.cfg.dataDir, "audit"),
 		TotalsFile: filepath.Join(p.cfg.dataDir, "region-totals.json"),
-		CellMax:    cfg.cellMax, CellQuiet: cfg.cellQuiet, CellKey: p.cellKey, DialCell: p.dialCell, DialApp: p.dialApp, SignFeed: p.signFeed,
+		CellMax:    cfg.cellMax, CellQuiet: cfg.cellQuiet, CellKey: p.cellKey, DialCell: p.dialCell, DialApp: p.dialApp, FeedSigner: p.feedSigner,
 		Keys: p.pool, Tracer: p.tracer, SealKeys: p.sealKeys, Confidant: confidant{p}, NotifyLocal: cfg.notifyLocal, ClientCert: p.cfg.clientCert,
 		HostJoins: fleet.HostJoins{Privileged: cfg.hostJoins, Files: p.hostFiles, Gossip: p.pool.Addr()},
 		Backup:    backup, Enrolment: enrolment, Revoked: p.revoke, Metrics: p.metrics, Logger: p.log.With("part", "control"),
@@ -233,9 +232,7 @@ func (p *Process) dialApp(ctx context.Context, addr string) (net.Conn, error) {
 	return p.endpoint.Dial(ctx, addr, transport.KindApp)
 }
 
-func (p *Process) signFeed(feed *rpc.Feed) (json.RawMessage, error) {
-	return cell.SignFeed(feed, p.Credentials())
-}
+func (p *Process) feedSigner() cell.Signer { return p.Credentials() }
 
 // cellKey derives the gossip key of one of the region's cells from the one that the region uses.
 func (p *Process) cellKey(cell string, epoch uint64) ([]byte, error) {

@@ -20,15 +20,41 @@ func (r reader) settled(g *starling.Goal) bool {
 }
 
 // FeedGoals returns the goals as this region's machines get them.
-func (v View) FeedGoals() []*starling.Goal {
-	goals := v.forMachines(v.Goals()...)
+func (v View) FeedGoals() []*starling.Goal { return new(FeedGoalCache).Next(v, v.Goals()) }
+
+// FeedGoalCache computes FeedGoals for successive views. Most unchanged goals keep their pointers.
+type FeedGoalCache struct{ stored, converted []*starling.Goal }
+
+// Next returns v.FeedGoals(), given the result of v.Goals(). Neither list may be modified.
+func (c *FeedGoalCache) Next(v View, goals []*starling.Goal) []*starling.Goal {
+	out, at := make([]*starling.Goal, len(goals)), 0
 	for i, g := range goals {
-		if b := v.baseline(g); b != nil {
-			with := *g
-			with.Baseline, goals[i] = v.forMachines(b)[0], &with
+		for at < len(c.stored) && c.stored[at] != g && c.stored[at].App <= g.App {
+			at++
+		}
+		if at < len(c.stored) && c.stored[at] == g {
+			out[i] = c.converted[at]
+			at++
+		}
+		if out[i] == nil || v.mayHaveBaseline(g) || out[i].Deploy.RecordedDefaults != v.recordedDefaultsOf(g) {
+			out[i] = v.feedGoal(g)
 		}
 	}
-	return goals
+	c.stored, c.converted = goals, out
+	return out
+}
+
+func (v View) feedGoal(g *starling.Goal) *starling.Goal {
+	g = v.forMachines(g)[0]
+	if b := v.baseline(g); b != nil {
+		g = new(*g)
+		g.Baseline = v.forMachines(b)[0]
+	}
+	return g
+}
+
+func (v View) mayHaveBaseline(g *starling.Goal) bool {
+	return g.FollowsRelease && !g.Deploy.Upgrade && (!complete(g) || g.Holds(v.region))
 }
 
 func (v View) forMachines(goals ...*starling.Goal) []*starling.Goal {
@@ -37,7 +63,7 @@ func (v View) forMachines(goals ...*starling.Goal) []*starling.Goal {
 
 // baseline returns what machines run until g selects them, in the form of a revert. It is nil if they keep what they have.
 func (v View) baseline(g *starling.Goal) *starling.Goal {
-	if !g.FollowsRelease || g.Deploy.Upgrade || complete(g) && !g.Holds(v.region) {
+	if !v.mayHaveBaseline(g) {
 		return nil
 	}
 	b := v.emptyGoal(g.App, g.Generation.Prev())

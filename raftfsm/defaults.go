@@ -27,15 +27,21 @@ func (t *tx) recordDefaults(defaults starling.Defaults) {
 func (v View) WithRecordedDefaults(goals []*starling.Goal) []*starling.Goal {
 	goals = slices.Clone(goals)
 	for i, g := range goals {
-		if g.Deploy.RecordedDefaults != 0 {
-			continue
-		}
-		if app, ok := v.App(g.App); ok && app.Deploy.RecordedDefaults != 0 {
+		if defaults := v.recordedDefaultsOf(g); defaults != g.Deploy.RecordedDefaults {
 			marked := *g
-			marked.Deploy.RecordedDefaults, goals[i] = app.Deploy.RecordedDefaults, &marked
+			marked.Deploy.RecordedDefaults, goals[i] = defaults, &marked
 		}
 	}
 	return goals
+}
+
+func (v View) recordedDefaultsOf(g *starling.Goal) starling.Defaults {
+	if g.Deploy.RecordedDefaults == 0 {
+		if app, ok := v.App(g.App); ok {
+			return app.Deploy.RecordedDefaults
+		}
+	}
+	return g.Deploy.RecordedDefaults
 }
 
 // inheritDefaults gives a deployment of an earlier release's spec the defaults that have since been recorded.

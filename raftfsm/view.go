@@ -82,6 +82,9 @@ func (v View) Apps() []*starling.App {
 	return slices.DeleteFunc(records(scan[starling.App](v.reader, tableApps, byID, nil)), func(a *starling.App) bool { return a.Deleted })
 }
 
+// CountApps counts the apps of all homes, including deleted ones that are still remembered.
+func (v View) CountApps() int { return v.table(tableApps).Len() }
+
 // Deployment returns a deployment of any home.
 func (v View) Deployment(id string) (*starling.Deployment, bool) { return find(v.deployment(id)) }
 

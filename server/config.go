@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/ed25519"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"io"
 	"log/slog"
@@ -13,9 +12,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/internal/compatmode"
 	"github.com/starlingdeploy/starling/internal/outbound"
-	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/tracing"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
@@ -77,8 +76,8 @@ type Config struct {
 	CellMax int
 	// CellQuiet is how long a cell must not have changed before it is split or merged; 0: a minute.
 	CellQuiet time.Duration
-	// SignFeed signs what machines are told, as cell.SignFeed does.
-	SignFeed func(feed *rpc.Feed) (json.RawMessage, error)
+	// FeedSigner returns the present credentials, which sign what machines are told.
+	FeedSigner func() cell.Signer
 	// CellKey is the gossip key of a cell in an epoch, of 16, 24 or 32 bytes. Nil: plain text.
 	CellKey func(cell string, epoch uint64) ([]byte, error)
 	// DialApp opens an app stream to the machine or the server at a QUIC address. Nil: what apps print is not to be had here.
@@ -166,8 +165,8 @@ type Blobs = artifacts.Blobs
 
 func (c *Config) setDefaults() error {
 	switch {
-	case c.Raft == nil, c.FSM == nil, c.Members == nil, c.Blobs == nil, c.DialControl == nil, c.Sign == nil, c.SignFeed == nil:
-		return errors.New("the fields Raft, FSM, Members, Blobs, DialControl, Sign and SignFeed are required")
+	case c.Raft == nil, c.FSM == nil, c.Members == nil, c.Blobs == nil, c.DialControl == nil, c.Sign == nil, c.FeedSigner == nil:
+		return errors.New("the fields Raft, FSM, Members, Blobs, DialControl, Sign and FeedSigner are required")
 	}
 	if err := starling.CheckName("region", c.Region); err != nil {
 		return err

@@ -3,7 +3,6 @@
 package cli
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -20,12 +19,11 @@ import (
 	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
-
-const maxFeedFileBytes = 64 << 20
 
 // restorePause is the time that an operator at a terminal gets to interrupt a restore with unknown effects.
 const restorePause = 10 * time.Second
@@ -159,8 +157,8 @@ func (f *restoreFlags) addFeed(backup raftfsm.Backup) (*os.File, error) {
 		return nil, err
 	}
 	defer file.Close()
-	var signed json.RawMessage
-	if err := json.NewDecoder(io.LimitReader(file, maxFeedFileBytes)).Decode(&signed); err != nil {
+	signed, err := io.ReadAll(io.LimitReader(file, rpc.MaxSavedFeedBytes))
+	if err != nil {
 		return nil, err
 	}
 	info, err := backup.Summary()

@@ -2,7 +2,6 @@ package cell
 
 import (
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"math/rand/v2"
 	"slices"
@@ -22,8 +21,7 @@ type Brain struct {
 	rank  int // among the relays; -1: it is none
 
 	feed    *rpc.Feed // nil: none yet
-	signed  json.RawMessage
-	heard   uint64 // highest index that is said to be had
+	heard   uint64    // highest index that is said to be had
 	servers []string
 
 	hear    hearing
@@ -48,14 +46,14 @@ type Brain struct {
 
 // NewBrain returns one that has no cell yet. The seed and the node's name give its choices.
 // A feed from an earlier life may be nil.
-func NewBrain(node starling.Node, seed uint64, feed *rpc.Feed, signed json.RawMessage) *Brain {
+func NewBrain(node starling.Node, seed uint64, feed *rpc.Feed) *Brain {
 	name := starling.DigestOf([]byte(node.Name))
 	b := &Brain{
 		node: node, rng: rand.New(rand.NewPCG(seed, binary.BigEndian.Uint64(name[:]))), rank: -1,
 		view: NewView("", nil, nil, nil), own: reporting{apps: map[string]*ownReport{}},
 	}
 	if feed != nil {
-		b.feed, b.signed, b.heard = feed, signed, feed.Index
+		b.feed, b.heard = feed, feed.Index
 		b.learnServers()
 	}
 	return b
@@ -195,13 +193,13 @@ func (b *Brain) look(v *View) {
 }
 
 // accept takes in a feed, unless it is no newer than the one that is had.
-func (b *Brain) accept(feed *rpc.Feed, signed json.RawMessage) bool {
+func (b *Brain) accept(feed *rpc.Feed) bool {
 	if feed == nil || b.feed != nil && feed.Edition().Compare(b.feed.Edition()) <= 0 {
 		return false
 	}
 	newReign := b.feed == nil || rpc.TermOf(feed.Reign) > rpc.TermOf(b.feed.Reign)
 	advanced := b.feed != nil && feed.Index > b.feed.Index
-	b.feed, b.signed = feed, signed
+	b.feed = feed
 	b.learnServers()
 	if feed.Index > b.heard {
 		b.heard = feed.Index
@@ -220,7 +218,7 @@ func (b *Brain) accept(feed *rpc.Feed, signed json.RawMessage) bool {
 		}
 		b.speakWithin(b.bySize(stateWithin))
 	}
-	b.do(Accepted{feed, signed})
+	b.do(Accepted{feed})
 	if advanced {
 		b.offerToChildren()
 	}

@@ -95,7 +95,7 @@ func (t *Tally) notePull(node string, err error, now time.Time) bool {
 	changed := !s.confirmed && now.Sub(s.since) >= unresponsiveAfter
 	if changed {
 		s.confirmed = true
-		t.version++
+		t.memberChanged(t.members[node])
 	}
 	t.silences[node] = s
 	return changed
@@ -103,7 +103,7 @@ func (t *Tally) notePull(node string, err error, now time.Time) bool {
 
 func (t *Tally) endSilence(node string) (changed bool) {
 	if changed = t.silences[node].confirmed; changed {
-		t.version++
+		t.memberChanged(t.members[node])
 	}
 	delete(t.silences, node)
 	return changed

@@ -9,8 +9,14 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// feedContext is what a feed is signed in.
-const feedContext = "starling/1 feed"
+// The contexts of rpc.FeedSignatures.
+const (
+	feedContext     = "starling/1 feed"
+	feedListContext = "starling/1 feed list"
+)
+
+// listSignedBytes is the size from which a feed gets a list signature. A smaller payload is quick to hash.
+const listSignedBytes = 64 << 10
 
 // Signer signs with a node's certificate; *pki.Credentials is one.
 type Signer interface {
@@ -23,39 +29,50 @@ type Verifier interface {
 	VerifyText(context string, text, signature []byte, chain [][]byte, at time.Time) (starling.Identity, error)
 }
 
+// SignLog returns the log with its signatures.
+func SignLog(log rpc.FeedLog, by Signer) rpc.FeedLog {
+	payload := log.Payload()
+	log.Digest, log.Signature, log.Chain = starling.DigestOf(payload), by.SignText(feedContext, payload), by.Chain()
+	if len(payload) >= listSignedBytes {
+		log.ListDigest = log.HashList()
+		log.ListSignature = by.SignText(feedListContext, log.ListDigest[:])
+	}
+	return log
+}
+
 // SignFeed returns an rpc.SignedFeed in JSON.
 func SignFeed(feed *rpc.Feed, by Signer) (json.RawMessage, error) {
-	payload, err := json.Marshal(feed)
+	log, err := rpc.FeedLog{}.With(*feed)
 	if err != nil {
 		return nil, fmt.Errorf("sign feed: %w", err)
 	}
-	signed, err := rpc.SignedFeed{Payload: payload, Signature: by.SignText(feedContext, payload), Chain: by.Chain()}.Encode()
-	if err != nil {
-		return nil, fmt.Errorf("sign feed: %w", err)
-	}
-	return signed, nil
+	return SignLog(log, by).Encode()
 }
 
-// OpenFeed returns what SignFeed was given, if a server of that region has signed it.
+// OpenFeed returns what SignFeed was given, or the newest feed of a machine's saved file. Its errors are those of VerifyFeed.
+func OpenFeed(saved []byte, region string, by Verifier, at time.Time) (*rpc.Feed, error) {
+	log, err := rpc.ReadSavedFeed(saved)
+	if err != nil {
+		return nil, fmt.Errorf("signed feed: %w", err)
+	}
+	return VerifyFeed(log, region, by, at)
+}
+
+// VerifyFeed returns a log's feed, if a server of that region has signed it.
 // ErrForbidden: nobody has who may. ErrCorrupt: it cannot be read.
-func OpenFeed(signed json.RawMessage, region string, by Verifier, at time.Time) (*rpc.Feed, error) {
-	return OpenNextFeed(new(rpc.FeedDecoder), signed, region, by, at)
-}
-
-// OpenNextFeed is OpenFeed for a series of feeds: it parses only the goals that the decoder has not seen.
-func OpenNextFeed(decoder *rpc.FeedDecoder, signed json.RawMessage, region string, by Verifier, at time.Time) (*rpc.Feed, error) {
-	s, err := rpc.DecodeSignedFeed(signed)
-	if err != nil {
-		return nil, fmt.Errorf("signed feed: %w: %w", starling.ErrCorrupt, err)
+func VerifyFeed(log rpc.FeedLog, region string, by Verifier, at time.Time) (*rpc.Feed, error) {
+	context, text, signature := feedListContext, log.ListDigest[:], log.ListSignature // Read and Apply have checked the digest
+	if signature == nil {
+		context, text, signature = feedContext, log.Payload(), log.Signature
 	}
-	id, err := by.VerifyText(feedContext, s.Payload, s.Signature, s.Chain, at)
+	id, err := by.VerifyText(context, text, signature, log.Chain, at)
 	if err != nil {
 		return nil, fmt.Errorf("signed feed: %w", err)
 	}
 	if !id.Has(starling.RoleServer) || id.Region != region {
 		return nil, fmt.Errorf("signed feed: %s is not allowed to send goals to machines in region %s: %w", id, region, starling.ErrForbidden)
 	}
-	feed, err := decoder.Decode(s.Payload)
+	feed, err := log.Feed()
 	if err != nil {
 		return nil, fmt.Errorf("signed feed: %w: %w", starling.ErrCorrupt, err)
 	}

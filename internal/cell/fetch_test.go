@@ -54,7 +54,7 @@ func feedOfApps(index uint64, apps int) *rpc.Feed {
 
 // linkedMember returns a member that has the feed of index 1.
 func linkedMember(apps int, link *feedLink) *Member {
-	m := New(Config{Peers: link, Servers: feedServer{link: link}, Verify: verifyTest, Last: signTest(feedOfApps(1, apps), "server")})
+	m := New(Config{Peers: link, Servers: feedServer{link: link}, Verify: verifyTestLog, Last: signTest(feedOfApps(1, apps), "server")})
 	m.ctx = context.Background()
 	return m
 }
@@ -62,7 +62,7 @@ func linkedMember(apps int, link *feedLink) *Member {
 // updatedMember returns a member that went from index 1 to 2.
 func updatedMember(apps int, signer string) *Member {
 	m, feed := linkedMember(apps, nil), feedOfApps(2, apps)
-	m.tell(ServerSaid{Feed: feed, Signed: signTest(feed, signer)})
+	m.tell(ServerSaid{Feed: must(must(m.feedLog().Read(signTest(feed, signer))).Feed())})
 	return m
 }
 
@@ -82,7 +82,7 @@ func TestFeedTrafficDoesNotGrowWithApps(t *testing.T) {
 	cost := func(apps int) int {
 		server := &feedLink{source: updatedMember(apps, "server")}
 		relay := &feedLink{source: fetchOnce(apps, server, true)}
-		if m := fetchOnce(apps, relay, false); !bytes.Equal(m.signed, server.source.signed) {
+		if m := fetchOnce(apps, relay, false); !bytes.Equal(m.signed(), server.source.signed()) {
 			t.Fatalf("%d apps: the member's feed is not the server's", apps)
 		}
 		return server.bytes + relay.bytes
@@ -99,7 +99,7 @@ func TestFetchFallsBackToTheWholeFeed(t *testing.T) {
 			"earlier release": fetchOnce(3, &feedLink{source: source, old: true}, relay),
 			"different base":  fetchOnce(4, &feedLink{source: source}, relay),
 		} {
-			if m.feed.Index != 2 || !bytes.Equal(m.signed, source.signed) {
+			if m.feed.Index != 2 || !bytes.Equal(m.signed(), source.signed()) {
 				t.Errorf("%s, relay %t: got %+v", name, relay, m.feed)
 			}
 		}

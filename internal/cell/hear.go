@@ -116,7 +116,7 @@ func (b *Brain) peerSaid(ev PeerSaid) {
 	h := &b.hear
 	h.asking = false
 	failing := b.up.fails > 0 || b.speaker != nil && b.speaker.fails > 0
-	if b.accept(ev.Feed, ev.Response.Signed) && failing {
+	if b.accept(ev.Feed) && failing {
 		b.up.othersReach = true
 	}
 	if ev.Err == nil {
@@ -136,15 +136,15 @@ func (b *Brain) peerSaid(ev PeerSaid) {
 	h.tries++
 }
 
-// Answer is what this member tells another one, or a stranger, of news.
-func (b *Brain) Answer(caller string, have rpc.FeedCursor) rpc.CellFeedResponse {
-	r := rpc.CellFeedResponse{Speaker: b.own.speaker, Term: b.own.term}
+// Answer is what this member tells another one, or a stranger, of news. The caller adds newer, unless it is nil.
+func (b *Brain) Answer(caller string, have rpc.FeedCursor) (r rpc.CellFeedResponse, newer *rpc.Feed) {
+	r = rpc.CellFeedResponse{Speaker: b.own.speaker, Term: b.own.term}
 	if b.feed != nil && b.feed.Edition().Compare(have.Edition()) > 0 {
-		r.Signed = b.signed
+		newer = b.feed
 	}
 	if o := b.speaker; o != nil && have.Cell == b.place.Cell && o.slots != nil && o.version >= have.Version {
 		_, belongs := o.slots[caller]
 		r.Moved = !belongs
 	}
-	return r
+	return r, newer
 }

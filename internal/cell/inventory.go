@@ -10,38 +10,21 @@ const maxDeploymentIDBytes = 64
 // SetSlots takes the members' slots in the roster, by which reports name dead members. Call it before SetMembers.
 func (t *Tally) SetSlots(slots map[string]int) { t.slots = slots }
 
-// matchSelectors records which of the goal's present and former targets match each member.
-func (a *appTally) matchSelectors(nodes []starling.Node) {
-	a.selectors = make([]uint8, len(nodes))
-	all := append([]string{a.goal.Deploy.Targets}, a.goal.Former...)
-	for bit, text := range all[:min(len(all), rpc.MaxSelectors)] {
-		sel, err := starling.StoredSelector(text)
-		if err != nil { // as in aim, it matches nothing
-			continue
-		}
-		for i := range nodes {
-			if sel.Matches(&nodes[i]) {
-				a.selectors[i] |= 1 << bit
-			}
-		}
-	}
-}
-
 // inventory groups the members by what they run. Unlike the counts of a deployment, it covers reports on any
 // generation, and machines that the goal does not target.
 func (t *Tally) inventory(a *appTally) *rpc.Inventory {
 	out := &rpc.Inventory{}
 	index := map[rpc.RunState]int{}
-	for i := range t.nodes {
-		n := &t.nodes[i]
+	for _, m := range a.involved {
+		n := &m.node
 		e, barred := a.entries[n.Name], t.barred[n.Name]
 		s := rpc.RunState{Reason: starling.CensusUnreported}
-		outdated := n.Alive && a.selectors[i]&1 != 0 && t.words[n.Name].Delivery != Delivered // other machines count by what they last ran
-		reported := e != nil && e.report.State != "" && !outdated && !abandoned(&e.report, a.goal, barred || a.selectors[i]&1 != 0)
+		outdated := n.Alive && m.selectors&1 != 0 && t.words[n.Name].Delivery != Delivered // other machines count by what they last ran
+		reported := e != nil && e.report.State != "" && !outdated && !abandoned(&e.report, a.goal, barred || m.selectors&1 != 0)
 		if reported {
 			s = runState(&e.report, a.goal)
 		}
-		s.Selectors = a.selectors[i]
+		s.Selectors = m.selectors
 		runs := !s.Artifact.IsZero()
 		if !n.Alive {
 			if slot, ok := t.slots[n.Name]; ok && runs {

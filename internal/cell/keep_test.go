@@ -2,7 +2,6 @@ package cell
 
 import (
 	"context"
-	"encoding/json"
 	"testing"
 	"time"
 
@@ -15,11 +14,11 @@ func TestAMachineThatReachesNoServerKeepsTheWholeSignedFeed(t *testing.T) {
 		w := newWorld(t)
 		defer w.close()
 		w.add("c1", 9)
-		var kept json.RawMessage
+		var kept memoryFile
 		m := &machine{w: w, node: machines(10)[9], done: make(chan struct{})}
 		side := caller{w, m.node.Name}
-		m.Member = New(Config{Node: m.node, Servers: server{side}, Peers: side, Verify: verifyTest, Moved: func() {},
-			Keep: func(signed json.RawMessage) { kept = signed }})
+		m.Member = New(Config{Node: m.node, Servers: server{side}, Peers: side, Verify: verifyTestLog, Moved: func() {},
+			File: &kept})
 		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
 		m.stop = stop
 		w.mu.Lock()
@@ -32,8 +31,8 @@ func TestAMachineThatReachesNoServerKeepsTheWholeSignedFeed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if feed, err := verifyTest(kept); err != nil || feed.Index != 11 || len(feed.Goals) != 2 {
-			t.Errorf("kept %s: %v", kept, err)
+		if feed, err := verifyTest(kept.text); err != nil || feed.Index != 11 || len(feed.Goals) != 2 {
+			t.Errorf("kept %s: %v", kept.text, err)
 		}
 	})
 }
@@ -46,17 +45,17 @@ func TestOnlyProgressInALargeFeedIsSavedLate(t *testing.T) {
 		"deletion":   func(f *rpc.Feed) { f.Goals[1].Deleted = true },
 		"targets":    func(f *rpc.Feed) { f.Goals[1].Deploy.Targets = "name == m2" },
 	} {
-		saves, signed, now := 0, make(json.RawMessage, largeFeedBytes), time.Unix(0, 0)
-		k := feedKeeper{save: func(json.RawMessage) { saves++ }}
-		k.offer(feedOfApps(1, 2), signed, now)
-		next := feedOfApps(2, 2)
+		file, now := new(memoryFile), time.Unix(0, 0)
+		k := feedKeeper{file: file}
+		k.offer(nextFeed(nil), now)
+		next := nextFeed(nextFeed(nil))
 		change(next)
-		again := k.offer(next, signed, now)
-		if (saves == 1) != (name == "progress") {
-			t.Errorf("%s: %d saves at once", name, saves)
+		again := k.offer(next, now)
+		if (file.saves == 1) != (name == "progress") {
+			t.Errorf("%s: %d saves at once", name, file.saves)
 		}
-		if k.offer(next, signed, again); saves != 2 {
-			t.Errorf("%s: %d saves in the end", name, saves)
+		if k.offer(next, again); file.saves != 2 {
+			t.Errorf("%s: %d saves in the end", name, file.saves)
 		}
 	}
 }

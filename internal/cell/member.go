@@ -2,7 +2,6 @@ package cell
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -60,16 +59,16 @@ type Peers interface {
 	Turn(ctx context.Context, to starling.Node, req rpc.TurnRequest) (rpc.TurnAnswer, error)
 }
 
-// Config makes a Member. Last, Moved, Keep and Logger may be left out.
+// Config makes a Member. Last, File, Moved and Logger may be left out.
 type Config struct {
 	Node    starling.Node
 	Servers Servers
 	Peers   Peers
-	// Verify returns what a signed feed holds if a server of the region has signed it: see OpenFeed.
-	Verify func(signed json.RawMessage) (*rpc.Feed, error)
-	Last   json.RawMessage              // the signed feed that Keep was given last, in an earlier life
-	Keep   func(signed json.RawMessage) // puts the newest feed on disk; called by Run
-	Moved  func()                       // the machine is to register again and Enter its new cell; must not wait long
+	// Verify returns a log's feed if a server of the region has signed it: see VerifyFeed.
+	Verify func(rpc.FeedLog) (*rpc.Feed, error)
+	Last   []byte // the content of File in an earlier life
+	File   FeedFile
+	Moved  func() // the machine is to register again and Enter its new cell; must not wait long
 	Logger *slog.Logger
 
 	Isolated func() bool // reports that no gossip arrives; may be nil
@@ -95,8 +94,6 @@ type Member struct {
 	gossip  Gossip  // nil: no cell yet
 	entered *Placed // for Run to take up
 	feed    *rpc.Feed
-	signed  json.RawMessage
-	feedLog rpc.FeedLog      // of signed
 	changed broadcast.Signal // at each new feed
 	word    *Word            // to be said
 	saying  bool
@@ -114,15 +111,16 @@ func New(conf Config) *Member {
 	m := &Member{conf: conf, log: conf.Logger, wake: make(chan struct{}, 1), asking: make(chan struct{}, maxSecretAsks)}
 	m.offering, m.turns.sending = map[string]bool{}, make(chan struct{}, 1)
 	if conf.Last != nil {
-		feed, err := conf.Verify(conf.Last)
+		m.conf.Last = nil
+		log, err := rpc.ReadSavedFeed(conf.Last)
 		if err == nil {
-			m.feed, m.signed = feed, conf.Last
-			m.feedLog = m.feedLog.Next(feed.Index, conf.Last)
-		} else {
+			m.feed, err = conf.Verify(log)
+		}
+		if err != nil {
 			m.log.Warn("ignoring unusable stored goals; they will be fetched from the cell", "error", err)
 		}
 	}
-	m.brain = NewBrain(conf.Node, rand.Uint64(), m.feed, m.signed)
+	m.brain = NewBrain(conf.Node, rand.Uint64(), m.feed)
 	return m
 }
 
@@ -154,13 +152,12 @@ func (m *Member) Run(ctx context.Context) error {
 		m.owned.Wait()
 	}()
 	var looks looks
-	keeper := feedKeeper{save: m.conf.Keep}
+	keeper := feedKeeper{file: m.conf.File, log: m.log}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		m.settle(&looks)
-		feed, signed := m.latest()
-		timer.Reset(m.until(sooner(looks.due, keeper.offer(feed, signed, time.Now()))))
+		timer.Reset(m.until(sooner(looks.due, keeper.offer(m.latest(), time.Now()))))
 		select {
 		case <-timer.C:
 		case <-m.wake:
@@ -276,8 +273,7 @@ func (m *Member) tell(ev Event) {
 func (m *Member) perform(e Effect) {
 	switch e := e.(type) {
 	case Accepted:
-		m.feed, m.signed = e.Feed, e.Signed
-		m.feedLog = m.feedLog.Next(e.Feed.Index, e.Signed)
+		m.feed = e.Feed
 		m.changed.Notify()
 	case Announce:
 		m.gossip.Announce(e.Index)
@@ -295,10 +291,10 @@ func (m *Member) perform(e Effect) {
 			m.owned.Go(m.conf.Moved)
 		}
 	case PollServer:
-		base := m.feedLog
+		base := logOf(m.feed)
 		m.call(pollWithin, func(ctx context.Context) Event { return m.pollServer(ctx, e, base) })
 	case AskPeer:
-		base := m.feedLog
+		base := logOf(m.feed)
 		m.call(callWithin, func(ctx context.Context) Event { return m.askPeer(ctx, e, base) })
 	case SendReports:
 		m.call(callWithin, func(ctx context.Context) Event {
@@ -341,15 +337,6 @@ func (m *Member) call(within time.Duration, do func(ctx context.Context) Event) 
 	})
 }
 
-func (m *Member) verified(signed json.RawMessage, from string) (*rpc.Feed, error) {
-	feed, err := m.conf.Verify(signed)
-	if err != nil {
-		m.log.Warn("rejected goals not signed by a server", "from", from, "error", err)
-		return nil, fmt.Errorf("goals from %s: %w", from, err)
-	}
-	return feed, nil
-}
-
 // say announces the newest word. The lock is held.
 func (m *Member) say() {
 	if m.saying {
@@ -387,10 +374,10 @@ func (m *Member) join(e Join) {
 	})
 }
 
-func (m *Member) latest() (*rpc.Feed, json.RawMessage) {
+func (m *Member) latest() *rpc.Feed {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.feed, m.signed
+	return m.feed
 }
 
 // Feed returns what the region's machines were told last, nil if nothing yet, and a channel that

@@ -431,7 +431,7 @@ func TestSpeakersRestartIsNoticed(t *testing.T) {
 		w.mu.Lock()
 		m.handle.pool.remove(m.node.Name)
 		w.mu.Unlock()
-		again := w.start(m.node, "c1", m.signed)
+		again := w.start(m.node, "c1", m.signed())
 		if f, _ := again.Feed(); f == nil || f.Index != 11 {
 			t.Fatal("the goals of its earlier life are lost")
 		}

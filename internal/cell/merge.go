@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"sort"
 	"strings"
 	"time"
 
@@ -60,31 +61,38 @@ func Merge(cell string, said []Said, now time.Time) []int {
 
 // Whole returns what a relay has said so far: its report r, which may hold only the apps that
 // have changed, on top of its report before (nil: none is known). false: r builds on another
-// report than that, and the relay must say everything again. Apps come sorted by name.
+// report than that, and the relay must say everything again. Apps come sorted by name. The result
+// replaces before, whose list of apps it reuses.
 func Whole(before *rpc.CellReport, r rpc.CellReport) (rpc.CellReport, bool) {
-	byApp := func(a, b rpc.CellApp) int { return strings.Compare(a.App, b.App) }
-	slices.SortFunc(r.Apps, byApp)
 	if r.Base == 0 {
+		r.Apps = slices.SortedFunc(slices.Values(r.Apps), byApp)
 		return r, true
 	}
 	if before == nil || before.Seq != r.Base || before.Cell != r.Cell || before.Relay.Name != r.Relay.Name {
 		return r, false
 	}
-	if len(r.Apps)+len(r.Gone) == 0 {
-		r.Apps, r.Base = before.Apps, 0
-		return r, true
-	}
-	apps := make([]rpc.CellApp, 0, len(before.Apps)+len(r.Apps))
-	for _, a := range before.Apps {
-		_, again := slices.BinarySearchFunc(r.Apps, a, byApp)
-		if !again && !slices.Contains(r.Gone, a.App) {
-			apps = append(apps, a)
+	apps := before.Apps
+	for _, name := range r.Gone {
+		if i, found := FindApp(apps, name); found {
+			apps = slices.Delete(apps, i, i+1)
 		}
 	}
-	apps = append(apps, r.Apps...)
-	slices.SortFunc(apps, byApp)
+	for _, a := range r.Apps {
+		if i, found := FindApp(apps, a.App); found {
+			apps[i] = a
+		} else {
+			apps = slices.Insert(apps, i, a)
+		}
+	}
 	r.Apps, r.Base, r.Gone = apps[:min(len(apps), rpc.MaxCellApps)], 0, nil
 	return r, true
+}
+
+func byApp(a, b rpc.CellApp) int { return strings.Compare(a.App, b.App) }
+
+// FindApp returns the position of an app in a sorted list, or where it would be.
+func FindApp(apps []rpc.CellApp, name string) (int, bool) {
+	return sort.Find(len(apps), func(i int) int { return strings.Compare(name, apps[i].App) })
 }
 
 // AddApps merges what disjoint sets of machines say of one generation of an app. The

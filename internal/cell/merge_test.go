@@ -65,9 +65,6 @@ func TestReportsBuildOnEachOther(t *testing.T) {
 	if !ok || text(r2) != "a=2 b=2 " || r2.Seq != 2 {
 		t.Fatalf("%t %s", ok, text(r2))
 	}
-	if text(r1) != "a=1 c=1 " {
-		t.Error("what was kept has changed")
-	}
 	for name, before := range map[string]*rpc.CellReport{"none": nil, "an older one": &r1} {
 		if _, ok := Whole(before, rpc.CellReport{Cell: "c", Seq: 3, Base: 2}); ok {
 			t.Errorf("built on %s", name)

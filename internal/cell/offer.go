@@ -103,18 +103,18 @@ func (m *Member) offer(to starling.Node, have rpc.FeedCursor) {
 }
 
 // answer handles a feed request, which may be an offer.
-func (m *Member) answer(caller string, have rpc.FeedCursor) rpc.CellFeedResponse {
+func (m *Member) answer(caller string, have rpc.FeedCursor) (_ rpc.CellFeedResponse, err error) {
 	m.mu.Lock()
-	r, ahead := m.brain.Answer(caller, have), have.Index > m.brain.index()
-	log := m.feedLog
+	r, newer := m.brain.Answer(caller, have)
+	ahead := have.Index > m.brain.index()
 	m.mu.Unlock()
-	if r.Signed != nil {
-		if r.Changes = log.Since(have); r.Changes != nil {
-			r.Signed = nil
+	switch {
+	case ahead:
+		m.step(Offered{caller, have.Index})
+	case newer != nil:
+		if r.Changes = newer.Log.Since(have); r.Changes == nil {
+			r.Signed, err = newer.Log.Encode()
 		}
 	}
-	if ahead {
-		m.step(Offered{caller, have.Index})
-	}
-	return r
+	return r, err
 }

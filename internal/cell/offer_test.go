@@ -65,7 +65,7 @@ func TestOffersReachALargeCellWithTwoCallsEach(t *testing.T) {
 }
 
 func TestMemberWithoutACellSchedulesNothing(t *testing.T) {
-	b := NewBrain(starling.Node{Name: "m"}, 1, nil, nil)
+	b := NewBrain(starling.Node{Name: "m"}, 1, nil)
 	b.Step(time.Now(), Reported{[]starling.MachineReport{{App: "web", Node: "m"}}})
 	if next := b.Next(); !next.IsZero() {
 		t.Errorf("a tick is due at %s, and would do nothing", next)

@@ -14,7 +14,7 @@ func TestSlowSpeakerGetsFewerProgressReports(t *testing.T) {
 	if view.Speaker() == self.Name {
 		self = nodes[1]
 	}
-	b, now := NewBrain(self, 1, nil, nil), time.Now()
+	b, now := NewBrain(self, 1, nil), time.Now()
 	b.Step(now, Placed{Place: Place{Cell: "c1"}, View: view})
 	var sent SendReports
 	report := func(state starling.MachineState, chunks int) (posted bool) {

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
@@ -34,6 +35,7 @@ type ownReport struct {
 	report starling.MachineReport
 	fresh  bool                    // the speaker has not had it
 	taken  *starling.MachineReport // the last one that this speaker took
+	goalAt int                     // position of its goal in the last feed
 }
 
 // ownReports takes what this machine has to say.
@@ -79,14 +81,16 @@ func sameReport(a, b *starling.MachineReport) bool {
 
 // forgetApps drops reports on apps that have no goal any more.
 func (b *Brain) forgetApps() {
-	if len(b.own.apps) == 0 {
-		return
+	maps.DeleteFunc(b.own.apps, func(app string, r *ownReport) bool { return !r.findGoal(b.feed.Goals, app) })
+}
+
+// findGoal reports whether the app has a goal. It rarely has to search.
+func (r *ownReport) findGoal(goals []*starling.Goal, app string) (found bool) {
+	if r.goalAt < len(goals) && goals[r.goalAt].App == app {
+		return true
 	}
-	have := make(map[string]bool, len(b.feed.Goals))
-	for _, g := range b.feed.Goals {
-		have[g.App] = true
-	}
-	maps.DeleteFunc(b.own.apps, func(app string, _ *ownReport) bool { return !have[app] })
+	r.goalAt, found = slices.BinarySearchFunc(goals, app, func(g *starling.Goal, app string) int { return strings.Compare(g.App, app) })
+	return found || slices.ContainsFunc(goals, func(g *starling.Goal) bool { return g.App == app })
 }
 
 // chooseSpeaker takes the speaker by the present view. A new one is told everything.

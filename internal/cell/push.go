@@ -2,7 +2,6 @@ package cell
 
 import (
 	"bytes"
-	"encoding/json"
 	"io"
 	"net/http"
 	"time"
@@ -11,20 +10,14 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// maxPushBytes bounds a feed that a server sends.
-const maxPushBytes = 64 << 20
-
 // Pushed is the event of a verified feed that a server has sent because the cell is silent.
-type Pushed struct {
-	Feed   *rpc.Feed
-	Signed json.RawMessage
-}
+type Pushed struct{ Feed *rpc.Feed }
 
 func (Pushed) event() {}
 
 // pushed accepts the feed, announces it whether or not this member is a relay, and ends the backoff for calls to servers.
 func (b *Brain) pushed(ev Pushed) {
-	if b.accept(ev.Feed, ev.Signed) && b.rank < 0 && b.place.Cell != "" {
+	if b.accept(ev.Feed) && b.rank < 0 && b.place.Cell != "" {
 		b.do(Announce{ev.Feed.Index})
 	}
 	b.up.at = time.Time{}
@@ -42,10 +35,10 @@ func (m *Member) servePush(r *http.Request, caller starling.Identity) (any, erro
 	if signed = bytes.TrimSpace(signed); err != nil || len(signed) == 0 || string(signed) == "null" {
 		return res, err
 	}
-	feed, err := m.verified(signed, caller.Name)
+	feed, err := m.open(rpc.FeedLog{}, signed, nil, caller.Name)
 	if err != nil {
 		return nil, err
 	}
-	m.step(Pushed{feed, signed})
+	m.step(Pushed{feed})
 	return res, nil
 }

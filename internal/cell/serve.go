@@ -45,7 +45,7 @@ func (m *Member) Handler() http.Handler {
 				id, _ := starling.IdentityFrom(r.Context())
 				limit := int64(maxReportsBytes)
 				if pattern == rpc.RouteCellPush {
-					limit = maxPushBytes
+					limit = rpc.MaxListBytes
 				}
 				r.Body = http.MaxBytesReader(w, r.Body, limit)
 				answer, err = rt.serve(r, id)
@@ -79,7 +79,7 @@ func (m *Member) serveFeed(r *http.Request, caller starling.Identity) (any, erro
 	if err != nil {
 		return nil, err
 	}
-	return m.answer(caller.Name, have), nil
+	return m.answer(caller.Name, have)
 }
 
 func (m *Member) serveReports(r *http.Request, caller starling.Identity) (any, error) {

@@ -34,7 +34,7 @@ type speakerState struct {
 	spoken   bool
 	base     uint64            // the last report that was taken; 0: none was
 	told     map[string]uint64 // stamp of each app in the report that was taken
-	telling  map[string]uint64 // the same once the report under way is taken
+	telling  map[string]uint64 // of the apps in the report under way
 	posting  bool
 	postedAt time.Time
 	at       time.Time // of the next report
@@ -229,7 +229,7 @@ func (b *Brain) speak() {
 	}
 	b.recount()
 	if o.base == 0 {
-		o.told = nil
+		o.told = map[string]uint64{}
 	}
 	maps.DeleteFunc(o.suspected, func(_ string, at time.Time) bool { return b.now.Sub(at) >= rpc.SuspectGrace })
 	b.seq = nextSeq(b.seq, b.now)
@@ -253,26 +253,28 @@ func (b *Brain) speak() {
 // are gone. It returns how many reports of members are missing.
 func (b *Brain) addChanges(r *rpc.CellReport) (unheard int) {
 	o := b.speaker
-	o.telling = make(map[string]uint64, len(b.feed.Goals))
+	o.telling = map[string]uint64{}
+	counted, stillTold := make([]string, 0, len(b.feed.Goals)), 0
 	for _, g := range b.feed.Goals {
-		if g == nil || g.Deleted && !o.tally.stillRuns(g.App) || len(o.telling) >= rpc.MaxCellApps {
+		if g == nil || g.Deleted && !o.tally.stillRuns(g.App) || len(counted) >= rpc.MaxCellApps {
 			continue
 		}
 		a, stamp := o.tally.Count(g, b.now)
-		unheard += a.Unheard
-		o.telling[a.App] = o.told[a.App]
-		if stamp != o.told[a.App] && len(r.Apps) < rpc.MaxReports {
+		told, known := o.told[g.App]
+		unheard, counted, stillTold = unheard+a.Unheard, append(counted, g.App), stillTold+oneIf(known)
+		if stamp != told && len(r.Apps) < rpc.MaxReports {
 			a.Counts.Absent = 0 // the leader's to say: it has the roster
 			r.Apps = append(r.Apps, a)
 			o.telling[a.App] = stamp
 		}
 	}
-	for app := range o.told {
-		if _, ok := o.telling[app]; !ok {
-			r.Gone = append(r.Gone, app)
+	if stillTold < len(o.told) {
+		gone := maps.Clone(o.told)
+		for _, app := range counted {
+			delete(gone, app)
 		}
+		r.Gone = slices.Sorted(maps.Keys(gone))
 	}
-	slices.Sort(r.Gone)
 	return unheard
 }
 
@@ -310,7 +312,11 @@ func (b *Brain) cellTaken(ev CellTaken) {
 		o.base, o.told = 0, nil
 		o.at = b.now.Add(stateWithin)
 	default:
-		o.base, o.told = b.seq, maps.Clone(o.telling)
+		o.base = b.seq
+		maps.Copy(o.told, o.telling)
+		for _, app := range ev.Sent.Report.Gone {
+			delete(o.told, app)
+		}
 	}
 	o.fails = 0
 	if len(ev.Response.Seeds) > 0 {

@@ -1,8 +1,6 @@
 package cell
 
 import (
-	"encoding/json"
-
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -28,12 +26,11 @@ type (
 	}
 	// Reported: this machine has something to report.
 	Reported struct{ Reports []starling.MachineReport }
-	// ServerSaid ends a PollServer. Feed is what Signed holds, verified; nil without news.
+	// ServerSaid ends a PollServer. Feed is verified; nil without news.
 	ServerSaid struct {
-		Signed json.RawMessage
-		Feed   *rpc.Feed
-		Cell   rpc.CellNews
-		Err    error
+		Feed *rpc.Feed
+		Cell rpc.CellNews
+		Err  error
 	}
 	// PeerSaid ends an AskPeer.
 	PeerSaid struct {
@@ -100,8 +97,7 @@ type (
 	}
 	// Accepted: there are newer goals.
 	Accepted struct {
-		Feed   *rpc.Feed
-		Signed json.RawMessage
+		Feed *rpc.Feed
 	}
 	// Announce tells the pool that goals of an index are to be had.
 	Announce struct{ Index uint64 }

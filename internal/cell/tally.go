@@ -16,13 +16,16 @@ import (
 // Tally holds the last report of each machine on each app and merges them with the
 // membership. It is for one goroutine at a time.
 type Tally struct {
-	region  string
-	nodes   []starling.Node // sorted by name
-	slots   map[string]int  // of the roster, for rpc.LastKnown
-	words   map[string]Word // by member; set before SetMembers
-	speaker string
-	barred  map[string]bool // machines that no goal targets
-	// version counts changes of who is there, stamp those of anything that is counted.
+	region     string
+	nodes      []starling.Node // sorted by name
+	slots      map[string]int  // of the roster, for rpc.LastKnown
+	words      map[string]Word // by member; set before SetMembers
+	speaker    string
+	barred     map[string]bool // machines that no goal targets
+	members    map[string]*memberState
+	selections map[string]*selection // by selector
+	zoneless   bool                  // some live member has no zone
+	// version counts changes that concern all apps, stamp those of anything that is counted.
 	version, stamp uint64
 	apps           map[string]*appTally
 	silences       map[string]silence // by live member
@@ -33,13 +36,14 @@ type appTally struct {
 	entries map[string]*entry // by node
 	serving uint64            // of all entries
 	goal    *starling.Goal    // that targets were chosen for; nil: none were
-	version uint64
+	version uint64            // Tally.membership at that time
 	targets []target
 	leavers []target  // see leaving.go
 	since   time.Time // when this revision of the goal was first counted
 
-	newcomersFrom time.Time // see catchingUp
-	selectors     []uint8   // by member; see rpc.RunState
+	newcomersFrom time.Time    // see catchingUp
+	selections    []*selection // of the present and former targets
+	involved      []involved
 
 	until   time.Time // when a silent leaver is given up or a download has stalled; zero: never
 	dead    []*entry  // of targets that gossip considers dead
@@ -96,41 +100,10 @@ const (
 
 // NewTally returns one without members. The region is what samples name.
 func NewTally(region string) *Tally {
-	return &Tally{region: region, apps: map[string]*appTally{}, silences: map[string]silence{}}
-}
-
-// SetMembers takes the present members, sorted by name, and forgets those that left. Dead
-// ones count as absent where a goal selects them. The slice is kept.
-func (t *Tally) SetMembers(nodes []starling.Node) {
-	known := make(map[string]*starling.Node, len(nodes))
-	for i := range nodes {
-		known[nodes[i].Name] = &nodes[i]
+	return &Tally{
+		region: region, apps: map[string]*appTally{}, silences: map[string]silence{},
+		members: map[string]*memberState{}, selections: map[string]*selection{},
 	}
-	maps.DeleteFunc(t.silences, func(name string, _ silence) bool { return known[name] == nil || !known[name].Alive })
-	t.nodes = nodes
-	t.version++
-	for _, a := range t.apps {
-		for name := range a.entries {
-			if e, n := a.entries[name], known[name]; n == nil {
-				a.serving -= e.serves
-				delete(a.entries, name)
-			} else if e.serves != 0 && e.addr != n.Addr {
-				a.sumServing(e, n.Addr)
-			}
-		}
-	}
-}
-
-// SetDraining takes the machines that no goal targets.
-func (t *Tally) SetDraining(names []string) {
-	if len(names) == len(t.barred) && !slices.ContainsFunc(names, func(n string) bool { return !t.barred[n] }) {
-		return
-	}
-	t.barred = make(map[string]bool, len(names))
-	for _, n := range names {
-		t.barred[n] = true
-	}
-	t.version++
 }
 
 // KeepApps forgets apps without a goal, unless they were reported on after since.
@@ -143,6 +116,7 @@ func (t *Tally) KeepApps(goals []*starling.Goal, since time.Time) {
 		have[g.App] = true
 	}
 	maps.DeleteFunc(t.apps, func(app string, a *appTally) bool { return !have[app] && !a.putAt.After(since) })
+	t.dropUnusedSelections()
 }
 
 // Knows reports whether anything is kept on an app.
@@ -173,7 +147,9 @@ func (t *Tally) record(r starling.MachineReport, seq uint64, at time.Time) (Chan
 		return Same, fmt.Errorf("machine %.80q is not in gossip yet: %w", r.Node, starling.ErrUnavailable)
 	}
 	a := t.app(r.App)
-	a.putAt = at
+	if a.putAt = at; a.entries[r.Node] == nil {
+		a.version = 0 // the machine may not be involved yet
+	}
 	e := a.entry(r.Node)
 	old := &e.report
 	change := Same
@@ -275,7 +251,7 @@ func (t *Tally) Count(goal *starling.Goal, now time.Time) (merged rpc.CellApp, s
 			a.newcomersFrom = now.Add(-min(newcomerGrace, max(0, now.Sub(goal.Deadline.Add(-goal.Deploy.Deadline.D())))))
 		}
 		t.aim(a, goal)
-	} else if a.version != t.version || g != goal {
+	} else if a.version != t.membership(a) || g != goal {
 		t.aim(a, goal)
 	}
 	if !a.until.IsZero() && !now.Before(a.until) {
@@ -288,7 +264,7 @@ func (t *Tally) Count(goal *starling.Goal, now time.Time) (merged rpc.CellApp, s
 		t.addUndelivered(a)
 		a.countLeavers(t.region, now)
 		t.countFaults(a, now)
-		a.noteWaveSupport(t.nodes)
+		a.noteWaveSupport(t.zoneless)
 		a.merged.LastKnown = a.lastKnown(t.slots)
 		a.merged.Traffic = a.mergeTraffic(now)
 		a.merged.Inventory = t.inventory(a)
@@ -303,10 +279,11 @@ func (t *Tally) Count(goal *starling.Goal, now time.Time) (merged rpc.CellApp, s
 
 // aim chooses the machines of a goal and those whose turn has come.
 func (t *Tally) aim(a *appTally, goal *starling.Goal) {
-	a.goal, a.version, a.fresh, a.countedAt = goal, t.version, false, time.Time{}
+	a.goal, a.fresh, a.countedAt = goal, false, time.Time{}
 	a.targets, a.leavers, a.absent, a.missing = a.targets[:0], a.leavers[:0], 0, nil
 	a.joining, a.dead = 0, nil
-	a.matchSelectors(t.nodes)
+	t.involve(a)
+	a.version = t.membership(a)
 	sel, err := starling.StoredSelector(goal.Deploy.Targets)
 	if err != nil { // no program ever accepted it; machines leave what runs alone
 		return
@@ -314,8 +291,8 @@ func (t *Tally) aim(a *appTally, goal *starling.Goal) {
 	active := goal.Stage.AtLeast(starling.StageActivate) && !goal.Holds(t.region)
 	due := func(n *starling.Node, leaving bool) bool { return active && a.selects(t.region, n, leaving) }
 	former := goal.FormerTargets()
-	for i := range t.nodes {
-		n := &t.nodes[i]
+	for _, member := range a.involved {
+		n := &member.node
 		switch {
 		case t.barred[n.Name]:
 		case !sel.Matches(n):

@@ -67,7 +67,7 @@ func (b *Brain) serverSaid(ev ServerSaid) {
 	}
 	u.fails, u.since, b.word.Muted = 0, time.Time{}, b.now.Before(b.resignedUntil)
 	had := b.index()
-	news := b.accept(ev.Feed, ev.Signed)
+	news := b.accept(ev.Feed)
 	if had > 0 && b.index() > had {
 		b.offerToRoots()
 	}

@@ -19,11 +19,11 @@ func (a *appTally) selects(region string, n *starling.Node, leaving bool) bool {
 
 // noteWaveSupport records in the cell's report whether the leader may select its machines by zone. It does so only
 // during a rollout with several waves.
-func (a *appTally) noteWaveSupport(members []starling.Node) {
+func (a *appTally) noteWaveSupport(zoneless bool) {
 	if len(a.goal.Deploy.Strategy.Waves) < 2 || a.goal.Cutoff == starling.CutoffAll {
 		return
 	}
 	old := func(m target) bool { return m.entry.ignoresRankLimits() }
 	a.merged.RankLimits = !slices.ContainsFunc(a.targets, old) && !slices.ContainsFunc(a.leavers, old)
-	a.merged.Zoneless = slices.ContainsFunc(members, func(n starling.Node) bool { return n.Alive && n.Zone == "" })
+	a.merged.Zoneless = zoneless
 }

@@ -116,6 +116,15 @@ func verifyTest(signed json.RawMessage) (*rpc.Feed, error) {
 	return &f, json.Unmarshal(s.Payload, &f)
 }
 
+func verifyTestLog(log rpc.FeedLog) (*rpc.Feed, error) {
+	if string(log.Signature) != "server" {
+		return nil, fmt.Errorf("signed by %s: %w", log.Signature, starling.ErrForbidden)
+	}
+	return log.Feed()
+}
+
+func (m *Member) signed() json.RawMessage { return must(m.feedLog().Encode()) }
+
 // add starts n machines in a cell.
 func (w *world) add(cell string, n int) []*machine {
 	var out []*machine
@@ -137,7 +146,7 @@ func (w *world) start(node starling.Node, cell string, last json.RawMessage) *ma
 	m.stop = stop
 	side := caller{w, node.Name}
 	m.Member = New(Config{
-		Node: node, Servers: server{side}, Peers: side, Verify: verifyTest, Last: last,
+		Node: node, Servers: server{side}, Peers: side, Verify: verifyTestLog, Last: last,
 		Moved: func() {
 			w.mu.Lock()
 			m.moved++
@@ -363,7 +372,7 @@ func (c caller) Feed(ctx context.Context, to starling.Node, have rpc.FeedCursor)
 	if m.forge != nil {
 		return rpc.CellFeedResponse{Signed: m.forge}, nil
 	}
-	return m.answer(c.name, have), nil
+	return m.answer(c.name, have)
 }
 
 func (c caller) Report(ctx context.Context, to starling.Node, from string, seq uint64, reports []starling.MachineReport) (rpc.CellReportsResponse, error) {

@@ -3,7 +3,6 @@ package enrol_test
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -156,8 +155,8 @@ func (w *world) start(s *regionServer, with shape, enrolCert, enrolKey []byte) {
 		DialControl: func(ctx context.Context, addr string) (net.Conn, error) {
 			return s.endpoint.Dial(ctx, addr, transport.KindControl)
 		},
-		Sign:     func(b []byte) ([]byte, error) { return b, nil },
-		SignFeed: func(f *rpc.Feed) (json.RawMessage, error) { return cell.SignFeed(f, self) },
+		Sign:       func(b []byte) ([]byte, error) { return b, nil },
+		FeedSigner: func() cell.Signer { return self },
 		Revoked: func(names []string) {
 			s.revoked.Set(names)
 			s.endpoint.ExpelRevoked()

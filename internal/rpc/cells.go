@@ -132,6 +132,8 @@ type Feed struct {
 	Replaced []starling.ReplacedMachine `json:"replaced,omitempty"`
 	// Machines is how many the region has: they spread what all of them must tell the servers.
 	Machines int `json:"machines,omitempty"`
+
+	Log FeedLog `json:"-"` // from which it was parsed
 }
 
 // SignedFeed is a Feed that any peer may pass on: signed by a server of the region.
@@ -139,6 +141,8 @@ type SignedFeed struct {
 	Payload   []byte   `json:"payload"` // a Feed in JSON; what is signed is these bytes
 	Signature []byte   `json:"signature"`
 	Chain     [][]byte `json:"chain"` // certificates in DER, the signer's first
+
+	ListSignature []byte `json:"list_signature,omitempty"` // see FeedSignatures
 }
 
 // FeedResponse answers a relay. Signed is missing if the relay's is the newest.

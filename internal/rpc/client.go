@@ -120,6 +120,14 @@ func blocking(index uint64, wait time.Duration) url.Values {
 	return url.Values{"index": {strconv.FormatUint(index, 10)}, "wait": {min(wait, MaxWait).String()}}
 }
 
+func responseLimit(route string) int {
+	switch route {
+	case RouteFeed.Pattern, RouteCellFeed, RouteWants.Pattern, RouteAppCounts.Pattern, RouteAppCountChanges.Pattern:
+		return MaxListBytes
+	}
+	return MaxBodyBytes
+}
+
 // call sends in as JSON, if not nil, and decodes the answer into out, if not nil.
 func (c *Client) call(ctx context.Context, route, id string, query url.Values, in, out any) error {
 	var body io.Reader
@@ -135,15 +143,16 @@ func (c *Client) call(ctx context.Context, route, id string, query url.Values, i
 		return fmt.Errorf("%s: %w", route, err)
 	}
 	defer res.Body.Close()
-	b, err := io.ReadAll(io.LimitReader(res.Body, MaxBodyBytes+1))
+	limit := responseLimit(route)
+	b, err := io.ReadAll(io.LimitReader(res.Body, int64(limit)+1))
 	if err == nil && res.Header.Get(headerEncoding) == contentCoding {
 		b, err = decompress(b)
 	}
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s: %w", route, errors.Join(starling.ErrUnavailable, err))
-	case len(b) > MaxBodyBytes:
-		return fmt.Errorf("%s: the response is longer than %d bytes", route, MaxBodyBytes)
+	case len(b) > limit:
+		return fmt.Errorf("%s: the response is longer than %d bytes", route, limit)
 	case out == nil, res.StatusCode == http.StatusNoContent:
 		return nil
 	}

@@ -2,122 +2,38 @@ package rpc
 
 import (
 	"bytes"
-	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// maxRemovedGoals bounds the tombstones of a FeedLog. Callers that missed more removals get the whole feed.
-const maxRemovedGoals = 1024
-
-// FeedChanges turns an older feed into a SignedFeed, byte for byte. The server's signature of the whole feed
-// therefore covers the changes, any member can compute them, and the result can be passed on to agents
-// that only understand whole feeds.
+// FeedChanges turns an older feed into a newer one, byte for byte. The server's signatures of the whole feed
+// therefore cover the changes, any member can compute them, and the result can be passed on as a whole.
 type FeedChanges struct {
-	Rest      json.RawMessage            `json:"rest"`            // the payload with an empty list of goals
-	Goals     map[string]json.RawMessage `json:"goals,omitempty"` // added or changed, by app
-	Removed   []string                   `json:"removed,omitempty"`
-	Digest    starling.Digest            `json:"digest"` // of the payload: distinguishes a wrong base from a bad signature
-	Signature []byte                     `json:"signature"`
-	Chain     [][]byte                   `json:"chain,omitempty"` // omitted if the cursor names the same
+	Rest    json.RawMessage            `json:"rest"`            // the payload with an empty list of goals
+	Goals   map[string]json.RawMessage `json:"goals,omitempty"` // added or changed, by app
+	Removed []string                   `json:"removed,omitempty"`
+	FeedSignatures
 }
 
-// FeedLog is a signed feed and the index at which each of its goals was first seen. Indexes are comparable between
-// servers, so it can update a caller whose feed it never saw. It is immutable. The zero value holds no feed.
-type FeedLog struct {
-	common  FeedChanges // without Goals and Removed
-	oldest  uint64      // lowest index that can be updated
-	goals   map[string]loggedGoal
-	removed map[string]uint64 // index of the removal, by app
-}
-
-type loggedGoal struct {
-	text  json.RawMessage
-	index uint64
-}
-
-// Empty reports whether the log holds no feed.
-func (l FeedLog) Empty() bool { return l.goals == nil }
-
-// ChainTag identifies the signer's certificates. It is empty if the log is. A collision would only fail the signature check.
-func (l FeedLog) ChainTag() string {
-	if l.Empty() {
-		return ""
-	}
-	d := starling.DigestOf(slices.Concat(l.common.Chain...))
-	return hex.EncodeToString(d[:8])
-}
-
-// Next returns the log after a newer SignedFeed. If that is not encoded as expected, the log is empty,
-// and whole feeds are exchanged.
-func (l FeedLog) Next(index uint64, signed json.RawMessage) FeedLog {
-	s, err := DecodeSignedFeed(signed)
-	if err != nil {
-		return FeedLog{}
-	}
-	head, text, ok := cutAtGoals(s.Payload)
-	if !ok {
-		return FeedLog{}
-	}
-	next := FeedLog{oldest: l.oldest, goals: make(map[string]loggedGoal, len(l.goals)), removed: map[string]uint64{}}
-	maps.Copy(next.removed, l.removed)
-	for !bytes.HasPrefix(text, []byte("]")) {
-		app, goal, ok := l.readGoal(text, index)
-		if !ok {
-			return FeedLog{}
-		}
-		next.goals[app] = goal
-		delete(next.removed, app)
-		text = bytes.TrimPrefix(text[len(goal.text):], []byte(","))
-	}
-	for app := range l.goals {
-		if _, ok := next.goals[app]; !ok {
-			next.removed[app] = index
-		}
-	}
-	if l.Empty() || len(next.removed) > maxRemovedGoals {
-		next.oldest, next.removed = index, nil
-	}
-	next.common = FeedChanges{Rest: slices.Concat(head, text), Digest: starling.DigestOf(s.Payload), Signature: s.Signature, Chain: s.Chain}
-	return next
-}
-
-// cutAtGoals splits an encoded Feed after the bracket that opens its goals.
-func cutAtGoals(payload []byte) (head, tail []byte, ok bool) {
-	_, tail, ok = bytes.Cut(payload, []byte(`"goals":[`))
-	return payload[:len(payload)-len(tail)], tail, ok
-}
-
-// readGoal returns the goal at the start of text. An unchanged goal is not parsed and keeps its index.
-func (l FeedLog) readGoal(text []byte, index uint64) (app string, goal loggedGoal, ok bool) {
-	if app, ok = appOfGoal(text); !ok {
-		return "", goal, false
-	}
-	if old, ok := l.goals[app]; ok && bytes.HasPrefix(text, old.text) {
-		return app, old, true
-	}
-	goal.index = index
-	err := json.NewDecoder(bytes.NewReader(text)).Decode(&goal.text)
-	return app, goal, err == nil
-}
+var errOtherBase = fmt.Errorf("goal changes do not match the current goals: %w", starling.ErrCorrupt)
 
 // Since returns what a caller with an older feed lacks, or nil if it needs the whole feed.
 func (l FeedLog) Since(have FeedCursor) *FeedChanges {
 	if !have.Changes || l.Empty() || have.Index < l.oldest {
 		return nil
 	}
-	c := l.common
+	c := &FeedChanges{Rest: l.rest, Goals: map[string]json.RawMessage{}, FeedSignatures: l.FeedSignatures}
 	if have.Chain == l.ChainTag() {
 		c.Chain = nil
 	}
-	c.Goals = map[string]json.RawMessage{}
-	for app, goal := range l.goals {
-		if goal.index > have.Index {
-			c.Goals[app] = goal.text
+	for _, g := range l.goals {
+		if g.index > have.Index {
+			c.Goals[g.app] = g.text
 		}
 	}
 	for app, index := range l.removed {
@@ -125,32 +41,76 @@ func (l FeedLog) Since(have FeedCursor) *FeedChanges {
 			c.Removed = append(c.Removed, app)
 		}
 	}
-	return &c
+	return c
 }
 
-// Apply returns the SignedFeed that results from c. The caller must verify its signature.
-// ErrCorrupt: the changes do not fit this log's feed.
-func (l FeedLog) Apply(c *FeedChanges) (json.RawMessage, error) {
-	goals := make(map[string]json.RawMessage, len(l.goals))
-	for app, goal := range l.goals {
-		goals[app] = goal.text
+// Apply returns the log that results from a series of changes, of which there must be at least one. The caller must
+// verify its signature. ErrCorrupt: the changes do not fit this log's feed.
+func (l FeedLog) Apply(series ...*FeedChanges) (FeedLog, error) {
+	edits, chain, last := map[string]json.RawMessage{}, l.Chain, series[len(series)-1]
+	for _, c := range series {
+		for _, app := range c.Removed {
+			edits[app] = nil
+		}
+		if maps.Copy(edits, c.Goals); c.Chain != nil {
+			chain = c.Chain
+		}
 	}
-	for _, app := range c.Removed {
-		delete(goals, app)
+	goals, ok := editGoals(l.goals, edits)
+	if _, tail, _ := cutAtGoals(last.Rest); !ok || !bytes.HasPrefix(tail, []byte("]")) {
+		return FeedLog{}, errOtherBase
 	}
-	maps.Copy(goals, c.Goals)
-	texts := make([][]byte, 0, len(goals))
-	for _, app := range slices.Sorted(maps.Keys(goals)) {
-		texts = append(texts, goals[app])
+	next, err := l.next(last.Rest, goals)
+	if err != nil {
+		return FeedLog{}, err
 	}
-	head, tail, ok := cutAtGoals(c.Rest)
-	payload := slices.Concat(head, bytes.Join(texts, []byte(",")), tail)
-	if !ok || starling.DigestOf(payload) != c.Digest {
-		return nil, fmt.Errorf("goal changes do not match the current goals: %w", starling.ErrCorrupt)
+	next.FeedSignatures = last.FeedSignatures
+	if next.Chain = chain; !next.matchesDigest() {
+		return FeedLog{}, errOtherBase
 	}
-	chain := c.Chain
-	if chain == nil {
-		chain = l.common.Chain
+	return next, nil
+}
+
+// matchesDigest checks the digest of the signature that is cheaper to verify.
+func (l FeedLog) matchesDigest() bool {
+	if l.ListSignature != nil {
+		return l.HashList() == l.ListDigest
 	}
-	return SignedFeed{Payload: payload, Signature: c.Signature, Chain: chain}.Encode()
+	return starling.DigestOf(l.Payload()) == l.Digest
+}
+
+// editGoals returns a copy of old with the goals of some apps replaced, or removed if their text is nil.
+func editGoals(old []*loggedGoal, edits map[string]json.RawMessage) (goals []*loggedGoal, ok bool) {
+	goals = make([]*loggedGoal, 0, len(old)+len(edits))
+	for _, app := range slices.Sorted(maps.Keys(edits)) {
+		text := edits[app]
+		at, found := findGoal(old, app)
+		if found && bytes.Equal(old[at].text, text) {
+			continue
+		}
+		if goals, old = append(goals, old[:at]...), old[at:]; found {
+			old = old[1:]
+		}
+		if text == nil {
+			continue
+		}
+		if named, ok := appOfGoal(text); !ok || named != app {
+			return nil, false
+		}
+		goals = append(goals, newLoggedGoal(app, text))
+	}
+	return append(goals, old...), true
+}
+
+// After returns the changes from base, or nil if either log is Empty. Unlike Since, it does not rely on indexes.
+func (l FeedLog) After(base FeedLog) *FeedChanges {
+	c := l.Since(FeedCursor{Index: math.MaxUint64, Changes: !base.Empty(), Chain: base.ChainTag()})
+	if c != nil {
+		diffGoals(base.goals, l.goals, func(g *loggedGoal) {
+			if _, replaced := findGoal(l.goals, g.app); !replaced {
+				c.Removed = append(c.Removed, g.app)
+			}
+		}, func(g *loggedGoal) { c.Goals[g.app] = g.text })
+	}
+	return c
 }

@@ -31,6 +31,24 @@ func overTheWire[T any](t rapid.TB, v T) (out T) {
 	return out
 }
 
+func (l FeedLog) read(t rapid.TB, signed json.RawMessage) FeedLog {
+	t.Helper()
+	next, err := l.Read(signed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return next
+}
+
+func (l FeedLog) encoded(t rapid.TB) json.RawMessage {
+	t.Helper()
+	signed, err := l.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return signed
+}
+
 // signedFeed encodes goals of the given revisions. Their variables resemble the feed's own syntax.
 func signedFeed(t rapid.TB, server string, index uint64, revisions map[string]uint64) json.RawMessage {
 	feed := Feed{Index: index, Reign: server, Goals: []*starling.Goal{}}
@@ -46,8 +64,8 @@ func TestChangesRebuildTheSignedFeed(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		goals := map[string]uint64{"a": 1, "a-b": 1, "a1": 1, "b": 1}
 		apps := slices.Sorted(maps.Keys(goals))
-		sender := FeedLog{}.Next(1, signedFeed(t, "s1", 1, goals))
-		receiver, have := FeedLog{}.Next(1, signedFeed(t, "s2", 1, goals)), uint64(1)
+		sender := FeedLog{}.read(t, signedFeed(t, "s1", 1, goals))
+		receiver, have := FeedLog{}.read(t, signedFeed(t, "s2", 1, goals)), uint64(1)
 		for index := uint64(2); index < 12; index++ {
 			app := rapid.SampledFrom(apps).Draw(t, "app")
 			_, existed := goals[app]
@@ -57,14 +75,14 @@ func TestChangesRebuildTheSignedFeed(t *testing.T) {
 			}
 			if !existed || rapid.Bool().Draw(t, "sender sees it") {
 				signed := signedFeed(t, "s1", index, goals)
-				sender = sender.Next(index, signed)
+				sender = sender.read(t, signed)
 				got, err := receiver.Apply(overTheWire(t, sender.Since(FeedCursor{Index: have, Changes: true})))
-				if err != nil || !bytes.Equal(got, signed) {
-					t.Fatalf("from %d to %d: got %s, %v, want %s", have, index, got, err, signed)
+				if err != nil || !bytes.Equal(got.encoded(t), signed) {
+					t.Fatalf("from %d to %d: got %v, %v, want %s", have, index, got, err, signed)
 				}
 			}
 			if rapid.Bool().Draw(t, "receiver sees it") {
-				receiver, have = receiver.Next(index, signedFeed(t, "s2", index, goals)), index
+				receiver, have = receiver.read(t, signedFeed(t, "s2", index, goals)), index
 			}
 		}
 	})
@@ -75,13 +93,13 @@ func TestWhenTheWholeFeedIsNeeded(t *testing.T) {
 	for i := range maxRemovedGoals + 1 {
 		goals[fmt.Sprint("a", i)] = 1
 	}
-	log := FeedLog{}.Next(5, signedFeed(t, "s1", 5, goals))
+	log := FeedLog{}.read(t, signedFeed(t, "s1", 5, goals))
 	have := FeedCursor{Index: 5, Changes: true}
 	for name, changes := range map[string]*FeedChanges{
 		"agent of an earlier release": log.Since(FeedCursor{Index: 5}),
 		"older than the log":          log.Since(FeedCursor{Index: 4, Changes: true}),
-		"too many removals":           log.Next(6, signedFeed(t, "s1", 6, nil)).Since(have),
-		"truncated payload":           log.Next(6, encode(t, SignedFeed{Payload: []byte(`{"goals":[{"app":"a`)})).Since(have),
+		"too many removals":           log.read(t, signedFeed(t, "s1", 6, nil)).Since(have),
+		"truncated payload":           log.read(t, encode(t, SignedFeed{Payload: []byte(`{"goals":[{"app":"a`)})).Since(have),
 	} {
 		if changes != nil {
 			t.Errorf("%s: got changes", name)
@@ -94,16 +112,16 @@ func TestWhenTheWholeFeedIsNeeded(t *testing.T) {
 
 func TestOnlyAKnownChainIsOmitted(t *testing.T) {
 	signed := signedFeed(t, "s1", 2, nil)
-	sender := FeedLog{}.Next(1, signedFeed(t, "s1", 1, nil)).Next(2, signed)
+	sender := FeedLog{}.read(t, signedFeed(t, "s1", 1, nil)).read(t, signed)
 	for signer, certificates := range map[string]int{"s1": 0, "s2": 1} {
-		receiver := FeedLog{}.Next(1, signedFeed(t, signer, 1, nil))
+		receiver := FeedLog{}.read(t, signedFeed(t, signer, 1, nil))
 		have, err := ParseFeedCursor(FeedCursor{Index: 1, Changes: true, Chain: receiver.ChainTag()}.query(0))
 		if err != nil {
 			t.Fatal(err)
 		}
 		changes := overTheWire(t, sender.Since(have))
-		if got, err := receiver.Apply(changes); err != nil || !bytes.Equal(got, signed) || len(changes.Chain) != certificates {
-			t.Errorf("after a feed of %s: %d certificates, %s, %v", signer, len(changes.Chain), got, err)
+		if got, err := receiver.Apply(changes); err != nil || !bytes.Equal(got.encoded(t), signed) || len(changes.Chain) != certificates {
+			t.Errorf("after a feed of %s: %d certificates, %v, %v", signer, len(changes.Chain), got, err)
 		}
 	}
 }

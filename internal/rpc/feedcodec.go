@@ -4,20 +4,20 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// Every machine handles a whole signed feed at each change of one goal. The functions here give the same results as
-// encoding/json without scanning what has not changed, and use encoding/json for any unexpected layout.
+// A whole feed can have many megabytes. The functions here give the same results as encoding/json without scanning
+// what has not changed, and use encoding/json for any unexpected layout.
 
 const signedFeedStart = `{"payload":"`
 
 // Encode returns the JSON of s.
 func (s SignedFeed) Encode() (json.RawMessage, error) {
-	rest, err := json.Marshal(SignedFeed{Payload: []byte{}, Signature: s.Signature, Chain: s.Chain})
+	rest, err := json.Marshal(SignedFeed{Payload: []byte{}, Signature: s.Signature, Chain: s.Chain, ListSignature: s.ListSignature})
 	if err != nil {
 		return nil, err
 	}
@@ -42,56 +42,78 @@ func DecodeSignedFeed(signed json.RawMessage) (SignedFeed, error) {
 	return s, err
 }
 
-// FeedDecoder parses successive feeds. A goal that has not changed since the previous feed is the same pointer, so
-// goals must not be modified. The zero value is ready for concurrent use.
-type FeedDecoder struct {
-	mu    sync.Mutex
-	goals map[string]decodedGoal // of the previous feed, by app
+// Encode returns the log's SignedFeed in JSON.
+func (l FeedLog) Encode() (json.RawMessage, error) {
+	return SignedFeed{Payload: l.Payload(), Signature: l.Signature, Chain: l.Chain, ListSignature: l.ListSignature}.Encode()
 }
 
-type decodedGoal struct {
-	text json.RawMessage
-	goal *starling.Goal
-}
-
-// Decode parses the verified payload of a SignedFeed.
-func (d *FeedDecoder) Decode(payload []byte) (*Feed, error) {
-	if feed, ok := d.decodeChanged(payload); ok {
-		return feed, nil
+// Read returns the log after a SignedFeed. The caller must verify its signature. If the payload has an unexpected layout,
+// the log is Empty, and whole feeds are exchanged. ErrCorrupt: it cannot be read.
+func (l FeedLog) Read(signed json.RawMessage) (FeedLog, error) {
+	s, err := DecodeSignedFeed(signed)
+	if err != nil {
+		return FeedLog{}, fmt.Errorf("%w: %w", starling.ErrCorrupt, err)
 	}
-	feed := new(Feed)
-	return feed, json.Unmarshal(payload, feed)
+	next := FeedLog{rest: s.Payload}
+	if rest, goals, ok := l.split(s.Payload); ok {
+		if next, err = l.next(rest, goals); err != nil {
+			return FeedLog{}, err
+		}
+	}
+	next.Signature, next.ListSignature, next.Chain = s.Signature, s.ListSignature, s.Chain
+	next.Digest = starling.DigestOf(s.Payload)
+	if s.ListSignature != nil {
+		next.ListDigest = next.HashList()
+	}
+	return next, nil
 }
 
-func (d *FeedDecoder) decodeChanged(payload []byte) (*Feed, bool) {
+// split separates a payload's goals from its rest, and reports whether they are a sorted list. It reuses those that l has.
+func (l FeedLog) split(payload []byte) (rest json.RawMessage, goals []*loggedGoal, ok bool) {
 	head, text, ok := cutAtGoals(payload)
-	if !ok {
-		return nil, false
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	next, goals := make(map[string]decodedGoal, len(d.goals)), make([]*starling.Goal, 0, len(d.goals))
-	for !bytes.HasPrefix(text, []byte("]")) {
-		app, ok := appOfGoal(text)
-		if !ok {
-			return nil, false
+	goals = make([]*loggedGoal, 0, len(l.goals))
+	for ok && !bytes.HasPrefix(text, []byte("]")) {
+		g := l.readGoal(text)
+		if ok = g != nil && (len(goals) == 0 || goals[len(goals)-1].app < g.app); ok {
+			goals, text = append(goals, g), bytes.TrimPrefix(text[len(g.text):], []byte(","))
 		}
-		g, known := d.goals[app]
-		if !known || !bytes.HasPrefix(text, g.text) {
-			g = decodedGoal{}
-			if json.NewDecoder(bytes.NewReader(text)).Decode(&g.text) != nil || json.Unmarshal(g.text, &g.goal) != nil {
-				return nil, false
-			}
-		}
-		next[app], goals = g, append(goals, g.goal)
-		text = bytes.TrimPrefix(text[len(g.text):], []byte(","))
 	}
-	var feed Feed
-	if json.Unmarshal(slices.Concat(head, text), &feed) != nil || len(feed.Goals) > 0 {
-		return nil, false
+	return slices.Concat(head, text), goals, ok
+}
+
+// readGoal returns the goal at the start of text, or nil.
+func (l FeedLog) readGoal(text []byte) *loggedGoal {
+	app, ok := appOfGoal(text)
+	if at, found := findGoal(l.goals, app); found && bytes.HasPrefix(text, l.goals[at].text) {
+		return l.goals[at]
 	}
-	d.goals, feed.Goals = next, goals
-	return &feed, true
+	var goal json.RawMessage
+	if !ok || json.NewDecoder(bytes.NewReader(text)).Decode(&goal) != nil {
+		return nil
+	}
+	return newLoggedGoal(app, goal)
+}
+
+// MaxSavedFeedBytes bounds a machine's saved feed, including its changes.
+const MaxSavedFeedBytes = 2 * MaxListBytes
+
+// ReadSavedFeed reads a SignedFeed that is followed by any number of FeedChanges. It ignores the first incomplete one and
+// all after it, which a power cut or a copy during a write may leave. The caller must verify the signature.
+func ReadSavedFeed(saved []byte) (FeedLog, error) {
+	values := json.NewDecoder(bytes.NewReader(saved))
+	var signed json.RawMessage
+	if err := values.Decode(&signed); err != nil {
+		return FeedLog{}, fmt.Errorf("%w: %w", starling.ErrCorrupt, err)
+	}
+	var series []*FeedChanges
+	for c := new(FeedChanges); values.Decode(c) == nil; c = new(FeedChanges) {
+		series = append(series, c)
+	}
+	log, err := FeedLog{}.Read(signed)
+	if err != nil || len(series) == 0 {
+		return log, err
+	}
+	return log.Apply(series...)
 }
 
 // appOfGoal returns the app of the encoded goal at the start of text.

@@ -20,16 +20,17 @@ func FuzzDecodeSignedFeed(f *testing.F) {
 	})
 }
 
-func TestFeedDecoderParsesOnlyChangedGoals(t *testing.T) {
-	var decoder FeedDecoder
+func TestFeedLogParsesOnlyChangedGoals(t *testing.T) {
+	var log FeedLog
 	decode := func(revisions map[string]uint64) *Feed {
 		text := signedFeed(t, "s1", 1, revisions)
 		signed, err := DecodeSignedFeed(text)
 		if again, encodeErr := signed.Encode(); err != nil || encodeErr != nil || !bytes.Equal(again, text) {
 			t.Fatalf("encoded again as %s: %v, %v", again, err, encodeErr)
 		}
-		var want Feed
-		got, err := decoder.Decode(signed.Payload)
+		log = log.read(t, text)
+		want := Feed{Log: log}
+		got, err := log.Feed()
 		if err != nil || json.Unmarshal(signed.Payload, &want) != nil || !reflect.DeepEqual(got, &want) {
 			t.Fatalf("got %+v, %v, want %+v", got, err, want)
 		}

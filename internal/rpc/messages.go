@@ -12,6 +12,7 @@ const HeaderPeer = "X-Starling-Peer"
 // Bounds.
 const (
 	MaxBodyBytes    = 32 << 20
+	MaxListBytes    = 256 << 20 // of a message that lists all goals or artifacts of a region
 	MaxLogPostBytes = 256 << 10
 	MaxWait         = 30 * time.Second
 	MaxReports      = 1024 // machine or region reports in one post

@@ -88,10 +88,10 @@ var (
 	// RouteWants is a long poll for the artifacts that caches must hold. Query: index, wait.
 	RouteWants = Route[None, WantsResponse]{Pattern: "GET /rpc/v1/wants", Role: starling.RoleCache, Leader: true}
 	// RouteCacheReport reports what a cache holds.
-	RouteCacheReport = Route[CacheReport, CacheReportResponse]{Pattern: "POST /rpc/v1/cache/report", Role: starling.RoleCache, Leader: true}
+	RouteCacheReport = Route[CacheReport, CacheReportResponse]{Pattern: "POST /rpc/v1/cache/report", Role: starling.RoleCache, Leader: true, MaxBytes: MaxListBytes}
 	// RouteCacheChanges is RouteCacheReport as a patch. It has its own path, because a leader of an earlier release
 	// would read a patch as the report of an empty cache.
-	RouteCacheChanges = Route[CacheChanges, CacheReportResponse]{Pattern: "POST /rpc/v1/cache/changes", Role: starling.RoleCache, Leader: true}
+	RouteCacheChanges = Route[CacheChanges, CacheReportResponse]{Pattern: "POST /rpc/v1/cache/changes", Role: starling.RoleCache, Leader: true, MaxBytes: MaxListBytes}
 )
 
 // Routes from a follower to its leader.
@@ -128,7 +128,7 @@ var (
 	RouteReadiness = Route[ReadinessRequest, Readiness]{Pattern: "POST /rpc/v1/readiness", Role: starling.RoleServer, AnyRegion: true, Leader: true}
 	// RouteSubjects returns those of an app's commits that a worker can find.
 	RouteSubjects = Route[SubjectsRequest, []starling.Commit]{Pattern: "POST /rpc/v1/looks/subjects", Role: starling.RoleServer, AnyRegion: true, Leader: true}
-	// RouteAppCounts returns the machine counts of all apps, by name.
+	// RouteAppCounts returns the machine counts of all apps, by name. Query: app, for only that one.
 	RouteAppCounts = Route[None, map[string]AppCount]{Pattern: "GET /rpc/v1/app-counts", Role: starling.RoleServer, AnyRegion: true, Leader: true}
 	// RouteAppCountChanges is RouteAppCounts without the apps that the caller already has. Query: log, index.
 	RouteAppCountChanges = Route[None, AppCountChanges]{Pattern: "GET /rpc/v1/app-counts/changes", Role: starling.RoleServer, AnyRegion: true, Leader: true}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/cell"
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -28,8 +29,16 @@ type ailmentBoard struct {
 // OwnAilments lists the apps that are unhealthy on this region's machines after their deployment, sorted by name. The
 // list is derived from machine reports and never committed to the log.
 func (r *LeaderState) OwnAilments(v raftfsm.View, now time.Time) []starling.Ailment {
+	return r.ailmentsOf(v, "", now)
+}
+
+// ailmentsOf is OwnAilments for only one app, unless that is empty.
+func (r *LeaderState) ailmentsOf(v raftfsm.View, only string, now time.Time) []starling.Ailment {
 	var out []starling.Ailment
 	for _, app := range r.Cells.unhealthyApps(r.requests.apps(v)) {
+		if only != "" && app != only {
+			continue
+		}
 		g, ok := v.Goal(app)
 		if !ok || g.Artifact.IsZero() {
 			continue
@@ -57,7 +66,7 @@ func (r *LeaderState) OwnAilments(v raftfsm.View, now time.Time) []starling.Ailm
 		}
 		out = append(out, a)
 	}
-	r.ailments.setSince(out, now)
+	r.ailments.setSince(out, only, now)
 	return out
 }
 
@@ -76,10 +85,14 @@ func beingReplaced(v raftfsm.View, a *starling.Ailment) bool {
 }
 
 // setSince fills in when each app became unhealthy, and forgets apps that have recovered.
-func (b *ailmentBoard) setSince(all []starling.Ailment, now time.Time) {
+func (b *ailmentBoard) setSince(all []starling.Ailment, only string, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	since := make(map[string]time.Time, len(all))
+	if only != "" { // the other apps were not examined
+		maps.Copy(since, b.since)
+		delete(since, only)
+	}
 	for i := range all {
 		at, ok := b.since[all[i].App]
 		if !ok {
@@ -136,14 +149,29 @@ func (b *CellBoard) unhealthyApps(others []string) []string {
 	}
 	for _, c := range b.cells {
 		for _, e := range c.accepted {
-			for i := range e.Apps {
-				if a := &e.Apps[i]; a.Ailing != nil || a.Counts.Failed > 0 || hasErrors(a.Traffic) {
-					found[a.App] = true
-				}
-			}
+			maps.Copy(found, e.unhealthy)
 		}
 	}
 	return slices.Sorted(maps.Keys(found))
+}
+
+// unhealthyAfter updates a relay's unhealthy apps by its next report, which may hold only changes. old is nil before the first.
+func unhealthyAfter(old *cellEntry, next *rpc.CellReport) map[string]bool {
+	apps := map[string]bool{}
+	if old != nil && next.Base != 0 {
+		maps.Copy(apps, old.unhealthy)
+	}
+	for _, app := range next.Gone {
+		delete(apps, app)
+	}
+	for i := range next.Apps {
+		if a := &next.Apps[i]; len(apps) < rpc.MaxCellApps && (a.Ailing != nil || a.Counts.Failed > 0 || hasErrors(a.Traffic)) {
+			apps[a.App] = true
+		} else {
+			delete(apps, a.App)
+		}
+	}
+	return apps
 }
 
 // Problems returns failure messages by machine name. Each cell reports only a few samples.

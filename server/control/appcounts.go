@@ -11,17 +11,21 @@ import (
 
 // AppCounts returns each app's machine counts and health in this region.
 func (r *LeaderState) AppCounts(v raftfsm.View, now time.Time) (map[string]rpc.AppCount, error) {
+	return r.AppCountsOf(v, "", now)
+}
+
+// AppCountsOf is AppCounts for only one app, unless that is empty.
+func (r *LeaderState) AppCountsOf(v raftfsm.View, only string, now time.Time) (map[string]rpc.AppCount, error) {
 	if now.Before(r.Conf.Settled) || !r.Cells.Known(now) {
 		return nil, fmt.Errorf("the leader of region %s has not heard from all its machines yet: %w", r.Conf.Region, starling.ErrUnavailable)
 	}
 	ailments := map[string]starling.Ailment{}
-	for _, a := range r.OwnAilments(v, now) {
+	for _, a := range r.ailmentsOf(v, only, now) {
 		ailments[a.App] = a
 	}
 	out := map[string]rpc.AppCount{}
-	inventories := r.Cells.inventories(v, now)
-	for _, g := range v.Goals() {
-		inv := inventories[g.App]
+	for _, g := range goalsOf(v, only) {
+		inv := r.Cells.inventory(v, g, now)
 		if g.Artifact.IsZero() {
 			if !g.Deleted || len(inv.Groups) > 0 {
 				out[g.App] = rpc.AppCount{AppRegion: starling.AppRegion{Name: r.Conf.Region}, Inventory: inv}
@@ -59,6 +63,17 @@ func (r *LeaderState) AppCounts(v raftfsm.View, now time.Time) (map[string]rpc.A
 		out[g.App] = count
 	}
 	return out, nil
+}
+
+// goalsOf returns the goal of only one app, or all goals if that is empty.
+func goalsOf(v raftfsm.View, only string) []*starling.Goal {
+	if only == "" {
+		return v.Goals()
+	}
+	if g, ok := v.Goal(only); ok {
+		return []*starling.Goal{g}
+	}
+	return nil
 }
 
 // runningWell counts the targets that run any release without problems. It includes those whose speaker is too old to say.

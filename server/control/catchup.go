@@ -50,7 +50,7 @@ func (r *LeaderState) caughtUp(v raftfsm.View, g *starling.Goal, now time.Time) 
 		return false
 	}
 	rel, _ := v.Release(g.App)
-	count := rpc.AppCount{Inventory: r.Cells.inventories(v, now)[g.App]}
+	count := rpc.AppCount{Inventory: r.Cells.inventory(v, g, now)}
 	c := wantedRelease{g, rel}.regionCensus(v, &RegionAnswer{Region: r.Conf.Region}, &count)
 	return c.Wanted > 0 && !slices.ContainsFunc(slices.Concat(c.Others, c.Unknowns), func(m starling.MachineGroup) bool {
 		return m.Reason != starling.CensusCordoned && m.Reason != starling.CensusAbsent && m.Reason != starling.CensusBroken

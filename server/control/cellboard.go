@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/cell"
+	"github.com/starlingdeploy/starling/internal/goaldiff"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/traffic"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -27,6 +28,7 @@ type CellBoard struct {
 	primed   bool // the roster has been looked at once
 	turn     int  // of the cells, whose members are read again
 	draining []*starling.Machine
+	goals    goaldiff.Tracker
 	cells    map[string]*cellState
 	roster   uint64               // grows with the cells and their members
 	change   uint64               // grows with that, and with what is accepted
@@ -59,6 +61,7 @@ type cellState struct {
 	seen     starling.Slots        // the same when there were any last
 	change   uint64                // grows with all of this
 	counts   map[countKey]*cellCount
+	index    slotIndex
 }
 
 // cellEntry is the last report of one relay.
@@ -67,6 +70,8 @@ type cellEntry struct {
 	at time.Time
 	// outdated: the report counts machines that have since left the roster. Their slots are cleared in Alive.
 	outdated bool
+
+	unhealthy map[string]bool // those of Apps with unhealthy or failed machines, or failed requests
 }
 
 // countKey names a cached count.
@@ -98,7 +103,10 @@ type regionTally struct {
 }
 
 func newCellBoard(region string, since time.Time) *CellBoard {
-	return &CellBoard{region: region, since: since, cells: map[string]*cellState{}, tallies: map[countKey]*regionTally{}, traffic: map[string]*traffic.Merger{}, pools: map[string]poolCache{}, unreachable: map[string]time.Time{}}
+	return &CellBoard{
+		region: region, since: since, cells: map[string]*cellState{}, tallies: map[countKey]*regionTally{}, traffic: map[string]*traffic.Merger{},
+		pools: map[string]poolCache{}, unreachable: map[string]time.Time{}, unreported: map[string]time.Time{}, restores: map[string]restoreSeen{},
+	}
 }
 
 // look takes in who belongs to which cell, forgets what has fallen silent, and drops the
@@ -131,7 +139,8 @@ func (b *CellBoard) look(v raftfsm.View, goals []*starling.Goal, now time.Time) 
 }
 
 func (b *CellBoard) keepApps(goals []*starling.Goal) {
-	if len(b.tallies) == 0 {
+	_, removed := b.goals.Next(goals)
+	if len(removed) == 0 {
 		return
 	}
 	have := make(map[string]bool, len(goals))
@@ -142,6 +151,8 @@ func (b *CellBoard) keepApps(goals []*starling.Goal) {
 	maps.DeleteFunc(b.pools, func(app string, _ poolCache) bool { return gone(app) })
 	maps.DeleteFunc(b.traffic, func(app string, _ *traffic.Merger) bool { return gone(app) })
 	maps.DeleteFunc(b.tallies, func(k countKey, _ *regionTally) bool { return gone(k.app) })
+	maps.DeleteFunc(b.unreported, func(app string, _ time.Time) bool { return gone(app) })
+	maps.DeleteFunc(b.restores, func(app string, _ restoreSeen) bool { return gone(app) })
 	for _, c := range b.cells {
 		maps.DeleteFunc(c.counts, func(k countKey, _ *cellCount) bool { return gone(k.app) })
 	}
@@ -202,6 +213,7 @@ func (b *CellBoard) refresh(v raftfsm.View, record *starling.Cell, now time.Time
 	if was == record && slices.Equal(old, c.machines) {
 		return c
 	}
+	c.index = slotIndex{}
 	c.noteDepartures(old)
 	c.change++
 	b.change++
@@ -255,17 +267,18 @@ func (b *CellBoard) record(v raftfsm.View, r rpc.CellReport, now time.Time) (cel
 	if old != nil {
 		before = &old.CellReport
 	}
+	sameApps, unhealthy := old != nil && old.hasApps(&r), unhealthyAfter(old, &r)
 	if r, ok = cell.Whole(before, r); !ok {
 		return cellHeard{whole: true}, nil
 	}
 	if old == nil && len(c.reports) >= maxReportsPerCell {
 		c.forgetOldest()
 	}
-	entry := &cellEntry{CellReport: r, at: now}
+	entry := &cellEntry{CellReport: r, at: now, unhealthy: unhealthy}
 	c.excludeDeparted(entry)
 	c.reports[r.Relay.Name] = entry
 	c.heardAt = now
-	out := cellHeard{news: old == nil || !sameCellReport(&old.CellReport, &entry.CellReport)}
+	out := cellHeard{news: !sameApps || !sameMembers(&old.CellReport, &entry.CellReport)}
 	b.accept(c, now, out.news)
 	for _, e := range c.reports {
 		apart := e.Relay.Name != r.Relay.Name && e.Gossip != "" && !r.Alive.Has(c.slotOf(e.Relay.Name))
@@ -320,6 +333,7 @@ func (b *CellBoard) accept(c *cellState, now time.Time, news bool) {
 	}
 	if !slices.Equal(wasAlive, c.alive) {
 		b.liveness++
+		c.index.irregular = nil
 		c.noteUnseen(wasAlive)
 	}
 	c.noteSuspects(wasAlive, now)

@@ -123,8 +123,8 @@ func (c *cellState) behind(alive starling.Slots, part *rpc.CellApp, g *starling.
 	}
 	var all, newcomers starling.Counts
 	former, submitted := g.FormerTargets(), g.Deadline.Add(-g.Deploy.Deadline.D())
-	for slot, m := range c.machines {
-		if m != nil && alive.Has(slot) {
+	for slot, m := range c.selectedBy(g, sel) {
+		if alive.Has(slot) {
 			c.expect(&all, m, g, sel, former)
 			if m.Ephemeral() && m.EnrolledAt.After(submitted) {
 				c.expect(&newcomers, m, g, sel, former)
@@ -174,15 +174,15 @@ func (c *cellState) missing(n, previous *cellCount, g *starling.Goal, sel starli
 	submitted := g.Deadline.Add(-g.Deploy.Deadline.D())
 	var absent []starling.MachineName
 	var awaited starling.Counts
-	for slot, m := range c.machines {
+	for slot, m := range c.irregular() {
 		switch {
-		case m == nil || !m.Cordoned:
+		case !m.Cordoned:
 		case c.mayRun(m, starling.AnyOf{sel}), c.mayRun(m, former) && c.alive.Has(slot):
 			n.merged.Counts.Cordoned++
 		case c.mayRun(m, former):
 			n.merged.Counts.AbsentLeaving++
 		}
-		if m == nil || c.alive.Has(slot) || !c.targets(m, sel) && !c.targets(m, former) {
+		if c.alive.Has(slot) || !c.targets(m, sel) && !c.targets(m, former) {
 			continue
 		}
 		if m.Ephemeral() && (c.announcedLeave(slot) || m.EnrolledAt.After(submitted)) {
@@ -260,9 +260,19 @@ func nameRegion(c *starling.Counts, region string) {
 	}
 }
 
-// sameCellReport reports whether two reports lead to the same decisions and numbers.
-func sameCellReport(a, b *rpc.CellReport) bool {
-	return a.Version == b.Version && slices.Equal(a.Alive, b.Alive) && slices.Equal(a.Left, b.Left) && reflect.DeepEqual(a.Apps, b.Apps)
+// sameMembers reports whether two reports say the same about who is there.
+func sameMembers(a, b *rpc.CellReport) bool {
+	return a.Version == b.Version && slices.Equal(a.Alive, b.Alive) && slices.Equal(a.Left, b.Left)
+}
+
+// hasApps reports whether the next report, which may hold only changes, would leave the entry's apps as they are.
+func (e *cellEntry) hasApps(next *rpc.CellReport) bool {
+	for i := range next.Apps {
+		if a := &next.Apps[i]; !reflect.DeepEqual(e.app(a.App), a) {
+			return false
+		}
+	}
+	return len(next.Gone) == 0 && (next.Base != 0 || len(next.Apps) == len(e.Apps))
 }
 
 // progress tells how each cell stands with a goal, by name.

@@ -82,7 +82,7 @@ func (s *cellSim) electLeader() {
 
 // start starts or restarts a member's agent.
 func (s *cellSim) start(m *simMember) {
-	m.brain = cell.NewBrain(m.node, s.rng.Uint64(), s.feed, nil)
+	m.brain = cell.NewBrain(m.node, s.rng.Uint64(), s.feed)
 	s.step(m, cell.Placed{Place: cell.Place{Cell: s.roster.Name, Version: s.roster.Version, Servers: []string{"s1"}}, View: s.view(m)})
 	s.step(m, cell.Reported{Reports: slices.Collect(maps.Values(m.reports))})
 }

@@ -3,9 +3,9 @@ package control
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -35,40 +35,29 @@ func inventoryScopeOf(w wantedRelease) *inventoryScope {
 	return s
 }
 
-// inventories returns what the region's machines run, by app. Accepted reports cover disjoint sets of machines, and
+// inventory returns what the region's machines run of one app. Accepted reports cover disjoint sets of machines, and
 // the roster supplies the rest, so no machine counts twice.
-func (b *CellBoard) inventories(v raftfsm.View, now time.Time) map[string]*rpc.RegionInventory {
+func (b *CellBoard) inventory(v raftfsm.View, g *starling.Goal, now time.Time) *rpc.RegionInventory {
+	s, inv := inventoryScopeOf(wantedOf(v, g)), &rpc.RegionInventory{Generation: g.Generation}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	names := SortedKeys(b.cells)
-	unseen := make([][]int, len(names))
-	anyUnseen := false
-	for i, name := range names {
-		unseen[i] = b.cells[name].unseenSlots()
-		anyUnseen = anyUnseen || len(unseen[i]) > 0
+	b.restores[g.App] = noteRestore(v, g, b.restores, now)
+	for _, name := range SortedKeys(b.cells) {
+		c := b.cells[name]
+		unseen := c.unseenSlots()
+		if len(unseen) > 0 && s.earlier == nil {
+			s.earlier = append(earlierTargetsOf(v, g.App), earlierTargets{selector: starling.AnyOf{{}}, until: b.restores[g.App].at})
+		}
+		for _, e := range c.accepted {
+			inv.Groups = append(inv.Groups, c.liveGroups(e, s)...)
+		}
+		c.addAbsent(inv, unseen, s, b.since)
 	}
-	out, unreported := map[string]*rpc.RegionInventory{}, map[string]time.Time{}
-	restores := map[string]restoreSeen{}
-	for _, g := range v.Goals() {
-		s, inv := inventoryScopeOf(wantedOf(v, g)), &rpc.RegionInventory{Generation: g.Generation}
-		if restores[g.App] = noteRestore(v, g, b.restores, now); anyUnseen {
-			s.earlier = append(earlierTargetsOf(v, g.App), earlierTargets{selector: starling.AnyOf{{}}, until: restores[g.App].at})
-		}
-		for i, name := range names {
-			c := b.cells[name]
-			for _, e := range c.accepted {
-				inv.Groups = append(inv.Groups, c.liveGroups(e, s)...)
-			}
-			c.addAbsent(inv, unseen[i], s, b.since)
-		}
-		inv.Groups = rpc.MergeRunGroups(inv.Groups)
-		if slices.ContainsFunc(inv.Groups, unidentified) {
-			unreported[g.App] = cmp.Or(b.unreported[g.App], now.UTC())
-		}
-		inv.UnreportedSince, out[g.App] = unreported[g.App], inv
+	if inv.Groups = rpc.MergeRunGroups(inv.Groups); slices.ContainsFunc(inv.Groups, unidentified) {
+		inv.UnreportedSince = cmp.Or(b.unreported[g.App], now.UTC())
 	}
-	b.unreported, b.restores = unreported, restores
-	return out
+	b.unreported[g.App] = inv.UnreportedSince
+	return inv
 }
 
 // unidentified reports whether it is not known which release some live machines run.
@@ -82,7 +71,7 @@ func meansUnknown(r starling.CensusReason) bool {
 
 // app returns the report on an app, whatever its generation, or nil.
 func (e *cellEntry) app(name string) *rpc.CellApp {
-	if i, ok := slices.BinarySearchFunc(e.Apps, name, func(a rpc.CellApp, app string) int { return strings.Compare(a.App, app) }); ok {
+	if i, ok := cell.FindApp(e.Apps, name); ok {
 		return &e.Apps[i]
 	}
 	return nil
@@ -160,8 +149,8 @@ func (c *cellState) mayRun(m *starling.Machine, sel starling.AnyOf) bool {
 
 // unseenSlots lists the machines that no report covers, except ephemeral ones that have shut down.
 func (c *cellState) unseenSlots() (slots []int) {
-	for slot, m := range c.machines {
-		if m != nil && !c.alive.Has(slot) && (!m.Ephemeral() || !c.announcedLeave(slot)) {
+	for slot, m := range c.irregular() {
+		if !c.alive.Has(slot) && (!m.Ephemeral() || !c.announcedLeave(slot)) {
 			slots = append(slots, slot)
 		}
 	}

@@ -1,9 +1,6 @@
 package control
 
 import (
-	"slices"
-
-	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -30,8 +27,8 @@ func (b *CellBoard) Serving(app string) map[string]ServingCell {
 		s := ServingCell{Speakers: map[string]ServingSpeaker{}, Alive: c.alive}
 		for _, e := range c.accepted {
 			said := ServingSpeaker{Node: e.Relay}
-			if i := slices.IndexFunc(e.Apps, func(a rpc.CellApp) bool { return a.App == app }); i >= 0 {
-				said.Serving, said.Unheard = e.Apps[i].Serving, e.Apps[i].Unheard
+			if a := e.app(app); a != nil {
+				said.Serving, said.Unheard = a.Serving, a.Unheard
 			}
 			for _, other := range c.accepted {
 				if other.Relay.Name != e.Relay.Name {

@@ -77,9 +77,9 @@ func (b *CellBoard) buildPools(g *starling.Goal, byZone bool, now time.Time) []s
 	former, grace := g.FormerTargets(), suspectGrace(g)
 	pools := map[string]starling.WavePool{}
 	for _, c := range b.cells {
-		for slot, m := range c.machines {
+		for slot, m := range c.selectedBy(g, sel) {
 			seen := c.alive.Has(slot)
-			if m == nil || !seen && !now.Before(c.awaitedUntil(slot)) && !now.Before(c.lostAt[slot].Add(grace)) {
+			if !seen && !now.Before(c.awaitedUntil(slot)) && !now.Before(c.lostAt[slot].Add(grace)) {
 				continue
 			}
 			leaving, zone := !c.targets(m, sel), ""

@@ -2,6 +2,7 @@ package fleet_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httputil"
@@ -101,7 +102,10 @@ func deploymentBytes(t *testing.T, apps int) map[string]int {
 	if err != nil || r.Changes == nil {
 		t.Fatalf("no changes: %v", err)
 	}
-	if signed, err := (rpc.FeedLog{}).Next(feed.Index, before.Signed).Apply(r.Changes); err != nil || !bytes.Equal(signed, after.Signed) {
+	base, readErr := rpc.FeedLog{}.Read(before.Signed)
+	log, applyErr := base.Apply(r.Changes)
+	signed, err := log.Encode()
+	if err = errors.Join(readErr, applyErr, err); err != nil || !bytes.Equal(signed, after.Signed) {
 		t.Fatalf("the changes do not give the signed feed: %v", err)
 	}
 	return counted

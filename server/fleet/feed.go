@@ -2,13 +2,10 @@ package fleet
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/broadcast"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -21,42 +18,11 @@ const (
 	cellNewsEvery  = time.Second            // that a relay hears of its cell's members, while they change
 )
 
-// machineFeed holds what the region's machines are told, signed once for all. Every
-// server has one, so that goals come through while there is no leader. Its index is the
-// state's, so all that it tells must be in the state, the region's servers and caches too.
-type machineFeed struct {
-	mu      sync.Mutex
-	edition rpc.Edition
-	signed  json.RawMessage  // nil: nothing yet
-	log     rpc.FeedLog      // of signed
-	changed broadcast.Signal // when the feed or any cell changes
-}
-
-func (f *machineFeed) set(e rpc.Edition, signed json.RawMessage, log rpc.FeedLog) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.edition, f.signed, f.log = e, signed, log
-	f.changed.Notify()
-}
-
-// newer returns the feed, or its changes, if it is newer than the one that a relay has, and a channel that
-// is closed when that may be otherwise.
-func (f *machineFeed) newer(have rpc.FeedCursor) (rpc.FeedResponse, <-chan struct{}) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.signed == nil || f.edition.Compare(have.Edition()) <= 0 {
-		return rpc.FeedResponse{}, f.changed.Next()
-	}
-	if changes := f.log.Since(have); changes != nil {
-		return rpc.FeedResponse{Changes: changes}, f.changed.Next()
-	}
-	return rpc.FeedResponse{Signed: f.signed}, f.changed.Next()
-}
-
 // feedContent is what of the state goes into the feed, and the cells whose relays get it. Records are never changed once
 // they are in the state, so equal pointers mean equal content.
 type feedContent struct {
-	view      raftfsm.View // from which the goals were read
+	view      raftfsm.View    // from which the goals were read
+	edition   raftfsm.Edition // of view
 	goals     []*starling.Goal
 	baselines []*starling.Release
 	directory *raftfsm.Region
@@ -70,8 +36,11 @@ type feedContent struct {
 // from last if it is recent; then late is true, and the caller reads again later.
 func readFeedContent(v raftfsm.View, last *feedContent, now time.Time) (t feedContent, late bool) {
 	t = *last
-	t.goals, t.directory, t.cells = v.Goals(), v.Directory(), v.Cells()
-	t.view, t.baselines = v, v.BaselineReleases(t.goals)
+	t.view, t.directory, t.cells = v, v.Directory(), v.Cells()
+	if t.edition = v.Edition(); t.edition != last.edition {
+		t.goals = v.Goals()
+		t.baselines = v.BaselineReleases(t.goals)
+	}
 	// A feed that is published anyway needs current lists: agents ignore a correction that has the same index.
 	if late = now.Sub(t.lookedAt) < standingsEvery && t.same(last); !late {
 		t.draining, t.revoked, t.lookedAt = v.MachinesIn(starling.StandingDraining), v.MachinesIn(starling.StandingRevoked), now
@@ -92,11 +61,10 @@ func NamesOf(all []*starling.Machine) []string {
 	return out
 }
 
-// signFeed signs a feed whose content is that of an index.
-func (s *Service) signFeed(index uint64, leader string, t *feedContent) (rpc.Edition, json.RawMessage, error) {
+// feedOf returns a feed whose content is that of an index, without its goals.
+func (s *Service) feedOf(index uint64, leader string, t *feedContent) rpc.Feed {
 	feed := rpc.Feed{
 		Index: index, Region: s.replica.Region, Reign: leader, At: s.replica.Now().UTC(),
-		Goals:   slices.Concat([]*starling.Goal{}, t.view.FeedGoals()),
 		Servers: []starling.Node{}, Caches: []starling.Node{},
 		Revoked: NamesOf(t.revoked), Replaced: t.view.LastReplaced(), Machines: s.replica.View().CountMachines(),
 	}
@@ -121,8 +89,7 @@ func (s *Service) signFeed(index uint64, leader string, t *feedContent) (rpc.Edi
 			}
 		}
 	}
-	signed, err := s.cfg.SignFeed(&feed)
-	return feed.Edition(), signed, err
+	return feed
 }
 
 // serveFeed answers a cell's relay as soon as there is a feed that it does not have, or
@@ -146,7 +113,10 @@ func (s *Service) awaitFeed(ctx context.Context, machine string, have rpc.FeedCu
 	defer rested.Stop()
 	waited, resting := false, have.Version > 0
 	for {
-		out, changed := s.feed.newer(have)
+		out, changed, err := s.feed.newer(have)
+		if err != nil {
+			return rpc.FeedResponse{}, err
+		}
 		v, cell, err := s.cellOf(ctx, machine, have.Cell)
 		if err != nil {
 			return rpc.FeedResponse{}, err

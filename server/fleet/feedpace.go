@@ -4,7 +4,7 @@ import (
 	"time"
 )
 
-// Each machine checks a signature over all goals of each feed. While many deployments run at once, a server therefore
+// Each machine fetches and verifies every feed. While many deployments run at once, a server therefore
 // combines their changes, so that the machines' work per second does not grow with the number of apps.
 const (
 	unpacedGoals     = 32 // smaller feeds are never delayed

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/goaldiff"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -23,7 +24,9 @@ func (t *feedContent) onlyForeignChanges(published *feedContent) bool {
 		return false
 	}
 	var targets []string
-	for _, g := range inOneOnly(t.goals, published.goals) {
+	added, _ := goaldiff.Between(published.goals, t.goals)
+	replaced, _ := goaldiff.Between(t.goals, published.goals)
+	for _, g := range slices.Concat(added, replaced) {
 		targets = append(append(targets, g.Deploy.Targets), g.Former...)
 	}
 	for _, r := range inOneOnly(t.baselines, published.baselines) {

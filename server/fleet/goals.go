@@ -8,6 +8,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/raftfsm"
 )
 
 // feedGoals signs a new feed whenever its content or the leader has changed. Its index is that of the state in which the
@@ -16,6 +17,7 @@ func (s *Service) feedGoals(ctx context.Context) error {
 	var last feedContent
 	var index uint64
 	var log rpc.FeedLog
+	var goals raftfsm.FeedGoalCache
 	var pacer feedPacer
 	var publishedAt time.Time
 	lastLeader, first, unsigned := "", true, false
@@ -34,12 +36,14 @@ func (s *Service) feedGoals(ctx context.Context) error {
 			index, first, publishedAt = v.Index(), false, time.Now()
 		}
 		if v.Index() > 0 && (changed || unsigned || lead != lastLeader) {
-			edition, signed, err := s.signFeed(index, lead, &now)
+			feed := s.feedOf(index, lead, &now)
+			feed.Goals = goals.Next(now.view, now.goals)
+			next, err := log.With(feed)
 			if unsigned = err != nil; unsigned {
 				s.replica.Logger.Error("cannot publish new goals to machines; they keep their previous goals", "err", err)
 			} else {
-				log = log.Next(index, signed)
-				s.feed.set(edition, signed, log)
+				log = next
+				s.feed.publish(feed.Edition(), log, s.cfg.FeedSigner())
 			}
 		}
 		if !slices.Equal(now.cells, last.cells) {

@@ -10,11 +10,11 @@ package fleet
 import (
 	"context"
 	"crypto/ed25519"
-	"encoding/json"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/replica"
@@ -34,7 +34,7 @@ type Config struct {
 	Keys              Keys
 	Renew             func(id starling.Identity, key ed25519.PublicKey) (chainPEM []byte, err error)
 	Revoked           func(names []string)
-	SignFeed          func(feed *rpc.Feed) (json.RawMessage, error)
+	FeedSigner        func() cell.Signer
 	Versions          func() map[string]string
 	Enrolled, Renewed func(error) // count the results for metrics
 }

@@ -2,10 +2,13 @@ package fleet
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"sync"
 
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/reconnect"
 	"github.com/starlingdeploy/starling/server/replica"
 )
@@ -19,23 +22,34 @@ func (s *Service) callSilentCells(ctx context.Context, t *replica.Term) error {
 				silent = append(silent, c.Name)
 			}
 		}
-		feed, _ := s.feed.newer(rpc.FeedCursor{})
-		if feed.Signed == nil {
-			continue
-		}
 		addrs := reconnect.Absent(t.State.Cells.Unseen())
 		if len(silent) > 0 {
 			addrs = append(addrs, reconnect.Beside(s.replica.Members.Members())...)
 		}
 		var beside sync.WaitGroup
 		for _, addr := range addrs {
-			beside.Go(func() { _, _ = reconnect.Push(ctx, s.replica.ToCells, addr, feed.Signed) }) // most of these are down, or run no machine agent
+			beside.Go(func() { // most of these are down, or run no machine agent, so the feed is only encoded after an answer
+				if _, err := reconnect.Push(ctx, s.replica.ToCells, addr, nil); !errors.Is(err, starling.ErrUnavailable) {
+					_, _ = reconnect.Push(ctx, s.replica.ToCells, addr, s.wholeFeed())
+				}
+			})
 		}
-		failed, _ := reconnect.Tell(ctx, s.replica.ToCells, s.replica.View(), silent, feed.Signed)
-		for cell, err := range failed {
-			s.replica.Logger.Debug("cannot reach a silent cell", "cell", cell, "error", err)
+		if len(silent) > 0 {
+			failed, _ := reconnect.Tell(ctx, s.replica.ToCells, s.replica.View(), silent, s.wholeFeed())
+			for cell, err := range failed {
+				s.replica.Logger.Debug("cannot reach a silent cell", "cell", cell, "error", err)
+			}
 		}
 		beside.Wait()
 	}
 	return nil
+}
+
+// wholeFeed returns the newest signed feed, or nil if there is none.
+func (s *Service) wholeFeed() json.RawMessage {
+	r, _, err := s.feed.newer(rpc.FeedCursor{})
+	if err != nil {
+		s.replica.Logger.Error("cannot encode the goals for silent machines", "error", err)
+	}
+	return r.Signed
 }

@@ -109,18 +109,17 @@ func (f *CellFleet) SpeakAs(name string, r rpc.CellReport) error {
 }
 
 // unsigned is a signed feed without a signature.
-func unsigned(feed *rpc.Feed) (json.RawMessage, error) {
-	payload, err := json.Marshal(feed)
-	if err != nil {
-		return nil, err
-	}
-	return json.Marshal(rpc.SignedFeed{Payload: payload})
-}
+func unsigned() cell.Signer { return blankSigner{} }
+
+type blankSigner struct{}
+
+func (blankSigner) SignText(string, []byte) []byte { return []byte{0} }
+func (blankSigner) Chain() [][]byte                { return nil }
 
 // WithCells makes a server that has cells of so many machines at most.
 func WithCells(most int) func(*server.Config) {
 	return func(c *server.Config) {
-		c.CellMax, c.SignFeed = most, unsigned
+		c.CellMax, c.FeedSigner = most, unsigned
 		c.CellKey = func(cell string, epoch uint64) ([]byte, error) { return fmt.Appendf(nil, "%s/%d", cell, epoch), nil }
 	}
 }

@@ -62,7 +62,7 @@ func NewFarWorld(t *testing.T) *FarWorld {
 		w.Regions[name], w.Rafts[name] = r, newSoloRaft(self.Name, self.Addr, fsm)
 		s, err := server.New(server.Config{
 			Region: name, Name: self.Name, Raft: slowRaft{w.Rafts[name]}, FSM: fsm, Members: r.Members, Blobs: r.Blobs,
-			Regions: others, DialControl: w.farDialer(self), Sign: envelope, SignFeed: unsigned, SealKeys: SealedWith(name[:1]), Settle: -1,
+			Regions: others, DialControl: w.farDialer(self), Sign: envelope, FeedSigner: unsigned, SealKeys: SealedWith(name[:1]), Settle: -1,
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -100,7 +100,7 @@ func NewBench(t testing.TB, region string, change func(*server.Config), nodes ..
 	cfg := server.Config{
 		Region: region, Name: self.Name, Raft: b.Raft, FSM: b.FSM, Members: b.Members, Blobs: b.Blobs,
 		DialControl: func(context.Context, string) (net.Conn, error) { return nil, starling.ErrUnavailable },
-		Sign:        envelope, SignFeed: unsigned, Settle: -1, Now: b.Clock.Now, Rand: &seededReader{source: rand.New(rand.NewSource(1))},
+		Sign:        envelope, FeedSigner: unsigned, Settle: -1, Now: b.Clock.Now, Rand: &seededReader{source: rand.New(rand.NewSource(1))},
 	}
 	if change != nil {
 		change(&cfg)

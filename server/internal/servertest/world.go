@@ -116,7 +116,7 @@ func (w *World) startServer(r *worldRegion, n starling.Node, layer *pipenet.List
 	}
 	s, err := server.New(server.Config{
 		Region: r.Name, Name: n.Name, Raft: rn, FSM: fsm, Members: r.Members, Blobs: r.Blobs, Regions: others, SealKeys: SealedWith(r.Name[:1]),
-		DialControl: w.Wire.Dialer(Identity(n)), DialCell: w.Wire.Dialer(Identity(n)), Sign: envelope, SignFeed: unsigned, CellMax: 3, Settle: -1, NotifyLocal: true, Logger: logger.With("server", r.Name+"/"+n.Name),
+		DialControl: w.Wire.Dialer(Identity(n)), DialCell: w.Wire.Dialer(Identity(n)), Sign: envelope, FeedSigner: unsigned, CellMax: 3, Settle: -1, NotifyLocal: true, Logger: logger.With("server", r.Name+"/"+n.Name),
 	})
 	if err != nil {
 		w.T.Fatal(err)
