@@ -28,8 +28,12 @@ func MergeStatus(v raftfsm.View, app string, answers []RegionAnswer, now time.Ti
 			out.Unheard = append(out.Unheard, r.Region)
 		}
 	}
+	if a, ok := v.App(app); ok {
+		out.Apps = append(out.Apps, mergeApp(v, a, answers, now))
+		return out
+	}
 	for _, a := range v.Apps() {
-		if app == "" || a.Name == app {
+		if app == "" {
 			out.Apps = append(out.Apps, mergeApp(v, a, answers, now))
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/goaldiff"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -15,6 +16,7 @@ import (
 type markBoard struct {
 	mu    sync.Mutex
 	goals map[string]*goalMarks // by app
+	seen  goaldiff.Tracker
 }
 
 type goalMarks struct {
@@ -30,17 +32,9 @@ func newMarkBoard() *markBoard { return &markBoard{goals: map[string]*goalMarks{
 func (b *markBoard) keepGoals(goals []*starling.Goal) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if len(b.goals) == 0 {
-		return
-	}
-	have := make(map[string]bool, len(goals))
-	for _, g := range goals {
-		have[g.App] = true
-	}
-	for app := range b.goals {
-		if !have[app] {
-			delete(b.goals, app)
-		}
+	_, removed := b.seen.Next(goals)
+	for _, app := range removed {
+		delete(b.goals, app)
 	}
 }
 

@@ -89,7 +89,7 @@ func (s *Service) queryRegions(ctx context.Context) []control.RegionAnswer {
 	var wg sync.WaitGroup
 	for i, name := range names {
 		wg.Go(func() {
-			if apps, err := s.countIn(ctx, name); err != nil {
+			if apps, err := s.countIn(ctx, name, ""); err != nil {
 				s.replica.Logger.Debug("cannot query a region's app counts", "other", name, "err", err)
 				out[i] = s.last.markSilent(name)
 			} else {

@@ -3,8 +3,10 @@ package status
 import (
 	"context"
 	"fmt"
+	"net/url"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
@@ -12,11 +14,15 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/deploy"
+	"github.com/starlingdeploy/starling/server/replica"
 	"github.com/starlingdeploy/starling/server/rpcapi"
 )
 
 // countsFor is how long this server caches the regions' counts.
 const countsFor = time.Second
+
+// maxAppsCountedTogether is the number of apps up to which the status of one uses the cached counts of all.
+const maxAppsCountedTogether = 32
 
 // statusCache holds data shared between app status requests.
 type statusCache struct {
@@ -25,10 +31,15 @@ type statusCache struct {
 	index    uint64 // of the state when the regions were queried
 	regions  []control.RegionAnswer
 	archived map[string]*starling.DeploymentBrief // deployments of the newest releases, by ID: reading the archive is slow
+
+	togetherUntil atomic.Int64 // in Unix time; a leader of an earlier release cannot count only one app
 }
 
 // AppStatuses implements httpapi.Status. It queries each region once, regardless of the number of apps.
 func (s *Service) AppStatuses(ctx context.Context, app string) (*starling.AppStatusList, error) {
+	if app != "" && s.replica.View().CountApps() > maxAppsCountedTogether && s.replica.Now().Unix() >= s.cache.togetherUntil.Load() {
+		return s.statusOfOne(ctx, app)
+	}
 	b, index := &s.cache, s.replica.View().Index()
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -39,22 +50,52 @@ func (s *Service) AppStatuses(ctx context.Context, app string) (*starling.AppSta
 	}
 	v := s.replica.View()
 	b.archived = s.archivedReleases(v, v.Apps(), b.archived)
+	return s.merge(v, app, b)
+}
+
+// statusOfOne asks the regions about only one app. A silent region keeps its last answer about all.
+func (s *Service) statusOfOne(ctx context.Context, app string) (*starling.AppStatusList, error) {
+	ctx, cancel := context.WithTimeout(ctx, deploy.ReadinessWithin)
+	defer cancel()
+	own, began := statusCache{regions: s.last.of(s.regionNames())}, s.replica.Now()
+	var wg sync.WaitGroup
+	for i := range own.regions {
+		wg.Go(func() {
+			r := &own.regions[i]
+			apps, err := s.countIn(ctx, r.Region, app)
+			if len(apps) > 1 {
+				s.cache.togetherUntil.Store(began.Add(time.Minute).Unix())
+			}
+			if r.Silent = err != nil; !r.Silent { // the status names silent regions
+				r.Apps, r.At = apps, began
+			}
+		})
+	}
+	wg.Wait()
+	v := s.replica.View()
+	if a, ok := v.App(app); ok {
+		own.archived = s.archivedReleases(v, []*starling.App{a}, nil)
+	}
+	return s.merge(v, app, &own)
+}
+
+func (s *Service) merge(v raftfsm.View, app string, b *statusCache) (*starling.AppStatusList, error) {
 	if _, ok := v.App(app); app != "" && !ok {
 		return nil, fmt.Errorf("app %.80q: %w", app, starling.ErrNotFound)
 	}
 	out := control.MergeStatus(v, app, b.regions, s.replica.Now())
 	active := activeByApp(v, app)
 	for i := range out.Apps {
-		s.addDeployments(v, &out.Apps[i], active[out.Apps[i].Name])
+		s.addDeployments(v, &out.Apps[i], active[out.Apps[i].Name], b)
 		addTraffic(v, &out.Apps[i], b.regions)
 	}
 	return out, nil
 }
 
 // addDeployments adds the summaries of an app's deployments. active lists the unfinished ones, newest first.
-func (s *Service) addDeployments(v raftfsm.View, st *starling.AppStatus, active []*starling.Deployment) {
+func (s *Service) addDeployments(v raftfsm.View, st *starling.AppStatus, active []*starling.Deployment, b *statusCache) {
 	if rel, ok := v.Release(st.Name); ok {
-		st.Release = s.cache.archived[rel.Deployment]
+		st.Release = b.archived[rel.Deployment]
 		if d, ok := v.Deployment(rel.Deployment); ok {
 			st.Release = s.briefOf(v, d)
 		}
@@ -67,7 +108,7 @@ func (s *Service) addDeployments(v raftfsm.View, st *starling.AppStatus, active 
 	if last := slices.DeleteFunc(recent, unrelated); len(last) > 0 && last[0].Phase == starling.PhaseFailed {
 		st.Failed = s.briefOf(v, last[0])
 	}
-	for _, r := range s.cache.regions {
+	for _, r := range b.regions {
 		if st.Next != nil && r.Region == st.Home && !r.Silent {
 			st.Next.Frozen = r.Apps[st.Name].Frozen
 		}
@@ -134,13 +175,17 @@ func (s *Service) archivedReleases(v raftfsm.View, apps []*starling.App, known m
 	return out
 }
 
-func (s *Service) countIn(ctx context.Context, region string) (map[string]rpc.AppCount, error) {
+// countIn returns a region's counts of only one app, or of all if that is empty. An earlier release always returns all.
+func (s *Service) countIn(ctx context.Context, region, only string) (map[string]rpc.AppCount, error) {
 	if t := s.replica.LeaderTerm(); t != nil && region == s.replica.Region {
-		return t.State.AppCounts(s.replica.View(), t.Now())
+		return t.State.AppCountsOf(s.replica.View(), only, t.Now())
+	}
+	if only != "" {
+		return replica.CallLeader(ctx, s.replica, region, rpc.RouteAppCounts.WithQuery(url.Values{"app": {only}}), rpc.None{})
 	}
 	return s.fetchCounts(ctx, region)
 }
 
 func (s *Service) serveAppCounts(_ context.Context, c *rpcapi.Caller, _ rpc.None) (map[string]rpc.AppCount, error) {
-	return c.Term.State.AppCounts(s.replica.View(), c.Term.Now())
+	return c.Term.State.AppCountsOf(s.replica.View(), c.Query.Get("app"), c.Term.Now())
 }
