@@ -114,7 +114,8 @@ type Replicator struct {
 	reportAfter time.Time // not before, after a failure
 	reporting   bool
 
-	pinsAnnounced bool
+	reportFailures int // consecutive
+	pinsAnnounced  bool
 
 	fault    starling.NodeFault
 	excluded []string // other caches; not modified in place

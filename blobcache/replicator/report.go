@@ -12,6 +12,8 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 )
 
+const reportFailuresPerWarning = 30 // an election causes a few
+
 // report sends a report if it is time: one at a time.
 func (r *Replicator) report(ctx context.Context, g *errgroup.Group) {
 	now := time.Now()
@@ -48,11 +50,13 @@ func (r *Replicator) completed() bool {
 func (r *Replicator) delivered(s sent) {
 	r.reporting = false
 	if s.err != nil {
-		r.cfg.Logger.Debug("cannot report what is held; retrying", "error", s.err)
+		if r.reportFailures++; r.reportFailures%reportFailuresPerWarning == 0 {
+			r.cfg.Logger.Warn("cannot report what this cache holds; deployments may wait for it", "error", s.err)
+		}
 		r.reportAfter = time.Now().Add(time.Second)
 		return
 	}
-	r.reported, r.reportedAt = s.report, time.Now()
+	r.reported, r.reportedAt, r.reportFailures = s.report, time.Now(), 0
 }
 
 func (r *Replicator) compose() rpc.CacheReport {

@@ -75,3 +75,15 @@ func TestHomeBoardNeverGoesBack(t *testing.T) {
 		t.Error("an app without a deployment is remembered")
 	}
 }
+
+func TestACacheMayHoldEveryReleaseOfTenThousandApps(t *testing.T) {
+	b := newCacheBoard()
+	b.setMembers([]starling.Node{node("us", "c1", starling.RoleCache)})
+	holds, caches := make([]rpc.CacheHold, 10_000*20), []string{"c1"}
+	for i := range holds {
+		holds[i] = rpc.CacheHold{Artifact: starling.Digest{byte(i >> 16), byte(i >> 8), byte(i)}, Complete: true, Caches: caches}
+	}
+	if err := b.Record(rpc.CacheReport{Name: "c1", Holds: holds}, time.Unix(1, 0)); err != nil || !b.covered(holds[len(holds)-1].Artifact, 1) {
+		t.Errorf("the last artifact is not placed: %v", err)
+	}
+}

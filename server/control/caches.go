@@ -5,12 +5,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/goaldiff"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
 )
 
 const (
-	maxHoldsPerCache   = 16_384
+	maxHoldsPerCache   = rpc.MaxCellApps * (raftfsm.MaxReleasesPerApp + 2) // with the goal and a queued deployment
 	maxCachesPerRegion = 256
 )
 
@@ -27,6 +29,7 @@ type CacheBoard struct {
 	aheadAt  map[string]time.Time                         // when the first of them were known, by deployment
 	baseline map[string]*wanBaseline                      // by app
 	arrivals map[starling.Digest]bool                     // nil until TakeArrivals is called
+	goals    goaldiff.Tracker
 
 	cacheHealth
 }
@@ -209,9 +212,11 @@ func (b *CacheBoard) holding(artifact starling.Digest) holding {
 func (b *CacheBoard) keepGoals(goals []*starling.Goal, placed func(starling.Digest) bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	have := make(map[string]bool, len(goals))
-	for _, g := range goals {
-		have[g.App] = true
+	changed, removed := b.goals.Next(goals)
+	for _, app := range removed {
+		delete(b.baseline, app)
+	}
+	for _, g := range changed {
 		if base := b.baseline[g.App]; base != nil && base.generation == g.Generation {
 			continue
 		}
@@ -226,11 +231,6 @@ func (b *CacheBoard) keepGoals(goals []*starling.Goal, placed func(starling.Dige
 			base.ahead += builds[g.Deployment].bytes
 		}
 		b.baseline[g.App] = base
-	}
-	for app := range b.baseline {
-		if !have[app] {
-			delete(b.baseline, app)
-		}
 	}
 }
 

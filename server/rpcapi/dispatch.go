@@ -27,11 +27,10 @@ func New(rep *replica.Replica, handlers []Handler) http.Handler {
 	s := &dispatcher{rep}
 	mux := http.NewServeMux()
 	for _, rt := range handlers {
+		logFailure := failureLogger(rep.Logger, rt.Pattern)
 		mux.HandleFunc(rt.Pattern, func(w http.ResponseWriter, r *http.Request) {
 			if err := s.serveRoute(w, r, rt); err != nil {
-				if rpc.ProblemOf(err).Status == http.StatusInternalServerError {
-					s.replica.Logger.Error("request failed", "route", rt.Pattern, "err", err)
-				}
+				logFailure(r, err)
 				s.replica.Trail.NotePeer(r, err)
 				rpc.WriteProblem(w, err)
 			}
@@ -53,7 +52,7 @@ func (s *dispatcher) serveRoute(w http.ResponseWriter, r *http.Request, rt Handl
 	if !rt.AnyRegion && id.Region != s.replica.Region {
 		return fmt.Errorf("%s is not in region %s: %w", id, s.replica.Region, starling.ErrForbidden)
 	}
-	r.Body = http.MaxBytesReader(w, r.Body, rpc.MaxBodyBytes)
+	r.Body = http.MaxBytesReader(w, r.Body, max(rt.MaxBytes, rpc.MaxBodyBytes))
 	c := &Caller{Identity: id}
 	if rt.Leader {
 		t := s.replica.LeaderTerm()
