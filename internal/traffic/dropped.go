@@ -54,11 +54,19 @@ func (b *balancer) observe(in *reading, now time.Time) {
 	if probesOf(b.failing.fresh.Total).rate() <= 0.5 || in.fresh.Total.Probes > 2*in.fresh.Total.FailedProbes {
 		b.failing = period{}
 	}
+	if b.idle.allCrashed() && !in.allCrashed() {
+		b.idle = period{}
+	}
 	b.idle.accumulate(in)
 	b.idle.to = now
 	if b.idle.from.IsZero() || float64(served(b.idle.fresh.Total)) > 1+b.idle.expected(b.idle.fresh)/10 {
 		b.idle = period{from: now, to: now}
 	}
+}
+
+// allCrashed reports whether the endpoint list itself may have sent all of the release's visitors away. max_failed judges crashes.
+func (r *reading) allCrashed() bool {
+	return r.fresh.Crashed > 0 && r.fresh.Crashed >= r.fresh.Machines
 }
 
 func probesOf(c counts) sample { return sample{float64(c.FailedProbes), float64(c.Probes)} }
@@ -92,7 +100,7 @@ func (b *balancer) visitorsMoved(switchedAt time.Time) finding {
 	switch rise := float64(served(p.baseline.Total)) - usual; {
 	case p.from.Sub(switchedAt) > droppedWithin, usual == 0:
 		return nothing
-	case p.fresh.Crashed > 0 && p.fresh.Crashed >= p.fresh.Machines: // the endpoint list has sent them away; max_failed judges crashes
+	case p.allCrashed():
 		return nothing
 	case p.length() < blockLength, missing < blockEvents, rise+2*math.Sqrt(usual+missing) < missing/2:
 		return nothing

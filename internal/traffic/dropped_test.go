@@ -20,5 +20,13 @@ func TestVisitorsThatLeftACrashedCanaryShowNothing(t *testing.T) {
 		if got := b.visitorsMoved(began); got != want {
 			t.Errorf("%d crashed: finding %d, want %d", crashed, got, want)
 		}
+		nextWave := began.Add(31 * time.Second)
+		b.observe(&reading{
+			fresh:    starling.ReleaseTraffic{Machines: 2, Crashed: crashed, RateBefore: 20},
+			baseline: starling.ReleaseTraffic{Machines: 1, RateBefore: 10, Total: counts{Requests: 30}},
+		}, nextWave)
+		if got := b.visitorsMoved(nextWave); got != want {
+			t.Errorf("%d crashed, as the next wave begins: finding %d, want %d", crashed, got, want)
+		}
 	}
 }
