@@ -137,6 +137,7 @@ func (w *World) Close() error {
 	var mu sync.Mutex
 	for _, p := range w.Procs {
 		stopping.Go(func() {
+			p.awaitHandler(syscall.SIGTERM, stopGrace)
 			err := p.Signal(syscall.SIGTERM, stopGrace)
 			if err != nil {
 				err = errors.Join(err, p.Signal(syscall.SIGKILL, killGrace))
