@@ -42,6 +42,7 @@ for each; do
 		background "${BASH_REMATCH[@]:1}" </dev/null >"$(mktemp "$results/XXXXXX.background")" &
 		set +m
 	elif [[ $each =~ ^\?([0-9]+)\ (.*) ]]; then
+		wait # the time that background stages still need is unknown
 		if [ -n "${STAGES_MINUTES:-}" ] && ((SECONDS > (STAGES_MINUTES - BASH_REMATCH[1]) * 60)); then
 			row "${BASH_REMATCH[2]%% *}" '' '' '' 'NOT RUN: no time left'
 		else
