@@ -66,17 +66,23 @@ func (f *fleet) renew(p *period, t, gap, low, high float64) {
 	}
 }
 
-// newFleet returns a fleet, and the time at which its traffic starts. With machines = 0 it draws the size.
-func newFleet(fault Case, seed uint64, machines int) (f *fleet, start float64) {
+// shape limits what newFleet draws. Zero values limit nothing.
+type shape struct {
+	machines int
+	maxRate  float64 // requests per second
+}
+
+// newFleet returns a fleet, and the time at which its traffic starts.
+func newFleet(fault Case, seed uint64, s shape) (f *fleet, start float64) {
 	f = &fleet{rng: rand.New(rand.NewPCG(seed, 0)), fault: fault}
-	f.rate, f.latency, f.spread = f.logBetween(1, 10_000), f.logBetween(0.01, 0.5), f.between(0.1, 1)
+	f.rate, f.latency, f.spread = f.logBetween(1, cmp.Or(s.maxRate, 10_000)), f.logBetween(0.01, 0.5), f.between(0.1, 1)
 	start = -min(3600, max(300, 30_000/f.rate))
 	f.surge.to = start
 	if f.warmUp = f.between(5, 25); f.rng.IntN(2) == 0 {
 		f.coldSlowdown = f.between(1, 4)
 	}
 	size, regions := []int{1, 2, 4, 10, 30}[f.rng.IntN(5)], 1+2*f.rng.IntN(2)
-	size = cmp.Or(machines, size)
+	size = cmp.Or(s.machines, size)
 	if fault == SharedOutage {
 		size, f.outage.from = max(2, size), f.between(-5, 3)
 		f.outage.to, f.outage.level = f.outage.from+f.logBetween(5, 600), min(1, f.between(0.2, 1.5))

@@ -52,9 +52,9 @@ type Outcome struct {
 	Reason   string  `json:"reason"`
 }
 
-// newRollout serves the requests before the first wave. machines is as for newFleet.
-func newRollout(fault Case, seed uint64, machines int, strategy starling.Strategy) *rollout {
-	f, start := newFleet(fault, seed, machines)
+// newRollout serves the requests before the first wave.
+func newRollout(fault Case, seed uint64, s shape, strategy starling.Strategy) *rollout {
+	f, start := newFleet(fault, seed, s)
 	r := &rollout{fleet: f, cells: map[string]*cell{}, heard: map[string]*starling.TrafficReport{}}
 	r.goal.Stage, r.goal.Deadline, r.goal.Deploy.Strategy = starling.StageActivate, clock(1e6), strategy
 	r.goal.Deploy.Defaults = starling.LatestDefaults
@@ -84,7 +84,7 @@ func play(fault Case, seed uint64) Outcome {
 	if fault.judgedInFirstWave() || fault == Identical && seed%2 == 1 {
 		settings.LowTraffic = starling.LowTrafficWait
 	}
-	r := newRollout(fault, seed, 0, starling.Strategy{Traffic: settings})
+	r := newRollout(fault, seed, shape{}, starling.Strategy{Traffic: settings})
 	out := Outcome{Seed: seed, Rate: r.rate, Machines: len(r.machines)}
 	for i, share := range []float64{0.1, 0.5, 1} {
 		v := r.wave(i, r.machines[:int(math.Ceil(share*float64(len(r.machines))))])

@@ -137,7 +137,7 @@ func (c *comparison) harm(alpha float64, neverServed bool) string {
 		return "nearly every request gets 4xx or fails: " + c.sum.String()
 	}
 	for i := range c.signals {
-		if s := &c.signals[i]; s.differs.value() >= 1/alpha && s.exceeds.value() >= 1/smallEffectRate {
+		if s := &c.signals[i]; s.differs.value() >= c.evidenceNeeded(alpha) && s.exceeds.value() >= 1/smallEffectRate {
 			return s.harm + ": " + c.suspected.String()
 		}
 	}

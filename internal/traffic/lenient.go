@@ -15,10 +15,23 @@ type rules struct {
 	strict bool
 	// Of requests to a release that has served none: so many hold its wave, and so many fail it after longestWait.
 	unservedToHold, unservedToFail int64
+
+	cautious bool // max_failed is "auto"
 }
 
 func strictRules() rules  { return rules{strict: true, unservedToHold: 1, unservedToFail: 3} }
 func lenientRules() rules { return rules{unservedToHold: 2, unservedToFail: streakErrors} }
+
+// cautionFactor lowers falseAlarmRate to 0.05% for rising rates. It takes at least two more blocks of evidence.
+const cautionFactor = 20
+
+// evidenceNeeded returns the evidence that shows a risen rate at the level alpha.
+func (r rules) evidenceNeeded(alpha float64) float64 {
+	if r.cautious {
+		return max(1/alpha, min(cautionFactor/alpha, maxEvidence/4)) // one alternative alone must be able to reach it
+	}
+	return 1 / alpha
+}
 
 // withIntendedRefusalsServed counts the refusals that a release may intend, such as those of a new login, as successes.
 func withIntendedRefusalsServed(c counts) counts {
