@@ -23,6 +23,68 @@ echo $STARLING_NODE %s >>log; touch $STARLING_NODE
 sleep 3600 & wait
 `
 
+// cappedSpec runs loggingApp, and lets a quarter of the machines stop.
+func cappedSpec(dir string, bake time.Duration, waves ...string) starling.DeploySpec {
+	return starling.DeploySpec{
+		Run: []string{"sh", "run.sh"}, Switch: starling.SwitchStopFirst,
+		Health: &starling.Health{
+			Exec: []string{"sh", "-c", "test -e " + dir + "/$STARLING_NODE"}, Interval: starling.Duration(300 * time.Millisecond),
+			HealthyAfter: starling.Duration(time.Millisecond), Timeout: starling.Duration(time.Minute), Deadline: starling.Duration(5 * time.Minute),
+		},
+		Strategy: starling.Strategy{MaxUnavailable: "25%", Waves: waves, Bake: starling.Duration(bake), AutoRevert: true},
+	}
+}
+
+func TestEachRegionHasItsOwnMaxUnavailable(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	c := asProcesses(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 4})
+	api, dir, machines := c.client(c.w.WithRole(starling.RoleServer)[0]), t.TempDir(), len(c.w.WithRole(starling.RoleMachine))
+	deploy := func(version string) *starling.Deployment {
+		return c.submit(api, starling.Submission{App: "web", Artifact: c.pushScript(t, api, "web", fmt.Sprintf(loggingApp, dir, version), cappedSpec(dir, 0))})
+	}
+	// regionsStopped fails if two machines of one region were ever stopped together.
+	regionsStopped := func() int {
+		log, err := os.ReadFile(filepath.Join(dir, "log"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		stopped := map[string]bool{}
+		for line := range strings.Lines(string(log)) {
+			machine, now, _ := strings.Cut(strings.TrimSpace(line), " ")
+			switch region := c.w.Named(machine).Region; {
+			case now != "-":
+				delete(stopped, region)
+			case stopped[region]:
+				t.Fatalf("two machines of %s were stopped together:\n%s", region, log)
+			default:
+				stopped[region] = true
+			}
+		}
+		return len(stopped)
+	}
+	c.succeeds(api, deploy("v1"), machines)
+
+	hold := filepath.Join(dir, "hold")
+	if err := os.WriteFile(hold, nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	d := deploy("v2")
+	c.eventually(2*time.Minute, func() error {
+		if n := regionsStopped(); n != 2 {
+			return fmt.Errorf("%d regions have stopped a machine", n)
+		}
+		return nil
+	})
+	if err := os.Remove(hold); err != nil {
+		t.Fatal(err)
+	}
+	c.succeeds(api, d, machines)
+	if n := regionsStopped(); n != 0 {
+		t.Errorf("%d regions still have a stopped machine", n)
+	}
+}
+
 func TestMaxUnavailable(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -38,14 +100,7 @@ func TestMaxUnavailable(t *testing.T) {
 		return d
 	}
 	deploy := func(version string, bake time.Duration, waves ...string) *starling.Deployment {
-		return c.submit(api, starling.Submission{App: "web", Artifact: c.pushScript(t, api, "web", fmt.Sprintf(loggingApp, dir, version), starling.DeploySpec{
-			Run: []string{"sh", "run.sh"}, Switch: starling.SwitchStopFirst,
-			Health: &starling.Health{
-				Exec: []string{"sh", "-c", "test -e " + dir + "/$STARLING_NODE"}, Interval: starling.Duration(300 * time.Millisecond),
-				HealthyAfter: starling.Duration(time.Millisecond), Timeout: starling.Duration(time.Minute), Deadline: starling.Duration(5 * time.Minute),
-			},
-			Strategy: starling.Strategy{MaxUnavailable: "25%", Waves: waves, Bake: starling.Duration(bake), AutoRevert: true},
-		})})
+		return c.submit(api, starling.Submission{App: "web", Artifact: c.pushScript(t, api, "web", fmt.Sprintf(loggingApp, dir, version), cappedSpec(dir, bake, waves...))})
 	}
 	// await waits until n machines run a version, or "-". It fails if more than limit were ever stopped together.
 	await := func(n int, version string, limit int) {
