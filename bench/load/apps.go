@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -38,9 +39,13 @@ func newApps(plans []appPlan) []*app {
 func (a *appPlan) spec() starling.App {
 	d := starling.DeploySpec{Defaults: starling.Defaults5, Targets: a.targets, Strategy: starling.Strategy{AutoRevert: true, Queue: starling.QueueLatest}}
 	check := []string{"test", "-s", goodFile}
-	if a.program {
+	switch {
+	case a.serves != nil:
+		d = *a.serves
+		d.Run, d.Targets, d.DeregisterDelay = []string{"sh", "run.sh"}, a.targets, starling.Duration(3*time.Second)
+	case a.program:
 		d.Run, d.Health = []string{"sh", "run.sh"}, &starling.Health{Exec: check}
-	} else {
+	default:
 		d.Hooks.Post = check
 	}
 	return starling.App{Name: a.name, Home: a.home, Deploy: d}

@@ -50,7 +50,13 @@ func (r *repository) commit(ctx context.Context, records []*record) (parent, sha
 		return "", "", err
 	}
 	for _, rec := range records {
-		for name, content := range rec.files() {
+		files := rec.files()
+		if rec.app.serves != nil {
+			if files["run.sh"], err = rec.servingScript(); err != nil {
+				return "", "", err
+			}
+		}
+		for name, content := range files {
 			fmt.Fprintf(&in, "M 644 inline %s/%s\ndata %d\n%s\n", rec.app.name, name, len(content), content)
 		}
 	}

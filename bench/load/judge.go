@@ -26,6 +26,7 @@ type record struct {
 	problem                    string              // the error of the submission, or of the last read
 	mismatches                 []string            // machines that contradict the reported outcome
 	late                       bool                // the machines matched the outcome only after it was reported
+	reverted                   bool                // by its watch
 }
 
 func (r *record) succeeded() bool { return r.deployment.Phase == starling.PhaseSucceeded }
@@ -41,7 +42,9 @@ func (r *record) final() *record {
 	return r
 }
 
-func (r *record) shipped() bool { return r.final().succeeded() && len(r.final().mismatches) == 0 }
+func (r *record) shipped() bool {
+	return r.final().succeeded() && len(r.final().mismatches) == 0 && !r.final().reverted
+}
 
 func (r *record) latency() time.Duration { return r.final().ended - r.submitted }
 

@@ -109,12 +109,22 @@ func alongside(ctx context.Context, background, main func(context.Context) error
 func (l *local) measure(ctx context.Context, tell trial.Progress, res *result) (err error) {
 	c := l.cfg
 	d := &driver{cfg: c, cluster: l, apps: newApps(l.plans), clock: l.clock, tell: tell}
+	if err := l.planServingApps(ctx); err != nil {
+		return err
+	}
 	if err := createApps(ctx, d.apps, tell, l.createApp); err != nil {
 		return err
 	}
 	if err := d.prepare(ctx); err != nil {
 		return trial.Wrong(err)
 	}
+	return alongside(ctx, func(ctx context.Context) error { return l.visit(ctx, &res.visits) },
+		func(ctx context.Context) error { return l.deploy(ctx, d, res) })
+}
+
+// deploy runs the baseline, and then the deployments with faults.
+func (l *local) deploy(ctx context.Context, d *driver, res *result) (err error) {
+	c := l.cfg
 	if c.brokenShare > 0 {
 		// It is long enough for one push to have its usual share.
 		count := min(c.deployments, max(c.deployments/baselineDivisor, minBaselineDeployments, int(float64(c.apps/monorepoEvery)/pushShare)))
@@ -134,6 +144,9 @@ func (l *local) measure(ctx context.Context, tell trial.Progress, res *result) (
 		return ctx.Err()
 	})
 	if err != nil {
+		return err
+	}
+	if err := l.checkWatches(ctx, records); err != nil {
 		return err
 	}
 	res.summary = summarize(records, c.deployments, l.recordedFaults())

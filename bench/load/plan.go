@@ -6,6 +6,8 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // The mix, as shares of all deployments. The rest are single good commits.
@@ -27,6 +29,7 @@ type appPlan struct {
 	name, home, targets string
 	machines            []node
 	monorepo, program   bool
+	serves              *starling.DeploySpec // nil: it has no visitors
 }
 
 // dependsOn reports whether the absence of a region may delay the app.

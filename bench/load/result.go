@@ -27,6 +27,7 @@ type result struct {
 	P95Ratio float64           `json:"p95_ratio,omitempty"`
 	Faults   map[faultKind]int `json:"faults,omitempty"`
 	summary
+	visits
 	Baseline *summary `json:"baseline,omitempty"`
 	Exits    []string `json:"agent_exits,omitempty"`
 }

@@ -44,6 +44,9 @@ type config struct {
 	serves  bool
 	churn   string
 	serving serving.Config
+
+	servingPercent string
+	servingShare   float64
 }
 
 // Independent random streams of one seed.
@@ -92,10 +95,10 @@ drained. It needs root, iproute2 and unshare, and --timeout defaults to 6m.`
 	}
 	s.Check = func() error {
 		if c.addr != "" || s.Params.Changed("addr") {
-			return cmp.Or(refuse(s.Params, "cannot be used with --addr", "regions", "machines", "slots", "broken", "fault-time", "keep", "starling", "serving"),
+			return cmp.Or(refuse(s.Params, "cannot be used with --addr", "regions", "machines", "slots", "broken", "fault-time", "keep", "starling", "serving", "serving-share"),
 				c.checkRemote(), c.checkLoad(), c.checkServing(s.Params))
 		}
-		if s.Hosts = trial.HostsIfPossible; c.serves {
+		if s.Hosts = trial.HostsIfPossible; c.serves || s.Params.Changed("serving-share") {
 			s.Hosts = trial.HostsNeeded
 		}
 		return cmp.Or(refuse(s.Params, "needs --addr", "token", "ca-cert", "targets", "git", "ref"), c.checkLocal(), c.checkLoad(), c.checkServing(s.Params))

@@ -23,12 +23,15 @@ func (c *config) servingFlags(p *pflag.FlagSet) {
 	p.DurationVar(&c.serving.StartTime, "start-time", 15*time.Second, "with --serving: the longest `time` that a release needs to start")
 	p.DurationVar(&c.serving.BalancerDelay, "balancer-delay", 5*time.Second, "with --serving: `time` until the balancer follows a change of the endpoints")
 	p.DurationVar(&c.serving.CrashInterval, "crash-interval", time.Hour, "with --serving: mean `time` between crashes of each process; 0: none")
-	trial.Optional(p, append(servingOnlyFlags(), "serving")...)
+	p.StringVar(&c.servingPercent, "serving-share", "0%", "without --serving: `percentage` of the apps that have the settings of starling init, and visitors")
+	trial.Optional(p, append(servingOnlyFlags(), "serving", "serving-share")...)
 }
 
 func (c *config) checkServing(p *pflag.FlagSet) error {
 	if !c.serves {
-		return refuse(p, "needs --serving", servingOnlyFlags()...)
+		percent, err := parsePercent("serving-share", c.servingPercent)
+		c.servingShare = percent / 100
+		return cmp.Or(err, between("serving-share", percent, 0, 75), refuse(p, "needs --serving", servingOnlyFlags()...))
 	}
 	percent, err := parsePercent("churn", c.churn)
 	if err != nil {
@@ -44,7 +47,7 @@ func (c *config) checkServing(p *pflag.FlagSet) error {
 	if !p.Changed("timeout") {
 		s.Timeout = servingTimeout
 	}
-	return cmp.Or(refuse(p, "cannot be used with --serving", "broken", "slots", "rate", "concurrency"),
+	return cmp.Or(refuse(p, "cannot be used with --serving", "broken", "slots", "rate", "concurrency", "serving-share"),
 		between("churn", cmp.Or(percent, 1), 0.01, 50), between("machines", s.Machines, 1, 160), between("request-rate", s.RequestRate, 1, 1000),
 		between("start-time", s.StartTime, 0, 45*time.Second), between("balancer-delay", s.BalancerDelay, 0, time.Minute),
 		between("crash-interval", cmp.Or(s.CrashInterval, time.Hour), time.Second, 10_000*time.Hour))

@@ -2,6 +2,7 @@ package load
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -10,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/starlingdeploy/starling/bench/load/testapp"
 )
 
 // observe reads which version each machine of an app runs. A program must run exactly once, in the version of the current files.
@@ -47,8 +50,8 @@ func runningPrograms() (map[string][]version, error) {
 		if err != nil {
 			continue
 		}
-		var sleepS version
-		if _, err := fmt.Sscanf(string(command), "sleep\x00%d", &sleepS); err != nil || sleepS <= sleepBaseS {
+		v := versionOfCommand(string(command))
+		if v == noVersion {
 			continue
 		}
 		environ, err := os.ReadFile(filepath.Join("/proc", e.Name(), "environ"))
@@ -57,11 +60,24 @@ func runningPrograms() (map[string][]version, error) {
 		}
 		for variable := range strings.SplitSeq(string(environ), "\x00") {
 			if dir, ok := strings.CutPrefix(variable, "STARLING_APP_DIR="); ok {
-				programs[dir] = append(programs[dir], sleepS-sleepBaseS)
+				programs[dir] = append(programs[dir], v)
 			}
 		}
 	}
 	return programs, nil
+}
+
+// versionOfCommand reads the command line of a test program, and returns noVersion for any other.
+func versionOfCommand(command string) version {
+	var release testapp.Release
+	if args := strings.Split(command, "\x00"); len(args) > 2 && args[1] == testapp.Command && json.Unmarshal([]byte(args[2]), &release) == nil {
+		return version(release.Version)
+	}
+	var sleepS version
+	if _, err := fmt.Sscanf(command, "sleep\x00%d", &sleepS); err != nil {
+		return noVersion
+	}
+	return max(noVersion, sleepS-sleepBaseS)
 }
 
 func (l *local) mismatches(r *record) []string {

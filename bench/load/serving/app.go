@@ -3,7 +3,6 @@ package serving
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -51,7 +50,7 @@ func (a *app) note(format string, args ...any) {
 func (r *run) createApp(ctx context.Context, index int) error {
 	name := fmt.Sprintf("%s-%d", r.Prefix, index+1)
 	dir := filepath.Join(r.world.Dir, "apps", name)
-	deploy, err := r.initSettings(ctx, dir, index)
+	deploy, err := InitSettings(ctx, r.Bin, dir, index)
 	if err != nil {
 		return fmt.Errorf("starling init for %s: %w", name, err)
 	}
@@ -93,8 +92,8 @@ func main() {
 }
 `
 
-// initSettings returns what the binary under test writes for a Go server. One with a fixed port stops first.
-func (r *run) initSettings(ctx context.Context, dir string, index int) (*starling.DeploySpec, error) {
+// InitSettings returns what the binary under test writes for a Go server. One with a fixed port stops first.
+func InitSettings(ctx context.Context, bin, dir string, index int) (*starling.DeploySpec, error) {
 	address := `":"+os.Getenv("PORT")`
 	if stopsFirst(index) {
 		address = fmt.Sprintf(`":%d"`, firstFixedPort+index)
@@ -103,7 +102,7 @@ func (r *run) initSettings(ctx context.Context, dir string, index int) (*starlin
 		os.WriteFile(filepath.Join(dir, "main.go"), fmt.Appendf(nil, source, address), 0o644)); err != nil {
 		return nil, err
 	}
-	cmd := exec.CommandContext(ctx, r.Bin, "init", dir)
+	cmd := exec.CommandContext(ctx, bin, "init", dir)
 	cmd.Env = []string{"HOME=" + dir} // so that it finds neither the user's cluster nor git
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("%w: %s", err, out)
@@ -126,11 +125,7 @@ func (r *run) initSettings(ctx context.Context, dir string, index int) (*starlin
 
 // push uploads a release: a script that runs this program as the test app.
 func (a *app) push(ctx context.Context, release testapp.Release) (digest starling.Digest, err error) {
-	self, err := os.Executable()
-	if err != nil {
-		return digest, err
-	}
-	argument, err := json.Marshal(release)
+	script, err := release.Script()
 	if err != nil {
 		return digest, err
 	}
@@ -139,8 +134,7 @@ func (a *app) push(ctx context.Context, release testapp.Release) (digest starlin
 		return digest, err
 	}
 	defer root.Close()
-	script := fmt.Appendf(nil, "#!/bin/sh\nGOMAXPROCS=1 exec '%s' %s '%s'\n", strings.ReplaceAll(self, "'", `'\''`), testapp.Command, argument)
-	if err := root.WriteFile(a.program, script, 0o755); err != nil {
+	if err := root.WriteFile(a.program, []byte(script), 0o755); err != nil {
 		return digest, err
 	}
 	manifest, err := artifact.Pack(ctx, root, func(p artifact.Piece) error { return a.api.PutChunk(ctx, p.Digest, p.Data) })

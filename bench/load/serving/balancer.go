@@ -14,6 +14,7 @@ import (
 
 	"github.com/starlingdeploy/starling/bench/load/outage"
 	"github.com/starlingdeploy/starling/bench/load/testapp"
+	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -30,6 +31,7 @@ type balancer struct {
 	app   *app
 	delay time.Duration
 	rate  int // requests per second
+	done  func(outage.Request)
 
 	mu    sync.Mutex
 	lists []backends // the one in use, and those that are not due yet
@@ -38,6 +40,22 @@ type balancer struct {
 type backends struct {
 	due       time.Time
 	endpoints []starling.Endpoint
+}
+
+// Visit sends rate requests per second to an app's endpoints until ctx ends. It calls done concurrently, for each.
+func Visit(ctx context.Context, api *client.Client, name string, rate int, done func(failed bool)) error {
+	b := balancer{app: &app{name: name, api: api, judge: outage.New(name, nil)}, rate: rate, done: func(r outage.Request) { done(r.Error != "") }}
+	if err := b.run(ctx); ctx.Err() == nil {
+		return err
+	}
+	return nil
+}
+
+func (a *app) judgeRequest(r outage.Request) {
+	a.report(func(j *outage.Judge, now time.Time) {
+		r.Done = now
+		j.Request(r)
+	})
 }
 
 func (b *balancer) run(ctx context.Context) error {
@@ -109,10 +127,7 @@ func (b *balancer) visit(ctx context.Context) error {
 				if r.Release, err = get(transport, e); err != nil {
 					r.Error = err.Error()
 				}
-				b.app.report(func(j *outage.Judge, now time.Time) {
-					r.Done = now
-					j.Request(r)
-				})
+				b.done(r)
 			})
 		}
 	}

@@ -118,7 +118,7 @@ func (r *run) measure(ctx context.Context) error {
 	var balancers []*balancer
 	for i, a := range r.apps {
 		operators = append(operators, &operator{run: r, app: a, index: i, rand: r.random(i)})
-		balancers = append(balancers, &balancer{app: a, delay: r.BalancerDelay, rate: requestRate(i, r.RequestRate)})
+		balancers = append(balancers, &balancer{app: a, delay: r.BalancerDelay, rate: requestRate(i, r.RequestRate), done: a.judgeRequest})
 	}
 	first, preparing := errgroup.WithContext(ctx)
 	first.SetLimit(parallelFirstReleases)

@@ -9,10 +9,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -47,6 +49,25 @@ type Release struct {
 	Version   int
 	StartTime time.Duration
 	Defect    Defect
+
+	Unobserved bool // it does not connect to ObserverAddr
+}
+
+// Script returns a shell script that runs this program as the release.
+func (r Release) Script() (string, error) {
+	self, err := os.Executable()
+	if err != nil {
+		return "", err
+	}
+	argument, err := json.Marshal(r)
+	return fmt.Sprintf("#!/bin/sh\nGOMAXPROCS=1 exec '%s' %s '%s'\n", strings.ReplaceAll(self, "'", `'\''`), Command, argument), err
+}
+
+func (r Release) connect() (io.ReadWriter, error) {
+	if r.Unobserved {
+		return os.OpenFile(os.DevNull, os.O_RDWR, 0)
+	}
+	return net.Dial("tcp", ObserverAddr)
 }
 
 // Run serves the JSON-encoded Release on $PORT until ctx ends. The process must exit when it returns.
@@ -55,7 +76,7 @@ func Run(ctx context.Context, encoded string) error {
 	if err := json.Unmarshal([]byte(encoded), &r); err != nil {
 		return fmt.Errorf("decode the release: %w", err)
 	}
-	observer, err := net.Dial("tcp", ObserverAddr)
+	observer, err := r.connect()
 	if err != nil {
 		return err
 	}
@@ -73,7 +94,7 @@ func Run(ctx context.Context, encoded string) error {
 	return r.serve(ctx, observer)
 }
 
-func (r Release) serve(ctx context.Context, observer net.Conn) error {
+func (r Release) serve(ctx context.Context, observer io.ReadWriter) error {
 	listener, err := net.Listen("tcp", ":"+os.Getenv("PORT"))
 	if err != nil {
 		return err
