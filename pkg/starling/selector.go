@@ -2,6 +2,7 @@ package starling
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 	"unicode"
@@ -244,6 +245,20 @@ func (s Selector) Matches(n *Node) bool {
 	}
 	return true
 }
+
+// RequiredValues yields the key and the values of each term with == or in. The values must not be modified.
+func (s Selector) RequiredValues() iter.Seq2[string, []string] {
+	return func(yield func(string, []string) bool) {
+		for _, t := range s.terms {
+			if !t.negate && !yield(t.key, t.values) {
+				return
+			}
+		}
+	}
+}
+
+// SelectorValue returns what a selector's key stands for on a node.
+func SelectorValue(n *Node, key string) string { return n.value(key) }
 
 func (t *term) matches(n *Node) bool { return slices.Contains(t.values, n.value(t.key)) != t.negate }
 
