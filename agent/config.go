@@ -20,7 +20,7 @@ import (
 type Leader interface {
 	// Goals returns the goals in force once they are newer than index, or after wait.
 	Goals(ctx context.Context, index uint64, wait time.Duration) (rpc.Goals, error)
-	// ReportMachine delivers reports, rpc.MaxReports at most.
+	// ReportMachine delivers reports.
 	ReportMachine(ctx context.Context, reports []starling.MachineReport) error
 }
 

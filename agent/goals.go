@@ -45,7 +45,7 @@ func (a *Agent) pollGoals(ctx context.Context) {
 		early := goals.Index == index && time.Since(asked) < goalsBackoffMin
 		index = goals.Index
 		listed := func(names []string) bool { return slices.Contains(names, a.conf.Node.Name) }
-		learned := goalsLearned{a: a, goals: goals.Goals, idle: slices.Concat(goals.Draining, goals.Cordoned),
+		learned := goalsLearned{a: a, goals: goals.Goals, log: goals.Log, idle: slices.Concat(goals.Draining, goals.Cordoned),
 			standing: appstate.Standing{Drained: listed(goals.Draining), Evicted: listed(goals.Evicted), Cordoned: listed(goals.Cordoned)}}
 		learned.changed = seen.next(learned, time.Now())
 		a.run.post(learned)
@@ -67,6 +67,7 @@ type goalsLearned struct {
 	common
 	a        *Agent
 	goals    []*starling.Goal
+	log      rpc.FeedLog // completes them
 	standing appstate.Standing
 
 	idle []string // machines that fetch no new releases
@@ -104,12 +105,12 @@ func (e goalsLearned) apply() {
 			e.a.log.Error("ignoring a goal with an invalid name")
 			continue
 		}
-		e.a.offer(appstate.Offered{Goal: g, Standing: e.standing})
+		e.a.offer(appstate.Offered{Goal: g, Standing: e.standing}, e.log)
 	}
 }
 
 // offer passes a goal to its app, which it creates if the goal concerns this machine.
-func (a *Agent) offer(e appstate.Offered) {
+func (a *Agent) offer(e appstate.Offered, log rpc.FeedLog) {
 	name := e.Goal.App
 	p := a.apps[name]
 	if hasGoal := p != nil && p.state.Record().Goal != nil; !hasGoal && !e.Goal.Lineage.Wiped.IsZero() {
@@ -118,7 +119,13 @@ func (a *Agent) offer(e appstate.Offered) {
 			a.log.Warn("cannot tell the age of a deleted app's data; keeping it", "app", name, "error", err)
 		}
 	}
-	if p != nil || e.Concerns(a.node()) {
-		a.app(name).step(e)
+	if p == nil && !e.Concerns(a.node()) {
+		return
 	}
+	var err error
+	if e.Goal, err = log.Complete(e.Goal); err != nil {
+		a.log.Error("ignoring a goal that cannot be read", "app", name, "error", err)
+		return
+	}
+	a.app(name).step(e)
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/internal/retry"
-	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -134,7 +133,7 @@ func (r *reporter) take(refreshed time.Time) (out []starling.MachineReport, ever
 	defer r.mu.Unlock()
 	everything = time.Since(refreshed) >= reportRefresh
 	for _, name := range slices.Sorted(maps.Keys(r.apps)) {
-		if e := r.apps[name]; (everything || e.fresh) && len(out) < rpc.MaxReports {
+		if e := r.apps[name]; everything || e.fresh {
 			out = append(out, e.latest)
 			e.fresh, e.urgent = false, false
 		}

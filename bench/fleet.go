@@ -167,6 +167,7 @@ type fleet struct {
 
 	verifying sync.Mutex
 	verified  map[starling.Digest]*rpc.Feed // by signature
+	newest    rpc.FeedLog                   // of those; a whole feed shares its goals
 
 	mu     sync.Mutex
 	cells  map[string]*fleetCell
@@ -217,7 +218,7 @@ func (c *FleetConfig) Check() error {
 func (c *FleetConfig) size() world.Size {
 	size := world.Size{Regions: 1, Servers: c.Servers, Caches: 1, CellMax: c.CellMax, Enrol: true}
 	if c.Apps > 0 {
-		size.Machines = realAgents
+		size.Machines, size.ManyApps = realAgents, true
 	}
 	return size
 }
@@ -271,7 +272,7 @@ func (f *fleet) run(ctx context.Context, api *client.Client) error {
 		name string
 		do   fleetPhase
 	}{
-		{"arrival", f.arrive}, {"first releases", f.createApps}, {"steady state", f.measureCosts}, {"deployment", f.deployOnce},
+		{"first releases", f.createApps}, {"arrival", f.arrive}, {"steady state", f.measureCosts}, {"deployment", f.deployOnce},
 		{"churn", f.withInFlight("churn", f.churn)}, {"replacement", f.replace}, {"leader's death", f.withInFlight("leader_kill", f.killLeader)},
 	} {
 		if err := phase.do(ctx, api); err != nil {

@@ -18,7 +18,7 @@ import (
 
 // The shape of a fleet with many apps.
 const (
-	maxFleetApps = 16_000
+	maxFleetApps = 14_000
 	fleetPools   = 100 // values of the tag by which apps select machines
 	realAgents   = 5   // in their own zone, and so in their own cell
 	realZone     = "a" // of a world's machines
@@ -111,7 +111,7 @@ func awaitSuccess(ctx context.Context, api *client.Client, id string) error {
 		case time.Now().After(deadline):
 			return fmt.Errorf("deployment %s: %w", id, errors.Join(errUnended, err))
 		}
-		if err := retry.Sleep(ctx, outcomeEvery); err != nil {
+		if err := retry.Sleep(ctx, max(outcomeEvery, (fleetWholeWithin-time.Until(deadline))/20)); err != nil {
 			return err
 		}
 	}
@@ -125,8 +125,19 @@ func (f *fleet) deployApp(ctx context.Context, api *client.Client, i int) error 
 	return awaitSuccess(ctx, api, id)
 }
 
-// createApps gives every app a first release.
+// pioneers is how many machines, the last ones, are there for the first releases: one for each pool.
+func (f *fleet) pioneers() int {
+	if f.cfg.Apps == 0 {
+		return 0
+	}
+	return f.pools()
+}
+
+// createApps gives every app a first release. Most machines arrive later, which is much faster to play.
 func (f *fleet) createApps(ctx context.Context, api *client.Client) error {
+	if err := f.registerAll(ctx, f.cfg.Machines-f.pioneers(), f.cfg.Machines); err != nil {
+		return err
+	}
 	f.instant.Store(true)
 	defer f.instant.Store(false)
 	for first := 0; first < f.cfg.Apps; first += firstReleasesAtOnce {
@@ -152,6 +163,23 @@ func (f *fleet) createApps(ctx context.Context, api *client.Client) error {
 		}
 	}
 	return nil
+}
+
+// awaitHealthyApps waits until the leader knows that every machine runs its apps.
+func (f *fleet) awaitHealthyApps(ctx context.Context, api *client.Client) error {
+	for deadline := time.Now().Add(fleetWholeWithin); ; {
+		list, err := api.AppStatuses(ctx, "")
+		if err != nil {
+			return err
+		}
+		healthy := len(slices.DeleteFunc(list.Apps, func(a starling.AppStatus) bool { return a.Condition != starling.ConditionHealthy }))
+		if f.cfg.Tell.Tell("until all apps are healthy", float64(healthy), float64(f.cfg.Apps), "apps"); healthy == f.cfg.Apps {
+			return nil
+		}
+		if time.Now().After(deadline) || retry.Sleep(ctx, outcomeEvery+time.Duration(f.cfg.Apps)*time.Millisecond) != nil {
+			return fmt.Errorf("only %d of %d apps are healthy", healthy, f.cfg.Apps)
+		}
+	}
 }
 
 // withInFlight keeps FleetConfig.InFlight deployments running during a phase. Their client uses a server that is not killed.

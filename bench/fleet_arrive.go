@@ -52,34 +52,20 @@ func (f *fleet) arrive(ctx context.Context, api *client.Client) error {
 	if err != nil {
 		return err
 	}
-	e := &f.res.Enrol
+	e, arriving := &f.res.Enrol, f.cfg.Machines-f.pioneers()
+	enrolled := min(f.cfg.Enrol, arriving)
 	e.enrolLatency = newLatencies()
 	began := time.Now()
-	if err := f.enrolAll(ctx, f.cfg.Enrol); err != nil {
+	if err := f.enrolAll(ctx, enrolled); err != nil {
 		return err
 	}
-	e.Enrolled, e.EnrolledS, e.MS = f.cfg.Enrol, time.Since(began).Seconds(), quantileMS(e.enrolLatency)
+	e.Enrolled, e.EnrolledS, e.MS = enrolled, time.Since(began).Seconds(), quantileMS(e.enrolLatency)
 	f.res.histograms = append(f.res.histograms, latencies{"from a machine's first attempt to enrol to its place", e.enrolLatency})
 	began = time.Now()
-	g, registering := errgroup.WithContext(ctx)
-	g.SetLimit(registerInFlight)
-	var done atomic.Int64
-	for i := f.cfg.Enrol; i < f.cfg.Machines; i++ {
-		g.Go(func() error {
-			n := f.robotNode(i)
-			t, err := f.place(registering, &n)
-			if err != nil {
-				return err
-			}
-			f.start(n, t)
-			f.cfg.Tell.Tell("registering", float64(done.Add(1)), float64(f.cfg.Machines-f.cfg.Enrol), "machines")
-			return nil
-		})
-	}
-	if err := g.Wait(); err != nil {
+	if err := f.registerAll(ctx, enrolled, arriving); err != nil {
 		return err
 	}
-	e.Registered, e.RegisteredS = f.cfg.Machines-f.cfg.Enrol, time.Since(began).Seconds()
+	e.Registered, e.RegisteredS = arriving-enrolled, time.Since(began).Seconds()
 	if e.WholeS, err = f.whole(ctx, api); err != nil {
 		return err
 	}
@@ -90,6 +76,26 @@ func (f *fleet) arrive(ctx context.Context, api *client.Client) error {
 	e.RaftEntries, e.RSSMBMax = after.index-before.index, after.rssMB
 	e.CPUS, _ = after.cpuSince(&before)
 	return nil
+}
+
+// registerAll starts a range of machines through the shared connections.
+func (f *fleet) registerAll(ctx context.Context, from, to int) error {
+	g, registering := errgroup.WithContext(ctx)
+	g.SetLimit(registerInFlight)
+	var done atomic.Int64
+	for i := from; i < to; i++ {
+		g.Go(func() error {
+			n := f.robotNode(i)
+			t, err := f.place(registering, &n)
+			if err != nil {
+				return err
+			}
+			f.start(n, t)
+			f.cfg.Tell.Tell("registering", float64(done.Add(1)), float64(to-from), "machines")
+			return nil
+		})
+	}
+	return g.Wait()
 }
 
 // enrolAll has n machines start at once, as far as this computer can play them.

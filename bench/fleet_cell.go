@@ -211,6 +211,9 @@ func (c *fleetCell) enter(r *robot, t *rpc.Ticket) {
 		place.Servers = c.f.addrs
 	}
 	c.step(r, cell.Placed{Place: place, View: c.view})
+	if len(c.robots) == 1 { // the next members have joined this one, so they see it
+		c.look(time.Now())
+	}
 }
 
 func (c *fleetCell) setNode(n starling.Node) {
@@ -410,7 +413,9 @@ func (c *fleetCell) accepted(r *robot, e cell.Accepted) {
 		at := r.done[g.App]
 		if at.generation != g.Generation {
 			at = stageDone{generation: g.Generation}
-			c.reach(r, g, starling.MachineStaged, rand.N(stagesWithin))
+			if !appstate.Due(g, &r.node, false) { // otherwise this report could follow the next one
+				c.reach(r, g, starling.MachineStaged, rand.N(stagesWithin))
+			}
 		}
 		if at.state != starling.MachineHealthy && appstate.Due(g, &r.node, false) {
 			at.state = starling.MachineHealthy

@@ -17,8 +17,9 @@ import (
 )
 
 const (
-	measuredDeployments = 5 // spread over FleetConfig.Steady, because machines combine the saves of a burst
-	measuredStatuses    = 5
+	measuredDeployments = 5                // spread over FleetConfig.Steady, because machines combine the saves of a burst
+	goalsSavedWithin    = 11 * time.Second // by machines
+	measuredStatuses    = 9
 	statusEvery         = 1100 * time.Millisecond // longer than servers cache counts
 )
 
@@ -84,12 +85,15 @@ func (f *fleet) measureCosts(ctx context.Context, api *client.Client) error {
 	if f.cfg.Apps == 0 {
 		return f.rest(ctx, api)
 	}
+	if err := f.awaitHealthyApps(ctx, api); err != nil {
+		return err
+	}
 	leader, err := f.leaderProc(ctx, api)
 	if err != nil {
 		return err
 	}
 	pause := f.cfg.Steady / measuredDeployments
-	if err := retry.Sleep(ctx, pause); err != nil { // until machines have saved the first releases
+	if err := retry.Sleep(ctx, goalsSavedWithin); err != nil {
 		return err
 	}
 	procs := append(f.world.WithRole(starling.RoleMachine), leader)

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -135,9 +136,9 @@ func (w *robotWire) report(ctx context.Context, e cell.SendCell) cell.Event {
 // verify opens a feed from a server, and remembers it: each server signs one text for all its
 // relays, so that one copy serves the fleet.
 func (f *fleet) verify(base rpc.FeedLog, r rpc.FeedResponse) (*rpc.Feed, error) {
-	key, read := starling.DigestOf(r.Signed), func() (rpc.FeedLog, error) { return base.Read(r.Signed) }
+	key, read := starling.DigestOf(r.Signed), func() (rpc.FeedLog, error) { return f.newest.Read(r.Signed) }
 	if c := r.Changes; c != nil {
-		key, read = starling.DigestOf(c.Signature), func() (rpc.FeedLog, error) { return base.Apply(c) }
+		key, read = starling.DigestOf(slices.Concat(c.Signature, c.ListSignature)), func() (rpc.FeedLog, error) { return base.Apply(c) }
 	}
 	f.verifying.Lock()
 	defer f.verifying.Unlock()
@@ -150,6 +151,9 @@ func (f *fleet) verify(base rpc.FeedLog, r rpc.FeedResponse) (*rpc.Feed, error) 
 	log, err := read()
 	if err == nil {
 		f.verified[key], err = cell.VerifyFeed(log, f.region, f.creds, time.Now())
+	}
+	if err == nil {
+		f.newest = log
 	}
 	return f.verified[key], err
 }

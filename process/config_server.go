@@ -28,7 +28,7 @@ func (c *Config) readServer(s *settings) (err error) {
 	}
 	s.replicas = cmp.Or(b.Replicas, defaultReplicas)
 	to := &serverSettings{
-		bootstrapExpect: b.BootstrapExpect, enrolPerSecond: b.EnrolPerSecond, sealKeyFile: b.SealKeyFile, notifyLocal: b.NotifyLocal,
+		bootstrapExpect: b.BootstrapExpect, enrolPerSecond: b.EnrolPerSecond, sealKeyFile: b.SealKeyFile, notifyLocal: b.NotifyLocal, manyApps: b.ManyApps,
 	}
 	s.server = to
 	if to.compat, err = compatmode.Parse(os.Getenv(compatmode.Variable)); err != nil {

@@ -95,7 +95,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 		AwaitSilence: p.endpoint.AwaitSilence, Sign: p.sign, SignedBy: p.signedBy, Account: p.blobs.GetAccount, Stop: p.leaveRegion,
 		Removals: p.removals, Versions: p.memberVersions, GossipKeyID: p.gossipKeyID,
 		CA: func() starling.Digest { return pki.Fingerprint(p.Credentials().Root()) }, Renew: p.signMember, Expiries: p.knownExpiries,
-		History: cfg.history, Replicas: p.cfg.replicas, TakeoverAfter: cfg.takeoverAfter,
+		History: cfg.history, Replicas: p.cfg.replicas, TakeoverAfter: cfg.takeoverAfter, ManyApps: cfg.manyApps,
 		Probe: blobcache.Prober{Client: p.blobs, Verify: p.verifiedManifest}.Complete,
 		Drop:  p.Caches.Drop, Demote: p.Caches.Demote, VerifyAttestation: p.verifyAttestation, ResetFile: filepath.Join(p.cfg.dataDir, starling.ResetFile),
 		Credentials: p.Credentials, AuditDir: filepath.Join(p.cfg.dataDir, "audit"),

@@ -85,6 +85,7 @@ type serverSettings struct {
 	prometheus       []prometheusSettings
 	history          archive.History
 	rates            httpapi.Rates
+	manyApps         bool
 	takeoverAfter    time.Duration // 0: never
 	compat           compatmode.Mode
 	defaultTokenTTL  time.Duration // 0: none

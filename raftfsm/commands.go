@@ -21,6 +21,8 @@ var commands = map[Type]struct {
 	TypeAuditStreamDelete: {LevelAccess, on((*tx).auditStreamDelete)},
 	TypeAuditStreamSent:   {LevelAccess, on((*tx).auditStreamSent)},
 
+	TypeArtifactLimitRaise: {LevelManyApps, on((*tx).artifactLimitRaise)},
+
 	TypeAppApply:          {1, on((*tx).appApply)},
 	TypeSubmit:            {1, on((*tx).submit)},
 	TypeStart:             {1, on((*tx).start)},

@@ -10,7 +10,9 @@ import (
 func lacksDefaults(a *starling.App) bool { return !a.Deleted && a.Deploy.RecordedDefaults == 0 }
 
 // LacksDefaults reports whether some app has no recorded defaults.
-func (v View) LacksDefaults() bool { return slices.ContainsFunc(v.Apps(), lacksDefaults) }
+func (v View) LacksDefaults() bool {
+	return get[starling.App](v.reader, tableApps, byUnmarked, nil) != nil
+}
 
 // recordDefaults marks the apps that an earlier release stored. Their revisions stay, because nobody has changed them.
 func (t *tx) recordDefaults(defaults starling.Defaults) {

@@ -18,4 +18,6 @@ func (c *Carried) Into(d *starling.Deployment) {
 }
 
 // Family returns the environments of a family.
-func (v View) Family(name string) starling.Family { return starling.FamilyOf(v.Apps(), name) }
+func (v View) Family(name string) starling.Family {
+	return starling.FamilyOf(records(scan[starling.App](v.reader, tableApps, byFamily, strKey(name))), name)
+}

@@ -103,6 +103,8 @@ var emptyPayloads = map[Type]any{
 	TypeAppLeave:          AppLeave{},
 	TypeHistoryImport:     HistoryImport{},
 	TypeAppArrive:         AppArrive{},
+
+	TypeArtifactLimitRaise: ArtifactLimitRaise{},
 }
 
 // specialValues lists, by field name, the strings whose content can affect the level.

@@ -58,6 +58,8 @@ const (
 	byStart    = "start"    // lanes whose next deployment has its artifact
 	byCell     = "cell"     // machines of a cell, by slot
 	byStanding = "standing" // machines that are draining or revoked
+	byFamily   = "family"   // apps that are environments
+	byUnmarked = "unmarked" // apps without recorded defaults
 	byZone     = "zone"     // cells of a zone, the smallest first
 )
 
@@ -103,6 +105,8 @@ type meta struct {
 	Cells     uint64 `json:"cells,omitempty"`    // that there ever were: their names are never used again
 	Machines  int    `json:"machines,omitempty"`
 	Discards  int    `json:"discards,omitempty"`
+
+	RaisedArtifactLimit bool `json:"raised_artifact_limit,omitempty"`
 
 	Store StoreFence `json:"store,omitzero"`
 }
@@ -218,7 +222,16 @@ func schema() map[string]*tableSchema {
 	table(s, tableHomes, func(r *row[home]) []byte { return strKey(r.rec.Name) }, nil)
 	table(s, tableRegions, func(r *row[Region]) []byte { return strKey(r.rec.Name) }, nil)
 	table(s, tableApps, func(r *row[starling.App]) []byte { return strKey(r.rec.Name) },
-		map[string]index[starling.App]{byMod: modKey[starling.App]})
+		map[string]index[starling.App]{
+			byMod:      modKey[starling.App],
+			byUnmarked: func(r *row[starling.App]) []byte { return optional(lacksDefaults(r.rec), key{}) },
+			byFamily: func(r *row[starling.App]) []byte {
+				if r.rec.Deleted || r.rec.Environment == nil {
+					return nil
+				}
+				return strKey(r.rec.Environment.Family)
+			},
+		})
 	table(s, tableDeployments, func(r *row[starling.Deployment]) []byte { return strKey(r.rec.ID) }, deploymentIndexes())
 	table(s, tableGoals, func(r *row[starling.Goal]) []byte { return strKey(r.rec.App) },
 		map[string]index[starling.Goal]{

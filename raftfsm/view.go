@@ -34,6 +34,9 @@ func (e Edition) SameReleases(o Edition) bool { return e.releases == o.releases 
 // SameDiscards reports whether nothing was deleted between the two.
 func (e Edition) SameDiscards(o Edition) bool { return e.discards == o.discards }
 
+// GoalsEdition returns the edition of the goals alone.
+func (v View) GoalsEdition() Edition { return Edition{goals: v.table(tableGoals)} }
+
 // AppsEdition returns the edition of the apps.
 func (v View) AppsEdition() Edition { return Edition{goals: v.table(tableApps)} }
 
@@ -41,7 +44,17 @@ func (v View) AppsEdition() Edition { return Edition{goals: v.table(tableApps)} 
 func (v View) PlacedEdition() Edition { return Edition{artifacts: v.table(tablePlaced)} }
 
 // table returns the tree of a table's records.
-func (v View) table(name string) *tree { return v.txn.trees[v.txn.db.schema[name].first] }
+func (r reader) table(name string) *tree { return r.txn.trees[r.txn.db.schema[name].first] }
+
+// allRecords returns a table's records in order, several times faster than a scan.
+func allRecords[T any](v View, table string) (out []*T) {
+	out = slices.Grow(out, v.table(table).Len())
+	v.table(table).Ascend(func(it item) bool {
+		out = append(out, it.row.(*row[T]).rec)
+		return true
+	})
+	return out
+}
 
 // Region returns the region whose state this is.
 func (v View) Region() string { return v.region }
@@ -79,7 +92,7 @@ func (v View) HomeOf(app string) string {
 
 // Apps returns all apps, by name.
 func (v View) Apps() []*starling.App {
-	return slices.DeleteFunc(records(scan[starling.App](v.reader, tableApps, byID, nil)), func(a *starling.App) bool { return a.Deleted })
+	return slices.DeleteFunc(allRecords[starling.App](v, tableApps), func(a *starling.App) bool { return a.Deleted })
 }
 
 // CountApps counts the apps of all homes, including deleted ones that are still remembered.
@@ -223,7 +236,7 @@ func (v View) Goal(app string) (*starling.Goal, bool) {
 
 // Goals returns all goals in force, by app.
 func (v View) Goals() []*starling.Goal {
-	return records(scan[starling.Goal](v.reader, tableGoals, byID, nil))
+	return allRecords[starling.Goal](v, tableGoals)
 }
 
 // Artifact returns an artifact of any region.
@@ -248,7 +261,7 @@ func (v View) Placed(d starling.Digest) bool {
 
 // PlacedAll returns the artifacts that this region's caches hold, by digest.
 func (v View) PlacedAll() []starling.Digest {
-	var out []starling.Digest
+	out := slices.Grow([]starling.Digest(nil), v.table(tablePlaced).Len())
 	for r := range scan[placed](v.reader, tablePlaced, byID, nil) {
 		out = append(out, r.rec.Artifact)
 	}

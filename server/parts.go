@@ -55,6 +55,7 @@ func (s *Server) wireParts() {
 		return s.Fleet.MachineNode(ctx, name)
 	}})
 	s.Deploy = deploy.New(r, deploy.Config{
+		ManyApps: cfg.ManyApps, GoalBytes: func() int { return s.Fleet.GoalBytes() },
 		Compat: cfg.Compat, Copies: s.Copies, Canary: s.Canary, Secrets: s.Secrets, Artifacts: s.Artifacts, VerifyAttestation: cfg.VerifyAttestation,
 		CurrentTags: func(ctx context.Context, app *starling.App, sha string) (buildinputs.Tags, error) {
 			return s.Jobs.CurrentTags(ctx, app, sha)
@@ -68,7 +69,7 @@ func (s *Server) wireParts() {
 	s.Fleet = fleet.New(r, fleet.Config{
 		Secrets: s.Secrets, Operator: s.Operator, Jobs: s.Jobs,
 		CA: cfg.CA, CellKey: cfg.CellKey, Enrolment: cfg.Enrolment, Expiries: cfg.Expiries, HostJoins: cfg.HostJoins, Keys: cfg.Keys,
-		Renew: cfg.Renew, Revoked: cfg.Revoked, FeedSigner: cfg.FeedSigner, Versions: cfg.Versions,
+		Renew: cfg.Renew, Revoked: cfg.Revoked, FeedSigner: cfg.FeedSigner, Versions: cfg.Versions, ManyApps: cfg.ManyApps,
 		Enrolled: s.metrics.enrolled, Renewed: s.metrics.renewed,
 	})
 	s.AppIO = appio.New(r, appio.Config{DialApp: cfg.DialApp, Machine: s.Fleet.MachineNode, Secrets: s.Secrets.Values})

@@ -89,10 +89,10 @@ func (r *Replicator) finishRefill(f refilled) {
 
 // announcePins calls Config.Pinned once every wanted artifact has been planned.
 func (r *Replicator) announcePins() {
-	if r.pinsAnnounced || !r.informed || r.cfg.Pinned == nil {
+	if r.pinsAnnounced || !r.informed || r.cfg.Pinned == nil || len(r.backlog) > 0 {
 		return
 	}
-	for _, j := range r.jobs {
+	for j := range r.working {
 		if j.build == "" && !j.planned && (j.problem == "" || j.chunks != nil) { // without a manifest nothing can be pinned
 			return
 		}

@@ -98,6 +98,9 @@ type Replicator struct {
 
 	replicas int
 	jobs     map[starling.Digest]*job
+	working  map[*job]bool            // see working.go
+	backlog  []*job                   // the most urgent first
+	sorted   []*job                   // by artifact; nil after a change of jobs
 	active   map[starling.Digest]bool // chunks in flight, for whichever artifact
 	wan, lan int                      // slots in use
 	wanBytes int64                    // of chunks requested from other regions
@@ -113,6 +116,8 @@ type Replicator struct {
 	leader      string    // of the leader that was reported to
 	reportAfter time.Time // not before, after a failure
 	reporting   bool
+	composedAt  time.Time
+	unreported  bool // a job may have changed since then
 
 	reportFailures int // consecutive
 	pinsAnnounced  bool
@@ -147,6 +152,7 @@ func New(cfg Config) *Replicator {
 		buffers: blobcache.NewBuffers(patchBufferBytes, patchBufferWait),
 		follow:  progress{at: map[string]time.Time{}},
 		jobs:    map[starling.Digest]*job{},
+		working: map[*job]bool{},
 		active:  map[starling.Digest]bool{},
 		wants:   make(chan rpc.Wants),
 		planned: make(chan plan, plansInFlight), // results never block
@@ -222,20 +228,26 @@ func (r *Replicator) loop(ctx context.Context, g *errgroup.Group) {
 			return
 		case w := <-r.wants:
 			r.want(w)
+			r.sorted = nil
+			r.wakeAll()
 		case <-changed:
 			changed = r.cfg.Changed()
 			r.shareEgress()
-			r.replanAll()
+			r.replanForMembers()
 		case p := <-r.planned:
 			r.install(p)
+			r.wake(p.job)
 		case p := <-r.pulled:
 			r.finish(p)
+			r.wake(p.job)
 		case p := <-r.polled:
 			r.finishPoll(p)
 		case f := <-r.refilled:
 			r.finishRefill(f)
+			r.wake(f.job)
 		case result := <-tested:
 			r.setHealth(result)
+			r.wakeAll()
 		case s := <-r.sent:
 			r.delivered(s)
 		case <-tick.C:
@@ -254,6 +266,7 @@ func (r *Replicator) loop(ctx context.Context, g *errgroup.Group) {
 		if r.completed() {
 			r.report(ctx, g)
 		}
+		r.dropResting()
 	}
 }
 
@@ -273,7 +286,9 @@ func (r *Replicator) want(w rpc.Wants) {
 		}
 		j.sources, j.urgency, j.base = one.Sources, blobcache.Urgency{Priority: one.Priority, Deadline: one.Deadline}, one.Base
 		r.traceFor(j, one.Deployment)
-		r.urgency.Store(one.Artifact, j.urgency)
+		if was, known := r.Urgency(one.Artifact); !known || was != j.urgency {
+			r.urgency.Store(one.Artifact, j.urgency)
+		}
 	}
 	for _, one := range w.Drafts[:min(len(w.Drafts), rpc.MaxDrafts)] {
 		r.wantDraft(one, wanted)
@@ -315,6 +330,18 @@ func (r *Replicator) replanAll() {
 	for _, j := range r.jobs {
 		j.replan()
 	}
+	r.wakeAll()
+}
+
+// replanForMembers is replanAll, except for complete shares among the same caches. Most changes are those of workers.
+func (r *Replicator) replanForMembers() {
+	caches := blobcache.CachesOf(r.cfg.Members()).Names
+	for _, j := range r.jobs {
+		if !j.hold().Complete || !slices.Equal(j.caches, caches) {
+			j.replan()
+		}
+	}
+	r.wakeAll()
 }
 
 func (r *Replicator) unfollowAll() {
@@ -381,7 +408,7 @@ func (r *Replicator) finish(p pulled) {
 
 // got notes that a chunk is held, for all that want it.
 func (r *Replicator) got(d starling.Digest) {
-	for _, j := range r.jobs {
+	for j := range r.working {
 		j.got(d)
 	}
 }

@@ -1,6 +1,7 @@
 package replicator
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"slices"
@@ -16,16 +17,15 @@ func (r *Replicator) start(ctx context.Context, g *errgroup.Group) {
 	if ctx.Err() != nil {
 		return
 	}
-	jobs := make([]*job, 0, len(r.jobs))
-	for _, j := range r.jobs {
+	var jobs []*job
+	now := time.Now()
+	r.admit(now)
+	for j := range r.working {
 		if j.busy() {
 			jobs = append(jobs, j)
 		}
 	}
-	slices.SortFunc(jobs, func(a, b *job) int {
-		return cmp.Or(a.urgency.Compare(b.urgency), slices.Compare(a.artifact[:], b.artifact[:]))
-	})
-	now := time.Now()
+	slices.SortFunc(jobs, byUrgency)
 	for _, j := range jobs {
 		r.startPolls(ctx, g, j, now)
 		r.startRefill(ctx, g, j, now)
@@ -56,6 +56,10 @@ func (r *Replicator) start(ctx context.Context, g *errgroup.Group) {
 		r.startPulls(ctx, g, jobs[:n], false)
 		jobs = jobs[n:]
 	}
+}
+
+func byUrgency(a, b *job) int {
+	return cmp.Or(a.urgency.Compare(b.urgency), bytes.Compare(a.artifact[:], b.artifact[:]))
 }
 
 // startPulls shares the free slots among jobs of one priority, the nearest deadline first: it

@@ -15,7 +15,7 @@ func (r *Replicator) endSpans() {
 	if !r.cfg.Tracer.On() {
 		return
 	}
-	for _, j := range r.jobs {
+	for j := range r.working {
 		if j.span != nil && j.hold().Complete {
 			j.endSpan()
 		}

@@ -178,7 +178,7 @@ func (b *Brain) look(v *View) {
 		case b.rank == 0 && !o.speaking:
 			b.becomeSpeaker()
 		case b.rank > 0 && o.speaking:
-			o.speaking, o.tally, b.word.Term = false, nil, 0
+			o.speaking, o.tally, o.ledger, b.word.Term = false, nil, ledger{}, 0
 		case o.speaking:
 			b.speakWithin(stateWithin)
 		}
@@ -199,6 +199,7 @@ func (b *Brain) accept(feed *rpc.Feed) bool {
 	}
 	newReign := b.feed == nil || rpc.TermOf(feed.Reign) > rpc.TermOf(b.feed.Reign)
 	advanced := b.feed != nil && feed.Index > b.feed.Index
+	goalsBefore := len(b.goals())
 	b.feed = feed
 	b.learnServers()
 	if feed.Index > b.heard {
@@ -210,7 +211,7 @@ func (b *Brain) accept(feed *rpc.Feed) bool {
 	if feed.Index >= b.heard {
 		b.rest()
 	}
-	b.forgetApps()
+	b.forgetApps(goalsBefore)
 	if o := b.speaker; o != nil && o.speaking {
 		o.stale = true
 		if newReign && o.spoken { // who leads now knows nothing
@@ -234,7 +235,7 @@ func (b *Brain) index() uint64 {
 }
 
 func (b *Brain) cursor() rpc.FeedCursor {
-	c := rpc.FeedCursor{Index: b.index(), Cell: b.place.Cell, Version: b.place.Version}
+	c := rpc.FeedCursor{Index: b.index(), Cell: b.place.Cell, Version: b.place.Version, List: true}
 	if b.feed != nil {
 		c.Reign = b.feed.Reign
 	}

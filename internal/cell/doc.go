@@ -16,7 +16,7 @@
 //   - view.go: the election of relays and speaker.
 //   - hear.go: news through other members. upstream.go: a relay's way to the servers.
 //   - offer.go: news ahead of the gossip. fetch.go: requests for changes of goals.
-//   - own.go: what a member reports. speaker.go: how the speaker sums that up.
+//   - own.go: what a member reports. speaker.go: how the speaker sums that up. changes.go: what the leader lacks.
 //   - pull.go: the speaker asks for reports that are overdue. push.go: a server calls a silent cell.
 //   - tally.go, members.go, recount.go, leaving.go, waves.go, merge.go: counting, in a cell and at the leader.
 //   - faults.go: members that are alive but broken. turns.go: forwarding requests under max_unavailable.

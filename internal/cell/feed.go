@@ -34,9 +34,15 @@ func SignLog(log rpc.FeedLog, by Signer) rpc.FeedLog {
 	payload := log.Payload()
 	log.Digest, log.Signature, log.Chain = starling.DigestOf(payload), by.SignText(feedContext, payload), by.Chain()
 	if len(payload) >= listSignedBytes {
-		log.ListDigest = log.HashList()
-		log.ListSignature = by.SignText(feedListContext, log.ListDigest[:])
+		return SignList(log, by)
 	}
+	return log
+}
+
+// SignList adds only the list signature, for which no goal is read. Releases up to 0.5.0 cannot verify it.
+func SignList(log rpc.FeedLog, by Signer) rpc.FeedLog {
+	log.ListDigest, log.Chain = log.HashList(), by.Chain()
+	log.ListSignature = by.SignText(feedListContext, log.ListDigest[:])
 	return log
 }
 
@@ -55,12 +61,16 @@ func OpenFeed(saved []byte, region string, by Verifier, at time.Time) (*rpc.Feed
 	if err != nil {
 		return nil, fmt.Errorf("signed feed: %w", err)
 	}
-	return VerifyFeed(log, region, by, at)
+	return verify(log, log.Feed, region, by, at)
 }
 
-// VerifyFeed returns a log's feed, if a server of that region has signed it.
+// VerifyFeed returns a log's outline, if a server of that region has signed it.
 // ErrForbidden: nobody has who may. ErrCorrupt: it cannot be read.
 func VerifyFeed(log rpc.FeedLog, region string, by Verifier, at time.Time) (*rpc.Feed, error) {
+	return verify(log, log.Outline, region, by, at)
+}
+
+func verify(log rpc.FeedLog, parse func() (*rpc.Feed, error), region string, by Verifier, at time.Time) (*rpc.Feed, error) {
 	context, text, signature := feedListContext, log.ListDigest[:], log.ListSignature // Read and Apply have checked the digest
 	if signature == nil {
 		context, text, signature = feedContext, log.Payload(), log.Signature
@@ -72,7 +82,7 @@ func VerifyFeed(log rpc.FeedLog, region string, by Verifier, at time.Time) (*rpc
 	if !id.Has(starling.RoleServer) || id.Region != region {
 		return nil, fmt.Errorf("signed feed: %s is not allowed to send goals to machines in region %s: %w", id, region, starling.ErrForbidden)
 	}
-	feed, err := log.Feed()
+	feed, err := parse()
 	if err != nil {
 		return nil, fmt.Errorf("signed feed: %w: %w", starling.ErrCorrupt, err)
 	}

@@ -128,7 +128,9 @@ func (b *Brain) peerSaid(ev PeerSaid) {
 			b.heardTerm(ev.Response.Term)
 		}
 	}
-	if ev.Err == nil && b.feed != nil && b.feed.Index >= b.heard {
+	if ev.Response.Busy { // the feed is spreading in the cell, so no server is needed
+		h.fails = 0
+	} else if ev.Err == nil && b.feed != nil && b.feed.Index >= b.heard {
 		b.rest()
 		return
 	}
@@ -138,7 +140,7 @@ func (b *Brain) peerSaid(ev PeerSaid) {
 
 // Answer is what this member tells another one, or a stranger, of news. The caller adds newer, unless it is nil.
 func (b *Brain) Answer(caller string, have rpc.FeedCursor) (r rpc.CellFeedResponse, newer *rpc.Feed) {
-	r = rpc.CellFeedResponse{Speaker: b.own.speaker, Term: b.own.term}
+	r = rpc.CellFeedResponse{Speaker: b.own.speaker, Term: b.own.term, Busy: b.feed == nil && b.rank >= 0 && b.up.fails == 0}
 	if b.feed != nil && b.feed.Edition().Compare(have.Edition()) > 0 {
 		newer = b.feed
 	}

@@ -102,9 +102,9 @@ func TestMembersPassOnTheSignatureOfEarlierReleases(t *testing.T) {
 	if m.owned.Wait(); m.feed.Index != 2 || m.feed.Goals[1] != unchanged {
 		t.Fatal("the member has not applied the changes")
 	}
-	s := must(rpc.DecodeSignedFeed(must(m.answer("old", rpc.FeedCursor{})).Signed))
+	s := must(rpc.DecodeSignedFeed(must(m.answer(t.Context(), "old", rpc.FeedCursor{})).Signed))
 	must(serverKey{}.VerifyText(feedContext, s.Payload, s.Signature, s.Chain, time.Time{}))
-	if c := must(m.answer("old", rpc.FeedCursor{Index: 1, Changes: true})).Changes; c.Digest != starling.DigestOf(s.Payload) {
+	if c := must(m.answer(t.Context(), "old", rpc.FeedCursor{Index: 1, Changes: true})).Changes; c.Digest != starling.DigestOf(s.Payload) {
 		t.Error("the changes lack the payload's digest")
 	}
 }

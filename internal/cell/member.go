@@ -83,8 +83,9 @@ type Member struct {
 	log  *slog.Logger
 	wake chan struct{} // room for one
 
-	asking chan struct{} // a place for each question for secrets that is passed on
-	turns  turnForwarder
+	asking    chan struct{} // a place for each question for secrets that is passed on
+	feedSlots rpc.FeedSlots
+	turns     turnForwarder
 
 	mu      sync.Mutex
 	ctx     context.Context // Run's; nil before
@@ -110,6 +111,7 @@ func New(conf Config) *Member {
 	}
 	m := &Member{conf: conf, log: conf.Logger, wake: make(chan struct{}, 1), asking: make(chan struct{}, maxSecretAsks)}
 	m.offering, m.turns.sending = map[string]bool{}, make(chan struct{}, 1)
+	m.feedSlots = make(rpc.FeedSlots, 1)
 	if conf.Last != nil {
 		m.conf.Last = nil
 		log, err := rpc.ReadSavedFeed(conf.Last)
@@ -390,7 +392,7 @@ func (m *Member) Feed() (*rpc.Feed, <-chan struct{}) {
 
 // goalsOf returns what a feed tells of goals.
 func goalsOf(feed *rpc.Feed) rpc.Goals {
-	return rpc.Goals{Index: feed.Index, Goals: feed.Goals, Draining: feed.Draining, Evicted: feed.Evicted, Cordoned: feed.Cordoned}
+	return rpc.Goals{Index: feed.Index, Goals: feed.Goals, Draining: feed.Draining, Evicted: feed.Evicted, Cordoned: feed.Cordoned, Log: feed.Log}
 }
 
 // Goals implements agent.Leader. ErrUnavailable: nothing is known yet.

@@ -2,10 +2,10 @@ package cell
 
 import (
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 
+	"github.com/starlingdeploy/starling/internal/nodeindex"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -44,21 +44,23 @@ func (t *Tally) SetMembers(nodes []starling.Node) {
 			m = new(memberState)
 			t.members[n.Name] = m
 		}
-		if !reflect.DeepEqual(m, &now) {
-			*m = now
-			t.memberChanged(m)
+		was := *m
+		if *m = now; !sameLabels(&was.node, &n) {
+			t.match(m)
+		} else if was.slot == m.slot && was.delivery == m.delivery && was.node.Alive == n.Alive && was.node.Addr == n.Addr {
+			continue
 		}
-	}
-	for name, m := range left {
-		delete(t.members, name)
 		t.memberChanged(m)
+	}
+	for _, m := range left {
+		t.forget(m)
 	}
 	maps.DeleteFunc(t.silences, func(name string, _ silence) bool { return t.members[name] == nil || !t.members[name].node.Alive })
 	if zoneless := slices.ContainsFunc(nodes, func(n starling.Node) bool { return n.Alive && n.Zone == "" }); zoneless != t.zoneless {
 		t.zoneless = zoneless
 		t.version++
 	}
-	t.nodes = nodes
+	t.nodes, t.index = nodes, nil
 }
 
 // SetDraining takes the machines that no goal targets.
@@ -78,33 +80,59 @@ func (t *Tally) SetDraining(names []string) {
 	}
 }
 
-// memberChanged invalidates what depends on a member, which may have left. It ignores nil.
+// sameLabels reports whether every selector treats two nodes of a region alike.
+func sameLabels(a, b *starling.Node) bool {
+	return a.Name == b.Name && a.Zone == b.Zone && a.Rack == b.Rack && maps.Equal(a.Tags, b.Tags)
+}
+
+// match tests every selector against a member that is new, or has other labels.
+func (t *Tally) match(m *memberState) {
+	t.unmatch(m)
+	for _, s := range t.selections {
+		if s.selector.Matches(&m.node) {
+			s.members[m], t.matched[m] = true, append(t.matched[m], s)
+		}
+	}
+}
+
+func (t *Tally) unmatch(m *memberState) {
+	for _, s := range t.matched[m] {
+		delete(s.members, m)
+		s.changes++
+	}
+	delete(t.matched, m)
+}
+
+// memberChanged invalidates what depends on a member. It ignores nil.
 func (t *Tally) memberChanged(m *memberState) {
 	if m == nil {
 		return
 	}
-	name := m.node.Name
-	present := t.members[name] == m
-	for _, s := range t.selections {
-		if present && s.selector.Matches(&m.node) {
-			s.members[m] = true
-			s.changes++
-		} else if s.members[m] {
-			delete(s.members, m)
-			s.changes++
-		}
+	t.memberChanges++
+	for _, s := range t.matched[m] {
+		s.changes++
 	}
-	for _, a := range t.apps {
-		switch e := a.entries[name]; {
-		case e == nil:
-			continue
-		case !present:
-			a.serving -= e.serves
-			delete(a.entries, name)
-		case e.serves != 0 && e.addr != m.node.Addr:
+	for app := range t.reportedBy[m.node.Name] {
+		a := t.apps[app]
+		if e := a.entries[m.node.Name]; e.serves != 0 && e.addr != m.node.Addr {
 			a.sumServing(e, m.node.Addr)
 		}
 		a.version = 0
+	}
+}
+
+// forget removes a member that has left.
+func (t *Tally) forget(m *memberState) {
+	name := m.node.Name
+	t.memberChanges++
+	t.unmatch(m)
+	delete(t.members, name)
+	delete(t.reportedBy, name)
+	for _, a := range t.apps {
+		if e := a.entries[name]; e != nil {
+			a.serving, a.version = a.serving-e.serves, 0
+			delete(a.entries, name)
+		}
 	}
 }
 
@@ -117,10 +145,12 @@ func (t *Tally) selectionOf(text string) *selection {
 	if sel, err := starling.StoredSelector(text); err == nil { // as in aim, an invalid one matches nothing
 		s.selector = starling.AnyOf{sel}
 	}
-	for i := range t.nodes {
-		if n := &t.nodes[i]; s.selector.Matches(n) {
-			s.members[t.members[n.Name]] = true
-		}
+	if t.index == nil {
+		t.index = nodeindex.New(len(t.nodes), func(i int) *starling.Node { return &t.nodes[i] })
+	}
+	for _, i := range t.index.Select(s.selector) {
+		m := t.members[t.nodes[i].Name]
+		s.members[m], t.matched[m] = true, append(t.matched[m], s)
 	}
 	t.selections[text] = s
 	return s
@@ -138,6 +168,9 @@ func (t *Tally) dropUnusedSelections() {
 		}
 	}
 	maps.DeleteFunc(t.selections, func(_ string, s *selection) bool { return !used[s] })
+	for m, list := range t.matched {
+		t.matched[m] = slices.DeleteFunc(list, func(s *selection) bool { return !used[s] })
+	}
 }
 
 // involve finds the members that matter to an app's goal, sorted by name.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/sorteddiff"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -68,7 +69,7 @@ func Whole(before *rpc.CellReport, r rpc.CellReport) (rpc.CellReport, bool) {
 		r.Apps = slices.SortedFunc(slices.Values(r.Apps), byApp)
 		return r, true
 	}
-	if before == nil || before.Seq != r.Base || before.Cell != r.Cell || before.Relay.Name != r.Relay.Name {
+	if before == nil || !buildsOn(&r, before) || before.Cell != r.Cell || before.Relay.Name != r.Relay.Name {
 		return r, false
 	}
 	apps := before.Apps
@@ -77,15 +78,25 @@ func Whole(before *rpc.CellReport, r rpc.CellReport) (rpc.CellReport, bool) {
 			apps = slices.Delete(apps, i, i+1)
 		}
 	}
+	var added []rpc.CellApp
 	for _, a := range r.Apps {
 		if i, found := FindApp(apps, a.App); found {
 			apps[i] = a
 		} else {
-			apps = slices.Insert(apps, i, a)
+			added = append(added, a)
 		}
+	}
+	if len(added) > 0 {
+		apps = sorteddiff.Edit(apps, nil, added, func(a, b *rpc.CellApp) int { return strings.Compare(a.App, b.App) })
 	}
 	r.Apps, r.Base, r.Gone = apps[:min(len(apps), rpc.MaxCellApps)], 0, nil
 	return r, true
+}
+
+// buildsOn reports whether r has all changes since before. It has if only the answer to before was lost, because a speaker
+// repeats what was not acknowledged. Asking for all apps again would add load to a leader that already answers late.
+func buildsOn(r, before *rpc.CellReport) bool {
+	return r.Base == before.Seq || r.Base < before.Seq && before.Seq < r.Seq
 }
 
 func byApp(a, b rpc.CellApp) int { return strings.Compare(a.App, b.App) }

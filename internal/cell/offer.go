@@ -2,6 +2,7 @@ package cell
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -103,7 +104,7 @@ func (m *Member) offer(to starling.Node, have rpc.FeedCursor) {
 }
 
 // answer handles a feed request, which may be an offer.
-func (m *Member) answer(caller string, have rpc.FeedCursor) (_ rpc.CellFeedResponse, err error) {
+func (m *Member) answer(ctx context.Context, caller string, have rpc.FeedCursor) (_ rpc.CellFeedResponse, err error) {
 	m.mu.Lock()
 	r, newer := m.brain.Answer(caller, have)
 	ahead := have.Index > m.brain.index()
@@ -111,8 +112,13 @@ func (m *Member) answer(caller string, have rpc.FeedCursor) (_ rpc.CellFeedRespo
 	switch {
 	case ahead:
 		m.step(Offered{caller, have.Index})
+	case newer != nil && !have.CanVerify(newer.Log): // after an error, it asks a server without waiting
+		err = fmt.Errorf("only servers have goals for agents up to 0.5.0, because of many_apps: %w", starling.ErrUnavailable)
 	case newer != nil:
-		if r.Changes = newer.Log.Since(have); r.Changes == nil {
+		if r.Changes = newer.Log.Since(have); r.Changes != nil {
+			break
+		}
+		if r.Busy = !m.feedSlots.Take(ctx, newer.Log.Size()); !r.Busy {
 			r.Signed, err = newer.Log.Encode()
 		}
 	}

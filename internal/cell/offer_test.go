@@ -54,7 +54,7 @@ func TestOffersReachALargeCellWithTwoCallsEach(t *testing.T) {
 			return m.brain.rank < 0
 		})]
 		for by, want := range map[string]int{"stranger": 0, w.speaker("c1").conf.Node.Name: 1} {
-			if n := asksOf(func() { must(plain.answer(by, rpc.FeedCursor{Index: 1 << 60})) }); n != want {
+			if n := asksOf(func() { must(plain.answer(t.Context(), by, rpc.FeedCursor{Index: 1 << 60})) }); n != want {
 				t.Errorf("a wrong offer of %s costs %d questions, want %d", by, n, want)
 			}
 		}

@@ -27,6 +27,7 @@ type reporting struct {
 	fails   int
 
 	failingSince time.Time // zero after a post was taken
+	prunedAt     time.Time // see forgetApps
 	sentAt       time.Time // of the last post
 	progressAt   time.Time // a report of progress alone is not posted earlier
 }
@@ -79,9 +80,14 @@ func sameReport(a, b *starling.MachineReport) bool {
 		a.ProxyErrors == b.ProxyErrors && a.ProxyErrorText == b.ProxyErrorText && a.Leaving == b.Leaving && a.User == b.User && a.RankLimits == b.RankLimits && slices.Equal(a.Kept, b.Kept) && slices.Equal(a.Distrusted, b.Distrusted)
 }
 
-// forgetApps drops reports on apps that have no goal any more.
-func (b *Brain) forgetApps() {
-	maps.DeleteFunc(b.own.apps, func(app string, r *ownReport) bool { return !r.findGoal(b.feed.Goals, app) })
+// forgetApps drops reports on apps that have no goal any more. Unless there are fewer goals than before, it does so once in pollEvery.
+func (b *Brain) forgetApps(before int) {
+	goals := b.feed.Goals
+	if len(goals) >= before && b.now.Sub(b.own.prunedAt) < pollEvery {
+		return
+	}
+	b.own.prunedAt = b.now
+	maps.DeleteFunc(b.own.apps, func(app string, r *ownReport) bool { return !r.findGoal(goals, app) })
 }
 
 // findGoal reports whether the app has a goal. It rarely has to search.

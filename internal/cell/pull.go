@@ -22,6 +22,7 @@ const (
 	pullLate       = 100 * time.Millisecond
 	maxLatePulls   = 4
 	maxAppsPerPull = 128
+	maxOverdue     = 4096 // reports from which a round chooses; a new speaker may await all of them
 )
 
 // PullReports is the effect that asks a member for its reports on some apps.
@@ -62,6 +63,9 @@ type overdueReport struct {
 // overdue returns the overdue reports, oldest first, and whether any report is awaited at all.
 func (t *Tally) overdue(goals []*starling.Goal, now time.Time) (out []overdueReport, awaited bool) {
 	for _, g := range goals {
+		if len(out) >= maxOverdue {
+			break
+		}
 		a := t.apps[g.App]
 		if a == nil || g.Deleted || g.Artifact.IsZero() {
 			continue
@@ -90,7 +94,7 @@ func (b *Brain) pull() {
 		return
 	}
 	o := b.speaker
-	overdue, awaited := o.tally.overdue(b.goals(), b.now)
+	overdue, awaited := o.tally.overdue(o.ledger.counted, b.now)
 	if !awaited {
 		o.pullAt = time.Time{}
 		return

@@ -79,7 +79,7 @@ func (m *Member) serveFeed(r *http.Request, caller starling.Identity) (any, erro
 	if err != nil {
 		return nil, err
 	}
-	return m.answer(caller.Name, have)
+	return m.answer(r.Context(), caller.Name, have)
 }
 
 func (m *Member) serveReports(r *http.Request, caller starling.Identity) (any, error) {

@@ -32,9 +32,9 @@ type speakerState struct {
 	recalled    time.Duration
 
 	spoken   bool
-	base     uint64            // the last report that was taken; 0: none was
-	told     map[string]uint64 // stamp of each app in the report that was taken
-	telling  map[string]uint64 // of the apps in the report under way
+	base     uint64 // the last report that was taken; 0: none was
+	ledger   ledger
+	prunedAt time.Time // when the tally last forgot apps without a goal
 	posting  bool
 	postedAt time.Time
 	at       time.Time // of the next report
@@ -53,7 +53,7 @@ func (b *Brain) becomeSpeaker() {
 	o.tally = NewTally(b.node.Region)
 	o.countedView, o.suspected = nil, map[string]time.Time{}
 	o.posting = false // a report under way has the stamps of another tally: ignore its answer
-	o.spoken, o.base, o.told, o.fails = false, 0, nil, 0
+	o.spoken, o.base, o.ledger, o.fails = false, 0, newLedger(), 0
 	o.at = b.now.Add(tellAfter)
 	o.recalled, o.recallAt = recallAfter, b.now.Add(recallAfter)
 	b.newTerm()
@@ -128,6 +128,7 @@ func (b *Brain) Take(now time.Time, caller string, seq uint64, reports []starlin
 		if err != nil {
 			return res, err
 		}
+		o.ledger.active[r.App] = true
 		switch change {
 		case State:
 			b.speakWithin(b.bySize(stateWithin))
@@ -159,7 +160,10 @@ func (b *Brain) recount() {
 	}
 	if b.feed != nil {
 		o.tally.SetDraining(slices.Concat(b.feed.Draining, b.feed.Cordoned))
-		o.tally.KeepApps(b.feed.Goals, b.now.Add(-pollEvery))
+		if o.ledger.setGoals(b.feed.Goals); o.tally.Apps() > len(b.feed.Goals) || b.now.Sub(o.prunedAt) >= pollEvery {
+			o.prunedAt = b.now
+			o.tally.KeepApps(b.feed.Goals, b.now.Add(-pollEvery))
+		}
 	}
 	b.speakWithin(stateWithin)
 }
@@ -228,9 +232,6 @@ func (b *Brain) speak() {
 		return
 	}
 	b.recount()
-	if o.base == 0 {
-		o.told = map[string]uint64{}
-	}
 	maps.DeleteFunc(o.suspected, func(_ string, at time.Time) bool { return b.now.Sub(at) >= rpc.SuspectGrace })
 	b.seq = nextSeq(b.seq, b.now)
 	r := rpc.CellReport{
@@ -238,44 +239,15 @@ func (b *Brain) speak() {
 		Seq: b.seq, Base: o.base, Suspected: o.slotsOf(maps.Keys(o.suspected)), Left: o.slotsOf(slices.Values(b.view.left)),
 		Versions: o.versions, Faults: b.brokenSlots(),
 	}
-	unheard := b.addChanges(&r)
+	unheard := o.ledger.addChanges(&r, o.tally, b.now)
 	o.posting, o.spoken, o.postedAt = true, true, b.now
 	o.at = b.now.Add(rpc.CellRefreshEvery)
-	if len(r.Apps) == rpc.MaxReports { // more may be waiting
+	if len(r.Apps) == o.ledger.pageSize() { // more may be waiting
 		o.at = b.now
 	}
 	o.pullAt = later(o.pullAt, b.now)
 	b.recall(unheard)
 	b.do(SendCell{b.server(b.rank, o.shift), r})
-}
-
-// addChanges adds the apps whose counts differ from those that the leader has, rpc.MaxReports at most, and those that
-// are gone. It returns how many reports of members are missing.
-func (b *Brain) addChanges(r *rpc.CellReport) (unheard int) {
-	o := b.speaker
-	o.telling = map[string]uint64{}
-	counted, stillTold := make([]string, 0, len(b.feed.Goals)), 0
-	for _, g := range b.feed.Goals {
-		if g == nil || g.Deleted && !o.tally.stillRuns(g.App) || len(counted) >= rpc.MaxCellApps {
-			continue
-		}
-		a, stamp := o.tally.Count(g, b.now)
-		told, known := o.told[g.App]
-		unheard, counted, stillTold = unheard+a.Unheard, append(counted, g.App), stillTold+oneIf(known)
-		if stamp != told && len(r.Apps) < rpc.MaxReports {
-			a.Counts.Absent = 0 // the leader's to say: it has the roster
-			r.Apps = append(r.Apps, a)
-			o.telling[a.App] = stamp
-		}
-	}
-	if stillTold < len(o.told) {
-		gone := maps.Clone(o.told)
-		for _, app := range counted {
-			delete(gone, app)
-		}
-		r.Gone = slices.Sorted(maps.Keys(gone))
-	}
-	return unheard
 }
 
 // recall begins a new term, in which every member sends a full report, when some have been
@@ -304,19 +276,17 @@ func (b *Brain) cellTaken(ev CellTaken) {
 		b.moved(backoffMin)
 		fallthrough
 	case ev.Err != nil:
+		o.ledger.unanswered(&ev.Sent.Report)
 		o.fails++
 		o.shift++
 		o.at = b.now.Add(b.backoff(o.fails, rpc.CellRefreshEvery))
 		return
 	case ev.Response.Whole:
-		o.base, o.told = 0, nil
+		o.base = 0
 		o.at = b.now.Add(stateWithin)
 	default:
 		o.base = b.seq
-		maps.Copy(o.told, o.telling)
-		for _, app := range ev.Sent.Report.Gone {
-			delete(o.told, app)
-		}
+		o.ledger.taken(&ev.Sent.Report)
 	}
 	o.fails = 0
 	if len(ev.Response.Seeds) > 0 {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/nodeindex"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/traffic"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -24,9 +25,13 @@ type Tally struct {
 	barred     map[string]bool // machines that no goal targets
 	members    map[string]*memberState
 	selections map[string]*selection // by selector
-	zoneless   bool                  // some live member has no zone
+	matched    map[*memberState][]*selection
+	zoneless   bool // some live member has no zone
 	// version counts changes that concern all apps, stamp those of anything that is counted.
 	version, stamp uint64
+	memberChanges  uint64
+	reportedBy     map[string]map[string]bool // the apps on which each member has reported
+	index          *nodeindex.Index           // of nodes; nil until it is needed
 	apps           map[string]*appTally
 	silences       map[string]silence // by live member
 }
@@ -102,7 +107,8 @@ const (
 func NewTally(region string) *Tally {
 	return &Tally{
 		region: region, apps: map[string]*appTally{}, silences: map[string]silence{},
-		members: map[string]*memberState{}, selections: map[string]*selection{},
+		members: map[string]*memberState{}, selections: map[string]*selection{}, reportedBy: map[string]map[string]bool{},
+		matched: map[*memberState][]*selection{},
 	}
 }
 
@@ -115,7 +121,14 @@ func (t *Tally) KeepApps(goals []*starling.Goal, since time.Time) {
 	for _, g := range goals {
 		have[g.App] = true
 	}
-	maps.DeleteFunc(t.apps, func(app string, a *appTally) bool { return !have[app] && !a.putAt.After(since) })
+	for app, a := range t.apps {
+		if !have[app] && !a.putAt.After(since) {
+			for node := range a.entries {
+				delete(t.reportedBy[node], app)
+			}
+			delete(t.apps, app)
+		}
+	}
 	t.dropUnusedSelections()
 }
 
@@ -170,7 +183,10 @@ func (t *Tally) record(r starling.MachineReport, seq uint64, at time.Time) (Chan
 	if old.Generation != r.Generation || old.State != r.State || old.ChunksDone != r.ChunksDone {
 		e.progressAt = at
 	}
-	e.report, e.seq, e.at = r, seq, at
+	if t.reportedBy[r.Node] == nil {
+		t.reportedBy[r.Node] = map[string]bool{}
+	}
+	e.report, e.seq, e.at, t.reportedBy[r.Node][r.App] = r, seq, at, true
 	a.sumServing(e, t.nodes[member].Addr)
 	if change != Same {
 		a.fresh = false
@@ -326,11 +342,8 @@ func (t *Tally) Each(f func(*starling.Node)) {
 
 // Last returns a machine's last report on each app, by app, and when it came.
 func (t *Tally) Last(node string) (reports []starling.MachineReport, seen time.Time) {
-	for _, app := range slices.Sorted(maps.Keys(t.apps)) {
+	for _, app := range slices.Sorted(maps.Keys(t.reportedBy[node])) {
 		e := t.apps[app].entries[node]
-		if e == nil || e.at.IsZero() {
-			continue
-		}
 		reports = append(reports, e.report)
 		if e.at.After(seen) {
 			seen = e.at

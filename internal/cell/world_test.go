@@ -372,7 +372,7 @@ func (c caller) Feed(ctx context.Context, to starling.Node, have rpc.FeedCursor)
 	if m.forge != nil {
 		return rpc.CellFeedResponse{Signed: m.forge}, nil
 	}
-	return m.answer(c.name, have)
+	return m.answer(context.Background(), c.name, have)
 }
 
 func (c caller) Report(ctx context.Context, to starling.Node, from string, seq uint64, reports []starling.MachineReport) (rpc.CellReportsResponse, error) {

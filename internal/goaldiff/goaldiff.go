@@ -7,6 +7,9 @@ import "github.com/starlingdeploy/starling/pkg/starling"
 // Between returns the goals of next that old lacks, and the apps that have no goal any more. Both lists are sorted by app.
 // Otherwise changed may include unchanged goals, and removed may include apps that are also in changed.
 func Between(old, next []*starling.Goal) (changed []*starling.Goal, removed []string) {
+	if len(old) == len(next) && len(old) > 0 && &old[0] == &next[0] {
+		return nil, nil
+	}
 	for len(old)+len(next) > 0 {
 		switch both := len(old) > 0 && len(next) > 0; {
 		case both && old[0] == next[0]:

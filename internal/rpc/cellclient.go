@@ -23,6 +23,12 @@ type FeedCursor struct {
 	Version uint64 // of its roster of the cell; 0: none
 	Changes bool   // it accepts FeedChanges
 	Chain   string // FeedLog.ChainTag of its feed; empty: changes must include the chain
+	List    bool   // it can verify a list signature
+}
+
+// CanVerify reports whether a log has a signature that the caller knows.
+func (f FeedCursor) CanVerify(log FeedLog) bool {
+	return f.List || log.Signature != nil || log.ListSignature == nil
 }
 
 func (f FeedCursor) query(wait time.Duration) url.Values {
@@ -32,6 +38,9 @@ func (f FeedCursor) query(wait time.Duration) url.Values {
 	q.Set("version", strconv.FormatUint(f.Version, 10))
 	if f.Changes {
 		q.Set("changes", "1")
+	}
+	if f.List {
+		q.Set("list", "1")
 	}
 	if f.Chain != "" {
 		q.Set("chain", f.Chain)

@@ -169,6 +169,7 @@ type CellFeedResponse struct {
 	Signed  json.RawMessage `json:"signed,omitempty"`  // a SignedFeed; missing if the caller's is as new
 	Changes *FeedChanges    `json:"changes,omitempty"` // in place of Signed, if the cursor allows
 	Moved   bool            `json:"moved,omitempty"`   // the caller is not of this cell any more: it registers again
+	Busy    bool            `json:"busy,omitempty"`    // it has a newer feed, but no slot to send it, or is a relay that is fetching its first
 	// Speaker and Term say to whom members report. What another term was told is forgotten.
 	Speaker string `json:"speaker,omitempty"`
 	Term    uint64 `json:"term,omitempty"`

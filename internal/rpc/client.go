@@ -67,8 +67,10 @@ func (c *Client) Fail(ctx context.Context, id string, req FailRequest) error {
 func (c *Client) Wants(ctx context.Context, index uint64, wait time.Duration) (Wants, error) {
 	var out WantsResponse
 	query := blocking(index, wait)
+	query.Set(sharedCaches, "1")
 	err := c.wants.fetch(query, &out.ListUpdate, &out.Wants.Wants, func() (err error) {
 		out, err = RouteWants.WithQuery(query).Call(ctx, c, None{})
+		out.restoreCaches()
 		return err
 	})
 	return out.Wants, err
@@ -79,7 +81,7 @@ func (c *Client) ReportCache(ctx context.Context, r CacheReport) (err error) {
 	var out CacheReportResponse
 	defer func() { c.holds.set(out.Tag, r.Holds) }() // after a failure there is no tag, so the next report is whole
 	if base := c.holds.get(); base.tag != "" {
-		changes := CacheChanges{CacheReport: r, Patch: *base.diff(r.Holds, func(h CacheHold) starling.Digest { return h.Artifact })}
+		changes := CacheChanges{CacheReport: r, Patch: *base.diff(r.Holds, holdOrder)}
 		changes.Holds = nil
 		out, err = RouteCacheChanges.Call(ctx, c, changes)
 		if err == nil || errors.Is(err, starling.ErrUnavailable) {
@@ -122,7 +124,7 @@ func blocking(index uint64, wait time.Duration) url.Values {
 
 func responseLimit(route string) int {
 	switch route {
-	case RouteFeed.Pattern, RouteCellFeed, RouteWants.Pattern, RouteAppCounts.Pattern, RouteAppCountChanges.Pattern:
+	case RouteFeed.Pattern, RouteCellFeed, RouteWants.Pattern, RouteMirror.Pattern, RouteCellMembers, RouteAppCounts.Pattern, RouteAppCountChanges.Pattern:
 		return MaxListBytes
 	}
 	return MaxBodyBytes
@@ -156,7 +158,7 @@ func (c *Client) call(ctx context.Context, route, id string, query url.Values, i
 	case out == nil, res.StatusCode == http.StatusNoContent:
 		return nil
 	}
-	if err := json.Unmarshal(b, out); err != nil {
+	if err := unmarshalResponse(b, out); err != nil {
 		return fmt.Errorf("%s: %w", route, err)
 	}
 	return nil

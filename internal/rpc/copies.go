@@ -8,7 +8,7 @@ import (
 )
 
 // MaxListedArtifacts bounds the response of RouteListed.
-const MaxListedArtifacts = 1 << 17
+const MaxListedArtifacts = 1 << 19
 
 var (
 	// RouteCopies returns where a region has each of the requested artifacts, in their order.

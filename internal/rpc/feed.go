@@ -38,7 +38,7 @@ func TermOf(leader string) uint64 {
 
 // ParseFeedCursor reads what a Client writes. Numbers that cannot be read are field errors.
 func ParseFeedCursor(v url.Values) (FeedCursor, error) {
-	have := FeedCursor{Reign: v.Get("reign"), Cell: v.Get("cell"), Changes: v.Get("changes") == "1", Chain: v.Get("chain")}
+	have := FeedCursor{Reign: v.Get("reign"), Cell: v.Get("cell"), Changes: v.Get("changes") == "1", Chain: v.Get("chain"), List: v.Get("list") == "1"}
 	for _, f := range []struct {
 		name string
 		into *uint64

@@ -44,7 +44,16 @@ func DecodeSignedFeed(signed json.RawMessage) (SignedFeed, error) {
 
 // Encode returns the log's SignedFeed in JSON.
 func (l FeedLog) Encode() (json.RawMessage, error) {
-	return SignedFeed{Payload: l.Payload(), Signature: l.Signature, Chain: l.Chain, ListSignature: l.ListSignature}.Encode()
+	rest, err := SignedFeed{Signature: l.Signature, Chain: l.Chain, ListSignature: l.ListSignature}.Encode()
+	if err != nil {
+		return nil, err
+	}
+	out := bytes.NewBuffer(make([]byte, 0, len(rest)+base64.StdEncoding.EncodedLen(l.Size())))
+	out.WriteString(signedFeedStart)
+	payload := base64.NewEncoder(base64.StdEncoding, out)
+	l.eachPart(func(part []byte) { _, _ = payload.Write(part) }) // Close returns any error
+	err = payload.Close()
+	return append(out.Bytes(), rest[len(signedFeedStart):]...), err
 }
 
 // Read returns the log after a SignedFeed. The caller must verify its signature. If the payload has an unexpected layout,
@@ -100,11 +109,8 @@ const MaxSavedFeedBytes = 2 * MaxListBytes
 // ReadSavedFeed reads a SignedFeed that is followed by any number of FeedChanges. It ignores the first incomplete one and
 // all after it, which a power cut or a copy during a write may leave. The caller must verify the signature.
 func ReadSavedFeed(saved []byte) (FeedLog, error) {
-	values := json.NewDecoder(bytes.NewReader(saved))
-	var signed json.RawMessage
-	if err := values.Decode(&signed); err != nil {
-		return FeedLog{}, fmt.Errorf("%w: %w", starling.ErrCorrupt, err)
-	}
+	signed := json.RawMessage(saved[:bytes.IndexByte(saved, '}')+1]) // a decoder would make several copies
+	values := json.NewDecoder(bytes.NewReader(saved[len(signed):]))
 	var series []*FeedChanges
 	for c := new(FeedChanges); values.Decode(c) == nil; c = new(FeedChanges) {
 		series = append(series, c)

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -48,6 +49,7 @@ type loggedGoal struct {
 	goal   *starling.Goal // nil: not parsed yet
 	app    string
 	text   json.RawMessage
+	whole  atomic.Pointer[starling.Goal] // see Complete
 }
 
 func newLoggedGoal(app string, text json.RawMessage) *loggedGoal {
@@ -145,22 +147,30 @@ func (l FeedLog) With(feed Feed) (FeedLog, error) {
 
 // Payload returns the encoded Feed.
 func (l FeedLog) Payload() []byte {
+	out := make([]byte, 0, l.Size())
+	l.eachPart(func(part []byte) { out = append(out, part...) })
+	return out
+}
+
+// eachPart calls write with the consecutive parts of the payload.
+func (l FeedLog) eachPart(write func([]byte)) {
 	head, tail, _ := cutAtGoals(l.rest)
-	out := append(make([]byte, 0, l.Size()), head...)
+	write(head)
+	comma := []byte(",")
 	for i, g := range l.goals {
 		if i > 0 {
-			out = append(out, ',')
+			write(comma)
 		}
-		out = append(out, g.text...)
+		write(g.text)
 	}
-	return append(out, tail...)
+	write(tail)
 }
 
 // HashList computes ListDigest: the SHA-256 of the digests of the payload without goals, and of each goal in order.
 func (l FeedLog) HashList() starling.Digest {
 	h, rest := sha256.New(), starling.DigestOf(l.rest)
 	h.Write(rest[:])
-	var block []byte
+	block := make([]byte, 0, 128*sha256.Size)
 	for part := range slices.Chunk(l.goals, 128) {
 		block = block[:0]
 		for _, g := range part {
@@ -173,7 +183,9 @@ func (l FeedLog) HashList() starling.Digest {
 
 // Feed parses a log whose signature has been verified. An unchanged goal is the same pointer as in the previous feed,
 // so goals must not be modified.
-func (l FeedLog) Feed() (*Feed, error) {
+func (l FeedLog) Feed() (*Feed, error) { return l.parse(func(*starling.Goal) {}) }
+
+func (l FeedLog) parse(trim func(*starling.Goal)) (*Feed, error) {
 	feed := &Feed{Log: l}
 	if err := json.Unmarshal(l.rest, feed); err != nil {
 		return nil, err
@@ -184,6 +196,7 @@ func (l FeedLog) Feed() (*Feed, error) {
 			if err := json.Unmarshal(g.text, &g.goal); err != nil {
 				return nil, err
 			}
+			trim(g.goal)
 		}
 		feed.Goals = append(feed.Goals, g.goal)
 	}

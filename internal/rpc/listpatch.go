@@ -4,10 +4,10 @@ import (
 	"crypto/rand"
 	"fmt"
 	"net/url"
-	"reflect"
 	"slices"
 	"sync"
 
+	"github.com/starlingdeploy/starling/internal/sorteddiff"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -33,23 +33,17 @@ type taggedList[T any] struct {
 	items []T
 }
 
-// diff returns the patch from l to items.
-func (l taggedList[T]) diff(items []T, key func(T) starling.Digest) *ListPatch[T] {
+// diff returns the patch from l to items. It is short if both are sorted.
+func (l taggedList[T]) diff(items []T, order listOrder[T]) *ListPatch[T] {
 	if len(items) > 0 && len(items) == len(l.items) && &items[0] == &l.items[0] {
 		return &ListPatch[T]{Base: l.tag, Edits: []ListEdit[T]{{Count: len(items)}}}
 	}
-	positions := make(map[starling.Digest]int, len(l.items))
-	for i, item := range l.items {
-		positions[key(item)] = i
-	}
 	edits := []ListEdit[T]{{}}
-	for i, item := range items {
-		last := &edits[len(edits)-1]
-		at, ok := positions[key(item)]
-		delete(positions, key(item)) // apply copies no more items than the base has
-		switch {
-		case !ok || !reflect.DeepEqual(&l.items[at], &items[i]):
-			last.Add = append(last.Add, item)
+	for at, i := range sorteddiff.Pairs(l.items, items, order.compare) {
+		switch last := &edits[len(edits)-1]; {
+		case i < 0:
+		case at < 0 || !order.equal(&l.items[at], &items[i]):
+			last.Add = append(last.Add, items[i])
 		case len(last.Add) == 0 && last.From+last.Count == at:
 			last.Count++
 		default:
@@ -64,7 +58,7 @@ func (l taggedList[T]) apply(p *ListPatch[T]) ([]T, error) {
 	if l.tag == "" || p.Base != l.tag {
 		return nil, fmt.Errorf("unknown base list %.40q: %w", p.Base, starling.ErrConflict)
 	}
-	items, left := make([]T, 0, len(l.items)), len(l.items)
+	items, left := make([]T, 0, len(l.items)+len(p.Edits)), len(l.items)
 	for _, e := range p.Edits {
 		if e.From < 0 || e.Count < 0 || e.Count > left || e.From > len(l.items)-e.Count {
 			return nil, starling.Invalidf("edits", "cannot copy %d items at %d from a list of %d", e.Count, e.From, len(l.items))
@@ -145,12 +139,12 @@ func (p *peerLists[T]) set(peer string, items []T) string {
 }
 
 // send returns the update for a peer, and items unless the update has a patch.
-func (p *peerLists[T]) send(peer string, query url.Values, items []T, key func(T) starling.Digest) (ListUpdate[T], []T) {
+func (p *peerLists[T]) send(peer string, query url.Values, items []T, order listOrder[T]) (ListUpdate[T], []T) {
 	base := p.get(peer)
 	update := ListUpdate[T]{Tag: p.set(peer, items)}
 	if base.tag == "" || base.tag != query.Get("base") {
 		return update, items
 	}
-	update.Patch = base.diff(items, key)
+	update.Patch = base.diff(items, order)
 	return update, nil
 }

@@ -14,7 +14,7 @@ func TestPatchRebuildsTheList(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		lists := rapid.SliceOf(rapid.IntRange(0, 12))
 		base, want := taggedList[int]{"tag", lists.Draw(t, "base")}, lists.Draw(t, "next")
-		patch := base.diff(want, func(n int) starling.Digest { return starling.Digest{byte(n / 2)} })
+		patch := base.diff(want, listOrder[int]{func(a, b *int) int { return *a/2 - *b/2 }, func(a, b *int) bool { return *a == *b }})
 		if got, err := base.apply(overTheWire(t, patch)); err != nil || !slices.Equal(got, want) {
 			t.Fatalf("got %v, %v, want %v", got, err, want)
 		}

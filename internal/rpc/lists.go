@@ -10,6 +10,7 @@ import (
 type WantsResponse struct {
 	Wants
 	ListUpdate[Want]
+	Caches map[string][]starling.Node `json:"caches,omitempty"` // of the sources that name none, by region
 }
 
 // MirrorResponse is a MirrorBatch on the wire. The update is that of Placed.
@@ -40,14 +41,17 @@ type Lists struct {
 // Wants returns the response to a cache's request with that query.
 func (l *Lists) Wants(cache string, query url.Values, wants Wants) WantsResponse {
 	r := WantsResponse{Wants: wants}
-	r.ListUpdate, r.Wants.Wants = l.wants.send(cache, query, wants.Wants, func(w Want) starling.Digest { return w.Artifact })
+	r.ListUpdate, r.Wants.Wants = l.wants.send(cache, query, wants.Wants, wantOrder)
+	if query.Has(sharedCaches) {
+		r.shareCaches()
+	}
 	return r
 }
 
 // Mirror returns the response to a region's request with that query.
 func (l *Lists) Mirror(region string, query url.Values, batch MirrorBatch) MirrorResponse {
 	r := MirrorResponse{MirrorBatch: batch}
-	r.ListUpdate, r.Placed = l.placed.send(region, query, batch.Placed, func(d starling.Digest) starling.Digest { return d })
+	r.ListUpdate, r.Placed = l.placed.send(region, query, batch.Placed, digestOrder)
 	return r
 }
 

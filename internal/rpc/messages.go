@@ -206,6 +206,9 @@ type Goals struct {
 	Draining []string `json:"draining,omitempty"`
 	Evicted  []string `json:"evicted,omitempty"`  // as in Feed
 	Cordoned []string `json:"cordoned,omitempty"` // as in Feed
+
+	// Log must complete a goal before it is run. See FeedLog.Outline.
+	Log FeedLog `json:"-"`
 }
 
 // Source is a region from which an artifact can be had.

@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -96,15 +95,15 @@ func DecompressRequest(r *http.Request) error {
 // WriteJSON answers a request that has passed DecompressRequest. A caller that uses Compression gets a compressed body
 // and no optional headers. An error is returned before anything is written.
 func WriteJSON(w http.ResponseWriter, r *http.Request, v any) error {
-	body, err := json.Marshal(v)
+	parts, err := marshalParts(v)
 	if err != nil {
 		return fmt.Errorf("answer: %w", err)
 	}
 	h := w.Header()
 	h.Set("Content-Type", "application/json")
 	if r.Header.Get(headerAccept) == contentCoding {
-		if compressible(int64(len(body))) {
-			if body, err = compress(body); err != nil {
+		if len(parts) == 1 && compressible(int64(len(parts[0]))) {
+			if parts[0], err = compress(parts[0]); err != nil {
 				return fmt.Errorf("answer: %w", err)
 			}
 			h.Set(headerEncoding, contentCoding)
@@ -114,6 +113,8 @@ func WriteJSON(w http.ResponseWriter, r *http.Request, v any) error {
 		}
 		h["Date"], h["Content-Type"] = nil, nil
 	}
-	_, _ = w.Write(body) // fails only if the caller has gone
+	for _, part := range parts {
+		_, _ = w.Write(part) // fails only if the caller has gone
+	}
 	return nil
 }

@@ -64,7 +64,7 @@ func TestRequestsAreAsTheRoutesSay(t *testing.T) {
 		"POST /rpc/v1/jobs/lease":      func() error { _, err := c.Lease(t.Context(), rpc.LeaseRequest{}); return err },
 		"POST /rpc/v1/jobs/d-1/log":    func() error { _, err := c.JobLog(t.Context(), "d-1", rpc.LogRequest{}); return err },
 		"POST /rpc/v1/jobs/a%2Fb/fail": func() error { return c.Fail(t.Context(), "a/b", rpc.FailRequest{}) },
-		"GET /rpc/v1/wants?index=7&wait=30s": func() error {
+		"GET /rpc/v1/wants?index=7&shared_caches=1&wait=30s": func() error {
 			_, err := c.Wants(t.Context(), 7, time.Hour) // bounded by MaxWait
 			return err
 		},

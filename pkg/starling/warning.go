@@ -16,6 +16,7 @@ const (
 	WarningObjectStore        WarningKind = "object_store"        // artifacts or snapshots do not reach the object store
 	WarningVersions           WarningKind = "versions"            // agents of one region run different versions
 	WarningNameConflict       WarningKind = "name_conflict"       // an app has replaced one that another region created with its name
+	WarningLimit              WarningKind = "limit"               // the cluster has too many apps or releases
 	WarningAudit              WarningKind = "audit"               // a stream, a copy or the chain of the audit trail is held up
 )
 

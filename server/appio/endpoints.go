@@ -20,7 +20,7 @@ import (
 const (
 	endpointsPoll          = 5 * time.Second        // duration of a long poll while a region's list is unchanged
 	endpointsRetry         = 250 * time.Millisecond // delay after a failed query
-	maxCachedEndpointLists = 1024                   // cached lists per server, one for each region and app
+	maxCachedEndpointLists = 10 * rpc.MaxCellApps   // cached lists per server, one for each region and app
 	endpointsCoalesce      = 50 * time.Millisecond  // window for coalescing changes in several regions
 )
 

@@ -24,9 +24,9 @@ import (
 const (
 	minRefreshInterval = 200 * time.Millisecond // minimum time between refreshes of a queried app, or four times a refresh's duration if that is longer
 	ServeLookMax       = 5 * time.Second
-	ServeSilentFor     = time.Minute // how long a machine stays listed without a report
-	maxServedApps      = 512         // cached lists; the least recently used is evicted
-	maxCellsAtOnce     = 16          // concurrent cell queries
+	ServeSilentFor     = time.Minute     // how long a machine stays listed without a report
+	maxServedApps      = rpc.MaxCellApps // cached lists; the least recently used is evicted
+	maxCellsAtOnce     = 16              // concurrent cell queries
 )
 
 // servingCache caches the endpoints of queried apps, in the leader's memory, for one term.
@@ -126,9 +126,12 @@ func (t *Term) askServing(ctx context.Context, v raftfsm.View, app string, a *ap
 	}
 	var open []question
 	told := map[string]servingVersion{}
+	goal, deployed := v.Goal(app)
 	for name, c := range cells {
 		for _, speaker := range c.Speakers {
-			if version := (servingVersion{speaker.Serving, string(speaker.Others)}); speaker.Serving == 0 || a.told[speaker.Name] == version {
+			if speaker.Omitted && deployed && !goal.Deleted {
+				open = append(open, question{name, speaker})
+			} else if version := (servingVersion{speaker.Serving, string(speaker.Others)}); speaker.Serving == 0 || a.told[speaker.Name] == version {
 				told[speaker.Name] = version
 				a.heard[name] = a.heard[name] || speaker.Serving != 0 || speaker.Unheard == 0
 			} else {

@@ -99,6 +99,9 @@ func TestEndpointsFollowTheirMachines(t *testing.T) {
 	}
 
 	relay.say(7, slots, serves("m0", 8080), serves("m1", 8081))
+	b.CellReport(term, "m0", tickets[0].Cell, slots, rpc.CellApp{App: "other"})
+	expect("a new leader has only the first page of the cell's apps", "m0 healthy", "m1 healthy")
+	index = 0
 	report(7, slots...)
 	out := expect("two serve", "m0 healthy", "m1 healthy")
 	if e := out.List[1]; e.Address != "10.0.0.1" || e.Port != 8081 || e.Release != "d1" || e.Region != "us" || e.Zone != "a" {

@@ -38,12 +38,12 @@ type placement struct {
 }
 
 // review updates the excluded caches, and returns them with the dead ones, which other caches may still see alive.
-func (b *CacheBoard) review(wanted map[starling.Digest]bool, now time.Time) (unusable []string) {
+func (b *CacheBoard) review(wanted func(starling.Digest) bool, now time.Time) (unusable []string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.reviewedAt = now
 	maps.DeleteFunc(b.standing, func(name string, _ cacheStanding) bool { return !slices.Contains(b.live, name) })
-	maps.DeleteFunc(b.pending, func(d starling.Digest, _ *placement) bool { return !wanted[d] })
+	maps.DeleteFunc(b.pending, func(d starling.Digest, _ *placement) bool { return !wanted(d) })
 	var faulty, faultyOrLate []string
 	for _, name := range b.live {
 		s, ok := b.standing[name]
@@ -68,10 +68,7 @@ func (b *CacheBoard) review(wanted map[starling.Digest]bool, now time.Time) (unu
 	} else if len(faulty) < len(b.live) {
 		excluded = faulty
 	}
-	if !slices.Equal(excluded, b.excluded) || len(b.pending) > 0 && len(faultyOrLate) == len(b.live) {
-		b.excluded = excluded
-		b.version++
-	}
+	b.excluded = excluded
 	return slices.DeleteFunc(SortedKeys(b.known), b.working)
 }
 

@@ -47,7 +47,7 @@ func TestPlacementWithBrokenCaches(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				return b.review(map[starling.Digest]bool{artifact: true}, now)
+				return b.review(func(d starling.Digest) bool { return d == artifact }, now)
 			}
 			placedAfter := never
 			for second := range 15 {

@@ -2,11 +2,13 @@ package control
 
 import (
 	"slices"
+	"sort"
 	"sync"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/goaldiff"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/sorteddiff"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -20,8 +22,10 @@ const (
 // leader's memory, for one term.
 type CacheBoard struct {
 	mu       sync.Mutex
-	version  uint64   // grows with what is known of holdings
-	live     []string // names of live caches, sorted
+	changed  changedArtifacts           // in what holding returns
+	failing  map[cachedArtifact]bool    // holds with a problem or a failed refill
+	lists    map[string][]rpc.CacheHold // as last reported, by cache
+	live     []string                   // names of live caches, sorted
 	known    map[string]bool
 	holds    map[string]map[starling.Digest]rpc.CacheHold // by cache
 	words    map[string]cacheWord                         // by cache
@@ -32,6 +36,11 @@ type CacheBoard struct {
 	goals    goaldiff.Tracker
 
 	cacheHealth
+}
+
+type cachedArtifact struct {
+	cache    string
+	artifact starling.Digest
 }
 
 // aheadFor is how long it is remembered what a cache has fetched for a build that it says no more of: the build has
@@ -64,6 +73,8 @@ type holding struct {
 func newCacheBoard() *CacheBoard {
 	return &CacheBoard{
 		holds:    map[string]map[starling.Digest]rpc.CacheHold{},
+		failing:  map[cachedArtifact]bool{},
+		lists:    map[string][]rpc.CacheHold{},
 		words:    map[string]cacheWord{},
 		ahead:    map[string]map[string]aheadHold{},
 		aheadAt:  map[string]time.Time{},
@@ -89,22 +100,23 @@ func (b *CacheBoard) setMembers(all []starling.Node) {
 	slices.Sort(live)
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.changed.all = b.changed.all || !slices.Equal(b.live, live)
 	b.live, b.known = live, known
-	b.version++
 	for name := range b.holds {
 		if !known[name] {
+			b.setHolds(name, nil)
 			delete(b.holds, name)
+			delete(b.lists, name)
 			delete(b.words, name)
 			delete(b.ahead, name)
 		}
 	}
 }
 
-// at returns a version that is another after every change of what holding returns.
-func (b *CacheBoard) at() uint64 {
+func (b *CacheBoard) takeChanges(into *changedArtifacts) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.version
+	b.changed.moveTo(into)
 }
 
 // count returns the number of live caches, at least 1.
@@ -119,27 +131,19 @@ func (b *CacheBoard) Record(r rpc.CacheReport, at time.Time) error {
 	if len(r.Holds) > maxHoldsPerCache || len(r.Drafts) > rpc.MaxDrafts {
 		return starling.Invalidf("holds", "%d holds and %d drafts exceed the limits of %d and %d", len(r.Holds), len(r.Drafts), maxHoldsPerCache, rpc.MaxDrafts)
 	}
-	holds := make(map[starling.Digest]rpc.CacheHold, len(r.Holds))
-	for _, h := range r.Holds {
+	for i := range r.Holds {
+		h := &r.Holds[i]
 		if n := max(len(h.Caches), len(h.Substitutes)); n > maxCachesPerRegion {
 			return starling.Invalidf("holds.caches", "%d exceeds the limit of %d", n, maxCachesPerRegion)
 		}
-		h.Problem = starling.Clip(h.Problem, starling.MaxReasonBytes)
-		holds[h.Artifact] = h
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.known[r.Name] {
 		return starling.ErrNotFound
 	}
-	for artifact, h := range holds {
-		if b.arrivals != nil && h.Complete && !b.holds[r.Name][artifact].Complete {
-			b.noteArrival(artifact, false)
-		}
-	}
-	b.holds[r.Name] = holds
+	b.setHolds(r.Name, r.Holds)
 	b.words[r.Name], b.lastReport = wordOf(&r, at), at
-	b.version++
 	ahead := make(map[string]aheadHold, len(r.Drafts))
 	for id, h := range b.ahead[r.Name] {
 		if at.Sub(h.said) < aheadFor && len(ahead) < rpc.MaxDrafts {
@@ -155,6 +159,38 @@ func (b *CacheBoard) Record(r rpc.CacheReport, at time.Time) error {
 	}
 	b.forgetAhead()
 	return nil
+}
+
+// setHolds applies the differences from a cache's previous list.
+func (b *CacheBoard) setHolds(cache string, list []rpc.CacheHold) {
+	if b.holds[cache] == nil {
+		b.holds[cache] = map[starling.Digest]rpc.CacheHold{}
+	}
+	before := func(i, j int) bool { return list[i].Compare(&list[j]) < 0 }
+	if !sort.SliceIsSorted(list, before) {
+		list = slices.Clone(list)
+		sort.Slice(list, before)
+	}
+	old, holds := b.lists[cache], b.holds[cache]
+	for i, j := range sorteddiff.Pairs(old, list, (*rpc.CacheHold).Compare) {
+		if j < 0 {
+			delete(b.failing, cachedArtifact{cache, old[i].Artifact})
+			delete(holds, old[i].Artifact)
+			b.changed.add(old[i].Artifact)
+		} else if i < 0 || !old[i].Equal(&list[j]) {
+			h := list[j]
+			if b.arrivals != nil && h.Complete && !holds[h.Artifact].Complete {
+				b.noteArrival(h.Artifact, false)
+			}
+			h.Problem = starling.Clip(h.Problem, starling.MaxReasonBytes)
+			holds[h.Artifact] = h
+			if delete(b.failing, cachedArtifact{cache, h.Artifact}); h.Problem != "" || h.RefillFailed {
+				b.failing[cachedArtifact{cache, h.Artifact}] = true
+			}
+			b.changed.add(h.Artifact)
+		}
+	}
+	b.lists[cache] = append(old[:0], list...)
 }
 
 // forgetAhead drops the beginnings of what no cache fetches ahead any more.

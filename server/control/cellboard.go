@@ -30,8 +30,9 @@ type CellBoard struct {
 	draining []*starling.Machine
 	goals    goaldiff.Tracker
 	cells    map[string]*cellState
-	roster   uint64               // grows with the cells and their members
-	change   uint64               // grows with that, and with what is accepted
+	roster   uint64 // grows with the cells and their members
+	change   uint64 // grows with that, and with any change of the accepted reports that may concern all apps
+	reported appChanges
 	liveness uint64               // grows when machines appear in reports or disappear
 	pools    map[string]poolCache // by app
 	tallies  map[countKey]*regionTally
@@ -59,7 +60,8 @@ type cellState struct {
 	accepted []*cellEntry          // that count, disjoint
 	alive    starling.Slots        // of all that count
 	seen     starling.Slots        // the same when there were any last
-	change   uint64                // grows with all of this
+	change   uint64                // grows with all of this, except for changes of single apps
+	reported appChanges
 	counts   map[countKey]*cellCount
 	index    slotIndex
 }
@@ -104,7 +106,7 @@ type regionTally struct {
 
 func newCellBoard(region string, since time.Time) *CellBoard {
 	return &CellBoard{
-		region: region, since: since, cells: map[string]*cellState{}, tallies: map[countKey]*regionTally{}, traffic: map[string]*traffic.Merger{},
+		region: region, since: since, reported: appChanges{}, cells: map[string]*cellState{}, tallies: map[countKey]*regionTally{}, traffic: map[string]*traffic.Merger{},
 		pools: map[string]poolCache{}, unreachable: map[string]time.Time{}, unreported: map[string]time.Time{}, restores: map[string]restoreSeen{},
 	}
 }
@@ -153,7 +155,9 @@ func (b *CellBoard) keepApps(goals []*starling.Goal) {
 	maps.DeleteFunc(b.tallies, func(k countKey, _ *regionTally) bool { return gone(k.app) })
 	maps.DeleteFunc(b.unreported, func(app string, _ time.Time) bool { return gone(app) })
 	maps.DeleteFunc(b.restores, func(app string, _ restoreSeen) bool { return gone(app) })
+	maps.DeleteFunc(b.reported, func(app string, _ uint64) bool { return gone(app) })
 	for _, c := range b.cells {
+		maps.DeleteFunc(c.reported, func(app string, _ uint64) bool { return gone(app) })
 		maps.DeleteFunc(c.counts, func(k countKey, _ *cellCount) bool { return gone(k.app) })
 	}
 }
@@ -187,7 +191,7 @@ func (b *CellBoard) restanding(v raftfsm.View) map[string]bool {
 func (b *CellBoard) refresh(v raftfsm.View, record *starling.Cell, now time.Time, stale bool) *cellState {
 	c := b.cells[record.Name]
 	if c == nil {
-		c = &cellState{region: b.region, reports: map[string]*cellEntry{}, counts: map[countKey]*cellCount{}}
+		c = &cellState{region: b.region, reported: appChanges{}, reports: map[string]*cellEntry{}, counts: map[countKey]*cellCount{}}
 		c.vacated, c.lostAt, c.unseenAt = map[int]uint64{}, map[int]time.Time{}, map[int]time.Time{}
 		b.cells[record.Name] = c
 	} else if c.cell == record && !stale || c.cell.Version > record.Version { // who asks may have looked at the state a while ago
@@ -267,7 +271,7 @@ func (b *CellBoard) record(v raftfsm.View, r rpc.CellReport, now time.Time) (cel
 	if old != nil {
 		before = &old.CellReport
 	}
-	sameApps, unhealthy := old != nil && old.hasApps(&r), unhealthyAfter(old, &r)
+	changed, unhealthy := old.changedApps(&r), unhealthyAfter(old, &r)
 	if r, ok = cell.Whole(before, r); !ok {
 		return cellHeard{whole: true}, nil
 	}
@@ -278,8 +282,11 @@ func (b *CellBoard) record(v raftfsm.View, r rpc.CellReport, now time.Time) (cel
 	c.excludeDeparted(entry)
 	c.reports[r.Relay.Name] = entry
 	c.heardAt = now
-	out := cellHeard{news: !sameApps || !sameMembers(&old.CellReport, &entry.CellReport)}
-	b.accept(c, now, out.news)
+	otherMembers := old == nil || !sameMembers(&old.CellReport, &entry.CellReport)
+	out := cellHeard{news: otherMembers || len(changed) > 0}
+	b.reported.note(changed)
+	c.reported.note(changed)
+	b.accept(c, now, otherMembers)
 	for _, e := range c.reports {
 		apart := e.Relay.Name != r.Relay.Name && e.Gossip != "" && !r.Alive.Has(c.slotOf(e.Relay.Name))
 		if apart && len(out.seeds) < rpc.MaxTicketSeeds {
@@ -303,7 +310,7 @@ func (c *cellState) slotOf(name string) int {
 }
 
 // accept chooses the reports that count: that of the best speaker, and of others that see
-// none of the machines which those before them saw. news: what one of them says has changed.
+// none of the machines which those before them saw. news: one of them shows other members.
 func (b *CellBoard) accept(c *cellState, now time.Time, news bool) {
 	var said []cell.Said
 	for name, e := range c.reports {

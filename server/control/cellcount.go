@@ -2,7 +2,6 @@ package control
 
 import (
 	"maps"
-	"reflect"
 	"slices"
 	"time"
 
@@ -32,14 +31,14 @@ func (b *CellBoard) countForDeployment(g *starling.Goal, now time.Time) rpc.Cell
 func (b *CellBoard) count(g *starling.Goal, grace time.Duration, now time.Time) rpc.CellApp {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	t := b.tallies[countKey{g.App, grace}]
+	t, change := b.tallies[countKey{g.App, grace}], b.change+b.reported.of(g.App)
 	if t != nil && t.generation == g.Generation && t.revision == g.Revision {
-		due := t.change != b.change || !t.until.IsZero() && !now.Before(t.until)
+		due := t.change != change || !t.until.IsZero() && !now.Before(t.until)
 		if !due || len(b.cells) > 1 && now.Sub(t.countedAt) < recountLargeAfter && !b.small() && (t.through || !b.through(g)) {
 			return t.merged
 		}
 	}
-	t = &regionTally{generation: g.Generation, revision: g.Revision, change: b.change, countedAt: now, through: b.through(g)}
+	t = &regionTally{generation: g.Generation, revision: g.Revision, change: change, countedAt: now, through: b.through(g)}
 	sel, err := starling.StoredSelector(g.Deploy.Targets)
 	if err != nil { // no program ever accepted it; machines leave what runs alone
 		return rpc.CellApp{}
@@ -81,15 +80,15 @@ func (b *CellBoard) small() bool {
 
 // count returns what the cell adds to the state of a goal.
 func (c *cellState) count(g *starling.Goal, sel starling.Selector, grace time.Duration, now time.Time) *cellCount {
-	n := c.counts[countKey{g.App, grace}]
-	if n != nil && n.generation == g.Generation && n.revision == g.Revision && n.change == c.change && (n.until.IsZero() || now.Before(n.until)) {
+	n, change := c.counts[countKey{g.App, grace}], c.change+c.reported.of(g.App)
+	if n != nil && n.generation == g.Generation && n.revision == g.Revision && n.change == change && (n.until.IsZero() || now.Before(n.until)) {
 		return n
 	}
 	previous := n
 	if n != nil && n.generation != g.Generation {
 		previous = nil
 	}
-	n = &cellCount{generation: g.Generation, revision: g.Revision, change: c.change}
+	n = &cellCount{generation: g.Generation, revision: g.Revision, change: change}
 	for _, e := range c.accepted {
 		part := e.on(g)
 		if part == nil || part.Revision < g.Revision || e.outdated {
@@ -174,7 +173,7 @@ func (c *cellState) missing(n, previous *cellCount, g *starling.Goal, sel starli
 	submitted := g.Deadline.Add(-g.Deploy.Deadline.D())
 	var absent []starling.MachineName
 	var awaited starling.Counts
-	for slot, m := range c.irregular() {
+	for slot, m := range c.irregularOf(append(starling.AnyOf{sel}, former...)) {
 		switch {
 		case !m.Cordoned:
 		case c.mayRun(m, starling.AnyOf{sel}), c.mayRun(m, former) && c.alive.Has(slot):
@@ -263,16 +262,6 @@ func nameRegion(c *starling.Counts, region string) {
 // sameMembers reports whether two reports say the same about who is there.
 func sameMembers(a, b *rpc.CellReport) bool {
 	return a.Version == b.Version && slices.Equal(a.Alive, b.Alive) && slices.Equal(a.Left, b.Left)
-}
-
-// hasApps reports whether the next report, which may hold only changes, would leave the entry's apps as they are.
-func (e *cellEntry) hasApps(next *rpc.CellReport) bool {
-	for i := range next.Apps {
-		if a := &next.Apps[i]; !reflect.DeepEqual(e.app(a.App), a) {
-			return false
-		}
-	}
-	return len(next.Gone) == 0 && (next.Base != 0 || len(next.Apps) == len(e.Apps))
 }
 
 // progress tells how each cell stands with a goal, by name.

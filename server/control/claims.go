@@ -1,12 +1,13 @@
 package control
 
 import (
-	"bytes"
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/goaldiff"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -31,78 +32,96 @@ type claim struct {
 // releases claim is looked at again only for apps in which it has changed: a region may
 // have thousands, and a look is taken at every change of the state.
 type Claims struct {
-	edition raftfsm.Edition
-	apps    map[string]*appClaims
-	looks   uint64
-	active  []claim
+	edition  raftfsm.Edition
+	apps     map[string][]claim
+	goals    goaldiff.Tracker
+	releases raftfsm.ReleaseTracker
+	owners   map[starling.Digest][]string // the apps that claim an artifact, sorted
+	vague    map[string]bool              // apps with an artifact whose origin is not known yet
+	active   map[starling.Digest][]claim
+	changed  changedArtifacts
 }
 
 // appClaims is what one app's goal and releases claim.
 type appClaims struct {
-	artifact, previous    starling.Digest
-	origin, home, targets string
-	keep                  int
-	newest                *starling.Release
-	vague                 bool // to be looked at again: an origin was not known, say
-	look                  uint64
-	all                   []claim
+	vague bool
+	all   []claim
 }
 
-// Take brings the claims up to date and reports whether any has changed.
-func (c *Claims) Take(v raftfsm.View) bool {
-	changed := false
-	if e := v.Edition(); e != c.edition || c.apps == nil {
-		if !e.SameDiscards(c.edition) { // releases may be gone that were not the newest
-			for _, a := range c.apps {
-				a.vague = true
-			}
-		}
-		changed = c.takeGoals(v, c.apps != nil && e.SameReleases(c.edition))
+// Take brings the claims up to date. goals are those of v.
+func (c *Claims) Take(v raftfsm.View, goals []*starling.Goal) {
+	if c.apps == nil {
+		c.apps, c.owners, c.vague = map[string][]claim{}, map[starling.Digest][]string{}, map[string]bool{}
+	}
+	if e := v.Edition(); e != c.edition {
+		c.takeGoals(v, goals, e)
 		c.edition = e
 	}
-	active := activeClaims(v)
-	if !slices.Equal(active, c.active) {
-		c.active, changed = active, true
+	active := map[starling.Digest][]claim{}
+	for _, x := range activeClaims(v) {
+		active[x.artifact] = append(active[x.artifact], x)
 	}
-	return changed
+	for _, claims := range []map[starling.Digest][]claim{active, c.active} {
+		for artifact := range claims {
+			if !slices.Equal(active[artifact], c.active[artifact]) {
+				c.changed.add(artifact)
+			}
+		}
+	}
+	c.active = active
 }
 
-// takeGoals looks at all goals, and at the releases unless they are the same as before.
-func (c *Claims) takeGoals(v raftfsm.View, sameReleases bool) (changed bool) {
-	if c.apps == nil {
-		c.apps = map[string]*appClaims{}
+// takeGoals examines the apps whose goal or releases have changed.
+func (c *Claims) takeGoals(v raftfsm.View, goals []*starling.Goal, e raftfsm.Edition) {
+	changed, removed := c.goals.Next(goals)
+	due := slices.AppendSeq(removed, maps.Keys(c.vague))
+	if !e.SameDiscards(c.edition) { // artifacts may be gone
+		changed = goals
 	}
-	c.looks++
-	for _, g := range v.Goals() {
-		old := c.apps[g.App]
-		var newest *starling.Release
-		if sameReleases && old != nil {
-			newest = old.newest
-		} else {
-			newest, _ = v.Release(g.App)
-		}
-		if old != nil && !old.vague && old.artifact == g.Artifact && old.previous == g.Previous && old.origin == g.Origin &&
-			old.home == g.Home && old.targets == g.Deploy.Targets && old.keep == g.Deploy.Keep && old.newest == newest {
-			old.look = c.looks
-			continue
-		}
-		now := claimsOf(v, g, newest)
-		now.look = c.looks
-		changed = changed || old == nil || !slices.Equal(old.all, now.all)
-		c.apps[g.App] = now
+	for _, g := range changed {
+		due = append(due, g.App)
 	}
-	for app, a := range c.apps {
-		if a.look != c.looks {
-			delete(c.apps, app)
-			changed = true
+	if !e.SameReleases(c.edition) {
+		due = append(due, c.releases.ChangedApps(v)...)
+	}
+	slices.Sort(due)
+	for _, app := range slices.Compact(due) {
+		var now appClaims
+		if g, ok := v.Goal(app); ok {
+			now = claimsOf(v, g)
+		}
+		c.set(app, now)
+	}
+}
+
+// set replaces an app's claims.
+func (c *Claims) set(app string, now appClaims) {
+	if delete(c.vague, app); now.vague {
+		c.vague[app] = true
+	}
+	if slices.Equal(c.apps[app], now.all) {
+		return
+	}
+	for _, x := range c.apps[app] {
+		c.changed.add(x.artifact)
+		if c.owners[x.artifact] = slices.DeleteFunc(c.owners[x.artifact], func(name string) bool { return name == app }); len(c.owners[x.artifact]) == 0 {
+			delete(c.owners, x.artifact)
 		}
 	}
-	return changed
+	for _, x := range now.all {
+		c.changed.add(x.artifact)
+		if at, found := slices.BinarySearch(c.owners[x.artifact], app); !found {
+			c.owners[x.artifact] = slices.Insert(c.owners[x.artifact], at, app)
+		}
+	}
+	if c.apps[app] = now.all; len(now.all) == 0 {
+		delete(c.apps, app)
+	}
 }
 
 // claimsOf lists what a goal and the releases of its app claim.
-func claimsOf(v raftfsm.View, g *starling.Goal, newest *starling.Release) *appClaims {
-	a := &appClaims{artifact: g.Artifact, previous: g.Previous, origin: g.Origin, home: g.Home, targets: g.Deploy.Targets, keep: g.Deploy.Keep, newest: newest}
+func claimsOf(v raftfsm.View, g *starling.Goal) (a appClaims) {
+	newest, _ := v.Release(g.App)
 	self, releases := v.Region(), v.Releases(g.App)
 	keeps := keepsReleases(g, releases, self)
 	var fallback starling.Digest // what this region runs again if the goal is reverted
@@ -163,45 +182,39 @@ func originOf(v raftfsm.View, d starling.Digest) string {
 	return ""
 }
 
-// wants merges the claims: of each artifact the highest priority with its nearest deadline,
-// and what else the first of them knows; the most urgent first.
-func (c *Claims) Wants(dirs *Directories, self string) []rpc.Want {
-	needs := make(map[starling.Digest]claim, len(c.active)+4*len(c.apps))
-	add := func(x claim) {
-		n, ok := needs[x.artifact]
-		if !ok || x.priority > n.priority || x.priority == n.priority && sooner(x.deadline, n.deadline) {
+// artifacts returns all that are claimed, in any order, and some twice.
+func (c *Claims) artifacts() []starling.Digest {
+	return slices.AppendSeq(slices.Collect(maps.Keys(c.owners)), maps.Keys(c.active))
+}
+
+// want merges an artifact's claims: the highest priority with its nearest deadline, and whatever else the first of them knows.
+// It returns false if there is none.
+func (c *Claims) want(artifact starling.Digest, dirs *Directories, self string) (rpc.Want, bool) {
+	claims := slices.Clone(c.active[artifact])
+	for _, app := range c.owners[artifact] {
+		claims = append(claims, c.apps[app]...)
+	}
+	if claims = slices.DeleteFunc(claims, func(x claim) bool { return x.artifact != artifact }); len(claims) == 0 {
+		dirs.dropSources(artifact)
+		return rpc.Want{}, false
+	}
+	n := claim{artifact: artifact}
+	for i, x := range claims {
+		if i == 0 || x.priority > n.priority || x.priority == n.priority && sooner(x.deadline, n.deadline) {
 			n.priority, n.deadline = x.priority, x.deadline
 		}
-		n.artifact, n.neededBy = x.artifact, cmp.Or(x.neededBy, n.neededBy)
-		n.origin, n.build = cmp.Or(n.origin, x.origin), cmp.Or(n.build, x.build)
+		n.neededBy, n.origin, n.build = cmp.Or(x.neededBy, n.neededBy), cmp.Or(n.origin, x.origin), cmp.Or(n.build, x.build)
 		if x.fetchers != "" {
 			n.fetchers += " " + x.fetchers
 		}
-		if n.base.IsZero() && x.base != x.artifact {
+		if n.base.IsZero() && x.base != artifact {
 			n.base = x.base
 		}
-		needs[x.artifact] = n
 	}
-	for _, x := range c.active {
-		add(x)
-	}
-	for _, app := range SortedKeys(c.apps) {
-		for _, x := range c.apps[app].all {
-			add(x)
-		}
-	}
-	out := make([]rpc.Want, 0, len(needs))
-	for d, n := range needs {
-		out = append(out, rpc.Want{
-			Artifact: d, Sources: dirs.stableSources(&n, self),
-			Priority: n.priority, Deadline: n.deadline, Base: n.base, Build: n.build, Deployment: n.neededBy,
-		})
-	}
-	dirs.keepSources(needs)
-	slices.SortFunc(out, func(a, b rpc.Want) int {
-		return cmp.Or(cmp.Compare(b.Priority, a.Priority), bytes.Compare(a.Artifact[:], b.Artifact[:]))
-	})
-	return out
+	return rpc.Want{
+		Artifact: artifact, Sources: dirs.stableSources(&n, self),
+		Priority: n.priority, Deadline: n.deadline, Base: n.base, Build: n.build, Deployment: n.neededBy,
+	}, true
 }
 
 // sooner reports whether deadline a comes before b; none is the latest.

@@ -15,12 +15,20 @@ type StoredBoard struct {
 	stored  map[starling.Digest]bool
 	unknown bool
 	version uint64
+	changed changedArtifacts
 }
 
 // Set replaces the complete artifacts, and keeps the map. known is false until the store has been listed.
 func (b *StoredBoard) Set(stored map[starling.Digest]bool, known bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	for _, set := range []map[starling.Digest]bool{b.stored, stored} {
+		for artifact := range set {
+			if b.stored[artifact] != stored[artifact] {
+				b.changed.add(artifact)
+			}
+		}
+	}
 	b.stored, b.unknown = stored, !known
 	b.version++
 }
@@ -30,6 +38,12 @@ func (b *StoredBoard) Has(artifact starling.Digest) (stored, known bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.stored[artifact], !b.unknown
+}
+
+func (b *StoredBoard) takeChanges(into *changedArtifacts) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.changed.moveTo(into)
 }
 
 func (b *StoredBoard) at() uint64 {
@@ -94,18 +108,25 @@ func (b *CacheBoard) refused() map[starling.Digest]bool {
 func (b *CacheBoard) FailedRefills() (failed []starling.Digest) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, name := range b.live {
-		for artifact, h := range b.holds[name] {
-			if h.RefillFailed {
-				failed = append(failed, artifact)
-			}
+	for f := range b.failing {
+		if b.holds[f.cache][f.artifact].RefillFailed && slices.Contains(b.live, f.cache) {
+			failed = append(failed, f.artifact)
 		}
 	}
 	return failed
 }
 
+func (b *CacheBoard) anyFailing() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.failing) > 0
+}
+
 // CopyWarnings names the apps whose newest release, or the one that a rollback restores, a cache lacks and cannot get.
 func (r *LeaderState) CopyWarnings(v raftfsm.View) (out []starling.Warning) {
+	if !r.Caches.anyFailing() {
+		return nil
+	}
 	for _, a := range v.Apps() {
 		rel, ok := v.Release(a.Name)
 		if !ok {

@@ -20,11 +20,13 @@ type Directories struct {
 	version uint64 // grows when a directory, a placed list or a draft changes
 
 	sourceLists map[starling.Digest]sourceList // see stableSources
+	changed     changedArtifacts               // in their sources
 }
 
 // neighbour is another region as it last described itself.
 type neighbour struct {
 	directory rpc.Directory
+	live      []starling.Node       // caches; shared by all sources
 	placed    []starling.Digest     // sorted
 	measured  bool                  // rtt is known
 	drafts    map[string]heardDraft // by deployment
@@ -53,11 +55,13 @@ func (d *Directories) Learn(b rpc.MirrorBatch, at time.Time) {
 	n.directory.Workers, n.directory.Machines = max(0, dir.Workers), max(0, dir.Machines)
 	if !sameNodes(n.directory.Servers, dir.Servers) || !sameNodes(n.directory.Caches, dir.Caches) {
 		n.directory = dir
-		clear(d.sourceLists)
+		n.live = slices.DeleteFunc(slices.Clone(dir.Caches), func(c starling.Node) bool { return !c.Alive })
+		d.resetSources()
 		d.version++
 	}
 	for _, artifact := range n.setPlaced(b.Placed) {
 		delete(d.sourceLists, artifact)
+		d.changed.add(artifact)
 		d.version++
 	}
 	n.directory.Ailments = boundAilments(dir.Ailments, dir.Region)
@@ -77,7 +81,7 @@ func (d *Directories) Forget(region string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.regions, region)
-	clear(d.sourceLists)
+	d.resetSources()
 	d.version++
 }
 
@@ -91,7 +95,7 @@ func (d *Directories) Measured(region, leader string, rtt time.Duration) {
 		d.regions[region] = n
 	}
 	if !n.measured {
-		clear(d.sourceLists)
+		d.resetSources()
 	}
 	n.leader, n.rtt, n.measured = leader, rtt, true
 }
@@ -143,8 +147,8 @@ func (d *Directories) sourcesLocked(artifact starling.Digest, origin, self strin
 		if name == self || !holds && !slices.Contains(fetchers, name) {
 			continue
 		}
-		if live := liveCaches(n); len(live) > 0 {
-			out = append(out, rpc.Source{Region: name, Caches: live, Origin: name == origin, Fetching: !holds})
+		if len(n.live) > 0 {
+			out = append(out, rpc.Source{Region: name, Caches: n.live, Origin: name == origin, Fetching: !holds})
 		}
 	}
 	group := func(s rpc.Source) int {

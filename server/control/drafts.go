@@ -164,13 +164,3 @@ func (d *Directories) DraftsOf(v raftfsm.View) []rpc.WantDraft {
 	})
 	return out[:min(len(out), rpc.MaxDrafts)]
 }
-
-func liveCaches(n *neighbour) []starling.Node {
-	var live []starling.Node
-	for _, c := range n.directory.Caches {
-		if c.Alive {
-			live = append(live, c)
-		}
-	}
-	return live
-}

@@ -44,14 +44,16 @@ func (b *CellBoard) inventory(v raftfsm.View, g *starling.Goal, now time.Time) *
 	b.restores[g.App] = noteRestore(v, g, b.restores, now)
 	for _, name := range SortedKeys(b.cells) {
 		c := b.cells[name]
-		unseen := c.unseenSlots()
-		if len(unseen) > 0 && s.earlier == nil {
+		unseen := slices.ContainsFunc(c.irregularSlots(), c.unseen)
+		if unseen && s.earlier == nil {
 			s.earlier = append(earlierTargetsOf(v, g.App), earlierTargets{selector: starling.AnyOf{{}}, until: b.restores[g.App].at})
 		}
 		for _, e := range c.accepted {
 			inv.Groups = append(inv.Groups, c.liveGroups(e, s)...)
 		}
-		c.addAbsent(inv, unseen, s, b.since)
+		if unseen {
+			c.addAbsent(inv, s, b.since)
+		}
 	}
 	if inv.Groups = rpc.MergeRunGroups(inv.Groups); slices.ContainsFunc(inv.Groups, unidentified) {
 		inv.UnreportedSince = cmp.Or(b.unreported[g.App], now.UTC())
@@ -134,8 +136,8 @@ func (c *cellState) countLive(e *cellEntry, sel starling.AnyOf) (n int) {
 	if len(sel) == 0 {
 		return 0
 	}
-	for slot, m := range c.machines {
-		if m != nil && e.Alive.Has(slot) && c.mayRun(m, sel) {
+	for slot, m := range c.machinesAt(c.matching(sel)) {
+		if e.Alive.Has(slot) && c.mayRun(m, sel) {
 			n++
 		}
 	}
@@ -147,18 +149,24 @@ func (c *cellState) mayRun(m *starling.Machine, sel starling.AnyOf) bool {
 	return (m.Standing == starling.StandingActive || m.Cordoned) && sel.Matches(new(c.node(m)))
 }
 
-// unseenSlots lists the machines that no report covers, except ephemeral ones that have shut down.
-func (c *cellState) unseenSlots() (slots []int) {
-	for slot, m := range c.irregular() {
-		if !c.alive.Has(slot) && (!m.Ephemeral() || !c.announcedLeave(slot)) {
-			slots = append(slots, slot)
+// unseen reports whether no report covers a machine, unless it is an ephemeral one that has shut down.
+func (c *cellState) unseen(slot int) bool {
+	return !c.alive.Has(slot) && (!c.machines[slot].Ephemeral() || !c.announcedLeave(slot))
+}
+
+// selectors returns those that may match a machine which runs the app.
+func (s *inventoryScope) selectors() starling.AnyOf {
+	all := slices.Concat(s.targets, s.former)
+	for _, e := range s.earlier {
+		if !e.until.IsZero() {
+			all = append(all, e.selector...)
 		}
 	}
-	return slots
+	return all
 }
 
 // addAbsent adds the unseen machines that should run the app, or may still do so.
-func (c *cellState) addAbsent(inv *rpc.RegionInventory, unseen []int, s *inventoryScope, termStart time.Time) {
+func (c *cellState) addAbsent(inv *rpc.RegionInventory, s *inventoryScope, termStart time.Time) {
 	var running, idle starling.Slots
 	for _, e := range c.accepted {
 		if part := e.app(s.goal.App); part != nil && part.Inventory != nil {
@@ -166,7 +174,14 @@ func (c *cellState) addAbsent(inv *rpc.RegionInventory, unseen []int, s *invento
 		}
 	}
 	absent := rpc.RunGroup{RunState: rpc.RunState{Reason: starling.CensusAbsent}}
-	for _, slot := range unseen {
+	candidates := slices.Clone(running)
+	for slot := range c.irregularOf(s.selectors()) {
+		candidates.Set(slot)
+	}
+	for _, slot := range c.irregularSlots() {
+		if !candidates.Has(slot) || !c.unseen(slot) {
+			continue
+		}
 		m := c.machines[slot]
 		since := cmp.Or(c.came[slot], c.unseenAt[slot], termStart)
 		missedStop := slices.ContainsFunc(s.earlier, func(e earlierTargets) bool { // a new leader does not know when it was last seen

@@ -84,7 +84,8 @@ type LeaderState struct {
 	keeper      cellKeeper
 	Election    *Election
 	Stalls      Stalls
-	placing     placingSeen
+	placer      placer
+	open        openGoals
 	Refusals    map[string]time.Time // decisions not to repeat before a time
 
 	Stored StoredBoard
@@ -125,7 +126,7 @@ type LeaderConfig struct {
 
 // NewLeaderState returns what a leader knows at the beginning of its term: nothing.
 func NewLeaderState(conf LeaderConfig, since time.Time) *LeaderState {
-	return &LeaderState{
+	r := &LeaderState{
 		Conf: conf, Since: since,
 		Builds:      newHeartbeats(),
 		Hooks:       newHookBoard(),
@@ -140,7 +141,6 @@ func NewLeaderState(conf LeaderConfig, since time.Time) *LeaderState {
 		Curves:      newCurveBoard(),
 		Dirs:        NewDirectories(),
 		Conflicts:   newConflictBoard(),
-		WantList:    newWantList(conf.Term, since),
 		Decider:     NewDecider(),
 		keeper:      cellKeeper{most: cmp.Or(conf.CellMax, starling.MaxCellMachines), quiet: cmp.Or(conf.CellQuiet, CellQuiet)},
 		Election:    NewElection(conf.Region, conf.Term, conf.TakeoverAfter, since),
@@ -148,6 +148,8 @@ func NewLeaderState(conf LeaderConfig, since time.Time) *LeaderState {
 		announcer:   announcer{last: map[string]starling.Event{}},
 		Refusals:    map[string]time.Time{},
 	}
+	r.WantList = newWantList(conf.Term, since, r.goals)
+	return r
 }
 
 // SetMembers takes the region's present membership, sorted by name.
@@ -185,13 +187,12 @@ func (r *LeaderState) Decide(v raftfsm.View, now time.Time) []Decision {
 	r.marks.keepGoals(goals)
 	r.BuildCaches.dropDeleted(v, now)
 	r.Workers.forgetEnded(v)
-	wanted, _, _ := r.WantList.digests()
-	r.WantList.exclude(r.Caches.review(wanted, now))
+	r.WantList.exclude(r.Caches.review(r.WantList.has, now))
 	r.WantList.makeRoom(r.Caches)
 	r.WantList.Update(v, r.Dirs, &r.Stored, r.Conf.Region, min(r.Conf.Replicas, r.Caches.count()))
 	out := append(r.regional(v, now), r.Election.decisions(v)...)
 	out = append(out, r.keeper.decide(v, now)...)
-	obs := r.observe(v, watchedOf(v, goals, now), now)
+	obs := r.observe(v, watchedOf(v, r.openGoals(v, now), now), now)
 	if r.Election.Supported(v, now) != nil {
 		// What ends here now might end otherwise where the apps are taken over, and nobody
 		// would see it: the deadline waits until a majority of regions can be heard.
@@ -354,7 +355,7 @@ func (r *LeaderState) RegionReports(v raftfsm.View, reports []starling.RegionRep
 // ReportsFor lists this region's reports on the unsettled goals of a home and then, as far as there is room, on the watched ones.
 func (r *LeaderState) ReportsFor(v raftfsm.View, home string, now time.Time) []starling.RegionReport {
 	var out, watched []starling.RegionReport
-	for _, g := range r.goals(v) {
+	for _, g := range r.openGoals(v, now) {
 		if g.Home != home || len(out) == rpc.MaxReports {
 			continue
 		}

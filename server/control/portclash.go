@@ -21,8 +21,8 @@ func (r *LeaderState) portsTaken(v raftfsm.View, q *rpc.ReadinessRequest, sel st
 		sel starling.Selector
 	}
 	var rivals []rival
-	for _, g := range v.Goals() {
-		if g.App == q.App || g.Artifact.IsZero() {
+	for _, g := range r.goals(v) {
+		if g.App == q.App || g.Artifact.IsZero() || !slices.ContainsFunc(g.Deploy.FixedPorts(), func(port int) bool { return slices.Contains(q.Ports, port) }) {
 			continue
 		}
 		targets, err := starling.StoredSelector(g.Deploy.Targets)

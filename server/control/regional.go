@@ -15,56 +15,10 @@ const MaxRegions = 64
 // regional decides on what is this region's own, wherever the apps are homed: which
 // artifacts its caches hold, and where the regions' servers are.
 func (r *LeaderState) regional(v raftfsm.View, now time.Time) []Decision {
-	wanted, index, ok := r.WantList.digests()
-	if !ok || now.Before(r.Conf.Settled) {
+	if now.Before(r.Conf.Settled) {
 		return nil
 	}
-	seen := placingSeen{true, index, r.Caches.at(), v.PlacedEdition()}
-	if r.placing == seen {
-		return r.regionUpserts(v)
-	}
-	out := r.placings(v, wanted)
-	if r.placing = seen; len(out) > 0 { // they may not be committed: look again
-		r.placing = placingSeen{}
-	}
-	return append(out, r.regionUpserts(v)...)
-}
-
-// placingSeen says on what a look at placings was based that found nothing to do.
-type placingSeen struct {
-	looked        bool
-	wants, caches uint64 // versions
-	placed        raftfsm.Edition
-}
-
-// placings decides which artifacts the region's caches hold, and which no longer.
-func (r *LeaderState) placings(v raftfsm.View, wanted map[starling.Digest]bool) []Decision {
-	all := r.Placed(v)
-	placedOnes := make(map[starling.Digest]bool, len(all))
-	for _, d := range all {
-		placedOnes[d] = true
-	}
-	var out []Decision
-	for d := range wanted {
-		h := r.Caches.holding(d)
-		switch placed := placedOnes[d]; {
-		case !placed && r.Caches.covered(d, r.Conf.Replicas):
-			out = append(out, Decision{raftfsm.TypeArtifactPlaced, raftfsm.ArtifactPlaced{Artifact: d}})
-		case placed && h.empty:
-			out = append(out, Decision{raftfsm.TypeArtifactPlaced, raftfsm.ArtifactPlaced{Artifact: d, Lost: true}})
-		}
-	}
-	// What is no longer wanted may be evicted at any time: it must not be promised.
-	for _, d := range all {
-		if !wanted[d] {
-			out = append(out, Decision{raftfsm.TypeArtifactPlaced, raftfsm.ArtifactPlaced{Artifact: d, Lost: true}})
-		}
-	}
-	slices.SortFunc(out, func(a, b Decision) int {
-		x, y := a.Payload.(raftfsm.ArtifactPlaced), b.Payload.(raftfsm.ArtifactPlaced)
-		return slices.Compare(x.Artifact[:], y.Artifact[:])
-	})
-	return out
+	return append(r.placings(v), r.regionUpserts(v)...)
 }
 
 // regionUpserts commits where each region's servers are, so that every server of

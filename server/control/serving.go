@@ -14,6 +14,7 @@ type ServingSpeaker struct {
 	starling.Node
 	Serving uint64 // 0 if no machine has reported to the speaker, or the speaker omits the field
 	Unheard int    // targets that have not reported to it yet
+	Omitted bool   // its reports lack the app, which a later page may bring
 	// Others holds the machines that the cell's other speakers see alive. This speaker's reports on them are outdated.
 	Others starling.Slots
 }
@@ -26,9 +27,9 @@ func (b *CellBoard) Serving(app string) map[string]ServingCell {
 	for name, c := range b.cells {
 		s := ServingCell{Speakers: map[string]ServingSpeaker{}, Alive: c.alive}
 		for _, e := range c.accepted {
-			said := ServingSpeaker{Node: e.Relay}
+			said := ServingSpeaker{Node: e.Relay, Omitted: true}
 			if a := e.app(app); a != nil {
-				said.Serving, said.Unheard = a.Serving, a.Unheard
+				said.Serving, said.Unheard, said.Omitted = a.Serving, a.Unheard, false
 			}
 			for _, other := range c.accepted {
 				if other.Relay.Name != e.Relay.Name {

@@ -2,7 +2,6 @@ package control
 
 import (
 	"bytes"
-	"maps"
 	"slices"
 	"strings"
 
@@ -29,13 +28,23 @@ func (d *Directories) stableSources(c *claim, self string) []rpc.Source {
 	return l.sources
 }
 
-// keepSources forgets the sources of artifacts that are no longer needed.
-func (d *Directories) keepSources(needs map[starling.Digest]claim) {
+// dropSources forgets the sources of an artifact that is no longer needed.
+func (d *Directories) dropSources(artifact starling.Digest) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if len(d.sourceLists) > len(needs) {
-		maps.DeleteFunc(d.sourceLists, func(artifact starling.Digest, _ sourceList) bool { return needs[artifact].artifact.IsZero() })
-	}
+	delete(d.sourceLists, artifact)
+}
+
+// resetSources has the sources of all artifacts computed again. The caller holds d.mu.
+func (d *Directories) resetSources() {
+	clear(d.sourceLists)
+	d.changed.all = true
+}
+
+func (d *Directories) takeChanges(into *changedArtifacts) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.changed.moveTo(into)
 }
 
 func compareDigests(a, b starling.Digest) int { return bytes.Compare(a[:], b[:]) }
@@ -53,15 +62,5 @@ func (n *neighbour) setPlaced(placed []starling.Digest) (changed []starling.Dige
 	}
 	n.placed = slices.Clone(placed)
 	slices.SortFunc(n.placed, compareDigests)
-	for _, artifact := range n.placed {
-		for len(old) > 0 && compareDigests(old[0], artifact) < 0 {
-			changed, old = append(changed, old[0]), old[1:]
-		}
-		if len(old) > 0 && old[0] == artifact {
-			old = old[1:]
-		} else {
-			changed = append(changed, artifact)
-		}
-	}
-	return append(changed, old...)
+	return differingDigests(old, n.placed)
 }

@@ -30,5 +30,5 @@ func (r *LeaderState) Placed(v raftfsm.View) []starling.Digest {
 
 // goals returns v.Goals(). The result is shared and must not be modified.
 func (r *LeaderState) goals(v raftfsm.View) []*starling.Goal {
-	return r.goalCache.get(v.Edition(), v.Goals)
+	return r.goalCache.get(v.GoalsEdition(), v.Goals)
 }

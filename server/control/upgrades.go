@@ -32,11 +32,11 @@ type upgradeReport struct {
 // upgradeGoal returns the goal of the upgrade that members take part in, or nil. Members go first, so that is
 // while the deployment replicates.
 func upgradeGoal(v raftfsm.View) (_ *starling.Goal, paused bool) {
-	for _, g := range v.Goals() {
-		if !g.Deploy.Upgrade {
+	for _, d := range underWay(v) {
+		if !d.Spec.Deploy.Upgrade || d.Phase != starling.PhaseReplicating {
 			continue
 		}
-		if d, ok := v.Deployment(g.Deployment); ok && d.Phase == starling.PhaseReplicating && d.Generation == g.Generation && v.Placed(g.Artifact) {
+		if g, ok := v.Goal(d.App); ok && g.Deployment == d.ID && d.Generation == g.Generation && v.Placed(g.Artifact) {
 			return g, d.Paused
 		}
 	}

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"maps"
 	"reflect"
 	"slices"
 	"sync"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/broadcast"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/sorteddiff"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -28,62 +30,100 @@ type WantList struct {
 	wants   rpc.Wants
 	changed broadcast.Signal // notified at the next change
 
-	fsm, dirs uint64 // the state and directories it was made from
-	made      bool
-	claims    Claims
-	set       map[starling.Digest]bool // of the artifacts; never changed
-	blocked   starling.Digest          // see makeRoom; zero: none
+	fsm, dirs, stored uint64 // versions that it was made from
+	made              bool
+	claims            Claims
+	goals             func(raftfsm.View) []*starling.Goal
+	set               map[starling.Digest]rpc.Want
+	toggled           changedArtifacts // added or removed
+	blocked           starling.Digest  // see makeRoom; zero: none
 }
 
 // newWantList returns an empty list. Versions begin at the term's time, so that they
 // grow from leader to leader; readers only compare for difference.
-func newWantList(leader string, since time.Time) *WantList {
+func newWantList(leader string, since time.Time, goals func(raftfsm.View) []*starling.Goal) *WantList {
 	return &WantList{
+		goals: goals, set: map[starling.Digest]rpc.Want{},
 		wants: rpc.Wants{Index: uint64(max(since.UnixMilli(), 1)), Replicas: 1, Wants: []rpc.Want{}, Reign: leader},
 	}
 }
 
-// Update makes the list anew if the state or the directories have changed.
+// Update edits the list where the state or the directories have changed.
 func (w *WantList) Update(v raftfsm.View, dirs *Directories, stored *StoredBoard, self string, replicas int) {
-	version := dirs.At() + stored.at()
+	dirsAt, storedAt := dirs.At(), stored.at()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.made && w.fsm == v.Index() && w.dirs == version && w.wants.Replicas == replicas {
+	if w.made && w.fsm == v.Index() && w.dirs == dirsAt && w.stored == storedAt && w.wants.Replicas == replicas {
 		return
 	}
-	same := !w.claims.Take(v) && w.made && w.dirs == version
-	w.fsm, w.dirs = v.Index(), version
+	due := changedArtifacts{all: !w.made || !w.blocked.IsZero()}
+	w.claims.Take(v, w.goals(v))
+	w.claims.changed.moveTo(&due)
+	dirs.takeChanges(&due)
+	stored.takeChanges(&due)
+	w.fsm, w.dirs, w.stored = v.Index(), dirsAt, storedAt
+	unpinned := w.unpinned(v, stored, self)
+	edited := w.edit(due, func(artifact starling.Digest) (rpc.Want, bool) {
+		x, claimed := w.claims.want(artifact, dirs, self)
+		return x, claimed && !unpinned(x)
+	})
 	drafts, revoked := dirs.DraftsOf(v), []string{}
 	for _, m := range v.MachinesIn(starling.StandingRevoked) {
 		revoked = append(revoked, m.Name)
 	}
-	sameRest := w.wants.Replicas == replicas && reflect.DeepEqual(drafts, w.wants.Drafts) && slices.Equal(revoked, w.wants.Revoked)
-	if same && sameRest {
+	if w.made && !edited && w.wants.Replicas == replicas && reflect.DeepEqual(drafts, w.wants.Drafts) && slices.Equal(revoked, w.wants.Revoked) {
 		return
 	}
+	w.made = true
+	w.wants.Index++
+	w.wants.Replicas, w.wants.Drafts, w.wants.Revoked = replicas, drafts, revoked
+	w.changed.Notify()
+}
+
+// edit replaces the wants of some artifacts, and reports whether any has changed.
+func (w *WantList) edit(due changedArtifacts, want func(starling.Digest) (rpc.Want, bool)) bool {
+	artifacts := slices.Collect(maps.Keys(due.some))
+	if due.all {
+		artifacts = slices.AppendSeq(append(artifacts, w.claims.artifacts()...), maps.Keys(w.set))
+		slices.SortFunc(artifacts, compareDigests)
+	}
+	var removed, added []rpc.Want
+	for _, artifact := range slices.Compact(artifacts) {
+		old, was := w.set[artifact]
+		now, is := want(artifact)
+		if was != is {
+			w.toggled.add(artifact)
+		} else if old.Equal(&now) {
+			continue
+		}
+		if was {
+			removed = append(removed, old)
+			delete(w.set, artifact)
+		}
+		if is {
+			added, w.set[artifact] = append(added, now), now
+		}
+	}
+	if len(removed)+len(added) == 0 {
+		return false
+	}
+	w.wants.Wants = sorteddiff.Edit(w.wants.Wants, removed, added, (*rpc.Want).Compare)
+	return true
+}
+
+// unpinned returns a test for claimed artifacts that the caches need not hold.
+func (w *WantList) unpinned(v raftfsm.View, stored *StoredBoard, self string) func(rpc.Want) bool {
 	var homedHere map[starling.Digest]bool
 	if !w.blocked.IsZero() {
 		homedHere = artifactsHomedIn(v, self)
 	}
-	wants := slices.DeleteFunc(w.claims.Wants(dirs, self), func(x rpc.Want) bool {
+	return func(x rpc.Want) bool {
 		refillable, _ := stored.Has(x.Artifact)
 		if w.blocked.IsZero() {
 			return refillable && x.Priority == wantKept
 		}
 		return refillable && x.Priority <= wantGoal || !homedHere[x.Artifact] && x.Priority <= wantPrevious
-	})
-	if w.made && sameRest && reflect.DeepEqual(wants, w.wants.Wants) {
-		return
 	}
-	w.made = true
-	w.wants.Replicas = replicas
-	w.wants.Index++
-	w.wants.Wants, w.wants.Drafts, w.wants.Revoked = wants, drafts, revoked
-	w.set = make(map[starling.Digest]bool, len(wants))
-	for _, x := range wants {
-		w.set[x.Artifact] = true
-	}
-	w.changed.Notify()
 }
 
 func artifactsHomedIn(v raftfsm.View, region string) map[starling.Digest]bool {
@@ -130,12 +170,17 @@ func (w *WantList) exclude(caches []string) {
 	}
 }
 
-// digests returns the wanted artifacts, read only, and the list's version; false before the
-// first update.
-func (w *WantList) digests() (set map[starling.Digest]bool, index uint64, made bool) {
+func (w *WantList) has(artifact starling.Digest) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.set, w.wants.Index, w.made
+	_, ok := w.set[artifact]
+	return ok
+}
+
+func (w *WantList) takeChanges(into *changedArtifacts) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.toggled.moveTo(into)
 }
 
 // After returns the list, whether it is another than the one with index, and what is closed at its next change.

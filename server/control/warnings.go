@@ -37,7 +37,10 @@ func (b *CellBoard) Unseen() (all []*starling.Machine) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, c := range b.cells {
-		for _, slot := range c.unseenSlots() {
+		for _, slot := range c.irregularSlots() {
+			if !c.unseen(slot) {
+				continue
+			}
 			if m := c.machines[slot]; len(c.accepted) > 0 && m.Standing != starling.StandingRevoked {
 				all = append(all, m)
 			}

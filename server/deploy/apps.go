@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,7 +70,7 @@ func (s *Service) CheckApp(ctx context.Context, app starling.App) error {
 
 // checkSpec refuses what the state machine does not look at.
 func (s *Service) checkSpec(ctx context.Context, app *starling.App) error {
-	if err := control.CheckZones(app.Deploy.Strategy.Freeze); err != nil {
+	if err := cmp.Or(control.CheckZones(app.Deploy.Strategy.Freeze), s.checkRoom(app.Name)); err != nil {
 		return err
 	}
 	if err := s.checkFamily(ctx, app); err != nil {

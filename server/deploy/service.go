@@ -24,6 +24,9 @@ import (
 
 // Config is what a Service needs apart from the replica. Fields of the same name are documented in server.Config.
 type Config struct {
+	ManyApps  bool
+	GoalBytes func() int // of the feed for machines
+
 	Compat            compatmode.Mode
 	Canary            Canary
 	Secrets           Secrets
@@ -75,6 +78,7 @@ func (s *Service) Routes() []rpcapi.Handler {
 // Lead enforces quotas, reverts watched releases that fail, and ends deployments whose files are lost.
 func (s *Service) Lead(ctx context.Context, t *replica.Term) error {
 	return t.RunAll(ctx, replica.Repeated("cannot delete data that exceeds a quota; retrying", s.quotaJob()),
+		replica.Repeated("cannot raise the limit on artifact records; retrying", s.raiseArtifactLimit),
 		replica.Repeated("cannot roll back a failing release; retrying", s.RevertWatched),
 		replica.Repeated("cannot end a deployment whose files are lost; retrying", s.failLost()))
 }

@@ -103,7 +103,11 @@ func (s *Service) serveFeed(ctx context.Context, c *rpcapi.Caller, _ rpc.None) (
 	if err != nil {
 		return rpc.FeedResponse{}, err
 	}
-	return s.awaitFeed(ctx, c.Name, have, wait)
+	out, err := s.awaitFeed(ctx, c.Name, have, wait)
+	if !s.feedSlots.Take(ctx, len(out.Signed)) { // the caller asks again; after errors, a relay would give up its role
+		out.Signed = nil
+	}
+	return out, err
 }
 
 func (s *Service) awaitFeed(ctx context.Context, machine string, have rpc.FeedCursor, wait time.Duration) (rpc.FeedResponse, error) {

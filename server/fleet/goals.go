@@ -35,6 +35,9 @@ func (s *Service) feedGoals(ctx context.Context) error {
 		if changed {
 			index, first, publishedAt = v.Index(), false, time.Now()
 		}
+		if now.directory != nil && (last.directory == nil || !slices.Equal(now.directory.Servers, last.directory.Servers)) {
+			s.feed.serversAt.Store(index)
+		}
 		if v.Index() > 0 && (changed || unsigned || lead != lastLeader) {
 			feed := s.feedOf(index, lead, &now)
 			feed.Goals = goals.Next(now.view, now.goals)
@@ -43,7 +46,7 @@ func (s *Service) feedGoals(ctx context.Context) error {
 				s.replica.Logger.Error("cannot publish new goals to machines; they keep their previous goals", "err", err)
 			} else {
 				log = next
-				s.feed.publish(feed.Edition(), log, s.cfg.FeedSigner())
+				s.feed.publish(feed.Edition(), log, s.cfg.FeedSigner(), s.cfg.ManyApps)
 			}
 		}
 		if !slices.Equal(now.cells, last.cells) {

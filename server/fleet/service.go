@@ -23,6 +23,8 @@ import (
 
 // Config is what a Service needs apart from the replica. Fields of the same name are documented in server.Config.
 type Config struct {
+	ManyApps bool
+
 	Secrets           Secrets
 	Operator          Operator
 	Jobs              Jobs
@@ -56,6 +58,8 @@ type Jobs interface {
 
 // Service implements httpapi.Fleet, which documents those methods.
 type Service struct {
+	feedSlots rpc.FeedSlots
+
 	replica   *replica.Replica
 	cfg       Config
 	feed      machineFeed
@@ -66,7 +70,7 @@ type Service struct {
 
 // New returns a service.
 func New(r *replica.Replica, cfg Config) *Service {
-	return &Service{replica: r, cfg: cfg, doubted: make(chan struct{}, maxDoubted), enrolling: make(chan struct{}, maxEnrolling)}
+	return &Service{feedSlots: make(rpc.FeedSlots, wholeFeedsAtOnce), replica: r, cfg: cfg, doubted: make(chan struct{}, maxDoubted), enrolling: make(chan struct{}, maxEnrolling)}
 }
 
 // Routes returns the handlers of its internal routes.

@@ -3,6 +3,7 @@ package fleet
 import (
 	"encoding/json"
 	"sync"
+	"sync/atomic"
 
 	"github.com/starlingdeploy/starling/internal/broadcast"
 	"github.com/starlingdeploy/starling/internal/cell"
@@ -16,18 +17,44 @@ type machineFeed struct {
 	mu      sync.Mutex
 	latest  *signedFeed      // nil: nothing yet
 	changed broadcast.Signal // when the feed or any cell changes
+
+	serversAt atomic.Uint64 // see reconnect.Feed
 }
+
+// wholeFeedsAtOnce is the size of a server's rpc.FeedSlots.
+const wholeFeedsAtOnce = 2
 
 // signedFeed is one edition.
 type signedFeed struct {
 	edition rpc.Edition
-	log     rpc.FeedLog
-	whole   func() (json.RawMessage, error) // encodes it once, on demand
+	usual   signedLog
+	legacy  func() signedLog // with the payload's signature
 }
 
-func (f *machineFeed) publish(edition rpc.Edition, log rpc.FeedLog, by cell.Signer) {
-	s := &signedFeed{edition: edition, log: cell.SignLog(log, by)}
-	s.whole = sync.OnceValues(s.log.Encode)
+type signedLog struct {
+	rpc.FeedLog
+	whole func() (json.RawMessage, error) // encodes it once, on demand
+}
+
+func withEncoder(log rpc.FeedLog) signedLog { return signedLog{log, sync.OnceValues(log.Encode)} }
+
+// GoalBytes returns the size of the newest feed.
+func (s *Service) GoalBytes() int {
+	s.feed.mu.Lock()
+	defer s.feed.mu.Unlock()
+	if s.feed.latest == nil {
+		return 0
+	}
+	return s.feed.latest.usual.Size()
+}
+
+func (f *machineFeed) publish(edition rpc.Edition, log rpc.FeedLog, by cell.Signer, manyApps bool) {
+	s := &signedFeed{edition: edition, legacy: sync.OnceValue(func() signedLog { return withEncoder(cell.SignLog(log, by)) })}
+	if manyApps && log.Size() >= rpc.LargeFeedBytes {
+		s.usual = withEncoder(cell.SignList(log, by))
+	} else {
+		s.usual = s.legacy()
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.latest = s
@@ -43,8 +70,12 @@ func (f *machineFeed) newer(have rpc.FeedCursor) (r rpc.FeedResponse, changed <-
 	if s == nil || s.edition.Compare(have.Edition()) <= 0 {
 		return r, changed, nil
 	}
-	if r.Changes = s.log.Since(have); r.Changes == nil {
-		r.Signed, err = s.whole()
+	log := s.usual
+	if !have.CanVerify(log.FeedLog) {
+		log = s.legacy()
+	}
+	if r.Changes = log.Since(have); r.Changes == nil {
+		r.Signed, err = log.whole()
 	}
 	return r, changed, err
 }

@@ -3,12 +3,10 @@ package fleet
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"sync"
 
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
-	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/reconnect"
 	"github.com/starlingdeploy/starling/server/replica"
 )
@@ -26,16 +24,13 @@ func (s *Service) callSilentCells(ctx context.Context, t *replica.Term) error {
 		if len(silent) > 0 {
 			addrs = append(addrs, reconnect.Beside(s.replica.Members.Members())...)
 		}
+		feed := reconnect.Feed{Signed: s.wholeFeed, Bytes: s.GoalBytes(), ServersAt: s.feed.serversAt.Load()}
 		var beside sync.WaitGroup
 		for _, addr := range addrs {
-			beside.Go(func() { // most of these are down, or run no machine agent, so the feed is only encoded after an answer
-				if _, err := reconnect.Push(ctx, s.replica.ToCells, addr, nil); !errors.Is(err, starling.ErrUnavailable) {
-					_, _ = reconnect.Push(ctx, s.replica.ToCells, addr, s.wholeFeed())
-				}
-			})
+			beside.Go(func() { _, _ = feed.Send(ctx, s.replica.ToCells, addr) }) // most of these are down, or run no machine agent
 		}
 		if len(silent) > 0 {
-			failed, _ := reconnect.Tell(ctx, s.replica.ToCells, s.replica.View(), silent, s.wholeFeed())
+			failed, _ := reconnect.Tell(ctx, s.replica.ToCells, s.replica.View(), silent, feed)
 			for cell, err := range failed {
 				s.replica.Logger.Debug("cannot reach a silent cell", "cell", cell, "error", err)
 			}

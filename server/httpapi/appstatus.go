@@ -7,11 +7,16 @@ import (
 	"strings"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/applist"
 )
 
 type (
 	appStatusRead struct {
-		App string `query:"app" doc:"Filter by app"`
+		App      string `query:"app" doc:"Filter by app"`
+		PageSize int    `query:"page_size" doc:"Return one page of 1 to 1000 apps, with totals. Those that need attention come first. Pages may be a second old for every 1000 apps"`
+		Offset   int    `query:"offset" doc:"With page_size: skip this many apps"`
+		Search   string `query:"search" doc:"With page_size: text to find in names, regions, commits and actors"`
+		Show     string `query:"show" doc:"With page_size: all, unhealthy, waiting, deploying or failed"`
 	}
 	repositoryRead struct {
 		App string `path:"app"`
@@ -27,16 +32,7 @@ func (a *api) registerAppStatus() {
 		method: http.MethodGet, path: "/v1/status/apps", id: "list-app-statuses", role: starling.ACLViewer,
 		summary: "List each app's release, health and pending deployments",
 		demand:  needsRead(),
-	}, func(ctx context.Context, in *appStatusRead) (*answer[*starling.AppStatusList], error) {
-		all, err := a.Status.AppStatuses(ctx, in.App)
-		if err == nil {
-			name := func(s starling.AppStatus) string { return s.Name }
-			r := a.reader(ctx)
-			deleted := slices.DeleteFunc(slices.Clone(all.Deleted), func(s starling.AppStatus) bool { return !r.MayReadReported(s.Name) })
-			all = &starling.AppStatusList{Apps: visible(ctx, a, all.Apps, name), Deleted: list(deleted), Unheard: all.Unheard}
-		}
-		return &answer[*starling.AppStatusList]{a.State.Leader().Index, all}, err
-	})
+	}, a.appStatuses)
 	register(a, route{
 		method: http.MethodGet, path: "/v1/apps/{app}/repository", id: "get-repository", role: starling.ACLDeployer, place: atApp,
 		summary: "List the repository's branches, tags and latest commits",
@@ -47,6 +43,26 @@ func (a *api) registerAppStatus() {
 		summary: "Get the subject and author of deployments' commits, omitting those that cannot be found",
 		demand:  needsRead(),
 	}, a.commits)
+}
+
+func (a *api) appStatuses(ctx context.Context, in *appStatusRead) (_ *answer[*starling.AppStatusList], err error) {
+	var all *starling.AppStatusList
+	q, paged := applist.Query{Search: in.Search, Show: in.Show, Offset: in.Offset, Limit: in.PageSize}, in.PageSize != 0 && in.App == ""
+	if !paged {
+		all, err = a.Status.AppStatuses(ctx, in.App)
+	} else if err = q.Check(); err == nil {
+		all, err = a.Status.RecentStatuses(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	r := a.reader(ctx)
+	deleted := slices.DeleteFunc(slices.Clone(all.Deleted), func(s starling.AppStatus) bool { return !r.MayReadReported(s.Name) })
+	out := &starling.AppStatusList{Apps: visible(ctx, a, all.Apps, func(s starling.AppStatus) string { return s.Name }), Deleted: list(deleted), Unheard: all.Unheard}
+	if paged {
+		out.Apps, out.Totals = q.Page(out.Apps)
+	}
+	return &answer[*starling.AppStatusList]{a.State.Leader().Index, out}, nil
 }
 
 func (a *api) repository(ctx context.Context, in *repositoryRead) (*answer[*starling.Repository], error) {

@@ -14,6 +14,10 @@ func (b *backend) AppStatuses(context.Context, string) (*starling.AppStatusList,
 	return out, nil
 }
 
+func (b *backend) RecentStatuses(ctx context.Context) (*starling.AppStatusList, error) {
+	return b.AppStatuses(ctx, "")
+}
+
 func (b *backend) Repository(ctx context.Context, _, ref string) (*starling.Repository, error) {
 	return new(starling.Repository{Ref: ref, Commits: b.Commits(ctx, nil)}.Plain()), nil
 }

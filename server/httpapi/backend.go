@@ -191,6 +191,8 @@ type Regions interface {
 type Status interface {
 	// AppStatuses tells how all apps stand, or one.
 	AppStatuses(ctx context.Context, app string) (*starling.AppStatusList, error)
+	// RecentStatuses is AppStatuses for all apps. With many, callers share a result, which must not be modified.
+	RecentStatuses(ctx context.Context) (*starling.AppStatusList, error)
 	// Why things take as long as they do.
 	// Why explains a deployment. machine, if not empty, is asked how the artifact came to
 	// it; with region empty it is looked for in all regions that take part.

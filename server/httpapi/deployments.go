@@ -33,6 +33,7 @@ type (
 		Blocking
 		App    string `query:"app" doc:"Filter by app"`
 		Active bool   `query:"active" doc:"Only return unfinished deployments"`
+		Brief  bool   `query:"brief" doc:"Omit the build settings and the environment variables"`
 		Before string `query:"before" doc:"Continue the list after this deployment"`
 		Limit  int    `query:"limit" doc:"Maximum number of results, 1 to 1000. Defaults to 100"`
 		Consistent
@@ -142,7 +143,11 @@ func (a *api) listDeployments(ctx context.Context, in *deploymentList) (*listPag
 	next := starling.DeploymentFilter{App: in.App, Active: in.Active, Limit: 1}
 	for _, d := range a.visibleDeployments(ctx, starling.DeploymentFilter{App: in.App, Active: in.Active, Before: in.Before, Limit: limit}) {
 		next.Before = d.ID
-		docs = append(docs, document(a.Deploy.WithImage(d)))
+		if d = a.Deploy.WithImage(d); in.Brief {
+			d = new(*d)
+			d.Spec.Build, d.Spec.Deploy.Env = nil, nil
+		}
+		docs = append(docs, document(d))
 	}
 	more := len(docs) == limit && len(a.visibleDeployments(ctx, next)) > 0
 	return &listPage[deploymentDoc]{index, more, docs}, nil

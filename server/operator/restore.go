@@ -102,7 +102,7 @@ func (s *Service) highestIndexSeen(ctx context.Context, live raftfsm.View) uint6
 		for _, c := range live.Cells() {
 			cells = append(cells, c.Name)
 		}
-		_, seen[len(regions)] = reconnect.Tell(ctx, s.replica.ToCells, live, cells, nil)
+		_, seen[len(regions)] = reconnect.Tell(ctx, s.replica.ToCells, live, cells, reconnect.Feed{})
 	}
 	wg.Wait()
 	return slices.Max(seen)

@@ -71,14 +71,31 @@ func Beside(members []starling.Node) (addrs []string) {
 
 // Push sends a signed feed to one machine.
 func Push(ctx context.Context, via *http.Transport, addr string, feed json.RawMessage) (rpc.PushResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout+time.Duration(len(feed)/rpc.LargeFeedBytes)*time.Second)
 	defer cancel()
 	return (&rpc.Client{HTTP: &http.Client{Transport: route.To(via, addr)}}).PushFeed(ctx, feed)
 }
 
+// Feed is the leader's newest feed. The zero value only tests whether machines would accept one.
+type Feed struct {
+	Signed    func() json.RawMessage
+	Bytes     int
+	ServersAt uint64 // index since which feeds have listed the present servers
+}
+
+// Send first asks a machine what it has. Most are down, and sending megabytes to cells that are silent because of
+// load would keep them silent.
+func (f Feed) Send(ctx context.Context, via *http.Transport, addr string) (rpc.PushResponse, error) {
+	res, err := Push(ctx, via, addr, nil)
+	if f.Signed == nil || errors.Is(err, starling.ErrUnavailable) || err == nil && f.Bytes >= rpc.LargeFeedBytes && res.Index >= f.ServersAt {
+		return res, err
+	}
+	return Push(ctx, via, addr, f.Signed())
+}
+
 // Tell sends a signed feed to members of each cell. It returns an error for each cell in which no member accepted it.
-// With a nil feed it only tests whether they would. newest is the highest feed index that a member reported.
-func Tell(ctx context.Context, via *http.Transport, v raftfsm.View, cells []string, feed json.RawMessage) (failed map[string]error, newest uint64) {
+// newest is the highest feed index that a member reported.
+func Tell(ctx context.Context, via *http.Transport, v raftfsm.View, cells []string, feed Feed) (failed map[string]error, newest uint64) {
 	var mu sync.Mutex
 	results := map[string][]error{}
 	var calls errgroup.Group
@@ -86,7 +103,7 @@ func Tell(ctx context.Context, via *http.Transport, v raftfsm.View, cells []stri
 	for _, cell := range cells {
 		for _, addr := range sample(v.MachinesOf(cell), membersPerCell) {
 			calls.Go(func() error {
-				res, err := Push(ctx, via, addr, feed)
+				res, err := feed.Send(ctx, via, addr)
 				mu.Lock()
 				defer mu.Unlock()
 				results[cell], newest = append(results[cell], err), max(newest, res.Index)
@@ -119,7 +136,7 @@ func Orphans(ctx context.Context, via *http.Transport, backup, live raftfsm.View
 			cells = append(cells, c.Name)
 		}
 	}
-	failed, newest := Tell(ctx, via, backup, cells, nil)
+	failed, newest := Tell(ctx, via, backup, cells, Feed{})
 	d := backup.Directory()
 	sameAddress := d != nil && slices.ContainsFunc(d.Servers, func(addr string) bool { return slices.Contains(servers, addr) })
 	for _, cell := range cells {

@@ -92,10 +92,10 @@ func (c *crowd) step() {
 // looks at everything.
 func (c *crowd) checkWants() {
 	c.T.Helper()
-	var fresh control.Claims
-	fresh.Take(c.FSM.View())
+	fresh := control.NewLeaderState(c.term.State.Conf, c.term.State.Since)
+	fresh.WantList.Update(c.FSM.View(), fresh.Dirs, &fresh.Stored, "us", 2)
 	c.term.State.WantList.Update(c.FSM.View(), c.term.State.Dirs, &c.term.State.Stored, "us", 2)
-	if want := fresh.Wants(c.term.State.Dirs, "us"); !reflect.DeepEqual(c.term.State.Wants().Wants, want) {
+	if want := fresh.Wants().Wants; !reflect.DeepEqual(c.term.State.Wants().Wants, want) {
 		c.T.Fatalf("wanted are %d artifacts, not those %d:\n%+v\n%+v", len(c.term.State.Wants().Wants), len(want), c.term.State.Wants().Wants, want)
 	}
 }

@@ -54,7 +54,7 @@ func (s *Service) Run(ctx context.Context) error {
 		if apps == 0 || !changed && !again && time.Since(polledAt) < pollMax {
 			continue
 		}
-		answers := s.queryRegions(ctx)
+		answers := s.queryRegions(ctx, countQuery{shared: true})
 		index, polledAt = v.Index(), time.Now()
 		again = changed || slices.ContainsFunc(answers, func(r control.RegionAnswer) bool { return r.Silent && !v.Lost(r.Region) })
 		totals := totalsOf(answers)
@@ -81,15 +81,15 @@ func (s *Service) regionNames() []string {
 }
 
 // queryRegions asks every region for its counts. One that fails to answer keeps its previous ones.
-func (s *Service) queryRegions(ctx context.Context) []control.RegionAnswer {
-	ctx, cancel := context.WithTimeout(ctx, deploy.ReadinessWithin)
+func (s *Service) queryRegions(ctx context.Context, q countQuery) []control.RegionAnswer {
+	ctx, cancel := context.WithTimeout(ctx, deploy.ReadinessWithin+s.maxAge(pageAge))
 	defer cancel()
 	names, began := s.regionNames(), s.replica.Now()
 	out := s.last.of(names)
 	var wg sync.WaitGroup
 	for i, name := range names {
 		wg.Go(func() {
-			if apps, err := s.countIn(ctx, name, ""); err != nil {
+			if apps, err := s.countIn(ctx, name, q); err != nil {
 				s.replica.Logger.Debug("cannot query a region's app counts", "other", name, "err", err)
 				out[i] = s.last.markSilent(name)
 			} else {

@@ -45,7 +45,7 @@ func (s *Service) AppStatuses(ctx context.Context, app string) (*starling.AppSta
 	defer b.mu.Unlock()
 	if s.replica.Now().Sub(b.at).Abs() >= countsFor || b.index < index { // earlier counts may predate the goal
 		b.index = s.replica.View().Index()
-		b.regions = s.queryRegions(context.WithoutCancel(ctx)) // other requests share the result
+		b.regions = s.queryRegions(context.WithoutCancel(ctx), countQuery{}) // other requests share the result
 		b.at = s.replica.Now()
 	}
 	v := s.replica.View()
@@ -62,7 +62,7 @@ func (s *Service) statusOfOne(ctx context.Context, app string) (*starling.AppSta
 	for i := range own.regions {
 		wg.Go(func() {
 			r := &own.regions[i]
-			apps, err := s.countIn(ctx, r.Region, app)
+			apps, err := s.countIn(ctx, r.Region, countQuery{app: app})
 			if len(apps) > 1 {
 				s.cache.togetherUntil.Store(began.Add(time.Minute).Unix())
 			}
@@ -175,17 +175,17 @@ func (s *Service) archivedReleases(v raftfsm.View, apps []*starling.App, known m
 	return out
 }
 
-// countIn returns a region's counts of only one app, or of all if that is empty. An earlier release always returns all.
-func (s *Service) countIn(ctx context.Context, region, only string) (map[string]rpc.AppCount, error) {
+// countIn returns a region's counts. An earlier release always returns those of all apps.
+func (s *Service) countIn(ctx context.Context, region string, q countQuery) (map[string]rpc.AppCount, error) {
 	if t := s.replica.LeaderTerm(); t != nil && region == s.replica.Region {
-		return t.State.AppCountsOf(s.replica.View(), only, t.Now())
+		return s.count(t, q)
 	}
-	if only != "" {
-		return replica.CallLeader(ctx, s.replica, region, rpc.RouteAppCounts.WithQuery(url.Values{"app": {only}}), rpc.None{})
+	if q.app != "" {
+		return replica.CallLeader(ctx, s.replica, region, rpc.RouteAppCounts.WithQuery(url.Values{"app": {q.app}}), rpc.None{})
 	}
-	return s.fetchCounts(ctx, region)
+	return s.fetchCounts(ctx, region, q.shared)
 }
 
 func (s *Service) serveAppCounts(_ context.Context, c *rpcapi.Caller, _ rpc.None) (map[string]rpc.AppCount, error) {
-	return c.Term.State.AppCountsOf(s.replica.View(), c.Query.Get("app"), c.Term.Now())
+	return s.count(c.Term, countQuery{app: c.Query.Get("app"), shared: c.Query.Get("shared") == "true"})
 }

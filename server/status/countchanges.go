@@ -93,9 +93,9 @@ func (c *countCopies) apply(region string, base, changes rpc.AppCountChanges) ma
 }
 
 // fetchCounts returns the counts of all apps from a region's leader.
-func (s *Service) fetchCounts(ctx context.Context, region string) (map[string]rpc.AppCount, error) {
+func (s *Service) fetchCounts(ctx context.Context, region string, shared bool) (map[string]rpc.AppCount, error) {
 	base := s.counts.get(region)
-	query := url.Values{"log": {base.Log}, "index": {strconv.FormatUint(base.Index, 10)}}
+	query := url.Values{"log": {base.Log}, "index": {strconv.FormatUint(base.Index, 10)}, "shared": {strconv.FormatBool(shared)}}
 	changes, err := replica.CallLeader(ctx, s.replica, region, rpc.RouteAppCountChanges.WithQuery(query), rpc.None{})
 	if errors.Is(err, starling.ErrNotFound) { // an earlier release
 		return replica.CallLeader(ctx, s.replica, region, rpc.RouteAppCounts, rpc.None{})

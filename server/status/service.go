@@ -43,6 +43,7 @@ type Fleet interface {
 
 // Deploy is what this package uses of deploy.Service.
 type Deploy interface {
+	LimitWarnings() []starling.Warning
 	ReadinessOf(ctx context.Context, regions []string, q *rpc.ReadinessRequest) map[string]rpc.Readiness
 	ReleaseCopies(ctx context.Context, v raftfsm.View, app *starling.App) map[starling.Generation]*starling.Copies
 	RunningRegions(v raftfsm.View, app string) []string
@@ -51,6 +52,7 @@ type Deploy interface {
 
 // Service implements httpapi.Status, which documents those methods.
 type Service struct {
+	recent  recent[listOfApps]
 	replica *replica.Replica
 	cfg     Config
 	cache   statusCache

@@ -8,7 +8,8 @@ import { terminal, type Ailment, type AppSpec, type Change, type Deployment, typ
 export type FeedItem = { key: string; change: Change } | { key: string; gap: true; at: string }
 
 const maxFeed = 200 // items
-const maxSingles = 24 // deployments that are read one by one before the list is read instead
+const maxSingles = 24 // deployments that are read at once
+const maxChanged = 200 // deployments that are read one by one before the list is read instead
 const listLimit = 1000
 const tickMS = 1000
 
@@ -77,6 +78,7 @@ function forget(): void {
   deployments.value = new Map()
   leaderless.value = null
   orphans.value = new Map()
+  homes = { apps: [], until: 0 }
   regions.value = []
   ailments.value = []
   warnings.value = []
@@ -105,6 +107,9 @@ async function tick(signal: AbortSignal): Promise<void> {
   }
 }
 
+const homesMSPerApp = 50 // until a list of all apps is read again
+let homes: { apps: Pick<AppSpec, 'name' | 'home'>[]; until: number } = { apps: [], until: 0 }
+
 // takeRegions shows the regions, and finds what is at home in those that are not heard.
 async function takeRegions(all: Region[], signal: AbortSignal): Promise<void> {
   if (leaderless.value) { // only a leader counts machines and hears other regions
@@ -116,7 +121,12 @@ async function takeRegions(all: Region[], signal: AbortSignal): Promise<void> {
   }
   regions.value = all
   const away = all.filter((r) => !r.local && !r.seen).map((r) => r.name)
-  const apps = away.length > 0 ? await get<AppSpec[]>('/v1/apps', signal) : []
+  if (away.length === 0) homes = { apps: [], until: 0 }
+  else if (performance.now() >= homes.until) {
+    const read = await get<AppSpec[]>('/v1/apps', signal)
+    homes = { apps: read.map(({ name, home }) => ({ name, home })), until: performance.now() + read.length * homesMSPerApp }
+  }
+  const { apps } = homes
   const found = new Map(apps.filter((a) => away.includes(a.home)).map((a) => [`apps/${a.name}`, a.home]))
   for (const d of deployments.value.values()) {
     const home = found.get(`apps/${d.app}`)
@@ -141,10 +151,10 @@ let reloading = 0 // the timer of the next attempt
 
 export async function reload(): Promise<void> {
   try {
-    const [ds, rs] = await Promise.all([get<Deployment[]>(`/v1/deployments?limit=${listLimit}`, stop.signal), get<Region[]>('/v1/regions', stop.signal)])
+    const [ds, rs] = await Promise.all([get<Deployment[]>(`/v1/deployments?limit=${listLimit}&brief=true`, stop.signal), get<Region[]>('/v1/regions', stop.signal)])
     const next = new Map(ds.map((d) => [d.id, d]))
     for (let page = ds; page.length === listLimit;) { // active deployments may be older than the newest page
-      page = await get<Deployment[]>(`/v1/deployments?active=true&limit=${listLimit}&before=${page[listLimit - 1]!.id}`, stop.signal)
+      page = await get<Deployment[]>(`/v1/deployments?active=true&limit=${listLimit}&brief=true&before=${page[listLimit - 1]!.id}`, stop.signal)
       for (const d of page) next.set(d.id, d)
     }
     truncated.value = ds.length === listLimit
@@ -188,6 +198,7 @@ let pending = new Set<string>()
 function change(e: Change): void {
   push({ key: `${e.index}.${e.n}`, change: e })
   touched.value = { app: e.app, deployment: e.deployment, n: touched.value.n + 1 }
+  if (e.type.startsWith('region.')) homes.until = 0
   if (!e.deployment) {
     if (e.type.startsWith('region.') || e.type.startsWith('cell.') || e.type.startsWith('app.')) refresh.value++
     return
@@ -199,9 +210,9 @@ function change(e: Change): void {
 }
 
 async function readMany(ids: string[]): Promise<void> {
-  if (ids.length > maxSingles) return reload()
+  if (ids.length > maxChanged) return reload()
   try {
-    await readSome(ids, stop.signal)
+    for (let i = 0; i < ids.length; i += maxSingles) await readSome(ids.slice(i, i + maxSingles), stop.signal)
   } catch { /* the next change or tick reads it */ }
 }
 

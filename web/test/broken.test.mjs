@@ -42,7 +42,7 @@ test('the page shows broken nodes, and active deployments beyond the newest thou
   const status = await api(addr, 'GET', '/v1/status/apps')
   const counts = { total: 2, wanted: 1, other: 1, unknown: 0 }
   const census = { ...counts, converged: false, regions: [{ ...counts, name: 'r1', others: [{ reason: 'broken' }] }] }
-  await answer('**/v1/status/apps', { ...status, apps: [{ ...status.apps[0], condition: 'updating', census }] })
+  await answer(/v1\/status\/apps/, { ...status, apps: [{ ...status.apps[0], condition: 'updating', census }] })
   await page.goto(`${addr}/ui/apps`)
   assert.match(await page.locator('.grid-row').innerText(), /needs attention\s+1 of 2 up to date\s+1 out of date/)
 

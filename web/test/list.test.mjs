@@ -238,3 +238,25 @@ test('over its rate the page waits and goes on', { timeout: 180_000 }, async () 
   stayedHome(seen, addr)
   await context.close()
 })
+
+test('a long list of apps is loaded one page at a time', { timeout: 180_000 }, async () => {
+  const auth = { Authorization: `Bearer ${tokens.operator}` }
+  await Promise.all(Array.from({ length: 10 }, async (_, i) => {
+    for (let n = i; n < 250; n += 10) await api(addr, 'PUT', `/v1/apps/many-${1000 + n}`, { name: `many-${1000 + n}`, deploy: {} }, auth)
+  }))
+  const { context, page } = await open(browser)
+  await signIn(page, tokens.operator)
+  await live(page)
+  const lists = []
+  page.on('request', (r) => { if (/v1\/(status\/)?apps(\?|$)/.test(r.url())) lists.push(r.url()) })
+  await page.getByRole('link', { name: 'Apps', exact: true }).click()
+  await page.locator('.apps .grid[aria-rowcount="100"]').waitFor()
+  await page.locator('#filter').fill('many-')
+  await page.getByText('1–100 of 250').waitFor()
+  await page.getByRole('button', { name: 'Next' }).click()
+  await page.locator('#row-many-1100').waitFor()
+  await page.locator('#filter').fill('many-1249')
+  await page.locator('.grid[aria-rowcount="1"] #row-many-1249').waitFor()
+  assert.deepEqual(lists.filter((url) => !url.includes('page_size=100')), [])
+  await context.close()
+})

@@ -1,6 +1,7 @@
 import { signal } from '@preact/signals'
 import type { VNode } from 'preact'
-import { useEffect } from 'preact/hooks'
+import { useEffect, useRef } from 'preact/hooks'
+import type { Problem } from '../api/http'
 import { textOf } from '../commits'
 import { age, ago, count, day, who } from '../format'
 import { narrow } from '../narrow'
@@ -15,6 +16,7 @@ import { now } from '../store'
 import { useRead } from '../use'
 
 const maxRegions = 3 // that a row names
+const pageSize = 100
 
 const held = ({ next }: AppStatus): boolean => Boolean(next && (next.phase === 'awaiting_approval' || next.paused || next.frozen))
 
@@ -72,34 +74,65 @@ function Row({ a }: { a: AppStatus }): VNode {
 }
 
 /** It stays while one looks at an app and comes back. */
-const chosen = signal({ text: '', filter: 'all' })
+const chosen = signal({ text: '', filter: 'all', offset: 0 })
+
+/** Whether the apps need several pages. The server then searches and filters them, by the rules of server/applist. */
+const paged = signal(false)
+
+interface Shown { value: AppStatusList | null; problem: Problem | null; items: AppStatus[]; total(filter: string): number }
+
+function useApps(): Shown {
+  const { text, filter, offset } = chosen.value
+  const query = paged.value ? `&${new URLSearchParams({ search: text, show: filter, offset: `${offset}` })}` : ''
+  const read = useRead<AppStatusList>(`/v1/status/apps?page_size=${pageSize}${query}`, statusEveryMS)
+  const last = useRef<AppStatusList | null>(null) // stays while the next page loads
+  const value = last.current = read.value ?? (read.problem ? null : last.current)
+  const totals = value?.totals
+  const many = (totals?.all ?? 0) > pageSize
+  const beyondEnd = offset > 0 && read.value?.apps.length === 0
+  useEffect(() => { if (many) paged.value = true }, [many])
+  useEffect(() => { if (beyondEnd) chosen.value = { ...chosen.value, offset: 0 } }, [beyondEnd])
+  if (totals && (many || paged.value)) return { ...read, value, items: value.apps, total: (name) => totals[name] ?? 0 }
+  const want = text.trim().toLowerCase()
+  const found = (value?.apps ?? []).filter((a) => !want || [a.name, a.environment?.name, textOf(a.release), textOf(a.next), a.release?.actor, ...a.regions.map((r) => r.name)].join(' ').toLowerCase().includes(want))
+  return { ...read, value, items: found.filter(filters[filter]!).sort((a, b) => rank(a) - rank(b)), total: (name) => found.filter(filters[name]!).length }
+}
+
+function Pager({ total }: { total: number }): VNode {
+  const { offset } = chosen.value
+  const end = Math.min(total, offset + pageSize)
+  return (
+    <nav class="pager" aria-label="Pages">
+      <span class="num dim" role="status">{count(offset + 1)}–{count(end)} of {count(total)}</span>
+      <button type="button" class="button" disabled={offset === 0} onClick={() => { chosen.value = { ...chosen.value, offset: offset - pageSize } }}>Previous</button>
+      <button type="button" class="button" disabled={end === total} onClick={() => { chosen.value = { ...chosen.value, offset: end } }}>Next</button>
+    </nav>
+  )
+}
 
 export function AppsPage(): VNode {
-  const { value, problem } = useRead<AppStatusList>('/v1/status/apps', statusEveryMS)
-  const { text, filter } = chosen.value
+  const { value, problem, items, total } = useApps()
+  const { text, filter, offset } = chosen.value
   useEffect(() => { document.title = 'Apps – Starling' }, [])
-  const want = text.trim().toLowerCase()
-  const all = value?.apps ?? []
-  const found = all.filter((a) => !want || [a.name, a.environment?.name, textOf(a.release), textOf(a.next), a.release?.actor, ...a.regions.map((r) => r.name)].join(' ').toLowerCase().includes(want))
-  const items = found.filter(filters[filter]!).sort((a, b) => rank(a) - rank(b))
   return (
     <div class="page apps">
       <header class="title">
         <h1>Apps</h1>
         <div class="panel-aside">
           <div class="tabs" role="group" aria-label="Show">
-            {Object.entries(filters).map(([name, fits]) => <button key={name} type="button" aria-pressed={name === filter} onClick={() => { chosen.value = { text, filter: name } }}>{name} <b class="num">{value ? count(found.filter(fits).length) : '–'}</b></button>)}
+            {Object.keys(filters).map((name) => <button key={name} type="button" aria-pressed={name === filter} onClick={() => { chosen.value = { text, filter: name, offset: 0 } }}>{name} <b class="num">{value ? count(total(name)) : '–'}</b></button>)}
           </div>
-          <input id="filter" type="search" aria-label="Filter by app, commit, user or region" placeholder="filter  /" value={text} onInput={(e) => { chosen.value = { text: e.currentTarget.value, filter } }} />
+          <input id="filter" type="search" aria-label="Filter by app, commit, user or region" placeholder="filter  /" value={text} onInput={(e) => { chosen.value = { text: e.currentTarget.value, filter, offset: 0 } }} />
         </div>
       </header>
       <Unheard regions={value?.unheard ?? []} />
       {value?.deleted?.map((a) => <Divergence key={a.name} a={a} title={`Deleted app ${a.name}`} />)}
       {!value && problem ? <p class="problem" role="alert"><b>{problem.message}</b><span>{problem.hint}</span></p> : (
         <div class="panel">
-          {items.length === 0 ? <Empty>{!value ? 'Loading…' : all.length === 0 ? <>There are no apps yet. Start with <code>starling app apply</code>.</> : 'No matching apps.'}</Empty> : <>
+          {items.length === 0 ? <Empty>{!value ? 'Loading…' : value.apps.length === 0 && !paged.value ? <>There are no apps yet. Start with <code>starling app apply</code>.</> : 'No matching apps.'}</Empty> : <>
             <div class="grid-head" aria-hidden="true"><span>App</span><span>Status</span><span>Machines</span><span>Release</span><span>Deployed</span><span>Next</span></div>
-            <VirtualList items={items} rowHeight={narrow.value ? 104 : 56} label="Apps" keyOf={(a) => a.name} open={(a) => navigate(`/apps/${a.name}`)} row={(a) => <Row a={a} />} />
+            <VirtualList key={offset} items={items} rowHeight={narrow.value ? 104 : 56} label="Apps" keyOf={(a) => a.name} open={(a) => navigate(`/apps/${a.name}`)} row={(a) => <Row a={a} />} />
+            {total(filter) > items.length && <Pager total={total(filter)} />}
           </>}
         </div>
       )}

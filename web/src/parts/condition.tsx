@@ -19,7 +19,7 @@ export interface AppStatus {
   name: string; environment?: { name: string }; condition: keyof typeof looks; ailing_since?: string; regions: AppRegion[]
   release?: Brief; next?: Brief; behind?: number; failed?: Brief; census?: Census; cordoned?: number; reverting?: Revert; traffic?: AppTraffic
 }
-export interface AppStatusList { apps: AppStatus[]; unheard: string[]; deleted?: AppStatus[] }
+export interface AppStatusList { apps: AppStatus[]; unheard: string[]; deleted?: AppStatus[]; totals?: Record<string, number> }
 
 export const statusEveryMS = 3000
 

@@ -1,0 +1,41 @@
+package applist
+
+import (
+	"fmt"
+	"math"
+	"testing"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+func TestPage(t *testing.T) {
+	apps := []starling.AppStatus{
+		{Name: "a", Failed: &starling.DeploymentBrief{}},
+		{Name: "b", Next: &starling.DeploymentBrief{Commit: &starling.Commit{Subject: "Fix Login"}}},
+		{Name: "c", Next: &starling.DeploymentBrief{Paused: true}},
+		{Name: "d", Condition: starling.ConditionAiling},
+		{Name: "e", Condition: starling.ConditionHealthy, Census: &starling.AppCensus{}},
+	}
+	const all = " map[all:5 deploying:1 failed:1 unhealthy:2 waiting:1]"
+	for q, want := range map[Query]string{
+		{Limit: 9}:                      "decba" + all,
+		{Limit: 2, Offset: 1}:           "ec" + all,
+		{Limit: 2, Offset: math.MaxInt}: all,
+		{Limit: 9, Show: "failed"}:      "a" + all,
+		{Limit: 9, Search: " LOGIN"}:    "b map[all:1 deploying:1 failed:0 unhealthy:0 waiting:0]",
+	} {
+		page, totals := q.Page(apps)
+		got := ""
+		for _, a := range page {
+			got += a.Name
+		}
+		if got += fmt.Sprint(" ", totals); got != want || q.Check() != nil {
+			t.Errorf("%+v: got %q, want %q", q, got, want)
+		}
+	}
+	for _, q := range []Query{{}, {Limit: MaxLimit + 1}, {Limit: 1, Offset: -1}, {Limit: 1, Show: "some"}} {
+		if err := q.Check(); !starling.IsInvalid(err) {
+			t.Errorf("%+v: %v", q, err)
+		}
+	}
+}

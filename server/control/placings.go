@@ -1,0 +1,95 @@
+package control
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/starlingdeploy/starling/internal/sorteddiff"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// changedArtifacts collects the artifacts that a reader has to examine again.
+type changedArtifacts struct {
+	all  bool
+	some map[starling.Digest]bool
+}
+
+// maxChangedArtifacts bounds a changedArtifacts whose reader is not running.
+const maxChangedArtifacts = 1 << 14
+
+func (c *changedArtifacts) add(artifact starling.Digest) {
+	if c.all = c.all || len(c.some) >= maxChangedArtifacts; c.all {
+		return
+	}
+	if c.some == nil {
+		c.some = map[starling.Digest]bool{}
+	}
+	c.some[artifact] = true
+}
+
+// moveTo adds the changes to another collection, and forgets them.
+func (c *changedArtifacts) moveTo(other *changedArtifacts) {
+	other.all = other.all || c.all
+	for artifact := range c.some {
+		other.add(artifact)
+	}
+	*c = changedArtifacts{}
+}
+
+// differingDigests returns those that only one of two sorted lists has.
+func differingDigests(old, next []starling.Digest) (out []starling.Digest) {
+	for i, j := range sorteddiff.Pairs(old, next, func(a, b *starling.Digest) int { return compareDigests(*a, *b) }) {
+		if i < 0 {
+			out = append(out, next[j])
+		} else if j < 0 {
+			out = append(out, old[i])
+		}
+	}
+	return out
+}
+
+// placer remembers which artifacts may need a decision on their placement.
+type placer struct {
+	edition   raftfsm.Edition
+	placed    []starling.Digest
+	unsettled changedArtifacts
+}
+
+// placings decides which artifacts the region's caches hold, and which no longer.
+func (r *LeaderState) placings(v raftfsm.View) (out []Decision) {
+	for _, d := range r.unsettledArtifacts(v) {
+		switch wanted, placed := r.WantList.has(d), v.Placed(d); {
+		case placed && (!wanted || r.Caches.holding(d).empty): // what is no longer wanted may be evicted at any time
+			out = append(out, Decision{raftfsm.TypeArtifactPlaced, raftfsm.ArtifactPlaced{Artifact: d, Lost: true}})
+		case placed == wanted:
+			continue
+		case r.Caches.covered(d, r.Conf.Replicas):
+			out = append(out, Decision{raftfsm.TypeArtifactPlaced, raftfsm.ArtifactPlaced{Artifact: d}})
+		}
+		r.placer.unsettled.add(d) // a decision may not be committed
+	}
+	return out
+}
+
+// unsettledArtifacts takes those that awaited a decision, or have changed in the state, the wants or the caches. They are sorted.
+func (r *LeaderState) unsettledArtifacts(v raftfsm.View) []starling.Digest {
+	p := &r.placer
+	var due changedArtifacts
+	p.unsettled.moveTo(&due)
+	r.WantList.takeChanges(&due)
+	r.Caches.takeChanges(&due)
+	list := slices.Collect(maps.Keys(due.some))
+	if e := v.PlacedEdition(); e != p.edition {
+		placed := r.Placed(v)
+		list, p.edition, p.placed = append(list, differingDigests(p.placed, placed)...), e, placed
+	}
+	if due.all {
+		list = append(list, p.placed...)
+		for _, w := range r.Wants().Wants {
+			list = append(list, w.Artifact)
+		}
+	}
+	slices.SortFunc(list, compareDigests)
+	return slices.Compact(list)
+}

@@ -1,0 +1,84 @@
+package status
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/replica"
+)
+
+// Counting all apps takes time in proportion to their number. Callers that repeat their query therefore share a result,
+// for these times per hundred apps.
+const (
+	pageAge = 100 * time.Millisecond // the web page
+	pollAge = 500 * time.Millisecond // every server of every region
+)
+
+// maxAge returns the age up to which a result is shared.
+func (s *Service) maxAge(perHundredApps time.Duration) time.Duration {
+	return min(pollMax, time.Duration(s.replica.View().CountApps()/100)*perHundredApps)
+}
+
+// recent holds the last result of a computation. Concurrent callers wait for each other.
+type recent[T any] struct {
+	mu    sync.Mutex
+	at    time.Time
+	value T
+}
+
+func (r *recent[T]) get(now func() time.Time, maxAge time.Duration, compute func() (T, error)) (T, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if now().Sub(r.at).Abs() < maxAge {
+		return r.value, nil
+	}
+	value, err := compute()
+	if err == nil {
+		r.value, r.at = value, now()
+	}
+	return value, err
+}
+
+// RecentStatuses implements httpapi.Status.
+func (s *Service) RecentStatuses(ctx context.Context) (*starling.AppStatusList, error) {
+	maxAge, apps := s.maxAge(pageAge), s.replica.View().AppsEdition()
+	list := func() (listOfApps, error) {
+		all, err := s.AppStatuses(ctx, "")
+		return listOfApps{all, apps}, err
+	}
+	got, err := s.recent.get(s.replica.Now, maxAge, list)
+	if err == nil && got.apps != apps { // who may read an entry depends on the app that has its name now
+		got, err = s.recent.get(s.replica.Now, 0, list)
+	}
+	return got.list, err
+}
+
+type listOfApps struct {
+	list *starling.AppStatusList
+	apps raftfsm.Edition
+}
+
+// countQuery says which counts a leader is asked for.
+type countQuery struct {
+	app    string // empty: all
+	shared bool   // a recent result will do
+}
+
+type allCounts = recent[map[string]rpc.AppCount]
+
+// count answers a query as the leader. The result must not be modified.
+func (s *Service) count(t *replica.Term, q countQuery) (map[string]rpc.AppCount, error) {
+	count := func() (map[string]rpc.AppCount, error) { return t.State.AppCountsOf(s.replica.View(), q.app, t.Now()) }
+	if q.app != "" {
+		return count()
+	}
+	var maxAge time.Duration
+	if q.shared {
+		maxAge = s.maxAge(pollAge)
+	}
+	return replica.Local(t, func() *allCounts { return new(allCounts) }).get(t.Now, maxAge, count)
+}
