@@ -52,6 +52,16 @@ func keepHeapSmall(ctx context.Context) error {
 	return nil
 }
 
+// manyGoalsBytes is the size of a feed from which it is most of a machine's heap.
+const manyGoalsBytes = 8 << 20
+
+// collectEarly keeps a machine from holding as much garbage as it has goals. GOGC in the environment is respected.
+func collectEarly() {
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(usualPercent / 2)
+	}
+}
+
 // gcPercent is the garbage to gather before a collection, in percent of the bytes in use.
 func gcPercent(live uint64) int {
 	return max(usualPercent, int(usualPercent*heapRoomBytes/max(live, leastLive)))

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -124,12 +125,16 @@ func (p *Process) peer(to starling.Node) *rpc.Client {
 func (p *Process) followFeed(ctx context.Context, m *cell.Member) {
 	var revoked []string
 	var servers string
+	shrinkHeap := sync.OnceFunc(collectEarly)
 	for {
 		feed, changed := m.Feed()
 		if feed != nil {
 			if p.cfg.onlyMachine { // others see it in the region's gossip
 				p.peers.tell(slices.Concat(feed.Servers, feed.Caches))
 				servers = p.noteServers(feed, servers)
+				if feed.Log.Size() >= manyGoalsBytes && !p.cfg.embedded() {
+					shrinkHeap()
+				}
 			}
 			if !slices.Equal(revoked, feed.Revoked) && p.cfg.server == nil { // a server has the roster
 				revoked = feed.Revoked

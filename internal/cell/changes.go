@@ -12,9 +12,12 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// appsPerPage bounds a report of a cell whose apps do not fit into one. A new leader gets the first pages of all cells
-// at once, and must answer each within sendWithin.
-const appsPerPage = 256
+const (
+	// appsPerPage bounds a report under many_apps. A new leader gets the first pages of all cells at once, and must answer each within sendWithin.
+	appsPerPage = 256
+	// fairPageEvery is how often a page begins with the apps that have waited longest, so that none waits for ever.
+	fairPageEvery = 4
+)
 
 // ledger tracks which counts the leader lacks, so that a report costs no work for the apps that are at rest.
 type ledger struct {
@@ -24,7 +27,8 @@ type ledger struct {
 	told    map[string]uint64 // stamp of each app in the reports that were taken
 	telling map[string]uint64 // of the apps in the report in flight
 	counted []*starling.Goal  // activeGoals at the last report
-	swept   uint64            // Tally.memberChanges when all apps were last examined
+	pages   int
+	swept   uint64 // Tally.memberChanges when all apps were last examined
 }
 
 func newLedger() ledger {
@@ -60,9 +64,9 @@ func (l *ledger) activeGoals() (goals []*starling.Goal) {
 }
 
 // pageSize is the number of apps in one report. Leaders up to 0.5.0 take an app that no page has named yet to have no
-// endpoints, so a list that fits into one report is never split.
-func (l *ledger) pageSize() int {
-	if len(l.goals) <= rpc.MaxReports {
+// endpoints, so pages stay large while servers sign for those releases.
+func pageSize(feed *rpc.Feed) int {
+	if (rpc.FeedCursor{}).CanVerify(feed.Log) {
 		return rpc.MaxReports
 	}
 	return appsPerPage
@@ -70,7 +74,7 @@ func (l *ledger) pageSize() int {
 
 // addChanges adds a page of the apps whose counts differ from those that the leader has, and those that are gone.
 // It returns how many reports of members are missing.
-func (l *ledger) addChanges(r *rpc.CellReport, t *Tally, now time.Time) (unheard int) {
+func (l *ledger) addChanges(r *rpc.CellReport, t *Tally, limit int, now time.Time) (unheard int) {
 	if r.Base == 0 {
 		clear(l.told)
 	}
@@ -83,8 +87,11 @@ func (l *ledger) addChanges(r *rpc.CellReport, t *Tally, now time.Time) (unheard
 	}
 	l.swept, l.telling = t.memberChanges, map[string]uint64{}
 	r.Gone, l.counted = l.goneApps(t), l.activeGoals()
+	if l.pages++; l.pages%fairPageEvery == 0 && len(l.counted) > limit { // stamps grow with time
+		slices.SortStableFunc(l.counted, func(a, b *starling.Goal) int { return cmp.Compare(l.told[a.App], l.told[b.App]) })
+	}
 	for _, g := range l.counted {
-		if len(r.Apps) == l.pageSize() {
+		if len(r.Apps) == limit {
 			break
 		}
 		if l.gone(g.App, t) {

@@ -24,7 +24,7 @@ func TestLeaderEndsWithEveryCountWhateverIsLost(t *testing.T) {
 			seq++
 			r := rpc.CellReport{Seq: seq, Base: base}
 			l.setGoals(slices.DeleteFunc(slices.Clone(goals[:]), func(g *starling.Goal) bool { return g == nil }))
-			if l.addChanges(&r, tally, now); arrives {
+			if l.addChanges(&r, tally, appsPerPage, now); arrives {
 				var ok bool
 				if leader, ok = Whole(&leader, r); !ok {
 					t.Fatal("the leader asks for all apps again")
@@ -77,7 +77,7 @@ func TestNewLeaderHearsOfRecentDeploymentsFirst(t *testing.T) {
 	var apps []rpc.CellApp
 	for base := range uint64(len(goals)/appsPerPage + 2) {
 		r := rpc.CellReport{Base: base}
-		l.addChanges(&r, tally, now)
+		l.addChanges(&r, tally, appsPerPage, now)
 		l.taken(&r)
 		apps = append(apps, r.Apps...)
 	}

@@ -53,6 +53,7 @@ const (
 	maxProgressRest = 15 * time.Second
 	muteAfter       = 10 * time.Second // that a relay reaches no server, until it stands back
 	probeEvery      = 30 * time.Second // that it tries again
+	busyPatience    = 30 * time.Second // with busy members, until a server is asked too
 	rotateAgain     = 5 * time.Second
 )
 

@@ -1,6 +1,7 @@
 package cell
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -17,6 +18,8 @@ type hearing struct {
 	talks  bool    // a member answered in this round
 	moves  uint64  // roster in which members were missing, that was looked into
 	offer  Offered // not taken yet
+
+	busySince time.Time // of the first rpc.CellFeedResponse.Busy since the last success
 }
 
 // hint takes in that goals of an index are to be had.
@@ -35,7 +38,7 @@ func (b *Brain) askWithin(spread time.Duration) {
 
 // rest returns to asking now and then, for what was not heard of.
 func (b *Brain) rest() {
-	b.hear.tries, b.hear.fails, b.hear.talks = 0, 0, false
+	b.hear.tries, b.hear.fails, b.hear.talks, b.hear.busySince = 0, 0, false, time.Time{}
 	b.hear.at = b.now.Add(pollEvery*3/4 + b.within(pollEvery/2))
 }
 
@@ -129,7 +132,9 @@ func (b *Brain) peerSaid(ev PeerSaid) {
 		}
 	}
 	if ev.Response.Busy { // the feed is spreading in the cell, so no server is needed
-		h.fails = 0
+		if h.busySince = cmp.Or(h.busySince, b.now); b.now.Sub(h.busySince) < busyPatience {
+			h.fails = 0
+		}
 	} else if ev.Err == nil && b.feed != nil && b.feed.Index >= b.heard {
 		b.rest()
 		return

@@ -70,7 +70,7 @@ func (k *feedKeeper) appendChanges(feed *rpc.Feed) bool {
 		return false
 	}
 	text, err := json.Marshal(changes)
-	if k.appended += len(text); k.appended > max(minAppendedBytes, maxAppendedFeeds*feed.Log.Size()) {
+	if k.appended += len(text); k.appended > max(minAppendedBytes, min(maxAppendedFeeds*feed.Log.Size(), rpc.MaxSavedFeedBytes-rpc.MaxListBytes)) {
 		return false
 	}
 	if err == nil {

@@ -103,6 +103,8 @@ func (m *Member) offer(to starling.Node, have rpc.FeedCursor) {
 	})
 }
 
+var errOldAgent = fmt.Errorf("only servers have goals for agents up to 0.5.0, because of many_apps: %w", starling.ErrUnavailable)
+
 // answer handles a feed request, which may be an offer.
 func (m *Member) answer(ctx context.Context, caller string, have rpc.FeedCursor) (_ rpc.CellFeedResponse, err error) {
 	m.mu.Lock()
@@ -113,7 +115,7 @@ func (m *Member) answer(ctx context.Context, caller string, have rpc.FeedCursor)
 	case ahead:
 		m.step(Offered{caller, have.Index})
 	case newer != nil && !have.CanVerify(newer.Log): // after an error, it asks a server without waiting
-		err = fmt.Errorf("only servers have goals for agents up to 0.5.0, because of many_apps: %w", starling.ErrUnavailable)
+		err = errOldAgent
 	case newer != nil:
 		if r.Changes = newer.Log.Since(have); r.Changes != nil {
 			break

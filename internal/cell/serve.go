@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -36,6 +38,7 @@ func (m *Member) Handler() http.Handler {
 		rpc.RouteCellPush:    {starling.RoleServer, m.servePush},
 		rpc.RouteCellServing: {starling.RoleServer, m.serveServing},
 	} {
+		refusals := &rate.Sometimes{Interval: time.Minute}
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			answer, err := any(nil), m.authorize(r, rt.role)
 			if err == nil {
@@ -52,6 +55,9 @@ func (m *Member) Handler() http.Handler {
 			}
 			if err == nil {
 				err = rpc.WriteJSON(w, r, answer)
+			}
+			if starling.IsInvalid(err) || errors.Is(err, errOldAgent) {
+				refusals.Do(func() { m.log.Warn("refused a node's request", "route", pattern, "from", r.RemoteAddr, "error", err) })
 			}
 			if err != nil {
 				rpc.WriteProblem(w, err)

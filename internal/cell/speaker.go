@@ -239,10 +239,10 @@ func (b *Brain) speak() {
 		Seq: b.seq, Base: o.base, Suspected: o.slotsOf(maps.Keys(o.suspected)), Left: o.slotsOf(slices.Values(b.view.left)),
 		Versions: o.versions, Faults: b.brokenSlots(),
 	}
-	unheard := o.ledger.addChanges(&r, o.tally, b.now)
+	unheard := o.ledger.addChanges(&r, o.tally, pageSize(b.feed), b.now)
 	o.posting, o.spoken, o.postedAt = true, true, b.now
 	o.at = b.now.Add(rpc.CellRefreshEvery)
-	if len(r.Apps) == o.ledger.pageSize() { // more may be waiting
+	if len(r.Apps) == pageSize(b.feed) { // more may be waiting
 		o.at = b.now
 	}
 	o.pullAt = later(o.pullAt, b.now)

@@ -227,7 +227,10 @@ func (h *Host) memberConfig(p *plan) []byte {
 	tls := `ca = "ca.pem"` + "\n" + `cert = "node.pem"` + "\n" + `key = "node-key.pem"`
 	if p.has(starling.RoleServer) {
 		t.set("regions", object(p.regions, list))
-		t.line("\nserver {\nenabled = true\nhost_joins = true\nmany_apps = true\ndefault_token_ttl = \"90d\"")
+		t.line("\nserver {\nenabled = true\nhost_joins = true\ndefault_token_ttl = \"90d\"")
+		if p.manyApps {
+			t.line("many_apps = true")
+		}
 		if len(p.SealKeys) > 0 {
 			t.line(`seal_key_file = "seal.key"`)
 		}

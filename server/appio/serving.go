@@ -159,7 +159,8 @@ func (t *Term) askServing(ctx context.Context, v raftfsm.View, app string, a *ap
 			mu.Lock()
 			defer mu.Unlock()
 			a.take(v, q.cell, &said, q.speaker.Others, t.now())
-			a.heard[q.cell], a.told[q.speaker.Name] = true, servingVersion{said.Serving, string(q.speaker.Others)}
+			a.heard[q.cell] = a.heard[q.cell] || !q.speaker.Omitted || said.Serving != 0 // a new speaker may have no reports yet
+			a.told[q.speaker.Name] = servingVersion{said.Serving, string(q.speaker.Others)}
 			return nil
 		})
 	}

@@ -12,7 +12,8 @@ import (
 
 const (
 	maxLogBytesPerJob = 5 << 20 // of all sections of a deployment's log
-	maxLogJobs        = 64
+	maxLogJobs        = 256
+	maxLogBytes       = 64 * maxLogBytesPerJob // of all logs, when another begins
 )
 
 // LogBoard holds the logs that are being written, as far as this leader has them: in memory,
@@ -96,9 +97,16 @@ func (l *liveLog) room() int {
 	return max(0, n)
 }
 
+func (b *LogBoard) bytes() (n int) {
+	for _, l := range b.logs {
+		n += maxLogBytesPerJob - l.room()
+	}
+	return n
+}
+
 // evict makes room for one more log: the one that was longest untouched goes.
 func (b *LogBoard) evict() {
-	for len(b.logs) >= maxLogJobs {
+	for len(b.logs) >= maxLogJobs || b.bytes() >= maxLogBytes {
 		var oldest string
 		for id, l := range b.logs {
 			if o := b.logs[oldest]; o == nil || l.touched.Before(o.touched) || (l.touched.Equal(o.touched) && id < oldest) {

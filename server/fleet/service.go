@@ -11,8 +11,10 @@ import (
 	"context"
 	"crypto/ed25519"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/time/rate"
 
 	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/internal/rpc"
@@ -58,7 +60,8 @@ type Jobs interface {
 
 // Service implements httpapi.Fleet, which documents those methods.
 type Service struct {
-	feedSlots rpc.FeedSlots
+	feedSlots  rpc.FeedSlots
+	feedDelays rate.Sometimes
 
 	replica   *replica.Replica
 	cfg       Config
@@ -70,7 +73,7 @@ type Service struct {
 
 // New returns a service.
 func New(r *replica.Replica, cfg Config) *Service {
-	return &Service{feedSlots: make(rpc.FeedSlots, wholeFeedsAtOnce), replica: r, cfg: cfg, doubted: make(chan struct{}, maxDoubted), enrolling: make(chan struct{}, maxEnrolling)}
+	return &Service{feedSlots: make(rpc.FeedSlots, wholeFeedsAtOnce), feedDelays: rate.Sometimes{Interval: time.Minute}, replica: r, cfg: cfg, doubted: make(chan struct{}, maxDoubted), enrolling: make(chan struct{}, maxEnrolling)}
 }
 
 // Routes returns the handlers of its internal routes.

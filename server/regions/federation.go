@@ -249,6 +249,9 @@ func (s *Service) report(ctx context.Context, t *replica.Term, home string, clie
 		if len(reports) == 0 || !control.WorthSending(reports, last, t.Now().Sub(sent)) {
 			continue
 		}
+		if len(reports) == rpc.MaxReports && len(last) < rpc.MaxReports {
+			s.replica.Logger.Warn("a home has too many rollouts and watches here; further ones are not reported to it", "home", home, "limit", rpc.MaxReports)
+		}
 		call, cancel := context.WithTimeout(ctx, route.RegionCallWithin)
 		stamped := slices.Clone(reports)
 		for i := range stamped {

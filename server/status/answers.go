@@ -82,13 +82,17 @@ func (s *Service) regionNames() []string {
 
 // queryRegions asks every region for its counts. One that fails to answer keeps its previous ones.
 func (s *Service) queryRegions(ctx context.Context, q countQuery) []control.RegionAnswer {
-	ctx, cancel := context.WithTimeout(ctx, deploy.ReadinessWithin+s.maxAge(pageAge))
-	defer cancel()
 	names, began := s.regionNames(), s.replica.Now()
 	out := s.last.of(names)
 	var wg sync.WaitGroup
 	for i, name := range names {
 		wg.Go(func() {
+			within := deploy.ReadinessWithin
+			if !out[i].Silent || q.shared { // many apps take longer to count, but users do not wait for a silent region
+				within += s.maxAge(pageAge)
+			}
+			ctx, cancel := context.WithTimeout(ctx, within)
+			defer cancel()
 			if apps, err := s.countIn(ctx, name, q); err != nil {
 				s.replica.Logger.Debug("cannot query a region's app counts", "other", name, "err", err)
 				out[i] = s.last.markSilent(name)

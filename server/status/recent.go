@@ -30,10 +30,10 @@ type recent[T any] struct {
 	value T
 }
 
-func (r *recent[T]) get(now func() time.Time, maxAge time.Duration, compute func() (T, error)) (T, error) {
+func (r *recent[T]) get(now func() time.Time, maxAge time.Duration, valid func(T) bool, compute func() (T, error)) (T, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if now().Sub(r.at).Abs() < maxAge {
+	if now().Sub(r.at).Abs() < maxAge && (valid == nil || valid(r.value)) {
 		return r.value, nil
 	}
 	value, err := compute()
@@ -45,15 +45,13 @@ func (r *recent[T]) get(now func() time.Time, maxAge time.Duration, compute func
 
 // RecentStatuses implements httpapi.Status.
 func (s *Service) RecentStatuses(ctx context.Context) (*starling.AppStatusList, error) {
-	maxAge, apps := s.maxAge(pageAge), s.replica.View().AppsEdition()
-	list := func() (listOfApps, error) {
-		all, err := s.AppStatuses(ctx, "")
-		return listOfApps{all, apps}, err
-	}
-	got, err := s.recent.get(s.replica.Now, maxAge, list)
-	if err == nil && got.apps != apps { // who may read an entry depends on the app that has its name now
-		got, err = s.recent.get(s.replica.Now, 0, list)
-	}
+	apps := func() raftfsm.Edition { return s.replica.View().AppsEdition() }
+	sameApps := func(l listOfApps) bool { return l.apps == apps() } // who may read an entry depends on the app that has its name now
+	got, err := s.recent.get(s.replica.Now, s.maxAge(pageAge), sameApps, func() (l listOfApps, err error) {
+		l.apps = apps()
+		l.list, err = s.AppStatuses(ctx, "")
+		return l, err
+	})
 	return got.list, err
 }
 
@@ -80,5 +78,5 @@ func (s *Service) count(t *replica.Term, q countQuery) (map[string]rpc.AppCount,
 	if q.shared {
 		maxAge = s.maxAge(pollAge)
 	}
-	return replica.Local(t, func() *allCounts { return new(allCounts) }).get(t.Now, maxAge, count)
+	return replica.Local(t, func() *allCounts { return new(allCounts) }).get(t.Now, maxAge, nil, count)
 }
