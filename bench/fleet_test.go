@@ -41,7 +41,7 @@ func TestFleet(t *testing.T) {
 func TestFleetWithManyApps(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := FleetConfig{Bin: testenv.Starling(t), Servers: 1, Machines: 100, Apps: 40, InFlight: 10, Steady: time.Second, Dir: t.TempDir()}
+	c := FleetConfig{Bin: testenv.Starling(t), Servers: 1, Machines: 200, Apps: 40, InFlight: 10, Steady: time.Second, Dir: t.TempDir()}
 	res, err := c.Run(t.Context())
 	if err != nil {
 		t.Fatal(err)

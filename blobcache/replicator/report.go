@@ -31,13 +31,13 @@ func (r *Replicator) report(ctx context.Context, g *errgroup.Group) {
 	}
 	report := r.compose()
 	r.composedAt, r.unreported = now, false
+	for j := range r.working {
+		j.told = j.build == "" && j.hold().Complete
+	}
 	if !overdue && reflect.DeepEqual(report, r.reported) {
 		return
 	}
 	r.reporting = true
-	for j := range r.working {
-		j.told = j.build == "" && j.hold().Complete
-	}
 	g.Go(func() error {
 		ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 		defer cancel()

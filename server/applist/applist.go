@@ -1,5 +1,5 @@
 // Package applist searches, groups and pages the status of apps, for clients that show only a part of a long list.
-// web/src/pages/apps.tsx applies the same rules to a list that fits on one page.
+// web/src/pages/apps.tsx has the same groups, for a list that fits on one page.
 package applist
 
 import (

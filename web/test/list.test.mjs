@@ -192,7 +192,7 @@ test('a hundred thousand machines in ten regions fit on the page', { timeout: 18
   }
 })
 
-void test('a thousand apps come in one answer', { timeout: 180_000 }, async (t) => {
+void test('a thousand apps are loaded one page at a time', { timeout: 180_000 }, async (t) => {
   const auth = { Authorization: `Bearer ${tokens.operator}` }
   let next = 20
   await Promise.all(Array.from({ length: 16 }, async () => {
@@ -202,15 +202,22 @@ void test('a thousand apps come in one answer', { timeout: 180_000 }, async (t) 
   await page.addInitScript((secret) => sessionStorage.setItem('starling.token', secret), tokens.viewer)
   const began = Date.now()
   await page.goto(`${addr}/ui/apps`)
-  await page.locator('.grid[aria-rowcount="1000"]').focus()
+  await page.locator('.grid[aria-rowcount="100"]').focus()
   t.diagnostic(`shown after ${Date.now() - began} ms`)
   await page.keyboard.press('End')
-  await page.locator('[id="row-app-999"][aria-selected=true]').waitFor()
+  await page.locator('[aria-rowindex="100"][aria-selected=true]').waitFor()
   assert.ok(await page.locator('.grid-row').count() < maxRows)
+  await page.getByRole('button', { name: 'Next' }).click()
+  await page.getByText(/^101–200 of 1.?000$/).waitFor()
+  await page.locator('[id="row-app-180"]').waitFor()
+  await page.locator('#filter').fill('app-999')
+  await page.locator('[id="row-app-999"]').waitFor()
+  await page.locator('#filter').fill('')
   await page.getByRole('button', { name: 'deploying 20' }).click()
   await page.locator('#filter').fill('app-7')
   await page.locator('.grid[aria-rowcount="1"]').filter({ hasText: '49 more queued' }).waitFor()
-  assert.deepEqual(seen.requests.filter((url) => /app-\d|\/deployments\//.test(url)), [], 'requests about single apps')
+  assert.deepEqual(seen.requests.filter((url) => /(?<!search=)app-\d|\/deployments\//.test(url)), [], 'requests about single apps')
+  assert.deepEqual(seen.requests.filter((url) => /v1\/(status\/)?apps/.test(url) && !url.includes('page_size=100')), [], 'requests for all apps')
   await page.getByRole('link', { name: 'app-7' }).click()
   await page.locator('.history').waitFor()
   assert.equal(await page.locator('[data-action=deploy]').count(), 0, 'for a viewer')
@@ -236,27 +243,5 @@ test('over its rate the page waits and goes on', { timeout: 180_000 }, async () 
   })
   assert.equal(await page.getByText('reads per second').count(), 0)
   stayedHome(seen, addr)
-  await context.close()
-})
-
-test('a long list of apps is loaded one page at a time', { timeout: 180_000 }, async () => {
-  const auth = { Authorization: `Bearer ${tokens.operator}` }
-  await Promise.all(Array.from({ length: 10 }, async (_, i) => {
-    for (let n = i; n < 250; n += 10) await api(addr, 'PUT', `/v1/apps/many-${1000 + n}`, { name: `many-${1000 + n}`, deploy: {} }, auth)
-  }))
-  const { context, page } = await open(browser)
-  await signIn(page, tokens.operator)
-  await live(page)
-  const lists = []
-  page.on('request', (r) => { if (/v1\/(status\/)?apps(\?|$)/.test(r.url())) lists.push(r.url()) })
-  await page.getByRole('link', { name: 'Apps', exact: true }).click()
-  await page.locator('.apps .grid[aria-rowcount="100"]').waitFor()
-  await page.locator('#filter').fill('many-')
-  await page.getByText('1–100 of 250').waitFor()
-  await page.getByRole('button', { name: 'Next' }).click()
-  await page.locator('#row-many-1100').waitFor()
-  await page.locator('#filter').fill('many-1249')
-  await page.locator('.grid[aria-rowcount="1"] #row-many-1249').waitFor()
-  assert.deepEqual(lists.filter((url) => !url.includes('page_size=100')), [])
   await context.close()
 })
