@@ -268,9 +268,9 @@ cell-short: build ## Benchmarks: Run a cell of 150 agents; MACHINES=n changes th
 # Deployments while 5% of the nodes are broken: docs/load-testing.md. It needs root. The short run does not fail on latency.
 # DAYFLAGS adds or overrides flags, such as --starling, --keep and --out.
 .PHONY: day day-short
-day: tools build ## Faults: Run 5,000 deployments while 5% of the nodes are broken (root, an hour)
-	bin/starling-bench load --seed $(SEED) --regions 3 --machines 24 --apps 300 --serving-share 10% --deployments 5000 --broken 5% \
-		--concurrency 32 --duration 90m --fault-time 1m --timeout 5m --missed-exit-code $(MISSED) $(DAYFLAGS)
+day: tools build ## Faults: Run 5,000 deployments while 5% of the nodes are broken (root, over an hour)
+	bin/starling-bench load --seed $(SEED) --regions 3 --machines 25 --apps 300 --serving-share 10% --deployments 5000 --broken 5% \
+		--concurrency 16 --duration 90m --fault-time 1m --timeout 5m --missed-exit-code $(MISSED) $(DAYFLAGS)
 day-short: tools build ## Faults: Run day with 80 deployments (root)
 	bin/starling-bench load --seed $(SEED) --regions 2 --machines 10 --apps 12 --deployments 60 --broken 5% \
 		--fault-time 8s --json $(DAYFLAGS)

@@ -2643,6 +2643,7 @@ const (
 	WarningObjectStore        WarningKind = starling.WarningObjectStore        // artifacts or snapshots do not reach the object store
 	WarningVersions           WarningKind = starling.WarningVersions           // agents of one region run different versions
 	WarningNameConflict       WarningKind = starling.WarningNameConflict       // an app has replaced one that another region created with its name
+	WarningLimit              WarningKind = starling.WarningLimit              // the cluster has too many apps or releases
 	WarningAudit              WarningKind = starling.WarningAudit              // a stream, a copy or the chain of the audit trail is held up
 )
 
