@@ -17,7 +17,7 @@ const MaxLimit = 1000
 type Query struct {
 	Search        string // in names, regions, commits and actors, ignoring case
 	Show          string // the name of a group; empty: all
-	Offset, Limit int
+	Offset, Limit int    // a Limit of 0: all
 }
 
 type group struct {
@@ -84,8 +84,8 @@ func searchedText(a *starling.AppStatus) string {
 // Check refuses a query that selects no page.
 func (q Query) Check() error {
 	switch {
-	case q.Limit < 1 || q.Limit > MaxLimit:
-		return starling.Invalidf("page_size", "%d is not between 1 and %d", q.Limit, MaxLimit)
+	case q.Limit < 0 || q.Limit > MaxLimit:
+		return starling.Invalidf("page_size", "%d is not between 0 and %d", q.Limit, MaxLimit)
 	case q.Offset < 0:
 		return starling.Invalidf("offset", "%d is negative", q.Offset)
 	case q.group() < 0:
@@ -121,7 +121,7 @@ func (q Query) Page(apps []starling.AppStatus) (page []starling.AppStatus, total
 		}
 	}
 	rest := slices.Concat(ranked...)[min(q.Offset, totals[shown.name]):]
-	page = make([]starling.AppStatus, min(q.Limit, len(rest)))
+	page = make([]starling.AppStatus, min(cmp.Or(q.Limit, len(rest)), len(rest)))
 	for i := range page {
 		page[i] = *rest[i]
 	}

@@ -21,7 +21,7 @@ func TestPage(t *testing.T) {
 		{Limit: 9}:                      "decba" + all,
 		{Limit: 2, Offset: 1}:           "ec" + all,
 		{Limit: 2, Offset: math.MaxInt}: all,
-		{Limit: 9, Show: "failed"}:      "a" + all,
+		{Show: "failed"}:                "a" + all,
 		{Limit: 9, Search: " LOGIN"}:    "b map[all:1 deploying:1 failed:0 unhealthy:0 waiting:0]",
 	} {
 		page, totals := q.Page(apps)
@@ -33,7 +33,7 @@ func TestPage(t *testing.T) {
 			t.Errorf("%+v: got %q, want %q", q, got, want)
 		}
 	}
-	for _, q := range []Query{{}, {Limit: MaxLimit + 1}, {Limit: 1, Offset: -1}, {Limit: 1, Show: "some"}} {
+	for _, q := range []Query{{Limit: -1}, {Limit: MaxLimit + 1}, {Limit: 1, Offset: -1}, {Limit: 1, Show: "some"}} {
 		if err := q.Check(); !starling.IsInvalid(err) {
 			t.Errorf("%+v: %v", q, err)
 		}

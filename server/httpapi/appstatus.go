@@ -14,9 +14,9 @@ type (
 	appStatusRead struct {
 		App      string `query:"app" doc:"Filter by app"`
 		PageSize int    `query:"page_size" doc:"Return one page of 1 to 1000 apps, with totals. Those that need attention come first. Pages may be a second old for every 1000 apps"`
-		Offset   int    `query:"offset" doc:"With page_size: skip this many apps"`
-		Search   string `query:"search" doc:"With page_size: text to find in names, regions, commits and actors"`
-		Show     string `query:"show" doc:"With page_size: all, unhealthy, waiting, deploying or failed"`
+		Offset   int    `query:"offset" doc:"Skip this many apps"`
+		Search   string `query:"search" doc:"Text to find in names, regions, commits and actors"`
+		Show     string `query:"show" doc:"One of all, unhealthy, waiting, deploying or failed"`
 	}
 	repositoryRead struct {
 		App string `path:"app"`
@@ -47,10 +47,13 @@ func (a *api) registerAppStatus() {
 
 func (a *api) appStatuses(ctx context.Context, in *appStatusRead) (_ *answer[*starling.AppStatusList], err error) {
 	var all *starling.AppStatusList
-	q, paged := applist.Query{Search: in.Search, Show: in.Show, Offset: in.Offset, Limit: in.PageSize}, in.PageSize != 0 && in.App == ""
-	if !paged {
+	q := applist.Query{Search: in.Search, Show: in.Show, Offset: in.Offset, Limit: in.PageSize}
+	if err := q.Check(); err != nil {
+		return nil, err
+	}
+	if in.PageSize == 0 || in.App != "" {
 		all, err = a.Status.AppStatuses(ctx, in.App)
-	} else if err = q.Check(); err == nil {
+	} else {
 		all, err = a.Status.RecentStatuses(ctx)
 	}
 	if err != nil {
@@ -59,7 +62,7 @@ func (a *api) appStatuses(ctx context.Context, in *appStatusRead) (_ *answer[*st
 	r := a.reader(ctx)
 	deleted := slices.DeleteFunc(slices.Clone(all.Deleted), func(s starling.AppStatus) bool { return !r.MayReadReported(s.Name) })
 	out := &starling.AppStatusList{Apps: visible(ctx, a, all.Apps, func(s starling.AppStatus) string { return s.Name }), Deleted: list(deleted), Unheard: all.Unheard}
-	if paged {
+	if q != (applist.Query{}) {
 		out.Apps, out.Totals = q.Page(out.Apps)
 	}
 	return &answer[*starling.AppStatusList]{a.State.Leader().Index, out}, nil
