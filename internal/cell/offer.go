@@ -120,7 +120,7 @@ func (m *Member) answer(ctx context.Context, caller string, have rpc.FeedCursor)
 		if r.Changes = newer.Log.Since(have); r.Changes != nil {
 			break
 		}
-		if r.Busy = !m.feedSlots.Take(ctx, newer.Log.Size()); !r.Busy {
+		if r.Busy = newer.Log.ManyApps() && !m.feedSlots.Take(ctx, newer.Log.Size()); !r.Busy {
 			r.Signed, err = newer.Log.Encode()
 		}
 	}

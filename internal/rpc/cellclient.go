@@ -28,7 +28,7 @@ type FeedCursor struct {
 
 // CanVerify reports whether a log has a signature that the caller knows.
 func (f FeedCursor) CanVerify(log FeedLog) bool {
-	return f.List || log.Signature != nil || log.ListSignature == nil
+	return f.List || !log.ManyApps()
 }
 
 func (f FeedCursor) query(wait time.Duration) url.Values {

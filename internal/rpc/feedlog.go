@@ -43,6 +43,9 @@ type FeedSignatures struct {
 	Chain [][]byte `json:"chain,omitempty"` // FeedChanges omit it if the cursor names the same
 }
 
+// ManyApps reports whether the feed is a large one from a server with many_apps, which signs only the list.
+func (s FeedSignatures) ManyApps() bool { return s.Signature == nil && s.ListSignature != nil }
+
 type loggedGoal struct {
 	digest starling.Digest // of text
 	index  uint64

@@ -104,7 +104,7 @@ func (s *Service) serveFeed(ctx context.Context, c *rpcapi.Caller, _ rpc.None) (
 		return rpc.FeedResponse{}, err
 	}
 	out, err := s.awaitFeed(ctx, c.Name, have, wait)
-	if !s.feedSlots.Take(ctx, len(out.Signed)) { // the caller asks again; after errors, a relay would give up its role
+	if s.cfg.ManyApps && !s.feedSlots.Take(ctx, len(out.Signed)) { // the caller asks again; after errors, a relay would give up its role
 		out.Signed = nil
 		s.feedDelays.Do(func() {
 			s.replica.Logger.Warn("many machines need all goals at once; some have to wait", "machine", c.Name)

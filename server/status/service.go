@@ -28,6 +28,7 @@ type Config struct {
 	Output func(context.Context, starling.OutputQuery) (read func(func(starling.Output) error) error, err error)
 
 	TotalsFile string
+	ManyApps   bool
 
 	CopyWarnings func() []starling.Warning
 }
