@@ -208,7 +208,11 @@ func poll(ctx context.Context, timeout time.Duration, done func() bool) {
 
 // follow waits for a deployment's end, and then for the machines to match it.
 func (d *driver) follow(ctx context.Context, r *record) {
-	poll(ctx, d.cfg.timeout, func() bool {
+	cancelAfter := d.cfg.timeout
+	if r.app.serves != nil { // its waves wait for traffic; cancelling it would hide whether it ships
+		cancelAfter *= 2
+	}
+	poll(ctx, cancelAfter, func() bool {
 		ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
 		if latest, err := d.cluster.api(r.app).Deployment(ctx, r.deployment.ID); err != nil {
@@ -229,6 +233,7 @@ func (d *driver) follow(ctx context.Context, r *record) {
 	}
 	// The server's duration excludes the polling delay, and needs no synchronized clocks.
 	r.ended = min(r.ended, r.accepted+r.deployment.EndedAt.Sub(r.deployment.CreatedAt))
+	r.overdue = r.app.serves != nil && r.ended-r.accepted > d.cfg.timeout
 	if r.succeeded() || r.kind == stepBad {
 		poll(ctx, settleTimeout, func() bool {
 			r.late = len(r.mismatches) > 0

@@ -27,6 +27,7 @@ type record struct {
 	mismatches                 []string            // machines that contradict the reported outcome
 	late                       bool                // the machines matched the outcome only after it was reported
 	reverted                   bool                // by its watch
+	overdue                    bool                // it ended after the timeout
 }
 
 func (r *record) succeeded() bool { return r.deployment.Phase == starling.PhaseSucceeded }

@@ -108,3 +108,12 @@ func TestTargets(t *testing.T) {
 		}
 	}
 }
+
+func TestOverdueDeploymentShipsButMissesTheTarget(t *testing.T) {
+	r := testRecord(stepCommit, 1, starling.PhaseSucceeded)
+	r.overdue = true
+	res := result{summary: summarize([]*record{r}, 1, nil)}
+	if out := res.outcome(); res.GoodShipped != 1 || out.Broken != nil || len(out.Missed) != 1 {
+		t.Errorf("%d shipped: %v, %v", res.GoodShipped, out.Broken, out.Missed)
+	}
+}

@@ -48,6 +48,7 @@ type summary struct {
 	Rollbacks        int            `json:"rollbacks"`
 	RollbacksShipped int            `json:"rollbacks_shipped"`
 	Unended          int            `json:"unended"`
+	Overdue          int            `json:"overdue,omitempty"`
 	NotSubmitted     int            `json:"not_submitted"`
 	FalseSuccesses   int            `json:"false_successes"`
 	Late             int            `json:"shipped_after_success"`
@@ -147,6 +148,9 @@ func summarize(records []*record, planned int, faults []fault) summary {
 
 func (s *summary) count(r *record) (asExpected bool) {
 	s.Outcomes[r.outcome()]++
+	if r.overdue {
+		s.Overdue++
+	}
 	total, shipped := &s.Good, &s.GoodShipped
 	if r.kind == stepBad {
 		s.Bad++
@@ -228,6 +232,9 @@ func (r *result) outcome() *trial.Outcome {
 	}
 	if r.P95Ratio > maxP95Ratio {
 		out.Missed = append(out.Missed, trial.Miss(fmt.Sprintf("p95 is %.2f times that without faults; the target is %d", r.P95Ratio, maxP95Ratio)))
+	}
+	if r.Overdue > 0 {
+		out.Missed = append(out.Missed, trial.Miss(fmt.Sprintf("%d deployments of serving apps took longer than --timeout", r.Overdue)))
 	}
 	if r.NotSubmitted > 0 {
 		out.Missed = append(out.Missed, trial.Miss(fmt.Sprintf("%d deployments were not submitted within --duration", r.NotSubmitted)))
