@@ -2,6 +2,7 @@ import { computed, signal } from '@preact/signals'
 import { get, needsToken, Problem, token } from './api/http'
 import { leaderless, leaderlessOf, orphans, outage } from './api/outage'
 import { follow, position } from './live'
+import { path } from './route'
 import { terminal, type Ailment, type AppSpec, type Change, type Deployment, type Leader, type Progress, type Region, type Self, type Warning } from './api/types'
 
 /** What is shown of the feed of events: a change, or a mark where some were lost. */
@@ -149,14 +150,26 @@ async function readTroubles(signal: AbortSignal): Promise<void> {
 
 let reloading = 0 // the timer of the next attempt
 
+/** The list of apps shows no finished deployments, so they are not loaded until another page is opened. */
+let needsHistory = path.peek() !== '/apps'
+
+path.subscribe((p) => {
+  if (needsHistory || p === '/apps') return
+  needsHistory = true
+  loaded.value = false
+  void reload()
+})
+
 export async function reload(): Promise<void> {
+  const withHistory = needsHistory
   try {
-    const [ds, rs] = await Promise.all([get<Deployment[]>(`/v1/deployments?limit=${listLimit}&brief=true`, stop.signal), get<Region[]>('/v1/regions', stop.signal)])
+    const [ds, rs] = await Promise.all([get<Deployment[]>(`/v1/deployments?${withHistory ? '' : 'active=true&'}limit=${listLimit}&brief=true`, stop.signal), get<Region[]>('/v1/regions', stop.signal)])
     const next = new Map(ds.map((d) => [d.id, d]))
     for (let page = ds; page.length === listLimit;) { // active deployments may be older than the newest page
       page = await get<Deployment[]>(`/v1/deployments?active=true&limit=${listLimit}&brief=true&before=${page[listLimit - 1]!.id}`, stop.signal)
       for (const d of page) next.set(d.id, d)
     }
+    if (withHistory !== needsHistory) return // another reload has started
     truncated.value = ds.length === listLimit
     deployments.value = next
     loaded.value = true
