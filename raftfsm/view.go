@@ -46,7 +46,7 @@ func (v View) PlacedEdition() Edition { return Edition{artifacts: v.table(tableP
 // table returns the tree of a table's records.
 func (r reader) table(name string) *tree { return r.txn.trees[r.txn.db.schema[name].first] }
 
-// allRecords returns a table's records in order, several times faster than a scan.
+// allRecords returns a table's records in order.
 func allRecords[T any](v View, table string) (out []*T) {
 	out = slices.Grow(out, v.table(table).Len())
 	v.table(table).Ascend(func(it item) bool {

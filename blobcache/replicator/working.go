@@ -37,9 +37,10 @@ func (r *Replicator) wakeAll() {
 	slices.SortFunc(r.backlog, byUrgency)
 }
 
+const maxAdmitted = 16
+
 // admit wakes jobs of the backlog until maxAdmitted await a plan.
 func (r *Replicator) admit(now time.Time) {
-	const maxAdmitted = 16
 	room := maxAdmitted
 	for j := range r.working {
 		if j.due && !now.Before(j.notBefore) {

@@ -36,7 +36,7 @@ type ownReport struct {
 	report starling.MachineReport
 	fresh  bool                    // the speaker has not had it
 	taken  *starling.MachineReport // the last one that this speaker took
-	goalAt int                     // position of its goal in the last feed
+
 }
 
 // ownReports takes what this machine has to say.
@@ -87,15 +87,11 @@ func (b *Brain) forgetApps(before int) {
 		return
 	}
 	b.own.prunedAt = b.now
-	maps.DeleteFunc(b.own.apps, func(app string, r *ownReport) bool { return !r.findGoal(goals, app) })
+	maps.DeleteFunc(b.own.apps, func(app string, _ *ownReport) bool { return !hasGoal(goals, app) })
 }
 
-// findGoal reports whether the app has a goal. It rarely has to search.
-func (r *ownReport) findGoal(goals []*starling.Goal, app string) (found bool) {
-	if r.goalAt < len(goals) && goals[r.goalAt].App == app {
-		return true
-	}
-	r.goalAt, found = slices.BinarySearchFunc(goals, app, func(g *starling.Goal, app string) int { return strings.Compare(g.App, app) })
+func hasGoal(goals []*starling.Goal, app string) bool {
+	_, found := slices.BinarySearchFunc(goals, app, func(g *starling.Goal, app string) int { return strings.Compare(g.App, app) })
 	return found || slices.ContainsFunc(goals, func(g *starling.Goal) bool { return g.App == app })
 }
 

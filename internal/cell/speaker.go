@@ -118,7 +118,7 @@ func (b *Brain) Take(now time.Time, caller string, seq uint64, reports []starlin
 			return res, fmt.Errorf("%.80q cannot report for machine %.80q: %w", caller, r.Node, starling.ErrForbidden)
 		}
 		if !o.tally.Knows(r.App) && o.tally.Apps() >= len(b.goals())+maxStrayApps {
-			continue
+			continue // it is pulled once its goal has arrived
 		}
 		if held := o.tally.seq(r.App, caller); seq != 0 && seq < held {
 			res.Newer = max(res.Newer, held)

@@ -22,7 +22,7 @@ type rules struct {
 func strictRules() rules  { return rules{strict: true, unservedToHold: 1, unservedToFail: 3} }
 func lenientRules() rules { return rules{unservedToHold: 2, unservedToFail: streakErrors} }
 
-// cautionFactor lowers falseAlarmRate to 0.05% for rising rates. It takes at least two more blocks of evidence.
+// cautionFactor divides the rate of false alarms for rising rates. It takes at least two more blocks of evidence.
 const cautionFactor = 20
 
 // evidenceNeeded returns the evidence that shows a risen rate at the level alpha.

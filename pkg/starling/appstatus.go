@@ -23,7 +23,7 @@ type AppStatusList struct {
 	Unheard []string    `json:"unheard"` // regions that did not answer: only Census counts their machines
 	// Deleted are deleted apps that machines still run, or may, by name. It includes apps that only other regions know.
 	Deleted []AppStatus `json:"deleted,omitempty"`
-	// Totals is set if Apps is one page. It counts the apps that match the search, by group.
+	// Totals is set if Apps is filtered or paged. It counts the apps that match the search, by group.
 	Totals map[string]int `json:"totals,omitempty"`
 }
 
