@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/goaldiff"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -66,7 +67,7 @@ func (k *feedKeeper) flush(feed *rpc.Feed) {
 // appendChanges reports whether it has saved the feed.
 func (k *feedKeeper) appendChanges(feed *rpc.Feed) bool {
 	changes := feed.Log.After(logOf(k.saved))
-	if !k.intact || changes == nil {
+	if !k.intact || changes == nil || !feed.Log.ManyApps() && deletesApp(k.saved, feed) {
 		return false
 	}
 	text, err := json.Marshal(changes)
@@ -80,6 +81,12 @@ func (k *feedKeeper) appendChanges(feed *rpc.Feed) bool {
 		k.log.Warn("cannot append to the saved goals; replacing them", "error", err)
 	}
 	return err == nil
+}
+
+// deletesApp reports whether appending next would leave a deleted app's settings in the file.
+func deletesApp(saved, next *rpc.Feed) bool {
+	changed, removed := goaldiff.Between(saved.Goals, next.Goals)
+	return len(removed) > 0 || slices.ContainsFunc(changed, func(g *starling.Goal) bool { return g != nil && g.Deleted })
 }
 
 func (k *feedKeeper) replace(feed *rpc.Feed) {

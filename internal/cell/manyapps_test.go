@@ -1,6 +1,7 @@
 package cell
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -44,4 +45,21 @@ func TestSpeakerRecoversReportsThatCameBeforeTheirGoals(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestDeletedAppsSettingsLeaveTheSavedFeed(t *testing.T) {
+	first, file := feedOfApps(1, largeFeedApps), new(memoryFile)
+	first.Goals[1].Deploy.Env = map[string]string{"A": "private"}
+	first.Log = SignLog(must(first.Log.With(*first)), serverKey{})
+	second := &rpc.Feed{Index: 2, Goals: slices.Clone(first.Goals)}
+	second.Goals[1] = &starling.Goal{App: first.Goals[1].App, Deleted: true}
+	second.Log = SignLog(must(first.Log.With(*second)), serverKey{})
+	k := feedKeeper{file: file}
+	for _, feed := range []*rpc.Feed{first, second} {
+		k.offer(feed, time.Unix(0, 0))
+		whole, _, _ := strings.Cut(string(file.text), "\n")
+		if got := strings.Contains(string(must(rpc.DecodeSignedFeed([]byte(whole))).Payload), "private"); got != (feed == first) {
+			t.Errorf("at index %d, the file has the value: %t", feed.Index, got)
+		}
+	}
 }
