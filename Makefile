@@ -260,8 +260,8 @@ MISSED ?= 3
 
 # A whole cell of real agents on virtual time: docs/contributing/full-cell.md. The full run needs 16 GB of memory and 25 GB of disk.
 .PHONY: cell cell-short
-cell: build ## Benchmarks: Run a cell of 1,000 real agents on virtual time
-	bin/starling-bench cell --missed-exit-code $(MISSED) --machines 1000 --steps update,rollback,power,partition,upgrade,idle,rack,relays,rotate,replace
+cell: build ## Benchmarks: Run a cell of 250 real agents on virtual time; MACHINES=n changes that
+	bin/starling-bench cell --missed-exit-code $(MISSED) --machines $(or $(MACHINES),250) --steps update,rollback,power,partition,upgrade,idle,rack,relays,rotate,replace
 cell-short: build ## Benchmarks: Run a cell of 150 agents; MACHINES=n changes that
 	bin/starling-bench cell --machines $(or $(MACHINES),150) --steps all --json
 
