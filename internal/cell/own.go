@@ -36,7 +36,6 @@ type ownReport struct {
 	report starling.MachineReport
 	fresh  bool                    // the speaker has not had it
 	taken  *starling.MachineReport // the last one that this speaker took
-
 }
 
 // ownReports takes what this machine has to say.
