@@ -120,7 +120,7 @@ func (c *config) flags(p *pflag.FlagSet) {
 	p.Float64Var(&c.rate, "rate", 0, "most deployments per second; 0: all within a minute, and at least 1")
 	p.Uint64Var(&c.seed, "seed", 1, "seed of the mix and the faults")
 	p.StringVar(&c.prefix, "prefix", "load", "apps are named PREFIX-1, PREFIX-2 and so on")
-	p.DurationVar(&c.timeout, "timeout", 3*time.Minute, "cancel a deployment after this `time`, and count it as unended")
+	p.DurationVar(&c.timeout, "timeout", 3*time.Minute, "cancel a deployment after this `time`, and count it as unended; apps of --serving-share are overdue then, and cancelled after twice the time")
 	p.DurationVar(&c.duration, "duration", time.Hour, "stop submitting after this `time`, and report")
 	p.StringVar(&c.addr, "addr", "", "`URL` of an existing cluster; STARLING_ADDR is ignored")
 	p.StringVar(&c.token, "token", "", "with --addr: the API token (default $STARLING_TOKEN)")
