@@ -14,7 +14,7 @@ import (
 	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
 
-func TestPayloadSignatureIsOmittedOnlyWithManyApps(t *testing.T) {
+func TestLargeFeedLosesASignatureAndIsDelayedOnlyWithManyApps(t *testing.T) {
 	for _, set := range []bool{false, true} {
 		bubble.Test(t, func(t *testing.T) {
 			b := servertest.NewBench(t, "us", func(c *server.Config) { servertest.WithCells(4)(c); c.ManyApps = set }, servertest.USCache)
@@ -34,6 +34,11 @@ func TestPayloadSignatureIsOmittedOnlyWithManyApps(t *testing.T) {
 				if s, err := rpc.DecodeSignedFeed(r.Signed); err != nil || s.ListSignature == nil || (s.Signature == nil) != (set && current) {
 					t.Errorf("many_apps = %t, current agent: %t: signatures %v and %v, error %v", set, current, s.Signature, s.ListSignature, err)
 				}
+			}
+			// The contexts of those two requests are still open, as during a download.
+			r, err := servertest.ClientOf(b.Server, servertest.Node("us", "m0", starling.RoleMachine)).Feed(t.Context(), rpc.FeedCursor{Cell: cell}, 0)
+			if err != nil || (r.Signed == nil) != set {
+				t.Errorf("many_apps = %t: a third download gets %d bytes, error %v", set, len(r.Signed), err)
 			}
 		})
 	}
