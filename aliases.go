@@ -2640,6 +2640,7 @@ const (
 	WarningWorkerFull         WarningKind = starling.WarningWorkerFull         // a worker takes no builds or hooks because its disk is full
 	WarningMachineUnreachable WarningKind = starling.WarningMachineUnreachable // machines reach the servers, but their peers cannot reach them
 	WarningNodeBroken         WarningKind = starling.WarningNodeBroken         // machines, workers or caches are alive, but fail their self-test
+	WarningHostFault          WarningKind = starling.WarningHostFault          // nodes lack a resource such as inodes, or their clocks are wrong
 	WarningObjectStore        WarningKind = starling.WarningObjectStore        // artifacts or snapshots do not reach the object store
 	WarningVersions           WarningKind = starling.WarningVersions           // agents of one region run different versions
 	WarningNameConflict       WarningKind = starling.WarningNameConflict       // an app has replaced one that another region created with its name
@@ -2729,6 +2730,11 @@ type PushOutcome = starling.PushOutcome
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.PushDeployment] for its definition and methods.
 type PushDeployment = starling.PushDeployment
+
+// WorkerStatus says whether a worker takes jobs, and which it runs.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.WorkerStatus] for its definition and methods.
+type WorkerStatus = starling.WorkerStatus
 
 // WrittenFiles describes the files that a release has created or changed in its own directory on one machine.
 // Other releases do not have them.

@@ -13,7 +13,7 @@ import (
 // specDecisions lists, by what a change requires, every field of every struct in an app's spec.
 var specDecisions = map[string]string{
 	"rebuild": `App.Name SourceSpec.Git
-		BuildSpec.Command BuildSpec.Output BuildSpec.Timeout BuildSpec.Network BuildSpec.MemoryMB BuildSpec.DiskMB BuildSpec.Env BuildSpec.Secrets
+		BuildSpec.Command BuildSpec.Output BuildSpec.Timeout BuildSpec.Network BuildSpec.MemoryMB BuildSpec.DiskMB BuildSpec.Env BuildSpec.Secrets BuildSpec.Workers
 		BuildSpec.Image BuildSpec.ImageSecret DeploySpec.Architectures SourceSpec.Paths`,
 	"restart": `DeploySpec.Upgrade DeploySpec.Run DeploySpec.SystemdUnit DeploySpec.StopSignal DeploySpec.StopTimeout DeploySpec.Env DeploySpec.Secrets
 		DeploySpec.SecretFiles DeploySpec.SecretVersions DeploySpec.Port DeploySpec.Ports DeploySpec.ListenFDs DeploySpec.User

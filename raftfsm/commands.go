@@ -71,6 +71,7 @@ var commands = map[Type]struct {
 	TypeMachineEnrol:      {FirstLevel, on((*tx).machineEnrol)},
 	TypeMachineRegister:   {FirstLevel, on((*tx).machineRegister)},
 	TypeMachineStanding:   {FirstLevel, on((*tx).machineStanding)},
+	TypeWorkerStanding:    {LevelWorkers, on((*tx).workerStanding)},
 	TypeHostJoin:          {LevelHosts, on((*tx).hostJoin)},
 	TypeMachinePrune:      {LevelEphemeral, on((*tx).machinePrune)},
 	TypeMachineRemove:     {FirstLevel, on((*tx).machineRemove)},

@@ -216,6 +216,10 @@ var features = []feature{
 		inDeployments(func(d *starling.Deployment) bool { return d.SkipUnreachable }),
 	)},
 
+	{"worker selectors", LevelWorkers, anyOf(
+		inAppsAndDeployments((*starling.App).SelectsWorkers),
+		inPayload(func(p Submit) bool { return p.BuildAgain != nil && p.BuildAgain.Workers != "" }),
+	)},
 	{"level 8 settings", LevelAvailability, anyOf(
 		inSpecs((*starling.DeploySpec).UsesLevel8Settings),
 		inDeployments(func(d *starling.Deployment) bool { return d.Spec.Deploy.UsesLevel8Settings() }),

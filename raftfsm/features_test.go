@@ -96,6 +96,7 @@ var emptyPayloads = map[Type]any{
 	TypeLogStored:         LogStored{},
 	TypeAppRan:            AppRan{},
 	TypeArtifactDelete:    ArtifactDelete{},
+	TypeWorkerStanding:    WorkerStanding{},
 	TypeStoreAdvance:      StoreAdvance{},
 	TypeSwept:             Swept{},
 	TypeQuotaSet:          QuotaSet{},

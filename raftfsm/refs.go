@@ -12,10 +12,13 @@ func (t *tx) submitRef(d *starling.Deployment, sha, ref string) error {
 	return nil
 }
 
-// beyond reports whether a worker cannot build a deployment, because its version is too old or it is not one of the
-// app's signers.
+// beyond reports whether a worker cannot build a deployment, because it is out of service, its version is too old, or it is not one of the
+// app's signers. Only the leader knows the tags of workers, so a job with build.workers is leased only where it was picked.
 func (t *tx) beyond(p *JobLease, id string) bool {
 	d := t.deployment(id).rec
+	if t.drainingWorker(p.Worker) != nil || d.Spec.SelectsWorkers() && p.Deployment != id {
+		return true
+	}
 	return p.NoRefs && d.NeedsNewWorker() || !p.Images && d.Spec.UsesImageSettings() || !d.MayBeBuiltBy(p.Worker)
 }
 

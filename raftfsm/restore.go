@@ -89,6 +89,7 @@ func (v View) Restore(b Backup, at time.Time, actor string) (View, []starling.Re
 		}
 		t.keepMachines(b.View, v, diff.inPlace)
 		t.keepRevocations(v)
+		t.keepDrainingWorkers(v)
 		if v.continues(b.View) {
 			t.revokePruned(b.View, v)
 		}

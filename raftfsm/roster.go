@@ -152,6 +152,7 @@ func rosterTables(s map[string]*tableSchema) {
 		map[string]index[starling.Cell]{
 			byZone: func(r *row[starling.Cell]) []byte { return newKey().str(r.rec.Zone).slot(r.rec.Machines) },
 		})
+	table(s, tableWorkers, func(r *row[WorkerStanding]) []byte { return strKey(r.rec.Name) }, nil)
 	table(s, tableJoinTokens, func(r *row[starling.JoinToken]) []byte { return strKey(r.rec.ID) }, nil)
 	table(s, tableRacks, func(r *row[rackShare]) []byte { return rackKey(r.rec.zone, r.rec.rack, r.rec.cell) }, nil)
 	table(s, tableSlots, func(r *row[slots]) []byte { return strKey(r.rec.cell) }, nil)

@@ -54,7 +54,7 @@ func stored() []string {
 	return []string{tableMeta, tableHomes, tableRegions, tableRules, tableApps, tableArtifacts, tableBuilds, tablePlaced,
 		tableAudit, tableAuditChains, tableAuditBlocks, tableAuditWaiting, tableAuditStreams,
 		tableDeployments, tableGoals, tableReleases, tableTokens, tableSignOuts, tableEvents,
-		tableTakeovers, tableBallots, tableUnseen, tableHistory, tableCells, tableJoinTokens, tableMachines, tableWebhooks, tableSinks, tableSecrets, tableDiscards}
+		tableTakeovers, tableBallots, tableUnseen, tableHistory, tableCells, tableJoinTokens, tableMachines, tableWebhooks, tableSinks, tableSecrets, tableDiscards, tableWorkers}
 }
 
 // snapshot is a state on its way to disk.
@@ -318,6 +318,8 @@ func insert(x *txn, l *line) error {
 		return insertLine[starling.Goal](x, l)
 	case tableReleases:
 		return insertLine[starling.Release](x, l)
+	case tableWorkers:
+		return insertLine[WorkerStanding](x, l)
 	case tableSignOuts:
 		return insertLine[starling.SignOut](x, l)
 	case tableTokens:

@@ -45,6 +45,7 @@ type buildBlock struct {
 	Timeout  string            `hcl:"timeout,optional"`
 	Network  bool              `hcl:"network,optional"`
 	MemoryMB int64             `hcl:"memory_mb,optional"`
+	Workers  string            `hcl:"workers,optional"`
 	DiskMB   int64             `hcl:"disk_mb,optional"`
 	Env      map[string]string `hcl:"env,optional"`
 	Secrets  []string          `hcl:"secrets,optional"`
@@ -235,7 +236,7 @@ func (b *appBlock) app() (starling.App, error) {
 	if s := b.Build; s != nil {
 		app.Build = &starling.BuildSpec{
 			Command: s.Command, Output: s.Output, Timeout: d.read("build.timeout", s.Timeout),
-			Network: s.Network, MemoryMB: s.MemoryMB, DiskMB: s.DiskMB, Env: s.Env, Secrets: s.Secrets,
+			Network: s.Network, MemoryMB: s.MemoryMB, DiskMB: s.DiskMB, Env: s.Env, Secrets: s.Secrets, Workers: s.Workers,
 			Image: s.Image, ImageSecret: s.ImageSecret,
 		}
 	}

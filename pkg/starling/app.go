@@ -87,6 +87,10 @@ type BuildSpec struct {
 	Env      map[string]string `json:"env,omitempty"`
 	Secrets  []string          `json:"secrets,omitempty"` // given to the command as variables, by name
 
+	// Workers selects the workers that may build the app; empty selects all. It is part of the build key, because
+	// different workers may have different tools.
+	Workers string `json:"workers,omitempty"`
+
 	// Image is the command's root file system, pinned by digest. ImageSecret is as in SourceSpec.
 	Image       string `json:"image,omitempty"`
 	ImageSecret string `json:"image_secret,omitempty"`
@@ -303,6 +307,9 @@ func (a *App) Validate() error {
 			return Invalidf("build.output", "%q is not a path inside the checkout", b.Output)
 		case b.MemoryMB < 16 || b.DiskMB < 1:
 			return Invalidf("build.memory_mb", "memory must be at least 16 MB and disk must be positive")
+		}
+		if _, err := a.WorkerSelector(); err != nil {
+			return err
 		}
 		if err := validateSecretVariables("build.secrets", b.Secrets, b.Env); err != nil {
 			return err

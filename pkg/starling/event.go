@@ -42,6 +42,7 @@ const (
 	EventRegionFenced       = "region.fenced"       // Detail: by whom, and how much nobody else had seen
 	EventMachineEnrolled    = "machine.enrolled"    // Detail: the first of the entry, and how many more came in it
 	EventMachineStanding    = "machine.standing"    // Detail: the machine, and what it is now
+	EventWorkerStanding     = "worker.standing"     // Detail: the worker, and what it is now
 	EventMachineRemoved     = "machine.removed"     // Detail: the machine
 	EventCellOpened         = "cell.opened"         // Detail: the cell
 	EventCellClosed         = "cell.closed"         // Detail: the cell, which has no machines any more

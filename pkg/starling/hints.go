@@ -85,6 +85,7 @@ func hints() map[string]string {
 		"build.command":   `a program and its arguments, e.g. ["go", "build", "-o", "out/hello", "."]`,
 		"build.output":    "a directory or file that the command produces, relative to the checkout, e.g. out",
 		"build.timeout":   "a duration from 1s to 24h, e.g. 15m",
+		"build.workers":   "which workers, by their worker.tags, e.g. toolchain == cuda; leave it out for all",
 		"build.network":   "true or false",
 		"build.memory_mb": "a number of megabytes, at least 16; 4096 by default",
 		"build.disk_mb":   "a number of megabytes, at least 1; 20480 by default",

@@ -48,6 +48,9 @@ type Machine struct {
 	Evicted  bool `json:"evicted,omitempty"`
 
 	RemoveAfter Duration `json:"remove_after,omitzero"` // if set, the machine is ephemeral, and is removed after this absence
+
+	// Worker is set only in the result of a cordon or drain that applied to a worker.
+	Worker bool `json:"worker,omitempty" audit:"-"`
 }
 
 // Cell is a set of machines that gossip in one pool and swarm together, near each other

@@ -69,6 +69,7 @@ type StandingChange struct {
 	From    Standing // that it must have, or To; empty: any
 	Unknown bool     // revoke it also if no machine of that name is known
 	Cordon  bool     // with StandingDraining: the machine keeps its apps
+	Worker  bool     // change the worker role of a node that is also a machine
 }
 
 // NodeDetail is all that a region knows of one node.
@@ -77,6 +78,7 @@ type NodeDetail struct {
 	Machine *Machine        `json:"machine,omitempty"` // its record, if it is enrolled
 	Reports []MachineReport `json:"reports,omitempty"` // its last ones, as it or its cell tells
 	Unasked string          `json:"unasked,omitempty"` // why its cell could not be asked
+	Worker  *WorkerStatus   `json:"worker,omitempty"`  // if it has that role
 }
 
 // CellStatus is a cell with what it last reported of itself.

@@ -152,6 +152,8 @@ type HistoryEntry struct {
 	Changes     []FieldChange `json:"changes"`               // of the spec since the deployment before
 	Commits     *CommitLog    `json:"commits,omitempty"`
 	Promotion   *Promotion    `json:"promotion,omitempty"`
+
+	FailedWorker string `json:"failed_worker,omitempty"` // on which its build failed
 }
 
 // DeploymentDiff is what lies between two deployments of an app.

@@ -13,6 +13,7 @@ const (
 	WarningWorkerFull         WarningKind = "worker_full"         // a worker takes no builds or hooks because its disk is full
 	WarningMachineUnreachable WarningKind = "machine_unreachable" // machines reach the servers, but their peers cannot reach them
 	WarningNodeBroken         WarningKind = "node_broken"         // machines, workers or caches are alive, but fail their self-test
+	WarningHostFault          WarningKind = "host_fault"          // nodes lack a resource such as inodes, or their clocks are wrong
 	WarningObjectStore        WarningKind = "object_store"        // artifacts or snapshots do not reach the object store
 	WarningVersions           WarningKind = "versions"            // agents of one region run different versions
 	WarningNameConflict       WarningKind = "name_conflict"       // an app has replaced one that another region created with its name
