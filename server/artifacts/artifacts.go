@@ -80,7 +80,8 @@ func (s *Store) RegisterArtifact(ctx context.Context, actor, uploader, app strin
 		return nil, err
 	}
 	if len(missing) > 0 {
-		return nil, starling.Invalidf("manifest.chunks", "the caches lack %d of %d chunks, including %s: push them first",
+		return nil, starling.WithHint("manifest.chunks", "push again; if chunks are still missing, check that the caches have room for the artifact",
+			"the caches lack %d of %d chunks, including %s: push them first",
 			len(missing), len(m.Chunks), missing[0])
 	}
 	envelope, err := s.signPushed(ctx, digest, manifest)
@@ -111,6 +112,7 @@ func (s *Store) RegisterArtifact(ctx context.Context, actor, uploader, app strin
 		if err := s.demoteRefused(ctx, digest, m); err != nil {
 			s.replica.Logger.Warn("cannot mark a refused push for eviction", "artifact", digest.String(), "error", err)
 		}
+		return nil, starling.Advise(err, "starling app quota show %s prints the quota and what uses it", app)
 	}
 	if err != nil {
 		return nil, err

@@ -104,7 +104,7 @@ func (a *api) registerArtifacts() {
 	})
 	register(a, route{
 		method: http.MethodPost, path: "/v1/artifacts", id: "register-artifact", summary: "Record an artifact whose chunks are all stored",
-		role: starling.ACLDeployer, place: atLeader, body: registerBody{}, maxBytes: maxRegisterBytes, status: http.StatusCreated,
+		role: starling.ACLDeployer, place: atLeader, body: registerBody{}, upload: true, maxBytes: maxRegisterBytes, status: http.StatusCreated,
 		demand: needsAct(starling.ActDeploy, (*api).onAppInBody),
 	}, a.registerArtifact)
 	register(a, route{
@@ -146,7 +146,7 @@ func (a *api) registerArtifacts() {
 	}, a.missingChunks)
 	register(a, route{
 		method: http.MethodPut, path: pathChunk, id: "put-chunk", summary: "Store a chunk",
-		role: starling.ACLDeployer, raw: true, maxBytes: starling.MaxChunkBytes, status: http.StatusNoContent,
+		role: starling.ACLDeployer, raw: true, upload: true, maxBytes: starling.MaxChunkBytes, status: http.StatusNoContent,
 		demand: needsAct(starling.ActDeploy, nil),
 	}, a.putChunk)
 	register(a, route{
@@ -179,7 +179,7 @@ func (a *api) registerArtifact(ctx context.Context, _ *none) (*answer[*starling.
 	}
 	art, err := a.Artifacts.RegisterArtifact(ctx, c.actor, privacy.Caller(c.token), body.App, manifest)
 	if err != nil {
-		return nil, err
+		return nil, adviseUploader(err)
 	}
 	return &answer[*starling.Artifact]{a.State.Leader().Index, a.reader(ctx).Shown(art)}, nil
 }
@@ -197,7 +197,7 @@ func (a *api) putChunk(ctx context.Context, in *chunkWrite) (*none, error) {
 		}
 	}
 	if !in.Zstd && in.Bases == "" {
-		return nothing(a.Artifacts.PutChunk(ctx, in.Digest, c.body))
+		return nothing(adviseUploader(a.Artifacts.PutChunk(ctx, in.Digest, c.body)))
 	}
 	// Naming a base grants nothing: get-chunk serves any caller who knows a digest, and private manifests hide theirs.
 	encoded := blobcache.Patch{Data: c.body, Frame: in.Zstd}
@@ -208,7 +208,7 @@ func (a *api) putChunk(ctx context.Context, in *chunkWrite) (*none, error) {
 		}
 		encoded.Bases = append(encoded.Bases, base)
 	}
-	return nothing(a.Artifacts.PutEncodedChunk(ctx, starling.Chunk{Digest: in.Digest, Size: in.Size}, encoded))
+	return nothing(adviseUploader(a.Artifacts.PutEncodedChunk(ctx, starling.Chunk{Digest: in.Digest, Size: in.Size}, encoded)))
 }
 
 func (a *api) missingChunks(ctx context.Context, _ *none) (*answer[missingAnswer], error) {
@@ -226,7 +226,7 @@ func (a *api) missingChunks(ctx context.Context, _ *none) (*answer[missingAnswer
 	}
 	missing, err := a.Artifacts.MissingChunks(ctx, body.Chunks)
 	if err != nil {
-		return nil, err
+		return nil, adviseUploader(err)
 	}
 	return &answer[missingAnswer]{a.State.Leader().Index, missingAnswer{list(missing)}}, nil
 }

@@ -43,6 +43,7 @@ type route struct {
 	raw          bool
 	stream       bool                                          // the handler reads the body, maxBytes at most, as it comes
 	duplex       bool                                          // the answer begins while the body still comes
+	upload       bool                                          // the body may take long, provided that it keeps arriving
 	maxBytes     int64                                         // of the body; 0: maxJSONBytes
 	status       int                                           // of success, 0: 200
 	consistent   bool                                          // a read that takes ?consistent
@@ -213,10 +214,14 @@ func readBody(w http.ResponseWriter, req *http.Request, r route) ([]byte, error)
 	if err := rc.SetReadDeadline(time.Now().Add(within)); err != nil && !errors.Is(err, http.ErrNotSupported) {
 		return nil, fmt.Errorf("read the body: %w", err)
 	}
+	body := req.Body
+	if r.upload {
+		body = uploadBody{body, rc, within, time.Now().Add(maxUploadTime)}
+	}
 	var b []byte
 	err := error(&http.MaxBytesError{Limit: limit})
 	if req.ContentLength <= limit { // else it says itself that it is too long
-		b, err = io.ReadAll(http.MaxBytesReader(w, req.Body, limit))
+		b, err = io.ReadAll(http.MaxBytesReader(w, body, limit))
 	}
 	// The deadline must not end the request while it is being served.
 	if derr := rc.SetReadDeadline(time.Time{}); derr != nil && !errors.Is(derr, http.ErrNotSupported) {
