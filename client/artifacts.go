@@ -69,6 +69,9 @@ func (c *Client) PutEncodedChunk(ctx context.Context, chunk starling.Chunk, e En
 	}
 	if len(bases) > 0 {
 		query.Set("bases", strings.Join(bases, ","))
+		patching := *c
+		patching.hasFallback = true
+		c = &patching
 	}
 	c, release := c.forChunk()
 	defer release()

@@ -40,3 +40,19 @@ func (c *Client) forChunk() (_ *Client, release func()) {
 		p.users[i]--
 	}
 }
+
+// closeIdle closes the client's unused connections. p may be nil.
+func (p *bulkPool) closeIdle() {
+	if p == nil {
+		return
+	}
+	p.template.CloseIdleConnections()
+	p.mu.Lock()
+	clients := p.clients
+	p.mu.Unlock()
+	for _, c := range clients {
+		if c != nil {
+			c.CloseIdleConnections()
+		}
+	}
+}

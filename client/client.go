@@ -74,6 +74,10 @@ type Client struct {
 
 	consistent, stale bool
 	region            string // see InRegion
+
+	retries     *retries      // nil: see WithRetries
+	stallLimit  time.Duration // of one attempt; 0: none
+	hasFallback bool          // the caller has another request to try if a server cannot serve this one
 }
 
 // Stale returns a client whose reads of one thing take what the server that is called
@@ -391,8 +395,8 @@ func (c *Client) putSnapshot(ctx context.Context, path string, r io.Reader) (sta
 	return info, nil
 }
 
-// do sends in as JSON (or as it is, if it is a []byte) and decodes the answer into out.
-func (c *Client) do(ctx context.Context, method, path string, h http.Header, in, out any) error {
+// doOnce sends in as JSON (or as it is, if it is a []byte) and decodes the answer into out.
+func (c *Client) doOnce(ctx context.Context, method, path string, h http.Header, in, out any) error {
 	var body io.Reader
 	if h == nil {
 		h = http.Header{}

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/stall"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -116,6 +117,9 @@ func (c *Client) send(ctx context.Context, method, to, token string, h http.Head
 	}
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
+	}
+	if c.stallLimit > 0 {
+		return stall.Do(c.http, req, c.stallLimit)
 	}
 	return c.http.Do(req)
 }
