@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/internal/fsutil"
+	"github.com/starlingdeploy/starling/internal/stableread"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -49,9 +50,9 @@ type batch struct {
 
 // newContent starts the reader goroutines in g. They stop reading when ctx ends, and exit after close. The content
 // starts at offset skip of the first file.
-func newContent(ctx context.Context, g *errgroup.Group, root *os.Root, files []starling.File, skip int64, lost *losses) *content {
+func newContent(ctx context.Context, g *errgroup.Group, root *os.Root, files []starling.File, skip int64, lost *losses, verify verifier) *content {
 	c := &content{ctx: ctx, files: files, lost: lost, jobs: make(chan *batch, batchesAhead)}
-	c.large = largeFile{at: openat{root: root}, lost: lost, skip: skip}
+	c.large = largeFile{at: openat{root: root}, lost: lost, skip: skip, verify: verify}
 	if skip > 0 {
 		c.ahead, c.files = []*batch{{files: files[:1], large: true}}, files[1:]
 	}
@@ -61,7 +62,7 @@ func newContent(ctx context.Context, g *errgroup.Group, root *os.Root, files []s
 			defer func() { err = errors.Join(err, at.close()) }()
 			for b := range c.jobs {
 				if b.err = ctx.Err(); b.err == nil {
-					b.err = b.read(&at, lost)
+					b.err = b.read(&at, lost, verify)
 				}
 				close(b.ready)
 			}
@@ -139,7 +140,7 @@ func (c *content) close() error {
 }
 
 // read reads a run of small files.
-func (b *batch) read(at *openat, lost *losses) error {
+func (b *batch) read(at *openat, lost *losses, verify verifier) error {
 	if b.buf == nil {
 		b.buf = make([]byte, batchBytes)
 	}
@@ -149,7 +150,7 @@ func (b *batch) read(at *openat, lost *losses) error {
 		if f.Size == 0 {
 			continue
 		}
-		if err := readSmall(at, f, b.buf[end:], lost); err != nil {
+		if err := readSmall(at, f, b.buf[end:], lost, verify); err != nil {
 			return err
 		}
 		end += int(f.Size)
@@ -159,12 +160,16 @@ func (b *batch) read(at *openat, lost *losses) error {
 }
 
 // readSmall reads a whole file into buf, which needs one spare byte to detect that the file has grown.
-func readSmall(at *openat, f *starling.File, buf []byte, lost *losses) (err error) {
+func readSmall(at *openat, f *starling.File, buf []byte, lost *losses, verify verifier) (err error) {
 	fd, err := openToRead(at, f.Path)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, unix.Close(fd)) }()
+	guard, err := verify.begin(fd, f.Path)
+	if err != nil {
+		return err
+	}
 	buf = buf[:f.Size+1]
 	for got := 0; ; {
 		n, err := readFrom(fd, f.Path, buf[got:])
@@ -177,7 +182,8 @@ func readSmall(at *openat, f *starling.File, buf []byte, lost *losses) (err erro
 		}
 		if n < asked && got == int(f.Size) {
 			lost.lookAtFile(fd, f.Path)
-			return nil
+			guard.Add(buf[:got])
+			return verify.check(guard, f.Path)
 		}
 	}
 }
@@ -206,6 +212,9 @@ type largeFile struct {
 	fd   int    // its descriptor; 0: none is open
 	left int64  // bytes of it still to come
 	skip int64  // offset at which to start in the next file
+
+	verify verifier
+	guard  *stableread.Guard // of the open file
 }
 
 // read continues the open file, or opens the file in next. It returns 0 at the end of the file.
@@ -227,8 +236,9 @@ func (l *largeFile) read(next *[]starling.File, p []byte) (int, error) {
 	if int64(n) > l.left || n == 0 && l.left > 0 {
 		return 0, changed(l.name)
 	}
+	l.guard.Add(p[:n])
 	if l.left -= int64(n); l.left == 0 && int64(n) < want {
-		return n, l.closeFile()
+		return n, errors.Join(l.verify.check(l.guard, l.name), l.closeFile())
 	}
 	return n, nil
 }
@@ -253,7 +263,8 @@ func (l *largeFile) open(f *starling.File) (err error) {
 		l.left, l.skip = l.left-l.skip, 0
 	}
 	l.lost.lookAtFile(l.fd, f.Path)
-	return nil
+	l.guard, err = l.verify.begin(l.fd, f.Path)
+	return err
 }
 
 func (l *largeFile) closeFile() error {
@@ -266,7 +277,3 @@ func (l *largeFile) closeFile() error {
 }
 
 func (l *largeFile) close() error { return errors.Join(l.closeFile(), l.at.close()) }
-
-func changed(name string) error {
-	return starling.Invalidf("artifact", "%.200q changed while it was being packed", name)
-}

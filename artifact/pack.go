@@ -48,6 +48,9 @@ type Packing struct {
 	// SmallChunks cuts a tree of up to 32 MiB into chunks of about 140 kB, which changes its digest. A machine passes on only
 	// complete chunks, so most links of a swarm are idle while an artifact of few chunks spreads.
 	SmallChunks bool
+	// Verify also refuses a file that is rewritten in place while it is read; otherwise only a change of size is noticed.
+	// Recently modified files are read twice. It has no effect with Incremental, which reads parts of files.
+	Verify bool
 
 	Files []starling.File // of the manifest; there when the first chunk is
 
@@ -67,7 +70,7 @@ func (p *Packing) Pack(ctx context.Context, root *os.Root, sink func(Piece) erro
 	}
 	p.Files = files
 	m := &starling.Manifest{Version: starling.ManifestVersion, Files: files}
-	c := &chunking{chunker: &standardChunker, root: root, lost: w.lost, seen: p.Index}
+	c := &chunking{chunker: &standardChunker, root: root, lost: w.lost, seen: p.Index, verify: p.Verify && p.Incremental == nil}
 	if p.SmallChunks && contentBytes(files) <= maxSmallTreeBytes {
 		c.chunker, c.seen = &smallChunker, nil // the index has only standard chunks
 	}

@@ -21,6 +21,7 @@ type chunking struct {
 	lost    *losses
 	known   map[int64]starling.Chunk // chunks to skip, by offset
 	seen    *ChunkIndex              // may be nil
+	verify  bool
 
 	pieces chan scanned
 	free   chan []byte
@@ -91,7 +92,7 @@ func (c *chunking) produce(ctx context.Context, g *errgroup.Group, files []starl
 		} else if end := start + files[0].Size; end <= c.offset {
 			start, files = end, files[1:]
 		} else {
-			src := newContent(ctx, g, c.root, files, c.offset-start, c.lost)
+			src := newContent(ctx, g, c.root, files, c.offset-start, c.lost, verifier{ctx, c.verify})
 			if err := errors.Join(c.read(ctx, src), src.close()); err != nil {
 				return err
 			}

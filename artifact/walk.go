@@ -24,6 +24,11 @@ const (
 	dirBatchBytes = 16 << 10 // of directory entries read at once
 )
 
+const (
+	hintLimits  = "an artifact may have 64 GiB and 200,000 files and directories: leave out what the app does not need, or split the app"
+	hintSymlink = "replace the link with a copy of its target, or leave it out"
+)
+
 // walker lists a tree and notes what its files have that an artifact does not carry.
 type walker struct {
 	root *os.Root
@@ -147,10 +152,10 @@ func (w *walker) entries(dir int, prefix string, names []string) ([]starling.Fil
 		w.newest = newest
 	}
 	if len(w.files) > w.maxFiles {
-		return nil, starling.Invalidf("artifact", "more than %d files and directories", w.maxFiles)
+		return nil, starling.WithHint("artifact", hintLimits, "more than %d files and directories", w.maxFiles)
 	}
 	if w.bytes > starling.MaxArtifactBytes {
-		return nil, starling.Invalidf("artifact", "larger than %d bytes", int64(starling.MaxArtifactBytes))
+		return nil, starling.WithHint("artifact", hintLimits, "larger than %d bytes", int64(starling.MaxArtifactBytes))
 	}
 	return found, nil
 }
@@ -168,7 +173,7 @@ func (w *walker) skips(name string) bool {
 func (w *walker) entry(dir int, name, base string) (f starling.File, changed time.Time, err error) {
 	f.Path = name
 	if !utf8.ValidString(name) { // JSON would change it
-		return f, changed, starling.Invalidf("artifact", "%+.200q: the name is not valid UTF-8", name)
+		return f, changed, starling.WithHint("artifact", "rename it, or leave it out", "%+.200q: the name is not valid UTF-8", name)
 	}
 	if err := starling.CheckPath(name); err != nil {
 		return f, changed, err
@@ -189,7 +194,7 @@ func (w *walker) entry(dir int, name, base string) (f starling.File, changed tim
 		f.Kind, f.Mode = starling.KindSymlink, 0o777 // what Linux says of every link
 		f.Link, err = link(w.root, name)
 	default:
-		return f, changed, starling.Invalidf("artifact", "%.200q is a %s: only files, directories and symlinks can be deployed", name, describe(st.Mode))
+		return f, changed, starling.WithHint("artifact", "remove it, or leave it out", "%.200q is a %s: only files, directories and symlinks can be deployed", name, describe(st.Mode))
 	}
 	w.lost.look(dir, name, base, &st)
 	return f, changed, err
@@ -214,7 +219,7 @@ func link(root *os.Root, name string) (string, error) {
 		return "", err
 	}
 	if !utf8.ValidString(target) {
-		return "", starling.Invalidf("artifact", "symlink %.200q: its target is not valid UTF-8", name)
+		return "", starling.WithHint("artifact", hintSymlink, "symlink %.200q: its target is not valid UTF-8", name)
 	}
 	if err := starling.CheckLink(name, target); err != nil {
 		return "", err
@@ -223,7 +228,7 @@ func link(root *os.Root, name string) (string, error) {
 	// says so with an errno. Only os.Root's own refusal is not one.
 	var errno syscall.Errno
 	if _, err := root.Stat(name); err != nil && !errors.As(err, &errno) {
-		return "", starling.Invalidf("artifact", "symlink %.200q leads outside the tree: %v", name, err)
+		return "", starling.WithHint("artifact", hintSymlink, "symlink %.200q leads outside the tree: %v", name, err)
 	}
 	return target, nil
 }
