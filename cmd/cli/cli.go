@@ -48,6 +48,9 @@ func apiCommand(use, short string, args cobra.PositionalArgs, run func(cmd *cobr
 			if err != nil {
 				return err
 			}
+			if cmd.Annotations[retriesAnnotation] != "" {
+				c = withRetries(cmd, c)
+			}
 			err = inEnvironment(cmd, c, args, func() error { return run(cmd, c, &a, args) })
 			if err == nil && envFile != nil {
 				saveServers(cmd, c, envFile)

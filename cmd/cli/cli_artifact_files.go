@@ -36,24 +36,32 @@ func artifactPushCommand() *cobra.Command {
 	var app string
 	var quiet bool
 	var from pushSource
-	c := apiCommand("push PATH", "Store a directory or a container image as an artifact; only data missing from the caches is uploaded", exactArgs(1),
+	c := apiCommand("push PATH", "Store a directory, archive, file or container image as an artifact; only data missing from the caches is uploaded", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) (err error) {
 			filter, err := treecheck.NewFilter(from.excludes)
 			if err != nil {
 				return usageError{fmt.Errorf("--exclude %w", err)}
 			}
 			dirs, err := from.trees(cmd, args[0])
-			defer func() { err = errors.Join(err, from.close()) }()
+			defer func() { err = errors.Join(explainPush(err), from.close()) }()
 			if err != nil {
 				return err
 			}
 			env := envOf(cmd.Context())
-			selection := &pushSelection{filter: filter, bases: basesDir(env), home: env("HOME")}
+			selection := &pushSelection{filter: filter, bases: basesDir(env), home: env("HOME"), single: from.single, private: from.tmp != ""}
 			selection.readApp(cmd.Context(), c, app)
 			if err := checkPushQuota(cmd.Context(), c, selection, dirs); err != nil {
 				return err
 			}
-			record, sent, notes, err := push(cmd.Context(), c, app, dirs, selection)
+			var record *starling.Artifact
+			var sent int64
+			var notes []string
+			err = untilUnchanged(cmd.Context(), func() (err error) {
+				before := sent
+				record, sent, notes, err = push(cmd.Context(), c, app, dirs, selection)
+				sent += before
+				return err
+			})
 			if err != nil {
 				return err
 			}
@@ -77,8 +85,11 @@ func artifactPushCommand() *cobra.Command {
 				record.Digest, record.Files, view.HumanBytes(record.Bytes), record.Chunks, view.HumanBytes(sent))
 			return err
 		})
+	c.Annotations = map[string]string{retriesAnnotation: "true"}
 	c.Flags().StringVar(&app, "app", "", "the app that it belongs to")
 	c.Flags().BoolVar(&from.image, "image", false, "PATH is an OCI layout or the output of docker save (default for a file)")
+	c.Flags().BoolVar(&from.unpack, "unpack", false, "PATH is a tar, tar.gz, tar.zst or zip archive: store the files in it")
+	c.Flags().BoolVar(&from.file, "file", false, "PATH is a single file, such as a program or a JAR: store it as it is")
 	c.Flags().StringSliceVar(&from.archs, "arch", nil, "architectures to store, such as amd64,arm64: from an image index, or from PATH/amd64 and PATH/arm64")
 	c.Flags().StringArrayVar(&from.excludes, "exclude", nil,
 		"leave out a name at any depth, such as '*.log', or a path from the top, such as /tmp; may be repeated")
@@ -103,7 +114,7 @@ func push(ctx context.Context, c *client.Client, app string, dirs map[string]str
 	trees := map[string]*starling.Manifest{}
 	var newest time.Time
 	for _, arch := range slices.Sorted(maps.Keys(dirs)) {
-		packing := artifact.Packing{SmallChunks: selection.smallChunks(), Skip: selection.skips(dirs[arch])}
+		packing := artifact.Packing{SmallChunks: selection.smallChunks(), Skip: selection.skips(dirs[arch]), Verify: !selection.private}
 		if trees[arch], err = p.pack(ctx, &packing, dirs[arch], last.tree(arch)); err != nil {
 			break
 		}
@@ -112,6 +123,9 @@ func push(ctx context.Context, c *client.Client, app string, dirs map[string]str
 		}
 		for _, text := range treecheck.Warnings(os.DirFS(dirs[arch]), packing.Files, arch) {
 			notes = append(notes, "warning: "+text)
+		}
+		if err = selection.single.rename(trees[arch]); err != nil {
+			break
 		}
 		if packing.Newest.After(newest) {
 			newest = packing.Newest
@@ -133,6 +147,10 @@ func push(ctx context.Context, c *client.Client, app string, dirs map[string]str
 	encoded, err := m.Encode()
 	if err != nil {
 		return nil, sender.SentBytes(), nil, err
+	}
+	if len(encoded) > starling.MaxManifestBytes {
+		return nil, sender.SentBytes(), nil, starling.WithHint("manifest", "use fewer files or shorter names",
+			"%d bytes exceed the limit of %d", len(encoded), starling.MaxManifestBytes)
 	}
 	if len(encoded) <= starling.MaxChunkBytes {
 		sender.Keep(starling.DigestOf(encoded), encoded)

@@ -27,6 +27,9 @@ type pushSelection struct {
 	app    *starling.App // nil: none was named, or it cannot be read
 	appErr error
 
+	single  singleFile // zero: the whole folder
+	private bool       // the folder is a temporary one, which nothing else writes
+
 	homeFile string // one of the credentialNames that the release includes
 }
 
@@ -45,6 +48,9 @@ func (s *pushSelection) readApp(ctx context.Context, c *client.Client, name stri
 
 // skips returns the test for the entries of a folder that are left out.
 func (s *pushSelection) skips(folder string) func(name string) bool {
+	if s.single.entry != "" {
+		return func(name string) bool { return name != s.single.entry }
+	}
 	if s.filter == nil {
 		return func(string) bool { return false }
 	}

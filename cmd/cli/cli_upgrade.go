@@ -186,7 +186,7 @@ func pushBinaries(ctx context.Context, c *client.Client, keyFile string, files [
 			return starling.Digest{}, usageError{err}
 		}
 	}
-	record, _, _, err := push(ctx, c, "", map[string]string{"": dir}, &pushSelection{}) // the app may not exist yet
+	record, _, _, err := push(ctx, c.WithRetries(nil), "", map[string]string{"": dir}, &pushSelection{}) // the app may not exist yet
 	if err != nil {
 		return starling.Digest{}, err
 	}
