@@ -19,6 +19,9 @@ const (
 	retrySpan        = time.Minute
 	firstContactSpan = 5 * time.Second  // while the address accepts connections, but has never responded
 	firstStallLimit  = 30 * time.Second // doubles after each stall, in case the server or a buffering proxy is only slow
+
+	// minRetryPause lets the transport remove a closed HTTP/2 connection from its pool.
+	minRetryPause = 100 * time.Millisecond
 )
 
 // retries is the state that the calls of a client from WithRetries share.
@@ -80,6 +83,9 @@ func (c *Client) do(ctx context.Context, method, path string, h http.Header, in,
 		if err := outage.Wait(ctx, err, retryAfter); err != nil {
 			r.exhausted.Store(ctx.Err() == nil)
 			return err
+		}
+		if ended := retry.Sleep(ctx, minRetryPause); ended != nil {
+			return errors.Join(ended, err)
 		}
 		c.bulk.closeIdle() // they probably have the same fault
 	}
