@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -17,7 +16,7 @@ func (w *Worker) sign(ctx context.Context, manifest []byte, b *artifact.Build) (
 		envelope, err = w.cfg.Sign(manifest)
 		return envelope, nil, err
 	}
-	b.Artifact, b.EndedAt = starling.DigestOf(manifest), time.Now()
+	b.Artifact, b.EndedAt = starling.DigestOf(manifest), w.clock.now()
 	if envelope, attestation, err = w.cfg.SignBuild(manifest, b); err != nil {
 		return nil, nil, err
 	}

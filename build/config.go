@@ -86,6 +86,8 @@ type Config struct {
 	Sign func(manifest []byte) (envelope []byte, err error)
 	// SignBuild is used in its place, and signs the build's provenance too. Nil, or without Artifacts: builds have none.
 	SignBuild func(manifest []byte, b *artifact.Build) (envelope, attestation []byte, err error)
+	// CanSign returns an error if the signing certificate is not valid at a time. It may be nil.
+	CanSign func(at time.Time) error
 	// VerifyAttestation checks the provenance of an earlier build. Nil: earlier builds have none.
 	VerifyAttestation func(attestation []byte, artifact starling.Digest) (*starling.Attestation, error)
 

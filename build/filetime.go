@@ -54,7 +54,7 @@ func (p *packer) fileTime(ctx context.Context, m *starling.Manifest, sha string,
 	if !isImage && !isFixed {
 		earlier = append(earlier, p.artifactsSince(ctx, sha, time.Unix(epoch, 0))...)
 	}
-	seconds, collides := filetime.Choose(m, epoch, time.Now().Unix(), earlier)
+	seconds, collides := filetime.Choose(m, epoch, p.w.clock.now().Unix(), earlier)
 	switch {
 	case collides && isImage:
 		return epoch

@@ -34,17 +34,17 @@ type suspectError struct{ error }
 
 func (e suspectError) Unwrap() error { return e.error }
 
-// quickTest tests the disk, and the tools if they have failed before.
+// quickTest tests the disk, the clock, and the tools if they have failed before.
 func (w *Worker) quickTest(ctx context.Context) error {
 	if w.health.toolsFailed.Load() {
 		return w.fullTest(ctx)
 	}
-	return w.testDisk(ctx)
+	return cmp.Or(w.testDisk(ctx), w.testClock())
 }
 
-// fullTest tests the disk, the sandbox and git. It returns a *brokenError, unless it passes or ctx ends.
+// fullTest tests the disk, the clock, the sandbox and git. It returns a *brokenError, unless it passes or ctx ends.
 func (w *Worker) fullTest(ctx context.Context) error {
-	if err := w.testDisk(ctx); err != nil {
+	if err := cmp.Or(w.testDisk(ctx), w.testClock()); err != nil {
 		return err
 	}
 	probe, cancel := context.WithTimeout(ctx, probeTimeout)
@@ -55,6 +55,9 @@ func (w *Worker) fullTest(ctx context.Context) error {
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
+	}
+	if text, _ := selftest.ShortageOf(err).Describe(); text != "" {
+		err = fmt.Errorf("%w: the worker has %s", err, text)
 	}
 	if w.health.toolsFailed.Store(err != nil); err != nil {
 		return &brokenError{cmp.Or(selftest.FaultOf(err), starling.FaultCannotBuild), err}
@@ -94,7 +97,7 @@ func (w *Worker) diagnose(ctx context.Context, failed error) error {
 	if broken, ok := errors.AsType[*brokenError](w.fullTest(ctx)); ok {
 		return errors.Join(broken, failed)
 	}
-	return failed
+	return w.clock.suspect(failed)
 }
 
 func faultOf(err error) rpc.WorkerFault {

@@ -168,7 +168,7 @@ func (w *Worker) doHook(ctx context.Context, job *rpc.HookJob, out *buildLog, st
 	if hooks == nil || len(argv) == 0 {
 		return starling.Invalidf("hook", "app %s has no hook %s", job.App.Name, job.Run.Name())
 	}
-	ctx, cancel := context.WithDeadlineCause(ctx, job.Deadline, errors.New("the deployment's deadline passed during the hook"))
+	ctx, cancel := context.WithDeadlineCause(ctx, localDeadline(job.Deadline, job.Now), errors.New("the deployment's deadline passed during the hook"))
 	defer cancel()
 	dir, err := os.MkdirTemp(filepath.Join(w.cfg.DataDir, "work"), "hook-")
 	if err != nil {

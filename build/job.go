@@ -42,6 +42,9 @@ func (e *timeoutError) Error() string {
 // and returns when no process, goroutine or file of the job is left.
 func (w *Worker) build(ctx context.Context, job *rpc.Job) {
 	began := time.Now()
+	w.clock.set(job.Now)
+	job = new(*job)
+	job.Deadline = localDeadline(job.Deadline, job.Now)
 	log := w.log.With("deployment", job.Deployment, "app", job.App.Name, "sha", job.SHA, "attempt", job.Attempt)
 	log.Info("build begins", "lease", job.Lease)
 	out := newBuildLog()
@@ -168,7 +171,7 @@ func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *dr
 
 // buildCommit builds the job's commit once for each architecture, each time from exactly the commit's files.
 func (w *Worker) buildCommit(ctx context.Context, job rpc.Job, ws *workspace, guard *diskGuard, packer *packer, out *buildLog) (*packed, error) {
-	facts := &artifact.Build{Deployment: job.Deployment, App: &job.App, Ref: cmp.Or(job.Ref, job.SHA), Sandboxed: w.box.sandboxed(), StartedAt: time.Now()}
+	facts := &artifact.Build{Deployment: job.Deployment, App: &job.App, Ref: cmp.Or(job.Ref, job.SHA), Sandboxed: w.box.sandboxed(), StartedAt: w.clock.now()}
 	facts.Tags = buildinputs.Unread
 	left := builtCache{BuildCache: rpc.BuildCache{App: job.App.Name, Deployment: job.Deployment, Lease: job.Lease}}
 	var commits *starling.CommitLog

@@ -30,6 +30,7 @@ type Worker struct {
 	log        *slog.Logger
 	box        *box
 	health     health
+	clock      leaderClock
 	mirrors    *mirrors
 	checkouts  *keptCheckouts
 	bases      *keptBases

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"path/filepath"
+	"time"
 
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/build"
@@ -20,6 +21,7 @@ func (p *Process) newWorker(ctx context.Context) (*build.Worker, error) {
 		Sandbox: build.SandboxMode(p.cfg.worker.Sandbox),
 		Leader:  p.Servers, Blobs: p.Caches, Sign: p.sign,
 		Hooks: p.Servers, Looks: p.Servers, Disk: p.Servers, Artifacts: p.Caches, Verify: p.verify, VerifyAttestation: p.verifyAttestation, Tracer: p.tracer,
+		CanSign:   func(at time.Time) error { return p.Credentials().Valid(at) },
 		SignCache: func(index []byte) ([]byte, error) { return artifact.SignCache(index, p.Credentials()) },
 		SignBuild: func(manifest []byte, b *artifact.Build) ([]byte, []byte, error) {
 			return artifact.SignBuild(manifest, b, p.Credentials())

@@ -1,6 +1,8 @@
 package rpc
 
 import (
+	"time"
+
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -14,10 +16,13 @@ const (
 	MaxCertificateReportBytes = 4 << 10
 )
 
-// CertificateReport describes the caller's certificates to the leader.
+// CertificateReport describes the caller's certificates to the leader. Every role sends it, so it also describes the host.
 type CertificateReport struct {
 	starling.Holding
 	Expiries []starling.Expiry `json:"expiries,omitempty"`
+
+	Clock    time.Time `json:"clock,omitzero"`     // the caller's; zero from earlier releases
+	Shortage string    `json:"shortage,omitempty"` // a selftest.Shortage
 }
 
 // CertificateAdvice is the response to a CertificateReport.

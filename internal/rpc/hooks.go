@@ -36,6 +36,7 @@ type HookJob struct {
 	Run        starling.HookRun `json:"run"`
 	Secrets    SecretValues     `json:"secrets,omitempty"` // that the hook names
 	Deadline   time.Time        `json:"deadline"`
+	Now        time.Time        `json:"now,omitzero"` // as in Job
 }
 
 // HookCall names a run of a hook, in every call about it.

@@ -95,6 +95,7 @@ type Job struct {
 	Attempt  int             `json:"attempt"`
 	Lease    uint64          `json:"lease"`
 	Deadline time.Time       `json:"deadline"`
+	Now      time.Time       `json:"now,omitzero"` // by the same clock as Deadline; zero from earlier releases
 
 	Pushed    bool              `json:"pushed,omitempty"` // by a webhook
 	Pin       *Pin              `json:"pin,omitempty"`
