@@ -67,6 +67,7 @@ func (c *Client) Node(ctx context.Context, name string) (*starling.NodeDetail, e
 type standing struct {
 	Off     bool `json:"off,omitempty"`
 	Unknown bool `json:"unknown,omitempty"`
+	Worker  bool `json:"worker,omitempty"`
 }
 
 // DrainNode makes a machine no goal's target; with back it is one again.
@@ -77,6 +78,17 @@ func (c *Client) DrainNode(ctx context.Context, name string, back bool) (*starli
 // CordonNode excludes a machine from deployments and leaves its apps running; back reverses that.
 func (c *Client) CordonNode(ctx context.Context, name string, back bool) (*starling.Machine, error) {
 	return fetch[*starling.Machine](ctx, c, http.MethodPost, c.regional(nodePath(name)+"/cordon"), nil, standing{Off: back})
+}
+
+// DrainWorker lets a worker finish its jobs and gives it no more; back reverses that. DrainNode does the same, unless
+// the node is also a machine.
+func (c *Client) DrainWorker(ctx context.Context, name string, back bool) (*starling.Machine, error) {
+	return fetch[*starling.Machine](ctx, c, http.MethodPost, c.regional(nodePath(name)+"/drain"), nil, standing{Off: back, Worker: true})
+}
+
+// CordonWorker is like DrainWorker, but the worker is shown as cordoned.
+func (c *Client) CordonWorker(ctx context.Context, name string, back bool) (*starling.Machine, error) {
+	return fetch[*starling.Machine](ctx, c, http.MethodPost, c.regional(nodePath(name)+"/cordon"), nil, standing{Off: back, Worker: true})
 }
 
 // RevokeNode makes a machine's certificates void; with back they are good again.

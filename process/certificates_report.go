@@ -25,7 +25,9 @@ const (
 
 // startCertificateLoops starts the loops that reload, renew and report certificates.
 func (p *Process) startCertificateLoops(ctx context.Context, g *errgroup.Group) error {
-	g.Go(func() error { return p.reportCertificates(ctx) })
+	host := newHostWatch()
+	g.Go(func() error { host.run(ctx, p.cfg.dataDir); return nil })
+	g.Go(func() error { return p.reportCertificates(ctx, host) })
 	if !p.cfg.enrols {
 		g.Go(func() error { return p.watchCertificates(ctx) })
 	}
@@ -41,8 +43,8 @@ func (p *Process) startCertificateLoops(ctx context.Context, g *errgroup.Group) 
 
 // reportCertificates reports this process's certificates to the leader. Members report periodically. Machines are
 // too numerous for that: they report when their certificates, the servers' certificates or the leader change, and
-// when a request is refused.
-func (p *Process) reportCertificates(ctx context.Context) error {
+// when a request is refused or the hostWatch asks for it.
+func (p *Process) reportCertificates(ctx context.Context, host *hostWatch) error {
 	var next <-chan time.Time
 	var spread time.Duration
 	for tries := 0; ; {
@@ -52,13 +54,18 @@ func (p *Process) reportCertificates(ctx context.Context) error {
 				next, tries = time.After(rand.N(spread+1)), 0
 			}
 			continue
+		case <-host.changed: // possibly on all machines at once
+			if next == nil {
+				next = time.After(rand.N(spread + 1))
+			}
+			continue
 		case <-p.wallet.report:
 		case <-next:
 		case <-ctx.Done():
 			return nil
 		}
 		rest := reportPauseMin
-		switch done := p.reportOnce(ctx); {
+		switch done := p.reportOnce(ctx, host); {
 		case done && p.cfg.onlyMachine:
 			next, tries = nil, 0
 		case done:
@@ -76,11 +83,13 @@ func (p *Process) reportCertificates(ctx context.Context) error {
 }
 
 // reportOnce sends one certificate report, and returns false if it must be repeated.
-func (p *Process) reportOnce(ctx context.Context) (done bool) {
+func (p *Process) reportOnce(ctx context.Context, host *hostWatch) (done bool) {
 	ctx, cancel := context.WithTimeout(ctx, reportWithin)
 	defer cancel()
 	c := p.wallet.held.Load()
-	advice, err := rpc.RouteCertificates.Call(ctx, p.Servers, rpc.CertificateReport{Holding: c.holding(), Expiries: c.expiries(p.cfg.enrols)})
+	advice, err := rpc.RouteCertificates.Call(ctx, p.Servers, rpc.CertificateReport{
+		Holding: c.holding(), Expiries: c.expiries(p.cfg.enrols), Clock: time.Now(), Shortage: string(*host.shortage.Load()),
+	})
 	if advice.Renew || p.cfg.enrols && errors.Is(err, starling.ErrForbidden) {
 		if c == p.wallet.held.Load() {
 			p.wallet.renew.notify()

@@ -122,6 +122,8 @@ type WorkerBlock struct {
 	GitConfig string `hcl:"git_config,optional"`
 	// InsecureRegistries may be reached over plain HTTP.
 	InsecureRegistries []string `hcl:"insecure_registries,optional"`
+	// Tags are what apps select this worker by, in build.workers.
+	Tags map[string]string `hcl:"tags,optional"`
 }
 
 // MachineBlock is the machine role.

@@ -26,6 +26,7 @@ func addArchTag(s *settings) error {
 func (s *settings) memberTags() map[string]string {
 	tags := map[string]string{}
 	if s.worker != nil {
+		maps.Copy(tags, s.worker.Tags)
 		tags[starling.TagArch] = runtime.GOARCH
 	}
 	if s.upgradeKeyFile != "" {

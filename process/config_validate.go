@@ -1,6 +1,7 @@
 package process
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -77,6 +78,9 @@ func (s *settings) checkRoles() error {
 		}
 	}
 	if s.worker != nil {
+		if invalid, ok := errors.AsType[*starling.FieldError](raftfsm.CheckMachineTags(s.worker.Tags)); ok {
+			return starling.Invalidf("worker.tags", "%s", invalid.Problem)
+		}
 		if err := build.CheckSettings(s.worker.Slots, build.SandboxMode(s.worker.Sandbox)); err != nil {
 			return err
 		}

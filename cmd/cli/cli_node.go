@@ -23,7 +23,7 @@ func nodeCommand() *cobra.Command {
 	return group("node", "Manage a region's servers, caches, workers and machines",
 		nodeListCommand(), nodeStatusCommand(),
 		nodeDrainCommand(),
-		namedNodeCommand("undrain NAME", "Let a drained machine run its apps again", exactArgs(1),
+		namedNodeCommand("undrain NAME", "Let a drained machine run its apps again, or a worker take jobs", exactArgs(1),
 			func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 				m, err := c.DrainNode(cmd.Context(), args[0], true)
 				if err != nil {
@@ -31,7 +31,7 @@ func nodeCommand() *cobra.Command {
 				}
 				return showStanding(cmd, a, m)
 			}),
-		standingCommand("cordon", "Exclude a machine from deployments and leave its apps running", (*client.Client).CordonNode),
+		nodeCordonCommand(),
 		nodeRevokeCommand(),
 		nodeRemoveCommand(), nodeWaitReadyCommand(),
 		group("token", "Manage the join tokens that machines use to enrol", joinTokenCreateCommand(),
@@ -115,6 +115,11 @@ func showNode(cmd *cobra.Command, a *apiFlags, d *starling.NodeDetail) error {
 			return err
 		}
 	}
+	if w := d.Worker; w != nil && (w.Standing != starling.StandingActive || writesToTerminal(out)) {
+		if _, err := fmt.Fprintf(out, "\n%s; tags %s\n", view.WorkerJobs(w.Jobs), tagText(d.Tags)); err != nil {
+			return err
+		}
+	}
 	if d.Unasked != "" {
 		if _, err := fmt.Fprintf(out, "failed to query its cell: %s\n", d.Unasked); err != nil {
 			return err
@@ -167,28 +172,43 @@ func showStanding(cmd *cobra.Command, a *apiFlags, m *starling.Machine) error {
 	if a.json {
 		return printJSON(cmd.OutOrStdout(), m)
 	}
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), "machine %s is %s\n", m.Name, shownStanding(m.Standing, m.Cordoned))
+	role := starling.RoleMachine
+	if m.Worker {
+		role = starling.RoleWorker
+	}
+	_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s %s is %s\n", role, m.Name, shownStanding(m.Standing, m.Cordoned))
 	return err
 }
 
 func nodeDrainCommand() *cobra.Command {
-	var off bool
+	var off, worker bool
 	var wait time.Duration
-	c := namedNodeCommand("drain NAME", "Stop all apps on a machine, and keep it empty until it is undrained", exactArgs(1),
+	c := namedNodeCommand("drain NAME", "Stop a machine's apps, or let a worker finish its jobs, until it is undrained", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			if wait < 0 || off && wait > 0 {
 				return starling.Invalidf("--wait", "must be a positive duration, and cannot be used with --off")
 			}
-			m, err := c.DrainNode(cmd.Context(), args[0], off)
+			drain := c.DrainNode
+			if worker {
+				drain = c.DrainWorker
+			}
+			m, err := drain(cmd.Context(), args[0], off)
 			if err != nil {
 				return err
 			}
-			if err := showStanding(cmd, a, m); err != nil || wait == 0 {
+			if err := showStanding(cmd, a, m); err != nil || off {
 				return err
+			}
+			if m.Worker {
+				return awaitIdle(cmd, c, m.Name, wait)
+			}
+			if wait == 0 {
+				return nil
 			}
 			return awaitEmpty(cmd, c, m.Name, wait)
 		})
 	c.Flags().BoolVar(&off, "off", false, "undo it, like undrain")
+	c.Flags().BoolVar(&worker, "worker", false, workerFlagUsage)
 	c.Flags().DurationVar(&wait, "wait", 0, "how long to wait until it runs nothing")
 	return c
 }

@@ -110,6 +110,9 @@ func (c *Deciding) whyQueued(s *AnswerInput) []string {
 	if !c.Dep.Artifact.IsZero() {
 		return []string{"Its artifact is ready and it is about to start."}
 	}
+	if why := c.noBuilder(); why != "" {
+		return []string{capital(why) + "."}
+	}
 	waiting := s.line.Order(c.View, nil)
 	turn, ahead := 0, []string{}
 	for i, o := range waiting {
@@ -131,6 +134,8 @@ func (c *Deciding) whyQueued(s *AnswerInput) []string {
 		out = append(out, fmt.Sprintf("It cannot be built: region %s has no live worker (an agent with the worker role, `--worker`).", c.Dep.Home))
 	} else if p := c.Dep.Spec.Deploy.Provenance; p.NamesSigners() {
 		out = append(out, fmt.Sprintf("Only the app's signers may build it, and none has a free slot in region %s: %s.", c.Dep.Home, Named(p.Signers, "")))
+	} else if c.Dep.Spec.SelectsWorkers() {
+		out = append(out, fmt.Sprintf("No worker that matches build.workers (%s) has a free slot in region %s.", c.Dep.Spec.Build.Workers, c.Dep.Home))
 	} else if len(broken) < c.Obs.Workers {
 		var busy []string
 		for _, o := range c.View.Active() {
@@ -139,6 +144,13 @@ func (c *Deciding) whyQueued(s *AnswerInput) []string {
 			}
 		}
 		out = append(out, fmt.Sprintf("No worker has a free slot: %d live in region %s, building %s.", c.Obs.Workers, c.Dep.Home, Named(busy, "no job known to this leader")))
+	}
+	var draining []string
+	for _, w := range c.View.DrainingWorkers() {
+		draining = append(draining, w.Name)
+	}
+	if len(draining) > 0 {
+		out = append(out, "Cordoned or draining workers take no builds: "+Named(draining, "")+".")
 	}
 	if turn > 0 {
 		out = append(out, fmt.Sprintf("It is number %d of %d jobs waiting for a worker; ahead of it: %s.", turn, len(waiting), Named(ahead, "none")))

@@ -45,6 +45,7 @@ func (r *LeaderState) CertificateReport(v raftfsm.View, from starling.Identity, 
 	if slices.ContainsFunc(members, func(n starling.Node) bool { return isNamesake(from, n) }) {
 		return advice
 	}
+	r.hosts.record(from.Name, &report, now)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.holdings == nil {
@@ -55,6 +56,7 @@ func (r *LeaderState) CertificateReport(v raftfsm.View, from starling.Identity, 
 		for name := range b.holdings {
 			if !present(name) {
 				delete(b.holdings, name)
+				r.hosts.forget(name)
 				delete(b.expiries, name)
 			}
 		}

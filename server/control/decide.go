@@ -41,6 +41,8 @@ type Observations struct {
 	dirs      *Directories   // which regions are reachable; nil: none
 	conflicts *ConflictBoard // nil: none
 
+	workers       *WorkerBoard           // nil: none
+	hosts         *hostBoard             // nil: none
 	brokenWorkers []starling.BrokenNode  // of this region
 	watched       []*starling.Deployment // homed here
 }

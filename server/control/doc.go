@@ -29,6 +29,7 @@
 //   - brokennodes.go, cellfaults.go: nodes that are alive but broken. leftbehind.go: deployments without them.
 //   - emptyregions.go: deployments without a region that has no machine of the app, or is skipped on request.
 //   - regional.go, homereports.go, directory.go: what regions tell each other.
+//   - workerchoice.go: cordons, build.workers and earlier failures. hostfaults.go: shortages and wrong clocks of nodes.
 //   - workerwait.go: how long a queued build will wait for a worker.
 //   - links.go: round trip, loss and throughput between regions. replication.go: transfer times estimated from them.
 //   - scope.go: what a region that an app's targets exclude holds, and when it is awaited.

@@ -88,6 +88,8 @@ func (c *Deciding) missingHooks() []string {
 				h.Name(), h.Worker, h.Region, Brief(c.Obs.Now.Sub(h.BeganAt).Truncate(time.Second)), h.Attempt))
 		case raftfsm.HookReady(c.Dep, h) && h.Region == c.Dep.Home && c.Obs.Workers == 0:
 			out = append(out, fmt.Sprintf("hook %s waits for a worker: region %s has none", h.Name(), h.Region))
+		case raftfsm.HookReady(c.Dep, h) && c.noHookWorker(h) != "":
+			out = append(out, fmt.Sprintf("hook %s waits, because %s", h.Name(), c.noHookWorker(h)))
 		case raftfsm.HookReady(c.Dep, h):
 			out = append(out, fmt.Sprintf("hook %s waits for a worker of region %s: %s", h.Name(), h.Region, Named(c.brokenWorkers(h.Region, nil), "none has taken it")))
 		}

@@ -98,6 +98,7 @@ type LeaderState struct {
 	Line      JobLine
 
 	certificates certificateBoard
+	hosts        hostBoard
 	upgrades     upgradeBoard
 
 	mu      sync.Mutex
@@ -235,6 +236,8 @@ func (r *LeaderState) observe(v raftfsm.View, watched []*starling.Deployment, no
 		conflicts: r.Conflicts,
 		stalls:    r.Stalls.all(),
 
+		workers:       &r.Workers,
+		hosts:         &r.hosts,
 		brokenWorkers: r.brokenWorkers(now),
 	}
 }

@@ -118,8 +118,8 @@ func (d *LeaseQueue) Take(v raftfsm.View) []*LeaseWaiter {
 		plain -= d.UnderWay
 	}
 	var batch []*LeaseWaiter
-	if free > 0 && (d.Excludes != nil || waitsForSigner(v)) {
-		batch, free = d.takeMatched(v, free), 0
+	if free > 0 && (d.Excludes != nil || waitsForSigner(v) || d.repeatsFailure(v, picks)) {
+		batch, free, picks = d.takeMatched(v, free), 0, nil
 	} else {
 		batch = d.takeWarm(v, picks, free)
 	}

@@ -59,9 +59,9 @@ func (c *Deciding) stopForBroken(t tally) bool {
 	}
 	switch {
 	case t.tooManyFailed():
-		c.finishCounts(t.failedReason()+"; "+c.excessText(), t)
+		c.finishCounts(t.failedReason()+"; "+c.excessText()+c.hostFaultText(), t)
 	case !t.pending && c.Obs.since(c.decider.overCap[c.Dep.ID]) >= patience:
-		c.finishCounts(c.excessText(), t)
+		c.finishCounts(c.excessText()+c.hostFaultText(), t)
 	default:
 		c.checkpoint(t)
 	}

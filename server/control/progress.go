@@ -78,12 +78,12 @@ func (r *LeaderState) lookAtProgress(v raftfsm.View, now time.Time) {
 	deployments := v.Active()
 	b.estimateStages(v, deployments)
 	queue := r.forecastBuilds(v, now, func(d *starling.Deployment) []starling.StageEstimate { return b.Stages[d.ID] })
-	disks := &Observations{Now: now, dirs: r.Dirs, brokenWorkers: r.brokenWorkers(now)}
+	disks := &Observations{Now: now, dirs: r.Dirs, workers: &r.Workers, brokenWorkers: r.brokenWorkers(now)}
 	for _, d := range deployments {
 		active[d.ID] = true
 		p := r.progressOf(v, d, now)
 		p.EndsAt = endsAt(&p, queue.revise(d, b.Stages[d.ID]))
-		p.Ailments, p.Obstacle = ill[d.ID], (&Deciding{Dep: d, Obs: disks}).obstacle()
+		p.Ailments, p.Obstacle = ill[d.ID], (&Deciding{View: v, Dep: d, Obs: disks}).obstacle()
 		b.take(p)
 	}
 	for id, ailments := range ill {

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -15,20 +16,14 @@ func waitsForSigner(v raftfsm.View) bool {
 		})
 }
 
-// takeMatched assigns up to free jobs, in order, each to the eligible slot with the newest build cache. Counting jobs
+// takeMatched assigns up to free jobs, in order, each to its best slot. Counting jobs
 // is not enough here: a slot that is eligible for none would cause an endless series of log entries.
 func (d *LeaseQueue) takeMatched(v raftfsm.View, free int) (batch []*LeaseWaiter) {
 	for _, j := range d.Line.Order(v, d.picked) {
 		if len(batch) == min(free, len(d.Waiting), raftfsm.MaxEntryCommands) {
 			break
 		}
-		var best *LeaseWaiter
-		for _, a := range d.Waiting {
-			if !d.Busy[a.Worker] && !a.taken.Load() && (best == nil || a.Warm[j.App] > best.Warm[j.App]) &&
-				(a.Refs || !j.NeedsNewWorker()) && (a.Images || !j.Spec.UsesImageSettings()) && j.MayBeBuiltBy(a.Worker) && !d.excludes(a, BuildJob(j)) {
-				best = a
-			}
-		}
+		best := d.bestSlot(v, j)
 		if best != nil && best.taken.CompareAndSwap(false, true) { // else its caller has gone
 			best.Pick, best.noRefs, best.images = j.ID, !best.Refs, j.Spec.UsesImageSettings()
 			d.picked[j.ID], d.Busy[best.Worker] = true, true
@@ -37,4 +32,24 @@ func (d *LeaseQueue) takeMatched(v raftfsm.View, free int) (batch []*LeaseWaiter
 	}
 	d.Waiting = slices.DeleteFunc(d.Waiting, func(a *LeaseWaiter) bool { return a.Pick != "" })
 	return batch
+}
+
+// bestSlot returns the eligible slot whose worker has not failed the app, or else failed it longest ago. The newest build
+// cache breaks a tie. Only idle slots are compared, so these preferences delay no build. It returns nil if none is eligible.
+func (d *LeaseQueue) bestSlot(v raftfsm.View, j *starling.Deployment) *LeaseWaiter {
+	job := BuildJob(j)
+	var eligible []*LeaseWaiter
+	for _, a := range d.Waiting {
+		supported := (a.Refs || !j.NeedsNewWorker()) && (a.Images || !j.Spec.UsesImageSettings())
+		if !d.Busy[a.Worker] && !a.taken.Load() && supported && j.MayBeBuiltBy(a.Worker) && !d.excludes(a, job) {
+			eligible = append(eligible, a)
+		}
+	}
+	if len(eligible) == 0 {
+		return nil
+	}
+	failures := recentFailures(v, j.App)
+	return slices.MinFunc(eligible, func(a, b *LeaseWaiter) int {
+		return cmp.Or(cmp.Compare(failures[workerOf(a.Worker)], failures[workerOf(b.Worker)]), cmp.Compare(b.Warm[j.App], a.Warm[j.App]))
+	})
 }

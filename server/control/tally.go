@@ -206,6 +206,9 @@ func (c *Deciding) missing() []string {
 		if c.Dep.Artifact.IsZero() && c.Obs.Workers == 0 {
 			return []string{"no worker was available to build it"}
 		}
+		if why := c.noBuilder(); why != "" {
+			return []string{why}
+		}
 		if broken := c.brokenBuilders(); len(broken) > 0 {
 			return []string{"no worker could take it: " + Named(broken, "")}
 		}

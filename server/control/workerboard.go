@@ -25,8 +25,8 @@ const (
 // or by HookKey. The zero value is ready for concurrent use.
 type WorkerBoard struct {
 	mu      sync.Mutex
-	alive   map[string]bool
-	workers map[string]*workerHealth // MaxLeaseAsks at most
+	members map[string]*starling.Node // that are workers
+	workers map[string]*workerHealth  // MaxLeaseAsks at most
 	// failures maps unfinished jobs to the workers that lost or failed them, with true if the self-test found no cause.
 	failures map[string]map[string]bool
 }
@@ -64,14 +64,17 @@ func workerOf(slot string) string {
 func (b *WorkerBoard) setMembers(all []starling.Node) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.alive = map[string]bool{}
+	b.members = map[string]*starling.Node{}
 	for _, n := range all {
 		if n.Has(starling.RoleWorker) {
-			b.alive[n.Name] = n.Alive
+			b.members[n.Name] = &n
 		}
 	}
-	maps.DeleteFunc(b.workers, func(name string, _ *workerHealth) bool { _, member := b.alive[name]; return !member })
+	maps.DeleteFunc(b.workers, func(name string, _ *workerHealth) bool { return b.members[name] == nil })
 }
+
+// alive needs b.mu.
+func (b *WorkerBoard) alive(name string) bool { return b.members[name] != nil && b.members[name].Alive }
 
 // hear records a message from a worker, and calls update with the lock held.
 func (b *WorkerBoard) hear(worker string, now time.Time, update func(*workerHealth)) {
@@ -110,12 +113,12 @@ func (b *WorkerBoard) Tested(worker string, result rpc.WorkerFault, now time.Tim
 
 // Failed records a failure that the worker may have caused, and reports whether another attempt could succeed. A job
 // can wait for a broken worker's repair. If the self-test has passed, only a different worker can help.
-func (b *WorkerBoard) Failed(worker string, job WorkerJob, selfTest rpc.WorkerFault, now time.Time) (retry bool) {
+func (b *WorkerBoard) Failed(v raftfsm.View, worker string, job WorkerJob, selfTest rpc.WorkerFault, now time.Time) (retry bool) {
 	b.Tested(worker, selfTest, now)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.recordFailure(worker, job.Key, selfTest.Fault == "")
-	return selfTest.Fault != "" || b.hasOther(worker, job, now)
+	return selfTest.Fault != "" || b.hasOther(v, worker, job, now)
 }
 
 // lost records that a build is taken from a silent worker.
@@ -156,23 +159,30 @@ func (b *WorkerBoard) Built(worker, id string, now time.Time) {
 type WorkerJob struct {
 	Key   string
 	Build *starling.Deployment // nil for a hook
+
+	selects func(*starling.Node) bool // nil: any worker
 }
 
 // BuildJob returns the job that builds d.
-func BuildJob(d *starling.Deployment) WorkerJob { return WorkerJob{d.ID, d} }
-
-// HasOther reports whether a different worker works, may run the job, and has not failed it.
-func (b *WorkerBoard) HasOther(worker string, job WorkerJob, now time.Time) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.hasOther(worker, job, now)
+func BuildJob(d *starling.Deployment) WorkerJob {
+	return WorkerJob{Key: d.ID, Build: d, selects: workersOf(&d.Spec)}
 }
 
-func (b *WorkerBoard) hasOther(worker string, job WorkerJob, now time.Time) bool {
+// QueryJob returns a job that reads an app's repository or registry.
+func QueryJob(app *starling.App) WorkerJob { return WorkerJob{selects: workersOf(app)} }
+
+// HasOther reports whether a different worker works, may run the job, and has not failed it.
+func (b *WorkerBoard) HasOther(v raftfsm.View, worker string, job WorkerJob, now time.Time) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.hasOther(v, worker, job, now)
+}
+
+func (b *WorkerBoard) hasOther(v raftfsm.View, worker string, job WorkerJob, now time.Time) bool {
 	for name, h := range b.workers {
 		_, failed := b.failures[job.Key][name]
-		works := b.alive[name] && now.Sub(h.heard) <= workerSilentAfter && h.fault(now).Fault == ""
-		eligible := !h.outdated && (job.Build == nil || job.Build.MayBeBuiltBy(name+"/0"))
+		works := b.alive(name) && now.Sub(h.heard) <= workerSilentAfter && h.fault(now).Fault == ""
+		eligible := !h.outdated && b.permits(v, name, job) && (job.Build == nil || job.Build.MayBeBuiltBy(name+"/0"))
 		if name != worker && !failed && works && eligible {
 			return true
 		}
@@ -182,9 +192,12 @@ func (b *WorkerBoard) hasOther(worker string, job WorkerJob, now time.Time) bool
 
 // Excludes reports whether a worker must not get a job. A pause or an earlier failure of the job excludes it only while
 // another worker can take its place.
-func (b *WorkerBoard) Excludes(worker string, job WorkerJob, now time.Time) bool {
+func (b *WorkerBoard) Excludes(v raftfsm.View, worker string, job WorkerJob, now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if !b.permits(v, worker, job) {
+		return true
+	}
 	h := b.workers[worker]
 	if h == nil {
 		return false
@@ -193,21 +206,22 @@ func (b *WorkerBoard) Excludes(worker string, job WorkerJob, now time.Time) bool
 		return true
 	}
 	_, failed := b.failures[job.Key][worker]
-	return (failed || h.fault(now).Fault != "") && b.hasOther(worker, job, now)
+	return (failed || h.fault(now).Fault != "") && b.hasOther(v, worker, job, now)
 }
 
 // Exclusions returns the value for LeaseQueue.Excludes, which is nil while no worker is excluded from anything.
-func (b *WorkerBoard) Exclusions(now time.Time) func(slot string, job WorkerJob) bool {
+func (b *WorkerBoard) Exclusions(v raftfsm.View, now time.Time) func(slot string, job WorkerJob) bool {
+	some := restrictsWorkers(v)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	some := len(b.failures) > 0
+	some = some || len(b.failures) > 0
 	for _, h := range b.workers {
 		some = some || h.fault(now).Fault != ""
 	}
 	if !some {
 		return nil
 	}
-	return func(slot string, job WorkerJob) bool { return b.Excludes(workerOf(slot), job, now) }
+	return func(slot string, job WorkerJob) bool { return b.Excludes(v, workerOf(slot), job, now) }
 }
 
 // failedOn lists the workers that have lost or failed a job.
@@ -241,7 +255,7 @@ func (b *WorkerBoard) broken(region string, now time.Time) (all []starling.Broke
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for name, h := range b.workers {
-		if f := h.fault(now); f.Fault != "" && b.alive[name] {
+		if f := h.fault(now); f.Fault != "" && b.alive(name) {
 			all = append(all, starling.BrokenNode{Node: name, Region: region, Role: starling.RoleWorker, Fault: f.Fault, Detail: f.Detail})
 		}
 	}

@@ -58,14 +58,16 @@ func (c *Deciding) brokenBuilders() []string {
 	return c.brokenWorkers(c.Dep.Home, c.Dep.Spec.Deploy.Provenance)
 }
 
-// obstacle describes the broken workers that delay the deployment's build or hooks, or returns "".
+// obstacle describes the broken or missing workers that delay the deployment's build or hooks, or returns "".
 func (c *Deciding) obstacle() string {
-	all := c.brokenBuilders()
+	all := append(c.brokenBuilders(), c.noBuilder())
 	for i := range c.Dep.Hooks {
 		if h := &c.Dep.Hooks[i]; raftfsm.HookReady(c.Dep, h) {
 			all = append(all, c.brokenWorkers(h.Region, nil)...)
+			all = append(all, c.noHookWorker(h))
 		}
 	}
+	all = slices.DeleteFunc(all, func(s string) bool { return s == "" })
 	slices.Sort(all)
 	return Named(slices.Compact(all), "")
 }

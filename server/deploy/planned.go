@@ -228,7 +228,10 @@ func (s *Service) workerWaits(v raftfsm.View, d *starling.Deployment, add func(k
 			ahead++
 		}
 	}
+	none := t.State.Workers.NonePermitted(v, control.BuildJob(d))
 	switch workers := t.State.LiveWorkers(); {
+	case none != "":
+		add(starling.WaitWorker, "%s", none)
 	case workers == 0:
 		add(starling.WaitWorker, "no worker is available to build it")
 	case ahead > 0:

@@ -1,6 +1,9 @@
 package fleet
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -18,6 +21,12 @@ func (s *Service) brokenNodes() brokenByName {
 		}
 	}
 	return out
+}
+
+// addProblems appends the problems that are not empty.
+func addProblems(n *starling.NodeStatus, problems ...string) {
+	all := slices.DeleteFunc(append([]string{n.Problem}, problems...), func(s string) bool { return s == "" })
+	n.Problem = strings.Join(all, "; ")
 }
 
 // annotate sets a node's fault, and describes it before the node's other problems.

@@ -22,9 +22,10 @@ import (
 func (s *Service) Nodes(ctx context.Context, f starling.NodeFilter) []starling.NodeStatus {
 	limit := cmp.Or(f.Limit, starling.MaxListedNodes)
 	out := []starling.NodeStatus{}
-	broken := s.brokenNodes()
+	v, broken := s.replica.View(), s.brokenNodes()
 	for n := range s.allNodes(f.After) {
 		n.Fault = broken[n.Name].Fault
+		markDrainingWorker(v, &n)
 		if f.Matches(&n) {
 			if out = append(out, n); len(out) >= limit {
 				break
@@ -37,9 +38,11 @@ func (s *Service) Nodes(ctx context.Context, f starling.NodeFilter) []starling.N
 			s.addFreeDisk(ctx, out)
 		}
 		s.markUnreachable(t, out)
+		faults := t.State.HostFaults(v, t.Now())
 		for i := range out {
 			s.cfg.Jobs.AnnotateWorker(t, &out[i])
 			broken.annotate(&out[i])
+			addProblems(&out[i], faults.Of(out[i].Name), workerProblem(v, &out[i]))
 		}
 	}
 	return out
@@ -133,6 +136,10 @@ func (s *Service) Node(ctx context.Context, name string) (*starling.NodeDetail, 
 		}
 		return nil, err
 	}
+	markDrainingWorker(v, &d.NodeStatus)
+	if d.Has(starling.RoleWorker) {
+		d.Worker = workerStatus(v, name)
+	}
 	if t != nil {
 		defer func() { // beside what its cell tells
 			one := []starling.NodeStatus{d.NodeStatus}
@@ -140,6 +147,7 @@ func (s *Service) Node(ctx context.Context, name string) (*starling.NodeDetail, 
 			d.NodeStatus = one[0]
 			s.cfg.Jobs.AnnotateWorker(t, &d.NodeStatus)
 			s.brokenNodes().annotate(&d.NodeStatus)
+			addProblems(&d.NodeStatus, t.State.HostFaults(v, t.Now()).Of(name), workerProblem(v, &d.NodeStatus))
 		}()
 	}
 	if d.Cell == "" {
@@ -159,7 +167,7 @@ func (s *Service) Node(ctx context.Context, name string) (*starling.NodeDetail, 
 	return d, nil
 }
 
-func (s *Service) SetStanding(ctx context.Context, actor string, c starling.StandingChange) (*starling.Machine, error) {
+func (s *Service) setMachineStanding(ctx context.Context, actor string, c starling.StandingChange) (*starling.Machine, error) {
 	change := raftfsm.MachineStanding{Name: c.Name, Standing: c.To, From: c.From, Unknown: c.Unknown}
 	if c.To == starling.StandingDraining {
 		change.Cordon, change.Evict = c.Cordon, !c.Cordon

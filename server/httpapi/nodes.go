@@ -31,6 +31,7 @@ type (
 	standingBody struct {
 		Off     bool `json:"off,omitempty" doc:"Undo the drain, cordon or revocation"`
 		Unknown bool `json:"unknown,omitempty" doc:"Revoke even if no machine with this name is known, for a machine that has a manually issued certificate and never registered"`
+		Worker  bool `json:"worker,omitempty" doc:"Drain or cordon the worker role of a node that is also a machine"`
 	}
 	rotateBody struct {
 		Cell string `json:"cell,omitempty" doc:"Name of the cell"`
@@ -134,8 +135,8 @@ func (a *api) registerNodes() {
 		names, err := a.Fleet.RemoveMachines(ctx, c.actor, r)
 		return &answer[[]string]{a.State.Leader().Index, names}, err
 	})
-	a.registerStanding("drain", "Stop all apps on a machine, and keep it empty until the drain is turned off", starling.StandingDraining, needsAct(starling.ActOperate, (*api).onRegion))
-	a.registerStanding("cordon", "Exclude a machine from deployments and leave its apps running", starling.StandingDraining, needsAct(starling.ActOperate, (*api).onRegion))
+	a.registerStanding("drain", "Stop all apps on a machine, and keep it empty until the drain is turned off; a worker finishes its jobs and gets no more", starling.StandingDraining, needsAct(starling.ActOperate, (*api).onRegion))
+	a.registerStanding("cordon", "Exclude a machine from deployments and leave its apps running; a worker gets no new jobs", starling.StandingDraining, needsAct(starling.ActOperate, (*api).onRegion))
 	a.registerStanding("revoke", "Revoke a machine's certificates", starling.StandingRevoked, needsRole())
 }
 
@@ -155,7 +156,10 @@ func (a *api) registerStanding(verb, summary string, to starling.Standing, deman
 		if body.Unknown && (to != starling.StandingRevoked || body.Off) {
 			return nil, starling.Invalidf("unknown", "can only be used when revoking")
 		}
-		change := starling.StandingChange{Name: in.Name, To: to, Unknown: body.Unknown, Cordon: verb == "cordon"}
+		if body.Worker && to == starling.StandingRevoked {
+			return nil, starling.Invalidf("worker", "cannot be used when revoking")
+		}
+		change := starling.StandingChange{Name: in.Name, To: to, Unknown: body.Unknown, Cordon: verb == "cordon", Worker: body.Worker}
 		if body.Off {
 			change.To, change.From = starling.StandingActive, to
 		}

@@ -67,7 +67,7 @@ func (s *Service) takeHook(ctx context.Context, c *rpcapi.Caller, v raftfsm.View
 		if _, needed := hookSpec(d.Spec, waiting.Run); !req.Secrets && len(needed) > 0 {
 			continue
 		}
-		if c.Term.State.Workers.Excludes(c.Name, control.WorkerJob{Key: key}, c.Term.Now()) {
+		if c.Term.State.Workers.Excludes(v, c.Name, control.WorkerJob{Key: key}, c.Term.Now()) {
 			asked = true
 			continue
 		}
@@ -135,7 +135,7 @@ func (s *Service) grantHook(ctx context.Context, t *replica.Term, id, region str
 		t.State.Hooks.Offer(control.HookKey(id, hook), h.Lease, t.Now())
 	}
 	spec, secrets := hookSpec(d.Spec, h)
-	job := &rpc.HookJob{Deployment: d.ID, App: spec, SHA: d.SHA, Artifact: d.Artifact, RollbackOf: s.rollbackOf(d), Run: *h, Deadline: d.Deadline}
+	job := &rpc.HookJob{Deployment: d.ID, App: spec, SHA: d.SHA, Artifact: d.Artifact, RollbackOf: s.rollbackOf(d), Run: *h, Deadline: d.Deadline, Now: t.Now()}
 	job.Secrets = s.cfg.Secrets.Newest(d.App, secrets)
 	return job, nil
 }
@@ -246,7 +246,7 @@ func (s *Service) judgeHookRetry(c *rpcapi.Caller, req *rpc.HookEndRequest) {
 	if d, ok := s.replica.View().Deployment(c.ID); !ok || d.Hook(req.Hook) == nil {
 		return
 	}
-	if !c.Term.State.Workers.Failed(c.Name, control.WorkerJob{Key: control.HookKey(c.ID, req.Hook)}, *req.Retry, c.Term.Now()) {
+	if !c.Term.State.Workers.Failed(s.replica.View(), c.Name, control.WorkerJob{Key: control.HookKey(c.ID, req.Hook)}, *req.Retry, c.Term.Now()) {
 		req.Retry = nil
 	}
 }

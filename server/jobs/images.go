@@ -18,6 +18,9 @@ func (s *Service) InspectImage(ctx context.Context, app *starling.App, image str
 	if t.State.LiveWorkers() == 0 {
 		return nil, starling.Advise(fmt.Errorf("%w: region %s has no live worker", starling.ErrConflict, app.Home), "start an agent with the worker role")
 	}
+	if err := s.checkPermitted(t, app); err != nil {
+		return nil, err
+	}
 	ctx, cancel := t.Within(ctx)
 	defer cancel()
 	q := &rpc.ImageQuery{Reference: image, Architectures: archs, Secret: app.Source.ImageSecret}

@@ -38,7 +38,7 @@ func (s *Service) GrantLoop(ctx context.Context, t *replica.Term) error {
 		v := s.replica.View()
 		var changed <-chan struct{}
 		var recheck <-chan time.Time
-		if queue.Excludes = t.State.Workers.Exclusions(t.Now()); queue.Excludes != nil {
+		if queue.Excludes = t.State.Workers.Exclusions(v, t.Now()); queue.Excludes != nil {
 			recheck = time.After(exclusionCheckEvery)
 		}
 		if granting < maxGrantEntries {
@@ -153,11 +153,12 @@ func (s *Service) serveLease(ctx context.Context, c *rpcapi.Caller, req rpc.Leas
 	}
 	var res rpc.LeaseResponse
 	if d != nil {
-		if now := c.Term.Now(); req.Acknowledges && d.Attempt == 1 && c.Term.State.Workers.HasOther(c.Name, control.BuildJob(d), now) {
+		v := s.replica.View()
+		if now := c.Term.Now(); req.Acknowledges && d.Attempt == 1 && c.Term.State.Workers.HasOther(v, c.Name, control.BuildJob(d), now) {
 			c.Term.State.Builds.Offer(d.ID, d.Lease, now)
 		}
-		v := s.replica.View()
 		res.Job = JobOf(v, d)
+		res.Job.Now = c.Term.Now()
 		needsInputCheck := d.Spec.Deploy.Provenance != nil || d.Ref != "" && d.Ref == d.SHA
 		if needsInputCheck && !req.ChecksInputs {
 			res.Job.Built = nil
@@ -265,7 +266,7 @@ func (s *Service) serveFail(ctx context.Context, c *rpcapi.Caller, req rpc.FailR
 	if req.Unrelated {
 		return s.cfg.Pushes.CancelUnrelated(ctx, d)
 	}
-	retry := req.Retry != nil && c.Term.State.Workers.Failed(c.Name, control.BuildJob(d), *req.Retry, c.Term.Now())
+	retry := req.Retry != nil && c.Term.State.Workers.Failed(s.replica.View(), c.Name, control.BuildJob(d), *req.Retry, c.Term.Now())
 	if retry && d.Attempt < starling.MaxBuildAttempts {
 		_, err = s.replica.Propose(ctx, "worker:"+c.Name, raftfsm.TypeJobRequeue, raftfsm.JobRequeue{ID: d.ID, Lease: req.Lease, Reason: retryReason(c.Name, req.Reason)})
 		return err

@@ -64,10 +64,21 @@ func (s *Service) builtApp(name string) (*starling.App, error) {
 	return app, nil
 }
 
+// checkPermitted fails at once if no worker may take an app's query.
+func (s *Service) checkPermitted(t *replica.Term, app *starling.App) error {
+	if why := t.State.Workers.NonePermitted(s.replica.View(), control.QueryJob(app)); why != "" {
+		return fmt.Errorf("%w: the lookup needs a worker, but %s", starling.ErrConflict, why)
+	}
+	return nil
+}
+
 // askWorker runs a query of an app's repository on a worker.
 func (s *Service) askWorker(ctx context.Context, t *replica.Term, app *starling.App, q rpc.Look) (*rpc.LookResult, error) {
 	if t.State.LiveWorkers() == 0 {
 		return nil, starling.Advise(fmt.Errorf("%w: region %s has no live worker to read the repository", starling.ErrConflict, app.Home), "start an agent with the worker role")
+	}
+	if err := s.checkPermitted(t, app); err != nil {
+		return nil, err
 	}
 	ctx, cancel := t.Within(ctx)
 	defer cancel()
@@ -138,11 +149,12 @@ func (b *repositoryQueries) withdraw(l *repositoryQuery) {
 
 // take leases a query to a worker, or returns nil. A worker that may not build an app is excluded, so that it cannot
 // influence which commit users choose.
-func (b *repositoryQueries) take(worker string, images bool) *rpc.Look {
+func (b *repositoryQueries) take(worker string, images bool, permitted func(*starling.App) bool) *rpc.Look {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, l := range b.open {
-		if (images || l.Image == nil) && len(l.takers) < l.offers && !slices.Contains(l.takers, worker) && l.app.Deploy.Provenance.Accepts(l.app.Home+"/"+worker) {
+		offered := len(l.takers) < l.offers && !slices.Contains(l.takers, worker)
+		if offered && (images || l.Image == nil) && permitted(l.app) && l.app.Deploy.Provenance.Accepts(l.app.Home+"/"+worker) {
 			l.takers = append(l.takers, worker)
 			return &l.Look
 		}
@@ -170,12 +182,10 @@ func (s *Service) serveLookLease(ctx context.Context, c *rpcapi.Caller, _ struct
 	defer cancel()
 	for over := time.After(wait); ; {
 		offered := stateOf(c.Term).queries.offered.Next()
-		// A broken worker would answer first, with its own error. It is asked only if there is no other.
-		workers, now := &c.Term.State.Workers, c.Term.Now()
-		if !workers.Excludes(c.Name, control.WorkerJob{}, now) || !workers.HasOther(c.Name, control.WorkerJob{}, now) {
-			if l := stateOf(c.Term).queries.take(c.Name, c.Query.Has("images")); l != nil {
-				return l, nil
-			}
+		v, now := s.replica.View(), c.Term.Now()
+		permitted := func(app *starling.App) bool { return c.Term.State.Workers.MayQuery(v, c.Name, app, now) }
+		if l := stateOf(c.Term).queries.take(c.Name, c.Query.Has("images"), permitted); l != nil {
+			return l, nil
 		}
 		select {
 		case <-offered:

@@ -10,6 +10,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
+func anyApp(*starling.App) bool { return true }
+
 func TestALookPassesOverASilentWorker(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var board repositoryQueries
@@ -19,12 +21,12 @@ func TestALookPassesOverASilentWorker(t *testing.T) {
 		}
 		go func() {
 			time.Sleep(time.Second)
-			if board.take("other", false) != nil || board.take("w1", false) == nil || board.take("w2", false) != nil {
+			if board.take("other", false, anyApp) != nil || board.take("w1", false, anyApp) == nil || board.take("w2", false, anyApp) != nil {
 				t.Error("it is not for one of the app's signers alone")
 			}
 			board.end("other", "q", rpc.LookResult{Problem: "unasked"})
 			time.Sleep(offerEvery)
-			if board.take("w1", false) != nil || board.take("w2", false) == nil {
+			if board.take("w1", false, anyApp) != nil || board.take("w2", false, anyApp) == nil {
 				t.Error("it is not offered to another")
 			}
 			board.end("w2", "q", rpc.LookResult{})
@@ -41,7 +43,7 @@ func TestALookPassesOverASilentWorker(t *testing.T) {
 func TestOlderWorkersGetNoImageQuery(t *testing.T) {
 	var board repositoryQueries
 	board.offer(&repositoryQuery{Look: rpc.Look{Image: &rpc.ImageQuery{}}, app: &starling.App{}})
-	if board.take("old", false) != nil || board.take("new", true) == nil {
+	if board.take("old", false, anyApp) != nil || board.take("new", true, anyApp) == nil {
 		t.Error("the query did not wait for the worker that supports it")
 	}
 }

@@ -1,0 +1,43 @@
+package cli
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+func TestDrainWaitsUntilTheWorkerIsIdle(t *testing.T) {
+	var busyAnswers atomic.Int32
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		worker := &starling.WorkerStatus{}
+		var body any = starling.NodeDetail{Worker: worker}
+		if r.Method == http.MethodPost {
+			body = starling.Machine{Name: "w1", Standing: starling.StandingDraining, Worker: true}
+			busyAnswers.Store(1)
+		} else if busyAnswers.Add(-1) >= 0 {
+			worker.Jobs = []string{"d-1"}
+		}
+		w.Header().Set("Content-Type", "application/json")
+		if err := json.NewEncoder(w).Encode(body); err != nil {
+			t.Error(err)
+		}
+	}))
+	defer srv.Close()
+	t.Setenv("STARLING_ADDR", srv.URL)
+	for wait, want := range map[string]string{"0s": "busy with d-1", "1h": "is idle", "1ns": "starling cancel"} {
+		var out strings.Builder
+		cmd := nodeDrainCommand()
+		cmd.SetOut(&out)
+		cmd.SetErr(&out)
+		cmd.SetArgs([]string{"w1", "--wait", wait})
+		err := cmd.ExecuteContext(t.Context())
+		if text := out.String(); !strings.HasPrefix(text, "worker w1 is draining\n") || !strings.Contains(text, want) || (err != nil) != (wait == "1ns") {
+			t.Errorf("--wait %s: %v\n%s", wait, err, text)
+		}
+	}
+}

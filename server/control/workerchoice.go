@@ -1,0 +1,113 @@
+package control
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// failedBuildHistory is how many of an app's deployments are searched for failed builds.
+const failedBuildHistory = 16
+
+// workersOf returns the test of build.workers, or nil if the app has none. An invalid selector matches no worker.
+func workersOf(app *starling.App) func(*starling.Node) bool {
+	if !app.SelectsWorkers() {
+		return nil
+	}
+	selector, err := app.WorkerSelector()
+	return func(n *starling.Node) bool { return err == nil && n != nil && selector.Matches(n) }
+}
+
+func (j WorkerJob) matches(n *starling.Node) bool { return j.selects == nil || j.selects(n) }
+
+// restrictsWorkers reports whether a worker is out of service, or a queued build selects its workers.
+func restrictsWorkers(v raftfsm.View) bool {
+	selects := func(d *starling.Deployment) bool { return d.Spec.SelectsWorkers() }
+	return v.Level() >= raftfsm.LevelWorkers && (len(v.DrainingWorkers()) > 0 || slices.ContainsFunc(v.Buildable(), selects))
+}
+
+// permits reports whether a worker is in service, and selected by the job. It needs b.mu.
+func (b *WorkerBoard) permits(v raftfsm.View, worker string, job WorkerJob) bool {
+	if !job.matches(b.members[worker]) {
+		return false
+	}
+	_, draining := v.DrainingWorker(worker)
+	return !draining
+}
+
+// MayQuery reports whether a worker may read an app's repository or registry. A broken worker would answer first, with
+// its own error, so it may only if there is no other.
+func (b *WorkerBoard) MayQuery(v raftfsm.View, worker string, app *starling.App, now time.Time) bool {
+	job := QueryJob(app)
+	excluded := b.Excludes(v, worker, job, now)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return !excluded || b.permits(v, worker, job) && !b.hasOther(v, worker, job, now)
+}
+
+// NonePermitted says how cordons or build.workers keep every live worker from a job, or returns "". b may be nil.
+func (b *WorkerBoard) NonePermitted(v raftfsm.View, job WorkerJob) string {
+	if b == nil || job.selects == nil && v.Level() < raftfsm.LevelWorkers {
+		return ""
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var draining []string
+	for name, n := range b.members {
+		switch {
+		case !n.Alive, !job.matches(n):
+		case b.permits(v, name, job):
+			return ""
+		default:
+			draining = append(draining, name)
+		}
+	}
+	slices.Sort(draining)
+	switch {
+	case len(draining) > 0:
+		return fmt.Sprintf("every worker that could run it is cordoned or draining (%s): run `starling node undrain NAME`", Named(draining, ""))
+	case job.selects != nil:
+		return "no live worker matches the app's build.workers: set worker.tags on one, or change the app and deploy again"
+	}
+	return ""
+}
+
+// noBuilder is NonePermitted for the deployment's build, if that is queued.
+func (c *Deciding) noBuilder() string {
+	if !needsWorker(c.Dep) {
+		return ""
+	}
+	return c.Obs.workers.NonePermitted(c.View, BuildJob(c.Dep))
+}
+
+// noHookWorker is NonePermitted for a hook. Only the workers of this region are known.
+func (c *Deciding) noHookWorker(h *starling.HookRun) string {
+	if h.Region != c.Dep.Home {
+		return ""
+	}
+	return c.Obs.workers.NonePermitted(c.View, WorkerJob{})
+}
+
+// recentFailures ranks the workers that have failed an app's builds since the last successful one. A later failure has a higher rank.
+func recentFailures(v raftfsm.View, app string) map[string]int {
+	ranks := map[string]int{}
+	for age, d := range v.Deployments(starling.DeploymentFilter{App: app, Limit: failedBuildHistory}) {
+		if worker := d.FailedWorker(); worker != "" {
+			ranks[worker] = max(ranks[worker], failedBuildHistory-age)
+		} else if d.Worker != "" && !d.Artifact.IsZero() && !d.CacheHit {
+			break
+		}
+	}
+	return ranks
+}
+
+// repeatsFailure reports whether there is a choice of slots for a build that follows a failed one. order is as for takeWarm.
+func (d *LeaseQueue) repeatsFailure(v raftfsm.View, order []string) bool {
+	next := order[:min(len(order), len(d.Waiting))]
+	return len(d.Waiting) > 1 && slices.ContainsFunc(v.Buildable(), func(j *starling.Deployment) bool {
+		return (len(next) == 0 || slices.Contains(next, j.ID)) && len(recentFailures(v, j.App)) > 0
+	})
+}
