@@ -16,10 +16,13 @@ func TestDrainWaitsUntilTheWorkerIsIdle(t *testing.T) {
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		worker := &starling.WorkerStatus{}
 		var body any = starling.NodeDetail{Worker: worker}
-		if r.Method == http.MethodPost {
+		switch {
+		case r.URL.Path == "/v1/regions":
+			body = []starling.RegionStatus{{Name: "us"}}
+		case r.Method == http.MethodPost:
 			body = starling.Machine{Name: "w1", Standing: starling.StandingDraining, Worker: true}
 			busyAnswers.Store(1)
-		} else if busyAnswers.Add(-1) >= 0 {
+		case busyAnswers.Add(-1) >= 0:
 			worker.Jobs = []string{"d-1"}
 		}
 		w.Header().Set("Content-Type", "application/json")
@@ -28,13 +31,12 @@ func TestDrainWaitsUntilTheWorkerIsIdle(t *testing.T) {
 		}
 	}))
 	defer srv.Close()
-	t.Setenv("STARLING_ADDR", srv.URL)
 	for wait, want := range map[string]string{"0s": "busy with d-1", "1h": "is idle", "1ns": "starling cancel"} {
 		var out strings.Builder
 		cmd := nodeDrainCommand()
 		cmd.SetOut(&out)
 		cmd.SetErr(&out)
-		cmd.SetArgs([]string{"w1", "--wait", wait})
+		cmd.SetArgs([]string{"w1", "--wait", wait, "--addr", srv.URL})
 		err := cmd.ExecuteContext(t.Context())
 		if text := out.String(); !strings.HasPrefix(text, "worker w1 is draining\n") || !strings.Contains(text, want) || (err != nil) != (wait == "1ns") {
 			t.Errorf("--wait %s: %v\n%s", wait, err, text)
