@@ -599,6 +599,43 @@ type BrokenNode = starling.BrokenNode
 // See [github.com/starlingdeploy/starling/pkg/starling.FaultGroup] for its definition and methods.
 type FaultGroup = starling.FaultGroup
 
+// BuildRequest asks for a build without a deployment. Fields that a Submission also has mean the same.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.BuildRequest] for its definition and methods.
+type BuildRequest = starling.BuildRequest
+
+// BuildOnly marks a Deployment record as a build. A build changes no goal and makes no release.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.BuildOnly] for its definition and methods.
+type BuildOnly = starling.BuildOnly
+
+// JobKinds selects deployments, builds or both.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.JobKinds] for its definition and methods.
+type JobKinds = starling.JobKinds
+
+// Values of JobKinds.
+const (
+	OnlyDeployments      JobKinds = starling.OnlyDeployments
+	OnlyBuilds           JobKinds = starling.OnlyBuilds
+	DeploymentsAndBuilds JobKinds = starling.DeploymentsAndBuilds
+)
+
+// BuildStatus is an entry of an app's list of builds.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.BuildStatus] for its definition and methods.
+type BuildStatus = starling.BuildStatus
+
+// KeptBuild is a build whose artifact the caches hold for a later deployment.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.KeptBuild] for its definition and methods.
+type KeptBuild = starling.KeptBuild
+
+// KeptBuilds are an app's builds that are neither deployed nor expired. A value is never modified, and nil has none.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.KeptBuilds] for its definition and methods.
+type KeptBuilds = starling.KeptBuilds
+
 // Cause is the code of a reason. Programs decide by the code, and people read the reason. Most reasons have no code, and
 // later releases may add values.
 //
@@ -692,6 +729,16 @@ type Holders = starling.Holders
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.CertificateStatus] for its definition and methods.
 type CertificateStatus = starling.CertificateStatus
+
+// DeployedCommit is a deployment and its commit.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.DeployedCommit] for its definition and methods.
+type DeployedCommit = starling.DeployedCommit
+
+// OutOfOrder says that a commit was submitted after one of its descendants.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.OutOfOrder] for its definition and methods.
+type OutOfOrder = starling.OutOfOrder
 
 // Container says that an app's artifacts are container images, and how machines run them.
 //

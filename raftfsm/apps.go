@@ -110,7 +110,9 @@ func (t *tx) checkApp(a *starling.App) error {
 	if err := a.ValidateStored(); err != nil {
 		return err
 	}
-	b, err := json.Marshal(a)
+	spec := *a
+	spec.Upkeep.Builds = nil
+	b, err := json.Marshal(spec)
 	if err != nil {
 		return starling.Invalidf("app", "cannot be stored: %v", err)
 	}

@@ -79,9 +79,10 @@ func (t *tx) pruneArtifacts(region string, keep starling.Digest) {
 	if excess <= 0 {
 		return
 	}
+	kept := t.keptArtifacts()
 	for r := range scan[starling.Artifact](t.reader, tableArtifacts, byRegion, strKey(region)) {
 		d := r.rec.Digest
-		if d == keep || t.inUse(d) {
+		if d == keep || t.inUse(d) || kept[d] {
 			continue
 		}
 		t.dropArtifact(r)

@@ -20,12 +20,12 @@ func (r reader) settled(g *starling.Goal) bool {
 }
 
 // FeedGoals returns the goals as this region's machines get them.
-func (v View) FeedGoals() []*starling.Goal { return new(FeedGoalCache).Next(v, v.Goals()) }
+func (v View) FeedGoals() []*starling.Goal { return new(FeedGoalCache).Next(v, v.MachineGoals()) }
 
 // FeedGoalCache computes FeedGoals for successive views. Most unchanged goals keep their pointers.
 type FeedGoalCache struct{ stored, converted []*starling.Goal }
 
-// Next returns v.FeedGoals(), given the result of v.Goals(). Neither list may be modified.
+// Next returns v.FeedGoals(), given the result of v.MachineGoals(). Neither list may be modified.
 func (c *FeedGoalCache) Next(v View, goals []*starling.Goal) []*starling.Goal {
 	out, at := make([]*starling.Goal, len(goals)), 0
 	for i, g := range goals {

@@ -175,6 +175,11 @@ type Submit struct {
 	BuildAgain *starling.BuildSpec `json:"build_again,omitempty"`
 	// Revert makes a preempting rollback automatic; see watch.go.
 	Revert *Revert `json:"revert,omitempty"`
+
+	// BuildOnly makes it a build; see builds.go.
+	BuildOnly *starling.BuildOnly `json:"build_only,omitempty"`
+	// IfNewest refuses it with ErrNotNewest unless View.NewestDeployment still has this value.
+	IfNewest *string `json:"if_newest,omitempty"`
 }
 
 // Start moves a queued deployment that has its artifact to replicating. Refused

@@ -22,6 +22,7 @@ var commands = map[Type]struct {
 	TypeAuditStreamSent:   {LevelAccess, on((*tx).auditStreamSent)},
 
 	TypeArtifactLimitRaise: {LevelManyApps, on((*tx).artifactLimitRaise)},
+	TypeBuildsExpire:       {LevelBuilds, on((*tx).buildsExpire)},
 
 	TypeAppApply:          {1, on((*tx).appApply)},
 	TypeSubmit:            {1, on((*tx).submit)},

@@ -27,7 +27,7 @@ func (t *tx) submitDelete(d *starling.Deployment, p *Submit) (stops bool, err er
 		t.putDeployment(r, &old)
 	}
 	g := get[starling.Goal](t.reader, tableGoals, byID, strKey(d.App))
-	return g != nil && !g.rec.Artifact.IsZero() && !g.rec.Stopped(), nil
+	return g != nil && !g.rec.Artifact.IsZero() && !g.rec.Stopped(), t.cancelBuilds(d)
 }
 
 // notGoing returns ErrConflict if the app is being deleted.
@@ -54,6 +54,7 @@ func (t *tx) deleteAtOnce(d *starling.Deployment) *starling.Deployment {
 // bury replaces the app that d has deleted with a tombstone. The tombstone propagates the deletion to machines and
 // other regions, and lets a new app of the same name continue with higher generations.
 func (t *tx) bury(d *starling.Deployment) {
+	t.dropBuilds(d.App, func(starling.KeptBuild) bool { return true })
 	old := get[starling.App](t.reader, tableApps, byID, strKey(d.App))
 	put(t, tableApps, old, &row[starling.App]{mod: t.index, rec: &starling.App{
 		Name: d.App, ID: old.rec.ID, Home: t.region, Epoch: old.rec.Epoch, Line: old.rec.Line, Revision: t.index, DeletedAt: t.now, Deleted: true,

@@ -8,6 +8,17 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
+// ErrNotNewest refuses a submission with an outdated IfNewest.
+var ErrNotNewest = fmt.Errorf("%w: another deployment of the app was submitted meanwhile", starling.ErrUnavailable)
+
+// NewestDeployment returns the ID of an app's last submitted deployment outside the archive, or "".
+func (v View) NewestDeployment(app string) string {
+	if ds := v.Deployments(starling.DeploymentFilter{App: app, Limit: 1}); len(ds) > 0 {
+		return ds[0].ID
+	}
+	return ""
+}
+
 func (t *tx) submit(p *Submit) (Result, error) {
 	if err := p.check(); err != nil {
 		return Result{}, err
@@ -29,6 +40,9 @@ func (t *tx) submit(p *Submit) (Result, error) {
 	}
 	if err := t.notGoing(p.App); err != nil {
 		return Result{}, err
+	}
+	if p.IfNewest != nil && *p.IfNewest != (View{reader: t.reader}).NewestDeployment(p.App) {
+		return Result{}, ErrNotNewest
 	}
 	if r := t.deployment(p.ID); r != nil {
 		return Result{}, fmt.Errorf("%w: deployment %s already exists", starling.ErrConflict, p.ID)
@@ -68,6 +82,9 @@ func (t *tx) submit(p *Submit) (Result, error) {
 	default:
 		err = t.submitArtifact(d, p.Artifact)
 		p.Carried.Into(d)
+	}
+	if err == nil && p.BuildOnly != nil {
+		return t.submitBuild(d, app, p)
 	}
 	if err == nil && d.Order == "" { // an order's are those of its release
 		if err = t.giveSecrets(d); err == nil {
@@ -163,6 +180,9 @@ func (p *Submit) check() error {
 	}
 	if p.BuildAgain != nil && (!p.Rollback || p.Preempt) {
 		return starling.Invalidf("build_again", "is only for a queued rollback")
+	}
+	if p.BuildOnly != nil && (p.Rollback || p.Order != "") {
+		return starling.Invalidf("build_only", "needs a commit, an image or an artifact")
 	}
 	if given != 1 {
 		return starling.Invalidf("sha", "specify exactly one of a commit SHA, an artifact, a rollback or an order")
@@ -313,7 +333,7 @@ func errPaused(d *starling.Deployment) error {
 // become moves d to another phase if that is legal, with the stamps, timings and
 // the event of it. The caller puts d.
 func (t *tx) become(d *starling.Deployment, to starling.Phase, reason string) error {
-	if !d.Phase.CanBecome(to) {
+	if built := d.IsBuild() && to == starling.PhaseSucceeded; !built && !d.Phase.CanBecome(to) { // advanceBuild has checked
 		return conflictPhase(d, to)
 	}
 	ms := t.now.Sub(d.PhaseAt).Milliseconds()
@@ -364,7 +384,7 @@ func (t *tx) storeDeployment(old *row[starling.Deployment], d *starling.Deployme
 	}
 	had := old != nil && old.mod != 0
 	if (now.mod != 0 || had) && (!had || now.mod == 0 || old.rec.Phase != d.Phase || old.rec.Paused != d.Paused || old.rec.Artifact != d.Artifact) {
-		t.relane(d.App)
+		t.relane(laneOf(d))
 	}
 }
 

@@ -107,6 +107,9 @@ func (t *tx) discard(x *starling.Discard, mod uint64) {
 			drop(t, tableReleases, rel)
 		}
 	}
+	for _, app := range t.keepersOf(x.Digest) {
+		t.dropBuilds(app.Name, ofArtifact(x.Digest))
+	}
 	t.putDiscard(x, mod)
 }
 

@@ -22,6 +22,7 @@
 //     submission to its end. rollback.go, orders.go (stop, start, restart), deletion.go: those
 //     that build nothing. preempt.go: how a rollback replaces unfinished deployments.
 //     scope.go: which regions take part.
+//   - builds.go: builds without a deployment. keptbuilds.go: keeping and staging their artifacts.
 //   - goals.go: what machines are to run, and the releases that they may return to.
 //   - waves.go: adding machines to a wave until it has its size.
 //   - verdicts.go: what metrics say of a wave, and who overrules them.

@@ -26,7 +26,7 @@ func (t *tx) emit(e starling.Event) {
 }
 
 func (t *tx) emitFor(kind string, d *starling.Deployment, detail string) {
-	t.emit(starling.Event{Type: kind, Region: d.Home, App: d.App, Deployment: d.ID, Phase: d.Phase, Detail: detail})
+	t.emit(starling.Event{Type: eventType(kind, d), Region: d.Home, App: d.App, Deployment: d.ID, Phase: d.Phase, Detail: detail})
 }
 
 // EventsAfter returns events after position (index, n), oldest first, limit at most.

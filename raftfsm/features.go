@@ -220,6 +220,7 @@ var features = []feature{
 		inAppsAndDeployments((*starling.App).SelectsWorkers),
 		inPayload(func(p Submit) bool { return p.BuildAgain != nil && p.BuildAgain.Workers != "" }),
 	)},
+	{"builds", LevelBuilds, usesBuilds},
 	{"level 8 settings", LevelAvailability, anyOf(
 		inSpecs((*starling.DeploySpec).UsesLevel8Settings),
 		inDeployments(func(d *starling.Deployment) bool { return d.Spec.Deploy.UsesLevel8Settings() }),

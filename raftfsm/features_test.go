@@ -22,6 +22,7 @@ var emptyPayloads = map[Type]any{
 	TypeAuditStreamCreate: AuditStream{},
 	TypeAuditStreamDelete: AuditStream{},
 	TypeAuditStreamSent:   AuditStream{},
+	TypeBuildsExpire:      BuildsExpire{},
 	TypeAppApply:          AppApply{},
 	TypeSubmit:            Submit{},
 	TypeStart:             Start{},

@@ -10,6 +10,9 @@ import (
 // replicate makes the app's next goal from d, which has its artifact, and moves d to
 // replicating. The caller puts d.
 func (t *tx) replicate(d *starling.Deployment) error {
+	if d.IsBuild() {
+		return t.become(d, starling.PhaseReplicating, "")
+	}
 	old := get[starling.Goal](t.reader, tableGoals, byID, strKey(d.App))
 	if old != nil && old.mod == 0 {
 		return fmt.Errorf("%w: the goal of app %s belongs to region %s", starling.ErrConflict, d.App, old.rec.Home)
@@ -139,6 +142,7 @@ func (t *tx) addRelease(d *starling.Deployment, g *starling.Goal, emptyRegions [
 	}
 	put(t, tableReleases, nil, &row[starling.Release]{mod: t.index, rec: rel})
 	t.pruneReleases(d.App)
+	t.dropBuilds(d.App, ofArtifact(d.Artifact))
 }
 
 // pruneReleases drops the oldest releases of an app beyond the bound.

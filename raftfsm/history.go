@@ -59,6 +59,7 @@ type Head struct {
 	Epoch uint64 `json:"epoch,omitempty"`
 	// Deleted is the app that the deployment has deleted. No transition reads it.
 	Deleted *starling.Owner `json:"deleted,omitempty"`
+	Build   bool            `json:"build,omitempty"`
 }
 
 // Listed is a deployment of a list: the record itself, or where it is in the archive.
@@ -89,7 +90,7 @@ func (t *tx) historyArchive(p *HistoryArchive) (Result, error) {
 		}
 		s.Heads = append(s.Heads, Head{
 			ID: id, App: r.rec.App, At: r.rec.CreatedAt.UnixMicro(), Seq: r.seq, Line: i,
-			Key: keyHash(r.rec.App, r.rec.IdempotencyKey), Epoch: r.rec.Epoch, Deleted: deletedOwner(r.rec),
+			Key: keyHash(r.rec.App, r.rec.IdempotencyKey), Epoch: r.rec.Epoch, Deleted: deletedOwner(r.rec), Build: r.rec.IsBuild(),
 		})
 		t.claimFor(r.rec, false) // an earlier release may have stored it
 		drop(t, tableDeployments, r)
@@ -170,7 +171,7 @@ func (v View) History(f starling.DeploymentFilter) []Listed {
 	if f.Active || !ok {
 		return out
 	}
-	past := v.past(f.App, before, limit)
+	past := v.past(f.App, f.Kinds, before, limit)
 	if len(past) == 0 {
 		return out
 	}
@@ -214,7 +215,7 @@ func (v View) ageOf(id string) (age, bool) {
 // past lists the archived deployments of an app (empty: of all) that are older than
 // before, newest first, limit at most. Segments are looked through from the newest, for
 // as long as an older one might hold something newer than what was found.
-func (v View) past(app string, before age, limit int) []Listed {
+func (v View) past(app string, kinds starling.JobKinds, before age, limit int) []Listed {
 	var segments []*Segment
 	for r := range scan[Segment](v.reader, tableHistory, byID, nil) {
 		segments = append(segments, r.rec)
@@ -231,7 +232,7 @@ func (v View) past(app string, before age, limit int) []Listed {
 			}
 		}
 		for i := range s.Heads {
-			if h := &s.Heads[i]; (app == "" || h.App == app) && h.age().compare(before) < 0 {
+			if h := &s.Heads[i]; (app == "" || h.App == app) && kinds.Includes(h.Build) && h.age().compare(before) < 0 {
 				out = append(out, Listed{Segment: s, Head: h})
 			}
 		}

@@ -142,7 +142,7 @@ func (r reader) exemptFromQuota(app string, d starling.Digest) bool {
 		}
 	}
 	_, why := r.neededBy(d)
-	return why != ""
+	return why != "" || r.isStaged(d)
 }
 
 // artifactsOf returns the artifacts that count against an app's quota, oldest first: its own, and unowned ones that it
@@ -204,7 +204,7 @@ func (v View) Retention(app *starling.App, q starling.Quota, now time.Time) (all
 	}
 	history := latest(bound(q.History), app.Upkeep.HistoryBefore)
 	logs := latest(bound(q.Logs), history)
-	if active := v.Deployments(starling.DeploymentFilter{App: app.Name, Active: true}); len(active) > 0 { // its log is still to come
+	if active := v.Deployments(starling.DeploymentFilter{App: app.Name, Active: true, Kinds: starling.DeploymentsAndBuilds}); len(active) > 0 { // its log is still to come
 		first := active[len(active)-1].CreatedAt.Truncate(time.Microsecond)
 		history, logs = slices.MinFunc([]time.Time{history, first}, time.Time.Compare), slices.MinFunc([]time.Time{logs, first}, time.Time.Compare)
 	}
@@ -293,7 +293,7 @@ func limitsArtifacts(q starling.Quota) bool {
 
 // endedOf returns all ended deployments of an app, the oldest first.
 func (v View) endedOf(app string) []Listed {
-	out := v.past(app, age{at: math.MaxInt64}, math.MaxInt)
+	out := v.past(app, starling.DeploymentsAndBuilds, age{at: math.MaxInt64}, math.MaxInt)
 	for r := range scan[starling.Deployment](v.reader, tableDeployments, byApp, strKey(app)) {
 		if r.rec.Phase.Terminal() {
 			out = append(out, Listed{Deployment: r.rec})

@@ -30,6 +30,9 @@ func (b Backup) WithFeed(goals []*starling.Goal, revoked, draining []string, rep
 	}
 	t.meta.Feed.Running = map[string]string{}
 	for _, g := range goals {
+		if _, staged := starling.StagedApp(g.App); staged {
+			continue
+		}
 		if runs(g) && g.Home == t.region && (t.mustKeep(g.App, g) || t.ofLaterApp(g) || t.ofLaterEpoch(g)) {
 			if err := t.adoptGoal(new(g.Understood())); err != nil {
 				return Backup{}, err

@@ -50,6 +50,9 @@ func (t *tx) advance(p *Advance) (Result, error) {
 	if err := check(&d, p.Counts, p.Bytes, p.Times); err != nil {
 		return Result{}, err
 	}
+	if d.IsBuild() {
+		return t.advanceBuild(r, &d, p)
+	}
 	g, err := t.goalOf(&d)
 	if err != nil {
 		return Result{}, err
@@ -253,6 +256,9 @@ func (t *tx) finish(p *Finish) (Result, error) {
 func (t *tx) end(d *starling.Deployment, to starling.Phase, reason string) error {
 	if d.Order == starling.OrderCatchUp {
 		t.failMissedHooks(d)
+	}
+	if g := (View{reader: t.reader}).KeptBuilds(d.App).StagingGoal(); g != nil && g.Deployment == d.ID && to == starling.PhaseCancelled {
+		t.dropBuilds(d.App, func(b starling.KeptBuild) bool { return b.ID == d.ID })
 	}
 	var goal starling.Generation // that replaces d's
 	if g, err := t.goalOf(d); err == nil {

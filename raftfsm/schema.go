@@ -224,6 +224,7 @@ func schema() map[string]*tableSchema {
 	table(s, tableApps, func(r *row[starling.App]) []byte { return strKey(r.rec.Name) },
 		map[string]index[starling.App]{
 			byMod:      modKey[starling.App],
+			byExpiry:   expiryKey,
 			byUnmarked: func(r *row[starling.App]) []byte { return optional(lacksDefaults(r.rec), key{}) },
 			byFamily: func(r *row[starling.App]) []byte {
 				if r.rec.Deleted || r.rec.Environment == nil {
@@ -313,7 +314,7 @@ func deploymentIndexes() map[string]index[starling.Deployment] {
 		},
 		byLane: func(r *row[starling.Deployment]) []byte {
 			return optional(r.mod != 0 && !r.rec.Phase.Terminal(),
-				newKey().str(r.rec.App).byte(lanePart(r.rec)).urgency(r.rec.Priority).uint(r.seq))
+				newKey().str(laneOf(r.rec)).byte(lanePart(r.rec)).urgency(r.rec.Priority).uint(r.seq))
 		},
 		byKey: func(r *row[starling.Deployment]) []byte {
 			return optional(r.rec.IdempotencyKey != "", newKey().str(r.rec.IdempotencyKey).str(r.rec.App))
@@ -324,8 +325,9 @@ func deploymentIndexes() map[string]index[starling.Deployment] {
 		byWorker: func(r *row[starling.Deployment]) []byte {
 			return optional(r.mod != 0 && r.rec.Phase == starling.PhaseBuilding, newKey().str(r.rec.Worker))
 		},
-		byUse:      useKey,
-		byDeletion: deletionKey,
+		byUse:          useKey,
+		byDistribution: distributionKey,
+		byDeletion:     deletionKey,
 		byHook: func(r *row[starling.Deployment]) []byte {
 			return optional(HooksPending(r.rec), newKey().uint(r.seq))
 		},
@@ -348,7 +350,7 @@ func place(mod uint64) byte {
 
 func lanePart(d *starling.Deployment) byte {
 	switch {
-	case d.Order == starling.OrderCatchUp:
+	case d.Order == starling.OrderCatchUp, d.IsBuild() && !d.Artifact.IsZero():
 		return laneCatchUp
 	case d.Phase != starling.PhaseQueued:
 		return laneUnderWay

@@ -356,8 +356,8 @@ func insert(x *txn, l *line) error {
 func (t *tx) rebuildLanes() {
 	last := ""
 	for r := range scan[starling.Deployment](t.reader, tableDeployments, byLane, nil) {
-		if r.rec.App != last {
-			last = r.rec.App
+		if name := laneOf(r.rec); name != last {
+			last = name
 			t.relane(last)
 		}
 	}

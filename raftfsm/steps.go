@@ -145,6 +145,9 @@ func (t *tx) pause(p *Pause) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	if r.rec.IsBuild() {
+		return Result{}, fmt.Errorf("%w: %s is a build, which can be cancelled but not paused", starling.ErrConflict, p.ID)
+	}
 	if r.rec.Paused == p.Paused {
 		return Result{Deployment: r.rec}, nil
 	}

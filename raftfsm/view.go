@@ -21,11 +21,11 @@ type View struct {
 
 // Edition tells views apart by some of their tables: while it is equal, none of the records
 // there has changed. It keeps those of its view in memory.
-type Edition struct{ goals, releases, artifacts, discards *tree }
+type Edition struct{ goals, releases, artifacts, discards, apps *tree }
 
 // Edition returns the edition of the goals, releases and artifacts.
 func (v View) Edition() Edition {
-	return Edition{v.table(tableGoals), v.table(tableReleases), v.table(tableArtifacts), v.table(tableDiscards)}
+	return Edition{v.table(tableGoals), v.table(tableReleases), v.table(tableArtifacts), v.table(tableDiscards), nil}
 }
 
 // SameReleases reports whether the releases are the same in both.
@@ -38,7 +38,7 @@ func (e Edition) SameDiscards(o Edition) bool { return e.discards == o.discards 
 func (v View) GoalsEdition() Edition { return Edition{goals: v.table(tableGoals)} }
 
 // AppsEdition returns the edition of the apps.
-func (v View) AppsEdition() Edition { return Edition{goals: v.table(tableApps)} }
+func (v View) AppsEdition() Edition { return Edition{apps: v.table(tableApps)} }
 
 // PlacedEdition returns the edition of what PlacedAll returns.
 func (v View) PlacedEdition() Edition { return Edition{artifacts: v.table(tablePlaced)} }
@@ -117,16 +117,16 @@ func (v View) Deployments(f starling.DeploymentFilter) []*starling.Deployment {
 	switch {
 	case f.Active: // few, and not in order of age
 		for r := range scan[starling.Deployment](v.reader, tableDeployments, byActive, nil) {
-			if (f.App == "" || r.rec.App == f.App) && (before == nil || byAge(r, before) < 0) {
+			if (f.App == "" || r.rec.App == f.App) && f.Kinds.Includes(r.rec.IsBuild()) && (before == nil || byAge(r, before) < 0) {
 				out = append(out, r)
 			}
 		}
 		slices.SortFunc(out, func(a, b *row[starling.Deployment]) int { return byAge(b, a) })
 		out = out[:min(limit, len(out))]
 	case f.App != "":
-		out = v.older(byApp, newKey().str(f.App), before, limit)
+		out = v.older(byApp, newKey().str(f.App), f.Kinds, before, limit)
 	default:
-		out = v.older(byCreated, newKey(), before, limit)
+		out = v.older(byCreated, newKey(), f.Kinds, before, limit)
 	}
 	ds := make([]*starling.Deployment, len(out))
 	for i, r := range out {
@@ -153,7 +153,7 @@ func (v View) standIn(id string) *row[starling.Deployment] {
 
 // older returns the newest deployments of a list that are older than before, which is
 // nil for all.
-func (v View) older(index string, prefix key, before *row[starling.Deployment], limit int) []*row[starling.Deployment] {
+func (v View) older(index string, prefix key, kinds starling.JobKinds, before *row[starling.Deployment], limit int) []*row[starling.Deployment] {
 	list := scanBack[starling.Deployment](v.reader, tableDeployments, index, prefix)
 	if before != nil {
 		list = rows[starling.Deployment](v.txn.scanBackFrom(tableDeployments, index, createdKey(slices.Clone(prefix), before)))
@@ -163,7 +163,9 @@ func (v View) older(index string, prefix key, before *row[starling.Deployment], 
 		if len(out) >= limit || index == byApp && !bytes.Equal(strKey(r.rec.App), prefix) {
 			break // full, or the list goes on with another app
 		}
-		out = append(out, r)
+		if kinds.Includes(r.rec.IsBuild()) {
+			out = append(out, r)
+		}
 	}
 	return out
 }

@@ -24,6 +24,8 @@ type Submission struct {
 	Rebuild bool `json:"rebuild,omitempty"`
 	// SkipUnreachable deploys without the regions that do not answer. They catch up when they return.
 	SkipUnreachable bool `json:"skip_unreachable,omitempty"`
+	// ForwardOnly refuses a commit that is an ancestor of one which the app runs or is about to run.
+	ForwardOnly bool `json:"forward_only,omitempty"`
 	// IdempotencyKey makes a retry safe; MaxIdempotencyKeyBytes at most. HTTP carries it in a header.
 	IdempotencyKey string `json:"-"`
 	From           Origin `json:"-"` // as the server that was called saw it
@@ -123,6 +125,8 @@ type DeploymentFilter struct {
 	Active bool   // only those that have not ended
 	Before string // ID to go on after; for paging
 	Limit  int    // 1..1000
+
+	Kinds JobKinds // for servers: the API lists builds separately
 }
 
 // LogPart is a piece of a build log.

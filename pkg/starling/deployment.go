@@ -101,6 +101,9 @@ type Deployment struct {
 	// SupersededBy is the newer deployment of the app for which this one was given up in the queue.
 	SupersededBy string `json:"superseded_by,omitempty"`
 
+	// BuildOnly is set if the record is a build.
+	BuildOnly *BuildOnly `json:"build_only,omitempty"`
+
 	// Rollback is set on rollbacks, except those submitted while the home had a server of an earlier release.
 	Rollback *RollbackSummary `json:"rollback,omitempty"`
 

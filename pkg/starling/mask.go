@@ -75,11 +75,11 @@ func UnmaskURL(given, known string) (string, error) {
 // Masked returns a copy of the app with secrets in its git URL masked, or a itself if there are none.
 func (a *App) Masked() *App {
 	git := MaskURLs(a.Source.Git)
-	if git == a.Source.Git {
+	if git == a.Source.Git && a.Upkeep.Builds == nil {
 		return a
 	}
 	shown := *a
-	shown.Source.Git = git
+	shown.Source.Git, shown.Upkeep.Builds = git, nil
 	return &shown
 }
 

@@ -12,6 +12,8 @@ type Upkeep struct {
 	LogsBefore    time.Time `json:"logs_before,omitzero"`
 	HistoryBefore time.Time `json:"history_before,omitzero"`
 	Move          Move      `json:"move,omitzero"`
+
+	Builds *KeptBuilds `json:"builds,omitempty" audit:"-" hidden:"true"` // for servers only
 }
 
 // Move records that an app's home has handed it over to a region that has not yet accepted it. The app is read-only meanwhile.
