@@ -242,6 +242,7 @@ func (a *Agent) loop(ctx context.Context) {
 				}
 				p.step(appstate.Tick{})
 			})
+			a.of(nil, func() { a.steerStaging(now) })
 		}
 	}
 }
@@ -304,25 +305,29 @@ func (a *Agent) app(name string) *app {
 func (a *Agent) steerSwarm() {
 	wanted := map[starling.Digest]bool{}
 	urgent := map[starling.Digest]blobcache.Urgency{} // of the most urgent goal that wants it
-	for _, name := range slices.Sorted(maps.Keys(a.apps)) {
-		p := a.apps[name]
-		if !p.state.Managed() {
-			continue
+	share := func(p *app, g *starling.Goal) {
+		u := blobcache.Urgency{Priority: g.Priority, Deadline: g.Deadline}
+		if other, ok := urgent[g.Artifact]; ok {
+			u = u.Max(other)
 		}
-		if b := p.state.MissingBaseline(); b != nil {
-			wanted[b.Artifact] = true
-		}
-		g := p.state.Record().Goal
-		if !g.Stage.AtLeast(starling.StageFetch) || p.state.Wanted().IsZero() {
-			continue
-		}
-		urgent[g.Artifact] = blobcache.Urgency{Priority: g.Priority, Deadline: g.Deadline}.Max(urgent[g.Artifact])
+		urgent[g.Artifact], wanted[g.Artifact] = u, true
 		part := a.swarm.parts[g.Artifact]
 		if rel := p.releases[g.Artifact]; rel != nil && (part == nil || !a.catalog.has(part.rel)) { // another app's may be gone
 			sel, _ := starling.StoredSelector(g.Deploy.Targets) // parsed well: it chose this machine
 			a.swarm.begin(rel, sel)
 		}
-		wanted[g.Artifact] = true
+	}
+	for _, name := range slices.Sorted(maps.Keys(a.apps)) {
+		p := a.apps[name]
+		if b := p.state.MissingBaseline(); b != nil && p.state.Managed() {
+			wanted[b.Artifact] = true
+		}
+		if g := p.state.Record().Goal; p.state.Managed() && g.Stage.AtLeast(starling.StageFetch) && !p.state.Wanted().IsZero() {
+			share(p, g)
+		}
+		if g := p.state.Staging(); g != nil {
+			share(p, g)
+		}
 	}
 	a.catalog.setUrgencies(urgent)
 	for _, d := range slices.Collect(maps.Keys(a.swarm.parts)) {

@@ -36,6 +36,8 @@ type app struct {
 	stats       *downloadStats               // of the goal's download; nil: none yet
 	trace       goalTrace
 
+	stagedBytes starling.Bytes // moved for the staged build by downloads that have ended
+
 	reassigning int // see reassignRequests
 }
 

@@ -121,6 +121,7 @@ func removeData(dir string) error {
 // forgetApp drops an app that has been purged.
 func (a *Agent) forgetApp(name string) {
 	a.reports.drop(name)
+	a.reports.forget(starling.StagingName(name))
 	a.drivers.Delete(name)
 	delete(a.apps, name)
 	if a.learned != nil { // a new app may be waiting for the name

@@ -8,6 +8,7 @@
 //     machinefault.go: the test of the machine's disk. previous.go: checks of the previous release.
 //   - goals.go, app.go, operation.go: the shell around package appstate, which decides what an app runs. staging.go: image checks.
 //     deletion.go: the files of deleted apps. rollback.go: the waits that a rollback shortens. problem.go: errors as appstate gets them.
+//   - stagedbuilds.go: when builds are downloaded ahead of their deployment.
 //   - swarmrunner.go, links.go, fetch.go, download.go, prepare.go, offer.go: the shell around the swarm's brain
 //     (package swarm); wire.go: the frames of a link between two machines; swarmslots.go: how many
 //     swarms a machine is in; rest.go: links that

@@ -54,7 +54,8 @@ type download struct {
 	sealing  bool // Finish is under way
 	finished bool
 
-	offered []starling.Chunk // of the manifest, while an offer stands
+	offered   []starling.Chunk // of the manifest, while an offer stands
+	startedAt time.Time
 
 	verify   VerifyFunc
 	unpack   func(context.Context) error // so that waves do not wait for it
@@ -331,7 +332,7 @@ func (a *Agent) startDownload(ctx context.Context, cancel context.CancelFunc, p 
 	sel, _ := starling.StoredSelector(g.Deploy.Targets) // parsed well: it chose this machine
 	d := &download{
 		f: a.swarm, app: p, dir: p.dir, artifact: g.Artifact, sel: sel, verify: a.conf.Verify,
-		log: p.log.With("artifact", g.Artifact.Short()), ctx: ctx, cancel: cancel, olds: p.olds(), retired: retired,
+		log: p.log.With("artifact", g.Artifact.Short()), ctx: ctx, cancel: cancel, olds: p.olds(), retired: retired, startedAt: time.Now(),
 		unpack:   func(ctx context.Context) error { return p.ops.unpackImage(ctx, g) },
 		progress: p.publish, stats: a.ledger.open(&a.conf.Node, a.meter, g.Artifact),
 	}
@@ -347,7 +348,10 @@ func (a *Agent) startDownload(ctx context.Context, cancel context.CancelFunc, p 
 		delete(a.swarm.downloads, d.artifact)
 		a.catalog.dropIncoming(d.artifact)
 		p.download = nil
-		if p.state.Record().Goal.Artifact == d.artifact {
+		if g := p.state.Staging(); g != nil && g.Artifact == d.artifact {
+			p.stagedBytes = p.stagedBytes.Add(d.bytes)
+		}
+		if goal := p.state.Record().Goal; goal != nil && goal.Artifact == d.artifact {
 			p.bytes = d.bytes
 		}
 		if !d.finished {

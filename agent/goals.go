@@ -45,7 +45,7 @@ func (a *Agent) pollGoals(ctx context.Context) {
 		early := goals.Index == index && time.Since(asked) < goalsBackoffMin
 		index = goals.Index
 		listed := func(names []string) bool { return slices.Contains(names, a.conf.Node.Name) }
-		learned := goalsLearned{a: a, goals: goals.Goals, log: goals.Log, idle: slices.Concat(goals.Draining, goals.Cordoned),
+		learned := goalsLearned{a: a, index: index, goals: goals.Goals, log: goals.Log, idle: slices.Concat(goals.Draining, goals.Cordoned),
 			standing: appstate.Standing{Drained: listed(goals.Draining), Evicted: listed(goals.Evicted), Cordoned: listed(goals.Cordoned)}}
 		learned.changed = seen.next(learned, time.Now())
 		a.run.post(learned)
@@ -66,6 +66,7 @@ type goalsLearned struct {
 	light
 	common
 	a        *Agent
+	index    uint64
 	goals    []*starling.Goal
 	log      rpc.FeedLog // completes them
 	standing appstate.Standing
@@ -101,12 +102,16 @@ func (e goalsLearned) apply() {
 		defer e.a.stepAll(e.standing) // what comes back is the newest
 	}
 	for _, g := range changed {
+		if _, staged := stagedApp(g); staged {
+			continue
+		}
 		if g == nil || starling.CheckName("app", g.App) != nil {
 			e.a.log.Error("ignoring a goal with an invalid name")
 			continue
 		}
 		e.a.offer(appstate.Offered{Goal: g, Standing: e.standing}, e.log)
 	}
+	e.offerStaging(changed)
 }
 
 // offer passes a goal to its app, which it creates if the goal concerns this machine.
@@ -119,7 +124,7 @@ func (a *Agent) offer(e appstate.Offered, log rpc.FeedLog) {
 			a.log.Warn("cannot tell the age of a deleted app's data; keeping it", "app", name, "error", err)
 		}
 	}
-	if p == nil && !e.Concerns(a.node()) {
+	if unknown := p == nil || p.state.OnlyStages(); unknown && !e.Concerns(a.node()) {
 		return
 	}
 	var err error

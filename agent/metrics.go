@@ -37,7 +37,7 @@ func (a *Agent) Metrics() prometheus.Collector {
 	return metric.Readings(func(out metric.Out) {
 		crashes := a.crashes.all()
 		for _, m := range a.reports.latest() {
-			if m.Leaving || m.State == starling.MachineHealthy && m.Running.IsZero() {
+			if _, staged := starling.StagedApp(m.App); staged || m.Leaving || m.State == starling.MachineHealthy && m.Running.IsZero() {
 				continue // the app should not run here
 			}
 			out.Flag("starling_app_healthy", "1 if this machine runs the desired release and it is healthy.", m.State == starling.MachineHealthy, "app", m.App)

@@ -109,6 +109,13 @@ func (r *reporter) drop(app string) {
 	r.wake()
 }
 
+// forget removes a report without a final one.
+func (r *reporter) forget(app string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.apps, app)
+}
+
 // forgetDelivered removes the dropped apps whose final report has been sent.
 func (r *reporter) forgetDelivered() {
 	r.mu.Lock()

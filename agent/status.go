@@ -30,6 +30,7 @@ func (p *app) observe() {
 
 // publish hands the reporter where this machine stands with the goal.
 func (p *app) publish() {
+	defer p.publishStaging()
 	if p.state.Managed() {
 		if p.reassigning > 0 {
 			return

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -56,6 +57,7 @@ func (l *testLeader) Goals(ctx context.Context, index uint64, wait time.Duration
 			c := *g
 			out.Goals = append(out.Goals, &c)
 		}
+		slices.SortFunc(out.Goals, func(a, b *starling.Goal) int { return strings.Compare(a.App, b.App) })
 		down, changed := l.down, l.changed
 		l.mu.Unlock()
 		if down {

@@ -108,7 +108,7 @@ func (s *State) stillBroken() bool {
 // retriedProblem returns the most informative problem of the steps that are being retried, or nil.
 func (s *State) retriedProblem() *Problem {
 	problems := []*Problem{s.saving.problem, s.noSpace, s.image.noSpace}
-	if s.downloading() {
+	if s.downloading() && !s.DownloadsStaged() {
 		problems = []*Problem{s.saving.problem, s.observed.Download}
 	}
 	for _, fault := range []starling.NodeFault{starling.FaultDiskFull, starling.FaultDiskReadOnly, starling.FaultDiskError} {

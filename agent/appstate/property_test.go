@@ -157,6 +157,7 @@ var actions = []action{
 			pick(m, m.restart, func() { m.step(appstate.ReleaseLost{Artifact: d}) })()
 		}
 	}},
+	{"staging changes", false, changeStaging},
 	{"health changes", false, func(m *machine) { m.unhealthy = m.oneIn(2) }},
 	{"", false, (*machine).wait},
 	{"", false, func(m *machine) {

@@ -32,6 +32,8 @@ type Record struct {
 	Inherited *Inherited `json:"inherited,omitempty"`
 	// OutputMarks are in ascending order. Earlier releases drop them.
 	OutputMarks []OutputMark `json:"output_marks,omitempty"`
+	// Staged is never modified. Earlier releases drop it.
+	Staged *StagedBuild `json:"staged,omitempty"`
 	// Releases are those on disk, the last used first.
 	Releases []ReleaseRecord `json:"releases"`
 }
@@ -54,6 +56,7 @@ type ReleaseRecord struct {
 	Artifact starling.Digest `json:"artifact"`
 	Complete bool            `json:"complete"`
 	UsedAt   time.Time       `json:"used_at"`
+	Unused   bool            `json:"unused,omitempty"` // it was staged, and no goal has asked for it
 }
 
 // Stood is an app's state from before the machine was drained.
@@ -140,7 +143,7 @@ func (r *Record) use(artifact starling.Digest, now time.Time) {
 		e = *old
 		r.forget(artifact)
 	}
-	e.UsedAt = now
+	e.UsedAt, e.Unused = now, false
 	r.Releases = slices.Insert(r.Releases, 0, e)
 }
 
@@ -182,8 +185,9 @@ func (r *Record) surplus(keep int) []starling.Digest {
 		switch {
 		case r.pinned(e.Artifact):
 			kept++
-		case e.Complete && kept < keep:
+		case e.Complete && !e.Unused && kept < keep:
 			kept++
+		case hasArtifact(r.staging(), e.Artifact):
 		default:
 			out = append(out, e.Artifact)
 		}

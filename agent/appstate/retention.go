@@ -8,9 +8,9 @@ import (
 
 // surplus returns the releases beyond those to be kept, unless they are in use.
 func (s *State) surplus() []starling.Digest {
-	keep := max(1, s.rec.Goal.Deploy.Keep)
-	if s.rec.Goal.Deleted {
-		keep = 0
+	keep := 0
+	if g := s.rec.Goal; g != nil && !g.Deleted {
+		keep = max(1, g.Deploy.Keep)
 	}
 	return slices.DeleteFunc(s.rec.surplus(keep), s.inUse)
 }

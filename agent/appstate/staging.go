@@ -85,8 +85,16 @@ func (s *State) MissingBaseline() *starling.Goal {
 	}
 }
 
-// Missing returns the goal whose artifact is to be downloaded now, or nil. The baseline never delays the goal.
+// Missing returns the goal whose artifact is to be downloaded now, or nil. A staged build comes last.
 func (s *State) Missing() *starling.Goal {
+	if g := s.missingRelease(); g != nil || !s.mayStage {
+		return g
+	}
+	return s.MissingStaged()
+}
+
+// missingRelease returns the goal or the baseline, which never delays the goal.
+func (s *State) missingRelease() *starling.Goal {
 	if g := s.rec.Goal; s.WantsRelease() && g.Stage.AtLeast(starling.StageFetch) && !s.rec.Holds(g.Artifact) {
 		return g
 	}
@@ -99,6 +107,9 @@ func (s *State) steerDownload() {
 		s.cancelDownload()
 	case s.download == nil && !s.removing[g.Artifact]:
 		s.download = &download{artifact: g.Artifact}
+		if s.DownloadsStaged() {
+			s.recordStaged(g.Artifact)
+		}
 		s.emit(Download{Goal: g, Recycle: s.retireOne()})
 	}
 }
@@ -133,6 +144,9 @@ func (e Downloaded) apply(s *State) bool {
 func (s *State) failDownload(artifact starling.Digest, problem *Problem) {
 	if b := s.baseline.goal; b != nil && artifact == b.Artifact {
 		s.baseline.failed = b.Generation
+	}
+	if hasArtifact(s.Staging(), artifact) {
+		s.failStaging(problem.Text)
 	}
 	if artifact == s.Wanted() {
 		s.failRelease(failureOf(s.rec.Goal, problem.Text))

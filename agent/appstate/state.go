@@ -50,6 +50,7 @@ type State struct {
 	attempts     attempts
 	history      blame.History
 	timerSet     bool
+	mayStage     bool // see StagingAllowed
 
 	now     time.Time
 	effects []Effect // if a step panics, the next one returns them
@@ -92,6 +93,10 @@ func (s *State) Step(now time.Time, ev Event) []Effect {
 
 // reconcile starts all work that is due. It is idempotent.
 func (s *State) reconcile() {
+	if s.rec.Goal == nil && s.suspension == nil { // there may be a staged build
+		s.steerDownload()
+		s.removeSurplus()
+	}
 	if !s.Managed() || !s.verifyGoal() {
 		return
 	}

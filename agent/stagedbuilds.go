@@ -1,0 +1,95 @@
+package agent
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling/agent/appstate"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+const (
+	maxStagingDownloads = 2 // on one machine
+	// A deployment's download pauses staging once it has lasted pauseStagingAfter, because resuming has a cost too.
+	pauseStagingAfter = time.Second
+)
+
+// offerStaging passes the staging goals among changed to their apps, and withdraws those that the feed no longer has.
+func (e goalsLearned) offerStaging(changed []*starling.Goal) {
+	for _, g := range changed {
+		offer := appstate.StagingOffered{Goal: g, Index: e.index, Standing: e.standing}
+		if name, ok := stagedApp(g); ok && (e.a.apps[name] != nil || offer.Concerns(e.a.node())) {
+			p := e.a.app(name)
+			if old := p.state.Record().Staged; old == nil || old.Goal.Generation != g.Generation {
+				p.stagedBytes = starling.Bytes{}
+			}
+			p.step(offer)
+		}
+	}
+	e.a.each(func(p *app) {
+		if b := p.state.Record().Staged; b != nil && !hasGoalNamed(e.goals, b.Goal.App) {
+			p.step(appstate.StagingOffered{Index: e.index})
+		}
+	})
+	e.a.steerStaging(time.Now())
+}
+
+func hasGoalNamed(goals []*starling.Goal, name string) bool {
+	_, found := slices.BinarySearchFunc(goals, name, func(g *starling.Goal, name string) int { return cmp.Compare(g.App, name) })
+	return found
+}
+
+// stagedApp returns the app of a valid staging goal. g may be nil.
+func stagedApp(g *starling.Goal) (name string, ok bool) {
+	if g == nil {
+		return "", false
+	}
+	name, ok = starling.StagedApp(g.App)
+	return name, ok && starling.CheckName("app", name) == nil
+}
+
+// steerStaging gives the machine's network and disk to deployments first.
+func (a *Agent) steerStaging(now time.Time) {
+	var waiting []*app
+	slots, full := maxStagingDownloads, a.diskFault == starling.FaultDiskFull
+	for _, p := range a.apps {
+		switch d := p.download; {
+		case d == nil:
+		case p.state.DownloadsStaged():
+			if isDiskFull(d.problem) {
+				p.step(appstate.SpaceNeeded{})
+			}
+		case d.problem == nil && now.Sub(d.startedAt) >= pauseStagingAfter:
+			slots = 0
+		}
+		if full = full || p.state.NeedsSpace(); p.state.MissingStaged() != nil {
+			waiting = append(waiting, p)
+		}
+	}
+	if full {
+		defer a.stepAll(appstate.SpaceNeeded{})
+	}
+	slices.SortFunc(waiting, func(p, q *app) int { // all machines choose the same order, so that they can share chunks
+		return cmp.Or(p.state.Staging().Deadline.Compare(q.state.Staging().Deadline), cmp.Compare(p.name, q.name))
+	})
+	for _, p := range waiting {
+		if p.step(appstate.StagingAllowed(slots > 0)); p.download != nil && p.download.problem == nil {
+			slots--
+		}
+	}
+}
+
+// publishStaging hands the reporter the state of the app's staged build.
+func (p *app) publishStaging() {
+	m, staged := p.state.StagingStatus()
+	if !staged {
+		p.a.reports.forget(starling.StagingName(p.name))
+		return
+	}
+	m.Reason, m.Bytes = starling.Clip(m.Reason, starling.MaxReasonBytes), p.stagedBytes
+	if d := p.download; d != nil && d.rel != nil && d.artifact == p.state.Record().Staged.Goal.Artifact {
+		m.ChunksDone, m.ChunksTotal, m.Bytes = d.rel.tree.Held(), len(d.rel.manifest.Chunks), m.Bytes.Add(d.bytes)
+	}
+	p.a.reports.put(m)
+}
