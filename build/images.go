@@ -58,8 +58,8 @@ func (w *Worker) inspectImage(ctx context.Context, q *rpc.ImageQuery) (*starling
 	return info, errors.Join(err, src.Close())
 }
 
-// pull resolves an image and calls use with it. purpose names its cache. The caller holds the app's lock.
-func (w *Worker) pull(ctx context.Context, job *rpc.Job, purpose, image, secret string, out *buildLog, use func(*oci.Source) error) error {
+// pull resolves an image and calls use with it. purpose names its cache. The caller owns ws.images.
+func (w *Worker) pull(ctx context.Context, job *rpc.Job, ws workspace, purpose, image, secret string, out *buildLog, use func(*oci.Source) error) error {
 	ref, err := starling.ParseImageRef("image", image)
 	if err != nil {
 		return err
@@ -69,7 +69,7 @@ func (w *Worker) pull(ctx context.Context, job *rpc.Job, purpose, image, secret 
 		return err
 	}
 	access.Logf = out.printf
-	dir := filepath.Join(w.cfg.DataDir, imagesDir, job.App.Name)
+	dir := ws.images
 	cache := filepath.Join(dir, purpose)
 	access.Documents = cache + "-documents"
 	if err := (workspace{cache: dir}).disown(job.App.DeletedAt); err != nil {
@@ -94,7 +94,7 @@ func (w *Worker) pull(ctx context.Context, job *rpc.Job, purpose, image, secret 
 // importImage stores the job's image as an artifact.
 func (w *Worker) importImage(ctx context.Context, job *rpc.Job, ws workspace, p *packer, out *buildLog) (*packed, error) {
 	var resolved starling.Digest
-	err := w.pull(ctx, job, "deploy", job.Image, job.App.Source.ImageSecret, out, func(src *oci.Source) (err error) {
+	err := w.pull(ctx, job, ws, "deploy", job.Image, job.App.Source.ImageSecret, out, func(src *oci.Source) (err error) {
 		resolved = src.Digest()
 		if p.layers, err = listLayers(src.Cache); err != nil {
 			return err
@@ -143,12 +143,12 @@ func (p *packer) addBuiltImage(ctx context.Context, ws workspace, arch string) (
 }
 
 // buildImage returns the root file system of build.image, unpacked in dir, or nil if the app has none.
-func (w *Worker) buildImage(ctx context.Context, job *rpc.Job, dir string, out *buildLog) (root *imageRoot, err error) {
+func (w *Worker) buildImage(ctx context.Context, job *rpc.Job, ws workspace, dir string, out *buildLog) (root *imageRoot, err error) {
 	spec := job.App.Build
 	if spec.Image == "" {
 		return nil, nil
 	}
-	err = w.pull(ctx, job, "build", spec.Image, spec.ImageSecret, out, func(src *oci.Source) error {
+	err = w.pull(ctx, job, ws, "build", spec.Image, spec.ImageSecret, out, func(src *oci.Source) error {
 		img, err := src.Import(ctx, runtime.GOARCH, filepath.Join(dir, "image"))
 		if err == nil {
 			root, err = w.unpackRoot(ctx, img, filepath.Join(dir, "root"))

@@ -84,6 +84,9 @@ func (k *keptCheckout) fileTime() time.Time {
 
 // takeCheckout moves the app's kept checkout, if any, into a new workspace.
 func (w *Worker) takeCheckout(job *rpc.Job, ws *workspace) {
+	if ws.temporary {
+		return
+	}
 	app := &job.App
 	key := checkoutKey{app: app.Name, repo: app.Source.Git, deletedAt: app.DeletedAt.UnixMicro(), diskMB: app.Build.DiskMB}
 	key.noLFS, _ = skipsOf(w.envWith(app.Build.Env))

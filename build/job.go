@@ -88,7 +88,7 @@ func (w *Worker) build(ctx context.Context, job *rpc.Job) {
 	if terr := errors.Join(tidyUp(), w.reclaim(ctx, err)); terr != nil { // last: the deployment need not wait for it
 		log.Warn("removing a workspace", "err", terr)
 	}
-	if err == nil && cause == nil && job.Image == "" && !done.reused { // what a failed build has left may be why it failed
+	if err == nil && cause == nil && done.cache.App != "" { // what a failed build has left may be why it failed
 		w.states.note(done.cache.BuildCache)
 		w.saver.ask(done.cache)
 	}
@@ -118,25 +118,23 @@ func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *dr
 	if p, err := w.reuse(ctx, job, from, out); p != nil || err != nil {
 		return p, tidyUp, err
 	}
-	release := w.saver.take(job.App.Name)
-	unlock, err := w.caches.lock(ctx, job.App.Name)
+	ended, available := w.cacheUsers.claim(job)
+	defer ended()
+	ws, release, err := w.takeCaches(ctx, job.App.Name, available)
 	if err != nil {
-		release()
 		return nil, tidyUp, err
 	}
-	ws := workspace{cache: filepath.Join(w.cfg.DataDir, "cache", job.App.Name), mirrors: from}
+	ws.mirrors = from
 	spec := cmp.Or(job.App.Build, &starling.BuildSpec{DiskMB: starling.DefaultDiskMB})
 	var imageDir string // of build.image, which does not count against the build's disk limit
 	tidyUp = func() error {
-		defer release()
-		defer unlock()
 		w.bases.trim()
 		w.checkouts.keep(ws)
 		err := errors.Join(removeTree(ws.objects()), ws.remove(maxCacheBytes(spec)))
 		if imageDir != "" {
 			err = errors.Join(err, removeTree(imageDir))
 		}
-		return err
+		return errors.Join(err, release())
 	}
 	if err := ws.disown(job.App.DeletedAt); err != nil {
 		return nil, tidyUp, err
@@ -159,7 +157,7 @@ func (w *Worker) make(ctx context.Context, job *rpc.Job, out *buildLog, list *dr
 	if job.Image != "" {
 		p, err = w.importImage(ctx, job, ws, w.newPacker(ctx, job, job.Image, list, out), out)
 	} else if imageDir, err = os.MkdirTemp(filepath.Join(w.cfg.DataDir, "work"), "image-"); err == nil {
-		if ws.image, err = w.buildImage(ctx, job, imageDir, out); err == nil {
+		if ws.image, err = w.buildImage(ctx, job, ws, imageDir, out); err == nil {
 			p, err = w.buildCommit(ctx, *job, &ws, guard, w.newPacker(ctx, job, spec.Output, list, out), out)
 		}
 	}
@@ -223,7 +221,9 @@ func (w *Worker) buildCommit(ctx context.Context, job rpc.Job, ws *workspace, gu
 		return nil, err
 	}
 	listing.Wait()
-	p.sha, p.commits, p.cache, p.ran = facts.SHA, commits, left, ran
+	if p.sha, p.commits, p.ran = facts.SHA, commits, ran; !ws.temporary {
+		p.cache = left
+	}
 	if ws.kept.recorded() && len(p.manifest.Files) <= 2*ws.kept.record.Len() { // so that maxKeptEntries bounds this memory too
 		ws.kept.built = p
 	}

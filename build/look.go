@@ -71,6 +71,8 @@ func (w *Worker) answerLook(ctx context.Context, q *rpc.Look) {
 	switch {
 	case q.Image != nil:
 		result.Image, err = w.inspectImage(ctx, q.Image)
+	case len(q.Compare) > 0:
+		result.OutOfOrder, err = w.compareCommits(ctx, q)
 	case q.Tags && len(q.SHAs) == 1:
 		var tags buildinputs.Tags
 		tags, err = w.currentTags(ctx, q)
@@ -89,13 +91,18 @@ func (w *Worker) answerLook(ctx context.Context, q *rpc.Look) {
 	}
 }
 
+// awaitQueryTurn keeps one slow repository from occupying every query slot.
+func (w *Worker) awaitQueryTurn(ctx context.Context, repo string) (unlock func(), _ error) {
+	turn, done := context.WithTimeoutCause(ctx, queryLockTimeout, errors.New("the worker is still fetching from the repository: try again"))
+	defer done()
+	return w.mirrors.locks.lock(turn, "look at "+repo)
+}
+
 func (w *Worker) look(ctx context.Context, q *rpc.Look) (found starling.Repository, err error) {
 	if err := checkRepoURL(q.Git, w.cfg.AllowFileRepos); err != nil {
 		return found, err
 	}
-	turn, done := context.WithTimeoutCause(ctx, queryLockTimeout, errors.New("the worker is still fetching from the repository: try again"))
-	defer done()
-	unlock, err := w.mirrors.locks.lock(turn, "look at "+q.Git) // one slow repository must not occupy every query slot
+	unlock, err := w.awaitQueryTurn(ctx, q.Git)
 	if err != nil {
 		return found, err
 	}

@@ -171,7 +171,7 @@ func TestPinnedImageNeedsNoRegistry(t *testing.T) {
 	host := faultyRelay(t, registry.Host, resetLink, func() bool { return !hasRetried(out) })
 	pull := func(app starling.App, image string) error {
 		job := &rpc.Job{App: app, Secrets: rpc.SecretValues{"LOGIN": []byte(testimage.Credentials)}}
-		return r.worker.pull(t.Context(), job, "build", host+image, "LOGIN", out, func(src *oci.Source) error {
+		return r.worker.pull(t.Context(), job, workspace{images: filepath.Join(r.cfg.DataDir, imagesDir, app.Name)}, "build", host+image, "LOGIN", out, func(src *oci.Source) error {
 			_, err := src.Import(t.Context(), "", filepath.Join(t.TempDir(), "image"))
 			return err
 		})

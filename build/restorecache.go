@@ -114,11 +114,17 @@ func (w *Worker) restoreCache(ctx context.Context, job *rpc.Job, ws workspace, h
 	}
 	fresh := filepath.Join(ws.spare(), "new")
 	err = buildcache.Restore(ctx, fresh, listing, w.cfg.Artifacts)
+	if err == nil && !ws.temporary {
+		err = w.states.forget(job.App.Name)
+	}
 	if err == nil { // rename, so that a crash leaves no partial cache and the build does not wait for the old one's removal
-		err = errors.Join(w.states.forget(job.App.Name), os.Rename(ws.cache, filepath.Join(ws.spare(), "old")), os.Rename(fresh, ws.cache))
+		err = errors.Join(os.Rename(ws.cache, filepath.Join(ws.spare(), "old")), os.Rename(fresh, ws.cache))
 	}
 	if err != nil {
 		return 0, errors.Join(preferCause(ctx, err), removeTree(fresh), os.MkdirAll(ws.cache, 0o700))
+	}
+	if ws.temporary {
+		return x.Bytes, nil
 	}
 	state := cacheState{BuildCache: job.Cache, ColdMS: x.ColdMS, Begun: x.Begun, listing: listing}
 	if err := w.states.write(&state); err != nil {

@@ -54,6 +54,8 @@ type Worker struct {
 	slots        int // in use, see SetSlots; mu guards both
 	slotsChanged broadcast.Signal
 	times        knownTimes
+
+	cacheUsers cacheUsers
 }
 
 // New checks the configuration, makes the data directory and tries the sandbox, for

@@ -14,6 +14,9 @@ type workspace struct {
 	dir   string
 	cache string // outlives the build
 
+	images    string // the cache of pulled images
+	temporary bool   // the caches are not the app's, and end with the build; see concurrent.go
+
 	image   *imageRoot    // nil: commands see the worker's programs
 	kept    *keptCheckout // nil: src is removed with the workspace
 	mirrors *mirrors      // for the checkout; nil for a hook

@@ -100,6 +100,8 @@ type Job struct {
 	Pushed    bool              `json:"pushed,omitempty"` // by a webhook
 	Pin       *Pin              `json:"pin,omitempty"`
 	Artifacts []EarlierArtifact `json:"artifacts,omitempty"` // the app's latest, whose file times are taken
+
+	BuildOnly bool `json:"build_only,omitempty"` // it may run beside a deployment of its app
 }
 
 // Pin says that an app may not be following its branch, as after a rollback or a stop. A push is then deployed only if it

@@ -16,6 +16,8 @@ type Look struct {
 	SHAs []string `json:"shas,omitempty"` // starling.MaxAskedCommits at most
 	Tags bool     `json:"tags,omitempty"` // asks for TagsDigest of the one commit in SHAs
 
+	Compare []starling.OutOfOrder `json:"compare,omitempty"` // asks for OutOfOrder
+
 	Image *ImageQuery `json:"image,omitempty"` // in place of Git; only for workers that lease with the query parameter "images"
 }
 
@@ -32,6 +34,8 @@ type LookResult struct {
 	starling.Repository
 	Image   *starling.ImageInfo `json:"image,omitempty"`
 	Problem string              `json:"problem,omitempty"`
+
+	OutOfOrder []bool `json:"out_of_order,omitempty"` // for each pair in Look.Compare
 
 	TagsDigest        string `json:"tags_digest,omitempty"` // see buildinputs.Tags
 	VersionTagsDigest string `json:"version_tags_digest,omitempty"`
