@@ -33,6 +33,7 @@ var floors = map[string]int{
 	"internal/rawenvelope":   0,
 	"internal/manifestcodec": 1,
 	"internal/broadcast":     0,
+	"server/commitorder":     1,
 	"server/exclusion":       1,
 	"internal/selftest":      1,
 	"internal/buildinputs":   1,

@@ -97,7 +97,7 @@ func (m *metrics) close() {
 
 // committed counts a deployment that a command has just ended.
 func (m *metrics) committed(c *raftfsm.Command, r *raftfsm.Result) {
-	if r.Err == nil && r.Deployment != nil && r.Deployment.Phase.Terminal() && c.Type != raftfsm.TypeSubmit {
+	if r.Err == nil && r.Deployment != nil && r.Deployment.Phase.Terminal() && !r.Deployment.IsBuild() && c.Type != raftfsm.TypeSubmit {
 		m.ended.WithLabelValues(string(r.Deployment.Phase)).Inc()
 		m.outcomes.add(r.Deployment)
 	}
@@ -170,6 +170,9 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	}
 	v := m.s.cfg.FSM.View()
 	for _, d := range v.Active() {
+		if d.IsBuild() {
+			continue
+		}
 		counts[d.Phase]++
 		age = max(age, now.Sub(d.CreatedAt).Seconds())
 	}

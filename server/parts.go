@@ -60,6 +60,9 @@ func (s *Server) wireParts() {
 		CurrentTags: func(ctx context.Context, app *starling.App, sha string) (buildinputs.Tags, error) {
 			return s.Jobs.CurrentTags(ctx, app, sha)
 		},
+		CompareCommits: func(ctx context.Context, app *starling.App, pairs []starling.OutOfOrder) ([]starling.OutOfOrder, error) {
+			return s.Jobs.CompareCommits(ctx, app, pairs)
+		},
 		InspectImage: func(ctx context.Context, app *starling.App, image string, archs []string) (*starling.ImageInfo, error) {
 			return s.Jobs.InspectImage(ctx, app, image, archs)
 		},

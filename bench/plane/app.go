@@ -48,6 +48,11 @@ func (a *App) Offer(g *starling.Goal, standing appstate.Standing) {
 	}
 }
 
+// OfferStaging passes the app's staging goal, which may be nil, in the feed with an index.
+func (a *App) OfferStaging(g *starling.Goal, index uint64) {
+	a.step(appstate.StagingOffered{Goal: g, Index: index}, appstate.StagingAllowed(true))
+}
+
 // Restart continues from the disk after a crash.
 func (a *App) Restart() {
 	*a = App{Node: a.Node, Host: a.Host, record: a.record, dataSince: a.dataSince}
@@ -80,6 +85,9 @@ func (a *App) begin(effect appstate.Effect) {
 	case appstate.Log, appstate.Measure:
 	case appstate.Publish:
 		a.publish(a.state.Status())
+		if m, staged := a.state.StagingStatus(); staged {
+			a.Host.Report(m)
+		}
 	case appstate.Forget:
 		a.state = nil
 		a.publish(a.reported, appstate.DropReport)

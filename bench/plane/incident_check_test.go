@@ -227,6 +227,7 @@ func (s *scenario) checkRound() {
 			s.fault(r.kind+" waits for a lost region", "%s is %s", r.id, r.phase)
 		}
 	}
+	s.checkBuilds()
 	if u := s.urgent; u != nil {
 		u.waiting = slices.DeleteFunc(u.waiting, func(m *machine) bool {
 			stopping := m.heading() == version{} && m.goal.Stopped() && s.stopRequested()

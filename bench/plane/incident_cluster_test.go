@@ -37,6 +37,7 @@ type cluster struct {
 	observe   func()                     // called after each of the home's own decisions
 	migrated  string                     // a rollback whose pre hook finds a newer database in the home region
 	oldAgents bool                       // machines know only the cutoff of a wave
+	downloads int
 	trace     []string
 }
 
@@ -184,15 +185,19 @@ func (c *cluster) errorRate(id string) *control.Reading {
 	return &control.Reading{}
 }
 
-// build is the home's worker.
+// build is the home's worker. It has one slot for deployments and one for builds.
 func (c *cluster) build() {
 	home := c.home()
 	v := home.fsm.View()
-	d, busy := v.UnderWay(appName)
-	if next, ok := v.NextForApp(appName); !busy && ok && next.Artifact.IsZero() {
-		c.must(c.propose(home, raftfsm.TypeJobLease, raftfsm.JobLease{Worker: "server/0"}).Err)
+	for _, d := range v.Buildable() {
+		slot := map[bool]string{false: "server/0", true: "server/1"}[d.IsBuild()]
+		c.must(c.propose(home, raftfsm.TypeJobLease, raftfsm.JobLease{Worker: slot, Deployment: d.ID}).Err)
 		c.observe()
-	} else if busy && d.Phase == starling.PhaseBuilding && c.now.Sub(d.PhaseAt) >= buildTime {
+	}
+	for _, d := range v.Active() {
+		if d.Phase != starling.PhaseBuilding || c.now.Sub(d.PhaseAt) < buildTime {
+			continue
+		}
 		built := starling.Artifact{Digest: artifactOf(d.SHA), Bytes: 1000, Files: 1, Chunks: 1}
 		done, _, err := home.leader.Complete(v, "server", d.ID, rpc.CompleteRequest{Lease: d.Lease, Artifact: built})
 		c.must(err)
@@ -227,8 +232,9 @@ func (c *cluster) runCell(r *region) {
 	r.tally.SetMembers(members)
 	for _, g := range v.FeedGoals() {
 		for _, m := range r.machines {
-			if m.Alive {
+			if m.Alive && g.App == appName {
 				m.follow(g)
+				m.app.OfferStaging(v.KeptBuilds(appName).StagingGoal(), v.Index())
 			}
 		}
 		counts, _ := r.tally.Count(g, c.now)

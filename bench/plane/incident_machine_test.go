@@ -91,6 +91,7 @@ func (m *machine) Perform(work appstate.Effect) *appstate.Problem {
 	switch e := work.(type) {
 	case appstate.Download:
 		m.held[e.Goal.Artifact] = true
+		c.downloads++
 	case appstate.Remove:
 		delete(m.held, e.Artifact)
 	case appstate.Cancel:

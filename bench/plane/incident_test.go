@@ -55,7 +55,7 @@ func TestIncidents(t *testing.T) {
 		t.Errorf("%s: %d seeds; repeat with -incident %v", kind, len(seeds), seeds[:min(len(seeds), 5)])
 	}
 	t.Log(reached)
-	required := []string{"wave"}
+	required := []string{"wave", "build", "staged deployment", "expiry"}
 	for _, a := range new(scenario).actions() {
 		required = append(required, a.name)
 	}
@@ -89,6 +89,8 @@ type scenario struct {
 	rng    *rand.Rand
 	serial int // of submissions
 
+	builds builds
+
 	appState
 	backup      []byte
 	backupState appState
@@ -110,6 +112,7 @@ func runScenario(t *testing.T, seed uint64) *scenario {
 		seed:    seed, rng: rand.New(rand.NewPCG(seed, 0)), lastAway: map[*machine]time.Time{}, reached: map[string]int{},
 	}
 	s.observe = s.checkRequests
+	s.builds.rng = rand.New(rand.NewPCG(seed, 1))
 	s.setUp()
 	var actions []action
 	for _, a := range s.actions() {
@@ -117,6 +120,7 @@ func runScenario(t *testing.T, seed uint64) *scenario {
 	}
 	for i := 0; i < actionsPerSeed && len(s.faults) == 0; i++ {
 		s.advance()
+		s.maybeBuild()
 		a, phase := pick(s, actions...), s.phase()
 		s.logf("%s %s", a.name, s.situation())
 		if a.do() {
@@ -137,6 +141,7 @@ func runScenario(t *testing.T, seed uint64) *scenario {
 		m.Alive, m.region.lost = true, false
 	}
 	s.settle()
+	s.checkStaging()
 	return s
 }
 

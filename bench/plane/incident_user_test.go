@@ -287,7 +287,7 @@ func (s *scenario) restore() bool {
 	if s.appState = s.afterRestore(); !running || !s.backupState.stopped() {
 		s.appState = s.backupState
 	}
-	s.open, s.urgent, s.migrated = nil, nil, ""
+	s.open, s.builds.open, s.urgent, s.migrated = nil, nil, nil, ""
 	s.keepRunning()
 	return true
 }

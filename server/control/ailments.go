@@ -187,7 +187,7 @@ func (b *CellBoard) Problems(v raftfsm.View) map[string]string {
 				if a.Ailing != nil {
 					samples = slices.Concat(samples, a.Ailing.Samples)
 				}
-				if len(samples) == 0 || AppRefOf(v, a.App).Follows(a.Generation) {
+				if _, staged := starling.StagedApp(a.App); staged || len(samples) == 0 || AppRefOf(v, a.App).Follows(a.Generation) {
 					continue
 				}
 				for _, f := range samples {

@@ -69,6 +69,9 @@ func (c *Deciding) answer(s *AnswerInput) []string {
 			say("Machine %s.", line)
 		}
 		out = slices.Concat(out, c.whyMachines(s), c.whyBroken())
+		if c.Dep.IsBuild() {
+			say("Machines pause staging while they download a deployment, and agents up to 0.5.0 do not stage.")
+		}
 	}
 	out = append(out, c.whyUnreachable()...)
 	for _, h := range c.missingHooks() {
@@ -101,10 +104,13 @@ func (c *Deciding) buildTimeout() time.Duration {
 // whyQueued says what is before a deployment: of its own app, and of others while workers
 // are few.
 func (c *Deciding) whyQueued(s *AnswerInput) []string {
-	if o, ok := c.View.UnderWay(c.Dep.App); ok {
+	switch o := c.View.AheadOf(c.Dep); {
+	case o == nil:
+	case o.IsBuild():
+		return []string{fmt.Sprintf("It is waiting for build %s of the same app: an app's builds use one worker at a time.", o.ID)}
+	case o.Phase != starling.PhaseQueued:
 		return []string{fmt.Sprintf("It is waiting for deployment %s of the same app, which has been %s for %s: an app's deployments run one at a time.", o.ID, strings.ReplaceAll(string(o.Phase), "_", " "), c.ago(o.PhaseAt))}
-	}
-	if o, ok := c.View.NextForApp(c.Dep.App); ok && o.ID != c.Dep.ID {
+	default:
 		return []string{fmt.Sprintf("Deployment %s of the same app runs first: %s.", o.ID, before(o, c.Dep))}
 	}
 	if !c.Dep.Artifact.IsZero() {
@@ -199,7 +205,7 @@ func (c *Deciding) whyReplicating(s *AnswerInput) []string {
 		}
 		out = append(out, text+c.Ails(s, p.Name, r, ok)+"."+c.whyTransfer(s.links, p.Name, r.Placing))
 	}
-	if len(out) > 0 {
+	if len(out) > 0 && !c.Dep.IsBuild() {
 		gate := "all regions must hold"
 		switch c.Dep.Spec.Deploy.Strategy.Gate {
 		case starling.GateQuorum:

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	maxHoldsPerCache   = rpc.MaxCellApps * (raftfsm.MaxReleasesPerApp + 2) // with the goal and a queued deployment
+	maxHoldsPerCache   = rpc.MaxCellApps * (raftfsm.MaxReleasesPerApp + starling.MaxKeptBuilds + 2) // with the goal and a queued deployment
 	maxCachesPerRegion = 256
 )
 

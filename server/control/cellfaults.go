@@ -63,8 +63,13 @@ func (r *LeaderState) reportFaults(report *starling.RegionReport, fleet *rpc.Cel
 	}
 	early := !report.Placing.Placed || now.Sub(r.marks.heldSince(report.App)) < patience
 	report.Awaited = fleet.Awaited
-	for _, g := range fleet.Faults {
-		if g.Fault == starling.FaultStalled && early {
+	addFaults(report, fleet.Faults, early)
+}
+
+// addFaults adds groups of machines to a report's faults, except that stalled ones may still be awaited.
+func addFaults(report *starling.RegionReport, groups []starling.FaultGroup, awaitStalled bool) {
+	for _, g := range groups {
+		if g.Fault == starling.FaultStalled && awaitStalled {
 			report.Awaited = starling.FirstNames(cell.MaxAwaitedNames, report.Awaited, g.Names)
 		} else {
 			report.Faults = append(report.Faults, g)

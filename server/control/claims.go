@@ -40,6 +40,9 @@ type Claims struct {
 	vague    map[string]bool              // apps with an artifact whose origin is not known yet
 	active   map[starling.Digest][]claim
 	changed  changedArtifacts
+
+	appsEdition raftfsm.Edition
+	builds      map[string]*starling.App // that have kept builds
 }
 
 // appClaims is what one app's goal and releases claim.
@@ -56,6 +59,10 @@ func (c *Claims) Take(v raftfsm.View, goals []*starling.Goal) {
 	if e := v.Edition(); e != c.edition {
 		c.takeGoals(v, goals, e)
 		c.edition = e
+	}
+	if e := v.AppsEdition(); e != c.appsEdition {
+		c.takeBuilds(v)
+		c.appsEdition = e
 	}
 	active := map[starling.Digest][]claim{}
 	for _, x := range activeClaims(v) {
@@ -162,6 +169,9 @@ func activeClaims(v raftfsm.View) []claim {
 		x := claim{artifact: d.Artifact, origin: originOf(v, d.Artifact), priority: WantUnderWay + d.Priority, deadline: d.Deadline, neededBy: d.ID}
 		if x.origin != v.Region() && !needsArtifact(d, v.Region()) { // the origin may have the only copy
 			continue
+		}
+		if d.IsBuild() {
+			x.priority = wantBuild
 		}
 		x.fetchers = strings.Join(fetchersOf(d), " ")
 		if g, ok := v.Goal(d.App); ok {

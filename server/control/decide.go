@@ -89,6 +89,8 @@ func (d *Decider) Decide(v raftfsm.View, o Observations) []Decision {
 			c.finish(c.deadlineReason())
 		case c.displaced():
 			c.finish("region " + v.HomeOf(dep.App) + " is now the home of the app with this name, and does not know this deployment: apply the app file and deploy again")
+		case dep.IsBuild():
+			c.stepBuild()
 		case dep.Order == starling.OrderCatchUp:
 			c.catchUp()
 		case c.rejoinRegions():
@@ -97,6 +99,9 @@ func (d *Decider) Decide(v raftfsm.View, o Observations) []Decision {
 			c.step()
 		}
 		out = append(out, c.out...)
+	}
+	for _, due := range v.ExpiredBuilds(o.Now) {
+		out = append(out, Decision{raftfsm.TypeBuildsExpire, due})
 	}
 	// One that still needs a build waits for a worker, and those behind it wait too: an
 	// app's deployments overtake each other by priority only.
@@ -127,6 +132,9 @@ func (d *Decider) forget(active []*starling.Deployment) {
 
 // goalOf returns the goal that carries dep, nil while there is none.
 func goalOf(v raftfsm.View, dep *starling.Deployment) *starling.Goal {
+	if dep.IsBuild() {
+		return stagingGoalOf(v, dep)
+	}
 	if dep.Generation.IsZero() {
 		return nil
 	}
@@ -215,7 +223,7 @@ func (c *Deciding) report(region string) (Report, bool) {
 
 // fullReport returns the region's report on this deployment's generation.
 func (c *Deciding) fullReport(region string) (Report, bool) {
-	r, ok := c.Obs.Reports[c.Dep.App][region]
+	r, ok := c.Obs.Reports[reportName(c.Dep)][region]
 	return r, ok && r.Generation == c.Dep.Generation
 }
 

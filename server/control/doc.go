@@ -15,6 +15,7 @@
 //   - decide.go, steps.go, tally.go, vacant.go, freeze.go: when a deployment takes its next step.
 //     answer.go, explain.go: what it waits for, in words. progress.go, estimate.go, marks.go,
 //     curve.go: how far it is, when it will have ended, and its timeline.
+//   - builds.go: builds without a deployment, from replication to staging.
 //   - waves.go: whether a wave is full and has evidence. wavepools.go: the machines that a region offers for it.
 //     wavesize.go: how many the home takes from each zone.
 //   - questions.go: when Prometheus is asked about a wave, and what. verdict.go: what its answer means.

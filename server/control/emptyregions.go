@@ -75,6 +75,9 @@ func (c *Deciding) whyUnreachable() []string {
 			held = append(held, p.Name)
 		}
 	}
+	if len(held) > 0 && c.Dep.IsBuild() {
+		return []string{"To continue without " + Named(held, "") + ", build again with `--skip-unreachable`."}
+	}
 	if len(held) == 0 || c.Dep.Order != "" || !c.hasReachableTargets() {
 		return nil
 	}

@@ -86,6 +86,11 @@ func (p *Past) Stages(d *starling.Deployment) (out []starling.StageEstimate, tot
 	} else if n := bakesMS(d); n > 0 {
 		last.MS, last.Basis = n, "spec" // the least that it takes
 	}
+	if d.IsBuild() {
+		out = slices.DeleteFunc(out, func(e starling.StageEstimate) bool {
+			return e.Stage == starling.StageRollout || e.Stage == starling.StageStage && !d.BuildOnly.Stage
+		})
+	}
 	for _, e := range out {
 		total += e.MS
 	}

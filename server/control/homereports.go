@@ -58,8 +58,8 @@ func (b *homeBoard) keep(active []*starling.Deployment, watched ...*starling.Dep
 	defer b.mu.Unlock()
 	out := make(map[string]map[string]Report, min(len(active), len(b.Reports)))
 	for _, d := range active {
-		if r := b.Reports[d.App]; r != nil && out[d.App] == nil {
-			out[d.App] = maps.Clone(r)
+		if name := reportName(d); b.Reports[name] != nil && out[name] == nil {
+			out[name] = maps.Clone(b.Reports[name])
 		}
 	}
 	kept := make(map[string]bool, len(watched))

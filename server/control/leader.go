@@ -90,8 +90,9 @@ type LeaderState struct {
 
 	Stored StoredBoard
 
-	placedCache tableCache[starling.Digest]
-	goalCache   tableCache[*starling.Goal]
+	placedCache  tableCache[starling.Digest]
+	goalCache    tableCache[*starling.Goal]
+	machineGoals tableCache[*starling.Goal]
 
 	IdleSlots atomic.Int64 // the last result of LeaseQueue.IdleSlots
 	Workers   WorkerBoard
@@ -183,7 +184,7 @@ func (r *LeaderState) LiveWorkers() int {
 // read before v, so that what is known by now of something that v lacks is newer than now.
 func (r *LeaderState) Decide(v raftfsm.View, now time.Time) []Decision {
 	goals := r.goals(v)
-	r.Cells.look(v, goals, now)
+	r.Cells.look(v, r.machineGoals.get(v.MachineGoalsEdition(), v.MachineGoals), now)
 	r.Caches.keepGoals(goals, v.Placed)
 	r.marks.keepGoals(goals)
 	r.BuildCaches.dropDeleted(v, now)
@@ -210,6 +211,9 @@ func (r *LeaderState) Decide(v raftfsm.View, now time.Time) []Decision {
 func (r *LeaderState) observe(v raftfsm.View, watched []*starling.Deployment, now time.Time) Observations {
 	active := v.Active()
 	for _, d := range active {
+		if report, ok := r.buildReport(v, d, now); ok {
+			r.HomeReports.Record(report, now)
+		}
 		catchUp := d.Order == starling.OrderCatchUp
 		if d.Generation.IsZero() && !catchUp { // no goal yet
 			continue
@@ -222,7 +226,7 @@ func (r *LeaderState) observe(v raftfsm.View, watched []*starling.Deployment, no
 	r.Drafts.keep(active, now)
 	reports := r.HomeReports.keep(active, watched...)
 	for _, d := range active {
-		r.Curves.note(d, reports[d.App], now)
+		r.Curves.note(d, reports[reportName(d)], now)
 	}
 	return Observations{
 		Now: now, Since: r.Since,
@@ -348,7 +352,7 @@ func (r *LeaderState) RegionReports(v raftfsm.View, reports []starling.RegionRep
 		g, _ := v.Goal(report.App)
 		watched, watching := v.Watched(g, now)
 		watching = watching && TakesPart(watched, report.Region)
-		if d, ok := v.UnderWay(report.App); catchingUp || watching || ok && (TakesPart(d, report.Region) || slices.Contains(d.LeavingRegions, report.Region)) {
+		if d, ok := v.UnderWay(report.App); catchingUp || watching || awaitsBuildReport(v, &report) || ok && (TakesPart(d, report.Region) || slices.Contains(d.LeavingRegions, report.Region)) {
 			r.HomeReports.Record(report, now)
 		}
 	}
@@ -374,6 +378,7 @@ func (r *LeaderState) ReportsFor(v raftfsm.View, home string, now time.Time) []s
 			out = append(out, report)
 		}
 	}
+	watched = append(watched, r.buildReportsFor(v, home, now)...)
 	return append(out, watched[:min(len(watched), rpc.MaxReports-len(out))]...)
 }
 

@@ -134,7 +134,7 @@ func (b *progressBoard) take(p starling.DeploymentProgress) {
 
 // progressOf is how a deployment stands now.
 func (r *LeaderState) progressOf(v raftfsm.View, d *starling.Deployment, now time.Time) starling.DeploymentProgress {
-	obs := Observations{Now: now, Reports: map[string]map[string]Report{d.App: r.HomeReports.Of(d.App)}}
+	obs := Observations{Now: now, Reports: map[string]map[string]Report{reportName(d): r.HomeReports.Of(reportName(d))}}
 	c := &Deciding{View: v, Obs: &obs, Dep: d, goal: goalOf(v, d)}
 	p := starling.DeploymentProgress{
 		Deployment: d.ID, App: d.App, Home: d.Home, Phase: d.Phase, PhaseAt: d.PhaseAt, CreatedAt: d.CreatedAt, Deadline: d.Deadline,

@@ -197,10 +197,13 @@ func (c *Deciding) missing() []string {
 	}
 	switch c.Dep.Phase {
 	case starling.PhaseQueued:
-		if o, ok := c.View.UnderWay(c.Dep.App); ok {
+		switch o := c.View.AheadOf(c.Dep); {
+		case o == nil:
+		case o.IsBuild():
+			return []string{fmt.Sprintf("build %s of the same app goes first", o.ID)}
+		case o.Phase != starling.PhaseQueued:
 			return []string{fmt.Sprintf("deployment %s of the same app was %s", o.ID, o.Phase)}
-		}
-		if o, ok := c.View.NextForApp(c.Dep.App); ok && o.ID != c.Dep.ID {
+		default:
 			return []string{fmt.Sprintf("deployment %s of the same app goes first", o.ID)}
 		}
 		if c.Dep.Artifact.IsZero() && c.Obs.Workers == 0 {

@@ -33,6 +33,9 @@ type upgradeReport struct {
 // while the deployment replicates.
 func upgradeGoal(v raftfsm.View) (_ *starling.Goal, paused bool) {
 	for _, d := range underWay(v) {
+		if d.IsBuild() {
+			continue
+		}
 		if !d.Spec.Deploy.Upgrade || d.Phase != starling.PhaseReplicating {
 			continue
 		}

@@ -16,11 +16,13 @@ import (
 
 // Priorities of what the caches are to hold. A deployment's own is added to the first two.
 const (
-	WantUnderWay = 1000
-	WantDraft    = 800 // and its deployment's own
-	wantGoal     = 500
-	wantPrevious = 400
-	wantKept     = 0
+	WantUnderWay  = 1000
+	WantDraft     = 800 // and its deployment's own
+	wantGoal      = 500
+	wantPrevious  = 400
+	wantBuild     = 300
+	wantKeptBuild = 100
+	wantKept      = 0
 )
 
 // WantList is what the region's caches are to hold, for long-polling caches. It
@@ -193,7 +195,7 @@ func (w *WantList) After(index uint64) (wants rpc.Wants, news bool, changed <-ch
 // UnderWay lists the deployments of all regions that have not ended.
 func underWay(v raftfsm.View) []*starling.Deployment {
 	var out []*starling.Deployment
-	f := starling.DeploymentFilter{Active: true, Limit: 1000}
+	f := starling.DeploymentFilter{Active: true, Limit: 1000, Kinds: starling.DeploymentsAndBuilds}
 	for {
 		page := v.Deployments(f)
 		out = append(out, page...)

@@ -109,13 +109,8 @@ func (s *Service) Submit(ctx context.Context, actor string, sub starling.Submiss
 	if err := sub.Validate(); err != nil {
 		return nil, false, err
 	}
-	if !sub.Artifact.IsZero() && sub.PromoteFrom == "" {
-		// Pushed in another region a moment ago, its record may still be on its way.
-		s.replica.WaitView(ctx, artifactWait, func(v raftfsm.View) bool {
-			_, ok := v.Artifact(sub.Artifact)
-			return ok
-		})
-		if err := s.replica.PrepareClaim(ctx, actor, sub.App, sub.Artifact); err != nil {
+	if sub.PromoteFrom == "" {
+		if err := s.claimArtifact(ctx, actor, sub.App, sub.Artifact); err != nil {
 			return nil, false, err
 		}
 	}
@@ -123,7 +118,11 @@ func (s *Service) Submit(ctx context.Context, actor string, sub starling.Submiss
 	if err != nil {
 		return nil, false, err
 	}
-	d, isNew, err := s.ask(ctx, actor, raftfsm.Submit{
+	ask := s.ask
+	if sub.ForwardOnly {
+		ask = s.askForward
+	}
+	d, isNew, err := ask(ctx, actor, raftfsm.Submit{
 		App: sub.App, SHA: sub.SHA, Ref: sub.Ref, Image: sub.Image, Artifact: sub.Artifact, AllowEmpty: sub.AllowEmpty, PromoteFrom: sub.PromoteFrom,
 		Priority: sub.Priority, IdempotencyKey: sub.IdempotencyKey, IgnoreFreeze: sub.IgnoreFreeze, From: sub.From, Rebuild: sub.Rebuild,
 		SkipUnreachable: sub.SkipUnreachable, IgnoreMetrics: sub.IgnoreMetrics,
@@ -134,6 +133,19 @@ func (s *Service) Submit(ctx context.Context, actor string, sub starling.Submiss
 	return d, isNew, err
 }
 
+// claimArtifact prepares an app's use of an artifact, which may be zero.
+func (s *Service) claimArtifact(ctx context.Context, actor, app string, artifact starling.Digest) error {
+	if artifact.IsZero() {
+		return nil
+	}
+	// Pushed in another region a moment ago, its record may still be on its way.
+	s.replica.WaitView(ctx, artifactWait, func(v raftfsm.View) bool {
+		_, ok := v.Artifact(artifact)
+		return ok
+	})
+	return s.replica.PrepareClaim(ctx, actor, app, artifact)
+}
+
 // ask submits for somebody who has chosen the idempotency key: it stands for one app.
 func (s *Service) ask(ctx context.Context, actor string, sub raftfsm.Submit) (*starling.Deployment, bool, error) {
 	if err := s.reusedElsewhere(s.replica.View(), &sub); err != nil {
@@ -141,6 +153,7 @@ func (s *Service) ask(ctx context.Context, actor string, sub raftfsm.Submit) (*s
 	}
 	d, created, err := s.Enqueue(ctx, actor, sub)
 	switch {
+	case err != nil && (sub.BuildOnly != nil || sub.IfNewest != nil): // the caller explains
 	case errors.Is(err, raftnode.ErrServerTooOld) && sub.SkipUnreachable:
 		return nil, false, fmt.Errorf("skipping unreachable regions requires all servers of the app's home to be upgraded: %w", err)
 	case errors.Is(err, raftnode.ErrServerTooOld) && sub.IgnoreMetrics != "":
@@ -231,7 +244,9 @@ func (s *Service) Enqueue(ctx context.Context, actor string, sub raftfsm.Submit)
 			if warnings, err = s.checkFiles(ctx, v, app, &sub); err != nil {
 				return nil, false, err
 			}
-			warnings = slices.Concat(warnings, unchecked, hookWarnings(&app.Deploy))
+			if warnings = append(warnings, unchecked...); sub.BuildOnly == nil {
+				warnings = append(warnings, hookWarnings(&app.Deploy)...)
+			}
 		} else if sub.PromoteFrom != "" {
 			return nil, false, fmt.Errorf("app %s: %w", sub.App, starling.ErrNotFound)
 		}

@@ -24,7 +24,7 @@ func (s *Service) carry(ctx context.Context, v raftfsm.View, app *starling.App, 
 	e := app.Environment
 	rel, ok := v.Release(app.Name)
 	switch {
-	case e == nil:
+	case e == nil, sub.BuildOnly != nil && !sub.Artifact.IsZero(): // an artifact may be staged before its promotion
 	case ok && (sub.Artifact == rel.Artifact || e.PromotionsOnly() && sub.SHA != "" && sub.SHA == rel.SHA):
 		sub.SHA, sub.Artifact, sub.Carried = "", rel.Artifact, &raftfsm.Carried{SHA: rel.SHA, Promotion: rel.Promotion}
 		if app.Deploy.Provenance == nil {

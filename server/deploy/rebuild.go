@@ -58,7 +58,7 @@ func lastBuildStart(v raftfsm.View, app *starling.App, sha string, a *starling.A
 		started = a.Built.StartedAt
 	}
 	// The artifact records only its first build. A later one may have produced the same files.
-	for _, d := range v.Deployments(starling.DeploymentFilter{App: app.Name, Limit: MaxLookBack}) {
+	for _, d := range v.Deployments(starling.DeploymentFilter{App: app.Name, Limit: MaxLookBack, Kinds: starling.DeploymentsAndBuilds}) {
 		at := d.CreatedAt.Add(time.Duration(d.Timings.QueuedMS) * time.Millisecond)
 		if d.Attempt > 0 && d.Artifact == a.Digest && at.After(started) && d.Spec.BuildKey(d.SHA) == key {
 			started = at
@@ -77,6 +77,9 @@ func recentBuilds(v raftfsm.View, app string) (all []rpc.EarlierBuild) {
 	}
 	for _, r := range v.Releases(app) { // whose deployments may be in the archive
 		all = append(all, rpc.EarlierBuild{SHA: r.SHA, Artifact: r.Artifact})
+	}
+	for _, b := range v.KeptBuilds(app).List() { // second, so that they are within every bound
+		all = slices.Insert(all, min(1, len(all)), rpc.EarlierBuild{SHA: b.SHA, Artifact: b.Artifact})
 	}
 	return all
 }

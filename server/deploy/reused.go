@@ -30,6 +30,8 @@ func (s *Service) reusedElsewhere(v raftfsm.View, sub *raftfsm.Submit) error {
 func (s *Service) reused(v raftfsm.View, d *starling.Deployment, sub *raftfsm.Submit) error {
 	e := &starling.ReusedKeyError{Deployment: d.ID}
 	switch {
+	case describeKind(sub.BuildOnly) != describeKind(d.BuildOnly):
+		e.Had, e.Asked = describeKind(d.BuildOnly), describeKind(sub.BuildOnly)
 	case sub.Order != d.Order:
 		e.Had, e.Asked = describeOrder(d.Order, DescribeSource(d)), describeOrder(sub.Order, describeSubmission(sub))
 	case sub.Order != "":

@@ -5,6 +5,7 @@
 //   - plan.go, planned.go, planlinks.go: plans and approvals. readiness.go: queries to regions.
 //   - environments.go, promotion.go: app families. quotas.go, lostwhileactive.go: retention.
 //   - images.go: the origin of a deployment's image, and warnings about it. watch.go: automatic rollbacks.
+//   - builds.go: builds without a deployment. commitorder.go: commits that are submitted out of order.
 package deploy
 
 import (
@@ -35,6 +36,8 @@ type Config struct {
 	VerifyAttestation func(attestation []byte, artifact starling.Digest) (*starling.Attestation, error)
 	InspectImage      func(ctx context.Context, app *starling.App, image string, archs []string) (*starling.ImageInfo, error) // see jobs.Service
 	CurrentTags       func(ctx context.Context, app *starling.App, sha string) (buildinputs.Tags, error)                      // the same
+
+	CompareCommits func(ctx context.Context, app *starling.App, pairs []starling.OutOfOrder) ([]starling.OutOfOrder, error) // the same
 }
 
 // Canary is what this package uses of canary.Service.

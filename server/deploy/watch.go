@@ -52,7 +52,7 @@ func (s *Service) submitRevert(ctx context.Context, actor string, v raftfsm.View
 // watchWarnings warns that a submission ends the app's watch period. v is the state before it.
 func (s *Service) watchWarnings(v raftfsm.View, sub *raftfsm.Submit) []string {
 	g, _ := v.Goal(sub.App)
-	if d, ok := v.Watched(g, s.replica.StateTime()); ok && !sub.Rollback && (sub.Order == "" || sub.Order == starling.OrderRestart) {
+	if d, ok := v.Watched(g, s.replica.StateTime()); ok && !sub.Rollback && sub.BuildOnly == nil && (sub.Order == "" || sub.Order == starling.OrderRestart) {
 		return []string{"this ends the watch period of " + d.ID + ", even if it is reverted or changes nothing"}
 	}
 	return nil

@@ -37,8 +37,8 @@ type feedContent struct {
 func readFeedContent(v raftfsm.View, last *feedContent, now time.Time) (t feedContent, late bool) {
 	t = *last
 	t.view, t.directory, t.cells = v, v.Directory(), v.Cells()
-	if t.edition = v.Edition(); t.edition != last.edition {
-		t.goals = v.Goals()
+	if t.edition = v.MachineGoalsEdition(); t.edition != last.edition {
+		t.goals = v.MachineGoals()
 		t.baselines = v.BaselineReleases(t.goals)
 	}
 	// A feed that is published anyway needs current lists: agents ignore a correction that has the same index.

@@ -26,7 +26,7 @@ type tagged[T any] struct {
 }
 
 func appVersion(app *starling.App) version {
-	return versionOf("app "+app.Name, app.Revision, app.Upkeep)
+	return versionOf("app "+app.Name, app.Revision, app.Masked().Upkeep)
 }
 
 func tag(status int, index uint64, app *starling.App) *tagged[starling.App] {

@@ -23,6 +23,7 @@ func operations() []operation {
 		{"GET", "/v1/apps/{app}/releases", viewer}, {"POST", "/v1/apps/{app}/rollback", deployer}, {"GET", "/v1/apps/{app}/rollback", viewer},
 		{"POST", "/v1/apps/{app}/restart", deployer}, {"POST", "/v1/apps/{app}/stop", deployer}, {"POST", "/v1/apps/{app}/start", deployer}, {"POST", "/v1/apps/{app}/delete", deployer},
 		{"GET", "/v1/apps/{app}/goal", viewer},
+		{"POST", "/v1/builds", deployer}, {"GET", "/v1/apps/{app}/builds", viewer}, {"GET", "/v1/deployments/{id}/out-of-order", viewer},
 		{"GET", "/v1/acl/rules", operator}, {"PUT", "/v1/acl/rules", operator}, {"POST", "/v1/acl/check", viewer}, {"GET", "/v1/acl/allowed", viewer}, {"POST", "/v1/deployments/{id}/emergency", operator},
 		{"GET", "/v1/apps/{app}/endpoints", viewer}, {"GET", "/v1/apps/{app}/written-files", viewer},
 		{"GET", "/v1/status/apps", viewer}, {"GET", "/v1/commits", viewer}, {"GET", "/v1/apps/{app}/repository", deployer},

@@ -90,6 +90,11 @@ type Deploy interface {
 	ApplyApp(ctx context.Context, actor string, app starling.App, ifRevision *uint64) (*starling.App, error)
 	// Submit reports false if an earlier submission with the same key is the answer.
 	Submit(ctx context.Context, actor string, s starling.Submission) (*starling.Deployment, bool, error)
+	// Build is Submit for a build without a deployment.
+	Build(ctx context.Context, actor string, r starling.BuildRequest) (*starling.Deployment, bool, error)
+	Builds(app string) ([]starling.BuildStatus, error)
+	// OutOfOrder tells whether a deployment replaces a newer commit, or is replaced by an older one. It may ask a worker.
+	OutOfOrder(ctx context.Context, id string) ([]starling.OutOfOrder, error)
 	// Rollback submits the release with the given generation sequence; 0: the previous one.
 	Rollback(ctx context.Context, actor, app string, o starling.RollbackOptions, key string, from starling.Origin) (*starling.Deployment, bool, error)
 	RollbackPlan(ctx context.Context, app string, o starling.RollbackOptions) (*starling.RollbackPlan, error)

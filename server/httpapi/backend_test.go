@@ -119,6 +119,14 @@ func (b *backend) Submit(_ context.Context, actor string, s starling.Submission)
 	return b.submit(actor, raftfsm.Submit{App: s.App, SHA: s.SHA, Artifact: s.Artifact, Priority: s.Priority, IdempotencyKey: s.IdempotencyKey, From: s.From})
 }
 
+func (b *backend) Build(_ context.Context, actor string, r starling.BuildRequest) (*starling.Deployment, bool, error) {
+	return b.submit(actor, raftfsm.Submit{App: r.App, SHA: r.SHA, Artifact: r.Artifact, BuildOnly: &starling.BuildOnly{Stage: r.Stage}})
+}
+
+func (*backend) Builds(string) ([]starling.BuildStatus, error) { return nil, nil }
+
+func (*backend) OutOfOrder(context.Context, string) ([]starling.OutOfOrder, error) { return nil, nil }
+
 func (b *backend) Rollback(_ context.Context, actor, app string, o starling.RollbackOptions, key string, from starling.Origin) (*starling.Deployment, bool, error) {
 	return b.submit(actor, raftfsm.Submit{App: app, Rollback: true, RollbackTo: o.To, SkipHooks: o.SkipHooks, IdempotencyKey: key, From: from})
 }

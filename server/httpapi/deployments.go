@@ -68,6 +68,7 @@ type (
 )
 
 func (a *api) registerDeployments() {
+	a.registerBuilds()
 	register(a, route{
 		method: http.MethodGet, path: "/v1/deployments", id: "list-deployments", summary: "List deployments, newest first",
 		role: starling.ACLViewer, consistent: true,
@@ -108,6 +109,17 @@ func (a *api) registerDeployments() {
 			return nil, err
 		}
 		return &answer[[]starling.CurvePoint]{a.State.Leader().Index, list(points)}, nil
+	})
+	register(a, route{
+		method: http.MethodGet, path: "/v1/deployments/{id}/out-of-order", id: "get-out-of-order", summary: "Show whether a deployment replaces a newer commit, or is replaced by an older one",
+		role: starling.ACLViewer, place: atDeployment,
+		demand: needsInspect((*api).onDeploymentsApp),
+	}, func(ctx context.Context, in *deploymentAct) (*answer[[]starling.OutOfOrder], error) {
+		found, err := a.Deploy.OutOfOrder(ctx, in.ID)
+		if err != nil {
+			return nil, err
+		}
+		return &answer[[]starling.OutOfOrder]{a.State.Leader().Index, list(found)}, nil
 	})
 	for action, needed := range map[starling.Action]struct {
 		role starling.ACLRole

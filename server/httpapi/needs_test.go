@@ -67,7 +67,7 @@ func TestEveryRouteWithEveryRoleAndAct(t *testing.T) {
 	const ofRegion = " drain-node cordon-node rotate-cell list-raft-peers transfer-leadership get-server-health force-leave"
 	opens := map[string]string{
 		"read": "", "change-targets": "", "list-secrets": "list-secrets", "run": "run-beside-app", "emergency": "emergency-deployment",
-		"deploy":      "submit register-artifact missing-chunks put-chunk restart-app stop-app start-app get-repository rollback-app cancel-deployment abort-deployment",
+		"deploy":      "submit submit-build register-artifact missing-chunks put-chunk restart-app stop-app start-app get-repository rollback-app cancel-deployment abort-deployment",
 		"change-spec": "create-app put-app apply-app check-app set-secret delete-secret",
 		"approve":     "approve-deployment pause-deployment resume-deployment promote-deployment",
 		"operate":     "delete-app set-quota move-app" + ofRegion,
@@ -89,7 +89,7 @@ func TestEveryRouteWithEveryRoleAndAct(t *testing.T) {
 	}
 	fill := strings.NewReplacer("{app}", "hello", "{id}", d.ID, "{digest}", starling.DigestOf(nil).String(), "{", "", "}", "")
 	spec, named := toJSON(t, app), `{"app":"hello"}`
-	bodies := map[string]string{"create-app": spec, "put-app": spec, "apply-app": spec, "check-app": spec, "submit": named, "register-artifact": named}
+	bodies := map[string]string{"create-app": spec, "put-app": spec, "apply-app": spec, "check-app": spec, "submit": named, "submit-build": named, "register-artifact": named}
 	roleRE, routes, asked := regexp.MustCompile(`role (\w+)`), 0, 0
 	for path, item := range doc.Paths {
 		for method, op := range item {

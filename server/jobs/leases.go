@@ -194,7 +194,7 @@ func JobOf(v raftfsm.View, d *starling.Deployment) *rpc.Job {
 	return &rpc.Job{
 		Since: since, Running: running, Built: deploy.ReusableBuilds(v, d), Artifacts: deploy.EarlierArtifacts(v, d.App), Pushed: pushes.IsPush(d),
 		Deployment: d.ID, App: app, SHA: sha, Ref: ref, Image: d.Image, BuildKey: key, Told: pushes.EarlierCommits(v, d),
-		Attempt: d.Attempt, Lease: d.Lease, Deadline: d.Deadline,
+		Attempt: d.Attempt, Lease: d.Lease, Deadline: d.Deadline, BuildOnly: d.IsBuild(),
 	}
 }
 

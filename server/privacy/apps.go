@@ -93,7 +93,7 @@ func otherTargets(v raftfsm.View, spec *starling.App) (all []string) {
 			break
 		}
 	}
-	for _, d := range v.Deployments(starling.DeploymentFilter{App: spec.Name, Active: true}) {
+	for _, d := range v.Deployments(starling.DeploymentFilter{App: spec.Name, Active: true, Kinds: starling.DeploymentsAndBuilds}) {
 		all = append(all, d.Spec.Deploy.Targets)
 	}
 	return slices.Clip(all)

@@ -96,7 +96,7 @@ func newHomeOnly[T any](s *Service, f func(context.Context, rpc.MoveAsk) (T, err
 
 func (s *Service) movedHistory(_ context.Context, q rpc.MoveAsk) (page []*starling.Deployment, _ error) {
 	size := 0
-	for _, d := range s.replica.Deployments(starling.DeploymentFilter{App: q.App, Before: q.Before, Limit: raftfsm.MaxImported}) {
+	for _, d := range s.replica.Deployments(starling.DeploymentFilter{App: q.App, Before: q.Before, Limit: raftfsm.MaxImported, Kinds: starling.DeploymentsAndBuilds}) {
 		b, err := json.Marshal(d)
 		if err != nil {
 			return nil, fmt.Errorf("deployment %s: %w", d.ID, err)

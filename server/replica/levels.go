@@ -1,10 +1,12 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -12,6 +14,24 @@ import (
 	"github.com/starlingdeploy/starling/server/raftnode"
 	"github.com/starlingdeploy/starling/server/route"
 )
+
+// RegionBelow returns a region that says within a short time that it does not support a level, or "".
+func (r *Replica) RegionBelow(ctx context.Context, level int, app string) string {
+	ctx, cancel := context.WithTimeout(ctx, route.StatusWithin)
+	defer cancel()
+	v := r.View()
+	regions := slices.DeleteFunc(r.OtherRegions(v), v.Lost)
+	var asking sync.WaitGroup
+	for i, region := range regions {
+		asking.Go(func() {
+			if w, err := route.Call(ctx, r.Router, region, rpc.RouteWhereabouts, rpc.MoveAsk{App: app}); err != nil || w.Level >= level {
+				regions[i] = ""
+			}
+		})
+	}
+	asking.Wait()
+	return cmp.Or(regions...)
+}
 
 // AllRegionsAt checks that every other region supports a level. Its error completes a sentence, beginning with
 // "once". app only fills the request, and need not exist.

@@ -217,7 +217,7 @@ func (s *Service) holdSource(ctx context.Context, home string, want *rpc.SecretV
 }
 
 func neededByDeployment(v raftfsm.View, secret *starling.Secret) bool {
-	return slices.ContainsFunc(v.Deployments(starling.DeploymentFilter{App: secret.App, Active: true}), func(d *starling.Deployment) bool {
+	return slices.ContainsFunc(v.Deployments(starling.DeploymentFilter{App: secret.App, Active: true, Kinds: starling.DeploymentsAndBuilds}), func(d *starling.Deployment) bool {
 		return sourceSecretName(&d.Spec) == secret.Name
 	})
 }

@@ -246,6 +246,7 @@ func (r *tour) deployments() {
 	if r.last.field("verdicts") == "" {
 		r.t.Errorf("no verdicts in %s", r.last.body)
 	}
+	r.begin("POST /v1/builds", fmt.Sprintf(`{"app":"shop","artifact":%q,"stage":true}`, r.last.field("artifact")), "succeeded")
 	r.await("GET /v1/apps/shop/endpoints?format=http_sd", "", "targets")
 	r.readAll("/", "shop", r.last.field("id"))
 	r.do(200, "GET /v1/deployments/"+r.last.field("id")+"/why?machine=r1-machine-1", "")

@@ -1,0 +1,81 @@
+// Package commitorder chooses the pairs of commits to compare, in order to find deployments that take an app back to an
+// older commit. Only a worker has the repository, so the caller asks one which pairs are out of order.
+package commitorder
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// maxReplaced bounds the pairs for one deployment.
+const maxReplaced = 16
+
+func commitOf(d *starling.Deployment) starling.DeployedCommit {
+	return starling.DeployedCommit{Deployment: d.ID, Commit: cmp.Or(d.SHA, d.Ref)}
+}
+
+// standing reports whether a deployment has succeeded, or still may.
+func standing(d *starling.Deployment) bool {
+	return d.Order == "" && (d.Phase == starling.PhaseSucceeded || !d.Phase.Terminal())
+}
+
+// mayGoBack reports whether d could go back by accident. A rollback is meant to.
+func mayGoBack(d *starling.Deployment) bool {
+	return standing(d) && d.RollbackOf == "" && commitOf(d).Commit != ""
+}
+
+// Replaced pairs d with the commits that it replaces: those of the deployments that it follows or has superseded, and
+// that of the release before it. d need not be submitted yet. Both lists are the app's, newest first.
+func Replaced(d *starling.Deployment, history []*starling.Deployment, releases []*starling.Release) (pairs []starling.OutOfOrder) {
+	if !mayGoBack(d) {
+		return nil
+	}
+	add := func(earlier starling.DeployedCommit) {
+		if pair := (starling.OutOfOrder{Older: commitOf(d), Newer: earlier}); undecided(pair, d) && len(pairs) < maxReplaced {
+			pairs = append(pairs, pair)
+		}
+	}
+	for _, e := range history[indexOf(history, d)+1:] {
+		ahead := !d.Phase.Terminal() && !e.Phase.Terminal() && e.Order == ""
+		if ahead || e.SupersededBy != "" && e.SupersededBy == d.ID {
+			add(commitOf(e))
+		}
+	}
+	for _, r := range releases {
+		if d.Generation.IsZero() || r.Generation.Compare(d.Generation) < 0 {
+			add(starling.DeployedCommit{Deployment: r.Deployment, Commit: r.SHA})
+			break
+		}
+	}
+	return pairs
+}
+
+// Replacing pairs d with the deployment that has superseded it or follows it, if there is one.
+func Replacing(d *starling.Deployment, history []*starling.Deployment) []starling.OutOfOrder {
+	if !standing(d) && d.SupersededBy == "" {
+		return nil
+	}
+	for _, next := range slices.Backward(history[:max(0, indexOf(history, d))]) {
+		if !standing(next) {
+			continue
+		}
+		if pair := (starling.OutOfOrder{Older: commitOf(next), Newer: commitOf(d)}); mayGoBack(next) && undecided(pair, next) {
+			return []starling.OutOfOrder{pair}
+		}
+		break
+	}
+	return nil
+}
+
+func indexOf(history []*starling.Deployment, d *starling.Deployment) int {
+	return slices.IndexFunc(history, func(e *starling.Deployment) bool { return e.ID == d.ID })
+}
+
+// undecided reports whether a pair needs a worker. Usually the later deployment's build has shown that it goes forward.
+func undecided(pair starling.OutOfOrder, later *starling.Deployment) bool {
+	log := later.Commits
+	forward := log != nil && log.Since == pair.Newer.Commit && len(log.Commits) > 0
+	return !forward && pair.Newer.Commit != "" && pair.Newer.Commit != pair.Older.Commit
+}

@@ -1,0 +1,180 @@
+package control
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// reportName returns the name under which regions report on a deployment or build.
+func reportName(d *starling.Deployment) string {
+	if d.IsBuild() {
+		return d.App + "+" + d.ID
+	}
+	return d.App
+}
+
+// awaitsBuildReport reports whether another region's report is about an unfinished build.
+func awaitsBuildReport(v raftfsm.View, r *starling.RegionReport) bool {
+	_, id, _ := strings.Cut(r.App, "+")
+	d, ok := v.Deployment(id)
+	return ok && !d.Phase.Terminal() && TakesPart(d, r.Region)
+}
+
+// stagingGoalOf returns the goal that stages a build, or nil.
+func stagingGoalOf(v raftfsm.View, d *starling.Deployment) *starling.Goal {
+	if g := v.KeptBuilds(d.App).StagingGoal(); g != nil && g.Deployment == d.ID {
+		return g
+	}
+	return nil
+}
+
+// buildReport is ReportOn for a build. It has no generation, and has revision 1 once it counts machines.
+func (r *LeaderState) buildReport(v raftfsm.View, d *starling.Deployment, now time.Time) (starling.RegionReport, bool) {
+	if !d.IsBuild() || d.Artifact.IsZero() || !TakesPart(d, r.Conf.Region) || now.Before(r.Conf.Settled) {
+		return starling.RegionReport{}, false
+	}
+	artifact, _ := v.Artifact(d.Artifact)
+	report := starling.RegionReport{
+		Region: r.Conf.Region, App: reportName(d),
+		Placing: placingOf(r.Conf.Region, v.Placed(d.Artifact), r.Caches.holding(d.Artifact), artifact),
+	}
+	if g := stagingGoalOf(v, d); g != nil && r.Cells.Known(now) {
+		fleet := r.Cells.countForDeployment(g, now)
+		report.Revision, report.Counts, report.Bytes = g.Revision, fleet.Counts, fleet.Bytes
+		report.Progress, report.Fetch, report.Awaited = fleet.Progress, fleet.Fetch, fleet.Awaited
+		addFaults(&report, fleet.Faults, true) // staging pauses for deployments, so a lack of progress is no fault
+	}
+	return report, true
+}
+
+// buildReportsFor lists this region's reports on the unfinished builds of a home.
+func (r *LeaderState) buildReportsFor(v raftfsm.View, home string, now time.Time) (out []starling.RegionReport) {
+	for _, d := range v.DistributedBuilds(home) {
+		if report, ok := r.buildReport(v, d, now); ok {
+			out = append(out, report)
+		}
+	}
+	return out
+}
+
+// stepBuild decides on a build whose deadline has not passed.
+func (c *Deciding) stepBuild() {
+	if c.Dep.Phase == starling.PhaseBuilding {
+		c.building()
+	}
+	if c.Dep.Artifact.IsZero() {
+		return
+	}
+	for _, p := range c.Dep.Regions {
+		if p.Name != c.Dep.Home && c.buildSkips(p.Name) {
+			c.propose(raftfsm.TypeRegionSkip, raftfsm.RegionSkip{ID: c.Dep.ID, Region: p.Name})
+		}
+	}
+	c.commitPlaced()
+	switch t := c.tally(); {
+	case c.Dep.Phase == starling.PhaseStaging:
+		c.stagingBuild(t)
+	case !slices.ContainsFunc(c.Dep.Regions, func(p starling.Placing) bool { return !p.Placed }):
+		c.advanceBuild(t)
+	}
+}
+
+// buildSkips reports whether a build goes on without a region. It does where a deployment would.
+func (c *Deciding) buildSkips(region string) bool {
+	if c.View.Lost(region) || c.View.RegionRemoved(region) {
+		return true
+	}
+	rel, released := c.View.Release(c.Dep.App)
+	empty := released && slices.Contains(rel.EmptyRegions, region)
+	return c.unreachable(region) && (c.Dep.SkipUnreachable || empty || !takesAll(c.Dep) && c.Dep.GateOpen())
+}
+
+// stagingBuild ends a build once every live target holds the artifact or has failed to get it.
+func (c *Deciding) stagingBuild(t tally) {
+	done := t.current && t.counts.Target+t.counts.Broken > 0 && t.counts.Staged+t.counts.Failed >= t.counts.Target
+	switch {
+	case c.goal == nil:
+		c.endUnstaged(t)
+	case c.vacant(&t):
+		c.finishCounts(c.vacantReason(), t)
+	case !done:
+		c.checkpoint(t)
+	case t.counts.Staged == 0, t.tooManyFailed():
+		c.finishCounts(stagingFailure(&t.counts), t)
+	default:
+		c.advanceBuild(t)
+	}
+}
+
+// endUnstaged ends a build whose staging goal is gone, because the artifact was released or another build is staged.
+func (c *Deciding) endUnstaged(t tally) {
+	if g := c.View.KeptBuilds(c.Dep.App).StagingGoal(); g != nil {
+		c.end(starling.PhaseCancelled, ending{reason: "superseded by build " + g.Deployment + ": an app has one staged build"}, t)
+	} else if rel, ok := c.View.Release(c.Dep.App); ok && rel.Artifact == c.Dep.Artifact {
+		c.advanceBuild(t)
+	} else {
+		c.end(starling.PhaseCancelled, ending{reason: "it is no longer the app's staged build"}, t)
+	}
+}
+
+func stagingFailure(n *starling.Counts) string {
+	var causes []string
+	for _, f := range n.Samples {
+		causes = append(causes, fmt.Sprintf("%s/%s: %s", f.Region, f.Node, starling.Clip(f.Reason, 300)))
+	}
+	for _, b := range n.BrokenSamples {
+		causes = append(causes, b.Node+": "+b.Fault.Text())
+	}
+	return fmt.Sprintf("staged on %d of %s: %s", n.Staged, CountMachines(n.Target+n.Broken), Named(causes, "no reason was reported"))
+}
+
+func (c *Deciding) advanceBuild(t tally) {
+	c.propose(raftfsm.TypeAdvance, raftfsm.Advance{ID: c.Dep.ID, From: c.Dep.Phase, To: raftfsm.NextBuildPhase(c.Dep), Counts: t.counts, Bytes: t.bytes})
+}
+
+// RegionsHolding lists the regions whose caches hold an artifact, by their last reports.
+func (r *LeaderState) RegionsHolding(v raftfsm.View, artifact starling.Digest) []string {
+	regions := []string{}
+	if v.Placed(artifact) {
+		regions = append(regions, r.Conf.Region)
+	}
+	r.Dirs.mu.Lock()
+	defer r.Dirs.mu.Unlock()
+	for name, n := range r.Dirs.regions {
+		if n.holds(artifact) && !v.Lost(name) {
+			regions = append(regions, name)
+		}
+	}
+	slices.Sort(regions)
+	return regions
+}
+
+// takeBuilds updates the claims of the apps whose kept builds may have changed.
+func (c *Claims) takeBuilds(v raftfsm.View) {
+	before := c.builds
+	c.builds = make(map[string]*starling.App, len(before))
+	for _, app := range v.AppsWithBuilds() {
+		if c.builds[app.Name] = app; before[app.Name] != app {
+			c.set(starling.StagingName(app.Name), buildClaims(v, app))
+		}
+		delete(before, app.Name)
+	}
+	for app := range before {
+		c.set(starling.StagingName(app), appClaims{})
+	}
+}
+
+func buildClaims(v raftfsm.View, app *starling.App) (a appClaims) {
+	self := v.Region()
+	for _, b := range app.Upkeep.Builds.All {
+		if origin := originOf(v, b.Artifact); origin == self || app.Home == self || !app.Deploy.ExcludesRegion(self) {
+			a.all = append(a.all, claim{artifact: b.Artifact, origin: origin, priority: wantKeptBuild})
+		}
+	}
+	return a
+}

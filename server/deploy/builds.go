@@ -1,0 +1,106 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/raftnode"
+)
+
+// maxListedBuilds bounds the recent builds in a list. Kept builds are listed too, however old.
+const maxListedBuilds = 20
+
+// Build implements httpapi.Deploy.
+func (s *Service) Build(ctx context.Context, actor string, r starling.BuildRequest) (*starling.Deployment, bool, error) {
+	if starling.IsSHA(r.Ref) && r.SHA == "" {
+		r.SHA, r.Ref = r.Ref, ""
+	}
+	if err := r.Validate(); err != nil {
+		return nil, false, err
+	}
+	if region := s.replica.RegionBelow(ctx, raftfsm.LevelBuilds, r.App); region != "" {
+		return nil, false, fmt.Errorf("%w: builds can be used once all servers of region %s are upgraded", starling.ErrConflict, region)
+	}
+	if err := s.claimArtifact(ctx, actor, r.App, r.Artifact); err != nil {
+		return nil, false, err
+	}
+	d, isNew, err := s.ask(ctx, actor, raftfsm.Submit{
+		App: r.App, SHA: r.SHA, Ref: r.Ref, Image: r.Image, Artifact: r.Artifact, BuildOnly: &starling.BuildOnly{Stage: r.Stage},
+		Rebuild: r.Rebuild, SkipUnreachable: r.SkipUnreachable, IdempotencyKey: r.IdempotencyKey, From: r.From,
+	})
+	if errors.Is(err, raftnode.ErrServerTooOld) {
+		err = fmt.Errorf("builds can be used once every server is upgraded: %w", err)
+	}
+	return d, isNew, err
+}
+
+// Builds implements httpapi.Deploy.
+func (s *Service) Builds(app string) ([]starling.BuildStatus, error) {
+	t, v := s.replica.LeaderTerm(), s.replica.View()
+	if t == nil {
+		return nil, fmt.Errorf("%s: %w", s.replica.Name, starling.ErrNotLeader)
+	}
+	var all []starling.BuildStatus
+	for _, d := range v.WithoutFormer(s.replica.Deployments(starling.DeploymentFilter{App: app, Kinds: starling.OnlyBuilds, Limit: maxListedBuilds})) {
+		all = append(all, statusOfBuild(d))
+	}
+	kept, releases := v.KeptBuilds(app), v.Releases(app)
+	for _, b := range slices.Backward(kept.List()) {
+		if slices.ContainsFunc(all, func(listed starling.BuildStatus) bool { return listed.ID == b.ID }) {
+			continue
+		}
+		d, recorded := s.replica.FindDeployment(v, b.ID)
+		if !recorded { // the app's quota has deleted its history
+			d = &starling.Deployment{ID: b.ID, SHA: b.SHA, Artifact: b.Artifact, CreatedAt: b.CreatedAt, Phase: starling.PhaseSucceeded}
+		}
+		all = append(all, statusOfBuild(d))
+	}
+	for i, b := range all {
+		for _, k := range kept.List() { // its own entry, or else the last one of its artifact
+			if k.Artifact == b.Artifact {
+				all[i].ExpiresAt = k.ExpiresAt
+			}
+			if k.ID == b.ID {
+				break
+			}
+		}
+		all[i].ReadyIn = t.State.RegionsHolding(v, b.Artifact)
+		all[i].State = stateOfBuild(&all[i], kept, releases)
+	}
+	return all, nil
+}
+
+func stateOfBuild(b *starling.BuildStatus, kept *starling.KeptBuilds, releases []*starling.Release) string {
+	switch g := kept.StagingGoal(); {
+	case b.Phase != starling.PhaseSucceeded:
+		return string(b.Phase)
+	case g != nil && g.Deployment == b.ID:
+		return starling.BuildStaged
+	case !b.ExpiresAt.IsZero():
+		return starling.BuildReady
+	case slices.ContainsFunc(releases, func(r *starling.Release) bool { return r.Artifact == b.Artifact }):
+		return starling.BuildDeployed
+	}
+	return starling.BuildExpired
+}
+
+func statusOfBuild(d *starling.Deployment) starling.BuildStatus {
+	return starling.BuildStatus{
+		ID: d.ID, SHA: d.SHA, Ref: d.Ref, Image: d.Image, Artifact: d.Artifact,
+		Phase: d.Phase, Reason: d.Masked().Reason, Actor: d.Actor, CreatedAt: d.CreatedAt,
+	}
+}
+
+func describeKind(b *starling.BuildOnly) string {
+	switch {
+	case b == nil:
+		return "a deployment"
+	case b.Stage:
+		return "a staged build"
+	}
+	return "a build"
+}
