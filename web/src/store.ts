@@ -36,7 +36,7 @@ export const refresh = signal(0)
 /** The last changes of the deployment or app that a page shows, by its key. */
 export const touched = signal<{ app?: string | undefined; deployment?: string | undefined; n: number }>({ n: 0 })
 
-export const list = computed(() => [...deployments.value.values()].sort((a, b) => (a.created_at < b.created_at ? 1 : a.created_at > b.created_at ? -1 : a.id < b.id ? 1 : -1)))
+export const list = computed(() => [...deployments.value.values()].filter((d) => !d.build_only).sort((a, b) => (a.created_at < b.created_at ? 1 : a.created_at > b.created_at ? -1 : a.id < b.id ? 1 : -1)))
 export const active = computed(() => list.value.filter((d) => !terminal(d.phase)))
 
 /** Bytes moved per second at present, all deployments in flight together, by source. */
@@ -169,6 +169,8 @@ export async function reload(): Promise<void> {
       page = await get<Deployment[]>(`/v1/deployments?active=true&limit=${listLimit}&brief=true&before=${page[listLimit - 1]!.id}`, stop.signal)
       for (const d of page) next.set(d.id, d)
     }
+    const shown = deployments.value.get(path.value.replace('/deployments/', ''))
+    if (shown?.build_only) next.set(shown.id, shown) // the list has no builds
     if (withHistory !== needsHistory) return // another reload has started
     truncated.value = ds.length === listLimit
     deployments.value = next

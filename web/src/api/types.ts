@@ -86,6 +86,7 @@ export interface FieldChange { field: string; old?: string; new?: string }
 export interface Brought { id: string; sha?: string; ref?: string; image?: string; artifact?: string; rollback_of?: string; order?: string; commit?: Commit; commits?: CommitLog }
 
 export interface Deployment extends Brought {
+  build_only?: { stage?: boolean; expires_at?: string }
   promotion?: Promotion
   id: string; app: string; home: string; sha: string; artifact: string; rollback_of?: string
   priority: number; actor: string; spec: AppSpec; generation: Generation

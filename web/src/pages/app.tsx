@@ -4,6 +4,7 @@ import { useAllowed } from '../allowed'
 import { terminal, type Approval, type AppSpec, type Brought, type FieldChange, type Phase, type Release } from '../api/types'
 import { ago, count, day, digest, percent, release, span, who } from '../format'
 import { Ailing } from '../parts/ailing'
+import { Build, Builds } from '../parts/builds'
 import { Life } from '../parts/life'
 import { Reverting } from '../parts/reverting'
 import { RollBack } from '../parts/rollback'
@@ -162,6 +163,7 @@ export function AppPage({ name }: { name: string }) {
         <div class="actions">
           <Deploy app={app.value} running={standing?.release?.sha} />
           <DeployImage app={app.value} />
+          <Build app={app.value} />
           {goal.value && <Life app={name} stopped={!goal.value.artifact || goal.value.deploy.targets === stoppedTargets} />}
         </div>
       </header>
@@ -178,6 +180,7 @@ export function AppPage({ name }: { name: string }) {
         <div class="stack">
           {standing && <Traffic a={standing} />}
           <Releases app={name} goal={goal.value} />
+          <Builds app={name} changes={n} />
           {goal.value?.artifact && <Output app={name} />}
           <Panel title="History"><History app={name} /></Panel>
         </div>

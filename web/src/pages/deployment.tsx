@@ -9,6 +9,7 @@ import { Actions } from '../parts/actions'
 import { Ailing } from '../parts/ailing'
 import { Approvals, Emergency } from '../parts/approvals'
 import { Phases } from '../parts/budget'
+import { BuildResult } from '../parts/builds'
 import { CommitOf, Hash, Kind, News, refName, titleOf } from '../parts/commit'
 import { statusEveryMS } from '../parts/condition'
 import { Curve } from '../parts/curve'
@@ -217,9 +218,13 @@ export function DeploymentPage({ id }: { id: string }) {
         <Actions d={d} />
       </header>
       <section class="panel padded" aria-label="Progress">
-        <Verdict d={d} why={why.value} ailing={ailing} />
-        {(d.phase === 'rolling_out' || d.phase === 'succeeded') && <Addresses d={d} />}
-        <Phases d={d} now={now.value} />
+        {d.build_only ? <BuildResult d={d} /> : (
+          <>
+            <Verdict d={d} why={why.value} ailing={ailing} />
+            {(d.phase === 'rolling_out' || d.phase === 'succeeded') && <Addresses d={d} />}
+            <Phases d={d} now={now.value} />
+          </>
+        )}
         {d.phase === 'cancelled' && <Ending d={d} />}
         <Emergency d={d} />
         <Others c={d.machines} />
@@ -232,7 +237,7 @@ export function DeploymentPage({ id }: { id: string }) {
       {why.value?.output && <FailureOutput o={why.value.output} />}
       <div class="two">
         <div class="stack">
-          {under && <Panel title="Next steps" class="next"><Waits why={why.value} d={d} /><p class="then">Then {nextOf(d)}.</p><Waves d={d} now={now.value} /></Panel>}
+          {under && <Panel title="Next steps" class="next"><Waits why={why.value} d={d} />{!d.build_only && <><p class="then">Then {nextOf(d)}.</p><Waves d={d} now={now.value} /></>}</Panel>}
           {(d.attempt > 0 || Boolean(d.hooks?.length)) && <Panel title="Log"><Log id={id} growing={under} /></Panel>}
           {!under && d.timings.rollout_ms > 0 && <Panel title="Waves"><Waves d={d} now={now.value} /></Panel>}
           {why.value?.traffic && <DeploymentTraffic d={d} />}

@@ -42,6 +42,10 @@ const actions: Action[] = [
   { name: 'cancel', danger: true, fits: (d) => !terminal(d.phase), title: 'Cancel this deployment?', text: () => <p>Machines that have switched return to the previous release. Late results of its builds and hooks are ignored.</p> },
 ]
 
+const buildActions: Action[] = [
+  { name: 'cancel', danger: true, fits: (d) => !terminal(d.phase), title: 'Cancel this build?', text: () => <p>Machines remove what they have staged of it.</p> },
+]
+
 /** An approval names the hash of the plan that was shown. */
 function ShownPlan({ d: { id, commits }, shown }: { d: Deployment; shown(p: Plan): void }): VNode | null {
   const [plan, set] = useState<Plan | null>(null)
@@ -83,7 +87,7 @@ export function Actions({ d }: { d: Deployment }) {
   const [reason, setReason] = useState('')
   const allowed = useAllowed('deployment', d.id, d.phase)
   const ofApp = useAllowed('app', d.app)
-  const able = actions.filter((a) => allowed?.includes(`${a.name}-deployment`) && a.fits(d))
+  const able = (d.build_only ? buildActions : actions).filter((a) => allowed?.includes(`${a.name}-deployment`) && a.fits(d))
   return (
     <div class="actions" role="group" aria-label="Actions" aria-busy={allowed === null}>
       {able.map((a) => <button key={a.name} type="button" class={`button ${a.primary ? 'primary' : a.danger ? 'danger-quiet' : ''}`} data-action={a.name} onClick={() => setAsked(a)}>{a.name[0]!.toUpperCase() + a.name.slice(1)}</button>)}

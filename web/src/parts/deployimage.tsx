@@ -8,7 +8,7 @@ import { put } from '../store'
 import { Confirm } from './dialog'
 
 /** referenceOf completes a tag or a digest with the repository. A pasted reference stays as it is. */
-function referenceOf(repository: string, typed: string): string {
+export function referenceOf(repository: string, typed: string): string {
   if (typed.startsWith('sha256:')) return `${repository}@${typed}`
   return /[/:]/.test(typed) ? typed : `${repository}:${typed}`
 }
