@@ -28,7 +28,7 @@ var (
 )
 
 const (
-	monorepoSteps  = 22
+	monorepoSteps  = 24
 	monorepoSecret = "0123456789abcdef0123456789abcdef"
 	// Every output keeps its size when its content changes.
 	monorepoBuild = `mkdir out && cat shop/page >out/page && cat shop/theme/colour >out/colour && echo $API $KEY >out/config`
@@ -67,7 +67,7 @@ func TestMachinesHaveWhatWasAskedFor(t *testing.T) {
 			m := newMonorepo(t, binary, dev, seed)
 			events := []func(){
 				m.pushChange, m.pushChange, m.pushUnrelated, m.pushUnrelated, m.pushUnrelated,
-				m.pushTagged, m.deployNewTag, m.deployEarlierCommit, m.changeSettings, m.rollBack, m.stop,
+				m.pushTagged, m.deployNewTag, m.deployEarlierCommit, m.changeSettings, m.rollBack, m.stop, m.stageThenDeploy,
 			}
 			for step := range monorepoSteps {
 				if step%len(events) == 0 {

@@ -20,7 +20,7 @@ import (
 )
 
 func appCommand() *cobra.Command {
-	return group("app", "Manage apps", appApplyCommand(), appReleasesCommand(), appEnvironmentsCommand(), appEndpointsCommand(), appQuotaCommand(), appMoveCommand(),
+	return group("app", "Manage apps", appApplyCommand(), appReleasesCommand(), appBuildsCommand(), appEnvironmentsCommand(), appEndpointsCommand(), appQuotaCommand(), appMoveCommand(),
 		orderCommand(starling.OrderRestart, "Restart an app on all machines, in waves"),
 		orderCommand(starling.OrderStop, "Stop an app on all machines, in waves, until it is started or deployed"),
 		orderCommand(starling.OrderStart, "Start a stopped app, in waves"),

@@ -88,6 +88,7 @@ func deployCommand() *cobra.Command {
 	f.BoolVar(&sub.SkipUnreachable, "skip-unreachable", false, skipUnreachableUsage)
 	f.BoolVar(&current, "current", false, "redeploy the running release with the current settings and secrets; rebuilds only if the source or build block, git credentials, a build secret or a tag that the build read changed")
 	f.BoolVar(&sub.Rebuild, "rebuild", false, "build the commit even if it was built before")
+	f.BoolVar(&sub.ForwardOnly, "forward-only", false, "refuse a commit that is older than one which the app runs or is about to run")
 	f.BoolVar(&detach, "detach", false, "return without waiting for the result")
 	addVerboseFlag(c)
 	return c
@@ -172,26 +173,14 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 	finishWarning := warnOfWrittenFiles(cmd, c, d)
 	if detach {
 		finishWarning()
-		if a.json {
-			return printJSON(cmd.OutOrStdout(), d)
-		}
-		_, err := fmt.Fprintln(cmd.OutOrStdout(), d.ID)
-		return err
+		return printSubmitted(cmd, a, d)
 	}
-	f := &follower{client: c, id: d.ID, after: after, story: view.NewStory(d, view.Style{}), screen: &lineScreen{cmd.ErrOrStderr()}}
-	if stderr, ok := cmd.ErrOrStderr().(*os.File); ok && canDraw(stderr) && !a.json {
-		f.screen = newLiveScreen(stderr, isVerbose(cmd))
-		f.story = view.NewStory(d, styleOf(stderr))
-	}
-	end, err := f.run(cmd.Context(), d)
-	f.screen.close()
+	end, err := awaitEnd(cmd, c, a, d, after)
 	finishWarning()
-	if err != nil && cmd.Context().Err() != nil {
-		return goesOn(cmd, d.ID)
-	}
 	if err != nil {
 		return err
 	}
+	warnOfCommitOrder(cmd, c, end)
 	merged := isMergedOutput(cmd)
 	if merged && !a.json && end.Phase == starling.PhaseSucceeded { // the summary stays last for scripts
 		cmd.PrintErr(closedRouteWarning(cmd, c, end) + addressesText(cmd, c, end))
@@ -210,20 +199,49 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 	} else if end.RevertedBy == "" {
 		fmt.Fprint(cmd.OutOrStdout(), view.WatchLine(end.WatchedUntil()))
 	}
-	switch end.Phase {
+	if end.Phase != starling.PhaseSucceeded {
+		return exitFor(end.Phase)
+	}
+	if text := view.Shortfall(end); text != "" {
+		return &exitError{exitFailed, text}
+	}
+	if !a.json && !merged { // on standard error, because scripts read the last line of standard output
+		cmd.PrintErr(closedRouteWarning(cmd, c, end) + addressesText(cmd, c, end))
+	}
+	return nil
+}
+
+func printSubmitted(cmd *cobra.Command, a *apiFlags, d *starling.Deployment) error {
+	if a.json {
+		return printJSON(cmd.OutOrStdout(), d)
+	}
+	_, err := fmt.Fprintln(cmd.OutOrStdout(), d.ID)
+	return err
+}
+
+// awaitEnd shows the progress of a deployment or build, and returns its final record.
+func awaitEnd(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deployment, after string) (*starling.Deployment, error) {
+	f := &follower{client: c, id: d.ID, after: after, story: view.NewStory(d, view.Style{}), screen: &lineScreen{cmd.ErrOrStderr()}}
+	if stderr, ok := cmd.ErrOrStderr().(*os.File); ok && canDraw(stderr) && !a.json {
+		f.screen = newLiveScreen(stderr, isVerbose(cmd))
+		f.story = view.NewStory(d, styleOf(stderr))
+	}
+	end, err := f.run(cmd.Context(), d)
+	f.screen.close()
+	if err != nil && cmd.Context().Err() != nil {
+		return nil, goesOn(cmd, d.ID)
+	}
+	return end, err
+}
+
+func exitFor(end starling.Phase) error {
+	switch end {
 	case starling.PhaseSucceeded:
-		if text := view.Shortfall(end); text != "" {
-			return &exitError{exitFailed, text}
-		}
-		if !a.json && !merged { // on standard error, because scripts read the last line of standard output
-			cmd.PrintErr(closedRouteWarning(cmd, c, end) + addressesText(cmd, c, end))
-		}
 		return nil
 	case starling.PhaseCancelled:
 		return &exitError{exitCancelled, ""}
-	default:
-		return &exitError{exitFailed, ""}
 	}
+	return &exitError{exitFailed, ""}
 }
 
 func statusCommand() *cobra.Command {

@@ -12,7 +12,7 @@ func groupCommands(root *cobra.Command) {
 	const other = "Other"
 	for _, g := range []struct{ title, commands string }{
 		{"Get started", "dev init login logout"},
-		{"Deploy", "app deploy plan promote rollback secret"},
+		{"Deploy", "app build deploy plan promote rollback secret"},
 		{"Inspect apps", "history logs run status why"},
 		{"Control a deployment", "abort approve cancel pause resume"},
 		{"Artifacts and integrations", "artifact notify webhook"},

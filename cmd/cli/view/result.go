@@ -33,6 +33,9 @@ func (s Style) Result(d *starling.Deployment, now time.Time) string {
 	if d.Reason != "" {
 		reason = "  reason: " + s.indented(d.Reason) + "\n"
 	}
+	if d.IsBuild() {
+		return "build " + d.ID + " " + state + "\n" + buildLines(d) + imageLine(d.Image, d.ImageDigest) + failedWorkerLine(d.FailedWorker()) + reason
+	}
 	if s.Verbose && d.Fence != nil {
 		fence = "  " + fenceText(d.Fence) + "\n"
 	}

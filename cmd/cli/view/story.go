@@ -89,7 +89,7 @@ func (s *Story) Begin(d *starling.Deployment) []Line {
 	}
 	s.phase = starling.PhaseQueued
 	lines := s.once("queued", d.CreatedAt, "queued", fmt.Sprintf("%s: %s of app %s, by %s, timeout %s", d.ID, what, d.App, d.Actor, d.Deadline.Sub(d.CreatedAt)))
-	if what == "" { // nothing is started
+	if what == "" || d.IsBuild() { // nothing is started
 		return lines
 	}
 	for _, plan := range d.Spec.Deploy.SwitchPlans() {
@@ -126,15 +126,15 @@ func (s *Story) Record(d *starling.Deployment) []Line {
 // Event tells of a committed change.
 func (s *Story) Event(e *starling.Event) []Line {
 	switch e.Type {
-	case starling.EventDeploymentQueued:
+	case starling.EventDeploymentQueued, starling.EventBuildQueued:
 		return nil // Begin told it
-	case starling.EventDeploymentPhase:
+	case starling.EventDeploymentPhase, starling.EventBuildPhase:
 		if e.Phase == s.phase || !e.At.After(s.since) {
 			return nil
 		}
 		s.phase, s.stand = e.Phase, e.At
 		return []Line{s.line(e.At, string(e.Phase), s.words.reasonLine(e.Detail))}
-	case starling.EventDeploymentPlaced:
+	case starling.EventDeploymentPlaced, starling.EventBuildPlaced:
 		return s.once("placed "+e.Detail, e.At, "placed", e.Detail)
 	}
 	what, text := strings.TrimPrefix(e.Type, "deployment."), OneLine(e.Detail)
