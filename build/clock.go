@@ -1,6 +1,9 @@
 package build
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -50,13 +53,20 @@ func (c *leaderClock) suspect(failed error) error {
 	return failed
 }
 
+var errCannotSign = errors.New("cannot sign")
+
+// testForBuilds is quickTest with the test of the clock. Hooks sign nothing, so they run without that.
+func (w *Worker) testForBuilds(ctx context.Context) error {
+	return cmp.Or(w.quickTest(ctx), w.testClock())
+}
+
 // testClock fails if the clock is so wrong that the worker cannot sign.
 func (w *Worker) testClock() error {
 	if w.cfg.CanSign == nil {
 		return nil
 	}
 	if err := w.cfg.CanSign(time.Now()); err != nil {
-		return &brokenError{starling.FaultCannotBuild, err}
+		return &brokenError{starling.FaultCannotBuild, fmt.Errorf("%w: %w", errCannotSign, err)}
 	}
 	return nil
 }

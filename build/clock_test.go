@@ -41,9 +41,12 @@ func TestWrongClockThatPreventsSigningFailsTheSelfTest(t *testing.T) {
 	t.Parallel()
 	w := newRig(t, SandboxOff).worker
 	w.cfg.CanSign = func(time.Time) error { return errors.New("not valid yet") }
-	for _, err := range []error{w.quickTest(t.Context()), w.diagnose(t.Context(), errors.New("sign"))} {
-		if faultOf(err).Fault == "" {
-			t.Errorf("no fault in %v", err)
+	for _, err := range []error{w.testForBuilds(t.Context()), w.diagnose(t.Context(), errors.New("sign"))} {
+		if !faultOf(err).BuildsOnly {
+			t.Errorf("no fault for builds in %v", err)
 		}
+	}
+	if err := errors.Join(w.quickTest(t.Context()), w.fullTest(t.Context())); err != nil {
+		t.Errorf("hooks cannot run: %v", err)
 	}
 }

@@ -42,7 +42,7 @@ func (w *Worker) reportDisks(ctx context.Context) {
 
 // reportDisk adds the result of the self-test to a report, and sends it.
 func (w *Worker) reportDisk(ctx context.Context, report rpc.WorkerDisk) (rpc.WorkerDiskResponse, error) {
-	err := w.quickTest(ctx)
+	err := w.testForBuilds(ctx)
 	report.SelfTest = faultOf(err)
 	if low, ok := errors.AsType[*diskLowError](err); ok {
 		report.Full = fmt.Sprintf("%d MiB free, %d MiB must stay free", low.free>>20, low.floor>>20)

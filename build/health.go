@@ -34,17 +34,17 @@ type suspectError struct{ error }
 
 func (e suspectError) Unwrap() error { return e.error }
 
-// quickTest tests the disk, the clock, and the tools if they have failed before.
+// quickTest tests the disk, and the tools if they have failed before.
 func (w *Worker) quickTest(ctx context.Context) error {
 	if w.health.toolsFailed.Load() {
 		return w.fullTest(ctx)
 	}
-	return cmp.Or(w.testDisk(ctx), w.testClock())
+	return w.testDisk(ctx)
 }
 
-// fullTest tests the disk, the clock, the sandbox and git. It returns a *brokenError, unless it passes or ctx ends.
+// fullTest tests the disk, the sandbox and git. It returns a *brokenError, unless it passes or ctx ends.
 func (w *Worker) fullTest(ctx context.Context) error {
-	if err := cmp.Or(w.testDisk(ctx), w.testClock()); err != nil {
+	if err := w.testDisk(ctx); err != nil {
 		return err
 	}
 	probe, cancel := context.WithTimeout(ctx, probeTimeout)
@@ -94,7 +94,7 @@ func (w *Worker) diagnose(ctx context.Context, failed error) error {
 	if failed == nil || faultOf(failed).Fault != "" {
 		return failed
 	}
-	if broken, ok := errors.AsType[*brokenError](w.fullTest(ctx)); ok {
+	if broken, ok := errors.AsType[*brokenError](cmp.Or(w.fullTest(ctx), w.testClock())); ok {
 		return errors.Join(broken, failed)
 	}
 	return w.clock.suspect(failed)
@@ -102,7 +102,7 @@ func (w *Worker) diagnose(ctx context.Context, failed error) error {
 
 func faultOf(err error) rpc.WorkerFault {
 	if broken, ok := errors.AsType[*brokenError](err); ok {
-		return rpc.WorkerFault{Fault: broken.fault, Detail: starling.Clip(broken.err.Error(), maxSaidBytes)}
+		return rpc.WorkerFault{Fault: broken.fault, Detail: starling.Clip(broken.err.Error(), maxSaidBytes), BuildsOnly: errors.Is(broken, errCannotSign)}
 	}
 	return rpc.WorkerFault{}
 }

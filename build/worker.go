@@ -258,7 +258,7 @@ func (w *Worker) lease(ctx context.Context, slot int) (*rpc.Job, error) {
 
 func (w *Worker) askForJob(ctx context.Context, slot int) (*rpc.Job, error) {
 	w.makeRoom()
-	if err := w.quickTest(ctx); err != nil {
+	if err := w.testForBuilds(ctx); err != nil {
 		return nil, err
 	}
 	w.mu.Lock()

@@ -28,6 +28,8 @@ type WorkerDisk struct {
 type WorkerFault struct {
 	Fault  starling.NodeFault `json:"fault,omitempty"`
 	Detail string             `json:"detail,omitempty"`
+	// BuildsOnly says that the worker can still run hooks and lookups.
+	BuildsOnly bool `json:"builds_only,omitempty"`
 }
 
 // WorkerDiskResponse tells a worker which of its files are still needed.

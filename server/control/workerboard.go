@@ -99,7 +99,11 @@ func (b *WorkerBoard) Asked(worker string, req *rpc.LeaseRequest, now time.Time)
 
 // AskedForHook is like Asked, for a hook.
 func (b *WorkerBoard) AskedForHook(worker string, now time.Time) {
-	b.hear(worker, now, func(h *workerHealth) { h.selfTest = rpc.WorkerFault{} })
+	b.hear(worker, now, func(h *workerHealth) {
+		if !h.selfTest.BuildsOnly {
+			h.selfTest = rpc.WorkerFault{}
+		}
+	})
 }
 
 // Tested records the result of a worker's self-test.
@@ -202,7 +206,7 @@ func (b *WorkerBoard) Excludes(v raftfsm.View, worker string, job WorkerJob, now
 	if h == nil {
 		return false
 	}
-	if h.lostJob || h.selfTest.Fault != "" {
+	if unaffected := h.selfTest.BuildsOnly && job.Build == nil; h.lostJob || h.selfTest.Fault != "" && !unaffected {
 		return true
 	}
 	_, failed := b.failures[job.Key][worker]
