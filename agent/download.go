@@ -66,9 +66,9 @@ type download struct {
 
 // start begins, or begins anew, with a worker that prepares the directory.
 func (d *download) start() {
-	sources := d.manifestSources()
+	sources, staged := d.manifestSources(), d.app.state.DownloadsStaged()
 	d.worker(func(ctx context.Context) event {
-		rel, local, err := prepareRelease(ctx, d, sources)
+		rel, local, err := prepareRelease(ctx, d, sources, staged)
 		if err == nil {
 			var cloned int64
 			damaged := func() { d.f.run.post(offerDamaged{d: d}) }

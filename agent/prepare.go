@@ -11,7 +11,7 @@ import (
 
 // prepareRelease opens a partly downloaded release, or gets the manifest from one of the sources and creates the directory.
 // It also returns the bytes that the new directory has taken from earlier releases.
-func prepareRelease(ctx context.Context, d *download, sources []manifestSource) (_ *release, reused int64, _ error) {
+func prepareRelease(ctx context.Context, d *download, sources []manifestSource, staged bool) (_ *release, reused int64, _ error) {
 	rel, err := openRelease(d.dir, d.artifact)
 	switch {
 	case err == nil:
@@ -33,6 +33,11 @@ func prepareRelease(ctx context.Context, d *download, sources []manifestSource) 
 		return nil, 0, err
 	}
 	defer d.retired.discard() // also after an error, since a retry may need the space
+	if staged {
+		if err := checkStagingRoom(d.app.a.conf.DataDir, m); err != nil {
+			return nil, 0, err
+		}
+	}
 	if rel, err = createRelease(d.dir, d.artifact, m, payload, envelope, d.createTree); err != nil {
 		return nil, 0, err
 	}

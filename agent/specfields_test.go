@@ -79,6 +79,9 @@ func TestEverySpecFieldHasADecision(t *testing.T) {
 // walkSpec visits the fields under typ that do not hold further structs of its package.
 func walkSpec(typ reflect.Type, path []string, visit func(field string, path []string)) {
 	for f := range typ.Fields() {
+		if f.Type == reflect.TypeFor[*starling.KeptBuilds]() { // the servers' state, not a setting
+			continue
+		}
 		inner := f.Type
 		for inner.Kind() == reflect.Pointer || inner.Kind() == reflect.Slice || inner.Kind() == reflect.Map {
 			inner = inner.Elem()

@@ -2,8 +2,12 @@ package agent
 
 import (
 	"cmp"
+	"fmt"
+	"runtime"
 	"slices"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -13,6 +17,9 @@ const (
 	maxStagingDownloads = 2 // on one machine
 	// A deployment's download pauses staging once it has lasted pauseStagingAfter, because resuming has a cost too.
 	pauseStagingAfter = time.Second
+	// Staging leaves the smaller of these free, for running apps.
+	stagingFreeBytes   = 1 << 30
+	stagingFreePercent = 10
 )
 
 // offerStaging passes the staging goals among changed to their apps, and withdraws those that the feed no longer has.
@@ -29,7 +36,7 @@ func (e goalsLearned) offerStaging(changed []*starling.Goal) {
 	}
 	e.a.each(func(p *app) {
 		if b := p.state.Record().Staged; b != nil && !hasGoalNamed(e.goals, b.Goal.App) {
-			p.step(appstate.StagingOffered{Index: e.index})
+			p.step(appstate.StagingOffered{Index: e.index, Standing: e.standing})
 		}
 	})
 	e.a.steerStaging(time.Now())
@@ -78,6 +85,23 @@ func (a *Agent) steerStaging(now time.Time) {
 			slots--
 		}
 	}
+}
+
+// checkStagingRoom returns ENOSPC if an artifact would leave too little space in dir.
+func checkStagingRoom(dir string, m *starling.Manifest) error {
+	own, err := m.ForArch(runtime.GOARCH)
+	if err != nil {
+		return err
+	}
+	var st unix.Statfs_t
+	if err := unix.Statfs(dir, &st); err != nil {
+		return err
+	}
+	size, free := int64(st.Blocks)*st.Bsize, int64(st.Bavail)*st.Bsize
+	if needed := own.Bytes() + min(stagingFreeBytes, size*stagingFreePercent/100); free < needed {
+		return fmt.Errorf("staging needs %d bytes, and %d are free: %w", needed, free, unix.ENOSPC)
+	}
+	return nil
 }
 
 // publishStaging hands the reporter the state of the app's staged build.

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -56,4 +57,43 @@ func TestStagedBuildSurvivesDeploymentsAndRestarts(t *testing.T) {
 	if report := m.await(4, starling.MachineHealthy); report.Bytes.CacheOut+report.Bytes.Local > 0 {
 		t.Errorf("the staged build was fetched again: %+v", report.Bytes)
 	}
+}
+
+func TestStagingLeavesDiskSpace(t *testing.T) {
+	testenv.Integration(t)
+	disk := t.TempDir()
+	mount(t, "tmpfs", disk, "size=40m,mode=700")
+	r := newRegion(t)
+	r.startCache()
+	m := r.machine("m1", func(c *Config) { c.DataDir = disk })
+	m.stage(1, r.push(map[string][]byte{"data": make([]byte, 36<<20)}))
+	m.awaitStaging(1, starling.MachineFailed)
+	m.stage(2, r.push(map[string][]byte{"data": make([]byte, 1<<20)}))
+	m.awaitStaging(2, starling.MachineStaged)
+}
+
+func TestStagingPausesForTheDeploymentOfAnotherApp(t *testing.T) {
+	testenv.Integration(t)
+	t.Parallel()
+	r := newRegion(t)
+	r.startCache()
+	m := r.machine("m1")
+	endless := r.publish(r.packTo(map[string][]byte{"data": noise(1, 1000)}, func(artifact.Piece) error { return nil }))
+	other := func(g *starling.Goal) { g.App = "other" }
+	r.leader.setGoal(goal(1, endless, other))
+	testenv.Eventually(t, time.Minute, func() error {
+		if r.leader.report("m1", "other").ChunksTotal == 0 {
+			return errors.New("the deployment's download has not started")
+		}
+		return nil
+	})
+	time.Sleep(pauseStagingAfter)
+	staged := r.push(map[string][]byte{"data": noise(2, 1000)})
+	m.stage(1, staged)
+	m.awaitStaging(1, starling.MachineFetching)
+	if _, err := os.Stat(appDir(m.app()).release(staged)); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("staging has started: %v", err)
+	}
+	r.leader.setGoal(goal(2, starling.Digest{}, other))
+	m.awaitStaging(1, starling.MachineStaged)
 }

@@ -84,8 +84,10 @@ func (s *State) deservesSecondTrial() bool {
 	return g.Deploy.Strategy.MaxFailed == starling.MaxFailedAuto && g.Deploy.Strategy.AutoRevert && s.attempts.pause == 0
 }
 
-// apply tries the goal again if the machine was at fault, and no longer appears to be.
-func (Tick) apply(s *State) bool {
+func (Tick) apply(s *State) bool { return cmp.Or(s.retryGoal(), s.retryStaging()) }
+
+// retryGoal tries the goal again if the machine was at fault, and no longer appears to be.
+func (s *State) retryGoal() bool {
 	if !s.Failed() || !s.rec.Failed.Retry {
 		return false
 	}

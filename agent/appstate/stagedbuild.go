@@ -2,6 +2,7 @@ package appstate
 
 import (
 	"slices"
+	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -14,7 +15,11 @@ type StagedBuild struct {
 	Index uint64 `json:"index"`
 	// Failure says why the machine has given it up.
 	Failure string `json:"failure,omitempty"`
+	// RetryAt is set if that was for lack of space.
+	RetryAt time.Time `json:"retry_at,omitzero"`
 }
+
+const stagingRetryPause = 5 * time.Minute
 
 // Events of staged builds.
 type (
@@ -37,6 +42,9 @@ func (e StagingOffered) Concerns(node *starling.Node) bool {
 }
 
 func (e StagingOffered) apply(s *State) bool {
+	if e.Standing.Cordoned { // it has not taken the goal that may have deployed the build
+		return false
+	}
 	old := s.rec.Staged
 	if old != nil && (e.Index < old.Index || targets(e.Goal, &s.node) && e.Goal.Generation == old.Goal.Generation) {
 		return false
@@ -61,14 +69,25 @@ func (SpaceNeeded) apply(s *State) bool {
 	if g == nil || s.rec.pinned(g.Artifact) || s.rec.release(g.Artifact) == nil {
 		return false
 	}
-	s.failStaging("the machine's disk is full, so the staged build was removed")
+	s.failStaging("too little disk space for the staged build", s.now.Add(stagingRetryPause))
 	return true
 }
 
-func (s *State) failStaging(reason string) {
+// retryStaging reports whether a build that lacked space is wanted again.
+func (s *State) retryStaging() bool {
+	b := s.rec.Staged
+	if b == nil || b.RetryAt.IsZero() || s.now.Before(b.RetryAt) || s.observed.Disk != "" {
+		return false
+	}
+	s.rec.Staged = &StagedBuild{Goal: b.Goal, Index: b.Index}
+	s.recordChanged()
+	return true
+}
+
+func (s *State) failStaging(reason string, retryAt time.Time) {
 	failed := *s.rec.Staged
 	s.emit(Log{Warning, "giving up a staged build", []any{"artifact", failed.Goal.Artifact.Short(), "reason", reason}})
-	failed.Failure, s.rec.Staged = reason, &failed
+	failed.Failure, failed.RetryAt, s.rec.Staged = reason, retryAt, &failed
 	s.recordChanged()
 }
 
@@ -114,6 +133,8 @@ func (s *State) StagingStatus() (starling.MachineReport, bool) {
 	switch {
 	case s.rec.Holds(b.Goal.Artifact):
 		m.State = starling.MachineStaged
+	case !b.RetryAt.IsZero():
+		m.State, m.Reason, m.Fault = starling.MachineFailed, b.Failure, starling.FaultDiskFull
 	case b.Failure != "":
 		m.State, m.Reason = starling.MachineFailed, b.Failure
 	case s.suspension != nil:

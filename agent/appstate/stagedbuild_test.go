@@ -43,13 +43,16 @@ func TestStagedBuildGivesWay(t *testing.T) {
 	}
 	m.step(appstate.StagingAllowed(true))
 	m.step(appstate.StagingOffered{Index: 1})
+	m.step(appstate.StagingOffered{Index: 3, Standing: appstate.Standing{Cordoned: true}})
 	if m.settle(); !m.files[staged] {
-		t.Error("staging did not resume, or an outdated feed ended it")
+		t.Error("staging did not resume, or ended by an outdated feed or during a cordon")
 	}
 	m.step(appstate.SpaceNeeded{})
 	m.stage(50)
-	m.settle()
-	if report, _ := m.state.StagingStatus(); m.files[staged] || report.State != starling.MachineFailed || m.violation != "" {
-		t.Errorf("with a full disk: %+v, violation %q", report, m.violation)
+	if report, _ := m.state.StagingStatus(); !m.removes(staged) || report.Fault != starling.FaultDiskFull {
+		t.Errorf("with a full disk: %+v", report)
+	}
+	if m.settle(); !m.files[staged] || m.violation != "" {
+		t.Errorf("not staged again once there is space; violation %q", m.violation)
 	}
 }

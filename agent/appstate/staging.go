@@ -2,6 +2,7 @@ package appstate
 
 import (
 	"slices"
+	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -146,7 +147,7 @@ func (s *State) failDownload(artifact starling.Digest, problem *Problem) {
 		s.baseline.failed = b.Generation
 	}
 	if hasArtifact(s.Staging(), artifact) {
-		s.failStaging(problem.Text)
+		s.failStaging(problem.Text, time.Time{})
 	}
 	if artifact == s.Wanted() {
 		s.failRelease(failureOf(s.rec.Goal, problem.Text))
