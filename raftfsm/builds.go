@@ -15,7 +15,8 @@ const LevelBuilds = 8
 // cancel each other.
 func buildLane(app string) string { return app + "+builds" }
 
-func laneOf(d *starling.Deployment) string {
+// LaneOf names the queue of a deployment or build. NextForApp accepts it in place of an app.
+func LaneOf(d *starling.Deployment) string {
 	if d.IsBuild() {
 		return buildLane(d.App)
 	}
@@ -25,7 +26,7 @@ func laneOf(d *starling.Deployment) string {
 // AheadOf returns the job that a queued deployment or build waits for in its app, or nil.
 func (v View) AheadOf(d *starling.Deployment) *starling.Deployment {
 	for _, part := range []byte{laneUnderWay, laneQueued} {
-		if r := v.firstInLane(laneOf(d), part); r != nil && r.rec.ID != d.ID {
+		if r := v.firstInLane(LaneOf(d), part); r != nil && r.rec.ID != d.ID {
 			return r.rec
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 
 // buildPushed takes a build of a new artifact past its replication.
 func (d *driver) buildPushed(id string, stage bool) starling.Digest {
-	artifact := d.pushFor("web", id)
+	artifact := d.pushFor("web", strings.TrimSuffix(id, "-again"))
 	d.must(d.cmd(TypeSubmit, Submit{ID: id, App: "web", Artifact: artifact, BuildOnly: &starling.BuildOnly{Stage: stage}}))
 	d.must(d.cmd(TypePlaced, Placed{ID: id, Placing: starling.Placing{Name: "east", Placed: true}}))
 	b, _ := d.fsm.View().Deployment(id)
@@ -76,6 +77,16 @@ func TestWhatEndsStaging(t *testing.T) {
 		if v := east.fsm.View(); (len(v.FeedGoals()) > 0) != c.staged || len(v.Active()) > 0 {
 			t.Errorf("after %s: %d goals, %d unfinished jobs", name, len(v.FeedGoals()), len(v.Active()))
 		}
+	}
+}
+
+func TestCancellingARepeatedBuildKeepsItStaged(t *testing.T) {
+	east, _, _ := released(t, 0)
+	staged := east.buildPushed("rc", true)
+	east.buildPushed("rc-again", true)
+	east.must(east.cmd(TypeFinish, Finish{ID: "rc-again", Phase: starling.PhaseCancelled}))
+	if goals := east.fsm.View().FeedGoals(); len(goals) != 1 || goals[0].Artifact != staged {
+		t.Errorf("machines get %+v", goals)
 	}
 }
 

@@ -83,6 +83,9 @@ func (t *tx) submit(p *Submit) (Result, error) {
 		err = t.submitArtifact(d, p.Artifact)
 		p.Carried.Into(d)
 	}
+	if p.Order == "" && !p.Rollback {
+		d.Commits = t.commitsOfKept(app, d)
+	}
 	if err == nil && p.BuildOnly != nil {
 		return t.submitBuild(d, app, p)
 	}
@@ -384,7 +387,7 @@ func (t *tx) storeDeployment(old *row[starling.Deployment], d *starling.Deployme
 	}
 	had := old != nil && old.mod != 0
 	if (now.mod != 0 || had) && (!had || now.mod == 0 || old.rec.Phase != d.Phase || old.rec.Paused != d.Paused || old.rec.Artifact != d.Artifact) {
-		t.relane(laneOf(d))
+		t.relane(LaneOf(d))
 	}
 }
 

@@ -38,7 +38,7 @@ func (t *tx) jobLease(p *JobLease) (Result, error) {
 // be; "" if there is none.
 func (t *tx) toBuild(p *JobLease) string {
 	if r := t.deployment(p.Deployment); r != nil && !t.beyond(p, p.Deployment) {
-		l := get[lane](t.reader, tableLanes, byID, strKey(laneOf(r.rec)))
+		l := get[lane](t.reader, tableLanes, byID, strKey(LaneOf(r.rec)))
 		if l != nil && l.rec.next == p.Deployment && l.rec.build && !t.leased[p.Deployment] {
 			return p.Deployment
 		}

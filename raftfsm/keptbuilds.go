@@ -40,6 +40,9 @@ func (t *tx) keepBuild(d *starling.Deployment) error {
 	}
 	kept := app.Upkeep.Builds
 	d.BuildOnly = &starling.BuildOnly{Stage: d.BuildOnly.Stage, ExpiresAt: t.now.Add(starling.BuildLifetime)}
+	if g := kept.StagingGoal(); g != nil {
+		d.BuildOnly.WasStaged = g.Artifact == d.Artifact
+	}
 	overtaken := slices.ContainsFunc(kept.List(), func(b starling.KeptBuild) bool { return kept.IsStaged(b) && b.CreatedAt.After(d.CreatedAt) })
 	var staging *starling.Goal
 	if spec := &d.Spec.Deploy; d.BuildOnly.Stage && !overtaken {
@@ -51,6 +54,28 @@ func (t *tx) keepBuild(d *starling.Deployment) error {
 	}
 	b := starling.KeptBuild{ID: d.ID, SHA: d.SHA, Artifact: d.Artifact, CreatedAt: d.CreatedAt, ExpiresAt: d.BuildOnly.ExpiresAt}
 	t.changeUpkeep(d.App, func(u *starling.Upkeep) { u.Builds = kept.With(b, staging) })
+	return nil
+}
+
+// unstage withdraws what a cancelled build has asked machines to download. The caches keep the artifact.
+func (t *tx) unstage(d *starling.Deployment) {
+	if g := (View{reader: t.reader}).KeptBuilds(d.App).StagingGoal(); g != nil && g.Deployment == d.ID && !d.BuildOnly.WasStaged {
+		t.changeUpkeep(d.App, func(u *starling.Upkeep) { u.Builds = &starling.KeptBuilds{All: u.Builds.All} })
+	}
+}
+
+// commitsOfKept returns the commits that a kept build has recorded for d's commit and artifact. It returns nil if they
+// were compared with another release than the one that d replaces.
+func (r reader) commitsOfKept(app *starling.App, d *starling.Deployment) *starling.CommitLog {
+	for _, b := range slices.Backward(app.Upkeep.Builds.List()) {
+		built := r.deployment(b.ID)
+		if built == nil || built.rec.Commits == nil || b.SHA != d.SHA || b.Artifact != d.Artifact {
+			continue
+		}
+		if rel := r.release(d.App); rel == nil || rel.SHA == built.rec.Commits.Since {
+			return built.rec.Commits
+		}
+	}
 	return nil
 }
 

@@ -257,8 +257,8 @@ func (t *tx) end(d *starling.Deployment, to starling.Phase, reason string) error
 	if d.Order == starling.OrderCatchUp {
 		t.failMissedHooks(d)
 	}
-	if g := (View{reader: t.reader}).KeptBuilds(d.App).StagingGoal(); g != nil && g.Deployment == d.ID && to == starling.PhaseCancelled {
-		t.dropBuilds(d.App, func(b starling.KeptBuild) bool { return b.ID == d.ID })
+	if d.IsBuild() && to == starling.PhaseCancelled {
+		t.unstage(d)
 	}
 	var goal starling.Generation // that replaces d's
 	if g, err := t.goalOf(d); err == nil {

@@ -314,7 +314,7 @@ func deploymentIndexes() map[string]index[starling.Deployment] {
 		},
 		byLane: func(r *row[starling.Deployment]) []byte {
 			return optional(r.mod != 0 && !r.rec.Phase.Terminal(),
-				newKey().str(laneOf(r.rec)).byte(lanePart(r.rec)).urgency(r.rec.Priority).uint(r.seq))
+				newKey().str(LaneOf(r.rec)).byte(lanePart(r.rec)).urgency(r.rec.Priority).uint(r.seq))
 		},
 		byKey: func(r *row[starling.Deployment]) []byte {
 			return optional(r.rec.IdempotencyKey != "", newKey().str(r.rec.IdempotencyKey).str(r.rec.App))

@@ -356,7 +356,7 @@ func insert(x *txn, l *line) error {
 func (t *tx) rebuildLanes() {
 	last := ""
 	for r := range scan[starling.Deployment](t.reader, tableDeployments, byLane, nil) {
-		if name := laneOf(r.rec); name != last {
+		if name := LaneOf(r.rec); name != last {
 			last = name
 			t.relane(last)
 		}

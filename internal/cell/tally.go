@@ -344,9 +344,7 @@ func (t *Tally) Each(f func(*starling.Node)) {
 func (t *Tally) Last(node string) (reports []starling.MachineReport, seen time.Time) {
 	for _, app := range slices.Sorted(maps.Keys(t.reportedBy[node])) {
 		e := t.apps[app].entries[node]
-		if _, staged := starling.StagedApp(app); !staged {
-			reports = append(reports, e.report)
-		}
+		reports = append(reports, e.report)
 		if e.at.After(seen) {
 			seen = e.at
 		}

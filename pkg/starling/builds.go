@@ -41,6 +41,8 @@ func (r *BuildRequest) Validate() error {
 type BuildOnly struct {
 	Stage     bool      `json:"stage,omitempty"`
 	ExpiresAt time.Time `json:"expires_at,omitzero"` // set once the app's regions hold the artifact
+	// WasStaged says that an earlier build had staged the artifact, so a cancellation leaves it on the machines.
+	WasStaged bool `json:"was_staged,omitempty"`
 }
 
 // IsBuild reports whether d is a build, and deploys nothing.
@@ -76,6 +78,9 @@ type BuildStatus struct {
 	ReadyIn []string `json:"ready_in" nullable:"false"`
 	// ExpiresAt is zero unless the build is being kept for a later deployment.
 	ExpiresAt time.Time `json:"expires_at,omitzero"`
+	// Held counts the Machines that have the staged artifact now. Both cover the live targets in the regions that answer.
+	Held     int `json:"held"`
+	Machines int `json:"machines"`
 	// State is the phase until the build has its result, and then one of the constants below.
 	State string `json:"state"`
 }

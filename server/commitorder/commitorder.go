@@ -43,6 +43,9 @@ func Replaced(d *starling.Deployment, history []*starling.Deployment, releases [
 			add(commitOf(e))
 		}
 	}
+	if d.ID != "" && d.Artifact.IsZero() { // its build will compare it with the release
+		return pairs
+	}
 	for _, r := range releases {
 		if d.Generation.IsZero() || r.Generation.Compare(d.Generation) < 0 {
 			add(starling.DeployedCommit{Deployment: r.Deployment, Commit: r.SHA})
@@ -78,4 +81,13 @@ func undecided(pair starling.OutOfOrder, later *starling.Deployment) bool {
 	log := later.Commits
 	forward := log != nil && log.Since == pair.Newer.Commit && len(log.Commits) > 0
 	return !forward && pair.Newer.Commit != "" && pair.Newer.Commit != pair.Older.Commit
+}
+
+// Recorded returns those of d's pairs that its build has shown to be out of order.
+func Recorded(d *starling.Deployment, pairs []starling.OutOfOrder) []starling.OutOfOrder {
+	log := d.Commits
+	if log == nil || log.Problem != "" || log.Removed == 0 || len(log.Commits)+log.Omitted > 0 {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(pairs), func(p starling.OutOfOrder) bool { return p.Newer.Commit != log.Since })
 }

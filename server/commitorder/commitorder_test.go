@@ -29,6 +29,7 @@ func TestPairsToCompare(t *testing.T) {
 		"rolled back":               {[]*job{{SHA: "a", RollbackOf: "d"}, {ID: "own", SHA: "running"}}, ""},
 	} {
 		d := c.history[slices.IndexFunc(c.history, func(d *job) bool { return d.ID == "own" })]
+		d.Artifact = starling.Digest{1}
 		var got []string
 		for _, pair := range append(commitorder.Replaced(d, c.history, releases), commitorder.Replacing(d, c.history)...) {
 			got = append(got, pair.Older.Commit+"<"+pair.Newer.Commit)
@@ -36,5 +37,16 @@ func TestPairsToCompare(t *testing.T) {
 		if strings.Join(got, " ") != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+func TestABuildComparesItsCommitWithTheRelease(t *testing.T) {
+	d, releases := &starling.Deployment{ID: "own", SHA: "a"}, []*starling.Release{{SHA: "running"}}
+	if pairs := commitorder.Replaced(d, nil, releases); len(pairs) > 0 {
+		t.Errorf("before the build, a worker is asked about %v", pairs)
+	}
+	d.Artifact, d.Commits = starling.Digest{1}, &starling.CommitLog{Since: "running", Removed: 1}
+	if found := commitorder.Recorded(d, commitorder.Replaced(d, nil, releases)); len(found) != 1 {
+		t.Errorf("after the build: %v", found)
 	}
 }

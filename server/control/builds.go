@@ -49,7 +49,19 @@ func (r *LeaderState) buildReport(v raftfsm.View, d *starling.Deployment, now ti
 		report.Progress, report.Fetch, report.Awaited = fleet.Progress, fleet.Fetch, fleet.Awaited
 		addFaults(&report, fleet.Faults, true) // staging pauses for deployments, so a lack of progress is no fault
 	}
+	if Built(d) && !d.CacheHit || !report.Placing.Placed { // otherwise an earlier job may have moved these bytes
+		report.Bytes.WAN = r.Caches.fetchedFromRegions(d.Artifact)
+	}
 	return report, true
+}
+
+func (b *CacheBoard) fetchedFromRegions(artifact starling.Digest) (bytes int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, holds := range b.holds {
+		bytes += holds[artifact].WANBytes
+	}
+	return bytes
 }
 
 // buildReportsFor lists this region's reports on the unfinished builds of a home.

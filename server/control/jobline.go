@@ -31,7 +31,7 @@ import (
 // is as fair after one job of each app. The zero value is ready for concurrent use.
 type JobLine struct {
 	mu     sync.Mutex
-	Heads  map[string]JobHead   // by app, of those seen while jobs waited
+	Heads  map[string]JobHead   // by lane, of those seen while jobs waited
 	served map[string]time.Time // the last lease of each repository that has waiting jobs
 }
 
@@ -121,13 +121,13 @@ func (l *JobLine) byDueTime(v raftfsm.View, jobs []*starling.Deployment, picked 
 	for _, j := range jobs {
 		since, allowed := v.Clock(), cmp.Or(j.Spec.Deploy.Deadline.D(), longest)
 		if j.ID != "" {
-			switch h, known := l.Heads[j.App]; {
+			switch h, known := l.Heads[raftfsm.LaneOf(j)]; {
 			case !known:
 				since = j.CreatedAt
 			case h.id == j.ID:
 				since = h.since
 			}
-			l.Heads[j.App], allowed = JobHead{j.ID, since}, j.Deadline.Sub(j.CreatedAt)
+			l.Heads[raftfsm.LaneOf(j)], allowed = JobHead{j.ID, since}, j.Deadline.Sub(j.CreatedAt)
 		}
 		if longest = max(longest, allowed); !picked[j.ID] {
 			all = append(all, waitingJob{Deployment: j, repository: repositoryOf(j), since: since, due: since.Add(allowed)})

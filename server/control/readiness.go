@@ -46,6 +46,10 @@ func (r *LeaderState) Readiness(v raftfsm.View, q *rpc.ReadinessRequest, now tim
 			}
 		}
 	}
+	if staging := v.KeptBuilds(q.App).StagingGoal(); staging != nil && slices.Contains(q.Artifacts, staging.Artifact) {
+		name := staging.Artifact.String()
+		out.Held[name] = max(out.Held[name], r.Cells.Count(staging, now).Counts.Staged)
+	}
 	r.survey(&out, sel, g, now)
 	out.Taken = r.portsTaken(v, q, sel, now)
 	for d, n := range out.Held {

@@ -94,7 +94,7 @@ func (c *Deciding) noHookWorker(h *starling.HookRun) string {
 // recentFailures ranks the workers that have failed an app's builds since the last successful one. A later failure has a higher rank.
 func recentFailures(v raftfsm.View, app string) map[string]int {
 	ranks := map[string]int{}
-	for age, d := range v.Deployments(starling.DeploymentFilter{App: app, Limit: failedBuildHistory}) {
+	for age, d := range v.Deployments(starling.DeploymentFilter{App: app, Limit: failedBuildHistory, Kinds: starling.DeploymentsAndBuilds}) {
 		if worker := d.FailedWorker(); worker != "" {
 			ranks[worker] = max(ranks[worker], failedBuildHistory-age)
 		} else if d.Worker != "" && !d.Artifact.IsZero() && !d.CacheHit {

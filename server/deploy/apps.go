@@ -118,7 +118,7 @@ func (s *Service) Submit(ctx context.Context, actor string, sub starling.Submiss
 	if err != nil {
 		return nil, false, err
 	}
-	ask := s.ask
+	ask, before := s.ask, s.replica.View()
 	if sub.ForwardOnly {
 		ask = s.askForward
 	}
@@ -128,7 +128,7 @@ func (s *Service) Submit(ctx context.Context, actor string, sub starling.Submiss
 		SkipUnreachable: sub.SkipUnreachable, IgnoreMetrics: sub.IgnoreMetrics,
 	})
 	if isNew {
-		d = withWarnings(d, warnings)
+		d = withWarnings(d, append(warnings, outdatedBuildWarnings(before, d)...))
 	}
 	return d, isNew, err
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/raftnode"
@@ -39,7 +40,7 @@ func (s *Service) Build(ctx context.Context, actor string, r starling.BuildReque
 }
 
 // Builds implements httpapi.Deploy.
-func (s *Service) Builds(app string) ([]starling.BuildStatus, error) {
+func (s *Service) Builds(ctx context.Context, app string) ([]starling.BuildStatus, error) {
 	t, v := s.replica.LeaderTerm(), s.replica.View()
 	if t == nil {
 		return nil, fmt.Errorf("%s: %w", s.replica.Name, starling.ErrNotLeader)
@@ -71,14 +72,29 @@ func (s *Service) Builds(app string) ([]starling.BuildStatus, error) {
 		all[i].ReadyIn = t.State.RegionsHolding(v, b.Artifact)
 		all[i].State = stateOfBuild(&all[i], kept, releases)
 	}
+	if g := kept.StagingGoal(); g != nil {
+		s.countHolders(ctx, v, app, g, all)
+	}
 	return all, nil
+}
+
+// countHolders adds the current counts of machines to the builds of the staged artifact.
+func (s *Service) countHolders(ctx context.Context, v raftfsm.View, app string, g *starling.Goal, builds []starling.BuildStatus) {
+	q := &rpc.ReadinessRequest{App: app, Targets: g.Deploy.Targets, Artifacts: []starling.Digest{g.Artifact}}
+	for _, region := range s.ReadinessOf(ctx, s.targetedRegions(v, &g.Deploy), q) {
+		for i := range builds {
+			if b := &builds[i]; b.Artifact == g.Artifact {
+				b.Held, b.Machines = b.Held+region.Held[g.Artifact.String()], b.Machines+region.Machines
+			}
+		}
+	}
 }
 
 func stateOfBuild(b *starling.BuildStatus, kept *starling.KeptBuilds, releases []*starling.Release) string {
 	switch g := kept.StagingGoal(); {
 	case b.Phase != starling.PhaseSucceeded:
 		return string(b.Phase)
-	case g != nil && g.Deployment == b.ID:
+	case g != nil && g.Artifact == b.Artifact:
 		return starling.BuildStaged
 	case !b.ExpiresAt.IsZero():
 		return starling.BuildReady
@@ -93,6 +109,26 @@ func statusOfBuild(d *starling.Deployment) starling.BuildStatus {
 		ID: d.ID, SHA: d.SHA, Ref: d.Ref, Image: d.Image, Artifact: d.Artifact,
 		Phase: d.Phase, Reason: d.Masked().Reason, Actor: d.Actor, CreatedAt: d.CreatedAt,
 	}
+}
+
+// outdatedBuildWarnings warns if d deploys a kept build that predates the app's release, which may be a hotfix.
+func outdatedBuildWarnings(v raftfsm.View, d *starling.Deployment) []string {
+	rel, released := v.Release(d.App)
+	if !released {
+		return nil
+	}
+	running, known := v.Artifact(rel.Artifact)
+	for _, b := range slices.Backward(v.KeptBuilds(d.App).List()) {
+		built, recorded := v.Deployment(b.ID)
+		if sameRef := recorded && d.Ref != "" && d.Ref == built.Ref; !sameRef && b.Artifact != d.Artifact {
+			continue
+		}
+		if known && running.CreatedAt.After(b.CreatedAt) && running.Digest != b.Artifact {
+			return []string{fmt.Sprintf("build %s predates release %d, and may lack its changes", b.ID, rel.Generation.Number())}
+		}
+		break
+	}
+	return nil
 }
 
 func describeKind(b *starling.BuildOnly) string {

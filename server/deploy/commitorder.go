@@ -30,7 +30,11 @@ func (s *Service) OutOfOrder(ctx context.Context, id string) ([]starling.OutOfOr
 		return nil, nil
 	}
 	history := recentDeployments(v, d.App)
-	return s.cfg.CompareCommits(ctx, app, append(commitorder.Replaced(d, history, v.Releases(d.App)), commitorder.Replacing(d, history)...))
+	replaced := commitorder.Replaced(d, history, v.Releases(d.App))
+	if found := commitorder.Recorded(d, replaced); len(found) > 0 {
+		return found, nil
+	}
+	return s.cfg.CompareCommits(ctx, app, append(replaced, commitorder.Replacing(d, history)...))
 }
 
 // askForward is ask, but refuses a commit that is older than one which the app runs or is about to run.

@@ -95,8 +95,16 @@ func tellOf(n *starling.NodeStatus, m *rpc.CellMember) {
 		n.SeenAt = m.SeenAt
 	}
 	for i := range m.Reports {
-		addReport(n, &m.Reports[i])
+		if r := &m.Reports[i]; !ofStagedBuild(r) {
+			addReport(n, r)
+		}
 	}
+}
+
+// ofStagedBuild reports whether a report has a staging name. Rules for private apps do not cover such names, so it is not shown.
+func ofStagedBuild(r *starling.MachineReport) bool {
+	_, staged := starling.StagedApp(r.App)
+	return staged
 }
 
 // addReport adds what a machine last reported on one app.

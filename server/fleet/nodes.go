@@ -139,6 +139,9 @@ func (s *Service) Node(ctx context.Context, name string) (*starling.NodeDetail, 
 	markDrainingWorker(v, &d.NodeStatus)
 	if d.Has(starling.RoleWorker) {
 		d.Worker = workerStatus(v, name)
+		if d.Cell == "" && d.Worker.Standing == starling.StandingDraining && len(d.Worker.Jobs) > 0 {
+			d.Unasked = "the worker is still busy" // keeps `node drain --wait` of earlier releases waiting
+		}
 	}
 	if t != nil {
 		defer func() { // beside what its cell tells
@@ -161,7 +164,7 @@ func (s *Service) Node(ctx context.Context, name string) (*starling.NodeDetail, 
 	hideFormerText(v, told.Reports)
 	d.Reports = slices.DeleteFunc(told.Reports, func(r starling.MachineReport) bool {
 		g, ok := v.Goal(r.App)
-		return ok && g.Deleted && r.Running.IsZero()
+		return ok && g.Deleted && r.Running.IsZero() || ofStagedBuild(&r)
 	})
 	tellOf(&d.NodeStatus, &told)
 	return d, nil

@@ -92,7 +92,7 @@ type Deploy interface {
 	Submit(ctx context.Context, actor string, s starling.Submission) (*starling.Deployment, bool, error)
 	// Build is Submit for a build without a deployment.
 	Build(ctx context.Context, actor string, r starling.BuildRequest) (*starling.Deployment, bool, error)
-	Builds(app string) ([]starling.BuildStatus, error)
+	Builds(ctx context.Context, app string) ([]starling.BuildStatus, error)
 	// OutOfOrder tells whether a deployment replaces a newer commit, or is replaced by an older one. It may ask a worker.
 	OutOfOrder(ctx context.Context, id string) ([]starling.OutOfOrder, error)
 	// Rollback submits the release with the given generation sequence; 0: the previous one.

@@ -123,7 +123,7 @@ func (b *backend) Build(_ context.Context, actor string, r starling.BuildRequest
 	return b.submit(actor, raftfsm.Submit{App: r.App, SHA: r.SHA, Artifact: r.Artifact, BuildOnly: &starling.BuildOnly{Stage: r.Stage}})
 }
 
-func (*backend) Builds(string) ([]starling.BuildStatus, error) { return nil, nil }
+func (*backend) Builds(context.Context, string) ([]starling.BuildStatus, error) { return nil, nil }
 
 func (*backend) OutOfOrder(context.Context, string) ([]starling.OutOfOrder, error) { return nil, nil }
 

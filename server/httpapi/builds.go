@@ -43,11 +43,11 @@ func (a *api) submitBuild(ctx context.Context, in *submitWrite) (*created[deploy
 	return a.submitted(ctx, d, isNew), nil
 }
 
-func (a *api) listBuilds(_ context.Context, in *buildsRead) (*answer[[]starling.BuildStatus], error) {
+func (a *api) listBuilds(ctx context.Context, in *buildsRead) (*answer[[]starling.BuildStatus], error) {
 	if _, ok := a.State.App(in.App); !ok {
 		return nil, noApp(in.App)
 	}
-	all, err := a.Deploy.Builds(in.App)
+	all, err := a.Deploy.Builds(ctx, in.App)
 	if err != nil {
 		return nil, err
 	}
