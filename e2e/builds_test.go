@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -55,16 +56,19 @@ func TestBuildsAndCommitOrder(t *testing.T) {
 		t.Errorf("the build touched the machine: %v", err)
 	}
 	m.says(0, "1 of 1 machines hold it", "build", "web", "--artifact", digest, "--stage")
+	if node := m.cli("", "node", "status", "r1-machine-1", "--json"); strings.Contains(string(node), starling.StagingName("web")) {
+		t.Errorf("the node's status has the staging report: %s", node)
+	}
 	var builds []starling.BuildStatus
 	m.ok(json.Unmarshal(m.cli("", "app", "builds", "web", "--json"), &builds))
-	if b := builds[0]; b.State != starling.BuildStaged || b.Artifact.String() != digest || fmt.Sprint(b.ReadyIn) != "[r1]" {
+	if b := builds[0]; b.State != starling.BuildStaged || b.Held != 1 || b.Artifact.String() != digest || fmt.Sprint(b.ReadyIn) != "[r1]" {
 		t.Errorf("listed %+v", b)
 	}
 	if history := m.cli("", "history", "web", "--json"); strings.Contains(string(history), builds[0].ID) {
 		t.Errorf("the history lists a build: %s", history)
 	}
-	if d := m.order("deploy", "web", "--sha", one, "--forward-only"); !d.CacheHit || d.Bytes.CacheOut > 0 {
-		t.Errorf("the first deployment did not use the staged build: %+v", d.Bytes)
+	if d := m.order("deploy", "web", "--sha", one, "--forward-only"); !d.CacheHit || d.Bytes.CacheOut > 0 || d.Commits == nil {
+		t.Errorf("the first deployment did not use the staged build: %+v, commits %v", d.Bytes, d.Commits)
 	}
 
 	blocker := strings.TrimSpace(string(m.cli("", "deploy", "web", "--sha", endless, "--detach")))
@@ -74,13 +78,31 @@ func TestBuildsAndCommitOrder(t *testing.T) {
 	m.cli("", append(newer, "--detach")...)
 	m.cli("", append(older, "--detach")...)
 	m.cli("", "cancel", blocker)
-	m.says(0, "commit "+two[:12]+" is older than commit "+three[:12], older...)
-	m.says(3, "is of commit "+two[:12]+", which is older", newer...)
+	m.warns(0, "commit "+two[:12]+" is older than commit "+three[:12], older...)
+	m.warns(3, "is of commit "+two[:12]+", which is older", newer...)
 	m.says(1, "is older than commit "+two[:12], "deploy", "web", "--artifact", digest, "--forward-only")
-	m.says(0, "is older than commit "+two[:12], "deploy", "web", "--sha", one) // no worker builds it
+	m.warns(0, "is older than commit "+two[:12], "deploy", "web", "--sha", one, "--idempotency-key", "reused") // no worker builds it
 	if out := m.says(0, "succeeded", "deploy", "web", "--sha", three, "--forward-only"); strings.Contains(out, "older") {
 		t.Errorf("a newer commit got a warning: %s", out)
 	}
+
+	candidate := commit("0")
+	m.order("build", "web", "--sha", candidate)
+	m.order("deploy", "web", "--sha", commit("0"))
+	if out := m.says(0, "may lack its changes", "deploy", "web", "--sha", candidate, "--json"); strings.Contains(out, `"commits"`) {
+		t.Errorf("after a hotfix, the commits are compared with the release before it: %s", out)
+	}
+}
+
+// warns repeats an idempotent command until it has a warning, which it omits while the worker is slow.
+func (m *monorepo) warns(code int, text string, args ...string) {
+	m.t.Helper()
+	testenv.Eventually(m.t, time.Minute, func() error {
+		if out := m.says(code, "", args...); !strings.Contains(out, text) {
+			return fmt.Errorf("%v does not say %q:\n%s", args, text, out)
+		}
+		return nil
+	})
 }
 
 // says runs a command, and checks its exit code and its merged output.

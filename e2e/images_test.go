@@ -195,5 +195,12 @@ func TestImagesRunInOtherRegions(t *testing.T) {
 	registry.Push("1.4", shellImage(t, "", "v1"))
 	c.apply(api, starling.App{Name: "shop", Source: starling.SourceSpec{Image: registry.Host + "/shop", ImageSecret: "LOGIN"}})
 	mustCLI(t, "secret", "set", "shop", "LOGIN", "--addr=http://"+c.w.Named("r1-server-1").HTTP, "--file", testenv.WriteFile(t, "login", testimage.Credentials))
+	built, err := api.Build(t.Context(), starling.BuildRequest{App: "shop", Image: registry.Host + "/shop:1.4", Stage: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if built = c.wait(api, built); built.Phase != starling.PhaseSucceeded || built.Machines.Staged != 2 {
+		t.Errorf("staging ended as %s (%s): %+v", built.Phase, built.Reason, built.Machines)
+	}
 	c.succeeds(api, c.submit(api, starling.Submission{App: "shop", Image: registry.Host + "/shop:1.4"}), 2)
 }

@@ -175,12 +175,16 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 		finishWarning()
 		return printSubmitted(cmd, a, d)
 	}
+	ctx, cancel := context.WithCancel(cmd.Context())
+	defer cancel()
+	warnOfOrder := watchCommitOrder(ctx, cmd, c, d)
 	end, err := awaitEnd(cmd, c, a, d, after)
 	finishWarning()
 	if err != nil {
 		return err
 	}
-	warnOfCommitOrder(cmd, c, end)
+	warnOfOrder(end)
+	cmd.PrintErr(outputStyle(cmd).FailedWorkerNote(end))
 	merged := isMergedOutput(cmd)
 	if merged && !a.json && end.Phase == starling.PhaseSucceeded { // the summary stays last for scripts
 		cmd.PrintErr(closedRouteWarning(cmd, c, end) + addressesText(cmd, c, end))

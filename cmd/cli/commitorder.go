@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -11,17 +12,44 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-const commitOrderWithin = 3 * time.Second
+// How long a command waits for the order of commits after its deployment has ended.
+const (
+	commitOrderWithin     = 500 * time.Millisecond
+	supersededOrderWithin = 5 * time.Second // the comparison can only start then
+)
 
-// warnOfCommitOrder says if a finished deployment has replaced a newer commit, or is replaced by an older one.
-// It is advice, so a failed query omits it.
-func warnOfCommitOrder(cmd *cobra.Command, c *client.Client, d *starling.Deployment) {
+// watchCommitOrder asks whether a deployment replaces a newer commit, while it runs. warn also asks whether an older one
+// replaces it, and prints both answers. They are advice, so a failed or late query omits them.
+func watchCommitOrder(ctx context.Context, cmd *cobra.Command, c *client.Client, d *starling.Deployment) (warn func(end *starling.Deployment)) {
 	if d.SHA+d.Ref == "" || d.Order != "" || d.RollbackOf != "" {
-		return
+		return func(*starling.Deployment) {}
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), commitOrderWithin)
-	defer cancel()
-	if found, err := c.OutOfOrder(ctx, d.ID); err == nil {
+	ctx, cancel := context.WithCancel(ctx)
+	ask := func() []starling.OutOfOrder {
+		found, err := c.OutOfOrder(ctx, d.ID)
+		if err != nil {
+			return nil
+		}
+		return found
+	}
+	first := make(chan []starling.OutOfOrder, 1)
+	go func() { first <- ask() }()
+	return func(end *starling.Deployment) {
+		defer cancel()
+		within := commitOrderWithin
+		if end.SupersededBy != "" {
+			within = supersededOrderWithin
+		} else if end.Phase != starling.PhaseSucceeded {
+			return
+		}
+		defer time.AfterFunc(within, cancel).Stop()
+		found := ask()
+		for _, o := range <-first {
+			known := slices.ContainsFunc(found, func(f starling.OutOfOrder) bool { return f.Newer.Deployment == o.Newer.Deployment })
+			if !known && end.Phase == starling.PhaseSucceeded {
+				found = append(found, o)
+			}
+		}
 		cmd.PrintErr(view.OutOfOrderWarnings(d, found))
 	}
 }

@@ -10,19 +10,22 @@ import (
 )
 
 // BuildColumns is the header for BuildRow.
-const BuildColumns = "ID\tSTATE\tSOURCE\tARTIFACT\tREADY IN\tEXPIRES"
+const BuildColumns = "ID\tSTATE\tSOURCE\tREADY IN\tMACHINES\tEXPIRES\tARTIFACT"
 
 // BuildRow returns a build's cells.
 func BuildRow(b *starling.BuildStatus) []any {
 	source := strings.TrimSpace(ShortSHA(b.SHA) + " " + strings.TrimPrefix(b.Ref, b.SHA))
-	artifact, expires := "-", "-"
+	artifact, expires, machines := "-", "-", "-"
+	if b.Machines > 0 {
+		machines = fmt.Sprintf("%d/%d", b.Held, b.Machines)
+	}
 	if !b.Artifact.IsZero() {
-		artifact = b.Artifact.Short()
+		artifact = b.Artifact.String()
 	}
 	if !b.ExpiresAt.IsZero() {
 		expires = expiry(b.ExpiresAt)
 	}
-	return []any{b.ID, b.State, cmp.Or(b.Image, source, "-"), artifact, cmp.Or(strings.Join(b.ReadyIn, ","), "-"), expires}
+	return []any{b.ID, b.State, cmp.Or(b.Image, source, "-"), cmp.Or(strings.Join(b.ReadyIn, ","), "-"), machines, expires, artifact}
 }
 
 func expiry(at time.Time) string { return at.UTC().Format("2006-01-02T15:04Z") }

@@ -19,7 +19,7 @@ func (s Style) History(all []starling.HistoryEntry) string {
 			from = s.choose(from, "")
 		}
 		fmt.Fprintf(&b, "%s  %s  %s  %s by %s%s\n", e.CreatedAt.Local().Format(time.DateTime), e.ID, e.Phase, s.deployedText(e), e.Actor, from)
-		b.WriteString(imageLine(e.Image, e.ImageDigest) + failedWorkerLine(e.FailedWorker))
+		b.WriteString(imageLine(e.Image, e.ImageDigest) + s.choose("", failedWorkerLine(e.FailedWorker)))
 		if e.Reason != "" {
 			fmt.Fprintf(&b, "  reason: %s\n", s.indented(e.Reason))
 		}

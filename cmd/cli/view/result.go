@@ -40,7 +40,7 @@ func (s Style) Result(d *starling.Deployment, now time.Time) string {
 		fence = "  " + fenceText(d.Fence) + "\n"
 	}
 	return d.ID + " " + state + stages + "\n" + machines + imageLine(d.Image, d.ImageDigest) + overhead + rollbackLines(d, "  ") +
-		unreachableLine(d) + verdictLines(d) + s.choose("", lowTrafficAdvice(d)) + hookLines(d) + failedWorkerLine(d.FailedWorker()) + reason + fence
+		unreachableLine(d) + verdictLines(d) + s.choose("", lowTrafficAdvice(d)) + hookLines(d) + s.choose("", failedWorkerLine(d.FailedWorker())) + reason + fence
 }
 
 // Revert says how far the revert of d has come. confirmed means that all machines are known to run the previous release.

@@ -1,6 +1,10 @@
 package view
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
 
 // WorkerJobs says for which deployments a worker runs builds or hooks.
 func WorkerJobs(deployments []string) string {
@@ -8,6 +12,14 @@ func WorkerJobs(deployments []string) string {
 		return "the worker is idle"
 	}
 	return "the worker is busy with " + strings.Join(deployments, ", ")
+}
+
+// FailedWorkerNote is for standard error, where Result is piped and so keeps its released lines.
+func (s Style) FailedWorkerNote(d *starling.Deployment) string {
+	if s.Terminal || d.FailedWorker() == "" {
+		return ""
+	}
+	return "the build failed on worker " + d.FailedWorker() + "\n"
 }
 
 // failedWorkerLine names the worker of a failed build, if there is one.

@@ -11,7 +11,10 @@ import (
 func TestOnlyFailedBuildsNameTheirWorker(t *testing.T) {
 	for _, artifact := range []starling.Digest{{}, starling.DigestOf(nil)} {
 		d := &starling.Deployment{Phase: starling.PhaseFailed, Worker: "w1/0", Artifact: artifact}
-		if text := piped.Result(d, time.Time{}); strings.Contains(text, "\n  worker: w1\n") != artifact.IsZero() {
+		if strings.Contains(piped.Result(d, time.Time{}), "w1") || strings.Contains(piped.FailedWorkerNote(d), "w1") != artifact.IsZero() {
+			t.Error("piped output has changed, or its note is wrong")
+		}
+		if text := (Style{Terminal: true}).Result(d, time.Time{}); strings.Contains(text, "\n  worker: w1\n") != artifact.IsZero() {
 			t.Errorf("with artifact %s: %s", artifact, text)
 		}
 	}
