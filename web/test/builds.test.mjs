@@ -7,7 +7,7 @@ import { launch, open, shoot } from './browser.mjs'
 import { api, Repo, startWorld, until } from './world.mjs'
 
 test('the page builds without deploying, and lists where the build is ready', async (t) => {
-  const world = await startWorld(['--regions', '2', '--servers', '1', '--machines', '1'])
+  const world = await startWorld(['--regions', '2', '--servers', '1', '--machines', '2'])
   t.after(() => world.stop())
   const browser = await launch()
   t.after(() => browser.close())

@@ -12,7 +12,7 @@ import { referenceOf } from './deployimage'
 import { Confirm } from './dialog'
 import { Panel } from './panel'
 
-interface BuildStatus extends Brought { state: string; ready_in: string[]; expires_at?: string }
+interface BuildStatus extends Brought { state: string; ready_in: string[]; held: number; machines: number; expires_at?: string }
 
 const listEveryMS = 5000
 const newKey = (): string => `page-${crypto.getRandomValues(new Uint32Array(3)).join('-')}`
@@ -66,7 +66,7 @@ export function Builds({ app, changes }: { app: string; changes: number }): VNod
             <tr key={b.id}>
               <td><Link to={`/deployments/${b.id}`}>{b.state}</Link></td>
               <td class="what"><CommitOf d={b} stacked /></td>
-              <td>{b.ready_in.join(', ') || '–'}</td>
+              <td>{b.ready_in.join(', ') || '–'}{b.machines > 0 && <div class="small">on {count(b.held)} of {count(b.machines)} machines</div>}</td>
               <td class="num dim">{b.expires_at ? day(b.expires_at) : '–'}</td>
             </tr>
           ))}

@@ -13,10 +13,10 @@ function Item({ item }: { item: FeedItem }) {
   return (
     <li>
       <span class="num dim">{time(e.at)}</span>
-      {e.phase && e.type === 'deployment.phase' ? <span class={`phase-${e.phase} feed-mark`}><PhaseIcon phase={e.phase} /></span> : <span class="feed-mark dim">·</span>}
+      {e.phase && e.type.endsWith('.phase') ? <span class={`phase-${e.phase} feed-mark`}><PhaseIcon phase={e.phase} /></span> : <span class="feed-mark dim">·</span>}
       <span class="feed-text">
         {e.deployment ? <Link to={`/deployments/${e.deployment}`}>{e.app}</Link> : e.app ? <Link to={`/apps/${e.app}`}>{e.app}</Link> : null}{' '}
-        {e.type === 'deployment.phase' ? words(e.phase ?? '') : words(e.type.replace('.', ' '))}
+        {e.type === 'deployment.phase' ? words(e.phase ?? '') : words(e.type.replace('.phase', `.${e.phase}`).replace('.', ' '))}
         {e.detail && <span class="dim"> {e.detail.length > 90 ? e.detail.slice(0, 90) + '…' : e.detail}</span>}
       </span>
     </li>
