@@ -38,7 +38,7 @@ func (a *Agent) Metrics() prometheus.Collector {
 		crashes := a.crashes.all()
 		for _, m := range a.reports.latest() {
 			if _, staged := starling.StagedApp(m.App); staged || m.Leaving || m.State == starling.MachineHealthy && m.Running.IsZero() {
-				continue // the app should not run here
+				continue // a staged build, or an app that should not run here
 			}
 			out.Flag("starling_app_healthy", "1 if this machine runs the desired release and it is healthy.", m.State == starling.MachineHealthy, "app", m.App)
 			out.Gauge("starling_app_state", "1 for the app's current state on this machine: fetching, staged, activating, healthy, failed.", 1, "app", m.App, "state", string(m.State))

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
-	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // compareCommits answers rpc.Look.Compare.
@@ -34,9 +33,6 @@ func (w *Worker) compareCommits(ctx context.Context, q *rpc.Look) ([]bool, error
 // precedes reports whether a commit or ref is a proper ancestor of another. Fetching the descendant is enough.
 func (m *mirrors) precedes(ctx context.Context, repo, ancestor, descendant string) (found bool, err error) {
 	for _, name := range []*string{&ancestor, &descendant} {
-		if starling.IsSHA(*name) {
-			continue
-		}
 		if *name, err = m.resolve(ctx, repo, *name, newBuildLog()); err != nil {
 			return false, err
 		}

@@ -12,7 +12,7 @@ import (
 // workspace is the directory of one build.
 type workspace struct {
 	dir   string
-	cache string // outlives the build
+	cache string // outlives the build, unless temporary
 
 	images    string // the cache of pulled images
 	temporary bool   // the caches are not the app's, and end with the build; see concurrent.go

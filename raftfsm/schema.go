@@ -301,7 +301,7 @@ const (
 	laneUnderWay = 0
 	laneQueued   = 1
 	laneHeld     = 2 // queued and paused: neither goes nor stops others
-	laneCatchUp  = 3 // has no goal, and runs beside the others
+	laneCatchUp  = 3 // runs beside the others: a catch-up, or a build that has its artifact
 )
 
 func deploymentIndexes() map[string]index[starling.Deployment] {

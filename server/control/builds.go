@@ -96,7 +96,7 @@ func (c *Deciding) stepBuild() {
 	}
 }
 
-// buildSkips reports whether a build goes on without a region. It does where a deployment would.
+// buildSkips reports whether a build goes on without a region: one that is lost, removed, or unreachable and not required.
 func (c *Deciding) buildSkips(region string) bool {
 	if c.View.Lost(region) || c.View.RegionRemoved(region) {
 		return true

@@ -33,10 +33,7 @@ type upgradeReport struct {
 // while the deployment replicates.
 func upgradeGoal(v raftfsm.View) (_ *starling.Goal, paused bool) {
 	for _, d := range underWay(v) {
-		if d.IsBuild() {
-			continue
-		}
-		if !d.Spec.Deploy.Upgrade || d.Phase != starling.PhaseReplicating {
+		if d.IsBuild() || !d.Spec.Deploy.Upgrade || d.Phase != starling.PhaseReplicating {
 			continue
 		}
 		if g, ok := v.Goal(d.App); ok && g.Deployment == d.ID && d.Generation == g.Generation && v.Placed(g.Artifact) {

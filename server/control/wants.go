@@ -192,7 +192,7 @@ func (w *WantList) After(index uint64) (wants rpc.Wants, news bool, changed <-ch
 	return w.wants, w.made && w.wants.Index != index, w.changed.Next()
 }
 
-// UnderWay lists the deployments of all regions that have not ended.
+// underWay lists the deployments and builds of all regions that have not ended.
 func underWay(v raftfsm.View) []*starling.Deployment {
 	var out []*starling.Deployment
 	f := starling.DeploymentFilter{Active: true, Limit: 1000, Kinds: starling.DeploymentsAndBuilds}
