@@ -22,7 +22,7 @@ func whyCommand() *cobra.Command {
 			case a.json:
 				return printJSON(cmd.OutOrStdout(), w)
 			case w.Account == nil:
-				defer cmd.PrintErr(view.FailureText(w))
+				defer cmd.PrintErr(view.NodeNotes(w) + view.FailureText(w))
 				return show(cmd, outputStyle(cmd).Why(w))
 			case chunks:
 				return show(cmd, outputStyle(cmd).Chunks(w.Account))

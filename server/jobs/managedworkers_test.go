@@ -67,12 +67,21 @@ func TestDrainedWorkerDoesNotRegainItsBuildAfterARestart(t *testing.T) {
 	wantLease(t, w[1], "d1")
 }
 
+func nodeNotes(t *testing.T, b *servertest.Bench, id string) string {
+	t.Helper()
+	why, err := b.Server.Status.Why(t.Context(), id, "", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return servertest.Text(t, why.NodeNotes)
+}
+
 func TestRetryDoesNotWaitForADrainedWorker(t *testing.T) {
 	b, _, w := withWorkers(t, 2)
 	setStanding(t, b, drain("w1"))
 	failBuild(t, w[0], "d1", &rpc.WorkerFault{})
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseFailed)
-	servertest.Contains(t, whyText(t, b, "d1"), "ran on worker w0.")
+	servertest.Contains(t, nodeNotes(t, b, "d1"), "ran on worker w0.")
 }
 
 func TestDrainedWorkerGetsNoHook(t *testing.T) {
@@ -143,7 +152,7 @@ func TestHostFaultsAreNamedAndExcludeNobody(t *testing.T) {
 		report(0, leaderBehind-2*time.Hour, "")
 		report(1, leaderBehind, "no_inodes")
 		report(2, leaderBehind, "from_a_later_release")
-		for _, text := range []string{whyText(t, b, "d1"), servertest.Text(t, b.Server.Status.Warnings())} {
+		for _, text := range []string{nodeNotes(t, b, "d1"), servertest.Text(t, b.Server.Status.Warnings())} {
 			servertest.Contains(t, text, "node w0 has a wrong clock", "node w1 has run out of inodes")
 		}
 		nodes := b.Server.Fleet.Nodes(t.Context(), starling.NodeFilter{Role: starling.RoleWorker})

@@ -11,7 +11,7 @@ import (
 // adds the current shortages and wrong clocks in its regions.
 func (s *Service) explainNodes(d *starling.Deployment, w *starling.Why) {
 	if worker := d.FailedWorker(); worker != "" {
-		w.Answer = append(w.Answer, "The build ran on worker "+worker+".")
+		w.NodeNotes = append(w.NodeNotes, "The build ran on worker "+worker+".")
 	}
 	t := s.replica.LeaderTerm()
 	if t == nil || d.Phase.Terminal() && d.Phase != starling.PhaseFailed && d.Machines.Broken == 0 {
@@ -24,7 +24,7 @@ func (s *Service) explainNodes(d *starling.Deployment, w *starling.Why) {
 	for _, warning := range append(local, t.State.Dirs.Warnings(t.Now())...) {
 		takesPart := warning.Region == d.Home || slices.ContainsFunc(d.Regions, func(p starling.Placing) bool { return p.Name == warning.Region })
 		if warning.Kind == starling.WarningHostFault && takesPart {
-			w.Answer = append(w.Answer, fmt.Sprintf("In region %s, %s.", warning.Region, warning.Text))
+			w.NodeNotes = append(w.NodeNotes, fmt.Sprintf("In region %s, %s.", warning.Region, warning.Text))
 		}
 	}
 }

@@ -22,6 +22,15 @@ func (s Style) FailedWorkerNote(d *starling.Deployment) string {
 	return "the build failed on worker " + d.FailedWorker() + "\n"
 }
 
+// NodeNotes is for standard error, so that piped Why keeps its released lines.
+func NodeNotes(w *starling.Why) string {
+	var b strings.Builder
+	for _, note := range w.NodeNotes {
+		b.WriteString(OneLine(note) + "\n")
+	}
+	return b.String()
+}
+
 // failedWorkerLine names the worker of a failed build, if there is one.
 func failedWorkerLine(name string) string {
 	if name == "" {

@@ -19,3 +19,13 @@ func TestOnlyFailedBuildsNameTheirWorker(t *testing.T) {
 		}
 	}
 }
+
+func TestWhyPrintsNodeNotesOnStandardError(t *testing.T) {
+	why := &starling.Why{NodeNotes: []string{"The build ran on worker w1."}}
+	if out := piped.Why(why); out != piped.Why(&starling.Why{}) {
+		t.Errorf("piped output has changed: %s", out)
+	}
+	if got := NodeNotes(why); got != why.NodeNotes[0]+"\n" {
+		t.Errorf("standard error: %q", got)
+	}
+}

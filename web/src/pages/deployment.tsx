@@ -88,7 +88,7 @@ function Sentence({ text }: { text: string }) {
 
 /** Waits says why the deployment is not further yet, and what can change that. */
 function Waits({ why, d }: { why: Why | null; d: Deployment }) {
-  const answer = why?.answer ?? []
+  const answer = [...(why?.answer ?? []), ...(why?.node_notes ?? [])]
   const lines = answer.length > 0 ? answer : why?.waits_for ?? [] // servers of the version before have no sentences
   if (terminal(d.phase) || lines.length === 0) return null
   return (
