@@ -36,8 +36,7 @@ func (c SwarmConfig) checkKraken() error {
 	}
 	for _, program := range []string{"agent", "origin", "tracker"} {
 		if _, err := exec.LookPath(filepath.Join(c.Kraken, program, program)); err != nil {
-			const build = "for p in agent origin tracker; do CGO_ENABLED=1 go build -o $p/$p ./$p; done"
-			return starling.Invalidf("--kraken", "%s has no built %s; run there: %s", c.Kraken, program, build)
+			return starling.Invalidf("--kraken", "%s has no program %s/%[2]s; build it by Kraken's own instructions", c.Kraken, program)
 		}
 	}
 	if _, err := exec.LookPath("nginx"); err != nil {

@@ -8,7 +8,7 @@ import (
 func TestKrakenNeedsABuiltCheckout(t *testing.T) {
 	for want, c := range map[string]SwarmConfig{
 		"must name a checkout": {Compare: []string{krakenShipped}},
-		"go build":             {Compare: []string{krakenTuned}, Kraken: t.TempDir()},
+		"own instructions":     {Compare: []string{krakenTuned}, Kraken: t.TempDir()},
 		"one cache":            {Compare: []string{krakenTuned}, Kraken: t.TempDir(), Caches: 2},
 	} {
 		if err := c.Check(); err == nil || !strings.Contains(err.Error(), want) {
