@@ -23,6 +23,7 @@ var floors = map[string]int{
 	"internal/compatmode":    0,
 	"internal/inflight":      0,
 	"internal/rawsock":       0,
+	"internal/cpuload":       0,
 	"internal/bufpool":       0,
 	"internal/input":         0,
 	"internal/metric":        0,
