@@ -10,6 +10,8 @@ type Config struct {
 	// MaxInFlightBytes bounds the chunks asked for and not yet had, over all
 	// downloads; 0: DefaultInFlightBytes.
 	MaxInFlightBytes int64
+	// Runs lets the peer request small chunks in runs: see Fetch.Follows.
+	Runs bool
 }
 
 // Bounds for runners.
@@ -24,6 +26,7 @@ const (
 	QueuePatience = 20 * time.Second
 	ProgressEvery = 100 * time.Millisecond // between two FetchProgress events of one Fetch
 	MaxLinks      = 32                     // dialled and accepted
+	MaxRunChunks  = 16                     // in one run
 	MaxDownloads  = 64                     // artifacts at once; Begin beyond that is ignored
 )
 

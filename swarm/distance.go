@@ -51,3 +51,11 @@ func (p *Peer) responded(after time.Duration) {
 // slack returns the minimum time to wait for a silent source. Asking a second source sooner would add load to hosts
 // that are already overloaded.
 func (p *Peer) slack() time.Duration { return slackResponses * p.response }
+
+// busySlack is slack while CPU is the limit. Announcements are then late, and the caches would not be faster.
+func (p *Peer) busySlack() time.Duration {
+	if p.saturated {
+		return p.slack()
+	}
+	return 0
+}

@@ -25,6 +25,7 @@
 //   - fetch.go: filling the pipelines.
 //   - serial.go: one transfer at a time for artifacts of few chunks.
 //   - smallchunks.go: pipelining for artifacts of small chunks.
+//   - runs.go: requesting and announcing several small chunks together.
 //   - roster.go: the neighbours, cached for each list of members.
 //   - distance.go: extra requests to distant sources.
 //   - priority.go: which artifact goes first.

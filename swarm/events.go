@@ -155,6 +155,9 @@ func (r Reason) String() string {
 	return "unknown"
 }
 
+// Load says whether CPU limits this machine. It then makes fewer and larger requests and announcements.
+type Load struct{ Saturated bool }
+
 // Tick says only that time has passed: the answer to WakeAt.
 type Tick struct{}
 
@@ -171,6 +174,7 @@ func (FetchProgress) event() {}
 func (Held) event()          {}
 func (Lost) event()          {}
 func (Failed) event()        {}
+func (Load) event()          {}
 func (Tick) event()          {}
 
 // Effect is something that the runner is to do. The types below are all there are.
@@ -189,6 +193,9 @@ type Disconnect struct{ Peer string }
 type Fetch struct {
 	Request
 	Wait time.Duration
+	// Follows makes this Fetch part of the run of the preceding effect, a Fetch of the same artifact and source.
+	// The runner should send a run as one request, and count FetchProgress from the start of the run.
+	Follows bool `json:",omitempty"`
 }
 
 // CancelFetch takes a Fetch back. The brain has forgotten it: an answer is not

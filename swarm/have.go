@@ -3,6 +3,7 @@ package swarm
 import (
 	"math/bits"
 	"slices"
+	"time"
 )
 
 // take counts a chunk as held. from is the source whose fetch of it ended.
@@ -42,7 +43,11 @@ func (p *Peer) hold(d *download, c int, from *source) {
 	}
 	p.take(d, c, from)
 	d.fresh = append(d.fresh, uint32(c))
-	p.flushSoon()
+	if from == nil || from.origin { // no neighbour may have it yet
+		p.flushAfter(0)
+	} else {
+		p.flushAfter(p.announceDelay(d))
+	}
 	p.finished(d)
 }
 
@@ -108,7 +113,7 @@ func (p *Peer) peerHas(ev PeerHas) {
 	}
 	if ev.Hello {
 		v.owed = true // answered with the news, so that no peer can ask for more than its turn
-		p.flushSoon()
+		p.flushAfter(0)
 	}
 }
 
@@ -153,10 +158,10 @@ func (p *Peer) unlearn(v *view, c int) {
 	}
 }
 
-// flushSoon has the news sent as soon as may be.
-func (p *Peer) flushSoon() {
-	if p.flushAt == 0 {
-		p.flushAt = max(p.now, p.flushedAt+announceEvery)
+// flushAfter schedules the next announcements for an interval after the previous ones, unless they are due sooner.
+func (p *Peer) flushAfter(interval time.Duration) {
+	if at := max(p.now, p.flushedAt+max(interval, announceEvery)); p.flushAt == 0 || at < p.flushAt {
+		p.flushAt = at
 	}
 }
 

@@ -43,6 +43,7 @@ type Peer struct {
 	flushAt       time.Duration // when news go out; 0: there are none
 	hedgeAt       time.Duration // not before
 	vain          int           // fetches that timed out since a chunk came
+	saturated     bool          // CPU is the limit
 	rewire        bool          // the overlay must be computed anew
 	refill        bool          // the event may let more be asked for
 }
@@ -148,6 +149,9 @@ func (p *Peer) apply(ev Event) {
 				}
 			}
 		}
+		return
+	case Load:
+		p.saturated = ev.Saturated
 		return
 	case Tick:
 		return

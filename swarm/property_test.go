@@ -16,7 +16,7 @@ import (
 // TestBooksHoldUnderAnyEvents throws events in any order, sensible or not, at a peer.
 func TestBooksHoldUnderAnyEvents(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		p := New(Config{Self: "p2", Seed: rapid.Uint64().Draw(t, "seed"), MaxInFlightBytes: 20 * kib})
+		p := New(Config{Self: "p2", Seed: rapid.Uint64().Draw(t, "seed"), MaxInFlightBytes: 20 * kib, Runs: rapid.Bool().Draw(t, "runs")})
 		var trace []Record
 		var now time.Duration
 		open := make(map[Request]bool)
@@ -67,6 +67,7 @@ func TestBooksHoldUnderAnyEvents(t *testing.T) {
 		begin(t)
 		t.Repeat(map[string]func(*rapid.T){
 			"begin": begin,
+			"load":  func(t *rapid.T) { step(Load{Saturated: rapid.Bool().Draw(t, "saturated")}) },
 			"end":   func(t *rapid.T) { step(End{Artifact: artifact.Draw(t, "artifact")}) },
 			"members": func(t *rapid.T) {
 				var m []Member

@@ -48,7 +48,7 @@ func (p *Peer) quiet(d *download) time.Duration {
 	if p.took == 0 {
 		return max(firstGuess, 2*p.slack())
 	}
-	return max(minQuiet, quietGaps*d.gap, time.Duration(1+d.hops())*p.base)
+	return max(minQuiet, p.busySlack(), quietGaps*d.gap, time.Duration(1+d.hops())*(p.base+p.announceDelay(d)))
 }
 
 // cachesIdle reports whether there is a cache to ask and none is being asked.

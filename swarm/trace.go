@@ -100,6 +100,8 @@ func decodeEvent(t tagged) (Event, error) {
 		return untag[Lost](t)
 	case "Failed":
 		return untag[Failed](t)
+	case "Load":
+		return untag[Load](t)
 	case "Tick":
 		return untag[Tick](t)
 	}

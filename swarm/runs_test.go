@@ -1,0 +1,95 @@
+package swarm
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+const smallChunk, smallChunks = 140_000, 200
+
+// withSeed returns a peer whose neighbour "seed" has the first chunks of an artifact, and whose neighbour "empty" has none.
+func withSeed(t *testing.T, cfg Config, size, offered int, load Load) *rig {
+	r := newRig(t, cfg)
+	r.step(load)
+	r.step(Begin{Artifact: blobA, Chunks: equalChunks(smallChunks, size)})
+	r.begin(blobA, smallChunks, "seed", "empty")
+	r.has("empty", blobA, smallChunks)
+	chunks := make([]int, offered)
+	for i := range chunks {
+		chunks[i] = i
+	}
+	r.has("seed", blobA, smallChunks, chunks...)
+	return r
+}
+
+// deliver answers all fetches in order, one in each interval. It counts requests and announcements.
+func (r *rig) deliver(interval time.Duration) (requests, announcements int) {
+	for i := 0; i < len(r.seen); i++ {
+		switch e := r.seen[i].(type) {
+		case Announce:
+			announcements += min(len(e.Chunks), 1)
+		case Fetch:
+			if !e.Follows {
+				requests++
+			}
+			r.now += interval
+			r.got(func(q Request) bool { return q == e.Request })
+		}
+	}
+	return requests, announcements
+}
+
+func TestRunsFollowTheLink(t *testing.T) {
+	const at10Mbit, at200Mbit = 112 * time.Millisecond, 5600 * time.Microsecond
+	for name, c := range map[string]struct {
+		runs          bool
+		size, offered int
+		interval      time.Duration
+		saturated     bool
+		together      bool
+	}{
+		"a slow link":           {true, smallChunk, smallChunks, at10Mbit, false, false},
+		"a fast link":           {true, smallChunk, smallChunks, at200Mbit, false, true},
+		"short of CPU":          {true, smallChunk, smallChunks, at10Mbit / 2, true, true},
+		"busy, but keeping up":  {true, smallChunk, 3, at10Mbit, true, false},
+		"large chunks":          {true, 1 << 20, smallChunks, at200Mbit, true, false},
+		"a runner without runs": {false, smallChunk, smallChunks, at200Mbit, true, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := withSeed(t, Config{Runs: c.runs}, c.size, c.offered, Load{Saturated: c.saturated})
+			requests, announcements := r.deliver(c.interval)
+			if held, _ := r.p.Progress(blobA); held != c.offered {
+				t.Fatalf("%d of %d chunks arrived", held, c.offered)
+			}
+			if c.together && max(requests, announcements) > c.offered/3 || !c.together && requests != c.offered {
+				t.Errorf("%d chunks took %d requests and %d announcements", c.offered, requests, announcements)
+			}
+			r.pass(maxAnnounceDelay)
+			announced := 0
+			for _, e := range r.seen {
+				if a, ok := e.(Announce); ok && a.To == "empty" {
+					announced += len(a.Chunks)
+				}
+			}
+			if announced != c.offered {
+				t.Errorf("%d of %d chunks were announced", announced, c.offered)
+			}
+		})
+	}
+}
+
+func TestStalledRunMovesToAnotherPeer(t *testing.T) {
+	r := withSeed(t, Config{Runs: true}, smallChunk, smallChunks, Load{Saturated: true})
+	if n := r.count(from("seed")); n != MaxRunChunks {
+		t.Fatalf("the first run has %d chunks", n)
+	}
+	r.hasAll("empty", blobA, smallChunks)
+	for r.count(from("empty")) > 0 {
+		r.now += 5 * time.Millisecond
+		r.got(from("empty"))
+	}
+	if !slices.Contains(r.seen, Effect(Done{Artifact: blobA})) || len(r.open) > 0 {
+		t.Errorf("not done after %s, with %d requests open", r.now, len(r.open))
+	}
+}
