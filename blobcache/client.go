@@ -148,20 +148,37 @@ func (c *Client) GetAccount(ctx context.Context, addr string, artifact starling.
 // stream kept from before may have been closed by the peer meanwhile: then it tries
 // once more on a new one. All requests may be repeated safely.
 func (c *Client) exchange(ctx context.Context, addr string, q request, body []byte, receive func(r io.Reader, size int) error) error {
+	timeout := exchangeTimeout
+	if q.op.waits() {
+		timeout += time.Duration(q.arg) * time.Millisecond
+	}
+	return c.converse(ctx, addr, timeout, c.single(q, body, receive))
+}
+
+// dialogue writes requests to a stream and reads their answers. Its results are those of talk.
+type dialogue func(conn io.ReadWriter) (answered, whole bool, err error)
+
+// single returns the dialogue of one request.
+func (c *Client) single(q request, body []byte, receive func(r io.Reader, size int) error) dialogue {
+	q.role = c.Role
+	return func(conn io.ReadWriter) (bool, bool, error) { return talk(conn, q, body, receive) }
+}
+
+// converse is exchange for any dialogue.
+func (c *Client) converse(ctx context.Context, addr string, timeout time.Duration, d dialogue) error {
 	return c.whileResponsive(ctx, addr, func(ctx context.Context) error {
 		release, err := c.streams.enter(ctx, addr)
 		if err != nil {
 			return err
 		}
 		defer release()
-		return c.send(ctx, addr, q, body, receive)
+		return c.send(ctx, addr, timeout, d)
 	})
 }
 
-func (c *Client) send(ctx context.Context, addr string, q request, body []byte, receive func(r io.Reader, size int) error) error {
-	q.role = c.Role
+func (c *Client) send(ctx context.Context, addr string, timeout time.Duration, d dialogue) error {
 	if conn := c.streams.idle(addr); conn != nil {
-		answered, err := c.exchangeOn(ctx, conn, addr, q, body, receive)
+		answered, err := c.exchangeOn(ctx, conn, addr, timeout, d)
 		if answered || err == nil || ctx.Err() != nil {
 			return err
 		}
@@ -175,7 +192,7 @@ func (c *Client) send(ctx context.Context, addr string, q request, body []byte, 
 			return unavailable(err)
 		}
 		// A new stream may use a pooled connection that the peer has dropped, as after this process was paused.
-		if answered, err := c.exchangeOn(ctx, conn, addr, q, body, receive); answered || retried || !errors.Is(err, syscall.ECONNRESET) {
+		if answered, err := c.exchangeOn(ctx, conn, addr, timeout, d); answered || retried || !errors.Is(err, syscall.ECONNRESET) {
 			return err
 		}
 	}
@@ -183,18 +200,14 @@ func (c *Client) send(ctx context.Context, addr string, q request, body []byte, 
 
 // exchangeOn uses conn up: it keeps it for later after a full exchange and closes it
 // otherwise. answered reports whether the peer sent anything.
-func (c *Client) exchangeOn(ctx context.Context, conn net.Conn, addr string, q request, body []byte, receive func(r io.Reader, size int) error) (answered bool, err error) {
-	deadline := exchangeTimeout
-	if q.op.waits() {
-		deadline += time.Duration(q.arg) * time.Millisecond
-	}
-	err = conn.SetDeadline(time.Now().Add(deadline))
+func (c *Client) exchangeOn(ctx context.Context, conn net.Conn, addr string, timeout time.Duration, d dialogue) (answered bool, err error) {
+	err = conn.SetDeadline(time.Now().Add(timeout))
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) }) // a closed stream needs none
 	whole := false
 	if err == nil {
 		peer := c.health.acquire(addr)
 		defer peer.release()
-		answered, whole, err = talk(observedStream{conn, peer}, q, body, receive)
+		answered, whole, err = d(observedStream{conn, peer})
 	}
 	stopped := stop()
 	if whole && stopped && conn.SetDeadline(time.Time{}) == nil {
@@ -236,6 +249,11 @@ func talk(conn io.ReadWriter, q request, body []byte, receive func(r io.Reader, 
 			return false, false, err
 		}
 	}
+	return readAnswer(conn, q, receive)
+}
+
+// readAnswer is the second half of talk.
+func readAnswer(conn io.Reader, q request, receive func(r io.Reader, size int) error) (answered, whole bool, err error) {
 	p, err := readResponse(conn, q)
 	if err != nil {
 		return errors.Is(err, errProtocol) || errors.Is(err, io.ErrUnexpectedEOF), false, err

@@ -19,7 +19,7 @@ type Fetch struct {
 	Artifact starling.Digest // the artifact that needs the chunk; optional
 	Wait     time.Duration   // how long the peer may wait for the chunk to arrive, 30 s at most
 	// Memory, if not nil, allocates at least n bytes for the response when the caller's buffer is too small.
-	// It is called once the response has arrived.
+	// For a large response, it is called only once that has arrived.
 	Memory func(n int) []byte
 	// Answered, if not nil, is set to the time at which the first bytes of the chunk came.
 	Answered *time.Time
@@ -77,9 +77,8 @@ func (c *Client) Fetch(ctx context.Context, addr string, f Fetch, buf []byte) ([
 // patch against some of them, or the whole chunk. The result reuses buf if that is large enough. It is not verified:
 // the caller must check the digest of the resulting chunk.
 func (c *Client) FetchPatch(ctx context.Context, addr string, f Fetch, bases []starling.Digest, buf []byte) (Patch, error) {
-	wait := min(max(f.Wait, 0), maxWaitMS*time.Millisecond)
-	bases = bases[:min(len(bases), delta.MaxBases)]
-	q := request{op: opGetFrame, arg: uint32(wait / time.Millisecond), digest: f.Digest, artifact: f.Artifact, bases: uint8(len(bases))}
+	w := Wanted{f, bases}
+	q, bases := w.request(), w.offered()
 	var p Patch
 	err := c.elders.either(addr, func() (err error) {
 		p, err = c.patch(ctx, addr, f, q, bases, buf)
@@ -92,43 +91,64 @@ func (c *Client) FetchPatch(ctx context.Context, addr string, f Fetch, bases []s
 		p, err = c.patch(ctx, addr, f, q, bases, buf)
 		return err
 	})
-	if err != nil {
-		return Patch{}, fmt.Errorf("get chunk %s from %s: %w", f.Digest.Short(), addr, err)
+	return p, f.failure(addr, err)
+}
+
+func (w *Wanted) offered() []starling.Digest { return w.Bases[:min(len(w.Bases), delta.MaxBases)] }
+
+func (w *Wanted) request() request {
+	wait := min(max(w.Wait, 0), maxWaitMS*time.Millisecond)
+	return request{op: opGetFrame, arg: uint32(wait / time.Millisecond), digest: w.Digest, artifact: w.Artifact, bases: uint8(len(w.offered()))}
+}
+
+func appendDigests(b []byte, digests []starling.Digest) []byte {
+	for _, d := range digests {
+		b = append(b, d[:]...)
 	}
-	return p, nil
+	return b
 }
 
 // patch performs one opGet, opGetPatch or opGetFrame request.
 func (c *Client) patch(ctx context.Context, addr string, f Fetch, q request, bases []starling.Digest, buf []byte) (Patch, error) {
-	body := make([]byte, 0, len(bases)*digestBytes)
-	for _, d := range bases {
-		body = append(body, d[:]...)
-	}
-	form := make([]byte, 0, 2) // which bases were used, and whether it is a frame
-	if q.op.hasBases() {
+	answer := patchAnswer{fetch: f, request: q, bases: bases, data: buf}
+	return answer.result(c.exchange(ctx, addr, q, appendDigests(nil, bases), answer.receive))
+}
+
+// patchAnswer reads the answer to a request for a chunk.
+type patchAnswer struct {
+	fetch   Fetch
+	request request
+	bases   []starling.Digest
+	form    [2]byte // which bases were used, and whether it is a frame; bytes that the operation does not send are zero
+	data    []byte
+}
+
+func (a *patchAnswer) receive(r io.Reader, size int) (err error) {
+	form := a.form[:0]
+	if a.request.op.hasBases() {
 		form = form[:1]
 	}
-	if q.op == opGetFrame {
+	if a.request.op == opGetFrame {
 		form = form[:2]
 	}
-	err := c.exchange(ctx, addr, q, body, func(r io.Reader, size int) error {
-		if _, err := io.ReadFull(r, form); err != nil {
-			return err
-		}
-		var err error
-		buf, err = f.receive(r, buf, size-len(form))
+	if _, err := io.ReadFull(r, form); err != nil {
 		return err
-	})
+	}
+	a.data, err = a.fetch.receive(r, a.data, size-len(form))
+	return err
+}
+
+// result returns the patch, given the error of the exchange.
+func (a *patchAnswer) result(err error) (Patch, error) {
 	if err != nil {
 		return Patch{}, err
 	}
-	form = form[:2] // bytes that this operation does not send are zero
-	if int(form[0]) >= 1<<len(bases) || form[1] > 1 {
+	if int(a.form[0]) >= 1<<len(a.bases) || a.form[1] > 1 {
 		return Patch{}, fmt.Errorf("%w: patch uses bases that were not requested, or an unknown format", errors.Join(errProtocol, starling.ErrCorrupt))
 	}
-	p := Patch{Data: buf, Frame: form[1] == 1}
-	for i, d := range bases {
-		if form[0]&(1<<i) != 0 {
+	p := Patch{Data: a.data, Frame: a.form[1] == 1}
+	for i, d := range a.bases {
+		if a.form[0]&(1<<i) != 0 {
 			p.Bases = append(p.Bases, d)
 		}
 	}
@@ -141,6 +161,9 @@ const receiveBlockBytes = 128 << 10
 // receive reads a response of size bytes, into buf if that is large enough. Otherwise it takes memory only as bytes
 // arrive, so slow and cancelled transfers cost little.
 func (f *Fetch) receive(r io.Reader, buf []byte, size int) ([]byte, error) {
+	if cap(buf) < size && size <= 2*receiveBlockBytes && f.Memory != nil { // a small chunk is not worth a second copy
+		buf = f.Memory(size)
+	}
 	if cap(buf) >= size {
 		return buf[:size], f.fill(r, buf[:size], 0, size)
 	}

@@ -219,6 +219,6 @@ func (c *Client) ping(addr string) {
 		ctx, cancel := context.WithTimeout(c.open, avoidPeerFor)
 		defer cancel()
 		absent := starling.Digest{1}
-		_ = c.send(ctx, addr, request{op: opHas, arg: 1, artifact: absent}, absent[:], nil) // only observedStream needs the answer
+		_ = c.send(ctx, addr, exchangeTimeout, c.single(request{op: opHas, arg: 1, artifact: absent}, absent[:], nil)) // only observedStream needs the answer
 	}()
 }

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/cpuload"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -32,6 +33,8 @@ const (
 	defaultBufferMiB = 96
 	defaultUploads   = 8        // soon whole, and enough for links with a large delay
 	sendPieceBytes   = 64 << 10 // between two looks at how a transfer comes along
+	// saturatedPieceBytes applies while CPU is the limit: each piece ends a batch of packets.
+	saturatedPieceBytes = 256 << 10
 )
 
 // ServerConfig says what a Server serves, and to whom.
@@ -53,9 +56,10 @@ type ServerConfig struct {
 	// ReadBase reads an older chunk that Source lacks from nearby; nil: there is nowhere.
 	ReadBase ReadChunk
 
-	MaxUploads       int    // chunks sent at once, the others waiting in line; 0: 8
-	MaxUploadsQueued int    // in line, before peers are told busy; 0: MaxStreams
-	Upload           *Limit // of all chunks sent; nil: no cap
+	MaxUploads       int            // chunks sent at once, the others waiting in line; 0: 8
+	MaxUploadsQueued int            // in line, before peers are told busy; 0: MaxStreams
+	Upload           *Limit         // of all chunks sent; nil: no cap
+	Load             *cpuload.Gauge // of this process; may be nil
 	// UploadTo returns the cap on chunks sent to another region; nil: no caps.
 	UploadTo func(region string) *Limit
 	// Urgency tells how urgent an artifact is that a peer says it gets a chunk for, and
@@ -148,8 +152,8 @@ func (s *Server) serveStream(ctx context.Context, conn net.Conn, peer starling.I
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) }) // wakes reads and writes
 	defer stop()
 	var err error
-	for err == nil {
-		err = s.serveRequest(ctx, conn, peer)
+	for stream := newServedStream(conn); err == nil; {
+		err = s.serveRequest(ctx, stream, peer)
 	}
 	err = errors.Join(err, conn.Close())
 	if errors.Is(err, errProtocol) {
@@ -160,11 +164,11 @@ func (s *Server) serveStream(ctx context.Context, conn net.Conn, peer starling.I
 }
 
 // serveRequest reads and answers one request. Its error ends the stream.
-func (s *Server) serveRequest(ctx context.Context, conn net.Conn, peer starling.Identity) error {
+func (s *Server) serveRequest(ctx context.Context, conn *servedStream, peer starling.Identity) error {
 	if err := s.deadline(ctx, conn, serverIdle); err != nil {
 		return err
 	}
-	q, err := readRequest(conn)
+	q, err := conn.nextRequest()
 	if err != nil {
 		return err
 	}
@@ -240,7 +244,7 @@ func (s *Server) authorize(q request, peer starling.Identity) error {
 	return nil
 }
 
-func (s *Server) get(ctx context.Context, conn net.Conn, peer starling.Identity, q request) error {
+func (s *Server) get(ctx context.Context, conn *servedStream, peer starling.Identity, q request) error {
 	size, ok, err := s.await(ctx, conn, q)
 	if err != nil {
 		return err
@@ -248,7 +252,7 @@ func (s *Server) get(ctx context.Context, conn net.Conn, peer starling.Identity,
 	if !ok {
 		return respond(conn, statusMissing, nil)
 	}
-	t, err := s.turn(ctx, peer, q, size) // before the chunk takes memory
+	t, err := s.turn(ctx, conn, peer, q, size) // before the chunk takes memory
 	if err != nil {
 		return s.answer(ctx, conn, err)
 	}
@@ -257,7 +261,7 @@ func (s *Server) get(ctx context.Context, conn net.Conn, peer starling.Identity,
 }
 
 // turn waits until it is the turn of a chunk to be sent.
-func (s *Server) turn(ctx context.Context, peer starling.Identity, q request, size int) (*turn, error) {
+func (s *Server) turn(ctx context.Context, conn *servedStream, peer starling.Identity, q request, size int) (*turn, error) {
 	var u Urgency
 	artifact := q.artifact
 	if s.cfg.Urgency != nil {
@@ -266,7 +270,15 @@ func (s *Server) turn(ctx context.Context, peer starling.Identity, q request, si
 			artifact = starling.Digest{}
 		}
 	}
-	return s.queueFor(peer.Region).enter(ctx, artifact, u, size, s.policyFor(peer, q))
+	policy := s.policyFor(peer, q)
+	if conn.admitted > 0 { // a run is admitted as a whole
+		policy = admitToSlot
+	}
+	t, err := s.queueFor(peer.Region).enter(ctx, artifact, u, size, policy)
+	if err == nil {
+		conn.admitted++
+	}
+	return t, err
 }
 
 // send reads a chunk and answers a get with it.
@@ -310,7 +322,11 @@ func (s *Server) transmit(ctx context.Context, conn net.Conn, peer starling.Iden
 
 func (s *Server) writeCapped(ctx context.Context, conn net.Conn, peer starling.Identity, t *turn, data []byte) error {
 	regional := s.limitTo(peer.Region)
-	for piece := range slices.Chunk(data, sendPieceBytes) {
+	size := sendPieceBytes
+	if s.cfg.Load.Saturated() {
+		size = saturatedPieceBytes
+	}
+	for piece := range slices.Chunk(data, size) {
 		if err := regional.wait(ctx, len(piece)); err != nil {
 			return err
 		}

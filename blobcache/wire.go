@@ -11,8 +11,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// The blob protocol. A stream carries requests and their responses in turn; the next
-// request follows the whole response before it. Numbers are big endian.
+// The blob protocol. A stream carries requests and their responses in order. Requests may be
+// pipelined: see run.go. Numbers are big endian.
 //
 //	request, 72 bytes        response, 8 bytes
 //	 0  version              0  version
