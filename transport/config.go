@@ -11,6 +11,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 
+	"github.com/starlingdeploy/starling/internal/cpuload"
 	"github.com/starlingdeploy/starling/internal/hostnet"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
@@ -56,6 +57,8 @@ type Config struct {
 	// AdaptiveWindow makes MaxStreamWindowBytes only the initial window of a dialled blob connection, shared by its
 	// streams. It then grows with the path's bandwidth-delay product, up to 16 MiB.
 	AdaptiveWindow bool
+	// Load lets adaptive windows grow further while CPU is the limit. It may be nil.
+	Load *cpuload.Gauge
 
 	alwaysStripe bool             // tests stripe on loopback
 	idleTimeout  time.Duration    // tests shorten it

@@ -38,7 +38,7 @@ func (e *Endpoint) lane(k Kind) int {
 		return laneRaft
 	case KindApp: // people read there, at their own pace
 		return laneApp
-	case KindBlob:
+	case KindBlob, KindSwarm: // neighbours need both, and a handshake costs as much CPU time as several small chunks
 		return laneBlob
 	}
 	return laneSmall

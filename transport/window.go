@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quic-go/quic-go"
+	"github.com/starlingdeploy/starling/internal/cpuload"
 )
 
 const (
@@ -14,6 +15,10 @@ const (
 	windowGain = 2.5
 	// coalescePerRoundTrip counts the receive delay of both ends, and once more for the lateness of their timers.
 	coalescePerRoundTrip = 3
+	// While CPU is the limit, packets queue for the process and not for the link. A larger window then saves
+	// window updates, and lets the sender write more at once.
+	saturatedWindowGain  = 4
+	saturatedWindowBytes = 1 << 20 // at least
 	// minWindowSample is the shortest interval over which the receive rate is measured.
 	minWindowSample = 20 * time.Millisecond
 )
@@ -26,6 +31,7 @@ const (
 // must therefore be read or closed promptly.
 type adaptiveWindow struct {
 	budget   *windowBudget
+	load     *cpuload.Gauge
 	coalesce time.Duration // adds to every round trip under load
 
 	sizeBytes   atomic.Uint64
@@ -43,8 +49,11 @@ func (e *Endpoint) windowConfig(lane int) (*quic.Config, *adaptiveWindow) {
 	if !e.cfg.AdaptiveWindow || lane < laneBlob {
 		return q, nil
 	}
-	w := &adaptiveWindow{budget: e.budget, coalesce: e.cfg.ReceiveCoalesce}
+	w := &adaptiveWindow{budget: e.budget, load: e.cfg.Load, coalesce: e.cfg.ReceiveCoalesce}
 	w.sizeBytes.Store(uint64(e.cfg.MaxStreamWindowBytes))
+	if w.load.Saturated() {
+		w.sizeBytes.Store(max(w.sizeBytes.Load(), saturatedWindowBytes))
+	}
 	q.InitialStreamReceiveWindow, q.MaxStreamReceiveWindow = maxStreamWindowBytes, maxStreamWindowBytes
 	q.InitialConnectionReceiveWindow, q.MaxConnectionReceiveWindow = w.sizeBytes.Load(), maxStreamWindowBytes
 	q.AllowConnectionWindowIncrease = w.grow
@@ -81,7 +90,11 @@ func (w *adaptiveWindow) received(q *quic.Conn, n int) {
 	}
 	w.minRTT = min(w.minRTT, q.ConnectionStats().MinRTT)
 	rate := float64(w.sampleBytes) / elapsed.Seconds()
-	w.targetBytes.Store(uint64(windowGain * rate * (w.minRTT + coalescePerRoundTrip*w.coalesce).Seconds()))
+	target := uint64(windowGain * rate * (w.minRTT + coalescePerRoundTrip*w.coalesce).Seconds())
+	if w.load.Saturated() {
+		target = max(saturatedWindowGain*target, saturatedWindowBytes)
+	}
+	w.targetBytes.Store(target)
 	w.sampleStart, w.sampleBytes = time.Now(), 0
 }
 
