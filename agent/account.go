@@ -8,7 +8,9 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"time"
 
+	"github.com/starlingdeploy/starling/internal/cpuload"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
 )
@@ -77,6 +79,24 @@ func (a *Agent) Account(artifact starling.Digest) ([]byte, error) {
 		}
 	}
 	return nil, fmt.Errorf("download statistics of %s: %w", artifact.Short(), starling.ErrNotFound)
+}
+
+// CPUBoundDownload returns the time of the latest download that was not brief, or 0 unless CPU limited most of it.
+func (a *Agent) CPUBoundDownload() time.Duration {
+	a.ledger.mu.Lock()
+	all := slices.Clone(a.ledger.downloads)
+	a.ledger.mu.Unlock()
+	for _, b := range slices.Backward(all) {
+		ms, bound := b.summary()
+		switch took := time.Duration(ms) * time.Millisecond; {
+		case took < cpuload.NotableTransfer:
+		case bound == starling.BoundCPU:
+			return took
+		default:
+			return 0
+		}
+	}
+	return 0
 }
 
 // saveStats completes the statistics of a download and saves them beside the release.

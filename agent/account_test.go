@@ -33,6 +33,8 @@ func TestWhatBoundsAChunk(t *testing.T) {
 		{"half the time in writing", func(o *observed) { o.write = o.took / 2 }, starling.BoundDisk},
 		{"the disk is full", func(o *observed) { o.diskError = true }, starling.BoundDisk},
 		{"no time at all", func(o *observed) { o.took, o.write = 0, 0 }, starling.BoundPeerLink},
+		{"waiting for a core", func(o *observed) { o.saturated, o.rate = true, 100 }, starling.BoundCPU},
+		{"waiting for a core, but at the cap", func(o *observed) { o.saturated, o.limit = true, 52 }, starling.BoundOwnLink},
 		{"no CPU left, whatever else", func(o *observed) { o.cpu, o.rate, o.write = 0.9, 100, o.took }, starling.BoundCPU},
 	} {
 		o := usual

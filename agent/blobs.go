@@ -129,7 +129,7 @@ func (a *Agent) serveBlobs(ctx context.Context) error {
 		Region: a.conf.Node.Region, Source: a.Source(), Logger: a.log,
 		MaxStreams: maxServeStreams, MaxBufferBytes: maxServeBufferBytes, Account: a.Account, Patcher: a.swarm.patcher,
 		MaxUploads: swarm.UploadSlots, MaxUploadsQueued: swarm.UploadQueueChunks,
-		Upload: a.upload, Urgency: a.catalog.urgency,
+		Upload: a.upload, Load: a.conf.Load, Urgency: a.catalog.urgency,
 	})
 	err := server.Serve(ctx, blobcache.Accept(a.conf.AcceptBlob))
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/cpuload"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/tracing"
 	"github.com/starlingdeploy/starling/internal/turns"
@@ -111,6 +112,7 @@ type Config struct {
 	standbyWithoutCheck time.Duration // for tests; see native.Config
 
 	Tracer *tracing.Tracer // nil: no spans
+	Load   *cpuload.Gauge  // of this process; may be nil
 }
 
 // minCappedInFlightBytes lets a capped machine ask for two chunks of any size at once.

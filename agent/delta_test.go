@@ -20,6 +20,7 @@ import (
 	"github.com/starlingdeploy/starling/delta"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/swarm"
 )
 
 // deltaBytes is the size of the artifacts of TestDeltas; STARLING_DELTA_BYTES sets another.
@@ -229,6 +230,19 @@ func (p patching) FetchPatch(_ context.Context, _ string, f blobcache.Fetch, bas
 	return out, nil
 }
 
+func (p patching) FetchRun(ctx context.Context, addr string, run []blobcache.Wanted, each func(int, blobcache.Patch, error)) {
+	for i, w := range run {
+		patch, err := p.FetchPatch(ctx, addr, w.Fetch, w.Bases, nil)
+		each(i, patch, err)
+	}
+}
+
+// bringOne brings a run of one chunk.
+func (b *bringing) bringOne(ctx context.Context, i int) (got brought, err error) {
+	b.bring(ctx, []*chunkFetch{{request: swarm.Request{Chunk: i}}}, func(_ *chunkFetch, g brought, e error) { got, err = g, e })
+	return got, err
+}
+
 func (p patching) FetchManifest(context.Context, string, blobcache.ManifestFetch) ([]byte, int64, error) {
 	return nil, 0, starling.ErrNotFound
 }
@@ -250,29 +264,29 @@ func TestBring(t *testing.T) {
 	k := len(rel.manifest.Chunks) - 1
 
 	job.from = patching{chunks, func(p *blobcache.Patch) { p.Data = p.Data[:len(p.Data)-1] }}
-	got, err := job.bring(t.Context(), k)
+	got, err := job.bringOne(t.Context(), k)
 	if !errors.Is(err, starling.ErrCorrupt) || !got.remote || rel.holds(k) {
 		t.Errorf("a patch that cannot be applied: %+v, %v", got, err)
 	}
 	job.from = patching{chunks, func(p *blobcache.Patch) { p.Data[32] ^= 1 }}
-	got, err = job.bring(t.Context(), k)
+	got, err = job.bringOne(t.Context(), k)
 	if !errors.Is(err, starling.ErrCorrupt) || !got.remote || rel.holds(k) {
 		t.Errorf("a patch that makes something else: %+v, %v", got, err)
 	}
 	job.from = patching{chunks, func(p *blobcache.Patch) { p.Data, p.Bases = []byte("no chunk"), nil }}
-	got, err = job.bring(t.Context(), k)
+	got, err = job.bringOne(t.Context(), k)
 	if !errors.Is(err, starling.ErrCorrupt) || !got.remote || rel.holds(k) {
 		t.Errorf("something else in place of the chunk: %+v, %v", got, err)
 	}
 	job.from = patching{chunks: chunks}
-	got, err = job.bring(t.Context(), k)
+	got, err = job.bringOne(t.Context(), k)
 	if err != nil || !rel.holds(k) || got.moved > int64(rel.manifest.Chunks[k].Size/10) {
 		t.Errorf("a good patch: %+v, %v", got, err)
 	}
 	// The disk has changed what the patches are against: the chunks come whole.
 	damage(t, filepath.Join(string(dir), releasesDir, filepath.Base(dir.release(old.artifact)), treeName, "big"))
 	for i := range k {
-		if got, err = job.bring(t.Context(), i); err != nil || got.moved == 0 {
+		if got, err = job.bringOne(t.Context(), i); err != nil || got.moved == 0 {
 			t.Errorf("chunk %d: %+v, %v", i, got, err)
 		}
 	}

@@ -240,7 +240,7 @@ func (b *downloadStats) landed(source int, now time.Time, t spent, diskError boo
 		s.active += now.Sub(s.since)
 	}
 	s.waited += t.wait()
-	o := observed{origin: s.origin, diskError: diskError, took: t.took(), write: t.write(),
+	o := observed{origin: s.origin, diskError: diskError, saturated: t.saturated, took: t.took(), write: t.write(),
 		limit: float64(b.meter.limit.Load()), sources: b.givers(source, t.from.at)}
 	o.rate, o.cpu = b.meter.over(t.from, t.to)
 	o.best = float64(b.meter.best.Load())

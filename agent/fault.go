@@ -110,12 +110,12 @@ func (f *swarmRunner) reset() {
 		f.drop(l)
 	}
 	for _, c := range f.fetches {
-		c.cancel()
+		c.run.cancel()
 	}
 	clear(f.fetches)
 	clear(f.parts)
 	clear(f.slots)
-	f.brain = f.newBrain()
+	f.brain, f.saturated = f.newBrain(), false
 	f.step(swarm.Origins{Names: f.caches.names()})
 }
 

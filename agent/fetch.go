@@ -3,12 +3,11 @@ package agent
 import (
 	"context"
 	"errors"
-	"fmt"
+	"slices"
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/fault"
 	"github.com/starlingdeploy/starling/blobcache"
-	"github.com/starlingdeploy/starling/internal/bufpool"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
 )
@@ -19,26 +18,38 @@ const chunkTimeout = 2 * time.Minute
 // blobs fetches from the blob server of a cache or a machine; *blobcache.Client does.
 type blobs interface {
 	Fetch(ctx context.Context, addr string, f blobcache.Fetch, buf []byte) ([]byte, error)
-	FetchPatch(ctx context.Context, addr string, f blobcache.Fetch, bases []starling.Digest, buf []byte) (blobcache.Patch, error)
+	FetchRun(ctx context.Context, addr string, run []blobcache.Wanted, each func(int, blobcache.Patch, error))
 	FetchManifest(ctx context.Context, addr string, f blobcache.ManifestFetch) (envelope []byte, moved int64, err error)
 	AwaitManifest(ctx context.Context, addr string, artifact starling.Digest, wait time.Duration) error
 }
 
-// chunkFetch is one worker that brings one chunk.
+// chunkFetch is the request for one chunk.
 type chunkFetch struct {
-	cancel   context.CancelFunc
+	request  swarm.Request
+	run      *fetchRun
 	source   int                 // its number in the download's statistics
 	kind     starling.SourceKind // of the source
-	askedAt  time.Time
 	progress blobcache.Progress
+
+	answered, received time.Time // of the first and last byte; only the worker uses them
 }
 
-// fetch starts a worker for one chunk. How many run is bounded by the brain, in
+// fetchRun is one worker, which brings one or more chunks from one source.
+type fetchRun struct {
+	chunks  []*chunkFetch
+	wanted  int // chunks that have neither ended nor been cancelled
+	cancel  context.CancelFunc
+	askedAt time.Time
+}
+
+// fetch starts a worker for a run of chunks. How many run is bounded by the brain, in
 // bytes (swarm.Config.MaxInFlightBytes) and per source.
-func (f *swarmRunner) fetch(e swarm.Fetch) {
-	q := e.Request
+func (f *swarmRunner) fetch(effects []swarm.Fetch) {
+	q := effects[0].Request
 	fail := func(r swarm.Reason) {
-		f.step(swarm.Failed{Request: q, Reason: r})
+		for _, e := range effects {
+			f.step(swarm.Failed{Request: e.Request, Reason: r})
+		}
 	}
 	d := f.downloads[q.Artifact]
 	if d == nil || d.rel == nil || d.ended {
@@ -55,108 +66,48 @@ func (f *swarmRunner) fetch(e swarm.Fetch) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(d.ctx, chunkTimeout)
-	c := &chunkFetch{cancel: cancel, askedAt: time.Now()}
-	c.source, c.kind = d.stats.ask(&n, q.Origin)
-	f.fetches[q] = c
+	run := &fetchRun{wanted: len(effects), cancel: cancel, askedAt: time.Now()}
+	for _, e := range effects {
+		c := &chunkFetch{request: e.Request, run: run}
+		c.source, c.kind = d.stats.ask(&n, q.Origin)
+		f.fetches[e.Request], run.chunks = c, append(run.chunks, c)
+	}
 	f.scheduleProgress()
-	d.workers++
-	d.fetching++
-	job := bringing{rel: d.rel, older: d.older, addr: n.Addr, wait: e.Wait, progress: &c.progress, patcher: f.patcher}
+	d.workers += len(effects)
+	d.fetching += len(effects)
+	job := bringing{rel: d.rel, older: d.older, from: f.blobs, addr: n.Addr, wait: effects[0].Wait, patcher: f.patcher}
 	f.run.work(func() {
 		defer cancel()
-		began, timed := f.meter.read(), &timedBlobs{blobs: f.blobs}
-		job.from = timed
-		got, err := fault.Try(func() (brought, error) { return job.bring(ctx, q.Chunk) })
-		took := spent{from: began, to: f.meter.read(), answered: timed.answered, received: timed.received}
-		f.run.post(chunkFetched{f: f, d: d, c: c, q: q, brought: got, err: err, spent: took})
+		f.bringRun(ctx, d, &job, run.chunks)
 	})
 }
 
+// bringRun is the worker of a run. It posts exactly one event for each chunk.
+func (f *swarmRunner) bringRun(ctx context.Context, d *download, job *bringing, chunks []*chunkFetch) {
+	open, from := slices.Clone(chunks), f.meter.read()
+	askedAt := from.at
+	post := func(c *chunkFetch, got brought, err error) {
+		times := spent{from: from, to: f.meter.read(), answered: c.answered, received: c.received, saturated: f.load.Saturated()}
+		open, from = slices.DeleteFunc(open, func(o *chunkFetch) bool { return o == c }), times.to
+		f.run.post(chunkFetched{f: f, d: d, c: c, q: c.request, brought: got, err: err, spent: times, took: times.to.at.Sub(askedAt), last: len(open) == 0})
+	}
+	err := fault.Catch(func() { job.bring(ctx, chunks, post) })
+	for len(open) > 0 {
+		post(open[0], brought{}, err)
+	}
+}
+
+// cancelFetch stops a run once none of its chunks is wanted.
 func (f *swarmRunner) cancelFetch(q swarm.Request) {
 	if c := f.fetches[q]; c != nil {
-		c.cancel()
 		delete(f.fetches, q)
-	}
-}
-
-// bringing is what it takes to bring a chunk of rel from addr, which may wait for it to
-// come there.
-type bringing struct {
-	rel      *release
-	older    *older // nil: none
-	from     blobs
-	addr     string
-	wait     time.Duration
-	progress *blobcache.Progress
-	patcher  *blobcache.Patcher
-}
-
-// brought is what came of it.
-type brought struct {
-	places []int // the chunks that are held now
-	moved  int64 // bytes that came over the network
-	reused int64 // of the chunk, from older ones
-	remote bool  // an error is the other side's or the network's
-	unkept error // why others will get the chunk longer than it came
-}
-
-// bring fetches chunk i, as a patch against older ones if that is less, and writes it
-// wherever it belongs.
-func (b *bringing) bring(ctx context.Context, i int) (got brought, err error) {
-	c := b.rel.manifest.Chunks[i]
-	var taken []*[]byte
-	take := func(n int) []byte {
-		taken = append(taken, bufpool.Get(n))
-		return *taken[len(taken)-1]
-	}
-	defer func() {
-		for _, buf := range taken {
-			bufpool.Put(buf)
+		if c.run.wanted--; c.run.wanted == 0 {
+			c.run.cancel()
 		}
-	}()
-	want := blobcache.Fetch{Digest: c.Digest, Artifact: b.rel.artifact, Wait: b.wait, Memory: take, Progress: b.progress}
-	got.remote = true
-	patch, err := b.from.FetchPatch(ctx, b.addr, want, b.older.bases(i), nil)
-	if err != nil {
-		return got, err
 	}
-	got.moved = int64(len(patch.Data))
-	var whole []byte
-	if patch.Frame || len(patch.Bases) > 0 {
-		whole = take(c.Size)
-	}
-	data, sound, err := b.patcher.Apply(ctx, b.older.read, c, patch, whole)
-	if err != nil && !sound { // the disk has lost a base: without it, then
-		if patch, err = b.from.FetchPatch(ctx, b.addr, want, nil, patch.Data); err != nil {
-			return got, err
-		}
-		got.moved += int64(len(patch.Data))
-		data, _, err = b.patcher.Apply(ctx, nil, c, patch, whole)
-	}
-	if err != nil {
-		return got, err
-	}
-	if len(data) != c.Size {
-		return got, fmt.Errorf("chunk %s: got %d bytes, want %d: %w", c.Digest.Short(), len(data), c.Size, starling.ErrCorrupt)
-	}
-	for _, p := range b.rel.places(i) { // WriteChunk checks data, before anything is written
-		if err := b.rel.tree.WriteChunk(p, data); err != nil {
-			got.remote = errors.Is(err, starling.ErrCorrupt)
-			return got, err
-		}
-		got.places = append(got.places, p)
-	}
-	switch {
-	case len(patch.Bases) > 0:
-		got.reused = int64(max(0, c.Size-patch.ContentBytes()))
-		b.patcher.Remember(c.Digest, patch)
-	case patch.Frame:
-		got.unkept = b.rel.frames.keep(c.Digest, patch.Data)
-	}
-	return got, nil
 }
 
-// chunkFetched ends the worker of one Fetch.
+// chunkFetched ends one Fetch.
 type chunkFetched struct {
 	light
 	f *swarmRunner
@@ -165,14 +116,18 @@ type chunkFetched struct {
 	q swarm.Request
 	brought
 	err   error
-	spent spent
+	spent spent         // since the previous chunk of its run
+	took  time.Duration // since the request
+	last  bool          // of its run
 }
 
 func (e chunkFetched) apply() {
 	f, d, q := e.f, e.d, e.q
 	current := f.fetches[q] == e.c
-	if current {
+	if current && e.last { // the worker ends by itself, and keeps its stream
 		delete(f.fetches, q)
+	} else if current || e.err == nil { // a later request for the same chunk is no longer needed
+		f.cancelFetch(q)
 	}
 	d.workers--
 	d.fetching--
@@ -218,8 +173,10 @@ func (e chunkFetched) tell(current bool) {
 	}
 	d.problem = nil
 	d.unsynced = true
-	f.step(swarm.Answered{Request: q, After: e.spent.wait()})
-	f.step(swarm.Got{Request: q, Took: e.spent.took()})
+	if e.c == e.c.run.chunks[0] {
+		f.step(swarm.Answered{Request: q, After: e.spent.wait()})
+	}
+	f.step(swarm.Got{Request: q, Took: e.took})
 	if len(e.places) > 1 {
 		held := make([]uint32, len(e.places))
 		for i, p := range e.places {

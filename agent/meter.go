@@ -118,6 +118,7 @@ func (c *metered) Read(b []byte) (int, error) {
 type observed struct {
 	origin    bool // asked of a cache
 	diskError bool // it came, and could not be kept
+	saturated bool // this process was running or waiting for a core nearly all the time
 	took      time.Duration
 	write     time.Duration // of it, checking and writing
 	cpu       float64       // part of this process's CPU time that was used meanwhile
@@ -129,7 +130,8 @@ type observed struct {
 
 // boundOf infers what bounded one chunk; the first rule that fits counts.
 //
-//   - cpu: this process used nearly all the CPU time that it may use.
+//   - cpu: this process used nearly all the CPU time that it may use. Time spent waiting for a core
+//     counts too, unless the disk or the download cap explains the rate.
 //   - disk: at least half of the time went into checking and writing, or writing failed.
 //   - own_link: bytes came in nearly as fast as the download cap allows, or, from two or
 //     more sources at once, nearly as fast as they ever did. With one source alone the two
@@ -143,6 +145,8 @@ func boundOf(o observed) starling.Bound {
 		return starling.BoundDisk
 	case o.limit > 0 && o.rate >= linkFull*o.limit:
 		return starling.BoundOwnLink
+	case o.saturated:
+		return starling.BoundCPU
 	case o.sources >= 2 && o.best > 0 && o.rate >= linkFull*o.best:
 		return starling.BoundOwnLink
 	case o.origin:
@@ -152,32 +156,11 @@ func boundOf(o observed) starling.Bound {
 	}
 }
 
-// timedBlobs notes when a chunk came.
-type timedBlobs struct {
-	blobs
-	answered, received time.Time // zero: not
-}
-
-// Fetch implements blobs.
-func (t *timedBlobs) Fetch(ctx context.Context, addr string, f blobcache.Fetch, buf []byte) ([]byte, error) {
-	f.Answered = &t.answered
-	b, err := t.blobs.Fetch(ctx, addr, f, buf)
-	t.received = time.Now()
-	return b, err
-}
-
-// FetchPatch implements blobs.
-func (t *timedBlobs) FetchPatch(ctx context.Context, addr string, f blobcache.Fetch, bases []starling.Digest, buf []byte) (blobcache.Patch, error) {
-	f.Answered = &t.answered
-	p, err := t.blobs.FetchPatch(ctx, addr, f, bases, buf)
-	t.received = time.Now()
-	return p, err
-}
-
 // spent is where the time of one chunk went.
 type spent struct {
 	from, to           reading
 	answered, received time.Time // zero: not
+	saturated          bool      // see cpuload.Gauge
 }
 
 func (s *spent) took() time.Duration { return s.to.at.Sub(s.from.at) }

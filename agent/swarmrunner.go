@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/internal/cpuload"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
 )
@@ -30,6 +31,8 @@ type swarmRunner struct {
 	wake        *time.Timer
 	progress    *time.Timer // see reportProgress
 	progressDue bool
+	load        *cpuload.Gauge
+	saturated   bool          // as in the last swarm.Load
 	todo        []swarm.Event // to be stepped next
 	busy        bool          // step is under way
 
@@ -63,6 +66,9 @@ func (f *swarmRunner) step(ev swarm.Event) {
 		return
 	}
 	f.trackSlots(ev)
+	if now := len(f.downloads) > 0 && f.load.Saturated(); now != f.saturated {
+		f.saturated, f.todo = now, append(f.todo, swarm.Load{Saturated: now})
+	}
 	f.todo = append(f.todo, ev)
 	if f.busy {
 		return
@@ -77,14 +83,14 @@ func (f *swarmRunner) step(ev swarm.Event) {
 		if f.trace != nil {
 			f.trace(swarm.Record{At: now, Event: ev, Effects: slices.Clone(effects)})
 		}
-		for _, e := range effects {
-			f.execute(e)
+		for i, e := range effects {
+			f.execute(e, effects[i+1:])
 		}
 	}
 	f.todo, f.busy = nil, false
 }
 
-func (f *swarmRunner) execute(e swarm.Effect) {
+func (f *swarmRunner) execute(e swarm.Effect, later []swarm.Effect) {
 	switch e := e.(type) {
 	case swarm.Connect:
 		f.connect(e.Peer)
@@ -93,7 +99,9 @@ func (f *swarmRunner) execute(e swarm.Effect) {
 	case swarm.Announce:
 		f.announce(e)
 	case swarm.Fetch:
-		f.fetch(e)
+		if !e.Follows {
+			f.fetch(runOf(e, later))
+		}
 	case swarm.CancelFetch:
 		f.cancelFetch(e.Request)
 	case swarm.Done:
@@ -107,6 +115,19 @@ func (f *swarmRunner) execute(e swarm.Effect) {
 	case swarm.WakeAt:
 		f.wake.Reset(max(0, e.At-time.Since(f.begun)))
 	}
+}
+
+// runOf returns first and the effects that continue its run.
+func runOf(first swarm.Fetch, later []swarm.Effect) []swarm.Fetch {
+	run := []swarm.Fetch{first}
+	for _, e := range later {
+		next, ok := e.(swarm.Fetch)
+		if !ok || !next.Follows {
+			break
+		}
+		run = append(run, next)
+	}
+	return run
 }
 
 func (f *swarmRunner) distrust(e swarm.Distrust) {
@@ -208,11 +229,11 @@ func sortedKeys[V any](m map[string]V) []string {
 
 func newSwarmRunner(a *Agent, from blobs) *swarmRunner {
 	f := &swarmRunner{
-		fetched: &a.fetched,
-		node:    &a.conf.Node, log: a.log, run: a.run, dial: a.conf.DialSwarm, blobs: from, catalog: a.catalog, patcher: blobcache.NewPatcher(),
+		fetched: &a.fetched, load: a.conf.Load,
+		node: &a.conf.Node, log: a.log, run: a.run, dial: a.conf.DialSwarm, blobs: from, catalog: a.catalog, patcher: blobcache.NewPatcher(),
 		trace: a.conf.Trace, begun: time.Now(), wake: time.NewTimer(time.Hour), progress: time.NewTimer(time.Hour), barred: map[starling.Digest]error{},
 		newBrain: func() *swarm.Peer {
-			return swarm.New(swarm.Config{Self: a.conf.Node.Name, MaxInFlightBytes: maxInFlightBytes(a.download.Cap())})
+			return swarm.New(swarm.Config{Self: a.conf.Node.Name, MaxInFlightBytes: maxInFlightBytes(a.download.Cap()), Runs: true})
 		},
 		targetLists: map[string][]swarm.Member{}, parts: map[starling.Digest]*part{},
 		links: map[string]*link{}, dials: map[string]*dialing{}, fetches: map[swarm.Request]*chunkFetch{},

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/hcl/v2"
 	"github.com/hashicorp/hcl/v2/hclsyntax"
 
+	"github.com/starlingdeploy/starling/internal/cpuload"
 	"github.com/starlingdeploy/starling/internal/hclfile"
 	"github.com/starlingdeploy/starling/internal/input"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -55,6 +56,7 @@ type Config struct {
 	ObjectStore *ObjectStoreBlock `hcl:"object_store,block"`
 
 	reloads  *Reloads       // nil: the process keeps the settings of its start
+	load     *cpuload.Gauge // see WatchLoad
 	source   *source        // nil: no file
 	level    *slog.LevelVar // of Logger
 	settings *settings      // what all this comes to; nil before Finish

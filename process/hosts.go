@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"runtime"
 	"slices"
 	"time"
 
@@ -51,6 +52,9 @@ func (p *Process) hostFiles(roles []starling.Role) (files rpc.HostFiles, err err
 func (p *Process) network(ctx context.Context) doctor.Network {
 	n := doctor.Network{Advertise: p.cfg.advertise, GossipBlocked: p.place != nil && p.place.unreachable.Load()}
 	n.Store = p.store.findings(ctx)
+	if a := p.machine.Load(); a != nil {
+		n.Transfers = doctor.Transfers{CPUBound: a.CPUBoundDownload(), TCP: p.cfg.tcp, Cores: runtime.GOMAXPROCS(0), HostCores: runtime.NumCPU()}
+	}
 	servers := slices.DeleteFunc(p.ownServers(), func(addr string) bool { return addr == p.endpoint.Addr() })
 	n.QUIC = slices.Clone(servers[:min(len(servers), maxProbedPeers)])
 	for _, m := range p.members.Members() {

@@ -16,6 +16,7 @@ import (
 	"github.com/starlingdeploy/starling/agent"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/internal/cpuload"
 	"github.com/starlingdeploy/starling/internal/membership"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/tracing"
@@ -37,6 +38,7 @@ type Process struct {
 	log       *slog.Logger
 	wallet    wallet
 	revoked   *pki.Revocations // of this region
+	load      *cpuload.Gauge   // nil: not watched
 	endpoint  *transport.Endpoint
 	pool      *membership.Pool  // the region's; nil: a machine that is in its cell's only
 	peers     *peers            // of a machine; nil: it is none
@@ -77,7 +79,7 @@ type Process struct {
 // New opens the ports, HTTP first so that the gossip can tell its address. Config.Finish comes before it.
 func New(conf *Config, log *slog.Logger) (_ *Process, err error) {
 	cfg := conf.settings
-	p := &Process{cfg: cfg, log: log, revoked: pki.NewRevocations(cfg.region), apps: http.NewServeMux(), metrics: prometheus.NewRegistry(), restart: make(chan struct{})}
+	p := &Process{load: conf.load, cfg: cfg, log: log, revoked: pki.NewRevocations(cfg.region), apps: http.NewServeMux(), metrics: prometheus.NewRegistry(), restart: make(chan struct{})}
 	p.live.Store(cfg)
 	if err := p.newTracer(); err != nil {
 		return nil, err
@@ -169,7 +171,7 @@ func (p *Process) listenQUIC() (*transport.Endpoint, error) {
 		Bind: p.cfg.quicAddr, Advertise: p.cfg.advertise, Credentials: p.Credentials(), AwaitCredentials: p.cfg.enrols,
 		DisableGRO: p.cfg.disableGRO, ReceiveCoalesce: p.cfg.receiveCoalesce, MaxStreamWindowBytes: p.cfg.streamWindowBytes,
 		AdaptiveWindow: p.cfg.adaptiveWindow, TCP: p.cfg.tcp, MergeWrites: p.cfg.server == nil && !p.cfg.disableGRO,
-		Network: p.cfg.embedding.Network, Logger: p.log.With("part", "transport"),
+		Network: p.cfg.embedding.Network, Load: p.load, Logger: p.log.With("part", "transport"),
 	}
 	if s := p.cfg.server; s != nil && s.enrolCertFile != "" {
 		conf.Enrolment = &transport.Enrolment{PerSecond: s.enrolPerSecond}

@@ -40,7 +40,7 @@ func (p *Process) runMachine(ctx context.Context, g *errgroup.Group) error {
 		Keeper:    []string{"/proc/self/exe", KeeperCommand}, // this very program, whatever has taken its place on disk
 		KeeperEnv: keeperEnv(),
 		Leader:    place.member, Members: p.peers, FaultChanged: place.member.SetFault, Turn: place.member.Turn,
-		DialBlob: p.dialBlob, AcceptBlob: acceptBlob,
+		DialBlob: p.dialBlob, AcceptBlob: acceptBlob, Load: p.load,
 		DialSwarm: p.dialSwarm, AcceptSwarm: p.accept(transport.KindSwarm),
 		Verify: p.verify, VerifyAttestation: p.verifyAttestation, Tracer: p.tracer, Upgrade: p.upgradeMachine, Secrets: p.secretsVia(place.member),
 		UploadBytesPerSecond: p.cfg.uploadBytesPerSecond, DownloadBytesPerSecond: p.cfg.downloadBytesPerSecond,

@@ -3,8 +3,11 @@ package process
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
+
+	"github.com/starlingdeploy/starling/internal/cpuload"
 )
 
 // timerSlackNS is how long the kernel may delay the timers of a process that transfers bulk data and does not run
@@ -19,12 +22,44 @@ func (c *Config) LoosenTimers() error {
 	if c.settings.server != nil {
 		return nil
 	}
-	threads, err := os.ReadDir("/proc/self/task")
+	return setSlack(timerSlackNS)
+}
+
+// saturatedSlackNS applies to the monitor thread while CPU is the limit. It polls even while the other threads wait for a core,
+// which caused half of all context switches on a busy host. At other times it must notice blocking system calls sooner.
+const saturatedSlackNS = "10000000"
+
+// WatchLoad lets transfers adapt to the CPU load of the process, which must run no other agent.
+func (c *Config) WatchLoad(log *slog.Logger) {
+	c.load = cpuload.New(func(saturated bool) {
+		slack := timerSlackNS
+		if saturated {
+			slack = saturatedSlackNS
+		}
+		var err error
+		if c.settings.server == nil {
+			err = setSlack(slack)
+		}
+		log.Debug("the CPU load changed", "saturated", saturated, "error", err)
+	})
+}
+
+// setSlack gives the runtime's monitor thread the given slack, and all others timerSlackNS.
+func setSlack(monitorNS string) error {
+	dir, err := os.Open("/proc/self/task")
 	if err != nil {
 		return fmt.Errorf("loosen timers: %w", err)
 	}
-	for _, t := range threads {
-		err := os.WriteFile(filepath.Join("/proc", t.Name(), "timerslack_ns"), []byte(timerSlackNS), 0)
+	threads, err := dir.Readdirnames(0) // in order of creation
+	if err := errors.Join(err, dir.Close()); err != nil {
+		return fmt.Errorf("loosen timers: %w", err)
+	}
+	for i, thread := range threads {
+		slack := timerSlackNS
+		if i == 1 { // the runtime starts its monitor before any other thread
+			slack = monitorNS
+		}
+		err := os.WriteFile(filepath.Join("/proc", thread, "timerslack_ns"), []byte(slack), 0)
 		if err != nil && !errors.Is(err, os.ErrNotExist) { // ErrNotExist: the thread has exited
 			return fmt.Errorf("loosen timers: %w", err)
 		}

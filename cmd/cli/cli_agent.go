@@ -77,6 +77,7 @@ func agentCommand() *cobra.Command {
 			if err := cfg.LoosenTimers(); err != nil {
 				log.Debug("the process wakes up more often than it need", "error", err)
 			}
+			cfg.WatchLoad(log)
 			err = process.Run(cmd.Context(), cfg, log, nil)
 			for errors.Is(err, process.ErrAddressChanged) {
 				log.Warn("restarting the agent", "reason", err)
@@ -85,6 +86,7 @@ func agentCommand() *cobra.Command {
 					return early(readErr)
 				}
 				next.ReloadBy(process.Reloads{Read: read, Signals: hangups})
+				next.WatchLoad(log)
 				err = process.Run(cmd.Context(), next, next.Logger(cmd.ErrOrStderr()), nil)
 			}
 			if errors.Is(err, upgrade.ErrRestart) {

@@ -22,11 +22,12 @@ func whyCommand() *cobra.Command {
 			case a.json:
 				return printJSON(cmd.OutOrStdout(), w)
 			case w.Account == nil:
-				defer cmd.PrintErr(view.NodeNotes(w) + view.FailureText(w))
+				defer cmd.PrintErr(view.NodeNotes(w) + view.CPUAdvice(w) + view.FailureText(w))
 				return show(cmd, outputStyle(cmd).Why(w))
 			case chunks:
 				return show(cmd, outputStyle(cmd).Chunks(w.Account))
 			}
+			defer cmd.PrintErr(view.CPUAdvice(w))
 			return show(cmd, outputStyle(cmd).Account(w.Account))
 		})
 	c.Flags().StringVar(&machine, "machine", "", "ask this machine how the artifact came to it")

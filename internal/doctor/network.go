@@ -31,6 +31,7 @@ type Network struct {
 	Store Findings `json:"store,omitempty"` // of the object store and saved keys; empty if the region has no store
 
 	Dockerfiles rpc.DockerfileCheck `json:"dockerfiles,omitzero"` // only from workers
+	Transfers   Transfers           `json:"transfers,omitzero"`   // only from machines
 }
 
 // Check probes the outbound paths, and evaluates the server's probe of the inbound paths and the clock offset.
@@ -48,7 +49,7 @@ func (n *Network) Check(ctx context.Context) Findings {
 	if d := n.Dockerfiles; d.Problem != "" {
 		all = append(all, Finding{"builds", Warning, "app " + d.App + ": " + d.Problem, "correct this on at least one worker"})
 	}
-	return all
+	return append(all, n.Transfers.check()...)
 }
 
 func (n *Network) inbound() Finding {
