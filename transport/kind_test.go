@@ -162,7 +162,7 @@ func TestSilentStream(t *testing.T) {
 		ends := nodesApart(t, &wire{}, 10*time.Millisecond, starling.RoleMachine, Config{kindTimeout: 50 * time.Millisecond})
 		a, b := ends[0], ends[1]
 		ctx := testContext(t)
-		l, err := a.connect(ctx, slotKey{b.Addr(), laneSmall}, KindControl)
+		l, err := a.connect(ctx, slotKey{b.Addr(), a.lane(KindSwarm)}, KindSwarm)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -97,9 +97,6 @@ func (e *Endpoint) watchPaths() {
 // per pathTick.
 func (l *link) pathLost(now time.Time) bool {
 	p := &l.path
-	if p.pause.IsZero() { // QUIC's own MTU discovery tests a new path
-		p.pause = now.Add(pathPause)
-	}
 	stats := l.quic.ConnectionStats()
 	sent := int64(stats.BytesSent)
 	if stats.LatestRTT != p.rtt {
