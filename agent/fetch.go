@@ -44,11 +44,11 @@ type fetchRun struct {
 
 // fetch starts a worker for a run of chunks. How many run is bounded by the brain, in
 // bytes (swarm.Config.MaxInFlightBytes) and per source.
-func (f *swarmRunner) fetch(effects []swarm.Fetch) {
-	q := effects[0].Request
+func (f *swarmRunner) fetch(requests []swarm.Request, wait time.Duration) {
+	q := requests[0]
 	fail := func(r swarm.Reason) {
-		for _, e := range effects {
-			f.step(swarm.Failed{Request: e.Request, Reason: r})
+		for _, q := range requests {
+			f.step(swarm.Failed{Request: q, Reason: r})
 		}
 	}
 	d := f.downloads[q.Artifact]
@@ -66,16 +66,16 @@ func (f *swarmRunner) fetch(effects []swarm.Fetch) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(d.ctx, chunkTimeout)
-	run := &fetchRun{wanted: len(effects), cancel: cancel, askedAt: time.Now()}
-	for _, e := range effects {
-		c := &chunkFetch{request: e.Request, run: run}
+	run := &fetchRun{wanted: len(requests), cancel: cancel, askedAt: time.Now()}
+	for _, q := range requests {
+		c := &chunkFetch{request: q, run: run}
 		c.source, c.kind = d.stats.ask(&n, q.Origin)
-		f.fetches[e.Request], run.chunks = c, append(run.chunks, c)
+		f.fetches[q], run.chunks = c, append(run.chunks, c)
 	}
 	f.scheduleProgress()
-	d.workers += len(effects)
-	d.fetching += len(effects)
-	job := bringing{rel: d.rel, older: d.older, from: f.blobs, addr: n.Addr, wait: effects[0].Wait, patcher: f.patcher}
+	d.workers += len(requests)
+	d.fetching += len(requests)
+	job := bringing{rel: d.rel, older: d.older, from: f.blobs, addr: n.Addr, wait: wait, patcher: f.patcher}
 	f.run.work(func() {
 		defer cancel()
 		f.bringRun(ctx, d, &job, run.chunks)

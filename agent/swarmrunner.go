@@ -83,14 +83,14 @@ func (f *swarmRunner) step(ev swarm.Event) {
 		if f.trace != nil {
 			f.trace(swarm.Record{At: now, Event: ev, Effects: slices.Clone(effects)})
 		}
-		for i, e := range effects {
-			f.execute(e, effects[i+1:])
+		for _, e := range effects {
+			f.execute(e)
 		}
 	}
 	f.todo, f.busy = nil, false
 }
 
-func (f *swarmRunner) execute(e swarm.Effect, later []swarm.Effect) {
+func (f *swarmRunner) execute(e swarm.Effect) {
 	switch e := e.(type) {
 	case swarm.Connect:
 		f.connect(e.Peer)
@@ -99,9 +99,9 @@ func (f *swarmRunner) execute(e swarm.Effect, later []swarm.Effect) {
 	case swarm.Announce:
 		f.announce(e)
 	case swarm.Fetch:
-		if !e.Follows {
-			f.fetch(runOf(e, later))
-		}
+		f.fetch([]swarm.Request{e.Request}, e.Wait)
+	case swarm.FetchRun:
+		f.fetch(e.Requests, 0)
 	case swarm.CancelFetch:
 		f.cancelFetch(e.Request)
 	case swarm.Done:
@@ -115,19 +115,6 @@ func (f *swarmRunner) execute(e swarm.Effect, later []swarm.Effect) {
 	case swarm.WakeAt:
 		f.wake.Reset(max(0, e.At-time.Since(f.begun)))
 	}
-}
-
-// runOf returns first and the effects that continue its run.
-func runOf(first swarm.Fetch, later []swarm.Effect) []swarm.Fetch {
-	run := []swarm.Fetch{first}
-	for _, e := range later {
-		next, ok := e.(swarm.Fetch)
-		if !ok || !next.Follows {
-			break
-		}
-		run = append(run, next)
-	}
-	return run
 }
 
 func (f *swarmRunner) distrust(e swarm.Distrust) {

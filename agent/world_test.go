@@ -146,6 +146,8 @@ func (l *testLeader) states(node, app string, seq uint64) (out []starling.Machin
 
 // region is a cache, a leader and machines in this process.
 type region struct {
+	packing artifact.Packing
+
 	t      testing.TB
 	dir    string
 	creds  *pki.Credentials
@@ -247,7 +249,7 @@ func (r *region) packTo(files map[string][]byte, sink func(artifact.Piece) error
 		r.t.Fatal(err)
 	}
 	defer root.Close()
-	m, err := artifact.Pack(context.Background(), root, sink)
+	m, err := r.packing.Pack(context.Background(), root, sink)
 	if err != nil {
 		r.t.Fatal(err)
 	}

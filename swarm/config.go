@@ -10,7 +10,7 @@ type Config struct {
 	// MaxInFlightBytes bounds the chunks asked for and not yet had, over all
 	// downloads; 0: DefaultInFlightBytes.
 	MaxInFlightBytes int64
-	// Runs lets the peer request small chunks in runs: see Fetch.Follows.
+	// Runs lets the peer request small chunks in runs: see FetchRun.
 	Runs bool
 }
 

@@ -193,10 +193,11 @@ type Disconnect struct{ Peer string }
 type Fetch struct {
 	Request
 	Wait time.Duration
-	// Follows makes this Fetch part of the run of the preceding effect, a Fetch of the same artifact and source.
-	// The runner should send a run as one request, and count FetchProgress from the start of the run.
-	Follows bool `json:",omitempty"`
 }
+
+// FetchRun is a Fetch for each of up to MaxRunChunks chunks of one artifact and source. Only a peer with Config.Runs
+// emits it. The runner should send the requests together, and count FetchProgress from the start of the run.
+type FetchRun struct{ Requests []Request }
 
 // CancelFetch takes a Fetch back. The brain has forgotten it: an answer is not
 // needed, and does no harm. The same Request may follow again later.
@@ -232,6 +233,7 @@ type WakeAt struct{ At time.Duration }
 func (Connect) effect()     {}
 func (Disconnect) effect()  {}
 func (Fetch) effect()       {}
+func (FetchRun) effect()    {}
 func (CancelFetch) effect() {}
 func (Announce) effect()    {}
 func (Done) effect()        {}

@@ -41,7 +41,7 @@ func newRig(t *testing.T, cfg Config) *rig {
 func (r *rig) step(ev Event) []Effect {
 	r.t.Helper()
 	out := slices.Clone(r.p.Step(r.now, ev))
-	for _, e := range out {
+	for _, e := range singleFetches(out) {
 		switch e := e.(type) {
 		case Fetch:
 			if _, twice := r.open[e.Request]; twice {

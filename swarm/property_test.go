@@ -25,7 +25,7 @@ func TestBooksHoldUnderAnyEvents(t *testing.T) {
 		step := func(ev Event) {
 			effects := slices.Clone(p.Step(now, ev))
 			trace = append(trace, Record{At: now, Event: ev, Effects: effects})
-			for _, e := range effects {
+			for _, e := range singleFetches(effects) {
 				switch e := e.(type) {
 				case Fetch:
 					if open[e.Request] {
@@ -112,7 +112,7 @@ func TestBooksHoldUnderAnyEvents(t *testing.T) {
 				step(Tick{})
 			},
 		})
-		if err := Replay(Config{Self: "p2", Seed: p.cfg.Seed, MaxInFlightBytes: 20 * kib}, trace); err != nil {
+		if err := Replay(p.cfg, trace); err != nil {
 			t.Fatal(err)
 		}
 	})

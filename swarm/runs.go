@@ -40,14 +40,18 @@ func (p *Peer) runAt(d *download, rate float64, least int) int {
 
 // askRun requests the chunk first of s, and with it those that next returns, until that is -1 or the run has its length.
 func (p *Peer) askRun(s *source, d *download, first, length int, next func() int) {
-	p.ask(s, d, first)
-	for ; length > 1 && !s.doubted && p.inFlightBytes < p.cfg.MaxInFlightBytes; length-- {
-		c := next()
-		if c < 0 {
-			return
-		}
-		p.emit(Fetch{Request: request(s, p.book(s, d, c, 0)), Follows: true})
+	if length == 1 || s.doubted {
+		p.ask(s, d, first)
+		return
 	}
+	var run FetchRun
+	for c := first; c >= 0; c = next() {
+		run.Requests = append(run.Requests, request(s, p.book(s, d, c, 0)))
+		if len(run.Requests) == length || p.inFlightBytes >= p.cfg.MaxInFlightBytes {
+			break
+		}
+	}
+	p.emit(run)
 }
 
 // announceDelay returns how long chunks of d may gather before they are announced: about the time of a run.

@@ -6,35 +6,51 @@ import (
 	"time"
 )
 
-const smallChunk, smallChunks = 140_000, 200
+const smallChunk, runTestChunks = 140_000, 200
 
 // withSeed returns a peer whose neighbour "seed" has the first chunks of an artifact, and whose neighbour "empty" has none.
 func withSeed(t *testing.T, cfg Config, size, offered int, load Load) *rig {
 	r := newRig(t, cfg)
 	r.step(load)
-	r.step(Begin{Artifact: blobA, Chunks: equalChunks(smallChunks, size)})
-	r.begin(blobA, smallChunks, "seed", "empty")
-	r.has("empty", blobA, smallChunks)
+	r.step(Begin{Artifact: blobA, Chunks: equalChunks(runTestChunks, size)})
+	r.begin(blobA, runTestChunks, "seed", "empty")
+	r.has("empty", blobA, runTestChunks)
 	chunks := make([]int, offered)
 	for i := range chunks {
 		chunks[i] = i
 	}
-	r.has("seed", blobA, smallChunks, chunks...)
+	r.has("seed", blobA, runTestChunks, chunks...)
 	return r
+}
+
+// singleFetches replaces each FetchRun by its fetches.
+func singleFetches(effects []Effect) (out []Effect) {
+	for _, e := range effects {
+		run, ok := e.(FetchRun)
+		if !ok {
+			out = append(out, e)
+		}
+		for _, q := range run.Requests {
+			out = append(out, Fetch{Request: q})
+		}
+	}
+	return out
 }
 
 // deliver answers all fetches in order, one in each interval. It counts requests and announcements.
 func (r *rig) deliver(interval time.Duration) (requests, announcements int) {
 	for i := 0; i < len(r.seen); i++ {
-		switch e := r.seen[i].(type) {
-		case Announce:
-			announcements += min(len(e.Chunks), 1)
-		case Fetch:
-			if !e.Follows {
-				requests++
+		if a, ok := r.seen[i].(Announce); ok {
+			announcements += min(len(a.Chunks), 1)
+		}
+		for k, e := range singleFetches(r.seen[i : i+1]) {
+			if f, ok := e.(Fetch); ok {
+				if k == 0 {
+					requests++
+				}
+				r.now += interval
+				r.got(func(q Request) bool { return q == f.Request })
 			}
-			r.now += interval
-			r.got(func(q Request) bool { return q == e.Request })
 		}
 	}
 	return requests, announcements
@@ -49,12 +65,12 @@ func TestRunsFollowTheLink(t *testing.T) {
 		saturated     bool
 		together      bool
 	}{
-		"a slow link":           {true, smallChunk, smallChunks, at10Mbit, false, false},
-		"a fast link":           {true, smallChunk, smallChunks, at200Mbit, false, true},
-		"short of CPU":          {true, smallChunk, smallChunks, at10Mbit / 2, true, true},
+		"a slow link":           {true, smallChunk, runTestChunks, at10Mbit, false, false},
+		"a fast link":           {true, smallChunk, runTestChunks, at200Mbit, false, true},
+		"short of CPU":          {true, smallChunk, runTestChunks, at10Mbit / 2, true, true},
 		"busy, but keeping up":  {true, smallChunk, 3, at10Mbit, true, false},
-		"large chunks":          {true, 1 << 20, smallChunks, at200Mbit, true, false},
-		"a runner without runs": {false, smallChunk, smallChunks, at200Mbit, true, false},
+		"large chunks":          {true, 1 << 20, runTestChunks, at200Mbit, true, false},
+		"a runner without runs": {false, smallChunk, runTestChunks, at200Mbit, true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := withSeed(t, Config{Runs: c.runs}, c.size, c.offered, Load{Saturated: c.saturated})
@@ -80,11 +96,11 @@ func TestRunsFollowTheLink(t *testing.T) {
 }
 
 func TestStalledRunMovesToAnotherPeer(t *testing.T) {
-	r := withSeed(t, Config{Runs: true}, smallChunk, smallChunks, Load{Saturated: true})
+	r := withSeed(t, Config{Runs: true}, smallChunk, runTestChunks, Load{Saturated: true})
 	if n := r.count(from("seed")); n != MaxRunChunks {
 		t.Fatalf("the first run has %d chunks", n)
 	}
-	r.hasAll("empty", blobA, smallChunks)
+	r.hasAll("empty", blobA, runTestChunks)
 	for r.count(from("empty")) > 0 {
 		r.now += 5 * time.Millisecond
 		r.got(from("empty"))

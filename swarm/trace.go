@@ -116,6 +116,8 @@ func decodeEffect(t tagged) (Effect, error) {
 		return untag[Disconnect](t)
 	case "Fetch":
 		return untag[Fetch](t)
+	case "FetchRun":
+		return untag[FetchRun](t)
 	case "CancelFetch":
 		return untag[CancelFetch](t)
 	case "Announce":
