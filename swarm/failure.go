@@ -66,6 +66,9 @@ func (p *Peer) blame(s *source, f *fetch, reason Reason) {
 		if v := s.view(f.d); v != nil {
 			p.unlearn(v, f.chunk)
 		}
+		if f.follows {
+			return
+		}
 		if s.suspicions++; s.suspicions >= maxSuspicions {
 			p.distrust(s, "announces chunks that it does not have")
 		}
@@ -81,7 +84,7 @@ func (p *Peer) blame(s *source, f *fetch, reason Reason) {
 			f.d.tries[f.chunk]++
 			s.lapsedTo = p.now + lapseFor
 		}
-		if reason == ReasonTimeout {
+		if reason == ReasonTimeout && !f.follows {
 			p.vain++
 		}
 		p.doubt(s)

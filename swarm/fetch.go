@@ -198,7 +198,7 @@ func (p *Peer) fillPeer(d *download) bool {
 			least = 0 // nobody else counts
 		}
 		if c := d.pick(bestView.has, least, p.draw()); c >= 0 {
-			p.askRun(best, d, c, p.runChunks(d), func() int { return d.pick(bestView.has, least, p.draw()) })
+			p.askRun(best, d, c, p.peerRunChunks(best, d), func() int { return d.pick(bestView.has, least, p.draw()) })
 			return true
 		}
 		bestView.dry = true

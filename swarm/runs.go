@@ -7,6 +7,8 @@ import "time"
 const (
 	// runTime is how long a run may occupy the link. It adds to every hop through the swarm.
 	runTime = 50 * time.Millisecond
+	// A peer's runs must end within these times at its own pace, or a slow peer would fill the window.
+	peerRunTime, saturatedPeerRunTime = 4 * runTime, 2 * time.Second
 	// runsInFlight keeps one run arriving while the next is requested.
 	runsInFlight = 2
 	// maxAnnounceDelay bounds the wait for a run's worth of chunks to announce.
@@ -20,6 +22,19 @@ func (p *Peer) runChunks(d *download) int {
 		backlog = (d.wants - d.counts[0]) / runsInFlight
 	}
 	return p.runAt(d, p.rate, backlog)
+}
+
+// peerRunChunks is runChunks for the peer s.
+func (p *Peer) peerRunChunks(s *source, d *download) int {
+	within := peerRunTime
+	if p.saturated {
+		within = saturatedPeerRunTime
+	}
+	n := 1
+	for most := p.runChunks(d); n < most && s.samples > 0 && s.finish(int64(n+1)*d.mean, 0) <= within; {
+		n++
+	}
+	return n
 }
 
 // cacheRunChunks is runChunks for the cache s. A crowd takes single chunks, so that all members soon have one to pass on.
@@ -46,7 +61,9 @@ func (p *Peer) askRun(s *source, d *download, first, length int, next func() int
 	}
 	var run FetchRun
 	for c := first; c >= 0; c = next() {
-		run.Requests = append(run.Requests, request(s, p.book(s, d, c, 0)))
+		f := p.book(s, d, c, 0)
+		f.follows = c != first
+		run.Requests = append(run.Requests, request(s, f))
 		if len(run.Requests) == length || p.inFlightBytes >= p.cfg.MaxInFlightBytes {
 			break
 		}

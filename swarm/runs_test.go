@@ -95,10 +95,38 @@ func TestRunsFollowTheLink(t *testing.T) {
 	}
 }
 
-func TestStalledRunMovesToAnotherPeer(t *testing.T) {
+// withRun returns a saturated peer whose first chunk from "seed" took the given time.
+func withRun(t *testing.T, took time.Duration) *rig {
 	r := withSeed(t, Config{Runs: true}, smallChunk, runTestChunks, Load{Saturated: true})
+	if n := r.count(from("seed")); n != 1 {
+		t.Fatalf("an unmeasured peer is asked for %d chunks", n)
+	}
+	r.now += took
+	r.got(from("seed"))
+	return r
+}
+
+func TestSlowPeerGetsNoRun(t *testing.T) {
+	if n := withRun(t, 1100*time.Millisecond).count(from("seed")); n > minDepthChunks {
+		t.Errorf("a peer at 1 Mbit/s is asked for %d chunks", n)
+	}
+}
+
+func TestMissingRunIsOneSuspicion(t *testing.T) {
+	r := withRun(t, 5*time.Millisecond)
+	run, _ := find[FetchRun](r.seen)
+	for _, asked := range run.Requests {
+		r.fail(func(q Request) bool { return q == asked }, ReasonMissing)
+	}
+	if got := r.p.peers["seed"].suspicions; got != 1 {
+		t.Errorf("%d suspicions after a run of %d", got, len(run.Requests))
+	}
+}
+
+func TestStalledRunMovesToAnotherPeer(t *testing.T) {
+	r := withRun(t, 5*time.Millisecond)
 	if n := r.count(from("seed")); n != MaxRunChunks {
-		t.Fatalf("the first run has %d chunks", n)
+		t.Fatalf("the run has %d chunks", n)
 	}
 	r.hasAll("empty", blobA, runTestChunks)
 	for r.count(from("empty")) > 0 {
