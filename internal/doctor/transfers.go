@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"fmt"
-	"strings"
 	"time"
 )
 
@@ -20,16 +19,13 @@ func (t Transfers) check() Findings {
 	if t.CPUBound == 0 {
 		return nil
 	}
-	var fixes []string
-	if !t.TCP {
-		fixes = append(fixes, "set transport { tcp = true } on caches and machines")
+	tcp, cores := "set transport { tcp = true } on caches and machines and restart them", "give this host more cores or less other work"
+	if t.TCP {
+		tcp = "check that caches and other machines also have transport { tcp = true }"
 	}
 	if t.Cores < t.HostCores {
-		fixes = append(fixes, fmt.Sprintf("raise limits.cores (now %d of %d) if cores are idle", t.Cores, t.HostCores))
-	}
-	if len(fixes) == 0 {
-		fixes = append(fixes, "give this host more cores or less other work")
+		cores = fmt.Sprintf("raise limits.cores (now %d of %d) if cores are idle", t.Cores, t.HostCores)
 	}
 	detail := fmt.Sprintf("CPU limited a recent download, which took %s", t.CPUBound.Round(100*time.Millisecond))
-	return Findings{{"transfers", Warning, detail, strings.Join(fixes, ", or ")}}
+	return Findings{{"transfers", Warning, detail, tcp + ", or " + cores}}
 }

@@ -19,6 +19,6 @@ func CPUAdvice(y *starling.Why) string {
 	if i < 0 {
 		return ""
 	}
-	return "CPU limited the download on " + OneLine(machines[i].Node) + ". `transport { tcp = true }` on caches and machines needs less CPU, and `limits.cores` allows more.\n" +
+	return "CPU limited the download on " + OneLine(machines[i].Node) + ". `transport { tcp = true }` on caches and machines needs less CPU, and `limits.cores` lets an agent use more cores.\n" +
 		"`starling doctor` on that machine says which of these is left to try.\n"
 }
