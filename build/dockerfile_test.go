@@ -234,8 +234,10 @@ func TestDockerfileLimits(t *testing.T) {
 
 func TestDockerfileCacheSize(t *testing.T) {
 	d := newDockerRig(t)
-	size := func(layerMB int) int64 {
-		text := fmt.Sprintf("FROM BASE AS a\n%sCOPY stamp /\nRUN dd if=/dev/urandom of=/big bs=1M count=%d\nFROM scratch\nCOPY --from=a /random /", randomStep, layerMB)
+	// Each build adds 7 MB. buildah needs four times a layer's size to commit it, so one layer would exceed the disk limit.
+	const layers = "RUN dd if=/dev/urandom of=/big bs=1M count=4\nRUN dd if=/dev/urandom of=/more bs=1M count=3\n"
+	size := func() int64 {
+		text := fmt.Sprintf("FROM BASE AS a\n%sCOPY stamp /\n%sFROM scratch\nCOPY --from=a /random /", randomStep, layers)
 		d.build(func(j *rpc.Job) { j.App.Build.DiskMB = 40 }, "Dockerfile", text).mustComplete(t)
 		used, err := diskUsage(filepath.Join(d.cfg.DataDir, "layers"))
 		if err != nil || used > 20<<20 {
@@ -243,12 +245,12 @@ func TestDockerfileCacheSize(t *testing.T) {
 		}
 		return used
 	}
-	size(7)
+	size()
 	first := d.random()
-	if two, three := size(7), size(7); three >= two {
+	if two, three := size(), size(); three >= two {
 		t.Errorf("old layers were not removed: %d, then %d bytes", two, three)
 	}
-	size(7)
+	size()
 	d.want(first)
 }
 
