@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/quic-go/quic-go"
+
 	"github.com/starlingdeploy/starling/internal/cpuload"
 )
 
