@@ -42,7 +42,7 @@ type fetchRun struct {
 	askedAt time.Time
 }
 
-// fetch starts a worker for a run of chunks. How many run is bounded by the brain, in
+// fetch starts a worker for a run of chunks. The brain bounds the fetches, in
 // bytes (swarm.Config.MaxInFlightBytes) and per source.
 func (f *swarmRunner) fetch(requests []swarm.Request, wait time.Duration) {
 	q := requests[0]

@@ -19,7 +19,7 @@ type Wanted struct {
 }
 
 // FetchRun requests several chunks with one write, and calls each with the result of FetchPatch for every one, in order.
-// The requests are pipelined on one stream, so servers of every release can answer them. All of them are written before any
+// The requests are pipelined on one stream, so they need no new operation. All of them are written before any
 // answer is read, so the run must not be longer than swarm.MaxRunChunks.
 func (c *Client) FetchRun(ctx context.Context, addr string, run []Wanted, each func(i int, p Patch, err error)) {
 	next := 0
