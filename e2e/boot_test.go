@@ -80,7 +80,13 @@ func TestWorkerWaitsForDiskSpaceWhileOtherRolesRun(t *testing.T) {
 	t.Cleanup(func() { s.ok(syscall.Unmount(disk, syscall.MNT_DETACH)) })
 	s.setUp("h1", "cluster", "init", "--role=server,cache,worker")
 	s.operate("h1")
-	s.destroy("h1")
+	file := s.etc("h1", "agent.hcl")
+	logs := func(text string) {
+		testenv.Until(t, 30*time.Second, text, func() bool { return strings.Contains(textOf(t, file+".log"), text) })
+	}
+	logs("msg=running")
+	// The sandbox tests of a killed worker can outlive it, and take the inodes that are left below.
+	s.ok(errors.Join(s.agents[file].Process.Signal(syscall.SIGTERM), s.agents[file].Wait()))
 	var err error
 	for i := 0; err == nil; i++ { // directories on tmpfs need an inode, but no blocks
 		err = os.MkdirAll(fmt.Sprint(disk, "/filler/", i), 0o700)
@@ -88,10 +94,8 @@ func TestWorkerWaitsForDiskSpaceWhileOtherRolesRun(t *testing.T) {
 	if !errors.Is(err, syscall.ENOSPC) {
 		t.Fatal(err)
 	}
-	s.ok(errors.Join(os.Remove(disk+"/filler/0"), os.Remove(disk+"/filler/1"))) // a disk without free blocks still takes empty files
-	file := s.etc("h1", "agent.hcl")
-	logs := func(text string) {
-		testenv.Until(t, 30*time.Second, text, func() bool { return strings.Contains(textOf(t, file+".log"), text) })
+	for i := range 6 { // a disk without free blocks still takes empty files; a workspace needs more than these
+		s.ok(os.Remove(fmt.Sprint(disk, "/filler/", i)))
 	}
 	s.startAgent(file)
 	logs("the worker is waiting for free disk space")
