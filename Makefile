@@ -103,7 +103,7 @@ test-clients: tools ## Integration: Test the generated TypeScript and Python cli
 test-switching: build ## Integration: Switch real servers by each method (root)
 	@packaging/need.sh gunicorn puma /usr/sbin/nginx:nginx-light node:nodejs redis-server setpriv:util-linux
 	go -C bench/switching/testdata/programs build -o $(CURDIR)/bin/switching-programs .
-	$(GOTEST) ./bench/switching -parallel 12 -timeout 30m -switching.bin $(CURDIR)/bin -switching.only '$(ONLY)'
+	$(GOTEST) ./bench/switching -parallel $$((3 * $$(nproc) + 1)) -timeout 30m -switching.bin $(CURDIR)/bin -switching.only '$(ONLY)'
 
 # What CI runs of it: every server behind the proxy, one for each other method, and gRPC's interoperability cases.
 .PHONY: test-switching-short
