@@ -60,6 +60,16 @@ type overdueReport struct {
 	since time.Time
 }
 
+// pullInterval returns how long a report may be silent. Members post less progress to a slow speaker (progressRest),
+// which must not pull that progress instead: the work delays its own download.
+func (e *entry) pullInterval(g *starling.Goal) time.Duration {
+	took := e.at.Sub(e.pulledAt)
+	if e.report.State != starling.MachineFetching || e.report.Generation != g.Generation || took > pullWithin {
+		return pullAfter
+	}
+	return min(max(progressRest*max(took, 0), pullAfter), StalledAfter/2)
+}
+
 // overdue returns the overdue reports, oldest first, and whether any report is awaited at all.
 func (t *Tally) overdue(goals []*starling.Goal, now time.Time) (out []overdueReport, awaited bool) {
 	for _, g := range goals {
@@ -72,7 +82,7 @@ func (t *Tally) overdue(goals []*starling.Goal, now time.Time) (out []overdueRep
 		}
 		for _, e := range a.awaited {
 			awaited = true
-			if since := later(a.since, later(e.at, e.pulledAt)); now.Sub(since) >= pullAfter {
+			if since := later(a.since, later(e.at, e.pulledAt)); now.Sub(since) >= e.pullInterval(g) {
 				out = append(out, overdueReport{e, g.App, since})
 			}
 		}

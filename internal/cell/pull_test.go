@@ -69,3 +69,29 @@ func TestOnlyMembersPullReports(t *testing.T) {
 		}
 	})
 }
+
+func TestSlowSpeakerPullsLessProgress(t *testing.T) {
+	g, start := goalOf("web", 2), time.Now()
+	for _, c := range []struct {
+		name       string
+		state      starling.MachineState
+		goal       *starling.Goal
+		took, want time.Duration
+	}{
+		{"a fast speaker", starling.MachineFetching, g, time.Millisecond, 3 * time.Second},
+		{"a slow speaker", starling.MachineFetching, g, 250 * time.Millisecond, 4 * time.Second},
+		{"before the machine counts as stalled", starling.MachineFetching, g, 2 * time.Second, 7500 * time.Millisecond},
+		{"a report that was posted", starling.MachineFetching, g, time.Minute, 3 * time.Second},
+		{"a missed goal", starling.MachineFetching, &starling.Goal{}, time.Second, 3 * time.Second},
+		{"an activation", starling.MachineActivating, g, time.Second, 3 * time.Second},
+	} {
+		tally := NewTally("us")
+		report := starling.MachineReport{State: c.state, Generation: c.goal.Generation}
+		tally.app("web").awaited = []*entry{{pulledAt: start.Add(-c.took), at: start, report: report}}
+		early, _ := tally.overdue([]*starling.Goal{g}, start.Add(c.want-time.Millisecond))
+		due, _ := tally.overdue([]*starling.Goal{g}, start.Add(c.want))
+		if len(early) != 0 || len(due) != 1 {
+			t.Errorf("%s: the next pull is not after %s", c.name, c.want)
+		}
+	}
+}
