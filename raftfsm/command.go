@@ -180,6 +180,9 @@ type Submit struct {
 	BuildOnly *starling.BuildOnly `json:"build_only,omitempty"`
 	// IfNewest refuses it with ErrNotNewest unless View.NewestDeployment still has this value.
 	IfNewest *string `json:"if_newest,omitempty"`
+
+	// Branch is only recorded, so it needs no level. Older servers drop it.
+	Branch string `json:"branch,omitempty"`
 }
 
 // Start moves a queued deployment that has its artifact to replicating. Refused

@@ -60,7 +60,7 @@ func (t *tx) submit(p *Submit) (Result, error) {
 		Phase: starling.PhaseQueued, CreatedAt: t.now, PhaseAt: t.now,
 		// Not of the state's clock: if that ran ahead for a while, the deployment still ends in time.
 		Deadline: t.at.Add(app.Deploy.Deadline.D()),
-		Regions:  regions, AllowEmpty: p.AllowEmpty, Rebuild: p.NoReuse,
+		Regions:  regions, AllowEmpty: p.AllowEmpty, Rebuild: p.NoReuse, Branch: p.Branch,
 	}
 	d.Spec.Upkeep = starling.Upkeep{}
 	if from := p.From.Plain(); from != (starling.Origin{}) {

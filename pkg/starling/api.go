@@ -24,6 +24,8 @@ type Submission struct {
 	Rebuild bool `json:"rebuild,omitempty"`
 	// SkipUnreachable deploys without the regions that do not answer. They catch up when they return.
 	SkipUnreachable bool `json:"skip_unreachable,omitempty"`
+	// Branch is the branch or tag from which SHA was chosen. It is recorded for display, and not verified.
+	Branch string `json:"branch,omitempty"`
 	// ForwardOnly refuses a commit that is an ancestor of one which the app runs or is about to run.
 	ForwardOnly bool `json:"forward_only,omitempty"`
 	// IdempotencyKey makes a retry safe; MaxIdempotencyKeyBytes at most. HTTP carries it in a header.
@@ -74,6 +76,9 @@ func (s *Submission) Validate() error {
 		return Invalidf("ref", "cannot be combined with a commit: specify only one")
 	case (s.SHA != "" || s.Ref != "") && !s.Artifact.IsZero():
 		return Invalidf("artifact", "cannot be combined with a commit: specify only one")
+	}
+	if s.Branch != "" && (s.SHA == "" || CheckRef(s.Branch) != nil) {
+		return Invalidf("branch", "must name a branch or tag, and needs sha")
 	}
 	if err := CheckIgnoreMetrics(s.IgnoreMetrics); err != nil {
 		return err

@@ -84,4 +84,6 @@ type DeploymentBrief struct {
 
 	WatchedUntil   time.Time `json:"watched_until,omitzero"`    // only while it is being watched
 	RollbackReason string    `json:"rollback_reason,omitempty"` // only of an automatic rollback
+
+	Branch string `json:"branch,omitempty"`
 }

@@ -171,6 +171,9 @@ type Deployment struct {
 	// Warnings are about what is probably not meant, as misspelt targets. Only the answer to the submission
 	// has them all. Those about a container's volumes and ports are also added when one deployment is read.
 	Warnings []string `json:"warnings,omitempty"`
+
+	// Branch is that of a push, or Submission.Branch. Servers up to 0.5.0 do not record it.
+	Branch string `json:"branch,omitempty" audit:"-"`
 }
 
 // WatchedUntil returns the end of the period in which a failing release is rolled back, or zero if there is no such period.

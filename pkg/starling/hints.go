@@ -226,6 +226,7 @@ func hints() map[string]string {
 		"deploy.strategy.queue":             "latest: a newer deployment supersedes the app's queued ones (the default in an app file); every: all deployments run in order",
 		"allow_empty":                       "true to allow changed targets to stop the app on every machine that runs it",
 		"rebuild":                           "true to build the commit even if it was built before; needs sha or ref",
+		"branch":                            "to deploy the newest commit of a branch, use ref",
 		"forward_only":                      "omit it for images and pushed artifacts",
 		"skip_unreachable":                  "true to deploy without the regions that do not answer",
 		"ignore_metrics":                    "the reason to continue without canary and traffic analysis",

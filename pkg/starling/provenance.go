@@ -157,6 +157,8 @@ type HistoryEntry struct {
 	Promotion   *Promotion    `json:"promotion,omitempty"`
 
 	FailedWorker string `json:"failed_worker,omitempty"` // on which its build failed
+
+	Branch string `json:"branch,omitempty"`
 }
 
 // DeploymentDiff is what lies between two deployments of an app.

@@ -74,7 +74,7 @@ func searchedText(a *starling.AppStatus) string {
 		if d == nil {
 			continue
 		}
-		if words = append(words, d.SHA, d.Ref, d.Image, d.Actor); d.Commit != nil {
+		if words = append(words, d.SHA, d.Ref, d.Branch, d.Image, d.Actor); d.Commit != nil {
 			words = append(words, d.Commit.Subject, d.Commit.Author)
 		}
 	}

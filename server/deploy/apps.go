@@ -129,7 +129,7 @@ func (s *Service) Submit(ctx context.Context, actor string, sub starling.Submiss
 	d, isNew, err := ask(ctx, actor, raftfsm.Submit{
 		App: sub.App, SHA: sub.SHA, Ref: sub.Ref, Image: sub.Image, Artifact: sub.Artifact, AllowEmpty: sub.AllowEmpty, PromoteFrom: sub.PromoteFrom,
 		Priority: sub.Priority, IdempotencyKey: sub.IdempotencyKey, IgnoreFreeze: sub.IgnoreFreeze, From: sub.From, Rebuild: sub.Rebuild,
-		SkipUnreachable: sub.SkipUnreachable, IgnoreMetrics: sub.IgnoreMetrics,
+		SkipUnreachable: sub.SkipUnreachable, IgnoreMetrics: sub.IgnoreMetrics, Branch: sub.Branch,
 	})
 	if isNew {
 		d = withWarnings(d, append(warnings, outdatedBuildWarnings(before, d)...))

@@ -59,7 +59,11 @@ func (s *Service) deployPush(ctx context.Context, actor string, req rpc.PushRequ
 	if v.Level() >= raftfsm.LevelTeams { // which exclude_pusher in any environment has raised; older servers would drop these fields
 		sub.From = starling.Origin{Pusher: req.Pusher, PusherEmail: req.PusherEmail}
 	}
-	if app, ok := v.App(req.App); ok && len(app.Source.PathList()) > 0 { // the push may prove unrelated
+	app, ok := v.App(req.App)
+	if ok {
+		sub.Branch = app.Source.BranchName()
+	}
+	if ok && len(app.Source.PathList()) > 0 { // the push may prove unrelated
 		sub.KeepQueue = slices.ContainsFunc(v.ActiveOf(req.App), func(d *starling.Deployment) bool {
 			return d.Phase == starling.PhaseQueued && !IsPush(d)
 		})
