@@ -166,11 +166,7 @@ func (n *newcomer) begin(program string) {
 	dev := n.sit("cd empty; exec " + program + " dev --regions 1 --servers 1 --machines 1")
 	t.Cleanup(func() { dev.press(ctrlC).end(0) })
 	commands := dev.await(`1\. Deploy it\n(.+)\n2\. Change it\n(.+)\n3\. Roll it back\n(.+)\n\nFind its address: (.+)\n`)[1:]
-	n.addr = dev.await(`export STARLING_ADDR=(.+)\n`)[1]
-	var err error
-	if n.api, err = client.New(client.Config{Addr: n.addr}); err != nil {
-		t.Fatal(err)
-	}
+	n.connect(dev)
 	for i, want := range []string{"Hello from Starling.", "Hello from Starling.\nHello again.", "Hello from Starling."} {
 		n.run(commands[i], 0, "succeeded")
 		(&cluster{t: t}).eventually(newcomerPatience, func() error {
@@ -186,6 +182,15 @@ func (n *newcomer) begin(program string) {
 		})
 	}
 	n.env = append(n.env, "STARLING_ADDR="+n.addr)
+}
+
+// connect makes a client for the cluster that dev has started.
+func (n *newcomer) connect(dev *sitting) {
+	n.addr = dev.await(`export STARLING_ADDR=(.+)\n`)[1]
+	var err error
+	if n.api, err = client.New(client.Config{Addr: n.addr}); err != nil {
+		n.t.Fatal(err)
+	}
 }
 
 // No Go, no git, no bubblewrap, no root, and the program is not on the PATH.

@@ -41,7 +41,7 @@ func (a *apiFlags) client(env Env) (*client.Client, error) {
 func apiCommand(use, short string, args cobra.PositionalArgs, run func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error) *cobra.Command {
 	var a apiFlags
 	return a.register(&cobra.Command{
-		Use: use, Short: short, Args: args,
+		Use: use, Short: short, Args: allowLocalApp(args),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			envFile := a.withFailover(cmd, envOf(cmd.Context()))
 			c, err := a.client(envOf(cmd.Context()))
@@ -51,11 +51,14 @@ func apiCommand(use, short string, args cobra.PositionalArgs, run func(cmd *cobr
 			if cmd.Annotations[retriesAnnotation] != "" {
 				c = withRetries(cmd, c)
 			}
+			if args, err = withLocalApp(cmd, c, args); err != nil {
+				return err
+			}
 			err = inEnvironment(cmd, c, args, func() error { return run(cmd, c, &a, args) })
 			if err == nil && envFile != nil {
 				saveServers(cmd, c, envFile)
 			}
-			return a.explain(cmd.Context(), err)
+			return a.explain(cmd.Context(), suggestApp(cmd, c, args, err))
 		},
 	})
 }

@@ -26,35 +26,37 @@ func appCommand() *cobra.Command {
 		orderCommand(starling.OrderStart, "Start a stopped app, in waves"),
 		orderCommand(starling.OrderDelete, "Stop an app on all machines, in waves, and delete it with its secrets"),
 		appListCommand(),
-		apiCommand("show APP", "Show an app's spec and its releases", exactArgs(1),
-			func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
-				app, err := c.App(cmd.Context(), args[0])
-				if err != nil {
-					return err
-				}
-				if a.json {
-					return printJSON(cmd.OutOrStdout(), app)
-				}
-				releases, err := c.Releases(cmd.Context(), args[0])
-				if err != nil {
-					return err
-				}
-				if err := printJSON(cmd.OutOrStdout(), app); err != nil {
-					return err
-				}
-				return printTable(cmd.OutOrStdout(), "RELEASE\tARTIFACT\tSHA\tDEPLOYMENT\tSINCE", func(row func(...any)) {
-					for _, r := range releases {
-						row(r.Generation.Number(), r.Artifact.Short(), view.ShortSHA(r.SHA), r.Deployment, r.At.Format("2006-01-02 15:04:05"))
-					}
-				})
-			}))
+		apiCommand("show [APP]", "Show an app's spec and its releases", exactArgs(1), showApp))
+}
+
+func showApp(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
+	app, err := c.App(cmd.Context(), args[0])
+	if err != nil {
+		return err
+	}
+	if a.json {
+		return printJSON(cmd.OutOrStdout(), app)
+	}
+	releases, err := c.Releases(cmd.Context(), args[0])
+	if err != nil {
+		return err
+	}
+	style := outputStyle(cmd)
+	if style.Terminal {
+		return show(cmd, style.App(app, releases))
+	}
+	return errors.Join(printJSON(cmd.OutOrStdout(), app), show(cmd, style.Releases(releases)))
 }
 
 // orderCommand is a deployment of what an app has already.
 func orderCommand(order starling.Order, short string) *cobra.Command {
 	var o starling.OrderOptions
 	var detach bool
-	c := apiCommand(string(order)+" APP", short, exactArgs(1),
+	app := " [APP]"
+	if order == starling.OrderStop || order == starling.OrderDelete {
+		app = " APP"
+	}
+	c := apiCommand(string(order)+app, short, exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			if order == starling.OrderStop || order == starling.OrderDelete && !o.Data {
 				if err := warnBeforeStopping(cmd, c, args[0], order); err != nil {
@@ -97,8 +99,11 @@ func appApplyCommand() *cobra.Command {
 	var force, check bool
 	var credentials string
 	var c *cobra.Command
-	c = apiCommand("apply FILE", "Create or change the apps of a file (- for standard input)", exactArgs(1),
+	c = apiCommand("apply [FILE]", "Create or change the apps of a file (default starling.hcl; - for standard input)", fileOrAppFile,
 		func(cmd *cobra.Command, api *client.Client, a *apiFlags, args []string) error {
+			if len(args) == 0 {
+				args = []string{appFileName}
+			}
 			if credentials == stdio && args[0] == stdio {
 				return &exitError{exitUsage, "the app file and --git-credentials cannot both be read from standard input"}
 			}
@@ -146,10 +151,7 @@ func appApplyCommand() *cobra.Command {
 					fmt.Fprintln(notesOf(cmd), "  its git credentials are stored; the next deployment builds with them")
 					withCredentials = append(withCredentials, applied)
 				}
-				if err := printWarnings(notesOf(cmd), slices.Concat(applied.Deploy.ArgumentWarnings(), sourceWarnings(app.Name, changes), compatWarnings(cmd, applied, creates))); err != nil {
-					return err
-				}
-				if err := warnOfSpec(cmd.Context(), notesOf(cmd), api, app, applied); err != nil {
+				if err := warnOfApplied(cmd, api, app, applied, changes, creates); err != nil {
 					return err
 				}
 			}
@@ -165,6 +167,14 @@ func appApplyCommand() *cobra.Command {
 	c.Flags().BoolVar(&check, "check-credentials", false, "try --git-credentials, and warn if they fail; always done on a terminal")
 	c.Flags().BoolVar(&force, "force", false, "overwrite a concurrent change to the app")
 	return c
+}
+
+func warnOfApplied(cmd *cobra.Command, api *client.Client, written starling.App, applied *starling.App, changes []starling.FieldChange, created bool) error {
+	warnings := slices.Concat(applied.Deploy.ArgumentWarnings(), sourceWarnings(written.Name, changes), compatWarnings(cmd, applied, created))
+	if err := printWarnings(notesOf(cmd), warnings); err != nil {
+		return err
+	}
+	return warnOfSpec(cmd.Context(), notesOf(cmd), api, written, applied)
 }
 
 // readRevision reads the app that is about to be changed: its revision is the condition of
@@ -196,7 +206,7 @@ func printApplied(w io.Writer, a *apiFlags, app *starling.App, changes []starlin
 }
 
 func appReleasesCommand() *cobra.Command {
-	return apiCommand("releases APP", "List an app's releases, how many machines still hold each, and how long a rollback would take", exactArgs(1),
+	return apiCommand("releases [APP]", "List an app's releases, how many machines still hold each, and how long a rollback would take", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			all, err := c.Readiness(cmd.Context(), args[0])
 			if err != nil {

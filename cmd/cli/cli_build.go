@@ -18,7 +18,7 @@ func buildCommand() *cobra.Command {
 	var r starling.BuildRequest
 	var artifact string
 	var detach bool
-	c := apiCommand("build APP", "Build a release for a later deployment, and print its digest", exactArgs(1),
+	c := apiCommand("build [APP]", "Build a release for a later deployment, and print its digest", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) (err error) {
 			r.App, r.IdempotencyKey = args[0], cmp.Or(r.IdempotencyKey, rand.Text())
 			if r.Artifact, err = starling.ParseDigest(artifact); err != nil {
@@ -74,7 +74,7 @@ func followBuild(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.
 }
 
 func appBuildsCommand() *cobra.Command {
-	return apiCommand("builds APP", "List an app's builds, and the regions where they are ready", exactArgs(1),
+	return apiCommand("builds [APP]", "List an app's builds, and the regions where they are ready", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			all, err := c.Builds(cmd.Context(), args[0])
 			if err != nil {

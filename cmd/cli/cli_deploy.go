@@ -32,7 +32,7 @@ func deployCommand() *cobra.Command {
 	var sub starling.Submission
 	var artifact string
 	var detach, current bool
-	c := apiCommand("deploy APP", "Deploy a commit, an image or an artifact and wait for the result", exactArgs(1),
+	c := apiCommand("deploy [APP]", "Deploy a commit, an image or an artifact and wait for the result", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			sub.App = args[0]
 			var err error
@@ -52,6 +52,11 @@ func deployCommand() *cobra.Command {
 			} else if !named {
 				if sub.SHA, err = headSHA(cmd.Context()); err != nil {
 					return usageError{err}
+				}
+			}
+			if mayOfferApply(cmd) {
+				if err := offerApply(cmd, c, sub.App); err != nil {
+					return err
 				}
 			}
 			if sub.IdempotencyKey == "" {
@@ -75,6 +80,7 @@ func deployCommand() *cobra.Command {
 			}
 			return follow(cmd, c, a, d, after, detach)
 		})
+	c.Long = c.Short + ".\n\nWithout APP, it deploys the app of ./starling.hcl. On a terminal, it then offers to apply that file first if it has changed."
 	f := c.Flags()
 	f.BoolVar(&sub.AllowEmpty, "stop-all", false, "allow changed targets to stop the app on every machine that runs it")
 	f.StringVar(&sub.SHA, "sha", "", "commit to build (default: HEAD of the repository in this directory)")

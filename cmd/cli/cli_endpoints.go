@@ -17,7 +17,7 @@ import (
 
 func appEndpointsCommand() *cobra.Command {
 	var region string
-	cmd := apiCommand("endpoints APP", "List the address and port of each machine that serves an app", exactArgs(1),
+	cmd := apiCommand("endpoints [APP]", "List the address and port of each machine that serves an app", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			all, err := c.Endpoints(cmd.Context(), args[0], region)
 			if err != nil {

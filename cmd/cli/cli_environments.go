@@ -145,7 +145,7 @@ func environmentNames(family string) lister {
 }
 
 func appEnvironmentsCommand() *cobra.Command {
-	return apiCommand("environments APP", "Show what each environment runs, and the commits between them", exactArgs(1),
+	return apiCommand("environments [APP]", "Show what each environment runs, and the commits between them", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			all, err := c.Environments(cmd.Context(), args[0])
 			if err != nil {

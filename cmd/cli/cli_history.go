@@ -10,7 +10,7 @@ func historyCommand() *cobra.Command {
 	var diff, provenance bool
 	var limit int
 	var before string
-	c := apiCommand("history APP [FROM TO]", "Show an app's deployment history; --diff FROM TO compares two deployments", cobra.ArbitraryArgs,
+	c := apiCommand("history [APP] [FROM TO]", "Show an app's deployment history; --diff FROM TO compares two deployments", cobra.ArbitraryArgs,
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			switch {
 			case diff && len(args) == 3:
@@ -40,6 +40,9 @@ func historyCommand() *cobra.Command {
 				if a.json {
 					return printJSON(cmd.OutOrStdout(), all)
 				}
+				if !isVerbose(cmd) {
+					return show(cmd, outputStyle(cmd).HistoryTable(all))
+				}
 				return show(cmd, outputStyle(cmd).History(all))
 			}
 			return &exitError{exitUsage, "expected an app; with --diff, an app and two deployments; with --provenance, a deployment"}
@@ -48,5 +51,6 @@ func historyCommand() *cobra.Command {
 	c.Flags().BoolVar(&provenance, "provenance", false, "show who built and signed a deployment's artifact, and from which source")
 	c.Flags().IntVar(&limit, "limit", 20, "deployments, 1000 at most")
 	c.Flags().StringVar(&before, "before", "", "list the deployments before this one")
+	c.Flags().Bool("verbose", false, "show commits, approvals and changed settings, as when the output is not a terminal")
 	return c
 }

@@ -23,7 +23,7 @@ var deploymentRE = regexp.MustCompile(`^d-[a-z2-7]{12}$`)
 func logsCommand() *cobra.Command {
 	var from, since string
 	q := starling.OutputQuery{}
-	c := apiCommand("logs APP|ID", "Print an app's output, or the build and hook logs of a deployment", exactArgs(1),
+	c := apiCommand("logs [APP|ID]", "Print an app's output, or the build and hook logs of a deployment", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			if from != "" || deploymentRE.MatchString(args[0]) {
 				for _, name := range []string{"tail", "node", "region", "process", "timestamps", "since"} {
@@ -83,7 +83,7 @@ func notLogged(ctx context.Context, c *client.Client, name string, err error) er
 	} else if !errors.Is(appErr, starling.ErrNotFound) {
 		return err
 	}
-	return starling.Advise(fmt.Errorf("%s is neither an app nor a deployment", name), "list apps with starling app list, and deployments with starling status or starling history APP")
+	return starling.Advise(notFoundError{fmt.Errorf("%s is neither an app nor a deployment", name)}, "list apps with starling app list, and deployments with starling status or starling history APP")
 }
 
 // appLog prints what an app prints. What there is to say of it goes to standard error.

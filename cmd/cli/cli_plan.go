@@ -1,12 +1,10 @@
 package cli
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -26,7 +24,7 @@ const (
 func planCommand() *cobra.Command {
 	var req starling.PlanRequest
 	var artifact, file string
-	c := apiCommand("plan APP", "Show what deploy would do; exits 0 if nothing would change, 1 if something would, 255 for an error", exactArgs(1),
+	c := apiCommand("plan [APP]", "Show what deploy would do; exits 0 if nothing would change, 1 if something would, 255 for an error", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			req.App = args[0]
 			if file == "" && !a.json {
@@ -156,13 +154,8 @@ func confirmPlan(w io.Writer, in io.Reader, p *starling.Plan) error {
 	if err := write(w, styleOf(w).Plan(p)); err != nil {
 		return err
 	}
-	fmt.Fprintf(w, "\nlet %s roll out? [y/N] ", p.Deployment)
-	line, err := bufio.NewReader(io.LimitReader(in, 80)).ReadString('\n')
-	if err != nil && !errors.Is(err, io.EOF) {
-		return fmt.Errorf("read the answer: %w", err)
+	if yes, err := askYesNo(w, in, "\nlet "+p.Deployment+" roll out?"); yes || err != nil {
+		return err
 	}
-	if line = strings.ToLower(strings.TrimSpace(line)); line != "y" && line != "yes" {
-		return &exitError{exitCancelled, "not approved"}
-	}
-	return nil
+	return &exitError{exitCancelled, "not approved"}
 }

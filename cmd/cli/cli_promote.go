@@ -18,7 +18,7 @@ func promoteCommand() *cobra.Command {
 	var sub starling.Submission
 	var artifact string
 	var detach, all bool
-	c := apiCommand("promote APP FROM TO | ID", "Promote a release to another environment, or start a deployment's next wave now", promoteArgs,
+	c := apiCommand("promote [APP] FROM TO | ID", "Promote a release to another environment, or start a deployment's next wave now", promoteArgs,
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) (err error) {
 			ctx := cmd.Context()
 			if len(args) == 1 {
@@ -42,7 +42,6 @@ func promoteCommand() *cobra.Command {
 			}
 			return follow(cmd, c, a, d, after, detach)
 		})
-	c.Example = "  starling promote shop staging production\n  starling promote d-k3xq7wzm2abc --all"
 	f := c.Flags()
 	f.BoolVar(&all, "all", false, "for a deployment: skip all remaining waves")
 	f.BoolVar(&sub.IgnoreFreeze, "ignore-freeze", false, "continue despite freeze windows; your name is recorded")

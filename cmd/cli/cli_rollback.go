@@ -17,7 +17,7 @@ import (
 func rollbackCommand() *cobra.Command {
 	var o starling.RollbackOptions
 	var detach, dryRun bool
-	c := apiCommand("rollback APP", "Roll back to an earlier release", exactArgs(1),
+	c := apiCommand("rollback [APP]", "Roll back to an earlier release", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			if dryRun {
 				return showRollbackPlan(cmd, c, a, args[0], o)

@@ -33,7 +33,7 @@ func artifactDeleteCommand() *cobra.Command {
 
 func appQuotaCommand() *cobra.Command {
 	return group("quota", "Manage retention of an app's artifacts, logs and history", quotaSetCommand(),
-		apiCommand("show APP", "Show an app's quota, what it uses, and what is about to be deleted", exactArgs(1),
+		apiCommand("show [APP]", "Show an app's quota, what it uses, and what is about to be deleted", exactArgs(1),
 			func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 				r, err := c.Quota(cmd.Context(), args[0])
 				if err != nil {
@@ -76,7 +76,7 @@ func (f *quotaFlags) over(cmd *cobra.Command, q starling.Quota) (_ starling.Quot
 func quotaSetCommand() *cobra.Command {
 	var flags quotaFlags
 	var dryRun, yes bool
-	c := apiCommand("set APP", "Change an app's quota; shows what would be deleted, and asks first", exactArgs(1),
+	c := apiCommand("set [APP]", "Change an app's quota; shows what would be deleted, and asks first", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			r, err := c.Quota(cmd.Context(), args[0])
 			if err != nil {
@@ -159,7 +159,7 @@ func showRetention(cmd *cobra.Command, a *apiFlags, r *starling.Retention) error
 
 func appMoveCommand() *cobra.Command {
 	var within time.Duration
-	c := apiCommand("move APP REGION", "Make another region an app's home, with its secrets, webhooks and history", exactArgs(2),
+	c := apiCommand("move [APP] REGION", "Make another region an app's home, with its secrets, webhooks and history", exactArgs(2),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			name, to := args[0], args[1]
 			if err := c.MoveApp(cmd.Context(), name, to); err != nil {

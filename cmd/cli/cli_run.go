@@ -19,7 +19,7 @@ func runCommand() *cobra.Command {
 	var ask starling.RunRequest
 	var timeout time.Duration
 	var stdin bool
-	c := apiCommand("run APP -- COMMAND [ARGUMENT]...", "Run a one-off command in an app's environment, on one of its machines", appAndCommand,
+	c := apiCommand("run [APP] -- COMMAND [ARGUMENT]...", "Run a one-off command in an app's environment, on one of its machines", appAndCommand,
 		func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
 			ask.Command, ask.Timeout = args[1:], starling.Duration(timeout)
 			if err := ask.Check(); err != nil {

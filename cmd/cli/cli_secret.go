@@ -17,7 +17,7 @@ import (
 
 func secretCommand() *cobra.Command {
 	var file string
-	set := apiCommand("set APP NAME", "Set a secret from standard input or a file", exactArgs(2),
+	set := apiCommand("set [APP] NAME", "Set a secret from standard input or a file", exactArgs(2),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			in := cmdline.Stdin(cmd)
 			if tty := terminalOf(cmd.InOrStdin()); tty != nil && file == "" {
@@ -56,7 +56,7 @@ func secretCommand() *cobra.Command {
 		"without its final newline, or from --file. An argument would be visible to other users of the computer.\n\n" +
 		"Running releases keep the value that they were deployed with: deploy again to roll out the new one."
 	return group("secret", "Manage secrets", set, secretImportCommand(),
-		apiCommand("list APP", "List an app's secrets, without their values", exactArgs(1),
+		apiCommand("list [APP]", "List an app's secrets, without their values", exactArgs(1),
 			func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 				secrets, err := c.Secrets(cmd.Context(), args[0])
 				if err != nil {
@@ -72,7 +72,7 @@ func secretCommand() *cobra.Command {
 					}
 				})
 			}),
-		apiCommand("delete APP NAME", "Delete a secret that is no longer in use", exactArgs(2),
+		apiCommand("delete [APP] NAME", "Delete a secret that is no longer in use", exactArgs(2),
 			func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
 				return c.DeleteSecret(cmd.Context(), args[0], args[1])
 			}))

@@ -15,7 +15,7 @@ import (
 )
 
 func secretImportCommand() *cobra.Command {
-	c := apiCommand("import APP FILE", "Set an app's secrets from a .env file (- for standard input)", exactArgs(2), importSecrets)
+	c := apiCommand("import [APP] FILE", "Set an app's secrets from a .env file (- for standard input)", exactArgs(2), importSecrets)
 	c.Long = "Sets a secret for each NAME=VALUE in the file, and leaves other secrets unchanged. Values may be quoted and span lines.\n" +
 		"$NAME is not expanded, and empty values are skipped. If the file has an error, nothing is set."
 	return c

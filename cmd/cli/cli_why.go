@@ -1,16 +1,19 @@
 package cli
 
 import (
+	"context"
+
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cli/view"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func whyCommand() *cobra.Command {
 	var machine, region string
 	var chunks bool
-	c := apiCommand("why ID|APP", "Explain what a deployment is waiting for, why an app is unhealthy, or what was slow", exactArgs(1),
+	c := apiCommand("why [ID|APP]", "Explain what a deployment is waiting for, why an app is unhealthy, or what was slow", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			if machine == "" && (region != "" || chunks) {
 				return &exitError{exitUsage, "--region and --chunks require a machine: specify it with --machine"}
@@ -22,6 +25,9 @@ func whyCommand() *cobra.Command {
 			case a.json:
 				return printJSON(cmd.OutOrStdout(), w)
 			case w.Account == nil:
+				if text := healthySentence(cmd, c, args[0], w); text != "" {
+					return show(cmd, text)
+				}
 				defer cmd.PrintErr(view.NodeNotes(w) + view.CPUAdvice(w) + view.FailureText(w))
 				return show(cmd, outputStyle(cmd).Why(w))
 			case chunks:
@@ -34,4 +40,18 @@ func whyCommand() *cobra.Command {
 	c.Flags().StringVar(&region, "region", "", "the machine's region, where several have one of its name")
 	c.Flags().BoolVar(&chunks, "chunks", false, "list each chunk with its source and bottleneck")
 	return c
+}
+
+// healthySentence returns "" unless a person has asked about an app that is known to be healthy.
+func healthySentence(cmd *cobra.Command, c *client.Client, asked string, w *starling.Why) string {
+	if asked != w.App || w.Phase != starling.PhaseSucceeded || !writesToTerminal(cmd.OutOrStdout()) {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), adviceTimeout)
+	defer cancel()
+	list, err := c.AppStatuses(ctx, w.App)
+	if err != nil || len(list.Apps) != 1 || len(list.Unheard) > 0 {
+		return ""
+	}
+	return view.HealthySentence(w, &list.Apps[0])
 }

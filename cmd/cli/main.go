@@ -74,6 +74,9 @@ func told(style view.Style, err error) string {
 			hint = starling.HintOf(field.Field)
 		}
 	}
+	if like, ok := errors.AsType[suggestionError](err); ok {
+		hint = strings.TrimSpace("did you mean " + like.app + "? " + hint)
+	}
 	return style.Error(text, hint)
 }
 
@@ -123,6 +126,7 @@ func newRoot() *cobra.Command {
 	)
 	cmdline.Walk(root, takeEnvironment)
 	groupCommands(root)
+	addExamples(root)
 	return root
 }
 

@@ -62,6 +62,12 @@ func devCommand() *cobra.Command {
 				return err
 			}
 			out := cmd.OutOrStdout()
+			if once && !cmd.Flags().Changed("example") && !holdsFiles(example) {
+				example = filepath.Join(root, "hello")
+				if err := writeTourExample(example, bin); err != nil {
+					return err
+				}
+			}
 			if once {
 				return runTour(cmd.Context(), out, w, example)
 			}
@@ -73,7 +79,7 @@ func devCommand() *cobra.Command {
 			if err := introduceWorld(cmd.Context(), out, w, first); err != nil && cmd.Context().Err() == nil {
 				return err
 			}
-			watchWorld(cmd.Context(), out, w)
+			watchWorld(cmd.Context(), out, w, bin)
 			return nil
 		},
 	}
@@ -86,7 +92,7 @@ func devCommand() *cobra.Command {
 	f.BoolVar(&once, "once", false, "run the tour and exit")
 	f.BoolVar(&empty, "empty", false, "do not create the example app")
 	f.StringVar(&dir, "dir", "", "directory of the cluster (default: .starling/dev, then dev-2 and so on; a temporary directory with --once)")
-	f.StringVar(&example, "example", "examples/hello", "the app that the tour deploys")
+	f.StringVar(&example, "example", "examples/hello", "the app that the tour deploys; a built-in one if the default does not exist")
 	c.AddCommand(devServeCommand())
 	return c
 }
@@ -154,7 +160,7 @@ func introduceWorld(ctx context.Context, out io.Writer, w *world.World, example 
 }
 
 // watchWorld reports processes that end, until ctx does.
-func watchWorld(ctx context.Context, out io.Writer, w *world.World) {
+func watchWorld(ctx context.Context, out io.Writer, w *world.World, program string) {
 	ended := make(chan *world.Proc)
 	for _, p := range w.Procs {
 		go func() {
@@ -170,7 +176,7 @@ func watchWorld(ctx context.Context, out io.Writer, w *world.World) {
 		case <-ctx.Done():
 			return
 		case p := <-ended:
-			fmt.Fprintf(out, "%s has exited. Start it again with: (cd %s && %s agent --config=%s)\n", p.Name, filepath.Dir(p.Config), os.Args[0], p.Config)
+			fmt.Fprintf(out, "%s has exited. Start it again with: (cd %s && %s agent --config=%s)\n", p.Name, filepath.Dir(p.Config), shellWord(program), p.Config)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"golang.org/x/term"
 
@@ -59,4 +60,17 @@ func readWithoutEcho(ctx context.Context, tty *os.File, ask io.Writer, question 
 		return nil, starling.WithHint("value", "use --file to read it from a file", "exceeds the terminal's line length limit")
 	}
 	return line, nil
+}
+
+// askYesNo takes any answer but y or yes for no.
+func askYesNo(w io.Writer, in io.Reader, question string) (bool, error) {
+	if err := write(w, question+" [y/N] "); err != nil {
+		return false, err
+	}
+	line, err := bufio.NewReader(io.LimitReader(in, 80)).ReadString('\n')
+	if err != nil && !errors.Is(err, io.EOF) {
+		return false, fmt.Errorf("read the answer: %w", err)
+	}
+	line = strings.ToLower(strings.TrimSpace(line))
+	return line == "y" || line == "yes", nil
 }

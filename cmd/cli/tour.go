@@ -90,6 +90,9 @@ func (t *tour) start(ctx context.Context, _ string) error {
 			t.api = c
 		}
 	}
+	if t.api == nil {
+		return &exitError{exitUsage, "the tour kills a leader, so it needs --servers 3 or 5"}
+	}
 	t.say("%d processes are running, each with its own data and log under %s", len(t.w.Procs), t.w.Dir)
 	return nil
 }
@@ -100,7 +103,7 @@ func (t *tour) say(format string, args ...any) {
 
 // git runs a git command in the example's repository.
 func (t *tour) git(ctx context.Context, args ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, "git", append([]string{"-C", t.repo, "-c", "user.name=Demo", "-c", "user.email=demo@starling.example"}, args...)...)
+	cmd := exec.CommandContext(ctx, "git", append([]string{"-C", t.repo, "-c", "commit.gpgSign=false", "-c", "user.name=Demo", "-c", "user.email=demo@starling.example"}, args...)...)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("git %s: %w: %s", args[0], err, out)
@@ -110,7 +113,7 @@ func (t *tour) git(ctx context.Context, args ...string) (string, error) {
 
 func (t *tour) makeRepo(ctx context.Context, example string) error {
 	if err := os.CopyFS(t.repo, os.DirFS(example)); err != nil {
-		return fmt.Errorf("example app: %w (run this from the repository, or specify the app with --example)", err)
+		return fmt.Errorf("example app: %w", err)
 	}
 	if err := os.MkdirAll(filepath.Join(t.repo, "data"), 0o755); err != nil {
 		return err

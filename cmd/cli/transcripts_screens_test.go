@@ -15,7 +15,7 @@ type responses = map[string]any
 // screens returns the commands that have transcripts, by the name of the file.
 func screens() map[string]*commandScreen {
 	all := map[string]*commandScreen{}
-	for _, some := range []map[string]*commandScreen{deployScreens(), statusScreens(), whyScreens(), planScreens(), historyScreens()} {
+	for _, some := range []map[string]*commandScreen{deployScreens(), statusScreens(), whyScreens(), planScreens(), historyScreens(), appScreens()} {
 		maps.Copy(all, some)
 	}
 	return all
@@ -194,7 +194,27 @@ func historyScreens() map[string]*commandScreen {
 	}
 	return map[string]*commandScreen{
 		"history":            {command: "history shop --limit 5", responses: all},
+		"history-verbose":    {command: "history shop --limit 5 --verbose", responses: all},
 		"history-diff":       {command: "history shop --diff d-1 d-3", responses: all},
 		"history-provenance": {command: "history d-1 --provenance", responses: all},
+	}
+}
+
+func appScreens() map[string]*commandScreen {
+	d := record(starling.PhaseSucceeded)
+	d.Spec.Home, d.Spec.Revision, d.Spec.Source.Git = "eu", 12, "https://git.example/shop.git"
+	d.Spec.SetDefaults()
+	all := responses{
+		"apps": []starling.App{d.Spec}, "apps/shop": d.Spec, "status/apps": statuses(healthyApp()),
+		"apps/shop/releases": []starling.Release{{Generation: d.Generation, Deployment: d.ID, SHA: d.SHA, Artifact: d.Artifact, At: d.EndedAt}},
+		"deployments":        []*starling.Deployment{d}, "deployments/d-1/why": explanation(starling.PhaseSucceeded),
+	}
+	troubled := maps.Clone(all)
+	troubled["status/apps"] = statuses(troubledApp())
+	return map[string]*commandScreen{
+		"app-show":          {command: "app show shop", responses: all},
+		"app-mistyped":      {command: "app show shpo", responses: all},
+		"why-healthy":       {command: "why shop", responses: all},
+		"why-not-converged": {command: "why shop", responses: troubled},
 	}
 }

@@ -15,19 +15,23 @@ import (
 // appFileName is what init writes, and where deploy looks for changes.
 const appFileName = "starling.hcl"
 
+// readAppFile reads a file that the user has not named, so it refuses a pipe or a device, which could block.
+func readAppFile(ctx context.Context, path string) (text []byte, apps []starling.App, err error) {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return nil, nil, fmt.Errorf("%s is not a regular file", path)
+	}
+	if text, err = readInput(nil, path); err == nil {
+		apps, err = parseApps(ctx, path, text)
+	}
+	return text, apps, err
+}
+
 // unappliedChanges warns if the app file in this directory, or at the root of its repository, differs from what the
 // cluster has. It is advice only: a file or server that cannot be read gives no warning.
 func unappliedChanges(ctx context.Context, c *client.Client, name string) []string {
 	paths := []string{appFileName, filepath.Join(gitOutput(ctx, ".", "rev-parse", "--show-cdup"), appFileName)}
 	for _, path := range slices.Compact(paths) {
-		if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
-			continue
-		}
-		text, err := readInput(nil, path)
-		if err != nil {
-			continue
-		}
-		apps, err := parseApps(ctx, path, text)
+		_, apps, err := readAppFile(ctx, path)
 		i := slices.IndexFunc(apps, func(a starling.App) bool { return a.Name == name })
 		if err != nil || i < 0 {
 			continue

@@ -58,7 +58,7 @@ func TestNoWordIsIgnored(t *testing.T) {
 		if !strings.Contains(c.Use, "...") && !strings.Contains(c.Use, "…") {
 			refused("", append(path, slices.Repeat([]string{"x"}, len(words))...)...)
 		}
-		if len(words) > 1 && words[1][0] != '[' {
+		if len(words) > 1 && (words[1][0] != '[' || strings.Contains(words[1], "APP") && c.Name() != "status") {
 			refused("", path...)
 		}
 	})
@@ -95,7 +95,7 @@ func TestEveryFileMayBeStandardInput(t *testing.T) {
 		if !strings.Contains(c.Use, "FILE") || strings.HasPrefix(c.Short, "Save ") { // TestFirstTenMinutes has those that write
 			return
 		}
-		if strings.Contains(c.Use, "APP FILE") {
+		if strings.Contains(c.Use, "[APP] FILE") {
 			path = append(path, "shop")
 		}
 		var out strings.Builder

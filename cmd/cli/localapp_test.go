@@ -1,0 +1,83 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// requestsOf runs a command against a server that knows only the app blog, and returns what it received.
+func requestsOf(t *testing.T, line string) (requests, output string, code int) {
+	t.Helper()
+	var mu sync.Mutex
+	var seen, out strings.Builder
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, err := io.ReadAll(io.LimitReader(r.Body, max(r.ContentLength, 0)))
+		mu.Lock()
+		defer mu.Unlock()
+		fmt.Fprintln(&seen, r.Method, r.URL, string(body), err)
+		if r.URL.Path != "/v1/apps/blog" {
+			w.WriteHeader(http.StatusNotFound)
+		}
+		fmt.Fprint(w, "{}")
+	}))
+	env := map[string]string{"STARLING_ADDR": server.URL, "STARLING_TOKEN": "test"}
+	code = Run(t.Context(), strings.Fields(line), func(name string) string { return env[name] }, Stdio{strings.NewReader("A=b"), &out, &out})
+	server.Close()
+	return seen.String(), out.String(), code
+}
+
+func besideAppFile(t *testing.T, text string) {
+	t.Helper()
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile(appFileName, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+const shopFile = "app \"shop\" {\n deploy {}\n}\n"
+
+func TestAppComesFromTheFile(t *testing.T) {
+	besideAppFile(t, shopFile)
+	for _, line := range []string{
+		"deploy shop --ref main", "deploy shop --ref main --env staging", "build shop --ref main", "plan shop", "rollback shop", "logs shop", "why shop",
+		"history shop", "history shop --diff d-1 d-2", "promote shop staging production", "run shop -- ls", "run shop -- ls -l", "run shop -- ./x blog",
+		"secret set shop KEY", "secret import shop -", "secret list shop", "secret delete shop KEY", "app apply starling.hcl",
+		"app show shop", "app releases shop", "app builds shop", "app environments shop", "app endpoints shop", "app restart shop", "app start shop",
+		"app quota show shop", "app move shop eu",
+	} {
+		short := strings.NewReplacer(" shop", "", " starling.hcl", "").Replace(line)
+		want, _, wantCode := requestsOf(t, line)
+		if got, out, code := requestsOf(t, short); !strings.Contains(want, "shop") || !strings.HasSuffix(got, want) || code != wantCode {
+			t.Errorf("%s: exit %d, %ssent:\n%swant exit %d and:\n%s", short, code, out, got, wantCode, want)
+		}
+	}
+	for _, line := range []string{"status", "status --check", "app list", "audit list", "acl check deploy", "promote d-1", "logs blog", "run -- blog ls"} {
+		if got, _, _ := requestsOf(t, line); got == "" || strings.Contains(got, "shop") {
+			t.Errorf("%s has changed its meaning: %s", line, got)
+		}
+	}
+}
+
+func TestAppIsNotGuessed(t *testing.T) {
+	for _, c := range []struct{ file, line, want string }{
+		{shopFile, "app stop", "app stop APP"},
+		{shopFile, "app delete", "app delete APP"},
+		{shopFile, "secret set shop", "missing after the app shop"},
+		{shopFile, "promote shop staging", "missing after the app shop"},
+		{shopFile, "history --provenance", "a deployment"},
+		{shopFile + strings.ReplaceAll(shopFile, "shop", "blog"), "rollback", "several apps"},
+		{"app {", "rollback", "starling.hcl:1"},
+		{"", "rollback", "no app"},
+	} {
+		besideAppFile(t, c.file)
+		if sent, out, code := requestsOf(t, c.line); sent != "" || code != exitUsage || !strings.Contains(out, c.want) {
+			t.Errorf("%s: exit %d, sent %q, want %q in: %s", c.line, code, sent, c.want, out)
+		}
+	}
+}
