@@ -391,7 +391,7 @@ test('a secret is set and never shown; an app is heard, restarted and stopped', 
   await panel.getByText('None.').waitFor()
 
   await page.getByRole('button', { name: 'Follow' }).click()
-  await page.getByRole('log').filter({ hasText: /r\d-machine-\d \| serving v9\n/ }).waitFor()
+  await page.getByRole('log').filter({ hasText: /r\d-machine-\d \| \S+Z serving v9\n/ }).waitFor()
   await shoot(page, 'output-light')
   await page.getByLabel('Filter by machine').fill('nobody')
   await page.getByLabel('Filter by machine').press('Enter')

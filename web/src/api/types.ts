@@ -83,7 +83,7 @@ export interface CommitLog { commits?: Commit[]; omitted?: number; removed?: num
 export interface FieldChange { field: string; old?: string; new?: string }
 
 /** What a deployment brings. */
-export interface Brought { id: string; sha?: string; ref?: string; image?: string; artifact?: string; rollback_of?: string; order?: string; commit?: Commit; commits?: CommitLog }
+export interface Brought { id: string; sha?: string; ref?: string; branch?: string; image?: string; image_digest?: string; artifact?: string; rollback_of?: string; order?: string; commit?: Commit; commits?: CommitLog }
 
 export interface Deployment extends Brought {
   build_only?: { stage?: boolean; expires_at?: string }

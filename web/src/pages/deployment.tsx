@@ -10,7 +10,7 @@ import { Ailing } from '../parts/ailing'
 import { Approvals, Emergency } from '../parts/approvals'
 import { Phases } from '../parts/budget'
 import { BuildResult } from '../parts/builds'
-import { CommitOf, Hash, Kind, News, refName, titleOf } from '../parts/commit'
+import { branchOf, CommitOf, Hash, Kind, News, titleOf } from '../parts/commit'
 import { statusEveryMS } from '../parts/condition'
 import { Curve } from '../parts/curve'
 import { Feed } from '../parts/feed'
@@ -124,7 +124,8 @@ function Heading({ d }: { d: Deployment }): VNode {
       <p class="crumbs"><Link to="/apps">Apps</Link> / <Link to={`/apps/${d.app}`}>{d.app}</Link> / <span class="mono">{d.id}</span></p>
       <h1><Kind d={d} /><span class="dim">{d.app}:</span> <bdi>{titleOf(d, c)}</bdi></h1>
       <p class="byline">
-        {c && <><Hash of={d.sha} git={d.spec.source.git} />{d.ref && ` (${refName(d.ref)})`} by <bdi>{c.author}</bdi> · </>}
+        {c && <><Hash of={d.sha} git={d.spec.source.git} /> by <bdi>{c.author}</bdi> · </>}
+        {branchOf(d) && <>from <bdi class="mono">{branchOf(d)}</bdi> · </>}
         {d.promotion && <><Link to={`/deployments/${d.promotion.deployment}`} class="proven-in">proven in {d.promotion.environment}</Link> · </>}
         submitted by <bdi>{who(d.actor)}</bdi> {ago(d.created_at, now.value)}
       </p>

@@ -61,7 +61,7 @@ function Row({ d }: { d: Deployment }) {
       <span role="gridcell" class="c-phase"><PhaseBadge phase={d.phase} paused={d.paused} /></span>
       <span role="gridcell" class="c-app"><Link to={`/deployments/${d.id}`}>{d.app}</Link></span>
       <span role="gridcell" class="c-sha"><CommitOf d={d} /></span>
-      <span role="gridcell" class="c-machines"><MachineBar c={d.machines} /></span>
+      <span role="gridcell" class="c-machines"><MachineBar d={d} /></span>
       <span role="gridcell" class="c-took num">{total < 60_000 ? span(total) : clock(total)}</span>
       <span role="gridcell" class="c-actor dim">{who(d.actor)}</span>
       <span role="gridcell" class="c-when num dim">{ago(d.created_at, now.value)}</span>

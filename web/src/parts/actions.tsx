@@ -8,6 +8,7 @@ import { list, put, self } from '../store'
 import { CommitOf } from './commit'
 import { Confirm } from './dialog'
 import { PlanFacts, type Plan } from './plan'
+import { Retry } from './retry'
 import { RollBack } from './rollback'
 import { nextStep } from './waves'
 
@@ -91,6 +92,7 @@ export function Actions({ d }: { d: Deployment }) {
   return (
     <div class="actions" role="group" aria-label="Actions" aria-busy={allowed === null}>
       {able.map((a) => <button key={a.name} type="button" class={`button ${a.primary ? 'primary' : a.danger ? 'danger-quiet' : ''}`} data-action={a.name} onClick={() => setAsked(a)}>{a.name[0]!.toUpperCase() + a.name.slice(1)}</button>)}
+      <Retry d={d} />
       {inForce(d) && ofApp?.includes('rollback-app') && <button type="button" class="button" data-action="rollback" onClick={() => setBack(true)}>Roll back…</button>}
       {asked && (
         <Confirm title={asked.title} confirm={asked.name[0]!.toUpperCase() + asked.name.slice(1)} danger={asked.danger ?? false} close={() => setAsked(null)}

@@ -3,8 +3,12 @@ import type { Brought, Commit, CommitLog, FieldChange } from '../api/types'
 import { useCommit } from '../commits'
 import { count, digest, sha } from '../format'
 import { Link } from '../route'
+import { deployments } from '../store'
 
 export const refName = (ref: string): string => ref.replace(/^refs\/(heads|tags)\//, '')
+
+/** branchOf returns the branch or tag from which a deployment's commit was taken, or ''. A ref may also be the commit's own hash. */
+export const branchOf = (d: Brought): string => refName(d.branch ?? (d.ref && d.sha && !d.sha.startsWith(d.ref) ? d.ref : ''))
 
 /** titleOf names what a deployment brings, as well as that is known. */
 export function titleOf(d: Brought, c: Commit | undefined): string {
@@ -31,10 +35,11 @@ export function Kind({ d }: { d: Brought }): VNode | null {
 /** A deployment's commit by subject, hash and author. Subjects and names are anybody's text: bdi keeps their direction to them. */
 export function CommitOf({ d, link = false, stacked = false }: { d: Brought; link?: boolean; stacked?: boolean }): VNode {
   const c = useCommit(d)
+  const branch = branchOf('phase' in d ? d : deployments.value.get(d.id) ?? d) // a release does not record it
   const title = <bdi class={c ? '' : 'mono'}>{titleOf(d, c)}</bdi>
   return (
-    <span class={`commit${stacked ? ' commit-stacked' : ''}`} title={[c?.subject, c?.author, d.sha, d.image].filter(Boolean).join('\n')}>
-      <span class="commit-subject"><Kind d={d} />{link ? <Link to={`/deployments/${d.id}`}>{title}</Link> : title}</span>
+    <span class={`commit${stacked ? ' commit-stacked' : ''}`} title={[c?.subject, c?.author, branch, d.sha, d.image].filter(Boolean).join('\n')}>
+      <span class="commit-subject"><Kind d={d} />{branch && <bdi class="pill commit-branch">{branch}</bdi>}{link ? <Link to={`/deployments/${d.id}`}>{title}</Link> : title}</span>
       {c && <span class="commit-by"><span class="mono">{sha(c.sha)}</span> <bdi>{c.author}</bdi></span>}
     </span>
   )

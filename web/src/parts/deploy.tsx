@@ -2,11 +2,11 @@ import type { VNode } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { useAllowed } from '../allowed'
 import { open, post, Problem } from '../api/http'
-import type { AppSpec, Commit, CommitLog, Deployment } from '../api/types'
+import type { AppSpec, Commit, CommitLog } from '../api/types'
 import { learn } from '../commits'
 import { ago, day } from '../format'
-import { navigate } from '../route'
-import { now, put } from '../store'
+import { now } from '../store'
+import { newKey, submit } from '../submit'
 import { CommitOf, refName } from './commit'
 import { Confirm } from './dialog'
 import { PlanFacts, type Plan } from './plan'
@@ -69,7 +69,7 @@ function Choose({ app, running, close }: { app: string; running: string | undefi
   const [picked, pick] = useState('')
   const [reads, setReads] = useState(0)
   const [plans, setPlans] = useState(0)
-  const [key] = useState(() => crypto.getRandomValues(new Uint32Array(3)).join('-'))
+  const [key] = useState(newKey)
   useEffect(() => {
     const timer = setTimeout(() => settle(typed), typingMS)
     return () => clearTimeout(timer)
@@ -87,11 +87,9 @@ function Choose({ app, running, close }: { app: string; running: string | undefi
       setPlans(plans + 1)
       throw new Problem(412, 'The plan has changed since it was shown.', 'Review the new plan, then deploy.')
     }
-    const res = await open('/v1/deployments', { method: 'POST', body: JSON.stringify({ app, sha }), headers: { ...json, 'Idempotency-Key': `page-${key}-${sha}` } })
-    const d: Deployment = await res.json()
     learn(commits)
-    put([d])
-    navigate(`/deployments/${d.id}`)
+    const from = found.value?.ref ?? ''
+    await submit(app, { sha }, `${key}-${sha}`, from === 'HEAD' || sha?.startsWith(from) ? '' : refName(from))
   }
   return (
     <Confirm title={`Deploy ${app}`} confirm="Deploy" ready={plan.value !== undefined} act={deploy} close={close}>

@@ -1,10 +1,8 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { useAllowed } from '../allowed'
-import { open } from '../api/http'
-import type { AppSpec, Deployment } from '../api/types'
-import { navigate } from '../route'
-import { put } from '../store'
+import type { AppSpec } from '../api/types'
+import { newKey, submit } from '../submit'
 import { Confirm } from './dialog'
 
 /** referenceOf completes a tag or a digest with the repository. A pasted reference stays as it is. */
@@ -19,17 +17,10 @@ function ChooseImage({ app, repository, close }: { app: string; repository: stri
   const image = referenceOf(repository, typed.trim())
   const edit = (text: string): void => {
     setTyped(text)
-    setKey(crypto.getRandomValues(new Uint32Array(3)).join('-')) // a retry keeps its key; another image gets a new one
-  }
-  const deploy = async (): Promise<void> => {
-    const headers = { 'Content-Type': 'application/json', 'Idempotency-Key': `page-${key}` }
-    const res = await open('/v1/deployments', { method: 'POST', body: JSON.stringify({ app, image }), headers })
-    const d: Deployment = await res.json()
-    put([d])
-    navigate(`/deployments/${d.id}`)
+    setKey(newKey()) // a retry keeps its key; another image gets a new one
   }
   return (
-    <Confirm title={`Deploy ${app}`} confirm="Deploy" ready={typed.trim() !== ''} act={deploy} close={close}>
+    <Confirm title={`Deploy ${app}`} confirm="Deploy" ready={typed.trim() !== ''} act={() => submit(app, { image }, key)} close={close}>
       <p>A worker imports the image from <bdi class="mono">{repository}</bdi>.</p>
       <label class="field">Tag or digest<input value={typed} spellcheck={false} autocomplete="off" onInput={(e) => edit(e.currentTarget.value)} /></label>
     </Confirm>

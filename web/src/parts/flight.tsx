@@ -14,7 +14,7 @@ export function Flight({ d }: { d: Deployment }): VNode {
       <div class="flight-what"><Link to={`/deployments/${d.id}`} class="flight-app">{d.app}</Link><PhaseBadge phase={d.phase} paused={d.paused} /></div>
       <BudgetBar d={d} now={now.value} />
       <CommitOf d={d} />
-      {d.machines.target > 0 && <MachineBar c={d.machines} />}
+      {d.machines.target > 0 && <MachineBar d={d} />}
     </li>
   )
 }

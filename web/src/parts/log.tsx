@@ -1,6 +1,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { open, Problem } from '../api/http'
 import { outage } from '../api/outage'
+import { LogTools, type LogFile } from './logtools'
 
 export const keepBytes = 512 * 1024 // of a log's end
 const pollMS = 700
@@ -12,18 +13,32 @@ function plain(text: string): string {
 }
 
 /** A text that grows. It stays at the end unless one scrolls up. */
-export function LogText({ text, empty }: { text: string; empty: string }) {
+export function LogText({ text, empty, file }: { text: string; empty: string; file: LogFile }) {
+  const [search, setSearch] = useState('')
+  const lines = plain(text).split('\n').filter((line) => line.toLowerCase().includes(search.toLowerCase()))
   const box = useRef<HTMLPreElement>(null)
   const atEnd = useRef(true)
   useEffect(() => {
     const el = box.current
     if (el && atEnd.current) el.scrollTop = el.scrollHeight
-  }, [text])
+  }, [text, search])
   return (
-    <pre class="log" ref={box} tabIndex={0} role="log" aria-label="Log" aria-live="off" onScroll={(e) => { const el = e.currentTarget; atEnd.current = el.scrollHeight - el.scrollTop - el.clientHeight < nearEnd }}>
-      {plain(text) || empty}
-    </pre>
+    <>
+      <LogTools search={search} setSearch={setSearch} found={lines.length} file={file} />
+      <pre class="log" ref={box} tabIndex={0} role="log" aria-label="Log" aria-live="off" onScroll={(e) => { const el = e.currentTarget; atEnd.current = el.scrollHeight - el.scrollTop - el.clientHeight < nearEnd }}>
+        {lines.join('\n') || (text && search ? 'no line matches' : empty)}
+      </pre>
+    </>
   )
+}
+
+/** wholeLog reads all that a deployment has logged so far. */
+async function wholeLog(id: string): Promise<Blob> {
+  for (let all = new Blob(); ;) {
+    const part = await (await open(`/v1/deployments/${id}/logs?offset=${all.size}`)).blob()
+    if (part.size === 0) return all
+    all = new Blob([all, part])
+  }
 }
 
 /** The build's log, live while it is being written. */
@@ -66,8 +81,8 @@ export function Log({ id, growing }: { id: string; growing: boolean }) {
   const empty = growing ? 'no output yet…' : 'this build produced no output'
   return (
     <>
-      {cut && <p class="empty">Only the end of the log is shown. Full log: <code>starling logs {id}</code></p>}
-      <LogText text={text} empty={problem || (loaded ? empty : 'Loading…')} />
+      {cut && <p class="empty">Only the end of the log is shown and searched. The download has all of it.</p>}
+      <LogText text={text} empty={problem || (loaded ? empty : 'Loading…')} file={{ name: `${id}.log`, read: () => wholeLog(id) }} />
     </>
   )
 }

@@ -1,4 +1,4 @@
-import type { Counts } from '../api/types'
+import type { Counts, Deployment } from '../api/types'
 import { count, percent } from '../format'
 import { LeftBehind } from './broken'
 
@@ -18,15 +18,17 @@ export function Others({ c }: { c: Counts }) {
   )
 }
 
-/** Where the targeted machines stand: healthy, staged, failed, and the rest. */
-export function MachineBar({ c }: { c: Counts }) {
+/** Where the targeted machines stand: healthy, staged, failed, and the rest. Nothing is green in a deployment that did not hold. */
+export function MachineBar({ d }: { d: Deployment }) {
+  const c = d.machines
+  const ended = d.reverted_by ? 'was rolled back' : d.phase === 'failed' ? 'failed' : d.phase === 'cancelled' ? 'was cancelled' : ''
   if (c.target === 0) return <span class="dim">–</span>
   const staged = Math.max(0, c.staged - c.healthy)
-  const text = `${count(c.healthy)} of ${count(c.target)} healthy${staged ? `, ${count(staged)} staged` : ''}${c.failed ? `, ${count(c.failed)} failed` : ''}${c.absent ? `, ${count(c.absent)} absent` : ''}${c.broken ? `, ${count(c.broken)} broken` : ''}`
+  const text = `${count(c.healthy)} of ${count(c.target)} healthy${staged ? `, ${count(staged)} staged` : ''}${c.failed ? `, ${count(c.failed)} failed` : ''}${c.absent ? `, ${count(c.absent)} absent` : ''}${c.broken ? `, ${count(c.broken)} broken` : ''}${ended && ` before the deployment ${ended}`}`
   return (
     <span class="machines" title={text}>
       <span class="machines-track" role="img" aria-label={text}>
-        <i class="bar-healthy" style={{ width: `${percent(c.healthy, c.target)}%` }} />
+        <i class={ended ? 'bar-ended' : 'bar-healthy'} style={{ width: `${percent(c.healthy, c.target)}%` }} />
         <i class="bar-failed" style={{ width: `${percent(c.failed, c.target)}%` }} />
         <i class="bar-staged" style={{ width: `${percent(staged, c.target)}%` }} />
       </span>

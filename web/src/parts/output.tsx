@@ -48,7 +48,7 @@ function Followed({ app, machine }: { app: string; machine: string }): VNode {
       while (!stop.signal.aborted) {
         try {
           await readStream({
-            kind: 'output', path: `/v1/apps/${app}/logs?follow=true&tail=100${machine ? `&machine=${encodeURIComponent(machine)}` : ''}`, after: last,
+            kind: 'output', path: `/v1/apps/${app}/logs?follow=true&tail=100&timestamps=true${machine ? `&machine=${encodeURIComponent(machine)}` : ''}`, after: last,
             take: (events, id) => {
               setProblem('')
               setLoaded(true)
@@ -70,7 +70,7 @@ function Followed({ app, machine }: { app: string; machine: string }): VNode {
   return (
     <>
       {problem && <p class="problem" role="alert">{problem}</p>}
-      <LogText text={text} empty={problem ? '' : loaded ? 'no output yet…' : 'Loading…'} />
+      <LogText text={text} empty={problem ? '' : loaded ? 'no output yet…' : 'Loading…'} file={{ name: `${app}.log`, read: () => Promise.resolve(new Blob([text])) }} />
     </>
   )
 }

@@ -22,7 +22,7 @@ export function Secrets({ app }: { app: string }): VNode | null {
     <Panel title="Secrets" aside={able && <button type="button" class="button quiet" onClick={() => setGiven({ name: '' })}>Set a secret…</button>}>
       {!value?.length ? <Empty>{problem?.message ?? (value ? 'None. Declare secrets in the app file: secrets = ["NAME"].' : 'Loading…')}</Empty> : (
         <div class="scroll" tabIndex={0}>
-          <table class="plain">
+          <table class="plain secrets">
             <thead><tr><th scope="col">Name</th><th scope="col">Set</th><th scope="col">By</th><th scope="col"><span class="hidden">Change</span></th></tr></thead>
             <tbody>
               {value.map((s) => (

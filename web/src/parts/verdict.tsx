@@ -57,7 +57,7 @@ export function Verdict({ d, why, ailing }: { d: Deployment; why: Why | null; ai
   return (
     <div class="verdict">
       <p><b class={tone} aria-live="polite">{word}:</b> {rest}.</p>
-      {d.machines.target > 0 && (d.phase === 'rolling_out' || d.phase === 'succeeded' || d.machines.failed > 0) && <MachineBar c={d.machines} />}
+      {d.machines.target > 0 && (d.phase === 'rolling_out' || d.phase === 'succeeded' || d.machines.failed > 0) && <MachineBar d={d} />}
     </div>
   )
 }
