@@ -98,6 +98,13 @@ test-clients: tools ## Integration: Test the generated TypeScript and Python cli
 	go build -trimpath -ldflags "$(LDFLAGS)" -o bin/ ./cmd/starling
 	node --test --test-reporter=spec examples/clients/clients.test.mjs
 
+.PHONY: test-recipes
+test-recipes: tools ## Integration: Deploy the apps of docs/recipes.md
+	@packaging/need.sh node:nodejs npm gunicorn django-admin:python3-django /usr/lib/python3/dist-packages/whitenoise/base.py:python3-whitenoise composer pass
+	@/usr/bin/python3 -c 'import ensurepip' 2>/dev/null || packaging/need.sh python3-venv
+	@ls /etc/apache2/mods-available/php*.load >/dev/null 2>&1 || packaging/need.sh libapache2-mod-php
+	$(GOTEST) ./e2e -run TestRecipes -timeout 30m -recipes
+
 # Real servers under each switch method: docs/contributing/switching-results.md. It needs root. ONLY=puma-proxy runs fewer cases.
 .PHONY: test-switching
 test-switching: build ## Integration: Switch real servers by each method (root)
@@ -149,6 +156,10 @@ compat: build ## Check: Compare the Go API, flags and OpenAPI document with each
 demo: tools build ## Build: Deploy an app to a whole cluster on this computer
 	bin/starling dev --regions 2 --servers 3 --machines 8 --once
 
+.PHONY: demo-installed
+demo-installed: tools build ## Integration: Run the demo's built-in app, as an installed binary does
+	cd / && $(CURDIR)/bin/starling dev --regions 1 --machines 2 --once
+
 # The test tiers: docs/contributing/testing.md. TESTFLAGS=-count=1 ignores cached results.
 .PHONY: test-unit test-simulators test-slow test-race test-behaviour test-all test-tools ci-tools prebuild check-skips generate
 test-unit: ## Check: Run the unit tier, while you work
@@ -170,8 +181,8 @@ test-behaviour: tools build ## Check: Compare what apps and scripts see with the
 
 # Every stage of .ci/run at full size, and those that it omits. It needs root, 16 GB of memory, 50 GB of disk and several hours.
 test-all: ## Check: Run every stage of CI at full size, and those that it omits (root, hours)
-	packaging/stages.sh ci-tools lint compat cross test test-slow 'test-race FULL=1' test-behaviour demo test-switching verdicts backups test-dockerfiles test-imagediff test-imageapps \
-		test-images test-web test-clients fuzz model soak histories wan wan-short cell-short 'cell MISSED=0' 'growth MISSED=0' day-short 'day MISSED=0' 'serving MISSED=0' bench-update chaos test-hosts test-package test-vm
+	packaging/stages.sh ci-tools lint compat cross test test-slow 'test-race FULL=1' test-behaviour demo demo-installed test-switching verdicts backups test-dockerfiles test-imagediff test-imageapps \
+		test-images test-web test-clients test-recipes fuzz model soak histories wan wan-short cell-short 'cell MISSED=0' 'growth MISSED=0' day-short 'day MISSED=0' 'serving MISSED=0' bench-update chaos test-hosts test-package test-vm
 
 prebuild: ## Prerequisites: Compile what test-slow and test-race need
 	go test -vet=off -count=1 -timeout 0 ./packaging/released -run TestEveryReleaseBuilds
@@ -200,7 +211,8 @@ ci-tools: test-tools ## Prerequisites: Install test-tools, and the toolchains an
 	@ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || packaging/need.sh postgresql
 	@packaging/need.sh /usr/bin/gunicorn:gunicorn /usr/lib/python3/dist-packages/psycopg2/__init__.py:python3-psycopg2
 
-generate: ## Build: Update aliases.go after a change to the names or comments of pkg/starling
+generate: ## Build: Update aliases.go from pkg/starling, and docs/commands.md from the commands' help
+	go test ./cmd/cli -run TestCommandReference -count=1 -update
 	go test ./pkg/starling -run TestRootAliases -count=1 -update
 
 .PHONY: recordings

@@ -2,6 +2,7 @@ package starling_test
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -112,6 +113,24 @@ func TestManualNamesNoCommitsTestsOrLevels(t *testing.T) {
 		}
 		if found := regexp.MustCompile(pattern).FindAll(text, -1); found != nil {
 			t.Errorf("%s names %q", page, found)
+		}
+	}
+}
+
+func TestTroubleshootingQuotesRealMessages(t *testing.T) {
+	page, err := os.ReadFile("docs/troubleshooting.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	messages := regexp.MustCompile("(?m)^### `(.*)`$").FindAllSubmatch(page, -1)
+	if len(messages) == 0 {
+		t.Error("the page quotes no message")
+	}
+	for _, m := range messages {
+		pattern := `"[^"]*` + strings.ReplaceAll(regexp.QuoteMeta(string(m[1])), "…", "%.")
+		grep := exec.CommandContext(t.Context(), "grep", "-rqE", "--include=*.go", "--exclude=*_test.go", pattern, "agent", "build", "cmd", "internal", "pkg", "server")
+		if err := grep.Run(); err != nil {
+			t.Errorf("no message contains %q: %v", m[1], err)
 		}
 	}
 }
