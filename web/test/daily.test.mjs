@@ -67,7 +67,7 @@ for (const [name, viewport] of Object.entries({ laptop: { width: 1360, height: 9
       await shoot(small, `${name}-${title}`)
       assert.equal(await small.evaluate(() => document.documentElement.scrollWidth), viewport.width, title)
     }
-    const hidden = await small.getByRole('region', { name: 'Secrets' }).locator('.scroll').evaluate((el) => el.scrollWidth - el.clientWidth)
+    const hidden = await small.getByRole('region', { name: 'Secrets' }).locator('table').evaluate((el) => Math.max(0, el.scrollWidth - el.parentElement.clientWidth))
     await small.getByRole('button', { name: 'Deploy…' }).click()
     await small.getByRole('heading', { name: 'Plan' }).waitFor()
     await shoot(small, `${name}-deploy`)
@@ -79,11 +79,10 @@ for (const [name, viewport] of Object.entries({ laptop: { width: 1360, height: 9
 }
 
 void test('a failed deployment has no green bar, and names its branch in lists', async () => {
-  assert.equal(failed.machines.healthy, 2)
   await page.goto(`${addr}/ui/`)
   const row = page.getByRole('row').filter({ hasText: 'Round the total' })
   await row.locator('.machines').waitFor()
-  assert.equal(await row.locator('.bar-healthy').count(), 0)
+  assert.equal(await row.locator('.bar-healthy, .bar-staged').count(), 0)
   assert.match(await row.textContent(), /fix\/checkout/)
 })
 

@@ -30,7 +30,7 @@ export function MachineBar({ d }: { d: Deployment }) {
       <span class="machines-track" role="img" aria-label={text}>
         <i class={ended ? 'bar-ended' : 'bar-healthy'} style={{ width: `${percent(c.healthy, c.target)}%` }} />
         <i class="bar-failed" style={{ width: `${percent(c.failed, c.target)}%` }} />
-        <i class="bar-staged" style={{ width: `${percent(staged, c.target)}%` }} />
+        {!ended && <i class="bar-staged" style={{ width: `${percent(staged, c.target)}%` }} />}
       </span>
       <span class="num">{count(c.healthy)}<span class="dim">/{count(c.target)}</span>{c.failed > 0 && <b class="bad"> ✕{count(c.failed)}</b>}</span>
     </span>

@@ -21,24 +21,22 @@ export function Secrets({ app }: { app: string }): VNode | null {
   return (
     <Panel title="Secrets" aside={able && <button type="button" class="button quiet" onClick={() => setGiven({ name: '' })}>Set a secret…</button>}>
       {!value?.length ? <Empty>{problem?.message ?? (value ? 'None. Declare secrets in the app file: secrets = ["NAME"].' : 'Loading…')}</Empty> : (
-        <div class="scroll" tabIndex={0}>
-          <table class="plain secrets">
-            <thead><tr><th scope="col">Name</th><th scope="col">Set</th><th scope="col">By</th><th scope="col"><span class="hidden">Change</span></th></tr></thead>
-            <tbody>
-              {value.map((s) => (
-                <tr key={s.name}>
-                  <td class="mono">{s.name}{!s.named && <span class="pill" title="Not declared in the app file, so no process receives it">unused</span>}</td>
-                  <td class="num dim" title={day(s.set_at)}>{ago(s.set_at, now.value)}</td>
-                  <td class="dim">{who(s.actor ?? '')}</td>
-                  <td>{able && <>
-                    <button type="button" class="button quiet" aria-label={`Change ${s.name}`} onClick={() => setGiven(s)}>Change…</button>
-                    {!s.named && <button type="button" class="button quiet" aria-label={`Delete ${s.name}`} onClick={() => setGone(s)}>Delete…</button>}
-                  </>}</td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </div>
+        <table class="plain cards secrets">
+          <thead><tr><th scope="col">Name</th><th scope="col">Set</th><th scope="col">By</th><th scope="col"><span class="hidden">Change</span></th></tr></thead>
+          <tbody>
+            {value.map((s) => (
+              <tr key={s.name}>
+                <td class="mono what">{s.name}{!s.named && <span class="pill" title="Not declared in the app file, so no process receives it">unused</span>}</td>
+                <td class="num dim" title={day(s.set_at)}>{ago(s.set_at, now.value)}</td>
+                <td class="dim">{who(s.actor ?? '')}</td>
+                <td>{able && <>
+                  <button type="button" class="button quiet" aria-label={`Change ${s.name}`} onClick={() => setGiven(s)}>Change…</button>
+                  {!s.named && <button type="button" class="button quiet" aria-label={`Delete ${s.name}`} onClick={() => setGone(s)}>Delete…</button>}
+                </>}</td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
       )}
       {given && <Give app={app} name={given.name} close={() => setGiven(null)} done={() => setChanges((n) => n + 1)} />}
       {gone && (
