@@ -45,7 +45,7 @@ func runCommand() *cobra.Command {
 			return nil
 		})
 	c.Long = "Runs a command in the running release's directory, as its user, with its variables, secrets and limits. Standard output and standard error " +
-		"stay separate. starling run exits with the status of the command, or 125 if it could not be run. The command is stopped by Ctrl-C, a lost connection or a new release.\n\n" +
+		"stay separate. starling run exits with the status of the command, or 125 if no machine could run it. The command is stopped by Ctrl-C, a lost connection or a new release.\n\n" +
 		"The command does not run in a shell. For variables, pipes or globs, start one: starling run shop -- sh -c 'echo $PORT'."
 	c.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return &exitError{exitUsage, err.Error() + "; put the command and its flags after --: " + cmd.UseLine()}

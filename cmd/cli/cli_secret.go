@@ -21,6 +21,9 @@ func secretCommand() *cobra.Command {
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			in := cmdline.Stdin(cmd)
 			if tty := terminalOf(cmd.InOrStdin()); tty != nil && file == "" {
+				if err := starling.CheckName("app", args[0]); err != nil { // as in secret set NAME VALUE
+					return starling.Advise(err, "the value is not an argument: give only the secret's name, and type the value at the prompt")
+				}
 				line, err := readWithoutEcho(cmd.Context(), tty, cmd.ErrOrStderr(), "Value of "+args[1]+", which is not shown: ")
 				if err != nil {
 					return err

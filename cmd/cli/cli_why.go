@@ -25,11 +25,15 @@ func whyCommand() *cobra.Command {
 			case a.json:
 				return printJSON(cmd.OutOrStdout(), w)
 			case w.Account == nil:
-				if text := healthySentence(cmd, c, args[0], w); text != "" {
-					return show(cmd, text)
+				now := ""
+				if app := askedApp(cmd, c, args[0], w); app != nil {
+					if text := view.HealthySentence(w, app); text != "" {
+						return show(cmd, text)
+					}
+					now = outputStyle(cmd).AppHeadline(app)
 				}
 				defer cmd.PrintErr(view.NodeNotes(w) + view.CPUAdvice(w) + view.FailureText(w))
-				return show(cmd, outputStyle(cmd).Why(w))
+				return show(cmd, now+outputStyle(cmd).Why(w))
 			case chunks:
 				return show(cmd, outputStyle(cmd).Chunks(w.Account))
 			}
@@ -42,16 +46,16 @@ func whyCommand() *cobra.Command {
 	return c
 }
 
-// healthySentence returns "" unless a person has asked about an app that is known to be healthy.
-func healthySentence(cmd *cobra.Command, c *client.Client, asked string, w *starling.Why) string {
-	if asked != w.App || w.Phase != starling.PhaseSucceeded || !writesToTerminal(cmd.OutOrStdout()) {
-		return ""
+// askedApp returns the status of an app that a person has asked about. It is nil if that is not fully known.
+func askedApp(cmd *cobra.Command, c *client.Client, asked string, w *starling.Why) *starling.AppStatus {
+	if asked != w.App || !writesToTerminal(cmd.OutOrStdout()) {
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), adviceTimeout)
 	defer cancel()
 	list, err := c.AppStatuses(ctx, w.App)
 	if err != nil || len(list.Apps) != 1 || len(list.Unheard) > 0 {
-		return ""
+		return nil
 	}
-	return view.HealthySentence(w, &list.Apps[0])
+	return &list.Apps[0]
 }

@@ -21,10 +21,15 @@ func (s Style) Apps(apps []*starling.App, statuses map[string]starling.AppStatus
 	})
 }
 
+// AppHeadline gives an app's health in one line.
+func (s Style) AppHeadline(app *starling.AppStatus) string {
+	return fmt.Sprintf("%s: %s; %s machines are healthy%s\n", app.Name, s.condition(app), healthyOf(app.Regions...), cordonedCaveat(app)+s.censusCaveat(*app))
+}
+
 // AppStatus describes one app. unheard are the regions that have not reported.
 func (s Style) AppStatus(app *starling.AppStatus, unheard []string) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s: %s; %s machines are healthy%s\n", app.Name, s.condition(app), healthyOf(app.Regions...), cordonedCaveat(app)+s.censusCaveat(*app))
+	b.WriteString(s.AppHeadline(app))
 	label := "running"
 	unreverted := unrevertedLine(app)
 	if unreverted != "" {

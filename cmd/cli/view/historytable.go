@@ -12,7 +12,7 @@ import (
 const (
 	historyFixedColumns = 48 // the columns before BY, with their gaps
 	maxActorColumns     = 24
-	minWhatColumns   = 16
+	minWhatColumns      = 8
 )
 
 // HistoryTable has a row for each deployment. A line below it gives a failure's reason, or an emergency approval.
