@@ -3,7 +3,6 @@ package e2e
 import (
 	"flag"
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -66,7 +65,7 @@ func TestRecipes(t *testing.T) {
 			}
 			n.env = append(n.env, "NODE_EXTRA_CA_CERTS="+authorities)
 			n.run("git init -q project; cd project; cp ../recipe.hcl starling.hcl\n"+r.create+
-				"\ngit add .; git commit -qm one; starling app apply; . ../recipe.sh; gpgconf --kill all", 0, "succeeded")
+				"\ngit add .; git commit -qm one; starling app apply; . ../recipe.sh; gpgconf --kill all; starling app restart", 0, "succeeded")
 			testenv.Eventually(t, time.Minute, func() error {
 				if out := n.run("cd project; starling logs --node r1-machine-1", 0, ""); !strings.Contains(out, r.logs) {
 					return fmt.Errorf("no %q in the log: %s", r.logs, out)
@@ -93,10 +92,8 @@ func TestCloudInitJoinsAMachine(t *testing.T) {
 	create := regexp.MustCompile(`starling (cluster token .*)`).FindStringSubmatch(textOf(t, "../docs/recipes.md"))[1]
 	token := regexp.MustCompile(`cluster join (\S+)`).FindStringSubmatch(mustCLI(t, strings.Fields(create)...))[1]
 	join := regexp.MustCompile(`starling (cluster join .*) <\S+`).FindStringSubmatch(textOf(t, "../examples/cloud-init/machine.yaml"))[1]
-	self, err := os.Executable()
-	s.ok(err)
 	s.roots["h2"] = t.TempDir()
-	line := fmt.Sprintf(`echo "$TOKEN" | %s %s --no-start --root %s --name h2 --bind %s2 --advertise %[4]s2`, self, join, s.roots["h2"], s.subnet)
+	line := fmt.Sprintf(`echo "$TOKEN" | %s %s --no-start --root %s --name h2 --bind %s2 --advertise %[4]s2`, testenv.Starling(t), join, s.roots["h2"], s.subnet)
 	if out, code := sh(t, line, "TOKEN="+token); code != 0 {
 		t.Fatal(out)
 	}
