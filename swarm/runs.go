@@ -7,8 +7,9 @@ import "time"
 const (
 	// runTime is how long a run may occupy the link. It adds to every hop through the swarm.
 	runTime = 50 * time.Millisecond
-	// A peer's runs must end within these times at its own pace, or a slow peer would fill the window.
-	peerRunTime, saturatedPeerRunTime = 4 * runTime, 2 * time.Second
+	// peerRunTime bounds a peer's runs at its own pace, also while CPU is the limit. With longer runs, a slow peer
+	// holds chunks that a cache could send sooner.
+	peerRunTime = 4 * runTime
 	// runsInFlight keeps one run arriving while the next is requested.
 	runsInFlight = 2
 	// maxAnnounceDelay bounds the wait for a run's worth of chunks to announce.
@@ -26,12 +27,8 @@ func (p *Peer) runChunks(d *download) int {
 
 // peerRunChunks is runChunks for the peer s.
 func (p *Peer) peerRunChunks(s *source, d *download) int {
-	within := peerRunTime
-	if p.saturated {
-		within = saturatedPeerRunTime
-	}
 	n := 1
-	for most := p.runChunks(d); n < most && s.samples > 0 && s.finish(int64(n+1)*d.mean, 0) <= within; {
+	for most := p.runChunks(d); n < most && s.samples > 0 && s.finish(int64(n+1)*d.mean, 0) <= peerRunTime; {
 		n++
 	}
 	return n

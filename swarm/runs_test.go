@@ -67,7 +67,8 @@ func TestRunsFollowTheLink(t *testing.T) {
 	}{
 		"a slow link":           {true, smallChunk, runTestChunks, at10Mbit, false, false},
 		"a fast link":           {true, smallChunk, runTestChunks, at200Mbit, false, true},
-		"short of CPU":          {true, smallChunk, runTestChunks, at10Mbit / 2, true, true},
+		"short of CPU":          {true, smallChunk, runTestChunks, 32 * time.Millisecond, true, true},
+		"as fast, with CPU":     {true, smallChunk, runTestChunks, 32 * time.Millisecond, false, false},
 		"busy, but keeping up":  {true, smallChunk, 3, at10Mbit, true, false},
 		"large chunks":          {true, 1 << 20, runTestChunks, at200Mbit, true, false},
 		"a runner without runs": {false, smallChunk, runTestChunks, at200Mbit, true, false},
@@ -107,8 +108,8 @@ func withRun(t *testing.T, took time.Duration) *rig {
 }
 
 func TestSlowPeerGetsNoRun(t *testing.T) {
-	if n := withRun(t, 1100*time.Millisecond).count(from("seed")); n > minDepthChunks {
-		t.Errorf("a peer at 1 Mbit/s is asked for %d chunks", n)
+	if n := withRun(t, 560*time.Millisecond).count(from("seed")); n > minDepthChunks {
+		t.Errorf("a peer at 2 Mbit/s is asked for %d chunks", n)
 	}
 }
 
