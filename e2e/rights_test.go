@@ -127,7 +127,7 @@ func TestManualRights(t *testing.T) {
 	s.ok(err)
 	blocks := strings.Split(strings.ReplaceAll(string(page), "```hcl", "```"), "```")
 	rules := s.write(blocks[1])
-	s.app = blocks[3]
+	s.app = blocks[5] // blocks[3] is the output of the dry run
 
 	m := readManualOf(t, "rights.md", "Rules")
 	s.as("root")
