@@ -2,6 +2,7 @@ package agent
 
 import (
 	"fmt"
+	"os"
 	"testing"
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
@@ -19,12 +20,17 @@ func TestEveryStopSignalReachesAContainersProgram(t *testing.T) {
 				m, previous := withRuntime(runtime)(t, r), ""
 				for _, s := range [][2]string{{"SIGWINCH", "28"}, {"URG", "23"}, {"SIGCHLD", "17"}, {"SIGRTMIN", "34"}, {"SIGRTMAX-1", "63"}, {"15", "15"}} {
 					files := helperImage(t, s[0], "ok", func(img *testimage.Image) { img.Config.StopSignal = s[0] })
-					text := fmt.Sprintf(`cd $STARLING_DATA_DIR; trap 'printf %[1]s > stopped; exit' %[1]s; sleep 1000 & printf %[1]s > ready; wait`, s[1])
+					// Go programs such as runc send themselves SIGURG, so one may arrive while the container starts.
+					text := fmt.Sprintf(`cd $STARLING_DATA_DIR; trap 'if [ -e armed%[1]s ]; then printf %[1]s > stopped; exit; fi' %[1]s
+						sleep 1000 & printf %[1]s > ready; until wait; do :; done`, s[1])
 					m.deploy(files, starling.MachineHealthy, script(text), func(g *starling.Goal) {
 						g.Deploy.Container.NoInit, g.Deploy.StopTimeout = noInit, testapp.Dur(starling.MaxStopTimeout)
 					})
 					m.awaitData("stopped", previous)
 					m.awaitData("ready", s[1])
+					if err := os.WriteFile(m.app("data", "armed"+s[1]), nil, 0o644); err != nil {
+						t.Fatal(err)
+					}
 					previous = s[1]
 				}
 			})
