@@ -83,7 +83,7 @@ func notLogged(ctx context.Context, c *client.Client, name string, err error) er
 	} else if !errors.Is(appErr, starling.ErrNotFound) {
 		return err
 	}
-	return starling.Advise(notFoundError{fmt.Errorf("%s is neither an app nor a deployment", name)}, "list apps with starling app list, and deployments with starling status or starling history APP")
+	return starling.Advise(unknownNameError{fmt.Errorf("%s is neither an app nor a deployment", name)}, "list apps with starling app list, and deployments with starling status or starling history APP")
 }
 
 // appLog prints what an app prints. What there is to say of it goes to standard error.

@@ -81,3 +81,18 @@ func TestAppIsNotGuessed(t *testing.T) {
 		}
 	}
 }
+
+func TestLogsOfAFamilyKeepsItsExitCode(t *testing.T) {
+	mux := http.NewServeMux()
+	mux.HandleFunc("/v1/apps/shop/environments", func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `[{"app": "shop-staging", "family": "shop", "name": "staging"}]`)
+	})
+	mux.HandleFunc("/v1/apps", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `[{"name": "blog"}]`) })
+	server := httptest.NewServer(mux)
+	defer server.Close()
+	for name, want := range map[string]string{"shop": "neither an app", "blgo": "did you mean blog?"} {
+		if _, errs, code := cli(t, "logs", name, "--addr", server.URL); code != exitFailed || !strings.Contains(errs, want) {
+			t.Errorf("logs %s: exit %d: %s", name, code, errs)
+		}
+	}
+}

@@ -20,14 +20,12 @@ type suggestionError struct {
 
 func (e suggestionError) Unwrap() error { return e.error }
 
-// notFoundError matches starling.ErrNotFound without having its text.
-type notFoundError struct{ error }
-
-func (notFoundError) Is(target error) bool { return target == starling.ErrNotFound }
+// unknownNameError asks for a suggestion. It is no starling.ErrNotFound, for which whichEnvironment changes the exit code.
+type unknownNameError struct{ error }
 
 // suggestApp adds a similar app to err if the command line names an unknown one. It is advice, so a failed lookup leaves err as it is.
 func suggestApp(cmd *cobra.Command, c *client.Client, args []string, err error) error {
-	if !errors.Is(err, starling.ErrNotFound) {
+	if _, unknown := errors.AsType[unknownNameError](err); !unknown && !errors.Is(err, starling.ErrNotFound) {
 		return err
 	}
 	name := ""

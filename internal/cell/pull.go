@@ -53,7 +53,7 @@ func (a *appTally) await(m target) {
 	a.unfinished = append(a.unfinished, m)
 }
 
-// overdueReport is an awaited report that has not been received or pulled for pullAfter.
+// overdueReport is an awaited report that has not been received or pulled for its pullInterval.
 type overdueReport struct {
 	*entry
 	app   string
