@@ -69,6 +69,7 @@ var floors = map[string]int{
 	"internal/treecheck":     1,
 	"internal/scaffold":      1,
 	"internal/logtext":       0,
+	"internal/logtimes":      0,
 	"internal/static":        0,
 	"internal/hostnet":       0,
 	"internal/hostaddr":      0,

@@ -13,7 +13,7 @@ func TestCodesAreNotAudited(t *testing.T) {
 		Reason: "a", Verdicts: []starling.MetricVerdict{{Reason: "b"}}, Machines: starling.Counts{Samples: []starling.FailureSample{{Reason: "c"}}},
 	}
 	coded := starling.Deployment{
-		Reason: "a", Cause: starling.CauseAborted, AbortedBy: "ann", Branch: "main",
+		Reason: "a", Cause: starling.CauseAborted, AbortedBy: "ann", Branch: "main", LogTimes: map[string]string{"build.1": "0:1"},
 		Verdicts: []starling.MetricVerdict{{Reason: "b", Cause: starling.CauseLittleTraffic}},
 		Machines: starling.Counts{Samples: []starling.FailureSample{{Reason: "c", Cause: starling.CauseCheckTimeout, Previous: true, Fault: starling.FaultDiskFull}}},
 	}

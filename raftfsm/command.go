@@ -334,6 +334,7 @@ type JobComplete struct {
 	Attestation string          `json:"attestation,omitempty"` // where the app demands provenance
 	ImageDigest starling.Digest `json:"image_digest,omitzero"` // of an import
 	Reused      bool            `json:"reused,omitempty"`      // the worker found an earlier build
+	LogTimes    string          `json:"log_times,omitempty"`   // see recordLogTimes
 }
 
 // JobFail ends the deployment as failed.
@@ -342,6 +343,7 @@ type JobFail struct {
 	Lease     uint64          `json:"lease"`
 	Reason    string          `json:"reason"`
 	Log       starling.Digest `json:"log,omitzero"`
+	LogTimes  string          `json:"log_times,omitempty"` // see recordLogTimes
 	Sandboxed bool            `json:"sandboxed"`
 }
 

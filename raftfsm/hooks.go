@@ -54,6 +54,7 @@ type HookEnd struct {
 	Reason    string          `json:"reason,omitempty"` // of the failure, with the end of the output
 	Log       starling.Digest `json:"log,omitzero"`
 	LogBytes  int64           `json:"log_bytes,omitempty"`
+	LogTimes  string          `json:"log_times,omitempty"` // see recordLogTimes
 	Sandboxed bool            `json:"sandboxed,omitempty"`
 }
 
@@ -259,6 +260,7 @@ func (t *tx) hookEnd(p *HookEnd) (Result, error) {
 		return Result{}, starling.Invalidf("log_bytes", "%d is out of bounds", p.LogBytes)
 	}
 	h.State, h.EndedAt, h.Log, h.LogBytes, h.Sandboxed = starling.HookDone, t.now, p.Log, p.LogBytes, p.Sandboxed
+	recordLogTimes(d, starling.HookSection(p.Hook, h.Attempt), p.LogTimes)
 	if p.Failed {
 		h.State = starling.HookFailed
 		err = t.end(d, starling.PhaseFailed, fmt.Sprintf("hook %s failed on worker %s: %s", p.Hook, h.Worker, p.Reason))

@@ -133,7 +133,7 @@ func (t *tx) jobComplete(p *JobComplete) (Result, error) {
 		if get[starling.Artifact](t.reader, tableArtifacts, byID, digKey(a.Digest)) == nil {
 			t.putDiscard(&starling.Discard{Digest: a.Digest, Made: t.now, At: t.now}, 0)
 		}
-		return t.jobFail(&JobFail{ID: p.ID, Lease: p.Lease, Log: p.Log, Sandboxed: p.Sandboxed, Reason: why})
+		return t.jobFail(&JobFail{ID: p.ID, Lease: p.Lease, Log: p.Log, LogTimes: p.LogTimes, Sandboxed: p.Sandboxed, Reason: why})
 	}
 	a.App, a.SHA, a.BuildKey = d.App, d.SHA, d.Spec.BuildKey(d.SHA)
 	if d.Image != "" {
@@ -154,6 +154,7 @@ func (t *tx) jobComplete(p *JobComplete) (Result, error) {
 		d.Commits = &commits
 	}
 	d.Artifact, d.BuildLog, d.Sandboxed = a.Digest, p.Log, p.Sandboxed
+	recordLogTimes(&d, starling.BuildSection(d.Attempt), p.LogTimes)
 	if p.Reused {
 		d.CacheHit, d.Sandboxed = true, kept.Sandboxed
 	}
@@ -189,6 +190,7 @@ func (t *tx) jobFail(p *JobFail) (Result, error) {
 	}
 	d := *r.rec
 	d.BuildLog, d.Sandboxed = p.Log, p.Sandboxed
+	recordLogTimes(&d, starling.BuildSection(d.Attempt), p.LogTimes)
 	if err := t.end(&d, starling.PhaseFailed, p.Reason); err != nil {
 		return Result{}, err
 	}

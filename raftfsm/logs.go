@@ -2,6 +2,7 @@ package raftfsm
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -15,6 +16,8 @@ const TypeLogStored Type = "log.stored"
 type LogStored struct {
 	ID      string              `json:"id"`
 	Section starling.LogSection `json:"section"`
+
+	LogTimes string `json:"log_times,omitempty"` // see recordLogTimes
 }
 
 func (t *tx) logStored(p *LogStored) (Result, error) {
@@ -37,6 +40,18 @@ func (t *tx) logStored(p *LogStored) (Result, error) {
 	}
 	d := *r.rec
 	d.Logs = append(slices.Clone(d.Logs), s)
+	recordLogTimes(&d, s.Name, p.LogTimes)
 	t.putDeployment(r, &d)
 	return Result{Deployment: &d}, nil
+}
+
+// recordLogTimes adds the times of a section to a copy of a record. No transition reads them, so they need no level.
+// Older servers drop them, so this must not fail. The leader's recorder bounds their size.
+func recordLogTimes(d *starling.Deployment, section, times string) {
+	if times == "" || len(d.LogTimes) >= starling.MaxLogSections {
+		return
+	}
+	all := map[string]string{section: times}
+	maps.Copy(all, d.LogTimes)
+	d.LogTimes = all
 }

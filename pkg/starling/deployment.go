@@ -146,6 +146,8 @@ type Deployment struct {
 	// Logs are the sections of the log that nothing else names, in the order in which they
 	// were stored.
 	Logs []LogSection `json:"logs,omitempty"`
+	// LogTimes says when the text of each ended section arrived, in an internal encoding. Servers up to 0.5.0 do not record it.
+	LogTimes map[string]string `json:"log_times,omitempty" audit:"-" doc:"Internal encoding of the times in the log; read the log with timestamps=true"`
 	// ExactWaves says that the leader sizes each wave by the live targets. Otherwise a wave is a share of the hash space.
 	ExactWaves bool `json:"exact_waves,omitempty"`
 	// PassedWaves omits the last step, promoted steps and those without a healthy machine.

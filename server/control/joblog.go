@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/broadcast"
+	"github.com/starlingdeploy/starling/internal/logtimes"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -37,6 +38,7 @@ type liveSection struct {
 	lease   uint64 // under which it is written
 	data    []byte // starling.MaxLogSectionBytes at most
 	written int64  // bytes sent, those beyond the bound counted
+	times   logtimes.Recorder
 }
 
 // whole reports whether nothing was left out.
@@ -67,8 +69,9 @@ func (b *LogBoard) Append(id, section string, lease uint64, offset int64, data [
 	case lease < s.lease:
 		return s.written // fenced by the caller in the same breath
 	case lease > s.lease:
-		s.lease, s.data, s.written = lease, nil, 0
+		*s = liveSection{name: section, lease: lease}
 	}
+	s.times.Add(max(offset, s.written), at) // also after a gap: what is then sent again has no known time
 	if offset < 0 || offset > s.written {
 		return s.written
 	}
@@ -122,6 +125,7 @@ type LiveCopy struct {
 	name  string
 	data  []byte
 	whole bool
+	times string
 }
 
 // Read returns the sections of a log and what is closed when there may be more; nil where
@@ -135,9 +139,18 @@ func (b *LogBoard) Read(id string) ([]LiveCopy, <-chan struct{}) {
 	}
 	out := make([]LiveCopy, len(l.sections))
 	for i, s := range l.sections {
-		out[i] = LiveCopy{s.name, s.data[:len(s.data):len(s.data)], s.whole()}
+		out[i] = LiveCopy{s.name, s.data[:len(s.data):len(s.data)], s.whole(), s.times.Encode()}
 	}
 	return out, l.changed.Next()
+}
+
+// Times returns the encoded times of a section, or "" if this leader has none.
+func (b *LogBoard) Times(id, section string) string {
+	live, _ := b.Read(id)
+	if i := slices.IndexFunc(live, func(c LiveCopy) bool { return c.name == section }); i >= 0 {
+		return live[i].times
+	}
+	return ""
 }
 
 // Ids lists the deployments whose logs are here.
@@ -172,7 +185,8 @@ type LogPiece struct {
 	Live   []byte // what memory has
 	Whole  bool   // which is all that there is so far
 	Stored starling.Digest
-	Ended  bool // nothing will be added
+	Ended  bool   // nothing will be added
+	Times  string // for logtimes.Stamp
 }
 
 // PiecesOf lists the sections of a log in the order in which the first run of each began:
@@ -181,13 +195,13 @@ func PiecesOf(d *starling.Deployment, live []LiveCopy) []LogPiece {
 	var out []LogPiece
 	add := func(name func(run int) string, runs int, last starling.Digest, ended bool) {
 		for n := 1; n <= runs; n++ {
-			p := LogPiece{Name: name(n), Run: n, Stored: storedSection(d, name(n)), Ended: ended || n < runs}
+			p := LogPiece{Name: name(n), Run: n, Stored: storedSection(d, name(n)), Ended: ended || n < runs, Times: d.LogTimes[name(n)]}
 			if n == runs && !last.IsZero() {
 				p.Stored = last
 			}
 			for _, c := range live {
 				if c.name == p.Name {
-					p.Live, p.Whole = c.data, c.whole
+					p.Live, p.Whole, p.Times = c.data, c.whole, c.times
 				}
 			}
 			out = append(out, p)

@@ -326,7 +326,7 @@ func (r *LeaderState) Complete(v raftfsm.View, worker, id string, req rpc.Comple
 	a.Actor, a.Region, a.App, a.SHA = d.Actor, r.Conf.Region, d.App, d.SHA
 	return raftfsm.JobComplete{
 		ID: d.ID, Lease: req.Lease, SHA: found, Artifact: a, NewBytes: req.NewBytes, UploadMS: max(0, req.UploadMS), Log: req.Log, Sandboxed: req.Sandboxed, Commits: req.Commits,
-		CommandMS: req.CommandMS, ImageDigest: req.ImageDigest, Reused: req.Reused,
+		CommandMS: req.CommandMS, ImageDigest: req.ImageDigest, Reused: req.Reused, LogTimes: r.Logs.Times(id, starling.BuildSection(d.Attempt)),
 	}, inForce, nil
 }
 

@@ -145,6 +145,8 @@ type Jobs interface {
 	Commits(ctx context.Context, deployments []string) []starling.Commit
 	// BuildLog returns what there is of the whole log, as one text, from offset on.
 	BuildLog(ctx context.Context, id string, offset int64) (starling.LogPart, error)
+	// TimedLog is BuildLog with the time before each line. offset counts those prefixes too.
+	TimedLog(ctx context.Context, id string, offset int64) (starling.LogPart, error)
 	// Log returns what there is of each section after a place.
 	Log(ctx context.Context, id string, at starling.LogPlace) (starling.LogNews, error)
 }

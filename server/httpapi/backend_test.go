@@ -294,6 +294,11 @@ func (b *backend) BuildLog(ctx context.Context, id string, offset int64) (starli
 	}
 }
 
+// TimedLog knows no times.
+func (b *backend) TimedLog(ctx context.Context, id string, offset int64) (starling.LogPart, error) {
+	return b.BuildLog(ctx, id, offset)
+}
+
 // Log has one section.
 func (b *backend) Log(ctx context.Context, id string, at starling.LogPlace) (starling.LogNews, error) {
 	part, err := b.BuildLog(ctx, id, at["build.1"])

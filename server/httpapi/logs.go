@@ -26,6 +26,8 @@ type logRead struct {
 	Offset int64  `query:"offset" doc:"Byte offset into the log text"`
 	Follow bool   `query:"follow" doc:"Keep streaming until the log is complete"`
 	Accept string `header:"Accept" doc:"With text/event-stream, the sections are sent as server-sent events: chunk {section, offset, text}, lost {section, reason}, and end"`
+	// For text.
+	Timestamps bool `query:"timestamps" doc:"Start each line of the text with its time, in UTC, where that is known. offset then counts these prefixes too"`
 	// For event streams.
 	LastEventID string `header:"Last-Event-ID" doc:"For event streams, resume after the event with this ID"`
 	After       string `query:"after" doc:"Alternative to Last-Event-ID for clients that cannot set headers"`
@@ -205,10 +207,14 @@ func (a *api) logText(ctx context.Context, in *logRead) (*huma.StreamResponse, e
 
 // logPart reads the next part; without follow it does not wait for one.
 func (a *api) logPart(ctx context.Context, in *logRead) (starling.LogPart, error) {
-	if !in.Follow {
-		return peekLog(ctx, func(ctx context.Context) (starling.LogPart, error) { return a.Jobs.BuildLog(ctx, in.ID, in.Offset) })
+	read := a.Jobs.BuildLog
+	if in.Timestamps {
+		read = a.Jobs.TimedLog
 	}
-	return a.Jobs.BuildLog(ctx, in.ID, in.Offset)
+	if !in.Follow {
+		return peekLog(ctx, func(ctx context.Context) (starling.LogPart, error) { return read(ctx, in.ID, in.Offset) })
+	}
+	return read(ctx, in.ID, in.Offset)
 }
 
 // peekLog reads a log without waiting for new output. The timeout that ends this wait also interrupts

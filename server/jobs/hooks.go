@@ -278,6 +278,7 @@ func (s *Service) endHook(ctx context.Context, c *rpcapi.Caller, id string, req 
 				s.replica.Logger.Warn("cannot store a hook's output", "deployment", id, "hook", req.Hook, "err", perr)
 			} else {
 				end.Log, end.LogBytes = digest, int64(len(text))
+				end.LogTimes = c.Term.State.Logs.Times(id, starling.HookSection(req.Hook, h.Attempt))
 			}
 		}
 	}

@@ -278,6 +278,7 @@ func (s *Service) serveFail(ctx context.Context, c *rpcapi.Caller, req rpc.FailR
 	}
 	_, err = s.replica.Propose(ctx, "worker:"+c.Name, raftfsm.TypeJobFail, raftfsm.JobFail{
 		ID: d.ID, Lease: req.Lease, Reason: starling.Clip(req.Reason, starling.MaxReasonBytes), Log: req.Log, Sandboxed: req.Sandboxed,
+		LogTimes: c.Term.State.Logs.Times(d.ID, starling.BuildSection(d.Attempt)),
 	})
 	return err
 }

@@ -46,7 +46,7 @@ func (s *Service) storeLog(ctx context.Context, t *replica.Term, id string, p *c
 		return err
 	}
 	_, err := s.replica.Propose(ctx, t.Actor(), raftfsm.TypeLogStored, raftfsm.LogStored{
-		ID: id, Section: starling.LogSection{Name: p.Name, Log: log, Bytes: int64(len(p.Live))},
+		ID: id, Section: starling.LogSection{Name: p.Name, Log: log, Bytes: int64(len(p.Live))}, LogTimes: p.Times,
 	})
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/logtimes"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
@@ -123,6 +124,24 @@ func (s *Service) chunkAfter(ctx context.Context, p *control.LogPiece, seen int6
 // BuildLog implements httpapi.Jobs: the sections as one text. While it is written it is in the
 // leader's memory; afterwards it is read from the caches, unless it is still here.
 func (s *Service) BuildLog(ctx context.Context, id string, offset int64) (starling.LogPart, error) {
+	return s.readText(ctx, id, offset, s.text)
+}
+
+// TimedLog implements httpapi.Jobs.
+func (s *Service) TimedLog(ctx context.Context, id string, offset int64) (starling.LogPart, error) {
+	return s.readText(ctx, id, offset, func(ctx context.Context, p *control.LogPiece) ([]byte, error) {
+		text, err := s.text(ctx, p)
+		if err != nil {
+			return nil, err
+		}
+		return logtimes.Stamp(text, p.Times)
+	})
+}
+
+// pieceReader returns the text of a piece.
+type pieceReader func(context.Context, *control.LogPiece) ([]byte, error)
+
+func (s *Service) readText(ctx context.Context, id string, offset int64, read pieceReader) (starling.LogPart, error) {
 	if offset < 0 {
 		return starling.LogPart{}, starling.Invalidf("offset", "%d is negative", offset)
 	}
@@ -133,7 +152,7 @@ func (s *Service) BuildLog(ctx context.Context, id string, offset int64) (starli
 		if err != nil {
 			return starling.LogPart{}, err
 		}
-		part, err := s.partOf(ctx, pieces, offset)
+		part, err := partOf(ctx, pieces, offset, read)
 		if err != nil {
 			return part, fmt.Errorf("read the log of %s: %w", id, err)
 		}
@@ -153,12 +172,12 @@ func (s *Service) BuildLog(ctx context.Context, id string, offset int64) (starli
 // partOf returns the text of all pieces from an offset on, maxLogPartBytes at most. A piece
 // follows the one before it once that has ended, so that an offset means the same to every
 // reader, whenever it reads.
-func (s *Service) partOf(ctx context.Context, pieces []control.LogPiece, offset int64) (starling.LogPart, error) {
+func partOf(ctx context.Context, pieces []control.LogPiece, offset int64, read pieceReader) (starling.LogPart, error) {
 	part := starling.LogPart{Next: offset}
 	var before int64
 	for i := range pieces {
 		p := &pieces[i]
-		text, err := s.text(ctx, p)
+		text, err := read(ctx, p)
 		if err != nil && !errors.Is(err, starling.ErrNotFound) {
 			return part, err
 		}
