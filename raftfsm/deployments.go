@@ -83,7 +83,7 @@ func (t *tx) submit(p *Submit) (Result, error) {
 		err = t.submitArtifact(d, p.Artifact)
 		p.Carried.Into(d)
 	}
-	if p.Order == "" && !p.Rollback {
+	if p.Order == "" && !p.Rollback && p.Carried == nil {
 		d.Commits = t.commitsOfKept(app, d)
 	}
 	if err == nil && p.BuildOnly != nil {
