@@ -56,11 +56,11 @@ func (a *Analysis) Observe(reports map[string]*starling.TrafficReport, now time.
 			}
 		}
 		if !a.strict {
-			r.fresh.Total = withIntendedRefusalsServed(r.fresh.Total)
+			r.excuseRefusals()
 		}
 		readings[region], everywhere = r, Add(everywhere, r.baseline)
 		if slices.Contains(a.wave.Regions, region) {
-			ofWave = reading{Add(ofWave.fresh, r.fresh), Add(ofWave.baseline, r.baseline)}
+			ofWave = reading{Add(ofWave.fresh, r.fresh), Add(ofWave.baseline, r.baseline), ofWave.excused + r.excused}
 		}
 	}
 	a.reports = reports

@@ -18,7 +18,10 @@ const (
 )
 
 // reading is the traffic since the previous one, on the new release and on all others.
-type reading struct{ fresh, baseline starling.ReleaseTraffic }
+type reading struct {
+	fresh, baseline starling.ReleaseTraffic
+	excused         int64 // refusals that lenient rules count as successes in fresh.Total
+}
 
 // history returns the earlier traffic of the machines that have switched or, if they had too little, that of the others too.
 func (r *reading) history() counts { return longEnough(r.fresh.Before, r.baseline.Before) }
@@ -32,8 +35,9 @@ func longEnough(own, other counts) counts {
 
 func (r *reading) accumulate(in *reading) {
 	fresh, baseline := r.fresh.Total.Add(in.fresh.Total), r.baseline.Total.Add(in.baseline.Total)
+	excused := r.excused + in.excused
 	*r = *in
-	r.fresh.Total, r.baseline.Total = fresh, baseline
+	r.fresh.Total, r.baseline.Total, r.excused = fresh, baseline, excused
 }
 
 // comparison holds the tests of one set of machines.

@@ -33,9 +33,17 @@ func (r rules) evidenceNeeded(alpha float64) float64 {
 	return 1 / alpha
 }
 
-// withIntendedRefusalsServed counts the refusals that a release may intend, such as those of a new login, as successes.
-func withIntendedRefusalsServed(c counts) counts {
-	c.ClientErrors, c.Refused = c.ClientErrors-c.Refused+c.Unrecognized, c.Unrecognized
+// excuseRefusals counts the refusals that the new release may intend, such as those of a new login, as successes.
+func (r *reading) excuseRefusals() {
+	c := &r.fresh.Total
+	r.excused = c.Refused - c.Unrecognized
+	c.ClientErrors, c.Refused = c.ClientErrors-r.excused, c.Unrecognized
+}
+
+// unexcused returns the new release's counts as they were reported. Only those compare with the previous release's refusals.
+func (r *reading) unexcused() counts {
+	c := r.fresh.Total
+	c.ClientErrors, c.Refused = c.ClientErrors+r.excused, c.Refused+r.excused
 	return c
 }
 

@@ -91,3 +91,35 @@ func TestLenientRulesWithFewVisitors(t *testing.T) {
 		}
 	}
 }
+
+// answersEvery gives every nth visitor a result.
+func answersEvery(n int, r Result, otherwise behaviour) behaviour {
+	visitors := 0
+	return func(path string, age time.Duration) (Result, time.Duration) {
+		if path != probePath {
+			if visitors++; visitors%n == 0 {
+				return r, time.Millisecond
+			}
+		}
+		return otherwise(path, age)
+	}
+}
+
+func TestUsualRefusalsAreNoOutage(t *testing.T) {
+	for _, defaults := range []starling.Defaults{starling.Defaults4, starling.Defaults5} {
+		for name, c := range map[string]struct {
+			old, fresh behaviour
+			want       string
+		}{
+			"the same":        {answersEvery(5, ClientError, normal), answersEvery(5, ClientError, normal), "^$"},
+			"slower":          {answersEvery(5, ClientError, normal), answersEvery(5, ClientError, takesTimes(10)), "latency|slower"},
+			"failing":         {answersEvery(5, ClientError, normal), answersEvery(5, ClientError, answersEvery(12, Failed, normal)), "error|fail"},
+			"ends the outage": {answersEvery(2, ClientError, normal), takesTimes(10), "^$"},
+		} {
+			s := site{old: c.old, fresh: c.fresh, machines: 2, rate: 100, before: []string{"/"}, after: []string{"/"}, defaults: defaults}
+			if harm, _ := s.deploy(1); !regexp.MustCompile(c.want).MatchString(harm) {
+				t.Errorf("%s, defaults %d: %q, want %q", name, defaults, harm, c.want)
+			}
+		}
+	}
+}

@@ -38,16 +38,16 @@ func inOutage(old, fresh counts) bool {
 
 // endsOutage reports whether the previous release was failing before the switch, or has begun to since.
 func (r *reading) endsOutage() bool {
-	if inOutage(r.history(), r.fresh.Total) {
+	if inOutage(r.history(), r.unexcused()) {
 		return true
 	}
-	return inOutage(r.baseline.Total, r.fresh.Total) && inOutage(r.baseline.Total, r.baseline.Before)
+	return inOutage(r.baseline.Total, r.unexcused()) && inOutage(r.baseline.Total, r.baseline.Before)
 }
 
 // hidErrors reports whether the previous release had few errors only because it refused the requests that cause them.
 func (r *reading) hidErrors() bool {
 	old, _ := r.compared()
-	if old.ClientErrors <= old.Errors || served(r.fresh.Total) < provenAfter || !inOutage(old, r.fresh.Total) {
+	if old.ClientErrors <= old.Errors || served(r.fresh.Total) < provenAfter || !inOutage(old, r.unexcused()) {
 		return false
 	}
 	return 10*served(old) < old.Requests || r.fresh.Total.ErrorRate() < outageRate // otherwise its 4xx may be a scanner's
