@@ -120,13 +120,16 @@ func otherEvent(kind starling.WebhookKind, h http.Header) string {
 }
 
 // Concerns reports whether an app is to run what was pushed. One without a branch follows
-// the repository's default branch, where the sender tells it.
+// the repository's default branch, where the sender tells it. An app with an ssh alias must
+// name its branch, because releases up to 0.5.0 never deployed such an app for a push.
 func (p *Push) Concerns(app *starling.App) bool {
-	branch := app.Source.BranchName()
-	if branch == "" {
-		branch = p.Default
+	if !app.TakesPushes() || p.Branch == "" {
+		return false
 	}
-	return app.TakesPushes() && branch != "" && branch == p.Branch && p.IsTo(app.Source.Git)
+	if branch := app.Source.BranchName(); branch != "" {
+		return branch == p.Branch && p.IsTo(app.Source.Git)
+	}
+	return p.Default == p.Branch && slices.ContainsFunc(p.Repos, func(url string) bool { return SameRepo(url, app.Source.Git) })
 }
 
 // IsTo reports whether source is a URL of the pushed repository. Over ssh, its host may also be an alias HOST-NAME, as

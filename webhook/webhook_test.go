@@ -288,7 +288,7 @@ func mustInt(s string) int64 {
 }
 
 func TestPushConcernsSSHAliases(t *testing.T) {
-	p := &Push{Repos: []string{"", "https://github.com/Acme/web.git"}, Branch: "main"}
+	p := &Push{Repos: []string{"", "https://github.com/Acme/web.git"}, Branch: "main", Default: "main"}
 	for git, want := range map[string]bool{
 		"git@github.com-web:acme/web.git":       true,
 		"ssh://git@github.com-web/acme/web":     true,
@@ -301,6 +301,10 @@ func TestPushConcernsSSHAliases(t *testing.T) {
 	} {
 		if p.Concerns(&starling.App{Source: starling.SourceSpec{Git: git, Branch: "main"}}) != want {
 			t.Errorf("%s: want %t", git, want)
+		}
+		// Releases up to 0.5.0 matched no alias, so such an app may never have been meant to follow pushes.
+		if p.Concerns(&starling.App{Source: starling.SourceSpec{Git: git}}) {
+			t.Errorf("%s is deployed without source.branch", git)
 		}
 	}
 }
