@@ -25,7 +25,7 @@ func TestBuildsInTheWorkersQueue(t *testing.T) {
 	}
 	apply(raftfsm.TypeJobLease, raftfsm.JobLease{Worker: "a/0", Deployment: "build"})
 	apply(raftfsm.TypeJobFail, raftfsm.JobFail{ID: "build", Lease: f.fsm.View().BuiltBy("a/0")[0].Lease, Reason: "exit 1"})
-	if recentFailures(f.fsm.View(), "web")["a"] == 0 {
+	if recentFailures(f.fsm.View(), &starling.Deployment{App: "web", SHA: strings.Repeat("b", 40)})["a"] == 0 {
 		t.Error("a repeated build would not prefer another worker")
 	}
 }

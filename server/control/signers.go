@@ -57,7 +57,7 @@ func (d *LeaseQueue) bestSlot(v raftfsm.View, j *starling.Deployment, slots []*L
 	if len(eligible) == 0 {
 		return nil
 	}
-	failures, warmth := recentFailures(v, j.App), warmthFor(v, j)
+	failures, warmth := recentFailures(v, j), warmthFor(v, j)
 	return slices.MinFunc(eligible, func(a, b *LeaseWaiter) int {
 		return cmp.Or(cmp.Compare(failures[workerOf(a.Worker)], failures[workerOf(b.Worker)]), cmp.Compare(warmth(b), warmth(a)))
 	})

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -101,23 +102,30 @@ func (c *Deciding) noHookWorker(h *starling.HookRun) string {
 	return c.Obs.workers.NonePermitted(c.View, WorkerJob{})
 }
 
-// recentFailures ranks the workers that have failed an app's builds since the last successful one. A later failure has a higher rank.
-func recentFailures(v raftfsm.View, app string) map[string]int {
-	ranks := map[string]int{}
-	for age, d := range v.Deployments(starling.DeploymentFilter{App: app, Limit: failedBuildHistory, Kinds: starling.DeploymentsAndBuilds}) {
+// recentFailures ranks the workers that have failed the builds of a job's app since the last successful one. A later failure has a higher rank.
+// A single failure of other code is probably that code's fault, so its correction stays with the worker that has the checkout and the tools.
+func recentFailures(v raftfsm.View, job *starling.Deployment) map[string]int {
+	ranks, failures, repeated := map[string]int{}, 0, job.Rebuild
+	for age, d := range v.Deployments(starling.DeploymentFilter{App: job.App, Limit: failedBuildHistory, Kinds: starling.DeploymentsAndBuilds}) {
 		if worker := d.FailedWorker(); worker != "" {
 			ranks[worker] = max(ranks[worker], failedBuildHistory-age)
+			failures, repeated = failures+1, repeated || requestedSource(d) == requestedSource(job)
 		} else if d.Worker != "" && !d.Artifact.IsZero() && !d.CacheHit {
 			break
 		}
 	}
+	if failures == 1 && !repeated {
+		return nil
+	}
 	return ranks
 }
+
+func requestedSource(d *starling.Deployment) string { return cmp.Or(d.Image, d.Ref, d.SHA) }
 
 // repeatsFailure reports whether there is a choice of slots for a build that follows a failed one. order is as for takeWarm.
 func (d *LeaseQueue) repeatsFailure(v raftfsm.View, order []string) bool {
 	next := order[:min(len(order), len(d.Waiting))]
 	return len(d.Waiting) > 1 && slices.ContainsFunc(v.Buildable(), func(j *starling.Deployment) bool {
-		return (len(next) == 0 || slices.Contains(next, j.ID)) && len(recentFailures(v, j.App)) > 0
+		return (len(next) == 0 || slices.Contains(next, j.ID)) && len(recentFailures(v, j)) > 0
 	})
 }
