@@ -209,7 +209,7 @@ func commits() []starling.Commit {
 func pastDeployments() []starling.HistoryEntry {
 	approval := &starling.Approval{By: "token:lead", At: after(time.Minute), Plan: newArtifact}
 	return []starling.HistoryEntry{
-		{ID: "d-5", Phase: starling.PhaseSucceeded, Order: starling.OrderRestart, Artifact: oldArtifact, Release: 11, Actor: "token:ops", CreatedAt: submittedAt},
+		{ID: "d-5", Phase: starling.PhaseSucceeded, Order: starling.OrderRestart, Artifact: oldArtifact, Release: 11, RevertedBy: "d-6", Actor: "token:ops", CreatedAt: submittedAt},
 		{ID: "d-4", Phase: starling.PhaseSucceeded, RollbackOf: "d-1", Artifact: oldArtifact, Release: 10, Actor: "token:ops", CreatedAt: submittedAt,
 			Approval: &starling.Approval{By: "token:ops", At: submittedAt, Emergency: "checkout is down"}},
 		{ID: "d-3", Phase: starling.PhaseFailed, Ref: "main", SHA: newCommit, Actor: "webhook:github", From: &starling.Origin{}, CreatedAt: submittedAt, Reason: startFailure},

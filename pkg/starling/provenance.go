@@ -158,7 +158,8 @@ type HistoryEntry struct {
 
 	FailedWorker string `json:"failed_worker,omitempty"` // on which its build failed
 
-	Branch string `json:"branch,omitempty"`
+	Branch     string `json:"branch,omitempty"`
+	RevertedBy string `json:"reverted_by,omitempty"` // the automatic rollback that ended its watch
 }
 
 // DeploymentDiff is what lies between two deployments of an app.

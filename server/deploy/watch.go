@@ -53,7 +53,11 @@ func (s *Service) submitRevert(ctx context.Context, actor string, v raftfsm.View
 func (s *Service) watchWarnings(v raftfsm.View, sub *raftfsm.Submit) []string {
 	g, _ := v.Goal(sub.App)
 	if d, ok := v.Watched(g, s.replica.StateTime()); ok && !sub.Rollback && sub.BuildOnly == nil && (sub.Order == "" || sub.Order == starling.OrderRestart) {
-		return []string{"this ends the watch period of " + d.ID + ", even if it is reverted or changes nothing"}
+		warning := "this ends the watch period of " + d.ID + ", even if it is reverted or changes nothing"
+		if sub.Artifact.IsZero() && sub.Order == "" {
+			warning += ", but not if its build fails"
+		}
+		return []string{warning}
 	}
 	return nil
 }

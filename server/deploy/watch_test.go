@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -199,6 +201,32 @@ func TestSubmissionWarnsThatItEndsAWatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	servertest.Contains(t, fmt.Sprint(d.Warnings), "ends the watch period of v2")
+}
+
+func TestFailedBuildKeepsTheWatchAndHistoryNamesTheRevert(t *testing.T) {
+	s := servertest.NewServing(t, nil, watchOneMinute)
+	s.Release("v1", "v2")
+	d, _, err := s.Server.Deploy.Submit(t.Context(), "ann", starling.Submission{App: "web", SHA: strings.Repeat("a", 40)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	servertest.Contains(t, fmt.Sprint(d.Warnings), "but not if its build fails")
+	worker := servertest.ClientOf(s.Server, servertest.USWorker)
+	job, err := worker.Lease(t.Context(), rpc.LeaseRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := worker.Fail(t.Context(), d.ID, rpc.FailRequest{Lease: job.Lease, Reason: "syntax error"}); err != nil {
+		t.Fatal(err)
+	}
+	s.Break("v2", servertest.Fault{ErrorRate: 1})
+	if !s.Until(time.Minute, func() bool { return s.Deployment("v2").RevertedBy != "" }) {
+		t.Fatal("v2 was not reverted")
+	}
+	history, err := s.Server.Status.History(starling.DeploymentFilter{App: "web", Limit: 3})
+	if err != nil || history[2].ID != "v2" || history[2].RevertedBy != history[0].ID {
+		t.Errorf("history: %+v, %v", history, err)
+	}
 }
 
 func TestCrashesFailAnAnalysedRollout(t *testing.T) {

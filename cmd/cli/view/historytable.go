@@ -15,7 +15,7 @@ const (
 	minWhatColumns      = 8
 )
 
-// HistoryTable has a row for each deployment. A line below it gives a failure's reason, or an emergency approval.
+// HistoryTable has a row for each deployment. A line below it gives a failure's reason, an automatic rollback or an emergency approval.
 func (s Style) HistoryTable(all []starling.HistoryEntry) string {
 	if len(all) == 0 {
 		return "no deployments\n"
@@ -38,6 +38,9 @@ func (s Style) HistoryTable(all []starling.HistoryEntry) string {
 	for i := range all {
 		if a := all[i].Approval; a != nil && a.Emergency != "" {
 			lines[i+1] += wrapIndented(OneLine("EMERGENCY by " + a.By + ": " + a.Emergency))
+		}
+		if by := all[i].RevertedBy; by != "" {
+			lines[i+1] += "  failed while watched, and was rolled back by " + by + "\n"
 		}
 		if reason := all[i].Reason; reason != "" {
 			lines[i+1] += "  " + fit(s.reasonLine(reason), max(minWhatColumns, width-2)) + "\n"
