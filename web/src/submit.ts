@@ -10,7 +10,7 @@ export interface Source { sha?: string | undefined; ref?: string; image?: string
 export const newKey = (): string => `page-${crypto.getRandomValues(new Uint32Array(3)).join('-')}`
 
 /** submit creates a deployment and opens its page. branch is only recorded, so it is left out if the app's home is too old for it. */
-export async function submit(app: string, source: Source, key: string, branch = ''): Promise<void> {
+export async function submit(app: string, source: Source & { priority?: number; rebuild?: true }, key: string, branch = ''): Promise<void> {
   const body = JSON.stringify({ app, ...source, ...(branch && { branch }) })
   try {
     const res = await open('/v1/deployments', { method: 'POST', body, headers: { 'Content-Type': 'application/json', 'Idempotency-Key': key } })

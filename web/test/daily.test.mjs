@@ -47,7 +47,7 @@ before(async () => {
   repo.git('checkout', '-b', 'fix/checkout')
   repo.commit('Round the total')
   await apply('false') // fails after all machines are healthy
-  failed = await reaches((await api(addr, 'POST', '/v1/deployments', { app: 'shop', ref: 'fix/checkout' })).id, 'failed')
+  failed = await reaches((await api(addr, 'POST', '/v1/deployments', { app: 'shop', ref: 'fix/checkout', priority: 7, rebuild: true })).id, 'failed')
   execFileSync(starling, ['secret', 'import', 'shop', '-', '--addr', addr], { input: 'PAYMENT_PROVIDER_WEBHOOK_SECRET=value\nDATABASE_URL=value', stdio: 'pipe' })
   await apply('true', { CURRENCY: 'EUR', LOG: 'info', MODE: 'live', THEME: 'dark', ZONE: 'UTC' }) // a long plan
 })
@@ -86,11 +86,13 @@ void test('a failed deployment has no green bar, and names its branch in lists',
   assert.match(await row.textContent(), /fix\/checkout/)
 })
 
-void test('a build log is searched and downloaded', async () => {
+void test('a build log has times, and is searched and downloaded', async () => {
   await page.goto(`${addr}/ui/deployments/${failed.id}`)
   await page.getByLabel('Search the log').fill('COMPILE round')
-  await page.getByRole('log', { name: 'Log', exact: true }).filter({ hasText: /^compile Round the total$/ }).waitFor()
-  assert.match(await download(), /fetch Round the total\ncompile/)
+  await page.getByRole('log', { name: 'Log', exact: true }).filter({ hasText: /^\S+T\d\d:\d\d:\d\dZ compile Round the total$/ }).waitFor()
+  assert.match(await download(), /Z fetch Round the total\n\S+Z compile/)
+  const record = await api(addr, 'GET', `/v1/deployments/${failed.id}`)
+  assert.ok(record.log_times['build.1'], 'the times must outlast the leader')
 })
 
 void test('a retry deploys the same commit, although the branch has moved', async () => {
@@ -100,7 +102,7 @@ void test('a retry deploys the same commit, although the branch has moved', asyn
   await page.getByRole('dialog').locator('.plan').waitFor()
   await shoot(page, 'retry')
   const d = await confirm('Retry')
-  assert.deepEqual([d.sha, d.branch], [failed.sha, 'fix/checkout'])
+  assert.deepEqual([d.sha, d.branch, d.priority, d.rebuild], [failed.sha, 'fix/checkout', 7, true])
 })
 
 void test('the dialog records the branch, and an app’s output has times', async () => {

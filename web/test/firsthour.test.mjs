@@ -168,10 +168,10 @@ void test('an empty variable is shown', async () => {
 })
 
 void test('a rewritten line of the log shows its last state', async () => {
-  await page.route('**/logs?offset=*', (route) => route.fulfill({ body: '' }))
-  await page.route('**/logs?offset=0', (route) => route.fulfill({ body: '10%\r50%\r100%\nDOS\r\n1/3\r2/3\r\x1b[K' }))
+  await page.route('**/logs?*', (route) => route.fulfill({ body: '' }))
+  await page.route('**/logs?*&offset=0', (route) => route.fulfill({ body: '2030-01-02T03:04:05Z 10%\r50%\r100%\nDOS\r\n1/3\r2/3\r\x1b[K' }))
   await page.goto(`${addr}/ui/deployments/${first.id}`)
-  assert.match(await page.getByRole('log').filter({ hasText: 'DOS' }).textContent(), /^100%\nDOS\n2\/3$/)
+  assert.match(await page.getByRole('log').filter({ hasText: 'DOS' }).textContent(), /^2030-01-02T03:04:05Z 100%\nDOS\n2\/3$/)
   await page.unrouteAll({ behavior: 'wait' })
 })
 

@@ -89,7 +89,7 @@ export interface Deployment extends Brought {
   build_only?: { stage?: boolean; expires_at?: string }
   promotion?: Promotion
   id: string; app: string; home: string; sha: string; artifact: string; rollback_of?: string
-  priority: number; actor: string; spec: AppSpec; generation: Generation
+  priority: number; rebuild?: boolean; actor: string; spec: AppSpec; generation: Generation
   reverted_by?: string; rollback?: { reason?: string }
   verdicts?: MetricVerdict[]; ignore_metrics?: { by: string; reason: string }
   phase: Phase; reason: string; created_at: string; deadline: string; ended_at?: string; phase_at: string

@@ -7,9 +7,15 @@ export const keepBytes = 512 * 1024 // of a log's end
 const pollMS = 700
 const nearEnd = 40 // px
 
-/** Removes terminal codes. A line that carriage returns rewrote keeps its last state. */
+/** Matches what precedes a line's own text: in an app's output the machine, and the time. */
+const prefixPattern = /^(\S+ \| )?\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ /
+
+/** Removes terminal codes. A line that carriage returns rewrote keeps its prefix and its last state. */
 function plain(text: string): string {
-  return text.replace(/\x1b\[[0-9;]*[A-Za-z]/g, '').split('\n').map((line) => line.split('\r').findLast(Boolean) ?? '').join('\n')
+  return text.replace(/\x1b\[[0-9;]*[A-Za-z]/g, '').split('\n').map((line) => {
+    const prefix = prefixPattern.exec(line)?.[0] ?? ''
+    return prefix + (line.slice(prefix.length).split('\r').findLast(Boolean) ?? '')
+  }).join('\n')
 }
 
 /** A text that grows. It stays at the end unless one scrolls up. */
@@ -35,7 +41,7 @@ export function LogText({ text, empty, file }: { text: string; empty: string; fi
 /** wholeLog reads all that a deployment has logged so far. */
 async function wholeLog(id: string): Promise<Blob> {
   for (let all = new Blob(); ;) {
-    const part = await (await open(`/v1/deployments/${id}/logs?offset=${all.size}`)).blob()
+    const part = await (await open(`/v1/deployments/${id}/logs?timestamps=true&offset=${all.size}`)).blob()
     if (part.size === 0) return all
     all = new Blob([all, part])
   }
@@ -57,7 +63,7 @@ export function Log({ id, growing }: { id: string; growing: boolean }) {
       while (!stop.signal.aborted) {
         const last = !more.current // what is read after the end is the end
         try {
-          const part = new Uint8Array(await (await open(`/v1/deployments/${id}/logs?offset=${offset}`, { signal: stop.signal })).arrayBuffer())
+          const part = new Uint8Array(await (await open(`/v1/deployments/${id}/logs?timestamps=true&offset=${offset}`, { signal: stop.signal })).arrayBuffer())
           setProblem('')
           setLoaded(true)
           if (part.length > 0) {
