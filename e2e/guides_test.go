@@ -29,6 +29,10 @@ var guideRuns = []struct {
 	{page: "secrets.md", settings: true, prepare: "echo key | starling secret set tls.key"},
 	{page: "migrations.md", settings: true, prepare: "echo postgres://db/shop | starling secret set DATABASE_URL"},
 	{page: "machines.md"},
+	{page: "workers.md"},
+	{page: "many-apps.md"},
+	{page: "builds.md", prepare: "echo coupons >>index.html; git commit -qam 'Add coupons'; git tag v2.0"},
+	{page: "artifacts.md", prepare: "tar -czf shop.tar.gz index.html healthz server"},
 	{page: "api.md"},
 	{page: "integrations.md"},
 	{page: "regions.md"},
@@ -99,7 +103,7 @@ func (n *newcomer) prints(page, command, want string) {
 		}
 		return nil
 	}
-	if regexp.MustCompile(`^starling (why|status|logs|run|app endpoints|region list)`).MatchString(command) {
+	if regexp.MustCompile(`^starling (why|status|logs|run|app (endpoints|builds)|region list)|^curl .*/status/`).MatchString(command) {
 		testenv.Eventually(n.t, time.Minute, try)
 	} else if err := try(); err != nil {
 		n.t.Error(err)
