@@ -24,9 +24,9 @@ type Tag struct {
 	Exact  bool   // it names the commit itself, which `git describe` shows differently
 }
 
-var versionRE = lazyregexp.New(`(?i)\d\.\d|[/_@-]v\d|release[/_-]?\d|^refs/tags/\d`)
+var versionRE = lazyregexp.New(`(?i)\d\.\d|[/_@-]v\d|/release[/_-]?\d`)
 
-// IsVersion reports whether the tag looks like v2, 1.4.0, shop/v1.4, release-42 or 2027-01-02, rather than a marker such as deployed-7.
+// IsVersion reports whether the tag looks like v2, 1.4.0, shop/v1.4 or release-42, rather than a marker such as deployed-7.
 func (t Tag) IsVersion() bool { return versionRE().MatchString(t.Name) }
 
 // DigestTags identifies a list of tags that is sorted by name.

@@ -16,7 +16,7 @@ func TestOnlyVersionsOutdateABuild(t *testing.T) {
 	before := digest("v1")
 	for name, want := range map[string]bool{
 		"v2": true, "1.4.0": true, "shop/v2": true, "shop-v2": true, "release-1.4": true,
-		"release-42": true, "shop/Release_7": true, "2027-01-02": true, "42": true, "released-7": false,
+		"release-42": true, "shop/Release_7": true, "20270102-1530": false, "deployed-release-7": false,
 		"deployed-7": false, "production": false, "env2": false, "deploy/2027-01-01": false,
 	} {
 		now := digest("v1 " + name)
