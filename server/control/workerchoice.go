@@ -1,7 +1,6 @@
 package control
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -109,7 +108,7 @@ func recentFailures(v raftfsm.View, job *starling.Deployment) map[string]int {
 	for age, d := range v.Deployments(starling.DeploymentFilter{App: job.App, Limit: failedBuildHistory, Kinds: starling.DeploymentsAndBuilds}) {
 		if worker := d.FailedWorker(); worker != "" {
 			ranks[worker] = max(ranks[worker], failedBuildHistory-age)
-			failures, repeated = failures+1, repeated || requestedSource(d) == requestedSource(job)
+			failures, repeated = failures+1, repeated || !knownToDiffer(d, job)
 		} else if d.Worker != "" && !d.Artifact.IsZero() && !d.CacheHit {
 			break
 		}
@@ -120,7 +119,11 @@ func recentFailures(v raftfsm.View, job *starling.Deployment) map[string]int {
 	return ranks
 }
 
-func requestedSource(d *starling.Deployment) string { return cmp.Or(d.Image, d.Ref, d.SHA) }
+// knownToDiffer reports whether two jobs ask for different code. A ref may be any commit, until a build has resolved it.
+func knownToDiffer(a, b *starling.Deployment) bool {
+	differ := func(x, y string) bool { return x != "" && y != "" && x != y }
+	return differ(a.SHA, b.SHA) || differ(a.Ref, b.Ref) || differ(a.Image, b.Image)
+}
 
 // repeatsFailure reports whether there is a choice of slots for a build that follows a failed one. order is as for takeWarm.
 func (d *LeaseQueue) repeatsFailure(v raftfsm.View, order []string) bool {

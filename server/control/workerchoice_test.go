@@ -23,6 +23,7 @@ func TestRepeatedBuildPrefersAnotherIdleWorker(t *testing.T) {
 	for name, steps := range map[string][]step{
 		"one commit": {{same, all, "a/0"}, {same, all, "b/0"}, {same, all, "c/0"}, {same, all, "a/0"}, {same, all[:1], "a/0"}, {same, all, "b/0"}},
 		"one ref":    {{branch, all, "a/0"}, {branch, all, "b/0"}},
+		"by its ref": {{same, all, "a/0"}, {branch, all, "b/0"}},
 		"a rebuild":  {{same, all, "a/0"}, {rebuild, all, "b/0"}},
 		// One failure is probably the commit's, and its correction should find the checkout and the tools.
 		"new commits": {{commit("1"), all, "a/0"}, {commit("2"), all, "a/0"}, {commit("3"), all, "b/0"}},
