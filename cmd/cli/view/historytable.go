@@ -40,7 +40,7 @@ func (s Style) HistoryTable(all []starling.HistoryEntry) string {
 			lines[i+1] += wrapIndented(OneLine("EMERGENCY by " + a.By + ": " + a.Emergency))
 		}
 		if by := all[i].RevertedBy; by != "" {
-			lines[i+1] += "  failed while watched, and was rolled back by " + by + "\n"
+			lines[i+1] += "  failed while watched, which started rollback " + by + "\n"
 		}
 		if reason := all[i].Reason; reason != "" {
 			lines[i+1] += "  " + fit(s.reasonLine(reason), max(minWhatColumns, width-2)) + "\n"
