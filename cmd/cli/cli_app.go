@@ -171,6 +171,9 @@ func appApplyCommand() *cobra.Command {
 
 func warnOfApplied(cmd *cobra.Command, api *client.Client, written starling.App, applied *starling.App, changes []starling.FieldChange, created bool) error {
 	warnings := slices.Concat(applied.Deploy.ArgumentWarnings(), sourceWarnings(written.Name, changes), compatWarnings(cmd, applied, created))
+	if writesToTerminal(cmd.ErrOrStderr()) {
+		warnings = append(warnings, movedPushWarnings(applied, changes)...)
+	}
 	if err := printWarnings(notesOf(cmd), warnings); err != nil {
 		return err
 	}

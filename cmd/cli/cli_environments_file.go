@@ -136,3 +136,13 @@ func appsToPlan(cmd *cobra.Command, c *client.Client, file, name string) ([]star
 	}
 	return ofEnvironment(cmd, file, apps)
 }
+
+// movedPushWarnings warns when an existing app becomes an environment that takes no pushes. Its webhook then ignores them without an error.
+func movedPushWarnings(app *starling.App, changes []starling.FieldChange) []string {
+	joins := slices.ContainsFunc(changes, func(c starling.FieldChange) bool { return c.Field == "environment.family" && c.Old == "" })
+	if !joins || !inFamily(*app) || app.Name != app.Environment.Family || app.Source.Git == "" || app.TakesPushes() {
+		return nil
+	}
+	return []string{fmt.Sprintf("pushes do not deploy %[1]s, which is now the environment %[2]s. "+
+		"A webhook or token that is limited to %[1]s cannot deploy the other environments: create it again with their names", app.Name, app.Environment.Name)}
+}

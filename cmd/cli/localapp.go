@@ -79,7 +79,16 @@ func withLocalApp(cmd *cobra.Command, c *client.Client, args []string) ([]string
 	if len(args) > 0 && cmd.Name() != "run" && slices.ContainsFunc(apps, func(a starling.App) bool { return a.Name == args[0] || names[0] == args[0] }) {
 		return nil, usageError{fmt.Errorf("an argument is missing after the app %s: %s", args[0], cmd.UseLine())}
 	}
+	if needsEnvironment(cmd, apps, names[0]) {
+		return nil, starling.Advise(usageError{fmt.Errorf("%s has environments", names[0])}, "specify one, such as --env %s", apps[0].Environment.Name)
+	}
 	return append(names, args...), nil
+}
+
+// needsEnvironment reports whether a command would act on the environment with keep_name, often production, without being told to.
+func needsEnvironment(cmd *cobra.Command, apps []starling.App, block string) bool {
+	keepsName := slices.ContainsFunc(apps, func(a starling.App) bool { return inFamily(a) && a.Name == block })
+	return keepsName && cmd.Flags().Lookup("env") != nil && environmentOf(cmd) == ""
 }
 
 // runNamesApp recognizes `starling run -- APP COMMAND`, which released versions accept.

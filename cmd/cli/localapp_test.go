@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // requestsOf runs a command against a server that knows only the app blog, and returns what it received.
@@ -42,6 +44,18 @@ func besideAppFile(t *testing.T, text string) {
 
 const shopFile = "app \"shop\" {\n deploy {}\n}\n"
 
+// In keptNameFile, the name shop means production.
+const keptNameFile = "app \"shop\" {\n deploy {}\n environment \"staging\" {}\n environment \"production\" { keep_name = true }\n}\n"
+
+func TestAKeptNameStillMeansItsEnvironment(t *testing.T) {
+	besideAppFile(t, keptNameFile)
+	for _, line := range []string{"secret set shop KEY", "secret set KEY --env production", "promote staging production", "app environments"} {
+		if sent, out, _ := requestsOf(t, line); !strings.Contains(sent, "shop") {
+			t.Errorf("%s sent %q: %s", line, sent, out)
+		}
+	}
+}
+
 func TestAppComesFromTheFile(t *testing.T) {
 	besideAppFile(t, shopFile)
 	for _, line := range []string{
@@ -72,6 +86,8 @@ func TestAppIsNotGuessed(t *testing.T) {
 		{shopFile, "promote shop staging", "missing after the app shop"},
 		{shopFile, "history --provenance", "a deployment"},
 		{shopFile + strings.ReplaceAll(shopFile, "shop", "blog"), "rollback", "several apps"},
+		{keptNameFile, "secret set KEY", "--env staging"},
+		{keptNameFile, "rollback", "--env staging"},
 		{"app {", "rollback", "starling.hcl:1"},
 		{"", "rollback", "no app"},
 	} {
@@ -93,6 +109,20 @@ func TestLogsOfAFamilyKeepsItsExitCode(t *testing.T) {
 	for name, want := range map[string]string{"shop": "neither an app", "blgo": "did you mean blog?"} {
 		if _, errs, code := cli(t, "logs", name, "--addr", server.URL); code != exitFailed || !strings.Contains(errs, want) {
 			t.Errorf("logs %s: exit %d: %s", name, code, errs)
+		}
+	}
+}
+
+func TestAddingEnvironmentsWarnsOfTheWebhook(t *testing.T) {
+	before := &starling.App{Name: "shop", Source: starling.SourceSpec{Git: "https://git.example/shop.git"}}
+	for order, warns := range map[int]bool{1: false, 2: true} {
+		after := *before
+		after.Environment = &starling.Environment{Family: "shop", Name: "production", Order: order}
+		if got := movedPushWarnings(&after, starling.DiffSpecs(before, &after)); (len(got) > 0) != warns {
+			t.Errorf("environment %d: %q", order, got)
+		}
+		if got := movedPushWarnings(&after, starling.DiffSpecs(&after, &after)); len(got) > 0 {
+			t.Errorf("environment %d, applied again: %q", order, got)
 		}
 	}
 }
