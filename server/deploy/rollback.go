@@ -70,8 +70,11 @@ func earlierSecretWarnings(v raftfsm.View, sub *raftfsm.Submit) []string {
 	if len(changed) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("the restored release uses earlier values of secrets: %s. If they no longer work, "+
-		"deploy that release's commit or artifact with `starling deploy %s`, which uses the current values", strings.Join(changed, ", "), sub.App)}
+	remedy := "deploy that release's commit or artifact with `starling deploy " + sub.App + "`"
+	if app, ok := v.App(sub.App); ok && app.Environment.PromotionsOnly() {
+		remedy = "run `starling deploy " + sub.App + " --current` after the rollback"
+	}
+	return []string{fmt.Sprintf("the restored release uses earlier values of secrets: %s. If they no longer work, %s, which uses the current values", strings.Join(changed, ", "), remedy)}
 }
 
 // checkRollback refuses a rollback that would run a pre hook on a worker although its secrets are unreadable. One without

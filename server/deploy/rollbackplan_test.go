@@ -59,6 +59,26 @@ func TestRollbackPlan(t *testing.T) {
 	}
 }
 
+func TestAdviceAboutEarlierSecretsSuitsAPromotedEnvironment(t *testing.T) {
+	b := servertest.OneRegion(t, 1)
+	b.App("web", nil)
+	term := b.Elect()
+	for _, id := range []string{"one", "two"} {
+		b.SetWebSecret("PASSWORD", "hunter2-"+id)
+		b.Reapply(func(a *starling.App) { a.Deploy.Run, a.Deploy.Secrets = []string{"./web"}, []string{"PASSWORD"} })
+		b.Submit(id, "web", b.Artifact(id))
+		b.RollOut(term, id, servertest.Names(servertest.MachineNodes("us", 1))...)
+	}
+	b.Reapply(func(a *starling.App) {
+		a.Environment = &starling.Environment{Family: "web", Name: "production", Order: 2, PromoteFrom: "staging"}
+	})
+	d, _, err := b.Server.Deploy.Rollback(t.Context(), "ann", "web", starling.RollbackOptions{}, "", starling.Origin{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	servertest.Contains(t, strings.Join(d.Warnings, "\n"), "`starling deploy web --current` after the rollback")
+}
+
 func TestRollbackPlanWarnsOfGoingFurtherBack(t *testing.T) {
 	b := servertest.OneRegion(t, 1)
 	b.App("web", nil)
