@@ -21,7 +21,7 @@ interface Environment {
   follows?: string; relation?: keyof typeof relations; commits?: CommitLog
 }
 
-const relations = { same: 'same as', behind: 'behind', ahead: 'ahead of', apart: 'diverged from' }
+const relations = { same: 'same as', behind: 'behind', ahead: 'ahead of', apart: 'differs from' }
 const everyMS = 3000
 const maxCommits = 3
 
