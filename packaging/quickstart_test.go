@@ -48,6 +48,7 @@ func TestThreeCommandsAndSelfUpgrade(t *testing.T) {
 	q.deploy(doc)
 	q.upgrade()
 	q.changeAddress()
+	q.joinByCloudInit()
 	q.hosts[0].run("apt-get purge -y starling")
 	if left := q.hosts[0].run("find /etc /var/lib -name 'starling*'; ps -C starling,busybox -o args= || true"); left != "" {
 		t.Errorf("left after a purge:\n%s", left)
