@@ -28,13 +28,21 @@ func (s *Store) MissingChunks(ctx context.Context, ds []starling.Digest) ([]star
 	return inBatches(ctx, ds, s.cfg.Blobs.Missing)
 }
 
+// asServersFault turns a refusal of this server's certificate into an error that clients retry. It concerns no permission of theirs.
+func asServersFault(err error) error {
+	if !errors.Is(err, starling.ErrForbidden) {
+		return err
+	}
+	return starling.Advise(fmt.Errorf("%w: %v", starling.ErrUnavailable, err), "use another server, and check this one's clock and certificate")
+}
+
 // inBatches asks the caches for digests, some at a time.
 func inBatches(ctx context.Context, ds []starling.Digest, ask func(context.Context, []starling.Digest) ([]starling.Digest, error)) ([]starling.Digest, error) {
 	missing := []starling.Digest{}
 	for batch := range slices.Chunk(ds, missingBatchDigests) {
 		m, err := ask(ctx, batch)
 		if err != nil {
-			return nil, fmt.Errorf("query the caches: %w", err)
+			return nil, fmt.Errorf("query the caches: %w", asServersFault(err))
 		}
 		missing = append(missing, m...)
 	}
@@ -49,14 +57,14 @@ func (s *Store) PutChunk(ctx context.Context, d starling.Digest, data []byte) er
 		return fmt.Errorf("chunk %s: the data does not match: %w", d, starling.ErrCorrupt)
 	}
 	if err := s.cfg.Blobs.Put(ctx, d, data); err != nil {
-		return fmt.Errorf("store chunk %s: %w", d, err)
+		return fmt.Errorf("store chunk %s: %w", d, asServersFault(err))
 	}
 	return nil
 }
 
 func (s *Store) PutEncodedChunk(ctx context.Context, c starling.Chunk, p blobcache.Patch) error {
 	if err := s.cfg.Blobs.PutEncoded(ctx, c, p); err != nil {
-		return fmt.Errorf("store chunk %s: %w", c.Digest, err)
+		return fmt.Errorf("store chunk %s: %w", c.Digest, asServersFault(err))
 	}
 	return nil
 }
@@ -89,7 +97,7 @@ func (s *Store) RegisterArtifact(ctx context.Context, actor, uploader, app strin
 		return nil, fmt.Errorf("sign artifact %s: %w", digest, err)
 	}
 	if err := s.cfg.Blobs.PutManifest(ctx, digest, envelope); err != nil {
-		return nil, fmt.Errorf("store manifest %s: %w", digest, err)
+		return nil, fmt.Errorf("store manifest %s: %w", digest, asServersFault(err))
 	}
 	files := 0
 	for i := range m.Files {

@@ -124,11 +124,11 @@ func (s *Store) TakeAttestation(done *raftfsm.JobComplete, attestation string) e
 // signPushed signs the manifest of a pushed artifact. It preserves the attestations of earlier builds of the same artifact.
 func (s *Store) signPushed(ctx context.Context, d starling.Digest, manifest []byte) ([]byte, error) {
 	envelope, err := s.cfg.Sign(manifest)
-	if errors.Is(err, starling.ErrForbidden) { // this server's certificate is not valid now, which is not the caller's fault
-		return nil, starling.Advise(fmt.Errorf("%w: %v", starling.ErrUnavailable, err), "use another server, and check this one's clock and certificate")
+	if err != nil {
+		return nil, asServersFault(err)
 	}
-	if _, known := s.Artifact(d); err != nil || !known {
-		return envelope, err
+	if _, known := s.Artifact(d); !known {
+		return envelope, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, ManifestWithin)
 	defer cancel()

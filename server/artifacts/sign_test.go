@@ -1,6 +1,7 @@
 package artifacts
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
@@ -29,4 +30,25 @@ func TestServerWithAWrongClockDoesNotBlameThePusher(t *testing.T) {
 	if _, err := s.signPushed(t.Context(), starling.Digest{}, nil); !errors.Is(err, starling.ErrUnavailable) || errors.Is(err, starling.ErrForbidden) {
 		t.Errorf("got %v, want an error that clients retry", err)
 	}
+
+	// Such a server cannot connect to its caches either.
+	s.cfg.Blobs = refusedBlobs{err: credentials.Valid(time.Now())}
+	data := []byte("chunk")
+	_, missing := s.MissingChunks(t.Context(), []starling.Digest{starling.DigestOf(data)})
+	for _, err := range []error{missing, s.PutChunk(t.Context(), starling.DigestOf(data), data)} {
+		if !errors.Is(err, starling.ErrUnavailable) || errors.Is(err, starling.ErrForbidden) {
+			t.Errorf("got %v, want an error that clients retry", err)
+		}
+	}
+}
+
+type refusedBlobs struct {
+	Blobs
+	err error
+}
+
+func (b refusedBlobs) Put(context.Context, starling.Digest, []byte) error { return b.err }
+
+func (b refusedBlobs) Missing(context.Context, []starling.Digest) ([]starling.Digest, error) {
+	return nil, b.err
 }
