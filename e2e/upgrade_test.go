@@ -203,9 +203,9 @@ func (c *cluster) sameState() {
 	})
 }
 
-// dropCodes removes the codes of reasons, which servers up to 0.5.0 do not store.
+// dropCodes removes the codes of reasons and the times of logs, which servers up to 0.5.0 do not store.
 func dropCodes(d *starling.Deployment) {
-	d.Cause, d.AbortedBy = "", ""
+	d.Cause, d.AbortedBy, d.LogTimes = "", "", nil
 	for i := range d.Verdicts {
 		d.Verdicts[i].Cause = ""
 	}
