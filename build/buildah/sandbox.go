@@ -28,7 +28,7 @@ var settings = map[string]string{
 	"registries.conf": "",
 	"mounts.conf":     "",
 	"storage.conf":    "[storage]\ndriver = 'overlay'\ngraphroot = '/store'\nrunroot = '/run/store'\n",
-	"containers.conf": "[containers]\ndefault_sysctls = []\nlabel = false\n[engine]\ncgroup_manager = 'cgroupfs'\n",
+	"containers.conf": "[containers]\ndefault_sysctls = []\nlabel = false\n[engine]\ncgroup_manager = 'cgroupfs'\nhelper_binaries_dir = ['/helpers']\n",
 }
 
 const (
@@ -71,6 +71,8 @@ func (e *Engine) options(dir string, s sandbox) (options []string, err error) {
 		"--die-with-parent", "--new-session", "--cap-add", "ALL", "--proc", "/proc", "--dev", "/dev", "--dir", "/sys/fs/cgroup",
 		"--setenv", "BUILDAH", e.program, "--setenv", "HOME", "/tmp", "--setenv", "XDG_RUNTIME_DIR", "/run", "--setenv", "TMPDIR", "/var/tmp",
 		"--setenv", "CONTAINERS_STORAGE_CONF", "/etc/containers/storage.conf", "--setenv", "_CONTAINERS_USERNS_CONFIGURED", "1")
+	// Current versions refuse to start without netavark, although builds use the sandbox's network and never run it.
+	options = append(options, "--symlink", "/bin/false", "/helpers/netavark")
 	if !s.network {
 		options = append(options, "--unshare-net")
 	}
