@@ -1,6 +1,7 @@
 package switching
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -21,6 +22,7 @@ type server struct {
 	name      string
 	newCaller func(address string) caller
 	check     string // in the health block
+	ready     string // replaces check behind the proxy, which holds connections until it passes
 	settings  string // in the deploy block
 	proxied   string // in the deploy block, with switch = "proxy"
 	sockets   bool   // it accepts sockets as in sd_listen_fds(3)
@@ -40,7 +42,10 @@ var servers = []server{
 		check: `exec = ["$PROGRAMS", "grpc-check", "127.0.0.1:$PORT"]`, proxied: `proxy { protocol = "http" }`,
 	},
 	{name: "websocket", newCaller: newWebSocketCaller, check: httpCheck, sockets: true},
-	{name: "redis", newCaller: newRedisCaller, check: `tcp = "127.0.0.1:$PORT"`, proxied: "alone = true", database: true},
+	{
+		name: "redis", newCaller: newRedisCaller, database: true,
+		check: `tcp = "127.0.0.1:$PORT"`, ready: `exec = ["redis-cli", "-e", "-p", "$PORT", "ping"]`, proxied: "alone = true",
+	},
 }
 
 const (
@@ -68,12 +73,12 @@ func (c *testCase) name() string {
 }
 
 func (c *testCase) appFile(m *machine) string {
-	settings := []string{c.server.settings}
+	settings, check := []string{c.server.settings}, c.server.check
 	if c.method != unset {
 		settings = append(settings, fmt.Sprintf("switch = %q", c.method))
 	}
 	if c.method == proxy {
-		settings = append(settings, c.server.proxied)
+		settings, check = append(settings, c.server.proxied), cmp.Or(c.server.ready, check)
 	}
 	if c.method == proxy || c.method == sockets {
 		settings = append(settings, `listen_address = "127.0.0.1"`)
@@ -81,7 +86,7 @@ func (c *testCase) appFile(m *machine) string {
 	return fmt.Sprintf(`app %q {
   deploy {
     run        = ["./start.sh", %q]
-    env        = { WORK = %q, PROGRAMS = %q }
+    env        = { METHOD = %q, WORK = %q, PROGRAMS = %q }
     stop_scope = "main"
     drain      = "2s"
     strategy { auto_revert = true }
@@ -95,7 +100,7 @@ func (c *testCase) appFile(m *machine) string {
     }
   }
 }
-`, c.name(), c.server.name, m.work, filepath.Join(m.programs, "switching-programs"), strings.Join(settings, "\n    "), c.server.check)
+`, c.name(), c.server.name, c.method, m.work, filepath.Join(m.programs, "switching-programs"), strings.Join(settings, "\n    "), check)
 }
 
 func selectCases(filter *regexp.Regexp) (cases []*testCase) {

@@ -21,7 +21,14 @@ nginx)
 redis)
 	fsync=always
 	[ "$RELEASE" != bad ] || fsync=invalid
-	exec redis-server --bind 127.0.0.1 --port "$PORT" --dir "$STARLING_DATA_DIR" --save "" \
+	# A large database loads for a while, and meanwhile answers with errors. Only the proxy can hide that.
+	delay=0
+	if [ "$METHOD" = proxy ]; then
+		delay=100 # microseconds for each stored command
+		[ -d "$STARLING_DATA_DIR/appendonlydir" ] ||
+			awk 'BEGIN { for (i = 0; i < 4096; i++) printf "*2\r\n$4\r\nINCR\r\n$1\r\nn\r\n" }' >"$STARLING_DATA_DIR/appendonly.aof"
+	fi
+	exec redis-server --bind 127.0.0.1 --port "$PORT" --dir "$STARLING_DATA_DIR" --save "" --key-load-delay "$delay" \
 		--appendonly yes --appendfsync "$fsync" --dbfilename "$RELEASE"
 	;;
 esac
