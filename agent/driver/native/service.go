@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/fault"
@@ -326,8 +328,11 @@ func (s *service) oversee(ctx context.Context, p *proc.Process) error {
 }
 
 func (s *service) stopProcess(p *proc.Process) {
+	began := time.Now()
 	if err := p.Stop(s.cmd.Signal, s.cmd.Grace); err != nil {
 		s.log.Error("release did not stop", "error", err)
+	} else if s.cmd.Signal != unix.SIGKILL && time.Since(began) >= s.cmd.Grace {
+		s.log.Warn("the release did not stop in time, so its remaining processes were killed", "stop_timeout", s.cmd.Grace)
 	}
 }
 

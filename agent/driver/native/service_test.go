@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"regexp"
 	"strings"
 	"sync"
@@ -44,10 +45,10 @@ func TestServiceThatIsGivenUpStaysDown(t *testing.T) {
 func TestStopSignal(t *testing.T) {
 	t.Parallel()
 	deploy := &starling.DeploySpec{StopSignal: "SIGINT", StopTimeout: testapp.Dur(30 * time.Second)}
-	var out applog.Tail
+	var out, log applog.Tail
 	s, err := startService(serviceConfig{
 		cmd: proc.Command{Argv: []string{"/bin/sh", "-c", `trap "" TERM; trap "echo interrupted; exit 0" INT; echo ready; while :; do sleep 0.05; done`}},
-		out: &out, log: testapp.NewLog(), kept: true, deploy: deploy, changed: func() {},
+		out: &out, log: slog.New(slog.NewTextHandler(&log, nil)), kept: true, deploy: deploy, changed: func() {},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -57,15 +58,18 @@ func TestStopSignal(t *testing.T) {
 	if !strings.Contains(out.Lines(), "interrupted") {
 		t.Errorf("output %q", out.Lines())
 	}
+	if strings.Contains(log.Lines(), "stop_timeout") {
+		t.Errorf("a clean stop was logged as a kill: %s", log.Lines())
+	}
 }
 
 func TestStopTimeoutKillsTheGroup(t *testing.T) {
 	t.Parallel()
 	deploy := &starling.DeploySpec{StopTimeout: testapp.Dur(100 * time.Millisecond)}
-	var out applog.Tail
+	var out, log applog.Tail
 	s, err := startService(serviceConfig{
 		cmd: proc.Command{Argv: []string{"/bin/sh", "-c", `trap "" TERM; sh -c 'trap "" TERM; echo child $$; while :; do sleep 1; done' & wait`}},
-		out: &out, log: testapp.NewLog(), kept: true, deploy: deploy, changed: func() {},
+		out: &out, log: slog.New(slog.NewTextHandler(&log, nil)), kept: true, deploy: deploy, changed: func() {},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -74,6 +78,9 @@ func TestStopTimeoutKillsTheGroup(t *testing.T) {
 	testenv.Until(t, 30*time.Second, "the child is named", func() bool { n, _ := fmt.Sscanf(out.Lines(), "child %d", &child); return n == 1 })
 	s.Stop()
 	testenv.Until(t, 30*time.Second, "the child is gone", func() bool { return !testapp.Alive(child) })
+	if !strings.Contains(log.Lines(), "stop_timeout=100ms") {
+		t.Errorf("the kill was not logged: %q", log.Lines())
+	}
 }
 
 // What a release printed before an earlier crash is not told of the last one.
