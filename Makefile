@@ -161,7 +161,7 @@ demo-installed: tools build ## Integration: Run the demo's built-in app, as an i
 	cd / && $(CURDIR)/bin/starling dev --regions 1 --machines 2 --once
 
 # The test tiers: docs/contributing/testing.md. TESTFLAGS=-count=1 ignores cached results.
-.PHONY: test-unit test-simulators test-slow test-race test-behaviour test-all test-tools ci-tools prebuild check-skips generate
+.PHONY: test-unit test-simulators test-slow test-race test-race-clusters test-behaviour test-all test-tools ci-tools prebuild check-skips generate
 test-unit: ## Check: Run the unit tier, while you work
 	packaging/test.sh unit $(TESTFLAGS)
 test: tools ## Check: Run the default tier, before you commit
@@ -174,6 +174,9 @@ test-simulators: ## Check: Run the simulations of the slow tier, which test-slow
 test-race: test-tools ## Check: Run tests under the race detector; FULL=1 runs more than a sample
 	@packaging/need.sh gcc /usr/include/stdlib.h:libc6-dev
 	STARLING_TEST_SAMPLE=$(if $(FULL),,1) packaging/test.sh race $(TESTFLAGS)
+test-race-clusters: test-tools ## Check: Run whole clusters under the race detector, which test-race CLUSTERS=0 omits
+	@packaging/need.sh gcc /usr/include/stdlib.h:libc6-dev
+	STARLING_TEST_SAMPLE=1 packaging/test.sh race-clusters $(TESTFLAGS)
 
 test-behaviour: tools build ## Check: Compare what apps and scripts see with the last two releases (root)
 	@packaging/need.sh runc ip:iproute2 curl jq python3 /usr/share/doc/busybox-static/copyright:busybox-static
@@ -190,7 +193,7 @@ prebuild: ## Prerequisites: Compile what test-slow and test-race need
 
 # The last stage of packaging/stages.sh.
 check-skips: ## Check: Find tests that no stage has run
-	@go run ./packaging/skips $$(ls -tr bin/results/*.json)
+	@go run ./packaging/skips -partial=$$(grep -q 'NOT RUN' bin/results/stages && echo true || echo false) $$(ls -tr bin/results/*.json)
 
 # Programs that some tests need. Without one, its tests are skipped.
 OPTIONAL := || [ "$$(id -u)" -ne 0 ]

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # test.sh unit|default|slow|race [FLAG...]: runs one tier of tests, as docs/contributing/testing.md describes. Flags go to `go test`.
-# test.sh race-build only compiles the last tier. test.sh simulators runs the part of the slow tier that SIMULATORS=0 omits.
+# test.sh race-build only compiles the last tier. test.sh simulators and race-clusters run what SIMULATORS=0 and CLUSTERS=0 omit.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 tier=$1
@@ -56,6 +56,8 @@ run() {
 	packaging/gotest.sh "$1" "${flags[@]}" "${@:2}" || failed=1
 }
 
+race_clusters() { CGO_ENABLED=1 run testname -race -p 2 -parallel 3 -run "$raced" "${sampled[@]}"; }
+
 case $tier in
 unit)
 	list=$(packages ./e2e)
@@ -85,9 +87,12 @@ simulators)
 race)
 	prepare
 	list=$(packages "${sequential[@]}" "${sampled[@]}")
-	export CGO_ENABLED=1
-	run standard-quiet -race -p 4 -parallel 4 $list
-	run testname -race -p 2 -parallel 3 -run "$raced" "${sampled[@]}"
+	CGO_ENABLED=1 run standard-quiet -race -p 4 -parallel 4 $list
+	[ "${CLUSTERS:-}" = 0 ] || race_clusters
+	;;
+race-clusters)
+	prepare
+	race_clusters
 	;;
 race-build)
 	list=$(packages "${sequential[@]}")

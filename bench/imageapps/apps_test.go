@@ -140,7 +140,7 @@ func TestExport(t *testing.T) {
 
 func TestApps(t *testing.T) {
 	if *binary == "" {
-		t.Skip("needs -imageapps.bin")
+		t.Skip("run it with `make test-imageapps`")
 	}
 	selected := selectApps(t)
 	c := &cluster{testenv.StartDev(t, *binary, 1)}

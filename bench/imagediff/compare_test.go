@@ -39,7 +39,7 @@ const (
 
 func TestImagesRunAsUnderPodman(t *testing.T) {
 	if *binary == "" {
-		t.Skip("needs -imagediff.bin")
+		t.Skip("run it with `make test-imagediff`")
 	}
 	probe, c := buildProbe(t), &cluster{testenv.StartDev(t, *binary, 1)}
 	for seed := range *seeds {
