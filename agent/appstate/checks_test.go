@@ -58,6 +58,9 @@ func (m *machine) noteGoal() {
 }
 
 func (m *machine) noteRejection(g *starling.Goal) {
+	if g != nil && g.IsRevert() && m.rejected != nil && m.rejected.Deployment == g.Deployment {
+		m.rejected = nil // the rollback has failed, so this is the app's release again, even if it does not target the machine
+	}
 	if g == nil || !urgent(g) || !inWave(g) || !m.wants(g) {
 		return
 	}

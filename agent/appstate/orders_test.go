@@ -82,6 +82,29 @@ func TestRareOrders(t *testing.T) {
 			m.servers.goal.Held = []string{"us"}
 			m.drain(false)
 		},
+		"a rollback is reverted while the machine has other tags": func(m *machine) {
+			m.servers.deploy(sound, "db")
+			m.succeed()
+			earlier := m.servers.release()
+			m.rollOut(sound)
+			m.succeed()
+			m.settle()
+			current := m.servers.release()
+			m.servers.beginUrgently(earlier.Artifact, earlier.Deploy)
+			m.retag("db")
+			m.hear()
+			m.servers.revert()
+			m.hear()
+			m.drain(true)
+			m.settle()
+			m.servers.beginUrgently(current.Artifact, current.Deploy)
+			m.servers.goal.Held = []string{"us"}
+			m.hear()
+			m.retag("web")
+			m.drain(false)
+			m.settle()
+			m.require(m.process != nil && m.process.Deployment == current.Deployment, "the current release runs after a drain")
+		},
 		"a revert is replaced while the failed release cannot start": func(m *machine) {
 			m.rollOut(sound)
 			m.settle()
