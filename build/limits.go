@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -90,9 +91,10 @@ type diskGuard struct {
 // nil when ctx ends.
 func (g *diskGuard) watch(ctx context.Context) error {
 	last, took := time.Now(), time.Duration(0)
+	parent := filepath.Dir(g.dirs[len(g.dirs)-1]) // the workspace itself is recreated for each architecture
 	for retry.Sleep(ctx, watchEvery) == nil {
 		g.makeRoom()
-		if err := checkFree(g.dirs[len(g.dirs)-1], g.minFree); err != nil {
+		if err := checkFree(parent, g.minFree); err != nil {
 			return err
 		}
 		cost := cmp.Or(took, time.Duration(g.entries.Load())*diskEntryCost)
