@@ -35,7 +35,7 @@ background() {
 }
 
 row STAGE START TIME CPU RESULT
-trap 'for job in $(jobs -p); do kill -- "-$job"; done' EXIT
+trap 'for job in $(jobs -pr); do kill -- "-$job"; done' EXIT
 for each; do
 	if [[ $each =~ ^\&([0-9]+)\ (.*) ]]; then
 		set -m # for a process group, which the trap ends after an interrupt
