@@ -148,7 +148,7 @@ function stream({ changes, moving }) {
           for (const [{ id, bytes, ...d }, rates] of moving) {
             const s = (Date.now() - began) / 1000
             const now = Object.fromEntries(Object.entries(bytes).map(([k, v]) => [k, v + (rates[k] ?? 0) * (s - 0.4 * Math.cos(s / 1.5))])) // faster and slower by a quarter
-            to.enqueue(event('event: progress\n', { ...d, deployment: id, bytes: now }))
+            to.enqueue(event('event: progress\n', { ...d, deployment: id, bytes: now, ends_at: new Date(Date.now() + 412_000) }))
           }
         }, tickMS)
       },
@@ -161,7 +161,7 @@ function stream({ changes, moving }) {
 export async function serveFleet(page) {
   const now = Date.now()
   const answer = fleet(now)
-  await page.addInitScript(stream, { changes: happened(now), moving: moving.map(([id, rates]) => [{ ...answer(new URL(`http://fleet/v1/deployments/${id}`)), ends_at: iso(now + 412_000) }, rates]) })
+  await page.addInitScript(stream, { changes: happened(now), moving: moving.map(([id, rates]) => [answer(new URL(`http://fleet/v1/deployments/${id}`)), rates]) })
   await page.route('**/v1/**', async (route) => {
     const url = new URL(route.request().url())
     if (url.pathname === '/v1/status/leader') return route.continue() // of the real server
