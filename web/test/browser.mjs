@@ -81,6 +81,19 @@ export function problems(page) {
   })
 }
 
+/** clippedOnPhone returns how many pixels of a table cell's text a phone shows only after scrolling sideways. */
+export async function clippedOnPhone(cell) {
+  const page = cell.page(), size = page.viewportSize()
+  await page.setViewportSize({ width: 390, height: 844 })
+  const pixels = await cell.evaluate((el) => {
+    const text = document.createRange()
+    text.selectNodeContents(el)
+    return Math.max(0, Math.round(text.getBoundingClientRect().right - el.closest('.scroll').getBoundingClientRect().right))
+  })
+  await page.setViewportSize(size)
+  return pixels
+}
+
 const shots = process.env.SCREENSHOTS && path.resolve(root, process.env.SCREENSHOTS) // a folder: pictures are kept there
 
 /** Whether pictures are wanted. */

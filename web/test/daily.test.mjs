@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { after, before, test } from 'node:test'
-import { launch, open, shoot } from './browser.mjs'
+import { clippedOnPhone, launch, open, shoot } from './browser.mjs'
 import { api, Repo, starling, startWorld, until } from './world.mjs'
 
 let world, browser, repo, addr, page, failed
@@ -78,6 +78,12 @@ for (const [name, viewport] of Object.entries({ laptop: { width: 1360, height: 9
   })
 }
 
+void test('a phone shows the state of servers without scrolling sideways', async () => {
+  await page.goto(`${addr}/ui/cluster`)
+  await page.getByRole('columnheader', { name: 'Last contact' }).waitFor()
+  assert.equal(await clippedOnPhone(page.locator('[data-server]').getByText('alive')), 0)
+})
+
 void test('a failed deployment has no green bar, and names its branch in lists', async () => {
   await page.goto(`${addr}/ui/`)
   const row = page.getByRole('row').filter({ hasText: 'Round the total' })
@@ -99,7 +105,7 @@ void test('a retry deploys the same commit, although the branch has moved', asyn
   repo.commit('Not reviewed yet')
   await page.goto(`${addr}/ui/deployments/${failed.id}`)
   await page.getByRole('button', { name: 'Retry…' }).click()
-  await page.getByRole('dialog').locator('.plan').waitFor()
+  assert.match(await page.getByRole('dialog').locator('.plan').textContent(), /Artifactwill be rebuilt.*plus the build/)
   await shoot(page, 'retry')
   const d = await confirm('Retry')
   assert.deepEqual([d.sha, d.branch, d.priority, d.rebuild], [failed.sha, 'fix/checkout', 7, true])

@@ -5,7 +5,7 @@ import { statfsSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { after, before, test } from 'node:test'
 import { findings } from './axe.mjs'
-import { launch, open, shoot } from './browser.mjs'
+import { clippedOnPhone, launch, open, shoot } from './browser.mjs'
 import { api, Repo, starling, startWorld, until } from './world.mjs'
 
 let world, browser, repo, addr, page, first
@@ -59,6 +59,7 @@ void test('a deployment and its app link to the running release, and the log com
   await more.click()
   await follow(panel('Endpoints').getByRole('link').last())
   await shoot(page, 'app-endpoints')
+  assert.equal(await clippedOnPhone(panel('Endpoints').getByRole('cell', { name: 'healthy' }).first()), 0)
 })
 
 void test('only the settings of the app file are shown at first', async () => {

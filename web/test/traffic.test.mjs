@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import { findings } from './axe.mjs'
-import { launch, open, shoot, stayedHome } from './browser.mjs'
+import { clippedOnPhone, launch, open, shoot, stayedHome } from './browser.mjs'
 import { api, Repo, sleep, startWorld, until } from './world.mjs'
 
 const server = `require('http').createServer((req, res) => {
@@ -51,7 +51,7 @@ test('traffic holds a wave, is compared, and rolls a release back', async (t) =>
   const second = await deploy('Cache prices', { waves: ['50%', '100%'], traffic: { watch: '10m' } })
   await panel.getByText('is watched until').waitFor()
   await row(first).getByText('before the switch').waitFor()
-  await row(second).getByText('0.00 %').waitFor()
+  assert.equal(await clippedOnPhone(row(second).getByText('0.00 %')), 0)
   await page.setViewportSize({ width: 1440, height: 1180 })
   await shoot(page, 'traffic')
   await panel.getByText('By region').click()

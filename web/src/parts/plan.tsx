@@ -20,10 +20,11 @@ function machinesOf(r: Plan['regions'][number]): string {
   return `${count(r.machines)} in ${r.name}${notes && ` (${notes})`}`
 }
 
-export function PlanFacts({ plan, log }: { plan: Plan; log: CommitLog | undefined }): VNode {
+export function PlanFacts({ plan, log, rebuild }: { plan: Plan; log: CommitLog | undefined; rebuild?: boolean }): VNode {
   const { previous, strategy, bytes: b } = plan
   const waits = plan.waits_for.filter((w) => w.kind !== 'gate')
   const queue = plan.stages?.find((s) => s.basis === 'queue')
+  const rebuilt = rebuild && b.cached // a plan assumes that an existing build is reused
   return (
     <div class="plan">
       {!plan.change && <p><b>This release is already running: nothing would change.</b></p>}
@@ -34,8 +35,8 @@ export function PlanFacts({ plan, log }: { plan: Plan; log: CommitLog | undefine
         {previous.deployment && plan.changes.length > 0 && <div><dt>Settings</dt><dd><News changes={plan.changes} most={Infinity} /></dd></div>}
         <div><dt>Machines</dt><dd>{plan.regions.map(machinesOf).join(', ')}</dd></div>
         <div><dt>Waves</dt><dd>{(strategy.waves ?? ['100%']).join(' → ')}; on failure, machines {strategy.auto_revert ? 'revert' : 'are not reverted'}</dd></div>
-        <div><dt>Artifact</dt><dd>{b.cached ? 'already built' : 'not built yet'}{b.artifact > 0 && `: ${b.estimated ? 'about ' : ''}${bytes(b.artifact)}, ${bytes(b.new)} new`}</dd></div>
-        {plan.total_ms > 0 && <div><dt>Duration</dt><dd>about {span(plan.total_ms)}{queue && `, including ${span(queue.ms)} waiting for a worker`}</dd></div>}
+        <div><dt>Artifact</dt><dd>{rebuilt ? 'will be rebuilt' : b.cached ? 'already built' : 'not built yet'}{b.artifact > 0 && `: ${b.estimated ? 'about ' : ''}${bytes(b.artifact)}, ${bytes(b.new)} new`}</dd></div>
+        {plan.total_ms > 0 && <div><dt>Duration</dt><dd>about {span(plan.total_ms)}{rebuilt && ' plus the build'}{queue && `, including ${span(queue.ms)} waiting for a worker`}</dd></div>}
         {waits.length > 0 && <div><dt>Waits for</dt><dd>{waits.map((w) => <p key={w.text}>{w.text}</p>)}</dd></div>}
       </dl>
     </div>

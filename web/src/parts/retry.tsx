@@ -26,7 +26,7 @@ function Ask({ d, close }: { d: Deployment; close: () => void }): VNode {
     <Confirm title="Retry this deployment?" confirm="Retry" ready={plan.value !== undefined} close={close} act={() => submit(d.app, submission, key, source.sha && branchOf(d))}>
       <CommitOf d={d} />
       <p>This starts a new deployment of <b>{d.app}</b>, with its current settings and secrets.{source.ref && ' It takes the newest commit of that name.'}{d.rebuild && ' It reuses no earlier build.'}</p>
-      {plan.value ? <PlanFacts plan={plan.value} log={undefined} /> : plan.problem ? <Refused problem={plan.problem} again={() => setTries(tries + 1)} /> : <p>Planning…</p>}
+      {plan.value ? <PlanFacts plan={plan.value} log={undefined} rebuild={d.rebuild} /> : plan.problem ? <Refused problem={plan.problem} again={() => setTries(tries + 1)} /> : <p>Planning…</p>}
     </Confirm>
   )
 }
