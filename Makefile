@@ -342,6 +342,12 @@ FUZZTIME ?= 5000x
 fuzz: ## Faults: Run every fuzz target; FUZZTIME=5000x sets the number of runs
 	packaging/fuzz.sh $(FUZZTIME)
 
+# Mutation testing: docs/contributing/testing.md. ONLY names files or folders, and MUTANTFLAGS adds flags.
+SINCE ?= $(shell tail -n 1 packaging/previous | cut -d ' ' -f 1)
+.PHONY: mutants
+mutants: tools ## Check: Find wrong rules that no test notices, in the lines changed since the last release
+	go run ./packaging/mutants -since $(SINCE) $(MUTANTFLAGS) $(or $(ONLY),':!bench' ':!packaging' ':!internal/test*')
+
 # All that can become of three regions and a lost one, within bounds, and many schedules of their elections.
 # Then many more seeds of a machine's decisions than make test plays.
 model: ## Faults: Explore takeovers, elections and a machine's decisions in depth

@@ -133,6 +133,9 @@ var floors = map[string]int{
 	"objectstore/layout":    2,
 	"objectstore/storetest": 2, // for tests only
 
+	"packaging/mutants/probe": 0,
+	"packaging/mutants":       1,
+
 	"packaging/released":  8, // for tests only
 	"packaging/compat":    9,
 	"packaging/behaviour": 9,

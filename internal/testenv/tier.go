@@ -2,6 +2,7 @@ package testenv
 
 import (
 	"flag"
+	"os"
 	"testing"
 )
 
@@ -32,4 +33,7 @@ func Heavy(t testing.TB) {
 	}
 }
 
-func selectedByName() bool { return flag.Lookup("test.run").Value.String() != "" }
+// selectedByName reports whether -run selects the tests. A program that names tests of the default tier says so in STARLING_TEST_TIER.
+func selectedByName() bool {
+	return flag.Lookup("test.run").Value.String() != "" && os.Getenv("STARLING_TEST_TIER") != "default"
+}
