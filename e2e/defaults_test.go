@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -41,12 +42,10 @@ func TestAppsKeepTheirBehaviourAcrossAnUpgrade(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	program := hello(t)
-	for i, r := range released.All(t) {
-		t.Run(r.Commit, func(t *testing.T) {
-			t.Parallel()
-			appsKeepTheirBehaviour(t, r, min(starling.Defaults(i+1), starling.Defaults4), program) // higher ones are opt-in
-		})
-	}
+	all := released.All(t)
+	released.Sample(t, all, func(t *testing.T, r released.Release) {
+		appsKeepTheirBehaviour(t, r, min(starling.Defaults(slices.Index(all, r)+1), starling.Defaults4), program) // higher ones are opt-in
+	})
 }
 
 func appsKeepTheirBehaviour(t *testing.T, from released.Release, defaults starling.Defaults, program string) {

@@ -16,12 +16,7 @@ import (
 func TestInitWritesWhatTheClusterAccepts(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	for _, r := range released.All(t)[2:] { // earlier ones have no proxy
-		t.Run(r.Commit, func(t *testing.T) {
-			t.Parallel()
-			initWritesWhatTheClusterAccepts(t, r)
-		})
-	}
+	released.Sample(t, released.All(t)[2:], initWritesWhatTheClusterAccepts) // earlier ones have no proxy
 }
 
 func initWritesWhatTheClusterAccepts(t *testing.T, from released.Release) {

@@ -57,7 +57,7 @@ func TestReleasedExamples(t *testing.T) {
 func TestUpgradeKeepsBehaviour(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	released.Each(t, func(t *testing.T, r released.Release) {
+	released.Sample(t, released.All(t), func(t *testing.T, r released.Release) {
 		c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 2}, r.Binary(t))
 		api, machines, first := c.apis["r1"], c.w.WithRole(starling.RoleMachine), r == released.All(t)[0]
 		active, drained, addr := machines[0], machines[1], "--addr=http://"+c.w.WithRole(starling.RoleServer)[0].HTTP

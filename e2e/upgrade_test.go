@@ -335,7 +335,7 @@ func TestOldAgentsAreNamed(t *testing.T) {
 func TestOldAndNewShareASwarm(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	released.Each(t, oldAndNewShareASwarm)
+	released.Sample(t, released.All(t), oldAndNewShareASwarm)
 }
 
 func oldAndNewShareASwarm(t *testing.T, r released.Release) {

@@ -5,22 +5,21 @@ import (
 	"testing"
 )
 
-// sampling reports whether this is `make test-race` without FULL=1. It runs only a part of the repetitive tests, all of
-// which also run without the race detector.
-func sampling() bool { return raceEnabled && os.Getenv("STARLING_TEST_SAMPLE") != "" }
+// Sampling reports whether repetitive tests run only in part. The Makefile asks for that, except with FULL=1.
+func Sampling() bool { return os.Getenv("STARLING_TEST_SAMPLE") != "" }
 
-// Seeds returns how many of n seeds to play: a tenth in a sample, otherwise all.
+// Seeds returns how many of n seeds to play: a tenth in the race detector's sample, otherwise all.
 func Seeds(n int) int {
-	if sampling() {
+	if raceEnabled && Sampling() {
 		return (n + 9) / 10
 	}
 	return n
 }
 
-// NotInSample skips a test in a sample.
+// NotInSample leaves a test out of the race detector's sample. It still runs without the race detector.
 func NotInSample(t testing.TB) {
 	t.Helper()
-	if sampling() {
+	if raceEnabled && Sampling() {
 		t.Skip("not in the sample: make test-race FULL=1")
 	}
 }

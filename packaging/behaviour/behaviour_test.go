@@ -19,7 +19,7 @@ import (
 var enabled = flag.Bool("behaviour.run", false, "run the tests that start clusters")
 
 // compared are the releases that today's code must behave like.
-var compared = []string{"0.4.0", "0.5.0"}
+var compared = []string{"0.4.0", "0.5.0", "0.6.0"}
 
 func TestSameAsReleases(t *testing.T) {
 	needClusters(t)
@@ -73,7 +73,7 @@ func release(t *testing.T, version string) subject {
 	t.Helper()
 	for _, r := range released.All(t) {
 		if r.Version == version {
-			return subject{name: version, binary: r.Binary(t)}
+			return subject{name: version, binary: r.Binary(t), commit: r.Commit}
 		}
 	}
 	t.Fatalf("packaging/previous does not list %s", version)

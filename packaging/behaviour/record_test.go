@@ -26,6 +26,7 @@ type subject struct {
 	name   string
 	binary string
 	compat string // value of STARLING_COMPAT
+	commit string // of a release, whose recordings are stored
 }
 
 var (
@@ -58,6 +59,9 @@ func (s subject) start(scenario string) func() (recording, error) {
 }
 
 func (s subject) record(scenario string) (_ recording, err error) {
+	if stored, ok := s.stored(scenario); ok {
+		return readRecording(scenario, stored)
+	}
 	if *keep != "" {
 		if err := os.MkdirAll(*keep, 0o755); err != nil {
 			return nil, err
@@ -73,7 +77,11 @@ func (s subject) record(scenario string) (_ recording, err error) {
 	if out, err := s.runScript(scenario, dir); err != nil {
 		return nil, fmt.Errorf("scenario %s failed with %s: %w\n%s", scenario, s.name, err, out)
 	}
-	return readRecording(scenario, os.DirFS(filepath.Join(dir, "observations")))
+	observations := os.DirFS(filepath.Join(dir, "observations"))
+	if err := s.store(scenario, observations); err != nil {
+		return nil, err
+	}
+	return readRecording(scenario, observations)
 }
 
 // runScript runs the scenario as process 1 of a PID namespace, so the kernel ends all its processes when it exits.

@@ -40,7 +40,21 @@ func All(t *testing.T) []Release {
 // Each runs a parallel subtest for each release.
 func Each(t *testing.T, test func(*testing.T, Release)) {
 	t.Helper()
-	for _, r := range All(t) {
+	each(t, All(t), test)
+}
+
+// Sample is Each for a costly test. Of the given releases it takes only the oldest and the newest, except with FULL=1.
+func Sample(t *testing.T, releases []Release, test func(*testing.T, Release)) {
+	t.Helper()
+	if testenv.Sampling() && len(releases) > 2 {
+		releases = []Release{releases[0], releases[len(releases)-1]}
+	}
+	each(t, releases, test)
+}
+
+func each(t *testing.T, releases []Release, test func(*testing.T, Release)) {
+	t.Helper()
+	for _, r := range releases {
 		t.Run(r.Commit, func(t *testing.T) {
 			t.Parallel()
 			test(t, r)
