@@ -11,7 +11,15 @@ import (
 )
 
 // Every driver that runs programs must pass this.
-func TestDriverConformance(t *testing.T) {
+func TestDriverConformance(t *testing.T) { conformance(t, false) }
+
+func TestContainerDriverConformance(t *testing.T) {
+	testenv.Heavy(t)
+	t.Parallel()
+	conformance(t, true)
+}
+
+func conformance(t *testing.T, containers bool) {
 	native := func(t *testing.T, r *region) *machine { return r.machine("m1", kept(t)) }
 	for name, c := range map[string]struct {
 		machine func(*testing.T, *region) *machine
@@ -32,6 +40,9 @@ func TestDriverConformance(t *testing.T) {
 		"crun":                   {withRuntime("crun"), "ok", inContainer, "crun"},
 		"crun with sockets":      {withRuntime("crun"), "given", func(g *starling.Goal) { inContainer(g); passedSockets(g) }, "crun"},
 	} {
+		if containers != (c.runtime != "") {
+			continue
+		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRegion(t)

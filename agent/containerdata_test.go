@@ -19,6 +19,7 @@ func withVolumes(volumes map[string]string) func(*starling.Goal) {
 }
 
 func TestVolumesAreSeededOnceAndKeptUntilAWipe(t *testing.T) {
+	testenv.Heavy(t)
 	m := containerMachine(t)
 	volumes := withVolumes(map[string]string{"db": "/link", "inner": "/link/inner", "new": "/not/in/image"})
 	deploy := func(version, want string) {
@@ -54,6 +55,7 @@ func TestVolumesAreSeededOnceAndKeptUntilAWipe(t *testing.T) {
 }
 
 func TestContainersOverlapUnlessTheyShareAResource(t *testing.T) {
+	testenv.Heavy(t)
 	const lock = "; flock 9"
 	for name, tt := range map[string]struct {
 		setup    string
@@ -83,6 +85,7 @@ func TestContainersOverlapUnlessTheyShareAResource(t *testing.T) {
 }
 
 func TestVolumesThatAnOperatorMadeAreWritable(t *testing.T) {
+	testenv.Heavy(t)
 	m := containerMachine(t)
 	backup := m.app(volumesName, "restored", "base", "rows")
 	if err := errors.Join(os.MkdirAll(m.app(volumesName, "empty"), 0o700), os.MkdirAll(filepath.Dir(backup), 0o700),
@@ -96,6 +99,7 @@ func TestVolumesThatAnOperatorMadeAreWritable(t *testing.T) {
 }
 
 func TestVolumePathsAreCreated(t *testing.T) {
+	testenv.Heavy(t)
 	t.Parallel()
 	r := newRegion(t)
 	r.startCache()

@@ -250,6 +250,7 @@ func TestStagingNamesWhatAPrivateNetworkLacks(t *testing.T) {
 }
 
 func TestAnImageKeepsItsOwnPortVariable(t *testing.T) {
+	testenv.Heavy(t)
 	needPrivateNetworks(t)
 	m := containerMachine(t)
 	files := helperImage(t, "v1", "ok", func(img *testimage.Image) { img.Config.Env = []string{"PORT=3000"} })

@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/internal/testimage"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestEveryStopSignalReachesAContainersProgram(t *testing.T) {
+	testenv.Heavy(t)
 	for _, runtime := range []string{"runc", "crun"} {
 		for _, noInit := range []bool{false, true} {
 			t.Run(fmt.Sprint(runtime, " no_init=", noInit), func(t *testing.T) {
@@ -39,6 +41,7 @@ func TestEveryStopSignalReachesAContainersProgram(t *testing.T) {
 }
 
 func TestAContainersProgramHasAFixedPIDItsSecretsAndItsSharedMemory(t *testing.T) {
+	testenv.Heavy(t)
 	m := containerMachine(t)
 	files := helperImage(t, "v1", "ok", func(img *testimage.Image) {
 		img.Layers = append(img.Layers, testimage.Programs(t, map[string]string{"stat": "stat"}))

@@ -26,7 +26,6 @@ import (
 
 func withRuntime(name string) func(*testing.T, *region) *machine {
 	return func(t *testing.T, r *region) *machine {
-		testenv.Heavy(t)
 		testimage.NeedRuntime(t, name)
 		return r.machine("m1", kept(t), func(c *Config) {
 			c.ContainerRuntime = name
@@ -82,6 +81,7 @@ func (m *machine) awaitData(name, want string) {
 }
 
 func TestContainerHonoursTheImageAndTheSpec(t *testing.T) {
+	testenv.Heavy(t)
 	m := containerMachine(t)
 	files := helperImage(t, "v1", "ok", func(img *testimage.Image) {
 		img.Config.Env = []string{"OWN=image", "BOTH=image", "GOMEMLIMIT=invalid", "STARLING_SECRETS_DIR=/etc"}
@@ -105,6 +105,7 @@ func TestContainerHonoursTheImageAndTheSpec(t *testing.T) {
 }
 
 func TestContainerRootIsNotTheHosts(t *testing.T) {
+	testenv.Heavy(t)
 	m := containerMachine(t)
 	asRoot := func(img *testimage.Image) { img.Config.User = "" }
 	m.deploy(helperImage(t, "v1", "ok", asRoot), starling.MachineHealthy, script(`cd $STARLING_DATA_DIR
@@ -122,6 +123,7 @@ func TestContainerRootIsNotTheHosts(t *testing.T) {
 }
 
 func TestContainerNeitherSeesNorChangesTheFileStore(t *testing.T) {
+	testenv.Heavy(t)
 	m := containerMachine(t)
 	for _, version := range []string{"v1", "v2"} {
 		files := helperImage(t, version, "ok", func(img *testimage.Image) {
@@ -135,6 +137,7 @@ func TestContainerNeitherSeesNorChangesTheFileStore(t *testing.T) {
 }
 
 func TestContainerListensOnAPrivilegedPort(t *testing.T) {
+	testenv.Heavy(t)
 	m := containerMachine(t)
 	for m.port = 1023 - os.Getpid()%400; ; m.port-- {
 		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", m.port)); err == nil && l.Close() == nil {
@@ -150,6 +153,7 @@ func TestContainerListensOnAPrivilegedPort(t *testing.T) {
 }
 
 func TestContainerRestartsAfterItsRuntimeIsKilledAndAtItsMemoryLimit(t *testing.T) {
+	testenv.Heavy(t)
 	m := containerMachine(t)
 	m.deploy(helperImage(t, "v1", "ok", nil), starling.MachineHealthy, inContainer, func(g *starling.Goal) { g.Deploy.Limits = &starling.Limits{MemoryMB: 128} })
 	for _, kill := range []func(){func() { m.fresh("/eat") }, func() {
@@ -174,6 +178,7 @@ func TestContainerRestartsAfterItsRuntimeIsKilledAndAtItsMemoryLimit(t *testing.
 
 // make test-vm runs this test where the host cannot.
 func TestContainerLimitsAreEnforcedByTheKernel(t *testing.T) {
+	testenv.Heavy(t)
 	m := containerMachine(t)
 	cgroup := proc.MakeLimitedCgroup(m.app())
 	if cgroup == "" {
@@ -208,6 +213,7 @@ func TestContainerLimitsAreEnforcedByTheKernel(t *testing.T) {
 }
 
 func TestBadImagesLeaveTheRunningRelease(t *testing.T) {
+	testenv.Heavy(t)
 	m := containerMachine(t)
 	m.deploy(helperImage(t, "v1", "ok", nil), starling.MachineHealthy, inContainer)
 	started := m.fresh("/started")
@@ -243,6 +249,7 @@ func TestAMachineWithoutARuntimeRefusesImages(t *testing.T) {
 }
 
 func TestLayersAreSharedAndCollected(t *testing.T) {
+	testenv.Heavy(t)
 	m := containerMachine(t)
 	for _, version := range []string{"v1", "v2", "v3", "v4"} {
 		m.deploy(helperImage(t, version, "ok", nil), starling.MachineHealthy, inContainer, func(g *starling.Goal) { g.Deploy.Keep = 2 })

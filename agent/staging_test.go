@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/internal/testimage"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -19,6 +20,7 @@ import (
 func onlyFetch(g *starling.Goal) { g.Stage = starling.StageFetch }
 
 func TestAnImageThatCannotStartIsNeverStaged(t *testing.T) {
+	testenv.Heavy(t)
 	m := containerMachine(t)
 	files := helperImage(t, "v1", "ok", func(img *testimage.Image) {
 		img.Config.Volumes = map[string]struct{}{"/opt/link": {}}
@@ -68,6 +70,7 @@ func TestAnImageThatCannotStartIsNeverStaged(t *testing.T) {
 }
 
 func TestAnImageWaitsForDiskSpace(t *testing.T) {
+	testenv.Heavy(t)
 	m := containerMachine(t)
 	store := filepath.Join(m.dir, containersDir)
 	if err := errors.Join(os.MkdirAll(store, 0o700), unix.Mount("tmpfs", store, "tmpfs", 0, "size=1g,mode=700")); err != nil {

@@ -140,8 +140,8 @@ func TestBreaksAreFound(t *testing.T) {
 			t.Parallel()
 			most := 200
 			if b == AnyGoal || b == HastyVote { // one schedule in a hundred, or fewer
-				if most = *schedules; most == 0 {
-					t.Skip("rare: give -schedules 1000")
+				if most = 1000; testenv.Sampling() {
+					t.Skip("rare: make test-slow FULL=1")
 				}
 			}
 			conf := Config{Seed: first[b], Break: b}

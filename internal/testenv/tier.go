@@ -23,13 +23,12 @@ func Slow(t testing.TB) {
 	}
 }
 
-// Heavy leaves a costly test of concurrent code to `make test-race`: it runs under the race detector, or if -run selects it.
-// Subtests and fixtures may call it too.
+// Heavy is Slow for a test of concurrent code, which `make test-race FULL=1` also runs.
 func Heavy(t testing.TB) {
 	t.Helper()
 	Integration(t)
-	if !raceEnabled && !selectedByName() {
-		t.Skip("heavy test: make test-race")
+	if !raceEnabled || Sampling() {
+		Slow(t)
 	}
 }
 
