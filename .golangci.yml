@@ -1,14 +1,20 @@
-# What new sources must pass beside vet and staticcheck; packaging/lint-new.sh says which are new.
+# All sources must pass govet, staticcheck and unused. Only new ones must pass the rest: packaging/lint.sh says which are new.
 version: "2"
 run:
   build-tags: [hashicorpmetrics]
 linters:
   default: none
   enable:
+    - govet
+    - staticcheck
+    - unused
     - errcheck # errors that nobody looks at
     - bodyclose # answers that keep their connection
     - unparam # parameters and results that are never used, or always the same
     - modernize # what the language or the library has a shorter way for by now
+  settings:
+    staticcheck: # the defaults of the staticcheck command
+      checks: [all, -QF*, -SA9003, -ST1000, -ST1003, -ST1016, -ST1020, -ST1021, -ST1022, -ST1023]
   exclusions:
     presets: [std-error-handling] # errors of Close and Print seldom tell anything new
     rules:
@@ -23,3 +29,4 @@ formatters:
 issues:
   max-issues-per-linter: 0
   max-same-issues: 0
+  uniq-by-line: false # or a finding that an older file may keep would hide one that it may not

@@ -9,8 +9,12 @@ GOFLAGS  += -gcflags=all=-dwarf=false
 export GOFLAGS
 # As in releases. Only the race detector needs cgo.
 export CGO_ENABLED ?= 0
+# Tests that repeat one scenario for many seeds or releases run a sample, except with FULL=1.
+export STARLING_TEST_SAMPLE := $(if $(FULL),,1)
 GOTEST   := packaging/gotest.sh standard-verbose -count=1
 VERSION  ?= $(shell packaging/version.sh)
+# The last release.
+SINCE    ?= $(shell tail -n 1 packaging/previous | cut -d ' ' -f 1)
 LDFLAGS  := -X main.version=$(VERSION)
 
 .PHONY: histories build release test-package web test-web test demo bench chaos chaos-short lint fuzz model soak clean tools
@@ -80,10 +84,9 @@ web: ## Build: Build the web page into web/dist
 	@packaging/page.sh --must
 
 # The page in a real Chromium against a real `starling dev`. SCREENSHOTS=docs/ui renews the pictures there.
-test-web: tools ## Integration: Test the web page in Chromium
+test-web: tools build ## Integration: Test the web page in Chromium
 	@packaging/need.sh node:nodejs npm chromium
 	@packaging/page.sh --must
-	go build -trimpath -ldflags "$(LDFLAGS)" -o bin/ ./cmd/starling
 	node --test --test-reporter=spec --test-concurrency=$(if $(STARLING_MEASURE),1,3) web/test/*.test.mjs
 
 .PHONY: bench-web
@@ -92,10 +95,9 @@ bench-web: ## Benchmarks: Run test-web with the page's speed targets, on an idle
 
 # Clients for TypeScript and Python, generated as examples/clients/README.md says, against a real `starling dev`.
 .PHONY: test-clients
-test-clients: tools ## Integration: Test the generated TypeScript and Python clients
+test-clients: tools build ## Integration: Test the generated TypeScript and Python clients
 	@packaging/need.sh node:nodejs npm curl java:default-jre-headless
 	@/usr/bin/python3 -c 'import urllib3, six, certifi, dateutil' 2>/dev/null || packaging/need.sh python3-urllib3 python3-six python3-certifi python3-dateutil
-	go build -trimpath -ldflags "$(LDFLAGS)" -o bin/ ./cmd/starling
 	node --test --test-reporter=spec examples/clients/clients.test.mjs
 
 .PHONY: test-recipes
@@ -161,31 +163,40 @@ demo-installed: tools build ## Integration: Run the demo's built-in app, as an i
 	cd / && $(CURDIR)/bin/starling dev --regions 1 --machines 2 --once
 
 # The test tiers: docs/contributing/testing.md. TESTFLAGS=-count=1 ignores cached results.
-.PHONY: test-unit test-simulators test-slow test-race test-race-clusters test-behaviour test-all test-tools ci-tools prebuild check-skips generate
+.PHONY: test-unit test-slow test-slow-packages test-slow-e2e test-latency test-simulators test-race test-race-packages test-race-clusters
+.PHONY: test-behaviour test-all test-tools ci-tools prebuild check-skips generate
 test-unit: ## Check: Run the unit tier, while you work
 	packaging/test.sh unit $(TESTFLAGS)
 test: tools ## Check: Run the default tier, before you commit
 	packaging/test.sh default $(TESTFLAGS)
-test-slow: test-tools h2spec ## Check: Run the slow tier
+test-slow: test-slow-packages test-slow-e2e test-latency test-simulators ## Check: Run the slow tier
+test-slow-packages: test-tools h2spec ## Check: Run the slow tests of packages, including those of containers
+	rclone=$$(packaging/rclone.sh) && STARLING_TEST_RCLONE=$$rclone STARLING_TEST_H2SPEC=$(CURDIR)/bin/h2spec packaging/test.sh slow-packages $(TESTFLAGS)
+test-slow-e2e: test-tools ## Check: Run the slow tests of whole clusters
 	rclone=$$(packaging/rclone.sh) && traefik=$$(packaging/traefik.sh) && \
-		STARLING_TEST_RCLONE=$$rclone STARLING_TEST_TRAEFIK=$$traefik STARLING_TEST_H2SPEC=$(CURDIR)/bin/h2spec packaging/test.sh slow $(TESTFLAGS)
-test-simulators: ## Check: Run the simulations of the slow tier, which test-slow SIMULATORS=0 omits
-	packaging/test.sh simulators $(TESTFLAGS)
-test-race: test-tools ## Check: Run tests under the race detector; FULL=1 runs more than a sample
+		STARLING_TEST_RCLONE=$$rclone STARLING_TEST_TRAEFIK=$$traefik packaging/test.sh slow-e2e $(TESTFLAGS)
+test-latency: tools ## Check: Run the slow tests that compare latencies, on a computer that is not overloaded
+	packaging/test.sh latency $(TESTFLAGS)
+# Seeds fix their results, so those of unchanged code come from Go's cache, also in CI.
+test-simulators: ## Check: Run the simulations of the slow tier
+	packaging/test.sh simulators
+test-race: test-race-packages test-race-clusters ## Check: Run tests under the race detector; FULL=1 runs more than a sample
+test-race-packages: test-tools ## Check: Run the tests of concurrent packages under the race detector
 	@packaging/need.sh gcc /usr/include/stdlib.h:libc6-dev
-	STARLING_TEST_SAMPLE=$(if $(FULL),,1) packaging/test.sh race $(TESTFLAGS)
-test-race-clusters: test-tools ## Check: Run whole clusters under the race detector, which test-race CLUSTERS=0 omits
+	packaging/test.sh race-packages $(TESTFLAGS)
+test-race-clusters: test-tools ## Check: Run whole clusters under the race detector
 	@packaging/need.sh gcc /usr/include/stdlib.h:libc6-dev
-	STARLING_TEST_SAMPLE=1 packaging/test.sh race-clusters $(TESTFLAGS)
+	packaging/test.sh race-clusters $(TESTFLAGS)
 
-test-behaviour: tools build ## Check: Compare what apps and scripts see with the last two releases (root)
+test-behaviour: tools build ## Check: Compare what apps and scripts see with the last releases (root)
 	@packaging/need.sh runc ip:iproute2 curl jq python3 /usr/share/doc/busybox-static/copyright:busybox-static
 	STARLING_TEST_BINARY=$(CURDIR)/bin/starling $(GOTEST) ./packaging/behaviour -timeout 30m -behaviour.run
 
 # Every stage of .ci/run at full size, and those that it omits. It needs root, 16 GB of memory, 50 GB of disk and several hours.
 test-all: ## Check: Run every stage of CI at full size, and those that it omits (root, hours)
-	packaging/stages.sh ci-tools lint compat cross test test-slow 'test-race FULL=1' test-behaviour demo demo-installed test-switching verdicts backups test-dockerfiles test-imagediff test-imageapps \
-		test-images test-web test-clients test-recipes fuzz model soak histories wan wan-short cell-short 'cell MISSED=0' 'growth MISSED=0' day-short 'day MISSED=0' 'serving MISSED=0' bench-update chaos test-hosts test-package test-vm
+	FULL=1 packaging/stages.sh ci-tools lint build compat cross test test-slow-packages test-slow-e2e test-latency test-simulators test-race-packages test-race-clusters \
+		test-behaviour demo demo-installed test-switching verdicts backups test-dockerfiles test-imagediff test-imageapps test-images test-web test-clients test-recipes \
+		fuzz mutants model soak histories wan wan-short cell-short 'cell MISSED=0' growth day-short 'day MISSED=0' 'serving MISSED=0' bench-update chaos test-hosts test-package test-vm
 
 prebuild: ## Prerequisites: Compile what test-slow and test-race need
 	go test -vet=off -count=1 -timeout 0 ./packaging/released -run TestEveryReleaseBuilds
@@ -193,7 +204,7 @@ prebuild: ## Prerequisites: Compile what test-slow and test-race need
 
 # The last stage of packaging/stages.sh.
 check-skips: ## Check: Find tests that no stage has run
-	@go run ./packaging/skips -partial=$$(grep -q 'NOT RUN' bin/results/stages && echo true || echo false) $$(ls -tr bin/results/*.json)
+	@go run ./packaging/skips $$(ls -tr bin/results/*.json)
 
 # Programs that some tests need. Without one, its tests are skipped.
 OPTIONAL := || [ "$$(id -u)" -ne 0 ]
@@ -323,7 +334,6 @@ wan-short: tools build ## Benchmarks: Check the results of a small replication, 
 	@packaging/need.sh ip:iproute2
 	bin/starling-bench wan --build --regions 3 --bytes 60MB --rtt 20ms --loss 0.01% --rate 100 --cut 2s --tcp=false --duration 5m --json
 
-# vet, staticcheck and the page's type checker look at everything, packaging/lint-new.sh at what is new.
 .PHONY: lint-page lint-code
 lint: lint-page lint-code ## Check: Run lint-page and lint-code
 lint-page: ## Check: Check the web page's types, and that web/dist matches its sources
@@ -331,19 +341,19 @@ lint-page: ## Check: Check the web page's types, and that web/dist matches its s
 	@packaging/page.sh --check
 # It runs after lint-page, which installs its tools.
 lint-code: ## Check: Run vet, staticcheck, and the stricter linters on new files
-	go vet ./...
-	go -C tools build -ldflags='-s -w' -o ../bin/ honnef.co/go/tools/cmd/staticcheck github.com/golangci/golangci-lint/v2/cmd/golangci-lint
-	GOGC=300 bin/staticcheck ./...
-	GOGC=300 packaging/lint-new.sh
+	go -C tools build -ldflags='-s -w' -o ../bin/ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
+	GOGC=300 packaging/lint.sh
 
 # A short run of every fuzz target; FUZZTIME=10000000x for a long one. Counted in runs: with a duration, Go before
 # 1.27 at times fails a target when its time is over (go.dev/issue/75804).
 FUZZTIME ?= 5000x
 fuzz: ## Faults: Run every fuzz target; FUZZTIME=5000x sets the number of runs
 	packaging/fuzz.sh $(FUZZTIME)
+.PHONY: fuzz-changed
+fuzz-changed: ## Faults: Run the fuzz targets of the packages whose source differs from the last release
+	FUZZ_SINCE=$(SINCE) packaging/fuzz.sh $(FUZZTIME)
 
 # Mutation testing: docs/contributing/testing.md. ONLY names files or folders, and MUTANTFLAGS adds flags.
-SINCE ?= $(shell tail -n 1 packaging/previous | cut -d ' ' -f 1)
 .PHONY: mutants
 mutants: tools ## Check: Find wrong rules that no test notices, in the lines changed since the last release
 	go run ./packaging/mutants -since $(SINCE) $(MUTANTFLAGS) $(or $(ONLY),':!bench' ':!packaging' ':!internal/test*')

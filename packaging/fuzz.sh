@@ -1,16 +1,18 @@
 #!/bin/sh
-# fuzz.sh N [PACKAGE DIRECTORY]: runs every fuzz target of the module or of one package, N as -fuzztime takes it (5000x).
+# fuzz.sh N [DIRECTORY]: runs every fuzz target of the module or of one package, N as -fuzztime takes it (5000x).
+# If FUZZ_SINCE names a commit, it takes only the packages whose source differs from that.
 # A package is linked once for all of its targets. Two packages run at a time, because linking uses only one core.
 set -eu
 if [ $# -eq 1 ]; then
-	tested=$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} "{{.Dir}}"{{end}}' ./...)
-	go test -c -vet=off -fuzz . -o /dev/null ./server # compiles most dependencies, which would otherwise be compiled twice
-	echo "$tested" | xargs -P 2 -n 2 "$0" "$1"
+	dirs=$(grep -rl '^func Fuzz' --include='*_test.go' --exclude-dir=bin --exclude-dir=node_modules . | xargs dirname | sort -u)
+	for dir in $dirs; do
+		[ -n "${FUZZ_SINCE:-}" ] && git diff --quiet "$FUZZ_SINCE" -- ":(glob)$dir/*.go" ':!*_test.go' || echo "$dir"
+	done | xargs -r -P 2 -n 1 "$0" "$1"
 	exit
 fi
-pkg=$2 dir=$3
+dir=$2
+pkg=$(go list "$dir")
 targets=$(sed -n 's/^func \(Fuzz[[:alnum:]_]*\)(.*/\1/p' "$dir"/*_test.go)
-[ -n "$targets" ] || exit 0
 tmp=$(mktemp -d)
 trap 'rm -rf "$tmp"' EXIT
 cache=$(go env GOCACHE)/fuzz

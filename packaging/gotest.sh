@@ -10,4 +10,4 @@ if [ -n "${STARLING_TEST_RESULTS:-}" ]; then
 	export GOTESTSUM_JSONFILE
 fi
 CGO_ENABLED=0 go -C tools build -o ../bin/ gotest.tools/gotestsum
-exec bin/gotestsum --format "$format" --format-hide-empty-pkg --hide-summary skipped -- -vet=off "$@"
+exec bin/gotestsum --format "$format" --format-hide-empty-pkg --hide-summary skipped -- -vet=off -exec "'$PWD/packaging/isolate.sh'" "$@"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# lint-new.sh: has linters look at the sources that are new since the first release, tests too. A file that was there
-# before is left as it is: packaging/first-release-files lists those. Update the list when you move or split one.
+# lint.sh: runs vet and staticcheck on all sources, and stricter linters on those that are new since the first release, tests too.
+# packaging/first-release-files lists the older files. Update the list when you move or split one.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 if ! xargs ls <packaging/first-release-files >/dev/null; then
@@ -13,7 +13,7 @@ if [ -e .git ]; then # without generated files
 fi
 
 found=$(bin/golangci-lint run --issues-exit-code 0 --show-stats=false --output.text.print-issued-lines=false --output.text.colors=false ./...)
-faults=$(awk -F : 'NR == FNR { new[$0]; next } $1 in new' <(echo "$new") - <<<"$found")
+faults=$(awk -F : 'NR == FNR { new[$0]; next } $1 in new || /\((govet|staticcheck|unused|typecheck)\)$/' <(echo "$new") - <<<"$found")
 if [ -n "$faults" ]; then
 	echo "$faults" >&2
 	exit 1

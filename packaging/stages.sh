@@ -1,61 +1,72 @@
 #!/usr/bin/env bash
-# stages.sh STAGE...: runs each stage, which is the arguments of one `make`. It continues after a failure, then prints
-# each stage's time, and checks that no test was skipped in all of them.
+# stages.sh [LANE:]STAGE...: runs each stage, which is the arguments of one `make`. It continues after a failure, and then prints
+# each stage's time. It fails if a stage failed or did not run, or if a test was skipped in all of them.
 #
-# "&N A, B" runs stages in the background, one after the other, with the niceness N. They use the processor time in which
-# other stages wait for clusters. They must not write what others read, and at 19 they must not depend on timing.
-#
-# "?N A" runs a stage only if N minutes remain of STAGES_MINUTES, if that is set. Otherwise the summary lists it as NOT RUN.
+# Lanes run beside each other, and the stages of one lane in order. A stage without a lane waits for the lanes, and runs alone.
+# The lane "idle" runs at the lowest priority, and only the end waits for it. Its stages must not depend on timing.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 export STARLING_TEST_RESULTS=$PWD/bin/results TESTFLAGS=-count=1
 results=$STARLING_TEST_RESULTS
 rm -rf "$results" && mkdir -p "$results" || exit
+stages=("$@" check-skips)
 
 clock() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
-row() { printf '%-30s %7s %7s %7s  %s\n' "$@" >>"$results/stages"; }
+lane_of() { [[ ${stages[$1]} =~ ^([a-z]+): ]] && echo "${BASH_REMATCH[1]}"; }
+arguments_of() { sed -E 's/^[a-z]+: *//' <<<"${stages[$1]}"; }
+row() { printf '%-28.28s %-7s %7s %7s %7s  %s\n' "$@"; }
 
-# stage NICENESS ARGUMENTS [LABEL]
-stage() {
-	local began=$SECONDS result=ok words user system TIMEFORMAT='%0U %0S'
-	read -ra words <<<"$2"
-	local name=${words[0]}
-	echo "== make $2"
-	{ time nice -n "$1" make --no-print-directory "${words[@]}" 2>&1 | tee "$results/$name.log"; } 2>"$results/$name.cpu" || result=FAILED
-	if grep -aE '^(ℹ|#) skipped [1-9]' "$results/$name.log"; then result='FAILED: Node skipped a test'; fi
-	read -r user system <"$results/$name.cpu"
-	row "$name${3:-}" "$(clock $began)" "$(clock $((SECONDS - began)))" "$(clock $((user + system)))" "$result"
-}
+# stage INDEX runs in a subshell, so that its CPU time excludes other stages that end meanwhile.
+stage() (
+	local began=$SECONDS result=ok niceness=0 words user system TIMEFORMAT='%0U %0S'
+	read -ra words <<<"$(arguments_of "$1")"
+	local log=$results/$1-${words[0]}.log
+	[ "$(lane_of "$1")" != idle ] || niceness=19
+	echo "== make ${words[*]}: started at $(clock $began)"
+	# No stage replaces the programs while another one runs them.
+	[ ! -e "$results/built" ] || words+=(--assume-old=build)
+	{ time nice -n $niceness packaging/isolate.sh make --no-print-directory "${words[@]}" </dev/null >"$log" 2>&1; } 2>"$log.cpu" || result=FAILED
+	[ "${words[0]} $result" != 'build ok' ] || touch "$results/built"
+	if grep -aqE '^(ℹ|#) skipped [1-9]' "$log"; then result='FAILED: Node skipped a test'; fi
+	read -r user system <"$log.cpu"
+	row "$(arguments_of "$1")" "$(lane_of "$1")" "$(clock $began)" "$(clock $((SECONDS - began)))" "$(clock $((user + system)))" "$result" >"$results/$1.row"
+	flock "$results" cat "$log" "$results/$1.row"
+)
 
-# background NICENESS STAGES
-background() {
-	local stages each
-	IFS=, read -ra stages <<<"$2"
-	for each in "${stages[@]}"; do stage "$1" "${each# }" ' (background)'; done
-}
+declare -A waiting # the indexes of each lane's stages that have not started
+idle=
 
-row STAGE START TIME CPU RESULT
-trap 'for job in $(jobs -pr); do kill -- "-$job"; done' EXIT
-for each; do
-	if [[ $each =~ ^\&([0-9]+)\ (.*) ]]; then
+start_lanes() {
+	local lane index
+	running=()
+	for lane in "${!waiting[@]}"; do
 		set -m # for a process group, which the trap ends after an interrupt
-		background "${BASH_REMATCH[@]:1}" </dev/null >"$(mktemp "$results/XXXXXX.background")" &
+		for index in ${waiting[$lane]}; do stage "$index"; done &
 		set +m
-	elif [[ $each =~ ^\?([0-9]+)\ (.*) ]]; then
-		wait # the time that background stages still need is unknown
-		if [ -n "${STAGES_MINUTES:-}" ] && ((SECONDS > (STAGES_MINUTES - BASH_REMATCH[1]) * 60)); then
-			row "${BASH_REMATCH[2]%% *}" '' '' '' 'NOT RUN: no time left'
-		else
-			(stage 0 "${BASH_REMATCH[2]}")
-		fi
-	else
-		(stage 0 "$each") # in a subshell, so that its CPU time excludes background stages that end meanwhile
+		if [ "$lane" = idle ]; then idle+=" $!"; else running+=($!); fi
+	done
+	waiting=()
+}
+
+trap 'for job in $(jobs -pr); do kill -KILL -- "-$job"; done' EXIT
+for index in "${!stages[@]}"; do
+	if lane=$(lane_of "$index"); then
+		waiting[$lane]+=" $index"
+		continue
 	fi
+	start_lanes
+	((index < $#)) || running+=($idle)
+	for job in "${running[@]}"; do wait "$job"; done
+	stage "$index"
 done
-wait
-find "$results" -name '*.background' -exec cat {} +
-stage 0 check-skips
-row total '' "$(clock $SECONDS)" '' ''
+
+{
+	row STAGE LANE START TIME CPU RESULT
+	for index in "${!stages[@]}"; do
+		cat "$results/$index.row" 2>/dev/null || row "$(arguments_of "$index")" '' '' '' '' 'FAILED: it did not run'
+	done
+	row total '' '' "$(clock $SECONDS)" '' "$(nproc) x $(sed -n '/^model name/{s/.*: //p;q}' /proc/cpuinfo)"
+} >"$results/stages"
 echo
 cat "$results/stages"
 ! grep -q FAILED "$results/stages"

@@ -1,9 +1,8 @@
 #!/usr/bin/env bash
-# test.sh unit|default|slow|race [FLAG...]: runs one tier of tests, as docs/contributing/testing.md describes. Flags go to `go test`.
-# test.sh race-build only compiles the last tier. test.sh simulators and race-clusters run what SIMULATORS=0 and CLUSTERS=0 omit.
+# test.sh PART [FLAG...]: runs a tier of tests or a part of one, as docs/contributing/testing.md describes. Flags go to `go test`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-tier=$1
+part=$1
 shift
 flags=(-timeout 30m "$@")
 export GORACE=atexit_sleep_ms=0
@@ -20,6 +19,9 @@ sequential=(. ./pkg/starling ./swarm ./agent/appstate ./delta ./server/{control,
 # The slow tests of these do not depend on timing, so they use the processor time in which clusters wait.
 simulators=(./bench/{day,rollouts,sim} ./server/control ./agent/appstate)
 
+# These compare latencies, which the load of other tests would change.
+latency='^TestTrafficCatchesBadReleases$'
+
 except() { grep -vxFf <(printf '%s\n' "$@"); }
 
 # packages [EXCEPT...]: prints the directories with tests. The longest come first, so that they overlap with the rest.
@@ -30,14 +32,20 @@ packages() {
 	} | awk '!seen[$0]++' | except "$@"
 }
 
-# slow_tests prints the directory and name of each test that calls testenv.Slow.
+# slow_tests prints the directory and name of each test that calls testenv.Slow or testenv.Heavy.
 slow_tests() {
 	find . -name '*_test.go' -not -path './bin/*' -not -path '*/node_modules/*' -print0 | xargs -0 awk '
 		/^func / { name = $2; sub(/\(.*/, "", name) }
-		/testenv\.Slow\(/ { dir = FILENAME; sub(/\/[^\/]*$/, "", dir); print dir, name }'
+		/testenv\.(Slow|Heavy)\(/ { dir = FILENAME; sub(/\/[^\/]*$/, "", dir); print dir, name }'
 }
 
-slow_names() { echo "^($(slow_tests | cut -d ' ' -f 2 | sort -u | paste -sd '|'))\$"; }
+slow_names() {
+	if slow_tests | grep -v ' Test' >&2; then
+		echo "testenv.Slow and testenv.Heavy must be called in a top-level test" >&2
+		exit 1
+	fi
+	echo "^($(slow_tests | cut -d ' ' -f 2 | sort -u | paste -sd '|'))\$"
+}
 
 prepare() {
 	local tmp=${TMPDIR:-/tmp} needed_gib=4
@@ -51,14 +59,9 @@ prepare() {
 	go build -buildvcs=false -ldflags='-s -w' -o "$STARLING_TEST_AGENT_HELPER" ./agent/testdata/helper
 }
 
-failed=0
-run() {
-	packaging/gotest.sh "$1" "${flags[@]}" "${@:2}" || failed=1
-}
+run() { packaging/gotest.sh "$1" "${flags[@]}" "${@:2}"; }
 
-race_clusters() { CGO_ENABLED=1 run testname -race -p 2 -parallel 3 -run "$raced" "${sampled[@]}"; }
-
-case $tier in
+case $part in
 unit)
 	list=$(packages ./e2e)
 	exec go test -short -vet=off -p 4 "${flags[@]}" $list
@@ -68,40 +71,39 @@ default)
 	list=$(packages)
 	run standard-quiet -p 4 -parallel 4 $list
 	;;
-slow)
-	slow=$(slow_tests)
-	if grep -v ' Test' <<<"$slow"; then
-		echo "testenv.Slow must be called in a top-level test" >&2
-		exit 1
-	fi
-	prepare
+slow-packages)
 	names=$(slow_names)
-	run standard-quiet -p 4 -parallel 4 -run "$names" $(cut -d ' ' -f 1 <<<"$slow" | sort -u | except ./e2e "${simulators[@]}")
-	{ [ "${SIMULATORS:-}" = 0 ] || nice -n 19 packaging/test.sh simulators "$@"; } &
-	run testname -parallel 8 -run "$names" ./e2e
-	wait $! || failed=1
+	prepare
+	run standard-quiet -p 3 -parallel 4 -run "$names" $(slow_tests | cut -d ' ' -f 1 | sort -u | except ./e2e "${simulators[@]}")
+	;;
+slow-e2e)
+	names=$(slow_names)
+	prepare
+	run testname -parallel 8 -run "$names" -skip "$latency" ./e2e
+	;;
+latency)
+	prepare
+	run testname -run "$latency" ./e2e
 	;;
 simulators)
-	GOGC=400 run standard-quiet -timeout 90m -p 2 -run "$(slow_names)" "${simulators[@]}"
+	names=$(slow_names)
+	GOGC=400 run standard-quiet -timeout 90m -p 2 -run "$names" "${simulators[@]}"
 	;;
-race)
+race-packages)
 	prepare
 	list=$(packages "${sequential[@]}" "${sampled[@]}")
 	CGO_ENABLED=1 run standard-quiet -race -p 4 -parallel 4 $list
-	[ "${CLUSTERS:-}" = 0 ] || race_clusters
 	;;
 race-clusters)
 	prepare
-	race_clusters
+	CGO_ENABLED=1 run testname -race -p 2 -parallel 3 -run "$raced" "${sampled[@]}"
 	;;
 race-build)
 	list=$(packages "${sequential[@]}")
 	CGO_ENABLED=1 go list -race -test -export -f '{{""}}' $list
 	;;
 *)
-	echo "unknown tier $tier: want unit, default, slow or race" >&2
+	echo "unknown part $part" >&2
 	exit 2
 	;;
 esac
-[ "$failed" -eq 0 ] || echo "FAIL: see the lists of failed tests above" >&2
-exit $failed

@@ -1,20 +1,17 @@
 // Command skips fails if a test was skipped in every stage of a CI run, unless allowed.txt lists it with a reason.
 // A test that one tier leaves to another therefore needs no entry, but must really run there.
 //
-// Its arguments are files with the events of `go test -json`. If CI omitted stages, -partial accepts the skips whose
-// message names a `make test-…` target.
+// Its arguments are files with the events of `go test -json`.
 package main
 
 import (
 	_ "embed"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"maps"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -23,8 +20,6 @@ import (
 var allowedList string
 
 const module = "github.com/starlingdeploy/starling/"
-
-var makeTarget = regexp.MustCompile(`\bmake test-`)
 
 // outcome is the result of a test. Of several runs, the highest counts.
 type outcome int
@@ -42,15 +37,13 @@ type results struct {
 }
 
 func main() {
-	partial := flag.Bool("partial", false, "some stages did not run")
-	flag.Parse()
-	if err := run(os.Stdout, allowedList, flag.Args(), *partial); err != nil {
+	if err := run(os.Stdout, allowedList, os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-func run(out io.Writer, allowed string, files []string, partial bool) error {
+func run(out io.Writer, allowed string, files []string) error {
 	r := results{map[string]outcome{}, map[string]string{}}
 	for _, name := range files {
 		if err := r.read(name); err != nil {
@@ -62,7 +55,7 @@ func run(out io.Writer, allowed string, files []string, partial bool) error {
 		count[o]++
 	}
 	_, err := fmt.Fprintf(out, "%d passed, %d failed, %d skipped\n", count[passed], count[failed], count[skipped])
-	return errors.Join(err, r.check(allowed, partial))
+	return errors.Join(err, r.check(allowed))
 }
 
 func (r results) read(name string) error {
@@ -91,7 +84,7 @@ func (r results) read(name string) error {
 }
 
 // check reports unlisted skips, and entries without a test. A listed test may pass, because hosts differ.
-func (r results) check(allowed string, partial bool) error {
+func (r results) check(allowed string) error {
 	var problems []error
 	listed := map[string]bool{}
 	for line := range strings.Lines(allowed) {
@@ -103,13 +96,12 @@ func (r results) check(allowed string, partial bool) error {
 			return fmt.Errorf("packaging/skips/allowed.txt: %q needs a package, a test and a reason", line)
 		}
 		test := fields[0] + " " + fields[1]
-		if listed[test] = true; r.outcomes[test] == 0 && !partial {
+		if listed[test] = true; r.outcomes[test] == 0 {
 			problems = append(problems, fmt.Errorf("%s has no result: remove it from packaging/skips/allowed.txt", test))
 		}
 	}
 	for _, test := range slices.Sorted(maps.Keys(r.outcomes)) {
-		omitted := partial && makeTarget.MatchString(r.messages[test])
-		if r.outcomes[test] == skipped && !listed[test] && !omitted {
+		if r.outcomes[test] == skipped && !listed[test] {
 			problems = append(problems, fmt.Errorf("%s ran in no stage (%s): provide what it needs, or list it in packaging/skips/allowed.txt", test, r.messages[test]))
 		}
 	}

@@ -23,24 +23,21 @@ func TestA(t *testing.T) { t.Run("sub", func(t *testing.T) { if why := os.Getenv
 		}
 		return testenv.WriteFile(t, "events.json", string(events))
 	}
-	skips, defers, runs := stage("no tool"), stage("heavy test: make test-race"), stage("")
+	skips, defers, runs := stage("no tool"), stage("slow test: make test-slow"), stage("")
 	const test = "command-line-arguments TestA/sub"
 	for name, c := range map[string]struct {
 		allowed string
 		stages  []string
-		partial bool
 		problem string
 	}{
-		"unlisted":              {"", []string{skips}, false, test + " ran in no stage (a_test.go:3: no tool)"},
-		"ran in another stage":  {"", []string{skips, runs, skips}, false, ""},
-		"listed":                {"# comment\n\n" + test + " optional", []string{skips}, false, ""},
-		"no reason":             {test, []string{skips}, false, "needs a package, a test and a reason"},
-		"deleted test":          {"a TestGone why", []string{runs}, false, "a TestGone has no result"},
-		"left to a stage":       {"", []string{defers}, false, test + " ran in no stage"},
-		"its stage was omitted": {"a TestHeavy/sub why", []string{defers}, true, ""},
-		"no tool, partial run":  {"", []string{skips}, true, test + " ran in no stage"},
+		"unlisted":             {"", []string{skips}, test + " ran in no stage (a_test.go:3: no tool)"},
+		"ran in another stage": {"", []string{skips, runs, skips}, ""},
+		"listed":               {"# comment\n\n" + test + " optional", []string{skips}, ""},
+		"no reason":            {test, []string{skips}, "needs a package, a test and a reason"},
+		"deleted test":         {"a TestGone why", []string{runs}, "a TestGone has no result"},
+		"left to a stage":      {"", []string{defers}, test + " ran in no stage"},
 	} {
-		if err := run(io.Discard, c.allowed, c.stages, c.partial); c.problem != "" {
+		if err := run(io.Discard, c.allowed, c.stages); c.problem != "" {
 			testenv.WantError(t, err, nil, c.problem)
 		} else if err != nil {
 			t.Errorf("%s: %v", name, err)
