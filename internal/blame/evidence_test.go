@@ -2,6 +2,7 @@ package blame
 
 import (
 	"testing"
+	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -35,6 +36,102 @@ func TestAuto(t *testing.T) {
 		}
 		if got, _ := e.Judge(starling.Allowance{Auto: true}); got != c.want {
 			t.Errorf("%s: verdict %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestWhichMachinesCount(t *testing.T) {
+	s := starling.Stability{Excused: 4, NotRunning: 5, Inconclusive: 2, Crashed: 6, Recent: crashes(7, 60), Previous: crashes(8, 900)}
+	counts := func(failed, broken int) *starling.Counts {
+		return &starling.Counts{Target: 100, Staged: 90, Due: 50, Healthy: 30, Failed: failed, Broken: broken}
+	}
+	for name, c := range map[string]struct {
+		got                      Evidence
+		tried, failed, unhealthy int
+	}{
+		"inconclusive failures are excused":   {InRollout(counts(9, 3), 15, s, 2), 48, 7, 11},
+		"unless there are too many":           {InRollout(counts(9, 3), 15, s, 1), 50, 9, 11},
+		"failed switches after a rollout":     {AfterRollout(counts(9, 3), 15, s), 45, 4, 11},
+		"more broken than excused machines":   {AfterRollout(counts(9, 5), 15, s), 45, 4, 10},
+		"more are excused than have problems": {AfterRollout(counts(4, 0), 3, s), 45, 0, 0},
+	} {
+		want := Evidence{Targets: 100, Tried: c.tried, Failed: c.failed, Unhealthy: c.unhealthy, Crashed: 6, Recent: s.Recent, Previous: s.Previous}
+		if c.got != want {
+			t.Errorf("%s: got %+v, want %+v", name, c.got, want)
+		}
+	}
+}
+
+func TestFixedAllowance(t *testing.T) {
+	for _, c := range []struct {
+		failed, unhealthy, crashed int
+		want                       Verdict
+		machines                   int
+	}{
+		{0, 0, 0, Acceptable, 0},
+		{5, 0, 5, Acceptable, 0},
+		{2, 3, 5, Acceptable, 0},
+		{2, 4, 1, Unhealthy, 6},
+		{0, 6, 0, Unhealthy, 6},
+		{6, 9, 1, Failing, 6},
+		{1, 9, 6, Failing, 6},
+	} {
+		e := Evidence{Targets: 100, Tried: 20, Failed: c.failed, Unhealthy: c.unhealthy, Crashed: c.crashed}
+		for _, allowed := range []starling.Allowance{{Machines: 5}, {Machines: -1, Share: 0.05}} {
+			if got, machines := e.Judge(allowed); got != c.want || machines != c.machines {
+				t.Errorf("%+v with %+v: verdict %d on %d machines", c, allowed, got, machines)
+			}
+		}
+	}
+}
+
+func TestUnhealthyVerdictNamesTheCrashedMachinesIfTheyAreMore(t *testing.T) {
+	e := Evidence{Targets: 10, Tried: 10, Unhealthy: 1, Crashed: 3, Recent: crashes(3, 300), Previous: crashes(3, 300)}
+	if got, machines := e.Judge(starling.Allowance{Auto: true}); got != Unhealthy || machines != 3 {
+		t.Errorf("verdict %d on %d machines", got, machines)
+	}
+}
+
+func TestWatchGivesUnhealthyMachinesTenSeconds(t *testing.T) {
+	var w Watch
+	now := time.Unix(1e9, 0)
+	for i, c := range []struct {
+		after   time.Duration
+		verdict Verdict
+		reverts bool
+	}{
+		{0, Unhealthy, false},
+		{10*time.Second - 1, Unhealthy, false},
+		{1, Unhealthy, true},
+		{time.Second, Acceptable, false},
+		{time.Minute, Unhealthy, false},
+		{time.Minute, Acceptable, false},
+		{0, Failing, true},
+	} {
+		now = now.Add(c.after)
+		if got := w.Reverts(c.verdict, now, now.Sub); got != c.reverts {
+			t.Errorf("verdict %d: reverts: %t", i, got)
+		}
+	}
+}
+
+func TestWhomAWaveAwaits(t *testing.T) {
+	for _, c := range []struct {
+		due, healthy, interrupted, starting int
+		settled, onlyStarting               bool
+	}{
+		{20, 20, 0, 0, true, false},
+		{20, 19, 0, 0, false, false},
+		{20, 19, 1, 0, true, false},
+		{20, 19, 1, 1, true, true},
+		{20, 18, 1, 1, false, false},
+		{20, 18, 2, 1, false, false},
+		{20, 18, 2, 2, false, true},
+		{21, 19, 2, 0, true, false},
+	} {
+		n, s := starling.Counts{Target: 100, Due: c.due, Healthy: c.healthy}, starling.Stability{Interrupted: c.interrupted, Starting: c.starting}
+		if settled, only := Settled(n, s), OnlyStarting(n, s); settled != c.settled || only != c.onlyStarting {
+			t.Errorf("%+v: settled: %t, only starting: %t", c, settled, only)
 		}
 	}
 }
