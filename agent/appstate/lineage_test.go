@@ -66,3 +66,11 @@ func TestDeletionAfterATakeoverKeepsTheDataOfALaterApp(t *testing.T) {
 		}
 	}
 }
+
+func TestDeletionWithoutALineageIsAnOrdinaryGoal(t *testing.T) {
+	last := &starling.Goal{Generation: starling.Generation{Epoch: 1, Sequence: 1}}
+	offered := &starling.Goal{Generation: starling.Generation{Epoch: 1, Sequence: 2}, Deleted: true, Wipe: true, Stage: starling.StageActivate}
+	if got := Deletion(offered, last, starling.Generation{}); got != nil {
+		t.Errorf("it is preceded by %+v", got)
+	}
+}

@@ -143,3 +143,137 @@ func TestAutoRepeatsAFailedTrialOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestWhenAFailedTrialIsRepeated(t *testing.T) {
+	share := 1 - float64(starling.RankOf("m1", "d1"))/float64(starling.CutoffAll.Limit())/2
+	for name, c := range map[string]struct {
+		autoRevert, started bool
+		disk                starling.NodeFault
+		pause               time.Duration // zero: never
+	}{
+		"perhaps by chance":      {true, true, "", 2 * time.Minute},
+		"without auto_revert":    {false, true, "", 0},
+		"before anything ran":    {true, false, "", 0},
+		"by the machine's fault": {true, true, starling.FaultDiskError, 5 * time.Second},
+	} {
+		s := newScript(t, appstate.NewRecord(), 1)
+		s.send(offer(goal(1, 1, 0, withAuto, func(g *starling.Goal) { g.Deploy.Strategy.AutoRevert = c.autoRevert })))
+		s.send(appstate.Switched{Problem: &appstate.Problem{Text: "exited", Disk: c.disk}, Started: c.started})
+		if c.pause == 0 {
+			same(t, name, s.tickAfter(time.Hour), "")
+			continue
+		}
+		same(t, name+", early", s.tickAfter(time.Duration(float64(c.pause)*share)-time.Millisecond), "")
+		same(t, name, s.tickAfter(2*time.Millisecond), "activate 1")
+	}
+}
+
+func TestTimeAlonePublishesOnlyChanges(t *testing.T) {
+	published := func(s *script) (seconds []int) {
+		for second := 1; second <= 100; second++ {
+			if s.tickAfter(time.Second); len(s.effects) > 0 {
+				same(t, "effects", s.effects, []appstate.Effect{appstate.Publish{}})
+				seconds = append(seconds, second)
+			}
+		}
+		return seconds
+	}
+	same(t, "healthy", published(serving(t, goal(1, 1, 0))), nil)
+	same(t, "its running time is reported", published(serving(t, goal(1, 1, 0, withAuto))), []int{31, 61})
+
+	s := serving(t, goal(1, 1, 0, withAuto))
+	s.send(appstate.Panicked{Reason: "bug"})
+	same(t, "suspended", published(s), nil)
+
+	s = newScript(t, appstate.Record{Goal: goal(1, 1, 0), Running: goal(1, 1, 0)}, 1)
+	s.send(appstate.Reconcile{})
+	same(t, "its time to start ends", published(s), []int{60})
+}
+
+func TestWhatGivesAnAppTimeToStart(t *testing.T) {
+	for name, c := range map[string]struct {
+		events       []appstate.Event
+		hostStopping bool
+		want         bool
+	}{
+		"nothing":    {nil, false, false},
+		"a shutdown": {nil, true, true},
+		"a drain":    {[]appstate.Event{appstate.Standing{Drained: true}}, false, true},
+	} {
+		s := serving(t, goal(2, 2, 1))
+		s.Observe(appstate.Observation{Health: appstate.Down, HostStopping: c.hostStopping})
+		s.send(c.events...)
+		s.tickAfter(time.Hour)
+		same(t, name, s.Starting(), c.want)
+	}
+
+	s := newScript(t, appstate.Record{Goal: goal(2, 2, 1), Running: goal(2, 2, 1)}, 2)
+	s.restore = errExited
+	s.send(appstate.Reconcile{})
+	s.tickAfter(time.Minute)
+	s.expect(appstate.TimerFired{}, "restore 2")
+	same(t, "another attempt to restore it", s.Starting(), false)
+}
+
+func TestBootedMachineIsAwaitedOnlyInItsWave(t *testing.T) {
+	for want, wave := range []func(*starling.Goal){beforeWave, selectingTargets} {
+		s := newScript(t, appstate.Record{Goal: goal(2, 2, 1, withAuto, wave), Running: goal(1, 1, 0)}, 1)
+		s.send(appstate.Reconcile{})
+		same(t, "stability", s.report().Stability, starling.Stability{Interrupted: want, Starting: want})
+	}
+}
+
+func TestWhichFailuresAreInconclusive(t *testing.T) {
+	first, second := goal(1, 1, 0), goal(2, 2, 1, withAuto)
+	failed := func(g *starling.Goal) appstate.Record {
+		return appstate.Record{Goal: g, Failed: &appstate.Failure{Generation: g.Generation}}
+	}
+	for name, c := range map[string]struct {
+		script *script
+		events []appstate.Event
+		want   int
+	}{
+		"a download":                   {serving(t, first), []appstate.Event{offer(second), appstate.Downloaded{Problem: errExited}}, 1},
+		"a trial that leaves nothing":  {serving(t, first, 2), []appstate.Event{offer(second), appstate.Switched{Problem: errExited}}, 0},
+		"a machine's second failure":   {newScript(t, failed(first), 2), []appstate.Event{offer(second), appstate.Switched{Problem: errExited}}, 0},
+		"its first, after a new start": {newScript(t, failed(second), 2), []appstate.Event{appstate.Reconcile{}}, 1},
+	} {
+		c.script.send(c.events...)
+		same(t, name, c.script.report().Stability, starling.Stability{NotRunning: 1, Inconclusive: c.want})
+	}
+}
+
+func TestCrashOfAnAdoptedProcessCountsForTheAdopter(t *testing.T) {
+	first := goal(1, 1, 0)
+	s := serving(t, first, 3)
+	s.expect(offer(goal(2, 1, 1, withAuto)), "adopt")
+	s.send(appstate.Crashed{Goal: goal(9, 9, 1)})
+	same(t, "another release", s.report().Stability.Recent.Crashes, 0)
+	s.send(appstate.Crashed{Goal: first})
+	same(t, "effects", s.effects, []appstate.Effect{appstate.Publish{}})
+	same(t, "the adopted one", s.report().Stability.Recent.Crashes, 1)
+
+	s.send(offer(goal(3, 3, 1)), appstate.Switched{Problem: errExited}, appstate.Crashed{Goal: first})
+	same(t, "once nothing runs", s.report().Stability, starling.Stability{NotRunning: 1})
+}
+
+func TestCrashIsPublishedWithAFixedAllowanceToo(t *testing.T) {
+	s := serving(t, goal(1, 1, 0))
+	s.send(appstate.Crashed{Goal: goal(1, 1, 0)})
+	same(t, "effects", s.effects, []appstate.Effect{appstate.Publish{}})
+}
+
+func TestRolledBackReleaseExcusesNoCrashes(t *testing.T) {
+	for next, want := range map[*starling.Goal]starling.CrashRate{
+		goal(3, 3, 2, withAuto):             {Crashes: 1, Seconds: 10},
+		goal(3, 3, 2, withAuto, asRollback): {Seconds: 100},
+	} {
+		second := goal(2, 2, 1)
+		s := serving(t, goal(1, 1, 0), 2, 3)
+		s.tickAfter(100 * time.Second)
+		s.send(offer(second), appstate.Switched{Running: second}, appstate.Crashed{Goal: second})
+		s.tickAfter(10 * time.Second)
+		s.send(offer(next), appstate.Switched{Running: next})
+		same(t, "previous", s.report().Stability.Previous, want)
+	}
+}

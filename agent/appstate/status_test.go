@@ -1,0 +1,68 @@
+package appstate_test
+
+import (
+	"testing"
+
+	"github.com/starlingdeploy/starling/agent/appstate"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+func TestCauseIsTheCodeOfTheReason(t *testing.T) {
+	type report struct {
+		state            starling.MachineState
+		reason           string
+		cause            starling.Cause
+		ailing, previous bool
+	}
+	const activating, fetching, failed = starling.MachineActivating, starling.MachineFetching, starling.MachineFailed
+	first, second := goal(1, 1, 0), goal(2, 2, 1)
+	older := goal(2, 2, 1, func(g *starling.Goal) { g.Deploy.Defaults = starling.Defaults5 - 1 })
+	failedTrial := []appstate.Event{offer(second), appstate.Downloaded{}, appstate.Switched{Running: first, Problem: errExited}}
+	full := appstate.Observation{Health: appstate.Up, Download: errDiskFull}
+	for name, c := range map[string]struct {
+		events        []appstate.Event
+		disk, restore *appstate.Problem
+		observed      appstate.Observation
+		want          report
+	}{
+		"unhealthy": {observed: timingOut, want: report{activating, "timed out", starling.CauseCheckTimeout, true, false}},
+		"cannot be restored": {
+			restore: errExited, observed: timingOut,
+			want: report{activating, "cannot start the release; retrying: exited", starling.CauseCrashed, true, false},
+		},
+		"cannot be saved": {
+			disk: &appstate.Problem{Text: "denied"}, observed: timingOut, want: report{activating, "denied", "", true, false},
+		},
+		"still stopping after a drain": {
+			events: []appstate.Event{appstate.Standing{Drained: true}, appstate.Standing{}}, observed: timingOut, want: report{state: activating},
+		},
+		"a remark on the previous release": {
+			events:   []appstate.Event{offer(second)},
+			observed: appstate.Observation{Health: appstate.Up, Remark: "slow", Cause: starling.CauseCheckTimeout}, want: report{state: fetching},
+		},
+		"the previous release is unhealthy": {
+			events: []appstate.Event{offer(second)}, observed: timingOut,
+			want: report{fetching, "the release still running: timed out", starling.CauseCheckTimeout, true, true},
+		},
+		"failed": {events: failedTrial, want: report{failed, "exited", starling.CauseCrashed, false, false}},
+		"failed, and the previous release is unhealthy": {
+			events: failedTrial, observed: timingOut,
+			want: report{failed, "exited; the release still running: timed out", starling.CauseCrashed, true, true},
+		},
+		"left behind with a full disk": {
+			events: []appstate.Event{offer(second)}, observed: full, want: report{state: fetching, reason: starling.FaultDiskFull.Text()},
+		},
+		"awaited with a full disk": {
+			events: []appstate.Event{offer(older)}, observed: full, want: report{fetching, "the machine's disk is full: no space", "", true, false},
+		},
+	} {
+		s := newScript(t, appstate.Record{Goal: first, Running: first}, 1)
+		s.disk, s.restore = c.disk, c.restore
+		s.Observe(appstate.Observation{Health: appstate.Up})
+		s.send(appstate.Reconcile{})
+		s.send(c.events...)
+		s.Observe(c.observed)
+		r := s.report()
+		same(t, name, report{r.State, r.Reason, r.Cause, r.Ailing, r.Previous}, c.want)
+	}
+}
