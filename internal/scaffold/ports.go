@@ -14,6 +14,7 @@ const (
 	portVariable   = `\.PORT\b|["'$]PORT\b|\bPORT\b[^;{}]*\} *= *process\.env|\bPORT: *[a-zA-Z]\w*[.(]`
 	otherVariable  = `(?:\benv\.|\b(?i:getenv|lookupenv|environ\.get)\(["'])((?:APP|SERVER|HTTP|WEB|NODE|LISTEN)_PORT|port)\b`
 	portArgument   = `(?i:port) *= *(?:\w+\()?process\.argv\[2\]`
+	startCall      = `(?i)(?:run|serve|start|boot)\w*\([^)]*port`
 	socketServer   = `\bnet(?:["']\))?\.(?:createServer|Listen)\(|TCPServer\b|\basyncio\.start_server\(|\.accept\(\)`
 	httpLibrary    = `(?i)http(?:[^s:]|s[^:])|grpc|[aw]sgi|\b(?:express|fastify|koa|hono|hapi|nestjs|nuxt|astro|svelte|react|flask|fastapi|django|tornado|sinatra|rack|rails|gin|gofiber|labstack)\b`
 	literalPort    = `(?:"(?:0\.0\.0\.0|localhost)?:|ListenAndServe\("127\.0\.0\.1:|Server\(\([^,]*, *|\b(?i:port)(?:(?:: *number)? *:?=|["'],) *["']?)([1-9]\d{3})\b`
@@ -29,21 +30,28 @@ func (a *App) detectPort(r repo, code []string) {
 	}
 	uses := sync.OnceValue(func() portUses { return r.portUses(code, a.web+" "+a.script, a.goMain) })
 	listensOnLiteral := func() bool {
-		return uses().without(func(p portUse) bool { return p.suspect || !p.listens }).serverPort() != ""
+		alone := match(startCall) == ""
+		return uses().without(func(p portUse) bool { return !p.listens || p.secondary() || p.purpose != "" && !alone }).serverPort() != ""
+	}
+	useServerPort := func() {
+		a.useFixedPort(uses().serverPort())
+		if others := uses().without(func(p portUse) bool { return p.port == a.fixedPort || !p.listens && !p.served }).describe(); others != "" {
+			a.remarkf("Port %s is taken for the main server's. The code also serves %s. Check deploy.port.", a.fixedPort, others)
+		}
 	}
 	switch inScript := scriptPortRE.FindStringSubmatch(a.script); {
 	case inScript != nil && !strings.Contains(a.web, "$PORT"):
 		a.useFixedPort(inScript[1])
 	case a.usesPort || strings.Contains(a.web+a.script, "PORT"):
 	case a.Kind == "Node.js" && match(variableListen) == "" && listensOnLiteral():
-		a.useFixedPort(uses().serverPort())
+		useServerPort()
 	case match(portVariable) != "":
 	case match(otherVariable) != "":
 		a.env[match(otherVariable)] = "$PORT"
 	case match(portArgument) != "" && len(strings.Fields(a.web)) == 2:
 		a.web += " $PORT"
 	case uses().serverPort() != "":
-		a.useFixedPort(uses().serverPort())
+		useServerPort()
 		if match(`"(?:localhost|127\.0\.0\.1):`+a.fixedPort+`"`) != "" {
 			a.notef("The server seems to listen only on localhost, where other hosts cannot reach it.")
 		}

@@ -1,0 +1,172 @@
+package scaffold
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+// program takes pairs of file names and texts. The first file is the one that is started.
+func program(pairs ...string) files {
+	f := files{}
+	for pair := range slices.Chunk(pairs, 2) {
+		f[pair[0]] = pair[1]
+	}
+	switch entry := pairs[0]; {
+	case strings.HasSuffix(entry, ".go"):
+		f["go.mod"], f[entry] = "", "package main\nfunc main() {}\n"+f[entry]
+	case strings.HasSuffix(entry, ".js"):
+		f["package.json"] = `{"scripts": {"start": "node ` + entry + `"}}`
+	default:
+		f["requirements.txt"] = ""
+	}
+	return f
+}
+
+func detected(t *testing.T, pairs ...string) *App {
+	t.Helper()
+	a, err := Detect(program(pairs...).tree(), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return a
+}
+
+func expectPort(t *testing.T, want string, programs [][]string) {
+	t.Helper()
+	for _, pairs := range programs {
+		if got := detected(t, pairs...).fixedPort; got != want {
+			t.Errorf("%q: port %q, want %q", pairs, got, want)
+		}
+	}
+}
+
+func TestANameDoesNotHideTheOnlyServer(t *testing.T) {
+	expectPort(t, "3000", [][]string{
+		{"a.js", "adminApp.listen(3000)"},
+		{"a.js", "metricsServer.listen(3000)"},
+		{"a.js", "const debug = require('debug')\nif (debug) {\n  app.listen(3000)\n}"},
+		{"a.js", "const port = process.env.PORT\ndebugServer.listen(3000)"},
+		{"a.js", "upstream.port = 4000\nadminApp.listen(3000)"},
+		{"a.js", "metrics.port = 3000\napp.listen(metrics.port)"},
+		{"a.js", "app.listen(config.port)", "admin/config.js", "exports.port = 3000"},
+		{"a.js", "adminApp.listen(3000)", "tools/mock.js", "app.listen(4000)"},
+		{"a.js", "app.listen(address)", "admin/config.js", "exports.port = 3000"},
+		{"a.js", "metrics.listen(address)", "metrics/config.js", "exports.port = 3000"},
+		{"a.js", "", "b.js", "history.listen(update)", "c.js", "app.listen(3000)"},
+		{"a.js", "startWorker(process.env.PORT)\napp.listen(3000)"},
+		{"a.go", "addr := \":3000\"\ngo http.ListenAndServe(addr, nil)"},
+		{"admin-server.js", "app.listen(3000)", "b.js", "app.listen(4000)"},
+		{"cmd/admin/main.go", `http.ListenAndServe(":3000", adminMux)`, "cmd/worker/main.go", "package main\n" + `http.ListenAndServe(":4000", mux)`},
+		{"cmd/admin/main.go", `http.ListenAndServe(":3000", mux)`, "b/b.go", `http.ListenAndServe(":4000", mux)`},
+		{"a.go", "const ADMIN_PORT = \":3000\"\nhttp.ListenAndServe(ADMIN_PORT, nil)"},
+		{"a.go", "debugAddr := \":3000\"\ns := &http.Server{\n\tAddr: debugAddr,\n}\ns.ListenAndServe()"},
+		{"a.go", "debugServer := &http.Server{Addr: \":3000\"}\ngo debugServer.ListenAndServe()"},
+		{"a.go", "if debug {\n\thttp.ListenAndServe(\":3000\", nil)\n}"},
+		{"a.go", `go http.ListenAndServe(":3000", nil)`},
+		{"a.go", "func admin() {\n\tgo http.ListenAndServe(\":3000\", nil)\n}"},
+		{"app.py", `admin_server = HTTPServer(("", 3000), Handler)`},
+		{"app.py", "if debug:\n    admin.run(port=3000)"},
+		{"app.py", "metrics_app.run(port=3000)"},
+		{"app.py", "port = 3000\nserver.listen(128)"},
+	})
+	expectPort(t, "6060", [][]string{{"a.js", "app.listen(6060)"}, {"a.js", "const port = 6060\napp.listen(port)"}, {"a.go", `http.ListenAndServe(":6060", mux)`}})
+	expectPort(t, "9229", [][]string{{"a.js", "const port = 9229\napp.listen(port)"}})
+	expectPort(t, "6379", [][]string{{"a.js", "server.listen(6379)"}})
+	expectPort(t, "80", [][]string{{"app.py", "app.listen(80)"}})
+	expectPort(t, "800", [][]string{{"a.js", "app.listen(800)"}})
+	expectPort(t, "8888", [][]string{{"app.py", "app.listen(8888)"}})
+	expect(t, program("a.go", "addr := flag.String(\"addr\", \":3000\", \"of the debug page\")\nhttp.ListenAndServe(*addr, nil)"), false, `"--addr"`)
+}
+
+func TestTheMainServerIsChosenInEitherOrder(t *testing.T) {
+	for _, c := range [][3]string{
+		{"a.js", "app.listen(3000)", "healthServer.listen(4000)"},
+		{"a.js", "app.listen(3000)", "probeServer.listen(4000)"},
+		{"a.js", "app.listen(3000)", "adminApp.listen(4000)"},
+		{"a.js", "app.listen(3000)", "server.listen(6060)"},
+		{"a.js", "function connectMongo() {\n  app.listen(3000)\n}", "adminApp.listen(4000)"},
+		{"a.js", "const port = 3000\nadminApp.listen(port)", "debugServer.listen(port + 1)"},
+		{"a.go", `http.ListenAndServe(":3000", mux)`, "peer := \":4000\"\nserve(peer)"},
+		{"a.go", "address := \":3000\"\ns.ListenAndServe()", `peer := "localhost:4000"`},
+		{"a.js", "adminApp.listen(3000)", "debugServer.listen(4000)"},
+		{"a.js", "debugServer.listen(3000)", "healthServer.listen(4000)"},
+		{"a.js", "healthApp.listen(3000)", "metrics.listen(4000)"},
+		{"a.js", "app.listen(3000)", "https.createServer(o, app).listen(4000)"},
+		{"a.js", "const PORT = 3000\napp.listen(PORT)", "server.listen(4000)"},
+		{"a.go", `http.ListenAndServe(":3000", mux)`, `go http.ListenAndServe(":4000", healthMux)`},
+		{"a.go", `http.ListenAndServe(":3000", metrics(mux))`, `adminServer.Start(":4000")`},
+		{"a.go", `http.ListenAndServe(":3000", adminMux)`, `adminServer.Start(":4000")`},
+		{"a.go", `go http.ListenAndServe(":3000", mux)`, `net.Listen("tcp", cfg.RPC)`},
+		{"a.go", "s := &http.Server{Addr: \":3000\", Handler: adminMux}\ns.ListenAndServe()", `go http.ListenAndServe("localhost:6060", nil)`},
+		{"a.go", "s := &http.Server{\n\tAddr: \":3000\",\n}\ns.ListenAndServe()", "admin := &http.Server{\n\tAddr: \":4000\",\n}\ngo admin.ListenAndServe()"},
+		{"app.py", `HTTPServer(("", 3000), Handler)`, `HTTPServer(("", 4000), HealthHandler)`},
+		{"app.py", "PORT = 3000\napp.run(port=PORT)", `admin = HTTPServer(("", 4000), Handler)`},
+		{"app.py", "app.run(port=3000)", "admin.run(port=4000)"},
+		{"app.py", "app.run(port=3000)", `HTTPServer(("", 4000), HealthHandler)`},
+		{"app.py", "uvicorn.run(\n    app,\n    port=3000,\n)", `admin = HTTPServer(("", 4000), Handler)`},
+		{"app.py", "admin.run(port=3000)", "debugpy.listen(5678)"},
+	} {
+		expectPort(t, "3000", [][]string{{c[0], c[1] + "\n" + c[2]}, {c[0], c[2] + "\n" + c[1]}})
+	}
+	expectPort(t, "3000", [][]string{
+		{"main.go", `http.ListenAndServe(":3000", a)`, "debug.go", `http.ListenAndServe(":4000", b)`},
+		{"a.go", "go http.ListenAndServe(\":3000\", nil)\ngo http.ListenAndServe(other, nil)"},
+		{"a.js", "adminApp.listen(4000)", "b.js", "app.listen(3000)"},
+		{"a.js", "app.listen(c.web)\nserver.listen(3000)\nstatsd.port = 4000", "c.json", `{"port": 3000}`, "README.md", "http://localhost:3000"},
+	})
+	expect(t, nodeApp(`"start": "node b"`, "koa", "a.js", "app.listen(4000)", "b.js", "app.listen(3000)"), false, "port = 3000")
+}
+
+func TestTheFirstOfEqualServersIsChosen(t *testing.T) {
+	for _, pairs := range [][]string{
+		{"a.js", "app.listen(3000)\nserver.listen(2000)\ndb.port = 5432"},
+		{"a.go", "go http.ListenAndServe(\":3000\", nil)\nhttp.ListenAndServe(\":2000\", b)"},
+		{"a.go", "s := &http.Server{Addr: \":3000\"}\ngo http.ListenAndServe(\":2000\", b)\ns.ListenAndServe()"},
+		{"a.go", "s := &http.Server{\n\tAddr: \":3000\",\n}\ns.ListenAndServe()\nb := \":2000\"\nserve(b)\nhttp.ListenAndServe(b, h)"},
+		{"a.js", "httpServer.listen(3000)\napp.listen(2000)"},
+		{"app.py", "a.run(port=3000)\nb.run(port=2000)"},
+	} {
+		want := []string{"Port 3000 is taken for the main server's. The code also serves 2000 (" + pairs[0] + "). Check deploy.port."}
+		if a := detected(t, pairs...); a.fixedPort != "3000" || !slices.Equal(a.Remarks, want) {
+			t.Errorf("%q: port %q, remarks %q", pairs, a.fixedPort, a.Remarks)
+		}
+	}
+	if a := detected(t, "a.js", "app.listen(3000)"); len(a.Remarks) > 0 {
+		t.Errorf("remarks about a single server: %q", a.Remarks)
+	}
+}
+
+func TestAServerWithAnUnknownPortGetsNoOther(t *testing.T) {
+	expectPort(t, "", [][]string{
+		{"a.js", "app.listen(config.port)\nadminApp.listen(4000)"},
+		{"a.js", "app.listen(config.port)\nserver.listen(4000)"},
+		{"a.js", "start(process.env.PORT)\nadminApp.listen(4000)"},
+		{"a.js", "let port = 4000\nmain(process.env.PORT || port)"},
+		{"a.js", "app.listen(address)\nadminApp.listen(other)", "admin/config.js", "exports.port = 4000"},
+		{"a.js", "main(process.env.PORT)\nmetrics.listen(4000)"},
+		{"a.js", "main(config)\ndebugServer.listen(9229)"},
+		{"a.js", "main(config)\nprofiler.listen(4000)"},
+		{"a.js", "serve({ port: config.web })\ndebugServer.listen(4000)"},
+		{"a.js", "redis.port = 4000\nadminApp.listen(address)"},
+		{"a.js", "statsd.port = 4000\nadminApp.listen(address)"},
+		{"a.js", "app.listen(address)", "redis.js", "const port = 4000"},
+		{"a.js", "app.listen(address)", "b.js", "statsd.port = 4000", "README.md", "http://localhost:4000"},
+		{"a.go", "go func() {\n\thttp.ListenAndServe(\":6060\", nil)\n}()\napp.Main()"},
+		{"a.go", "http.ListenAndServe(\"localhost:6060\", nil)"},
+		{"a.go", "if debug {\n\tgo http.ListenAndServe(\":4000\", nil)\n}\napp.Main()"},
+		{"a.go", "app.Main()", "debug.go", "import _ \"net/http/pprof\"\nhttp.ListenAndServe(\":4000\", nil)"},
+		{"a.go", "go http.ListenAndServe(\":4000\", promhttp.Handler())\napp.Main()"},
+		{"a.go", "debugAddr := \":4000\"\nagent.Start(debugAddr)\ns.ListenAndServe()"},
+		{"a.go", "debug := &http.Server{Addr: \":4000\"}\ngo debug.ListenAndServe()\ns.ListenAndServe()"},
+		{"a.go", "redisAddr := \"localhost:4000\"\nhttp.ListenAndServe(addr, routes(redisAddr))"},
+		{"a.go", "dsn := \"port=5432\"\nhttp.ListenAndServe(addr, routes(dsn))"},
+		{"app.py", "app.run(port=settings.web)\ndebug_app.run(port=4000)"},
+		{"app.py", "HTTPServer((host, settings.port), A)\ndef debug():\n    port = 4000\n    HTTPServer((host, port), B)"},
+		{"app.py", `subprocess.run("psql port=5432")`},
+		{"a.go", "debugAddr := \":4000\"\ndebug := &http.Server{Addr: debugAddr}\ngo debug.ListenAndServe()\ns.ListenAndServe()"},
+		{"app.py", "debugpy.listen(5678)\napp.run(port=settings.port)"},
+	})
+	const flagged = "a := flag.String(\"http\", \":4000\", \"debug pages\")\ngo http.ListenAndServe(*a, nil)\ns.ListenAndServe()"
+	expect(t, program("a.go", flagged), false, "!--http; !port = 4000")
+}
