@@ -39,8 +39,11 @@ var (
 	serveCallRE    = regexp.MustCompile(`\b(?:run|run_app|serve)\(.*\bport *[:=]`)
 	backlogRE      = regexp.MustCompile(`\.listen\((?:[1-79]\d|\d{3})\)`) // in Python, the length of a queue
 	callbackRE     = regexp.MustCompile(`=>|function *\(`)
-	// otherPorts are the usual ones of profilers and debuggers (the first two), and of databases.
-	otherPorts = []string{"6060", "9229", "1433", "3306", "5432", "5672", "6379"}
+
+	databasePorts = []string{"1433", "3306", "5432", "5672", "6379"}
+	// otherPorts are the usual ones of profilers, debuggers and databases.
+	otherPorts = append([]string{"6060", "9229"}, databasePorts...)
+
 	// mainPurposes are those that a main server may have too, the likeliest first.
 	mainPurposes = []string{"", "admin", "debug", "health"}
 )
@@ -106,12 +109,14 @@ func (p portUse) classified(before, label string, profiles bool) portUse {
 	if p.listens { // servers often start in the function that connects to one
 		before = backendRE.ReplaceAllString(before, "")
 	}
-	code, usual := before+" "+noPurposeRE.ReplaceAllString(p.text, ""), slices.Index(otherPorts, p.port)
+	code := before + " " + noPurposeRE.ReplaceAllString(p.text, "")
 	p.purpose, p.labeled = strings.ToLower(purposeRE.FindString(code+" "+label)), purposeRE.MatchString(before)
 	named, background := p.purpose != "" && p.purpose != "admin", backgroundRE.MatchString(before)
 	p.aside = (background || profiles) && strings.Contains(p.text, ", nil)")
-	p.foreign = toolRE.MatchString(code) || p.aside && named || background && p.secondary() || !listenCallRE.MatchString(p.text) && (clientRE.MatchString(before) || usual > 1)
-	if usual >= 0 {
+	sideServer := p.aside && named || background && p.secondary()
+	client := !listenCallRE.MatchString(p.text) && (clientRE.MatchString(before) || slices.Contains(databasePorts, p.port))
+	p.foreign = toolRE.MatchString(code) || sideServer || client
+	if slices.Contains(otherPorts, p.port) {
 		p.foreign = p.foreign || named || background || strings.Contains(p.text, `"localhost:`)
 		p.purpose = cmp.Or(p.purpose, p.port)
 	}
@@ -157,10 +162,12 @@ func (u portUses) prefer(wanted func(portUse) bool) portUses {
 	return u.without(func(p portUse) bool { return !wanted(p) })
 }
 
+// read reports whether any of the statements names the port or variable of an assignment.
 func (u portUses) read(assignment portUse) bool {
 	return slices.ContainsFunc(u, func(p portUse) bool { return assignment.isAmong(wordRE.FindAllString(p.text, -1)) })
 }
 
+// share reports whether any of the statements has the purpose of another one.
 func (u portUses) share(other portUse) bool {
 	return slices.ContainsFunc(u, func(p portUse) bool { return p.purpose == other.purpose })
 }
@@ -189,9 +196,9 @@ func (u portUses) serverPort() string {
 		return listeners[0].port
 	}
 	rivals := all.without(func(p portUse) bool { return slices.Contains(listeners, p) })
-	named := u.without(func(p portUse) bool { // one with a purpose must have no other listener, and a sign that it is served
-		return p.listens || p.purpose != "" && !listeners.share(p) && (rivals.share(p) || rivals.read(p) || p.secondary() && !listeners.read(p) && (!p.served || len(rivals) > 0))
-	}).prefer(func(p portUse) bool { return p.served || listeners.read(p) }).likeliest().
+	named := u.without(func(p portUse) bool { return p.listens || p.belongsElsewhere(listeners, rivals) }).
+		prefer(func(p portUse) bool { return p.served || listeners.read(p) }).
+		likeliest().
 		prefer(func(p portUse) bool { return !strings.Contains(p.text, `"localhost:`) })
 	for _, p := range u { // beside a listener with a variable, .listen(NUMBER) is usually a secondary server
 		if slices.Contains(named, p) || slices.Contains(listeners, p) && p.port != "" && !strings.Contains(p.text, ".listen(") {
@@ -199,6 +206,18 @@ func (u portUses) serverPort() string {
 		}
 	}
 	return ""
+}
+
+// belongsElsewhere reports whether a port that is named apart from its listener is not that of the main listeners.
+func (p portUse) belongsElsewhere(main, rivals portUses) bool {
+	switch {
+	case p.purpose == "" || main.share(p):
+		return false
+	case rivals.share(p) || rivals.read(p):
+		return true
+	}
+	onlyServer := p.served && len(rivals) == 0
+	return p.secondary() && !main.read(p) && !onlyServer
 }
 
 // rulesOut reports whether the code seems to use a port for something other than the main server.
