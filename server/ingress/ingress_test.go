@@ -1,11 +1,14 @@
 package ingress
 
 import (
+	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -26,13 +29,103 @@ func TestTheEarlierClaimStays(t *testing.T) {
 	}
 	apply(z, 3, "x", "y")
 	want("[{y a web} {x z web}]")
-	for key, owner := range map[string]string{"": "which app z claimed", "key": "which a private app claimed"} {
-		if w := ClaimsOf(apps).Warnings(a, func(string) string { return key }); len(w) != 1 || !strings.Contains(w[0].Text, owner) {
-			t.Errorf("warnings: %v", w)
-		}
-	}
 	apply(apply(z, 4), 5, "x")
 	want("[{x a web} {y a web}]")
+}
+
+func TestTheFirstNameWinsATie(t *testing.T) {
+	a, z := apply(&starling.App{Name: "a"}, 1, "x"), apply(&starling.App{Name: "z"}, 1, "x")
+	for _, apps := range [][]*starling.App{{a, z}, {z, a}} {
+		if got := fmt.Sprint(ClaimsOf(apps).Routes(apps)); got != "[{x a web}]" {
+			t.Error(got)
+		}
+	}
+	if got := fmt.Sprint(Claims{}.Routes([]*starling.App{z})); got != "[{x z web}]" {
+		t.Errorf("without a claim: %s", got)
+	}
+}
+
+func TestAConflictNamesTheOwnerUnlessThatIsPrivate(t *testing.T) {
+	late, early := apply(&starling.App{Name: "late"}, 2, "own", "x"), apply(&starling.App{Name: "early"}, 1, "x")
+	claims := ClaimsOf([]*starling.App{late, early})
+	for private, owner := range map[string]string{"": "app early", "late": "app early", "early": "a private app", "early late": "a private app"} {
+		privacyKey := func(app string) string {
+			if slices.Contains(strings.Fields(private), app) {
+				return "key of " + app
+			}
+			return ""
+		}
+		want := []starling.Warning{{
+			Kind: starling.WarningHostConflict, Subject: "late", Hint: "remove the name from the hosts of one of them",
+			Text: "app late gets no requests for x, which " + owner + " claimed earlier",
+		}}
+		if got := claims.Warnings(late, privacyKey); !slices.Equal(got, want) {
+			t.Errorf("private apps %q: got %v, want %v", private, got, want)
+		}
+		if got := claims.Warnings(early, privacyKey); got != nil {
+			t.Errorf("the owner is warned: %v", got)
+		}
+	}
+}
+
+func TestEachProcessHasAPoolOfItsListenAddresses(t *testing.T) {
+	var tracker Tracker
+	got := fmt.Sprint(tracker.Update([]starling.Endpoint{
+		{Address: "a", Port: 1}, {Address: "b", ListenAddress: "c", Port: 2, Process: "web"}, {Address: "a", Port: 3, Process: "api"},
+	}, "all", time.Unix(0, 0)))
+	if got != "map[api:{[a:3] false} web:{[a:1 c:2] false}]" {
+		t.Error(got)
+	}
+	if got := tracker.Update(nil, "others", time.Unix(1, 0)); len(got) > 0 {
+		t.Errorf("held for other targets: %v", got)
+	}
+}
+
+func TestExpiredPoolsAreForgotten(t *testing.T) {
+	var tracker Tracker
+	tracker.Update([]starling.Endpoint{{Address: "a"}}, "", time.Unix(0, 0))
+	for _, second := range []int64{60, 59} { // the clock is set back
+		if got := tracker.Update(nil, "", time.Unix(second, 0)); len(got) > 0 {
+			t.Errorf("at %d s: %v", second, got)
+		}
+	}
+}
+
+func TestMergePrefersConfirmedAddresses(t *testing.T) {
+	unconfirmed := rpc.Pool{Addresses: []string{"u"}, Unconfirmed: true}
+	for want, pools := range map[string][]rpc.Pool{
+		"{[a b c] false}": {{Addresses: []string{"b", "c"}}, unconfirmed, {Addresses: []string{"a", "b"}}},
+		"{[u] true}":      {{}, unconfirmed},
+		"{[] true}":       nil,
+	} {
+		if got := fmt.Sprint(Merge(pools)); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestTraefikConfiguration(t *testing.T) {
+	routes, lookups := []starling.IngressRoute{{Host: "x.example", App: "a", Process: "web"}, {Host: "y", App: "a", Process: "web"}}, 0
+	got, err := json.Marshal(Traefik(nil, routes, func(r starling.IngressRoute) []string {
+		lookups++
+		return []string{r.App + ":1", r.Process + ":2"}
+	}))
+	want := strings.NewReplacer("\n", "", "\t", "", "GRPC", " \\u0026\\u0026 HeaderRegexp(`Content-Type`, `^application/grpc($|[+;])`)").Replace(`{"http":{
+		"routers":{
+			"x_example":{"rule":"Host(\"x.example\")","service":"a_web_http","middlewares":["starling"]},
+			"x_example__grpc":{"rule":"Host(\"x.example\")GRPC","service":"a_web_h2c","middlewares":["starling"]},
+			"y":{"rule":"Host(\"y\")","service":"a_web_http","middlewares":["starling"]},
+			"y__grpc":{"rule":"Host(\"y\")GRPC","service":"a_web_h2c","middlewares":["starling"]}},
+		"services":{
+			"a_web_h2c":{"loadBalancer":{"servers":[{"url":"h2c://a:1"},{"url":"h2c://web:2"}],"serversTransport":"starling"}},
+			"a_web_http":{"loadBalancer":{"servers":[{"url":"http://a:1"},{"url":"http://web:2"}],"serversTransport":"starling-single-use"}}},
+		"middlewares":{"starling":{"retry":{"attempts":10,"initialInterval":"100ms"}}},
+		"serversTransports":{
+			"starling":{"forwardingTimeouts":{"dialTimeout":"3s"},"maxIdleConnsPerHost":200},
+			"starling-single-use":{"forwardingTimeouts":{"dialTimeout":"3s"},"maxIdleConnsPerHost":-1}}}}`)
+	if err != nil || string(got) != want || lookups != 2 {
+		t.Errorf("after %d lookups: %v\ngot  %s\nwant %s", lookups, err, got, want)
+	}
 }
 
 func TestPoolsPreferHealthyEndpoints(t *testing.T) {
