@@ -1,6 +1,9 @@
 package dockerfile
 
 import (
+	"errors"
+	"fmt"
+	"maps"
 	"runtime"
 	"slices"
 	"strings"
@@ -63,6 +66,182 @@ func TestBadFiles(t *testing.T) {
 	} {
 		if _, err := Parse([]byte(text), Options{Target: "x"}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.40q: got %v, want %q", text, err, want)
+		}
+	}
+}
+
+func parse(t *testing.T, text string, opts Options) *File {
+	t.Helper()
+	f, err := Parse([]byte(text), opts)
+	if err != nil {
+		t.Fatalf("%.80q: %v", text, err)
+	}
+	return f
+}
+
+func lastOf(f *File) Instruction { return f.Target.Instructions[len(f.Target.Instructions)-1] }
+
+func TestPinTellsStagesFromImages(t *testing.T) {
+	for text, want := range map[string]string{
+		"\uFEFFARG A\nFROM a":                           "ARG A\nFROM <a arm64>",
+		"FROM scratch\nCOPY --from=scratch a b":         "FROM scratch\nCOPY --from=scratch a b",
+		"FROM a as Base\nFROM base":                     "FROM <a arm64> as Base\nFROM Base",
+		"FROM a\nFROM b\nCOPY --from=0 a b":             "FROM <a arm64>\nFROM <b arm64>\nCOPY --from=0 a b",
+		"FROM a AS x\nFROM b\nCOPY --from=0 a b":        "FROM <a arm64> AS x\nFROM <b arm64>\nCOPY --from=x a b",
+		"FROM a\nCOPY --from=1 a b\nCOPY --from=-1 a b": "FROM <a arm64>\nCOPY --from=<1 arm64> a b\nCOPY --from=<-1 arm64> a b",
+		"FROM a AS x\nFROM b AS x\nFROM x":              "FROM a AS x\nFROM <b arm64> AS x\nFROM x",
+		"FROM a AS x\nCOPY --from=x a b":                "FROM <a arm64> AS x\nCOPY --from=x a b",
+		"FROM a\nARG I=i\nCOPY --from='$I' a b":         "FROM <a arm64>\nARG I=i\nCOPY --from=<i arm64> a b",
+		"FROM a\nRUN --mount=from=i --mount=from=i x":   "FROM <a arm64>\nRUN --mount=from=<i arm64> --mount=from=<i arm64> x",
+
+		"FROM --platform=linux/x86_64 a\nCOPY --from=i a b": "FROM --platform=linux/amd64 <a amd64>\nCOPY --from=<i arm64> a b",
+		"FROM --platform=aarch64 a":                         "FROM --platform=linux/arm64 <a arm64>",
+		"FROM --platform=linux/arm/v7 a":                    "FROM --platform=linux/arm <a arm>",
+		"FROM --platform=linux a":                           "FROM --platform=linux/" + runtime.GOARCH + " <a " + runtime.GOARCH + ">",
+	} {
+		if got, err := parse(t, text, Options{Arch: "arm64"}).Pin(pinned, unedited); err != nil || string(got) != want {
+			t.Errorf("%q: got %q, want %q: %v", text, got, want, err)
+		}
+	}
+}
+
+func TestPinReportsTheLineOfAMissingImage(t *testing.T) {
+	missing := errors.New("missing")
+	for _, text := range []string{"ARG A\nFROM a", "FROM scratch\nCOPY --from=a a b"} {
+		got, err := parse(t, text, Options{}).Pin(func(Base) (string, error) { return "", missing }, unedited)
+		if got != nil || !errors.Is(err, missing) || err.Error() != "line 2: missing" {
+			t.Errorf("%q: %q, %v", text, got, err)
+		}
+	}
+}
+
+func TestPinPassesEachUsedInstructionToEdit(t *testing.T) {
+	f := parse(t, "FROM a AS x\n# note\nrun a \\\n b\nCOPY --link a b\nFROM b", Options{Target: "X"})
+	got, err := f.Pin(pinned, func(in Instruction, text string) string { return fmt.Sprint(in.Line, in.Command, ": ", text) })
+	if want := "1FROM: FROM <a " + runtime.GOARCH + "> AS x\n# note\n3RUN: run a \\\n b\n5COPY: COPY --link a b\nFROM b"; err != nil || string(got) != want {
+		t.Errorf("got %q, want %q: %v", got, want, err)
+	}
+}
+
+func TestVariablesHaveDockersScopes(t *testing.T) {
+	for text, want := range map[string]string{
+		"ARG A=1\nFROM a\nUSER x$A":                        "x",
+		"ARG A=1\nFROM a\nARG A\nUSER $A":                  "1",
+		"ARG A=1\nFROM a\nARG A=2\nUSER $A":                "2",
+		"ARG A=1\nFROM a\nARG A=2\nFROM $A":                "1",
+		"FROM a\nUSER x$GIVEN":                             "x",
+		"FROM a\nARG GIVEN=1\nUSER $GIVEN":                 "given",
+		"FROM a\nARG A\nUSER ${A-unset}":                   "unset",
+		"FROM a\nARG A=\nUSER x${A-unset}":                 "x",
+		"FROM a\nARG TARGETPLATFORM\nUSER $TARGETPLATFORM": "linux/arm64",
+		"FROM a AS x\nARG A=1\nFROM x\nUSER $A":            "1",
+		"FROM a\nENV A=1\nFROM b\nUSER x$A":                "x",
+		"FROM a\nCOPY A 1 /\nUSER x$A":                     "x",
+		"FROM a\nENV A=1 B=2\nVOLUME $A $B":                "1 2",
+		"FROM a\nENV A=1\nCOPY $A /":                       "1 /",
+		"FROM a\nENV A=1\nADD $A /":                        "1 /",
+		"FROM a\nENV A=1\nWORKDIR $A":                      "1",
+		"FROM a\nENV A=1\nRUN $A":                          "$A",
+		"FROM a\nENV A=1\nCMD $A":                          "$A",
+		"# escape=`\nFROM a\nUSER a\\b`$A":                 `a\b$A`,
+		"FROM a\nUSER ${A:?}":                              "${A:?}",
+		"FROM a\nENV A=aba\nUSER ${A//a/c}":                "cbc",
+		"FROM a\nENV A=aba\nUSER ${A//a/$A}":               "${A//a/$A}",
+		"FROM a\nENV A=aba\nUSER ${A//a/'c'}":              "${A//a/'c'}",
+		"FROM a\nENV A=aba\nUSER ${A//a/\"c\"}":            `${A//a/"c"}`,
+		"FROM a\nENV A=aba\nUSER ${A//a/\\c}":              `${A//a/\c}`,
+	} {
+		f := parse(t, text, Options{Arch: "arm64", Args: map[string]string{"GIVEN": "given"}})
+		if got := strings.Join(lastOf(f).Words, " "); got != want {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestAStageInheritsWithoutChangingItsParent(t *testing.T) {
+	f := parse(t, "ARG G\nFROM a AS x\nENV A=1 B=1\nARG C D=1\nFROM x\nENV B=$A$A", Options{})
+	var lineage []string
+	for _, in := range f.Target.Lineage() {
+		lineage = append(lineage, in.Text())
+	}
+	got := fmt.Sprintln(f.Target.Parent.Env, f.Target.Env, f.Args, lastOf(f).Written()[1], strings.Join(lineage, "; "))
+	if want := "map[A:1 B:1] map[A:1 B:11] [G C D] $A$A FROM a AS x; ENV A=1 B=1; ARG C D=1; FROM x; ENV B=$A$A\n"; got != want {
+		t.Errorf("got  %swant %s", got, want)
+	}
+}
+
+func TestPlatformArgs(t *testing.T) {
+	want := map[string]string{
+		"BUILDOS": "linux", "BUILDARCH": runtime.GOARCH, "BUILDPLATFORM": "linux/" + runtime.GOARCH,
+		"TARGETOS": "linux", "TARGETARCH": "other", "TARGETPLATFORM": "linux/other",
+	}
+	if got := PlatformArgs("other"); !maps.Equal(got, want) {
+		t.Error(got)
+	}
+}
+
+func TestLimitsOfAFile(t *testing.T) {
+	full := "FROM a\n" + strings.Repeat("#"+strings.Repeat("x", 1022)+"\n", 1024)[:1<<20-7]
+	// A replacement counts as the product of the sizes of its word and its variable: here 1 KiB and 16 KiB.
+	expanding := "FROM a\nARG BIG ONE=1\nUSER ${BIG//y/z}" + strings.Repeat("-", 1024-11)
+	for _, tt := range []struct{ text, want string }{
+		{full, "<nil>"},
+		{full + "x", "the file is larger than 1048576 bytes"},
+		{strings.Repeat("FROM a\n", 256), "<nil>"},
+		{strings.Repeat("FROM a\n", 257), "line 257: the file has more than 256 stages"},
+		{"FROM a OF b", "line 1: write FROM IMAGE, or FROM IMAGE AS NAME"},
+		{expanding, "<nil>"},
+		{expanding + "\nUSER $ONE", "line 4: the variables expand to more than 16 MiB"},
+		{expanding + "\nRUN --network=$ONE true", "line 4: the variables expand to more than 16 MiB"},
+		{"FROM a\nARG BIG\nUSER $BIG" + strings.Repeat("-", 2048), "<nil>"},
+	} {
+		if _, err := Parse([]byte(tt.text), Options{Args: map[string]string{"BIG": strings.Repeat("x", 16<<10)}}); fmt.Sprint(err) != tt.want {
+			t.Errorf("%.40q of %d bytes: got %v, want %s", tt.text, len(tt.text), err, tt.want)
+		}
+	}
+}
+
+// One word could otherwise allocate without bound before the limit is checked.
+func TestVariablesAreUnsetBeyondTheLimit(t *testing.T) {
+	s := scope{vars: map[string]string{"A": "x"}, bytes: new(16<<20 - 1), weight: 1}
+	for _, want := range []string{"x", ""} {
+		if got, ok := s.Get("A"); got != want || ok != (want != "") {
+			t.Errorf("got %q, %v, want %q", got, ok, want)
+		}
+	}
+}
+
+func TestFlagsAndHeredocs(t *testing.T) {
+	in := lastOf(parse(t, "FROM a\nCOPY --link --exclude=a=b --exclude=c a b", Options{}))
+	for name, want := range map[string]string{"link": " true", "exclude": "a=b true", "ex": " false"} {
+		if value, ok := in.Flag(name); fmt.Sprint(value, " ", ok) != want {
+			t.Errorf("%s: got %q, %v", name, value, ok)
+		}
+	}
+	if in.Heredoc || in.Mounts("bind") != nil || !lastOf(parse(t, "FROM a\nRUN <<E\nE", Options{})).Heredoc {
+		t.Errorf("wrong heredocs or mounts: %+v", in)
+	}
+}
+
+func TestMounts(t *testing.T) {
+	f := parse(t, "FROM a AS x\nFROM b\nRUN --mount=target=/t,from=x --mount=type=cache,dst=/c --mount=dst=/d,from=i --mount=type=bind,destination=/e,ro true", Options{})
+	var got []string
+	for _, m := range lastOf(f).Mounts("bind") {
+		got = append(got, fmt.Sprint(m.Target(), " ", f.FromStage(m)))
+	}
+	if !slices.Equal(got, []string{"/t true", "/d false", "/e false"}) {
+		t.Error(got)
+	}
+}
+
+func TestSecretsAreNamedByIDOrTarget(t *testing.T) {
+	f := parse(t, "FROM a\nRUN --mount=type=secret,id=z,target=/y --mount=type=secret,target=/root/.npmrc x\nRUN --mount=type=secret,id=z x", Options{})
+	if got := f.SecretIDs(); !slices.Equal(got, []string{".npmrc", "z"}) {
+		t.Error(got)
+	}
+	for id, want := range map[string]string{".npmrc": "NPMRC", "aws.key-id": "AWS_KEY_ID", "A_1": "A_1"} {
+		if got := SecretName(id); got != want {
+			t.Errorf("%s: got %s, want %s", id, got, want)
 		}
 	}
 }
