@@ -3,6 +3,7 @@ package raftfsm
 import (
 	"fmt"
 	"maps"
+	"math"
 	"os"
 	"reflect"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -201,39 +203,36 @@ func editedCommand(t *testing.T, typ Type, edits ...fieldEdit) *Command {
 	return &c
 }
 
+type raisingEdit struct {
+	fieldEdit
+	level int
+}
+
+// raisingEdits returns the edits that raise the level of a command.
+func raisingEdits(t *testing.T, typ Type) (raising []raisingEdit) {
+	t.Helper()
+	for _, e := range fieldEdits(reflect.TypeOf(emptyPayloads[typ]), "") {
+		if level := editedCommand(t, typ, e).Level; level != 0 {
+			raising = append(raising, raisingEdit{e, level})
+		}
+	}
+	return raising
+}
+
 // The golden file has the level of each command type, and of each field that raises it. A lower level lets older
 // servers drop data, and a higher one prevents a downgrade, so -rewrite should only ever add lines.
 func TestCommandLevelsAreStable(t *testing.T) {
 	const golden = "testdata/levels.golden"
 	var got []string
-	fields, pairs := 0, 0
 	for _, typ := range slices.Sorted(maps.Keys(commands)) {
 		if emptyPayloads[typ] == nil {
 			t.Fatalf("add %s to emptyPayloads", typ)
 		}
 		got = append(got, fmt.Sprintf("%d %s", editedCommand(t, typ).Needs(), typ))
-		var raising []fieldEdit
-		var levels []int
-		for _, e := range fieldEdits(reflect.TypeOf(emptyPayloads[typ]), "") {
-			fields++
-			level := editedCommand(t, typ, e).Level
-			if level == 0 {
-				continue
-			}
-			got = append(got, fmt.Sprintf("%d %s %s", level, typ, e.path))
-			for i, other := range raising {
-				if levels[i] == level {
-					continue
-				}
-				pairs++
-				if both, want := editedCommand(t, typ, other, e).Level, max(levels[i], level); both != want {
-					t.Fatalf("%s with %s and %s: level %d, want %d", typ, other.path, e.path, both, want)
-				}
-			}
-			raising, levels = append(raising, e), append(levels, level)
+		for _, e := range raisingEdits(t, typ) {
+			got = append(got, fmt.Sprintf("%d %s %s", e.level, typ, e.path))
 		}
 	}
-	t.Logf("%d types, %d fields, %d pairs", len(commands), fields, pairs)
 	if *rewrite {
 		if err := os.WriteFile(golden, []byte(strings.Join(got, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
@@ -252,6 +251,36 @@ func TestCommandLevelsAreStable(t *testing.T) {
 	for _, line := range got {
 		if !slices.Contains(want, line) {
 			t.Errorf("not in %s: %s", golden, line)
+		}
+	}
+}
+
+func TestTwoFieldsTakeTheHigherLevel(t *testing.T) {
+	testenv.Integration(t)
+	checkPairsOfFields(t, 1)
+}
+
+func TestTwoFieldsTakeTheHigherLevelAtScale(t *testing.T) {
+	testenv.Slow(t)
+	checkPairsOfFields(t, math.MaxInt)
+}
+
+// checkPairsOfFields combines each field that raises a level with the nearest preceding fields of every other level.
+func checkPairsOfFields(t *testing.T, nearest int) {
+	for typ := range commands {
+		preceding := map[int][]fieldEdit{}
+		for _, e := range raisingEdits(t, typ) {
+			for level, others := range preceding {
+				if level == e.level {
+					continue
+				}
+				for _, other := range others[max(0, len(others)-nearest):] {
+					if both, want := editedCommand(t, typ, other, e.fieldEdit).Level, max(level, e.level); both != want {
+						t.Fatalf("%s with %s and %s: level %d, want %d", typ, other.path, e.path, both, want)
+					}
+				}
+			}
+			preceding[e.level] = append(preceding[e.level], e.fieldEdit)
 		}
 	}
 }
