@@ -37,3 +37,45 @@ func TestRaisedLimitKeepsPushedArtifactsBesideReleases(t *testing.T) {
 		}
 	}
 }
+
+func TestHowManyArtifactRecordsAreDropped(t *testing.T) {
+	// With a limit of 40 and three releases. A raised limit drops a twentieth more than it must.
+	for raised, want := range map[bool][]int{false: {39, 40, 40, 40, 40, 40, 40}, true: {39, 40, 41, 42, 43, 41, 42}} {
+		d, _, _ := released(t, 3)
+		if d.fsm.limits.artifacts = 40; raised {
+			d.do(TypeArtifactLimitRaise, ArtifactLimitRaise{})
+		}
+		var records []int
+		for i := range 42 {
+			d.pushFor("web", fmt.Sprint(i))
+			records = append(records, len(d.fsm.View().Artifacts()))
+		}
+		wantEqual(t, fmt.Sprint("raised: ", raised), records[35:], want)
+	}
+}
+
+func TestArtifactLimitIsNearFrom15000Releases(t *testing.T) {
+	d := newDriver(t)
+	nearWith := func(from, to int) bool {
+		d.edit(func(t *tx) {
+			for i := from; i < to; i++ {
+				put(t, tableReleases, nil, &row[starling.Release]{rec: &starling.Release{App: "web", Generation: starling.Generation{Sequence: uint64(i)}}})
+			}
+		})
+		return d.fsm.View().NearsArtifactLimit()
+	}
+	wantEqual(t, "14,999 releases", nearWith(0, 14_999), false)
+	wantEqual(t, "15,000 releases", nearWith(14_999, 15_000), true)
+	d.do(TypeArtifactLimitRaise, ArtifactLimitRaise{})
+	wantEqual(t, "once it is raised", d.fsm.View().NearsArtifactLimit(), false)
+}
+
+func TestPushedArtifactIsKeptWhenAllOthersAreInUse(t *testing.T) {
+	d := playUnfinished(t, "v1 v2 v3 v4")
+	d.fsm.limits.artifacts = 4
+	pushed := d.pushFor("web", "v5")
+	_, kept := d.fsm.View().Artifact(pushed)
+	d.pushFor("web", "v6")
+	_, keptAfterAnother := d.fsm.View().Artifact(pushed)
+	wantEqual(t, "kept, and kept after another push", [2]bool{kept, keptAfterAnother}, [2]bool{true, false})
+}

@@ -1,6 +1,7 @@
 package raftfsm
 
 import (
+	"bytes"
 	"testing"
 	"time"
 
@@ -34,5 +35,29 @@ func TestEarlierReleasesInheritTheCapAndTheDelay(t *testing.T) {
 		if g.Deploy.Strategy.MaxUnavailable != "2" || g.Deploy.DeregisterDelay.D() != time.Minute || g.AtOnce != (sub != nil && sub.AtOnce) {
 			t.Errorf("%s: %+v", name, g)
 		}
+	}
+}
+
+func TestAtOnceIsRecordedOnlyIfStopsAreDelayed(t *testing.T) {
+	for story, want := range map[string]bool{"v1": false, "v1 capped": true} {
+		w := playUnfinished(t, story)
+		wantEqual(t, story, w.do(TypeSubmit, Submit{ID: "restart", App: "web", Order: starling.OrderRestart, AtOnce: true}).Deployment.AtOnce, want)
+	}
+}
+
+func TestWhichSettingsMakeAnotherRelease(t *testing.T) {
+	for name, c := range map[string]struct {
+		spec starling.DeploySpec
+		same bool
+	}{
+		"deregister delay": {starling.DeploySpec{DeregisterDelay: 1}, true},
+		"hosts":            {starling.DeploySpec{Hosts: []string{"a.example"}}, true},
+		"targets":          {starling.DeploySpec{Targets: "role == web"}, true},
+		"strategy":         {starling.DeploySpec{Strategy: starling.Strategy{MaxUnavailable: "2"}}, true},
+		"deadline":         {starling.DeploySpec{Deadline: 1}, true},
+		"keep":             {starling.DeploySpec{Keep: 1}, true},
+		"command":          {starling.DeploySpec{Run: []string{"serve"}}, false},
+	} {
+		wantEqual(t, name, bytes.Equal(runtimeSettings(c.spec), runtimeSettings(starling.DeploySpec{})), c.same)
 	}
 }

@@ -21,3 +21,16 @@ func TestCodesAreNotAudited(t *testing.T) {
 		t.Errorf("without codes: %v\nwith codes: %v", a, b)
 	}
 }
+
+func TestCausesAndBranchesAreRecorded(t *testing.T) {
+	w := playUnfinished(t, "v1 v2")
+	for _, id := range []string{"aborted", "preempted"} {
+		w.do(TypeSubmit, Submit{ID: id, App: "web", Artifact: digestOf("v3"), Branch: "main"})
+	}
+	w.do(TypeFinish, Finish{ID: "aborted", Phase: starling.PhaseFailed, Cause: starling.CauseAborted, AbortedBy: "bob"})
+	w.do(TypeSubmit, Submit{ID: "back", App: "web", Rollback: true, Stepwise: true, Preempt: true, CancelCause: starling.CausePreempted})
+	for id, want := range map[string][3]string{"aborted": {"aborted", "bob", "main"}, "preempted": {"preempted", "", "main"}, "back": {}} {
+		d := w.job(id)
+		wantEqual(t, id, [3]string{string(d.Cause), d.AbortedBy, d.Branch}, want)
+	}
+}

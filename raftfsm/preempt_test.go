@@ -11,6 +11,7 @@ import (
 
 // leave extends step: "v3:queued", ":paused", ":fetching", ":hook" and ":canary" leave a deployment
 // unfinished, "now" is a preempting rollback, and "done", "cancel" and "abort" end the one in progress.
+// "watch-fails" begins the automatic rollback of the running release.
 func (w *wayBack) leave(word string) error {
 	current, _ := w.fsm.View().UnderWay("web")
 	name, state, unfinished := strings.Cut(word, ":")
@@ -21,6 +22,12 @@ func (w *wayBack) leave(word string) error {
 	case word == "skip-hooks":
 		_, err := w.submit(Submit{Rollback: true, Stepwise: true, Preempt: true, SkipHooks: true})
 		return err
+	case word == "watch-fails":
+		_, err := w.submit(Submit{Rollback: true, Stepwise: true, Preempt: true, Revert: &Revert{Deployment: w.fsm.View().ActivatedDeployment("web"), Reason: "errors"}})
+		return err
+	case word == "capped": // a setting of level 8
+		w.apply(func(d *starling.DeploySpec) { d.Strategy.MaxUnavailable = "2" })
+		return nil
 	case word == "done":
 		w.succeed(current.ID)
 		return nil

@@ -44,6 +44,9 @@ func (w *wayBack) rollOut(id string) {
 }
 
 func (w *wayBack) succeed(id string) {
+	for _, metric := range w.job(id).OpenMetrics() {
+		w.do(TypeJudge, Judge{ID: id, Verdict: starling.MetricVerdict{Metric: metric, Wave: w.job(id).Wave, State: starling.VerdictPassed}})
+	}
 	w.must(w.cmd(TypeAdvance, Advance{ID: id, From: starling.PhaseRollingOut, To: starling.PhaseSucceeded}))
 }
 

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -31,11 +32,7 @@ var rewrite = flag.Bool("rewrite", false, "write what the transcripts give now i
 //	reload                go on with a state restored from a snapshot of this one
 //	show KIND [NAME]      print records
 func TestTranscripts(t *testing.T) {
-	files, err := filepath.Glob("testdata/*.txt")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("no transcripts: %v", err)
-	}
-	for _, file := range files {
+	for _, file := range transcripts(t) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			b, err := os.ReadFile(file)
 			if err != nil {
@@ -52,6 +49,14 @@ func TestTranscripts(t *testing.T) {
 			}
 		})
 	}
+}
+
+func transcripts(t *testing.T) []string {
+	files, err := filepath.Glob("testdata/*.txt")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("no transcripts: %v", err)
+	}
+	return slices.DeleteFunc(files, func(file string) bool { return filepath.Base(file) == "equivalent-mutants.txt" })
 }
 
 // stage holds the regions of a transcript.

@@ -150,11 +150,7 @@ func TestTheVersionBeforeComesToTheSameState(t *testing.T) {
 
 func comesToTheSameState(t *testing.T, r releases.Release) {
 	p := startPrevious(t, r)
-	files, err := filepath.Glob("testdata/*.txt")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, file := range files {
+	for _, file := range transcripts(t) {
 		b, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

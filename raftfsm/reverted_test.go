@@ -1,0 +1,147 @@
+package raftfsm
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+func watchReleases(d *starling.DeploySpec) {
+	d.Run, d.Strategy.AutoRevert = []string{"serve"}, true
+	d.Port, d.Switch, d.Proxy = 8080, starling.SwitchProxy, &starling.Proxy{Protocol: starling.ProxyHTTP}
+	d.Strategy.Traffic = &starling.TrafficAnalysis{Watch: starling.Duration(time.Minute)}
+}
+
+func playWatched(t *testing.T, story string) *wayBack {
+	w := newWayBack(t)
+	w.apply(watchReleases)
+	return w.play(t, story)
+}
+
+// In these stories, v2 fails its watch and v1 is deployed again. An unchecked rollback would then restore v2.
+const (
+	revertedAfterOthers = "v3 v1 v2 watch-fails done v1"
+	onlyRevertedRemains = "v1 v2 watch-fails done v1"
+)
+
+func TestRollbackSkipsReleasesThatFailedTheirWatch(t *testing.T) {
+	for _, c := range []struct {
+		story, command string
+		to             uint64
+		advice         string
+	}{
+		{"capped", "", 0, ""},
+		{"capped v1", "", 0, ""},
+		{"capped v1 v2", "starling rollback web --to 1", 0, ""},
+		{"capped v1 v2 v3:canary", "starling rollback web --to 2", 0, ""},
+		{"capped " + revertedAfterOthers, "starling rollback web --to 1", 1, ""},
+		{"capped v3 v1 v2 watch-fails done v4 watch-fails done v1", "starling rollback web --to 1", 1, ""},
+		{"capped run=a v1 run=b v1 v2 watch-fails done v1", "starling rollback web --to 1", 1, ""},
+		{"capped " + onlyRevertedRemains, "", 0, "release 2 failed while it was watched; to restore it anyway: starling rollback web --to 2"},
+		// Below level 8, events must name the same release as on older servers, and no rollback is refused.
+		{revertedAfterOthers, "starling rollback web --to 3", 1, ""},
+		{onlyRevertedRemains, "starling rollback web --to 2", 0, ""},
+	} {
+		v := playWatched(t, c.story).fsm.View()
+		wantEqual(t, c.story+": command", v.RollbackCommand("web"), c.command)
+		p, advice := Submit{App: "web", Rollback: true}, ""
+		err := v.SkipReverted(&p, v.Deployment)
+		if advised, ok := errors.AsType[*starling.Advised](err); ok && errors.Is(err, starling.ErrConflict) {
+			advice = advised.Hint
+		} else if err != nil {
+			t.Errorf("%s: %v", c.story, err)
+		}
+		wantEqual(t, c.story+": advice", advice, c.advice)
+		wantEqual(t, c.story+": release", p.RollbackTo, c.to)
+	}
+}
+
+func TestNamedAndRetriedRollbacksSkipNothing(t *testing.T) {
+	w := playWatched(t, revertedAfterOthers)
+	w.do(TypeSubmit, Submit{ID: "queued", App: "web", Rollback: true, RollbackTo: 1, IdempotencyKey: "used"})
+	for name, c := range map[string]struct {
+		submit Submit
+		want   uint64
+	}{
+		"no key":          {Submit{App: "web"}, 1},
+		"a new key":       {Submit{App: "web", IdempotencyKey: "new"}, 1},
+		"a retry":         {Submit{App: "web", IdempotencyKey: "used"}, 0},
+		"a named release": {Submit{App: "web", RollbackTo: 3}, 3},
+	} {
+		v := w.fsm.View()
+		wantError(t, name, v.SkipReverted(&c.submit, v.Deployment), nil)
+		wantEqual(t, name, c.submit.RollbackTo, c.want)
+	}
+}
+
+func TestRevertedReleaseIsRefusedBeforeItsAppIsMirrored(t *testing.T) {
+	w := playWatched(t, onlyRevertedRemains)
+	w.edit(func(t *tx) { drop(t, tableApps, get[starling.App](t.reader, tableApps, byID, strKey("web"))) })
+	v := w.fsm.View()
+	wantError(t, "rollback", v.SkipReverted(&Submit{App: "web"}, v.Deployment), starling.ErrConflict)
+}
+
+func TestWhenAWatchHasRejectedARelease(t *testing.T) {
+	type jobs = map[string]*starling.Deployment
+	watched := &starling.Deployment{RevertedBy: "back"}
+	for name, c := range map[string]struct {
+		jobs jobs
+		want bool
+	}{
+		"an unknown deployment": {jobs{}, false},
+		"no rollback":           {jobs{"d": {}}, false},
+		"an unknown rollback":   {jobs{"d": watched}, false},
+		"a successful rollback": {jobs{"d": watched, "back": {Phase: "succeeded"}}, true},
+		"a running rollback":    {jobs{"d": watched, "back": {Phase: "rolling_out"}}, true},
+		"a preempted rollback":  {jobs{"d": watched, "back": {Phase: "cancelled"}}, true},
+		"a failed rollback":     {jobs{"d": watched, "back": {Phase: "failed"}}, false},
+		"an undone rollback":    {jobs{"d": watched, "back": {Phase: "cancelled", RevertedTo: digestOf("v2")}}, false},
+	} {
+		find := func(id string) (*starling.Deployment, bool) { return c.jobs[id], c.jobs[id] != nil }
+		wantEqual(t, name, rejectedByWatch(&starling.Release{Deployment: "d"}, find), c.want)
+	}
+}
+
+func TestRevertReturnsToAPreemptedAutomaticRollback(t *testing.T) {
+	for _, c := range []struct{ story, archived, want string }{
+		{"capped v1 v2 v3 watch-fails now", "", "v2"},
+		{"v1 v2 v3 watch-fails now", "", "v3"}, // as on servers below level 8
+		{"capped v1 v2 v3 watch-fails now", "d3", "v3"},
+		{"capped v1 v2 v3 watch-fails now", "d4", "v3"},
+		{"capped v1 v2 v3 watch-fails", "", "v3"},
+		{"capped v1 v2 v3 watch-fails cancel v4:canary", "", "v3"},
+		{"capped v1 v2 v3 now now", "", "v3"},
+		{"capped v1:canary", "", "nothing"},
+	} {
+		w := playWatched(t, c.story)
+		if c.archived != "" {
+			w.archiveJobs(c.archived)
+		}
+		wantEqual(t, c.story+", archived: "+c.archived, strings.TrimSuffix(w.play(t, "cancel").runs(), " serve"), c.want)
+	}
+}
+
+func TestRevertIgnoresAnAutomaticRollbackThatSwitchedNoMachine(t *testing.T) {
+	w := playWatched(t, "capped v1")
+	w.apply(func(d *starling.DeploySpec) { d.Hooks.Deployment = &starling.OnceHooks{Pre: []string{"migrate"}} })
+	w.play(t, "v2:canary").endPreHook("d2", false)
+	w.apply(func(d *starling.DeploySpec) { d.Hooks.Deployment = nil })
+	wantEqual(t, "running", w.play(t, "done v3 watch-fails now cancel").runs(), "v3 serve")
+}
+
+func TestSkippingRevertedReleasesComparesOriginalSettings(t *testing.T) {
+	for story, want := range map[string]string{
+		revertedAfterOthers: "starling rollback web --to 1",
+		"v3 v1 v4 skip-hooks done v2 watch-fails done v1": "starling rollback web --to 3", // release 4 is v1 without its hook
+	} {
+		w := playWatched(t, "capped")
+		w.apply(func(d *starling.DeploySpec) {
+			d.Hooks.Pre, d.Health = []string{"migrate"}, &starling.Health{Exec: []string{"check"}}
+			d.Strategy.MinHealthyTime = starling.Duration(30 * time.Second) // it changes the health check in goals
+		})
+		wantEqual(t, story, w.play(t, story).fsm.View().RollbackCommand("web"), want)
+	}
+}
