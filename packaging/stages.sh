@@ -16,6 +16,14 @@ lane_of() { [[ ${stages[$1]} =~ ^([a-z]+): ]] && echo "${BASH_REMATCH[1]}"; }
 arguments_of() { sed -E 's/^[a-z]+: *//' <<<"${stages[$1]}"; }
 row() { printf '%-28.28s %-7s %7s %7s %7s  %s\n' "$@"; }
 
+# in_session NICENESS COMMAND...: Linux shares the processor equally among sessions (autogroups), so a stage with many
+# threads cannot starve one beside it. The session ends with this script.
+in_session() {
+	setpriv --pdeathsig KILL setsid sh -c '
+		[ "$0" = 0 ] || [ ! -w /proc/self/autogroup ] || echo "$0" >/proc/self/autogroup
+		exec nice -n "$0" "$@"' "$@"
+}
+
 # stage INDEX runs in a subshell, so that its CPU time excludes other stages that end meanwhile.
 stage() (
 	local began=$SECONDS result=ok niceness=0 words user system TIMEFORMAT='%0U %0S'
@@ -25,7 +33,7 @@ stage() (
 	echo "== make ${words[*]}: started at $(clock $began)"
 	# No stage replaces the programs while another one runs them.
 	[ ! -e "$results/built" ] || words+=(--assume-old=build)
-	{ time nice -n $niceness packaging/isolate.sh make --no-print-directory "${words[@]}" </dev/null >"$log" 2>&1; } 2>"$log.cpu" || result=FAILED
+	{ time in_session $niceness packaging/isolate.sh make --no-print-directory "${words[@]}" </dev/null >"$log" 2>&1; } 2>"$log.cpu" || result=FAILED
 	[ "${words[0]} $result" != 'build ok' ] || touch "$results/built"
 	if grep -aqE '^(ℹ|#) skipped [1-9]' "$log"; then result='FAILED: Node skipped a test'; fi
 	read -r user system <"$log.cpu"
