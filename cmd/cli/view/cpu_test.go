@@ -22,3 +22,10 @@ func TestCPUAdvice(t *testing.T) {
 		}
 	}
 }
+
+func TestCPUAdviceBeginsAtTwoSeconds(t *testing.T) {
+	y := &starling.Why{Machines: starling.Counts{Slowest: []starling.SlowMachine{
+		{Node: "m1", FetchMS: 1999, Bound: starling.BoundCPU}, {Node: "m2", FetchMS: 2000, Bound: starling.BoundCPU},
+	}}}
+	wantParts(t, CPUAdvice(y), "CPU limited the download on m2. ")
+}

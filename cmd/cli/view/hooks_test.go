@@ -21,3 +21,13 @@ func TestSummaryShowsHooks(t *testing.T) {
 		}
 	}
 }
+
+func TestAHookHasADurationOnlyWithBothTimes(t *testing.T) {
+	for _, h := range []starling.HookRun{{BeganAt: noon}, {EndedAt: noon}} {
+		h.Scope, h.State, h.Attempt = starling.HookDeployment, starling.HookDropped, 1
+		wantText(t, hookText(&h), "pre.deployment dropped")
+	}
+	wantLines(t, hookLines(&starling.Deployment{SkippedHooks: []string{"pre.deployment"}, Hooks: []starling.HookRun{{
+		Scope: starling.HookRegion, Region: "eu", Post: true, State: starling.HookDone, Worker: "w1/hook", Attempt: 2, BeganAt: noon, EndedAt: noon.Add(1234567 * time.Microsecond),
+	}}}), "  hook pre.deployment skipped", "  hook post.region.eu done on worker w1 of eu in 1.235s (attempt 2)")
+}

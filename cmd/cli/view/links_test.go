@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/starlingdeploy/starling/internal/units"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -16,4 +17,10 @@ func TestWhyPrintsLinks(t *testing.T) {
 	if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
 		t.Errorf("want %q, got:\n%s", want, out)
 	}
+}
+
+func TestLinksShowOnlyWhatWasMeasured(t *testing.T) {
+	wantText(t, piped.Links(nil), "")
+	wantRows(t, piped.Links([]starling.RegionLink{{From: "eu", To: "us"}, {From: "us", To: "eu", RTTMS: 0.5, Loss: 0.0125, BytesPerSecond: 1, Connections: 2, Active: true}}),
+		"", "LINK|ROUND TRIP|LOSS|THROUGHPUT|CONNECTIONS|NOW", "eu→us|-|-|-|0|idle", "us→eu|0.5 ms|1.25 %|"+units.FormatRate(1)+"|2|active")
 }

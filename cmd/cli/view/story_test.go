@@ -141,3 +141,116 @@ func TestStoryNamesAnAilingMachineOnce(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 }
+
+func wantStory(t *testing.T, lines []Line, want ...string) {
+	t.Helper()
+	var got strings.Builder
+	for _, text := range texts(lines) {
+		got.WriteString(strings.TrimSpace(text) + "\n")
+	}
+	wantRows(t, got.String(), want...)
+}
+
+func TestLinesShortenOnlyAProgramsOutput(t *testing.T) {
+	long, narrow := strings.Repeat("x", 40), Style{Columns: 20, Colour: true}
+	wantText(t, narrow.Line(Line{isLog: true, text: long}), starling.Clip("          | "+long, 40))
+	wantText(t, narrow.Line(Line{isLog: true, text: "starling: " + long}), "          | starling: "+long)
+	wantText(t, narrow.Line(WarningLine("a\n"+long)), "warning: a; "+long)
+	wantText(t, narrow.Line(Line{what: "…", text: long}), "   +0.0s  …            "+long)
+	wantText(t, narrow.Line(Line{what: "awaiting_approval", text: "x"}), "   +0.0s  \x1b[33mawaiting_approval\x1b[0m x")
+}
+
+func TestAStoryBeginsWithTheVersionAndHowProcessesSwitch(t *testing.T) {
+	d := storyDeployment()
+	d.SHA, d.Spec.Deploy.Processes = "", map[string]starling.Process{
+		"api": {Run: []string{"api"}, Port: 80, Alone: true}, "jobs": {Run: []string{"jobs"}},
+	}
+	queued := func(what string) string {
+		return "+0.0s|queued|d-1: " + what + " of app web, by token:ann, timeout 30m0s"
+	}
+	plans := d.Spec.Deploy.SwitchPlans()
+	api, jobs := "+0.0s|switch|"+switchText(plans[0]), "+0.0s|switch|"+switchText(plans[1])
+	if lines := NewStory(d, piped).Begin(d); len(lines) != 1 {
+		t.Errorf("without a version nothing switches, but got %q", texts(lines))
+	}
+	d.Artifact = digestA
+	wantStory(t, NewStory(d, piped).Begin(d), queued("aa0000000000"), api, jobs)
+	wantStory(t, NewStory(d, terminal).Begin(d), queued("aa0000000000"), api, "+0.0s|switch|process jobs: the previous release stops first")
+	d.Ref, d.BuildOnly = "main", &starling.BuildOnly{}
+	s := NewStory(d, piped)
+	wantStory(t, s.Begin(d), queued("main"))
+	wantStory(t, s.Record(d))
+	wantText(t, string(s.Phase()), "queued")
+}
+
+func TestAStoryDatesTheEndByTheRecord(t *testing.T) {
+	d := storyDeployment()
+	d.Phase, d.PhaseAt, d.EndedAt, d.Reason = starling.PhaseFailed, storyBegan.Add(time.Second), storyBegan.Add(2060*time.Millisecond), "a\nb\nc"
+	d.Regions, d.Machines.Samples = []starling.Placing{{Name: "eu", Placed: true}, {Name: "us"}}, []starling.FailureSample{sample("m1", "x"), sample("m1", "y"), sample("m2", "x")}
+	s := NewStory(d, terminal)
+	wantStory(t, s.Record(d), "+1.0s|placed|eu", "+2.1s|failed|eu/m1: x", "+2.1s|failed|eu/m1: y", "+2.1s|failed|eu/m2: x", "+2.1s|failed|a: c")
+	wantStory(t, s.Event(happened(2060*time.Millisecond, starling.EventDeploymentPhase, starling.PhaseRollingOut, "")))
+	wantStory(t, s.Progress(&starling.DeploymentProgress{
+		Phase: starling.PhaseFailed, At: storyBegan.Add(time.Hour), Regions: []starling.RegionProgress{{Placing: starling.Placing{Name: "us", Placed: true}}},
+		Ailments: []starling.Ailment{{Samples: []starling.FailureSample{sample("m3", "z")}}},
+	}))
+}
+
+func TestAStoryTellsEventsOfBuildsAndOthers(t *testing.T) {
+	s := NewStory(storyDeployment(), terminal)
+	wantStory(t, s.Event(happened(0, starling.EventBuildQueued, starling.PhaseQueued, "")))
+	wantStory(t, s.Event(happened(time.Second, starling.EventBuildPhase, starling.PhaseBuilding, "on w1")), "+1.0s|building|on w1")
+	wantStory(t, s.Event(happened(2*time.Second, starling.EventBuildPhase, starling.PhaseBuilding, "")))
+	wantStory(t, s.Event(happened(-time.Second, starling.EventBuildPlaced, "", "eu")), "+0.0s|placed|eu")
+	wantStory(t, s.Event(happened(0, starling.EventDeploymentWave, "", "2 of 3")), "+0.0s|wave|2 of 3")
+	wantStory(t, s.Progress(&starling.DeploymentProgress{Phase: starling.PhaseBuilding, At: storyBegan.Add(time.Minute), Ailments: []starling.Ailment{{Samples: []starling.FailureSample{sample("m1", "x")}}}}),
+		"+60.0s|unhealthy|eu/m1: x")
+}
+
+func TestAStorySaysHowFarAPhaseIsEveryTenSeconds(t *testing.T) {
+	s := NewStory(storyDeployment(), piped)
+	s.Event(happened(time.Second, starling.EventDeploymentPhase, starling.PhaseStaging, ""))
+	progress := func(phase starling.Phase, ms time.Duration) []Line {
+		return s.Progress(&starling.DeploymentProgress{Phase: phase, At: storyBegan.Add(ms * time.Millisecond)})
+	}
+	wantStory(t, progress(starling.PhaseStaging, 10_999))
+	wantStory(t, progress(starling.PhaseStaging, 11_000), "+11.0s|…|0 of 0 machines hold it")
+	wantStory(t, progress(starling.PhaseStaging, 20_999))
+	wantStory(t, progress(starling.PhaseRollingOut, 60_000))
+}
+
+func TestAStoryTellsFiveRemarksForEachCauseAndWave(t *testing.T) {
+	s := NewStory(storyDeployment(), piped)
+	remark := func(wave int, cause starling.Cause, text string) []Line {
+		return s.Progress(&starling.DeploymentProgress{Wave: wave, Remarks: []starling.RemarkGroup{{Cause: cause, Region: "eu", Node: "m1", Text: text}}})
+	}
+	for text := range strings.FieldsSeq("a b c d e") {
+		wantStory(t, remark(0, starling.CauseStarting, text), "+0.0s|waiting|eu/m1: "+text)
+		wantStory(t, remark(0, starling.CauseStarting, text))
+	}
+	wantStory(t, remark(0, starling.CauseStarting, "f"))
+	wantStory(t, remark(1, starling.CauseStarting, "a"), "+0.0s|waiting|eu/m1: a")
+	wantStory(t, remark(0, starling.CauseRecovering, "a"), "+0.0s|waiting|eu/m1: a")
+}
+
+func TestStandingCountsWhatMattersInEachPhase(t *testing.T) {
+	p := &starling.DeploymentProgress{Regions: []starling.RegionProgress{{Placing: starling.Placing{ChunksDone: -1, ChunksTotal: -1}}}}
+	for _, c := range []struct {
+		phase        starling.Phase
+		quiet, added string
+	}{
+		{starling.PhaseBuilding, "", ""},
+		{starling.PhaseReplicating, "0 of 1 regions hold it, 0 of 0 chunks", ", 3 failed, 1 broken and left behind; paused"},
+		{starling.PhaseStaging, "5 of 6 machines hold it", ", 3 failed, 1 absent, 1 broken and left behind; paused"},
+		{starling.PhaseRollingOut, "wave 1 of 1: 4 of 6 machines healthy", ", stopped on 0 of 1 others, 3 failed, 1 absent, 1 broken and left behind; paused"},
+	} {
+		p.Phase, p.Paused, p.Machines = c.phase, false, starling.Counts{Target: 6, Staged: 5, Healthy: 4}
+		wantText(t, standing(p), c.quiet)
+		p.Paused, p.Machines.Failed, p.Machines.Absent, p.Machines.Broken, p.Machines.Leaving = true, 2, 1, 1, starling.Leaving{Target: 1, Failed: 1}
+		wantText(t, standing(p), c.quiet+c.added)
+	}
+	p = &starling.DeploymentProgress{Phase: starling.PhaseRollingOut, Wave: 1, Waves: 3, Machines: starling.Counts{Failed: 1}}
+	wantText(t, standing(p), "wave 2 of 3: 0 of 0 machines healthy, 1 failed")
+	p.Step = "wave 1 of 2 in us"
+	wantText(t, standing(p), "wave 1 of 2 in us: 0 of 0 machines healthy, 1 failed")
+}

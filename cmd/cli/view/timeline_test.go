@@ -1,6 +1,7 @@
 package view
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -71,4 +72,46 @@ func TestTheWaitForAnApprovalIsAPhaseOfItsOwn(t *testing.T) {
 			t.Errorf("%s: %+v", phase, got)
 		}
 	}
+}
+
+func TestTimelineGivesEverySpanAVisibleBar(t *testing.T) {
+	row := func(name string, from int, bar, times string) string {
+		return fmt.Sprintf("  %s |%-60s| %s", name, strings.Repeat(" ", from)+bar, times)
+	}
+	d := &starling.Deployment{
+		Phase: starling.PhaseAwaitingApproval, CreatedAt: noon, Timings: starling.Timings{QueuedMS: 1000, BuildMS: 2000, ReplicateMS: 3000, StageMS: 4000},
+	}
+	wantLines(t, Timeline(d, noon.Add(time.Minute)), row("approval", 10, strings.Repeat("=", 49)+">", "10s - 1m0s"))
+	wantLines(t, Timeline(d, noon.Add(-time.Minute)), row("approval", 59, ">", "10s - 10s"))
+	d.Timings = starling.Timings{}
+	wantLines(t, Timeline(d, noon), row("approval", 0, ">", "0s - 0s"))
+
+	d = &starling.Deployment{
+		Phase: starling.PhaseFailed, Timings: starling.Timings{TotalMS: 60_000}, Regions: []starling.Placing{{Name: "eu"}},
+		Times: []starling.RegionTimes{{Region: "eu", FetchMS: 58_000}},
+	}
+	wantLines(t, Timeline(d, noon), row("eu: stage", 58, "==", "58s - 1m0s"))
+	d.Times[0].FetchMS = 61_000
+	wantLines(t, Timeline(d, noon), row("eu: stage", 59, "=", "1m1s - 1m1s"))
+}
+
+func TestTimelineComparesTransfersOfTwoKindsAtLeast(t *testing.T) {
+	overlap := func(early, wan int64, spans ...span) string {
+		var b strings.Builder
+		overlapText(&b, &starling.Deployment{Times: []starling.RegionTimes{{EarlyBytes: early}, {EarlyBytes: early}}, Bytes: starling.Bytes{WAN: wan}}, spans)
+		return b.String()
+	}
+	long, short := span{transfer: "stage", from: 4, to: 9}, span{transfer: "stage", from: 5, to: 6}
+	wantText(t, overlap(0, 1, long, short)+overlap(1, 0), "")
+	wantLines(t, overlap(1, 1, long, short, span{transfer: "upload", from: 2, to: 6}),
+		"  between regions before the manifest was known: 2 B of 1 B (100 %)",
+		"  transfers took 7ms; the longest upload, replication and staging would take 9ms in sequence")
+}
+
+func TestOverheadExcludesTheWaitForAnApproval(t *testing.T) {
+	d := &starling.Deployment{
+		Phase: starling.PhaseSucceeded, Approval: &starling.Approval{}, Timings: starling.Timings{RolloutMS: 5, TotalMS: 6},
+		AppTime: starling.AppTime{Windows: starling.Windows{WindowsMS: 2, Healthy: 1}},
+	}
+	wantLines(t, overheadLine(d), "  overhead: 3ms, excluding build command 0s, health windows 2ms, approval 1ms")
 }

@@ -29,3 +29,11 @@ func TestWhyPrintsNodeNotesOnStandardError(t *testing.T) {
 		t.Errorf("standard error: %q", got)
 	}
 }
+
+func TestWorkerJobs(t *testing.T) {
+	wantText(t, WorkerJobs(nil), "the worker is idle")
+	wantText(t, WorkerJobs([]string{"d-1", "d-2"}), "the worker is busy with d-1, d-2")
+	d := &starling.Deployment{Phase: starling.PhaseFailed, Worker: "w1"}
+	wantLines(t, piped.FailedWorkerNote(d), "the build failed on worker w1")
+	wantText(t, terminal.FailedWorkerNote(d)+piped.FailedWorkerNote(&starling.Deployment{}), "")
+}

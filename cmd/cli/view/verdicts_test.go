@@ -1,0 +1,40 @@
+package view
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+func TestResultWarnsOfWavesThatTrafficDidNotTest(t *testing.T) {
+	const (
+		verdicts = "  metric traffic, wave 1 of 2, skipped: few\n  metric traffic, wave 2 of 2, passed: fine\n  metric cpu, wave 1 of 2, skipped: gone\n"
+		warning  = "  warning: 1 of 2 waves continued without passing traffic analysis, for the reasons above\n"
+		advice   = "  a wave needs about 400 requests to pass, and more if some fail or are slow; raise traffic.patience to collect more\n"
+	)
+	for _, c := range []struct {
+		change       func(*starling.Deployment)
+		want, advice string
+	}{
+		{func(*starling.Deployment) {}, verdicts + warning, advice},
+		{func(d *starling.Deployment) { d.Verdicts[0].Cause = starling.CauseUnreported }, verdicts + warning, ""},
+		{func(d *starling.Deployment) { d.Phase = starling.PhaseFailed }, verdicts, ""},
+		{func(d *starling.Deployment) { d.Spec.Deploy.Strategy.Traffic = nil }, verdicts, ""},
+		{func(d *starling.Deployment) { d.IgnoreMetrics = &starling.Waiver{By: "ann", Reason: "a\nb"} }, verdicts + "  metrics are ignored by ann: a; b\n", ""},
+		{func(d *starling.Deployment) { d.Verdicts = d.Verdicts[1:2] }, "  metric traffic, wave 2 of 2, passed: fine\n", ""},
+		{func(d *starling.Deployment) { // the deployment's reason states the verdict that ended it
+			d.Verdicts, d.Cause = []starling.MetricVerdict{{Metric: "cpu", State: starling.VerdictFailed}}, starling.CauseMetric
+		}, "", ""},
+	} {
+		d := &starling.Deployment{Phase: starling.PhaseSucceeded, Machines: starling.Counts{Target: 1}, Verdicts: []starling.MetricVerdict{
+			{Metric: "traffic", State: starling.VerdictSkipped, Reason: "few", Cause: starling.CauseLittleTraffic},
+			{Metric: "traffic", Wave: 1, State: starling.VerdictPassed, Reason: "fine"},
+			{Metric: "cpu", State: starling.VerdictSkipped, Reason: "gone"},
+		}}
+		d.Spec.Deploy.Strategy = starling.Strategy{Waves: []string{"1", "100%"}, Traffic: &starling.TrafficAnalysis{}}
+		c.change(d)
+		wantText(t, strings.SplitN(piped.Result(d, noon), "\n", 3)[2], c.want)
+		wantText(t, strings.SplitN(terminal.Result(d, noon), "\n", 3)[2], c.want+c.advice)
+	}
+}
