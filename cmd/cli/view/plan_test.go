@@ -31,7 +31,7 @@ func TestPlanShowsOnlyWhatApplies(t *testing.T) {
 	p.Image, p.ImageDigest, p.ImageInfo = "nginx", digestB, &starling.ImageInfo{Layers: 3, LayerBytes: 4}
 	p.Copies, p.Strategy.MaxUnavailable, p.TotalMS = &starling.Copies{State: starling.CopiesLost}, "2", 21
 	p.Switches = []starling.SwitchPlan{{Method: "proxy", Overlap: true, Reason: "set", Connections: "served"}, {Process: "jobs", Method: "stop", Reason: "alone", Connections: "refused"}}
-	p.Regions = []starling.PlanRegion{{Name: "eu", Machines: 4, Absent: 3, Held: 2, Placed: true, Leaving: 1}, {Name: "us"}, {Name: "ap", Machines: -1}}
+	p.Regions = []starling.PlanRegion{{Name: "eu", Machines: 4, Absent: 3, Held: 2, Placed: true, Leaving: 1}, {Name: "us"}, {Name: "ap", Machines: -1}, {Name: "sa", Machines: -1, Placed: true}}
 	for i, basis := range []string{"app", "all", "spec", "links", "queue", "none"} {
 		p.Stages = append(p.Stages, starling.StageEstimate{Stage: basis, MS: int64(i + 1), Of: 9, Basis: basis})
 	}
@@ -41,7 +41,7 @@ func TestPlanShowsOnlyWhatApplies(t *testing.T) {
 		"  machines that would stop the app because they are no longer targets: 1", "  image: nginx@"+digestB.String(), "  layers: 3, 4 B in the registry",
 		bytes, "  files: gone", strategy+", max_unavailable 2", "  runs as: user www", "  defaults: 1 (as in release 0.1.0)",
 		"  switch: proxy, releases overlap (set); served", "  switch: process jobs: stop, the previous release stops first (alone); refused",
-		"  hash: "+digestA.String(), "", regions, "eu|4|3|2|true|1", "us|0|0|0|false|0", "ap|no answer|-|-|false|-", "", stages,
+		"  hash: "+digestA.String(), "", regions, "eu|4|3|2|true|1", "us|0|0|0|false|0", "ap|no answer|-|-|false|-", "sa|no answer|-|-|true|-", "", stages,
 		"app|1ms|the app's last 9", "all|2ms|the last 9 of all apps", "spec|3ms|the spec", "links|4ms|measured throughput", "queue|5ms|the builds ahead of it", "none|6ms|no data",
 		"total|21ms|", "  f: 1 → (not set)", "waits for: approval", "warning: careful")
 }

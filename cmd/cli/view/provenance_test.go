@@ -25,6 +25,7 @@ func TestProvenanceSaysWhoBuiltOrPushedAndWhoSigned(t *testing.T) {
 	p.SHA, p.Problem, p.Artifact = shaA, "", &starling.Artifact{Digest: digestA, Actor: "ann", BuildKey: "k1", Sandboxed: true}
 	artifact := "commit|" + shaA + "\nartifact|" + digestA.String() + "\nbuild key|k1\nsandboxed|true"
 	wantRows(t, piped.Provenance(p), head, artifact, "pushed by|ann")
+	p.Artifact.Sandboxed, artifact = false, strings.Replace(artifact, "true", "false", 1)
 	p.Artifact.Built = &starling.Built{Deployment: "d-1", Worker: "w1", StartedAt: noon, EndedAt: noon.Add(time.Second)}
 	p.Command, p.BaseImages = []string{"make", "all"}, []string{"debian"}
 	p.Signature = &starling.Signature{By: "s1", Key: "k2", At: noon.Add(time.Minute), Roles: []starling.Role{"server"}}

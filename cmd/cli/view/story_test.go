@@ -176,6 +176,9 @@ func TestAStoryBeginsWithTheVersionAndHowProcessesSwitch(t *testing.T) {
 	d.Artifact = digestA
 	wantStory(t, NewStory(d, piped).Begin(d), queued("aa0000000000"), api, jobs)
 	wantStory(t, NewStory(d, terminal).Begin(d), queued("aa0000000000"), api, "+0.0s|switch|process jobs: the previous release stops first")
+	d.Spec.Deploy.Processes = map[string]starling.Process{"jobs": {Run: []string{"jobs"}, ListenFDs: true}}
+	wantStory(t, NewStory(d, terminal).Begin(d), queued("aa0000000000"),
+		"+0.0s|switch|process jobs: sockets, releases overlap (listen_fds = true); new connections are served")
 	d.Ref, d.BuildOnly = "main", &starling.BuildOnly{}
 	s := NewStory(d, piped)
 	wantStory(t, s.Begin(d), queued("main"))
@@ -189,6 +192,7 @@ func TestAStoryDatesTheEndByTheRecord(t *testing.T) {
 	d.Regions, d.Machines.Samples = []starling.Placing{{Name: "eu", Placed: true}, {Name: "us"}}, []starling.FailureSample{sample("m1", "x"), sample("m1", "y"), sample("m2", "x")}
 	s := NewStory(d, terminal)
 	wantStory(t, s.Record(d), "+1.0s|placed|eu", "+2.1s|failed|eu/m1: x", "+2.1s|failed|eu/m1: y", "+2.1s|failed|eu/m2: x", "+2.1s|failed|a: c")
+	wantStory(t, s.Record(d))
 	wantStory(t, s.Event(happened(2060*time.Millisecond, starling.EventDeploymentPhase, starling.PhaseRollingOut, "")))
 	wantStory(t, s.Progress(&starling.DeploymentProgress{
 		Phase: starling.PhaseFailed, At: storyBegan.Add(time.Hour), Regions: []starling.RegionProgress{{Placing: starling.Placing{Name: "us", Placed: true}}},
@@ -217,6 +221,13 @@ func TestAStorySaysHowFarAPhaseIsEveryTenSeconds(t *testing.T) {
 	wantStory(t, progress(starling.PhaseStaging, 11_000), "+11.0s|…|0 of 0 machines hold it")
 	wantStory(t, progress(starling.PhaseStaging, 20_999))
 	wantStory(t, progress(starling.PhaseRollingOut, 60_000))
+}
+
+func TestAStoryLearnsOfAPlacedRegionFromProgress(t *testing.T) {
+	p := &starling.DeploymentProgress{Phase: starling.PhaseReplicating, At: storyBegan, Regions: []starling.RegionProgress{
+		{Placing: starling.Placing{Name: "eu", Placed: true}}, {Placing: starling.Placing{Name: "us"}},
+	}}
+	wantStory(t, NewStory(storyDeployment(), piped).Progress(p), "+0.0s|placed|eu")
 }
 
 func TestAStoryTellsFiveRemarksForEachCauseAndWave(t *testing.T) {

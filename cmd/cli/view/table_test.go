@@ -16,6 +16,7 @@ func TestTableMovesALongExplanationBelowItsRowOnATerminal(t *testing.T) {
 		wantRows(t, terminal.Table(name+"\tX", fill), name+"|X", fits+"|"+long, "see below|c", "  "+long, "d; e|1")
 		wantRows(t, piped.Table(name+"\tX", fill), name+"|X", fits+"|"+long, long+"|c", "d; e|1")
 	}
+	wantRows(t, terminal.Table("X\tREASON", fill), "X|REASON", fits+"|see below", "  "+long, long+"|c", "d; e|1")
 	wantLines(t, piped.Table("A\tB", func(row func(...any)) { row("long", 1) }), "A     B", "long  1")
 }
 

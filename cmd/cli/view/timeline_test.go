@@ -91,7 +91,9 @@ func TestTimelineGivesEverySpanAVisibleBar(t *testing.T) {
 		Times: []starling.RegionTimes{{Region: "eu", FetchMS: 58_000}},
 	}
 	wantLines(t, Timeline(d, noon), row("eu: stage", 58, "==", "58s - 1m0s"))
-	d.Times[0].FetchMS = 61_000
+	d.Times[0].AllStagedMS = 59_000
+	wantLines(t, Timeline(d, noon), row("eu: stage", 58, "=", "58s - 59s"))
+	d.Times[0].FetchMS, d.Times[0].AllStagedMS = 61_000, 0
 	wantLines(t, Timeline(d, noon), row("eu: stage", 59, "=", "1m1s - 1m1s"))
 }
 

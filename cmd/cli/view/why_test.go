@@ -84,7 +84,7 @@ func TestWhyOfATransfer(t *testing.T) {
 		Fence: &starling.Fence{Index: 7, Generation: release(3), Goal: release(4)},
 		Regions: []starling.RegionWhy{
 			{Placing: starling.Placing{Name: "eu", ChunksDone: 1, ChunksTotal: 2}, Heard: true, SilentMS: 10, Target: 6, Staged: 5, Healthy: 4, Failed: 3, Bytes: starling.Bytes{CacheOut: 7, Peer: 8, WAN: 9}},
-			{Placing: starling.Placing{Name: "us", ChunksDone: 3, ChunksTotal: 4}},
+			{Placing: starling.Placing{Name: "us", Placed: true, ChunksDone: 3, ChunksTotal: 4}},
 		},
 		Machines: starling.Counts{
 			Slowest:    []starling.SlowMachine{{Node: "m1", Region: "eu", FetchMS: 5, Bound: starling.BoundPrepare}},
@@ -95,7 +95,7 @@ func TestWhyOfATransfer(t *testing.T) {
 	wantRows(t, terminal.Why(y), "d-1 of web is cancelled; took: queued 1ms, build 0s, replicate 0s, stage 0s, approval 1ms, roll-out 0s",
 		"  reason: a", "    b", "  release 3 was withdrawn", "  Long.", "  traffic: no data from 1 machine", "",
 		"FROM|BYTES|SHARE", "caches|0 B|-", "same rack|0 B|-", "same zone|0 B|-", "same region|0 B|-", "own disk|0 B|-", "between regions|8 B|", "artifact|9 B|", "",
-		"REGION|PLACED|CHUNKS|STAGED|HEALTHY|FAILED|CACHES|PEERS|WAN|HEARD", "eu|false|1/2|5/6|4|3|7 B|8 B|9 B|10ms ago", "us|false|3/4|-|-|-|-|-|-|-", "",
+		"REGION|PLACED|CHUNKS|STAGED|HEALTHY|FAILED|CACHES|PEERS|WAN|HEARD", "eu|false|1/2|5/6|4|3|7 B|8 B|9 B|10ms ago", "us|true|3/4|-|-|-|-|-|-|-", "",
 		"SLOWEST|REGION|FETCH|MOSTLY", "m1|eu|5ms|manifest and clones", "", "DISTRUSTED|REGION|BY|BECAUSE IT", "m2|eu|m1|lied", "failed: eu/m3: c", "    d")
 	wantLines(t, piped.fenceLine(y.Fence), "  fenced at log index 7; release 3 was withdrawn")
 	wantText(t, terminal.fenceLine(&starling.Fence{Index: 7}), "")
