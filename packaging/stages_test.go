@@ -1,6 +1,7 @@
 package packaging
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -31,8 +32,11 @@ func runStages(t *testing.T, stages ...string) (summary, dir string, err error) 
 	t.Helper()
 	testenv.Integration(t)
 	dir = filepath.Dir(testenv.WriteFile(t, "Makefile", stagesMakefile))
-	if out, err := exec.Command("sh", "-c", `mkdir "$0" && cp stages.sh isolate.sh "$0"`, filepath.Join(dir, "packaging")).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+	for _, name := range []string{"stages.sh", "isolate.sh"} {
+		script, err := os.ReadFile(name)
+		if err = errors.Join(err, os.MkdirAll(dir+"/packaging", 0o700), os.WriteFile(dir+"/packaging/"+name, script, 0o700)); err != nil {
+			t.Fatal(err)
+		}
 	}
 	out, err := exec.CommandContext(t.Context(), filepath.Join(dir, "packaging", "stages.sh"), stages...).CombinedOutput()
 	_, summary, _ = strings.Cut(string(out), "\nSTAGE ")
