@@ -20,8 +20,10 @@ LDFLAGS  := -X main.version=$(VERSION)
 .PHONY: histories build release test-package web test-web test demo bench chaos chaos-short lint fuzz model soak clean tools
 
 build: ## Build: Build the programs into bin/ (the default)
+ifndef BUILT # by an earlier stage of CI: other stages are running the programs
 	@packaging/page.sh
 	go build -trimpath -ldflags "$(LDFLAGS)" -o bin/ ./cmd/...
+endif
 
 # Each rule ends with "## Group: description", and its group is one of these.
 HELP_GROUPS := Build Check Integration Faults Benchmarks Prerequisites
@@ -179,7 +181,7 @@ test-latency: tools ## Check: Run the slow tests that compare latencies, on a co
 	packaging/test.sh latency $(TESTFLAGS)
 # Seeds fix their results, so those of unchanged code come from Go's cache, also in CI.
 test-simulators: ## Check: Run the simulations of the slow tier
-	packaging/test.sh simulators
+	packaging/test.sh simulators $(if $(STARLING_TEST_RESULTS),,$(TESTFLAGS))
 test-race: test-race-packages test-race-clusters ## Check: Run tests under the race detector; FULL=1 runs more than a sample
 test-race-packages: test-tools ## Check: Run the tests of concurrent packages under the race detector
 	@packaging/need.sh gcc /usr/include/stdlib.h:libc6-dev

@@ -31,8 +31,7 @@ stage() (
 	local log=$results/$1-${words[0]}.log
 	[ "$(lane_of "$1")" != idle ] || niceness=19
 	echo "== make ${words[*]}: started at $(clock $began)"
-	# No stage replaces the programs while another one runs them.
-	[ ! -e "$results/built" ] || words+=(--assume-old=build)
+	[ ! -e "$results/built" ] || words+=(BUILT=1)
 	{ time in_session $niceness packaging/isolate.sh make --no-print-directory "${words[@]}" </dev/null >"$log" 2>&1; } 2>"$log.cpu" || result=FAILED
 	[ "${words[0]} $result" != 'build ok' ] || touch "$results/built"
 	if grep -aqE '^(ℹ|#) skipped [1-9]' "$log"; then result='FAILED: Node skipped a test'; fi

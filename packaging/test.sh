@@ -14,7 +14,7 @@ raced+='|WholeWay|Kills|OperatorAndEngineer|CellsSplitAndMergeInMidDeployment|Ro
 
 # These have nothing concurrent to test, or only drive other processes.
 sequential=(. ./pkg/starling ./swarm ./agent/appstate ./delta ./server/{control,rights} ./internal/{blame,appfile,scaffold,hclfile,input,units,logtext,operatorenv}
-	./bench/{backups,plane,rollouts,imageapps,imagediff,switching,verdicts} ./packaging ./packaging/{behaviour,compat,released,skips,units})
+	./bench/{backups,plane,rollouts,imageapps,imagediff,switching,verdicts} ./packaging ./packaging/{behaviour,compat,mutants,released,skips,units})
 
 # The slow tests of these do not depend on timing, so they use the processor time in which clusters wait.
 simulators=(./bench/{day,rollouts,sim} ./server/control ./agent/appstate)
@@ -30,6 +30,14 @@ packages() {
 		printf '%s\n' ./agent ./e2e ./build
 		go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | sed "s|^$(go list -m)|.|"
 	} | awk '!seen[$0]++' | except "$@"
+}
+
+# concurrent prints the packages for the race detector. Its sample has only those whose source starts or synchronizes goroutines:
+# a race in another one needs a concurrent user, whose tests run.
+concurrent() {
+	for dir in $(packages "${sequential[@]}"); do
+		if [ -z "${STARLING_TEST_SAMPLE:-}" ] || grep -qE --exclude='*_test.go' '^\s*go [a-z]|\.Go\(|AfterFunc\(|sync\.|atomic\.' "$dir"/*.go; then echo "$dir"; fi
+	done
 }
 
 # slow_tests prints the directory and name of each test that calls testenv.Slow or testenv.Heavy.
@@ -91,7 +99,7 @@ simulators)
 	;;
 race-packages)
 	prepare
-	list=$(packages "${sequential[@]}" "${sampled[@]}")
+	list=$(concurrent | except "${sampled[@]}")
 	CGO_ENABLED=1 run standard-quiet -race -p 4 -parallel 4 $list
 	;;
 race-clusters)
@@ -99,8 +107,8 @@ race-clusters)
 	CGO_ENABLED=1 run testname -race -p 2 -parallel 3 -run "$raced" "${sampled[@]}"
 	;;
 race-build)
-	list=$(packages "${sequential[@]}")
-	CGO_ENABLED=1 go list -race -test -export -f '{{""}}' $list
+	list=$(concurrent)
+	CGO_ENABLED=1 go list -race -test -export -f '{{""}}' $list "${sampled[@]}"
 	;;
 *)
 	echo "unknown part $part" >&2
