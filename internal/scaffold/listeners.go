@@ -1,7 +1,6 @@
 package scaffold
 
 import (
-	"cmp"
 	"path"
 	"regexp"
 	"slices"
@@ -11,78 +10,71 @@ import (
 // maxContextLines bounds the search for the blocks around a line.
 const maxContextLines = 30
 
-const (
-	backends = `redis|postgres|mysql|mongo|memcache|kafka|amqp`
-	clients  = backends + `|smtp|dial\w*\(`
-	tools    = `pprof|profil(?:er|ing)|debug(?:ger|py)|pydevd|inspector|livereload`
-)
+const backends = `redis|postgres|mysql|mongo|memcache|kafka|amqp`
 
 var (
 	portNumberRE = regexp.MustCompile(literalListen + "|" + literalPort)
 	listenCallRE = regexp.MustCompile(`\.Listen(?:AndServe)?\(|(?:(?i:app|server)|\))\.listen\(|\.listen\([^)]*(?i:port|addr|\d)|(?:HTTP|TCP)Server\(\(|` +
-		`\.(?:Run|Start)\((?:"[\w.]*:|[\w.*]*(?i:addr|port))`)
-	// servingRE matches the arguments with which a server may be set up.
-	servingRE = regexp.MustCompile(`http\.Server\{[^}]*|\b(?i:run|run_app|serve|server)\([^)]*`)
-	// purposeRE matches the names of secondary servers, and of services to which an app connects.
-	purposeRE = regexp.MustCompile(`(?i)` + tools + `|debug(?:[_ -]?(?:addr|port))?|admin|health|probe|liveness|readiness|` +
-		`profil|metric|prom(?:http|etheus)|expvar|inspect|statsd|otlp|jaeger|\b(?:tools|scripts|mocks?)/|` + clients)
+		`\.(?:Run|Start)\((?:"[\w.]*:|[\w.*]*(?i:addr|port))|\.run\((?:.*, *)?port *=`)
+	// otherPurposeRE matches the names of secondary servers, and of services to which an app connects.
+	otherPurposeRE = regexp.MustCompile(`(?i)pprof|profil|debug(?:ger|py)|metric|prom(?:http|etheus)|expvar|inspect|livereload|statsd|otlp|jaeger|` +
+		backends + `|smtp|dial\w*\(`)
+	// sideNameREs match names that a main server may have too, so they only rank the servers. The likeliest comes first.
+	sideNameREs = []*regexp.Regexp{regexp.MustCompile(`(?i)admin`), regexp.MustCompile(`(?i)debug`), regexp.MustCompile(`(?i)health|probe|liveness|readiness`)}
+	// profilerCallRE matches a debug server in the background with Go's default handler.
+	profilerCallRE = regexp.MustCompile(`(?is)debug.*\bgo .*, nil\)`)
+	toolRE         = regexp.MustCompile(`(?i)\bgo |pprof|profil|debug(?:ger|py)|localhost:|9229`)
+	// backlogRE matches the usual lengths of a socket's queue in Python.
+	backlogRE = regexp.MustCompile(`\.listen\((?:10|20|32|50|64|100|128|256|512|1024)\)`)
 	backendRE = regexp.MustCompile(`(?i)` + backends)
-	clientRE  = regexp.MustCompile(`(?i)` + clients)
-	toolRE    = regexp.MustCompile(`(?i)` + tools)
-	// noPurposeRE matches text whose words do not describe a port: an option, a message, or middleware.
-	noPurposeRE    = regexp.MustCompile(`\bdebug *= *[\w.]+|console\.log\(.*|, *[\w.]+\((?:mux|router|handler|r|h)\)`)
-	continuationRE = regexp.MustCompile(`(\.listen\()\s*(\{?)\s*`)
-	assignmentRE   = regexp.MustCompile(`(\w+) *:?=`)
-	wordRE         = regexp.MustCompile(`\w+`)
-	httpsRE        = regexp.MustCompile(`(?i)https[^:e]|443\b`) // but not httpServer
-	backgroundRE   = regexp.MustCompile(`(?m)^\s*go `)
-	serveCallRE    = regexp.MustCompile(`\b(?:run|run_app|serve)\(.*\bport *[:=]`)
-	backlogRE      = regexp.MustCompile(`\.listen\((?:[1-79]\d|\d{3})\)`) // in Python, the length of a queue
-	callbackRE     = regexp.MustCompile(`=>|function *\(`)
-
-	databasePorts = []string{"1433", "3306", "5432", "5672", "6379"}
-	// otherPorts are the usual ones of profilers, debuggers and databases.
-	otherPorts = append([]string{"6060", "9229"}, databasePorts...)
-
-	// mainPurposes are those that a main server may have too, the likeliest first.
-	mainPurposes = []string{"", "admin", "debug", "health"}
+	// noPurposeRE matches text whose words do not describe a port: an option, or a message.
+	noPurposeRE = regexp.MustCompile(`\bdebug *= *[\w.]+|console\.log\(.*`)
 )
+
+// otherPorts are the usual ones of profilers, debuggers and databases.
+var otherPorts = []string{"6060", "9229", "1433", "3306", "5432", "5672", "6379"}
 
 // portUse is a statement that names a port, listens, or both.
 type portUse struct {
-	file, port, text string
-	purpose          string // a word in the code or the file's name, or else one of otherPorts
-	labeled          bool   // the code that leads to the port has such a word
-	listens          bool
-	served           bool // the port or its variable is an argument of a server
-	entry            bool // the start command names the file
-	aside            bool // it serves Go's default handler in the way that a profiler does
-	foreign          bool // it is a profiler, a debugger or a client
+	file, port string
+	text       string
+	listens    bool
+	entry      bool // the start command names the file
+	other      bool // the port, or the code that leads to it, suggests another purpose
+	suspect    bool // the file's name, or the rest of the statement, does
+	side       int  // 0, or the rank of its name in sideNameREs, from 1
+	tool       bool // it looks like an optional profiler or debugger
+	metrics    bool // the two lines before it set up metrics
 }
 
 type portUses []portUse
 
+var (
+	continuationRE = regexp.MustCompile(`(\.listen\()\s*(\{?)\s*`)
+	assignmentRE   = regexp.MustCompile(`(\w+) *:?=`)
+	wordRE         = regexp.MustCompile(`\w+`)
+	bareListenRE   = regexp.MustCompile(`\.listen\(|, nil\)`)
+	httpsRE        = regexp.MustCompile(`(?i)https[^:e]|443\b`) // but not httpServer
+)
+
 // portUses reads the code of an app that the command start runs. goMain is the directory of its main package, or "".
 func (r repo) portUses(code []string, start, goMain string) (uses portUses) {
-	var serving []string
 	for _, name := range code {
-		text := continuationRE.ReplaceAllString(commentLineRE.ReplaceAllString(r.read(name), ""), "$1$2")
-		serving = append(serving, servingRE.FindAllString(text, -1)...)
-		entry, label := path.Dir(name) == goMain, strings.TrimPrefix(name, goMain)
-		if slices.ContainsFunc(strings.Fields(start), func(word string) bool { return path.Clean(word) == name || path.Clean(word)+".js" == name }) {
-			entry, label = true, ""
-		} else if !entry && strings.Contains(text, "package main") {
-			label = "tools/" // another program
+		entry := path.Dir(name) == goMain || slices.ContainsFunc(strings.Fields(start), func(word string) bool { return path.Clean(word) == name || path.Clean(word)+".js" == name })
+		label := strings.TrimPrefix(name, goMain)
+		if entry && goMain == "" { // it names the app
+			label = ""
 		}
+		text := continuationRE.ReplaceAllString(commentLineRE.ReplaceAllString(r.read(name), ""), "$1$2")
 		if path.Ext(name) == ".py" {
 			text = backlogRE.ReplaceAllString(text, "")
 		}
-		lines, profiles := strings.Split(text, "\n"), strings.Contains(text, `"net/http/pprof"`)
+		lines := strings.Split(text, "\n")
 		for i, line := range lines {
 			for callbacks, part := range callbackRE.Split(line, -1) { // a callback and its caller have separate purposes
 				for statement := range strings.SplitSeq(part, ";") {
 					use, before := portUse{file: name, text: statement, entry: entry}, statement
-					use.listens = listenCallRE.MatchString(statement) || serveCallRE.MatchString(statement) || entry && strings.Contains(statement, ".listen(")
+					use.listens = listenCallRE.MatchString(statement) || entry && strings.Contains(statement, ".listen(")
 					if m := portNumberRE.FindStringSubmatch(statement); m != nil {
 						use.port = m[1] + m[2]
 						before, _, _ = strings.Cut(statement, m[0])
@@ -92,43 +84,34 @@ func (r repo) portUses(code []string, start, goMain string) (uses portUses) {
 					if callbacks == 0 {
 						before = blocksAround(lines, i) + before
 					}
-					uses = append(uses, use.classified(noPurposeRE.ReplaceAllString(before, ""), label, profiles))
+					if use.listens { // servers often start in the function that connects to one
+						before = backendRE.ReplaceAllString(before, "")
+					}
+					use.other = slices.Contains(otherPorts, use.port) || hasOtherPurpose(before) || profilerCallRE.MatchString(before+statement)
+					use.tool = toolRE.MatchString(before + statement)
+					use.metrics = strings.Contains(strings.Join(lines[max(0, i-2):i], ""), "/metrics")
+					use.side = sideRank(before + statement + " " + label)
+					use.suspect = hasOtherPurpose(name + " " + statement)
+					uses = append(uses, use)
 				}
 			}
 		}
 	}
-	arguments := wordRE.FindAllString(strings.Join(serving, " "), -1)
-	for i, use := range uses {
-		uses[i].served = use.isAmong(arguments)
-	}
 	return uses
 }
 
-// classified adds what the code before the port and the file's name suggest. profiles: the file imports Go's profiler.
-func (p portUse) classified(before, label string, profiles bool) portUse {
-	if p.listens { // servers often start in the function that connects to one
-		before = backendRE.ReplaceAllString(before, "")
-	}
-	code := before + " " + noPurposeRE.ReplaceAllString(p.text, "")
-	p.purpose, p.labeled = strings.ToLower(purposeRE.FindString(code+" "+label)), purposeRE.MatchString(before)
-	named, background := p.purpose != "" && p.purpose != "admin", backgroundRE.MatchString(before)
-	p.aside = (background || profiles) && strings.Contains(p.text, ", nil)")
-	sideServer := p.aside && named || background && p.secondary()
-	client := !listenCallRE.MatchString(p.text) && (clientRE.MatchString(before) || slices.Contains(databasePorts, p.port))
-	p.foreign = toolRE.MatchString(code) || sideServer || client
-	if slices.Contains(otherPorts, p.port) {
-		p.foreign = p.foreign || named || background || strings.Contains(p.text, `"localhost:`)
-		p.purpose = cmp.Or(p.purpose, p.port)
-	}
-	return p
+func hasOtherPurpose(text string) bool {
+	return otherPurposeRE.MatchString(noPurposeRE.ReplaceAllString(text, ""))
 }
 
-func (p portUse) secondary() bool { return !slices.Contains(mainPurposes, p.purpose) }
-
-// isAmong reports whether the words have the statement's port, or the variable that it assigns.
-func (p portUse) isAmong(words []string) bool {
-	m := assignmentRE.FindStringSubmatch(p.text)
-	return slices.Contains(words, p.port) || m != nil && slices.Contains(words, m[1])
+func sideRank(text string) int {
+	text = noPurposeRE.ReplaceAllString(text, "")
+	for i, name := range slices.Backward(sideNameREs) {
+		if name.MatchString(text) {
+			return i + 1
+		}
+	}
+	return 0
 }
 
 // blocksAround returns the first lines of the blocks that contain line i, judged by indentation. It omits callbacks,
@@ -150,6 +133,8 @@ func blocksAround(lines []string, i int) string {
 	return heads.String()
 }
 
+var callbackRE = regexp.MustCompile(`=>|function *\(`)
+
 func (u portUses) without(drop func(portUse) bool) portUses {
 	return slices.DeleteFunc(slices.Clone(u), drop)
 }
@@ -162,67 +147,67 @@ func (u portUses) prefer(wanted func(portUse) bool) portUses {
 	return u.without(func(p portUse) bool { return !wanted(p) })
 }
 
-// read reports whether any of the statements names the port or variable of an assignment.
-func (u portUses) read(assignment portUse) bool {
-	return slices.ContainsFunc(u, func(p portUse) bool { return assignment.isAmong(wordRE.FindAllString(p.text, -1)) })
+// readVariableOf reports whether any of the statements names the variable that another one assigns.
+func (u portUses) readVariableOf(assignment portUse) bool {
+	m := assignmentRE.FindStringSubmatch(assignment.text)
+	return m != nil && slices.ContainsFunc(u, func(p portUse) bool { return slices.Contains(wordRE.FindAllString(p.text, -1), m[1]) })
 }
 
-// share reports whether any of the statements has the purpose of another one.
-func (u portUses) share(other portUse) bool {
-	return slices.ContainsFunc(u, func(p portUse) bool { return p.purpose == other.purpose })
-}
-
-// likeliest returns the uses that most likely belong to the main server. Names only rank them, so one always remains.
-func (u portUses) likeliest() portUses {
-	for _, purpose := range mainPurposes {
-		u = u.prefer(func(p portUse) bool { return p.purpose == purpose })
+// preferMain returns the uses in the started program whose names least suggest a side server.
+func (u portUses) preferMain() portUses {
+	u = u.prefer(func(p portUse) bool { return p.entry })
+	for side := range sideNameREs {
+		u = u.prefer(func(p portUse) bool { return p.side == side })
 	}
-	return u.prefer(func(p portUse) bool { return p.entry }).
-		prefer(func(p portUse) bool { return !p.labeled }).
-		prefer(func(p portUse) bool { return !httpsRE.MatchString(p.text) })
+	return u
 }
 
-// serverPort returns the first port of the likeliest listeners, or nothing if the code does not have it.
+// serverPort returns the port of the app's main server, or nothing if the code does not have it. Of equal ones, it takes the first.
 func (u portUses) serverPort() string {
-	all := u.without(func(p portUse) bool { return !p.listens })
-	u = u.without(func(p portUse) bool { return p.foreign })
-	listeners := u.without(func(p portUse) bool { return !p.listens }).likeliest()
-	if slices.ContainsFunc(u, func(p portUse) bool { return p.served && p.purpose == "" }) { // a framework may listen
-		listeners = listeners.without(func(p portUse) bool { return p.labeled })
+	u = u.without(func(p portUse) bool { return p.other })
+	if likely := u.without(func(p portUse) bool { return p.suspect }); slices.ContainsFunc(likely, func(p portUse) bool { return p.listens }) {
+		u = likely
 	}
-	if slices.ContainsFunc(listeners, func(p portUse) bool { return p.port == "" && !p.aside }) {
-		listeners = listeners.without(func(p portUse) bool { return p.aside })
-	} else if len(listeners) > 0 && listeners[0].port != "" {
+	all := u.without(func(p portUse) bool { return !p.listens })
+	listeners := all.preferMain().
+		prefer(func(p portUse) bool { return !httpsRE.MatchString(p.text) }).
+		prefer(func(p portUse) bool { return !p.metrics })
+	if len(listeners) > 0 && !slices.ContainsFunc(listeners, func(p portUse) bool { return p.port == "" }) {
 		return listeners[0].port
 	}
-	rivals := all.without(func(p portUse) bool { return slices.Contains(listeners, p) })
-	named := u.without(func(p portUse) bool { return p.listens || p.belongsElsewhere(listeners, rivals) }).
-		prefer(func(p portUse) bool { return p.served || listeners.read(p) }).
-		likeliest().
+	ofSideServer := func(p portUse) bool {
+		return p.side > 0 && len(all) > 1 && !slices.ContainsFunc(listeners, func(main portUse) bool { return main.side == p.side })
+	}
+	named := u.without(func(p portUse) bool { return p.listens || ofSideServer(p) }).
+		prefer(listeners.readVariableOf).
+		preferMain().
 		prefer(func(p portUse) bool { return !strings.Contains(p.text, `"localhost:`) })
-	for _, p := range u { // beside a listener with a variable, .listen(NUMBER) is usually a secondary server
-		if slices.Contains(named, p) || slices.Contains(listeners, p) && p.port != "" && !strings.Contains(p.text, ".listen(") {
+	// Beside a listener whose port is unknown, a bare number or Go's default handler suggests a side server.
+	literal := listeners.without(func(p portUse) bool { return p.port == "" || bareListenRE.MatchString(p.text) })
+	for _, p := range u {
+		if slices.Contains(named, p) || slices.Contains(literal, p) {
 			return p.port
 		}
 	}
 	return ""
 }
 
-// belongsElsewhere reports whether a port that is named apart from its listener is not that of the main listeners.
-func (p portUse) belongsElsewhere(main, rivals portUses) bool {
-	switch {
-	case p.purpose == "" || main.share(p):
-		return false
-	case rivals.share(p) || rivals.read(p):
-		return true
+// onlyPort returns the port of the only listener, whatever its name, unless that looks like a tool.
+func (u portUses) onlyPort() string {
+	if u = u.without(func(p portUse) bool { return !p.listens }); len(u) == 1 && !u[0].tool {
+		return u[0].port
 	}
-	onlyServer := p.served && len(rivals) == 0
-	return p.secondary() && !main.read(p) && !onlyServer
+	return ""
+}
+
+// hasProbeServer reports whether health probes seem to go to another port than the given one.
+func (u portUses) hasProbeServer(port string) bool {
+	return slices.ContainsFunc(u, func(p portUse) bool { return p.listens && p.side == len(sideNameREs) && p.port != port })
 }
 
 // rulesOut reports whether the code seems to use a port for something other than the main server.
 func (u portUses) rulesOut(port string) bool {
-	return slices.ContainsFunc(u, func(p portUse) bool { return p.port == port && p.purpose != "" })
+	return slices.ContainsFunc(u, func(p portUse) bool { return p.port == port && (p.other || p.suspect || p.side > 0) })
 }
 
 // describe lists the first ports with their files.

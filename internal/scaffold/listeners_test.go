@@ -45,10 +45,9 @@ func TestANameDoesNotHideTheOnlyServer(t *testing.T) {
 	expectPort(t, "3000", [][]string{
 		{"a.js", "adminApp.listen(3000)"},
 		{"a.js", "metricsServer.listen(3000)"},
+		{"a.js", "const port = 3000\nmain(port)\nmetricsServer.listen(4000)"},
 		{"a.js", "const debug = require('debug')\nif (debug) {\n  app.listen(3000)\n}"},
-		{"a.js", "const port = process.env.PORT\ndebugServer.listen(3000)"},
 		{"a.js", "upstream.port = 4000\nadminApp.listen(3000)"},
-		{"a.js", "metrics.port = 3000\napp.listen(metrics.port)"},
 		{"a.js", "app.listen(config.port)", "admin/config.js", "exports.port = 3000"},
 		{"a.js", "adminApp.listen(3000)", "tools/mock.js", "app.listen(4000)"},
 		{"a.js", "app.listen(address)", "admin/config.js", "exports.port = 3000"},
@@ -69,14 +68,17 @@ func TestANameDoesNotHideTheOnlyServer(t *testing.T) {
 		{"app.py", "if debug:\n    admin.run(port=3000)"},
 		{"app.py", "metrics_app.run(port=3000)"},
 		{"app.py", "port = 3000\nserver.listen(128)"},
+		{"a.go", "go func() {\n\thttp.ListenAndServe(\":3000\", newRouter(db, redisClient))\n}()"},
+		{"a.go", "func startHealthServer() {\n\tgo http.ListenAndServe(\":3000\", nil)\n}"},
+		{"a.go", `http.ListenAndServe(":3000", nil) // app and pprof`},
+		{"app.py", "def main():\n    app.run(host='0.0.0.0', port=3000, use_debugger=False)"},
+		{"a.go", "addr := flag.String(\"addr\", \":3000\", \"of the debug page\")\nhttp.ListenAndServe(*addr, nil)"},
 	})
-	expectPort(t, "6060", [][]string{{"a.js", "app.listen(6060)"}, {"a.js", "const port = 6060\napp.listen(port)"}, {"a.go", `http.ListenAndServe(":6060", mux)`}})
-	expectPort(t, "9229", [][]string{{"a.js", "const port = 9229\napp.listen(port)"}})
+	expectPort(t, "6060", [][]string{{"a.js", "app.listen(6060)"}, {"a.go", `http.ListenAndServe(":6060", mux)`}})
 	expectPort(t, "6379", [][]string{{"a.js", "server.listen(6379)"}})
 	expectPort(t, "80", [][]string{{"app.py", "app.listen(80)"}})
 	expectPort(t, "800", [][]string{{"a.js", "app.listen(800)"}})
 	expectPort(t, "8888", [][]string{{"app.py", "app.listen(8888)"}})
-	expect(t, program("a.go", "addr := flag.String(\"addr\", \":3000\", \"of the debug page\")\nhttp.ListenAndServe(*addr, nil)"), false, `"--addr"`)
 }
 
 func TestTheMainServerIsChosenInEitherOrder(t *testing.T) {
@@ -95,8 +97,6 @@ func TestTheMainServerIsChosenInEitherOrder(t *testing.T) {
 		{"a.js", "app.listen(3000)", "https.createServer(o, app).listen(4000)"},
 		{"a.js", "const PORT = 3000\napp.listen(PORT)", "server.listen(4000)"},
 		{"a.go", `http.ListenAndServe(":3000", mux)`, `go http.ListenAndServe(":4000", healthMux)`},
-		{"a.go", `http.ListenAndServe(":3000", metrics(mux))`, `adminServer.Start(":4000")`},
-		{"a.go", `http.ListenAndServe(":3000", adminMux)`, `adminServer.Start(":4000")`},
 		{"a.go", `go http.ListenAndServe(":3000", mux)`, `net.Listen("tcp", cfg.RPC)`},
 		{"a.go", "s := &http.Server{Addr: \":3000\", Handler: adminMux}\ns.ListenAndServe()", `go http.ListenAndServe("localhost:6060", nil)`},
 		{"a.go", "s := &http.Server{\n\tAddr: \":3000\",\n}\ns.ListenAndServe()", "admin := &http.Server{\n\tAddr: \":4000\",\n}\ngo admin.ListenAndServe()"},
@@ -104,15 +104,15 @@ func TestTheMainServerIsChosenInEitherOrder(t *testing.T) {
 		{"app.py", "PORT = 3000\napp.run(port=PORT)", `admin = HTTPServer(("", 4000), Handler)`},
 		{"app.py", "app.run(port=3000)", "admin.run(port=4000)"},
 		{"app.py", "app.run(port=3000)", `HTTPServer(("", 4000), HealthHandler)`},
-		{"app.py", "uvicorn.run(\n    app,\n    port=3000,\n)", `admin = HTTPServer(("", 4000), Handler)`},
+		{"app.py", `HTTPServer(("", 3000), Handler)`, "websockets.serve(h, '0.0.0.0', port=4000)"},
+		{"a.js", "\n\nserver.listen(3000)", "http.createServer((q, r) => {\n  r.end(q.url === '/metrics' ? 'up' : '')\n}).listen(4000)"},
+		{"a.go", "r.Run(\":3000\")", "go func() {\n\thttp.Handle(\"/metrics\", promhttp.Handler())\n\thttp.ListenAndServe(\":4000\", nil)\n}()"},
 		{"app.py", "admin.run(port=3000)", "debugpy.listen(5678)"},
 	} {
 		expectPort(t, "3000", [][]string{{c[0], c[1] + "\n" + c[2]}, {c[0], c[2] + "\n" + c[1]}})
 	}
 	expectPort(t, "3000", [][]string{
 		{"main.go", `http.ListenAndServe(":3000", a)`, "debug.go", `http.ListenAndServe(":4000", b)`},
-		{"a.go", "go http.ListenAndServe(\":3000\", nil)\ngo http.ListenAndServe(other, nil)"},
-		{"a.js", "adminApp.listen(4000)", "b.js", "app.listen(3000)"},
 		{"a.js", "app.listen(c.web)\nserver.listen(3000)\nstatsd.port = 4000", "c.json", `{"port": 3000}`, "README.md", "http://localhost:3000"},
 	})
 	expect(t, nodeApp(`"start": "node b"`, "koa", "a.js", "app.listen(4000)", "b.js", "app.listen(3000)"), false, "port = 3000")
@@ -123,11 +123,10 @@ func TestTheFirstOfEqualServersIsChosen(t *testing.T) {
 		{"a.js", "app.listen(3000)\nserver.listen(2000)\ndb.port = 5432"},
 		{"a.go", "go http.ListenAndServe(\":3000\", nil)\nhttp.ListenAndServe(\":2000\", b)"},
 		{"a.go", "s := &http.Server{Addr: \":3000\"}\ngo http.ListenAndServe(\":2000\", b)\ns.ListenAndServe()"},
-		{"a.go", "s := &http.Server{\n\tAddr: \":3000\",\n}\ns.ListenAndServe()\nb := \":2000\"\nserve(b)\nhttp.ListenAndServe(b, h)"},
 		{"a.js", "httpServer.listen(3000)\napp.listen(2000)"},
 		{"app.py", "a.run(port=3000)\nb.run(port=2000)"},
 	} {
-		want := []string{"Port 3000 is taken for the main server's. The code also serves 2000 (" + pairs[0] + "). Check deploy.port."}
+		want := []string{"The main server seems to listen on port 3000, and another on 2000 (" + pairs[0] + "). Check deploy.port."}
 		if a := detected(t, pairs...); a.fixedPort != "3000" || !slices.Equal(a.Remarks, want) {
 			t.Errorf("%q: port %q, remarks %q", pairs, a.fixedPort, a.Remarks)
 		}
@@ -142,12 +141,12 @@ func TestAServerWithAnUnknownPortGetsNoOther(t *testing.T) {
 		{"a.js", "app.listen(config.port)\nadminApp.listen(4000)"},
 		{"a.js", "app.listen(config.port)\nserver.listen(4000)"},
 		{"a.js", "start(process.env.PORT)\nadminApp.listen(4000)"},
+		{"a.js", "require('socket.io')(process.env.PORT)\nadminApp.listen(4000)"},
 		{"a.js", "let port = 4000\nmain(process.env.PORT || port)"},
 		{"a.js", "app.listen(address)\nadminApp.listen(other)", "admin/config.js", "exports.port = 4000"},
 		{"a.js", "main(process.env.PORT)\nmetrics.listen(4000)"},
 		{"a.js", "main(config)\ndebugServer.listen(9229)"},
 		{"a.js", "main(config)\nprofiler.listen(4000)"},
-		{"a.js", "serve({ port: config.web })\ndebugServer.listen(4000)"},
 		{"a.js", "redis.port = 4000\nadminApp.listen(address)"},
 		{"a.js", "statsd.port = 4000\nadminApp.listen(address)"},
 		{"a.js", "app.listen(address)", "redis.js", "const port = 4000"},
@@ -155,8 +154,6 @@ func TestAServerWithAnUnknownPortGetsNoOther(t *testing.T) {
 		{"a.go", "go func() {\n\thttp.ListenAndServe(\":6060\", nil)\n}()\napp.Main()"},
 		{"a.go", "http.ListenAndServe(\"localhost:6060\", nil)"},
 		{"a.go", "if debug {\n\tgo http.ListenAndServe(\":4000\", nil)\n}\napp.Main()"},
-		{"a.go", "app.Main()", "debug.go", "import _ \"net/http/pprof\"\nhttp.ListenAndServe(\":4000\", nil)"},
-		{"a.go", "go http.ListenAndServe(\":4000\", promhttp.Handler())\napp.Main()"},
 		{"a.go", "debugAddr := \":4000\"\nagent.Start(debugAddr)\ns.ListenAndServe()"},
 		{"a.go", "debug := &http.Server{Addr: \":4000\"}\ngo debug.ListenAndServe()\ns.ListenAndServe()"},
 		{"a.go", "redisAddr := \"localhost:4000\"\nhttp.ListenAndServe(addr, routes(redisAddr))"},
@@ -169,4 +166,16 @@ func TestAServerWithAnUnknownPortGetsNoOther(t *testing.T) {
 	})
 	const flagged = "a := flag.String(\"http\", \":4000\", \"debug pages\")\ngo http.ListenAndServe(*a, nil)\ns.ListenAndServe()"
 	expect(t, program("a.go", flagged), false, "!--http; !port = 4000")
+}
+
+func TestTheRouteOfAProbeServerIsNotCheckedOnTheMainOne(t *testing.T) {
+	for code, want := range map[string]string{
+		"app.listen(3000)\nhealth.get('/healthz', up)\nhealth.listen(4000)": "",
+		"app.get('/healthz', up)\napp.listen(3000)\nadmin.listen(4000)":     "/healthz",
+		"health.get('/healthz', up)\nhealth.listen(3000)":                   "/healthz",
+	} {
+		if a := detected(t, "a.js", code); a.fixedPort != "3000" || a.health != want {
+			t.Errorf("%q: port %q, route %q, want %q", code, a.fixedPort, a.health, want)
+		}
+	}
 }

@@ -14,7 +14,6 @@ const (
 	portVariable   = `\.PORT\b|["'$]PORT\b|\bPORT\b[^;{}]*\} *= *process\.env|\bPORT: *[a-zA-Z]\w*[.(]`
 	otherVariable  = `(?:\benv\.|\b(?i:getenv|lookupenv|environ\.get)\(["'])((?:APP|SERVER|HTTP|WEB|NODE|LISTEN)_PORT|port)\b`
 	portArgument   = `(?i:port) *= *(?:\w+\()?process\.argv\[2\]`
-	startCall      = `(?i)(?:run|serve|start|boot)\w*\([^)]*port`
 	socketServer   = `\bnet(?:["']\))?\.(?:createServer|Listen)\(|TCPServer\b|\basyncio\.start_server\(|\.accept\(\)`
 	httpLibrary    = `(?i)http(?:[^s:]|s[^:])|grpc|[aw]sgi|\b(?:express|fastify|koa|hono|hapi|nestjs|nuxt|astro|svelte|react|flask|fastapi|django|tornado|sinatra|rack|rails|gin|gofiber|labstack)\b`
 	literalPort    = `(?:"(?:0\.0\.0\.0|localhost)?:|ListenAndServe\("127\.0\.0\.1:|Server\(\([^,]*, *|\b(?i:port)(?:(?:: *number)? *:?=|["'],) *["']?)([1-9]\d{3})\b`
@@ -30,13 +29,15 @@ func (a *App) detectPort(r repo, code []string) {
 	}
 	uses := sync.OnceValue(func() portUses { return r.portUses(code, a.web+" "+a.script, a.goMain) })
 	listensOnLiteral := func() bool {
-		alone := match(startCall) == ""
-		return uses().without(func(p portUse) bool { return !p.listens || p.secondary() || p.purpose != "" && !alone }).serverPort() != ""
+		return uses().without(func(p portUse) bool { return p.suspect || p.side > 0 || !p.listens }).serverPort() != ""
 	}
 	useServerPort := func() {
 		a.useFixedPort(uses().serverPort())
-		if others := uses().without(func(p portUse) bool { return p.port == a.fixedPort || !p.listens && !p.served }).describe(); others != "" {
-			a.remarkf("Port %s is taken for the main server's. The code also serves %s. Check deploy.port.", a.fixedPort, others)
+		if others := uses().without(func(p portUse) bool { return p.port == a.fixedPort || !p.listens }).describe(); others != "" {
+			a.remarkf("The main server seems to listen on port %s, and another on %s. Check deploy.port.", a.fixedPort, others)
+		}
+		if uses().hasProbeServer(a.fixedPort) { // the main server lacks its route
+			a.health = ""
 		}
 	}
 	switch inScript := scriptPortRE.FindStringSubmatch(a.script); {
@@ -57,6 +58,8 @@ func (a *App) detectPort(r repo, code []string) {
 		}
 	case r.configuredPort() != "" && !uses().rulesOut(r.configuredPort()):
 		a.useFixedPort(r.configuredPort())
+	case uses().onlyPort() != "":
+		a.useFixedPort(uses().onlyPort())
 	default:
 		if found := uses().describe(); found != "" {
 			a.remarkf("The server's port is unknown. The code names %s, which may have another purpose.", found)

@@ -7,7 +7,7 @@ func TestOtherPortsAreNotTakenForTheServers(t *testing.T) {
 	for code, want := range map[string]string{
 		"if *profile {\n\tgo http.ListenAndServe(\"localhost:7000\", nil)\n}\napp.Main()":            unknown + "; 7000 (a.go)",
 		"go http.ListenAndServe(\":7000\", nil)\nserver.ListenAndServe()":                            unknown,
-		"go http.ListenAndServe(\":7000\", a)\nhttp.ListenAndServe(\":7001\", b)":                    "port = 7000; also serves 7001",
+		"go http.ListenAndServe(\":7000\", a)\nhttp.ListenAndServe(\":7001\", b)":                    "port = 7000; another on 7001",
 		"go http.ListenAndServe(\":7000\", promhttp.Handler())\nhttp.ListenAndServe(\":7001\", mux)": "port = 7001",
 		"go http.ListenAndServe(\"localhost:6060\", nil)\nr.Run(\":7001\")":                          "port = 7001",
 		"c := redis.Options{\n\tAddr: \"localhost:7000\",\n}\nserver.ListenAndServe()":               unknown,

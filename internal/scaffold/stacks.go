@@ -72,8 +72,7 @@ func (r repo) goPortFlag(dir string) string {
 		parsesForMain := strings.Contains(text, "flag.Parse()") && !strings.Contains(text, "package main")
 		return path.Dir(name) != dir && !parsesForMain
 	})
-	_, flag := r.find(code, declaration+`"((?:addr|address|listen|bind|http|port)", *"[\w.]*:\d+".*)`)
-	if flag != "" && (!profilerRE.MatchString(flag) || strings.Contains(flag, ":"+r.portUses(r.sources(".go"), "", dir).serverPort()+`"`)) {
+	if _, flag := r.find(code, declaration+`"((?:addr|address|listen|bind|http|port)", *"[\w.]*:\d+".*)`); flag != "" && !profilerRE.MatchString(flag) {
 		name, _, _ := strings.Cut(flag, `"`)
 		return " --" + name + " 127.0.0.1:$PORT"
 	}
