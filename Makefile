@@ -315,10 +315,11 @@ day-short: tools build ## Faults: Run day with 80 deployments (root)
 .PHONY: serving serving-short
 serving: tools build ## Faults: Run 500 deployments with visitors while machines reboot, join and are drained (root)
 	bin/starling-bench load --serving --churn 5% --seed $(SEED) --regions 1 --machines 6 --apps 21 --deployments 500 \
-		--missed-exit-code $(MISSED) --json $(SERVINGFLAGS)
+		--min-requests 50000 --min-shipped 150 --missed-exit-code $(MISSED) --json $(SERVINGFLAGS)
 serving-short: tools build ## Faults: Run serving with four apps (root)
 	bin/starling-bench load --serving --churn 10% --seed 1 --regions 1 --machines 4 --apps 4 --deployments 7 \
-		--start-time 2s --balancer-delay 1s --fault-time 6s --request-rate 100 --crash-interval 0 --json $(SERVINGFLAGS)
+		--start-time 2s --balancer-delay 1s --fault-time 6s --request-rate 100 --crash-interval 0 \
+		--min-requests 1000 --min-shipped 1 --json $(SERVINGFLAGS)
 
 # Growth over 5,000 deployments: docs/contributing/benchmarks.md. It needs root. The short run checks only the outcomes.
 .PHONY: growth growth-short

@@ -2,6 +2,7 @@ package load
 
 import (
 	"cmp"
+	"math"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -13,7 +14,7 @@ import (
 )
 
 func servingOnlyFlags() []string {
-	return []string{"churn", "request-rate", "start-time", "balancer-delay", "crash-interval"}
+	return []string{"churn", "request-rate", "start-time", "balancer-delay", "crash-interval", "min-requests", "min-shipped"}
 }
 
 func (c *config) servingFlags(p *pflag.FlagSet) {
@@ -23,6 +24,8 @@ func (c *config) servingFlags(p *pflag.FlagSet) {
 	p.DurationVar(&c.serving.StartTime, "start-time", 15*time.Second, "with --serving: the longest `time` that a release needs to start")
 	p.DurationVar(&c.serving.BalancerDelay, "balancer-delay", 5*time.Second, "with --serving: `time` until the balancer follows a change of the endpoints")
 	p.DurationVar(&c.serving.CrashInterval, "crash-interval", time.Hour, "with --serving: mean `time` between crashes of each process; 0: none")
+	p.IntVar(&c.serving.MinRequests, "min-requests", 0, "with --serving: fail if visitors sent fewer requests")
+	p.IntVar(&c.serving.MinShipped, "min-shipped", 0, "with --serving: fail if fewer good releases shipped")
 	p.StringVar(&c.servingPercent, "serving-share", "0%", "without --serving: `percentage` of the apps that have the settings of starling init, and visitors")
 	trial.Optional(p, append(servingOnlyFlags(), "serving", "serving-share")...)
 }
@@ -50,6 +53,7 @@ func (c *config) checkServing(p *pflag.FlagSet) error {
 	return cmp.Or(refuse(p, "cannot be used with --serving", "broken", "slots", "rate", "concurrency", "serving-share"),
 		between("churn", cmp.Or(percent, 1), 0.01, 50), between("machines", s.Machines, 1, 160), between("request-rate", s.RequestRate, 1, 1000),
 		between("start-time", s.StartTime, 0, 45*time.Second), between("balancer-delay", s.BalancerDelay, 0, time.Minute),
+		between("min-requests", s.MinRequests, 0, math.MaxInt32), between("min-shipped", s.MinShipped, 0, s.Deployments),
 		between("crash-interval", cmp.Or(s.CrashInterval, time.Hour), time.Second, 10_000*time.Hour))
 }
 

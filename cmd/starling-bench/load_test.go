@@ -21,6 +21,8 @@ func TestLoadRefusesBadInput(t *testing.T) {
 		"--machines 0": "machines", "--regions 11": "regions", "--apps 0": "apps", "--deployments 0": "deployments", "--prefix A": "prefix", "--rate -1": "rate",
 		"--churn 5%": "needs --serving", "--serving --churn 5": "percentage", "--serving --churn NaN%": "churn", "--serving --machines 5": "each region",
 		"--serving --broken 5%": "cannot be used", "--serving --addr URL --targets a==b": "cannot be used", "--serving --request-rate 0": "request-rate",
+		"--min-requests 1": "needs --serving", "--min-shipped 1": "needs --serving", "--serving --min-requests -1": "min-requests: -1",
+		"--serving --min-shipped -1": "min-shipped: -1", "--serving --deployments 7 --min-shipped 8": "min-shipped: 8",
 	} {
 		if _, err := do(t, strings.Fields("load "+strings.ReplaceAll(args, "URL", server.URL))...); !isUsage(err) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", args, err)

@@ -91,7 +91,7 @@ func earliest(a, b []outage.Incident) []outage.Incident {
 	return all[:min(len(all), maxListed)]
 }
 
-func (r *result) outcome(planned int) *trial.Outcome {
+func (r *result) outcome(c Config) *trial.Outcome {
 	out := &trial.Outcome{Result: r}
 	allow := func(most, count int, what string) {
 		if count > most {
@@ -104,10 +104,17 @@ func (r *result) outcome(planned int) *trial.Outcome {
 	allow(0, r.BadSucceeded, "bad releases that were not reverted")
 	allow(0, r.CommandsFailed, "rollbacks and restarts that failed")
 	allow(0, r.Unended, "deployments that did not end")
+	require := func(least, count int, what, flag string) {
+		if count < least {
+			out.Broken = errors.Join(out.Broken, fmt.Errorf("%s: %d, fewer than --%s %d", what, count, flag, least))
+		}
+	}
+	require(c.MinRequests, r.Requests, "requests that visitors sent", "min-requests")
+	require(c.MinShipped, r.GoodShipped, "good releases that shipped", "min-shipped")
 	out.Notes = []string{fmt.Sprintf("%d of %d good releases reverted, %d of %d requests failed without a cause, %d stops beyond max_unavailable",
 		r.GoodReverted, r.Good, r.WithoutCause, r.Requests, r.Exceeded)}
-	if r.Deployments < planned {
-		out.Missed = append(out.Missed, trial.Miss(fmt.Sprintf("%d deployments were not submitted within --duration", planned-r.Deployments)))
+	if r.Deployments < c.Deployments {
+		out.Missed = append(out.Missed, trial.Miss(fmt.Sprintf("%d deployments were not submitted within --duration", c.Deployments-r.Deployments)))
 	}
 	return out
 }

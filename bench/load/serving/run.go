@@ -37,6 +37,7 @@ type Config struct {
 	Apps, Deployments, Machines int
 	RequestRate                 int     // per second and app
 	Churn                       float64 // 0 to 1
+	MinRequests, MinShipped     int
 
 	StartTime, BalancerDelay, CrashInterval time.Duration
 	FaultTime, Timeout, Duration            time.Duration
@@ -95,7 +96,7 @@ func Run(ctx context.Context, cfg Config, w *world.World, hosts map[string]lab.H
 	for _, a := range r.apps {
 		a.report(func(j *outage.Judge, _ time.Time) { r.result.addApp(j) })
 	}
-	out := r.result.outcome(r.Deployments)
+	out := r.result.outcome(cfg)
 	out.Broken = errors.Join(out.Broken, w.Crashed())
 	return out, nil
 }
