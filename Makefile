@@ -324,7 +324,7 @@ serving-short: tools build ## Faults: Run serving with four apps (root)
 # Growth over 5,000 deployments: docs/contributing/benchmarks.md. It needs root. The short run checks only the outcomes.
 .PHONY: growth growth-short
 growth: tools build ## Benchmarks: Measure growth over 5,000 deployments (root)
-	bin/starling-bench soak --missed-exit-code $(MISSED)
+	bin/starling-bench soak --fill-artifacts --missed-exit-code $(MISSED)
 growth-short: tools build ## Benchmarks: Run a small scenario of growth, and check only the outcomes (root)
 	bin/starling-bench run bench/scenarios/soak.hcl
 

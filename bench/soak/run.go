@@ -19,6 +19,7 @@ import (
 )
 
 const (
+	maxApps      = 20 // for which the disks are sized
 	roundTimeout = 3 * time.Minute
 	pollEvery    = 250 * time.Millisecond
 )
@@ -85,6 +86,11 @@ func (c *config) rounds(ctx context.Context, w *world.World, tell trial.Progress
 	clients, err := w.Ready(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if c.fill {
+		if err := fillArtifacts(ctx, w, &app{index: maxApps + 1, api: clients["r1"], root: w.Dir}, tell); err != nil {
+			return nil, fmt.Errorf("fill the table of artifacts: %w", err)
+		}
 	}
 	apps := make([]*app, c.apps)
 	for i := range apps {

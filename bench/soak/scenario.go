@@ -1,7 +1,7 @@
 // Package soak runs thousands of deployments through real processes on small disks, and measures what grows.
 //
 // scenario.go has the parameters, run.go the cluster and the rounds, app.go the deployments and their checks,
-// and result.go the measurements. During a round, each app has one goroutine.
+// fill.go what precedes them, and result.go the measurements. During a round, each app has one goroutine.
 package soak
 
 import (
@@ -18,7 +18,7 @@ type config struct {
 	bin, dir                   string
 	deployments, apps, history int
 	size                       world.Size
-	judge, keep                bool
+	fill, judge, keep          bool
 }
 
 // Scenario returns the scenario for a starling binary and a directory for temporary files.
@@ -36,11 +36,13 @@ of the run exceeds 1.1 times that of the second fifth. Needs root, iproute2, git
 	p.IntVar(&c.size.Servers, "servers", 1, "servers: 1, 3 or 5")
 	p.IntVar(&c.size.Machines, "machines", 2, "machines")
 	p.IntVar(&c.history, "history", 500, "server.history.keep; 0: the default, which 5,000 deployments do not reach")
+	p.BoolVar(&c.fill, "fill-artifacts", false, "first fill the table of artifact records, which otherwise grows throughout the run")
 	p.BoolVar(&c.judge, "judge", true, "fail on growth, and not only on wrong outcomes")
 	p.BoolVar(&c.keep, "keep", false, "keep the processes' logs, as is done after a wrong outcome")
 	p.StringVar(&c.dir, "dir", temp, "the `folder` where the data goes")
 	p.StringVar(&c.bin, "starling", bin, "the starling `binary`")
 	trial.Place(p, "dir", "starling", "keep")
+	trial.Optional(p, "fill-artifacts")
 	s.Metrics = []trial.Metric{
 		{Name: "series.*.ratio", Unit: "times", Better: trial.Lower, Help: "mean of the last fifth over that of the second"},
 		{Name: "checked.*", Unit: "deployments", Help: "whose outcome matched the machines' files"},
@@ -59,8 +61,8 @@ of the run exceeds 1.1 times that of the second fifth. Needs root, iproute2, git
 
 func (c *config) check() (err error) {
 	switch {
-	case c.apps < 1 || c.apps > 20:
-		return starling.Invalidf("apps", "%d is not between 1 and 20, which the disks are sized for", c.apps)
+	case c.apps < 1 || c.apps > maxApps:
+		return starling.Invalidf("apps", "%d is not between 1 and %d, which the disks are sized for", c.apps, maxApps)
 	case c.deployments < 1 || c.deployments%(windows*c.apps) != 0:
 		return starling.Invalidf("deployments", "%d is not a positive multiple of %d", c.deployments, windows*c.apps)
 	case c.size.Machines < 1:
