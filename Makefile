@@ -190,7 +190,7 @@ test-race-clusters: test-tools ## Check: Run whole clusters under the race detec
 	@packaging/need.sh gcc /usr/include/stdlib.h:libc6-dev
 	packaging/test.sh race-clusters $(TESTFLAGS)
 
-test-behaviour: tools build ## Check: Compare what apps and scripts see with the last releases (root)
+test-behaviour: tools build ## Check: Compare what apps and scripts see with earlier releases (root)
 	@packaging/need.sh runc ip:iproute2 curl jq python3 /usr/share/doc/busybox-static/copyright:busybox-static
 	STARLING_TEST_BINARY=$(CURDIR)/bin/starling $(GOTEST) ./packaging/behaviour -timeout 30m -behaviour.run
 

@@ -1,4 +1,4 @@
-// Package behaviour tests that scripts and app files behave with today's code as they did with the last releases.
+// Package behaviour tests that scripts and app files behave with today's code as they did with each release since 0.4.0.
 //
 // Each scenario is a bash script that starts a new cluster and records named observations. It runs once for each binary,
 // in its own network, mount and PID namespaces. The tests replace values that vary between runs, and compare the rest
