@@ -16,11 +16,10 @@ raced+='|WholeWay|Kills|OperatorAndEngineer|CellsSplitAndMergeInMidDeployment|Ro
 sequential=(. ./pkg/starling ./swarm ./agent/appstate ./delta ./server/{control,rights} ./internal/{blame,appfile,scaffold,hclfile,input,units,logtext,operatorenv}
 	./bench/{backups,plane,rollouts,imageapps,imagediff,switching,verdicts} ./packaging ./packaging/{behaviour,compat,mutants,released,skips,units})
 
-# The slow tests of these do not depend on timing, so they use the processor time in which clusters wait.
-simulators=(./bench/{day,rollouts,sim} ./server/control ./agent/appstate)
-
-# These compare latencies, which the load of other tests would change.
-latency='^TestTrafficCatchesBadReleases$'
+# The race detector's sample omits the benchmarks, and these models and seed loops, which run on one goroutine.
+models='^Test(IncrementalPackEqualsFullPack|ChangedTreesAreMended|LinkedTreesEqualFreshOnes|PageCacheIsLeftToOthers|UnpackLayerEqualsGoArchive'
+models+='|PacksDoNotPileUp|SavedFeedGrowsByChangesAndAlwaysOpens|DamagedObjectsAreFoundAndReplaced|NoWordIsIgnored|ResultsClaimOnlyWhatMachinesConfirmed'
+models+='|.*(Git|Checkout|Submodule|Bubblewrap|Cargo|Credential).*|ABuildBeginsColdWhereTheCacheIsNoGood|AnOldCacheIsReplaced)$' # these mostly run other programs
 
 except() { grep -vxFf <(printf '%s\n' "$@"); }
 
@@ -36,23 +35,28 @@ packages() {
 # a race in another one needs a concurrent user, whose tests run.
 concurrent() {
 	for dir in $(packages "${sequential[@]}"); do
-		if [ -z "${STARLING_TEST_SAMPLE:-}" ] || grep -qE --exclude='*_test.go' '^\s*go [a-z]|\.Go\(|AfterFunc\(|sync\.|atomic\.' "$dir"/*.go; then echo "$dir"; fi
+		if [ -n "${STARLING_TEST_SAMPLE:-}" ]; then
+			[[ $dir != *bench* ]] && grep -qE --exclude='*_test.go' '^\s*go [a-z]|\.Go\(|AfterFunc\(|sync\.|atomic\.' "$dir"/*.go || continue
+		fi
+		echo "$dir"
 	done
 }
 
-# slow_tests prints the directory and name of each test that calls testenv.Slow or testenv.Heavy.
+# slow_tests PART prints the directory and name of each test of that part that calls testenv.Slow or testenv.Heavy.
 slow_tests() {
-	find . -name '*_test.go' -not -path './bin/*' -not -path '*/node_modules/*' -print0 | xargs -0 awk '
+	find . -name '*_test.go' -not -path './bin/*' -not -path '*/node_modules/*' -print0 | sort -z | xargs -0 awk -v wanted="$1" '
 		/^func / { name = $2; sub(/\(.*/, "", name) }
-		/testenv\.(Slow|Heavy)\(/ { dir = FILENAME; sub(/\/[^\/]*$/, "", dir); print dir, name }'
-}
-
-slow_names() {
-	if slow_tests | grep -v ' Test' >&2; then
-		echo "testenv.Slow and testenv.Heavy must be called in a top-level test" >&2
-		exit 1
-	fi
-	echo "^($(slow_tests | cut -d ' ' -f 2 | sort -u | paste -sd '|'))\$"
+		/testenv\.(Slow|Heavy)\(/ {
+			dir = FILENAME; sub(/\/[^\/]*$/, "", dir)
+			if (name !~ /^Test/) { print FILENAME ": " name " must leave testenv.Slow and testenv.Heavy to its top-level tests" >"/dev/stderr"; exit 1 }
+			if (name == "TestTrafficCatchesBadReleases") part = "latency" # the load of other tests would change what it compares
+			else if (dir == "./e2e") part = "slow-e2e"
+			else if (name == "TestRegionsWithProcesses") part = "slow-packages"
+			# These do not depend on timing, so they can use the processor time in which clusters wait.
+			else if (dir ~ /^\.\/(bench\/(day|plane|rollouts|sim)|raftfsm|server\/(backup|control|deploy|regions)|agent\/appstate)$/) part = "simulators"
+			else part = "slow-packages"
+			if (part == wanted) print dir, name
+		}'
 }
 
 prepare() {
@@ -69,6 +73,11 @@ prepare() {
 
 run() { packaging/gotest.sh "$1" "${flags[@]}" "${@:2}"; }
 
+run_slow() {
+	tests=$(slow_tests "$part")
+	run "$@" -run "^($(cut -d ' ' -f 2 <<<"$tests" | paste -sd '|'))\$" $(cut -d ' ' -f 1 <<<"$tests" | sort -u)
+}
+
 case $part in
 unit)
 	list=$(packages ./e2e)
@@ -80,27 +89,20 @@ default)
 	run standard-quiet -p 4 -parallel 4 $list
 	;;
 slow-packages)
-	names=$(slow_names)
 	prepare
-	run standard-quiet -p 3 -parallel 4 -run "$names" $(slow_tests | cut -d ' ' -f 1 | sort -u | except ./e2e "${simulators[@]}")
+	run_slow standard-quiet -p 4 -parallel 4
 	;;
-slow-e2e)
-	names=$(slow_names)
+slow-e2e | latency)
 	prepare
-	run testname -parallel 8 -run "$names" -skip "$latency" ./e2e
-	;;
-latency)
-	prepare
-	run testname -run "$latency" ./e2e
+	run_slow testname -parallel 8
 	;;
 simulators)
-	names=$(slow_names)
-	GOGC=400 run standard-quiet -timeout 90m -p 2 -run "$names" "${simulators[@]}"
+	GOGC=400 run_slow standard-quiet -timeout 90m -p 2 -exec env # without isolate.sh, whose path would be part of the cache key
 	;;
 race-packages)
 	prepare
 	list=$(concurrent | except "${sampled[@]}")
-	CGO_ENABLED=1 run standard-quiet -race -p 4 -parallel 4 $list
+	CGO_ENABLED=1 run standard-quiet -race -p 4 -parallel 4 ${STARLING_TEST_SAMPLE:+-skip "$models"} $list
 	;;
 race-clusters)
 	prepare
