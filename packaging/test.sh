@@ -53,7 +53,7 @@ slow_tests() {
 			else if (dir == "./e2e") part = "slow-e2e"
 			else if (name == "TestRegionsWithProcesses") part = "slow-packages"
 			# These do not depend on timing, so they can use the processor time in which clusters wait.
-			else if (dir ~ /^\.\/(bench\/(day|plane|rollouts|sim)|raftfsm|server\/(backup|control|deploy|regions)|agent\/appstate)$/) part = "simulators"
+			else if (dir ~ /^\.\/(bench\/(day|plane|rollouts|sim)|raftfsm|server\/(backup|control|deploy)|agent\/appstate)$/) part = "simulators"
 			else part = "slow-packages"
 			if (part == wanted) print dir, name
 		}'
