@@ -77,6 +77,7 @@ func TestANameDoesNotHideTheOnlyServer(t *testing.T) {
 	expectPort(t, "6060", [][]string{{"a.js", "app.listen(6060)"}, {"a.go", `http.ListenAndServe(":6060", mux)`}})
 	expectPort(t, "6379", [][]string{{"a.js", "server.listen(6379)"}})
 	expectPort(t, "80", [][]string{{"app.py", "app.listen(80)"}})
+	expectPort(t, "128", [][]string{{"a.js", "app.listen(128)"}})
 	expectPort(t, "800", [][]string{{"a.js", "app.listen(800)"}})
 	expectPort(t, "8888", [][]string{{"app.py", "app.listen(8888)"}})
 }
@@ -92,6 +93,9 @@ func TestTheMainServerIsChosenInEitherOrder(t *testing.T) {
 		{"a.go", `http.ListenAndServe(":3000", mux)`, "peer := \":4000\"\nserve(peer)"},
 		{"a.go", "address := \":3000\"\ns.ListenAndServe()", `peer := "localhost:4000"`},
 		{"a.js", "adminApp.listen(3000)", "debugServer.listen(4000)"},
+		{"debug-server.js", "app.listen(3000)", "adminApp.listen(4000)"},
+		{"app.py", "app.run(port=3000, debug=True)", "admin.run(port=4000)"},
+		{"a.js", "admin.port = 3000\nadmin.listen(admin.port)", "health.listen(4000)"},
 		{"a.js", "debugServer.listen(3000)", "healthServer.listen(4000)"},
 		{"a.js", "healthApp.listen(3000)", "metrics.listen(4000)"},
 		{"a.js", "app.listen(3000)", "https.createServer(o, app).listen(4000)"},
@@ -150,6 +154,9 @@ func TestAServerWithAnUnknownPortGetsNoOther(t *testing.T) {
 		{"a.js", "redis.port = 4000\nadminApp.listen(address)"},
 		{"a.js", "statsd.port = 4000\nadminApp.listen(address)"},
 		{"a.js", "app.listen(address)", "redis.js", "const port = 4000"},
+		{"a.js", "app.listen(address)\nadmin.listen(other)", "admin.js", "exports.port = 4000", "README.md", "http://localhost:4000"},
+		{"a.js", "app.listen(address)", "redis.js", "const port = 4000", "README.md", "http://localhost:4000"},
+		{"a.js", "app.listen(address)", "b.js", "const port = 5432", "README.md", "http://localhost:5432"},
 		{"a.js", "app.listen(address)", "b.js", "statsd.port = 4000", "README.md", "http://localhost:4000"},
 		{"a.go", "go func() {\n\thttp.ListenAndServe(\":6060\", nil)\n}()\napp.Main()"},
 		{"a.go", "http.ListenAndServe(\"localhost:6060\", nil)"},
@@ -172,6 +179,7 @@ func TestTheRouteOfAProbeServerIsNotCheckedOnTheMainOne(t *testing.T) {
 	for code, want := range map[string]string{
 		"app.listen(3000)\nhealth.get('/healthz', up)\nhealth.listen(4000)": "",
 		"app.get('/healthz', up)\napp.listen(3000)\nadmin.listen(4000)":     "/healthz",
+		"app.get('/healthz', up)\napp.listen(3000)\nprobe.port = 4000":      "/healthz",
 		"health.get('/healthz', up)\nhealth.listen(3000)":                   "/healthz",
 	} {
 		if a := detected(t, "a.js", code); a.fixedPort != "3000" || a.health != want {
