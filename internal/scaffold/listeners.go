@@ -14,19 +14,21 @@ const backends = `redis|postgres|mysql|mongo|memcache|kafka|amqp`
 
 var (
 	portNumberRE = regexp.MustCompile(literalListen + "|" + literalPort)
-	listenCallRE = regexp.MustCompile(`\.Listen(?:AndServe)?\(|(?:(?i:app|server)|\))\.listen\(|\.listen\([^)]*(?i:port|addr|\d)|(?:HTTP|TCP)Server\(\(|` +
-		`\.(?:Run|Start)\((?:"[\w.]*:|[\w.*]*(?i:addr|port))|\.run\((?:.*, *)?port *=`)
+	listenCallRE = regexp.MustCompile(`\.Listen(?:AndServe(?:TLS)?)?\(|(?:(?i:app|server)|\))\.listen\(|\.listen\([^)]*(?i:port|addr|\d)|(?:HTTP|TCP)Server\(\(|` +
+		`\.(?:Run|Start)\((?:"[\w.]*:|[\w.*]*(?i:addr|port))|\.run(?:_app)?\((?:.*, *)?port *=`)
 	// otherPurposeRE matches the names of secondary servers, and of services to which an app connects.
 	otherPurposeRE = regexp.MustCompile(`(?i)pprof|profil|debug(?:ger|py)|metric|prom(?:http|etheus)|expvar|inspect|livereload|statsd|otlp|jaeger|` +
 		backends + `|smtp|dial\w*\(`)
 	// sideNameREs match names that a main server may have too, so they only rank the servers. The likeliest comes first.
-	sideNameREs = []*regexp.Regexp{regexp.MustCompile(`(?i)admin`), regexp.MustCompile(`(?i)debug`), regexp.MustCompile(`(?i)health|probe|liveness|readiness`)}
+	sideNameREs = []*regexp.Regexp{regexp.MustCompile(`(?i)admin`), regexp.MustCompile(`(?i)debug`), regexp.MustCompile(`(?i)health(?:[^c]|ch|$)|probe|liveness|readiness`)}
 	// profilerCallRE matches a debug server in the background with Go's default handler.
 	profilerCallRE = regexp.MustCompile(`(?is)debug.*\bgo .*, nil\)`)
 	toolRE         = regexp.MustCompile(`(?i)\bgo |pprof|profil|debug(?:ger|py)|localhost:|9229`)
 	// backlogRE matches the usual lengths of a socket's queue in Python.
-	backlogRE = regexp.MustCompile(`\.listen\((?:10|20|32|50|64|100|128|256|512|1024)\)`)
-	backendRE = regexp.MustCompile(`(?i)` + backends)
+	backlogRE    = regexp.MustCompile(`\.listen\((?:10|20|32|50|64|100|128|256|512|1024)\)`)
+	middlewareRE = regexp.MustCompile(`, *[\w.]+\(.*`)
+	scriptDirRE  = regexp.MustCompile(`\b(?:tools|scripts|mocks?)/`)
+	backendRE    = regexp.MustCompile(`(?i)` + backends)
 	// noPurposeRE matches text whose words do not describe a port: an option, or a message.
 	noPurposeRE = regexp.MustCompile(`\bdebug *= *[\w.]+|console\.log\(.*`)
 )
@@ -40,6 +42,7 @@ type portUse struct {
 	text       string
 	listens    bool
 	entry      bool // the start command names the file
+	separate   bool // the file belongs to another program
 	other      bool // the port, or the code that leads to it, suggests another purpose
 	suspect    bool // the file's name, or the rest of the statement, does
 	side       int  // 0, or the rank of its name in sideNameREs, from 1
@@ -54,7 +57,7 @@ var (
 	assignmentRE   = regexp.MustCompile(`(\w+) *:?=`)
 	wordRE         = regexp.MustCompile(`\w+`)
 	bareListenRE   = regexp.MustCompile(`\.listen\(|, nil\)`)
-	httpsRE        = regexp.MustCompile(`(?i)https[^:e]|443\b`) // but not httpServer
+	httpsRE        = regexp.MustCompile(`(?i)https[^:e]|443\b|TLS\(`) // but not httpServer
 )
 
 // portUses reads the code of an app that the command start runs. goMain is the directory of its main package, or "".
@@ -69,11 +72,12 @@ func (r repo) portUses(code []string, start, goMain string) (uses portUses) {
 		if path.Ext(name) == ".py" {
 			text = backlogRE.ReplaceAllString(text, "")
 		}
+		separate := !entry && (strings.Contains(text, "package main") || scriptDirRE.MatchString(name))
 		lines := strings.Split(text, "\n")
 		for i, line := range lines {
 			for callbacks, part := range callbackRE.Split(line, -1) { // a callback and its caller have separate purposes
 				for statement := range strings.SplitSeq(part, ";") {
-					use, before := portUse{file: name, text: statement, entry: entry}, statement
+					use, before := portUse{file: name, text: statement, entry: entry, separate: separate}, statement
 					use.listens = listenCallRE.MatchString(statement) || entry && strings.Contains(statement, ".listen(")
 					if m := portNumberRE.FindStringSubmatch(statement); m != nil {
 						use.port = m[1] + m[2]
@@ -90,7 +94,7 @@ func (r repo) portUses(code []string, start, goMain string) (uses portUses) {
 					use.other = slices.Contains(otherPorts, use.port) || hasOtherPurpose(before) || profilerCallRE.MatchString(before+statement)
 					use.tool = toolRE.MatchString(before + statement)
 					use.metrics = strings.Contains(strings.Join(lines[max(0, i-2):i], ""), "/metrics")
-					use.side = sideRank(before + statement + " " + label)
+					use.side = sideRank(before + middlewareRE.ReplaceAllString(statement, "") + " " + label)
 					use.suspect = hasOtherPurpose(name + " " + statement)
 					uses = append(uses, use)
 				}
@@ -153,8 +157,14 @@ func (u portUses) readVariableOf(assignment portUse) bool {
 	return m != nil && slices.ContainsFunc(u, func(p portUse) bool { return slices.Contains(wordRE.FindAllString(p.text, -1), m[1]) })
 }
 
+func (p portUse) probes() bool { return p.side == len(sideNameREs) }
+
 // preferMain returns the uses in the started program whose names least suggest a side server.
 func (u portUses) preferMain() portUses {
+	u = u.prefer(func(p portUse) bool { return !p.separate })
+	if slices.ContainsFunc(u, func(p portUse) bool { return p.side == 0 }) {
+		u = u.without(func(p portUse) bool { return p.side > 0 && !p.probes() })
+	}
 	u = u.prefer(func(p portUse) bool { return p.entry })
 	for side := range sideNameREs {
 		u = u.prefer(func(p portUse) bool { return p.side == side })
@@ -162,8 +172,8 @@ func (u portUses) preferMain() portUses {
 	return u
 }
 
-// serverPort returns the port of the app's main server, or nothing if the code does not have it. Of equal ones, it takes the first.
-func (u portUses) serverPort() string {
+// candidates returns the ports that most likely belong to the app's main server, in the order of the code.
+func (u portUses) candidates() portUses {
 	u = u.without(func(p portUse) bool { return p.other })
 	if likely := u.without(func(p portUse) bool { return p.suspect }); slices.ContainsFunc(likely, func(p portUse) bool { return p.listens }) {
 		u = likely
@@ -173,7 +183,7 @@ func (u portUses) serverPort() string {
 		prefer(func(p portUse) bool { return !httpsRE.MatchString(p.text) }).
 		prefer(func(p portUse) bool { return !p.metrics })
 	if len(listeners) > 0 && !slices.ContainsFunc(listeners, func(p portUse) bool { return p.port == "" }) {
-		return listeners[0].port
+		return listeners
 	}
 	ofSideServer := func(p portUse) bool {
 		return p.side > 0 && len(all) > 1 && !slices.ContainsFunc(listeners, func(main portUse) bool { return main.side == p.side })
@@ -184,25 +194,32 @@ func (u portUses) serverPort() string {
 		prefer(func(p portUse) bool { return !strings.Contains(p.text, `"localhost:`) })
 	// Beside a listener whose port is unknown, a bare number or Go's default handler suggests a side server.
 	literal := listeners.without(func(p portUse) bool { return p.port == "" || bareListenRE.MatchString(p.text) })
-	for _, p := range u {
-		if slices.Contains(named, p) || slices.Contains(literal, p) {
-			return p.port
-		}
-	}
-	return ""
+	return u.without(func(p portUse) bool { return !slices.Contains(named, p) && !slices.Contains(literal, p) })
 }
 
-// onlyPort returns the port of the only listener, whatever its name, unless that looks like a tool.
-func (u portUses) onlyPort() string {
+// serverPort returns the port of the app's main server, or nothing if the code leaves a doubt.
+func (u portUses) serverPort() string {
+	if u = u.candidates(); len(u) == 0 || slices.ContainsFunc(u, func(p portUse) bool { return p.port != u[0].port }) {
+		return ""
+	}
+	return u[0].port
+}
+
+// guess returns the first candidate, or else the port of the only listener, whatever its name, unless that looks like a tool.
+func (u portUses) guess() string {
+	if candidates := u.candidates(); len(candidates) > 0 {
+		return candidates[0].port
+	}
 	if u = u.without(func(p portUse) bool { return !p.listens }); len(u) == 1 && !u[0].tool {
 		return u[0].port
 	}
 	return ""
 }
 
-// hasProbeServer reports whether health probes seem to go to another port than the given one.
+// hasProbeServer reports whether health probes seem to go to another listener than that of the given port.
 func (u portUses) hasProbeServer(port string) bool {
-	return slices.ContainsFunc(u, func(p portUse) bool { return p.listens && p.side == len(sideNameREs) && p.port != port })
+	u = u.without(func(p portUse) bool { return !p.listens || p.separate })
+	return len(u) > 1 && slices.ContainsFunc(u, func(p portUse) bool { return p.probes() && p.port != port })
 }
 
 // rulesOut reports whether the code seems to use a port for something other than the main server.

@@ -117,6 +117,13 @@ func TestTheMainServerIsChosenInEitherOrder(t *testing.T) {
 	}
 	expectPort(t, "3000", [][]string{
 		{"main.go", `http.ListenAndServe(":3000", a)`, "debug.go", `http.ListenAndServe(":4000", b)`},
+		{"a.go", "net.Listen(\"tcp\", \":4000\")\ns := &http.Server{Addr: \":3000\"}\ns.ListenAndServe()", "README.md", "http://localhost:3000"},
+		{"a.go", `go http.ListenAndServe(":4000", adminMux)`, "server/server.go", `http.ListenAndServe(":3000", mux)`},
+		{"a.go", `http.ListenAndServe(":3000", healthMux)`, "b/b.go", `http.ListenAndServe(":4000", mux)`},
+		{"a.go", "go adminRouter.Run(\":4000\")\nhttp.ListenAndServeTLS(\":3000\", c, k, mux)"},
+		{"a.go", "go http.ListenAndServeTLS(\":4000\", c, k, mux)\nhttp.ListenAndServe(\":3000\", mux)"},
+		{"a.go", "go admin.Run(\":4000\")\nhttp.ListenAndServe(\":3000\", withHealth(mux))"},
+		{"main.py", "web.run_app(app, port=3000)", "dashboard.py", "app.run(port=4000)"},
 		{"a.js", "app.listen(c.web)\nserver.listen(3000)\nstatsd.port = 4000", "c.json", `{"port": 3000}`, "README.md", "http://localhost:3000"},
 	})
 	expect(t, nodeApp(`"start": "node b"`, "koa", "a.js", "app.listen(4000)", "b.js", "app.listen(3000)"), false, "port = 3000")
@@ -146,6 +153,7 @@ func TestAServerWithAnUnknownPortGetsNoOther(t *testing.T) {
 		{"a.js", "app.listen(config.port)\nserver.listen(4000)"},
 		{"a.js", "start(process.env.PORT)\nadminApp.listen(4000)"},
 		{"a.js", "require('socket.io')(process.env.PORT)\nadminApp.listen(4000)"},
+		{"a.js", "Hapi.server({port: process.env.PORT})", "mocks/a.js", "app.listen(4001)", "mocks/b.js", "app.listen(4002)"},
 		{"a.js", "let port = 4000\nmain(process.env.PORT || port)"},
 		{"a.js", "app.listen(address)\nadminApp.listen(other)", "admin/config.js", "exports.port = 4000"},
 		{"a.js", "main(process.env.PORT)\nmetrics.listen(4000)"},
@@ -184,6 +192,19 @@ func TestTheRouteOfAProbeServerIsNotCheckedOnTheMainOne(t *testing.T) {
 	} {
 		if a := detected(t, "a.js", code); a.fixedPort != "3000" || a.health != want {
 			t.Errorf("%q: port %q, route %q, want %q", code, a.fixedPort, a.health, want)
+		}
+	}
+}
+
+func TestTheMainServersHealthRouteIsKept(t *testing.T) {
+	const route = "mux.HandleFunc(\"/healthz\", up)\n"
+	for _, pairs := range [][]string{
+		{"a.go", route + "const addr = \":3000\"\nhttp.ListenAndServe(addr, healthMux)"},
+		{"a.go", route + `http.ListenAndServe(":3000", mux)`, "cmd/worker/health.go", "package main\n" + `http.ListenAndServe(":4000", mux)`},
+		{"a.go", route + "go admin.Run(\":4000\")", "healthcare/a.go", "const addr = \":3000\"\nhttp.ListenAndServe(addr, mux)"},
+	} {
+		if a := detected(t, pairs...); a.fixedPort != "3000" || a.health != "/healthz" {
+			t.Errorf("%q: port %q, route %q", pairs, a.fixedPort, a.health)
 		}
 	}
 }

@@ -31,12 +31,13 @@ func (a *App) detectPort(r repo, code []string) {
 	listensOnLiteral := func() bool {
 		return uses().without(func(p portUse) bool { return p.suspect || p.side > 0 || !p.listens }).serverPort() != ""
 	}
-	useServerPort := func() {
-		a.useFixedPort(uses().serverPort())
-		if others := uses().without(func(p portUse) bool { return p.port == a.fixedPort || !p.listens }).describe(); others != "" {
-			a.remarkf("The main server seems to listen on port %s, and another on %s. Check deploy.port.", a.fixedPort, others)
+	usePort := func(port string) {
+		a.useFixedPort(port)
+		served := append(uses().candidates(), uses().without(func(p portUse) bool { return !p.listens })...)
+		if others := served.without(func(p portUse) bool { return p.port == port }).describe(); others != "" {
+			a.remarkf("The main server seems to listen on port %s, and another on %s. Check deploy.port.", port, others)
 		}
-		if uses().hasProbeServer(a.fixedPort) { // the main server lacks its route
+		if uses().hasProbeServer(port) { // the main server lacks its route
 			a.health = ""
 		}
 	}
@@ -45,21 +46,21 @@ func (a *App) detectPort(r repo, code []string) {
 		a.useFixedPort(inScript[1])
 	case a.usesPort || strings.Contains(a.web+a.script, "PORT"):
 	case a.Kind == "Node.js" && match(variableListen) == "" && listensOnLiteral():
-		useServerPort()
+		usePort(uses().serverPort())
 	case match(portVariable) != "":
 	case match(otherVariable) != "":
 		a.env[match(otherVariable)] = "$PORT"
 	case match(portArgument) != "" && len(strings.Fields(a.web)) == 2:
 		a.web += " $PORT"
 	case uses().serverPort() != "":
-		useServerPort()
+		usePort(uses().serverPort())
 		if match(`"(?:localhost|127\.0\.0\.1):`+a.fixedPort+`"`) != "" {
 			a.notef("The server seems to listen only on localhost, where other hosts cannot reach it.")
 		}
 	case r.configuredPort() != "" && !uses().rulesOut(r.configuredPort()):
 		a.useFixedPort(r.configuredPort())
-	case uses().onlyPort() != "":
-		a.useFixedPort(uses().onlyPort())
+	case uses().guess() != "":
+		usePort(uses().guess())
 	default:
 		if found := uses().describe(); found != "" {
 			a.remarkf("The server's port is unknown. The code names %s, which may have another purpose.", found)
