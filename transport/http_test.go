@@ -40,7 +40,9 @@ func httpPair(t *testing.T, handler http.Handler) (client *http.Client, dials *a
 	}
 	t.Cleanup(func() {
 		transport.CloseIdleConnections()
-		if err := server.Shutdown(testContext(t)); err != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute) // that of the test has ended
+		defer cancel()
+		if err := server.Shutdown(ctx); err != nil {
 			t.Error(err)
 		}
 		if err := <-served; !errors.Is(err, http.ErrServerClosed) {
