@@ -36,6 +36,13 @@ func untilUnchanged(ctx context.Context, read func() error) error {
 	}
 }
 
+// lostChunks reports whether the caches lack chunks that they had accepted. A small cache can evict the only copy, if a
+// larger one was too slow to take the second.
+func lostChunks(err error) bool {
+	problem, ok := errors.AsType[*client.Error](err)
+	return ok && problem.Field == "manifest.chunks"
+}
+
 // explainPush adds a hint to an error that has none, or one that is meant for other callers.
 func explainPush(err error) error {
 	_, advised := errors.AsType[*starling.Advised](err)

@@ -56,12 +56,15 @@ func artifactPushCommand() *cobra.Command {
 			var record *starling.Artifact
 			var sent int64
 			var notes []string
-			err = untilUnchanged(cmd.Context(), func() (err error) {
+			attempt := func() (err error) {
 				before := sent
 				record, sent, notes, err = push(cmd.Context(), c, app, dirs, selection)
 				sent += before
 				return err
-			})
+			}
+			if err = untilUnchanged(cmd.Context(), attempt); lostChunks(err) {
+				err = untilUnchanged(cmd.Context(), attempt)
+			}
 			if err != nil {
 				return err
 			}
