@@ -658,6 +658,7 @@ const (
 // Causes of a verdict.
 const (
 	CauseLittleTraffic Cause = starling.CauseLittleTraffic // there were too few requests to judge
+	CauseSuspect       Cause = starling.CauseSuspect       // the evidence points to harm, but does not show it
 )
 
 // Causes of a machine's problem.
@@ -2422,6 +2423,12 @@ type SinkTrial = starling.SinkTrial
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.Stability] for its definition and methods.
 type Stability = starling.Stability
+
+// EarlierRelease is the evidence against the release that machines keep running until a goal's rollout reaches them.
+// Its watch needs that. Nodes up to 0.6.0 report the zero value.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.EarlierRelease] for its definition and methods.
+type EarlierRelease = starling.EarlierRelease
 
 // CrashRate is the number of crashes in a running time. Both are sums over machines.
 //

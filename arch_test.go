@@ -38,7 +38,6 @@ var floors = map[string]int{
 	"internal/manifestcodec": 1,
 	"internal/broadcast":     0,
 	"server/commitorder":     1,
-	"server/exclusion":       1,
 	"internal/selftest":      1,
 	"internal/buildinputs":   1,
 	"internal/filetime":      1,
@@ -181,7 +180,6 @@ var floors = map[string]int{
 // agentFloors orders the agent's own packages, which share its floor.
 var agentFloors = map[string]int{
 	"agent/fault":            1,
-	"agent/diagnosis":        1,
 	"agent/applog":           1,
 	"agent/inuse":            1,
 	"agent/sockets":          1,
@@ -353,7 +351,7 @@ func TestArchitectureNamesRealFiles(t *testing.T) {
 
 func TestNoClockInPureCores(t *testing.T) {
 	out, err := exec.Command("grep", "-rnE", `time\.(Now|Since|Until|After|Sleep|NewTimer|NewTicker|Tick|AfterFunc)\(`,
-		"--include=*.go", "--exclude=*_test.go", "raftfsm", "swarm", "server/control", "bench/plane", "agent/appstate", "agent/diagnosis", "cmd/cli/view").CombinedOutput()
+		"--include=*.go", "--exclude=*_test.go", "raftfsm", "swarm", "server/control", "bench/plane", "agent/appstate", "internal/blame", "cmd/cli/view").CombinedOutput()
 	if err == nil {
 		t.Errorf("the pure cores read a clock:\n%s", out)
 	} else if exit, ok := err.(*exec.ExitError); !ok || exit.ExitCode() != 1 {
@@ -363,8 +361,8 @@ func TestNoClockInPureCores(t *testing.T) {
 
 // An allowlist also excludes indirect I/O, locks and randomness.
 func TestMachineCoreImportsOnlyPurePackages(t *testing.T) {
-	core := []string{module + "/agent/appstate", module + "/agent/diagnosis", module + "/internal/blame"}
-	allowed := slices.Concat(core, []string{"cmp", "maps", "math", "slices", "time", module + "/pkg/starling"})
+	core := []string{module + "/agent/appstate", module + "/internal/blame"}
+	allowed := slices.Concat(core, []string{"cmp", "fmt", "maps", "math", "slices", "time", module + "/pkg/starling"})
 	out, err := exec.Command("go", append([]string{"list", "-f", `{{join .Imports " "}}`}, core...)...).Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)

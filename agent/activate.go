@@ -6,9 +6,9 @@ import (
 	"fmt"
 
 	"github.com/starlingdeploy/starling/agent/appstate"
-	"github.com/starlingdeploy/starling/agent/diagnosis"
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/internal/blame"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -253,7 +253,7 @@ func (a *activation) stopFirst(ctx context.Context) outcome {
 	if backErr != nil {
 		err = fmt.Errorf("%w; and the previous release: %w", err, backErr)
 	}
-	return outcome{now: now, err: err, broken: broken, after: diagnosis.Checks{PreviousFails: previous != nil && backErr != nil}}
+	return outcome{now: now, err: err, broken: broken, after: blame.Checks{PreviousFails: previous != nil && backErr != nil}}
 }
 
 // start starts the release while no other runs, and returns once it is healthy. After an error the

@@ -285,7 +285,7 @@ func (a *Agent) app(name string) *app {
 		native: native.New(native.Config{AppDir: string(p.dir), DataDir: p.dir.data(), LogFile: p.dir.join(outputName),
 			Keeper: a.conf.Keeper, KeeperEnv: a.conf.KeeperEnv, Scope: a.scopeFunc(), Private: privatePorts{a.ports}, Log: p.log,
 			CurrentLink: p.dir.join(currentName), Changed: func() { a.run.post(serviceChanged{p: p}) },
-			StandbyWithoutCheck: a.conf.standbyWithoutCheck, AccessLog: p.ops.writeAccessLog}),
+			StandbyWithoutCheck: a.conf.standbyWithoutCheck, AccessLog: p.ops.writeAccessLog, Excuses: a.excusesRelease}),
 		notify:  func() { a.run.post(serviceChanged{p: p}) },
 		crashed: p.noteCrash,
 		remark:  p.postRemark,

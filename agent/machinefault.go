@@ -3,7 +3,9 @@ package agent
 import (
 	"context"
 	"sync"
+	"time"
 
+	"github.com/starlingdeploy/starling/internal/blame"
 	"github.com/starlingdeploy/starling/internal/selftest"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -35,6 +37,17 @@ func (a *Agent) testDisk(ctx context.Context) selftest.Result {
 	}
 	a.run.post(diskTested{a: a, fault: r.Fault})
 	return r
+}
+
+// excusesRelease tests the disk at once, because a release crashes or fails requests before the periodic test finds a fault.
+// It reports whether those are no evidence against g. It does not wait for the loop.
+func (a *Agent) excusesRelease(g *starling.Goal) bool {
+	if !blame.IgnoresBroken(&g.Deploy) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	return a.disk.test.Test(ctx).Fault != ""
 }
 
 type diskTested struct {

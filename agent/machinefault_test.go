@@ -69,6 +69,34 @@ func TestReleaseThatFillsTheDiskIsAtFault(t *testing.T) {
 	}
 }
 
+func withAuto(g *starling.Goal) { g.Deploy.Strategy.MaxFailed = starling.MaxFailedAuto }
+
+func TestAutoReportsAFilledDiskAsAFault(t *testing.T) {
+	t.Parallel()
+	r, m := machineOnSmallDisk(t)
+	r.leader.setGoal(goal(2, r.push(map[string][]byte{"f": []byte("2")}), withDefaults5, withAuto, withPreHook(`cat /dev/zero >"$STARLING_DATA_DIR/x"`)))
+	if got := m.await(2, starling.MachineFailed); got.Fault != starling.FaultDiskFull || !got.FaultAfterStart {
+		t.Errorf("%+v", got)
+	}
+}
+
+// The release crashes as soon as it cannot write, which is before the next periodic self-test.
+func TestCrashesOnAFullDiskAreNoEvidence(t *testing.T) {
+	t.Parallel()
+	r, m := machineOnSmallDisk(t)
+	r.leader.setGoal(goal(2, r.push(map[string][]byte{"f": []byte("2")}), withDefaults5, withAuto, func(g *starling.Goal) {
+		g.Deploy.Run = []string{"/bin/sh", "-c", `while echo x >>"$STARLING_DATA_DIR/$$$$" && head -c 8192 /dev/zero >>"$STARLING_DATA_DIR/x"; do sleep 0.5; done; exit 1`}
+	}))
+	m.await(2, starling.MachineHealthy)
+	if err := os.WriteFile(filepath.Join(m.dir, "filler"), make([]byte, 16<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
+		t.Fatalf("the disk is not full: %v", err)
+	}
+	got := m.awaitReport("a fault", func(r starling.MachineReport) bool { return r.Stability.Crashed > 0 || r.Ailing && r.Fault != "" })
+	if want := (starling.Stability{Excused: 1, Filled: 1, FilledDown: 1}); got.Stability != want || !got.FaultAfterStart {
+		t.Errorf("%+v", got)
+	}
+}
+
 func TestPreviousReleaseDecidesWhoIsAtFault(t *testing.T) {
 	t.Parallel()
 	r := newRegion(t)

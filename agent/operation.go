@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"github.com/starlingdeploy/starling/agent/appstate"
-	"github.com/starlingdeploy/starling/agent/diagnosis"
 	"github.com/starlingdeploy/starling/agent/driver"
+	"github.com/starlingdeploy/starling/internal/blame"
 )
 
 // operation is a change of what runs, by one worker.
@@ -38,7 +38,7 @@ func (p *app) operate(effect appstate.Effect) {
 		case appstate.Restore:
 			return p.ops.restore(ctx, e.Running, e.Since)
 		case appstate.Activate: // between checks that tell the machine's faults from the release's
-			before := diagnosis.Checks{Disk: p.a.testDisk(ctx).Fault, PreviousFails: e.PreviousFails || p.ops.unsupervisedFails(ctx, e.Goal, was)}
+			before := blame.Checks{Disk: p.a.testDisk(ctx).Fault, PreviousFails: e.PreviousFails || p.ops.unsupervisedFails(ctx, e.Goal, was)}
 			out := p.ops.activate(life, ctx, rollbackDue, e, was)
 			out.before, out.after.Disk = before, p.a.testDisk(ctx).Fault
 			return out

@@ -14,7 +14,6 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/appstate"
-	"github.com/starlingdeploy/starling/agent/diagnosis"
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/driver/container"
 	"github.com/starlingdeploy/starling/agent/driver/native"
@@ -23,6 +22,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/agent/proxy"
 	"github.com/starlingdeploy/starling/agent/vault"
+	"github.com/starlingdeploy/starling/internal/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -81,7 +81,7 @@ type outcome struct {
 
 	started       bool // a hook or program of the release may have run
 	stoppedFirst  bool // the previous release was stopped for it
-	before, after diagnosis.Checks
+	before, after blame.Checks
 }
 
 // driverOf selects the driver that runs a spec's releases.

@@ -39,7 +39,7 @@ func (e requestsReassigned) apply() {
 // noteCrash is called by the supervisor of a process that was started for g.
 func (p *app) noteCrash(g *starling.Goal) {
 	p.a.crashes.add(p.name, 1)
-	if !p.a.hostStopping.Load() { // at a shutdown, the init system may stop the app first
+	if !p.a.hostStopping.Load() && !p.a.excusesRelease(g) { // at a shutdown, the init system may stop the app first
 		p.ops.native.Crashed(g)
 		p.a.run.post(effectDone{p: p, answer: appstate.Crashed{Goal: g}})
 	}

@@ -94,6 +94,9 @@ const (
 
 	// LevelAvailability covers the settings of DeploySpec.UsesLevel8Settings.
 	LevelAvailability = 8
+
+	// LevelLastingWatch covers Revert.AfterSubmission. An older server refuses that rollback.
+	LevelLastingWatch = 9
 )
 
 // levelHookCause is the level from which causedByHook uses hook states and labels. No command raises the level for it.
@@ -229,6 +232,11 @@ var features = []feature{
 		inSpecs((*starling.DeploySpec).UsesLevel8Settings),
 		inDeployments(func(d *starling.Deployment) bool { return d.Spec.Deploy.UsesLevel8Settings() }),
 	)},
+
+	{"watch after a submission", LevelLastingWatch, anyOf(
+		inPayload(func(p Submit) bool { return p.Revert != nil && p.Revert.AfterSubmission }),
+		inPayload(func(p Revert) bool { return p.AfterSubmission }),
+	)},
 }
 
 // requiredLevel returns the highest level among the features that a payload uses, or 0 if it uses none.
@@ -259,7 +267,7 @@ func NeedsTeams(payload any) bool {
 }
 
 func usesWatch(d *starling.Deployment) bool {
-	return !d.WatchEnd.IsZero() || d.RevertedBy != "" || d.Rollback != nil && d.Rollback.Reason != ""
+	return !d.WatchEnd.IsZero() || d.RevertedBy != "" || isAutomatic(d)
 }
 
 func hasQuotedSelector(a *starling.App) bool {

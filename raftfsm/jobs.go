@@ -164,7 +164,7 @@ func (t *tx) jobComplete(p *JobComplete) (Result, error) {
 	if d.RollbackOf != "" {
 		t.keepTargets(&d)
 	}
-	if err := t.replicate(&d); err != nil {
+	if err := t.replicateOrPostpone(&d); err != nil {
 		return Result{}, err
 	}
 	if p.UploadMS > 0 {

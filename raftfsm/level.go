@@ -17,8 +17,8 @@ import (
 // transition reads: servers of the version before pass over them.
 //
 //	1, 2  the first release: see FirstLevel
-//	3-8   what says so itself, by Command.Level or LevelOf
-const Level = 8
+//	3-9   what says so itself, by Command.Level or LevelOf
+const Level = 9
 
 // FirstLevel is what the first release speaks. No server speaks less, so nothing of this level is ever refused.
 const FirstLevel = 2

@@ -17,7 +17,7 @@ type HookDrop struct {
 	Hook string `json:"hook"`
 }
 
-// preempt cancels the app's unfinished deployments and starts the rollback or stop d, which is stored as queued.
+// preempt cancels or postpones the app's unfinished deployments, and starts the rollback or stop d, which is stored as queued.
 // A rollback skips the gate and staging: each machine switches as soon as it holds the release.
 func (t *tx) preempt(d *starling.Deployment, cause starling.Cause) (*starling.Deployment, error) {
 	next, reason := *d, "cancelled by stop "+d.ID
@@ -36,6 +36,13 @@ func (t *tx) preempt(d *starling.Deployment, cause starling.Cause) (*starling.De
 			continue
 		}
 		old := *r.rec
+		if t.outlasts(&old, d) {
+			if err := t.postpone(&old, d); err != nil {
+				return nil, err
+			}
+			t.putDeployment(r, &old)
+			continue
+		}
 		old.Cause = cause
 		if err := t.become(&old, starling.PhaseCancelled, reason); err != nil {
 			return nil, err

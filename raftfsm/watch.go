@@ -3,6 +3,7 @@ package raftfsm
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -15,6 +16,8 @@ const TypeWatchFail Type = "deployment.watch_fail"
 type Revert struct {
 	Deployment string `json:"deployment"`
 	Reason     string `json:"reason"`
+	// AfterSubmission must be set if View.SubmittedAfter holds. It is separate so that other reverts do not raise the level.
+	AfterSubmission bool `json:"after_submission,omitempty"`
 }
 
 // beginWatch starts the watch of a deployment that is succeeding, before its release is added. There is none if a rollback
@@ -32,55 +35,120 @@ func (t *tx) beginWatch(d *starling.Deployment) {
 	}
 }
 
-// Watched returns the deployment of a current goal if it is being watched. g may be nil.
-func (v View) Watched(g *starling.Goal, now time.Time) (*starling.Deployment, bool) {
-	if g == nil || g.Deploy.Strategy.Traffic == nil || g.Deploy.Strategy.Traffic.Watch <= 0 {
-		return nil, false
+// Repeats reports whether a deployment leaves machines on the release of an earlier one: it restarts it, or deploys it unchanged.
+// One that ignores metrics counts as another release, so that a person can end a watch.
+func Repeats(later, d *starling.Deployment) bool {
+	if withdraws(later) || later.IgnoreMetrics != nil || later.Artifact != d.Artifact {
+		return false
 	}
-	d, ok := v.Deployment(g.Deployment)
-	return d, ok && d.Generation == g.Generation && now.Before(d.WatchEnd)
+	return later == d || bytes.Equal(runtimeSettings(later.Spec.Deploy), runtimeSettings(d.Spec.Deploy))
 }
 
-// MayRevert reports whether d is watched here and its app has no unfinished deployment. Every rollback, order, takeover and
-// move gives the goal a new generation, and generations never return, so none of them is undone and d is reverted at most once.
+func withdraws(d *starling.Deployment) bool { return d.RollbackOf != "" || stopsApp(d.Order) }
+
+// Watched returns the deployment that brought the release which machines run under an app's goal, if that release is being
+// watched. The goal may be nil, or that of a later deployment. The watch pauses while machines switch to another release.
+func (v View) Watched(g *starling.Goal, now time.Time) (*starling.Deployment, bool) {
+	if g == nil {
+		return nil, false
+	}
+	releases := v.watchedReleases(g.App, now)
+	if len(releases) == 0 {
+		return nil, false
+	}
+	d := releases[len(releases)-1].rec
+	current, known := v.Deployment(g.Deployment)
+	if !known || d.Generation.Epoch != g.Generation.Epoch || slices.ContainsFunc(v.ActiveOf(g.App), withdraws) {
+		return nil, false
+	}
+	return d, !g.Stage.AtLeast(starling.StageActivate) || Repeats(current, d)
+}
+
+// watchedReleases returns the deployments of an app's newest releases, back to the one whose watch they continue. It is
+// empty if there is none, or its time is over.
+func (r reader) watchedReleases(app string, now time.Time) (out []*row[starling.Deployment]) {
+	for rel := range scanBack[starling.Release](r, tableReleases, byID, strKey(app)) {
+		settings := rel.rec.Deploy.Strategy.Traffic
+		if settings == nil || settings.Watch <= 0 || !now.Before(rel.rec.At.Add(settings.Watch.D())) {
+			break
+		}
+		d := r.deployment(rel.rec.Deployment)
+		if d == nil || len(out) > 0 && !Repeats(out[len(out)-1].rec, d.rec) {
+			break
+		}
+		if out = append(out, d); now.Before(d.rec.WatchEnd) {
+			return out
+		} else if !d.rec.WatchEnd.IsZero() {
+			break
+		}
+	}
+	return nil
+}
+
+// MayRevert reports whether d is watched here. A revert ends the watch, so d is reverted at most once.
 func (v View) MayRevert(d *starling.Deployment, now time.Time) bool {
 	g, _ := v.Goal(d.App)
 	watched, ok := v.Watched(g, now)
 	app, exists := v.App(d.App)
-	return ok && watched.ID == d.ID && exists && app.Home == v.region && !app.Moving() && len(v.unfinished(d.App)) == 0
+	return ok && watched.ID == d.ID && exists && app.Home == v.region && !app.Moving()
 }
 
-// ReplacedRelease returns the release that directly preceded an app's current one.
-func (v View) ReplacedRelease(app string) (*starling.Release, error) {
-	releases := v.Releases(app)
-	if g, ok := v.Goal(app); !ok || len(releases) < 2 || releases[1].Artifact != g.Previous {
-		return nil, fmt.Errorf("%w: the previous release of app %s has been deleted", starling.ErrConflict, app)
+// SubmittedAfter reports whether d's app has an unfinished deployment, or has had a later goal than d's.
+func (v View) SubmittedAfter(d *starling.Deployment) bool {
+	g, ok := v.Goal(d.App)
+	return !ok || g.Generation != d.Generation || len(v.unfinished(d.App)) > 0
+}
+
+// ReplacedRelease returns the release that directly preceded that of d.
+func (v View) ReplacedRelease(d *starling.Deployment) (*starling.Release, error) {
+	releases := v.Releases(d.App)
+	i := slices.IndexFunc(releases, func(r *starling.Release) bool { return r.Deployment == d.ID })
+	if i < 0 || i+1 == len(releases) || !v.directlyPrecedes(releases[i+1], d) {
+		return nil, fmt.Errorf("%w: the previous release of app %s has been deleted", starling.ErrConflict, d.App)
 	}
-	return releases[1], nil
+	return releases[i+1], nil
+}
+
+// directlyPrecedes reports whether no release between rel and that of d has been deleted.
+func (v View) directlyPrecedes(rel *starling.Release, d *starling.Deployment) bool {
+	if g, ok := v.Goal(d.App); ok && g.Generation == d.Generation {
+		return rel.Artifact == g.Previous
+	}
+	for r := range scan[starling.Deployment](v.reader, tableDeployments, byApp, newKey().str(d.App)) {
+		between := rel.Generation.Compare(r.rec.Generation) < 0 && r.rec.Generation.Compare(d.Generation) < 0
+		if between && r.rec.Phase == starling.PhaseSucceeded && r.rec.Artifact != rel.Artifact {
+			return false
+		}
+	}
+	return true
 }
 
 // endWatch ends a watch because its release fails. rollback is the ID of the deployment that reverts it, if any.
-func (t *tx) endWatch(id, rollback string) (*starling.Deployment, error) {
-	r := t.deployment(id)
-	if r == nil || !(View{reader: t.reader, meta: t.meta}).MayRevert(r.rec, t.now) {
-		return nil, fmt.Errorf("%w: deployment %.80q is not being watched, or its app has a newer deployment", starling.ErrFenced, id)
+func (t *tx) endWatch(p *Revert, rollback string) (*starling.Deployment, error) {
+	v, r := View{reader: t.reader, meta: t.meta}, t.deployment(p.Deployment)
+	if r == nil || !v.MayRevert(r.rec, t.now) || v.SubmittedAfter(r.rec) && !p.AfterSubmission {
+		return nil, fmt.Errorf("%w: deployment %.80q is not being watched, or its app has a newer deployment", starling.ErrFenced, p.Deployment)
 	}
-	d := *r.rec
-	d.WatchEnd, d.RevertedBy = t.now, rollback
-	t.putDeployment(r, &d)
-	return &d, nil
+	for _, r := range t.watchedReleases(r.rec.App, t.now) {
+		d := *r.rec
+		if d.RevertedBy = rollback; d.ID == p.Deployment {
+			d.WatchEnd = t.now
+		}
+		t.putDeployment(r, &d)
+	}
+	return t.deployment(p.Deployment).rec, nil
 }
 
 // submitRevert makes d the automatic rollback of a watched deployment. Like auto_revert, it needs no approval.
 func (t *tx) submitRevert(d *starling.Deployment, p *Submit) error {
-	watched, err := t.endWatch(p.Revert.Deployment, d.ID)
+	watched, err := t.endWatch(p.Revert, d.ID)
 	if err != nil {
 		return err
 	}
 	if watched.App != d.App || !p.Preempt || p.Revert.Reason == "" {
 		return starling.Invalidf("revert", "needs a reason and a preempting rollback of app %s", watched.App)
 	}
-	previous, err := View{reader: t.reader, meta: t.meta}.ReplacedRelease(d.App)
+	previous, err := View{reader: t.reader, meta: t.meta}.ReplacedRelease(watched)
 	if err != nil {
 		return err
 	}
@@ -94,9 +162,10 @@ func (t *tx) submitRevert(d *starling.Deployment, p *Submit) error {
 }
 
 func (t *tx) watchFail(p *Revert) (Result, error) {
-	d, err := t.endWatch(p.Deployment, "")
+	d, err := t.endWatch(p, "")
 	if err != nil {
 		return Result{}, err
 	}
-	return t.unhealthy(&Unhealthy{App: d.App, Generation: d.Generation, Reason: p.Reason})
+	g, _ := View{reader: t.reader}.Goal(d.App) // endWatch has found it
+	return t.unhealthy(&Unhealthy{App: d.App, Generation: g.Generation, Reason: p.Reason})
 }

@@ -1,7 +1,7 @@
 package appstate
 
 import (
-	"github.com/starlingdeploy/starling/agent/diagnosis"
+	"github.com/starlingdeploy/starling/internal/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -70,7 +70,7 @@ type (
 		Interrupted   bool // with a Problem: the release has neither failed nor succeeded
 		Started       bool // a hook or program of the release may have run
 		StoppedFirst  bool // the previous release was stopped for it
-		Before, After diagnosis.Checks
+		Before, After blame.Checks
 	}
 	// Removed answers Remove.
 	Removed struct {

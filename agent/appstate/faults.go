@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/starlingdeploy/starling/agent/diagnosis"
+	"github.com/starlingdeploy/starling/internal/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -19,9 +19,9 @@ const secondTrialPause = 2 * time.Minute
 
 // attempts is what the machine has learned from trying the goal's generation.
 type attempts struct {
-	history  diagnosis.History
-	repeated diagnosis.Finding // of the failure that is being retried
-	pause    time.Duration     // before the next retry; zero: the shortest
+	history  blame.Starts
+	repeated blame.Finding // of the failure that is being retried
+	pause    time.Duration // before the next retry; zero: the shortest
 	retryAt  time.Time
 }
 
@@ -45,7 +45,7 @@ func (s *State) noteAttempt(g *starling.Goal, e Switched) {
 	if g.Generation != s.rec.Goal.Generation {
 		return
 	}
-	s.attempts.repeated = diagnosis.Finding{}
+	s.attempts.repeated = blame.Finding{}
 	if e.Started {
 		s.attempts.history.Started(e.Before)
 	}
@@ -59,10 +59,10 @@ func (s *State) diagnose(g *starling.Goal, e Switched) *Failure {
 		return f
 	}
 	f.Artifact, f.History = g.Artifact, s.attempts.history
-	f.Finding = f.History.Diagnose(diagnosis.Checks{
+	f.Finding = f.History.Diagnose(blame.Checks{
 		Disk:          cmp.Or(e.After.Disk, e.Before.Disk, e.Problem.Disk),
 		PreviousFails: e.Before.PreviousFails || e.After.PreviousFails || s.Unhealthy() != "",
-	})
+	}, &g.Deploy)
 	f.Retry = f.Fault != ""
 	olderRestarted := e.StoppedFirst && s.observed.Health != NoProcess && !e.After.PreviousFails
 	if f.Fault == starling.FaultPreviousRelease && olderRestarted && s.previousNeverRan(g) {
@@ -124,7 +124,7 @@ func (s *State) retriedProblem() *Problem {
 }
 
 // finding returns the fault of the machine that keeps it from the goal.
-func (s *State) finding() diagnosis.Finding {
+func (s *State) finding() blame.Finding {
 	problem := s.retriedProblem()
 	switch {
 	case s.Failed():
@@ -132,15 +132,16 @@ func (s *State) finding() diagnosis.Finding {
 	case s.attempts.repeated.Fault != "":
 		return s.attempts.repeated
 	case s.Phase() == RestoreFailed && !s.reached() && leavesBroken(s.rec.Goal):
-		return diagnosis.Finding{Fault: starling.FaultPreviousRelease}
+		return blame.Finding{Fault: starling.FaultPreviousRelease}
+	case s.reached() && blame.IgnoresBroken(&s.rec.Goal.Deploy): // a failed self-test explains any problem of the release
 	case problem == nil && s.observed.Disk != starling.FaultStalled:
-		return diagnosis.Finding{}
+		return blame.Finding{}
 	}
 	history := s.attempts.history
 	if s.switchingToGoal() {
-		history.Started(diagnosis.Checks{}) // the real checks are known only when it ends
+		history.Started(blame.Checks{}) // the real checks are known only when it ends
 	}
-	return history.Diagnose(diagnosis.Checks{Disk: cmp.Or(problem.disk(), s.observed.Disk)})
+	return history.Diagnose(blame.Checks{Disk: cmp.Or(problem.disk(), s.observed.Disk)}, &s.rec.Goal.Deploy)
 }
 
 // flagFault adds the machine's fault to a report.

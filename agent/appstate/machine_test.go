@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/appstate"
-	"github.com/starlingdeploy/starling/agent/diagnosis"
+	"github.com/starlingdeploy/starling/internal/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -304,7 +304,7 @@ func (m *machine) runs(g *starling.Goal) bool {
 }
 
 func (m *machine) activate(e appstate.Activate, t *task) []appstate.Event {
-	g, out := e.Goal, appstate.Switched{Running: m.current, Before: diagnosis.Checks{PreviousFails: e.PreviousFails}}
+	g, out := e.Goal, appstate.Switched{Running: m.current, Before: blame.Checks{PreviousFails: e.PreviousFails}}
 	if t.cancelled && !m.oneIn(3) { // otherwise the cancellation came too late
 		out.Problem, out.Interrupted = &appstate.Problem{Text: "cancelled"}, true
 		if clientsLeft := m.process != nil && m.current != nil && m.files[g.Artifact] && !m.lostSecrets[g.Artifact] && !m.oneIn(2); clientsLeft && !t.undo {

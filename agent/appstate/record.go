@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling/agent/diagnosis"
+	"github.com/starlingdeploy/starling/internal/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -46,9 +46,9 @@ type Failure struct {
 
 	// The rest is recorded from defaults = 5.
 	Artifact starling.Digest `json:"artifact,omitzero"`
-	diagnosis.Finding
-	History diagnosis.History `json:"history,omitzero"`
-	Retry   bool              `json:"retry,omitempty"` // once the machine works again
+	blame.Finding
+	History blame.Starts `json:"history,omitzero"`
+	Retry   bool         `json:"retry,omitempty"` // once the machine works again
 }
 
 // ReleaseRecord is a release on disk.

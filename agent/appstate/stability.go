@@ -17,7 +17,7 @@ func (e Crashed) apply(s *State) bool {
 	return true
 }
 
-// Starting reports whether the app is within the time that it may take to start, so that its requests are not evidence.
+// Starting reports whether the machine is broken or the app may still be starting, so that its requests are not evidence.
 func (s *State) Starting() bool { return s.history.Starting() }
 
 // updateHistory passes the present state to the history, and reports whether the report may have changed.
@@ -29,7 +29,7 @@ func (s *State) updateHistory() bool {
 	starting, recent := s.history.Starting(), s.history.Recent()
 	booting := s.Phase() == Restoring && s.restoration.problem == nil
 	s.history.Observe(blame.Machine{
-		Goal: g, Running: s.rec.Running,
+		Goal: g, Running: s.rec.Running, Disk: s.observed.Disk,
 		Suspended:  booting || !s.Targeted() || s.observed.HostStopping,
 		Up:         s.observed.Health == Up,
 		RolledBack: s.rec.Running != nil && GoesBack(s.rec.Running),

@@ -24,6 +24,8 @@ type Config struct {
 	Take      func() []*proxy.Traffic
 	AccessLog func(lines []byte) // may be nil
 	Changed   func()             // the report has changed
+	// Excuses reports whether the machine is to blame for requests that a release has just failed. It may be nil.
+	Excuses func(*starling.Goal) bool
 
 	BaselineFile string       // empty: none; see baseline.go
 	Log          *slog.Logger // for errors of that file
@@ -49,9 +51,11 @@ type Tracker struct {
 	timer    *time.Timer
 
 	changedAt time.Time // of goal or serving
+	servedAt  time.Time // since when the deployment of serving gets requests
 	reportDue time.Time
 
 	start     start
+	excused   bool // the requests being counted are no evidence; guarded by collecting
 	countedAt time.Time
 }
 
@@ -129,6 +133,7 @@ func (t *Tracker) collect(release *starling.Goal) {
 	if t.serving == nil && release != nil {
 		t.stored = t.loadBaseline()
 	}
+	t.excused = release != nil && t.conf.Excuses != nil && hasErrors(answers, release.Deployment) && t.conf.Excuses(release)
 	t.apply(release, answers, asked, time.Now())
 	t.saveBaseline()
 	for _, a := range answers {
@@ -136,6 +141,12 @@ func (t *Tracker) collect(release *starling.Goal) {
 			t.conf.AccessLog(a.AccessLog)
 		}
 	}
+}
+
+func hasErrors(answers []*proxy.Traffic, deployment string) bool {
+	return slices.ContainsFunc(answers, func(a *proxy.Traffic) bool {
+		return a != nil && a.Releases[deployment] != nil && a.Releases[deployment].Errors > 0
+	})
 }
 
 func (t *Tracker) apply(release *starling.Goal, answers []*proxy.Traffic, asked, now time.Time) {
@@ -149,6 +160,9 @@ func (t *Tracker) apply(release *starling.Goal, answers []*proxy.Traffic, asked,
 		maps.DeleteFunc(t.crashed, func(g starling.Generation, _ bool) bool {
 			return release == nil || g != release.Generation && g != old.Generation // a failed switch returns to old
 		})
+		if old == nil || release == nil || old.Deployment != release.Deployment {
+			t.servedAt = now
+		}
 		t.serving, t.changedAt, t.reportDue = release, now, now
 	}
 	if g := t.goal; g != nil && release != nil && g.Stage.AtLeast(starling.StageActivate) && g.Generation != t.rollout {
@@ -157,7 +171,7 @@ func (t *Tracker) apply(release *starling.Goal, answers []*proxy.Traffic, asked,
 		}
 	}
 	if !now.Before(t.reportDue) {
-		t.reportDue = now.Add(traffic.Interval(t.goal, t.changedAt, now))
+		t.reportDue = now.Add(min(traffic.Interval(t.goal, t.changedAt, now), traffic.WatchInterval(t.serving, t.servedAt, now)))
 		t.publish(now)
 	}
 	pause := t.reportDue.Sub(now)
@@ -206,6 +220,9 @@ func (t *Tracker) count(release *starling.Goal, answers []*proxy.Traffic, asked,
 	if len(t.totals) == 0 { // counts from before the agent started are of any age, so they can only begin the history
 		t.meter.RestoreBefore(t.stored.Of(release.Deployment))
 		t.meter.Add(release.Deployment, inherited, now.Add(-starling.RecentTraffic))
+	}
+	if t.excused {
+		own = starling.TrafficCounts{}
 	}
 	t.meter.Add(release.Deployment, t.start.evidence(own, t.countedAt, release), now)
 	t.countedAt = now

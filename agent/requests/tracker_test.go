@@ -53,6 +53,33 @@ func TestPaceAndBaselineFollowTheGoal(t *testing.T) {
 	})
 }
 
+func TestWatchedReleaseIsReportedEachSecondUnlessTheMachineIsToBlame(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var broken atomic.Bool
+		tracker := New(Config{
+			Changed: func() {}, Excuses: func(*starling.Goal) bool { return broken.Load() },
+			Take: func() []*proxy.Traffic { return answer("d1", starling.TrafficCounts{Requests: 1, Errors: 1}) },
+		})
+		release := goal(1, 1, starling.StageActivate)
+		release.Deploy.Strategy.Traffic.Watch = starling.Duration(time.Minute)
+		tracker.Follow(goal(2, 1, starling.StageFetch))
+		tracker.Serve(release)
+		counted := func(d time.Duration) int64 {
+			before := tracker.Report().Of("d1").Total.Errors
+			time.Sleep(d + time.Millisecond)
+			return tracker.Report().Of("d1").Total.Errors - before
+		}
+		working := counted(20 * time.Second)
+		broken.Store(true)
+		excused := counted(250 * time.Second)
+		broken.Store(false)
+		if later := counted(20 * time.Second); working != 20 || excused != 0 || later != 2 {
+			t.Errorf("counted %d errors, %d while broken, and %d after the watch", working, excused, later)
+		}
+		tracker.Serve(nil)
+	})
+}
+
 func TestOlderProxyGivesNoData(t *testing.T) {
 	tracker := New(Config{Changed: func() {}, Take: func() []*proxy.Traffic { return []*proxy.Traffic{{}, nil} }})
 	defer tracker.Serve(nil)

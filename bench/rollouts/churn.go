@@ -8,7 +8,6 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/exclusion"
 )
 
 // Times in seconds. The first two are those that `starling init` writes.
@@ -143,9 +142,11 @@ func (f *changingFleet) reverts(allowed starling.Allowance) bool {
 	mostHealthy, watchEnd := 0, math.Inf(1)
 	for f.now < watchEnd {
 		r := f.advance()
-		e := blame.AfterRollout(&r.counts, r.ailing, r.stability)
+		e, _ := blame.Release{Auto: allowed.Auto, Succeeded: f.wave == 2}.Evidence(starling.RegionReport{
+			Counts: r.counts, Ailing: &starling.Ailing{Machines: r.ailing}, Stability: r.stability,
+		})
 		if f.wave < 2 {
-			e, watch = blame.InRollout(&r.counts, r.ailing, r.stability, exclusion.Cap(r.counts.Target)), blame.Watch{}
+			watch = blame.Watch{}
 		}
 		if e.Targets = f.Machines; !allowed.Auto {
 			e.Crashed = r.crashed

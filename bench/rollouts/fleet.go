@@ -25,6 +25,7 @@ type fleet struct {
 
 	latency, spread      float64 // the median in seconds, and the standard deviation of its logarithm
 	warmUp, coldSlowdown float64
+	addedErrors          float64
 	surge, outage        period
 	requests             int // on the new release
 }
@@ -70,19 +71,28 @@ func (f *fleet) renew(p *period, t, gap, low, high float64) {
 type shape struct {
 	machines int
 	maxRate  float64 // requests per second
+
+	// With machineRate, all machines are in one region, work, and get so many requests per second. The release starts warm.
+	machineRate float64
+	addedErrors float64 // share of the new release's requests
 }
 
 // newFleet returns a fleet, and the time at which its traffic starts.
 func newFleet(fault Case, seed uint64, s shape) (f *fleet, start float64) {
 	f = &fleet{rng: rand.New(rand.NewPCG(seed, 0)), fault: fault}
 	f.rate, f.latency, f.spread = f.logBetween(1, cmp.Or(s.maxRate, 10_000)), f.logBetween(0.01, 0.5), f.between(0.1, 1)
+	if f.addedErrors = s.addedErrors; s.machineRate > 0 {
+		f.rate = s.machineRate * float64(s.machines)
+	}
 	start = -min(3600, max(300, 30_000/f.rate))
 	f.surge.to = start
 	if f.warmUp = f.between(5, 25); f.rng.IntN(2) == 0 {
 		f.coldSlowdown = f.between(1, 4)
 	}
 	size, regions := []int{1, 2, 4, 10, 30}[f.rng.IntN(5)], 1+2*f.rng.IntN(2)
-	size = cmp.Or(s.machines, size)
+	if size = cmp.Or(s.machines, size); s.machineRate > 0 {
+		regions, f.coldSlowdown = 1, 0
+	}
 	if fault == SharedOutage {
 		size, f.outage.from = max(2, size), f.between(-5, 3)
 		f.outage.to, f.outage.level = f.outage.from+f.logBetween(5, 600), min(1, f.between(0.2, 1.5))
@@ -97,9 +107,11 @@ func newFleet(fault Case, seed uint64, s shape) (f *fleet, start float64) {
 		f.machines, weights = append(f.machines, m), weights+m.share
 	}
 	for _, m := range f.machines {
-		m.share /= weights
+		if m.share /= weights; s.machineRate > 0 {
+			m.share = 1 / float64(size)
+		}
 	}
-	if size >= 4 && f.rng.IntN(4) == 0 {
+	if s.machineRate == 0 && size >= 4 && f.rng.IntN(4) == 0 {
 		broken := f.machines[f.rng.IntN(size)]
 		broken.errorRate, broken.slowdown = f.between(0.2, 1), 5
 	}
@@ -122,6 +134,7 @@ func (f *fleet) answer(m *machine, t float64) {
 	errorRate, latency := m.errorRate+m.burst.at(t)+f.outage.at(t), f.latency*m.slowdown*(1+5*(m.burst.at(t)+f.outage.at(t)))
 	if m.release == newRelease {
 		f.requests++
+		errorRate += f.addedErrors
 		latency *= 1 + f.coldSlowdown*max(0, 1-(t-m.switchedAt)/f.warmUp)
 		switch f.fault {
 		case AllFail:

@@ -71,3 +71,19 @@ func TestTrafficBlockInEnvironments(t *testing.T) {
 	_, err = parse("traffic {}", `switch = "stop-first"`)
 	testenv.WantError(t, err, nil, "needs the HTTP proxy")
 }
+
+func TestFilesThatChooseTheirWaitKeepIt(t *testing.T) {
+	digests := map[starling.Digest]bool{}
+	for setting, explicit := range map[string]bool{"": false, `patience = "60s"`: true, `low_traffic = "continue"`: true, `patience = "5s"`: false, `low_traffic = "wait"`: false} {
+		apps, err := Parse("a.hcl", []byte("app \"a\" {\ndeploy {\n"+httpProxied+"strategy {\ntraffic {\nwatch = \"2m\"\n"+setting+"\n}\n}\n}\n}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if digests[apps[0].SpecDigest()] = true; apps[0].Deploy.Strategy.Traffic.ExplicitWait != explicit || apps[0].Deploy.Strategy.Traffic.WaitsBriefly() != (setting == "") {
+			t.Errorf("%q: %+v", setting, apps[0].Deploy.Strategy.Traffic)
+		}
+	}
+	if len(digests) != 3 {
+		t.Errorf("%d different specs: a default value is no change", len(digests))
+	}
+}

@@ -2,6 +2,7 @@ package blame
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -20,29 +21,81 @@ type Evidence struct {
 	Crashed   int // may also be failed or unhealthy
 
 	Recent, Previous starling.CrashRate
+
+	Filled, FilledDown int // see starling.Stability; only after the rollout
 }
 
-// InRollout returns the evidence of a deployment that has not succeeded. ailing is the number of ailing machines.
-// Inconclusive failures count if there are more than maxInconclusive, because the release may fail on every new machine.
-func InRollout(n *starling.Counts, ailing int, s starling.Stability, maxInconclusive int) Evidence {
-	if s.Inconclusive > maxInconclusive {
-		return evidence(n, ailing, s, 0)
+// Release is what is judged.
+type Release struct {
+	Auto      bool // max_failed is "auto"
+	Succeeded bool // its rollout is over
+	Followed  bool // a later deployment is under way, and the reports are about its goal
+	WarmingUp bool // health checks may still time out
+}
+
+// Evidence merges the reports of regions, and returns some of the machines. Their Faults are the broken machines that are still in their Counts.
+func (r Release) Evidence(reports ...starling.RegionReport) (Evidence, []starling.FailureSample) {
+	var n starling.Counts
+	var s starling.Stability
+	var samples []starling.FailureSample
+	ailing := 0
+	for _, region := range reports {
+		samples = append(samples, region.Counts.Samples...)
+		if a := region.Ailing; a == nil || OnlyMachineFaults(a.Samples) || r.WarmingUp && OnlyTimeouts(a.Samples) {
+			region.Stability.Excused, region.Stability.Earlier.Unhealthy, region.Counts.Broken = 0, 0, 0 // nothing may offset another region's machines
+		} else {
+			ailing, samples = ailing+a.Machines, append(samples, a.Samples...)
+		}
+		n, s = n.Add(region.Counts), s.Add(region.Stability)
+		for _, g := range region.Faults {
+			if r.Auto || !g.AfterStart {
+				s.NotRunning += g.Failed
+			}
+		}
 	}
-	return evidence(n, ailing, s, s.Inconclusive)
-}
-
-// AfterRollout returns the evidence of a deployment that has succeeded. That has shown that the release can start, so a
-// machine that cannot switch to it does not count.
-func AfterRollout(n *starling.Counts, ailing int, s starling.Stability) Evidence {
-	return evidence(n, ailing, s, s.NotRunning)
-}
-
-func evidence(n *starling.Counts, ailing int, s starling.Stability, excusedFailures int) Evidence {
-	return Evidence{
-		Targets: n.Target, Tried: n.Due - excusedFailures, Failed: max(0, n.Failed-excusedFailures),
+	excused := r.excusedFailures(s, n.Target)
+	e := Evidence{
+		Targets: n.Target, Tried: n.Due - excused, Failed: max(0, n.Failed-excused),
 		Unhealthy: max(0, ailing-max(s.Excused, n.Broken)), // broken machines run another release
 		Crashed:   s.Crashed, Recent: s.Recent, Previous: s.Previous,
 	}
+	if r.Succeeded {
+		e.Filled, e.FilledDown = s.Filled, s.FilledDown
+	}
+	if earlier := s.Earlier; r.Followed {
+		s = s.Add(starling.Stability{Crashed: earlier.Crashed, Recent: earlier.Recent, Previous: earlier.Previous})
+		e.Tried, e.Unhealthy, e.Crashed, e.Recent, e.Previous = n.Target-excused, e.Unhealthy+earlier.Unhealthy, s.Crashed, s.Recent, s.Previous
+	}
+	return e, slices.Concat(WithoutStarting(samples), samples)
+}
+
+// excusedFailures returns how many of the failed machines do not count.
+func (r Release) excusedFailures(s starling.Stability, targets int) int {
+	switch {
+	case r.Succeeded: // that has shown that the release can start
+		return s.NotRunning
+	case s.Inconclusive > Cap(targets): // the release may fail on every new machine
+		return 0
+	}
+	return s.Inconclusive
+}
+
+// OnlyMachineFaults reports whether all samples of an ailment are about broken machines or missing reports, and none about the release.
+func OnlyMachineFaults(samples []starling.FailureSample) bool {
+	return len(samples) > 0 && !slices.ContainsFunc(samples, func(s starling.FailureSample) bool { return !s.ConcernsMachine() })
+}
+
+// OnlyTimeouts reports whether all machines that are not starting may merely be busy.
+func OnlyTimeouts(samples []starling.FailureSample) bool {
+	samples = WithoutStarting(samples)
+	return len(samples) > 0 && !slices.ContainsFunc(samples, func(s starling.FailureSample) bool {
+		return s.EffectiveCause() != starling.CauseCheckTimeout
+	})
+}
+
+// WithoutStarting removes the samples of machines that are starting.
+func WithoutStarting(samples []starling.FailureSample) []starling.FailureSample {
+	return slices.DeleteFunc(slices.Clone(samples), func(s starling.FailureSample) bool { return s.Cause == starling.CauseStarting })
 }
 
 // Verdict is the result of Judge.
@@ -53,6 +106,7 @@ const (
 	Acceptable Verdict = iota
 	Unhealthy          // too many machines are unhealthy, but may recover
 	Failing            // too many have crashed or failed
+	FillsDisks         // too many disks have filled to blame the machines, but they may be freed
 )
 
 // Judge applies max_failed. It also returns the number of machines on which the verdict rests.
@@ -68,6 +122,8 @@ func (e Evidence) Judge(allowed starling.Allowance) (Verdict, int) {
 		return Failing, max(e.Crashed, e.Failed)
 	case exceeded(e.Failed + e.Unhealthy):
 		return Unhealthy, max(e.Crashed, e.Failed+e.Unhealthy)
+	case allowed.Auto && (e.FilledDown > afterStartCap(e.Targets) || e.Filled > 1 && 2*e.Filled >= e.Targets):
+		return FillsDisks, e.Filled
 	}
 	return Acceptable, 0
 }

@@ -42,18 +42,23 @@ func TestAuto(t *testing.T) {
 
 func TestWhichMachinesCount(t *testing.T) {
 	s := starling.Stability{Excused: 4, NotRunning: 5, Inconclusive: 2, Crashed: 6, Recent: crashes(7, 60), Previous: crashes(8, 900)}
-	counts := func(failed, broken int) *starling.Counts {
-		return &starling.Counts{Target: 100, Staged: 90, Due: 50, Healthy: 30, Failed: failed, Broken: broken}
+	evidence := func(succeeded bool, targets, failed, broken, ailing int) Evidence {
+		e, _ := Release{Succeeded: succeeded}.Evidence(starling.RegionReport{
+			Counts: starling.Counts{Target: targets, Staged: 90, Due: 50, Healthy: 30, Failed: failed, Broken: broken},
+			Ailing: &starling.Ailing{Machines: ailing}, Stability: s,
+		})
+		e.Targets = 100
+		return e
 	}
 	for name, c := range map[string]struct {
 		got                      Evidence
 		tried, failed, unhealthy int
 	}{
-		"inconclusive failures are excused":   {InRollout(counts(9, 3), 15, s, 2), 48, 7, 11},
-		"unless there are too many":           {InRollout(counts(9, 3), 15, s, 1), 50, 9, 11},
-		"failed switches after a rollout":     {AfterRollout(counts(9, 3), 15, s), 45, 4, 11},
-		"more broken than excused machines":   {AfterRollout(counts(9, 5), 15, s), 45, 4, 10},
-		"more are excused than have problems": {AfterRollout(counts(4, 0), 3, s), 45, 0, 0},
+		"inconclusive failures are excused":   {evidence(false, 4, 9, 3, 15), 48, 7, 11},
+		"unless there are too many":           {evidence(false, 3, 9, 3, 15), 50, 9, 11},
+		"failed switches after a rollout":     {evidence(true, 100, 9, 3, 15), 45, 4, 11},
+		"more broken than excused machines":   {evidence(true, 100, 9, 5, 15), 45, 4, 10},
+		"more are excused than have problems": {evidence(true, 100, 4, 0, 3), 45, 0, 0},
 	} {
 		want := Evidence{Targets: 100, Tried: c.tried, Failed: c.failed, Unhealthy: c.unhealthy, Crashed: 6, Recent: s.Recent, Previous: s.Previous}
 		if c.got != want {

@@ -26,6 +26,8 @@ type Machine struct {
 	Goal    *starling.Goal
 	Running *starling.Goal // nil: none
 
+	Disk starling.NodeFault // the result of the self-test
+
 	Suspended  bool // the app is not expected to run: the machine is booting, drained or not a target
 	Up         bool // Running is healthy
 	RolledBack bool // Running has replaced a release that was rejected
@@ -54,6 +56,8 @@ type run struct {
 	length  time.Duration
 	crashes int64
 	recent  []time.Time // of crashes, oldest first
+
+	diskWorked bool // at some time
 }
 
 func (r *run) isOf(g *starling.Goal) bool { return r.goal != nil && r.goal.Deployment == g.Deployment }
@@ -88,7 +92,10 @@ func (h *History) Observe(m Machine, now time.Time) {
 	for len(h.current.recent) > 0 && now.Sub(h.current.recent[0]) > recentWindow {
 		h.current.recent = h.current.recent[1:]
 	}
+	h.current.diskWorked = h.current.diskWorked || m.Disk == ""
 	switch {
+	case h.broken(): // after the repair, the app has its start time to recover
+		h.arrivedAt = now
 	case m.Up, m.Running == nil && !replacesRelease(m.Goal):
 		h.arrivedAt = time.Time{}
 	case m.Suspended, was.Suspended:
@@ -150,6 +157,8 @@ func (h *History) compares() bool {
 	return h.machine.Goal != nil && h.machine.Goal.Deploy.Strategy.MaxFailed == starling.MaxFailedAuto
 }
 
+func (h *History) broken() bool { return h.machine.Disk != "" && IgnoresBroken(&h.machine.Goal.Deploy) }
+
 func (h *History) arriving() bool { return !h.arrivedAt.IsZero() }
 
 // restarting reports whether the release is down because of a crash that is compared with the previous release's.
@@ -162,12 +171,26 @@ func (h *History) restarting() bool {
 }
 
 // Starting reports whether the app cannot be expected to answer yet, so that its requests say nothing about the release.
-func (h *History) Starting() bool { return !h.machine.Recovering && (h.arriving() || h.restarting()) }
+func (h *History) Starting() bool {
+	return h.broken() || !h.machine.Recovering && (h.arriving() || h.restarting())
+}
 
 // Qualify adds to the machine's report on its goal what that shows about the release.
 func (h *History) Qualify(r *starling.MachineReport) {
 	m, s := &h.machine, &r.Stability
 	runs := m.Running != nil && m.Running.Generation == m.Goal.Generation
+	waits := !runs && !m.Due && mayBeWatched(m.Running) && m.Running.Artifact == m.Goal.Previous
+	excused := h.arriving() || h.restarting()
+	var own starling.EarlierRelease // the evidence against the running release
+	if own.Unhealthy = oneIf(r.Ailing && r.Previous && !excused); h.compares() && !h.broken() {
+		own.Recent, own.Previous, own.Crashed = h.Recent(), h.previous.rate(), oneIf(len(h.current.recent) > 0)
+	}
+	if waits {
+		s.Earlier = own
+	}
+	if filled := h.broken() && m.Disk == starling.FaultDiskFull && h.current.diskWorked; filled && (runs || waits) {
+		s.Filled, s.FilledDown = 1, oneIf(r.Ailing)
+	}
 	if r.State == starling.MachineFailed {
 		if !runs && r.Fault == "" {
 			arrived := h.newcomer && m.Running == nil && replacesRelease(m.Goal)
@@ -175,18 +198,22 @@ func (h *History) Qualify(r *starling.MachineReport) {
 		}
 		return
 	}
-	if runs && h.compares() {
-		s.Recent, s.Previous = h.Recent(), h.previous.rate()
-		s.Crashed = oneIf(s.Recent.Crashes > 0)
+	if runs {
+		s.Recent, s.Previous, s.Crashed = own.Recent, own.Previous, own.Crashed
 		if m.Recovering && usual(s.Recent, s.Previous) { // a wave would wait in vain for the crashes to end
 			r.State = starling.MachineHealthy
 		}
 	}
-	s.Excused = oneIf(r.Ailing && (!runs || h.arriving() || h.restarting()))
-	if m.Due && r.State != starling.MachineHealthy && r.Fault == "" && !m.Goal.Deploy.Upgrade {
+	s.Excused = oneIf(r.Ailing && (!runs || excused))
+	if m.Due && r.State != starling.MachineHealthy && r.Fault == "" && !m.Goal.Deploy.Upgrade && !h.broken() {
 		s.Starting = oneIf(h.arriving() && (runs || h.compares()))
 		s.Interrupted = max(s.Starting, oneIf(runs && r.Ailing && h.compares()))
 	}
+}
+
+// mayBeWatched reports whether a release has a watch, or is a restart, whose goal does not say so.
+func mayBeWatched(g *starling.Goal) bool {
+	return g != nil && (g.Anew != "" || g.Deploy.Strategy.Traffic != nil && g.Deploy.Strategy.Traffic.Watch > 0)
 }
 
 // Recent returns the running release's recent crashes. It is zero unless max_failed is "auto".

@@ -197,11 +197,6 @@ func sampleWithFault(region string, r *starling.MachineReport) starling.FailureS
 	return s
 }
 
-// OnlyMachineFaults reports whether all samples of an ailment are about broken machines or missing reports, and none about the release.
-func OnlyMachineFaults(samples []starling.FailureSample) bool {
-	return len(samples) > 0 && !slices.ContainsFunc(samples, func(s starling.FailureSample) bool { return !s.ConcernsMachine() })
-}
-
 const maxCodeBytes = 32
 
 // ClipCode bounds a code that another node has sent. It keeps unknown codes, which newer releases may understand.

@@ -3,6 +3,7 @@ package cell
 import (
 	"testing"
 
+	"github.com/starlingdeploy/starling/internal/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -12,7 +13,7 @@ func TestFaultsDecideByCodeAndByText(t *testing.T) {
 		reworded := s
 		reworded.Reason = "reworded"
 		for _, s := range []starling.FailureSample{s, reworded, {Reason: s.Reason}} {
-			if got := OnlyMachineFaults([]starling.FailureSample{s}); got != (fault != "") {
+			if got := blame.OnlyMachineFaults([]starling.FailureSample{s}); got != (fault != "") {
 				t.Errorf("%+v: got %v", s, got)
 			}
 		}

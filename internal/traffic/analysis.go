@@ -19,6 +19,9 @@ type Analysis struct {
 	regions    map[string]*comparison
 	wave       wave
 
+	repeats map[string]bool   // later deployments of the same release
+	before  map[string]counts // by region: the traffic before the release, which machines forget at a repeat
+
 	rules
 	// logged sees the same traffic through asLogged. It can end a wave that cannot wait, but never fails one. Nil with strict rules.
 	logged *Analysis
@@ -28,7 +31,10 @@ type Analysis struct {
 func NewAnalysis(deployment string, spec *starling.DeploySpec) *Analysis {
 	with := func(r rules) *Analysis {
 		r.cautious = spec.Strategy.MaxFailed == starling.MaxFailedAuto
-		return &Analysis{deployment: deployment, settings: spec.Strategy.Traffic.WithDefaults(), regions: map[string]*comparison{}, rules: r}
+		return &Analysis{
+			deployment: deployment, settings: spec.Strategy.Traffic.WithDefaults(), regions: map[string]*comparison{}, rules: r,
+			repeats: map[string]bool{}, before: map[string]counts{},
+		}
 	}
 	if starling.JudgesTrafficStrictly.AppliesTo(spec) {
 		return with(strictRules())
@@ -36,6 +42,37 @@ func NewAnalysis(deployment string, spec *starling.DeploySpec) *Analysis {
 	a := with(lenientRules())
 	a.logged = with(lenientRules())
 	return a
+}
+
+// Include counts the requests of a deployment that runs the same release, from now on.
+func (a *Analysis) Include(deployment string) {
+	if deployment != a.deployment {
+		a.repeats[deployment] = true
+	}
+}
+
+// Restart says that the release's processes are being replaced, which begins another warm-up.
+func (a *Analysis) Restart(now time.Time) {
+	for _, c := range a.regions {
+		c.switchedAt = now
+	}
+}
+
+// read splits a region's traffic since its last report between the release and all others.
+func (a *Analysis) read(region string, report *starling.TrafficReport) (r reading) {
+	for _, t := range increments(report, a.reports[region]) {
+		if t.Deployment == a.deployment || a.repeats[t.Deployment] {
+			r.fresh = Add(r.fresh, t)
+		} else {
+			r.baseline = Add(r.baseline, t)
+		}
+	}
+	if before, known := a.before[region]; known && len(a.repeats) > 0 {
+		r.fresh.Before = before
+	} else if r.fresh.Machines > 0 {
+		a.before[region] = r.fresh.Before
+	}
+	return r
 }
 
 // Observe takes the present report of each region, and keeps the map. Reports may be nil or repeated.
@@ -47,14 +84,7 @@ func (a *Analysis) Observe(reports map[string]*starling.TrafficReport, now time.
 	var everywhere starling.ReleaseTraffic
 	var ofWave reading
 	for region, report := range reports {
-		var r reading
-		for _, t := range increments(report, a.reports[region]) {
-			if t.Deployment == a.deployment {
-				r.fresh = t
-			} else {
-				r.baseline = Add(r.baseline, t)
-			}
-		}
+		r := a.read(region, report)
 		if !a.strict {
 			r.excuseRefusals()
 		}

@@ -51,6 +51,7 @@ type comparison struct {
 	sum, suspected reading // since the start, and since nothing last looked wrong
 	streak         streak
 	balancer       balancer
+	sparse         sparse
 
 	unserved period // from the first request that was failed or refused to the last
 	proven   bool   // see provenAfter
@@ -96,6 +97,7 @@ func (c *comparison) observe(in *reading, warmUp time.Duration, now time.Time) {
 		}
 	}
 	c.streak.observe(in, now)
+	c.sparse.observe(in.fresh.Total, now)
 	c.balancer.observe(in, now)
 	c.observeUnserved(in, now)
 }
@@ -109,7 +111,7 @@ func (r reading) withTimeoutsCanceled() *reading {
 
 // suspect reports whether the evidence so far points to harm.
 func (c *comparison) suspect() bool {
-	if max(c.servesNobody(falseAlarmRate), c.balancer.probesFail(), c.balancer.visitorsMoved(c.switchedAt)) != nothing {
+	if max(c.servesNobody(falseAlarmRate), c.failsManyOfFew(sparseEvidence), c.balancer.probesFail(), c.balancer.visitorsMoved(c.switchedAt)) != nothing {
 		return true
 	}
 	return c.streak.fresh.Total.Errors > 1 || c.hangs() || slices.ContainsFunc(c.signals[:], func(s signal) bool { return s.exceeds.value() > 1 })
@@ -144,6 +146,9 @@ func (c *comparison) harm(alpha float64, neverServed bool) string {
 		if s := &c.signals[i]; s.differs.value() >= c.evidenceNeeded(alpha) && s.exceeds.value() >= 1/smallEffectRate {
 			return s.harm + ": " + c.suspected.String()
 		}
+	}
+	if c.failsManyOfFew(sparseEvidence) == shown {
+		return c.signals[0].harm + ": " + c.sum.String()
 	}
 	return c.droppedHarm()
 }

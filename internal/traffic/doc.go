@@ -5,7 +5,8 @@
 //   - merge.go: one report from those of many machines or cells.
 //   - evidence.go: the sequential test. signal.go: the test of one rate, such as that of errors.
 //   - streak.go, unserved.go, dropped.go: a release that fails all requests, refuses them, or no longer gets any.
-//   - comparison.go: all tests of one region. analysis.go: all regions of one deployment. verdict.go: when a wave may end.
+//   - sparse.go: one that fails many of a few requests.
+//   - comparison.go: all tests of one region. analysis.go: all regions of one deployment. verdict.go, waits.go: when a wave may end.
 //   - lenient.go: what differs for apps below defaults = 5.
 //
 // Reports carry growing totals, so a lost or repeated report changes no count. bench/rollouts measures the decisions.

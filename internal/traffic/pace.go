@@ -29,3 +29,14 @@ func Interval(g *starling.Goal, changed, now time.Time) time.Duration {
 	}
 	return IdleInterval
 }
+
+// WatchInterval is the Interval that the watch of a running release needs, whatever the app's goal is. release may be nil.
+func WatchInterval(release *starling.Goal, started, now time.Time) time.Duration {
+	if release == nil || release.Deploy.Strategy.Traffic == nil {
+		return IdleInterval
+	}
+	if t := release.Deploy.Strategy.Traffic.WithDefaults(); t.Watch > 0 && now.Sub(started) < longestWait(t)+t.Watch.D() {
+		return AnalysisInterval
+	}
+	return IdleInterval
+}

@@ -9,17 +9,10 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// A wave does not use up its patience if no machine gets a request for this long.
-const (
-	quietIfUnused = 2 * time.Second // there was no traffic before the rollout either
-	quietIfUsed   = 15 * time.Second
-
-	minSteadyRate = 0.2 // requests per second, at which an app is in use although its history is short
-)
-
 // Step is the state of a deployment's current wave.
 type Step struct {
 	Index   int
+	Last    bool
 	Regions []string
 	Healthy int  // machines of these regions that run the release
 	Settled bool // all machines of the wave have switched
@@ -44,21 +37,6 @@ func (w *wave) observe(in *reading, now time.Time) {
 	if in.fresh.Total.Requests+in.baseline.Total.Requests > 0 {
 		w.lastRequest = now
 	}
-}
-
-// expectsRequests reports whether visitors, or the first probe of a load balancer, are worth waiting for.
-func (w *wave) expectsRequests() bool {
-	fresh := &w.sum.fresh
-	if fresh.Before.Probes >= minFailedProbes && fresh.Recent.Probes == 0 {
-		return true
-	}
-	return w.sum.history().Requests >= minTimedHistory || fresh.Recent.Requests > 0 || fresh.RateBefore >= minSteadyRate
-}
-
-// longestWait bounds a wave with LowTrafficContinue whose evidence points to harm without showing it. It outlasts the minute after which
-// the proxy counts an unanswered request as an error.
-func longestWait(t *starling.TrafficAnalysis) time.Duration {
-	return t.WarmUp.D() + 3*max(t.Patience.D(), 30*time.Second)
 }
 
 // Verdict returns the state, reason and error rates of the current wave.
@@ -110,21 +88,20 @@ func (a *Analysis) judge(s Step, now time.Time) starling.MetricVerdict {
 // progress returns the state of a settled wave without harm, as if its bake were over.
 func (a *Analysis) progress(now time.Time) (state starling.VerdictState, cause starling.Cause, reason string) {
 	w := &a.wave
-	waited, quiet := now.Sub(w.began), quietIfUsed
-	if w.lastRequest.Equal(w.began) && !w.expectsRequests() {
-		quiet = quietIfUnused
-	}
-	over := waited >= a.settings.Patience.D() || now.Sub(w.lastRequest) >= quiet
+	waited, suspect := now.Sub(w.began), a.suspect()
+	limit := a.waitLimit(suspect, now)
 	var why string
 	switch {
 	case w.Healthy == 0:
 		return starling.VerdictSkipped, "", "no machine of this wave runs the release"
 	case waited >= longestWait(a.settings) && a.failsItsFewVisitors():
 		return starling.VerdictFailed, "", "no request has succeeded: " + w.sum.String()
+	case waited >= longestWait(a.settings) && a.likelyFailsMany():
+		return starling.VerdictFailed, "", "errors have risen: " + w.sum.String()
 	case waited >= a.settings.WarmUp.D()+a.settings.Patience.D() && a.unrecognizedProbes() != "":
 		return starling.VerdictFailed, "", a.unrecognizedProbes()
-	case a.suspect():
-		over, why = waited >= longestWait(a.settings), "it may be worse, but the evidence is too weak: "+w.sum.String()
+	case suspect:
+		cause, why = starling.CauseSuspect, "it may be worse, but the evidence is too weak: "+w.sum.String()
 	case w.passed && w.sum.endsOutage():
 		return starling.VerdictPassed, "", w.sum.String() + "; latency was not judged, because the release ends an outage"
 	case w.passed && w.sum.history().Timed() < minTimedHistory:
@@ -141,12 +118,24 @@ func (a *Analysis) progress(now time.Time) (state starling.VerdictState, cause s
 		cause, why = starling.CauseLittleTraffic, "too little traffic: "+w.sum.String()
 	}
 	switch {
-	case !over:
-		return starling.VerdictMeasuring, "", "checking its requests for errors and delays"
+	case waited < limit && suspect:
+		return starling.VerdictMeasuring, cause, a.waitText(waited, limit) + why + "; it needs more requests"
+	case waited < limit:
+		return starling.VerdictMeasuring, "", a.waitText(waited, limit) + fmt.Sprintf("it has %d, and a verdict needs about %d", w.sum.fresh.Total.Requests, verdictRequests)
 	case a.settings.LowTraffic == starling.LowTrafficWait:
 		return starling.VerdictUnknown, cause, why
 	}
 	return starling.VerdictSkipped, cause, why
+}
+
+// likelyFailsMany decides at the end of a wave's longest wait, and so needs only more evidence for harm than against it.
+func (a *Analysis) likelyFailsMany() bool {
+	for _, c := range a.regions {
+		if c.failsManyOfFew(1) == shown {
+			return true
+		}
+	}
+	return false
 }
 
 func verdict(state starling.VerdictState, reason string, r *reading) starling.MetricVerdict {

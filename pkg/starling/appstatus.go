@@ -84,6 +84,8 @@ type DeploymentBrief struct {
 
 	WatchedUntil   time.Time `json:"watched_until,omitzero"`    // only while it is being watched
 	RollbackReason string    `json:"rollback_reason,omitempty"` // only of an automatic rollback
+	// Suspicion describes a wave whose traffic pointed to harm without showing it. It is dropped some time after the deployment's end.
+	Suspicion string `json:"suspicion,omitempty"`
 
 	Branch string `json:"branch,omitempty"`
 }

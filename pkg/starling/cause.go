@@ -22,6 +22,7 @@ const (
 // Causes of a verdict.
 const (
 	CauseLittleTraffic Cause = "little_traffic" // there were too few requests to judge
+	CauseSuspect       Cause = "suspect"        // the evidence points to harm, but does not show it
 )
 
 // Causes of a machine's problem.

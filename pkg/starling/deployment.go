@@ -19,13 +19,13 @@ const (
 )
 
 // next lists the legal transitions. Failed and cancelled are reachable from every
-// non-terminal phase; queued again from building when a worker was lost.
+// non-terminal phase; queued again when a worker was lost, or an automatic rollback goes first.
 var next = map[Phase][]Phase{
 	PhaseQueued:           {PhaseBuilding, PhaseReplicating},
 	PhaseBuilding:         {PhaseReplicating, PhaseQueued},
-	PhaseReplicating:      {PhaseStaging},
-	PhaseStaging:          {PhaseAwaitingApproval, PhaseRollingOut},
-	PhaseAwaitingApproval: {PhaseRollingOut},
+	PhaseReplicating:      {PhaseStaging, PhaseQueued},
+	PhaseStaging:          {PhaseAwaitingApproval, PhaseRollingOut, PhaseQueued},
+	PhaseAwaitingApproval: {PhaseRollingOut, PhaseQueued},
 	PhaseRollingOut:       {PhaseSucceeded},
 }
 
@@ -179,7 +179,7 @@ type Deployment struct {
 }
 
 // WatchedUntil returns the end of the period in which a failing release is rolled back, or zero if there is no such period.
-// The watch also ends as soon as the app's goal has another generation than d.
+// A rollback, a stop or another release ends the watch earlier; DeploymentBrief.WatchedUntil takes that into account.
 func (d *Deployment) WatchedUntil() time.Time { return d.WatchEnd }
 
 // GateOpen reports whether enough regions are committed as holding the artifact for machines to begin.

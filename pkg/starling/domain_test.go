@@ -20,6 +20,7 @@ func TestPhaseTransitions(t *testing.T) {
 		"queued building": true, "queued replicating": true, "building replicating": true, "building queued": true,
 		"replicating staging": true, "staging awaiting_approval": true, "staging rolling_out": true,
 		"awaiting_approval rolling_out": true, "rolling_out succeeded": true,
+		"replicating queued": true, "staging queued": true, "awaiting_approval queued": true,
 	}
 	for _, p := range all {
 		for _, q := range all {

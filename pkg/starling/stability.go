@@ -20,6 +20,25 @@ type Stability struct {
 	Crashed  int       `json:"crashed,omitempty"` // those with a recent crash
 	Recent   CrashRate `json:"recent,omitzero"`
 	Previous CrashRate `json:"previous,omitzero"` // of the release that they ran before
+
+	// Only with MaxFailedAuto, of the machines that run the release, or the earlier one until their turn:
+	Filled     int `json:"filled,omitempty"`      // their disk has become full since it started there
+	FilledDown int `json:"filled_down,omitempty"` // of those: it is unhealthy
+
+	Earlier EarlierRelease `json:"earlier,omitzero"`
+}
+
+// EarlierRelease is the evidence against the release that machines keep running until a goal's rollout reaches them.
+// Its watch needs that. Nodes up to 0.6.0 report the zero value.
+type EarlierRelease struct {
+	Unhealthy int       `json:"unhealthy,omitempty"`
+	Crashed   int       `json:"crashed,omitempty"` // this and the rates are as in Stability
+	Recent    CrashRate `json:"recent,omitzero"`
+	Previous  CrashRate `json:"previous,omitzero"`
+}
+
+func (e EarlierRelease) add(o EarlierRelease) EarlierRelease {
+	return EarlierRelease{e.Unhealthy + o.Unhealthy, e.Crashed + o.Crashed, e.Recent.add(o.Recent), e.Previous.add(o.Previous)}
 }
 
 // CrashRate is the number of crashes in a running time. Both are sums over machines.
@@ -41,13 +60,18 @@ func (s Stability) Add(o Stability) Stability {
 		Interrupted: s.Interrupted + o.Interrupted, Starting: s.Starting + o.Starting, Excused: s.Excused + o.Excused,
 		NotRunning: s.NotRunning + o.NotRunning, Inconclusive: s.Inconclusive + o.Inconclusive,
 		Crashed: s.Crashed + o.Crashed, Recent: s.Recent.add(o.Recent), Previous: s.Previous.add(o.Previous),
+		Filled: s.Filled + o.Filled, FilledDown: s.FilledDown + o.FilledDown, Earlier: s.Earlier.add(o.Earlier),
 	}
 }
 
 // Checked returns s, or the zero value if so many machines cannot have reported it.
 func (s Stability) Checked(machines int) Stability {
-	counts := []int{s.Interrupted, s.Starting, s.Excused, s.NotRunning, s.Inconclusive, s.Crashed}
-	sums := []int64{s.Recent.Crashes, s.Recent.Seconds, s.Previous.Crashes, s.Previous.Seconds}
+	e := &s.Earlier
+	counts := []int{s.Interrupted, s.Starting, s.Excused, s.NotRunning, s.Inconclusive, s.Crashed, s.Filled, s.FilledDown, e.Unhealthy, e.Crashed}
+	sums := []int64{
+		s.Recent.Crashes, s.Recent.Seconds, s.Previous.Crashes, s.Previous.Seconds,
+		e.Recent.Crashes, e.Recent.Seconds, e.Previous.Crashes, e.Previous.Seconds,
+	}
 	if slices.Min(counts) < 0 || slices.Max(counts) > machines || slices.Min(sums) < 0 || slices.Max(sums) > int64(machines)*MaxCrashRateValue {
 		return Stability{}
 	}

@@ -26,6 +26,18 @@ type TrafficAnalysis struct {
 	WarmUp *Duration `json:"warm_up,omitempty"`
 	// Watch is how long after the deployment has succeeded a failing release is rolled back.
 	Watch Duration `json:"watch,omitempty"`
+	// ExplicitWait says that LowTraffic and Patience were chosen, although they have their default values. See WaitsBriefly.
+	ExplicitWait bool `json:"explicit_wait,omitempty" audit:"-"`
+}
+
+// WaitsBriefly reports whether a wave continues early if it gets too few requests for a verdict. The watch then covers that risk.
+func (t *TrafficAnalysis) WaitsBriefly() bool {
+	return t.Watch > 0 && !t.ExplicitWait && t.hasDefaultWait()
+}
+
+func (t *TrafficAnalysis) hasDefaultWait() bool {
+	t = t.WithDefaults()
+	return t.LowTraffic == LowTrafficContinue && t.Patience.D() == defaultPatience
 }
 
 // WithDefaults returns a copy with all unset fields filled in. The copy of nil is nil.
@@ -73,7 +85,7 @@ func (d *DeploySpec) checkTraffic() error {
 	switch _, clash := d.Strategy.Metrics[TrafficMetric]; {
 	case t == nil:
 		return nil
-	case d.onlyWatches() && (t.LowTraffic != LowTrafficContinue || t.Patience.D() != defaultPatience):
+	case d.onlyWatches() && !t.hasDefaultWait():
 		return Invalidf(block, "low_traffic and patience have no effect without the HTTP proxy: remove them")
 	case !d.HasHTTPProxy() && !d.onlyWatches():
 		return Invalidf(block, `needs the HTTP proxy, which counts the requests: set switch = "proxy", and add an HTTP health check or proxy { protocol = "http" }`)
@@ -85,4 +97,23 @@ func (d *DeploySpec) checkTraffic() error {
 		return Invalidf(block+".watch", "reverts the release, which auto_revert = false forbids: remove one of them")
 	}
 	return cmp.Or(checkPeriod(block+".patience", &t.Patience, time.Second), checkPeriod(block+".warm_up", t.WarmUp, 0), checkPeriod(block+".watch", &t.Watch, 0))
+}
+
+// WithoutExplicitWait returns a copy of the spec whose traffic block, if any, lacks ExplicitWait.
+func (d DeploySpec) WithoutExplicitWait() DeploySpec {
+	if t := d.Strategy.Traffic; t != nil && t.ExplicitWait {
+		d.Strategy.Traffic = new(*t)
+		d.Strategy.Traffic.ExplicitWait = false
+	}
+	return d
+}
+
+// Suspicion returns the last traffic verdict that points to harm without showing it, unless a later wave has passed or failed.
+func (d *Deployment) Suspicion() (MetricVerdict, bool) {
+	for _, v := range slices.Backward(d.Verdicts) {
+		if v.Cause == CauseSuspect || v.Metric == TrafficMetric && (v.State == VerdictPassed || v.State == VerdictFailed) {
+			return v, v.Cause == CauseSuspect
+		}
+	}
+	return MetricVerdict{}, false
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/traffic"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/control"
 )
@@ -18,6 +19,9 @@ func planTraffic(d *starling.Deployment, p *starling.Plan) {
 	text := "traffic analysis in each wave; with too little traffic it continues after at most " + control.Brief(t.Patience.D())
 	if t.LowTraffic == starling.LowTrafficWait {
 		text = "traffic analysis in each wave; with too little traffic it waits until the deadline"
+	}
+	if t.WaitsBriefly() {
+		text += ", or " + control.Brief(traffic.BriefWait) + " on average if no verdict can come"
 	}
 	if t.Watch > 0 {
 		text += "; afterwards the release is watched for " + control.Brief(t.Watch.D())

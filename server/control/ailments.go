@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/blame"
 	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -121,8 +122,8 @@ func (r *LeaderState) AllAilments(v raftfsm.View, now time.Time) []starling.Ailm
 		switch d, known := v.Deployment(out[i].Deployment); {
 		case known && !restoredFor(v, d).IsZero():
 			out[i].Reverting = true
-		case known && warmingUp(d, now) && onlyTimeouts(out[i].Samples), beingReplaced(v, &out[i]):
-		case !out[i].Excused && !cell.OnlyMachineFaults(out[i].Samples):
+		case known && warmingUp(&d.Spec.Deploy, d.EndedAt, now) && blame.OnlyTimeouts(out[i].Samples), beingReplaced(v, &out[i]):
+		case !out[i].Excused && !blame.OnlyMachineFaults(out[i].Samples):
 			out[i].Rollback = v.RollbackCommand(out[i].App)
 		}
 	}

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/blame"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/exclusion"
 )
 
 const CheckpointEvery = 15 * time.Second
@@ -59,8 +59,11 @@ type Decider struct {
 	overCap  map[string]time.Time // since when too many machines are broken, by deployment
 	rolling  map[string]time.Time // when a roll-out was last seen, by app
 	analyses map[string]*analysis // by deployment
+	retrials map[string]retrial   // by deployment
 
-	questions []Question // of the last Decide
+	// Of the last Decide:
+	questions []Question
+	waits     map[string]starling.MetricVerdict // traffic verdicts that are not final, by deployment
 }
 
 // bake is the time for which a step has been complete.
@@ -71,7 +74,7 @@ type bake struct {
 
 // NewDecider returns a decider that remembers nothing.
 func NewDecider() *Decider {
-	return &Decider{Baked: map[string]bake{}, advanced: map[string]progress{}, Kept: map[string]time.Time{}, empty: map[string]time.Time{}, overCap: map[string]time.Time{}, rolling: map[string]time.Time{}, analyses: map[string]*analysis{}}
+	return &Decider{Baked: map[string]bake{}, advanced: map[string]progress{}, Kept: map[string]time.Time{}, empty: map[string]time.Time{}, overCap: map[string]time.Time{}, rolling: map[string]time.Time{}, analyses: map[string]*analysis{}, retrials: map[string]retrial{}}
 }
 
 // Decide returns what should be proposed now, oldest deployment first. Decisions
@@ -80,7 +83,7 @@ func (d *Decider) Decide(v raftfsm.View, o Observations) []Decision {
 	active := v.Active()
 	d.forget(slices.Concat(active, o.watched))
 	d.noteRollouts(active, o.Now)
-	d.questions = nil
+	d.questions, d.waits = nil, nil
 	out := absenceDecisions(v, &o)
 	for _, dep := range active {
 		c := &Deciding{decider: d, View: v, Obs: &o, Dep: dep, goal: goalOf(v, dep)}
@@ -113,19 +116,20 @@ func (d *Decider) Decide(v raftfsm.View, o Observations) []Decision {
 	return out
 }
 
-// forget drops what is remembered of deployments that have ended and are not watched.
+// forget drops what is remembered of deployments that have ended and are not watched, or have returned to the queue.
 func (d *Decider) forget(active []*starling.Deployment) {
-	if len(d.Baked)+len(d.advanced)+len(d.Kept)+len(d.empty)+len(d.overCap)+len(d.analyses) == 0 {
+	if len(d.Baked)+len(d.advanced)+len(d.Kept)+len(d.empty)+len(d.overCap)+len(d.analyses)+len(d.retrials) == 0 {
 		return
 	}
 	ids := make(map[string]bool, len(active))
 	for _, dep := range active {
-		ids[dep.ID] = true
+		ids[dep.ID] = dep.Phase != starling.PhaseQueued
 	}
 	maps.DeleteFunc(d.Baked, func(id string, _ bake) bool { return !ids[id] })
 	maps.DeleteFunc(d.advanced, func(id string, _ progress) bool { return !ids[id] })
 	maps.DeleteFunc(d.Kept, func(id string, _ time.Time) bool { return !ids[id] })
 	maps.DeleteFunc(d.analyses, func(id string, _ *analysis) bool { return !ids[id] })
+	maps.DeleteFunc(d.retrials, func(id string, _ retrial) bool { return !ids[id] })
 	maps.DeleteFunc(d.overCap, func(id string, _ time.Time) bool { return !ids[id] })
 	maps.DeleteFunc(d.empty, func(id string, _ time.Time) bool { return !ids[id] })
 }
@@ -153,7 +157,8 @@ type Deciding struct {
 	Dep     *starling.Deployment
 	goal    *starling.Goal
 	out     []Decision
-	verdict *exclusion.Verdict // nil until it is needed
+	verdict *blame.Exclusion     // nil until it is needed
+	later   *starling.Deployment // in a watch: that of the goal, if it is not Dep
 }
 
 func (c *Deciding) propose(t raftfsm.Type, payload any) {

@@ -1,55 +1,38 @@
 package control
 
 import (
+	"cmp"
 	"fmt"
-	"slices"
 
 	"github.com/starlingdeploy/starling/internal/blame"
-	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/exclusion"
 )
-
-// evidenceOf returns what counts against a release. faults are the broken machines that are still in n.
-func evidenceOf(succeeded bool, n *starling.Counts, ailing int, s starling.Stability, faults []starling.FaultGroup) blame.Evidence {
-	if !succeeded {
-		return blame.InRollout(n, ailing, s, exclusion.Cap(n.Target))
-	}
-	for _, g := range faults {
-		if !g.AfterStart {
-			s.NotRunning += g.Failed
-		}
-	}
-	return blame.AfterRollout(n, ailing, s)
-}
 
 // evidence merges the regions' recent reports, and returns some of the machines.
 func (c *Deciding) evidence() (blame.Evidence, []starling.FailureSample) {
-	var sum starling.RegionReport
-	var ailing, proxiedCrashes int
-	var samples []starling.FailureSample
+	var reports []starling.RegionReport
+	proxiedCrashes := 0
 	for _, p := range c.Dep.Regions {
-		r, ok := c.report(p.Name)
-		if !ok || c.Obs.since(r.At) >= RegionSeenWithin {
-			continue
+		if r, ok := c.report(p.Name); ok && c.Obs.since(r.At) < RegionSeenWithin {
+			reports = append(reports, r.RegionReport)
+			for _, t := range r.Traffic.All() {
+				if t.Crashed > 0 && c.runsRelease(t.Deployment) {
+					proxiedCrashes += t.Crashed
+				}
+			}
 		}
-		samples = append(samples, r.Counts.Samples...)
-		if a := r.Ailing; a == nil || cell.OnlyMachineFaults(a.Samples) || warmingUp(c.Dep, c.Obs.Now) && onlyTimeouts(a.Samples) {
-			r.Stability.Excused, r.Counts.Broken = 0, 0 // they must not offset another region's ailing machines
-		} else {
-			ailing, samples = ailing+a.Machines, append(samples, a.Samples...)
-		}
-		sum.Counts, sum.Stability, sum.Faults = sum.Counts.Add(r.Counts), sum.Stability.Add(r.Stability), append(sum.Faults, r.Faults...)
-		proxiedCrashes += r.Traffic.Of(c.Dep.ID).Crashed
 	}
-	e := evidenceOf(c.Dep.Phase == starling.PhaseSucceeded, &sum.Counts, ailing, sum.Stability, sum.Faults)
+	e, samples := blame.Release{
+		Succeeded: c.Dep.Phase == starling.PhaseSucceeded, Followed: c.followed(), Auto: allowanceOf(c.Dep).Auto,
+		WarmingUp: warmingUp(&c.Dep.Spec.Deploy, cmp.Or(c.restart(), c.Dep).EndedAt, c.Obs.Now),
+	}.Evidence(reports...)
 	e.Targets = max(e.Targets, c.Dep.Machines.Target+c.Dep.Machines.Leaving.Target) // includes regions that do not report
 	if !allowanceOf(c.Dep).Auto {
 		e.Crashed = proxiedCrashes
 	}
-	return e, slices.Concat(withoutStarting(samples), samples)
+	return e, samples
 }
 
 // failingMachines returns a reason if more machines than max_failed allows have crashed, failed or stayed unhealthy.
@@ -58,6 +41,9 @@ func (c *Deciding) failingMachines(w *blame.Watch) string {
 	verdict, machines := e.Judge(allowanceOf(c.Dep))
 	if !w.Reverts(verdict, c.Obs.Now, c.Obs.since) {
 		return ""
+	}
+	if verdict == blame.FillsDisks {
+		return fmt.Sprintf("the disks of %d of %s have become full since the release started%s", machines, CountMachines(e.Targets), firstSample(samples))
 	}
 	what := "crashed or failed"
 	if verdict == blame.Unhealthy {
@@ -84,19 +70,11 @@ func (c *Deciding) crashesInRollout(t *tally) ending {
 
 // releaseExcused reports whether a region's unhealthy and failed machines are no reason to roll the goal's release back.
 func releaseExcused(v raftfsm.View, g *starling.Goal, fleet *rpc.CellApp) bool {
-	ailing := 0
-	if fleet.Ailing != nil {
-		ailing = fleet.Ailing.Machines
-	}
 	d, known := v.Deployment(g.Deployment)
-	e := evidenceOf(!known || d.Phase == starling.PhaseSucceeded, &fleet.Counts, ailing, fleet.Stability, fleet.Faults)
-	verdict, _ := e.Judge(starling.Allowance{Auto: g.Deploy.Strategy.MaxFailed == starling.MaxFailedAuto})
+	release := blame.Release{Succeeded: !known || d.Phase == starling.PhaseSucceeded, Auto: g.Deploy.Strategy.MaxFailed == starling.MaxFailedAuto}
+	e, _ := release.Evidence(starling.RegionReport{Counts: fleet.Counts, Ailing: fleet.Ailing, Stability: fleet.Stability, Faults: fleet.Faults})
+	verdict, _ := e.Judge(starling.Allowance{Auto: release.Auto})
 	return verdict == blame.Acceptable
-}
-
-// withoutStarting removes the samples of machines that are starting.
-func withoutStarting(samples []starling.FailureSample) []starling.FailureSample {
-	return slices.DeleteFunc(slices.Clone(samples), func(s starling.FailureSample) bool { return s.Cause == starling.CauseStarting })
 }
 
 func exceededText(d *starling.Deployment) string {

@@ -37,7 +37,7 @@ func (r *LeaderState) Explain(v raftfsm.View, d *starling.Deployment, w *starlin
 
 // look returns a Deciding for a deployment homed here. It is for status queries only, not for decisions.
 func (r *LeaderState) look(v raftfsm.View, d *starling.Deployment, now time.Time) *Deciding {
-	return &Deciding{View: v, Dep: d, goal: goalOf(v, d), Obs: &Observations{
+	return &Deciding{View: v, Dep: r.withPresentWait(d), goal: goalOf(v, d), Obs: &Observations{
 		Now: now, Reports: map[string]map[string]Report{reportName(d): r.HomeReports.Of(reportName(d))}, Workers: r.LiveWorkers(), Zone: r.zones.find,
 		Since: r.Since, dirs: r.Dirs, conflicts: r.Conflicts, workers: &r.Workers, brokenWorkers: r.brokenWorkers(now),
 	}}
@@ -55,7 +55,7 @@ func (c *Deciding) waits() []string {
 // Live returns a copy of d with what the regions last reported.
 func (r *LeaderState) Live(v raftfsm.View, d *starling.Deployment, now time.Time) *starling.Deployment {
 	c := r.look(v, d, now)
-	out := *d
+	out := *c.Dep
 	sum := c.tally()
 	if sum.known {
 		out.Machines, out.Bytes = sum.counts, sum.bytes

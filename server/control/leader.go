@@ -11,11 +11,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/blame"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/turns"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/exclusion"
 )
 
 const (
@@ -41,8 +41,8 @@ func WorthSending(reports, last []starling.RegionReport, since time.Duration) bo
 
 // sameMilestone reports whether two reports lead the home to the same decisions.
 func sameMilestone(a, b starling.RegionReport) bool {
-	a.Counts, _ = exclusion.All.Apply(a.Counts, a.Region, a.Faults)
-	b.Counts, _ = exclusion.All.Apply(b.Counts, b.Region, b.Faults)
+	a.Counts, _ = blame.AllBroken.Apply(a.Counts, a.Region, a.Faults)
+	b.Counts, _ = blame.AllBroken.Apply(b.Counts, b.Region, b.Faults)
 	staged := func(c *starling.Counts) bool { return c.Staged+c.Failed >= c.Target }
 	return a.App == b.App && a.Generation == b.Generation && a.Revision == b.Revision &&
 		a.Placing.Placed == b.Placing.Placed && a.Upgrades == b.Upgrades && a.Counts.Failed == b.Counts.Failed &&
@@ -69,6 +69,7 @@ type LeaderState struct {
 	ailments    ailmentBoard
 	requests    requestBoard
 	watcher     watcher
+	waits       atomic.Pointer[map[string]starling.MetricVerdict] // a copy of Decider.waits for other goroutines
 	announcer   announcer
 	turns       turns.Book
 	Caches      *CacheBoard
@@ -203,6 +204,7 @@ func (r *LeaderState) Decide(v raftfsm.View, now time.Time) []Decision {
 	r.checkWatches(v, obs)
 	out = append(out, r.announceUnhealthy(v, now)...)
 	out = slices.Concat(out, r.unacknowledged(v, &obs), r.Decider.Decide(v, obs))
+	r.waits.Store(new(r.Decider.waits))
 	r.recordLostBuilds(v, out)
 	return out
 }
@@ -367,7 +369,7 @@ func (r *LeaderState) ReportsFor(v raftfsm.View, home string, now time.Time) []s
 			continue
 		}
 		if d, ok := v.Deployment(g.Deployment); ok && (d.Phase.Terminal() || slices.Contains(d.ExcludedRegions, r.Conf.Region)) && !awaitsPostHook(v, g) {
-			if d.Generation == g.Generation && now.Before(d.WatchedUntil().Add(watchReportMargin)) && TakesPart(d, r.Conf.Region) {
+			if w := reportedWatch(v, g, now); w != nil && TakesPart(w, r.Conf.Region) {
 				if report, ok := r.watchReport(g, now); ok {
 					watched = append(watched, report)
 				}

@@ -5,12 +5,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/starlingdeploy/starling/internal/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/exclusion"
 )
 
 // exclusion returns the verdict on the broken machines of all regions.
-func (c *Deciding) exclusion() exclusion.Verdict {
+func (c *Deciding) exclusion() blame.Exclusion {
 	if c.verdict == nil {
 		var reports []Report
 		for _, p := range c.Dep.AffectedRegions() {
@@ -23,8 +23,8 @@ func (c *Deciding) exclusion() exclusion.Verdict {
 	return *c.verdict
 }
 
-func (c *Deciding) judgeFaults(reports ...Report) exclusion.Verdict {
-	var fleet exclusion.Fleet
+func (c *Deciding) judgeFaults(reports ...Report) blame.Exclusion {
+	var fleet blame.Fleet
 	for _, r := range reports {
 		n := &r.Counts
 		fleet.Machines += n.Target + n.Leaving.Target
@@ -33,13 +33,13 @@ func (c *Deciding) judgeFaults(reports ...Report) exclusion.Verdict {
 		fleet.Groups = append(fleet.Groups, r.Faults...)
 	}
 	if len(fleet.Groups) == 0 {
-		return exclusion.Verdict{}
+		return blame.Exclusion{}
 	}
 	complete := len(reports) >= len(c.Dep.AffectedRegions())
 	if !complete {
 		fleet.Machines, fleet.Due = max(fleet.Machines, c.lastKnownFleet()), max(fleet.Due, c.Dep.Machines.Due)
 	}
-	return exclusion.Decide(exclusion.Policy{
+	return blame.Exclude(blame.Policy{
 		LeavesBroken: starling.LeavesBrokenMachines.AppliesTo(&c.Dep.Spec.Deploy),
 		MaxFailed:    allowanceOf(c.Dep), // "auto" covers no machine beyond the caps
 		Recovery:     c.Dep.RollbackOf != "" || skipsUnreachable(c.Dep),
@@ -138,5 +138,5 @@ func (c *Deciding) whyBroken() (out []string) {
 		}
 		out = append(out, "Broken and left behind: "+namedOf(names, n.Broken)+".")
 	}
-	return out
+	return append(out, c.whyRetrial()...)
 }

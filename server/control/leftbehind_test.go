@@ -27,6 +27,7 @@ const (
 	cannotStart    // any release, but the previous one still runs
 	fillsDisk      // and stays healthy
 	dies           // when it starts
+	failsWithDisk  // that has filled during the trial
 )
 
 // faultyFleet plays twelve machines against a real tally, leader and state machine.
@@ -94,6 +95,8 @@ func (f *faultyFleet) act(name string, c conduct) starling.MachineReport {
 		r.State = starling.MachineHealthy
 	case fillsDisk:
 		r.State, r.Fault, r.FaultAfterStart = starling.MachineHealthy, starling.FaultDiskFull, true
+	case failsWithDisk:
+		r.Fault, r.FaultAfterStart, r.Ailing = starling.FaultDiskFull, true, true
 	case dies:
 		r.State = ""
 		f.Members.Alive(name, false)

@@ -48,7 +48,7 @@ func isOpen(v raftfsm.View, g *starling.Goal, now time.Time) bool {
 	case awaitsPostHook(v, g):
 		return true
 	case recorded:
-		return !d.Phase.Terminal() || now.Before(d.WatchedUntil().Add(watchReportMargin))
+		return !d.Phase.Terminal() || reportedWatch(v, g, now) != nil
 	}
 	rel, released := v.Release(g.App) // the record has been archived, or has yet to be copied
 	return (!released || rel.Deployment != g.Deployment) && (g.Deadline.IsZero() || now.Before(g.Deadline.Add(unrecordedFor)))

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/blame"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/exclusion"
 )
 
 // Readiness tells what this region's machines hold of an app, as far as they have reported.
@@ -32,7 +32,7 @@ func (r *LeaderState) Readiness(v raftfsm.View, q *rpc.ReadinessRequest, now tim
 		out.Users = fleet.Users
 		out.Health = rpc.GoalHealth{Generation: g.Generation, Targets: fleet.Counts.Target, Healthy: fleet.Counts.Healthy, Unwell: fleet.Counts.Failed}
 		if starling.LeavesBrokenMachines.AppliesTo(&g.Deploy) {
-			working, _ := exclusion.Reported.Apply(fleet.Counts, r.Conf.Region, fleet.Faults)
+			working, _ := blame.SelfReported.Apply(fleet.Counts, r.Conf.Region, fleet.Faults)
 			out.Health.Unwell = working.Failed
 		}
 		if fleet.Ailing != nil {

@@ -49,7 +49,7 @@ func (c *Deciding) rollingOut() {
 		return
 	}
 	hooks := raftfsm.HooksAwaited(c.Dep) || c.catchUpAwaited() != ""
-	wave := c.fillWave(&t)
+	wave, retrial := c.fillWave(&t), c.inRetrial()
 	settled, baked := t.settled() && t.manned() && !hooks && wave.ready(), false
 	mark, marked := c.decider.Baked[c.Dep.ID]
 	if !settled {
@@ -59,7 +59,7 @@ func (c *Deciding) rollingOut() {
 			mark = bake{c.Dep.Wave, c.Obs.Now}
 			c.decider.Baked[c.Dep.ID] = mark
 		}
-		baked = c.Obs.since(mark.since) >= c.Dep.Spec.Deploy.Strategy.Bake.D()
+		baked = !retrial && c.Obs.since(mark.since) >= c.Dep.Spec.Deploy.Strategy.Bake.D()
 	}
 	next, more := c.Dep.NextStep()
 	last := !more && (c.goal == nil || c.goal.Cutoff == starling.CutoffAll)

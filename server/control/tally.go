@@ -129,7 +129,7 @@ func (t *tally) tooManyFailed() bool {
 	if !t.all { // the last checkpoint includes the machines of unreachable regions
 		all = max(all, t.dep.Machines.Target+t.dep.Machines.Leaving.Target)
 	}
-	e := evidenceOf(false, &t.counts, 0, t.stability, nil)
+	e, _ := blame.Release{}.Evidence(starling.RegionReport{Counts: t.counts, Stability: t.stability})
 	e.Targets, e.Tried, e.Failed = max(all, t.fleet), e.Tried+t.counts.Leaving.Due, e.Failed+t.counts.Leaving.Failed
 	e.Crashed, e.Recent.Crashes = 0, 0           // see crashesInRollout
 	if t.dep.Phase != starling.PhaseRollingOut { // all machines stage at once

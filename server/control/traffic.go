@@ -2,6 +2,7 @@ package control
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/traffic"
@@ -52,6 +53,14 @@ func (c *Deciding) observeTraffic() *analysis {
 		if r, ok := c.report(p.Name); ok && c.Obs.since(r.At) < RegionSeenWithin {
 			reports[p.Name] = r.Traffic
 		}
+		for _, t := range reports[p.Name].All() {
+			if c.runsRelease(t.Deployment) {
+				a.Include(t.Deployment)
+			}
+		}
+	}
+	if d := c.restart(); d != nil && d.Phase == starling.PhaseRollingOut {
+		a.Restart(c.Obs.Now)
 	}
 	a.Observe(reports, c.Obs.Now)
 	return a
@@ -64,9 +73,10 @@ func (c *Deciding) analyseTraffic(settled, baked bool) ending {
 		delete(c.decider.analyses, d.ID)
 		return ending{}
 	}
-	step := traffic.Step{Index: d.Wave, Regions: d.Step().Regions, Settled: settled, Baked: baked, Spare: c.spareTime()}
+	_, more := d.NextStep()
+	step := traffic.Step{Index: d.Wave, Last: !more, Regions: d.Step().Regions, Settled: settled, Baked: baked, Spare: c.spareTime()}
 	for _, region := range step.Regions {
-		if r, ok := c.report(region); ok {
+		if r, ok := c.workingReport(region); ok {
 			step.Healthy += r.Counts.Healthy
 		}
 	}
@@ -81,14 +91,42 @@ func (c *Deciding) analyseTraffic(settled, baked bool) ending {
 		return ending{}
 	}
 	v.Metric, v.Wave, v.Looks = last.Metric, last.Wave, last.Looks+1
-	changed := settled && v.State != last.State && (!begun || c.Obs.Now.Sub(last.At) >= trafficVerdictRest && last.Looks < maxTrafficVerdicts)
+	changed := settled && (v.State != last.State || v.Cause != last.Cause) && (!begun || c.Obs.Now.Sub(last.At) >= trafficVerdictRest && last.Looks < maxTrafficVerdicts)
 	if !last.State.Final() && (v.State.Final() || changed) || last.State.Clears() && v.State == starling.VerdictFailed {
 		c.propose(raftfsm.TypeJudge, raftfsm.Judge{ID: d.ID, Verdict: v})
+	}
+	if settled && !v.State.Final() {
+		c.decider.noteWait(d.ID, v)
 	}
 	if v.State == starling.VerdictFailed { // also after the wave has passed, while something else holds the deployment
 		return c.failedVerdict(v)
 	}
 	return ending{}
+}
+
+func (d *Decider) noteWait(id string, v starling.MetricVerdict) {
+	if d.waits == nil {
+		d.waits = map[string]starling.MetricVerdict{}
+	}
+	d.waits[id] = v
+}
+
+// withPresentWait returns d, or a copy whose open traffic verdict has the present figures. The log holds only the first ones.
+func (r *LeaderState) withPresentWait(d *starling.Deployment) *starling.Deployment {
+	stored, begun := d.Verdict(starling.TrafficMetric)
+	waits := r.waits.Load()
+	if !begun || stored.State.Final() || waits == nil {
+		return d
+	}
+	present, ok := (*waits)[d.ID]
+	if !ok || present.Wave != stored.Wave || present.State != stored.State {
+		return d
+	}
+	d = new(*d)
+	d.Verdicts = slices.Clone(d.Verdicts)
+	v := &d.Verdicts[slices.Index(d.Verdicts, stored)]
+	v.Reason, v.Cause = present.Reason, present.Cause
+	return d
 }
 
 // spareTime returns the time until the deadline, less what the later steps take if each uses up its patience.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/cell"
+	"github.com/starlingdeploy/starling/internal/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -39,7 +39,7 @@ func (r *LeaderState) announceUnhealthy(v raftfsm.View, now time.Time) (out []De
 	for _, a := range r.mergedAilments(v, now) {
 		g, ok := v.Goal(a.App)
 		if !ok || a.App == previous || g.Home != r.Conf.Region || g.Generation != a.Generation || g.Stopped() || switching(v, g) ||
-			a.Excused && len(withoutStarting(a.Samples)) == 0 || cell.OnlyMachineFaults(a.Samples) || now.Sub(a.Since) < announceAfter || !subscribed && !analysesTraffic(v, a.App) {
+			a.Excused && len(blame.WithoutStarting(a.Samples)) == 0 || blame.OnlyMachineFaults(a.Samples) || now.Sub(a.Since) < announceAfter || !subscribed && !analysesTraffic(v, a.App) {
 			continue
 		}
 		last, id := r.announcer.lastOf(v, a.App), v.ActivatedDeployment(a.App)

@@ -2,7 +2,6 @@ package control
 
 import (
 	"cmp"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -28,7 +27,8 @@ type watch struct {
 	machines blame.Watch
 	failure  string // kept until the rollback is submitted
 
-	previousFailed bool // kept, because a restarted agent forgets its history
+	previousFailed bool      // kept, because machines forget it at a restart of the agent and at the next rollout
+	end            time.Time // it may resume until then
 }
 
 // DueReverts lists the watched deployments that must be rolled back. The server submits the rollbacks, because that needs I/O.
@@ -52,6 +52,14 @@ func watchedOf(v raftfsm.View, goals []*starling.Goal, now time.Time) (out []*st
 	return out
 }
 
+// reportedWatch returns the watched deployment on which regions report under a goal, or nil.
+func reportedWatch(v raftfsm.View, g *starling.Goal, now time.Time) *starling.Deployment {
+	if d, ok := v.Watched(g, now.Add(-watchReportMargin)); ok {
+		return d
+	}
+	return nil
+}
+
 // watchReport returns the part of a region's report that a watch needs.
 func (r *LeaderState) watchReport(g *starling.Goal, now time.Time) (starling.RegionReport, bool) {
 	if now.Before(r.Conf.Settled) || !r.Cells.Known(now) {
@@ -71,15 +79,22 @@ func (r *LeaderState) checkWatches(v raftfsm.View, o Observations) {
 	}
 	var due []raftfsm.Revert
 	watches := make(map[string]watch, len(o.watched))
+	for id, w := range r.watcher.watches {
+		if o.Now.Before(w.end) {
+			watches[id] = watch{previousFailed: w.previousFailed, end: w.end}
+		}
+	}
 	o.Reports = make(map[string]map[string]Report, len(o.watched))
 	for _, d := range o.watched {
-		c := &Deciding{decider: r.Decider, View: v, Obs: &o, Dep: d, goal: goalOf(v, d)}
-		if report, ok := r.watchReport(c.goal, o.Now); ok {
-			r.HomeReports.Record(report, o.Now)
+		c := r.watching(v, &o, d)
+		if !c.followed() { // otherwise observe has recorded the full report
+			if report, ok := r.watchReport(c.goal, o.Now); ok {
+				r.HomeReports.Record(report, o.Now)
+			}
 		}
 		o.Reports[d.App] = r.HomeReports.Of(d.App)
 		w := r.watcher.watches[d.ID]
-		w.previousFailed = w.previousFailed || c.previousFailed()
+		w.end, w.previousFailed = d.WatchEnd, w.previousFailed || c.previousFailed()
 		machines := c.failingMachines(&w.machines)
 		if w.failure = cmp.Or(w.failure, machines, c.observeTraffic().Harm()); w.failure != "" && !w.previousFailed && v.MayRevert(d, o.Now) {
 			due = append(due, raftfsm.Revert{Deployment: d.ID, Reason: w.failure})
@@ -92,6 +107,36 @@ func (r *LeaderState) checkWatches(v raftfsm.View, o Observations) {
 	r.watcher.due.Store(&due)
 }
 
+// watching returns the Deciding of a watch. Regions report on the app's present goal, so its Dep has that goal's generation.
+func (r *LeaderState) watching(v raftfsm.View, o *Observations, d *starling.Deployment) *Deciding {
+	c := &Deciding{decider: r.Decider, View: v, Obs: o, Dep: new(*d)}
+	c.goal, _ = v.Goal(d.App) // View.Watched has found both
+	if c.Dep.Generation = c.goal.Generation; c.goal.Deployment != d.ID {
+		c.later, _ = v.Deployment(c.goal.Deployment)
+	}
+	return c
+}
+
+// followed reports whether a later deployment is under way during a watch.
+func (c *Deciding) followed() bool { return c.later != nil && !c.later.Phase.Terminal() }
+
+// restart returns the restart of a watched release whose goal is in force, or nil.
+func (c *Deciding) restart() *starling.Deployment {
+	if c.later != nil && c.later.Order == starling.OrderRestart {
+		return c.later
+	}
+	return nil
+}
+
+// runsRelease reports whether machines that name a deployment in their reports run the release of Dep.
+func (c *Deciding) runsRelease(id string) bool {
+	if id == c.Dep.ID || c.Dep.WatchEnd.IsZero() {
+		return id == c.Dep.ID
+	}
+	d, ok := c.View.Deployment(id)
+	return ok && d.CreatedAt.After(c.Dep.CreatedAt) && raftfsm.Repeats(d, c.Dep)
+}
+
 // previousFailed reports whether most requests failed before the switch. A rollback would restore that outage.
 func (c *Deciding) previousFailed() bool {
 	var before starling.TrafficCounts
@@ -101,19 +146,11 @@ func (c *Deciding) previousFailed() bool {
 	return mostlyFails(before) || traffic.RefusesNearlyAll(before)
 }
 
-// warmingUp reports whether a machine may still be within warm_up, or within the health window that follows a busy period.
-// It counts from the end of the deployment, because reports do not say when a machine switched.
-func warmingUp(d *starling.Deployment, now time.Time) bool {
-	spec := &d.Spec.Deploy
+// warmingUp reports whether a machine may still be within the warm_up of spec, or within the health window that follows a busy period.
+// It counts from the end of the deployment that started the processes, because reports do not say when a machine switched.
+func warmingUp(spec *starling.DeploySpec, ended, now time.Time) bool {
 	if spec.Strategy.Traffic == nil {
 		return false
 	}
-	return d.EndedAt.IsZero() || now.Sub(d.EndedAt) < spec.Strategy.Traffic.WithDefaults().WarmUp.D()+spec.HealthWindow()
-}
-
-func onlyTimeouts(samples []starling.FailureSample) bool {
-	samples = withoutStarting(samples)
-	return len(samples) > 0 && !slices.ContainsFunc(samples, func(s starling.FailureSample) bool {
-		return s.EffectiveCause() != starling.CauseCheckTimeout
-	})
+	return ended.IsZero() || now.Sub(ended) < spec.Strategy.Traffic.WithDefaults().WarmUp.D()+spec.HealthWindow()
 }

@@ -70,7 +70,7 @@ func (c *Deciding) belowReach() bool {
 }
 
 func (c *Deciding) addRegion(w *waveStatus, region string) {
-	r, ok := c.report(region)
+	r, ok := c.workingReport(region)
 	full, _ := c.fullReport(region)
 	w.brokenTargets += full.Counts.Target - r.Counts.Target
 	switch {

@@ -286,7 +286,7 @@ func (s *Service) Enqueue(ctx context.Context, actor string, sub raftfsm.Submit)
 	if d == nil {
 		return nil, false, errors.New("submit: the state machine returned no deployment")
 	}
-	return withWarnings(d, append(warnings, s.watchWarnings(v, &sub)...)), res.Created, nil
+	return withWarnings(d, warnings), res.Created, nil
 }
 
 // supersedes reports whether a submission ends the app's queued ones.

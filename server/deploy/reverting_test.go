@@ -56,6 +56,7 @@ func TestRevertDoesNotBlameThePreviousRelease(t *testing.T) {
 			}
 			wantAnnounced(t, s, 0)
 
+			s.For(time.Minute) // until the watch of v2 is over
 			s.Break("v2", servertest.Fault{Ailing: true})
 			s.For(30 * time.Second)
 			wantAnnounced(t, s, 1, "starling rollback web --to 1")

@@ -1,6 +1,7 @@
 package deploy_test
 
 import (
+	"cmp"
 	"testing"
 	"time"
 
@@ -96,6 +97,42 @@ func TestTrafficWithoutData(t *testing.T) {
 		wantVerdict(t, s.Deployment("v2"), 0, starling.VerdictUnknown, reason)
 		s.Requests, s.OldAgents = 100, false
 		wantVerdict(t, s.Await("v2", starling.PhaseSucceeded), 1, starling.VerdictPassed)
+	}
+}
+
+func TestWaitShowsItsPresentFiguresAndStatusASuspicion(t *testing.T) {
+	s := servertest.NewServing(t, nil, watchOneMinute)
+	s.Edit(func(d *starling.DeploySpec) { d.Defaults = starling.Defaults5 })
+	s.Release("v1")
+	s.Requests = 0
+	s.Begin("v2")
+	reason := func() string {
+		v, _ := s.Term.State.Live(s.FSM.View(), s.Deployment("v2"), s.Term.Now()).Verdict(starling.TrafficMetric)
+		return v.Reason
+	}
+	s.Until(time.Minute, func() bool { return reason() != "" })
+	s.For(7 * time.Second)
+	servertest.Contains(t, reason(), "after 7s of at most 26s, it has 0, and a verdict needs about 400")
+
+	s.Requests, s.Faults["v2"] = 1, onlyIn("eu", 4, servertest.Fault{ErrorRate: 1})
+	s.For(time.Second / 2)
+	s.Requests = 0
+	wantVerdict(t, s.Await("v2", starling.PhaseRollingOut), 0, starling.VerdictMeasuring)
+	suspicion := func() string {
+		list, err := s.Server.Status.AppStatuses(t.Context(), "web")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return cmp.Or(list.Apps[0].Next, list.Apps[0].Release).Suspicion
+	}
+	s.For(5 * time.Second)
+	servertest.Contains(t, suspicion(), "measuring", "it may be worse")
+	s.Until(10*time.Minute, func() bool { return s.Deployment("v2").Phase.Terminal() })
+	servertest.WantPhase(t, s.Deployment("v2"), starling.PhaseSucceeded)
+	s.For(10*time.Minute - time.Second)
+	servertest.Contains(t, suspicion(), "skipped", "it may be worse")
+	if s.For(time.Second); suspicion() != "" {
+		t.Errorf("after ten minutes: %s", suspicion())
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/raftnode"
 	"github.com/starlingdeploy/starling/server/replica"
 )
 
@@ -20,12 +21,13 @@ func (s *Service) RevertWatched(ctx context.Context, t *replica.Term) (failed er
 		if !ok || !v.MayRevert(d, t.Now()) {
 			continue
 		}
+		revert.AfterSubmission = v.SubmittedAfter(d)
 		err := s.submitRevert(ctx, t.Actor(), v, d, revert)
 		if errors.Is(err, starling.ErrConflict) || errors.Is(err, starling.ErrNotFound) || starling.IsInvalid(err) {
 			revert.Reason += ". The automatic rollback was refused: " + strings.TrimPrefix(err.Error(), starling.ErrConflict.Error()+": ")
 			_, err = s.replica.Propose(ctx, t.Actor(), raftfsm.TypeWatchFail, revert)
 		}
-		if err != nil && !errors.Is(err, starling.ErrFenced) { // fenced: a newer deployment came first
+		if err != nil && !errors.Is(err, starling.ErrFenced) && !errors.Is(err, raftnode.ErrServerTooOld) { // raftnode logs the latter once
 			failed = errors.Join(failed, fmt.Errorf("revert deployment %s: %w", d.ID, err))
 		}
 	}
@@ -34,7 +36,7 @@ func (s *Service) RevertWatched(ctx context.Context, t *replica.Term) (failed er
 
 // submitRevert never builds lost files again, because nobody would have approved the result.
 func (s *Service) submitRevert(ctx context.Context, actor string, v raftfsm.View, d *starling.Deployment, revert raftfsm.Revert) error {
-	previous, err := v.ReplacedRelease(d.App)
+	previous, err := v.ReplacedRelease(d)
 	if err != nil {
 		return err
 	}
@@ -47,17 +49,4 @@ func (s *Service) submitRevert(ctx context.Context, actor string, v raftfsm.View
 	}
 	_, _, err = s.Enqueue(ctx, actor, sub)
 	return err
-}
-
-// watchWarnings warns that a submission ends the app's watch period. v is the state before it.
-func (s *Service) watchWarnings(v raftfsm.View, sub *raftfsm.Submit) []string {
-	g, _ := v.Goal(sub.App)
-	if d, ok := v.Watched(g, s.replica.StateTime()); ok && !sub.Rollback && sub.BuildOnly == nil && (sub.Order == "" || sub.Order == starling.OrderRestart) {
-		warning := "this ends the watch period of " + d.ID + ", even if it is reverted or changes nothing"
-		if sub.Artifact.IsZero() && sub.Order == "" {
-			warning += ", but not if its build fails"
-		}
-		return []string{warning}
-	}
-	return nil
 }

@@ -193,16 +193,6 @@ func TestWatchDoesNotRestoreAnOutage(t *testing.T) {
 	wantNoRevert(t, s, "v2")
 }
 
-func TestSubmissionWarnsThatItEndsAWatch(t *testing.T) {
-	s := servertest.NewServing(t, nil, watchOneMinute)
-	s.Release("v1", "v2")
-	d, _, err := s.Server.Deploy.Order(t.Context(), "ann", "web", starling.OrderRestart, starling.OrderOptions{}, "", starling.Origin{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	servertest.Contains(t, fmt.Sprint(d.Warnings), "ends the watch period of v2")
-}
-
 func TestFailedBuildKeepsTheWatchAndHistoryNamesTheRevert(t *testing.T) {
 	s := servertest.NewServing(t, nil, watchOneMinute)
 	s.Release("v1", "v2")
@@ -210,7 +200,6 @@ func TestFailedBuildKeepsTheWatchAndHistoryNamesTheRevert(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	servertest.Contains(t, fmt.Sprint(d.Warnings), "but not if its build fails")
 	worker := servertest.ClientOf(s.Server, servertest.USWorker)
 	job, err := worker.Lease(t.Context(), rpc.LeaseRequest{})
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -17,15 +18,16 @@ import (
 type watchModel struct {
 	*servertest.Serving
 	rng                        *rand.Rand
-	phases                     map[string]starling.Phase
+	records                    map[string]*starling.Deployment
 	watched, previous, current string // deployments; current is empty while the app is stopped
 	until                      time.Time
 	reverts                    int
 }
 
 func (m *watchModel) mayRevert(id string) bool {
-	for _, p := range m.phases {
-		if !p.Terminal() {
+	for _, d := range m.records {
+		switchesMachines := d.Phase == starling.PhaseRollingOut && d.Order != starling.OrderRestart
+		if switchesMachines || !d.Phase.Terminal() && (d.RollbackOf != "" || d.Order == starling.OrderStop) {
 			return false
 		}
 	}
@@ -35,25 +37,25 @@ func (m *watchModel) mayRevert(id string) bool {
 // follow takes in the changes since its last call, and checks each new automatic rollback.
 func (m *watchModel) follow() bool {
 	for _, d := range m.FSM.View().Deployments(starling.DeploymentFilter{}) {
-		if m.phases[d.ID] == d.Phase {
+		old := m.records[d.ID]
+		if old != nil && old.Phase == d.Phase {
 			continue
 		}
-		if r := d.Rollback; m.phases[d.ID] == "" && r != nil && r.Reason != "" {
-			if m.reverts++; !m.mayRevert(r.From.Deployment) || d.RollbackOf != m.previous || len(r.Cancelled) > 0 {
+		if r := d.Rollback; old == nil && r != nil && r.Reason != "" {
+			lost := slices.ContainsFunc(r.Cancelled, func(id string) bool { return m.Deployment(id).Order == "" })
+			if m.reverts++; !m.mayRevert(m.watched) || m.Deployment(m.watched).RevertedBy != d.ID || d.RollbackOf != m.previous || lost {
 				m.T.Fatalf("automatic rollback %+v in the state %+v", r, m)
 			}
-		}
-		if m.phases[d.ID] = d.Phase; !d.Generation.IsZero() {
 			m.watched = ""
 		}
-		switch {
+		switch m.records[d.ID] = d; {
 		case d.Phase != starling.PhaseSucceeded, d.Order == starling.OrderRestart:
 		case d.Order == starling.OrderStop:
-			m.current = ""
+			m.watched, m.current = "", ""
 		case d.Order == "" && d.RollbackOf == "":
 			m.watched, m.previous, m.current, m.until = d.ID, m.current, d.ID, d.EndedAt.Add(time.Minute)
 		default:
-			m.current = d.ID
+			m.watched, m.current = "", d.ID
 		}
 	}
 	return false
@@ -85,7 +87,7 @@ func (m *watchModel) act(id, newest string) {
 	case 4:
 		m.Regions[m.rng.IntN(3)].Reelect()
 	case 5: // a late or repeated decision
-		sub.Rollback, sub.Preempt, sub.Revert = true, true, &raftfsm.Revert{Deployment: newest, Reason: "late"}
+		sub.Rollback, sub.Preempt, sub.Revert = true, true, &raftfsm.Revert{Deployment: newest, Reason: "late", AfterSubmission: true}
 		if want := m.mayRevert(newest); m.try(raftfsm.TypeSubmit, sub) != want {
 			m.T.Fatalf("the revert of %s should have been applied: %v", newest, want)
 		}
@@ -124,12 +126,12 @@ func TestWatchAgainstAModel(t *testing.T) {
 	reverts := 0
 	for seed := range uint64(60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			m := &watchModel{Serving: servertest.NewServing(t, nil, watchOneMinute), rng: rand.New(rand.NewPCG(seed, 0)), phases: map[string]starling.Phase{}}
+			m := &watchModel{Serving: servertest.NewServing(t, nil, watchOneMinute), rng: rand.New(rand.NewPCG(seed, 0)), records: map[string]*starling.Deployment{}}
 			for round := range 5 {
 				name := fmt.Sprint("v", round)
 				m.endAll()
 				m.Begin(name)
-				m.Until(2*time.Minute, func() bool { return m.follow() || m.phases[name].Terminal() })
+				m.Until(2*time.Minute, func() bool { return m.follow() || m.records[name].Phase.Terminal() })
 				m.Until(time.Duration(m.rng.IntN(8)/7)*58*time.Second, m.follow) // sometimes to the end of the watch
 				for i := range 3 * round {
 					m.act(fmt.Sprint(name, "-", i), name)

@@ -9,12 +9,27 @@ import (
 	"github.com/starlingdeploy/starling/server/control"
 )
 
-// watchedUntil returns the end of d's watch period, or zero unless it is being watched.
+// suspectFor is how long after its deployment a release that is not watched stays under suspicion.
+const suspectFor = 10 * time.Minute
+
+// watchedUntil returns the end of the watch of d's release, or zero unless it is being watched.
 func (s *Service) watchedUntil(v raftfsm.View, d *starling.Deployment) time.Time {
-	if g, ok := v.Goal(d.App); ok && g.Generation == d.Generation && s.replica.StateTime().Before(d.WatchedUntil()) {
-		return d.WatchedUntil()
+	g, _ := v.Goal(d.App)
+	watched, ok := v.Watched(g, s.replica.StateTime())
+	if !ok || d.Phase != starling.PhaseSucceeded || d.Generation.Compare(watched.Generation) < 0 {
+		return time.Time{}
 	}
-	return time.Time{}
+	return watched.WatchEnd
+}
+
+// suspicion describes the wave that makes d's release suspect, or returns "".
+func (s *Service) suspicion(d *starling.Deployment) string {
+	now := s.replica.StateTime()
+	recent := d.Phase == starling.PhaseSucceeded && (now.Before(d.WatchEnd) || now.Sub(d.EndedAt) < suspectFor)
+	if v, ok := d.Suspicion(); ok && (recent || !d.Phase.Terminal()) {
+		return d.VerdictText(v)
+	}
+	return ""
 }
 
 func rollbackReason(d *starling.Deployment) string {

@@ -29,6 +29,8 @@ type Config struct {
 	Changed func()
 	// AccessLog stores lines of the proxies' access log. Nil: they are dropped.
 	AccessLog func(lines []byte)
+	// Excuses is as in requests.Config.
+	Excuses func(*starling.Goal) bool
 	// StandbyWithoutCheck is how long connections wait for a process without a health check to listen. Zero: one minute.
 	StandbyWithoutCheck time.Duration
 	Log                 *slog.Logger

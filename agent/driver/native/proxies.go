@@ -54,7 +54,8 @@ type publicPort struct {
 func newProxies(conf Config) *proxies {
 	s := &proxies{conf: conf, health: newProxyHealth(conf), ports: map[uint16]*publicPort{}, routed: map[*member]time.Time{}}
 	s.requests = requests.New(requests.Config{
-		Take: s.takeTraffic, AccessLog: conf.AccessLog, Changed: s.health.changed, BaselineFile: filepath.Join(conf.AppDir, "traffic.json"), Log: conf.Log,
+		Take: s.takeTraffic, AccessLog: conf.AccessLog, Changed: s.health.changed, Excuses: conf.Excuses,
+		BaselineFile: filepath.Join(conf.AppDir, "traffic.json"), Log: conf.Log,
 	})
 	return s
 }

@@ -47,7 +47,7 @@ func (s Style) AppStatus(app *starling.AppStatus, unheard []string) string {
 			}
 			fmt.Fprintf(&b, "  %s: %s, %s, %s %s %s, by %s\n", []string{label, "next", "last attempt"}[i],
 				d.ID, describeVersion(d), d.Phase, when, d.PhaseAt.Local().Format(time.DateTime), OrDash(OneLine(d.Actor)))
-			for line := range strings.Lines(imageLine(d.Image, d.ImageDigest) + WatchLine(d.WatchedUntil) + automaticRollbackLine(d.RollbackReason)) {
+			for line := range strings.Lines(imageLine(d.Image, d.ImageDigest) + WatchLine(d.WatchedUntil) + automaticRollbackLine(d.RollbackReason) + suspicionLine(d.Suspicion)) {
 				b.WriteString("  " + line)
 			}
 		}
@@ -66,7 +66,7 @@ func (s Style) AppStatus(app *starling.AppStatus, unheard []string) string {
 	return b.String()
 }
 
-// condition is an app's condition. Only terminals get a more exact word in its place.
+// condition is an app's condition. Terminals get a more exact word in its place, and a suspect app is never called healthy.
 func (s Style) condition(app *starling.AppStatus) string {
 	switch {
 	case s.Terminal && app.Reverting != nil:
@@ -75,6 +75,8 @@ func (s Style) condition(app *starling.AppStatus) string {
 		return "needs attention"
 	case app.Condition == starling.ConditionAiling:
 		return "unhealthy"
+	case app.Condition == starling.ConditionHealthy && isSuspect(app):
+		return "suspect"
 	}
 	return OrDash(string(app.Condition))
 }

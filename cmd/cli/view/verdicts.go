@@ -19,7 +19,27 @@ func verdictLines(d *starling.Deployment) string {
 	if w := d.IgnoreMetrics; w != nil {
 		fmt.Fprintf(&b, "  metrics are ignored by %s: %s\n", w.By, OneLine(w.Reason))
 	}
-	return b.String() + untestedWavesLine(d)
+	return b.String() + untestedWavesLine(d) + suspectLine(d)
+}
+
+func suspectLine(d *starling.Deployment) string {
+	if v, ok := d.Suspicion(); !ok || v.State != starling.VerdictSkipped || d.Phase.Terminal() && d.Phase != starling.PhaseSucceeded {
+		return ""
+	}
+	return "  warning: the release is suspect: a wave continued although its requests pointed to harm; see `starling status " + d.App + "`\n"
+}
+
+// suspicionLine formats starling.DeploymentBrief.Suspicion.
+func suspicionLine(text string) string {
+	if text == "" {
+		return ""
+	}
+	return "  suspect: " + OneLine(text) + "\n"
+}
+
+// isSuspect reports whether the traffic of an app's newest release, or of its rollout, has pointed to harm.
+func isSuspect(app *starling.AppStatus) bool {
+	return app.Release != nil && app.Release.Suspicion != "" || app.Next != nil && app.Next.Suspicion != ""
 }
 
 // untestedWavesLine warns of waves that continued although their traffic showed neither harm nor its absence.

@@ -38,3 +38,24 @@ func TestResultWarnsOfWavesThatTrafficDidNotTest(t *testing.T) {
 		wantText(t, strings.SplitN(terminal.Result(d, noon), "\n", 3)[2], c.want+c.advice)
 	}
 }
+
+func TestSuspectReleaseIsNotCalledHealthy(t *testing.T) {
+	d := &starling.Deployment{App: "shop", Phase: starling.PhaseSucceeded, Verdicts: []starling.MetricVerdict{
+		{Metric: "traffic", State: starling.VerdictSkipped, Cause: starling.CauseSuspect},
+		{Metric: "cpu", State: starling.VerdictPassed},
+		{Metric: "traffic", Wave: 1, State: starling.VerdictSkipped},
+	}}
+	for later, warns := range map[starling.VerdictState]bool{starling.VerdictSkipped: true, starling.VerdictPassed: false, starling.VerdictFailed: false} {
+		if d.Verdicts[2].State = later; strings.Contains(piped.Result(d, noon), "the release is suspect") != warns {
+			t.Errorf("the last wave has %s: %s", later, piped.Result(d, noon))
+		}
+	}
+	suspect := &starling.DeploymentBrief{ID: "d1", Suspicion: "2 of 9 requests failed"}
+	for _, app := range []*starling.AppStatus{{Release: suspect}, {Release: &starling.DeploymentBrief{ID: "d1"}, Next: suspect}} {
+		app.Name, app.Condition = "shop", starling.ConditionHealthy
+		text := piped.AppStatus(app, nil)
+		if !strings.HasPrefix(text, "shop: suspect;") || !strings.Contains(text, "suspect: 2 of 9") || HealthySentence(&starling.Why{Deployment: "d1"}, app) != "" {
+			t.Error(text)
+		}
+	}
+}

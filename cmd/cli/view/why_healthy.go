@@ -13,7 +13,7 @@ const notableErrorShare = 0.01
 
 // HealthySentence describes an app about which there is nothing to explain. For any other app it returns "".
 func HealthySentence(y *starling.Why, app *starling.AppStatus) string {
-	settled := app.Condition == starling.ConditionHealthy && app.Next == nil && app.Reverting == nil && !Diverges(*app)
+	settled := app.Condition == starling.ConditionHealthy && app.Next == nil && app.Reverting == nil && !Diverges(*app) && !isSuspect(app)
 	intended := app.Release != nil && app.Release.ID == y.Deployment && app.Release.RollbackReason == ""
 	troubled := func(r starling.AppRegion) bool { return r.ProxyErrors != nil || r.Absent > 0 || r.Healthy < r.Machines }
 	if !settled || !intended || len(y.Ailments) > 0 || slices.ContainsFunc(app.Regions, troubled) || failsRequests(y) {

@@ -239,6 +239,10 @@ func (s *Serving) serve(r *ServingRegion, m *servingMachine, g *starling.Goal) s
 	}
 	if m.running.Generation == g.Generation {
 		report.Stability = f.Stability
+	} else if f.Ailing {
+		if report.Stability.Excused = 1; !Due(g, r.Name, m.name) {
+			report.Stability.Earlier.Unhealthy = 1
+		}
 	}
 	failed := int64(f.ErrorRate * float64(s.Requests))
 	counts := starling.TrafficCounts{Requests: s.Requests, Errors: failed, Latency: []int64{0, s.Requests - failed}, Probes: s.Probes, LoggedProbes: s.Probes}

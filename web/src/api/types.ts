@@ -58,7 +58,7 @@ export interface Quantiles { p50: number; p90: number; p99: number }
 export interface Generation { epoch: number; sequence: number }
 
 export interface Metric { query: string; window: string; min?: number; max?: number; min_ratio?: number; max_ratio?: number; margin?: number }
-export interface MetricVerdict { metric: string; wave: number; reason: string; state: 'measuring' | 'good' | 'breached' | 'unknown' | 'passed' | 'failed' | 'skipped' }
+export interface MetricVerdict { metric: string; wave: number; reason: string; cause?: string; state: 'measuring' | 'good' | 'breached' | 'unknown' | 'passed' | 'failed' | 'skipped' }
 
 export interface TrafficSummary { deployment: string; machines: number; replaced?: boolean; requests: number; errors: number; median_ms?: number; p99_ms?: number; closed_route?: number }
 export interface AppTraffic { releases: TrafficSummary[]; no_data: number; unheard?: string[] }

@@ -10,7 +10,7 @@ const looks = {
   updating: ['rolling_out', 'updating'], healthy: ['succeeded', 'healthy'], stopped: ['cancelled', 'stopped'], undeployed: ['queued', 'not deployed'],
 } satisfies Record<string, [Phase, string]>
 
-export interface Brief extends Brought { phase: Phase; phase_at: string; paused?: boolean; frozen?: string; actor?: string; watched_until?: string; rollback_reason?: string }
+export interface Brief extends Brought { phase: Phase; phase_at: string; paused?: boolean; frozen?: string; actor?: string; watched_until?: string; rollback_reason?: string; suspicion?: string }
 export interface AppRegion { name: string; machines: number; healthy: number; ailing?: number; absent?: number; traffic?: AppTraffic }
 export interface CensusCounts { total: number; wanted: number; other: number; unknown: number }
 interface RegionCensus extends CensusCounts { name: string; silent?: boolean; others?: { reason?: string }[] }
@@ -33,10 +33,19 @@ function awaitsRepair(a: AppStatus): boolean {
 const diverged = (a: AppStatus): boolean =>
   awaitsRepair(a) || (a.census?.converged === false && ['healthy', 'stopped', 'undeployed'].includes(a.condition))
 
+const suspect = (a: AppStatus): boolean => a.condition === 'healthy' && Boolean(a.release?.suspicion ?? a.next?.suspicion)
+
 export const unwell = (a: AppStatus): boolean => ['down', 'ailing', 'mixed'].includes(a.condition) || diverged(a)
 
+function lookOf(a: AppStatus): [Phase, string] {
+  if (a.reverting) return ['rolling_out', 'reverting']
+  if (diverged(a)) return ['awaiting_approval', 'needs attention']
+  if (suspect(a)) return ['awaiting_approval', 'suspect']
+  return looks[a.condition] ?? looks.unknown
+}
+
 export function Condition({ a, large = false }: { a: AppStatus; large?: boolean }): VNode {
-  const [like, word]: [Phase, string] = a.reverting ? ['rolling_out', 'reverting'] : diverged(a) ? ['awaiting_approval', 'needs attention'] : looks[a.condition] ?? looks.unknown
+  const [like, word] = lookOf(a)
   return (
     <span class={`phase phase-${like}${large ? ' phase-large' : ''}`} data-condition={a.condition}>
       <PhaseIcon phase={like} />{word}{!a.reverting && a.ailing_since && ` for ${age(a.ailing_since, now.value)}`}

@@ -21,11 +21,18 @@ function bounds(m: Metric): string {
   return all.flatMap(([sign, n, of]) => (n === undefined ? [] : `${sign} ${n}${of}`)).join(' and ')
 }
 
+/** suspect reports whether traffic has pointed to harm without showing it, and no later wave has decided that. */
+export function suspect(d: Deployment): boolean {
+  const telling = d.verdicts?.filter((v) => v.metric === 'traffic' && (v.cause === 'suspect' || v.state === 'passed' || v.state === 'failed'))
+  return telling?.at(-1)?.cause === 'suspect'
+}
+
 /** metricTrouble says what is wrong with a metric of the wave under way, if anything is. */
 export function metricTrouble(d: Deployment): [tone: string, word: string] | undefined {
   const first = (state: string): MetricVerdict | undefined => d.verdicts?.find((v) => v.wave === d.wave && v.state === state)
   const breached = first('breached'), unknown = first('unknown')
   if (breached) return ['bad', `Metric ${breached.metric} is out of bounds`]
+  if (suspect(d)) return ['warn', 'May be worse than the previous release']
   return unknown && ['warn', `Metric ${unknown.metric} is inconclusive`]
 }
 

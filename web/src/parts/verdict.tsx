@@ -3,7 +3,7 @@ import { terminal, type Ailment, type Deployment, type Why } from '../api/types'
 import { count, words } from '../format'
 import { parts } from './budget'
 import { MachineBar } from './machines'
-import { metricTrouble } from './metrics'
+import { metricTrouble, suspect } from './metrics'
 import { nextStep, steps, type Step } from './waves'
 
 const silentMS = 10_000
@@ -29,6 +29,7 @@ function judge(d: Deployment, why: Why | null, ailing: Ailment[]): [tone: string
   if (d.phase === 'succeeded') {
     if (d.reverted_by) return ['bad', 'Failed while watched', 'the deployment succeeded, but its release then failed and a rollback was started']
     if (ill > 0) return ['bad', 'Unhealthy', `the deployment succeeded, but the app is now unhealthy on ${machines(ill)}`]
+    if (suspect(d)) return ['warn', 'Succeeded under suspicion', 'a wave continued although its requests pointed to harm']
     if (d.unreachable_regions?.length) return ['warn', `Not confirmed by ${d.unreachable_regions.join(', ')}`, `confirmed by ${machines(c.healthy + (c.leaving?.stopped ?? 0))}; unreachable regions follow when they return`]
     if (d.order === 'stop' || d.order === 'delete') return ['good', 'Succeeded', 'the app was stopped on its machines']
     return [failed ? 'warn' : 'good', failed ? `Succeeded except on ${machines(failed)}` : 'Succeeded', `${count(c.healthy)} of ${machines(c.target)} became healthy`]

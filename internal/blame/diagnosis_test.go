@@ -1,4 +1,4 @@
-package diagnosis
+package blame
 
 import (
 	"testing"
@@ -23,11 +23,11 @@ func TestDiagnose(t *testing.T) {
 		"previous fails before the start": {[]Checks{previous}, previous, Finding{Fault: starling.FaultPreviousRelease}},
 		"previous fails after the start":  {[]Checks{{}, previous}, previous, Finding{starling.FaultPreviousRelease, true}},
 	} {
-		var h History
+		var h Starts
 		for _, before := range c.starts {
 			h.Started(before)
 		}
-		if got := h.Diagnose(c.failing); got != c.want {
+		if got := h.Diagnose(c.failing, &starling.DeploySpec{}); got != c.want {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)
 		}
 	}

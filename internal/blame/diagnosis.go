@@ -1,5 +1,4 @@
-// Package diagnosis decides whether a machine or a release is at fault. It does no I/O and reads no clock.
-package diagnosis
+package blame
 
 import "github.com/starlingdeploy/starling/pkg/starling"
 
@@ -15,21 +14,26 @@ type Finding struct {
 	AfterStart bool               `json:"after_start,omitempty"` // see starling.FaultGroup
 }
 
-// History records the checks that passed at some start of one release. The release may have caused their later failure.
-type History struct {
+// Starts records the checks that passed at some start of one release. The release may have caused their later failure.
+type Starts struct {
 	DiskWorked     bool `json:"disk_worked,omitempty"`
 	PreviousWorked bool `json:"previous_worked,omitempty"`
 }
 
 // Started records that a hook or program of the release has run after these checks.
-func (h *History) Started(before Checks) {
+func (h *Starts) Started(before Checks) {
 	h.DiskWorked = h.DiskWorked || before.Disk == ""
 	h.PreviousWorked = h.PreviousWorked || !before.PreviousFails
 }
 
+// IgnoresBroken reports whether a machine that fails its self-test gives no evidence against an app's releases.
+func IgnoresBroken(spec *starling.DeploySpec) bool {
+	return spec.Strategy.MaxFailed == starling.MaxFailedAuto
+}
+
 // Diagnose returns the machine's fault, given the checks that fail.
-func (h History) Diagnose(failing Checks) Finding {
-	switch filled := failing.Disk == starling.FaultDiskFull && h.DiskWorked; {
+func (h Starts) Diagnose(failing Checks, spec *starling.DeploySpec) Finding {
+	switch filled := failing.Disk == starling.FaultDiskFull && h.DiskWorked && !IgnoresBroken(spec); {
 	case filled && failing.PreviousFails && !h.PreviousWorked:
 		return Finding{Fault: starling.FaultPreviousRelease}
 	case filled:

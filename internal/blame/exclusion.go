@@ -1,8 +1,4 @@
-// Package exclusion decides which broken machines a deployment leaves behind. It does no I/O and reads no clock.
-//
-// The share is capped, because a fault on many machines is probably not their own. The cap is lower for faults that
-// appeared after the release had started.
-package exclusion
+package blame
 
 import (
 	"fmt"
@@ -18,7 +14,10 @@ const (
 	lostPatience     = time.Minute
 )
 
-// Cap returns how many of an app's machines may be left behind: two plus 10%, and at most half.
+// RetrialFactor is how much longer the replacement of a broken canary is observed than that one took to break.
+const RetrialFactor = 2
+
+// Cap returns how many of an app's machines may be left behind: two plus 10%, and at most half. A fault on more is probably not their own.
 func Cap(machines int) int { return min(2+machines/10, machines/2) }
 
 // afterStartCap returns how many of the machines whose turn has come may break: 5%, and at least one.
@@ -44,31 +43,34 @@ type Scope int
 
 // The scopes.
 const (
-	None     Scope = iota
-	Reported       // those with a fault that the machines have found themselves
-	Blocked        // those that have not failed
-	All
+	NoneBroken   Scope = iota
+	SelfReported       // those with a fault that the machines have found themselves
+	Blocked            // those that have not failed
+	AllBroken
 )
 
 // Includes reports whether a group is left behind.
 func (s Scope) Includes(g starling.FaultGroup) bool {
 	switch s {
-	case Reported:
+	case SelfReported:
 		return g.Fault != starling.FaultUnresponsive && g.Fault != starling.FaultStalled
 	case Blocked:
 		return !g.HasFailed()
 	}
-	return s == All
+	return s == AllBroken
 }
 
-// Verdict is the result of Decide.
-type Verdict struct {
+// Exclusion is the result of Exclude.
+type Exclusion struct {
 	Scope Scope
 	// Excess says which cap is exceeded, if any.
 	Excess string
 	// FailAfter is set if the deployment takes no further step, and fails when the excess has lasted this long.
 	// Otherwise it waits for the machines that are not in Scope.
 	FailAfter time.Duration
+	// Struck says that a machine has broken in a way that the release may have caused, and that "auto" tolerates it.
+	// With Retrial, no other machine has tried the release yet.
+	Struck, Retrial bool
 }
 
 // sum is the total of some groups.
@@ -98,21 +100,23 @@ func (f *Fleet) sum(scope Scope) (s sum) {
 	return s
 }
 
-// Decide applies a policy.
-func Decide(p Policy, f Fleet) Verdict {
-	excess, releaseSuspected := f.excess(p, All)
+// Exclude decides which broken machines a deployment leaves behind.
+func Exclude(p Policy, f Fleet) Exclusion {
+	excess, releaseSuspected := f.excess(p, AllBroken)
 	blocked := f.sum(Blocked)
 	switch {
 	case p.LeavesBroken && excess == "":
-		return Verdict{Scope: All}
+		all := f.sum(AllBroken)
+		struck := p.MaxFailed.Auto && !p.Recovery && all.damaged > 0
+		return Exclusion{Scope: AllBroken, Struck: struck, Retrial: struck && f.Due <= all.due}
 	case blocked.counted < f.Machines && !p.MaxFailed.Exceeded(f.Failed+blocked.machines, f.Machines):
-		return Verdict{Scope: Blocked}
+		return Exclusion{Scope: Blocked}
 	case !p.LeavesBroken:
-		return Verdict{}
+		return Exclusion{}
 	}
-	v := Verdict{Scope: Reported, Excess: excess}
-	if reported, _ := f.excess(p, Reported); reported != "" {
-		v.Scope, v.FailAfter = None, reportedPatience
+	v := Exclusion{Scope: SelfReported, Excess: excess}
+	if reported, _ := f.excess(p, SelfReported); reported != "" {
+		v.Scope, v.FailAfter = NoneBroken, reportedPatience
 	} else if releaseSuspected {
 		v.FailAfter = lostPatience
 	}
@@ -125,9 +129,12 @@ func Decide(p Policy, f Fleet) Verdict {
 // excess describes the cap that the groups in scope exceed, or returns "".
 func (f *Fleet) excess(p Policy, scope Scope) (text string, releaseSuspected bool) {
 	s := f.sum(scope)
-	unproven := s.damaged > 0 && f.Due <= s.due // no working machine has tried the release
+	working := f.Due - s.due // machines that can show that the release does no damage
+	if p.MaxFailed.Auto {
+		working = f.Machines - s.machines
+	}
 	switch {
-	case !p.Recovery && (unproven || s.afterStart > afterStartCap(f.Due)):
+	case !p.Recovery && (s.damaged > 0 && working <= 0 || s.afterStart > afterStartCap(f.Due)):
 		return fmt.Sprintf("the release may be breaking its machines: %d broke or disappeared after it started", s.afterStart), true
 	case s.counted > Cap(f.Machines):
 		return fmt.Sprintf("too many machines are broken: %d of %d, and at most %d may be left behind", s.counted, f.Machines, Cap(f.Machines)), false
@@ -137,7 +144,6 @@ func (f *Fleet) excess(p Policy, scope Scope) (text string, releaseSuspected boo
 
 // Apply moves the groups in scope from a region's counts to Counts.Broken. It also returns the groups that remain.
 func (s Scope) Apply(n starling.Counts, region string, groups []starling.FaultGroup) (_ starling.Counts, remaining []starling.FaultGroup) {
-	less := func(count *int, by int) { *count = max(0, *count-by) }
 	for _, g := range groups {
 		if g.Target+g.Leaving.Target == 0 {
 			continue
@@ -165,3 +171,18 @@ func (s Scope) Apply(n starling.Counts, region string, groups []starling.FaultGr
 	n.BrokenSamples = starling.FirstBroken(n.BrokenSamples)
 	return n, remaining
 }
+
+// WithoutFilled moves the machines that are healthy on a disk that has filled since the release started to Counts.Broken.
+func WithoutFilled(n starling.Counts, groups []starling.FaultGroup) starling.Counts {
+	for _, g := range groups {
+		if healthy := g.Machines - g.Target - g.Leaving.Target; g.AfterStart && g.Fault == starling.FaultDiskFull {
+			for _, count := range []*int{&n.Target, &n.Staged, &n.Due, &n.Healthy} {
+				less(count, healthy)
+			}
+			n.Broken += healthy
+		}
+	}
+	return n
+}
+
+func less(count *int, by int) { *count = max(0, *count-by) }

@@ -1,0 +1,52 @@
+package traffic
+
+import (
+	"math"
+	"time"
+)
+
+// The blocks of signal.go need more requests than a quiet site has. This test finds a release that fails a large share of a few.
+const (
+	sparseWindow     = 5 * time.Second // as long as a burst of errors
+	sparseOddsFactor = 16
+	sparseMinRate    = 0.05 // the release is compared with at least this rate, so that about a fifth of its requests must fail
+	sparseEvidence   = 1000
+	sparseMinWindows = 3 // that have failed
+
+	suspectShare = 0.1 // of the requests, and suspectRatio times as many as the previous release
+	suspectRatio = 4
+)
+
+// sparse counts the requests of each sparseWindow as one trial, so that neither a burst nor one client can decide.
+type sparse struct {
+	opened        time.Time
+	open, windows sample
+}
+
+// newFailures omits routes that were failing or missing before.
+func newFailures(c counts) sample {
+	return sample{float64(max(0, c.Errors-c.UsualErrors)), float64(Unserved(c).Requests)}
+}
+
+func (s *sparse) observe(c counts, now time.Time) {
+	if s.open.trials == 0 {
+		s.opened = now
+	}
+	if s.open = s.open.add(newFailures(c)); now.Sub(s.opened) >= sparseWindow {
+		s.windows, s.open = s.windows.add(sample{s.open.rate(), 1}), sample{}
+	}
+}
+
+// failsManyOfFew compares the share of failed requests since the release's start with that of the previous release.
+// Harm is shown when its likelihood ratio reaches evidence.
+func (c *comparison) failsManyOfFew(evidence float64) finding {
+	fresh, history, baseline := newFailures(c.sum.fresh.Total), errorsOf(c.sum.history()), errorsOf(c.sum.baseline.Total)
+	if !c.strict || c.signals[0].untestable || fresh.rate() < max(suspectShare, suspectRatio*max(history.lowerRate(), baseline.lowerRate())) {
+		return nothing
+	}
+	w, rate := c.sparse.windows, max(sparseMinRate, history.add(baseline).upperRate(), baseline.rate())
+	if w.events >= sparseMinWindows && w.logRatio(rate, sparseOddsFactor) >= math.Log(evidence) {
+		return shown
+	}
+	return suspected
+}

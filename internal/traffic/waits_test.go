@@ -1,0 +1,117 @@
+package traffic
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// quietSite has two machines with evenly spaced visitors, and the strategy that `starling init` writes.
+type quietSite struct {
+	every      time.Duration // between the visitors of one machine; 0: there are none
+	history    time.Duration // of the previous release; 0: a minute
+	old, fresh string        // the answers that a release repeats: x fails. Empty: none does
+	step       Step
+	change     func(*starling.DeploySpec)
+}
+
+// wave returns the final verdict on the first machine, how long it took, and the reason of the verdict before it.
+func (s quietSite) wave() (v starling.MetricVerdict, took time.Duration, waiting string) {
+	const tick = 50 * time.Millisecond
+	spec := specWith(starling.Defaults5)
+	spec.Strategy.MaxFailed, spec.Strategy.Traffic.Watch = starling.MaxFailedAuto, starling.Duration(2*time.Minute)
+	if s.change != nil {
+		s.change(spec)
+	}
+	if s.history == 0 {
+		s.history = time.Minute
+	}
+	start := time.Unix(1e9, 0)
+	a, merger, canary, other := NewAnalysis("new", spec), new(Merger), NewMeter(start.Add(-s.history)), NewMeter(start.Add(-s.history))
+	visits := map[*Meter]int{}
+	serve := func(m *Meter, release, answers string) *starling.TrafficReport {
+		m.Run(release)
+		var c counts
+		if s.every > 0 && (took-tick)%s.every == 0 {
+			if c = answered(1, time.Millisecond); answers != "" && answers[visits[m]%len(answers)] == 'x' {
+				c = counts{Requests: 1, Errors: 1}
+			}
+			visits[m]++
+		}
+		m.Add(release, c, start.Add(took))
+		return m.Report(start.Add(took), false)
+	}
+	s.step.Regions, s.step.Healthy, s.step.Settled, s.step.Baked, s.step.Spare = []string{"eu"}, 1, true, true, time.Hour
+	for took = -s.history; ; took += tick {
+		release, answers := "old", s.old
+		if took >= 0 {
+			release, answers = "new", s.fresh
+		}
+		if took == 0 {
+			other.BeginRollout()
+			visits[canary] = 0
+		}
+		reports := map[string]*starling.TrafficReport{"a": serve(canary, release, answers), "b": serve(other, "old", s.old)}
+		if a.Observe(map[string]*starling.TrafficReport{"eu": merger.Merge(reports, "new", start.Add(took))}, start.Add(took)); took >= 0 {
+			if waiting, v = v.Reason, a.Verdict(s.step, start.Add(took)); v.State.Final() {
+				return v, took, waiting
+			}
+		}
+	}
+}
+
+func TestHowLongAWaveWaits(t *testing.T) {
+	const s, ms = time.Second, time.Millisecond
+	traffic := func(change func(*starling.TrafficAnalysis)) func(*starling.DeploySpec) {
+		return func(d *starling.DeploySpec) { change(d.Strategy.Traffic) }
+	}
+	for name, c := range map[string]struct {
+		site quietSite
+		want time.Duration
+		text string
+	}{
+		"no visitors":              {quietSite{}, 2 * s, "after 1s of at most 2s, it has 0, and a verdict needs about 400"},
+		"the first wave":           {quietSite{every: 3 * s}, 26 * s, "after 25s of at most 26s, it has 9, and a verdict needs about 400"},
+		"a later wave":             {quietSite{every: 3 * s, step: Step{Index: 1}}, 15 * s, "of at most 15s"},
+		"the last wave":            {quietSite{every: 3 * s, step: Step{Index: 1, Last: true}}, 4 * s, "of at most 4s"},
+		"the only wave":            {quietSite{every: 3 * s, step: Step{Last: true}}, 15 * s, "of at most 15s"},
+		"a short history":          {quietSite{every: 10 * s, history: 15 * s}, 26 * s, "of at most 26s"},
+		"thirty requests":          {quietSite{every: 500 * ms}, 14550 * ms, "it has 29"},
+		"just too few":             {quietSite{every: 150 * ms}, 4400 * ms, "it has 29"},
+		"a verdict can come":       {quietSite{every: 100 * ms}, 39950 * ms, "of at most 1m0s"},
+		"no watch":                 {quietSite{every: 3 * s, change: traffic(func(t *starling.TrafficAnalysis) { t.Watch = 0 })}, 60 * s, "of at most 1m0s"},
+		"its own patience":         {quietSite{every: 3 * s, change: traffic(func(t *starling.TrafficAnalysis) { t.Patience = starling.Duration(40 * s) })}, 40 * s, "of at most 40s"},
+		"an explicit default":      {quietSite{every: 3 * s, change: traffic(func(t *starling.TrafficAnalysis) { t.ExplicitWait = true })}, 60 * s, "of at most 1m0s"},
+		"one failure among thirty": {quietSite{every: time.Second, fresh: strings.Repeat(".", 20) + "x" + strings.Repeat(".", 99)}, 60 * s, "of at most 1m0s"},
+		"as many as before":        {quietSite{every: time.Second, old: "...................x", fresh: "...................x"}, 26 * s, "of at most 26s"},
+		"one failure among ten":    {quietSite{every: 10 * s, fresh: "x" + strings.Repeat(".", 20)}, 100050 * ms, "of at most 3m30s, it may be worse"},
+	} {
+		if v, took, waiting := c.site.wave(); !v.State.Clears() || v.Cause == starling.CauseSuspect || took != c.want || !strings.Contains(waiting, c.text) {
+			t.Errorf("%s: %+v after %s, want %s; it said %q", name, v, took, c.want, waiting)
+		}
+	}
+}
+
+func TestCanaryThatFailsManyOfFewVisitors(t *testing.T) {
+	for _, every := range []time.Duration{10 * time.Second, 3 * time.Second, time.Second, 100 * time.Millisecond} {
+		for _, history := range []time.Duration{15 * time.Second, time.Hour / 4} {
+			for _, answers := range []string{"x.", ".x", "xx.", "..xx", "x"} {
+				if v, took, _ := (quietSite{every: every, history: history, fresh: answers}).wave(); v.State != starling.VerdictFailed {
+					t.Errorf("%s every %s, after %s of history: %+v after %s", answers, every, history, v, took)
+				}
+			}
+			if v, _, _ := (quietSite{every: every, history: history, old: "x.", fresh: "x."}).wave(); v.State == starling.VerdictFailed {
+				t.Errorf("as bad as before, every %s, after %s of history: %+v", every, history, v)
+			}
+		}
+	}
+}
+
+func TestWaveThatContinuesUnderSuspicionSaysSo(t *testing.T) {
+	v, took, _ := quietSite{every: 10 * time.Second, fresh: "x......"}.wave()
+	if v.State != starling.VerdictSkipped || v.Cause != starling.CauseSuspect || took != 210*time.Second {
+		t.Errorf("%+v after %s", v, took)
+	}
+}
