@@ -220,6 +220,23 @@ func TestPatchWhenOneBaseIsNowhere(t *testing.T) {
 	}
 }
 
+func TestBusyPatcherKeepsOnlyPatchesInUse(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := NewPatcher()
+		for i := range byte(240) {
+			p.Remember(starling.Digest{i}, Patch{Data: []byte("patch")})
+			if _, known := p.lookUp(patchKey(starling.Digest{0}, nil, true)); !known {
+				t.Fatalf("the patch in use was forgotten after %d s", i)
+			}
+			time.Sleep(time.Second)
+		}
+		if n := p.lru.Len(); n != 2*61+1 {
+			t.Errorf("%d patches, want two forms of those of a minute, and the one in use", n)
+		}
+		time.Sleep(patchIdle)
+	})
+}
+
 func TestPatcherForgetsWhenIdle(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		p := NewPatcher()

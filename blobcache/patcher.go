@@ -20,7 +20,7 @@ const (
 	maxPatchesBytes    = 32 << 20        // of patches in memory, for those who ask for the same
 	patchOverheadBytes = 256             // that one takes beside its bytes
 	baseTimeout        = 5 * time.Second // of reading one from nearby
-	patchIdle          = 5 * time.Minute // after which all are forgotten: an idle machine keeps none
+	patchIdle          = time.Minute     // after which an unused patch is forgotten
 	usualBaseBytes     = 5 << 18         // most are shorter: room for them is made at once
 	patchBenches       = 4               // patches being made or applied at once, each with 15 MiB at most
 	maxPatchPercent    = 85              // of the chunk; a longer patch is not worth the reading of bases
@@ -147,6 +147,7 @@ func (p *Patcher) lookUp(key starling.Digest) (found patch, known bool) {
 	}
 	p.lru.MoveToFront(e)
 	p.idle.Reset(patchIdle)
+	e.Value.(*patch).kept = time.Now()
 	return *e.Value.(*patch), true
 }
 

@@ -155,12 +155,7 @@ func (c *Client) ApplyApp(ctx context.Context, app starling.App, ifRevision *uin
 	if ifRevision != nil {
 		h.Set("If-Match", strconv.FormatUint(*ifRevision, 10))
 	}
-	var applied *starling.App
-	err := sendApp(app, func(app starling.App) (err error) {
-		applied, err = fetch[*starling.App](ctx, c, http.MethodPut, "/v1/apps/"+url.PathEscape(app.Name), h, app)
-		return err
-	})
-	return applied, err
+	return fetch[*starling.App](ctx, c, http.MethodPut, "/v1/apps/"+url.PathEscape(app.Name), h, app)
 }
 
 // App returns one app.
