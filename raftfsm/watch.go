@@ -47,7 +47,7 @@ func Repeats(later, d *starling.Deployment) bool {
 func withdraws(d *starling.Deployment) bool { return d.RollbackOf != "" || stopsApp(d.Order) }
 
 // Watched returns the deployment that brought the release which machines run under an app's goal, if that release is being
-// watched. The goal may be nil, or that of a later deployment. The watch pauses while machines switch to another release.
+// watched. The goal may be nil, or that of a later deployment. The watch pauses while another release rolls out, hooks included.
 func (v View) Watched(g *starling.Goal, now time.Time) (*starling.Deployment, bool) {
 	if g == nil {
 		return nil, false
@@ -61,7 +61,8 @@ func (v View) Watched(g *starling.Goal, now time.Time) (*starling.Deployment, bo
 	if !known || d.Generation.Epoch != g.Generation.Epoch || slices.ContainsFunc(v.ActiveOf(g.App), withdraws) {
 		return nil, false
 	}
-	return d, !g.Stage.AtLeast(starling.StageActivate) || Repeats(current, d)
+	switching := current.Phase == starling.PhaseRollingOut || g.Stage.AtLeast(starling.StageActivate)
+	return d, !switching || Repeats(current, d)
 }
 
 // watchedReleases returns the deployments of an app's newest releases, back to the one whose watch they continue. It is

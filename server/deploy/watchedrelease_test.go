@@ -144,6 +144,21 @@ func TestWhatEndsAWatch(t *testing.T) {
 	}
 }
 
+// A rollback must not run beside a migration, and the watch must not be lost for that.
+func TestWatchPausesForTheHookOfTheNextRelease(t *testing.T) {
+	s := watchedV2(t)
+	s.Edit(func(d *starling.DeploySpec) { d.Hooks.Deployment = &starling.OnceHooks{Pre: []string{"./migrate"}} })
+	s.Begin("next")
+	s.Await("next", starling.PhaseRollingOut)
+	s.Break("v2", servertest.Fault{Crashed: true})
+	s.For(30 * time.Second)
+	servertest.WantPhase(t, s.Deployment("next"), starling.PhaseRollingOut)
+	s.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: "next", Phase: starling.PhaseCancelled, Reason: "the migration hangs"})
+	if rollback := awaitRevert(t, s); rollback.RollbackOf != "v1" {
+		t.Errorf("the rollback restores %s", rollback.RollbackOf)
+	}
+}
+
 func TestApprovedDeploymentFollowsTheRollback(t *testing.T) {
 	s := watchedV2(t)
 	awaitApproval(s)
