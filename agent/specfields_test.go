@@ -41,7 +41,7 @@ var specDecisions = map[string]string{
 		Freeze.Name Freeze.Days Freeze.From Freeze.To Freeze.Zone Freeze.Until
 		Approvers.Count Approvers.Groups Approvers.Submitter Approvers.ExcludePusher Approvers.Stop
 		Metric.Source Metric.Query Metric.Window Metric.Delay Metric.Min Metric.Max Metric.MinRatio Metric.MaxRatio Metric.Margin
-		Metric.Failures Metric.Patience TrafficAnalysis.LowTraffic TrafficAnalysis.Patience TrafficAnalysis.WarmUp TrafficAnalysis.Watch TrafficAnalysis.ExplicitWait`,
+		Metric.Failures Metric.Patience TrafficAnalysis.LowTraffic TrafficAnalysis.Patience TrafficAnalysis.WarmUp TrafficAnalysis.Watch TrafficAnalysis.BriefWaits`,
 }
 
 // Each field is changed alone, and the build key and the agent must react as specDecisions says.

@@ -16,15 +16,14 @@ import (
 // that of every release without the field.
 func TestEveryDeployFieldHasALevel(t *testing.T) {
 	setByServers := map[string]bool{"DeploySpec.Attestation": true, "DeploySpec.SecretVersions": true, "DeploySpec.RecordedDefaults": true}
-	// It asks for what those releases always do. A level would refuse files that they accept.
-	const keepsEarlierBehaviour = "TrafficAnalysis.ExplicitWait"
+	setByServers["TrafficAnalysis.BriefWaits"] = true // an app that loses it waits as in those releases
 	for _, release := range released.All(t) {
 		api, err := os.ReadFile("../packaging/compat/testdata/" + release.Commit + ".txt")
 		if err != nil {
 			t.Fatal(err)
 		}
 		walkSpec(reflect.TypeFor[starling.DeploySpec](), nil, func(field string, path []string) {
-			if setByServers[field] || field == keepsEarlierBehaviour || strings.Contains(string(api), "\ngo starling."+field+" ") {
+			if setByServers[field] || strings.Contains(string(api), "\ngo starling."+field+" ") {
 				return
 			}
 			var app starling.App

@@ -1,17 +1,16 @@
 package client
 
-import (
-	"errors"
+import "github.com/starlingdeploy/starling/pkg/starling"
 
-	"github.com/starlingdeploy/starling/pkg/starling"
-)
-
-// sendApp repeats a request without TrafficAnalysis.ExplicitWait for a server up to 0.6.0, which refuses the field and always waits.
-func sendApp(app starling.App, send func(starling.App) error) error {
-	err := send(app)
-	if e, ok := errors.AsType[*Error](err); ok && e.Field == "deploy.strategy.traffic.explicit_wait" {
-		app.Deploy = app.Deploy.WithoutExplicitWait()
-		return send(app)
+// asWritten omits TrafficAnalysis.BriefWaits, which servers up to 0.6.0 refuse, and the defaults from which later ones derive it.
+func asWritten(app starling.App) starling.App {
+	if stored := app.Deploy.Strategy.Traffic; stored != nil {
+		t := *stored
+		if t.WaitsBriefly() {
+			t.LowTraffic, t.Patience = "", 0
+		}
+		t.BriefWaits = false
+		app.Deploy.Strategy.Traffic = &t
 	}
-	return err
+	return app
 }

@@ -50,7 +50,7 @@ var decisions = map[string]struct {
 	"Approvers":       {applies: "Count Groups Submitter ExcludePusher Stop"},
 	"Freeze":          {refused: "Days To Zone", applies: "Name From Until"},
 	"Metric":          {refused: "Window Delay MinRatio MaxRatio Margin", applies: "Source Query Min Max Failures Patience"},
-	"TrafficAnalysis": {refused: "Watch", applies: "LowTraffic Patience WarmUp", internal: "ExplicitWait"},
+	"TrafficAnalysis": {refused: "Watch", applies: "LowTraffic Patience WarmUp", internal: "BriefWaits"},
 }
 
 func TestEveryFieldHasAnEffectOrAWarning(t *testing.T) {

@@ -15,7 +15,6 @@ func (b *trafficBlock) analysis(d *durations) *starling.TrafficAnalysis {
 	}
 	const block = "deploy.strategy.traffic."
 	out := &starling.TrafficAnalysis{LowTraffic: b.LowTraffic, Patience: d.read(block+"patience", b.Patience), Watch: d.read(block+"watch", b.Watch)}
-	out.ExplicitWait = out.WaitsBriefly() && b.LowTraffic+b.Patience != ""
 	if b.WarmUp != "" {
 		out.WarmUp = new(d.read(block+"warm_up", b.WarmUp))
 	}

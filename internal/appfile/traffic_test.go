@@ -74,12 +74,12 @@ func TestTrafficBlockInEnvironments(t *testing.T) {
 
 func TestFilesThatChooseTheirWaitKeepIt(t *testing.T) {
 	digests := map[starling.Digest]bool{}
-	for setting, explicit := range map[string]bool{"": false, `patience = "60s"`: true, `low_traffic = "continue"`: true, `patience = "5s"`: false, `low_traffic = "wait"`: false} {
+	for _, setting := range []string{"", `patience = "60s"`, `low_traffic = "continue"`, `patience = "5s"`, `low_traffic = "wait"`} {
 		apps, err := Parse("a.hcl", []byte("app \"a\" {\ndeploy {\n"+httpProxied+"strategy {\ntraffic {\nwatch = \"2m\"\n"+setting+"\n}\n}\n}\n}"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if digests[apps[0].SpecDigest()] = true; apps[0].Deploy.Strategy.Traffic.ExplicitWait != explicit || apps[0].Deploy.Strategy.Traffic.WaitsBriefly() != (setting == "") {
+		if digests[apps[0].SpecDigest()] = true; apps[0].Deploy.Strategy.Traffic.WaitsBriefly() != (setting == "") {
 			t.Errorf("%q: %+v", setting, apps[0].Deploy.Strategy.Traffic)
 		}
 	}

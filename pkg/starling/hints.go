@@ -232,10 +232,10 @@ func hints() map[string]string {
 		"ignore_metrics":                    "the reason to continue without canary and traffic analysis",
 		"ignore_freeze":                     "true to roll out despite freeze windows",
 
-		"deploy.strategy.traffic.low_traffic":   "continue or wait: what a wave does if it has no result after patience",
-		"deploy.strategy.traffic.patience":      "how long a wave collects requests before low_traffic applies, e.g. 2m",
-		"deploy.strategy.traffic.explicit_wait": "true keeps the waits of patience and low_traffic although they have their default values",
-		"deploy.strategy.traffic.warm_up":       "how long after a switch slow answers do not fail the release, e.g. 30s",
-		"deploy.strategy.traffic.watch":         "how long after the deployment a failing release is rolled back, e.g. 10m; needs auto_revert",
+		"deploy.strategy.traffic.low_traffic": "continue or wait: what a wave does if it has no result after patience",
+		"deploy.strategy.traffic.patience":    "how long a wave collects requests before low_traffic applies, e.g. 2m",
+		"deploy.strategy.traffic.brief_waits": "set by the server if there is a watch, and neither patience nor low_traffic was given: waves then wait less",
+		"deploy.strategy.traffic.warm_up":     "how long after a switch slow answers do not fail the release, e.g. 30s",
+		"deploy.strategy.traffic.watch":       "how long after the deployment a failing release is rolled back, e.g. 10m; needs auto_revert",
 	}
 }

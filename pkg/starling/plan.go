@@ -177,7 +177,10 @@ func (a *App) spec() []byte {
 	s.Home, s.Epoch, s.Line, s.Revision, s.DeletedAt, s.Upkeep = "", 0, "", 0, time.Time{}, Upkeep{}
 	s.ID, s.FirstHome, s.Displaced, s.Stub, s.LabelsAt, s.HostsAt = "", "", "", false, time.Time{}, nil
 	s.Deploy.Attestation, s.Deploy.DollarEscapes, s.Deploy.RecordedDefaults = "", false, 0
-	s.Deploy = s.Deploy.WithoutExplicitWait() // a file that an earlier release has applied is unchanged
+	if t := s.Deploy.Strategy.Traffic; t != nil { // a file that an earlier release has applied is unchanged
+		s.Deploy.Strategy.Traffic = new(*t)
+		s.Deploy.Strategy.Traffic.BriefWaits = false
+	}
 	b, err := json.Marshal(&s)
 	if err != nil {
 		panic("starling: failed to marshal spec: " + err.Error()) // plain data: unreachable

@@ -26,13 +26,13 @@ type TrafficAnalysis struct {
 	WarmUp *Duration `json:"warm_up,omitempty"`
 	// Watch is how long after the deployment has succeeded a failing release is rolled back.
 	Watch Duration `json:"watch,omitempty"`
-	// ExplicitWait says that LowTraffic and Patience were chosen, although they have their default values. See WaitsBriefly.
-	ExplicitWait bool `json:"explicit_wait,omitempty" audit:"-"`
+	// BriefWaits is set by WithDefaults if there is a Watch, and neither LowTraffic nor Patience was chosen.
+	BriefWaits bool `json:"brief_waits,omitempty" audit:"-"`
 }
 
 // WaitsBriefly reports whether a wave continues early if it gets too few requests for a verdict. The watch then covers that risk.
 func (t *TrafficAnalysis) WaitsBriefly() bool {
-	return t.Watch > 0 && !t.ExplicitWait && t.hasDefaultWait()
+	return t.BriefWaits && t.Watch > 0 && t.hasDefaultWait()
 }
 
 func (t *TrafficAnalysis) hasDefaultWait() bool {
@@ -46,6 +46,7 @@ func (t *TrafficAnalysis) WithDefaults() *TrafficAnalysis {
 		return nil
 	}
 	out := *t
+	out.BriefWaits = t.BriefWaits || t.Watch > 0 && t.LowTraffic == "" && t.Patience == 0
 	out.LowTraffic, out.WarmUp = cmp.Or(t.LowTraffic, LowTrafficContinue), cmp.Or(t.WarmUp, new(Duration(30*time.Second)))
 	setDur(&out.Patience, defaultPatience)
 	return &out
@@ -97,15 +98,6 @@ func (d *DeploySpec) checkTraffic() error {
 		return Invalidf(block+".watch", "reverts the release, which auto_revert = false forbids: remove one of them")
 	}
 	return cmp.Or(checkPeriod(block+".patience", &t.Patience, time.Second), checkPeriod(block+".warm_up", t.WarmUp, 0), checkPeriod(block+".watch", &t.Watch, 0))
-}
-
-// WithoutExplicitWait returns a copy of the spec whose traffic block, if any, lacks ExplicitWait.
-func (d DeploySpec) WithoutExplicitWait() DeploySpec {
-	if t := d.Strategy.Traffic; t != nil && t.ExplicitWait {
-		d.Strategy.Traffic = new(*t)
-		d.Strategy.Traffic.ExplicitWait = false
-	}
-	return d
 }
 
 // Suspicion returns the last traffic verdict that points to harm without showing it, unless a later wave has passed or failed.
