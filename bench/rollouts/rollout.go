@@ -106,7 +106,7 @@ func (r *rollout) wave(index int, machines []*machine) starling.MetricVerdict {
 			m.switchedAt = settles
 		}
 	}
-	step := traffic.Step{Index: index, Last: index > 0 && len(machines) == len(r.machines), Regions: slices.Sorted(maps.Keys(r.cells)), Healthy: len(machines)}
+	step := traffic.Step{Index: index, Last: index > 0 && len(machines) == len(r.machines), Regions: slices.Sorted(maps.Keys(r.cells)), Healthy: len(machines), Spare: starling.DefaultDeadline}
 	for {
 		r.now += min(10, max(decideEvery, (r.now-began)/200)) // long waves have few requests, and need less precision
 		r.advance(began)

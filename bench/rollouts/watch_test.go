@@ -28,7 +28,7 @@ func playWatched(fault Case, seed uint64, s shape) (o Outcome) {
 	for began := r.now; r.now < began+watchSeconds; {
 		r.now += 0.5
 		r.advance(r.machines[s.machines-1].switchedAt)
-		if reason := r.analysis.Harm(); reason != "" {
+		if reason := r.analysis.Harm(duration(began + watchSeconds - r.now)); reason != "" {
 			return Outcome{Reverted: true, Wave: 2, Seconds: r.now - r.machines[0].switchedAt, Reason: reason}
 		}
 	}

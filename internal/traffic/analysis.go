@@ -115,9 +115,17 @@ func (a *Analysis) Observe(reports map[string]*starling.TrafficReport, now time.
 }
 
 // Harm describes how the release is worse than the previous one, or returns "" if that has not been shown.
-func (a *Analysis) Harm() string {
-	reason, _ := a.harm(false)
-	return reason
+// left is the time until its watch ends. Then, as at the end of a wave's wait, likely harm is enough.
+func (a *Analysis) Harm(left time.Duration) string {
+	if reason, _ := a.harm(false); reason != "" || left > sparseWindow {
+		return reason
+	}
+	for _, region := range a.regionNames() {
+		if c := a.regions[region]; c.likelyFailsMany() {
+			return "in region " + region + ", errors have risen: " + c.sum.String()
+		}
+	}
+	return ""
 }
 
 // harm takes whether all machines of the wave have switched. Until then, a broken machine may merely have been the first.
@@ -139,9 +147,9 @@ func (a *Analysis) harm(settled bool) (string, *reading) {
 
 func (a *Analysis) regionNames() []string { return slices.Sorted(maps.Keys(a.regions)) }
 
-func (a *Analysis) suspect() bool {
+func (a *Analysis) anyRegion(holds func(*comparison) bool) bool {
 	for _, c := range a.regions {
-		if c.suspect() {
+		if holds(c) {
 			return true
 		}
 	}

@@ -117,10 +117,10 @@ func (s site) deploy(seed uint64) (harm string, took time.Duration) {
 		}
 	}
 	took = now.Sub(start)
-	for i := 0; i < 120 && a.Harm() == ""; i++ {
+	for i := 0; i < 120 && a.Harm(time.Hour) == ""; i++ {
 		second(s.after)
 	}
-	return a.Harm(), took
+	return a.Harm(time.Hour), took
 }
 
 func (s site) serve(rng *rand.Rand, machines []*siteMachine, paths []string, now time.Time) map[string]*starling.TrafficReport {

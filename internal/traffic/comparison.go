@@ -111,7 +111,12 @@ func (r reading) withTimeoutsCanceled() *reading {
 
 // suspect reports whether the evidence so far points to harm.
 func (c *comparison) suspect() bool {
-	if max(c.servesNobody(falseAlarmRate), c.failsManyOfFew(sparseEvidence), c.balancer.probesFail(), c.balancer.visitorsMoved(c.switchedAt)) != nothing {
+	return c.alarming() || c.failsManyOfFew(sparseEvidence) != nothing
+}
+
+// alarming is a suspicion that holds a wave even if its deployment then misses the deadline.
+func (c *comparison) alarming() bool {
+	if max(c.servesNobody(falseAlarmRate), c.balancer.probesFail(), c.balancer.visitorsMoved(c.switchedAt)) != nothing {
 		return true
 	}
 	return c.streak.fresh.Total.Errors > 1 || c.hangs() || slices.ContainsFunc(c.signals[:], func(s signal) bool { return s.exceeds.value() > 1 })

@@ -13,8 +13,9 @@ const (
 	sparseEvidence   = 1000
 	sparseMinWindows = 3 // that have failed
 
-	suspectShare = 0.1 // of the requests, and suspectRatio times as many as the previous release
-	suspectRatio = 4
+	suspectFailures = 2
+	suspectShare    = 0.1 // of the requests, and suspectRatio times as many as the previous release
+	suspectRatio    = 4
 )
 
 // sparse counts the requests of each sparseWindow as one trial, so that neither a burst nor one client can decide.
@@ -41,7 +42,8 @@ func (s *sparse) observe(c counts, now time.Time) {
 // Harm is shown when its likelihood ratio reaches evidence.
 func (c *comparison) failsManyOfFew(evidence float64) finding {
 	fresh, history, baseline := newFailures(c.sum.fresh.Total), errorsOf(c.sum.history()), errorsOf(c.sum.baseline.Total)
-	if !c.strict || c.signals[0].untestable || fresh.rate() < max(suspectShare, suspectRatio*max(history.lowerRate(), baseline.lowerRate())) {
+	many := fresh.events >= suspectFailures && fresh.rate() >= max(suspectShare, suspectRatio*max(history.lowerRate(), baseline.lowerRate()))
+	if !c.strict || c.signals[0].untestable || !many {
 		return nothing
 	}
 	w, rate := c.sparse.windows, max(sparseMinRate, history.add(baseline).upperRate(), baseline.rate())
@@ -50,3 +52,6 @@ func (c *comparison) failsManyOfFew(evidence float64) finding {
 	}
 	return suspected
 }
+
+// likelyFailsMany decides at the end of a wave's wait, and so needs only more evidence for harm than against it.
+func (c *comparison) likelyFailsMany() bool { return c.failsManyOfFew(1) == shown }

@@ -88,7 +88,7 @@ func (a *Analysis) judge(s Step, now time.Time) starling.MetricVerdict {
 // progress returns the state of a settled wave without harm, as if its bake were over.
 func (a *Analysis) progress(now time.Time) (state starling.VerdictState, cause starling.Cause, reason string) {
 	w := &a.wave
-	waited, suspect := now.Sub(w.began), a.suspect()
+	waited, suspect := now.Sub(w.began), a.anyRegion((*comparison).suspect)
 	limit := a.waitLimit(suspect, now)
 	var why string
 	switch {
@@ -96,7 +96,7 @@ func (a *Analysis) progress(now time.Time) (state starling.VerdictState, cause s
 		return starling.VerdictSkipped, "", "no machine of this wave runs the release"
 	case waited >= longestWait(a.settings) && a.failsItsFewVisitors():
 		return starling.VerdictFailed, "", "no request has succeeded: " + w.sum.String()
-	case waited >= longestWait(a.settings) && a.likelyFailsMany():
+	case waited >= limit && a.anyRegion((*comparison).likelyFailsMany):
 		return starling.VerdictFailed, "", "errors have risen: " + w.sum.String()
 	case waited >= a.settings.WarmUp.D()+a.settings.Patience.D() && a.unrecognizedProbes() != "":
 		return starling.VerdictFailed, "", a.unrecognizedProbes()
@@ -119,23 +119,16 @@ func (a *Analysis) progress(now time.Time) (state starling.VerdictState, cause s
 	}
 	switch {
 	case waited < limit && suspect:
-		return starling.VerdictMeasuring, cause, a.waitText(waited, limit) + why + "; it needs more requests"
+		if state = starling.VerdictMeasuring; a.strict { // only a change of state is an event, which `deploy` prints
+			state = starling.VerdictUnknown
+		}
+		return state, cause, a.waitText(waited, limit) + why + "; it needs more requests"
 	case waited < limit:
-		return starling.VerdictMeasuring, "", a.waitText(waited, limit) + fmt.Sprintf("it has %d, and a verdict needs about %d", w.sum.fresh.Total.Requests, verdictRequests)
+		return starling.VerdictMeasuring, "", a.waitText(waited, limit) + a.neededText(limit)
 	case a.settings.LowTraffic == starling.LowTrafficWait:
 		return starling.VerdictUnknown, cause, why
 	}
 	return starling.VerdictSkipped, cause, why
-}
-
-// likelyFailsMany decides at the end of a wave's longest wait, and so needs only more evidence for harm than against it.
-func (a *Analysis) likelyFailsMany() bool {
-	for _, c := range a.regions {
-		if c.failsManyOfFew(1) == shown {
-			return true
-		}
-	}
-	return false
 }
 
 func verdict(state starling.VerdictState, reason string, r *reading) starling.MetricVerdict {

@@ -115,7 +115,7 @@ func TestBrokenMachineHidesNoErrors(t *testing.T) {
 				now := time.Unix(1e9, 0)
 				var merger Merger
 				broken, sound, a := NewMeter(now), NewMeter(now), NewAnalysis("new", specWith(starling.Defaults5))
-				for s := int64(0); s < switchAt+40 && a.Harm() == ""; s++ {
+				for s := int64(0); s < switchAt+40 && a.Harm(time.Hour) == ""; s++ {
 					now = now.Add(time.Second)
 					serve := func(m *Meter, switches, before, after int64) *starling.TrafficReport {
 						release, errors := "old", before
@@ -131,7 +131,7 @@ func TestBrokenMachineHidesNoErrors(t *testing.T) {
 					reports := map[string]*starling.TrafficReport{"a": serve(broken, switchAt+delay, brokenErrors, brokenErrors), "b": serve(sound, switchAt, 0, newErrors)}
 					a.Observe(map[string]*starling.TrafficReport{"eu": merger.Merge(reports, "new", now)}, now)
 				}
-				if got := a.Harm(); (got != "") != (newErrors > 0) {
+				if got := a.Harm(time.Hour); (got != "") != (newErrors > 0) {
 					t.Errorf("broken %d of 20, delay %d s, %d new errors: harm is %q", brokenErrors, delay, newErrors, got)
 				}
 			}

@@ -34,15 +34,26 @@ func longestWait(t *starling.TrafficAnalysis) time.Duration {
 
 // waitLimit returns how long the wave waits for a verdict in all, as far as is known now. It is zero once nothing is worth waiting for.
 func (a *Analysis) waitLimit(suspect bool, now time.Time) time.Duration {
+	switch longest := longestWait(a.settings); {
+	case a.anyRegion((*comparison).alarming):
+		return longest
+	case suspect: // half of the spare time is left to the rest of the deployment
+		return max(a.ordinaryWait(now), min(longest, (now.Sub(a.wave.began)+a.wave.Spare)/2))
+	}
+	return a.ordinaryWait(now)
+}
+
+// ordinaryWait is the waitLimit of a wave that is not suspect.
+func (a *Analysis) ordinaryWait(now time.Time) time.Duration {
 	w, patience := &a.wave, a.settings.Patience.D()
 	switch {
-	case suspect:
-		return longestWait(a.settings)
+	case a.settings.WaitsBriefly() && w.failsMoreThanBefore():
+		return patience
 	case now.Sub(w.lastRequest) >= quietIfUsed:
 		return 0
 	case w.lastRequest.Equal(w.began) && !w.expectsRequests():
 		return min(patience, quietIfUnused)
-	case !a.settings.WaitsBriefly(), w.verdictComesWithin(patience, now), w.failsMoreThanBefore():
+	case !a.settings.WaitsBriefly(), w.verdictComesWithin(patience, now):
 		return patience
 	case served(w.sum.fresh.Total) >= briefRequests:
 		return 0
@@ -79,9 +90,18 @@ func (w *wave) expectsRequests() bool {
 
 // waitText begins the reason of a wave that is measuring.
 func (a *Analysis) waitText(waited, limit time.Duration) string {
-	end := "of at most " + limit.String()
+	end := "of at most " + limit.Round(time.Second).String()
 	if a.settings.LowTraffic == starling.LowTrafficWait {
 		end = "of the time until the deadline"
 	}
 	return fmt.Sprintf("checking its requests for errors and delays; after %s %s, ", waited.Truncate(time.Second), end)
+}
+
+// neededText says how many requests a wave has and needs.
+func (a *Analysis) neededText(limit time.Duration) string {
+	text := fmt.Sprintf("it has %d, and a verdict needs about %d", a.wave.sum.fresh.Total.Requests, verdictRequests)
+	if a.settings.WaitsBriefly() && limit < a.settings.Patience.D() {
+		text += fmt.Sprintf("; at this rate, %d end the wait", briefRequests)
+	}
+	return text
 }

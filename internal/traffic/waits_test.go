@@ -1,6 +1,7 @@
 package traffic
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +14,8 @@ type quietSite struct {
 	every      time.Duration // between the visitors of one machine; 0: there are none
 	history    time.Duration // of the previous release; 0: a minute
 	old, fresh string        // the answers that a release repeats: x fails. Empty: none does
+	deadline   time.Duration // 0: an hour
+	watch      time.Duration // if set, the release is watched for this long instead
 	step       Step
 	change     func(*starling.DeploySpec)
 }
@@ -43,8 +46,9 @@ func (s quietSite) wave() (v starling.MetricVerdict, took time.Duration, waiting
 		m.Add(release, c, start.Add(took))
 		return m.Report(start.Add(took), false)
 	}
-	s.step.Regions, s.step.Healthy, s.step.Settled, s.step.Baked, s.step.Spare = []string{"eu"}, 1, true, true, time.Hour
+	s.step.Regions, s.step.Healthy, s.step.Settled, s.step.Baked = []string{"eu"}, 1, true, true
 	for took = -s.history; ; took += tick {
+		s.step.Spare = cmp.Or(s.deadline, time.Hour) - took
 		release, answers := "old", s.old
 		if took >= 0 {
 			release, answers = "new", s.fresh
@@ -54,7 +58,11 @@ func (s quietSite) wave() (v starling.MetricVerdict, took time.Duration, waiting
 			visits[canary] = 0
 		}
 		reports := map[string]*starling.TrafficReport{"a": serve(canary, release, answers), "b": serve(other, "old", s.old)}
-		if a.Observe(map[string]*starling.TrafficReport{"eu": merger.Merge(reports, "new", start.Add(took))}, start.Add(took)); took >= 0 {
+		if a.Observe(map[string]*starling.TrafficReport{"eu": merger.Merge(reports, "new", start.Add(took))}, start.Add(took)); s.watch > 0 {
+			if v.Reason = a.Harm(s.watch - took); v.Reason != "" || took == s.watch {
+				return v, took, ""
+			}
+		} else if took >= 0 {
 			if waiting, v = v.Reason, a.Verdict(s.step, start.Add(took)); v.State.Final() {
 				return v, took, waiting
 			}
@@ -73,7 +81,7 @@ func TestHowLongAWaveWaits(t *testing.T) {
 		text string
 	}{
 		"no visitors":              {quietSite{}, 2 * s, "after 1s of at most 2s, it has 0, and a verdict needs about 400"},
-		"the first wave":           {quietSite{every: 3 * s}, 26 * s, "after 25s of at most 26s, it has 9, and a verdict needs about 400"},
+		"the first wave":           {quietSite{every: 3 * s}, 26 * s, "after 25s of at most 26s, it has 9, and a verdict needs about 400; at this rate, 30 end the wait"},
 		"a later wave":             {quietSite{every: 3 * s, step: Step{Index: 1}}, 15 * s, "of at most 15s"},
 		"the last wave":            {quietSite{every: 3 * s, step: Step{Index: 1, Last: true}}, 4 * s, "of at most 4s"},
 		"the only wave":            {quietSite{every: 3 * s, step: Step{Last: true}}, 15 * s, "of at most 15s"},
@@ -83,10 +91,11 @@ func TestHowLongAWaveWaits(t *testing.T) {
 		"a verdict can come":       {quietSite{every: 100 * ms}, 39950 * ms, "of at most 1m0s"},
 		"no watch":                 {quietSite{every: 3 * s, change: traffic(func(t *starling.TrafficAnalysis) { t.Watch = 0 })}, 60 * s, "of at most 1m0s"},
 		"its own patience":         {quietSite{every: 3 * s, change: traffic(func(t *starling.TrafficAnalysis) { t.Patience = starling.Duration(40 * s) })}, 40 * s, "of at most 40s"},
-		"an explicit default":      {quietSite{every: 3 * s, change: traffic(func(t *starling.TrafficAnalysis) { t.ExplicitWait = true })}, 60 * s, "of at most 1m0s"},
+		"an explicit default":      {quietSite{every: 3 * s, change: traffic(func(t *starling.TrafficAnalysis) { t.Patience = starling.Duration(60 * s) })}, 60 * s, "of at most 1m0s"},
 		"one failure among thirty": {quietSite{every: time.Second, fresh: strings.Repeat(".", 20) + "x" + strings.Repeat(".", 99)}, 60 * s, "of at most 1m0s"},
 		"as many as before":        {quietSite{every: time.Second, old: "...................x", fresh: "...................x"}, 26 * s, "of at most 26s"},
-		"one failure among ten":    {quietSite{every: 10 * s, fresh: "x" + strings.Repeat(".", 20)}, 100050 * ms, "of at most 3m30s, it may be worse"},
+		"one failure among ten":    {quietSite{every: 10 * s, fresh: "x" + strings.Repeat(".", 20)}, 60 * s, "of at most 1m0s"},
+		"two failures among ten":   {quietSite{every: 5 * s, fresh: ".x.x" + strings.Repeat(".", 40)}, 100050 * ms, "of at most 3m30s, it may be worse"},
 	} {
 		if v, took, waiting := c.site.wave(); !v.State.Clears() || v.Cause == starling.CauseSuspect || took != c.want || !strings.Contains(waiting, c.text) {
 			t.Errorf("%s: %+v after %s, want %s; it said %q", name, v, took, c.want, waiting)
@@ -110,8 +119,27 @@ func TestCanaryThatFailsManyOfFewVisitors(t *testing.T) {
 }
 
 func TestWaveThatContinuesUnderSuspicionSaysSo(t *testing.T) {
-	v, took, _ := quietSite{every: 10 * time.Second, fresh: "x......"}.wave()
+	v, took, _ := quietSite{every: 10 * time.Second, fresh: ".x.x.........."}.wave()
 	if v.State != starling.VerdictSkipped || v.Cause != starling.CauseSuspect || took != 210*time.Second {
 		t.Errorf("%+v after %s", v, took)
+	}
+}
+
+func TestSuspicionDoesNotRunIntoTheDeadline(t *testing.T) {
+	for deadline, want := range map[time.Duration]time.Duration{190 * time.Second: 95 * time.Second, 70 * time.Second: time.Minute} {
+		v, took, _ := quietSite{every: 10 * time.Second, fresh: ".x.x..........", deadline: deadline}.wave()
+		if v.State != starling.VerdictSkipped || v.Cause != starling.CauseSuspect || took != want {
+			t.Errorf("a deadline of %s: %+v after %s", deadline, v, took)
+		}
+	}
+}
+
+func TestWatchEndsWithARollbackIfHarmIsLikely(t *testing.T) {
+	const watch = 2 * time.Minute
+	for answers, want := range map[string]time.Duration{"..x": watch - 5*time.Second, "....x": watch} {
+		v, took, _ := quietSite{every: 10 * time.Second, history: time.Hour / 4, fresh: answers, watch: watch}.wave()
+		if took != want || strings.Contains(v.Reason, "errors have risen") != (want < watch) {
+			t.Errorf("%s: %q after %s", answers, v.Reason, took)
+		}
 	}
 }

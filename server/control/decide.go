@@ -83,12 +83,14 @@ func (d *Decider) Decide(v raftfsm.View, o Observations) []Decision {
 	active := v.Active()
 	d.forget(slices.Concat(active, o.watched))
 	d.noteRollouts(active, o.Now)
+	lastWaits := d.waits
 	d.questions, d.waits = nil, nil
 	out := absenceDecisions(v, &o)
 	for _, dep := range active {
 		c := &Deciding{decider: d, View: v, Obs: &o, Dep: dep, goal: goalOf(v, dep)}
 		switch {
 		case !o.Now.Before(dep.Deadline):
+			c.Dep = withPresentWait(dep, &lastWaits)
 			c.finish(c.deadlineReason())
 		case c.displaced():
 			c.finish("region " + v.HomeOf(dep.App) + " is now the home of the app with this name, and does not know this deployment: apply the app file and deploy again")

@@ -37,7 +37,7 @@ func (r *LeaderState) Explain(v raftfsm.View, d *starling.Deployment, w *starlin
 
 // look returns a Deciding for a deployment homed here. It is for status queries only, not for decisions.
 func (r *LeaderState) look(v raftfsm.View, d *starling.Deployment, now time.Time) *Deciding {
-	return &Deciding{View: v, Dep: r.withPresentWait(d), goal: goalOf(v, d), Obs: &Observations{
+	return &Deciding{View: v, Dep: withPresentWait(d, r.waits.Load()), goal: goalOf(v, d), Obs: &Observations{
 		Now: now, Reports: map[string]map[string]Report{reportName(d): r.HomeReports.Of(reportName(d))}, Workers: r.LiveWorkers(), Zone: r.zones.find,
 		Since: r.Since, dirs: r.Dirs, conflicts: r.Conflicts, workers: &r.Workers, brokenWorkers: r.brokenWorkers(now),
 	}}

@@ -112,9 +112,8 @@ func (d *Decider) noteWait(id string, v starling.MetricVerdict) {
 }
 
 // withPresentWait returns d, or a copy whose open traffic verdict has the present figures. The log holds only the first ones.
-func (r *LeaderState) withPresentWait(d *starling.Deployment) *starling.Deployment {
+func withPresentWait(d *starling.Deployment, waits *map[string]starling.MetricVerdict) *starling.Deployment {
 	stored, begun := d.Verdict(starling.TrafficMetric)
-	waits := r.waits.Load()
 	if !begun || stored.State.Final() || waits == nil {
 		return d
 	}

@@ -96,7 +96,7 @@ func (r *LeaderState) checkWatches(v raftfsm.View, o Observations) {
 		w := r.watcher.watches[d.ID]
 		w.end, w.previousFailed = d.WatchEnd, w.previousFailed || c.previousFailed()
 		machines := c.failingMachines(&w.machines)
-		if w.failure = cmp.Or(w.failure, machines, c.observeTraffic().Harm()); w.failure != "" && !w.previousFailed && v.MayRevert(d, o.Now) {
+		if w.failure = cmp.Or(w.failure, machines, c.observeTraffic().Harm(d.WatchEnd.Sub(o.Now))); w.failure != "" && !w.previousFailed && v.MayRevert(d, o.Now) {
 			due = append(due, raftfsm.Revert{Deployment: d.ID, Reason: w.failure})
 		} else {
 			w.failure = ""

@@ -2,6 +2,7 @@ package deploy_test
 
 import (
 	"cmp"
+	"fmt"
 	"testing"
 	"time"
 
@@ -126,7 +127,8 @@ func TestWaitShowsItsPresentFiguresAndStatusASuspicion(t *testing.T) {
 		return cmp.Or(list.Apps[0].Next, list.Apps[0].Release).Suspicion
 	}
 	s.For(5 * time.Second)
-	servertest.Contains(t, suspicion(), "measuring", "it may be worse")
+	servertest.Contains(t, suspicion(), "after 12s of at most", "it may be worse")
+	servertest.Contains(t, fmt.Sprint(s.Events(starling.EventDeploymentMetric)), "it may be worse")
 	s.Until(10*time.Minute, func() bool { return s.Deployment("v2").Phase.Terminal() })
 	servertest.WantPhase(t, s.Deployment("v2"), starling.PhaseSucceeded)
 	s.For(10*time.Minute - time.Second)

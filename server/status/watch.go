@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -26,6 +27,10 @@ func (s *Service) watchedUntil(v raftfsm.View, d *starling.Deployment) time.Time
 func (s *Service) suspicion(d *starling.Deployment) string {
 	now := s.replica.StateTime()
 	recent := d.Phase == starling.PhaseSucceeded && (now.Before(d.WatchEnd) || now.Sub(d.EndedAt) < suspectFor)
+	if _, ok := d.Suspicion(); ok && !d.Phase.Terminal() {
+		present, _ := s.replica.Deployment(d.ID) // the leader has newer figures than the log
+		d = cmp.Or(present, d)
+	}
 	if v, ok := d.Suspicion(); ok && (recent || !d.Phase.Terminal()) {
 		return d.VerdictText(v)
 	}
