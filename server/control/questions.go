@@ -161,7 +161,7 @@ func (c *Deciding) whyMetrics() (out []string) {
 		}
 		text := "Metric " + c.Dep.VerdictText(v) + "."
 		if m, queried := c.Dep.Spec.Deploy.Strategy.Metrics[name]; v.State == starling.VerdictUnknown && !queried {
-			text += c.whyTrafficWaits()
+			text += c.whyTrafficWaits(v)
 		} else if v.State == starling.VerdictUnknown {
 			left := m.Patience.D() - time.Duration(v.UnknownMS)*time.Millisecond
 			text += fmt.Sprintf(" If this continues, the deployment fails in %s, unless an approver runs `starling resume %s --ignore-metrics REASON`. Query: `%s`",

@@ -141,9 +141,12 @@ func (c *Deciding) spareTime() time.Duration {
 }
 
 // whyTrafficWaits continues the text of an unknown traffic verdict.
-func (c *Deciding) whyTrafficWaits() string {
-	if c.Dep.Spec.Deploy.Strategy.Traffic.LowTraffic != starling.LowTrafficWait {
-		return " The wave continues after its bake."
+func (c *Deciding) whyTrafficWaits(v starling.MetricVerdict) string {
+	switch {
+	case c.Dep.Spec.Deploy.Strategy.Traffic.LowTraffic == starling.LowTrafficWait:
+		return fmt.Sprintf(" With low_traffic = \"wait\", the deployment waits for a result until its deadline, unless an approver runs `starling resume %s --ignore-metrics REASON`.", c.Dep.ID)
+	case v.Cause == starling.CauseSuspect: // its reason says when the wait ends
+		return ""
 	}
-	return fmt.Sprintf(" With low_traffic = \"wait\", the deployment waits for a result until its deadline, unless an approver runs `starling resume %s --ignore-metrics REASON`.", c.Dep.ID)
+	return " The wave continues after its bake."
 }

@@ -3,6 +3,8 @@ package deploy_test
 import (
 	"cmp"
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -129,6 +131,10 @@ func TestWaitShowsItsPresentFiguresAndStatusASuspicion(t *testing.T) {
 	s.For(5 * time.Second)
 	servertest.Contains(t, suspicion(), "after 12s of at most", "it may be worse")
 	servertest.Contains(t, fmt.Sprint(s.Events(starling.EventDeploymentMetric)), "it may be worse")
+	why, err := s.Server.Status.Why(t.Context(), "v2", "", "")
+	if err != nil || !slices.ContainsFunc(why.Answer, func(line string) bool { return strings.HasSuffix(line, "it needs more requests.") }) {
+		t.Errorf("%+v, %v", why, err)
+	}
 	s.Until(10*time.Minute, func() bool { return s.Deployment("v2").Phase.Terminal() })
 	servertest.WantPhase(t, s.Deployment("v2"), starling.PhaseSucceeded)
 	s.For(10*time.Minute - time.Second)
