@@ -230,7 +230,10 @@ func TestBusyPatcherKeepsOnlyPatchesInUse(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 		}
-		if n := p.lru.Len(); n != 2*61+1 {
+		p.mu.Lock()
+		n := p.lru.Len()
+		p.mu.Unlock()
+		if n != 2*61+1 {
 			t.Errorf("%d patches, want two forms of those of a minute, and the one in use", n)
 		}
 		time.Sleep(patchIdle)

@@ -20,7 +20,7 @@ func TestOldArtifactsLeaveNoCountsOrPatches(t *testing.T) {
 				t.Fatalf("artifact %d: counted %d, and %d for the running one", i, counts.sent(d), counts.sent(running))
 			}
 			patches.keep(patch{key: d})
-			time.Sleep(time.Minute)
+			time.Sleep(patchIdle / 5)
 		}
 		if n := len(counts.machines) + len(counts.earlier); n > 2*maxCountedBlobs || len(patches.known) > 6 {
 			t.Errorf("%d counts and %d patches remain", n, len(patches.known))
