@@ -2,6 +2,7 @@ package unarchive
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -49,13 +50,21 @@ func (p *plan) write(ctx context.Context, root *os.Root, archive format) error {
 		case fs.ModeSymlink:
 			err = root.Symlink(e.link, name)
 		case fs.ModeDir:
-			err = root.Chmod(name, e.mode)
+			err = root.Chmod(name, searchable(e.mode))
 		}
 		if err := errors.Join(ctx.Err(), err); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// searchable lets whoever may read a directory enter it, if not even its owner could: tools on Windows store 0666 or 0.
+func searchable(mode fs.FileMode) fs.FileMode {
+	if mode&0o100 != 0 {
+		return mode
+	}
+	return mode | cmp.Or(mode.Perm()|mode&0o444>>2, defaultDirMode)
 }
 
 type writer struct {
