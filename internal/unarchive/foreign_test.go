@@ -2,7 +2,12 @@ package unarchive
 
 import (
 	"archive/tar"
+	"archive/zip"
+	"bytes"
 	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -20,4 +25,40 @@ func TestFoldersCanBeEntered(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestZipNamesAreDecoded(t *testing.T) {
+	long := strings.Repeat("\xb0", 100) // 300 bytes when decoded
+	for name, tt := range map[string]struct {
+		stored string
+		flags  uint16
+		want   string
+	}{
+		"CP437":                  {stored: "caf\x82 \x9a\xe1", want: "café Üß"},
+		"UTF-8 without the flag": {stored: "café", want: "café"},
+		"UTF-8":                  {stored: "café", flags: 1 << 11, want: "café"},
+		"invalid UTF-8":          {stored: "caf\x82", flags: 1 << 11, want: "caf\x82"},
+		"too long when decoded":  {stored: long, want: long},
+	} {
+		h := zipEntryOf(tt.stored, 0)
+		h.Flags = tt.flags
+		if got, err := extracted(t.Context(), t, zipOf(t, h)); err != nil || got != tt.want+" -rw-r--r--X" {
+			t.Errorf("%s: got %q, want %q: %v", name, got, tt.want, err)
+		}
+	}
+}
+
+func TestASymlinkFindsItsDecodedTarget(t *testing.T) {
+	var b bytes.Buffer
+	w := zip.NewWriter(&b)
+	_, err := w.Create("\x82t\x82\\caf\x82")
+	h := zipEntryOf("link", fs.ModeSymlink|0o777)
+	target, linkErr := w.CreateHeader(&h)
+	check(t, err, linkErr)
+	_, err = target.Write([]byte("\x82t\x82/caf\x82"))
+	dir := filepath.Join(t.TempDir(), "out")
+	check(t, err, w.Close(), Extract(t.Context(), archiveFile(t, b.Bytes()).Name(), dir))
+	_, err = os.Stat(filepath.Join(dir, "link"))
+	_, fileErr := os.Stat(filepath.Join(dir, "été", "café"))
+	check(t, err, fileErr)
 }

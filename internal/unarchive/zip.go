@@ -8,6 +8,9 @@ import (
 	"math"
 	"os"
 	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/text/encoding/charmap"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -17,6 +20,7 @@ const (
 	creatorUnix   = 3
 	creatorMacOS  = 19
 	flagEncrypted = 1
+	flagUTF8      = 1 << 11
 )
 
 // zipFile relies on package zip to check each entry against its declared size and checksum.
@@ -64,13 +68,13 @@ func visitZipEntry(f *zip.File, visit func(entry, io.Reader) error) error {
 		if err != nil {
 			return damaged(err)
 		}
-		e.link, e.size = string(target), 0
+		e.link, e.size = decodeName(string(target), f.Flags), 0
 	}
 	return visit(e, content)
 }
 
 func zipEntry(f *zip.File) entry {
-	e := entry{name: f.Name, mode: f.Mode(), size: int64(min(f.UncompressedSize64, math.MaxInt64)), modified: f.Modified.Unix()}
+	e := entry{name: decodeName(f.Name, f.Flags), mode: f.Mode(), size: int64(min(f.UncompressedSize64, math.MaxInt64)), modified: f.Modified.Unix()}
 	creator := f.CreatorVersion >> 8
 	fromUnix := creator == creatorUnix || creator == creatorMacOS
 	if !fromUnix {
@@ -84,4 +88,16 @@ func zipEntry(f *zip.File) entry {
 		e.mode = defaultFileMode
 	}
 	return e
+}
+
+// decodeName converts from CP437 (APPNOTE, appendix D). It keeps valid UTF-8, which macOS and Info-ZIP write without the flag.
+func decodeName(name string, flags uint16) string {
+	if flags&flagUTF8 != 0 || utf8.ValidString(name) {
+		return name
+	}
+	decoded, err := charmap.CodePage437.NewDecoder().String(name)
+	if _, invalid := cleanName(decoded); err != nil || invalid != nil {
+		return name // decoding can make it too long, which must not fail a push that excludes it
+	}
+	return decoded
 }
