@@ -22,6 +22,7 @@ echo a >repo/a; echo b >repo/bin/b; chmod +x repo/bin/b; ln -s a repo/c
 cp -p app/hard one/soft
 ln -s "$PWD/one" links/amd64; tar -C links -cf links.tar .
 truncate -s 65G huge/a
+mkdir -p mac/__MACOSX; echo a >mac/__MACOSX/._key; echo a >mac/key; chmod 600 mac/key; tar -C mac -cf mac.tar .
 `
 
 func TestPushTakesArchivesAndFiles(t *testing.T) {
@@ -49,6 +50,11 @@ func TestPushTakesArchivesAndFiles(t *testing.T) {
 		digest := mustCLI(t, push(folder+" --quiet")...)
 		if out := mustCLI(t, push(source)...); !strings.HasPrefix(out, digest) || !strings.Contains(out, " 0 B sent") {
 			t.Errorf("%s: %s, but the folder is %s", source, out, digest)
+		}
+	}
+	for source, want := range map[string]int{"mac.tar --unpack": 2, "mac.tar --unpack --exclude __MACOSX": 1, "git.zip --unpack": 0} {
+		if _, stderr, code := cli(t, push(source)...); code != 0 || strings.Count(stderr, "warning: ") != want {
+			t.Errorf("%s: exit %d, want %d warnings: %s", source, code, want, stderr)
 		}
 	}
 	for source, want := range map[string]string{

@@ -48,7 +48,7 @@ func artifactPushCommand() *cobra.Command {
 				return err
 			}
 			env := envOf(cmd.Context())
-			selection := &pushSelection{filter: filter, bases: basesDir(env), home: env("HOME"), single: from.single, private: from.tmp != ""}
+			selection := &pushSelection{filter: filter, bases: basesDir(env), home: env("HOME"), single: from.single, private: from.tmp != "", archive: from.unpack}
 			selection.readApp(cmd.Context(), c, app)
 			if err := checkPushQuota(cmd.Context(), c, selection, dirs); err != nil {
 				return err
@@ -124,7 +124,11 @@ func push(ctx context.Context, c *client.Client, app string, dirs map[string]str
 		for _, l := range packing.Lost {
 			notes = append(notes, "machines get the files without "+l.String())
 		}
-		for _, text := range treecheck.Warnings(os.DirFS(dirs[arch]), packing.Files, arch) {
+		warnings := treecheck.Warnings(os.DirFS(dirs[arch]), packing.Files, arch)
+		if selection.archive {
+			warnings = append(warnings, treecheck.ArchiveWarnings(packing.Files, selection.app)...)
+		}
+		for _, text := range warnings {
 			notes = append(notes, "warning: "+text)
 		}
 		if err = selection.single.rename(trees[arch]); err != nil {

@@ -29,6 +29,7 @@ type pushSelection struct {
 
 	single  singleFile // zero: the whole folder
 	private bool       // the folder is a temporary one, which nothing else writes
+	archive bool       // the folder has the files of an archive
 
 	homeFile string // one of the credentialNames that the release includes
 }

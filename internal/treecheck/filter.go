@@ -96,8 +96,9 @@ func isVersionControl(tree fs.FS, name string) bool {
 }
 
 // VersionControl names the version-control data that no pattern has excluded. It is empty if there is none.
-func (f *Filter) VersionControl() string {
-	all := slices.Sorted(maps.Keys(f.versionControl))
+func (f *Filter) VersionControl() string { return firstOf(slices.Sorted(maps.Keys(f.versionControl))) }
+
+func firstOf(all []string) string {
 	text := strings.Join(all[:min(len(all), maxNamedFiles)], ", ")
 	if more := len(all) - maxNamedFiles; more > 0 {
 		text += fmt.Sprintf(" and %d more", more)
