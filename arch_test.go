@@ -29,7 +29,7 @@ var floors = map[string]int{
 	"internal/metric":        0,
 	"internal/dockerfile":    0,
 	"internal/userns":        0,
-	"build/buildah":          1,
+	"build/engine":           1,
 	"internal/stall":         0,
 	"internal/stableread":    0,
 	"internal/unarchive":     1,

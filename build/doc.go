@@ -32,7 +32,7 @@
 //   - checkout.go, submodule.go, lfs.go, dotgit.go: a commit's files.
 //   - keptcheckouts.go, incremental.go: checkouts between builds, and updating one (package pristine).
 //   - run.go, sandbox.go, bwrap.go, toolchains.go, task.go, limits.go, tmpfs.go, priority.go: the command.
-//   - dockerfile.go, baseimages.go, dockerengine.go: a Dockerfile instead (package buildah).
+//   - dockerfile.go, baseimages.go, dockerengine.go: a Dockerfile instead (package engine).
 //   - attest.go: the signed statement of a build.
 //   - output.go, relocate.go, upload.go, older.go, draft.go: what it leaves, into the caches, and told to other
 //     regions while it is under way.

@@ -8,7 +8,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/starlingdeploy/starling/build/buildah"
+	"github.com/starlingdeploy/starling/build/engine"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -27,27 +27,27 @@ func CheckDockerfiles(ctx context.Context) (version string, err error) {
 	if w.box, err = newBox(ctx, &w.cfg); err != nil {
 		return "", err
 	}
-	engine, err := w.findEngine(ctx)
+	found, err := w.findEngine(ctx)
 	if err != nil {
 		return "", err
 	}
-	return engine.Version.String(), nil
+	return found.Version.String(), nil
 }
 
 // findEngine tests buildah, and records the result for the leader.
-func (w *Worker) findEngine(ctx context.Context) (engine *buildah.Engine, err error) {
+func (w *Worker) findEngine(ctx context.Context) (found *engine.Engine, err error) {
 	if w.box.sandboxed() {
 		limited, cancel := context.WithTimeout(ctx, probeTimeout)
 		defer cancel()
-		host := buildah.Host{Bwrap: w.box.bwrap, Mounts: w.box.systemMounts(), Run: w.engineRunner(starling.DefaultMemoryMB<<20, math.MaxInt64)}
-		engine, err = buildah.Find(limited, host, w.cfg.DataDir)
+		host := engine.Host{Bwrap: w.box.bwrap, Mounts: w.box.systemMounts(), Run: w.engineRunner(starling.DefaultMemoryMB<<20, math.MaxInt64)}
+		found, err = engine.Find(limited, host, w.cfg.DataDir)
 	} else {
 		err = fmt.Errorf("builds of Dockerfiles need the sandbox, but %s", w.box.why)
 	}
 	if ctx.Err() == nil {
 		w.engineErr.Store(&err)
 	}
-	return engine, err
+	return found, err
 }
 
 // watchEngine repeats a failed test of buildah until ctx ends. Each build of a Dockerfile repeats a successful one.
@@ -77,8 +77,8 @@ func (w *Worker) dockerfileProblem() string {
 }
 
 // engineRunner runs buildah's sandboxes with the limits of a build.
-func (w *Worker) engineRunner(memoryBytes, fileBytes int64) buildah.Runner {
-	return func(ctx context.Context, c buildah.Command) error {
+func (w *Worker) engineRunner(memoryBytes, fileBytes int64) engine.Runner {
+	return func(ctx context.Context, c engine.Command) error {
 		limits, err := w.box.limitFiles(fileBytes)
 		if err != nil {
 			return err

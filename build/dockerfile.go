@@ -16,13 +16,13 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/artifact/oci"
-	"github.com/starlingdeploy/starling/build/buildah"
+	"github.com/starlingdeploy/starling/build/engine"
 	"github.com/starlingdeploy/starling/internal/dockerfile"
 	"github.com/starlingdeploy/starling/internal/rpc"
 )
 
 const (
-	layersDir       = "layers" // in the data directory: a buildah.Store for each app
+	layersDir       = "layers" // in the data directory: a engine.Store for each app
 	closeLayersWait = 5 * time.Minute
 )
 
@@ -31,8 +31,8 @@ type dockerBuild struct {
 	w       *Worker
 	job     *rpc.Job
 	out     *buildLog
-	engine  *buildah.Engine
-	store   *buildah.Store
+	engine  *engine.Engine
+	store   *engine.Store
 	scratch string
 	// exported keeps the layers of the previous image as tar files, so that buildah writes only the new ones.
 	exported  string
@@ -82,7 +82,7 @@ func (d *dockerBuild) layout(arch string) string { return filepath.Join(d.scratc
 // prepare fetches the base images, and returns a function that runs buildah. env has what a command's environment would have.
 func (d *dockerBuild) prepare(ctx context.Context, ws workspace, arch string, env map[string]string) (func(context.Context) error, error) {
 	spec := d.job.App.Build
-	r := buildah.Request{
+	r := engine.Request{
 		Arch: arch, Checkout: ws.src(), Context: spec.Context, Layout: d.layout(arch), Network: spec.Network, Rebuild: d.job.Rebuild,
 		Args: dockerfile.PlatformArgs(cmp.Or(arch, runtime.GOARCH)), Secrets: map[string]string{}, Volumes: map[string]string{inObjects: ws.objects()},
 		Log: d.out, Run: d.w.engineRunner(spec.MemoryMB<<20, spec.DiskMB<<20),
@@ -113,7 +113,7 @@ func (d *dockerBuild) prepare(ctx context.Context, ws workspace, arch string, en
 }
 
 // read completes a request from the files of its checkout.
-func (d *dockerBuild) read(ctx context.Context, r *buildah.Request) (err error) {
+func (d *dockerBuild) read(ctx context.Context, r *engine.Request) (err error) {
 	spec := d.job.App.Build
 	checkout, err := os.OpenRoot(r.Checkout)
 	if err != nil {

@@ -24,7 +24,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/artifact"
-	"github.com/starlingdeploy/starling/build/buildah"
+	"github.com/starlingdeploy/starling/build/engine"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/testimage"
 	"github.com/starlingdeploy/starling/internal/userns"
@@ -283,12 +283,12 @@ func (r *sandboxRecorder) runSpec(spec starling.BuildSpec, arch string, rebuild 
 	return err
 }
 
-// engine sets the private fields that buildah.Find would, because that needs an entry in /etc/subuid.
-func (r *sandboxRecorder) engine() *buildah.Engine {
+// engine sets the private fields that engine.Find would, because that needs an entry in /etc/subuid.
+func (r *sandboxRecorder) engine() *engine.Engine {
 	ids := userns.Range{First: 4242, Count: 1}
-	e := &buildah.Engine{Version: buildah.Version{1, 43}, IDs: userns.IDs{Users: ids, Groups: ids}}
+	e := &engine.Engine{Version: engine.Version{1, 43}, IDs: userns.IDs{Users: ids, Groups: ids}}
 	r.needNamespace(e.IDs)
-	host := buildah.Host{Bwrap: r.box.bwrap, Mounts: r.box.systemMounts(), Run: func(context.Context, buildah.Command) error {
+	host := engine.Host{Bwrap: r.box.bwrap, Mounts: r.box.systemMounts(), Run: func(context.Context, engine.Command) error {
 		r.upkeep++
 		return nil
 	}}
@@ -321,7 +321,7 @@ func TestACommandsSandboxFollowsTheBuildSpec(t *testing.T) {
 	}
 }
 
-// wantBuildah checks the parts of a sandbox that come from the worker. Package buildah tests the rest.
+// wantBuildah checks the parts of a sandbox that come from the worker. package engine tests the rest.
 func (r *sandboxRecorder) wantBuildah(fileBytes uint64, network bool, mounts, variables string, flags ...string) {
 	r.t.Helper()
 	var fsize unix.Rlimit
@@ -488,7 +488,7 @@ func TestFilesInATmpfsOfBuildahCountAsMemory(t *testing.T) {
 	}
 	const script = `head -c 9000000 /dev/zero >"$1/file"; echo "{\"child-pid\": $$}" >&4; sleep 10`
 	run := (&Worker{box: &box{}}).engineRunner(8<<20, 1<<30)
-	err := run(t.Context(), buildah.Command{Argv: []string{"/bin/sh", "-c", "exec " + inOwnTmpfs, "sh", dir, script}, Output: newBuildLog()})
+	err := run(t.Context(), engine.Command{Argv: []string{"/bin/sh", "-c", "exec " + inOwnTmpfs, "sh", dir, script}, Output: newBuildLog()})
 	if fmt.Sprint(err) != "it reached its memory limit of 8 MB" {
 		t.Error(err)
 	}

@@ -1,4 +1,4 @@
-// Package buildah builds Dockerfiles with buildah, in a sandbox. The worker fetches base images, so buildah gets no credentials.
+// Package engine builds Dockerfiles with buildah, in a sandbox. The worker fetches base images, so buildah gets no credentials.
 //
 //   - engine.go: finding and testing the programs. versions.go: what each version of buildah can do.
 //   - corrections.go: instructions that work around its faults.
@@ -15,4 +15,4 @@
 // The worker reads the built image through os.Root, because the sandbox could leave symlinks in its directory.
 //
 // The package starts no goroutine. The caller's Runner starts the processes and enforces the limits.
-package buildah
+package engine
