@@ -29,6 +29,7 @@ type Build struct {
 	VersionTags        string // digest of those that look like versions
 	// BaseImages lists those of a Dockerfile as NAME[:TAG]@DIGEST, separated by spaces, which keeps the type comparable.
 	BaseImages string
+	Engine     string // that built the Dockerfile, with its version
 }
 
 // statement is an in-toto Statement v1 whose predicate is SLSA Provenance v1.
@@ -55,6 +56,7 @@ type definition struct {
 		Sandboxed   bool   `json:"sandboxed"`
 		Tags        string `json:"tags,omitempty"`
 		VersionTags string `json:"versionTags,omitempty"`
+		Engine      string `json:"engine,omitempty"`
 	} `json:"internalParameters"`
 	Resolved []resource `json:"resolvedDependencies"`
 }
@@ -86,7 +88,7 @@ func (b *Build) statement(builder string) *statement {
 	}
 	repo := starling.MaskURLs(b.App.Source.Git)
 	def, run := &s.Predicate.Definition, &s.Predicate.Run
-	def.Type, def.Internal.Sandboxed = buildType, b.Sandboxed
+	def.Type, def.Internal.Sandboxed, def.Internal.Engine = buildType, b.Sandboxed, b.Engine
 	def.Internal.Tags, def.Internal.VersionTags = b.Tags, b.VersionTags
 	def.External = parameters{App: b.App.Name, Repository: repo, Ref: b.Ref, Build: b.App.Build}
 	def.Resolved = []resource{{URI: gitURI(repo) + "@" + b.Ref, Digest: map[string]string{"gitCommit": b.SHA}}}

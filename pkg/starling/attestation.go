@@ -29,6 +29,8 @@ type Attestation struct {
 	Past bool `json:"past,omitempty"`
 	// BaseImages is Provenance.BaseImages, separated by spaces.
 	BaseImages string `json:"-"`
+	// Engine is Provenance.Engine.
+	Engine string `json:"-"`
 	// Tags is internalParameters.tags of the statement.
 	Tags string `json:"-"`
 	// VersionTags is internalParameters.versionTags of the statement.

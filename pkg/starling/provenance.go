@@ -127,6 +127,8 @@ type Provenance struct {
 	Attestation *Attestation `json:"attestation,omitempty"`
 	// BaseImages are those of the Dockerfile according to Attestation, each as NAME[:TAG]@DIGEST.
 	BaseImages []string `json:"base_images,omitempty"`
+	// Engine built the Dockerfile according to Attestation, such as "BuildKit 0.26".
+	Engine string `json:"engine,omitempty"`
 	// Problem says why there is no signature: the manifest is gone, say, or is not what was signed.
 	Problem string `json:"problem,omitempty"`
 }

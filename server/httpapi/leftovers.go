@@ -103,7 +103,7 @@ func (a *api) visibleProvenance(ctx context.Context, p *starling.Provenance) *st
 		p.Artifact = r.Shown(p.Artifact)
 	}
 	if p.Attestation != nil && hiddenAttestation(r)(p.Attestation) {
-		p.Attestation, p.BaseImages = nil, nil
+		p.Attestation, p.BaseImages, p.Engine = nil, nil, ""
 	}
 	return p
 }

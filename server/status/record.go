@@ -141,7 +141,7 @@ func (s *Service) Provenance(ctx context.Context, id string) (*starling.Provenan
 		err = unproven
 	}
 	if attestation != nil {
-		p.BaseImages = slices.Collect(strings.FieldsSeq(attestation.BaseImages))
+		p.BaseImages, p.Engine = slices.Collect(strings.FieldsSeq(attestation.BaseImages)), attestation.Engine
 	}
 	switch {
 	case err != nil:

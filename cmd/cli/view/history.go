@@ -131,6 +131,9 @@ func (s Style) Provenance(p *starling.Provenance) string {
 				row("pushed by", a.Actor)
 			}
 		}
+		if p.Engine != "" {
+			row("engine", p.Engine)
+		}
 		for _, image := range p.BaseImages {
 			row("base image", image)
 		}
