@@ -27,8 +27,9 @@ type WorkerDisk struct {
 
 // DockerfileSupport says whether a worker can build Dockerfiles. It is zero from release 0.5.0 and earlier.
 type DockerfileSupport struct {
-	Able    bool   `json:"able,omitempty"`
-	Problem string `json:"problem,omitempty"` // what to install
+	Able     bool   `json:"able,omitempty"`
+	Problem  string `json:"problem,omitempty"`  // what to install
+	BuildKit bool   `json:"buildkit,omitempty"` // its engine is not buildah
 }
 
 // DockerfileSupportOf returns the report of a worker with the given problem, which is empty if it has none.

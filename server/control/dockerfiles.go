@@ -37,6 +37,14 @@ func (b *WorkerBoard) BuildsDockerfiles(worker string) bool {
 	return b.dockerfileProblem(worker) == ""
 }
 
+// HasBuildKit reports whether a worker has told this leader that BuildKit is its engine.
+func (b *WorkerBoard) HasBuildKit(worker string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	h := b.workers[worker]
+	return h != nil && h.dockerfiles != nil && h.dockerfiles.BuildKit
+}
+
 // dockerfileProblem needs b.mu.
 func (b *WorkerBoard) dockerfileProblem(worker string) string {
 	switch h := b.workers[worker]; {
@@ -45,7 +53,7 @@ func (b *WorkerBoard) dockerfileProblem(worker string) string {
 	case h.dockerfiles.Able:
 		return ""
 	default:
-		return cmp.Or(h.dockerfiles.Problem, "upgrade Starling to a release after 0.5.0, and install buildah")
+		return cmp.Or(h.dockerfiles.Problem, "upgrade Starling to a release after 0.5.0, and install BuildKit or buildah")
 	}
 }
 
@@ -75,7 +83,7 @@ func (b *WorkerBoard) noDockerfileWorker(job WorkerJob) string {
 	}
 	slices.Sort(reasons)
 	text := strings.Join(reasons[:min(len(reasons), maxDockerfileProblems)], "; ")
-	return subject + " can build Dockerfiles (" + cmp.Or(text, "start a worker on a host with buildah") + ")"
+	return subject + " can build Dockerfiles (" + cmp.Or(text, "start a worker on a host with BuildKit or buildah") + ")"
 }
 
 // CheckDockerfiles finds an app of the region whose Dockerfile no worker can build.

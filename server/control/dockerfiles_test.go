@@ -21,6 +21,7 @@ func (f *population) submitDockerfile(id, app, repository string) {
 func dockerfileQueue(slots ...*LeaseWaiter) *LeaseQueue {
 	queue := NewLeaseQueue()
 	queue.BuildsDockerfiles = func(worker string) bool { return worker != "unable" }
+	queue.HasBuildKit = func(worker string) bool { return worker == "buildkit" }
 	for _, a := range slots {
 		a.Images = true
 		queue.Add(a)
@@ -59,6 +60,14 @@ func TestDockerfilePrefersTheWorkerWithItsLayers(t *testing.T) {
 		if got := queue.Take(f.fsm.View())[0].Worker; got != c.want {
 			t.Errorf("%s: went to %s, want %s", name, got, c.want)
 		}
+	}
+}
+
+func TestDockerfilePrefersBuildKitToCachedLayers(t *testing.T) {
+	f := newPopulation(t, 100)
+	f.submitDockerfile("d1", "web", "web")
+	if got := dockerfileQueue(warm("buildah/0", Warmth{"web": 9}), warm("buildkit/0", nil), warm("other/0", nil)).Take(f.fsm.View())[0].Worker; got != "buildkit/0" {
+		t.Errorf("went to %s", got)
 	}
 }
 

@@ -69,6 +69,8 @@ type LeaseQueue struct {
 	Excludes func(slot string, job WorkerJob) bool
 	// BuildsDockerfiles reports whether a worker can build Dockerfiles. Nil means that none can.
 	BuildsDockerfiles func(worker string) bool
+	// HasBuildKit must be set with it.
+	HasBuildKit func(worker string) bool
 
 	picked map[string]bool // jobs whose leases are in flight
 }

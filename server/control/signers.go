@@ -43,8 +43,8 @@ func (d *LeaseQueue) takeMatched(v raftfsm.View, free int) (batch []*LeaseWaiter
 	return batch
 }
 
-// bestSlot returns the eligible slot whose worker has not failed the app, or else failed it longest ago. The newest build
-// cache breaks a tie. Only idle slots are compared, so these preferences delay no build. It returns nil if none is eligible.
+// bestSlot returns the eligible slot whose worker has not failed the app, or else failed it longest ago. BuildKit for a
+// Dockerfile, and then the newest build cache, break a tie. Only idle slots are compared, so these preferences delay no build. It returns nil if none is eligible.
 func (d *LeaseQueue) bestSlot(v raftfsm.View, j *starling.Deployment, slots []*LeaseWaiter) *LeaseWaiter {
 	job := BuildJob(j)
 	var eligible []*LeaseWaiter
@@ -58,7 +58,13 @@ func (d *LeaseQueue) bestSlot(v raftfsm.View, j *starling.Deployment, slots []*L
 		return nil
 	}
 	failures, warmth := recentFailures(v, j), warmthFor(v, j)
+	engine := func(a *LeaseWaiter) int {
+		if needsDockerfileWorker(j) && d.HasBuildKit(workerOf(a.Worker)) {
+			return 0
+		}
+		return 1
+	}
 	return slices.MinFunc(eligible, func(a, b *LeaseWaiter) int {
-		return cmp.Or(cmp.Compare(failures[workerOf(a.Worker)], failures[workerOf(b.Worker)]), cmp.Compare(warmth(b), warmth(a)))
+		return cmp.Or(cmp.Compare(failures[workerOf(a.Worker)], failures[workerOf(b.Worker)]), engine(a)-engine(b), cmp.Compare(warmth(b), warmth(a)))
 	})
 }

@@ -29,7 +29,7 @@ const exclusionCheckEvery = time.Second
 // GrantLoop grants leases to the workers in the queue until ctx ends.
 func (s *Service) GrantLoop(ctx context.Context, t *replica.Term) error {
 	queue := control.NewLeaseQueue()
-	queue.Line, queue.BuildsDockerfiles = &t.State.Line, t.State.Workers.BuildsDockerfiles
+	queue.Line, queue.BuildsDockerfiles, queue.HasBuildKit = &t.State.Line, t.State.Workers.BuildsDockerfiles, t.State.Workers.HasBuildKit
 	answered := make(chan []*control.LeaseWaiter, maxGrantEntries)
 	granting := 0
 	var grants sync.WaitGroup
