@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/starlingdeploy/starling/artifact/oci"
+	"github.com/starlingdeploy/starling/build/engine"
 	"github.com/starlingdeploy/starling/internal/dockerfile"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -79,13 +80,9 @@ func (d *dockerBuild) fetchBase(ctx context.Context, base dockerfile.Base) (name
 		}
 		d.out.printf("base image %s", resolved)
 	}
-	id, err := src.ID(ctx, base.Arch)
-	if err != nil {
-		return "", err
+	src.Cache, src.TrustCache = d.exported, !d.job.Rebuild
+	if d.engine.Name == engine.BuildKit { // buildah keeps its own copy
+		d.kept = append(d.kept, src)
 	}
-	src.Cache = d.exported
-	return d.store.Base(ctx, ref.Repository, id.Encoded(), func(dir string) error {
-		d.out.printf("fetching and unpacking %s, which this app's cache lacks", base.Image)
-		return src.WriteDir(ctx, base.Arch, dir)
-	})
+	return d.store.Base(ctx, ref.Repository, base.Arch, src)
 }

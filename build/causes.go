@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/starlingdeploy/starling/build/engine"
 	"github.com/starlingdeploy/starling/internal/lazyregexp"
 	"github.com/starlingdeploy/starling/internal/logtext"
 )
@@ -73,25 +74,34 @@ func commandFailure(exit error, program string, out *buildLog, offline bool) err
 	return withLog(reason, out)
 }
 
-// dockerfileFailure is commandFailure for a Dockerfile, to which advice about the worker's tools does not apply.
-func dockerfileFailure(exit error, out *buildLog, offline bool) error {
-	reason, text := "build failed: "+exit.Error(), strings.ToLower(out.lastLines(searchedLines, searchedBytes))
+// failure is commandFailure for a Dockerfile, to which advice about the worker's tools does not apply.
+func (d *dockerBuild) failure(exit error) error {
+	line, output := d.store.Failure(d.out.lastLines(searchedLines, searchedBytes))
+	reason, text := "build failed: "+exit.Error(), strings.ToLower(output)
+	if line > 0 {
+		reason = fmt.Sprintf("build failed at line %d of %s", line, d.job.App.Build.Dockerfile)
+	}
 	switch {
 	case strings.Contains(text, "exec format error"):
 		reason += "; a step may be for another architecture: cross-compile with FROM --platform=$BUILDPLATFORM, or install qemu-user-static on the workers"
 	case strings.Contains(text, "unknown version specified"):
 		reason += "; the worker's crun is too old for its buildah: upgrade crun, or replace it with runc"
-	case offline && (networkErrorRE.MatchString(text) || strings.Contains(text, "bad address") || strings.Contains(text, "try again later")):
+	case !d.job.App.Build.Network && (networkErrorRE.MatchString(text) || strings.Contains(text, "bad address") || strings.Contains(text, "try again later")):
 		reason += noNetwork
+	case d.engine.Name == engine.Buildah && !strings.Contains(text, "while running runtime"):
+		reason += "; if docker build accepts the file, install BuildKit on the worker"
 	}
-	return withLog(reason, out)
+	return withOutput(reason, output)
 }
 
 var compilerErrorRE = lazyregexp.New(`(?m)^.{0,120}(?:[Ee]rror: |error TS\d|error\[E\d|ERROR in ).{0,180}`)
 
 // withLog adds the first error and the end of a command's output to a reason.
 func withLog(reason string, out *buildLog) error {
-	text := out.lastLines(searchedLines, searchedBytes)
+	return withOutput(reason, out.lastLines(searchedLines, searchedBytes))
+}
+
+func withOutput(reason, text string) error {
 	if last := logtext.LastLines(text, reasonLines); last != "" {
 		if first := compilerErrorRE().FindString(logtext.WithoutColours(text)); !strings.Contains(last, strings.TrimSpace(first)) {
 			reason += "\n" + first + "\n…"

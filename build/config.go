@@ -126,6 +126,8 @@ type Config struct {
 	InsecureRegistries []string
 	// RegistryMirrors replace registries for the base images of Dockerfiles: host[:port][/path] by registry.
 	RegistryMirrors map[string]string
+	// Engine is the only one that may build Dockerfiles: buildkit or buildah. Empty: the first that works.
+	Engine string
 
 	// MinFreeBytes of disk stay free; 0: DefaultMinFreeBytes.
 	MinFreeBytes int64
@@ -153,7 +155,7 @@ func (c *Config) validate() error {
 	case c.DataDir == "" || !filepath.IsAbs(c.DataDir):
 		return fmt.Errorf("build: data directory %q is not an absolute path", c.DataDir)
 	}
-	return cmp.Or(CheckSettings(c.Slots, c.Sandbox), CheckPaths(c.GitConfigFile, c.ReadOnlyPaths), CheckMirrors(c.RegistryMirrors))
+	return cmp.Or(CheckSettings(c.Slots, c.Sandbox), CheckPaths(c.GitConfigFile, c.ReadOnlyPaths), CheckMirrors(c.RegistryMirrors), CheckEngine(c.Engine))
 }
 
 // CheckSettings refuses a Config.Slots or Sandbox that New would refuse.

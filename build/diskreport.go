@@ -44,7 +44,7 @@ func (w *Worker) reportDisks(ctx context.Context) {
 func (w *Worker) reportDisk(ctx context.Context, report rpc.WorkerDisk) (rpc.WorkerDiskResponse, error) {
 	err := w.testForBuilds(ctx)
 	report.SelfTest = faultOf(err)
-	report.Dockerfiles = rpc.DockerfileSupportOf(w.dockerfileProblem())
+	report.Dockerfiles = w.dockerfileSupport()
 	if low, ok := errors.AsType[*diskLowError](err); ok {
 		report.Full = fmt.Sprintf("%d MiB free, %d MiB must stay free", low.free>>20, low.floor>>20)
 	}

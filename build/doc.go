@@ -7,6 +7,7 @@
 //	worker.lock       held while Run runs
 //	gitconfig         what git reads instead of the user's and the system's settings
 //	gitconfig-remote  the same beside those settings, where git talks to other hosts
+//	dockerfile-engine the engine that the worker prefers, see dockerengine.go
 //	mirrors/<hash>    one bare repository per URL; in its lfs what git-lfs has fetched
 //	mirror-users      which apps have used which mirror
 //	cache/<app>       tool caches that survive from one build of an app to its next
@@ -41,7 +42,7 @@
 //   - diskreport.go, deletedapps.go, mirrorusers.go: reporting a full disk, and removing the files of deleted apps.
 //
 // Long-lived goroutines, which Run waits for: one for each slot, one for hooks, one for looks, one that saves
-// tool caches, one for disk reports, one that tests buildah, and the janitor; with each build and hook one for its heartbeats and one for its log.
+// tool caches, one for disk reports, one that tests the engines, and the janitor; with each build and hook one for its heartbeats and one for its log.
 //
 // # Sandbox
 //

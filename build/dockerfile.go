@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	layersDir       = "layers" // in the data directory: a engine.Store for each app
+	layersDir       = "layers" // in the data directory: an engine.Store for each app
 	closeLayersWait = 5 * time.Minute
 )
 
@@ -31,15 +31,16 @@ type dockerBuild struct {
 	w       *Worker
 	job     *rpc.Job
 	out     *buildLog
-	engine  *engine.Engine
+	engine  *foundEngine
 	store   *engine.Store
 	scratch string
-	// exported keeps the layers of the previous image as tar files, so that buildah writes only the new ones.
+	// exported keeps the layers of the previous image as tar files, so that the engine writes only the new ones, and BuildKit's bases.
 	exported  string
 	documents string // of base images
 
 	bases   []string      // as in artifact.Build
 	results []*oci.Source // one for each architecture
+	kept    []*oci.Source // bases whose layers stay in exported
 }
 
 // openDockerBuild prepares the build of a job's Dockerfile, and adds its files to guard. The caller removes scratch after close.
@@ -48,8 +49,8 @@ func (w *Worker) openDockerBuild(ctx context.Context, job *rpc.Job, ws workspace
 		w: w, job: job, out: out, scratch: scratch,
 		exported: filepath.Join(ws.layers, "exported"), documents: filepath.Join(ws.layers, "documents"),
 	}
-	if d.engine, err = w.findEngine(ctx); err != nil {
-		return nil, err
+	if d.engine = w.findEngine(ctx); d.engine.Engine == nil {
+		return nil, d.engine.problem
 	}
 	if err := (workspace{cache: ws.layers}).disown(job.App.DeletedAt); err != nil {
 		return nil, err
@@ -58,10 +59,15 @@ func (w *Worker) openDockerBuild(ctx context.Context, job *rpc.Job, ws workspace
 		return nil, fmt.Errorf("open the cached layers: %w", err)
 	}
 	guard.others = func() (int64, error) { return d.engine.IDs.DiskUsage(ctx, ws.layers, scratch) }
-	if job.Rebuild {
-		err = os.RemoveAll(d.exported)
+	return d, os.MkdirAll(d.exported, 0o700)
+}
+
+// objectsAt returns where steps see the repository's objects. BuildKit would add a mount point outside /dev to the image. d may be nil.
+func (d *dockerBuild) objectsAt() string {
+	if d != nil && d.engine.Name == engine.BuildKit {
+		return "/dev" + inObjects
 	}
-	return d, errors.Join(err, os.MkdirAll(d.exported, 0o700))
+	return inObjects
 }
 
 // close does its work even if the job was cancelled. d may be nil.
@@ -72,19 +78,19 @@ func (d *dockerBuild) close(ctx context.Context) (err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeLayersWait)
 	defer cancel()
 	if len(d.results) > 0 {
-		err = d.results[0].PruneCache(d.results[1:]...)
+		err = d.results[0].PruneCache(slices.Concat(d.results[1:], d.kept)...)
 	}
 	return errors.Join(err, emptyDir(d.scratch), d.store.Close(ctx, maxCacheBytes(d.job.App.Build)))
 }
 
 func (d *dockerBuild) layout(arch string) string { return filepath.Join(d.scratch, "layout-"+arch) }
 
-// prepare fetches the base images, and returns a function that runs buildah. env has what a command's environment would have.
+// prepare fetches the base images, and returns a function that runs the engine. env has what a command's environment would have.
 func (d *dockerBuild) prepare(ctx context.Context, ws workspace, arch string, env map[string]string) (func(context.Context) error, error) {
 	spec := d.job.App.Build
 	r := engine.Request{
 		Arch: arch, Checkout: ws.src(), Context: spec.Context, Layout: d.layout(arch), Network: spec.Network, Rebuild: d.job.Rebuild,
-		Args: dockerfile.PlatformArgs(cmp.Or(arch, runtime.GOARCH)), Secrets: map[string]string{}, Volumes: map[string]string{inObjects: ws.objects()},
+		Args: dockerfile.PlatformArgs(cmp.Or(arch, runtime.GOARCH)), Secrets: map[string]string{}, Volumes: map[string]string{d.objectsAt(): ws.objects()},
 		Log: d.out, Run: d.w.engineRunner(spec.MemoryMB<<20, spec.DiskMB<<20),
 	}
 	for name, value := range env {
@@ -98,17 +104,21 @@ func (d *dockerBuild) prepare(ctx context.Context, ws workspace, arch string, en
 	if spec.Network {
 		r.Etc = map[string]string{"/etc/hosts": "/etc/hosts", "/etc/resolv.conf": "/etc/resolv.conf"}
 	}
+	d.out.printf("building %s with %s", spec.Dockerfile, d.engine)
 	if err := d.read(ctx, &r); err != nil {
 		return nil, fmt.Errorf("%s: %w", spec.Dockerfile, err)
 	}
-	maps.DeleteFunc(r.Args, func(name, _ string) bool { // buildah warns of undeclared arguments, which helps only with the app's own
+	maps.DeleteFunc(r.Args, func(name, _ string) bool { // undeclared, they would only cause warnings, or change BuildKit's file times
 		_, own := spec.Args[name]
 		return !own && !slices.Contains(r.File.Args, name) && !strings.HasSuffix(strings.ToLower(name), "_proxy")
 	})
-	if err := errors.Join(linkObjects(d.exported, filepath.Join(r.Layout, "blobs/sha256")), d.engine.IDs.Give(r.Layout), d.engine.IDs.Give(r.Checkout)); err != nil {
+	err := os.MkdirAll(r.Layout, 0o700)
+	if !r.Rebuild { // which must be able to replace a damaged layer
+		err = errors.Join(err, linkObjects(d.exported, filepath.Join(r.Layout, "blobs/sha256")))
+	}
+	if err := errors.Join(err, d.engine.IDs.Give(r.Layout), d.engine.IDs.Give(r.Checkout)); err != nil {
 		return nil, fmt.Errorf("workspace: %w", err)
 	}
-	d.out.printf("building %s with buildah %s", spec.Dockerfile, d.engine.Version)
 	return func(ctx context.Context) error { return d.store.Build(ctx, r) }, nil
 }
 
@@ -125,42 +135,29 @@ func (d *dockerBuild) read(ctx context.Context, r *engine.Request) (err error) {
 		return fmt.Errorf("build.context is not a directory of the commit: %w", err)
 	}
 	defer func() { err = errors.Join(err, files.Close()) }()
-	text, ignoreFile, err := readDockerfile(checkout, path.Clean(spec.Dockerfile))
-	if err != nil {
+	text, err := dockerfile.Read(checkout, path.Clean(spec.Dockerfile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return errors.New("the commit has no such file; build.dockerfile is relative to the repository's root")
+	} else if err != nil {
+		return err
+	}
+	if r.Ignore, err = dockerfile.Read(checkout, path.Clean(spec.Dockerfile)+".dockerignore"); ignoreMissing(err) != nil {
 		return err
 	}
 	if r.File, err = dockerfile.Parse(text, dockerfile.Options{Target: spec.Target, Args: r.Args, Arch: r.Arch}); err != nil {
 		return err
 	}
-	if err := d.engine.Version.Check(r.File); err != nil {
-		return err
-	}
 	names := map[dockerfile.Base]string{}
-	r.IgnoreFile = ignoreFile
-	r.Pinned, err = r.File.Pin(func(base dockerfile.Base) (_ string, err error) {
+	warnings, err := d.store.Prepare(r, files, func(base dockerfile.Base) (_ string, err error) {
 		if names[base] == "" {
 			names[base], err = d.fetchBase(ctx, base)
 		}
 		return names[base], err
-	}, d.engine.Version.Corrections(r.File, files.FS()))
+	})
+	for _, text := range warnings {
+		d.out.printf("warning: %s", text)
+	}
 	return err
-}
-
-// readDockerfile also returns the path of the Dockerfile's own ignore file, if it has one.
-func readDockerfile(root *os.Root, name string) (text []byte, ignoreFile string, err error) {
-	switch info, err := root.Stat(name); {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil, "", errors.New("the commit has no such file; build.dockerfile is relative to the repository's root")
-	case err != nil:
-		return nil, "", err
-	case !info.Mode().IsRegular() || info.Size() > dockerfile.MaxBytes:
-		return nil, "", fmt.Errorf("not a file of at most %d bytes", dockerfile.MaxBytes)
-	}
-	if _, err := root.Stat(name + ".dockerignore"); err == nil {
-		ignoreFile = name + ".dockerignore"
-	}
-	text, err = root.ReadFile(name)
-	return text, ignoreFile, err
 }
 
 // upload adds the built image to an artifact.
@@ -179,6 +176,6 @@ func (d *dockerBuild) upload(ctx context.Context, p *packer, arch string) (err e
 	if err != nil {
 		return fmt.Errorf("read the built image: %w", err)
 	}
-	src.Cache, src.TrustCache, d.results = d.exported, true, append(d.results, src)
+	src.Cache, src.TrustCache, d.results = d.exported, !d.job.Rebuild, append(d.results, src)
 	return errors.Join(p.addImage(ctx, src, arch, filepath.Join(d.scratch, "image-"+arch)), src.Close())
 }

@@ -29,23 +29,29 @@ import (
 // dockerRig builds commits one after another in one data directory. BASE in a file stands for a private image with busybox.
 type dockerRig struct {
 	*rig
-	t        *testing.T
-	repo     *repo
-	registry *testimage.Registry
-	base     []byte
-	old      bool // buildah lacks current syntax
+	t         *testing.T
+	repo      *repo
+	registry  *testimage.Registry
+	base      []byte
+	old       bool // buildah lacks current syntax
+	buildKit  bool
+	unstamped bool // a build does not change the file "stamp"
+	engine    *foundEngine
 }
 
 func newDockerRig(t *testing.T) *dockerRig {
-	if os.Getenv("STARLING_TEST_DOCKERFILES") == "" {
-		t.Skip("needs buildah: make test-dockerfiles")
+	name := os.Getenv("STARLING_TEST_DOCKERFILES")
+	if name == "" {
+		t.Skip("needs BuildKit and buildah: make test-dockerfiles")
 	}
 	t.Parallel()
-	version, err := CheckDockerfiles(t.Context())
-	if err != nil {
-		t.Fatal(err)
+	d := &dockerRig{rig: newRig(t, SandboxRequire), t: t, repo: newRepo(t), registry: testimage.NewRegistry(t), buildKit: name == "buildkit"}
+	d.cfg.Engine = name
+	d.open(t)
+	if d.engine = d.worker.findEngine(t.Context()); d.engine.Engine == nil {
+		t.Fatal(d.engine.problem)
 	}
-	d := &dockerRig{rig: newRig(t, SandboxRequire), t: t, repo: newRepo(t), registry: testimage.NewRegistry(t), old: version < "1.41"}
+	d.old = !d.buildKit && d.engine.Version.String() < "1.41"
 	d.base = testimage.Programs(t, map[string]string{"sh": "busybox"})
 	d.registry.Push("1", testimage.Image{Layers: [][]byte{d.base}})
 	t.Cleanup(func() {
@@ -61,7 +67,10 @@ func (d *dockerRig) build(change func(*rpc.Job), files ...string) *dockerRig {
 	for i := range files {
 		files[i] = strings.ReplaceAll(files[i], "BASE", d.registry.Host+"/base:1")
 	}
-	job := jobFor(d.repo.dir, d.repo.commit(append(files, "stamp", time.Now().String())...), "")
+	if !d.unstamped {
+		files = append(files, "stamp", time.Now().String())
+	}
+	job := jobFor(d.repo.dir, d.repo.commit(files...), "")
 	job.App.Build = &starling.BuildSpec{Dockerfile: "Dockerfile", ImageSecret: "LOGIN", ImageRegistry: d.registry.Host}
 	job.Secrets = rpc.SecretValues{"LOGIN": []byte(testimage.Credentials)}
 	if job.App.SetDefaults(); change != nil {
@@ -70,6 +79,7 @@ func (d *dockerRig) build(change func(*rpc.Job), files ...string) *dockerRig {
 	d.leader = newTestLeader(job)
 	d.cfg.Leader = d.leader
 	d.open(d.t)
+	d.worker.engine.Store(d.engine) // which saves testing it for each build
 	stop := d.start(d.t)
 	d.wait(d.t)
 	stop()
@@ -174,6 +184,11 @@ RUN --mount=type=secret,id=npm-token --mount=type=secret,id=LOGIN --mount=type=c
 	if strings.Contains(d.leader.logText(), secret) {
 		t.Error("the log has the secret")
 	}
+	d.wantNotStored(secret)
+}
+
+func (d *dockerRig) wantNotStored(secret string) {
+	t := d.t
 	err := filepath.WalkDir(d.cfg.DataDir, func(path string, e fs.DirEntry, err error) error {
 		if err == nil && e.Type().IsRegular() {
 			var b []byte
@@ -222,7 +237,7 @@ func TestDockerfileLimits(t *testing.T) {
 	small := func(j *rpc.Job) { j.App.Build.MemoryMB, j.App.Build.DiskMB = 250, 100 }
 	const fill = "for i in 1 2 3 4 5 6; do dd if=/dev/zero of=/d/$i bs=1M count=50; done; sleep 1234"
 	first := d.build(small, "Dockerfile", "FROM BASE\n"+randomStep).random()
-	d.build(small, "Dockerfile", "FROM BASE\nUSER 999\nRUN dd if=/dev/zero bs=300M | sleep 1234").mustFail(t, "memory limit")
+	d.build(small, "Dockerfile", "FROM BASE\nUSER 999:999\nRUN dd if=/dev/zero bs=300M | sleep 1234").mustFail(t, "memory limit")
 	d.build(small, "Dockerfile", "FROM BASE\nRUN --mount=type=tmpfs,target=/d "+fill).mustFail(t, "memory limit")
 	d.build(small, "Dockerfile", "FROM BASE\nRUN mkdir -m 700 /d; chown 999 /d; "+fill).mustFail(t, "disk limit")
 	d.build(func(j *rpc.Job) { j.App.Build.Timeout = starling.Duration(2 * time.Second) }, "Dockerfile", "FROM BASE\nRUN sleep 1234").mustFail(t, "timed out")
@@ -236,11 +251,12 @@ func TestDockerfileCacheSize(t *testing.T) {
 	d := newDockerRig(t)
 	// Each build adds 7 MB. buildah needs four times a layer's size to commit it, so one layer would exceed the disk limit.
 	const layers = "RUN dd if=/dev/urandom of=/big bs=1M count=4\nRUN dd if=/dev/urandom of=/more bs=1M count=3\n"
+	diskMB := map[bool]int64{false: 40, true: 50}[d.buildKit] // room for two builds; BuildKit also keeps each layer's tar file and the context
 	size := func() int64 {
 		text := fmt.Sprintf("FROM BASE AS a\n%sCOPY stamp /\n%sFROM scratch\nCOPY --from=a /random /", randomStep, layers)
-		d.build(func(j *rpc.Job) { j.App.Build.DiskMB = 40 }, "Dockerfile", text).mustComplete(t)
+		d.build(func(j *rpc.Job) { j.App.Build.DiskMB = diskMB }, "Dockerfile", text).mustComplete(t)
 		used, err := diskUsage(filepath.Join(d.cfg.DataDir, "layers"))
-		if err != nil || used > 20<<20 {
+		if err != nil || used > diskMB<<20/2 {
 			t.Errorf("the cache has %d bytes: %v", used, err)
 		}
 		return used
@@ -271,6 +287,9 @@ func TestDockerfileBaseImages(t *testing.T) {
 	if want := "127.0.0.1:1/base:1@" + moved.String(); facts.BaseImages != want {
 		t.Errorf("recorded %v, want %v", facts.BaseImages, want)
 	}
+	if !strings.HasPrefix(strings.ToLower(facts.Engine), d.cfg.Engine) {
+		t.Errorf("recorded the engine %q", facts.Engine)
+	}
 	d.cfg.SignBuild, d.cfg.Artifacts = nil, nil
 
 	d.registry.Inject(func(w http.ResponseWriter, _ *http.Request, _ http.HandlerFunc) {
@@ -298,5 +317,5 @@ func TestDockerfileUnusedLayersExpire(t *testing.T) {
 	}
 	second := d.build(nil, "Dockerfile", "FROM BASE\nENV A=b\n"+randomStep).random()
 	d.build(nil).want(second)
-	d.build(nil, "Dockerfile", "FROM BASE\n"+randomStep).want("!" + first)
+	d.build(nil, "Dockerfile", "FROM BASE\n"+randomStep).want(map[bool]string{false: "!"}[d.buildKit] + first) // BuildKit keeps it for a week
 }

@@ -242,7 +242,7 @@ func (w *Worker) checkout(ctx context.Context, job *rpc.Job, ws workspace, out *
 	c.repo, c.id, c.ref = job.App.Source.Git, job.SHA, job.Ref
 	c.noLFS, c.noSubmodules = skipsOf(w.envWith(job.App.Build.Env))
 	if w.box.sandboxed() {
-		c.visible = inObjects
+		c.visible = ws.docker.objectsAt()
 	}
 	out.printf("fetching %s from %s", cmp.Or(c.id, c.ref), starling.MaskURLs(c.repo))
 	if err := c.inTime(ctx, job); err != nil {

@@ -40,13 +40,13 @@ func (w *Worker) runBuild(ctx context.Context, job *rpc.Job, arch string, ws wor
 	if ws.docker == nil {
 		run = w.prepareCommand(ctx, &job.App, ws, env, out)
 	} else if run, err = ws.docker.prepare(ctx, ws, arch, env); err == nil {
-		facts.BaseImages = strings.Join(ws.docker.bases, " ")
+		facts.BaseImages, facts.Engine = strings.Join(ws.docker.bases, " "), ws.docker.engine.Engine.String()
 	} else {
 		return 0, err
 	}
 	watch := watchTags(filepath.Join(ws.src(), ".git"), got.tags)
 	guard.tags.Store(watch)
-	err = w.runLimited(ctx, job.App.Build, run, guard, out)
+	err = w.runLimited(ctx, job.App.Build, ws.docker, run, guard, out)
 	tagsWereRead, watchErr := watch.end(starling.RebuildsForAnyTag.AppliesTo(&job.App.Deploy))
 	if watchErr != nil {
 		w.log.Debug("cannot watch a checkout's tags", "err", watchErr)
@@ -73,7 +73,7 @@ func (w *Worker) prepareCommand(ctx context.Context, app *starling.App, ws works
 }
 
 // runLimited applies a build's timeout to run, and explains its errors.
-func (w *Worker) runLimited(ctx context.Context, spec *starling.BuildSpec, run func(context.Context) error, guard *diskGuard, out *buildLog) error {
+func (w *Worker) runLimited(ctx context.Context, spec *starling.BuildSpec, docker *dockerBuild, run func(context.Context) error, guard *diskGuard, out *buildLog) error {
 	out.begin()
 	timeout := spec.Timeout.D()
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, &timeoutError{timeout})
@@ -95,8 +95,9 @@ func (w *Worker) runLimited(ctx context.Context, spec *starling.BuildSpec, run f
 	if exit.tooBig() {
 		return &limitError{"disk", fmt.Sprintf("%d MB", spec.DiskMB)}
 	}
-	if spec.Dockerfile != "" {
-		return dockerfileFailure(exit, out, !spec.Network)
+	if docker != nil {
+		w.doubtEngine()
+		return docker.failure(exit)
 	}
 	return commandFailure(exit, spec.Command[0], out, !spec.Network && w.box.sandboxed())
 }

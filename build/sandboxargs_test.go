@@ -50,7 +50,7 @@ type sandboxRecorder struct {
 	t      *testing.T
 	bin    string
 	blobs  *testBlobs
-	upkeep int // sandboxes that maintain the cached layers
+	upkeep int // sandboxes that list the cached layers
 }
 
 func newSandboxRecorder(t *testing.T) *sandboxRecorder {
@@ -273,7 +273,7 @@ func (r *sandboxRecorder) runSpec(spec starling.BuildSpec, arch string, rebuild 
 		r.write(filepath.Join(ws.src(), file[0]), file[1])
 	}
 	if spec.Dockerfile != "" {
-		ws.docker = &dockerBuild{w: r.Worker, job: job, out: out, engine: r.engine(), scratch: r.cfg.DataDir + "/work", exported: r.t.TempDir()}
+		ws.docker = &dockerBuild{w: r.Worker, job: job, out: out, engine: &foundEngine{Engine: r.engine()}, scratch: r.cfg.DataDir + "/work", exported: r.t.TempDir()}
 		var err error
 		ws.docker.store, err = ws.docker.engine.Open(r.t.Context(), r.cfg.DataDir+"/layers/hello", ws.docker.scratch)
 		r.check(err)
@@ -286,10 +286,10 @@ func (r *sandboxRecorder) runSpec(spec starling.BuildSpec, arch string, rebuild 
 // engine sets the private fields that engine.Find would, because that needs an entry in /etc/subuid.
 func (r *sandboxRecorder) engine() *engine.Engine {
 	ids := userns.Range{First: 4242, Count: 1}
-	e := &engine.Engine{Version: engine.Version{1, 43}, IDs: userns.IDs{Users: ids, Groups: ids}}
+	e := &engine.Engine{Name: engine.Buildah, Version: engine.Version{1, 43}, IDs: userns.IDs{Users: ids, Groups: ids}}
 	r.needNamespace(e.IDs)
-	host := engine.Host{Bwrap: r.box.bwrap, Mounts: r.box.systemMounts(), Run: func(context.Context, engine.Command) error {
-		r.upkeep++
+	host := engine.Host{Bwrap: r.box.bwrap, Mounts: r.box.systemMounts(), Run: func(_ context.Context, c engine.Command) error {
+		r.upkeep += strings.Count(strings.Join(c.Argv, " "), " images --all")
 		return nil
 	}}
 	for name, value := range map[string]any{"host": host, "program": "/usr/bin/buildah", "runtime": "/usr/bin/runc"} {
@@ -328,8 +328,8 @@ func (r *sandboxRecorder) wantBuildah(fileBytes uint64, network bool, mounts, va
 	r.check(unix.Getrlimit(unix.RLIMIT_FSIZE, &fsize))
 	argv, options := r.last()
 	want := append([]string{"--core=0", fmt.Sprint("--fsize=", min(fileBytes, fsize.Max)), "--", "/usr/bin/bwrap"}, flags...)
-	// buildah's arguments start at 22, and the first 9 are the same for all builds.
-	if got := slices.Concat(argv[:3], argv[12:13], argv[min(len(argv), 22+9):]); !slices.Equal(got, want) {
+	// buildah's arguments start at 22, and the first 10 are the same for all builds.
+	if got := slices.Concat(argv[:3], argv[12:13], argv[min(len(argv), 22+10):]); !slices.Equal(got, want) {
 		r.t.Errorf("got  %q\nwant %q", got, want)
 	}
 	wantSandboxOptions(r.t, r.box, options[slices.Index(options, "/helpers/netavark")+1:], r.cfg.DataDir,
@@ -384,7 +384,7 @@ ARG DECLARED BOTH TOKEN OTHER TARGETARCH STARLING_SHA
 RUN --mount=type=secret,id=token --mount=type=secret,id=other --mount=type=secret,id=declared true
 FROM scratch AS last`))
 	r.wantBuildah(300<<20, false, wantDockerfileMounts("arm64", false), "--setenv SECRET_2 correct horse\n",
-		"--target=app", "--platform=linux/arm64", "--ignorefile=/src/ci/Dockerfile.dockerignore",
+		"--target=app", "--platform=linux/arm64",
 		"--build-arg=BOTH=args", "--build-arg=DECLARED=env", "--build-arg=HTTPS_PROXY=p", "--build-arg=OWN=args",
 		"--build-arg=STARLING_SHA=c0ffee", "--build-arg=TARGETARCH=arm64", "--build-arg=no_proxy=n",
 		wantObjectsVolume, "--secret=id=token,env=SECRET_2", "/src/web")
@@ -498,30 +498,26 @@ func TestAWorkerRecordsWhyItCannotBuildDockerfiles(t *testing.T) {
 	r := newSandboxRecorder(t)
 	want := func(problem string) {
 		t.Helper()
-		if got := r.dockerfileProblem(); got != problem {
+		if got := r.dockerfileSupport().Problem; got != problem {
 			t.Errorf("got %q, want %q", got, problem)
 		}
 	}
 	cancelled, cancel := context.WithCancel(t.Context())
 	cancel()
-	r.testEngine(cancelled)
-	want("buildah has not been tested yet")
-	const missing = "buildah is missing: install buildah (1.41 or later for current syntax), crun and uidmap"
-	r.testEngine(t.Context())
+	r.findEngine(cancelled)
+	want("the engines have not been tested yet")
+	const missing = "BuildKit is missing: install buildkitd and buildctl; buildah is missing: install buildah (1.41 or later for current syntax), crun and uidmap"
+	r.findEngine(t.Context())
 	want(missing)
-	if version, err := CheckDockerfiles(t.Context()); version != "" || fmt.Sprint(err) != missing {
+	if version, err := CheckDockerfiles(t.Context()); version != "" || fmt.Sprint(err) != strings.Replace(missing, "; ", "\n", 1) {
 		t.Errorf("CheckDockerfiles: %q, %v", version, err)
 	}
 	if _, err := CheckDockerfiles(cancelled); !errors.Is(err, context.Canceled) {
 		t.Errorf("CheckDockerfiles: %v", err)
 	}
-	var log strings.Builder
-	r.box, r.log = &box{why: "it is off"}, slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	r.testEngine(t.Context())
+	r.box = &box{why: "it is off"}
+	r.findEngine(t.Context())
 	want("builds of Dockerfiles need the sandbox, but it is off")
-	if !strings.Contains(log.String(), "but it is off") {
-		t.Errorf("the log has %q", &log)
-	}
 }
 
 func TestBuildahIsTestedInASandboxWithoutTheNetwork(t *testing.T) {
@@ -533,10 +529,8 @@ func TestBuildahIsTestedInASandboxWithoutTheNetwork(t *testing.T) {
 	r.needNamespace(ids)
 	r.write(r.bin+"/buildah", "")
 	r.write(r.bin+"/crun", "")
-	var log strings.Builder
-	r.log = slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	if r.testEngine(t.Context()); r.dockerfileProblem() != "" || log.Len() > 0 {
-		t.Fatalf("the problem is %q, and the log has %q", r.dockerfileProblem(), &log)
+	if r.findEngine(t.Context()); r.dockerfileSupport() != (rpc.DockerfileSupport{Able: true}) {
+		t.Fatalf("the report is %+v", r.dockerfileSupport())
 	}
 	programs := fmt.Sprintf("--ro-bind %[1]s %[1]s\n--ro-bind-try %[2]s %[2]s\n", r.bin, filepath.Dir(r.bin)+"/lib")
 	r.wantBuildah(1<<63-1, false, wantBuildahMounts("DATA")+programs+programs, "")
@@ -544,25 +538,23 @@ func TestBuildahIsTestedInASandboxWithoutTheNetwork(t *testing.T) {
 	temporary := t.TempDir()
 	t.Setenv("TMPDIR", temporary)
 	version, err := CheckDockerfiles(t.Context())
-	if left, listErr := os.ReadDir(temporary); version != "1.43" || err != nil || listErr != nil || len(left) > 0 {
+	if left, listErr := os.ReadDir(temporary); !strings.HasPrefix(version, "buildah 1.43, ") || err != nil || listErr != nil || len(left) > 0 {
 		t.Errorf("CheckDockerfiles returned %q and left %v: %v", version, left, errors.Join(err, listErr))
 	}
 }
 
-func TestOnlyAFailedTestOfBuildahIsRepeated(t *testing.T) {
+func TestTheEnginesAreLookedForEveryHalfMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &Worker{box: &box{why: "it is off"}, log: slog.New(slog.DiscardHandler)}
+		w := &Worker{engines: []engine.Name{engine.Buildah}, box: &box{why: "it is off"}, log: slog.New(slog.DiscardHandler)}
 		go w.watchEngine(t.Context())
 		wantAfter := func(wait time.Duration, want string) {
 			t.Helper()
 			time.Sleep(wait)
-			if synctest.Wait(); w.dockerfileProblem() != want {
-				t.Errorf("got %q, want %q", w.dockerfileProblem(), want)
+			if synctest.Wait(); w.dockerfileSupport().Problem != want {
+				t.Errorf("got %q, want %q", w.dockerfileSupport().Problem, want)
 			}
 		}
-		wantAfter(30*time.Second-1, "buildah has not been tested yet")
+		wantAfter(30*time.Second-1, "the engines have not been tested yet")
 		wantAfter(1, "builds of Dockerfiles need the sandbox, but it is off")
-		w.engineErr.Store(new(error))
-		wantAfter(time.Minute, "")
 	})
 }

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/build/engine"
 	"github.com/starlingdeploy/starling/internal/broadcast"
 	"github.com/starlingdeploy/starling/internal/fsutil"
 	"github.com/starlingdeploy/starling/internal/retry"
@@ -57,7 +58,8 @@ type Worker struct {
 	times        knownTimes
 
 	cacheUsers cacheUsers
-	engineErr  atomic.Pointer[error] // of the latest test of buildah
+	engines    []engine.Name // in the order of preference
+	engine     atomic.Pointer[foundEngine]
 }
 
 // New checks the configuration, makes the data directory and tries the sandbox, for
@@ -66,6 +68,10 @@ func New(ctx context.Context, cfg Config) (*Worker, error) {
 	cfg.setDefaults()
 	if err := cfg.validate(); err != nil {
 		return nil, err
+	}
+	engines, err := engineOrder(&cfg)
+	if err != nil {
+		return nil, fmt.Errorf("build: data directory: %w", err)
 	}
 	for _, d := range []string{"mirrors", "cache", "saved", "work", imagesDir, layersDir, checkoutsDir, basesDir, mirrorUsersDir} {
 		if err := os.MkdirAll(filepath.Join(cfg.DataDir, d), 0o700); err != nil {
@@ -114,6 +120,7 @@ func New(ctx context.Context, cfg Config) (*Worker, error) {
 		leasing:        make(chan struct{}, 1),
 		holding:        make(map[string]struct{}),
 		slots:          cfg.Slots,
+		engines:        engines,
 	}
 	w.leasing <- struct{}{}
 	return w, nil
@@ -148,7 +155,7 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	if w.box.prlimit == "" {
 		w.log.Warn("prlimit is not installed: only total file size is limited, not the size of individual files")
 	}
-	w.testEngine(ctx)
+	w.findEngine(ctx)
 	var g errgroup.Group
 	g.Go(func() error { w.watchEngine(ctx); return nil })
 	for slot := range MaxSlots {
@@ -275,7 +282,7 @@ func (w *Worker) askForJob(ctx context.Context, slot int) (*rpc.Job, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaseWait+callTimeout)
 	defer cancel()
 	req := rpc.LeaseRequest{Slot: slot, Holding: holding, WaitMS: leaseWait.Milliseconds(), Refs: true, Images: true, Acknowledges: true, ChecksInputs: true, Caches: w.states.all()}
-	req.Dockerfiles = rpc.DockerfileSupportOf(w.dockerfileProblem())
+	req.Dockerfiles = w.dockerfileSupport()
 	if sandboxed, why := w.Sandboxed(); !sandboxed {
 		req.Unsandboxed = why
 	}

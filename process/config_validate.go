@@ -82,7 +82,8 @@ func (s *settings) checkRoles() error {
 		if invalid, ok := errors.AsType[*starling.FieldError](raftfsm.CheckMachineTags(s.worker.Tags)); ok {
 			return starling.Invalidf("worker.tags", "%s", invalid.Problem)
 		}
-		if err := cmp.Or(build.CheckSettings(s.worker.Slots, build.SandboxMode(s.worker.Sandbox)), build.CheckMirrors(s.worker.RegistryMirrors)); err != nil {
+		if err := cmp.Or(build.CheckSettings(s.worker.Slots, build.SandboxMode(s.worker.Sandbox)), build.CheckMirrors(s.worker.RegistryMirrors),
+			build.CheckEngine(s.worker.DockerfileEngine)); err != nil {
 			return err
 		}
 	}

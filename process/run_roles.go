@@ -18,7 +18,7 @@ func (p *Process) newWorker(ctx context.Context) (*build.Worker, error) {
 		DataDir: filepath.Join(p.cfg.dataDir, "build"),
 		Slots:   p.cfg.worker.Slots, ReadOnlyPaths: p.cfg.worker.ReadOnlyPaths,
 		AllowFileRepos: p.cfg.worker.AllowFileRepos, GitConfigFile: p.cfg.worker.GitConfig, InsecureRegistries: p.cfg.worker.InsecureRegistries,
-		Sandbox: build.SandboxMode(p.cfg.worker.Sandbox), RegistryMirrors: p.cfg.worker.RegistryMirrors,
+		Sandbox: build.SandboxMode(p.cfg.worker.Sandbox), RegistryMirrors: p.cfg.worker.RegistryMirrors, Engine: p.cfg.worker.DockerfileEngine,
 		Leader: p.Servers, Blobs: p.Caches, Sign: p.sign,
 		Hooks: p.Servers, Looks: p.Servers, Disk: p.Servers, Artifacts: p.Caches, Verify: p.verify, VerifyAttestation: p.verifyAttestation, Tracer: p.tracer,
 		CanSign:   func(at time.Time) error { return p.Credentials().Valid(at) },

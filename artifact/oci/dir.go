@@ -13,17 +13,17 @@ import (
 	v1 "github.com/opencontainers/image-spec/specs-go/v1"
 )
 
-// ID returns the digest of the configuration that WriteDir would write, which identifies the image.
-func (s *Source) ID(ctx context.Context, arch string) (digest.Digest, error) {
+// Config returns the configuration that WriteDir would write. Its digest identifies the image.
+func (s *Source) Config(ctx context.Context, arch string) ([]byte, error) {
 	_, doc, err := s.choose(ctx, arch)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	config, _, err := s.configOf(ctx, doc, arch, "")
-	if err == nil {
-		config, err = withHistory(config, len(doc.Layers))
+	if err != nil {
+		return nil, err
 	}
-	return digest.FromBytes(config), err
+	return withHistory(config, len(doc.Layers))
 }
 
 // WriteDir is Import in the format of the "dir" transport (containers-transports(5)). It uses Docker's media types, with which

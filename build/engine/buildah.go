@@ -9,102 +9,98 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/internal/dockerfile"
 )
 
-// Base returns the local name of a base image, whose id is the SHA-256 of its configuration in hex. If the store lacks it,
-// fetch must write it to a new directory, in the format of the "dir" transport.
-func (s *Store) Base(ctx context.Context, repository, id string, fetch func(dir string) error) (name string, err error) {
-	name = "localhost/" + repository + ":" + id[:24]
-	if s.used[id[:idChars]] = true; s.state.Bases[name] != "" {
-		return name, nil
+type buildah struct{}
+
+// buildahSettings replace those of the host, which could add mounts, hooks or registries.
+var buildahSettings = map[string]string{
+	"policy.json":     `{"default": [{"type": "insecureAcceptAnything"}]}`, // the worker has verified the digests
+	"registries.conf": "",
+	"mounts.conf":     "",
+	"storage.conf":    "[storage]\ndriver = 'overlay'\ngraphroot = '/store'\nrunroot = '/run/store'\n",
+	"containers.conf": "[containers]\ndefault_sysctls = []\nlabel = false\n[engine]\ncgroup_manager = 'cgroupfs'\nhelper_binaries_dir = ['/helpers']\n",
+}
+
+func (buildah) settings() map[string]string { return buildahSettings }
+func (buildah) ignoreFiles() []string       { return []string{".containerignore", ".dockerignore"} }
+func (buildah) test() sandbox               { return sandbox{script: overlayTest + `exec "$ENGINE" --version`} }
+
+func (buildah) locate() (program, runtime string, err error) {
+	if program = firstProgram("buildah"); program == "" {
+		return "", "", fmt.Errorf("buildah is missing: install buildah (%s or later for current syntax), crun and uidmap", current)
+	}
+	// Old versions of crun refuse what new versions of buildah write, so prefer a runtime that came with it.
+	bin := filepath.Dir(program)
+	if runtime = firstProgram(bin+"/crun", bin+"/runc", "runc", "/usr/sbin/runc", "crun"); runtime == "" {
+		return "", "", errors.New("buildah has no container runtime: install runc or crun")
+	}
+	return program, runtime, nil
+}
+
+// base loads an image into the store, unless that has it.
+func (buildah) base(ctx context.Context, s *Store, name, id string, fetch func(dir string) error) (err error) {
+	if s.steps.used[id[:idChars]] = true; s.state.Bases[name] != "" {
+		return nil
 	}
 	dir := filepath.Join(s.scratch, "base")
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	if err := fetch(dir); err != nil {
-		return "", err
-	}
-	if err := s.engine.IDs.Give(dir); err != nil {
-		return "", err
-	}
-	load := sandbox{script: `id=$("$BUILDAH" pull --quiet dir:/base); "$BUILDAH" tag "$id" "$1"`, args: []string{name}, options: []string{"--ro-bind", dir, "/base"}}
-	if _, err := s.maintain(ctx, load); err != nil {
-		return "", fmt.Errorf("unpack the image: %w", err)
-	}
-	s.state.Bases[name] = id[:idChars]
-	return name, nil
-}
-
-// Request is one build. The checkout and the layout must belong to the engine's IDs.
-type Request struct {
-	File   *dockerfile.File
-	Pinned []byte // the file with the names that Base returned
-	Arch   string // empty: this computer's
-
-	Checkout            string
-	Context, IgnoreFile string            // relative to Checkout; IgnoreFile may be empty
-	Args, Secrets       map[string]string // by name
-	Volumes             map[string]string // read-only directories for RUN steps: the host's path by theirs
-	Etc                 map[string]string // files for name resolution, likewise
-	Network             bool
-	Rebuild             bool // without cached layers and mounts
-
-	// Layout is the directory that receives an OCI layout with uncompressed layers. Blobs that it has are not written again.
-	Layout string
-	Log    io.Writer
-	Run    Runner
-}
-
-const buildScript = `"$BUILDAH" build --tag localhost/result "$@"
-exec "$BUILDAH" push --quiet --disable-compression localhost/result oci:/layout`
-
-// Build builds a Dockerfile. It returns the errors of r.Run.
-func (s *Store) Build(ctx context.Context, r Request) error {
-	if r.Rebuild {
-		// With --no-cache the old layers would stay, and the next build might choose them.
-		if err := errors.Join(s.keepOnly(ctx, s.used), s.engine.IDs.RemoveAll(ctx, s.mounts()), s.create(s.mounts())); err != nil {
-			return fmt.Errorf("remove cached layers: %w", err)
-		}
-	}
-	box := sandbox{
-		script: buildScript, network: r.Network, output: io.MultiWriter(r.Log, &stepIDs{used: s.used}),
-		files: map[string]string{"Dockerfile": string(r.Pinned)}, env: map[string]string{},
-		options: []string{
-			"--bind", s.images(), "/store", "--bind", r.Checkout, "/src", "--bind", r.Layout, "/layout",
-			"--bind", s.mounts(), "/var/tmp/buildah-cache", "--bind", s.mounts(), "/var/tmp/buildah-cache-0", // the name depends on the version
-		},
-	}
-	var err error
-	if box.args, err = s.engine.flags(r); err != nil {
 		return err
 	}
-	for at, file := range r.Etc {
-		box.options = append(box.options, "--ro-bind-try", file, at)
+	load := sandbox{script: `id=$("$ENGINE" pull --quiet dir:/base); "$ENGINE" tag "$id" "$1"`, args: []string{name}, options: []string{"--ro-bind", dir, "/base"}}
+	if _, err := s.maintain(ctx, load); err != nil {
+		return fmt.Errorf("unpack the image: %w", err)
 	}
-	for at, dir := range r.Volumes {
-		box.options = append(box.options, "--ro-bind", dir, at)
+	s.state.Bases[name] = id[:idChars]
+	return nil
+}
+
+func (buildah) prepare(s *Store, r *Request, files *os.Root, resolve func(dockerfile.Base) (string, error)) (warnings []string, err error) {
+	if err := s.engine.Version.Check(r.File); err != nil {
+		return nil, err
+	}
+	if warnings, err = removeIgnored(r, files); err != nil {
+		return nil, fmt.Errorf("apply the ignore file: %w", err)
+	}
+	r.Pinned, err = r.File.Pin(resolve, s.engine.Version.Corrections(r.File, files.FS()))
+	return append(warnings, differences(r.File, s.bases)...), err
+}
+
+const buildScript = `"$ENGINE" build --tag localhost/result "$@"
+exec "$ENGINE" push --quiet --disable-compression localhost/result oci:/layout`
+
+func (b buildah) build(ctx context.Context, s *Store, r Request, box *sandbox) (err error) {
+	// No guard can precede an ONBUILD step, so a change of its arguments removes the cached layers.
+	triggerArgs := ""
+	if len(r.Args) > 0 && (s.bases.onBuild || slices.ContainsFunc(r.File.Instructions(), func(in dockerfile.Instruction) bool { return in.Command == "ONBUILD" })) {
+		triggerArgs = hexDigest(fmt.Appendf(nil, "%q", r.Args))
+	}
+	if r.Rebuild || triggerArgs != s.state.TriggerArgs { // with --no-cache the old layers would stay, and the next build might choose them
+		err = b.prune(ctx, s, thisJob)
+	}
+	if r.Rebuild {
+		err = errors.Join(err, s.engine.IDs.RemoveAll(ctx, s.mounts()), s.create(s.mounts()))
+	}
+	if err != nil {
+		return fmt.Errorf("remove cached layers: %w", err)
+	}
+	s.state.TriggerArgs, s.steps.pending, s.steps.line = triggerArgs, r.File.Instructions(), 0
+	box.script, box.output = buildScript, io.MultiWriter(r.Log, &s.steps)
+	box.options = append(box.options, "--bind", s.mounts(), "/var/tmp/buildah-cache", "--bind", s.mounts(), "/var/tmp/buildah-cache-0") // the name depends on the version
+	box.args, err = s.engine.flags(r)
+	for at := range r.Volumes {
 		box.args = append(box.args, "--volume="+at+":"+at+":ro,nosuid,nodev")
 	}
-	for i, id := range r.File.SecretIDs() {
-		value, ok := r.Secrets[id]
-		if !ok {
-			value, ok = r.Secrets[dockerfile.SecretName(id)]
-		}
-		if variable := fmt.Sprint("SECRET_", i); ok {
-			box.env[variable], box.args = value, append(box.args, "--secret=id="+id+",env="+variable)
-		}
-	}
+	box.addSecrets(r, r.File.SecretIDs())
 	box.args = append(box.args, path.Join("/src", r.Context))
-	err = s.engine.run(ctx, r.Run, s.scratch, box)
-	if s.interrupted = err != nil; err == nil {
-		s.state.Builds++
-	}
-	return err
+	return errors.Join(err, s.record())
 }
 
 func (e *Engine) flags(r Request) ([]string, error) {
@@ -113,7 +109,8 @@ func (e *Engine) flags(r Request) ([]string, error) {
 		return nil, err
 	}
 	flags := []string{
-		"--file=/etc/containers/Dockerfile", "--layers", "--force-rm", "--pull-never", "--isolation=rootless", "--runtime=" + e.runtime,
+		"--file=/etc/containers/Dockerfile", "--ignorefile=/etc/containers/Dockerfile.dockerignore",
+		"--layers", "--force-rm", "--pull-never", "--isolation=rootless", "--runtime=" + e.runtime,
 		"--format=docker", // the OCI format ignores SHELL and ONBUILD
 		"--network=host",  // that of the sandbox
 		fmt.Sprintf("--ulimit=nofile=%[1]d:%[1]d", min(files.Max, 1<<20)),
@@ -127,30 +124,34 @@ func (e *Engine) flags(r Request) ([]string, error) {
 	if r.Arch != "" {
 		flags = append(flags, "--platform=linux/"+r.Arch)
 	}
-	if r.IgnoreFile != "" {
-		flags = append(flags, "--ignorefile="+path.Join("/src", r.IgnoreFile))
-	}
 	for _, name := range slices.Sorted(maps.Keys(r.Args)) {
 		flags = append(flags, "--build-arg="+name+"="+r.Args[name])
 	}
 	return flags, nil
 }
 
-// stepIDs collects the IDs of the images that buildah prints after each step. It has no other way to report which cached
-// layers it used. A step that imitates those lines only keeps layers of its own app.
-type stepIDs struct {
-	used map[string]bool
-	tail []byte
-}
+func (buildah) failure(s *Store, log string) (line int, output string) { return s.steps.line, log }
+func (buildah) cleanUp() string                                        { return `"$ENGINE" rm --all` }
 
-var stepIDRE = regexp.MustCompile(fmt.Sprintf(`--> (?:Using cache )?([0-9a-f]{%d})`, idChars))
-
-func (s *stepIDs) Write(p []byte) (int, error) {
-	const longestMatch = len("--> Using cache ") + idChars
-	s.tail = append(s.tail, p...)
-	for _, match := range stepIDRE.FindAllSubmatch(s.tail, max(0, maxUsedIDs-len(s.used))) {
-		s.used[string(match[1])] = true
+func (buildah) prune(ctx context.Context, s *Store, of scope) error {
+	keep := s.steps.used
+	if of == recentJobs {
+		keep = s.state.Recent
 	}
-	s.tail = append(s.tail[:0], s.tail[max(0, len(s.tail)-longestMatch):]...)
-	return len(p), nil
+	list, err := s.maintain(ctx, sandbox{script: `"$ENGINE" images --all --quiet --no-trunc`})
+	var unused []string
+	for line := range strings.Lines(list) {
+		if id, ok := strings.CutPrefix(strings.TrimSpace(line), "sha256:"); ok && len(id) > idChars && !keep[id[:idChars]] {
+			unused = append(unused, id)
+		}
+	}
+	if err != nil || len(unused) == 0 {
+		return err
+	}
+	maps.DeleteFunc(s.state.Bases, func(_, id string) bool { return !keep[id] })
+	if err := s.record(); err != nil {
+		return err
+	}
+	_, err = s.maintain(ctx, sandbox{script: `"$ENGINE" rmi --force "$@" >/dev/null`, args: slices.Compact(unused)})
+	return err
 }

@@ -21,9 +21,9 @@ func (v Version) Corrections(f *dockerfile.File, context fs.FS) func(dockerfile.
 	return func(in dockerfile.Instruction, text string) string {
 		guard := v.cacheGuard(f, context, in, text)
 		if v.before(current) {
-			return inheritedArgs(f, in) + guard + volumesLast(f, in, text)
+			text = volumesLast(f, in, text)
 		}
-		return guard + text
+		return inheritedArgs(f, in) + guard + text
 	}
 }
 
@@ -42,7 +42,8 @@ func volumesLast(f *dockerfile.File, in dockerfile.Instruction, text string) str
 	return text
 }
 
-// inheritedArgs repeats a parent's arguments before the first step of a stage, because old versions forget them.
+// inheritedArgs repeats a parent's arguments before the first step of a stage, because old versions forget them,
+// and new ones inherit their text instead of their values.
 func inheritedArgs(f *dockerfile.File, first dockerfile.Instruction) (lines string) {
 	i := slices.IndexFunc(f.Used, func(s *dockerfile.Stage) bool { return len(s.Instructions) > 1 && s.Instructions[1].Line == first.Line })
 	if i < 0 {
@@ -63,14 +64,17 @@ func inheritedArgs(f *dockerfile.File, first dockerfile.Instruction) (lines stri
 }
 
 // cacheGuard returns an instruction that changes with the inputs of a step that buildah's cache overlooks, or "". Even 1.43 misses
-// changes in mounted stages, symlinks and mounts without a type. Old versions also ignore heredocs, and flags such as --chmod.
+// changes in the values of arguments, mounted stages, symlinks and mounts without a type. Old versions also ignore heredocs, and flags such as --chmod.
 func (v Version) cacheGuard(f *dockerfile.File, context fs.FS, in dockerfile.Instruction, text string) string {
 	mounts := in.Mounts("bind")
 	ignored := func(flag string) bool { return in.Command != "FROM" && !strings.HasPrefix(flag, "--from=") }
-	if overlooked := v.before(current) && (in.Heredoc || slices.ContainsFunc(in.Flags, ignored)); !overlooked && len(mounts) == 0 {
+	if overlooked := v.before(current) && (in.Heredoc || slices.ContainsFunc(in.Flags, ignored)); !overlooked && len(mounts) == 0 && in.Command != "ARG" {
 		return ""
 	}
 	key := fmt.Append(nil, text, in.Flags) // with the pinned names of mounted images
+	if in.Command == "ARG" {
+		key = fmt.Appendf(key, "%q", in.Values)
+	}
 	for _, m := range mounts {
 		if f.FromStage(m) {
 			key = append(key, rand.Text()...)

@@ -3,6 +3,7 @@ package engine
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +12,8 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/starlingdeploy/starling/internal/dockerfile"
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 	"github.com/starlingdeploy/starling/internal/userns"
 )
 
@@ -32,45 +35,107 @@ type Host struct {
 	Run    Runner   // for work that no app's limits apply to
 }
 
-// Engine is a working installation of buildah.
+// Name is that of an engine, as in the agent file.
+type Name string
+
+// The engines.
+const (
+	BuildKit Name = "buildkit"
+	Buildah  Name = "buildah"
+)
+
+// Engine is a working installation of BuildKit or buildah.
 type Engine struct {
-	Version Version
+	Name    Name
+	Version Version // zero for a BuildKit that does not know its own
 	IDs     userns.IDs
 
 	host             Host
 	program, runtime string
 }
 
-// overlayTest mounts overlayfs as buildah will. Its fallbacks copy every layer in full. Without "volatile", unmounting
+// driver is what differs between the engines.
+type driver interface {
+	locate() (program, runtime string, err error)
+	settings() map[string]string // files for /etc/containers
+	test() sandbox               // prints the version last
+	ignoreFiles() []string       // of a context; the first that exists applies
+
+	// base receives the SHA-256 of the image's configuration in hex, and fetch as Image.WriteDir.
+	base(ctx context.Context, s *Store, name, id string, fetch func(dir string) error) error
+	prepare(s *Store, r *Request, files *os.Root, resolve func(dockerfile.Base) (string, error)) (warnings []string, err error)
+	build(ctx context.Context, s *Store, r Request, box *sandbox) error // completes box
+	failure(s *Store, log string) (line int, output string)
+
+	cleanUp() string // a script that removes what an interrupted build has left
+	prune(ctx context.Context, s *Store, keep scope) error
+}
+
+// scope says whose layers stay in a store. Cache mounts always do.
+type scope int
+
+const (
+	thisJob scope = iota
+	recentJobs
+)
+
+func (e *Engine) driver() driver {
+	if e.Name == BuildKit {
+		return buildKit{}
+	}
+	return buildah{}
+}
+
+func (e *Engine) String() string {
+	name := strings.Replace(string(e.Name), string(BuildKit), "BuildKit", 1)
+	if e.Version == (Version{}) {
+		return name
+	}
+	return name + " " + e.Version.String()
+}
+
+// Installed identifies the files of an engine in PATH, so that a change is noticed. It returns "" if there are none.
+func Installed(name Name) string {
+	program, runtime, err := (&Engine{Name: name}).driver().locate()
+	if info, statErr := os.Stat(program); err == nil && statErr == nil {
+		return fmt.Sprint(program, runtime, info.Size(), info.ModTime())
+	}
+	return ""
+}
+
+// overlayTest mounts overlayfs as the engines will. Their fallbacks copy every layer in full. Without "volatile", unmounting
 // would flush the whole file system.
 const overlayTest = `cd /var/tmp && mkdir l u w m && mount -n -t overlay -o userxattr,volatile,lowerdir=l,upperdir=u,workdir=w overlay m ||
 { echo "it needs Linux 5.11, and a data directory that can hold overlayfs, such as ext4 or XFS"; exit 1; }
-exec "$BUILDAH" --version`
+`
 
-// Find tests the buildah in PATH, with temporary files in scratch. Its errors say what to install or change.
-func Find(ctx context.Context, host Host, scratch string) (_ *Engine, err error) {
-	e := &Engine{host: host, program: firstProgram("buildah")}
-	if e.program == "" {
-		return nil, fmt.Errorf("buildah is missing: install buildah (%s or later for current syntax), crun and uidmap", current)
-	}
-	// Old versions of crun refuse what new versions of buildah write, so prefer a runtime that came with it.
-	bin := filepath.Dir(e.program)
-	if e.runtime = firstProgram(bin+"/crun", bin+"/runc", "runc", "/usr/sbin/runc", "crun"); e.runtime == "" {
-		return nil, errors.New("buildah has no container runtime: install runc or crun")
+var versionRE = lazyregexp.New(`(?: version |buildkit v?)(\d+\.\d+)`)
+
+// Find tests an engine in PATH, with temporary files in scratch. Its errors say what to install or change.
+func Find(ctx context.Context, name Name, host Host, scratch string) (_ *Engine, err error) {
+	e := &Engine{Name: name, host: host}
+	if e.program, e.runtime, err = e.driver().locate(); err != nil {
+		return nil, err
 	}
 	if e.IDs, err = userns.Find(); err != nil {
 		return nil, err
 	}
 	var said bytes.Buffer
-	if err := e.run(ctx, host.Run, scratch, sandbox{script: overlayTest, output: &said}); err != nil {
-		return nil, fmt.Errorf("buildah cannot run in the sandbox: %w", errors.Join(withOutput(err, &said), appArmorRemedy()))
+	test := e.driver().test()
+	test.output = &said
+	if err := e.run(ctx, host.Run, scratch, test); err != nil {
+		return nil, fmt.Errorf("%s cannot run in the sandbox: %w", e, errors.Join(withOutput(err, &said), appArmorRemedy()))
 	}
-	_, version, _ := strings.Cut(said.String(), " version ")
-	if _, err := fmt.Sscanf(version, "%d.%d", &e.Version[0], &e.Version[1]); err != nil || e.Version.before(oldest) {
-		return nil, fmt.Errorf("buildah reports %.80q: install buildah %s or later", said.String(), current)
+	if version := versionRE().FindStringSubmatch(said.String()); version != nil {
+		_, err = fmt.Sscanf(version[1], "%d.%d", &e.Version[0], &e.Version[1])
+	}
+	if err != nil || name == Buildah && e.Version.before(oldest) {
+		return nil, fmt.Errorf("%s reports %.80q: install BuildKit, or buildah %s or later", name, said.String(), current)
 	}
 	return e, nil
 }
+
+func hexDigest(b []byte) string { return fmt.Sprintf("%x", sha256.Sum256(b)) }
 
 // firstProgram returns the real path of the first program that exists, or "".
 func firstProgram(names ...string) string {
@@ -87,7 +152,7 @@ func firstProgram(names ...string) string {
 func appArmorRemedy() error {
 	const setting = "apparmor_restrict_unprivileged_userns"
 	if b, err := os.ReadFile("/proc/sys/kernel/" + setting); err == nil && bytes.HasPrefix(b, []byte("1")) && os.Geteuid() != 0 {
-		return errors.New("AppArmor restricts user namespaces: set kernel." + setting + "=0 with sysctl")
+		return errors.New("AppArmor restricts user namespaces: set kernel." + setting + "=0 with sysctl, and disable the profile bwrap-userns-restrict if it exists")
 	}
 	return nil
 }

@@ -9,9 +9,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/starlingdeploy/starling/internal/dockerfile"
 )
 
-// sandbox is a shell script to run beside buildah, which it finds in $BUILDAH.
+// sandbox is a shell script to run beside the engine, which it finds in $ENGINE.
 type sandbox struct {
 	script  string
 	args    []string
@@ -22,13 +24,17 @@ type sandbox struct {
 	output  io.Writer
 }
 
-// settings replace those of the host, which could add mounts, hooks or registries.
-var settings = map[string]string{
-	"policy.json":     `{"default": [{"type": "insecureAcceptAnything"}]}`, // the worker has verified the digests
-	"registries.conf": "",
-	"mounts.conf":     "",
-	"storage.conf":    "[storage]\ndriver = 'overlay'\ngraphroot = '/store'\nrunroot = '/run/store'\n",
-	"containers.conf": "[containers]\ndefault_sysctls = []\nlabel = false\n[engine]\ncgroup_manager = 'cgroupfs'\nhelper_binaries_dir = ['/helpers']\n",
+// addSecrets passes secrets in the environment, because any user can read a command line. Both engines have this flag.
+func (s *sandbox) addSecrets(r Request, ids []string) {
+	for i, id := range ids {
+		value, ok := r.Secrets[id]
+		if !ok {
+			value, ok = r.Secrets[dockerfile.SecretName(id)]
+		}
+		if variable := fmt.Sprint("SECRET_", i); ok {
+			s.env[variable], s.args = value, append(s.args, "--secret=id="+id+",env="+variable)
+		}
+	}
 }
 
 const (
@@ -69,9 +75,9 @@ func (e *Engine) options(dir string, s sandbox) (options []string, err error) {
 	options = append(options,
 		"--unshare-pid", "--unshare-ipc", "--unshare-uts", "--unshare-cgroup", "--hostname", "starling-build",
 		"--die-with-parent", "--new-session", "--cap-add", "ALL", "--proc", "/proc", "--dev", "/dev", "--dir", "/sys/fs/cgroup",
-		"--setenv", "BUILDAH", e.program, "--setenv", "HOME", "/tmp", "--setenv", "XDG_RUNTIME_DIR", "/run", "--setenv", "TMPDIR", "/var/tmp",
+		"--setenv", "ENGINE", e.program, "--setenv", "RUNTIME", e.runtime, "--setenv", "HOME", "/tmp", "--setenv", "XDG_RUNTIME_DIR", "/run", "--setenv", "TMPDIR", "/var/tmp",
 		"--setenv", "CONTAINERS_STORAGE_CONF", "/etc/containers/storage.conf", "--setenv", "_CONTAINERS_USERNS_CONFIGURED", "1")
-	// Current versions refuse to start without netavark, although builds use the sandbox's network and never run it.
+	// Current versions of buildah refuse to start without netavark, although builds use the sandbox's network and never run it.
 	options = append(options, "--symlink", "/bin/false", "/helpers/netavark")
 	if !s.network {
 		options = append(options, "--unshare-net")
@@ -80,9 +86,9 @@ func (e *Engine) options(dir string, s sandbox) (options []string, err error) {
 		err = errors.Join(err, os.MkdirAll(dir+at, 0o700))
 		options = append(options, "--bind", dir+at, at)
 	}
-	for _, files := range []map[string]string{settings, s.files} {
+	for _, files := range []map[string]string{e.driver().settings(), s.files} {
 		for name, text := range files {
-			err = errors.Join(err, os.WriteFile(filepath.Join(dir, "etc/containers", name), []byte(text), 0o600))
+			err = errors.Join(err, os.WriteFile(filepath.Join(dir, "etc/containers", name), []byte(text), 0o700))
 		}
 	}
 	for name, text := range map[string]string{"/etc/passwd": "root:x:0:0::/tmp:/bin/sh\n", "/etc/hosts": "127.0.0.1 localhost\n", "/etc/resolv.conf": ""} {

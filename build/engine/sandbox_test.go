@@ -54,6 +54,7 @@ func newRecorder(t *testing.T) *recorder {
 	}
 	t.Setenv("PATH", r.root+"/bin")
 	e := &Engine{
+		Name:    Buildah,
 		IDs:     userns.IDs{Users: userns.Range{First: testID, Count: 1}, Groups: userns.Range{First: testID, Count: 1}},
 		host:    Host{Bwrap: "/usr/bin/bwrap", Mounts: []string{"--ro-bind", "/usr", "/usr"}, Run: r.run},
 		program: "/usr/bin/buildah", runtime: "/usr/sbin/runc",
@@ -149,7 +150,8 @@ func wantOptions(network, mounts, variables string) string {
 --proc /proc
 --dev /dev
 --dir /sys/fs/cgroup
---setenv BUILDAH /usr/bin/buildah
+--setenv ENGINE /usr/bin/buildah
+--setenv RUNTIME /usr/sbin/runc
 --setenv HOME /tmp
 --setenv XDG_RUNTIME_DIR /run
 --setenv TMPDIR /var/tmp
@@ -237,11 +239,11 @@ func TestProgramsOutsideUsrAreMountedWithTheirLibraries(t *testing.T) {
 	r := newRecorder(t)
 	r.engine.program, r.engine.runtime = "/opt/conda/bin/buildah", "/opt/oci/sbin/crun"
 	check(t, r.engine.run(t.Context(), r.run, r.scratch, sandbox{}))
-	r.want("", nil, strings.Replace(wantOptions(offline, `--ro-bind /opt/conda/bin /opt/conda/bin
+	r.want("", nil, strings.NewReplacer("/usr/bin/buildah", "/opt/conda/bin/buildah", "/usr/sbin/runc", "/opt/oci/sbin/crun").Replace(wantOptions(offline, `--ro-bind /opt/conda/bin /opt/conda/bin
 --ro-bind-try /opt/conda/lib /opt/conda/lib
 --ro-bind /opt/oci/sbin /opt/oci/sbin
 --ro-bind-try /opt/oci/lib /opt/oci/lib
-`, ""), "/usr/bin/buildah", "/opt/conda/bin/buildah", 1))
+`, "")))
 }
 
 func TestARootWorkerMakesItsOwnFilesReachable(t *testing.T) {

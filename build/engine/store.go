@@ -9,49 +9,63 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-const (
-	// pruneEvery is the number of successful builds after which the layers that none of them used are removed. buildah
-	// compares each step with every cached one.
-	pruneEvery = 8
-	idChars    = 11 // of an image's ID, as old versions print it
-	maxUsedIDs = 10_000
-)
+// expireEvery is the number of successful builds after which unused layers are removed. buildah compares each step with every
+// cached one, and BuildKit reads the records of all when it starts.
+const expireEvery = 8
 
 // Store is one app's base images, cached layers and cache mounts. One job uses it at a time.
 type Store struct {
 	engine       *Engine
 	dir, scratch string
+	boot         string // the kernel's ID
+	opened       time.Time
 	state        state
-	used         map[string]bool // IDs of the images that this job has used
-	interrupted  bool            // buildah may have left containers
+	bases        baseSettings
+	interrupted  bool // the engine may have left containers or a history
+
+	steps   steps             // for buildah
+	layouts map[string]string // for BuildKit: the bases' layouts and manifests, by name
+	emptied bool              // likewise: for a rebuild
 }
 
-// state is saved only while the store is closed. A store without it was open during a crash, and is discarded.
+// state is in state.json while the store is closed and flushed. While it is open, the file's name has the boot ID: the engines
+// recover from being killed, but do not flush their layers. So a store survives a crash of the worker, and not one of the host.
 type state struct {
-	Engine string            `json:"engine"` // the version and IDs that wrote the store
-	Bases  map[string]string `json:"bases"`  // IDs by name
-	Recent map[string]bool   `json:"recent"` // IDs that were used since the last pruning
-	Builds int               `json:"builds"` // likewise
+	Engine      string            `json:"engine"`                 // the version and IDs that wrote the store
+	Bases       map[string]string `json:"bases"`                  // buildah's IDs by name
+	Recent      map[string]bool   `json:"recent"`                 // those that were used since the last expiry
+	Builds      int               `json:"builds"`                 // likewise
+	TriggerArgs string            `json:"trigger_args,omitempty"` // a digest of the arguments that ONBUILD steps had
 }
 
 // Open opens or creates the store in dir. Temporary files go to scratch.
 func (e *Engine) Open(ctx context.Context, dir, scratch string) (*Store, error) {
-	s := &Store{engine: e, dir: dir, scratch: scratch, used: map[string]bool{}}
-	engine := fmt.Sprint(e.Version, e.IDs, os.Geteuid())
-	if text, err := os.ReadFile(s.stateFile()); err == nil && json.Unmarshal(text, &s.state) == nil && s.state.Engine == engine {
-		return s, errors.Join(os.Remove(s.stateFile()), s.flush(unix.Fsync))
+	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	if err != nil {
+		return nil, err
 	}
-	s.state = state{Engine: engine, Bases: map[string]string{}, Recent: map[string]bool{}}
+	s := &Store{
+		engine: e, dir: dir, scratch: scratch, boot: strings.TrimSpace(string(boot)), opened: time.Now(),
+		bases: baseSettings{env: map[string]bool{}}, steps: steps{used: map[string]bool{}}, layouts: map[string]string{},
+	}
+	engine := fmt.Sprint(e.Version, e.IDs, os.Geteuid()) // the engines' versions do not overlap
+	crashed := os.Rename(s.stateFile(), s.openFile()) != nil
+	if text, err := os.ReadFile(s.openFile()); err == nil && json.Unmarshal(text, &s.state) == nil && s.state.Engine == engine {
+		if s.interrupted = crashed; s.cleanUp(ctx) == nil {
+			return s, s.flush(unix.Fsync)
+		}
+	}
+	s.state, s.interrupted = state{Engine: engine, Bases: map[string]string{}, Recent: map[string]bool{}}, false
 	if err := e.IDs.RemoveAll(ctx, dir); err != nil {
 		return nil, err
 	}
-	return s, errors.Join(s.create(s.images()), s.create(s.mounts()))
+	return s, errors.Join(s.create(s.images()), s.create(s.mounts()), s.record())
 }
 
 func (s *Store) create(dir string) error {
@@ -59,6 +73,7 @@ func (s *Store) create(dir string) error {
 }
 
 func (s *Store) stateFile() string { return filepath.Join(s.dir, "state.json") }
+func (s *Store) openFile() string  { return filepath.Join(s.dir, "open-"+s.boot+".json") }
 func (s *Store) images() string    { return filepath.Join(s.dir, "store") }
 func (s *Store) mounts() string    { return filepath.Join(s.dir, "mounts") }
 
@@ -78,20 +93,11 @@ func (s *Store) maintain(ctx context.Context, box sandbox) (string, error) {
 	return said.String(), withOutput(err, &said)
 }
 
-// keepOnly removes all other images.
-func (s *Store) keepOnly(ctx context.Context, keep map[string]bool) error {
-	list, err := s.maintain(ctx, sandbox{script: `"$BUILDAH" images --all --quiet --no-trunc`})
-	var unused []string
-	for line := range strings.Lines(list) {
-		if id, ok := strings.CutPrefix(strings.TrimSpace(line), "sha256:"); ok && len(id) > idChars && !keep[id[:idChars]] {
-			unused = append(unused, id)
-		}
+func (s *Store) cleanUp(ctx context.Context) (err error) {
+	if s.interrupted {
+		s.interrupted = false
+		_, err = s.maintain(ctx, sandbox{script: s.engine.driver().cleanUp()})
 	}
-	if err != nil || len(unused) == 0 {
-		return err
-	}
-	maps.DeleteFunc(s.state.Bases, func(_, id string) bool { return !keep[id] })
-	_, err = s.maintain(ctx, sandbox{script: `"$BUILDAH" rmi --force "$@" >/dev/null`, args: slices.Compact(unused)})
 	return err
 }
 
@@ -108,13 +114,11 @@ func (s *Store) Close(ctx context.Context, maxBytes int64) error {
 }
 
 func (s *Store) trim(ctx context.Context, maxBytes int64) error {
-	if s.interrupted {
-		if _, err := s.maintain(ctx, sandbox{script: `"$BUILDAH" rm --all`}); err != nil {
-			return err
-		}
+	if err := s.cleanUp(ctx); err != nil {
+		return err
 	}
-	if maps.Copy(s.state.Recent, s.used); s.state.Builds >= pruneEvery || len(s.state.Recent) > maxUsedIDs {
-		if err := s.keepOnly(ctx, s.state.Recent); err != nil {
+	if maps.Copy(s.state.Recent, s.steps.used); s.state.Builds >= expireEvery || len(s.state.Recent) > maxUsedIDs {
+		if err := s.engine.driver().prune(ctx, s, recentJobs); err != nil {
 			return err
 		}
 		s.state.Recent, s.state.Builds = map[string]bool{}, 0
@@ -122,7 +126,7 @@ func (s *Store) trim(ctx context.Context, maxBytes int64) error {
 	if size, err := s.engine.IDs.DiskUsage(ctx, s.dir); err != nil || size <= maxBytes {
 		return err
 	}
-	if err := s.keepOnly(ctx, s.used); err != nil {
+	if err := s.engine.driver().prune(ctx, s, thisJob); err != nil {
 		return err
 	}
 	size, err := s.engine.IDs.DiskUsage(ctx, s.dir)
@@ -132,11 +136,16 @@ func (s *Store) trim(ctx context.Context, maxBytes int64) error {
 	return err
 }
 
-// save flushes the layers first. buildah does not, and a power loss would leave truncated files in them.
+// save flushes the layers first. The engines do not, and a power loss would leave truncated files in them.
 func (s *Store) save() error {
-	text, err := json.Marshal(s.state)
-	if err = errors.Join(err, s.flush(unix.Syncfs)); err != nil {
+	if err := errors.Join(s.record(), s.flush(unix.Syncfs)); err != nil {
 		return err
 	}
-	return os.WriteFile(s.stateFile(), text, 0o600)
+	return os.Rename(s.openFile(), s.stateFile())
+}
+
+// record writes the state of an open store.
+func (s *Store) record() error {
+	text, err := json.Marshal(s.state)
+	return errors.Join(err, os.WriteFile(s.openFile(), text, 0o600))
 }

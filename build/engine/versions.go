@@ -9,7 +9,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/dockerfile"
 )
 
-// Version is a major and a minor version of buildah.
+// Version is a major and a minor version of an engine.
 type Version [2]int
 
 var oldest, current = Version{1, 28}, Version{1, 41}
@@ -63,7 +63,7 @@ func (v Version) Check(f *dockerfile.File) (err error) {
 		for _, syntax := range syntaxOf(in) {
 			if needed.before(syntaxSince[syntax]) {
 				needed = syntaxSince[syntax]
-				err = fmt.Errorf("line %d: %s needs buildah %s or later, and this worker has %s", in.Line, syntax, needed, v)
+				err = fmt.Errorf("line %d: %s needs buildah %s or later, and this worker has %s: install BuildKit, or upgrade buildah", in.Line, syntax, needed, v)
 			}
 		}
 	}

@@ -1,6 +1,6 @@
 // Package dockerfile reads what workers and starling init need to know of a Dockerfile: the stages that a target uses,
 // their base images, mounts and syntax, and the settings of the resulting image. BuildKit's parser does the parsing.
-// The package does no I/O, so it knows nothing of what a base image declares.
+// It reads no image, so it knows nothing of what a base image declares.
 package dockerfile
 
 import (
@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"runtime"
 	"slices"
 	"strconv"
@@ -65,12 +66,27 @@ type Instruction struct {
 	// Words are the operands. Variables are expanded wherever a builder does that, and unknown ones are empty.
 	Words   []string
 	Heredoc bool
+	// ExecForm says that the operands are a JSON array.
+	ExecForm bool
+	// Values are those that an ARG gives its names, as NAME=VALUE. HidesEnv says that an earlier ENV has set one of them.
+	Values   []string
+	HidesEnv bool
 
 	node *parser.Node
 }
 
 // Text returns an instruction as one line, without its heredocs.
 func (in Instruction) Text() string { return in.node.Original }
+
+// Read returns a Dockerfile or an ignore file of at most MaxBytes.
+func Read(root *os.Root, name string) ([]byte, error) {
+	if info, err := root.Stat(name); err != nil {
+		return nil, err
+	} else if !info.Mode().IsRegular() || info.Size() > MaxBytes {
+		return nil, fmt.Errorf("%s is not a file of at most %d bytes", name, MaxBytes)
+	}
+	return root.ReadFile(name)
+}
 
 // Parse reads a Dockerfile of at most MaxBytes.
 func Parse(text []byte, opts Options) (*File, error) {
@@ -158,7 +174,7 @@ type reader struct {
 }
 
 func (r *reader) read(node *parser.Node) error {
-	in := Instruction{Command: strings.ToUpper(node.Value), Line: node.StartLine, Heredoc: len(node.Heredocs) > 0, node: node}
+	in := Instruction{Command: strings.ToUpper(node.Value), Line: node.StartLine, Heredoc: len(node.Heredocs) > 0, ExecForm: node.Attributes["json"], node: node}
 	in.Words = in.Written()
 	s := &Stage{vars: r.global}
 	if len(r.stages) > 0 && in.Command != "FROM" {
@@ -177,7 +193,7 @@ func (r *reader) read(node *parser.Node) error {
 	case in.Command == "FROM":
 		return r.beginStage(in)
 	case in.Command == "ARG":
-		r.declare(s, in.Words)
+		r.declare(s, &in)
 	case len(r.stages) == 0:
 		return fmt.Errorf("%.40s comes before the first FROM", in.Command)
 	case in.Command == "ENV":
@@ -210,8 +226,8 @@ func (r *reader) beginStage(from Instruction) error {
 	return nil
 }
 
-func (r *reader) declare(s *Stage, args []string) {
-	for _, arg := range args {
+func (r *reader) declare(s *Stage, in *Instruction) {
+	for _, arg := range in.Words {
 		name, value, hasValue := strings.Cut(arg, "=")
 		r.Args = append(r.Args, name)
 		if given, ok := r.given[name]; ok {
@@ -220,7 +236,8 @@ func (r *reader) declare(s *Stage, args []string) {
 			value, hasValue = r.global[name]
 		}
 		if hasValue {
-			s.vars[name] = value
+			_, isEnv := s.Env[name]
+			s.vars[name], in.Values, in.HidesEnv = value, append(in.Values, name+"="+value), in.HidesEnv || isEnv
 		}
 	}
 }
