@@ -16,6 +16,7 @@ import (
 	"github.com/starlingdeploy/starling/agent"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/build"
 	"github.com/starlingdeploy/starling/internal/cpuload"
 	"github.com/starlingdeploy/starling/internal/membership"
 	"github.com/starlingdeploy/starling/internal/rpc"
@@ -62,7 +63,8 @@ type Process struct {
 	download      *blobcache.Limit // of blobs
 	place         *place           // of a machine; nil: it is none
 
-	machine atomic.Pointer[agent.Agent] // nil until the machine role has started
+	machine atomic.Pointer[agent.Agent]  // nil until the machine role has started
+	worker  atomic.Pointer[build.Worker] // likewise
 
 	store storeHealth
 

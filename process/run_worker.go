@@ -24,6 +24,7 @@ func (p *Process) runWorker(ctx context.Context, g *errgroup.Group) error {
 			return err
 		}
 		slots.attach(worker)
+		p.worker.Store(worker)
 		g.Go(func() error { return worker.Run(ctx) })
 		return p.metrics.Register(worker.Metrics())
 	}

@@ -26,9 +26,10 @@ func doctorCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check this host and its network, and say how to fix each problem",
-		Long: `Checks the kernel, socket buffers and clock, and for workers git, the sandbox and buildah. For each agent
-that runs here it also checks ports in both directions, the MTU, the clock against a server's,
-and access to the object store. Run it as root. It changes nothing, and exits 1 if a check fails.`,
+		Long: `Checks the kernel, socket buffers and clock, and for workers git, the sandbox and the engine for
+Dockerfiles. For each agent that runs here it also checks ports in both directions, the MTU, the
+clock against a server's, and access to the object store. Run it as root.
+It changes nothing, and exits 1 if a check fails.`,
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if len(files) == 0 {
@@ -91,7 +92,8 @@ func diagnose(ctx context.Context, files []string, roles []starling.Role, offlin
 	} else if outdated {
 		agents = append(agents, doctor.Finding{Check: "units", Status: doctor.Warning, Detail: "they are of an earlier release", Fix: "starling cluster refresh-units"})
 	}
-	if slices.Contains(roles, starling.RoleWorker) {
+	reported := slices.ContainsFunc(agents, func(f doctor.Finding) bool { return f.Check == doctor.DockerfilesCheck })
+	if slices.Contains(roles, starling.RoleWorker) && !reported {
 		agents = append(agents, doctor.Dockerfiles(ctx))
 	}
 	return append(doctor.Host(ctx, roles, worker), agents...), nil

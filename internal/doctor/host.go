@@ -130,11 +130,14 @@ func sandbox(ctx context.Context, workerUser string) Finding {
 	return Finding{"sandbox", OK, "bubblewrap works", ""}
 }
 
-// Dockerfiles tries buildah as the current user. It never warns, because only the leader knows whether an app needs it.
+// DockerfilesCheck names the finding about the engine.
+const DockerfilesCheck = "Dockerfiles"
+
+// Dockerfiles tries the engines as the current user. It never warns, because only the leader knows whether an app needs it.
 func Dockerfiles(ctx context.Context) Finding {
-	version, err := build.CheckDockerfiles(ctx)
+	engine, err := build.CheckDockerfiles(ctx)
 	if err != nil {
-		return Finding{"Dockerfiles", OK, "optional, and not available: " + strings.Join(strings.Fields(err.Error()), " "), ""}
+		return Finding{DockerfilesCheck, OK, "optional, and not available: " + strings.Join(strings.Fields(err.Error()), " "), ""}
 	}
-	return Finding{"Dockerfiles", OK, "buildah " + version + " works", ""}
+	return Finding{DockerfilesCheck, OK, "a new worker would build with " + engine, ""}
 }

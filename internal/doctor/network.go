@@ -31,6 +31,7 @@ type Network struct {
 	Store Findings `json:"store,omitempty"` // of the object store and saved keys; empty if the region has no store
 
 	Dockerfiles rpc.DockerfileCheck `json:"dockerfiles,omitzero"` // only from workers
+	Engine      string              `json:"engine,omitempty"`     // of a worker that can build Dockerfiles
 	Transfers   Transfers           `json:"transfers,omitzero"`   // only from machines
 }
 
@@ -45,6 +46,9 @@ func (n *Network) Check(ctx context.Context) Findings {
 		all = append(all, Finding{"clock offset", Warning, fmt.Sprintf("%s from a server's clock", offset), clockFix})
 	default:
 		all = append(all, Finding{"clock offset", OK, fmt.Sprintf("%s from a server's clock", offset), ""})
+	}
+	if n.Engine != "" {
+		all = append(all, Finding{DockerfilesCheck, OK, "this worker builds with " + n.Engine, ""})
 	}
 	if d := n.Dockerfiles; d.Problem != "" {
 		all = append(all, Finding{"builds", Warning, "app " + d.App + ": " + d.Problem, "correct this on at least one worker"})
