@@ -145,7 +145,7 @@ test-imagediff: tools build ## Integration: Compare generated images under Starl
 	@packaging/need.sh podman runc crun slirp4netns gcc
 	$(GOTEST) ./bench/imagediff -parallel 4 -timeout 30m -imagediff.bin $(CURDIR)/bin/starling -imagediff.seeds $(or $(SEEDS),8)
 .PHONY: test-dockerfiles
-test-dockerfiles: test-tools ## Integration: Build Dockerfiles with an old and a current buildah, as root and as another user (root)
+test-dockerfiles: test-tools buildkit ## Integration: Build Dockerfiles with BuildKit and two versions of buildah, as root and as another user (root)
 	@packaging/need.sh buildah runc crun newuidmap:uidmap /usr/share/doc/busybox-static/copyright:busybox-static
 	packaging/test-dockerfiles.sh
 test-imageapps: build ## Integration: Run images like those of popular servers under load (root)
@@ -214,6 +214,12 @@ test-tools: tools ## Prerequisites: Install the programs that some tests need
 	@packaging/need.sh dbus-daemon zsh /usr/share/bash-completion/bash_completion:bash-completion runc crun slirp4netns ip:iproute2 \
 		/sbin/mkfs.ext4:e2fsprogs /sbin/mkfs.xfs:xfsprogs openssl git-lfs ssh:openssh-client curl jq node:nodejs npm $(OPTIONAL)
 	@for p in promtool:prometheus prometheus:prometheus caddy:caddy; do packaging/need.sh --unpack $$p $(OPTIONAL) || exit; done
+
+# It has its own module, so that its dependencies do not change those of the linters.
+.PHONY: buildkit
+buildkit: ## Prerequisites: Build BuildKit into bin/buildkit/bin
+	go -C tools/buildkit build -o ../../bin/buildkit/bin/ \
+		-ldflags="-s -w -X github.com/moby/buildkit/version.Version=$$(go -C tools/buildkit list -m -f '{{.Version}}' github.com/moby/buildkit)" tool
 
 # The HTTP/2 conformance suite, which test-slow runs against the proxy.
 .PHONY: h2spec

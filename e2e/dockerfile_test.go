@@ -1,12 +1,15 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/internal/testimage"
@@ -14,10 +17,17 @@ import (
 )
 
 func TestDockerfileDeploysLikeOtherBuilds(t *testing.T) {
-	if os.Getenv("STARLING_TEST_DOCKERFILES") == "" {
-		t.Skip("needs buildah: make test-dockerfiles")
+	engine := os.Getenv("STARLING_TEST_DOCKERFILES")
+	if engine == "" {
+		t.Skip("needs BuildKit and buildah: make test-dockerfiles")
 	}
 	c, api := processCluster(t, 1)
+	worker := c.w.WithRole(starling.RoleWorker)[0]
+	if engine == "buildah" { // as if a worker of 0.6.0 had been upgraded
+		c.ok(worker.Kill())
+		c.ok(os.Remove(filepath.Join(worker.Dir, "data/build/dockerfile-engine")))
+		c.ok(c.w.StartOne(worker))
+	}
 	registry, repo := testimage.NewRegistry(t), t.TempDir()
 	base := registry.Push("1", testimage.Image{Layers: [][]byte{testimage.Programs(t, map[string]string{"sh": "busybox"})}})
 	commit := func(name, text string) {
@@ -41,6 +51,9 @@ func TestDockerfileDeploysLikeOtherBuilds(t *testing.T) {
 		p, err := api.Provenance(t.Context(), all[0].ID)
 		if c.ok(err); p.Cached != reused || !slices.Equal(p.BaseImages, []string{registry.Host + "/base:1@" + base.String()}) {
 			t.Errorf("reused: %v, want %v; base images: %v", p.Cached, reused, p.BaseImages)
+		}
+		if !strings.HasPrefix(strings.ToLower(p.Engine), engine+" ") {
+			t.Errorf("built with %q", p.Engine)
 		}
 	}
 	commit("Dockerfile", "FROM "+registry.Host+"/base:1\nCOPY version /\nRUN test -s /version\nCMD sleep 100000\n")
@@ -69,4 +82,28 @@ func TestDockerfileDeploysLikeOtherBuilds(t *testing.T) {
 	want("v2")
 	mustCLI(t, "rollback", "shop")
 	want("v1")
+	if said, _, _ := cli(t, "doctor", "--config", filepath.Join(worker.Dir, "agent.hcl")); !strings.Contains(strings.ToLower(said), "this worker builds with "+engine) {
+		t.Errorf("doctor says:\n%s", said)
+	}
+
+	random := "FROM " + registry.Host + "/base:1\nRUN cat /proc/sys/kernel/random/uuid >/version\nCMD sleep 100000\n"
+	commit("Dockerfile", random)
+	deploy(false)
+	before := mustCLI(t, "run", "shop", "--", "sh", "-c", "cat /version")
+	commit("Dockerfile", random+"RUN echo waiting-$((1+1)); sleep 1000\n")
+	d, err := api.Submit(t.Context(), starling.Submission{App: "shop", Ref: "main"})
+	c.ok(err)
+	testenv.Eventually(t, time.Minute, func() error {
+		var log strings.Builder
+		if _, err := api.BuildLog(t.Context(), d.ID, 0, false, &log); err != nil || !strings.Contains(log.String(), "waiting-2") {
+			return errors.Join(fmt.Errorf("the log is %q", &log), err)
+		}
+		return nil
+	})
+	c.ok(worker.Kill())
+	mustCLI(t, "cancel", d.ID)
+	c.ok(c.w.StartOne(worker))
+	commit("Dockerfile", random+"RUN true\n")
+	deploy(false)
+	want(before) // the crash has kept the layers
 }

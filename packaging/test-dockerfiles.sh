@@ -1,6 +1,6 @@
 #!/bin/sh
-# Runs the tests of Dockerfile builds twice: as root with the system's buildah, and as nobody with conda-forge's.
-# Without micromamba, both runs use the system's.
+# Runs the tests of Dockerfile builds as root and as nobody, with BuildKit and with buildah.
+# Root uses the system's buildah, and nobody conda-forge's if micromamba is installed.
 set -eu
 if [ "${1:-}" = --as-nobody ]; then # in a mount namespace, so the host's accounts stay as they are
 	dir=$2
@@ -10,7 +10,7 @@ if [ "${1:-}" = --as-nobody ]; then # in a mount namespace, so the host's accoun
 	mount --bind "$dir/ids" /etc/subuid
 	mount --bind "$dir/ids" /etc/subgid
 	cd "$dir"
-	HOME=$dir PATH=$dir/conda/bin:$PATH exec setpriv --reuid nobody --regid nogroup --clear-groups ./test "$@"
+	HOME=$dir PATH=$dir/conda/bin:$dir/bin:$PATH exec setpriv --reuid nobody --regid nogroup --clear-groups ./test "$@"
 fi
 cd "$(dirname "$0")/.."
 umask 022
@@ -20,7 +20,11 @@ chmod 755 "$dir"
 if command -v micromamba >/dev/null; then
 	micromamba create -y -q -p "$dir/conda" -c conda-forge 'buildah>=1.41'
 fi
-export STARLING_TEST_DOCKERFILES=1
+cp -R bin/buildkit/bin "$dir/bin"
+export PATH="$dir/bin:$PATH"
 run() { packaging/gotest.sh testname -count=1 -parallel 4 -run '^TestDockerfile' "$@"; }
-run ./build ./e2e
-run -exec "unshare --mount '$PWD/packaging/test-dockerfiles.sh' --as-nobody '$dir'" ./build
+for engine in buildkit buildah; do
+	export STARLING_TEST_DOCKERFILES=$engine
+	run ./build ./e2e
+	run -skip Generated -exec "unshare --mount '$PWD/packaging/test-dockerfiles.sh' --as-nobody '$dir'" ./build
+done
