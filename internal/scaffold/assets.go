@@ -3,9 +3,10 @@ package scaffold
 import (
 	"cmp"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 const maxNamedFiles = 5
@@ -36,14 +37,14 @@ func (a *App) checkBaseURL(r repo, p *packageJSON) {
 }
 
 // assetRE matches the name of a data file in a string. Its first group is set if a bundler follows the reference.
-var assetRE = regexp.MustCompile(`((?i:from|import|url|require)[\s(]*)?["'` + "`" + `]([\w./-]+\.(?:png|jpe?g|gif|svg|webp|glb|gltf|obj|hdr|mp[34]|wav|ogg|pdf|json|csv))["'` + "`]")
+var assetRE = lazyregexp.New(`((?i:from|import|url|require)[\s(]*)?["'` + "`" + `]([\w./-]+\.(?:png|jpe?g|gif|svg|webp|glb|gltf|obj|hdr|mp[34]|wav|ogg|pdf|json|csv))["'` + "`]")
 
 // noteUnbundledFiles names files that Vite's development server would serve, but its build leaves out.
 func (a *App) noteUnbundledFiles(r repo) {
 	root, public := r.setting("vite", "root"), cmp.Or(r.setting("vite", "publicDir"), "public")
 	var missing []string
 	for _, source := range r.sources(".js", ".jsx", ".ts", ".tsx", ".svelte") {
-		for _, m := range assetRE.FindAllStringSubmatch(commentLineRE.ReplaceAllString(r.read(source), ""), -1) {
+		for _, m := range assetRE().FindAllStringSubmatch(commentLineRE().ReplaceAllString(r.read(source), ""), -1) {
 			name := path.Join(".", root, path.Clean("/"+m[2]))
 			isTooling := strings.Contains(source, ".config.") || name == "package.json"
 			if m[1] == "" && !isTooling && r.has(name) && !r.has(path.Join(root, public, m[2])) {

@@ -5,25 +5,25 @@ import (
 	"maps"
 	"os"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/starlingdeploy/starling/internal/dockerfile"
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 // maxValueBytes bounds what one variable adds to a command.
 const maxValueBytes = 256
 
 var (
-	checkURLRE    = regexp.MustCompile(`(?:http://|[ "'])(?:localhost|127\.0\.0\.1|0\.0\.0\.0)(?::(\d+))?(/[\w./-]*)?(?:$|[ "';|)])`)
-	healthPathRE  = regexp.MustCompile(`(?i)health|ping|ready|live|status|heartbeat|/up$`) // other pages may redirect, which fails an HTTP check
-	commandPortRE = regexp.MustCompile(`(?: --port[ =]|[ =](?:0\.0\.0\.0|\[::\])?:)(\d+)\b`)
-	loopbackRE    = regexp.MustCompile(` (?:--host|--bind|--listen|-b)[ =](?:localhost|127\.0\.0\.1)\b`)
-	ownInitRE     = regexp.MustCompile(`^(?:/init|(?:/usr)?/sbin/init|\S*/systemd)(?: |$)|\bs6-svscan\b`)
-	transientRE   = regexp.MustCompile(`^/(?:(?:proc|sys|dev|run|var/run)(?:/|$)|(?:var/)?tmp$|$)|\.sock$`)
-	volumeWordRE  = regexp.MustCompile(`[a-z][a-z0-9_-]{3,31}`) // longer than HCL's keyword "for"
+	checkURLRE    = lazyregexp.New(`(?:http://|[ "'])(?:localhost|127\.0\.0\.1|0\.0\.0\.0)(?::(\d+))?(/[\w./-]*)?(?:$|[ "';|)])`)
+	healthPathRE  = lazyregexp.New(`(?i)health|ping|ready|live|status|heartbeat|/up$`) // other pages may redirect, which fails an HTTP check
+	commandPortRE = lazyregexp.New(`(?: --port[ =]|[ =](?:0\.0\.0\.0|\[::\])?:)(\d+)\b`)
+	loopbackRE    = lazyregexp.New(` (?:--host|--bind|--listen|-b)[ =](?:localhost|127\.0\.0\.1)\b`)
+	ownInitRE     = lazyregexp.New(`^(?:/init|(?:/usr)?/sbin/init|\S*/systemd)(?: |$)|\bs6-svscan\b`)
+	transientRE   = lazyregexp.New(`^/(?:(?:proc|sys|dev|run|var/run)(?:/|$)|(?:var/)?tmp$|$)|\.sock$`)
+	volumeWordRE  = lazyregexp.New(`[a-z][a-z0-9_-]{3,31}`) // longer than HCL's keyword "for"
 )
 
 // notHTTPPorts are the usual ones of SSH, mail, DNS, TLS, databases, message brokers and gRPC.
@@ -47,21 +47,21 @@ func lastOperands(s *dockerfile.Stage, command string) string {
 func (a *App) inspectContainer(f *dockerfile.File) {
 	start := strings.TrimSpace(lastOperands(f.Target, "ENTRYPOINT") + " " + lastOperands(f.Target, "CMD"))
 	var inCommand, checked, route string
-	if m := commandPortRE.FindAllStringSubmatch(start, 2); len(m) == 1 {
+	if m := commandPortRE().FindAllStringSubmatch(start, 2); len(m) == 1 {
 		inCommand = m[0][1]
 	}
-	if m := checkURLRE.FindStringSubmatch(lastOperands(f.Target, "HEALTHCHECK")); m != nil && m[1]+m[2] != "" {
+	if m := checkURLRE().FindStringSubmatch(lastOperands(f.Target, "HEALTHCHECK")); m != nil && m[1]+m[2] != "" {
 		checked, route = cmp.Or(m[1], "80"), m[2]
 	}
 	a.choosePort(a.exposedPorts(f.Target), inCommand, f.Target.Env["PORT"], f.Target.Env["HTTP_PORT"], checked)
-	if checked == a.image.port && healthPathRE.MatchString(route) {
+	if checked == a.image.port && healthPathRE().MatchString(route) {
 		a.health = route
 	}
 	a.plainTCP = a.health == "" && slices.Contains(notHTTPPorts, a.image.port)
-	a.image.noInit = ownInitRE.MatchString(start)
+	a.image.noInit = ownInitRE().MatchString(start)
 	if start == "" {
 		a.notef("The Dockerfile has no CMD or ENTRYPOINT. Unless its base image starts the app, set deploy.run.")
-	} else if loopbackRE.MatchString(start) {
+	} else if loopbackRE().MatchString(start) {
 		a.notef("The image's command seems to listen on localhost. With container.port, it must listen on 0.0.0.0: change it in deploy.run.")
 	}
 	a.keepVolumes(f)
@@ -132,7 +132,7 @@ func (a *App) keepVolumes(f *dockerfile.File) {
 			switch at := path.Clean(in.Words[i]); {
 			case !path.IsAbs(at) || needsBaseVariable(f, written):
 				a.notef("The absolute path of VOLUME %s is unknown. To keep its data, add it to container.volumes.", written)
-			case transientRE.MatchString(at):
+			case transientRE().MatchString(at):
 				a.notef("VOLUME %s is not taken for a data directory, and is not kept.", at)
 			case a.image.addVolume(at) && slices.ContainsFunc(copied, func(name string) bool { return within(name, at) }):
 				a.notef("The Dockerfile copies files into the volume %s, which keeps the files of the first release. If they are code, remove it from container.volumes.", at)
@@ -177,7 +177,7 @@ func (m *image) addVolume(at string) bool {
 	if slices.Contains(slices.Collect(maps.Values(m.volumes)), at) {
 		return false
 	}
-	word := cmp.Or(volumeWordRE.FindString(strings.ToLower(path.Base(at))), "data")
+	word := cmp.Or(volumeWordRE().FindString(strings.ToLower(path.Base(at))), "data")
 	name := word
 	for n := 2; m.volumes[name] != ""; n++ {
 		name = word + strconv.Itoa(n)

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/starlingdeploy/starling/internal/dockerfile"
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 const (
@@ -50,7 +50,7 @@ func FromDockerfile(root fs.FS, dir, name string) (*App, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	text = commentLineRE.ReplaceAllString(text, "")
+	text = commentLineRE().ReplaceAllString(text, "")
 	a.chooseContext(r, f, text)
 	a.shares = !within(a.image.context, dir) || !within(file, dir)
 	a.inspectBuild(f, text)
@@ -73,11 +73,11 @@ func some(names []string) string {
 }
 
 var (
-	dockerfileNameRE = regexp.MustCompile(`^(?:(?:Docker|Container)file(?:[._-][\w-]+)?|(?:[\w-]+\.)?[Dd]ockerfile)$`)
-	notForReleaseRE  = regexp.MustCompile(`(?i)(?:^|[/._-])(?:dev|develop|development|debug|tests?|e2e|ci|lint|docs|md|ejs|erb|j2|tmpl|tpl|template|dockerignore)(?:$|[/._-])`)
-	packagingDirRE   = regexp.MustCompile(`(?i)(?:^|/)\.?(?:docker(?:files)?|containers?|build|deploy(?:ments?)?|packaging|contrib|scripts|infra|ops)(?:/.*)?$`)
-	heapSizeRE       = regexp.MustCompile(`max[-_]old[-_]space[-_]size=(\d{1,5})\b`)
-	platformArgRE    = regexp.MustCompile(`^(?:BUILD|TARGET)(?:OS|ARCH|PLATFORM|VARIANT)$`)
+	dockerfileNameRE = lazyregexp.New(`^(?:(?:Docker|Container)file(?:[._-][\w-]+)?|(?:[\w-]+\.)?[Dd]ockerfile)$`)
+	notForReleaseRE  = lazyregexp.New(`(?i)(?:^|[/._-])(?:dev|develop|development|debug|tests?|e2e|ci|lint|docs|md|ejs|erb|j2|tmpl|tpl|template|dockerignore)(?:$|[/._-])`)
+	packagingDirRE   = lazyregexp.New(`(?i)(?:^|/)\.?(?:docker(?:files)?|containers?|build|deploy(?:ments?)?|packaging|contrib|scripts|infra|ops)(?:/.*)?$`)
+	heapSizeRE       = lazyregexp.New(`max[-_]old[-_]space[-_]size=(\d{1,5})\b`)
+	platformArgRE    = lazyregexp.New(`^(?:BUILD|TARGET)(?:OS|ARCH|PLATFORM|VARIANT)$`)
 )
 
 // dockerfiles returns the directory's own Dockerfile, or else the best candidates in and below it.
@@ -88,7 +88,7 @@ func (r repo) dockerfiles() []string {
 		}
 	}
 	found := r.files(func(name string) bool {
-		return dockerfileNameRE.MatchString(path.Base(name)) && !notForReleaseRE.MatchString(name)
+		return dockerfileNameRE().MatchString(path.Base(name)) && !notForReleaseRE().MatchString(name)
 	})
 	return slices.DeleteFunc(found, func(name string) bool {
 		return path.Base(name) != "Dockerfile" && r.isRegular(path.Join(path.Dir(name), "Dockerfile"))
@@ -98,7 +98,7 @@ func (r repo) dockerfiles() []string {
 // parseTarget selects the last stage, unless that is for development and another is for production.
 func (a *App) parseTarget(text []byte) (*dockerfile.File, error) {
 	f, err := dockerfile.Parse(text, dockerfile.Options{})
-	if err != nil || !notForReleaseRE.MatchString(f.Target.Name) {
+	if err != nil || !notForReleaseRE().MatchString(f.Target.Name) {
 		return f, err
 	}
 	a.notef("The last stage, %s, does not seem to be for production. Check that build.target names the stage to deploy.", f.Target.Name)
@@ -121,7 +121,7 @@ func (a *App) chooseContext(r repo, f *dockerfile.File, text string) {
 		})
 	}
 	own := path.Dir(a.image.file)
-	best := path.Clean(packagingDirRE.ReplaceAllString(own, ""))
+	best := path.Clean(packagingDirRE().ReplaceAllString(own, ""))
 	if strings.Contains(best, "/") && strings.Contains(text, best) { // the file spells paths from the root
 		best = "."
 	}
@@ -166,13 +166,13 @@ func copies(in dockerfile.Instruction) bool {
 func (a *App) inspectBuild(f *dockerfile.File, text string) {
 	runs := slices.ContainsFunc(f.Instructions(), func(in dockerfile.Instruction) bool { return in.Command == "RUN" })
 	a.offline = !runs && !slices.ContainsFunc(copiedFiles(f), isRemote)
-	for _, m := range heapSizeRE.FindAllStringSubmatch(text, -1) {
+	for _, m := range heapSizeRE().FindAllStringSubmatch(text, -1) {
 		if heapMB, err := strconv.Atoi(m[1]); err == nil && heapMB+besideHeapMB > defaultBuildMemoryMB {
 			a.image.memoryMB = max(a.image.memoryMB, heapMB+besideHeapMB)
 		}
 	}
 	unset := slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(f.Args))), func(name string) bool {
-		return platformArgRE.MatchString(name) || strings.Contains(text, "ARG "+name+"=")
+		return platformArgRE().MatchString(name) || strings.Contains(text, "ARG "+name+"=")
 	})
 	if len(unset) > 0 {
 		a.notef("These arguments have no default: %s. Set those that the build needs in build.args.", some(unset))

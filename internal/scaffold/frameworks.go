@@ -5,6 +5,8 @@ import (
 	"path"
 	"regexp"
 	"strings"
+
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 // config returns the first group of a pattern in a tool's JavaScript configuration.
@@ -106,7 +108,7 @@ func (a *App) detectRemix(r repo, p *packageJSON, kind, serverPackage, server st
 	a.useServer(kind, server+" build/server/index.js")
 }
 
-var outputOptionRE = regexp.MustCompile(`\b(?:vite|parcel|eleventy)\b[^&;]* (?:--outDir|--dist-dir|--out-dir|--output|-d)[ =]([\w./-]+)`)
+var outputOptionRE = lazyregexp.New(`\b(?:vite|parcel|eleventy)\b[^&;]* (?:--outDir|--dist-dir|--out-dir|--output|-d)[ =]([\w./-]+)`)
 
 // detectSiteBuilder handles tools that build only files. Site generators come first, because they use the bundlers.
 func (a *App) detectSiteBuilder(r repo, p *packageJSON) {
@@ -129,7 +131,7 @@ func (a *App) detectSiteBuilder(r repo, p *packageJSON) {
 			return // webpack writes no page, so the existing one loads its output
 		}
 		if p.uses(tool.name) {
-			if m := outputOptionRE.FindStringSubmatch(p.Scripts["build"]); m != nil {
+			if m := outputOptionRE().FindStringSubmatch(p.Scripts["build"]); m != nil {
 				tool.dir = m[1]
 			}
 			if server, _ := r.find(r.servers(".js", ".mjs", ".cjs"), `\.static\(.*\b`+regexp.QuoteMeta(path.Base(tool.dir))+`\b`); server != "" {

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 const maxFrontEnds = 3
@@ -27,7 +29,7 @@ func (a *App) buildFrontEnds(r repo) {
 			continue
 		}
 		count++
-		output := outputFileRE.FindStringSubmatch(p.Scripts[script])
+		output := outputFileRE().FindStringSubmatch(p.Scripts[script])
 		if (output == nil || r.has(path.Join(dir, output[1]))) && !r.lacksEmbeddedFiles() && !r.lacksOutputOf(dir) {
 			m := sub.workspace().manager()
 			a.notef("build.command does not run the build script of %s. If it makes the app's assets, add: (cd %s && %s %s && %s run %s).",
@@ -39,7 +41,7 @@ func (a *App) buildFrontEnds(r repo) {
 	}
 }
 
-var outputFileRE = regexp.MustCompile(` (?:-o|--output|--outfile)[ =]([\w./-]+\.(?:css|js))\b`)
+var outputFileRE = lazyregexp.New(` (?:-o|--output|--outfile)[ =]([\w./-]+\.(?:css|js))\b`)
 
 // assetScript returns the first script, such as build or build:css, that builds and then exits.
 func (p *packageJSON) assetScript() string {
@@ -53,12 +55,12 @@ func (p *packageJSON) mentions(dir string) bool {
 	return dir != "." && (p.Workspaces != nil || strings.Contains(p.Scripts[p.buildScript()]+p.Scripts["postinstall"], dir))
 }
 
-var embedRE = regexp.MustCompile(`(?m)^//go:embed (?:all:)?(\S+)`)
+var embedRE = lazyregexp.New(`(?m)^//go:embed (?:all:)?(\S+)`)
 
 // lacksEmbeddedFiles reports whether a go:embed pattern matches nothing but placeholders such as .gitkeep.
 func (r repo) lacksEmbeddedFiles() bool {
 	for _, name := range r.sources(".go") {
-		for _, m := range embedRE.FindAllStringSubmatch(r.read(name), -1) {
+		for _, m := range embedRE().FindAllStringSubmatch(r.read(name), -1) {
 			if !r.hasContent(path.Join(path.Dir(name), strings.Trim(m[1], `"`))) {
 				return true
 			}

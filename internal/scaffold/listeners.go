@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 // maxContextLines bounds the search for the blocks around a line.
@@ -13,24 +15,24 @@ const maxContextLines = 30
 const backends = `redis|postgres|mysql|mongo|memcache|kafka|amqp`
 
 var (
-	portNumberRE = regexp.MustCompile(literalListen + "|" + literalPort)
-	listenCallRE = regexp.MustCompile(`\.Listen(?:AndServe(?:TLS)?)?\(|(?:(?i:app|server)|\))\.listen\(|\.listen\([^)]*(?i:port|addr|\d)|(?:HTTP|TCP)Server\(\(|` +
+	portNumberRE = lazyregexp.New(literalListen + "|" + literalPort)
+	listenCallRE = lazyregexp.New(`\.Listen(?:AndServe(?:TLS)?)?\(|(?:(?i:app|server)|\))\.listen\(|\.listen\([^)]*(?i:port|addr|\d)|(?:HTTP|TCP)Server\(\(|` +
 		`\.(?:Run|Start)\((?:"[\w.]*:|[\w.*]*(?i:addr|port))|\.run(?:_app)?\((?:.*, *)?port *=`)
 	// otherPurposeRE matches the names of secondary servers, and of services to which an app connects.
-	otherPurposeRE = regexp.MustCompile(`(?i)pprof|profil|debug(?:ger|py)|metric|prom(?:http|etheus)|expvar|inspect|livereload|statsd|otlp|jaeger|` +
+	otherPurposeRE = lazyregexp.New(`(?i)pprof|profil|debug(?:ger|py)|metric|prom(?:http|etheus)|expvar|inspect|livereload|statsd|otlp|jaeger|` +
 		backends + `|smtp|dial\w*\(`)
 	// sideNameREs match names that a main server may have too, so they only rank the servers. The likeliest comes first.
 	sideNameREs = []*regexp.Regexp{regexp.MustCompile(`(?i)admin`), regexp.MustCompile(`(?i)debug`), regexp.MustCompile(`(?i)health(?:[^c]|ch|$)|probe|liveness|readiness`)}
 	// profilerCallRE matches a debug server in the background with Go's default handler.
-	profilerCallRE = regexp.MustCompile(`(?is)debug.*\bgo .*, nil\)`)
-	toolRE         = regexp.MustCompile(`(?i)\bgo |pprof|profil|debug(?:ger|py)|localhost:|9229`)
+	profilerCallRE = lazyregexp.New(`(?is)debug.*\bgo .*, nil\)`)
+	toolRE         = lazyregexp.New(`(?i)\bgo |pprof|profil|debug(?:ger|py)|localhost:|9229`)
 	// backlogRE matches the usual lengths of a socket's queue in Python.
-	backlogRE    = regexp.MustCompile(`\.listen\((?:10|20|32|50|64|100|128|256|512|1024)\)`)
-	middlewareRE = regexp.MustCompile(`, *[\w.]+\(.*`)
-	scriptDirRE  = regexp.MustCompile(`\b(?:tools|scripts|mocks?)/`)
-	backendRE    = regexp.MustCompile(`(?i)` + backends)
+	backlogRE    = lazyregexp.New(`\.listen\((?:10|20|32|50|64|100|128|256|512|1024)\)`)
+	middlewareRE = lazyregexp.New(`, *[\w.]+\(.*`)
+	scriptDirRE  = lazyregexp.New(`\b(?:tools|scripts|mocks?)/`)
+	backendRE    = lazyregexp.New(`(?i)` + backends)
 	// noPurposeRE matches text whose words do not describe a port: an option, or a message.
-	noPurposeRE = regexp.MustCompile(`\bdebug *= *[\w.]+|console\.log\(.*`)
+	noPurposeRE = lazyregexp.New(`\bdebug *= *[\w.]+|console\.log\(.*`)
 )
 
 // otherPorts are the usual ones of profilers, debuggers and databases.
@@ -53,11 +55,11 @@ type portUse struct {
 type portUses []portUse
 
 var (
-	continuationRE = regexp.MustCompile(`(\.listen\()\s*(\{?)\s*`)
-	assignmentRE   = regexp.MustCompile(`(\w+) *:?=`)
-	wordRE         = regexp.MustCompile(`\w+`)
-	bareListenRE   = regexp.MustCompile(`\.listen\(|, nil\)`)
-	httpsRE        = regexp.MustCompile(`(?i)https[^:e]|443\b|TLS\(`) // but not httpServer
+	continuationRE = lazyregexp.New(`(\.listen\()\s*(\{?)\s*`)
+	assignmentRE   = lazyregexp.New(`(\w+) *:?=`)
+	wordRE         = lazyregexp.New(`\w+`)
+	bareListenRE   = lazyregexp.New(`\.listen\(|, nil\)`)
+	httpsRE        = lazyregexp.New(`(?i)https[^:e]|443\b|TLS\(`) // but not httpServer
 )
 
 // portUses reads the code of an app that the command start runs. goMain is the directory of its main package, or "".
@@ -68,18 +70,18 @@ func (r repo) portUses(code []string, start, goMain string) (uses portUses) {
 		if entry && goMain == "" { // it names the app
 			label = ""
 		}
-		text := continuationRE.ReplaceAllString(commentLineRE.ReplaceAllString(r.read(name), ""), "$1$2")
+		text := continuationRE().ReplaceAllString(commentLineRE().ReplaceAllString(r.read(name), ""), "$1$2")
 		if path.Ext(name) == ".py" {
-			text = backlogRE.ReplaceAllString(text, "")
+			text = backlogRE().ReplaceAllString(text, "")
 		}
-		separate := !entry && (strings.Contains(text, "package main") || scriptDirRE.MatchString(name))
+		separate := !entry && (strings.Contains(text, "package main") || scriptDirRE().MatchString(name))
 		lines := strings.Split(text, "\n")
 		for i, line := range lines {
-			for callbacks, part := range callbackRE.Split(line, -1) { // a callback and its caller have separate purposes
+			for callbacks, part := range callbackRE().Split(line, -1) { // a callback and its caller have separate purposes
 				for statement := range strings.SplitSeq(part, ";") {
 					use, before := portUse{file: name, text: statement, entry: entry, separate: separate}, statement
-					use.listens = listenCallRE.MatchString(statement) || entry && strings.Contains(statement, ".listen(")
-					if m := portNumberRE.FindStringSubmatch(statement); m != nil {
+					use.listens = listenCallRE().MatchString(statement) || entry && strings.Contains(statement, ".listen(")
+					if m := portNumberRE().FindStringSubmatch(statement); m != nil {
 						use.port = m[1] + m[2]
 						before, _, _ = strings.Cut(statement, m[0])
 					} else if !use.listens {
@@ -89,12 +91,12 @@ func (r repo) portUses(code []string, start, goMain string) (uses portUses) {
 						before = blocksAround(lines, i) + before
 					}
 					if use.listens { // servers often start in the function that connects to one
-						before = backendRE.ReplaceAllString(before, "")
+						before = backendRE().ReplaceAllString(before, "")
 					}
-					use.other = slices.Contains(otherPorts, use.port) || hasOtherPurpose(before) || profilerCallRE.MatchString(before+statement)
-					use.tool = toolRE.MatchString(before + statement)
+					use.other = slices.Contains(otherPorts, use.port) || hasOtherPurpose(before) || profilerCallRE().MatchString(before+statement)
+					use.tool = toolRE().MatchString(before + statement)
 					use.metrics = strings.Contains(strings.Join(lines[max(0, i-2):i], ""), "/metrics")
-					use.side = sideRank(before + middlewareRE.ReplaceAllString(statement, "") + " " + label)
+					use.side = sideRank(before + middlewareRE().ReplaceAllString(statement, "") + " " + label)
 					use.suspect = hasOtherPurpose(name + " " + statement)
 					uses = append(uses, use)
 				}
@@ -105,11 +107,11 @@ func (r repo) portUses(code []string, start, goMain string) (uses portUses) {
 }
 
 func hasOtherPurpose(text string) bool {
-	return otherPurposeRE.MatchString(noPurposeRE.ReplaceAllString(text, ""))
+	return otherPurposeRE().MatchString(noPurposeRE().ReplaceAllString(text, ""))
 }
 
 func sideRank(text string) int {
-	text = noPurposeRE.ReplaceAllString(text, "")
+	text = noPurposeRE().ReplaceAllString(text, "")
 	for i, name := range slices.Backward(sideNameREs) {
 		if name.MatchString(text) {
 			return i + 1
@@ -128,7 +130,7 @@ func blocksAround(lines []string, i int) string {
 		if strings.TrimSpace(line) == "" || indent(line) >= depth {
 			continue
 		}
-		if callbackRE.MatchString(line) {
+		if callbackRE().MatchString(line) {
 			break
 		}
 		depth = indent(line)
@@ -137,7 +139,7 @@ func blocksAround(lines []string, i int) string {
 	return heads.String()
 }
 
-var callbackRE = regexp.MustCompile(`=>|function *\(`)
+var callbackRE = lazyregexp.New(`=>|function *\(`)
 
 func (u portUses) without(drop func(portUse) bool) portUses {
 	return slices.DeleteFunc(slices.Clone(u), drop)
@@ -153,8 +155,8 @@ func (u portUses) prefer(wanted func(portUse) bool) portUses {
 
 // readVariableOf reports whether any of the statements names the variable that another one assigns.
 func (u portUses) readVariableOf(assignment portUse) bool {
-	m := assignmentRE.FindStringSubmatch(assignment.text)
-	return m != nil && slices.ContainsFunc(u, func(p portUse) bool { return slices.Contains(wordRE.FindAllString(p.text, -1), m[1]) })
+	m := assignmentRE().FindStringSubmatch(assignment.text)
+	return m != nil && slices.ContainsFunc(u, func(p portUse) bool { return slices.Contains(wordRE().FindAllString(p.text, -1), m[1]) })
 }
 
 func (p portUse) probes() bool { return p.side == len(sideNameREs) }
@@ -180,7 +182,7 @@ func (u portUses) candidates() portUses {
 	}
 	all := u.without(func(p portUse) bool { return !p.listens })
 	listeners := all.preferMain().
-		prefer(func(p portUse) bool { return !httpsRE.MatchString(p.text) }).
+		prefer(func(p portUse) bool { return !httpsRE().MatchString(p.text) }).
 		prefer(func(p portUse) bool { return !p.metrics })
 	if len(listeners) > 0 && !slices.ContainsFunc(listeners, func(p portUse) bool { return p.port == "" }) {
 		return listeners
@@ -193,7 +195,7 @@ func (u portUses) candidates() portUses {
 		preferMain().
 		prefer(func(p portUse) bool { return !strings.Contains(p.text, `"localhost:`) })
 	// Beside a listener whose port is unknown, a bare number or Go's default handler suggests a side server.
-	literal := listeners.without(func(p portUse) bool { return p.port == "" || bareListenRE.MatchString(p.text) })
+	literal := listeners.without(func(p portUse) bool { return p.port == "" || bareListenRE().MatchString(p.text) })
 	return u.without(func(p portUse) bool { return !slices.Contains(named, p) && !slices.Contains(literal, p) })
 }
 

@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 var lockFiles = []string{"pnpm-lock.yaml", "package-lock.json", "yarn.lock"}
@@ -18,7 +20,7 @@ type manager struct {
 
 // variableTreeRE matches the dependencies that versions of npm resolve differently. npm ci then refuses the lock file,
 // whereas npm install follows it as far as it is valid.
-var variableTreeRE = regexp.MustCompile(`"(?:peer|optional)Dependencies"`)
+var variableTreeRE = lazyregexp.New(`"(?:peer|optional)Dependencies"`)
 
 // manager returns the package manager that the lock file, or else the project's settings, call for.
 func (r repo) manager() manager {
@@ -50,7 +52,7 @@ func (r repo) manager() manager {
 		return manager{command: "npx --yes " + version("bun", "1"), update: "install"}
 	case format == "1": // npm 6 wrote it, and neither installed nor checked peer dependencies
 		return manager{command: "npm", update: "install --legacy-peer-deps"}
-	case variableTreeRE.MatchString(r.readUpTo(lock, maxLockBytes)):
+	case variableTreeRE().MatchString(r.readUpTo(lock, maxLockBytes)):
 		return manager{"npm", lock, "install", "install"}
 	}
 	return manager{"npm", lock, "ci", "install"}

@@ -5,10 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 type packageJSON struct {
@@ -53,17 +54,17 @@ func (p *packageJSON) script(names ...string) string {
 func (p *packageJSON) buildScript() string { return p.script("heroku-postbuild", "build") }
 
 var (
-	developmentServerRE = regexp.MustCompile(`(?:^|[ /])(?:vite|vitepress|astro|parcel|webpack|webpack-dev-server|eleventy|gatsby|docusaurus|hexo|wrangler|live-server|` +
+	developmentServerRE = lazyregexp.New(`(?:^|[ /])(?:vite|vitepress|astro|parcel|webpack|webpack-dev-server|eleventy|gatsby|docusaurus|hexo|wrangler|live-server|` +
 		`(?:react-scripts|react-app-rewired|craco)(?: --\S+)* start|(?:ng|vue-cli-service) serve|(?:next|nuxt|nuxi) (?:dev|preview)|(?:next|nuxt)$)(?: |$)`)
-	previewRE      = regexp.MustCompile(`\b(?:concurrently|npm-run-all|run-[ps]|gulp|grunt|http-server|http\.server|SimpleHTTPServer|watch|npx serve)\b`)
-	rebuildRE      = regexp.MustCompile(`^(?:npm|pnpm|yarn)(?: run)? build *&& *`)
-	nodemonRE      = regexp.MustCompile(`^(?:\S*/)?nodemon +((?:\./)?\w[\w/-]*(?:\.[cm]?js)?) *$`)
-	scriptAliasRE  = regexp.MustCompile(`\b(?:npm|pnpm|yarn)(?: run| run-script)? ([\w:-]+)(?: -[^&;]*)?$`)
-	devScriptRE    = regexp.MustCompile(`^((?:npx )?tsc *&& *)?(?:npx )?(node|tsx|ts-node)(?: watch| --watch)? ([\w./][\w./-]*)$`)
-	portOptionRE   = regexp.MustCompile(`( (?:-p|--port)[ =])\d+\b`)
-	knownServerRE  = regexp.MustCompile(`\b(?:(?:next|nuxt|fastify) start|remix-serve|react-router-serve|http-server|sirv)\b|^serve\b`)
-	builtPageRE    = regexp.MustCompile(`\.html +(?:\./)?(dist|build|out)\b|\b(dist|build|out)/index\.html`)
-	otherRuntimeRE = regexp.MustCompile(`\b(?:yarn|pnpm|bun|deno)\b`)
+	previewRE      = lazyregexp.New(`\b(?:concurrently|npm-run-all|run-[ps]|gulp|grunt|http-server|http\.server|SimpleHTTPServer|watch|npx serve)\b`)
+	rebuildRE      = lazyregexp.New(`^(?:npm|pnpm|yarn)(?: run)? build *&& *`)
+	nodemonRE      = lazyregexp.New(`^(?:\S*/)?nodemon +((?:\./)?\w[\w/-]*(?:\.[cm]?js)?) *$`)
+	scriptAliasRE  = lazyregexp.New(`\b(?:npm|pnpm|yarn)(?: run| run-script)? ([\w:-]+)(?: -[^&;]*)?$`)
+	devScriptRE    = lazyregexp.New(`^((?:npx )?tsc *&& *)?(?:npx )?(node|tsx|ts-node)(?: watch| --watch)? ([\w./][\w./-]*)$`)
+	portOptionRE   = lazyregexp.New(`( (?:-p|--port)[ =])\d+\b`)
+	knownServerRE  = lazyregexp.New(`\b(?:(?:next|nuxt|fastify) start|remix-serve|react-router-serve|http-server|sirv)\b|^serve\b`)
+	builtPageRE    = lazyregexp.New(`\.html +(?:\./)?(dist|build|out)\b|\b(dist|build|out)/index\.html`)
+	otherRuntimeRE = lazyregexp.New(`\b(?:yarn|pnpm|bun|deno)\b`)
 )
 
 func (a *App) detectNode(r repo) error {
@@ -94,7 +95,7 @@ func (a *App) detectNode(r repo) error {
 	a.completeStandalone(r, p)
 	a.env["NODE_ENV"], a.env["PATH"] = "production", "node_modules/.bin:$PATH"
 	a.notef("Machines need Node.js, in the same major version as the workers.")
-	if tool := otherRuntimeRE.FindString(strings.Join([]string{a.web, a.release, a.script}, " ")); tool != "" {
+	if tool := otherRuntimeRE().FindString(strings.Join([]string{a.web, a.release, a.script}, " ")); tool != "" {
 		a.notef("Machines and workers need %s, which the app's commands call.", tool)
 	}
 	return nil
@@ -133,17 +134,17 @@ func (a *App) nodeBuild(r repo, p *packageJSON, script string) []string {
 // A plain command runs without npm, which would stay in memory and repeat the stop signal.
 func (a *App) useStartScript(r repo, p *packageJSON) {
 	name := p.script("start:prod", "start")
-	script := rebuildRE.ReplaceAllString(p.Scripts[name], "") // the worker has built it
-	script = nodemonRE.ReplaceAllString(script, "node $1")    // nodemon keeps running after a crash
+	script := rebuildRE().ReplaceAllString(p.Scripts[name], "") // the worker has built it
+	script = nodemonRE().ReplaceAllString(script, "node $1")    // nodemon keeps running after a crash
 	resolved := p.resolve(script)
 	if name == "" || p.startsDevelopmentServer(script) || p.onlyPreviews(r, resolved) {
 		return
 	}
-	a.script, a.usesPort = p.Scripts["pre"+name]+" "+script+" "+resolved, knownServerRE.MatchString(resolved)
+	a.script, a.usesPort = p.Scripts["pre"+name]+" "+script+" "+resolved, knownServerRE().MatchString(resolved)
 	readsNPM, _ := r.find(r.sources(".js", ".mjs", ".cjs", ".ts"), `\bnpm_(?:package|config|lifecycle)_`)
 	switch {
-	case needsNoShellRE.MatchString(script) && p.script("pre"+name, "post"+name) == "" && readsNPM == "":
-		if a.web = portOptionRE.ReplaceAllString(script, "${1}$$PORT"); a.web != script {
+	case needsNoShellRE().MatchString(script) && p.script("pre"+name, "post"+name) == "" && readsNPM == "":
+		if a.web = portOptionRE().ReplaceAllString(script, "${1}$$PORT"); a.web != script {
 			a.script = a.web
 		}
 	case name == "start":
@@ -159,7 +160,7 @@ const maxScriptDepth = 5
 // resolve replaces a call of a script at the end of a command with that script.
 func (p *packageJSON) resolve(command string) string {
 	for range maxScriptDepth {
-		if m := scriptAliasRE.FindStringSubmatch(command); m != nil && p.Scripts[m[1]] != "" {
+		if m := scriptAliasRE().FindStringSubmatch(command); m != nil && p.Scripts[m[1]] != "" {
 			command = strings.TrimSuffix(command, m[0]) + p.Scripts[m[1]]
 		}
 	}
@@ -168,12 +169,12 @@ func (p *packageJSON) resolve(command string) string {
 
 func (p *packageJSON) startsDevelopmentServer(command string) bool {
 	command = p.resolve(command)
-	return developmentServerRE.MatchString(command[strings.LastIndexAny(command, "&;")+1:])
+	return developmentServerRE().MatchString(command[strings.LastIndexAny(command, "&;")+1:])
 }
 
 // onlyPreviews reports whether a package has no server of its own, and its start script is for development.
 func (p *packageJSON) onlyPreviews(r repo, script string) bool {
-	previews := previewRE.MatchString(script) || slices.ContainsFunc([]string{"browser-sync", "lite-server", "live-server", "gulp-connect"}, p.uses)
+	previews := previewRE().MatchString(script) || slices.ContainsFunc([]string{"browser-sync", "lite-server", "live-server", "gulp-connect"}, p.uses)
 	if !previews || r.siteDir() == "" && p.buildScript() == "" {
 		return false
 	}
@@ -191,7 +192,7 @@ func (a *App) findEntry(r repo, p *packageJSON) {
 	hasFramework := slices.ContainsFunc([]string{"express", "koa", "fastify", "hono", "@hapi/hapi"}, func(name string) bool { return p.Dependencies[name] != "" })
 	if dir := r.siteDir(); server == "" && !hasFramework && dir != "" && len(a.workers) == 0 {
 		script := p.Scripts["build"]
-		if m := builtPageRE.FindStringSubmatch(script + " " + r.read(path.Clean(script[strings.LastIndex(script, " ")+1:]))); m != nil { // also the file that it runs
+		if m := builtPageRE().FindStringSubmatch(script + " " + r.read(path.Clean(script[strings.LastIndex(script, " ")+1:]))); m != nil { // also the file that it runs
 			dir = m[1] + m[2]
 		}
 		if a.serveFiles(dir, ""); p.Scripts["build"] != "" {
@@ -201,7 +202,7 @@ func (a *App) findEntry(r repo, p *packageJSON) {
 		}
 	} else if entry := cmp.Or(server, r.first(entries...)); entry != "" {
 		a.web = "node " + shellQuote(entry)
-	} else if m := devScriptRE.FindStringSubmatch(p.Scripts[p.script("serve", "server", "dev")]); m != nil {
+	} else if m := devScriptRE().FindStringSubmatch(p.Scripts[p.script("serve", "server", "dev")]); m != nil {
 		if a.web = m[2] + " " + m[3]; m[1] != "" && p.buildScript() == "" {
 			a.build = append(a.build, "npx tsc")
 		}

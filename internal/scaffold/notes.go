@@ -3,10 +3,10 @@ package scaffold
 import (
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 	"github.com/starlingdeploy/starling/internal/static"
 )
 
@@ -44,13 +44,13 @@ func (a *App) AllNotes() []string {
 
 var manifests = []string{"go.mod", "package.json", "requirements.txt", "pyproject.toml", "Gemfile"}
 
-var notServerCodeRE = regexp.MustCompile(`^(?:public|static|tools)/|\.min\.js$`)
+var notServerCodeRE = lazyregexp.New(`^(?:public|static|tools)/|\.min\.js$`)
 
 // noteLocalState warns of data that the app may keep beside its code.
 func (a *App) noteLocalState(r repo) {
 	var found []string
 	names := append(r.sources(".go", ".js", ".mjs", ".cjs", ".ts", ".py", ".rb", ".prisma"), manifests...)
-	names = slices.DeleteFunc(names, notServerCodeRE.MatchString)
+	names = slices.DeleteFunc(names, notServerCodeRE().MatchString)
 	for _, kind := range []struct{ name, pattern string }{
 		{"SQLite", `["'/:.-]sqlite3?\b|\bsqlite3\b|aiosqlite|@libsql/`},
 		{"an embedded database", `\b(?:bbolt|boltdb|dgraph-io/badger|goleveldb|pocketbase/pocketbase|lowdb|nedb|tinydb)\b`},
@@ -89,10 +89,10 @@ func (a *App) noteServices(r repo) {
 	}
 }
 
-var fileServerRE = regexp.MustCompile(`(?:^ *|&& |npx |-m )(http[.-]server|serve|php -S)(?: |$)`)
+var fileServerRE = lazyregexp.New(`(?:^ *|&& |npx |-m )(http[.-]server|serve|php -S)(?: |$)`)
 
 func (a *App) noteRequirements(r repo) {
-	if m := fileServerRE.FindStringSubmatch(a.web + " && " + strings.TrimSpace(a.script)); m != nil && a.site == nil {
+	if m := fileServerRE().FindStringSubmatch(a.web + " && " + strings.TrimSpace(a.script)); m != nil && a.site == nil {
 		a.notef("The start command runs %s, which can publish every file in its directory, including .env and source code. "+
 			`For a static site, prefer run = ["$STARLING_BIN", "serve", "DIR"].`, m[1])
 	}
@@ -128,11 +128,11 @@ var hostingRuleFiles = []string{
 // servers lists the source files that seem to start a server.
 func (r repo) servers(extensions ...string) []string {
 	return slices.DeleteFunc(r.sources(extensions...), func(name string) bool {
-		return notServerCodeRE.MatchString(name) || !serverCodeRE.MatchString(r.read(name))
+		return notServerCodeRE().MatchString(name) || !serverCodeRE().MatchString(r.read(name))
 	})
 }
 
-var serverCodeRE = regexp.MustCompile(`\.listen\([^)]*(?i:port|\d{4})|\b(?:express|createServer|[Ff]astify|Koa|Hono|Flask|FastAPI|serve_forever|ListenAndServe|(?:Bun|Deno)\.serve)\(`)
+var serverCodeRE = lazyregexp.New(`\.listen\([^)]*(?i:port|\d{4})|\b(?:express|createServer|[Ff]astify|Koa|Hono|Flask|FastAPI|serve_forever|ListenAndServe|(?:Bun|Deno)\.serve)\(`)
 
 // noteUnservedFiles warns if a site's directory holds files that suggest a server.
 func (a *App) noteUnservedFiles(r repo) {

@@ -1,10 +1,11 @@
 package scaffold
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 // Patterns in source code.
@@ -19,7 +20,7 @@ const (
 	literalPort    = `(?:"(?:0\.0\.0\.0|localhost)?:|ListenAndServe\("127\.0\.0\.1:|Server\(\([^,]*, *|\b(?i:port)(?:(?:: *number)? *:?=|["'],) *["']?)([1-9]\d{3})\b`
 )
 
-var scriptPortRE = regexp.MustCompile(`(?:\bPORT=| -p | --port[ =])([1-9]\d{3})\b`)
+var scriptPortRE = lazyregexp.New(`(?:\bPORT=| -p | --port[ =])([1-9]\d{3})\b`)
 
 // detectPort decides whether the server takes its port from a variable, or has a fixed one.
 func (a *App) detectPort(r repo, code []string) {
@@ -41,7 +42,7 @@ func (a *App) detectPort(r repo, code []string) {
 			a.health = ""
 		}
 	}
-	switch inScript := scriptPortRE.FindStringSubmatch(a.script); {
+	switch inScript := scriptPortRE().FindStringSubmatch(a.script); {
 	case inScript != nil && !strings.Contains(a.web, "$PORT"):
 		a.useFixedPort(inScript[1])
 	case a.usesPort || strings.Contains(a.web+a.script, "PORT"):

@@ -59,7 +59,7 @@ func (r repo) checkManifests() error {
 		}
 	}
 	text := []byte(r.read("Procfile"))
-	for _, entry := range procfileRE.FindAllIndex(text, -1) {
+	for _, entry := range procfileRE().FindAllIndex(text, -1) {
 		if err := input.CheckUTF8(text, entry[0], entry[1]); err != nil {
 			return fmt.Errorf("%s:%w", "Procfile", err)
 		}

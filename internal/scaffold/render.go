@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/hashicorp/hcl/v2/hclwrite"
 	"github.com/zclconf/go-cty/cty"
 
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -196,11 +196,11 @@ func list(words []string) string {
 	return "[" + strings.Join(quoted, ", ") + "]"
 }
 
-var needsNoShellRE = regexp.MustCompile(`^[\w./-]+( +([\w./@:=,-]|\$PORT\b)+)*$`)
+var needsNoShellRE = lazyregexp.New(`^[\w./-]+( +([\w./@:=,-]|\$PORT\b)+)*$`)
 
 // command returns a shell command as an argument list, without the shell if it needs none.
 func command(script string) string {
-	if needsNoShellRE.MatchString(script) && !strings.HasPrefix(script, "cd ") && !strings.HasPrefix(script, "exec ") {
+	if needsNoShellRE().MatchString(script) && !strings.HasPrefix(script, "cd ") && !strings.HasPrefix(script, "exec ") {
 		return list(strings.Fields(script))
 	}
 	return list([]string{"sh", "-c", script})

@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 // Bounds of the search in a repository.
@@ -97,12 +99,12 @@ func (r repo) first(names ...string) string {
 
 var skippedDirs = []string{"node_modules", "vendor", "venv", "testdata", "test", "tests", "spec", "examples", "dist"}
 
-var testFileRE = regexp.MustCompile(`[._](?:test|spec)\.\w+$|\bmock_\w+\.go$`)
+var testFileRE = lazyregexp.New(`[._](?:test|spec)\.\w+$|\bmock_\w+\.go$`)
 
 // sources lists the files that have one of the extensions, shallow ones first.
 func (r repo) sources(extensions ...string) []string {
 	return r.files(func(name string) bool {
-		return slices.Contains(extensions, path.Ext(name)) && !testFileRE.MatchString(name)
+		return slices.Contains(extensions, path.Ext(name)) && !testFileRE().MatchString(name)
 	})
 }
 
@@ -127,14 +129,14 @@ func (r repo) files(wanted func(name string) bool) (names []string) {
 func (r repo) find(names []string, pattern string) (name, group string) {
 	re := regexp.MustCompile(pattern)
 	for _, name := range names {
-		if m := re.FindStringSubmatch(commentLineRE.ReplaceAllString(r.read(name), "")); m != nil {
+		if m := re.FindStringSubmatch(commentLineRE().ReplaceAllString(r.read(name), "")); m != nil {
 			return name, m[min(1, len(m)-1)]
 		}
 	}
 	return "", ""
 }
 
-var commentLineRE = regexp.MustCompile(`(?m)^[ \t]*(?://|#|/\*|\* ).*$`)
+var commentLineRE = lazyregexp.New(`(?m)^[ \t]*(?://|#|/\*|\* ).*$`)
 
 // ErrUnknown says that a directory holds no kind of app that Detect knows.
 var ErrUnknown = errors.New("found no go.mod, package.json, requirements.txt, pyproject.toml, Gemfile, index.html, Procfile or Dockerfile")
@@ -212,10 +214,10 @@ func detectStack(r repo) (*App, error) {
 	return a, nil
 }
 
-var procfileRE = regexp.MustCompile(`(?m)^([A-Za-z][\w-]{0,31}):[\pZ\t]*([^\s\pZ].*?)[\s\pZ]*$`)
+var procfileRE = lazyregexp.New(`(?m)^([A-Za-z][\w-]{0,31}):[\pZ\t]*([^\s\pZ].*?)[\s\pZ]*$`)
 
 func (a *App) readProcfile(r repo) {
-	for _, m := range procfileRE.FindAllStringSubmatch(r.read("Procfile"), -1) {
+	for _, m := range procfileRE().FindAllStringSubmatch(r.read("Procfile"), -1) {
 		switch name := strings.ToLower(strings.ReplaceAll(m[1], "_", "-")); name {
 		case "web":
 			a.web, a.usesPort = m[2], true
@@ -245,10 +247,10 @@ func (a *App) inspectServer(r repo) {
 	a.detectPort(r, code)
 }
 
-var notInNameRE = regexp.MustCompile(`[^a-z0-9]+`)
+var notInNameRE = lazyregexp.New(`[^a-z0-9]+`)
 
 // Name makes an app's name from a directory's.
 func Name(dir string) string {
-	name := notInNameRE.ReplaceAllString(strings.ToLower(dir), "-")
+	name := notInNameRE().ReplaceAllString(strings.ToLower(dir), "-")
 	return cmp.Or(strings.Trim(name[:min(len(name), 63)], "-"), "app")
 }

@@ -4,15 +4,16 @@ import (
 	"cmp"
 	"fmt"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
-var plainWordRE = regexp.MustCompile(`^[\w./@:-]+$`)
+var plainWordRE = lazyregexp.New(`^[\w./@:-]+$`)
 
 func shellQuote(word string) string {
-	if plainWordRE.MatchString(word) {
+	if plainWordRE().MatchString(word) {
 		return word
 	}
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
@@ -62,7 +63,7 @@ func hasServerName(dir string) bool {
 	return slices.Contains([]string{".", "server", "web", "api"}, path.Base(dir))
 }
 
-var profilerRE = regexp.MustCompile(`(?i)pprof|profil(?:er|ing)|debug|:6060"`)
+var profilerRE = lazyregexp.New(`(?i)pprof|profil(?:er|ing)|debug|:6060"`)
 
 // goPortFlag returns the arguments that pass $PORT to the program in dir, if it declares a flag for that.
 func (r repo) goPortFlag(dir string) string {
@@ -72,7 +73,7 @@ func (r repo) goPortFlag(dir string) string {
 		parsesForMain := strings.Contains(text, "flag.Parse()") && !strings.Contains(text, "package main")
 		return path.Dir(name) != dir && !parsesForMain
 	})
-	if _, flag := r.find(code, declaration+`"((?:addr|address|listen|bind|http|port)", *"[\w.]*:\d+".*)`); flag != "" && !profilerRE.MatchString(flag) {
+	if _, flag := r.find(code, declaration+`"((?:addr|address|listen|bind|http|port)", *"[\w.]*:\d+".*)`); flag != "" && !profilerRE().MatchString(flag) {
 		name, _, _ := strings.Cut(flag, `"`)
 		return " --" + name + " 127.0.0.1:$PORT"
 	}
@@ -147,7 +148,7 @@ func (a *App) detectRuby(r repo) {
 func (r repo) plainServer() string {
 	code := slices.DeleteFunc(r.sources(".py", ".js", ".mjs", ".cjs"), func(name string) bool {
 		top, _, _ := strings.Cut(path.Dir(name), "/")
-		return !slices.Contains([]string{".", "api", "app", "backend", "server", "src"}, top) || notServerCodeRE.MatchString(name)
+		return !slices.Contains([]string{".", "api", "app", "backend", "server", "src"}, top) || notServerCodeRE().MatchString(name)
 	})
 	name, _ := r.find(code, `serve_forever\(|\b(?:Flask|FastAPI|createServer|express)\(`)
 	return name

@@ -1,18 +1,19 @@
 package scaffold
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
-var parentRE = regexp.MustCompile(`(?:\.\./|["']\.\.["'],? *)+|\bcd \.\.|"workspace:`)
+var parentRE = lazyregexp.New(`(?:\.\./|["']\.\.["'],? *)+|\bcd \.\.|"workspace:`)
 
 // refersToParent reports whether code or configuration names a path above the app's directory.
 func (r repo) refersToParent() bool {
 	names := r.sources(".json", ".mod", ".toml", ".txt", ".sh", ".js", ".mjs", ".cjs", ".jsx", ".ts", ".tsx", ".vue", ".css", ".scss", ".py", "")
 	return slices.ContainsFunc(names, func(name string) bool {
-		return slices.ContainsFunc(parentRE.FindAllString(r.read(name), -1), func(up string) bool {
+		return slices.ContainsFunc(parentRE().FindAllString(r.read(name), -1), func(up string) bool {
 			return max(1, strings.Count(up, "..")) > strings.Count(name, "/")
 		})
 	})
@@ -34,7 +35,7 @@ func inDirectory(dir, script string) string {
 	switch {
 	case script == "":
 		return ""
-	case needsNoShellRE.MatchString(script):
+	case needsNoShellRE().MatchString(script):
 		return "cd " + shellQuote(dir) + " && exec " + strings.TrimPrefix(script, "exec ")
 	}
 	return "cd " + shellQuote(dir) + " || exit; " + script

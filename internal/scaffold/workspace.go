@@ -5,6 +5,8 @@ import (
 	"path"
 	"regexp"
 	"strings"
+
+	"github.com/starlingdeploy/starling/internal/lazyregexp"
 )
 
 // at returns another directory of the repository, by its path from the root.
@@ -32,11 +34,11 @@ func (r repo) workspace() repo {
 }
 
 // listItemRE matches a path pattern in a JSON or YAML list.
-var listItemRE = regexp.MustCompile(`(?:- |[\[,])\s*["']?(!?)([\w.*@/-]+)`)
+var listItemRE = lazyregexp.New(`(?:- |[\[,])\s*["']?(!?)([\w.*@/-]+)`)
 
 func (r repo) hasMember(dir string) (member bool) {
 	p, _ := r.readPackage() // a pnpm workspace needs none
-	for _, m := range listItemRE.FindAllStringSubmatch(string(p.Workspaces)+commentLineRE.ReplaceAllString(r.read("pnpm-workspace.yaml"), ""), -1) {
+	for _, m := range listItemRE().FindAllStringSubmatch(string(p.Workspaces)+commentLineRE().ReplaceAllString(r.read("pnpm-workspace.yaml"), ""), -1) {
 		pattern := strings.NewReplacer(`/\*\*`, `(?:/.*)?`, `\*\*`, `.*`, `\*`, `[^/]*`).Replace(regexp.QuoteMeta(path.Clean(m[2])))
 		if matches, err := regexp.MatchString("^"+pattern+"$", dir); err == nil && matches {
 			member = m[1] == ""
