@@ -1,7 +1,6 @@
 package build
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,7 +33,7 @@ func CheckEngine(name string) error {
 }
 
 // engineOrder returns the engines that a worker may use, the preferred one first. That is BuildKit, unless an upgrade alone would
-// replace buildah with it. Call it before layersDir is created, by which it knows a worker of 0.6.0.
+// bring it into use. Call it before layersDir is created, by which it knows a worker of 0.6.0.
 func engineOrder(cfg *Config) ([]engine.Name, error) {
 	if cfg.Engine != "" {
 		return []engine.Name{engine.Name(cfg.Engine)}, nil
@@ -42,13 +41,13 @@ func engineOrder(cfg *Config) ([]engine.Name, error) {
 	preferred, err := os.ReadFile(filepath.Join(cfg.DataDir, engineFile))
 	if len(preferred) == 0 && ignoreMissing(err) == nil {
 		preferred = []byte(engine.BuildKit)
-		if _, err := os.Stat(filepath.Join(cfg.DataDir, layersDir)); err == nil && engine.Installed(engine.BuildKit) != "" && engine.Installed(engine.Buildah) != "" {
+		if _, err := os.Stat(filepath.Join(cfg.DataDir, layersDir)); err == nil && engine.Installed(engine.BuildKit) != "" {
 			preferred = []byte(engine.Buildah)
 		}
 		err = errors.Join(os.MkdirAll(cfg.DataDir, 0o700), os.WriteFile(filepath.Join(cfg.DataDir, engineFile), preferred, 0o600))
 	}
 	if engine.Name(preferred) == engine.Buildah {
-		return []engine.Name{engine.Buildah, engine.BuildKit}, err
+		return []engine.Name{engine.Buildah}, err
 	}
 	return []engine.Name{engine.BuildKit, engine.Buildah}, err
 }
@@ -65,8 +64,7 @@ func (f *foundEngine) String() string {
 	if f.Name == engine.BuildKit {
 		return f.Engine.String()
 	}
-	remedy := cmp.Or(f.problem, errors.New(`set dockerfile_engine = "buildkit" in the agent file's worker block`))
-	return fmt.Sprintf("%s, whose images can differ from Docker's. BuildKit is recommended (%s)", f.Engine, strings.Join(strings.Fields(remedy.Error()), " "))
+	return fmt.Sprintf("%s, whose images can differ from Docker's. BuildKit is recommended (%s)", f.Engine, strings.Join(strings.Fields(f.problem.Error()), " "))
 }
 
 // CheckDockerfiles describes the engine of a new worker of this user, or else returns what to install.
@@ -102,6 +100,9 @@ func (w *Worker) findEngine(ctx context.Context) *foundEngine {
 		return last
 	}
 	found := &foundEngine{installed: installed}
+	if !slices.Contains(w.engines, engine.BuildKit) {
+		found.problem = errors.New(`BuildKit is not enabled: set dockerfile_engine = "buildkit" in the agent file's worker block`)
+	}
 	host := engine.Host{Bwrap: w.box.bwrap, Mounts: w.box.systemMounts(), Run: w.engineRunner(starling.DefaultMemoryMB<<20, math.MaxInt64)}
 	for _, name := range w.engines {
 		if !w.box.sandboxed() {

@@ -18,9 +18,9 @@ func TestAnUpgradeAloneChangesNoEngine(t *testing.T) {
 		want                  string
 	}{
 		"new":                         {false, buildKit + " " + buildah, "", "", "[buildkit buildah]"},
-		"upgraded":                    {true, buildKit + " " + buildah, "", "", "[buildah buildkit]"},
+		"upgraded":                    {true, buildKit + " " + buildah, "", "", "[buildah]"},
 		"installed after the upgrade": {true, buildah, buildKit, "", "[buildkit buildah]"},
-		"had no engine":               {true, buildKit, buildah, "", "[buildkit buildah]"},
+		"had no engine":               {true, buildKit, buildah, "", "[buildah]"},
 		"upgraded, with a setting":    {true, buildKit + " " + buildah, "", "buildkit", "[buildkit]"},
 		"new, with a setting":         {false, buildKit + " " + buildah, "", "buildah", "[buildah]"},
 	} {

@@ -141,7 +141,13 @@ func (d *dockerBuild) read(ctx context.Context, r *engine.Request) (err error) {
 	} else if err != nil {
 		return err
 	}
-	if r.Ignore, err = dockerfile.Read(checkout, path.Clean(spec.Dockerfile)+".dockerignore"); ignoreMissing(err) != nil {
+	r.Ignore, err = dockerfile.Read(checkout, path.Clean(spec.Dockerfile)+".dockerignore")
+	for _, name := range d.engine.IgnoreFiles() {
+		if errors.Is(err, fs.ErrNotExist) {
+			r.Ignore, err = dockerfile.Read(checkout, path.Join(spec.Context, name))
+		}
+	}
+	if ignoreMissing(err) != nil {
 		return err
 	}
 	if r.File, err = dockerfile.Parse(text, dockerfile.Options{Target: spec.Target, Args: r.Args, Arch: r.Arch}); err != nil {

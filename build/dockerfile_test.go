@@ -277,26 +277,31 @@ func TestDockerfileBaseImages(t *testing.T) {
 	d.build(nil, "Dockerfile", "FROM 127.0.0.1:1/base:1\nCOPY stamp /").want("BusyBox")
 
 	moved := d.registry.Push("1", testimage.Image{Compression: "gzip", Layers: [][]byte{d.base, testimage.Files(map[string][]byte{"f": []byte("newer-base")})}})
-	var facts *artifact.Build
-	d.cfg.Artifacts = noArtifacts{}
-	d.cfg.SignBuild = func(m []byte, b *artifact.Build) ([]byte, []byte, error) {
-		facts = b
-		return nil, nil, context.Canceled
-	}
-	d.build(nil).mustFail(t, "signing")
+	facts := d.provenance(nil)
 	if want := "127.0.0.1:1/base:1@" + moved.String(); facts.BaseImages != want {
 		t.Errorf("recorded %v, want %v", facts.BaseImages, want)
 	}
 	if !strings.HasPrefix(strings.ToLower(facts.Engine), d.cfg.Engine) {
 		t.Errorf("recorded the engine %q", facts.Engine)
 	}
-	d.cfg.SignBuild, d.cfg.Artifacts = nil, nil
 
 	d.registry.Inject(func(w http.ResponseWriter, _ *http.Request, _ http.HandlerFunc) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 	})
 	d.build(nil).want("newer-base")
 	d.build(nil, "Dockerfile", "FROM 127.0.0.1:1/base@"+moved.String()).want("newer-base")
+}
+
+// provenance builds, and returns what would be signed.
+func (d *dockerRig) provenance(change func(*rpc.Job)) (facts *artifact.Build) {
+	d.cfg.Artifacts = noArtifacts{}
+	d.cfg.SignBuild = func(_ []byte, b *artifact.Build) ([]byte, []byte, error) {
+		facts = b
+		return nil, nil, context.Canceled
+	}
+	d.build(change).mustFail(d.t, "signing")
+	d.cfg.SignBuild, d.cfg.Artifacts = nil, nil
+	return facts
 }
 
 // noArtifacts enables provenance for a job that reads no earlier release.

@@ -1,11 +1,13 @@
 package build
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/starlingdeploy/starling/internal/buildinputs"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/testimage"
 )
@@ -47,6 +49,9 @@ func TestDockerfileIgnoredFilesStayOut(t *testing.T) {
 	} else {
 		d.want("9 /in/dist/page", "!shop-page", "!private-key")
 		d.logged("warning: line 3: Docker refuses to mount apps/shop")
+		d.build(nil, "Dockerfile", "FROM BASE\nRUN --mount=target=/in cat /in/signing.key").mustFail(t, "line 2", ".dockerignore")
+		d.build(nil, "[id]/a.key", "private-key", "Dockerfile.dockerignore", "**/*.key", "Dockerfile", "FROM BASE\nCOPY . /app\nRUN --mount=source=[id]/a.key,target=/in true").
+			want("!private-key")
 	}
 }
 
@@ -104,4 +109,18 @@ func TestDockerfileBindMountsAreCached(t *testing.T) {
 		d.want(first)
 	}
 	d.build(nil, "web/page", "two").want("twotwo", "!"+first)
+}
+
+func TestDockerfileThatIgnoresGitReadsNoTags(t *testing.T) {
+	d := newDockerRig(t)
+	d.repo.commit("web/Dockerfile", "FROM scratch\nCOPY . /app", "ignore", ".git\nprivate", "web/private", "private-text")
+	d.repo.git("tag", "v1.0.0")
+	if err := errors.Join(os.Symlink("ignore", d.repo.dir+"/.dockerignore"), os.Symlink("../ignore", d.repo.dir+"/web/.dockerignore")); err != nil {
+		t.Fatal(err)
+	}
+	d.build(func(j *rpc.Job) { j.App.Build.Dockerfile, j.App.Build.Context = "web/Dockerfile", "web" }).want("!private-text")
+	d.build(func(j *rpc.Job) { j.App.Build.Dockerfile = "web/Dockerfile" }).want("!app/.git")
+	if facts := d.provenance(func(j *rpc.Job) { j.App.Build.Dockerfile = "web/Dockerfile" }); facts.Tags != buildinputs.Unread {
+		t.Errorf("the build depends on the tags %s", facts.Tags)
+	}
 }

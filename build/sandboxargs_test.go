@@ -273,7 +273,7 @@ func (r *sandboxRecorder) runSpec(spec starling.BuildSpec, arch string, rebuild 
 		r.write(filepath.Join(ws.src(), file[0]), file[1])
 	}
 	if spec.Dockerfile != "" {
-		ws.docker = &dockerBuild{w: r.Worker, job: job, out: out, engine: &foundEngine{Engine: r.engine()}, scratch: r.cfg.DataDir + "/work", exported: r.t.TempDir()}
+		ws.docker = &dockerBuild{w: r.Worker, job: job, out: out, engine: &foundEngine{Engine: r.engine(), problem: errors.New("no BuildKit")}, scratch: r.cfg.DataDir + "/work", exported: r.t.TempDir()}
 		var err error
 		ws.docker.store, err = ws.docker.engine.Open(r.t.Context(), r.cfg.DataDir+"/layers/hello", ws.docker.scratch)
 		r.check(err)

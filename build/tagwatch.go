@@ -23,8 +23,11 @@ type tagWatch struct {
 	loose, packed accessWatch
 }
 
-// watchTags starts to observe a checkout. The caller must call end.
+// watchTags starts to observe a checkout. The caller must call end. It returns nil if an ignore file has removed the tags.
 func watchTags(gitDir string, tags []buildinputs.Tag) *tagWatch {
+	if _, err := os.Lstat(filepath.Join(gitDir, "packed-refs")); errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
 	t := &tagWatch{dir: filepath.Join(gitDir, "refs", "tags")}
 	if dirs, err := t.writeLoose(gitDir, tags[max(0, len(tags)-maxLooseTags):]); err != nil {
 		t.loose.err = err
@@ -60,6 +63,9 @@ func (t *tagWatch) hides(dir string) bool { return t != nil && dir == t.dir && !
 // end reports whether the tags were read. If they could not be watched, it assumes so and returns the cause.
 // The lookup of a tag that does not exist opens only packed-refs, as resolving HEAD does. With anyRef, both count.
 func (t *tagWatch) end(anyRef bool) (wereRead bool, err error) {
+	if t == nil {
+		return false, nil
+	}
 	wereRead = (anyRef || t.loose.accessed()) && t.packed.accessed()
 	return wereRead, errors.Join(t.loose.close(), t.packed.close())
 }

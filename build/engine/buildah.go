@@ -29,7 +29,6 @@ var buildahSettings = map[string]string{
 }
 
 func (buildah) settings() map[string]string { return buildahSettings }
-func (buildah) ignoreFiles() []string       { return []string{".containerignore", ".dockerignore"} }
 func (buildah) test() sandbox               { return sandbox{script: overlayTest + `exec "$ENGINE" --version`} }
 
 func (buildah) locate() (program, runtime string, err error) {
@@ -77,11 +76,7 @@ const buildScript = `"$ENGINE" build --tag localhost/result "$@"
 exec "$ENGINE" push --quiet --disable-compression localhost/result oci:/layout`
 
 func (b buildah) build(ctx context.Context, s *Store, r Request, box *sandbox) (err error) {
-	// No guard can precede an ONBUILD step, so a change of its arguments removes the cached layers.
-	triggerArgs := ""
-	if len(r.Args) > 0 && (s.bases.onBuild || slices.ContainsFunc(r.File.Instructions(), func(in dockerfile.Instruction) bool { return in.Command == "ONBUILD" })) {
-		triggerArgs = hexDigest(fmt.Appendf(nil, "%q", r.Args))
-	}
+	triggerArgs := argsOfTriggers(r, s.bases.triggers)
 	if r.Rebuild || triggerArgs != s.state.TriggerArgs { // with --no-cache the old layers would stay, and the next build might choose them
 		err = b.prune(ctx, s, thisJob)
 	}
@@ -91,7 +86,7 @@ func (b buildah) build(ctx context.Context, s *Store, r Request, box *sandbox) (
 	if err != nil {
 		return fmt.Errorf("remove cached layers: %w", err)
 	}
-	s.state.TriggerArgs, s.steps.pending, s.steps.line = triggerArgs, r.File.Instructions(), 0
+	s.state.TriggerArgs, s.steps.pending, s.steps.running = triggerArgs, r.File.Instructions(), dockerfile.Instruction{}
 	box.script, box.output = buildScript, io.MultiWriter(r.Log, &s.steps)
 	box.options = append(box.options, "--bind", s.mounts(), "/var/tmp/buildah-cache", "--bind", s.mounts(), "/var/tmp/buildah-cache-0") // the name depends on the version
 	box.args, err = s.engine.flags(r)
@@ -101,6 +96,23 @@ func (b buildah) build(ctx context.Context, s *Store, r Request, box *sandbox) (
 	box.addSecrets(r, r.File.SecretIDs())
 	box.args = append(box.args, path.Join("/src", r.Context))
 	return errors.Join(err, s.record())
+}
+
+// argsOfTriggers returns a digest of the arguments that ONBUILD steps name, or "". No guard can precede those steps, so a
+// change of it removes the cached layers.
+func argsOfTriggers(r Request, ofBases []string) (digest string) {
+	triggers := strings.Join(ofBases, " ")
+	for _, in := range r.File.Instructions() {
+		if in.Command == "ONBUILD" {
+			triggers += in.Text()
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(r.Args)) {
+		if strings.Contains(triggers, name) {
+			digest = hexDigest(fmt.Appendf(nil, "%q", []string{digest, name, r.Args[name]}))
+		}
+	}
+	return digest
 }
 
 func (e *Engine) flags(r Request) ([]string, error) {
@@ -130,8 +142,14 @@ func (e *Engine) flags(r Request) ([]string, error) {
 	return flags, nil
 }
 
-func (buildah) failure(s *Store, log string) (line int, output string) { return s.steps.line, log }
-func (buildah) cleanUp() string                                        { return `"$ENGINE" rm --all` }
+func (buildah) failure(s *Store, log string) (line int, output string) {
+	if slices.ContainsFunc(s.steps.running.Mounts("bind"), func(m dockerfile.Mount) bool { return m["from"] == "" }) {
+		log += "\nIf a file is missing: as with Docker, a mount lacks what .dockerignore lists."
+	}
+	return s.steps.running.Line, log
+}
+
+func (buildah) cleanUp() string { return `"$ENGINE" rm --all` }
 
 func (buildah) prune(ctx context.Context, s *Store, of scope) error {
 	keep := s.steps.used

@@ -221,8 +221,8 @@ func TestTheRunningStepIsFoundInTheFile(t *testing.T) {
 		{"STEP 5/6: RUN <<E (true)", 8},
 		{"STEP 6: RUN make", 11},
 	} {
-		if _, err := fmt.Fprintln(&s, c.printed); err != nil || s.line != c.line {
-			t.Errorf("%s: line %d, want %d: %v", c.printed, s.line, c.line, err)
+		if _, err := fmt.Fprintln(&s, c.printed); err != nil || s.running.Line != c.line {
+			t.Errorf("%s: line %d, want %d: %v", c.printed, s.running.Line, c.line, err)
 		}
 	}
 	if _, err := s.Write(make([]byte, 1<<20)); err != nil || len(s.tail) != 64<<10 {
@@ -235,9 +235,9 @@ func TestChangedArgumentsOfTriggersRemoveTheLayers(t *testing.T) {
 	for _, c := range []struct {
 		steps, value string
 		sandboxes    int
-	}{{"", "1", 1}, {"", "2", 1}, {"ONBUILD ARG A", "1", 2}, {"ONBUILD ARG A", "1", 1}, {"ONBUILD ARG A", "2", 2}} {
+	}{{"", "1", 1}, {"", "2", 1}, {"ONBUILD ARG C", "3", 1}, {"ONBUILD ARG MODE", "1", 2}, {"ONBUILD ARG MODE", "1", 1}, {"ONBUILD ARG MODE", "2", 2}} {
 		req := r.request("FROM scratch\n" + c.steps)
-		req.Args, r.recorded = map[string]string{"A": c.value}, nil
+		req.Args, r.recorded = map[string]string{"MODE": c.value}, nil
 		if check(t, r.Build(t.Context(), req)); len(r.recorded) != c.sandboxes {
 			t.Errorf("%+v: %d sandboxes", c, len(r.recorded))
 		}

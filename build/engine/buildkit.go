@@ -54,7 +54,6 @@ exec "$RUNTIME" "$@"
 }
 
 func (buildKit) settings() map[string]string { return buildKitSettings }
-func (buildKit) ignoreFiles() []string       { return []string{".dockerignore", ".containerignore"} }
 
 func (buildKit) locate() (program, runtime string, err error) {
 	if program = firstProgram("buildkitd"); program == "" {

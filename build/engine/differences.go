@@ -29,7 +29,7 @@ func differences(f *dockerfile.File, bases baseSettings) (warnings []string) {
 				what, _, _ = strings.Cut(in.Flags[flag], "=")
 			case in.Heredoc:
 				what = "a heredoc"
-			case in.Command == "ONBUILD", in.Command == "FROM" && s.Parent == nil && bases.onBuild:
+			case in.Command == "ONBUILD", in.Command == "FROM" && s.Parent == nil && len(bases.triggers) > 0:
 				what = "ONBUILD"
 			case starts && hasShell && !in.ExecForm:
 				what = "the SHELL of " + in.Command

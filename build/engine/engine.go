@@ -59,7 +59,6 @@ type driver interface {
 	locate() (program, runtime string, err error)
 	settings() map[string]string // files for /etc/containers
 	test() sandbox               // prints the version last
-	ignoreFiles() []string       // of a context; the first that exists applies
 
 	// base receives the SHA-256 of the image's configuration in hex, and fetch as Image.WriteDir.
 	base(ctx context.Context, s *Store, name, id string, fetch func(dir string) error) error
@@ -92,6 +91,14 @@ func (e *Engine) String() string {
 		return name
 	}
 	return name + " " + e.Version.String()
+}
+
+// IgnoreFiles returns the names of a context's ignore file. The first that exists applies.
+func (e *Engine) IgnoreFiles() []string {
+	if e.Name == BuildKit {
+		return []string{".dockerignore", ".containerignore"}
+	}
+	return []string{".containerignore", ".dockerignore"}
 }
 
 // Installed identifies the files of an engine in PATH, so that a change is noticed. It returns "" if there are none.

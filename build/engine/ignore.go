@@ -36,7 +36,7 @@ func removeIgnored(r *Request, files *os.Root) (warnings []string, err error) {
 			}
 		}
 	}
-	r.Ignore = []byte(strings.Join(mounted, "\n"))
+	r.Ignore = []byte(strings.NewReplacer(`\`, `\\`, "[", `\[`, "!", "?", "#", "?").Replace(strings.Join(mounted, "\n")))
 	for _, name := range ignored {
 		overlaps := func(m string) bool { return strings.HasPrefix(name+"/", m+"/") || strings.HasPrefix(m, name+"/") }
 		if err == nil && !slices.ContainsFunc(mounted, overlaps) {

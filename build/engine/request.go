@@ -3,9 +3,7 @@ package engine
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"io"
-	"io/fs"
 	"os"
 	"strings"
 
@@ -42,8 +40,9 @@ type Request struct {
 
 // baseSettings are what a job's base images pass on to its steps.
 type baseSettings struct {
-	env            map[string]bool // by name
-	shell, onBuild bool
+	env      map[string]bool // by name
+	shell    bool
+	triggers []string // ONBUILD
 }
 
 // Base makes an image available to this job's builds, and returns its name there.
@@ -62,7 +61,7 @@ func (s *Store) Base(ctx context.Context, repository, arch string, image Image) 
 		name, _, _ := strings.Cut(entry, "=")
 		s.bases.env[name] = true
 	}
-	s.bases.shell, s.bases.onBuild = s.bases.shell || len(c.Config.Shell) > 0, s.bases.onBuild || len(c.Config.OnBuild) > 0
+	s.bases.shell, s.bases.triggers = s.bases.shell || len(c.Config.Shell) > 0, append(s.bases.triggers, c.Config.OnBuild...)
 	id := hexDigest(config)
 	name = "localhost/" + repository + ":" + id[:24]
 	return name, s.engine.driver().base(ctx, s, name, id, func(dir string) error {
@@ -75,16 +74,6 @@ func (s *Store) Base(ctx context.Context, repository, arch string, image Image) 
 
 // Prepare completes a request whose context is in files, and returns warnings. resolve must call Base.
 func (s *Store) Prepare(r *Request, files *os.Root, resolve func(dockerfile.Base) (string, error)) (warnings []string, err error) {
-	if r.Ignore == nil {
-		for _, name := range s.engine.driver().ignoreFiles() {
-			if r.Ignore, err = dockerfile.Read(files, name); !errors.Is(err, fs.ErrNotExist) {
-				break
-			}
-		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, err
-		}
-	}
 	return s.engine.driver().prepare(s, r, files, resolve)
 }
 

@@ -21,7 +21,7 @@ const (
 type steps struct {
 	used    map[string]bool          // IDs of the images that this job has used
 	pending []dockerfile.Instruction // that have not begun
-	line    int                      // of the one that runs, or 0 if it is not in the file
+	running dockerfile.Instruction   // zero if it is not in the file
 	tail    []byte
 }
 
@@ -38,12 +38,12 @@ func (s *steps) Write(p []byte) (int, error) {
 		s.used[string(match[1])] = true
 	}
 	for _, match := range stepStartRE.FindAllSubmatch(lines, -1) {
-		s.line = 0
+		s.running = dockerfile.Instruction{}
 		begun := flagsRE.ReplaceAllString(string(match[1]), " ")
 		if i := slices.IndexFunc(s.pending, func(in dockerfile.Instruction) bool {
 			return strings.HasPrefix(begun, flagsRE.ReplaceAllString(strings.TrimSpace(in.Text()), " "))
 		}); i >= 0 {
-			s.line = s.pending[i].Line
+			s.running = s.pending[i]
 			s.pending = slices.Delete(s.pending, i, i+1)
 		}
 	}
