@@ -81,6 +81,8 @@ CMD ["true"]
 	d.logged("!" + secret)
 	d.wantNotStored(secret)
 	d.build(nil, "Dockerfile", "FROM BASE\n\nCOPY --from=BASE /bin/sh /\nCOPY --from=BASE /missing /").mustFail(t, "line 4 of Dockerfile", "missing")
+	d.build(nil, "Dockerfile", "FROM BASE\nARG DIR=a\nADD http://127.0.0.1:1/$DIR/file /").mustFail(t, "line 3 of Dockerfile", "127.0.0.1:1")
+	d.build(nil, "Dockerfile", "FROM BASE\n\nRUN <<E\n  E\n").mustFail(t, "line 3: unterminated heredoc")
 }
 
 func TestDockerfileStepsCanReadTheRepository(t *testing.T) {

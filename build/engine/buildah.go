@@ -86,7 +86,7 @@ func (b buildah) build(ctx context.Context, s *Store, r Request, box *sandbox) (
 	if err != nil {
 		return fmt.Errorf("remove cached layers: %w", err)
 	}
-	s.state.TriggerArgs, s.steps.pending, s.steps.running = triggerArgs, r.File.Instructions(), dockerfile.Instruction{}
+	s.state.TriggerArgs = triggerArgs
 	box.script, box.output = buildScript, io.MultiWriter(r.Log, &s.steps)
 	box.options = append(box.options, "--bind", s.mounts(), "/var/tmp/buildah-cache", "--bind", s.mounts(), "/var/tmp/buildah-cache-0") // the name depends on the version
 	box.args, err = s.engine.flags(r)

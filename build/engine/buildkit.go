@@ -186,13 +186,18 @@ var (
 )
 
 // failure leaves out the output of other steps, which run in parallel.
-func (buildKit) failure(_ *Store, log string) (line int, output string) {
+func (buildKit) failure(s *Store, log string) (line int, output string) {
 	progress, message, failed := strings.Cut(log, "\nerror: failed to solve: ")
 	if !failed {
 		return 0, log
 	}
 	if excerpt := sourceExcerptRE().FindStringSubmatch(progress); excerpt != nil {
 		line, _ = strconv.Atoi(excerpt[1]) // it has only digits
+	}
+	for _, in := range s.steps.pending { // a download has no excerpt, but the summary ends with its operands
+		if line == 0 && in.Command == "ADD" && strings.Contains(progress, " "+strings.Join(in.Words, " ")+":\n------") {
+			line = in.Line
+		}
 	}
 	step := failedStepRE().FindStringSubmatch(progress)
 	for _, printed := range stepOutputRE().FindAllStringSubmatch(progress, -1) {

@@ -86,7 +86,7 @@ error: failed to solve: process "/bin/sh -c make" did not complete successfully:
 		"#1 0.1 text\nerror: failed to solve: no stage": "0 no stage",
 		"buildkitd: no space left":                      "0 buildkitd: no space left",
 	} {
-		if line, output := (buildKit{}).failure(nil, log); fmt.Sprint(line, " ", output) != want {
+		if line, output := (buildKit{}).failure(&Store{}, log); fmt.Sprint(line, " ", output) != want {
 			t.Errorf("got %d %q, want %q", line, output, want)
 		}
 	}

@@ -83,6 +83,7 @@ func (s *Store) Build(ctx context.Context, r Request) error {
 		network: r.Network, output: r.Log, files: map[string]string{"Dockerfile": string(r.Pinned), "Dockerfile.dockerignore": string(r.Ignore)},
 		options: []string{"--bind", s.images(), "/store", "--bind", r.Checkout, "/src", "--bind", r.Layout, "/layout"}, env: map[string]string{},
 	}
+	s.steps.pending, s.steps.running = r.File.Instructions(), dockerfile.Instruction{}
 	if err := s.engine.driver().build(ctx, s, r, &box); err != nil {
 		return err
 	}

@@ -29,7 +29,7 @@ type Store struct {
 	bases        baseSettings
 	interrupted  bool // the engine may have left containers or a history
 
-	steps   steps             // for buildah
+	steps   steps             // BuildKit uses only the instructions
 	layouts map[string]string // for BuildKit: the bases' layouts and manifests, by name
 	emptied bool              // likewise: for a rebuild
 }

@@ -95,7 +95,9 @@ func Parse(text []byte, opts Options) (*File, error) {
 	}
 	text = bytes.TrimPrefix(text, []byte("\uFEFF"))
 	tree, err := parser.Parse(bytes.NewReader(text))
-	if err != nil {
+	if at, ok := errors.AsType[*parser.LocationError](err); ok && len(at.Locations) > 0 && len(at.Locations[0]) > 0 && at.Locations[0][0].Start.Line > 0 {
+		return nil, fmt.Errorf("line %d: %w", at.Locations[0][0].Start.Line, err)
+	} else if err != nil {
 		return nil, err
 	}
 	f := &File{text: string(text), arch: cmp.Or(opts.Arch, runtime.GOARCH)}
