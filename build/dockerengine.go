@@ -1,6 +1,7 @@
 package build
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,9 +36,6 @@ func CheckEngine(name string) error {
 // engineOrder returns the engines that a worker may use, the preferred one first. That is BuildKit, unless an upgrade alone would
 // bring it into use. Call it before layersDir is created, by which it knows a worker of 0.6.0.
 func engineOrder(cfg *Config) ([]engine.Name, error) {
-	if cfg.Engine != "" {
-		return []engine.Name{engine.Name(cfg.Engine)}, nil
-	}
 	preferred, err := os.ReadFile(filepath.Join(cfg.DataDir, engineFile))
 	if len(preferred) == 0 && ignoreMissing(err) == nil {
 		preferred = []byte(engine.BuildKit)
@@ -46,8 +44,8 @@ func engineOrder(cfg *Config) ([]engine.Name, error) {
 		}
 		err = errors.Join(os.MkdirAll(cfg.DataDir, 0o700), os.WriteFile(filepath.Join(cfg.DataDir, engineFile), preferred, 0o600))
 	}
-	if engine.Name(preferred) == engine.Buildah {
-		return []engine.Name{engine.Buildah}, err
+	if cfg.Engine != "" || engine.Name(preferred) == engine.Buildah {
+		return []engine.Name{cmp.Or(engine.Name(cfg.Engine), engine.Buildah)}, err
 	}
 	return []engine.Name{engine.BuildKit, engine.Buildah}, err
 }

@@ -39,6 +39,10 @@ func TestAnUpgradeAloneChangesNoEngine(t *testing.T) {
 					t.Errorf("after %q: %v", programs, w.engines)
 				}
 			}
+			r.cfg.Engine = ""
+			if engines, err := engineOrder(&r.cfg); err != nil || !c.upgraded && len(engines) != 2 {
+				t.Errorf("without a setting: %v, %v", engines, err)
+			}
 		})
 	}
 	if err := CheckEngine("docker"); fmt.Sprint(err) != `worker.dockerfile_engine: "docker": use buildkit or buildah` {

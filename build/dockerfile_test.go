@@ -222,6 +222,15 @@ func TestDockerfileIsolation(t *testing.T) {
 	d.build(nil, "Dockerfile", "FROM BASE\nADD "+server.URL+"/f /f").mustFail(t, "network = true")
 	d.build(nil, "Dockerfile", "FROM BASE\nRUN wget -O /f "+server.URL).mustFail(t, "refused")
 	d.build(func(j *rpc.Job) { j.App.Build.Network = true }).want("from-the-network")
+
+	d.build(func(j *rpc.Job) { j.App.Build.Network = true }, "Dockerfile", "FROM BASE\nRUN cat /etc/resolv.conf /etc/hosts >/names")
+	for file, entry := range map[string]string{"/etc/resolv.conf": `(?m)^nameserver \S+`, "/etc/hosts": `(?m)^\d+\.[\d.]+`} {
+		text, err := os.ReadFile(file)
+		if ignoreMissing(err) != nil {
+			t.Fatal(err)
+		}
+		d.want(regexp.MustCompile(entry).FindAllString(string(text), 2)...)
+	}
 }
 
 func TestDockerfileNeedsTheSandbox(t *testing.T) {

@@ -25,7 +25,7 @@ func TestDockerfileDeploysLikeOtherBuilds(t *testing.T) {
 	worker := c.w.WithRole(starling.RoleWorker)[0]
 	if engine == "buildah" { // as if a worker of 0.6.0 had been upgraded
 		c.ok(worker.Kill())
-		c.ok(os.Remove(filepath.Join(worker.Dir, "data/build/dockerfile-engine")))
+		c.ok(os.Remove(filepath.Join(filepath.Dir(worker.Config), "data/build/dockerfile-engine")))
 		c.ok(c.w.StartOne(worker))
 	}
 	registry, repo := testimage.NewRegistry(t), t.TempDir()
@@ -82,7 +82,7 @@ func TestDockerfileDeploysLikeOtherBuilds(t *testing.T) {
 	want("v2")
 	mustCLI(t, "rollback", "shop")
 	want("v1")
-	if said, _, _ := cli(t, "doctor", "--config", filepath.Join(worker.Dir, "agent.hcl")); !strings.Contains(strings.ToLower(said), "this worker builds with "+engine) {
+	if said, _, _ := cli(t, "doctor", "--config", worker.Config); !strings.Contains(strings.ToLower(said), "this worker builds with "+engine) {
 		t.Errorf("doctor says:\n%s", said)
 	}
 

@@ -11,9 +11,9 @@ import (
 func TestProvenanceOfADockerfile(t *testing.T) {
 	got := Style{}.Provenance(&starling.Provenance{
 		Dockerfile: "ci/Dockerfile", Artifact: &starling.Artifact{Built: &starling.Built{}},
-		Attestation: &starling.Attestation{}, BaseImages: []string{"node@sha256:1", "nginx@sha256:2"},
+		Attestation: &starling.Attestation{}, BaseImages: []string{"node@sha256:1", "nginx@sha256:2"}, Engine: "BuildKit 0.26",
 	})
-	if !strings.Contains(got, "ci/Dockerfile") || strings.Count(got, "base image") != 2 || strings.Contains(got, "command") {
+	if !strings.Contains(got, "ci/Dockerfile") || !strings.Contains(got, "BuildKit 0.26") || strings.Count(got, "base image") != 2 || strings.Contains(got, "command") {
 		t.Error(got)
 	}
 }
