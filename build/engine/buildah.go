@@ -100,15 +100,14 @@ func (b buildah) build(ctx context.Context, s *Store, r Request, box *sandbox) (
 
 // argsOfTriggers returns a digest of the arguments that ONBUILD steps name, or "". No guard can precede those steps, so a
 // change of it removes the cached layers.
-func argsOfTriggers(r Request, ofBases []string) (digest string) {
-	triggers := strings.Join(ofBases, " ")
+func argsOfTriggers(r Request, triggers []string) (digest string) {
 	for _, in := range r.File.Instructions() {
 		if in.Command == "ONBUILD" {
-			triggers += in.Text()
+			triggers = append(slices.Clip(triggers), in.Text())
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Args)) {
-		if strings.Contains(triggers, name) {
+		if strings.Contains(strings.Join(triggers, " "), name) {
 			digest = hexDigest(fmt.Appendf(nil, "%q", []string{digest, name, r.Args[name]}))
 		}
 	}
