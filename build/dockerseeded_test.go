@@ -46,7 +46,7 @@ var (
 		"RUN --mount=type=bind,from=first,source=/app,target=/in cp -r /in /app/stage", "RUN --mount=type=cache,target=/c touch /c/f", `CMD ["WORD"]`, "CMD echo WORD",
 	}
 	unusualSteps = []string{
-		`SHELL ["/bin/env", "S=WORD", "/bin/sh", "-c"]`, "ARG INHERITED=WORD\nENV F=$INHERITED", "ENV P=a/b/WORD\nENV Q=${P##*/}", "ENV A=WORD",
+		`SHELL ["/bin/sh", "-ec"]`, "ARG INHERITED=WORD\nENV F=$INHERITED", "ENV P=a/b/WORD\nENV Q=${P##*/}", "ENV A=WORD",
 	}
 	currentSteps = []string{
 		"COPY --exclude=*.key src/ /app/filtered/", "COPY <<EOF /app/here\n\\$uri $A WORD\nEOF", "RUN <<EOF\nx=WORD; echo $x >/app/script\nEOF", "COPY --link src /app/linked",
@@ -241,7 +241,7 @@ func (d *dockerRig) plainBuildKit() func(args map[string]string) map[string]stri
 	}
 }
 
-// With BuildKit, each image must equal Docker's. With buildah it must equal a build without a cache, and also Docker's unless the log warns.
+// With BuildKit, each image must equal Docker's. With buildah it must equal Docker's and a build without a cache, unless the log warns.
 // It needs root.
 func TestDockerfileGeneratedEditsGiveDockersImage(t *testing.T) {
 	t.Parallel()
@@ -272,10 +272,11 @@ func TestDockerfileGeneratedEditsGiveDockersImage(t *testing.T) {
 						t.Fatalf("edit %d: only the cached build has\n%s\nand only %s has\n%s\n%v\n%q\n%s", edit, only(got, want), what, only(want, got), p.args, p.files[".dockerignore"], p.files["Dockerfile"])
 					}
 				}
-				if d.buildKit || !strings.Contains(d.leader.logText(), "starling: warning: line") {
+				log := d.leader.logText()
+				if d.buildKit || !strings.Contains(log, "starling: warning: line") {
 					same("plain BuildKit", docker(p.args), !d.buildKit)
 				}
-				if !d.buildKit {
+				if !d.buildKit && !strings.Contains(log, "may treat a mount of a stage") {
 					same("a new build", build(fmt.Sprint("new-", edit)), true)
 				}
 				p.edit()

@@ -69,7 +69,7 @@ func (buildah) prepare(s *Store, r *Request, files *os.Root, resolve func(docker
 		return nil, fmt.Errorf("apply the ignore file: %w", err)
 	}
 	r.Pinned, err = r.File.Pin(resolve, s.engine.Version.Corrections(r.File, files.FS()))
-	return append(warnings, differences(r.File, s.bases)...), err
+	return append(warnings, s.engine.Version.differences(r.File, s.bases)...), err
 }
 
 const buildScript = `"$ENGINE" build --tag localhost/result "$@"

@@ -20,10 +20,13 @@ import (
 func (v Version) Corrections(f *dockerfile.File, context fs.FS) func(dockerfile.Instruction, string) string {
 	return func(in dockerfile.Instruction, text string) string {
 		guard := v.cacheGuard(f, context, in, text)
+		args := inheritedArgs(f, in)
 		if v.before(current) {
 			text = volumesLast(f, in, text)
+		} else if !strings.ContainsAny(args, `"'$`) { // their text is their value
+			args = ""
 		}
-		return inheritedArgs(f, in) + guard + text
+		return args + guard + text
 	}
 }
 
@@ -68,11 +71,11 @@ func inheritedArgs(f *dockerfile.File, first dockerfile.Instruction) (lines stri
 func (v Version) cacheGuard(f *dockerfile.File, context fs.FS, in dockerfile.Instruction, text string) string {
 	mounts := in.Mounts("bind")
 	ignored := func(flag string) bool { return in.Command != "FROM" && !strings.HasPrefix(flag, "--from=") }
-	if overlooked := v.before(current) && (in.Heredoc || slices.ContainsFunc(in.Flags, ignored)); !overlooked && len(mounts) == 0 && in.Command != "ARG" {
+	if overlooked := v.before(current) && (in.Heredoc || slices.ContainsFunc(in.Flags, ignored)); !overlooked && len(mounts) == 0 && len(in.Values) == 0 {
 		return ""
 	}
 	key := fmt.Append(nil, text, in.Flags) // with the pinned names of mounted images
-	if in.Command == "ARG" {
+	if len(in.Values) > 0 {
 		key = fmt.Appendf(key, "%q", in.Values)
 	}
 	for _, m := range mounts {

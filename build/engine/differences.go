@@ -18,7 +18,7 @@ var (
 )
 
 // differences returns a warning for each instruction for which buildah may build another image than Docker.
-func differences(f *dockerfile.File, bases baseSettings) (warnings []string) {
+func (v Version) differences(f *dockerfile.File, bases baseSettings) (warnings []string) {
 	for _, s := range f.Used {
 		hasShell := bases.shell || slices.ContainsFunc(s.Lineage(), func(in dockerfile.Instruction) bool { return in.Command == "SHELL" })
 		inBase := func(arg string) bool { name, _, _ := strings.Cut(arg, "="); return bases.env[name] }
@@ -31,6 +31,8 @@ func differences(f *dockerfile.File, bases baseSettings) (warnings []string) {
 				what = "a heredoc"
 			case in.Command == "ONBUILD", in.Command == "FROM" && s.Parent == nil && len(bases.triggers) > 0:
 				what = "ONBUILD"
+			case v.before(current) && slices.ContainsFunc(in.Mounts("bind"), f.FromStage): // it can lack the last step, if that was cached
+				what = "a mount of a stage"
 			case starts && hasShell && !in.ExecForm:
 				what = "the SHELL of " + in.Command
 			case in.HidesEnv || in.Command == "ARG" && slices.ContainsFunc(in.Words, inBase):

@@ -28,6 +28,7 @@ func TestDifferencesOfBuildahGetAWarning(t *testing.T) {
 		{"", "ENV A=${B##*/}", "2: this form of ${}"},
 		{"", "ENV A=1\nARG A=2\nARG B=3", "3: an ARG with the name of an ENV variable"},
 		{`"Env": ["A=1"]`, "ARG B\nARG A", "3: an ARG with the name of an ENV variable"},
+		{"", "FROM base\nRUN --mount=from=a,target=/a true", "3: a mount of a stage"},
 		{"", "ONBUILD RUN a", "2: ONBUILD"},
 		{`"OnBuild": ["RUN a"]`, "FROM a", "1: ONBUILD"},
 		{"", strings.Repeat("ADD --link a b\n", 12), "2: --link 3: --link 4: --link 5: --link 6: --link 7: --link 8: --link 9: --link 10: --link 11: --link"},
@@ -36,7 +37,7 @@ func TestDifferencesOfBuildahGetAWarning(t *testing.T) {
 		_, err := r.Base(t.Context(), "base", "", image{`{"config": {` + c.config + `}}`, func(dir string) error { return os.Mkdir(dir, 0o700) }})
 		check(t, err)
 		short := strings.NewReplacer("line ", "", "buildah may treat ", "", " differently from Docker; to be sure of the image, install BuildKit on the worker", "")
-		if got := short.Replace(strings.Join(differences(parse(t, "FROM base AS a\n"+c.steps), r.bases), " ")); got != c.want {
+		if got := short.Replace(strings.Join(oldest.differences(parse(t, "FROM base AS a\n"+c.steps), r.bases), " ")); got != c.want {
 			t.Errorf("%q: got %q, want %q", c.steps, got, c.want)
 		}
 	}

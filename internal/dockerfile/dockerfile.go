@@ -22,7 +22,7 @@ import (
 // MaxBytes bounds a Dockerfile.
 const MaxBytes = 1 << 20
 
-const maxStages = 256
+const maxStages, maxUnusedArgs = 256, 256
 
 // Options select what is built.
 type Options struct {
@@ -53,8 +53,9 @@ type Stage struct {
 	// Env has the ENV variables of the stage and its parents.
 	Env map[string]string
 
-	arch string
-	vars map[string]string // Env, and the arguments in scope
+	arch   string
+	vars   map[string]string // Env, and the arguments in scope
+	unused []string          // see Instruction.Values
 }
 
 // Instruction is one step of a stage.
@@ -68,9 +69,9 @@ type Instruction struct {
 	Heredoc bool
 	// ExecForm says that the operands are a JSON array.
 	ExecForm bool
-	// Values are those that an ARG gives its names, as NAME=VALUE. HidesEnv says that an earlier ENV has set one of them.
+	// Values are those of the arguments that no earlier instruction uses and this one may, as NAME[=VALUE].
 	Values   []string
-	HidesEnv bool
+	HidesEnv bool // an ARG has the name of an earlier ENV
 
 	node *parser.Node
 }
@@ -191,6 +192,14 @@ func (r *reader) read(node *parser.Node) error {
 			return err
 		}
 	}
+	usesAll := in.Command == "RUN" || in.Heredoc || len(s.unused) > maxUnusedArgs
+	s.unused = slices.DeleteFunc(s.unused, func(arg string) (used bool) {
+		name, _, _ := strings.Cut(arg, "=")
+		if used = usesAll || strings.Contains(in.Text(), "$"+name) || strings.Contains(in.Text(), "${"+name); used {
+			in.Values = append(in.Values, arg)
+		}
+		return used
+	})
 	switch {
 	case in.Command == "FROM":
 		return r.beginStage(in)
@@ -218,7 +227,7 @@ func (r *reader) beginStage(from Instruction) error {
 		return errors.New("write FROM IMAGE, or FROM IMAGE AS NAME")
 	}
 	if s.Parent = r.named(from.Words[0]); s.Parent != nil {
-		s.Env, s.vars, s.arch = maps.Clone(s.Parent.Env), maps.Clone(s.Parent.vars), s.Parent.arch
+		s.Env, s.vars, s.unused, s.arch = maps.Clone(s.Parent.Env), maps.Clone(s.Parent.vars), slices.Clone(s.Parent.unused), s.Parent.arch
 	}
 	if platform, _ := from.Flag("platform"); platform != "" {
 		s.arch, _, _ = strings.Cut(strings.TrimPrefix(platform, "linux/"), "/")
@@ -239,7 +248,9 @@ func (r *reader) declare(s *Stage, in *Instruction) {
 		}
 		if hasValue {
 			_, isEnv := s.Env[name]
-			s.vars[name], in.Values, in.HidesEnv = value, append(in.Values, name+"="+value), in.HidesEnv || isEnv
+			s.vars[name], in.HidesEnv = value, in.HidesEnv || isEnv
+			name += "=" + value
 		}
+		s.unused = append(s.unused, name)
 	}
 }
