@@ -2,6 +2,7 @@ package build
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -125,4 +126,18 @@ func TestDockerfileThatIgnoresGitReadsNoTags(t *testing.T) {
 	if facts := d.provenance(func(j *rpc.Job) { j.App.Build.Dockerfile = "web/Dockerfile" }); facts.Tags != buildinputs.Unread {
 		t.Errorf("the build depends on the tags %s", facts.Tags)
 	}
+}
+
+func TestDockerfileGetsImagesOnlyFromTheWorker(t *testing.T) {
+	d := newDockerRig(t)
+	online := func(j *rpc.Job) { j.App.Build.Network = true }
+	d.build(online, "Dockerfile", "FROM scratch AS a\nONBUILD COPY --from=127.0.0.1:1/other /a /\nFROM a\nCOPY stamp /").
+		mustFail(t, map[bool]string{true: "denied by policy", false: "127.0.0.1:1/other"}[d.buildKit])
+
+	// BuildKit checks all sources against that policy at the same time.
+	var file strings.Builder
+	for i := range 500 {
+		fmt.Fprintf(&file, "ADD http://127.0.0.1:1/%d /\n", i)
+	}
+	d.build(nil, "Dockerfile", "FROM scratch\n"+file.String()).mustFail(t, "refused")
 }

@@ -42,7 +42,8 @@ cdi.disabled = true
 worker.containerd.enabled = false
 worker.oci = { enabled = true, rootless = true, snapshotter = "overlayfs", networkMode = "host", gc = false, binary = "/etc/containers/runtime" }
 `,
-	"sources.json": `{"rules": [{"action": "DENY", "selector": {"identifier": "docker-image://*"}}]}`,
+	// With a wildcard, 0.26 can crash: it caches the matches in a map without a lock.
+	"sources.json": `{"rules": [{"action": "DENY", "selector": {"identifier": "^docker-image://", "match_type": "REGEX"}}]}`,
 	// BuildKit has no option for volumes, so this adds $VOLUMES to each step's OCI bundle, after the mount of /dev.
 	"runtime": `#!/bin/sh
 for arg; do
