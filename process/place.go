@@ -23,6 +23,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/cell"
 	"github.com/starlingdeploy/starling/internal/membership"
+	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
@@ -294,8 +295,12 @@ func (pl *place) enter(ctx context.Context, t rpc.Ticket, fresh bool) error {
 	if pl.cell != nil && pl.ticket.Cell == t.Cell {
 		return pl.renew(t)
 	}
+	retries := 0
+	if pl.cell != nil {
+		retries = 100 // five seconds
+	}
 	before := pl.leave(false)
-	pool, err := pl.openCell(t, fresh)
+	pool, err := reopenPort(ctx, retries, func() (*membership.Pool, error) { return pl.openCell(t, fresh) })
 	if err != nil {
 		return fmt.Errorf("join cell %s: %w", t.Cell, err)
 	}
@@ -412,4 +417,13 @@ func (pl *place) findServers(ctx context.Context) error {
 		pl.log.Warn("cannot leave the region's gossip", "error", err)
 	}
 	return nil
+}
+
+// reopenPort retries while a port that was just closed is in use: a child process holds its socket from fork until exec.
+func reopenPort(ctx context.Context, retries int, open func() (*membership.Pool, error)) (*membership.Pool, error) {
+	pool, err := open()
+	for ; retries > 0 && errors.Is(err, syscall.EADDRINUSE) && retry.Sleep(ctx, 50*time.Millisecond) == nil; retries-- {
+		pool, err = open()
+	}
+	return pool, err
 }
