@@ -126,7 +126,7 @@ type Config struct {
 	InsecureRegistries []string
 	// RegistryMirrors replace registries for the base images of Dockerfiles: host[:port][/path] by registry.
 	RegistryMirrors map[string]string
-	// Engine is the only one that may build Dockerfiles: buildkit or buildah. Empty: the first that works.
+	// Engine is the only one that may build Dockerfiles: buildkit or buildah. Empty: see engineOrder.
 	Engine string
 
 	// MinFreeBytes of disk stay free; 0: DefaultMinFreeBytes.

@@ -126,7 +126,7 @@ type WorkerBlock struct {
 	InsecureRegistries []string `hcl:"insecure_registries,optional"`
 	// RegistryMirrors replace registries for the base images of Dockerfiles.
 	RegistryMirrors map[string]string `hcl:"registry_mirrors,optional"`
-	// DockerfileEngine is buildkit or buildah. Empty: the first that works.
+	// DockerfileEngine is buildkit or buildah. Empty: the worker chooses.
 	DockerfileEngine string `hcl:"dockerfile_engine,optional"`
 	// Tags are what apps select this worker by, in build.workers.
 	Tags map[string]string `hcl:"tags,optional"`

@@ -62,13 +62,13 @@ func (buildah) base(ctx context.Context, s *Store, name, id string, fetch func(d
 }
 
 func (buildah) prepare(s *Store, r *Request, files *os.Root, resolve func(dockerfile.Base) (string, error)) (warnings []string, err error) {
-	if err := s.engine.Version.Check(r.File); err != nil {
+	if err := s.engine.Version.check(r.File); err != nil {
 		return nil, err
 	}
 	if warnings, err = removeIgnored(r, files); err != nil {
 		return nil, fmt.Errorf("apply the ignore file: %w", err)
 	}
-	r.Pinned, err = r.File.Pin(resolve, s.engine.Version.Corrections(r.File, files.FS()))
+	r.Pinned, err = r.File.Pin(resolve, s.engine.Version.corrections(r.File, files.FS()))
 	return append(warnings, s.engine.Version.differences(r.File, s.bases)...), err
 }
 

@@ -15,9 +15,9 @@ import (
 	"github.com/starlingdeploy/starling/internal/dockerfile"
 )
 
-// Corrections returns the edit function for [dockerfile.File.Pin]. It changes a file where buildah would silently
+// corrections returns the edit function for [dockerfile.File.Pin]. It changes a file where buildah would silently
 // build something else than Docker does.
-func (v Version) Corrections(f *dockerfile.File, context fs.FS) func(dockerfile.Instruction, string) string {
+func (v Version) corrections(f *dockerfile.File, context fs.FS) func(dockerfile.Instruction, string) string {
 	return func(in dockerfile.Instruction, text string) string {
 		guard := v.cacheGuard(f, context, in, text)
 		args := inheritedArgs(f, in)

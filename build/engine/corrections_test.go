@@ -19,7 +19,7 @@ func TestAGuardPrecedesTheFirstUseOfAnArgument(t *testing.T) {
 		"ARG A='1'\nFROM a\nUSER 1":                               "ARG A='1'\nFROM a\nARG A='1'\nUSER 1",
 	} {
 		f := parse(t, "FROM scratch AS a\n"+steps)
-		pinned, err := f.Pin(func(dockerfile.Base) (string, error) { return "", nil }, current.Corrections(f, nil))
+		pinned, err := f.Pin(func(dockerfile.Base) (string, error) { return "", nil }, current.corrections(f, nil))
 		check(t, err)
 		got := regexp.MustCompile(`ARG STARLING_CACHE_\w+=1`).ReplaceAllString(strings.TrimPrefix(string(pinned), "FROM scratch AS a\n"), "GUARD")
 		if got != want {
@@ -31,7 +31,7 @@ func TestAGuardPrecedesTheFirstUseOfAnArgument(t *testing.T) {
 func TestAGuardChangesWithWhatBuildahOverlooks(t *testing.T) {
 	guards := func(v Version, steps, content string) string {
 		f := parse(t, "FROM scratch AS a\nFROM scratch\n"+strings.ReplaceAll(steps, "CONTENT", content))
-		pinned, err := f.Pin(func(dockerfile.Base) (string, error) { return "pinned", nil }, v.Corrections(f, fstest.MapFS{"file": {Data: []byte(content)}}))
+		pinned, err := f.Pin(func(dockerfile.Base) (string, error) { return "pinned", nil }, v.corrections(f, fstest.MapFS{"file": {Data: []byte(content)}}))
 		check(t, err)
 		return strings.Join(regexp.MustCompile(`STARLING_CACHE_\w+`).FindAllString(string(pinned), -1), " ")
 	}
@@ -67,7 +67,7 @@ func TestAGuardChangesWithWhatBuildahOverlooks(t *testing.T) {
 func TestOldVersionsGetVolumesLast(t *testing.T) {
 	f := parse(t, "FROM scratch\nVOLUME /a\nRUN a\nRUN b")
 	for v, want := range map[Version]string{oldest: "FROM scratch RUN a RUN b VOLUME /a", current: "FROM scratch VOLUME /a RUN a RUN b"} {
-		pinned, err := f.Pin(nil, v.Corrections(f, nil))
+		pinned, err := f.Pin(nil, v.corrections(f, nil))
 		if got := strings.Join(strings.Fields(string(pinned)), " "); got != want || err != nil {
 			t.Errorf("%s: %q, %v", v, got, err)
 		}

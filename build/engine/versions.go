@@ -56,8 +56,8 @@ func syntaxOf(in dockerfile.Instruction) (syntax []string) {
 	return syntax
 }
 
-// Check returns an error if a file needs a later version. It names the highest, so that one upgrade is enough.
-func (v Version) Check(f *dockerfile.File) (err error) {
+// check returns an error if a file needs a later version. It names the highest, so that one upgrade is enough.
+func (v Version) check(f *dockerfile.File) (err error) {
 	needed := v
 	for _, in := range f.Instructions() {
 		for _, syntax := range syntaxOf(in) {

@@ -21,7 +21,7 @@ func TestNewerSyntaxNamesItsVersion(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprint(oldest.Check(f)); !strings.Contains(got, want) {
+		if got := fmt.Sprint(oldest.check(f)); !strings.Contains(got, want) {
 			t.Errorf("%q: got %s, want %s", steps, got, want)
 		}
 	}
