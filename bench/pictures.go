@@ -95,7 +95,7 @@ func (r *SwarmResult) bars() trial.Bars {
 
 func (r *SwarmResult) systemsTable() trial.Table {
 	t := trial.Table{Title: "Systems", Columns: []string{"system", "version", "last machine, s", "÷ bound", "median machine, s", "last ÷ median",
-		"CPU s per GB", "copies out of the seeds", "largest process, MB"}, Note: `Medians over the rounds, with least and most. ` +
+		"CPU s per GB", "idle share of the host", "copies out of the seeds", "largest process, MB"}, Note: `Medians over the rounds, with least and most. ` +
 		`Times count from the moment the machines could begin to the moment a machine held every byte, verified. CPU is that of all processes ` +
 		`of a system, per 10⁹ bytes delivered; copies are counted at the seeds' interfaces, headers included. The largest process counts file pages that it has mapped.`}
 	for _, name := range r.systemNames() {
@@ -106,8 +106,8 @@ func (r *SwarmResult) systemsTable() trial.Table {
 			version = p.Version
 		}
 		t.Rows = append(t.Rows, []string{name, version, last.text(), over(last.Median, r.BoundS), fixed(median.Median), over(last.Median, median.Median),
-			figure(func(x *Round) float64 { return x.CPUSPerGB }).text(), figure(func(x *Round) float64 { return x.WireCopies }).text(),
-			fmt.Sprintf("%.0f", figure(func(x *Round) float64 { return x.RSSMBMax }).Max)})
+			figure(func(x *Round) float64 { return x.CPUSPerGB }).text(), figure(func(x *Round) float64 { return x.IdleShare }).text(),
+			figure(func(x *Round) float64 { return x.WireCopies }).text(), fmt.Sprintf("%.0f", figure(func(x *Round) float64 { return x.RSSMBMax }).Max)})
 	}
 	return t
 }

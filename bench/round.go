@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"runtime"
 	"slices"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -15,6 +16,7 @@ type Round struct {
 	LastS       float64   `json:"last_s"`
 	MedianS     float64   `json:"median_s"`
 	CPUSPerGB   float64   `json:"cpu_s_per_gb"` // of all its processes, per 10^9 bytes delivered
+	IdleShare   float64   `json:"idle_share"`   // of the host's cores, until the last machine held every byte
 	WireCopies  float64   `json:"wire_copies"`  // out of the seeds, headers included
 	RSSMBMax    float64   `json:"rss_mb_max"`   // of the largest process
 	CacheCopies float64   `json:"cache_copies,omitempty"`
@@ -45,6 +47,16 @@ func (r *Round) finish(bytes int64, cpuS float64) {
 	slices.Sort(done)
 	r.LastS, r.MedianS = done[len(done)-1], done[(len(done)-1)/2]
 	r.CPUSPerGB = cpuS / (float64(bytes) * float64(len(done)) / 1e9)
+}
+
+// idleShare returns the share of the host's cores that was idle during the transfer, or 0 without two samples.
+func (r *Round) idleShare() float64 {
+	end := slices.IndexFunc(r.Samples, func(x Sample) bool { return x.AtS >= r.LastS })
+	if end < 1 {
+		return 0
+	}
+	first, last := r.Samples[0], r.Samples[end]
+	return min((last.idleS-first.idleS)/(last.AtS-first.AtS)/float64(runtime.NumCPU()), 1)
 }
 
 // Spread is a figure over several rounds.

@@ -31,6 +31,7 @@ func swarmScenario(env Env) *trial.Scenario {
 	p.IntVar(&c.Rounds, "rounds", 1, "rounds of each system, in turns; medians are reported")
 	p.StringSliceVar(&c.Compare, "compare", nil, "measure other `programs` beside it: "+compareChoices())
 	p.StringVar(&c.Kraken, "kraken", "", "`folder` with a built checkout of github.com/uber/kraken, for --compare")
+	p.StringVar(&c.Previous, "previous", "", "another starling `binary` to measure beside it")
 	p.BoolVar(&c.Baseline, "baseline", false, "measure one stream of bare quic-go beside it")
 	p.IntVar(&c.Deployments, "deployments", 1, "deployments of new content in each round; every one must reach all machines")
 	p.StringVar(&faults, "faults", "", "a failure `script`, like \"kill 10% at 50%; slow 1 at 0%; kill cache at 3s; cut 50% at 30% for 30s\"")
@@ -42,6 +43,7 @@ func swarmScenario(env Env) *trial.Scenario {
 	starlingBinary(s, &c.Bin, env)
 	trial.Place(p, "curves") // of what is printed, not of what is measured
 	trial.Place(p, "kraken")
+	trial.Place(p, "previous")
 	trial.Optional(p, "tcp", "small-chunks", "baseline", "deployments")
 	s.Metrics = swarmMetrics()
 	s.Check = func() (err error) {
@@ -91,6 +93,7 @@ func swarmMetrics() []trial.Metric {
 		{Name: "bound_s", Unit: "s", Exact: true, Help: "the content's time over one link"},
 		{Name: "mb_per_s", Unit: "MB/s", Better: trial.Higher, Help: "all machines together"},
 		{Name: "cpu_s_per_gb", Unit: "CPU s/GB", Better: trial.Lower, Help: "of all processes, per 10^9 bytes delivered"},
+		{Name: "idle_share", Unit: "of the cores", Help: "idle during the transfer; near 0, CPU is the limit"},
 		{Name: "cache_copies", Unit: "copies", Better: trial.Lower, Help: "of the content that left the caches"},
 		{Name: "rss_mb_max", Unit: "MB", Better: trial.Lower, Help: "largest machine or cache"},
 		{Name: "delta.last_s", Unit: "s", Better: trial.Lower, Help: "of the second artifact"},
@@ -108,5 +111,6 @@ func swarmMetrics() []trial.Metric {
 		{Name: "peers.*.last_s", Unit: "s", Help: "of a rival"},
 		{Name: "peers.*.median_s", Unit: "s", Help: "of a rival"},
 		{Name: "peers.*.cpu_s_per_gb", Unit: "CPU s/GB", Help: "of a rival"},
+		{Name: "peers.*.idle_share", Unit: "of the cores", Help: "of a rival"},
 	}
 }

@@ -3,6 +3,7 @@ package bench
 import (
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
@@ -50,6 +51,7 @@ type Sample struct {
 	AtS      float64 `json:"at_s"` // since the machines could begin
 	InBytes  []int64 `json:"in_bytes"`
 	OutBytes []int64 `json:"out_bytes"`
+	idleS    float64 // of all the host's cores together, since it booted
 }
 
 // recording is samples in the order of time, AtS since from.
@@ -70,13 +72,17 @@ func (s *stand) watch(ctx context.Context, f func(context.Context) error) (*reco
 		if err != nil || len(rec.samples) == maxSamples {
 			return err
 		}
+		uptime, err := os.ReadFile("/proc/uptime")
 		x := Sample{AtS: time.Since(rec.from).Seconds()}
+		if err == nil {
+			_, err = fmt.Sscan(string(uptime), new(float64), &x.idleS)
+		}
 		for i := 1; i < len(now); i++ {
 			x.InBytes = append(x.InBytes, now[i].InBytes-zero[i].InBytes)
 			x.OutBytes = append(x.OutBytes, now[i].OutBytes-zero[i].OutBytes)
 		}
 		rec.samples = append(rec.samples, x)
-		return nil
+		return err
 	}
 	done := make(chan error, 1)
 	go func() { done <- f(ctx) }()

@@ -38,6 +38,7 @@ type SwarmConfig struct {
 	Dir         string        // where the data goes; "": where temporary files go
 	Compare     []string      // other programs to measure beside it, see Rivals
 	Kraken      string        // absolute path of a built checkout, for "kraken" and "kraken-tuned" in Compare
+	Previous    string        // another starling binary to measure beside Bin; "": none
 	Faults      []Fault       // befall Starling only; not with Delta
 	Delta       float64       // over 0: a second artifact with this share of the bytes changed follows
 	Simulate    bool          // the same in the simulator, too
@@ -58,6 +59,7 @@ type SwarmResult struct {
 	DurableS    float64 `json:"durable_s"` // the last machine has synced all to disk as well
 	MBPerS      float64 `json:"mb_per_s"`  // all machines together, 10^6 bytes
 	CPUSPerGB   float64 `json:"cpu_s_per_gb"`
+	IdleShare   float64 `json:"idle_share"`
 	CacheCopies float64 `json:"cache_copies"` // of the artifact's content that left the caches
 	RSSMBMax    float64 `json:"rss_mb_max"`   // the largest machine or cache, of all rounds
 	Network     string  `json:"network"`
@@ -84,6 +86,7 @@ type PeerResult struct {
 	LastS      float64           `json:"last_s"`
 	MedianS    float64           `json:"median_s"`
 	CPUSPerGB  float64           `json:"cpu_s_per_gb"`
+	IdleShare  float64           `json:"idle_share"`
 	WireCopies float64           `json:"wire_copies"`
 	RSSMBMax   float64           `json:"rss_mb_max"`
 	Spreads    map[string]Spread `json:"spreads"`
@@ -171,7 +174,7 @@ func (c SwarmConfig) Run(ctx context.Context) (_ *SwarmResult, failed error) {
 			} else if err != nil {
 				return nil, err
 			}
-			r.System = system.name
+			r.System, r.IdleShare = system.name, r.idleShare()
 			res.Rounds = append(res.Rounds, r)
 		}
 	}
@@ -200,6 +203,10 @@ const ours = "starling"
 func (c SwarmConfig) systems(s *stand) ([]system, []string, error) {
 	us := system{name: ours, run: func(ctx context.Context, seed uint64) (*Round, error) { return c.round(ctx, s, seed) }}
 	rivals, notes, err := c.rivals(s)
+	if previous := c; c.Previous != "" {
+		previous.Bin = c.Previous
+		rivals = append(rivals, system{name: "previous", run: func(ctx context.Context, seed uint64) (*Round, error) { return previous.round(ctx, s, seed) }})
+	}
 	if c.Baseline {
 		rivals = append(rivals, system{name: baselineName, run: func(ctx context.Context, _ uint64) (*Round, error) { return c.baseline(ctx, s) }})
 	}
@@ -214,6 +221,7 @@ func (res *SwarmResult) sumUp(systems []system) {
 		median := figure(func(r *Round) float64 { return r.MedianS }).Median
 		spreads := map[string]Spread{"last_s": last, "cpu_s_per_gb": cpu}
 		rss := figure(func(r *Round) float64 { return r.RSSMBMax }).Max
+		idle := figure(func(r *Round) float64 { return r.IdleShare }).Median
 		if s.name != ours {
 			if last.Median == 0 { // it never came to the end
 				continue
@@ -222,12 +230,12 @@ func (res *SwarmResult) sumUp(systems []system) {
 				res.Peers = map[string]*PeerResult{}
 			}
 			res.Peers[s.name] = &PeerResult{
-				Version: s.version, LastS: last.Median, MedianS: median, CPUSPerGB: cpu.Median, RSSMBMax: rss, Spreads: spreads,
+				Version: s.version, LastS: last.Median, MedianS: median, CPUSPerGB: cpu.Median, IdleShare: idle, RSSMBMax: rss, Spreads: spreads,
 				WireCopies: figure(func(r *Round) float64 { return r.WireCopies }).Median,
 			}
 			continue
 		}
-		res.LastS, res.MedianS, res.CPUSPerGB, res.RSSMBMax, res.Spreads = last.Median, median, cpu.Median, rss, spreads
+		res.LastS, res.MedianS, res.CPUSPerGB, res.IdleShare, res.RSSMBMax, res.Spreads = last.Median, median, cpu.Median, idle, rss, spreads
 		res.DurableS = figure(func(r *Round) float64 { return r.DurableS }).Median
 		res.CacheCopies = figure(func(r *Round) float64 { return r.CacheCopies }).Median
 		res.Delta = medianDelta(res.Rounds)
@@ -266,7 +274,7 @@ func (c SwarmConfig) round(ctx context.Context, s *stand, seed uint64) (*Round, 
 			return nil, err
 		}
 		for _, h := range s.lab.Hosts() {
-			hosts = append(hosts, world.Host{IP: h.IP, Prefix: h.Prefix(), Dial: h.Dial})
+			hosts = append(hosts, world.Host{IP: h.IP, Prefix: h.Prefix(), Dial: h.Dial, OwnPIDs: true})
 		}
 	}
 	size := world.Size{Regions: 1, Servers: 1, Caches: c.Caches, Machines: c.Machines, CapMbit: c.CapMbit, Cores: c.Cores, TCP: c.TCP}
