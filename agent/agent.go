@@ -116,6 +116,7 @@ func New(conf Config) (*Agent, error) {
 	a.binary = newBinaryCopy(conf.DataDir)
 	a.disk.test = selftest.NewDisk(filepath.Join(conf.DataDir, appsDir))
 	a.reports = newReporter(conf.Leader, a.log)
+	a.reports.load = conf.Load
 	a.upload, a.download = blobcache.NewAdjustableLimit(conf.UploadBytesPerSecond), blobcache.NewAdjustableLimit(conf.DownloadBytesPerSecond)
 	a.retagged = make(chan struct{}, 1)
 	a.appRoutes = newAppRoutes(a)

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/appstate"
+	"github.com/starlingdeploy/starling/internal/cpuload"
 	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -30,6 +32,7 @@ const (
 type reporter struct {
 	leader Leader
 	log    *slog.Logger
+	load   *cpuload.Gauge // may be nil
 
 	mu    sync.Mutex
 	apps  map[string]*reported
@@ -42,6 +45,7 @@ type reported struct {
 	urgent bool      // in more than numbers
 	due    time.Time // if urgent
 	told   time.Time // when an outcome was last hurried
+	began  time.Time // when its download did
 	final  bool      // forget the app once this is delivered
 }
 
@@ -57,6 +61,9 @@ func (r *reporter) put(m starling.MachineReport) {
 	if e == nil {
 		e = &reported{}
 		r.apps[m.App] = e
+	}
+	if m.State == starling.MachineFetching && e.latest.Generation != m.Generation {
+		e.began = time.Now()
 	}
 	if !e.urgent && !sameState(&e.latest, &m) {
 		e.urgent, e.due = true, time.Now().Add(reportCoalesce)
@@ -178,11 +185,22 @@ func (r *reporter) next(last, refreshed time.Time, backoff time.Duration) time.T
 		case e.fresh:
 			due = last.Add(reportProgress)
 		}
+		if r.holdsBack(e) {
+			due = time.Now().Add(reportProgress / 2)
+		}
 		if due.Before(at) {
 			at = due
 		}
 	}
 	return at
+}
+
+// holdsBack reports whether a download is too young for a report. Most end within a second. While CPU is the limit,
+// the handshakes of a whole cell would make the speaker the last to finish.
+func (r *reporter) holdsBack(e *reported) bool {
+	age := time.Since(e.began)
+	plain := e.latest.State == starling.MachineFetching && e.latest.Reason == "" && !e.final
+	return plain && (age < reportProgress || age < rpc.MaxQuietFetch && r.load.Contended())
 }
 
 // run sends until ctx ends.

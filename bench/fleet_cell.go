@@ -336,10 +336,10 @@ func (c *fleetCell) ask(r *robot, e cell.AskPeer) cell.Event {
 	peer := c.robots[e.Peer.Name]
 	c.f.asks.Add(1)
 	if peer == nil {
-		return cell.PeerSaid{Err: errRobotGone}
+		return cell.PeerSaid{Err: errRobotGone, Offered: e.Offered}
 	}
 	response, newer := peer.brain.Answer(r.node.Name, e.Have)
-	return cell.PeerSaid{Response: response, Feed: newer} // a relay has verified it
+	return cell.PeerSaid{Response: response, Feed: newer, Offered: e.Offered} // a relay has verified it
 }
 
 // take has the speaker take a member's reports.

@@ -141,7 +141,7 @@ func (b *Brain) enter(ev Placed) {
 	b.servers = boundServers(slices.Concat(b.servers, ev.Place.Servers))
 	if !same {
 		b.word, b.rank, b.speaker, b.formerRelay = Word{}, -1, nil, nil
-		b.hear = hearing{asking: b.hear.asking}
+		b.hear = hearing{asking: b.hear.asking, taking: b.hear.taking}
 		b.up = upstream{polling: b.up.polling, direct: b.up.direct, asked: b.up.asked}
 		b.own.speaker = ""
 		b.rest()

@@ -36,6 +36,7 @@ import (
 // Rhythms of a member.
 const (
 	fetchSpread     = 500 * time.Millisecond  // over which a cell fetches what was announced
+	offerLead       = 500 * time.Millisecond  // before that, in cells from a tenth of manyMembers
 	retryFetch      = 50 * time.Millisecond   // until the next member is asked, doubled each time
 	patientMax      = 500 * time.Millisecond  // between two rounds of asking members that answer and have no news
 	pollEvery       = time.Minute             // that a member asks for news which it has not heard of; a quarter more or less
@@ -59,7 +60,7 @@ const (
 
 // Bounds.
 const (
-	treeFanOut        = 32                                       // members to which one offers news
+	treeFanOut        = 8                                        // members to which one offers news
 	maxOffers         = 2*treeFanOut + rpc.CellRelays + maxPulls // in flight
 	fewMembers        = 30                                       // below which fetchSpread and stateWithin get no shorter
 	manyMembers       = 1000                                     // from which they hold in full

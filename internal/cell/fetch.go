@@ -34,7 +34,7 @@ func (m *Member) pollServer(ctx context.Context, e PollServer, base rpc.FeedLog)
 func (m *Member) askPeer(ctx context.Context, e AskPeer, base rpc.FeedLog) Event {
 	e.Have.Changes, e.Have.Chain = !base.Empty(), base.ChainTag()
 	r, err := m.conf.Peers.Feed(ctx, e.Peer, e.Have)
-	ev := PeerSaid{Response: r, Err: err}
+	ev := PeerSaid{Response: r, Err: err, Offered: e.Offered}
 	if err == nil {
 		ev.Feed, ev.Err = m.open(base, r.Signed, r.Changes, e.Peer.Name)
 	}

@@ -13,6 +13,7 @@ import (
 type hearing struct {
 	at     time.Time // when the next one is asked
 	asking bool
+	taking bool    // an offer
 	tries  int     // members asked in vain since the last success
 	fails  int     // rounds of members, or of members and a server, in vain
 	talks  bool    // a member answered in this round
@@ -22,13 +23,14 @@ type hearing struct {
 	busySince time.Time // of the first rpc.CellFeedResponse.Busy since the last success
 }
 
-// hint takes in that goals of an index are to be had.
+// hint takes in that goals of an index are to be had. An offer is probably on its way, and asking would load the relays.
 func (b *Brain) hint(index uint64) {
 	if index <= b.heard {
 		return
 	}
 	b.heard = index
-	b.askWithin(b.bySize(fetchSpread))
+	lead := min(b.bySize(10*offerLead), offerLead)
+	b.hear.at = sooner(b.hear.at, b.now.Add(lead+b.within(b.bySize(fetchSpread))))
 }
 
 // askWithin has news asked for at a random time within spread.
@@ -43,7 +45,7 @@ func (b *Brain) rest() {
 }
 
 func (b *Brain) askAt() time.Time {
-	if b.hear.asking {
+	if b.hear.asking || b.hear.taking {
 		return time.Time{}
 	}
 	return b.hear.at
@@ -54,7 +56,7 @@ func (b *Brain) askAt() time.Time {
 // a cell must not fall upon its servers with what is on its way.
 func (b *Brain) ask() {
 	h := &b.hear
-	if h.asking || h.at.IsZero() || b.now.Before(h.at) {
+	if at := b.askAt(); at.IsZero() || b.now.Before(at) {
 		return
 	}
 	if b.rank >= 0 && b.up.fails == 0 && b.feed != nil && b.heard <= b.feed.Index {
@@ -64,7 +66,7 @@ func (b *Brain) ask() {
 	if h.tries < peerTries {
 		if peer := b.peer(); peer != nil {
 			h.asking = true
-			b.do(AskPeer{*peer, b.cursor()})
+			b.do(AskPeer{Peer: *peer, Have: b.cursor()})
 			return
 		}
 	}
@@ -117,7 +119,11 @@ func (b *Brain) anyone() *starling.Node {
 
 func (b *Brain) peerSaid(ev PeerSaid) {
 	h := &b.hear
-	h.asking = false
+	if ev.Offered {
+		h.taking = false
+	} else {
+		h.asking = false
+	}
 	failing := b.up.fails > 0 || b.speaker != nil && b.speaker.fails > 0
 	if b.accept(ev.Feed) && failing {
 		b.up.othersReach = true

@@ -13,7 +13,7 @@ import (
 
 // Gossip is only sent at intervals, and has no room for announcements while many members change. So a new feed also
 // travels down a tree of the live members, in the order of their names, with the relays above its roots. A full cell
-// has three levels, and uses the same connections each time. An offer is an ordinary feed request whose cursor shows
+// has four levels, and uses the same connections each time. An offer is an ordinary feed request whose cursor shows
 // that the caller is ahead. A member that misses it is notified by gossip.
 
 // children returns the members below a position in the tree. Those below -1 are the roots.
@@ -22,24 +22,24 @@ func (v *View) children(position int) []int32 {
 	return v.tree[first:min(first+treeFanOut, len(v.tree))]
 }
 
-// offerToRoots passes on a feed that this relay has received from a server. The other relays get it too, because
-// their servers may learn of a commit 100 ms later.
-func (b *Brain) offerToRoots() {
-	if b.rank < 0 {
-		return
-	}
+// offerToRelays passes on a feed that this relay has received from a server. The servers of the others may learn of a
+// commit 100 ms later.
+func (b *Brain) offerToRelays() {
 	for _, name := range b.view.relays {
-		b.offer(b.view.Node(name))
-	}
-	for _, i := range b.view.children(-1) {
-		if n := &b.view.nodes[i]; !slices.Contains(b.view.relays, n.Name) {
-			b.offer(n)
+		if b.rank >= 0 {
+			b.offer(b.view.Node(name))
 		}
 	}
 }
 
+// offerToChildren passes on a new feed. The relays share the roots, except for the speaker, which has enough to do.
 func (b *Brain) offerToChildren() {
 	v := b.view
+	for k, i := range v.children(-1) {
+		if n := &v.nodes[i]; !slices.Contains(v.relays, n.Name) && b.rank == len(v.relays)-1-k%max(len(v.relays)-1, 1) {
+			b.offer(n)
+		}
+	}
 	if position, found := slices.BinarySearchFunc(v.tree, b.node.Name, func(i int32, name string) int { return strings.Compare(v.nodes[i].Name, name) }); found {
 		for _, i := range v.children(position) {
 			b.offer(&v.nodes[i])
@@ -61,15 +61,16 @@ func (b *Brain) offered(ev Offered) {
 	}
 }
 
-// takeOffer requests the offered feed, unless it has arrived in the meantime.
+// takeOffer requests the offered feed, unless it has arrived in the meantime. It does not wait for another
+// request, whose peer may be overloaded.
 func (b *Brain) takeOffer() {
 	h := &b.hear
-	if h.asking || h.offer.Index <= b.index() {
+	if h.taking || h.offer.Index <= b.index() {
 		return
 	}
 	if peer := b.view.living(h.offer.By); peer != nil {
-		h.asking = true
-		b.do(AskPeer{*peer, b.cursor()})
+		h.taking = true
+		b.do(AskPeer{Peer: *peer, Have: b.cursor(), Offered: true})
 	}
 	h.offer = Offered{}
 }

@@ -114,6 +114,13 @@ func (b *Brain) pull() {
 		most = maxLatePulls
 	}
 	o.pullAt = b.now.Add(pullEvery)
+	quiet := map[string]bool{} // apps whose first report this machine holds back, as the others probably do
+	for _, r := range overdue {
+		if a, own := o.tally.apps[r.app], b.own.apps[r.app]; r.node == b.node.Name && b.now.Sub(a.since) < rpc.MaxQuietFetch {
+			quiet[r.app] = own == nil || own.report.Generation != a.goal.Generation
+		}
+	}
+	overdue = slices.DeleteFunc(overdue, func(r overdueReport) bool { return quiet[r.app] })
 	var members []*starling.Node
 	apps := map[string][]string{}
 	for _, r := range overdue {

@@ -36,6 +36,7 @@ type (
 	PeerSaid struct {
 		Response rpc.CellFeedResponse
 		Feed     *rpc.Feed // as in ServerSaid
+		Offered  bool      // as in the AskPeer
 		Err      error
 	}
 	// ReportsTaken ends a SendReports.
@@ -81,8 +82,9 @@ type (
 	}
 	// AskPeer asks a member for news.
 	AskPeer struct {
-		Peer starling.Node
-		Have rpc.FeedCursor
+		Peer    starling.Node
+		Have    rpc.FeedCursor
+		Offered bool // the peer has offered the feed
 	}
 	// SendReports tells the speaker.
 	SendReports struct {

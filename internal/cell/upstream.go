@@ -69,7 +69,7 @@ func (b *Brain) serverSaid(ev ServerSaid) {
 	had := b.index()
 	news := b.accept(ev.Feed)
 	if had > 0 && b.index() > had {
-		b.offerToRoots()
+		b.offerToRelays()
 	}
 	if ev.Cell.Name == b.place.Cell {
 		news = b.learnRoster(&ev.Cell) || news

@@ -3,10 +3,9 @@
 package cpuload
 
 import (
-	"bytes"
+	"fmt"
 	"os"
 	"runtime"
-	"strconv"
 	"sync"
 	"time"
 )
@@ -14,6 +13,9 @@ import (
 const (
 	// Saturation begins and ends at these shares of the time that GOMAXPROCS allows.
 	enterLoad, leaveLoad = 0.85, 0.7
+
+	// contendedRatio is how many times as long as it runs a process waits for a core, if the cores are about 80% busy.
+	contendedRatio = 2
 
 	sampleEvery = 500 * time.Millisecond
 	// recheckEvery applies during saturation, when each sample delays the transfer.
@@ -25,13 +27,15 @@ const NotableTransfer = 2 * time.Second
 
 // Gauge samples only while it is read or saturated, so it costs an idle process nothing. Safe for concurrent use.
 type Gauge struct {
-	demand  func() time.Duration
+	demand  func() (running, waiting time.Duration)
 	changed func(saturated bool)
 
 	mu        sync.Mutex
 	sampledAt time.Time
-	sampled   time.Duration
+	running   time.Duration
+	waiting   time.Duration
 	saturated bool
+	contended bool
 }
 
 // New returns a gauge of this process. It calls changed, which must not use the gauge, when saturation begins and ends.
@@ -50,6 +54,16 @@ func (g *Gauge) Saturated() bool {
 	return g.saturated
 }
 
+// Contended is Saturated, but also true for a process with little work on a host whose cores are all busy.
+func (g *Gauge) Contended() bool {
+	if saturated := g.Saturated(); saturated || g == nil {
+		return saturated
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.contended
+}
+
 func (g *Gauge) recheck() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -58,9 +72,10 @@ func (g *Gauge) recheck() {
 
 // sample compares the load since the last sample with a threshold. The caller holds mu.
 func (g *Gauge) sample(threshold float64) {
-	demand, now := g.demand(), time.Now()
-	load := float64(demand-g.sampled) / float64(now.Sub(g.sampledAt)) / float64(runtime.GOMAXPROCS(0))
-	g.sampledAt, g.sampled = now, demand
+	running, waiting := g.demand()
+	ran, waited, now := running-g.running, waiting-g.waiting, time.Now()
+	load := float64(ran+waited) / float64(now.Sub(g.sampledAt)) / float64(runtime.GOMAXPROCS(0))
+	g.sampledAt, g.running, g.waiting, g.contended = now, running, waiting, waited > contendedRatio*ran
 	if saturated := load >= threshold; saturated != g.saturated {
 		g.saturated = saturated
 		g.changed(saturated)
@@ -70,17 +85,14 @@ func (g *Gauge) sample(threshold float64) {
 	}
 }
 
-// demand returns how long the threads of this process have been running or runnable.
-func demand() (total time.Duration) {
+// demand returns how long the threads of this process have been running, and waiting for a core.
+func demand() (running, waiting time.Duration) {
 	threads, _ := os.ReadDir("/proc/self/task") // without /proc, the result stays 0
 	for _, thread := range threads {
-		stat, _ := os.ReadFile("/proc/self/task/" + thread.Name() + "/schedstat") // empty if the thread has exited
-		fields := bytes.Fields(stat)
-		for _, field := range fields[:min(2, len(fields))] {
-			if ns, err := strconv.ParseInt(string(field), 10, 64); err == nil {
-				total += time.Duration(ns)
-			}
-		}
+		stat, _ := os.ReadFile("/proc/self/task/" + thread.Name() + "/schedstat")
+		var ran, waited time.Duration
+		_, _ = fmt.Sscan(string(stat), &ran, &waited) // empty if the thread has exited
+		running, waiting = running+ran, waiting+waited
 	}
-	return total
+	return running, waiting
 }

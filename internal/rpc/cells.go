@@ -40,6 +40,7 @@ type CellServer struct {
 const (
 	CellReportEvery  = time.Second      // while anything changes
 	CellRefreshEvery = 2 * time.Second  // of the whole report, in any case
+	MaxQuietFetch    = 8 * time.Second  // that a machine which is short of CPU may fetch without a report
 	CellSilentAfter  = 10 * time.Second // a report that was not renewed for so long says nothing any more
 	CellRelays       = 3                // members of a cell that are connected to the servers
 	MaxTicketSeeds   = 8
