@@ -88,7 +88,7 @@ func TestBook(t *testing.T) {
 	if kind != starling.SourceCache {
 		t.Errorf("kind %s", kind)
 	}
-	b.failed(cache, took(time.Second), swarm.ReasonTimeout)
+	b.failed(cache, took(time.Second), swarm.ReasonTimeout, false)
 	l.distrust(swarm.Distrust{Peer: "m3", Reason: "lies"})
 	b.pause()
 	if again := l.open(&self, m, art); again != b {

@@ -86,8 +86,7 @@ func (s source) Stream(d starling.Digest) iter.Seq2[[]byte, error] {
 	return nil
 }
 
-// Wait implements blobcache.Source. A machine does not wait: its peers hear from it
-// when a chunk has come.
+// Wait implements blobcache.Source. Only children wait for a machine's chunks: see Agent.Relay.
 func (s source) Wait(context.Context, starling.Digest) error { return starling.ErrNotFound }
 
 // Manifest implements blobcache.Source.
@@ -127,7 +126,7 @@ func (a *Agent) serveBlobs(ctx context.Context) error {
 	}
 	server := blobcache.NewServer(blobcache.ServerConfig{
 		Region: a.conf.Node.Region, Source: a.Source(), Logger: a.log,
-		MaxStreams: maxServeStreams, MaxBufferBytes: maxServeBufferBytes, Account: a.Account, Patcher: a.swarm.patcher,
+		MaxStreams: maxServeStreams, MaxBufferBytes: maxServeBufferBytes, Account: a.Account, Relay: a.Relay, Patcher: a.swarm.patcher,
 		MaxUploads: swarm.UploadSlots, MaxUploadsQueued: swarm.UploadQueueChunks,
 		Upload: a.upload, Load: a.conf.Load, Urgency: a.catalog.urgency,
 	})

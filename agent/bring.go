@@ -19,6 +19,7 @@ type bringing struct {
 	from    blobs
 	addr    string
 	wait    time.Duration
+	stripe  bool // addr is this machine's parent in a tree
 	patcher *blobcache.Patcher
 	buffers []*[]byte // of the current chunk
 }
@@ -74,14 +75,22 @@ func (b *bringing) request(ctx context.Context, chunks []*chunkFetch, bases *old
 			Memory: b.buffer, Progress: &c.progress, Answered: &c.answered,
 		}
 	}
-	b.from.FetchRun(ctx, b.addr, run, func(i int, patch blobcache.Patch, err error) {
+	each := func(i int, patch blobcache.Patch, err error) {
 		c, got := chunks[i], brought{remote: true}
 		if c.received = time.Now(); err == nil {
 			got, err = b.place(ctx, c.request.Chunk, patch)
 		}
 		b.freeBuffers()
 		done(c, got, err)
-	})
+	}
+	if b.stripe && len(run) > 0 {
+		b.from.FetchStripe(ctx, b.addr, run, each)
+		return
+	}
+	for i, w := range run {
+		patch, err := b.from.FetchPatch(ctx, b.addr, w.Fetch, w.Bases, nil)
+		each(i, patch, err)
+	}
 }
 
 // place verifies the answer for chunk i, and writes the chunk wherever it belongs.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/broadcast"
@@ -19,6 +20,9 @@ type catalog struct {
 	// incoming has the verified envelopes of downloads that have no release yet, or nil while one is being fetched.
 	incoming map[starling.Digest][]byte
 	added    broadcast.Signal // a release or an envelope
+	// patience says how long a child may wait for a chunk, for each artifact that is being downloaded.
+	patience map[starling.Digest]time.Duration
+	relayed  broadcast.Signal // a chunk was written, or patience has changed
 }
 
 func (c *catalog) add(r *release) {

@@ -56,6 +56,7 @@ type Config struct {
 
 	Leader  Leader
 	Members Members
+	Speaker func() string // names the cell's speaker, which gets no children in the trees; may be nil
 
 	DialBlob    BlobDial
 	DialSwarm   SwarmDial

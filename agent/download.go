@@ -54,8 +54,9 @@ type download struct {
 	sealing  bool // Finish is under way
 	finished bool
 
-	offered   []starling.Chunk // of the manifest, while an offer stands
-	startedAt time.Time
+	offered       []starling.Chunk // of the manifest, while an offer stands
+	deferredOffer *chunksOffered
+	startedAt     time.Time
 
 	verify   VerifyFunc
 	unpack   func(context.Context) error // so that waves do not wait for it
@@ -128,8 +129,9 @@ func (d *download) join() {
 		d.fail(err)
 		return
 	}
-	d.offered = nil
+	d.offered, d.deferredOffer = nil, nil
 	d.f.begin(d.rel, d.sel)
+	d.f.catalog.relayed.Notify() // of the chunks that were cloned
 	if complete {
 		d.seal()
 	}
@@ -221,6 +223,7 @@ func (e downloadPrepared) apply() {
 		d.fail(e.err)
 	case e.err != nil:
 		d.withdrawOffer()
+		d.f.catalog.setPatience(d.artifact, 0)
 		level := slog.LevelWarn
 		if errors.Is(e.err, starling.ErrNotFound) { // the region's caches may not have heard of it yet
 			level = slog.LevelInfo
@@ -347,6 +350,7 @@ func (a *Agent) startDownload(ctx context.Context, cancel context.CancelFunc, p 
 	d.gone = func() {
 		delete(a.swarm.downloads, d.artifact)
 		a.catalog.dropIncoming(d.artifact)
+		a.catalog.dropPatience(d.artifact)
 		p.download = nil
 		if g := p.state.Staging(); g != nil && g.Artifact == d.artifact {
 			p.stagedBytes = p.stagedBytes.Add(d.bytes)
@@ -369,6 +373,7 @@ func (a *Agent) startDownload(ctx context.Context, cancel context.CancelFunc, p 
 	}
 	a.swarm.downloads[g.Artifact] = d
 	a.catalog.setIncoming(g.Artifact, nil)
+	a.catalog.setPatience(g.Artifact, swarm.WaitForPrepared)
 	d.start()
 	return d
 }

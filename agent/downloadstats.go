@@ -219,10 +219,13 @@ func (b *downloadStats) reused(n int64) {
 }
 
 // failed takes the end of a request that brought nothing. Its time counts, too.
-func (b *downloadStats) failed(source int, t spent, why swarm.Reason) {
+func (b *downloadStats) failed(source int, t spent, why swarm.Reason, repeated bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.landed(source, time.Now(), t, why == swarm.ReasonLocal)
+	if repeated {
+		return
+	}
 	s := b.sources[source]
 	if s.Failures == nil {
 		s.Failures = map[string]int{}

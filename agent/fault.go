@@ -134,6 +134,8 @@ func aboutOf(ev swarm.Event) starling.Digest {
 		return ev.Artifact
 	case swarm.FetchProgress:
 		return ev.Artifact
+	case swarm.Pending:
+		return ev.Artifact
 	case swarm.Got:
 		return ev.Artifact
 	case swarm.Failed:

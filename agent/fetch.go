@@ -12,13 +12,11 @@ import (
 	"github.com/starlingdeploy/starling/swarm"
 )
 
-// chunkTimeout ends a fetch that hangs; the brain's own time-outs are far tighter.
-const chunkTimeout = 2 * time.Minute
-
 // blobs fetches from the blob server of a cache or a machine; *blobcache.Client does.
 type blobs interface {
 	Fetch(ctx context.Context, addr string, f blobcache.Fetch, buf []byte) ([]byte, error)
-	FetchRun(ctx context.Context, addr string, run []blobcache.Wanted, each func(int, blobcache.Patch, error))
+	FetchPatch(ctx context.Context, addr string, f blobcache.Fetch, bases []starling.Digest, buf []byte) (blobcache.Patch, error)
+	FetchStripe(ctx context.Context, addr string, stripe []blobcache.Wanted, each func(int, blobcache.Patch, error))
 	FetchManifest(ctx context.Context, addr string, f blobcache.ManifestFetch) (envelope []byte, moved int64, err error)
 	AwaitManifest(ctx context.Context, addr string, artifact starling.Digest, wait time.Duration) error
 }
@@ -40,11 +38,13 @@ type fetchRun struct {
 	wanted  int // chunks that have neither ended nor been cancelled
 	cancel  context.CancelFunc
 	askedAt time.Time
+	failed  bool // an error has been counted; the rest of a stripe ends with the same one
+	next    int  // the first of chunks that has not ended
 }
 
 // fetch starts a worker for a run of chunks. The brain bounds the fetches, in
 // bytes (swarm.Config.MaxInFlightBytes) and per source.
-func (f *swarmRunner) fetch(requests []swarm.Request, wait time.Duration) {
+func (f *swarmRunner) fetch(requests []swarm.Request, job bringing) {
 	q := requests[0]
 	fail := func(r swarm.Reason) {
 		for _, q := range requests {
@@ -65,7 +65,7 @@ func (f *swarmRunner) fetch(requests []swarm.Request, wait time.Duration) {
 		fail(swarm.ReasonGone)
 		return
 	}
-	ctx, cancel := context.WithTimeout(d.ctx, chunkTimeout)
+	ctx, cancel := context.WithCancel(d.ctx)
 	run := &fetchRun{wanted: len(requests), cancel: cancel, askedAt: time.Now()}
 	for _, q := range requests {
 		c := &chunkFetch{request: q, run: run}
@@ -75,7 +75,7 @@ func (f *swarmRunner) fetch(requests []swarm.Request, wait time.Duration) {
 	f.scheduleProgress()
 	d.workers += len(requests)
 	d.fetching += len(requests)
-	job := bringing{rel: d.rel, older: d.older, from: f.blobs, addr: n.Addr, wait: wait, patcher: f.patcher}
+	job.rel, job.older, job.from, job.addr, job.patcher = d.rel, d.older, f.blobs, n.Addr, f.patcher
 	f.run.work(func() {
 		defer cancel()
 		f.bringRun(ctx, d, &job, run.chunks)
@@ -87,6 +87,7 @@ func (f *swarmRunner) bringRun(ctx context.Context, d *download, job *bringing, 
 	open, from := slices.Clone(chunks), f.meter.read()
 	askedAt := from.at
 	post := func(c *chunkFetch, got brought, err error) {
+		f.catalog.relayed.Notify()
 		times := spent{from: from, to: f.meter.read(), answered: c.answered, received: c.received, saturated: f.load.Saturated()}
 		open, from = slices.DeleteFunc(open, func(o *chunkFetch) bool { return o == c }), times.to
 		f.run.post(chunkFetched{f: f, d: d, c: c, q: c.request, brought: got, err: err, spent: times, took: times.to.at.Sub(askedAt), last: len(open) == 0})
@@ -124,6 +125,7 @@ type chunkFetched struct {
 func (e chunkFetched) apply() {
 	f, d, q := e.f, e.d, e.q
 	current := f.fetches[q] == e.c
+	e.c.run.next = slices.Index(e.c.run.chunks, e.c) + 1
 	if current && e.last { // the worker ends by itself, and keeps its stream
 		delete(f.fetches, q)
 	} else if current || e.err == nil { // a later request for the same chunk is no longer needed
@@ -141,7 +143,8 @@ func (e chunkFetched) apply() {
 			d.log.Debug("a chunk is not kept compressed for other machines", "chunk", q.Chunk, "error", e.unkept)
 		}
 	} else {
-		d.stats.failed(e.c.source, e.spent, reasonOf(e.err, e.remote))
+		d.stats.failed(e.c.source, e.spent, reasonOf(e.err, e.remote), e.c.run.failed)
+		e.c.run.failed = true
 	}
 	if d.ended {
 		d.closed()

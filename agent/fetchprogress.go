@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/starlingdeploy/starling/swarm"
@@ -18,28 +17,17 @@ func (f *swarmRunner) scheduleProgress() {
 // reportProgress tells the swarm.Peer how far each fetch has come.
 func (f *swarmRunner) reportProgress() {
 	f.progressDue = false
-	var events []swarm.FetchProgress // collected first, because a step may start and cancel fetches
-	for _, c := range f.fetches {
-		if time.Since(c.run.askedAt) >= swarm.ProgressEvery {
-			events = append(events, c.report())
+	var events []swarm.Event // collected first, because a step may start and cancel fetches
+	for q, c := range f.fetches {
+		if run := c.run; run.next < len(run.chunks) && run.chunks[run.next] == c && time.Since(run.askedAt) >= swarm.ProgressEvery {
+			events = append(events, swarm.FetchProgress{Request: q, Bytes: c.progress.Bytes.Load(), Total: c.progress.Total.Load()})
+			if c.progress.Heartbeats.Swap(0) > 0 {
+				events = append(events, swarm.Pending{Request: q})
+			}
 		}
 	}
 	for _, ev := range events {
 		f.step(ev)
 	}
 	f.scheduleProgress()
-}
-
-// report counts the bytes from the start of the run to the end of this chunk.
-// An answer that has not begun is assumed to be as large as the one before it.
-func (c *chunkFetch) report() swarm.FetchProgress {
-	ev, size := swarm.FetchProgress{Request: c.request}, int64(0)
-	for _, earlier := range c.run.chunks {
-		size = cmp.Or(earlier.progress.Total.Load(), size)
-		ev.Bytes, ev.Total = ev.Bytes+earlier.progress.Bytes.Load(), ev.Total+size
-		if earlier == c {
-			break
-		}
-	}
-	return ev
 }

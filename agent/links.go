@@ -286,6 +286,9 @@ func (e linkHeard) apply() {
 		if p := f.parts[e.has.Artifact]; p != nil && p.resting && lacksChunks(e.has, len(p.rel.manifest.Chunks)) {
 			f.rouse(p)
 		}
+		if d := f.downloads[e.has.Artifact]; d != nil && d.deferredOffer != nil {
+			d.deferredOffer.apply()
+		}
 		f.step(e.has)
 	}
 }

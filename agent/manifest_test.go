@@ -102,14 +102,12 @@ func TestManifestWithoutTheParent(t *testing.T) {
 			onVirtualTime(t, func(t *testing.T, r *region) {
 				r.startCache()
 				manifest, d := emptyFiles(1)
-				order := starling.Rendezvous(r.publish(manifest), []string{"a", "b", "c", "d", "e"}, 5)
-				store, parent := blobcache.NewMemStore(1<<20), machineNode(order[0])
-				for _, root := range order[:4] {
-					r.serveBlobs(machineNode(root), store)
-				}
+				r.publish(manifest)
+				store, parent := blobcache.NewMemStore(1<<20), machineNode("a")
+				r.serveBlobs(parent, store)
 				switch name {
 				case "cordoned":
-					r.leader.cordoned = order[:1]
+					r.leader.cordoned = []string{"a"}
 				case "damaged":
 					if err := store.PutManifest(t.Context(), d, []byte("damaged")); err != nil {
 						t.Fatal(err)
@@ -120,7 +118,7 @@ func TestManifestWithoutTheParent(t *testing.T) {
 				case "stuck":
 					r.serveBlobs(parent, neverFetched{store})
 				}
-				m := r.machine(order[4])
+				m := r.machine("b")
 				time.Sleep(5 * time.Second) // until it knows the others
 				r.leader.setGoal(goal(1, d))
 				if rep := m.await(1, starling.MachineHealthy); m.prepareMS(d) != wantMS || rep.Bytes.CacheOut == 0 {

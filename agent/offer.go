@@ -12,15 +12,15 @@ func (d *download) offer(m *starling.Manifest) {
 	if m.MultiArch() { // only some peers may get the offer, and they are known only after joining
 		return
 	}
-	have, found := swarm.NewBitmap(len(m.Chunks)), false
+	have, missing := swarm.NewBitmap(len(m.Chunks)), m.Bytes()
 	for i := range m.Chunks {
 		if _, ok := d.f.catalog.stat(m.Chunks[i].Digest); ok {
 			have.Set(i)
-			found = true
+			missing -= int64(m.Chunks[i].Size)
 		}
 	}
-	if found {
-		d.f.run.post(chunksOffered{d: d, chunks: m.Chunks, have: have})
+	if missing < m.Bytes() {
+		d.f.run.post(chunksOffered{d: d, chunks: m.Chunks, have: have, later: missing <= swarm.MaxTreeBytes})
 	}
 }
 
@@ -30,12 +30,17 @@ type chunksOffered struct {
 	d      *download
 	chunks []starling.Chunk
 	have   swarm.Bitmap
+	later  bool // only once a neighbour uses the swarm, because an announcement ends the use of the trees
 }
 
 func (e chunksOffered) owner() *app { return e.d.app }
 
 func (e chunksOffered) apply() {
 	d, f := e.d, e.d.f
+	if d.deferredOffer = nil; e.later {
+		e.later, d.deferredOffer = false, &e
+		return
+	}
 	if d.ended || f.taking(d.artifact) || f.refuses(d.artifact) != nil || !f.freeSlot(d.artifact) {
 		return
 	}
@@ -47,7 +52,7 @@ func (e chunksOffered) apply() {
 // withdrawOffer takes back an offer that the download has not yet replaced by joining the swarm.
 func (d *download) withdrawOffer() {
 	chunks := d.offered
-	d.offered = nil
+	d.offered, d.deferredOffer = nil, nil
 	if chunks == nil || d.f.taking(d.artifact) || d.f.refuses(d.artifact) != nil {
 		return
 	}

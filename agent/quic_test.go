@@ -114,7 +114,7 @@ func TestMachinesOverQUIC(t *testing.T) {
 	machines[0].stop()
 	mu.Lock()
 	defer mu.Unlock()
-	if err := swarm.Replay(swarm.Config{Self: "m1", Runs: true}, trace); err != nil || len(trace) < 20 {
+	if err := swarm.Replay(swarm.Config{Self: "m1"}, trace); err != nil || len(trace) < 20 {
 		t.Errorf("replay of %d steps: %v", len(trace), err)
 	}
 }

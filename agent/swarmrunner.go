@@ -66,7 +66,7 @@ func (f *swarmRunner) step(ev swarm.Event) {
 		return
 	}
 	f.trackSlots(ev)
-	if now := len(f.downloads) > 0 && f.load.Saturated(); now != f.saturated {
+	if now := len(f.downloads) > 0 && f.load.Contended(); now != f.saturated {
 		f.saturated, f.todo = now, append(f.todo, swarm.Load{Saturated: now})
 	}
 	f.todo = append(f.todo, ev)
@@ -99,9 +99,11 @@ func (f *swarmRunner) execute(e swarm.Effect) {
 	case swarm.Announce:
 		f.announce(e)
 	case swarm.Fetch:
-		f.fetch([]swarm.Request{e.Request}, e.Wait)
+		f.fetch([]swarm.Request{e.Request}, bringing{wait: e.Wait})
 	case swarm.FetchRun:
-		f.fetch(e.Requests, 0)
+		f.fetch(e.Requests, bringing{stripe: true})
+	case swarm.Relay:
+		f.relay(e)
 	case swarm.CancelFetch:
 		f.cancelFetch(e.Request)
 	case swarm.Done:
@@ -143,14 +145,18 @@ func (f *swarmRunner) tellMembers(artifact starling.Digest, p *part) {
 	if !p.whole.IsZero() {
 		return
 	}
-	now := f.targets(p.sel)
-	if p.rel.perArch {
-		now = slices.DeleteFunc(slices.Clone(now), func(m swarm.Member) bool { return !f.sharesChunks(artifact, m.Name) })
-	}
-	if p.members == nil || !slices.Equal(now, p.members) {
+	if now := f.membersOf(p); p.members == nil || !slices.Equal(now, p.members) {
 		p.members = now
 		f.step(swarm.Members{Artifact: artifact, Members: now})
 	}
+}
+
+// membersOf lists the machines that fetch the same chunks.
+func (f *swarmRunner) membersOf(p *part) []swarm.Member {
+	if !p.rel.perArch {
+		return f.targets(p.sel)
+	}
+	return slices.DeleteFunc(slices.Clone(f.targets(p.sel)), func(m swarm.Member) bool { return !f.sharesChunks(p.rel.artifact, m.Name) })
 }
 
 // sharesChunks reports whether a peer has the same chunks for an artifact as this machine.
@@ -176,7 +182,11 @@ func (f *swarmRunner) begin(r *release, sel starling.Selector) {
 		return
 	}
 	damaged := f.downloads[r.artifact] == nil && !r.tree.Complete() // nobody fetches what it lacks, so the brain must not ask for it
-	f.step(swarm.Begin{Artifact: r.artifact, Chunks: r.manifest.Chunks, Have: haveOf(r), Priority: u.Priority, Seed: damaged})
+	begin := swarm.Begin{Artifact: r.artifact, Chunks: r.manifest.Chunks, Have: haveOf(r), Priority: u.Priority, Seed: damaged}
+	if d := f.downloads[r.artifact]; d != nil && d.rel == r {
+		begin.Place, begin.Prepared = d.place(f.membersOf(p)), time.Since(d.startedAt)
+	}
+	f.step(begin)
 	if f.downloads[r.artifact] == nil && !damaged { // a restart or rollback of a whole cell must not open links everywhere
 		p.whole = time.Now()
 	}
@@ -220,7 +230,7 @@ func newSwarmRunner(a *Agent, from blobs) *swarmRunner {
 		node: &a.conf.Node, log: a.log, run: a.run, dial: a.conf.DialSwarm, blobs: from, catalog: a.catalog, patcher: blobcache.NewPatcher(),
 		trace: a.conf.Trace, begun: time.Now(), wake: time.NewTimer(time.Hour), progress: time.NewTimer(time.Hour), barred: map[starling.Digest]error{},
 		newBrain: func() *swarm.Peer {
-			return swarm.New(swarm.Config{Self: a.conf.Node.Name, MaxInFlightBytes: maxInFlightBytes(a.download.Cap()), Runs: true})
+			return swarm.New(swarm.Config{Self: a.conf.Node.Name, MaxInFlightBytes: maxInFlightBytes(a.download.Cap())})
 		},
 		targetLists: map[string][]swarm.Member{}, parts: map[starling.Digest]*part{},
 		links: map[string]*link{}, dials: map[string]*dialing{}, fetches: map[swarm.Request]*chunkFetch{},

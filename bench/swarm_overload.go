@@ -19,6 +19,7 @@ type Symptoms struct {
 	MembersFailed int `json:"members_failed"`
 	PathsLost     int `json:"paths_lost"`
 	TCPFallbacks  int `json:"tcp_fallbacks"`
+	LeftTrees     int `json:"left_trees"`
 }
 
 func countSymptoms(procs []*world.Proc) (*Symptoms, error) {
@@ -30,6 +31,7 @@ func countSymptoms(procs []*world.Proc) (*Symptoms, error) {
 		}
 		s.GossipDropped += bytes.Count(log, []byte("handler queue full"))
 		s.MembersFailed += bytes.Count(log, []byte("EventMemberFailed"))
+		s.LeftTrees += bytes.Count(log, []byte("leaving the trees"))
 		s.PathsLost += bytes.Count(log, []byte(transport.LostPathMessage))
 		s.TCPFallbacks += bytes.Count(log, []byte(transport.TCPFallbackMessage))
 	}

@@ -21,7 +21,7 @@ const (
 // Agents that do not ask for frames are of the first release, which counts a busy answer as a failure.
 func (s *Server) policyFor(peer starling.Identity, q request) admissionPolicy {
 	switch {
-	case q.role != starling.RoleMachine || peer.Region != s.cfg.Region:
+	case q.role != starling.RoleMachine || peer.Region != s.cfg.Region || q.relayed():
 		return admitToSlot
 	case s.cfg.Store != nil || q.op != opGetFrame || q.artifact.IsZero():
 		return admitOrWait

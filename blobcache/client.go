@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -249,12 +250,15 @@ func talk(conn io.ReadWriter, q request, body []byte, receive func(r io.Reader, 
 			return false, false, err
 		}
 	}
-	return readAnswer(conn, q, receive)
+	return readAnswer(conn, q, receive, nil)
 }
 
-// readAnswer is the second half of talk.
-func readAnswer(conn io.Reader, q request, receive func(r io.Reader, size int) error) (answered, whole bool, err error) {
+// readAnswer is the second half of talk. For a request of a stripe, it counts the heartbeats before the answer.
+func readAnswer(conn io.Reader, q request, receive func(r io.Reader, size int) error, heartbeats *atomic.Int64) (answered, whole bool, err error) {
 	p, err := readResponse(conn, q)
+	for ; err == nil && heartbeats != nil && p == (response{status: statusPending}); p, err = readResponse(conn, q) {
+		heartbeats.Add(1)
+	}
 	if err != nil {
 		return errors.Is(err, errProtocol) || errors.Is(err, io.ErrUnexpectedEOF), false, err
 	}

@@ -28,7 +28,7 @@ type Fetch struct {
 }
 
 // Progress counts the bytes of an answer. It may be read while the fetch runs.
-type Progress struct{ Bytes, Total atomic.Int64 }
+type Progress struct{ Bytes, Total, Heartbeats atomic.Int64 }
 
 // Patch is what a peer sent for a chunk.
 type Patch struct {

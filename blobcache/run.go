@@ -3,53 +3,81 @@ package blobcache
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
+	"sync"
+	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
 )
 
-// Wanted is one chunk of a run, with the bases that FetchPatch would offer.
+// Wanted is one chunk of a stripe, with the bases that FetchPatch would offer.
 type Wanted struct {
 	Fetch
 	Bases []starling.Digest
 }
 
-// FetchRun requests several chunks with one write, and calls each with the result of FetchPatch for every one, in order.
-// The requests are pipelined on one stream, so they need no new operation. All of them are written before any
-// answer is read, so the run must not be longer than swarm.MaxRunChunks.
-func (c *Client) FetchRun(ctx context.Context, addr string, run []Wanted, each func(i int, p Patch, err error)) {
-	next := 0
-	err := errUnanswered
-	if len(run) > 1 && !c.elders.has(addr) {
-		err = c.converse(ctx, addr, exchangeTimeout, func(conn io.ReadWriter) (answered, whole bool, err error) {
-			if _, err := conn.Write(c.encodeRun(run)); err != nil {
-				return false, false, err
-			}
-			for ; next < len(run); next++ {
-				w := &run[next]
-				answer := patchAnswer{fetch: w.Fetch, request: w.request(), bases: w.offered()}
-				answered, whole, err := readAnswer(conn, answer.request, answer.receive)
-				if !whole {
-					return answered || next > 0, false, err
-				}
-				p, err := answer.result(err)
-				each(next, p, w.failure(addr, err))
-			}
-			return true, true, nil
-		})
+// stripeTimeout only ends a stripe that the caller has forgotten: package swarm watches its progress.
+const stripeTimeout = 10 * time.Minute
+
+// FetchStripe requests chunks of a parent in a tree, which answers each when it has it. It calls each with the result
+// of FetchPatch for every one, in order. After an error, all remaining chunks get that error.
+func (c *Client) FetchStripe(ctx context.Context, addr string, stripe []Wanted, each func(i int, p Patch, err error)) {
+	for i := range stripe {
+		stripe[i].Wait = maxWaitMS * time.Millisecond
 	}
-	for ; next < len(run); next++ {
-		if w := &run[next]; errors.Is(err, errUnanswered) {
-			p, err := c.FetchPatch(ctx, addr, w.Fetch, w.Bases, nil)
-			each(next, p, err)
-		} else {
-			each(next, Patch{}, w.failure(addr, err))
+	var writer sync.WaitGroup // many requests exceed the stream's window, so answers must be read meanwhile
+	next := 0
+	err := c.converse(ctx, addr, stripeTimeout, func(conn io.ReadWriter) (answered, whole bool, err error) {
+		requests := c.encodeRun(stripe)
+		writer.Go(func() { _, _ = conn.Write(requests) }) // if it fails, so does a read
+		for ; next < len(stripe); next++ {
+			w := &stripe[next]
+			answer := patchAnswer{fetch: w.Fetch, request: w.request(), bases: w.offered()}
+			answered, _, err := readAnswer(conn, answer.request, answer.receive, &w.Progress.Heartbeats)
+			p, err := answer.result(err)
+			if err != nil {
+				return answered || next > 0, false, err
+			}
+			each(next, p, nil)
+		}
+		writer.Wait()
+		return true, true, nil
+	})
+	writer.Wait()
+	for ; next < len(stripe); next++ {
+		each(next, Patch{}, stripe[next].failure(addr, err))
+	}
+}
+
+// relayed reports whether a request is part of a stripe.
+func (q request) relayed() bool {
+	return q.op == opGetFrame && q.role == starling.RoleMachine && q.arg == maxWaitMS
+}
+
+// awaitRelayed is await for a request of a stripe. It sends heartbeats meanwhile.
+func (s *Server) awaitRelayed(ctx context.Context, conn net.Conn, q request) (size int, ok bool, err error) {
+	beat := time.NewTimer(swarm.PendingEvery)
+	defer beat.Stop()
+	for began := time.Now(); err == nil; {
+		patience, changed := s.cfg.Relay(q.artifact)
+		if size, ok = s.cfg.Source.Stat(q.digest); ok || time.Since(began) >= patience {
+			break
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			err = ctx.Err()
+		case <-beat.C:
+			beat.Reset(swarm.PendingEvery)
+			if err = s.deadline(ctx, conn, transferTimeout); err == nil {
+				err = respond(conn, statusPending, nil)
+			}
 		}
 	}
+	return size, ok, err
 }
 
 func (c *Client) encodeRun(run []Wanted) (b []byte) {
@@ -69,7 +97,7 @@ func (f *Fetch) failure(addr string, err error) error {
 	return fmt.Errorf("get chunk %s from %s: %w", f.Digest.Short(), addr, err)
 }
 
-// servedStream is the server's end of a stream. It reads ahead to recognize runs.
+// servedStream is the server's end of a stream. It reads ahead to recognize the runs of 0.5.0 and 0.6.0.
 type servedStream struct {
 	net.Conn
 	in *bufio.Reader

@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"net"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/broadcast"
+	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/swarm"
 )
 
 // tappedStream counts writes, and ends once it has read a number of bytes.
@@ -33,48 +36,82 @@ func (s *tappedStream) Read(b []byte) (int, error) {
 	return n, err
 }
 
-func TestFetchRun(t *testing.T) {
-	const size, missing, unlimited = 140_000, 1, 1 << 30
-	for name, tt := range map[string]struct{ readable, answered, writes int }{
-		"one write for all chunks":           {unlimited, swarm.MaxRunChunks, 1},
-		"a broken stream keeps what arrived": {3*size + size/2, 4, 1},
-		"no answer: single requests":         {0, swarm.MaxRunChunks, 1 + swarm.MaxRunChunks},
+// stripeOf returns requests for n chunks, and the chunks.
+func stripeOf(t *testing.T, n, size int) ([]Wanted, [][]byte) {
+	stripe, chunks := make([]Wanted, n), make([][]byte, n)
+	for i := range stripe {
+		stripe[i].Digest, chunks[i] = chunkOf(t, i, size)
+		stripe[i].Progress = &Progress{}
+	}
+	return stripe, chunks
+}
+
+func TestFetchStripe(t *testing.T) {
+	const size, chunks, unlimited = 1000, 300, 1 << 30
+	for name, tt := range map[string]struct {
+		readable, held, answered int
+		err                      error
+	}{
+		"one write for all chunks":           {unlimited, chunks, chunks, nil},
+		"a broken stream keeps what arrived": {3*size + size/2, chunks, 3, starling.ErrUnavailable},
+		"a missing chunk ends the stripe":    {unlimited, 5, 5, starling.ErrNotFound},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNetwork(t, true)
-			store, _ := startServer(n, nil)
+			store, _ := startServer(n, func(c *ServerConfig) {
+				c.Relay = func(starling.Digest) (time.Duration, <-chan struct{}) { return 0, nil }
+			})
 			c := n.client(identity("eu", "caller", starling.RoleMachine))
-			dial, writes, readable := c.streams.dial, 0, tt.readable
+			c.Role = starling.RoleMachine
+			dial, writes := c.streams.dial, 0
 			c.streams.dial = func(ctx context.Context, addr string) (net.Conn, error) {
 				conn, err := dial(ctx, addr)
-				defer func() { readable = unlimited }()
-				return &tappedStream{conn, &writes, readable}, err
+				return &tappedStream{conn, &writes, tt.readable}, err
 			}
-			run, want := make([]Wanted, swarm.MaxRunChunks), make([][]byte, swarm.MaxRunChunks)
-			for i := range run {
-				if run[i].Digest, want[i] = chunkOf(t, i, size); i == missing {
-					continue
-				}
-				if err := store.Put(t.Context(), run[i].Digest, want[i]); err != nil {
+			stripe, want := stripeOf(t, chunks, size)
+			for i := range tt.held {
+				if err := store.Put(t.Context(), stripe[i].Digest, want[i]); err != nil {
 					t.Fatal(err)
 				}
 			}
 			results := 0
-			c.FetchRun(within(t, time.Minute), "cache", run, func(i int, p Patch, err error) {
-				var wantErr error
-				if i == missing {
-					wantErr = starling.ErrNotFound
-				} else if i >= tt.answered {
-					wantErr = starling.ErrUnavailable
-				}
-				if i != results || !errors.Is(err, wantErr) || err == nil && !bytes.Equal(p.Data, want[i]) {
+			c.FetchStripe(within(t, time.Minute), "cache", stripe, func(i int, p Patch, err error) {
+				if arrived := err == nil && bytes.Equal(p.Data, want[i]); i != results || arrived != (i < tt.answered) || !arrived && !errors.Is(err, tt.err) {
 					t.Errorf("result %d is for chunk %d: %d bytes, %v", results, i, len(p.Data), err)
 				}
 				results++
 			})
-			if results != len(run) || writes != tt.writes {
+			if results != chunks || writes != 1 {
 				t.Errorf("%d results after %d writes", results, writes)
 			}
 		})
 	}
+}
+
+// The first chunk arrives at the parent after a second, and the second one never does.
+func TestParentKeepsARequestAndSendsHeartbeats(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const patience = 3 * time.Second
+		n, arrived := newNetwork(t, false), &broadcast.Signal{}
+		store, _ := startServer(n, func(c *ServerConfig) {
+			c.Relay = func(starling.Digest) (time.Duration, <-chan struct{}) { return patience, arrived.Next() }
+		})
+		c := n.client(identity("eu", "caller", starling.RoleMachine))
+		c.Role = starling.RoleMachine
+		stripe, chunks := stripeOf(t, 2, 1000)
+		digest, began := stripe[0].Digest, time.Now()
+		time.AfterFunc(time.Second, func() {
+			if err := store.Put(t.Context(), digest, chunks[0]); err != nil {
+				t.Error(err)
+			}
+			arrived.Notify()
+		})
+		var got []string
+		c.FetchStripe(t.Context(), "cache", stripe, func(i int, _ Patch, err error) {
+			got = append(got, fmt.Sprint(time.Since(began), stripe[i].Progress.Heartbeats.Load(), err == nil, errors.Is(err, starling.ErrNotFound)))
+		})
+		if want := []string{"1s 3 true false", "4s 10 false true"}; !slices.Equal(got, want) {
+			t.Errorf("time, heartbeats, arrived, missing: %q, want %q", got, want)
+		}
+	})
 }

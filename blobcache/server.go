@@ -51,6 +51,8 @@ type ServerConfig struct {
 	Logger         *slog.Logger
 	MaxStreams     int   // open at once; further ones are closed; 0: 1,024
 	MaxBufferBytes int64 // of chunks and envelopes in memory; 0: 96 MiB
+	// Relay tells how long a child in an artifact's trees may wait for a chunk, and when to look again. Nil: there is no machine.
+	Relay func(artifact starling.Digest) (patience time.Duration, changed <-chan struct{})
 	// Patcher makes patches for those who hold older chunks; nil: an own one.
 	Patcher *Patcher
 	// ReadBase reads an older chunk that Source lacks from nearby; nil: there is nowhere.
@@ -343,6 +345,9 @@ func (s *Server) await(ctx context.Context, conn net.Conn, q request) (size int,
 	size, ok = s.cfg.Source.Stat(q.digest)
 	if ok || q.arg == 0 {
 		return size, ok, nil
+	}
+	if q.relayed() && s.cfg.Relay != nil {
+		return s.awaitRelayed(ctx, conn, q)
 	}
 	wait := time.Duration(q.arg) * time.Millisecond
 	if err := s.deadline(ctx, conn, wait+transferTimeout); err != nil {

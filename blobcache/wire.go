@@ -57,6 +57,8 @@ import (
 // The digests of a gete are artifacts whose manifests the caller holds. So are those of a pute, which says
 // missing if its patch cannot be applied.
 //
+// A machine's getz with the longest wait is part of a stripe. Any number of empty pending responses may precede its answer.
+// Machines up to 0.6.0 answer it without waiting.
 // A drop with the largest idle time deletes nothing: see demoteIdleMS.
 // Commit 2effe5a knows neither getz, putz, putp nor drop, and closes the stream without an answer: see elders.
 // Releases up to commit df3a4fba do the same for hasm and gete, and releases up to 0.4.0 for pute.
@@ -106,7 +108,7 @@ const (
 	statusCorrupt   // what was put is not what it should be
 	statusFull
 	statusError
-	statusPending // only for a hasm: missing, but being fetched
+	statusPending // missing, but being fetched: the answer to a hasm, or a heartbeat
 )
 
 // roleCodes are the wire's codes of roles.
@@ -187,6 +189,10 @@ func (o op) waits() bool {
 	return o == opGet || o == opGetPatch || o == opGetFrame || o == opHasManifest
 }
 
+func (q request) mayPend() bool {
+	return q.op == opHasManifest || q.op == opGetFrame && q.arg == maxWaitMS
+}
+
 // bodyBytes is how much follows the request.
 func (q request) bodyBytes() int64 {
 	switch q.op {
@@ -217,7 +223,7 @@ func (p response) encode() [responseBytes]byte {
 // decodeResponse checks a response to q against what it may hold.
 func decodeResponse(b [responseBytes]byte, q request) (response, error) {
 	p := response{status: status(b[1]), size: binary.BigEndian.Uint32(b[4:])}
-	if b[0] != wireVersion || b[2] != 0 || b[3] != 0 || p.status < statusOK || p.status > statusError && (p.status != statusPending || q.op != opHasManifest) {
+	if b[0] != wireVersion || b[2] != 0 || b[3] != 0 || p.status < statusOK || p.status > statusError && (p.status != statusPending || !q.mayPend()) {
 		return p, fmt.Errorf("%w: response %x", errProtocol, b)
 	}
 	limit, least := uint32(maxTextBytes), uint32(0)

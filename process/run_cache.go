@@ -51,7 +51,7 @@ func (p *Process) runCache(ctx context.Context, g *errgroup.Group) error {
 	}, "cache.egress", "cache.egress_to", "limits.upload")
 	var replication *replicator.Replicator
 	server := blobcache.NewServer(blobcache.ServerConfig{
-		Region: p.cfg.region, Source: source, Store: store, Account: p.account, Load: p.load, Logger: log,
+		Region: p.cfg.region, Source: source, Store: store, Account: p.account, Relay: p.relay, Load: p.load, Logger: log,
 		VerifyManifest: func(envelope []byte, artifact starling.Digest) error {
 			_, _, err := p.verify(envelope, artifact)
 			return err

@@ -39,7 +39,7 @@ func (p *Process) runMachine(ctx context.Context, g *errgroup.Group) error {
 		UserAccounts:     true, Systemd: agent.UnderSystemd(),
 		Keeper:    []string{"/proc/self/exe", KeeperCommand}, // this very program, whatever has taken its place on disk
 		KeeperEnv: keeperEnv(),
-		Leader:    place.member, Members: p.peers, FaultChanged: place.member.SetFault, Turn: place.member.Turn,
+		Leader:    place.member, Members: p.peers, FaultChanged: place.member.SetFault, Turn: place.member.Turn, Speaker: place.member.Speaker,
 		DialBlob: p.dialBlob, AcceptBlob: acceptBlob, Load: p.load,
 		DialSwarm: p.dialSwarm, AcceptSwarm: p.accept(transport.KindSwarm),
 		Verify: p.verify, VerifyAttestation: p.verifyAttestation, Tracer: p.tracer, Upgrade: p.upgradeMachine, Secrets: p.secretsVia(place.member),
@@ -50,7 +50,7 @@ func (p *Process) runMachine(ctx context.Context, g *errgroup.Group) error {
 		return err
 	}
 	p.machine.Store(a)
-	p.releases, p.account = a.Source(), a.Account
+	p.releases, p.account, p.relay = a.Source(), a.Account, a.Relay
 	p.place, place.retag = place, a.SetTags
 	p.onReload(func(*settings) error { place.move(); return nil }, "machine.tags", "servers", "join")
 	p.onReload(func(s *settings) error {

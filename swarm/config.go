@@ -10,7 +10,7 @@ type Config struct {
 	// MaxInFlightBytes bounds the chunks asked for and not yet had, over all
 	// downloads; 0: DefaultInFlightBytes.
 	MaxInFlightBytes int64
-	// Runs lets the peer request small chunks in runs: see FetchRun.
+	// Runs has no effect: see Begin.Place.
 	Runs bool
 }
 
@@ -26,7 +26,7 @@ const (
 	QueuePatience = 20 * time.Second
 	ProgressEvery = 100 * time.Millisecond // between two FetchProgress events of one Fetch
 	MaxLinks      = 32                     // dialled and accepted
-	MaxRunChunks  = 16                     // in one run
+	MaxRunChunks  = 16                     // that a machine of 0.5.0 or 0.6.0 requests together
 	MaxDownloads  = 64                     // artifacts at once; Begin beyond that is ignored
 )
 

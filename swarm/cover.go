@@ -37,7 +37,7 @@ func newOwners(d *download) *owners {
 // more left than we have, and brought nothing for a while, lags behind. It costs a walk
 // over the chunks that nobody holds, and is done once per chunk asked of a cache.
 func (p *Peer) look(d *download) {
-	if len(d.share) < laggardChunks { // nor has anybody else enough to lag behind with
+	if d.stripes != nil || len(d.share) < laggardChunks { // nor has anybody else enough to lag behind with
 		return
 	}
 	if d.owners == nil {
@@ -68,7 +68,7 @@ func (p *Peer) look(d *download) {
 // that was ours is asked for: it is dealt out anew among the rest. It reports whether
 // there was anything.
 func (p *Peer) cover(d *download) bool {
-	if p.now < d.coverAt {
+	if p.now < d.coverAt || d.stripes != nil {
 		return false
 	}
 	d.coverAt = p.now + coverEvery

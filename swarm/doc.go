@@ -16,6 +16,7 @@
 //
 // The parts:
 //
+//   - trees.go: a machine's place in the two trees. stripes.go: downloads through them, and when to leave them.
 //   - overlay.go: who is linked to whom, from the membership alone (no tracker).
 //   - deal.go: which machine asks the region's caches for which chunk, so that about
 //     one copy of an artifact leaves them.
@@ -25,7 +26,6 @@
 //   - fetch.go: filling the pipelines.
 //   - serial.go: one transfer at a time for artifacts of few chunks.
 //   - smallchunks.go: pipelining for artifacts of small chunks.
-//   - runs.go: requesting and announcing several small chunks together.
 //   - roster.go: the neighbours, cached for each list of members.
 //   - distance.go: extra requests to distant sources.
 //   - priority.go: which artifact goes first.

@@ -42,6 +42,11 @@ type download struct {
 	asked, askedAgain bitset   // chunks that were asked for at least once, and twice
 	fresh             []uint32 // held since the last announcements
 
+	onTrees  bool          // the trees bring it, or have brought it, so it needs no neighbours
+	stripes  []stripe      // nil: the trees bring nothing more
+	checkAt  time.Duration // of the stripes
+	patience time.Duration // with a stripe that lags
+
 	members []Member
 	roster  *roster // nil before the first Members
 
@@ -202,7 +207,9 @@ func first(a, b bitset, spin uint64) int {
 
 // redeal computes the share anew. What the fall-back opened is closed again.
 func (d *download) redeal(self string) {
-	d.share = share(d.seedOf(), self, d.members, d.chunks)
+	if d.share = d.rootChunks(); d.stripes == nil {
+		d.share = share(d.seedOf(), self, d.members, d.chunks)
+	}
 	d.owners = nil
 	d.resetMine()
 }

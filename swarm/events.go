@@ -23,7 +23,15 @@ type Begin struct {
 	Priority int
 	// Seed is set for a machine that does not want the artifact but holds parts of it.
 	Seed bool
+	// Place, if not zero, lets a small download use the trees. The runner must then carry out FetchRun and Relay, and
+	// send FetchProgress and Pending.
+	Place Place
+	// Prepared is how long the machine needed from the goal until now. Stripes may lag for longer if that was slow.
+	Prepared time.Duration
 }
+
+// Pending is a parent's heartbeat: it has not got the requested chunk yet.
+type Pending struct{ Request }
 
 // End forgets an artifact: its fetches are cancelled, its links given up unless
 // another artifact needs them.
@@ -155,7 +163,7 @@ func (r Reason) String() string {
 	return "unknown"
 }
 
-// Load says whether CPU limits this machine. It then makes fewer and larger requests and announcements.
+// Load says whether CPU limits this machine. It then waits longer for other machines.
 type Load struct{ Saturated bool }
 
 // Tick says only that time has passed: the answer to WakeAt.
@@ -164,6 +172,7 @@ type Tick struct{}
 func (Begin) event()         {}
 func (End) event()           {}
 func (Members) event()       {}
+func (Pending) event()       {}
 func (Origins) event()       {}
 func (PeerUp) event()        {}
 func (PeerDown) event()      {}
@@ -195,9 +204,17 @@ type Fetch struct {
 	Wait time.Duration
 }
 
-// FetchRun is a Fetch for each of up to MaxRunChunks chunks of one artifact and source. Only a peer with Config.Runs
-// emits it. The runner should send the requests together, and count FetchProgress from the start of the run.
+// FetchRun is a Fetch for each chunk of a stripe, from one parent. It only follows a Begin with a Place. The runner
+// should send the requests together, and the parent should answer each when it has the chunk.
 type FetchRun struct{ Requests []Request }
+
+// Relay says whether this machine's children should wait for an artifact's chunks. If not, their requests should be
+// answered at once.
+type Relay struct {
+	Artifact starling.Digest
+	On       bool
+	Reason   string // for people, if the machine has left the trees
+}
 
 // CancelFetch takes a Fetch back. The brain has forgotten it: an answer is not
 // needed, and does no harm. The same Request may follow again later.
@@ -234,6 +251,7 @@ func (Connect) effect()     {}
 func (Disconnect) effect()  {}
 func (Fetch) effect()       {}
 func (FetchRun) effect()    {}
+func (Relay) effect()       {}
 func (CancelFetch) effect() {}
 func (Announce) effect()    {}
 func (Done) effect()        {}

@@ -5,6 +5,8 @@ import (
 	"time"
 )
 
+const corruptReason = "sent a chunk whose bytes do not match its digest"
+
 // patience is how long a fetch may take before it is given up: several times what
 // the source's pace, or failing that everybody's, makes likely.
 func (p *Peer) patience(s *source, f *fetch) time.Duration {
@@ -22,6 +24,13 @@ func (p *Peer) patience(s *source, f *fetch) time.Duration {
 
 func (p *Peer) failed(ev Failed) {
 	s, d := p.find(ev.Request), p.download(ev.Artifact)
+	if st := p.stripeOf(ev.Request); st != nil && st.Parent != "" {
+		p.leaveTrees(d, "a parent's answer is "+ev.Reason.String())
+		if ev.Reason == ReasonCorrupt {
+			p.distrust(p.source(ev.From, false), corruptReason)
+		}
+		return
+	}
 	if s == nil || d == nil {
 		return
 	}
@@ -49,7 +58,7 @@ func (p *Peer) failed(ev Failed) {
 func (p *Peer) blame(s *source, f *fetch, reason Reason) {
 	switch reason {
 	case ReasonCorrupt:
-		p.distrust(s, "sent a chunk whose bytes do not match its digest")
+		p.distrust(s, corruptReason)
 		if s.origin {
 			p.postpone(f)
 			s.pause(p.now, pauseCorrupt, p.draw())
@@ -66,9 +75,6 @@ func (p *Peer) blame(s *source, f *fetch, reason Reason) {
 		if v := s.view(f.d); v != nil {
 			p.unlearn(v, f.chunk)
 		}
-		if f.follows {
-			return
-		}
 		if s.suspicions++; s.suspicions >= maxSuspicions {
 			p.distrust(s, "announces chunks that it does not have")
 		}
@@ -84,7 +90,7 @@ func (p *Peer) blame(s *source, f *fetch, reason Reason) {
 			f.d.tries[f.chunk]++
 			s.lapsedTo = p.now + lapseFor
 		}
-		if reason == ReasonTimeout && !f.follows {
+		if reason == ReasonTimeout {
 			p.vain++
 		}
 		p.doubt(s)

@@ -66,7 +66,7 @@ func (p *Peer) window(d *download) int64 {
 	bdp := int64(windowGain * p.rate * p.base.Seconds())
 	chunks := min(firstWindowChunks+d.fetched/windowRampChunks, minWindowChunks)
 	if d.hasSmallChunks() {
-		chunks = max(minWindowChunks, int64(runsInFlight*p.runChunks(d)))
+		chunks = minWindowChunks
 	}
 	chunks += p.extraBytes / max(d.mean, 1)
 	return min(max(chunks*d.mean, bdp), p.cfg.MaxInFlightBytes)
@@ -81,13 +81,17 @@ func (p *Peer) fillCache(d *download) bool {
 		return false
 	}
 	for range cacheDraws {
-		c := d.pickMine(0, p.draw())
+		spin := p.draw()
+		if d.stripes != nil { // a root's children wait in the order of the chunks
+			spin = 0
+		}
+		c := d.pickMine(0, spin)
 		if c < 0 {
 			return false
 		}
 		s := p.cacheFor(d, c)
 		if p.cacheFree(s, d) && s.room(d, d.size(c)) {
-			p.askRun(s, d, c, p.cacheRunChunks(s, d), func() int { return p.pickFor(s, d) })
+			p.ask(s, d, c)
 			p.look(d)
 			return true
 		}
@@ -96,16 +100,6 @@ func (p *Peer) fillCache(d *download) bool {
 		}
 	}
 	return false
-}
-
-// pickFor returns a chunk that is ours to ask of the cache s, or -1 if a few draws find none.
-func (p *Peer) pickFor(s *source, d *download) int {
-	for range cacheDraws {
-		if c := d.pickMine(0, p.draw()); c < 0 || p.cacheFor(d, c) == s {
-			return c
-		}
-	}
-	return -1
 }
 
 // greeted reports whether enough neighbours have said what they hold, so that what
@@ -125,6 +119,9 @@ func (p *Peer) greeted(d *download) bool {
 
 // cacheRoom reports whether any cache may be asked for anything now.
 func (p *Peer) cacheRoom(d *download) bool {
+	if d.stripes != nil && !p.rootRoom(d) {
+		return false
+	}
 	for _, s := range p.origins {
 		if p.cacheFree(s, d) {
 			return true
@@ -138,13 +135,11 @@ func (p *Peer) cacheRoom(d *download) bool {
 // everybody's wait longer.
 func (p *Peer) cacheFree(s *source, d *download) bool {
 	most := maxCacheChunks + s.extraChunks(d)
-	if p.crowded(d) {
+	if d.stripes == nil && len(d.members) >= cacheCrowd*len(p.origins) {
 		most = 1
 	}
 	return s.usable(p.now) && s.requests(d) < most
 }
-
-func (p *Peer) crowded(d *download) bool { return len(d.members) >= cacheCrowd*len(p.origins) }
 
 // cacheFor returns the cache to ask for a chunk: the caches share chunks out among
 // themselves by rendezvous, so the first of that order holds it, unless tried in vain.
@@ -198,7 +193,7 @@ func (p *Peer) fillPeer(d *download) bool {
 			least = 0 // nobody else counts
 		}
 		if c := d.pick(bestView.has, least, p.draw()); c >= 0 {
-			p.askRun(best, d, c, p.peerRunChunks(best, d), func() int { return d.pick(bestView.has, least, p.draw()) })
+			p.ask(best, d, c)
 			return true
 		}
 		bestView.dry = true
@@ -227,11 +222,6 @@ func (p *Peer) ask(s *source, d *download, c int) { p.askFor(s, d, c, 0) }
 
 // askFor is ask of a source that may wait for the chunk itself.
 func (p *Peer) askFor(s *source, d *download, c int, wait time.Duration) {
-	p.emit(Fetch{Request: request(s, p.book(s, d, c, wait)), Wait: wait})
-}
-
-// book records a fetch that is about to be requested.
-func (p *Peer) book(s *source, d *download, c int, wait time.Duration) *fetch {
 	f := &fetch{d: d, chunk: c, size: d.size(c), at: p.now, wait: wait}
 	f.ahead = s.inFlightBytes + f.size
 	f.deadline = p.now + wait + p.patience(s, f)
@@ -251,7 +241,7 @@ func (p *Peer) book(s *source, d *download, c int, wait time.Duration) *fetch {
 	if !s.doubted { // from a doubted source it is wanted still
 		d.unwant(c)
 	}
-	return f
+	p.emit(Fetch{Request: request(s, f), Wait: wait})
 }
 
 func request(s *source, f *fetch) Request {

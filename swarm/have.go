@@ -3,7 +3,6 @@ package swarm
 import (
 	"math/bits"
 	"slices"
-	"time"
 )
 
 // take counts a chunk as held. from is the source whose fetch of it ended.
@@ -32,6 +31,7 @@ func (p *Peer) drop(d *download, c int) {
 		d.held.clear(c)
 		d.left++
 		d.done = false
+		p.leaveTrees(d, "a chunk was lost")
 		p.rewant(d, c)
 	}
 }
@@ -42,11 +42,9 @@ func (p *Peer) hold(d *download, c int, from *source) {
 		return
 	}
 	p.take(d, c, from)
-	d.fresh = append(d.fresh, uint32(c))
-	if from == nil || from.origin { // no neighbour may have it yet
-		p.flushAfter(0)
-	} else {
-		p.flushAfter(p.announceDelay(d))
+	if d.stripes == nil {
+		d.fresh = append(d.fresh, uint32(c))
+		p.flushSoon()
 	}
 	p.finished(d)
 }
@@ -54,6 +52,7 @@ func (p *Peer) hold(d *download, c int, from *source) {
 func (p *Peer) finished(d *download) {
 	if d.left == 0 && !d.done {
 		d.done = true
+		p.leaveTrees(d, "")
 		p.emit(Done{Artifact: d.artifact})
 	}
 }
@@ -75,8 +74,20 @@ func (p *Peer) lost(ev Lost) {
 	}
 }
 
+// greetAll asks all linked peers what they hold of d.
+func (p *Peer) greetAll(d *download) {
+	for _, s := range p.sources {
+		if s.up {
+			p.hello(s, d, true)
+		}
+	}
+}
+
 // hello sends all that is held of d; ask wants an answer.
 func (p *Peer) hello(s *source, d *download, ask bool) {
+	if d.stripes != nil { // the peer would leave the trees
+		return
+	}
 	if v := s.view(d); v != nil {
 		v.owed = false
 	}
@@ -111,9 +122,12 @@ func (p *Peer) peerHas(ev PeerHas) {
 	for _, c := range ev.Chunks {
 		p.learn(v, int(c))
 	}
+	if d.stripes != nil && (ev.All == nil || ev.All.Count() < d.n) {
+		p.leaveTrees(d, "a neighbour has left the trees")
+	}
 	if ev.Hello {
 		v.owed = true // answered with the news, so that no peer can ask for more than its turn
-		p.flushAfter(0)
+		p.flushSoon()
 	}
 }
 
@@ -158,10 +172,10 @@ func (p *Peer) unlearn(v *view, c int) {
 	}
 }
 
-// flushAfter schedules the next announcements for an interval after the previous ones, unless they are due sooner.
-func (p *Peer) flushAfter(interval time.Duration) {
-	if at := max(p.now, p.flushedAt+max(interval, announceEvery)); p.flushAt == 0 || at < p.flushAt {
-		p.flushAt = at
+// flushSoon schedules the next announcements, unless they are due already.
+func (p *Peer) flushSoon() {
+	if p.flushAt == 0 {
+		p.flushAt = max(p.now, p.flushedAt+announceEvery)
 	}
 }
 

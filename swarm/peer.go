@@ -90,6 +90,9 @@ func (p *Peer) Step(now time.Duration, ev Event) []Effect {
 func (p *Peer) review() {
 	p.unstick()
 	p.expire()
+	for _, d := range p.downloads {
+		p.checkStripes(d)
+	}
 	if p.rewire {
 		p.rewire = false
 		p.overlay()
@@ -137,6 +140,12 @@ func (p *Peer) apply(ev Event) {
 		return
 	case FetchProgress:
 		p.fetchProgress(ev)
+		return
+	case Pending:
+		if s := p.stripeOf(ev.Request); s != nil {
+			s.silent = 0
+		}
+		p.refill = false
 		return
 	case Got:
 		p.got(ev)
@@ -216,7 +225,9 @@ func (p *Peer) begin(ev Begin) {
 		d.begunAt, d.newsAt = p.now, p.now
 	}
 	d.priority, d.seed = ev.Priority, ev.Seed
-	p.rank()
+	if p.rank(); d.seed {
+		p.leaveTrees(d, "")
+	}
 	if ev.Have.Valid(d.n) {
 		for c := range d.n {
 			switch had := d.held.has(c); {
@@ -227,11 +238,8 @@ func (p *Peer) begin(ev Begin) {
 			}
 		}
 	}
-	for _, s := range p.sources {
-		if s.up {
-			p.hello(s, d, true)
-		}
-	}
+	p.plant(d, ev)
+	p.greetAll(d)
 	p.preempt(d)
 	p.finished(d)
 }
@@ -241,6 +249,8 @@ func (p *Peer) end(artifact starling.Digest) {
 	if d == nil {
 		return
 	}
+	d.left = 0 // nothing is left for the swarm
+	p.leaveTrees(d, "")
 	for _, s := range p.sources {
 		for _, f := range slices.Clone(s.fetches) {
 			if f.d == d {
@@ -264,6 +274,9 @@ func (p *Peer) got(ev Got) {
 	s, d := p.find(ev.Request), p.download(ev.Artifact)
 	if d == nil || ev.Chunk < 0 || ev.Chunk >= d.n {
 		return
+	}
+	if st := p.stripeOf(ev.Request); st != nil {
+		st.answered(p.now, ev.Chunk, d.size(ev.Chunk))
 	}
 	var asked *source // nil: the answer is to an earlier download's request
 	if s != nil {
@@ -385,7 +398,9 @@ func (p *Peer) schedule() {
 			continue
 		}
 		busy = true
-		if len(p.origins) > 0 {
+		if d.stripes != nil {
+			at(d.checkAt)
+		} else if len(p.origins) > 0 {
 			at(d.newsAt + p.quiet(d))
 			if d.owners != nil && d.counts[0] > 0 {
 				at(d.coverAt)

@@ -205,6 +205,9 @@ func checkDownload(t interface {
 		if !d.held.has(c) {
 			left++
 		}
+		if d.stripes != nil && !slices.Contains(d.share, uint32(c)) {
+			flying = true // a parent brings it
+		}
 		if want := !d.held.has(c) && !flying; want != d.wanted(c) {
 			t.Fatalf("chunk %d: held %v, in flight %v, wanted %v", c, d.held.has(c), flying, d.wanted(c))
 		}

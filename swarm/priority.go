@@ -37,6 +37,11 @@ func (p *Peer) preempt(d *download) {
 	if !p.mixed || d.seed || d.left == 0 {
 		return
 	}
+	for _, o := range p.downloads {
+		if o.priority < d.priority {
+			p.leaveTrees(o, "another download is more urgent")
+		}
+	}
 	for _, s := range p.origins {
 		for _, f := range slices.Clone(s.fetches) {
 			if f.d.priority < d.priority {

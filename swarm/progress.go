@@ -25,6 +25,9 @@ type flow struct {
 func (p *Peer) fetchProgress(ev FetchProgress) {
 	p.refill = false
 	s, d := p.find(ev.Request), p.download(ev.Artifact)
+	if st := p.stripeOf(ev.Request); st != nil && ev.Bytes > 0 {
+		st.heard(p.now, d.size(ev.Chunk)*ev.Bytes/max(ev.Total, ev.Bytes))
+	}
 	if s == nil || d == nil {
 		return
 	}

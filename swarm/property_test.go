@@ -16,7 +16,7 @@ import (
 // TestBooksHoldUnderAnyEvents throws events in any order, sensible or not, at a peer.
 func TestBooksHoldUnderAnyEvents(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		p := New(Config{Self: "p2", Seed: rapid.Uint64().Draw(t, "seed"), MaxInFlightBytes: 20 * kib, Runs: rapid.Bool().Draw(t, "runs")})
+		p := New(Config{Self: "p2", Seed: rapid.Uint64().Draw(t, "seed"), MaxInFlightBytes: 20 * kib})
 		var trace []Record
 		var now time.Duration
 		open := make(map[Request]bool)
@@ -60,6 +60,9 @@ func TestBooksHoldUnderAnyEvents(t *testing.T) {
 			ev := Begin{Artifact: a, Chunks: equalChunks(size[a], kib), Priority: rapid.IntRange(0, 1).Draw(t, "priority")}
 			if rapid.Bool().Draw(t, "some held") {
 				ev.Have = bitmap(size[a])
+			}
+			for i := range rapid.IntRange(0, 2).Draw(t, "branches") {
+				ev.Place[i] = Branch{Parent: peer.Draw(t, "parent"), Depth: 1}
 			}
 			ev.Seed = rapid.IntRange(0, 5).Draw(t, "seed only") == 0
 			step(ev)
@@ -106,6 +109,14 @@ func TestBooksHoldUnderAnyEvents(t *testing.T) {
 				} else {
 					step(Got{Request: q, Took: time.Duration(rapid.IntRange(0, 500).Draw(t, "ms")) * time.Millisecond})
 				}
+			},
+			"progress": func(t *rapid.T) {
+				if len(order) == 0 {
+					t.Skip("nothing was asked")
+				}
+				q := rapid.SampledFrom(order).Draw(t, "fetch")
+				step(Pending{q})
+				step(FetchProgress{Request: q, Bytes: rapid.Int64Range(0, kib).Draw(t, "bytes"), Total: kib})
 			},
 			"tick": func(t *rapid.T) {
 				now += time.Duration(rapid.IntRange(0, 3000).Draw(t, "ms")) * time.Millisecond
@@ -230,6 +241,8 @@ func TestRecordSurvivesJSON(t *testing.T) {
 		{10, Lost{blobA, []uint32{1}}, nil},
 		{11, Failed{Request: q, Reason: ReasonBusy}, []Effect{Distrust{"a", "why", true}}},
 		{12, Tick{}, nil},
+		{13, Begin{Place: Place{{Parent: "a", Depth: 1}}, Prepared: 2}, []Effect{Relay{Artifact: blobA, On: true}, FetchRun{[]Request{q}}}},
+		{14, Pending{q}, nil},
 	}
 	b, err := json.Marshal(trace)
 	if err != nil {

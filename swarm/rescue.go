@@ -9,7 +9,7 @@ import (
 // own requests to the caches, each time that too little new was seen for long enough.
 func (p *Peer) fallBack() {
 	for _, d := range p.downloads {
-		if d.seed || d.left == 0 || len(p.origins) == 0 {
+		if d.seed || d.left == 0 || d.stripes != nil || len(p.origins) == 0 {
 			continue
 		}
 		if p.now < d.newsAt+p.quiet(d) {
@@ -48,7 +48,7 @@ func (p *Peer) quiet(d *download) time.Duration {
 	if p.took == 0 {
 		return max(firstGuess, 2*p.slack())
 	}
-	return max(minQuiet, p.busySlack(), quietGaps*d.gap, time.Duration(1+d.hops())*(p.base+p.announceDelay(d)))
+	return max(minQuiet, p.busySlack(), quietGaps*d.gap, time.Duration(1+d.hops())*p.base)
 }
 
 // cachesIdle reports whether there is a cache to ask and none is being asked.

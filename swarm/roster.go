@@ -29,7 +29,7 @@ func (p *Peer) setMembers(d *download, members []Member) {
 // neighboursWithout returns the neighbours of self among the members that are not avoided.
 func (d *download) neighboursWithout(self string, avoided []string) []string {
 	r := d.roster
-	if r == nil {
+	if r == nil || d.onTrees {
 		return nil
 	}
 	if !r.current || !slices.Equal(r.avoided, avoided) {

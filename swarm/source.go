@@ -67,7 +67,6 @@ type fetch struct {
 	wait     time.Duration // that a cache may keep the request
 	retryAt  time.Duration // with wait: when all caches are due to be asked again
 	flow     flow
-	follows  bool // another chunk in its run; a failed run counts once
 }
 
 func (s *source) view(d *download) *view {

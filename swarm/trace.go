@@ -73,71 +73,27 @@ func (r *Record) UnmarshalJSON(b []byte) error {
 }
 
 func decodeEvent(t tagged) (Event, error) {
-	switch t.Type {
-	case "Begin":
-		return untag[Begin](t)
-	case "End":
-		return untag[End](t)
-	case "Members":
-		return untag[Members](t)
-	case "Origins":
-		return untag[Origins](t)
-	case "PeerUp":
-		return untag[PeerUp](t)
-	case "PeerDown":
-		return untag[PeerDown](t)
-	case "PeerHas":
-		return untag[PeerHas](t)
-	case "Answered":
-		return untag[Answered](t)
-	case "FetchProgress":
-		return untag[FetchProgress](t)
-	case "Got":
-		return untag[Got](t)
-	case "Held":
-		return untag[Held](t)
-	case "Lost":
-		return untag[Lost](t)
-	case "Failed":
-		return untag[Failed](t)
-	case "Load":
-		return untag[Load](t)
-	case "Tick":
-		return untag[Tick](t)
-	}
-	return nil, fmt.Errorf("trace: unknown event %.40q", t.Type)
+	return untag[Event](t, Begin{}, End{}, Members{}, Origins{}, PeerUp{}, PeerDown{}, PeerHas{},
+		Answered{}, FetchProgress{}, Pending{}, Got{}, Held{}, Lost{}, Failed{}, Load{}, Tick{})
 }
 
 func decodeEffect(t tagged) (Effect, error) {
-	switch t.Type {
-	case "Connect":
-		return untag[Connect](t)
-	case "Disconnect":
-		return untag[Disconnect](t)
-	case "Fetch":
-		return untag[Fetch](t)
-	case "FetchRun":
-		return untag[FetchRun](t)
-	case "CancelFetch":
-		return untag[CancelFetch](t)
-	case "Announce":
-		return untag[Announce](t)
-	case "Done":
-		return untag[Done](t)
-	case "Distrust":
-		return untag[Distrust](t)
-	case "WakeAt":
-		return untag[WakeAt](t)
-	}
-	return nil, fmt.Errorf("trace: unknown effect %.40q", t.Type)
+	return untag[Effect](t, Connect{}, Disconnect{}, Fetch{}, FetchRun{}, Relay{}, CancelFetch{}, Announce{}, Done{}, Distrust{}, WakeAt{})
 }
 
-func untag[T any](t tagged) (T, error) {
-	var v T
-	if err := json.Unmarshal(t.Data, &v); err != nil {
-		return v, fmt.Errorf("trace: %s: %w", t.Type, err)
+// untag decodes t as the one of the types that it names.
+func untag[T any](t tagged, types ...T) (out T, _ error) {
+	for _, zero := range types {
+		if typ := reflect.TypeOf(zero); typ.Name() == t.Type {
+			v := reflect.New(typ)
+			if err := json.Unmarshal(t.Data, v.Interface()); err != nil {
+				return out, fmt.Errorf("trace: %s: %w", t.Type, err)
+			}
+			reflect.ValueOf(&out).Elem().Set(v.Elem())
+			return out, nil
+		}
 	}
-	return v, nil
+	return out, fmt.Errorf("trace: unknown type %.40q", t.Type)
 }
 
 // Replay feeds a trace to a new Peer and returns an error at the first step whose

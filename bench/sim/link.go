@@ -60,6 +60,9 @@ type fetch struct {
 	corrupt    bool          // the bytes will be wrong
 	lost       bool          // the bytes get nowhere, and nothing is acknowledged
 	kept       bool          // by a cache, until it has the chunk
+	relayed    bool          // it is part of a stripe
+	behind     bool          // an earlier request of its stripe is not answered yet
+	next       waiting       // the following request of its stripe, if that is behind
 	cancelled  bool          // nobody waits for it any more
 	wait       time.Duration // that a cache may keep the request
 	at         time.Duration
@@ -240,6 +243,7 @@ func (w *world) sent(at int32) {
 			p.pace.Sent(f.size, w.clock.now-f.activeAt)
 			w.remove(i)
 			w.clock.at(in, event{kind: arrival, a: i, life: f.gen})
+			w.follows(f)
 		}
 	}
 	w.pump(at)
@@ -251,10 +255,12 @@ func (w *world) carry(from, to int32, n int64) time.Duration {
 	p, q := &w.ports[from], &w.ports[to]
 	in := w.clock.now + w.latency(from, to)
 	if p.rack != q.rack || p.zone != q.zone {
+		w.betweenRacks += n
 		if p.rack >= 0 {
 			in = w.rackUp[p.rack].pass(in, n)
 		}
 		if p.zone != q.zone {
+			w.betweenZones += n
 			in = w.zoneUp[p.zone].pass(in, n)
 			in = w.zoneDown[q.zone].pass(in, n)
 		}

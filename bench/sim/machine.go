@@ -16,10 +16,13 @@ type machine struct {
 	fault       fault
 	known       bool // gossip knows it to live
 	progressDue bool // a progressReport event is pending
+	old         bool // see Config.Old
 	name        string
 	peer        *swarm.Peer // nil: not begun, or dead
 
 	held      []swarm.Bitmap // by job
+	relays    map[int32]bool // by job: the latest swarm.Relay
+	kept      []waiting      // its children's requests
 	links     []int32
 	open      []int32         // fetches without an answer
 	done      []time.Duration // by job; 0: not yet
@@ -38,7 +41,7 @@ func (m *machine) boot() {
 		return
 	}
 	m.life++
-	m.progressDue = false
+	m.progressDue, m.relays = false, map[int32]bool{}
 	m.peer = swarm.New(swarm.Config{Self: m.name, Seed: w.cfg.Seed})
 	m.step(swarm.Origins{Names: w.origins})
 	for j := range w.jobs {
@@ -59,7 +62,11 @@ func (m *machine) begin(j int) {
 			have.Set(i)
 		}
 	}
-	m.step(swarm.Begin{Artifact: w.jobs[j].artifact, Chunks: w.jobs[j].chunks, Have: have, Priority: w.jobs[j].priority})
+	begin := swarm.Begin{Artifact: w.jobs[j].artifact, Chunks: w.jobs[j].chunks, Have: have, Priority: w.jobs[j].priority}
+	if !m.old {
+		begin.Place = m.place()
+	}
+	m.step(begin)
 	m.step(swarm.Members{Artifact: w.jobs[j].artifact, Members: w.cells[m.cell].members})
 }
 
@@ -109,7 +116,13 @@ func (m *machine) do(e swarm.Effect) {
 	case swarm.Disconnect:
 		m.unlink(w.named(e.Peer), 0)
 	case swarm.Fetch:
-		m.fetch(&e)
+		i := m.fetch(&e.Request, e.Wait)
+		w.clock.after(w.sendMessage(m.index, w.fetches[i].from), event{kind: asked, a: i, life: w.fetches[i].gen})
+	case swarm.FetchRun:
+		m.fetchStripe(e.Requests)
+	case swarm.Relay:
+		m.relays[int32(w.jobOf(e.Artifact))] = e.On
+		m.serveKept()
 	case swarm.CancelFetch:
 		if i := m.find(&e.Request); i >= 0 {
 			f := &w.fetches[i]
@@ -201,16 +214,16 @@ func (m *machine) announce(e swarm.Announce) {
 	w.clock.after(w.sendMessage(m.index, o), event{kind: heard, a: i, life: w.machines[o].life})
 }
 
-func (m *machine) fetch(e *swarm.Fetch) {
-	w, r := m.w, &e.Request
+func (m *machine) fetch(r *swarm.Request, wait time.Duration) int32 {
+	w := m.w
 	i := w.newFetch()
 	f := &w.fetches[i]
 	f.m, f.from, f.job, f.chunk = m.index, w.port(r), int32(w.jobOf(r.Artifact)), int32(r.Chunk)
-	f.peer, f.wait, f.at = !r.Origin, e.Wait, w.clock.now
+	f.peer, f.wait, f.at = !r.Origin, wait, w.clock.now
 	f.size = int64(w.jobs[f.job].chunks[f.chunk].Size)
 	m.open = append(m.open, i)
 	m.scheduleProgress()
-	w.clock.after(w.sendMessage(m.index, f.from), event{kind: asked, a: i, life: f.gen})
+	return i
 }
 
 // find takes the fetch of a request out of the open ones and returns it, or -1.
@@ -287,7 +300,9 @@ func (w *world) request(i int32) {
 		w.askCache(i)
 	case o.fault == stalls:
 	case o.fault != corrupts && !o.held[f.job].Has(int(f.chunk)):
-		answer(failMissing, back)
+		if !o.keep(i) {
+			answer(failMissing, back)
+		}
 	case w.refuses(p, f), len(p.queue) >= w.cfg.UploadQueue:
 		answer(failBusy, back)
 	default:
@@ -323,6 +338,7 @@ func (w *world) arrive(i int32) {
 	}
 	held.Set(r.Chunk)
 	w.progress()
+	m.serveKept()
 	m.step(swarm.Got{Request: r, Took: w.clock.now - f.at})
 }
 

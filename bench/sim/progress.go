@@ -20,7 +20,7 @@ func (m *machine) reportProgress() {
 	m.progressDue = false
 	for _, i := range slices.Clone(m.open) {
 		f := &w.fetches[i]
-		if f.cancelled || w.clock.now-f.at < swarm.ProgressEvery {
+		if f.cancelled || f.behind || w.clock.now-f.at < swarm.ProgressEvery {
 			continue
 		}
 		ev := swarm.FetchProgress{Request: w.requestOf(f)}

@@ -26,9 +26,11 @@ type Result struct {
 	Sound        int           // machines that nothing is wrong with
 	OriginCopies float64       // bytes of all artifacts that left the caches for machines, in copies of them
 	Wasted       int64         // bytes sent and not needed: cancelled, twice, corrupt, lost
-	Steps        int64         // brain steps
-	Hash         uint64        // of all events and effects in order
-	Accused      []Accused     // machines that others distrust
+	BetweenRacks int64         // bytes, including those between zones
+	BetweenZones int64
+	Steps        int64     // brain steps
+	Hash         uint64    // of all events and effects in order
+	Accused      []Accused // machines that others distrust
 	PerMachine   []Machine
 	Jobs         []JobResult // the first artifact, then those of Config.Also
 	Samples      []Sample
@@ -87,7 +89,7 @@ type Machine struct {
 func (w *world) result() Result {
 	r := Result{
 		Machines: len(w.machines), Bytes: w.jobs[0].fresh, Unfinished: w.left,
-		Wasted: w.wasted, Hash: w.hash, Record: w.record, Samples: w.samples, Bound: w.bound(),
+		Wasted: w.wasted, BetweenRacks: w.betweenRacks, BetweenZones: w.betweenZones, Hash: w.hash, Record: w.record, Samples: w.samples, Bound: w.bound(),
 	}
 	for i := range w.machines {
 		m, p := &w.machines[i], &w.ports[i]

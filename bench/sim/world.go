@@ -43,6 +43,8 @@ type world struct {
 	hash    uint64
 	record  []swarm.Record
 	samples []Sample
+
+	betweenRacks, betweenZones int64
 }
 
 // job is one artifact.
@@ -82,6 +84,7 @@ const (
 	rise
 	gossip     // a: cell
 	waited     // a: fetch that a cache keeps, life: its generation
+	heartbeat  // a: fetch that a parent keeps, life: its generation
 	stocking   // a: port of a cache, b: chunk that comes from another region
 	cacheDeath // a: port
 	cacheRise  // a: port
@@ -162,6 +165,7 @@ func newWorld(cfg Config, at site) *world {
 		w.ports[i] = port{up: cfg.UpRate, down: cfg.DownRate, zone: zone, rack: rack, slots: cfg.UploadSlots}
 		m := &w.machines[i]
 		*m = machine{w: w, index: int32(i), cell: int32(c), name: fmt.Sprintf("m%05d", int(at.first)+i), known: true}
+		m.old = float64(w.draw(9, uint64(i))>>11)/(1<<53) < cfg.Old
 		if w.cells[c].end == 0 {
 			w.cells[c].begin = int32(i)
 		}
@@ -292,6 +296,10 @@ func (w *world) happen(e event) {
 		if f := &w.fetches[e.a]; f.gen == e.life && f.kept {
 			f.kept = false
 			w.clock.after(w.latency(f.from, f.m), event{kind: failMissing, a: e.a, life: f.gen})
+		}
+	case heartbeat:
+		if f := &w.fetches[e.a]; f.gen == e.life && f.kept {
+			w.beat(e.a)
 		}
 	case stocking:
 		w.stocked(e.a, e.b)

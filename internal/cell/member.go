@@ -423,3 +423,10 @@ func (m *Member) ReportMachine(_ context.Context, reports []starling.MachineRepo
 	m.step(Reported{reports})
 	return nil
 }
+
+// Speaker returns who speaks for the cell; empty: nobody is known.
+func (m *Member) Speaker() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.brain.view.Speaker()
+}

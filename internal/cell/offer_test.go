@@ -137,6 +137,7 @@ func TestSpeakerPullsOnlyOnceItsOwnMachineHasReported(t *testing.T) {
 			defer w.close()
 			rollout(w, "c1", 3)
 			speaker, g := w.speaker("c1"), goalOf("web", 9)
+			g.Generation.Sequence++
 			w.tell(50, "s1/1", g)
 			if reported {
 				say(g, starling.MachineFetching, speaker)

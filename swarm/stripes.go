@@ -1,0 +1,236 @@
+package swarm
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// A child requests its whole stripe at once, and the parent answers each request when it has verified that chunk. This
+// needs no links, announcements or busy answers.
+//
+// The trees use every uplink fully, so they have no capacity for repairs. If a stripe fails, is silent or lags, the
+// machine joins the swarm, and so does every unfinished machine that hears from it.
+
+// Bounds for runners that use trees.
+const (
+	MaxTreeBytes = 1 << 30                // missing bytes up to which a download may use the trees
+	PendingEvery = 300 * time.Millisecond // between two heartbeats of a parent that keeps a request waiting
+	// A parent keeps a child's request for so long before it answers that the chunk is missing.
+	WaitForGoal     = time.Second     // while it does not know the artifact
+	WaitForPrepared = 4 * time.Second // while it fetches the manifest and prepares the directory
+	WaitForStripe   = time.Minute     // after a Relay that is On
+	// ContendedGain multiplies all time limits of the trees while CPU is the limit, because the swarm would need even more of it.
+	ContendedGain = 4
+)
+
+const (
+	maxTreeDownloads = 4 // at once; each holds up to two chunks in memory
+	// maxStripedBytes applies with several caches. The swarm reads from all of them at once, and avoids a dead one sooner.
+	maxStripedBytes = 64 << 20
+	chunksPerHop    = 8 // at least, if they are large
+	// Silence is counted in checks, so that a pause of this process is not attributed to the parent.
+	checkEvery   = 200 * time.Millisecond
+	silentChecks = 5
+	// A stripe lags if, since its first byte, it has needed lagGain times as long as the other would, plus lagPatience.
+	lagGain     = 1.1
+	lagPatience = 500 * time.Millisecond
+	// minStripeRate, in bytes a second, replaces the other stripe's if that is less. It bounds the time if both lag.
+	minStripeRate = 300_000
+)
+
+// stripe is the half of a download that one tree brings.
+type stripe struct {
+	Branch
+	chunks  []int // not received yet, in order
+	largest int64
+	bytes   int64         // of the chunks that were received
+	arrived int64         // of the chunk that is arriving
+	from    time.Duration // when its first byte arrived, or is overdue
+	until   time.Duration // when it was complete; before that, the latest look at it
+	silent  int           // checks since the last sign of life
+}
+
+// plant starts the stripes of a download, if it is small and nothing speaks against it.
+func (p *Peer) plant(d *download, ev Begin) {
+	if d.stripes != nil || ev.Place == (Place{}) {
+		return
+	}
+	suits := p.suitsTrees(d, ev.Place)
+	if p.emit(Relay{Artifact: d.artifact, On: suits}); !suits {
+		return
+	}
+	d.onTrees, d.stripes = true, make([]stripe, len(ev.Place))
+	d.checkAt, d.patience = p.now+checkEvery, lagPatience+2*ev.Prepared
+	// All machines must split alike, whatever they hold. Equal chunks are requested once.
+	var bytes [len(ev.Place)]int64
+	dealt := map[starling.Digest]bool{}
+	for c, chunk := range d.chunks {
+		d.unwant(c)
+		if dealt[chunk.Digest] {
+			continue
+		}
+		i := slices.Index(bytes[:], min(bytes[0], bytes[1]))
+		dealt[chunk.Digest], bytes[i] = true, bytes[i]+d.size(c)
+		if s := &d.stripes[i]; !d.held.has(c) {
+			s.chunks, s.largest = append(s.chunks, c), max(s.largest, d.size(c))
+		}
+	}
+	for i := range d.stripes {
+		s := &d.stripes[i]
+		s.Branch, s.from = ev.Place[i], p.now+WaitForPrepared
+		if requests := s.requests(d); len(requests) > 0 {
+			p.emit(FetchRun{Requests: requests})
+		}
+	}
+	d.redeal(p.cfg.Self)
+	for _, c := range d.share {
+		d.want(int(c))
+	}
+}
+
+// suitsTrees reports whether a download may use the trees. They cannot yield to a more urgent download.
+func (p *Peer) suitsTrees(d *download, place Place) bool {
+	missing, others := int64(0), 0
+	for c := range d.n {
+		if !d.held.has(c) {
+			missing += d.size(c)
+		}
+	}
+	for _, o := range p.order() {
+		if o.priority > d.priority {
+			return false
+		}
+		others += min(len(o.stripes), 1)
+	}
+	distrusted := slices.ContainsFunc(place[:], func(b Branch) bool { return p.peers[b.Parent] != nil && p.peers[b.Parent].distrusted })
+	untouched := !d.seed && d.left > 0 && d.wants == d.left
+	// A few large chunks spend most of their time on hops, which the swarm makes faster. In an update they are patches.
+	pipelined := d.mean <= maxSmallChunkBytes || d.left < d.n || d.n >= chunksPerHop*max(place[0].Depth, place[1].Depth)
+	small := missing <= maxStripedBytes || missing <= MaxTreeBytes && len(p.origins) == 1
+	return untouched && pipelined && !distrusted && small && others < maxTreeDownloads
+}
+
+// requests returns what the parent has not answered yet.
+func (s *stripe) requests(d *download) (out []Request) {
+	for _, c := range s.chunks {
+		if s.Parent != "" {
+			out = append(out, Request{Artifact: d.artifact, Chunk: c, From: s.Parent})
+		}
+	}
+	return out
+}
+
+// rootChunks returns the chunks that this machine brings from the caches as the root of a tree.
+func (d *download) rootChunks() (out []uint32) {
+	for _, s := range d.stripes {
+		for _, c := range s.chunks {
+			if s.Parent == "" {
+				out = append(out, uint32(c))
+			}
+		}
+	}
+	return out
+}
+
+// stripeOf returns the stripe that a request belongs to, or nil.
+func (p *Peer) stripeOf(q Request) *stripe {
+	if d := p.download(q.Artifact); d != nil {
+		for i, s := range d.stripes {
+			if (s.Parent == "" || s.Parent == q.From && !q.Origin) && slices.Contains(s.chunks, q.Chunk) {
+				return &d.stripes[i]
+			}
+		}
+	}
+	return nil
+}
+
+// delay is by how many bytes a stripe may be late: a chunk for each machine above this one, and some for the cache.
+func (s *stripe) delay() int64 { return int64(s.Depth+3) * s.largest }
+
+// rootRoom reports whether a root may ask the caches for another chunk. Fast caches could otherwise take the part of
+// its link that the other stripe needs.
+func (p *Peer) rootRoom(d *download) bool {
+	own, other := &d.stripes[0], &d.stripes[1]
+	if own.Parent != "" {
+		own, other = other, own
+	}
+	most := maxCacheChunks
+	if own.bytes > other.bytes+other.delay()/2 && len(other.chunks) > 0 {
+		most = 1
+	}
+	for _, s := range p.origins {
+		most += s.extraChunks(d)/len(p.origins) - s.requests(d)
+	}
+	return most > 0
+}
+
+// heard notes that so many bytes of the next chunk have arrived.
+func (s *stripe) heard(now time.Duration, arrived int64) {
+	if arrived != s.arrived {
+		s.arrived, s.silent, s.from = arrived, 0, min(s.from, now-ProgressEvery)
+	}
+}
+
+// answered notes the end of a request.
+func (s *stripe) answered(now time.Duration, chunk int, bytes int64) {
+	s.heard(now, bytes)
+	s.chunks = slices.DeleteFunc(s.chunks, func(c int) bool { return c == chunk })
+	s.bytes, s.arrived, s.until = s.bytes+bytes, 0, now
+}
+
+// leaveTrees cancels a download's stripes. The swarm brings what is left.
+func (p *Peer) leaveTrees(d *download, reason string) {
+	for _, s := range d.stripes {
+		for _, q := range s.requests(d) {
+			p.emit(CancelFetch{q})
+		}
+	}
+	if d.stripes = nil; !d.onTrees || d.left == 0 {
+		return
+	}
+	d.onTrees = false
+	p.emit(Relay{Artifact: d.artifact, Reason: reason})
+	for c := range d.n {
+		p.rewant(d, c)
+	}
+	d.begunAt, d.newsAt, d.readyAt = p.now, p.now, p.now+greetingWait
+	d.redeal(p.cfg.Self)
+	p.greetAll(d)
+	p.rewire = true
+	p.reviewSoon()
+}
+
+// checkStripes leaves the trees if a stripe is silent or lags.
+func (p *Peer) checkStripes(d *download) {
+	if d.stripes == nil || p.now < d.checkAt {
+		return
+	}
+	d.checkAt = p.now + checkEvery
+	fastest, gain := float64(minStripeRate), 1
+	if p.saturated {
+		gain = ContendedGain
+	}
+	for i := range d.stripes {
+		s := &d.stripes[i]
+		if len(s.chunks) > 0 {
+			s.until = p.now
+		}
+		if s.until > s.from {
+			fastest = max(fastest, float64(s.bytes+s.arrived)/(s.until-s.from).Seconds())
+		}
+	}
+	for i := range d.stripes {
+		s := &d.stripes[i]
+		if s.silent++; len(s.chunks) == 0 || s.Parent == "" && p.inFlightBytes > p.parkedBytes { // a cache may queue requests
+			s.silent = 0
+		}
+		due := d.patience.Seconds() + lagGain*float64(s.bytes+s.arrived+s.delay())/fastest
+		if s.silent >= gain*silentChecks || len(s.chunks) > 0 && (p.now-s.from).Seconds() > float64(gain)*due {
+			p.leaveTrees(d, "too little arrives from "+cmp.Or(s.Parent, "the caches"))
+			return
+		}
+	}
+}

@@ -1,0 +1,193 @@
+package swarm
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+const stripeChunk, stripeChunks = 140_000, 200
+
+var belowAB = Place{{Parent: "a", Depth: 1, Relays: true}, {Parent: "b", Depth: 1}}
+
+// singleFetches replaces each FetchRun by its fetches.
+func singleFetches(effects []Effect) (out []Effect) {
+	for _, e := range effects {
+		run, ok := e.(FetchRun)
+		if !ok {
+			out = append(out, e)
+		}
+		for _, q := range run.Requests {
+			out = append(out, Fetch{Request: q})
+		}
+	}
+	return out
+}
+
+// onTrees returns a peer that has begun blobA as a child of "a" and "b", unless edit changes that.
+func onTrees(t *testing.T, edit func(*rig, *Begin)) *rig {
+	r := newRig(t, Config{})
+	r.step(Origins{Names: []string{"cache"}})
+	begin := Begin{Artifact: blobA, Chunks: equalChunks(stripeChunks, stripeChunk), Place: belowAB}
+	if edit != nil {
+		edit(r, &begin)
+	}
+	r.step(begin)
+	r.step(Members{Artifact: blobA, Members: []Member{{Name: "a"}, {Name: "b"}, {Name: "self"}, {Name: "x"}}})
+	return r
+}
+
+func (r *rig) left() bool {
+	return slices.ContainsFunc(r.seen, func(e Effect) bool { relay, ok := e.(Relay); return ok && relay.Artifact == blobA && !relay.On })
+}
+
+// flow lets each parent send a chunk at its interval, until the peer leaves the trees or is done. A parent with a
+// negative interval sends only heartbeats, and one with 0 nothing.
+func (r *rig) flow(a, b time.Duration) {
+	for !r.left() && len(r.open) > 0 && r.now < 5*time.Minute {
+		r.pass(10 * time.Millisecond)
+		for i, every := range []time.Duration{a, b} {
+			parent := belowAB[i].Parent
+			switch {
+			case r.left() || every == 0 || r.count(from(parent)) == 0:
+			case every > 0 && r.now%every == 0:
+				r.got(from(parent))
+			case r.now%PendingEvery == 0:
+				r.step(Pending{Request{Artifact: blobA, From: parent, Chunk: stripeChunks - 2 + i}})
+			}
+		}
+	}
+}
+
+func TestTreesNeedNoLinksOrAnnouncements(t *testing.T) {
+	r := onTrees(t, func(r *rig, _ *Begin) { r.step(PeerUp{Peer: "x"}) })
+	if a, b := r.count(from("a")), r.count(from("b")); a != stripeChunks/2 || b != stripeChunks/2 || r.count(cacheReq) > 0 {
+		t.Fatalf("the parents are asked for %d and %d chunks", a, b)
+	}
+	r.hasAll("x", blobA, stripeChunks) // a machine that needs nothing
+	r.flow(50*time.Millisecond, 50*time.Millisecond)
+	r.step(Members{Artifact: blobA, Members: []Member{{Name: "a"}, {Name: "self"}}})
+	r.pass(time.Second)
+	_, done := find[Done](r.seen)
+	_, dials := find[Connect](r.seen)
+	_, announces := find[Announce](r.seen)
+	if !done || dials || announces || r.left() {
+		t.Errorf("done: %t, dials: %t, announces: %t, left the trees: %t", done, dials, announces, r.left())
+	}
+}
+
+func TestLeavingTheTreesInTime(t *testing.T) {
+	const ms, fast, heartbeats = time.Millisecond, 50 * time.Millisecond, -1
+	for name, c := range map[string]struct {
+		a, b, prepared time.Duration
+		saturated      bool
+		from, to       time.Duration // 0: it stays
+	}{
+		"a silent parent":                   {a: fast, from: time.Second, to: time.Second},
+		"the same, short of CPU":            {a: fast, saturated: true, from: 4 * time.Second, to: 4 * time.Second},
+		"heartbeats without chunks":         {a: fast, b: heartbeats, from: 4600 * ms, to: 5000 * ms},
+		"a third of the other's rate":       {a: fast, b: 3 * fast, from: 1000 * ms, to: 1400 * ms},
+		"the same after a slow preparation": {a: fast, b: 3 * fast, prepared: time.Second, from: 4000 * ms, to: 4600 * ms},
+		"a third, short of CPU":             {a: fast, b: 3 * fast, saturated: true},
+		"a tenth, short of CPU":             {a: fast, b: 10 * fast, saturated: true, from: 4 * time.Second, to: 6 * time.Second},
+		"both at 10 Mbit/s":                 {a: 240 * ms, b: 240 * ms},
+		"both at 1 Mbit/s":                  {a: 2400 * ms, b: 2400 * ms, from: 4 * time.Second, to: 7 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := onTrees(t, func(r *rig, b *Begin) {
+				r.step(Load{Saturated: c.saturated})
+				b.Prepared = c.prepared
+			})
+			if r.flow(c.a, c.b); r.left() != (c.to > 0) || r.left() && (r.now < c.from || r.now > c.to) {
+				t.Errorf("left the trees: %t, after %s", r.left(), r.now)
+			}
+		})
+	}
+}
+
+func TestWhatEndsTheTreesAtOnce(t *testing.T) {
+	for name, event := range map[string]func(*rig){
+		"the parent lacks a chunk": func(r *rig) { r.fail(from("a"), ReasonMissing) },
+		"the parent lies": func(r *rig) {
+			if _, effects := r.fail(from("b"), ReasonCorrupt); !slices.Contains(effects, Effect(Distrust{Peer: "b", Reason: corruptReason})) {
+				r.t.Error("it is still trusted")
+			}
+		},
+		"a neighbour uses the swarm": func(r *rig) { r.has("x", blobA, stripeChunks, 7) },
+		"a chunk is lost":            func(r *rig) { r.step(Lost{Artifact: blobA, Chunks: []uint32{0}}) },
+		"another download is urgent": func(r *rig) { r.step(Begin{Artifact: blobB, Chunks: equalChunks(1, kib), Priority: 1}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := onTrees(t, nil)
+			r.step(PeerUp{Peer: "x"})
+			r.got(from("a"))
+			event(r)
+			_, announces := find[Announce](r.seen)
+			if !r.left() || !announces || r.count(from("a"))+r.count(from("b")) > 0 {
+				t.Fatalf("left the trees: %t, announces: %t, %d requests are open", r.left(), announces, len(r.open))
+			}
+			r.pass(time.Second)
+			if _, dials := find[Connect](r.seen); !dials || r.count(cacheReq) == 0 {
+				t.Errorf("dials: %t, %d requests to the cache", dials, r.count(cacheReq))
+			}
+		})
+	}
+}
+
+func TestWhatNeverUsesTheTrees(t *testing.T) {
+	for name, edit := range map[string]func(*rig, *Begin){
+		"a large download": func(_ *rig, b *Begin) { b.Chunks = equalChunks(MaxTreeBytes>>20+1, 1<<20) },
+		"a seed":           func(_ *rig, b *Begin) { b.Seed = true },
+		"beside an urgent one": func(r *rig, _ *Begin) {
+			r.step(Begin{Artifact: blobB, Chunks: equalChunks(1, kib), Priority: 1})
+		},
+		"below a liar": func(r *rig, _ *Begin) { r.p.source("b", false).distrusted = true },
+		"beside many others": func(r *rig, _ *Begin) {
+			for i := range byte(maxTreeDownloads) {
+				r.step(Begin{Artifact: [32]byte{i}, Chunks: equalChunks(1, kib), Place: Place{{Parent: "x"}}})
+			}
+		},
+	} {
+		if r := onTrees(t, edit); !r.left() || r.count(from("a")) > 0 {
+			t.Errorf("%s: children are told: %t, the parent is asked for %d chunks", name, r.left(), r.count(from("a")))
+		}
+	}
+}
+
+func TestStripesAreTheSameWhateverAMachineHolds(t *testing.T) {
+	r := onTrees(t, func(_ *rig, b *Begin) {
+		b.Chunks = b.Chunks[:6]
+		b.Chunks[4], b.Have = b.Chunks[1], Bitmap{1}
+	})
+	var got []Request
+	for _, e := range singleFetches(r.seen) {
+		if f, ok := e.(Fetch); ok {
+			got = append(got, Request{Chunk: f.Chunk, From: f.From})
+		}
+	}
+	if want := []Request{{Chunk: 2, From: "a"}, {Chunk: 5, From: "a"}, {Chunk: 1, From: "b"}, {Chunk: 3, From: "b"}}; !slices.Equal(got, want) {
+		t.Errorf("requests: %+v", got)
+	}
+}
+
+func TestRootAsksTheCachesInOrder(t *testing.T) {
+	r := onTrees(t, func(_ *rig, b *Begin) { b.Place[0] = Branch{Relays: true} })
+	for want := 0; want < stripeChunks; want += 2 {
+		if r.count(cacheReq) != min(maxCacheChunks, (stripeChunks-want)/2) || r.count(func(q Request) bool { return q.Origin && q.Chunk == want }) != 1 {
+			t.Fatalf("chunk %d is next, and %d requests are at the cache", want, r.count(cacheReq))
+		}
+		r.pass(50 * time.Millisecond)
+		r.got(cacheReq)
+		r.got(from("b"))
+	}
+	if _, done := find[Done](r.seen); !done || r.left() {
+		t.Errorf("done: %t, left the trees: %t", done, r.left())
+	}
+}
+
+func TestEndCancelsTheStripes(t *testing.T) {
+	r := onTrees(t, nil)
+	if r.step(End{Artifact: blobA}); len(r.open) > 0 {
+		t.Errorf("%d requests are open", len(r.open))
+	}
+}

@@ -1,0 +1,85 @@
+package swarm
+
+import (
+	"fmt"
+	"math/bits"
+	"testing"
+)
+
+// rackedMembers returns machines in racks of 20 and zones of 100, whose names are unrelated to that.
+func rackedMembers(n int) []Member {
+	members := make([]Member, n)
+	for i := range members {
+		members[i] = Member{Name: fmt.Sprintf("m%x", mix(uint64(i))), Rack: fmt.Sprint(i / 20), Zone: fmt.Sprint(i / 100)}
+	}
+	return members
+}
+
+func placesOf(members []Member, busy string) map[string]Place {
+	places := map[string]Place{}
+	for _, m := range members {
+		places[m.Name] = PlaceOf(m.Name, members, busy)
+	}
+	return places
+}
+
+func TestEveryMachineUploadsAtMostOneCopy(t *testing.T) {
+	for n := 2; n <= 70; n++ {
+		members := rackedMembers(n)
+		speaker := members[n/3].Name
+		places, children := placesOf(members, speaker), map[string][2]int{}
+		for name, place := range places {
+			for tree, b := range place {
+				c := children[b.Parent]
+				c[tree]++
+				children[b.Parent] = c
+				if above := places[b.Parent][tree]; b.Parent != "" && (b.Depth != above.Depth+1 || !above.Relays) || b.Depth > bits.Len(uint(n)) {
+					t.Fatalf("%d machines: %s has %+v, and its parent %+v", n, name, b, above)
+				}
+			}
+		}
+		if children[""] != [2]int{1, 1} || children[speaker] != [2]int{} {
+			t.Errorf("%d machines: the caches have %v children, and the speaker %v", n, children[""], children[speaker])
+		}
+		for name, place := range places {
+			c := children[name]
+			if c[0]+c[1] > 2 || place[0].Relays != (c[0] > 0) || place[1].Relays != (c[1] > 0) {
+				t.Errorf("%d machines: %s has %v children, and the place %+v", n, name, c, place)
+			}
+			for hops := 0; name != ""; hops, name = hops+1, places[name].ManifestParent() {
+				if hops > bits.Len(uint(n)) {
+					t.Fatalf("%d machines: a manifest takes %d hops", n, hops)
+				}
+			}
+		}
+	}
+}
+
+func TestFewEdgesLeaveARackOrZone(t *testing.T) {
+	members := rackedMembers(300)
+	byName := map[string]Member{}
+	for _, m := range members {
+		byName[m.Name] = m
+	}
+	racks, zones := 0, 0
+	for name, place := range placesOf(members, "") {
+		for _, b := range place {
+			if parent, ok := byName[b.Parent]; ok && parent.Rack != byName[name].Rack {
+				racks++
+				if parent.Zone != byName[name].Zone {
+					zones++
+				}
+			}
+		}
+	}
+	if edges := 2 * len(members); racks > edges/5 || zones > edges/25 {
+		t.Errorf("of %d edges, %d leave a rack and %d a zone", edges, racks, zones)
+	}
+}
+
+func TestMachineWithoutOthersHasNoPlace(t *testing.T) {
+	members := rackedMembers(3)
+	if alone, stranger := PlaceOf(members[0].Name, members[:1], ""), PlaceOf("other", members, ""); alone != (Place{}) || stranger != (Place{}) {
+		t.Errorf("alone: %+v; no member: %+v", alone, stranger)
+	}
+}
