@@ -2,9 +2,13 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"sync"
+	"syscall"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/appstate"
+	"github.com/starlingdeploy/starling/agent/health"
 	"github.com/starlingdeploy/starling/internal/blame"
 	"github.com/starlingdeploy/starling/internal/selftest"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -60,4 +64,22 @@ type diskTested struct {
 func (e diskTested) apply() {
 	e.a.diskFault = e.fault
 	e.a.each((*app).publish)
+}
+
+// problemOf describes an error to package appstate, which knows no system errors. It returns nil for nil.
+func problemOf(err error) *appstate.Problem {
+	if err == nil {
+		return nil
+	}
+	p := &appstate.Problem{Text: err.Error(), Cause: health.CauseOf(err), Disk: selftest.FaultOf(err)}
+	for _, errno := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT} {
+		if errors.Is(err, errno) {
+			p.Errno = errno.Error()
+		}
+	}
+	return p
+}
+
+func isDiskFull(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }

@@ -2,8 +2,11 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/driver"
+	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/traffic"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -40,4 +43,107 @@ func (a *activation) maySkipHealthyAfter() bool {
 		return true
 	}
 	return traffic.Failing(a.native.Requests().Report().Of(a.was.goal.Deployment))
+}
+
+// previousSpec returns the spec with which the previous release is checked, or nil if that is not possible.
+func (o *operator) previousSpec(ctx context.Context, previous *starling.Goal) (spec *driver.Spec) {
+	secrets, err := o.vault.FetchWithin(ctx, previous, time.Second)
+	if err == nil {
+		spec, err = o.specOf(previous, secrets)
+	}
+	if err != nil {
+		o.log.Warn("cannot check the previous release", "error", o.vault.MaskError(err))
+		return nil
+	}
+	return spec
+}
+
+// unsupervisedFails runs the health check of a previous release that no driver monitors.
+func (o *operator) unsupervisedFails(ctx context.Context, next *starling.Goal, was standing) bool {
+	unsupervised := was.goal != nil && o.driverOf(&was.goal.Deploy) == driver.Files{}
+	if !unsupervised || was.goal.Deploy.Health == nil || !starling.LeavesBrokenMachines.AppliesTo(&next.Deploy) {
+		return false
+	}
+	spec := o.previousSpec(ctx, was.goal)
+	if spec == nil {
+		return false
+	}
+	main := driver.MainOf(spec.Parts)
+	return spec.Checker(main, main.Env).Once(ctx) != nil
+}
+
+// previousCannotStart tries a second copy of the running release, after the new one has failed beside it. That an old
+// process still runs does not show that the machine can start one.
+func (a *activation) previousCannotStart(ctx context.Context) bool {
+	if !starling.LeavesBrokenMachines.AppliesTo(&a.spec.Goal.Deploy) || a.users.change || ctx.Err() != nil {
+		return false
+	}
+	if a.previousIsDown() {
+		return true
+	}
+	spec := a.previousSpec(ctx, a.was.goal)
+	if spec == nil {
+		return false
+	}
+	// With the failed generation, an agent that restarts meanwhile stops the copy instead of adopting it.
+	relabel := func(g starling.Goal) *starling.Goal { g.Generation = a.spec.Goal.Generation; return &g }
+	spec.Goal = relabel(*spec.Goal)
+	for i := range spec.Parts {
+		spec.Parts[i].Goal = relabel(*spec.Parts[i].Goal)
+	}
+	spec.Tree, spec.Previous, spec.Life, spec.Patience = proc.NewTree(string(a.dir)), &a.was.goal.Deploy, a.spec.Life, a.spec.Patience
+	err := a.native.TryStart(ctx, a.was.svc, spec)
+	a.log.Info("tried a second copy of the previous release, to test the machine", "error", a.vault.MaskError(err))
+	return err != nil && !errors.Is(err, driver.ErrStopFirst) && ctx.Err() == nil
+}
+
+func (a *activation) previousIsDown() bool {
+	if a.was.svc == nil {
+		return false
+	}
+	condition, _ := a.was.svc.Conditions().Status()
+	return condition != driver.Up
+}
+
+// A revert or rollback takes the clients from a rejected release. From then on, an interruption keeps the restored
+// release instead of undoing the switch. Only a failure of the restored release brings the rejected one back.
+
+// errPreviousWanted interrupts an activation because a newer goal asks for the release that it replaces.
+var errPreviousWanted = errors.New("superseded by a newer goal")
+
+// beforeClientsLeave makes the next agent restore the goal's release too, if this one ends during the switch. The
+// machine then forgets the previous release, so this excludes a rollback whose failure no revert would repair.
+func (a *activation) beforeClientsLeave() {
+	if g := a.spec.Goal; !a.rejectsPrevious || !g.IsRevert() && !g.Deploy.Strategy.AutoRevert {
+		return
+	}
+	if err := a.dir.writeSwitch(switchRecord{Running: a.spec.Goal, Unfinished: true}); err != nil { // a full disk must not keep a bad release running
+		a.log.Error("cannot record the switch; if the agent restarts now, it is undone", "error", err)
+	}
+}
+
+// clientsReturn undoes beforeClientsLeave.
+func (a *activation) clientsReturn() {
+	if err := a.dir.forgetSwitch(); err != nil {
+		a.log.Error("cannot record that the switch was undone", "error", err)
+	}
+}
+
+// keepsRestored reports whether the activation was interrupted, and must not return clients to the previous release.
+func (a *activation) keepsRestored(ctx context.Context) bool {
+	return a.rejectsPrevious && ctx.Err() != nil && !errors.Is(context.Cause(ctx), errPreviousWanted)
+}
+
+// deservesSecondStart reports whether a trial that ended with err is repeated at once. Good releases crash now and then,
+// also during a trial, and on a canary or in a small fleet that one failure would revert them.
+func (a *activation) deservesSecondStart(ctx context.Context, err error) bool {
+	spec := &a.spec.Goal.Deploy
+	if spec.Strategy.MaxFailed != starling.MaxFailedAuto || !errors.Is(err, proc.ErrExited) || ctx.Err() != nil {
+		return false
+	}
+	if len(spec.Hooks.Pre) > 0 { // processes that it left running have ended with the first trial
+		return false
+	}
+	a.log.Warn("the release exited during its trial; starting it once more", "error", a.vault.MaskError(err))
+	return true
 }

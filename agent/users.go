@@ -1,6 +1,8 @@
 package agent
 
 import (
+	"bytes"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -8,9 +10,22 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
+	"os"
+	"os/exec"
+	"os/user"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/agent/driver"
+	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Apps get UIDs from a range that neither useradd, for users and their subordinate IDs, nor systemd allocates.
@@ -68,4 +83,243 @@ func (b *userBook) of(app string) int {
 		b.log.Error("cannot save an app's user", "app", app, "user", id, "error", err)
 	}
 	return id
+}
+
+// userOf returns the user that a release's processes run as. Releases with only hooks or a systemd unit default to the
+// agent's user, because they usually change the machine.
+func (o *operator) userOf(d *starling.DeploySpec) string {
+	if d.User != "" || o.users == nil || !d.Supervised() || d.Container != nil {
+		return d.User
+	}
+	return proc.NumberedUser + strconv.Itoa(o.users.of(filepath.Base(string(o.dir))))
+}
+
+// loginOf returns the name of a user that userOf has chosen, for $USER.
+func (o *operator) loginOf(user string) string {
+	if id, ok := appUserID(user); ok {
+		return loginName(filepath.Base(string(o.dir)), id)
+	}
+	if user == "" {
+		return proc.UserName(os.Geteuid())
+	}
+	return user
+}
+
+// appUserID returns the UID of a user that the machine has allocated for an app.
+func appUserID(user string) (id int, ok bool) {
+	number, ok := strings.CutPrefix(user, proc.NumberedUser)
+	id, err := strconv.Atoi(number)
+	return id, ok && err == nil
+}
+
+// register adds an app's own user to the user database. Most programs run without that, so a failure is only logged.
+func (o *operator) register(user string) {
+	id, ok := appUserID(user)
+	if !ok || o.users == nil || !o.users.accounts {
+		return
+	}
+	if err := addAccount(filepath.Base(string(o.dir)), id, o.dir.data()); err != nil {
+		o.log.Warn("the app's user has no passwd entry, so programs that look it up (ssh, Node's os.userInfo) will fail: "+
+			"make /etc writable and install useradd, or add the entry yourself", "uid", id, "error", err)
+	}
+}
+
+// ranAs returns the UID of the running release, or -1 if there is none.
+func (o *operator) ranAs(was standing) int {
+	if was.svc == nil {
+		return -1
+	}
+	if c := o.containerOf(was.goal); c != nil {
+		return c.HostUID()
+	}
+	return was.svc.UID()
+}
+
+// succession describes the users of two consecutive releases.
+type succession struct {
+	to     string
+	before int  // UID of the previous release; -1 if none is running
+	change bool // the users differ
+}
+
+// makeRoom prepares the user and data directory of a goal's release, and checks its resource limits.
+func (o *operator) makeRoom(goal *starling.Goal, was standing) (succession, error) {
+	s := succession{to: o.dataOwnerOf(goal), before: o.ranAs(was)}
+	who, err := proc.LookUpUser(s.to)
+	if err != nil {
+		return s, err
+	}
+	uid := os.Geteuid()
+	if who != nil {
+		uid = int(who.Uid)
+	}
+	s.change = s.before != uid
+	for _, p := range goal.Deploy.Parts() {
+		if err := proc.CheckLimits(p.Deploy.LimitsOrNone(), string(o.dir), o.scopes); err != nil {
+			return s, driver.OfPart(p.Name(), err)
+		}
+	}
+	if err := o.dir.makeData(); err != nil {
+		return s, err
+	}
+	if err := o.provideBinary(&goal.Deploy); err != nil {
+		return s, err
+	}
+	if err := o.admit(o.userOf(&goal.Deploy)); err != nil {
+		return s, err
+	}
+	if s.change && s.before != -1 && s.before != os.Geteuid() {
+		return s, nil // the previous release needs its data while it runs
+	}
+	return s, o.own(s.to, s.change)
+}
+
+// admit gives a release's user access to the app's directory.
+func (o *operator) admit(name string) error {
+	who, err := proc.LookUpUser(name)
+	if err != nil || who == nil {
+		return err
+	}
+	o.register(name)
+	for dir := string(o.dir); within(o.root, dir); dir = filepath.Dir(dir) {
+		if err := makeSearchable(dir); err != nil {
+			return fmt.Errorf("give user %s access to the app's directory: %w", name, err)
+		}
+	}
+	if err := proc.InThreadOf(who, func() error { return unix.Access(string(o.dir)+"/.", unix.F_OK) }); err != nil {
+		return fmt.Errorf("user %s cannot access %s, which holds the app's releases: make its parent directories searchable (chmod o+x): %w", name, o.dir, err)
+	}
+	return nil
+}
+
+// end transfers the data directory to the next release's user, after the previous release has stopped.
+func (o *operator) end(s succession) error {
+	if !s.change {
+		return nil
+	}
+	return o.own(s.to, true)
+}
+
+// own makes a user the owner of the data directory. See appDir.give for all.
+func (o *operator) own(name string, all bool) error {
+	who, err := proc.LookUpUser(name)
+	if err != nil || who == nil || o.dir.managesOwners(who.Uid) {
+		return err // the agent's user and a container's root already have access
+	}
+	return o.dir.give(who, all)
+}
+
+// hasData reports whether an app has anything in its data folder.
+func (d appDir) hasData() bool {
+	entries, err := os.ReadDir(d.data())
+	return err != nil || len(entries) > 0
+}
+
+func within(dir, path string) bool { return path == dir || strings.HasPrefix(path, dir+"/") }
+
+// makeSearchable lets other users traverse a directory, but not list it (chmod o+x).
+func makeSearchable(dir string) error {
+	st, err := os.Stat(dir)
+	if err != nil || st.Mode()&0o001 != 0 {
+		return err
+	}
+	return os.Chmod(dir, st.Mode()|0o001)
+}
+
+// give changes the owner of the data directory recursively. Unless all is set, it does nothing if the user already owns
+// the directory itself. It skips files of users other than the agent and the previous owner, which were assigned
+// deliberately, and files with several hard links, which may be anyone's.
+func (d appDir) give(who *syscall.Credential, all bool) error {
+	root, err := os.OpenRoot(d.data())
+	if err != nil {
+		return fmt.Errorf("change the owner of the data directory: %w", err)
+	}
+	defer root.Close()
+	top, err := root.Stat(".")
+	if err != nil {
+		return fmt.Errorf("change the owner of the data directory: %w", err)
+	}
+	before := ownerOf(top)
+	if before == who.Uid && !all {
+		return nil
+	}
+	err = fs.WalkDir(root.FS(), ".", func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || path == "." {
+			return err
+		}
+		st, err := root.Lstat(path)
+		if err != nil {
+			return err
+		}
+		owner := ownerOf(st)
+		if owner != before && int(owner) != os.Geteuid() || !st.IsDir() && st.Sys().(*syscall.Stat_t).Nlink > 1 {
+			return nil
+		}
+		return root.Lchown(path, int(who.Uid), int(who.Gid))
+	})
+	if err == nil { // last, because the directory's owner marks the change as complete
+		err = root.Lchown(".", int(who.Uid), int(who.Gid))
+	}
+	if err != nil {
+		return fmt.Errorf("change the owner of the data directory: %w", err)
+	}
+	return nil
+}
+
+func ownerOf(st fs.FileInfo) uint32 { return st.Sys().(*syscall.Stat_t).Uid }
+
+const (
+	accountPrefix  = "starling-"
+	maxAccountName = 32 // bytes; useradd refuses longer names
+	accountTimeout = 30 * time.Second
+)
+
+// accountTools serializes useradd and groupadd, which fail if another one holds the lock on /etc for long.
+var accountTools sync.Mutex
+
+// loginName returns the name that an app's user has in the user database, or would get there.
+func loginName(app string, id int) string {
+	number := strconv.Itoa(id)
+	if u, err := user.LookupId(number); err == nil {
+		return u.Username
+	}
+	name := accountPrefix + app
+	_, userErr := user.Lookup(name)
+	group, groupErr := user.LookupGroup(name)
+	if len(name) > maxAccountName || userErr == nil || groupErr == nil && group.Gid != number {
+		return accountPrefix + number
+	}
+	return name
+}
+
+// addAccount adds a passwd and a group entry for an app's user, unless they exist. The account cannot log in.
+func addAccount(app string, id int, home string) error {
+	accountTools.Lock()
+	defer accountTools.Unlock()
+	number, name := strconv.Itoa(id), loginName(app, id)
+	if _, err := user.LookupId(number); err == nil {
+		return nil
+	}
+	if _, err := user.LookupGroupId(number); err != nil {
+		if err := runAccountTool("groupadd", "--system", "--gid", number, name); err != nil {
+			return err
+		}
+	}
+	// Without --no-log-init, lastlog would grow to a sparse file of hundreds of gigabytes for so high a number.
+	return runAccountTool("useradd", "--system", "--no-log-init", "--uid", number, "--gid", number,
+		"--no-create-home", "--home-dir", home, "--shell", "/usr/sbin/nologin", "--comment", "Starling app "+app, name)
+}
+
+func runAccountTool(tool string, args ...string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), accountTimeout)
+	defer cancel()
+	if _, err := exec.LookPath(tool); errors.Is(err, exec.ErrNotFound) {
+		tool = "/usr/sbin/" + tool // often not in PATH
+	}
+	cmd := exec.CommandContext(ctx, tool, args...)
+	cmd.WaitDelay = time.Second
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w: %s", tool, err, bytes.TrimSpace(out))
+	}
+	return nil
 }

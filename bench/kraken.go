@@ -2,11 +2,23 @@ package bench
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
 	"fmt"
+	"io"
+	"net/http"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"syscall"
+	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"github.com/starlingdeploy/starling/bench/lab"
+	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -100,4 +112,195 @@ program=/run/kraken/$2/$2
 shift 3
 exec env -i PATH="$PATH" "$program" --config /var/kraken.yaml "$@"`
 	return append([]string{"unshare", "--mount", "--pid", "--kill-child", "sh", "-ec", script, "sh", checkout, program, settings}, flags...)
+}
+
+const (
+	krakenReadyWithin = 2 * time.Minute
+	// A new agent announces at this interval, until a download tells it the tracker's.
+	krakenFirstInterval = 5 * time.Second
+	krakenWarmUpBytes   = 128
+	krakenBlobPath      = "/v2/bench/blobs/sha256:" // an agent answers HEAD once it has the whole blob
+)
+
+// krakenCluster is the tracker, the origin and the agents of one round.
+type krakenCluster struct {
+	cfg      SwarmConfig
+	stand    *stand
+	settings map[string]string // by program
+	dir      string
+	procs    *crew
+}
+
+func (k *krakenCluster) round(ctx context.Context, seed uint64) (_ *Round, err error) {
+	if k.dir, err = os.MkdirTemp(k.cfg.Dir, "starling-bench-"); err != nil {
+		return nil, err
+	}
+	k.procs = newCrew()
+	defer func() { err = errors.Join(err, k.procs.close(), os.RemoveAll(k.dir)) }()
+	if err := errors.Join(k.stand.shape(0), k.start(ctx)); err != nil {
+		return nil, err
+	}
+	digest, err := k.publish(ctx, k.cfg.Bytes, seed)
+	if err != nil {
+		return nil, err
+	}
+	syscall.Sync()
+	if err := errors.Join(retry.Sleep(ctx, krakenFirstInterval), k.stand.shape(k.cfg.RateMbit)); err != nil {
+		return nil, err
+	}
+	out, err := k.measure(ctx, digest)
+	if err != nil {
+		return nil, err
+	}
+	return out, k.verify(digest)
+}
+
+// start returns once every agent has downloaded a small blob.
+func (k *krakenCluster) start(ctx context.Context) error {
+	run := func(h lab.Host, program string, flags ...string) error {
+		if program != "tracker" {
+			flags = append(flags, "--peer-ip", h.IP, "--peer-port", krakenPeerPort)
+		}
+		words := krakenWords(k.cfg.Kraken, program, k.settings[program], flags)
+		if _, err := k.procs.start(h, filepath.Join(k.dir, h.Name), words...); err != nil {
+			return err
+		}
+		return k.await(ctx, h, http.MethodGet, "/health")
+	}
+	origin := k.stand.seedHosts()[0]
+	if err := run(origin, "origin", "--blobserver-hostname", origin.IP, "--blobserver-port", krakenHTTPPort); err != nil {
+		return err
+	}
+	if err := run(k.stand.coordinator(), "tracker", "--port", krakenHTTPPort); err != nil {
+		return err
+	}
+	digest, err := k.publish(ctx, krakenWarmUpBytes, ^k.cfg.Seed)
+	if err != nil {
+		return err
+	}
+	for _, h := range k.stand.machineHosts() {
+		if err := run(h, "agent", "--agent-registry-port", krakenHTTPPort, "--agent-server-port", krakenAgentPort); err != nil {
+			return err
+		}
+		if err := k.await(ctx, h, http.MethodHead, krakenBlobPath+digest); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// publish uploads a random blob to the origin, and waits until the tracker serves its metadata.
+func (k *krakenCluster) publish(ctx context.Context, size int64, seed uint64) (digest string, err error) {
+	name := filepath.Join(k.dir, content)
+	if err := writeRandom(name, size, seed); err != nil {
+		return "", err
+	}
+	if digest, err = fileSHA256(name); err != nil {
+		return "", err
+	}
+	f, err := os.Open(name)
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, f.Close(), os.Remove(name)) }()
+	origin, upload := k.stand.seedHosts()[0], "/internal/blobs/sha256:"+digest+"/uploads"
+	header, err := krakenRequest(ctx, origin, http.MethodPost, upload, nil)
+	if err != nil {
+		return "", err
+	}
+	upload += "/" + header.Get("Location")
+	if _, err := krakenRequest(ctx, origin, http.MethodPatch, upload, io.NewSectionReader(f, 0, size)); err != nil {
+		return "", err
+	}
+	if _, err := krakenRequest(ctx, origin, http.MethodPut, upload, nil); err != nil {
+		return "", err
+	}
+	return digest, k.await(ctx, k.stand.coordinator(), http.MethodGet, "/namespace/bench/blobs/sha256:"+digest+"/metainfo")
+}
+
+func (k *krakenCluster) measure(ctx context.Context, digest string) (*Round, error) {
+	before, err := usageOf(k.procs.pids())
+	if err != nil {
+		return nil, err
+	}
+	out, began := &Round{DoneS: make([]float64, k.cfg.Machines)}, time.Time{}
+	recorded, err := k.stand.watch(ctx, func(ctx context.Context) error {
+		began = time.Now()
+		g, ctx := errgroup.WithContext(ctx)
+		for i, h := range k.stand.machineHosts() {
+			g.Go(func() error {
+				_, err := krakenRequest(ctx, h, http.MethodHead, krakenBlobPath+digest, nil)
+				out.DoneS[i] = time.Since(began).Seconds()
+				return err
+			})
+		}
+		return g.Wait()
+	})
+	if err = errors.Join(err, k.procs.check()); err != nil {
+		return nil, err
+	}
+	after, err := usageOf(k.procs.pids())
+	out.Samples, out.RSSMBMax = recorded.since(began), after.rssMaxMB
+	out.WireCopies = k.stand.wireCopies(out.Samples, k.cfg.Bytes)
+	out.finish(k.cfg.Bytes, after.cpuS-before.cpuS)
+	return out, err
+}
+
+// verify reads the agents' disks, because a request would download a missing blob.
+func (k *krakenCluster) verify(digest string) error {
+	for _, h := range k.stand.machineHosts() {
+		got, err := fileSHA256(filepath.Join(k.dir, h.Name, "var/cache/kraken/kraken-agent/cache", digest[:2], digest[2:4], digest, "data"))
+		if err != nil {
+			return err
+		}
+		if got != digest {
+			return fmt.Errorf("the blob on %s has SHA-256 %s instead of %s", h.Name, got, digest)
+		}
+	}
+	return nil
+}
+
+// await repeats a request until it succeeds.
+func (k *krakenCluster) await(ctx context.Context, h lab.Host, method, path string) error {
+	ctx, cancel := context.WithTimeout(ctx, krakenReadyWithin)
+	defer cancel()
+	for {
+		_, err := krakenRequest(ctx, h, method, path, nil)
+		if err == nil {
+			return nil
+		}
+		if stop := errors.Join(k.procs.check(), retry.Sleep(ctx, lookEvery)); stop != nil {
+			return errors.Join(stop, err)
+		}
+	}
+}
+
+// krakenRequest calls the program on a host over its loopback. body may be nil.
+func krakenRequest(ctx context.Context, h lab.Host, method, path string, body *io.SectionReader) (http.Header, error) {
+	req, err := http.NewRequestWithContext(ctx, method, "http://127.0.0.1:"+krakenHTTPPort+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	if body != nil {
+		req.Body, req.ContentLength = io.NopCloser(body), body.Size()
+		req.Header.Set("Content-Range", fmt.Sprintf("0-%d", body.Size()))
+	}
+	resp, err := (&http.Transport{DialContext: h.Dial, DisableKeepAlives: true}).RoundTrip(req)
+	if err != nil {
+		return nil, fmt.Errorf("%s %s on %s: %w", method, path, h.Name, err)
+	}
+	if resp.StatusCode != http.StatusOK {
+		err = fmt.Errorf("%s %s on %s: %s", method, path, h.Name, resp.Status)
+	}
+	return resp.Header, errors.Join(err, resp.Body.Close())
+}
+
+func fileSHA256(name string) (string, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return "", err
+	}
+	sum := sha256.New()
+	_, err = io.Copy(sum, f)
+	return hex.EncodeToString(sum.Sum(nil)), errors.Join(err, f.Close())
 }

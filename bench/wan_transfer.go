@@ -6,13 +6,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/bench/lab"
 	"github.com/starlingdeploy/starling/internal/retry"
@@ -194,4 +197,150 @@ func (c cacheGauge) storedBytes(ctx context.Context) (sum float64, err error) {
 		}
 	}
 	return sum, lines.Err()
+}
+
+// maxTCPSeconds bounds the reference stream to the bytes that the link carries in this time.
+const maxTCPSeconds = 15
+
+// measureTCP sends one stream with BBR from the home to the second region.
+func (r *wanRun) measureTCP(ctx context.Context) (*Goodput, error) {
+	mbit := r.link(0, 1).Mbit
+	if r.UplinkMbit > 0 {
+		mbit = min(mbit, float64(r.UplinkMbit))
+	}
+	total := min(r.Bytes, int64(mbit*bytesPerMbit*maxTCPSeconds))
+	from, to := r.net.Hosts()[0], r.net.Hosts()[1]
+	var l net.Listener
+	err := from.Do(func() (err error) {
+		cfg := net.ListenConfig{Control: useBBR}
+		cfg.SetMultipathTCP(false)
+		l, err = cfg.Listen(ctx, "tcp", from.IP+":0")
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	// The group's context ends with Wait at the latest. Closing only unblocks: the byte count decides on success.
+	g, ctx := errgroup.WithContext(ctx)
+	context.AfterFunc(ctx, func() { _ = l.Close() })
+	g.Go(func() error {
+		conn, err := l.Accept()
+		if err != nil {
+			return err
+		}
+		context.AfterFunc(ctx, func() { _ = conn.Close() })
+		buf := make([]byte, 1<<20)
+		for left := total; left > 0 && err == nil; left -= int64(len(buf)) {
+			_, err = conn.Write(buf[:min(left, int64(len(buf)))])
+		}
+		return err
+	})
+	received, began := progressCurve{{}}, time.Now()
+	g.Go(func() error {
+		conn, err := to.Dial(ctx, "tcp", l.Addr().String())
+		if err != nil {
+			return err
+		}
+		context.AfterFunc(ctx, func() { _ = conn.Close() })
+		buf := make([]byte, 1<<20)
+		for got := int64(0); got < total; {
+			n, err := conn.Read(buf)
+			if err != nil {
+				return err
+			}
+			got += int64(n)
+			if at := time.Since(began).Seconds(); got == total || at-received.last().seconds >= wanSampleEvery.Seconds() {
+				received = append(received, progressPoint{at, float64(got)})
+				r.Tell.Tell("TCP with BBR", float64(got)/1e6, float64(total)/1e6, "MB")
+			}
+		}
+		return nil
+	})
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	return &Goodput{received.sustainedMbit(float64(total)), float64(total) / bytesPerMbit / received.last().seconds}, nil
+}
+
+// useBBR selects BBR for a listener; the connections that it accepts inherit it.
+func useBBR(_, _ string, c syscall.RawConn) error {
+	var set error
+	err := c.Control(func(fd uintptr) { set = unix.SetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION, "bbr") })
+	return errors.Join(err, set)
+}
+
+const (
+	urgentApp    = "urgent"
+	urgentRounds = 3 // rounds on idle links, and the maximum during the bulk transfer
+)
+
+// UrgentResult compares small deployments of the highest priority on idle links and beside the bulk transfer.
+type UrgentResult struct {
+	Ratio   float64   `json:"ratio"` // of the medians
+	AloneS  []float64 `json:"alone_s"`
+	BesideS []float64 `json:"beside_s"`
+}
+
+// urgentRun holds a new artifact for each urgent deployment to come.
+type urgentRun struct {
+	UrgentResult
+	artifacts []starling.Digest
+}
+
+// prepareUrgent pushes the artifacts and measures on idle links, after one deployment that opens the connections.
+func (r *wanRun) prepareUrgent(ctx context.Context) (*urgentRun, error) {
+	if err := r.apply(ctx, starling.App{Name: urgentApp}); err != nil {
+		return nil, err
+	}
+	u := &urgentRun{}
+	for i := range uint64(1 + 2*urgentRounds) {
+		a, err := pushRandom(ctx, r.api, r.world.Dir, r.UrgentBytes, r.Seed+1+i, nil)
+		if err != nil {
+			return nil, err
+		}
+		u.artifacts = append(u.artifacts, a.Digest)
+	}
+	for i := range 1 + urgentRounds {
+		r.Tell.Tell("urgent deployments alone", float64(i), 1+urgentRounds, "deployments")
+		took, err := r.deployUrgent(ctx, u)
+		if err != nil {
+			return nil, err
+		}
+		if i > 0 {
+			u.AloneS = append(u.AloneS, took)
+		}
+	}
+	return u, nil
+}
+
+func (r *wanRun) deployUrgent(ctx context.Context, u *urgentRun) (seconds float64, err error) {
+	d, err := r.api.Submit(ctx, starling.Submission{App: urgentApp, Artifact: u.artifacts[0], Priority: starling.MaxPriority})
+	if err != nil {
+		return 0, err
+	}
+	u.artifacts = u.artifacts[1:]
+	if d, err = r.api.Wait(ctx, d.ID, pollEvery, nil); err != nil {
+		return 0, err
+	}
+	return d.EndedAt.Sub(d.CreatedAt).Round(time.Millisecond).Seconds(), r.checkSucceeded(d)
+}
+
+// urgentBeside starts urgent deployments, one after the other, while 20% to 70% of the transfer has arrived.
+func (t *wanTransfer) urgentBeside(ctx context.Context) error {
+	if !t.await(ctx, func() bool { return t.arrived() >= 0.2 }) {
+		return cmp.Or(ctx.Err(), fmt.Errorf("--urgent: %w", errTransferTooShort))
+	}
+	u := t.urgent
+	for len(u.artifacts) > 0 && t.arrived() < 0.7 && !t.placed.Load() {
+		took, err := t.deployUrgent(ctx, u)
+		if err != nil {
+			return err
+		}
+		u.BesideS = append(u.BesideS, took)
+	}
+	if len(u.BesideS) == 0 {
+		return fmt.Errorf("--urgent: %w", errTransferTooShort)
+	}
+	u.Ratio = median(u.BesideS) / median(u.AloneS)
+	return nil
 }

@@ -13,11 +13,12 @@
 // The parts:
 //
 //   - wire.go: the protocol. client.go, fetch.go, server.go: its two ends. elders.go: peers of the first release.
+//   - run.go: pipelined requests, for the stripes of trees.
 //   - compress.go: chunks as zstd frames.
 //   - turns.go, urgency.go: whose chunk is sent next. admission.go: when it starts. limit.go, egress.go: how fast, and a cache's
 //     part of what the region may send. busy.go: when peers are told to come back.
 //   - patch.go, patcher.go: chunks as patches of older ones (package delta). upload.go: the same on the way to a cache.
-//   - manifestclient.go, manifestserver.go, manifestpatch.go: manifests, compressed or as patches.
+//   - manifestclient.go, manifestserver.go: manifests, compressed or as patches.
 //   - destinations.go: a send queue for each region.
 //   - region.go: which caches are responsible for which chunk. drop.go: deleting from all of them.
 //   - diskstore.go, diskchunk.go, diskload.go, index.go, barrier.go: blobs on disk. memstore.go: in memory.

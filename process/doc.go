@@ -7,9 +7,9 @@
 //   - run_server.go, run_cache.go, run_machine.go, run_worker.go, run_roles.go: the wiring of each role's packages.
 //     run_keeper.go: the small process that supervises one running app.
 //   - config*.go: the agent file. settings.go: its resolved form, which the other files use.
-//   - reload.go: reloading settings at run time. reload_socket.go: the socket for `starling agent reload`.
+//   - reload.go: reloading settings at run time, and the socket for `starling agent reload`.
 //   - enrol.go: a new machine's certificate. place.go, ticket.go: its cell, also after a restart
-//     without servers. peers.go: the members that it knows. pendingwrites.go: saving its state after a full disk.
+//     without servers. peers.go: the members that it knows. feedfile.go: saving its state after a full disk.
 //   - certificates*.go: the process's certificates, and the loops that reload, renew and report them to the leader.
 //   - servers.go: the transport to any server of the region. secrets.go: the keys with which servers encrypt secrets.
 //   - gossipkey.go: the configured gossip key and its relation to the keyring.

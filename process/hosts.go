@@ -9,12 +9,15 @@ import (
 	"net/netip"
 	"runtime"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/doctor"
 	"github.com/starlingdeploy/starling/internal/input"
 	"github.com/starlingdeploy/starling/internal/portcheck"
+	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/selftest"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -117,4 +120,33 @@ func portOf(addr string) int { return int(netip.MustParseAddrPort(addr).Port()) 
 // Network asks the agent that runs in a data directory for its part of `starling doctor`.
 func Network(ctx context.Context, dataDir string) (*doctor.Network, error) {
 	return askAgent[doctor.Network](ctx, dataDir, http.MethodGet, "/network")
+}
+
+// hostReportEvery is how often a machine reports although nothing has changed, since it cannot see its own clock drift.
+const hostReportEvery = time.Hour
+
+// hostWatch notices shortages of the host, and steps of its clock.
+type hostWatch struct {
+	shortage atomic.Pointer[selftest.Shortage]
+	changed  wakeSignal // the leader needs a report
+}
+
+func newHostWatch() *hostWatch {
+	h := &hostWatch{changed: make(wakeSignal, 1)}
+	h.shortage.Store(new(selftest.Shortage))
+	return h
+}
+
+// run tests the host until ctx ends.
+func (h *hostWatch) run(ctx context.Context, dataDir string) {
+	test, reported := selftest.NewHost(dataDir), time.Now()
+	for retry.Sleep(ctx, selftest.Interval) == nil {
+		shortage, now := selftest.ShortageOf(test.Test(ctx).Err), time.Now()
+		elapsed := now.Sub(reported)
+		step := now.Round(0).Sub(reported) - elapsed // Round removes the monotonic reading
+		if *h.shortage.Swap(&shortage) != shortage || step.Abs() > selftest.ClockTolerance/4 || elapsed > hostReportEvery {
+			reported = now
+			h.changed.notify()
+		}
+	}
 }

@@ -24,8 +24,7 @@
 //   - source.go: what is known of one peer or cache: pace, depth, back-off.
 //   - have.go: what is held here and elsewhere, and telling of it.
 //   - fetch.go: filling the pipelines.
-//   - serial.go: one transfer at a time for artifacts of few chunks.
-//   - smallchunks.go: pipelining for artifacts of small chunks.
+//   - smalldownloads.go: one transfer at a time for artifacts of few chunks, and pipelining for those of small ones.
 //   - roster.go: the neighbours, cached for each list of members.
 //   - distance.go: extra requests to distant sources.
 //   - priority.go: which artifact goes first.

@@ -3,7 +3,7 @@
 // plan.go, faultplan.go, judge.go and result.go are pure. scenario.go has the parameters. driver.go runs the steps, with one
 // goroutine for each step in progress and for each of its deployments, and apps.go defines what they deploy. remote.go uses
 // an existing cluster. local.go starts one, with the repositories of git.go, the faults of inject.go and the observations of truth.go.
-// With the flags of servingflags.go, package serving uses the local cluster instead.
+// With the flags of servingapps.go, package serving uses the local cluster instead.
 package load
 
 import (

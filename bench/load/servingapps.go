@@ -1,16 +1,22 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"path/filepath"
 	"sync"
 	"time"
 
+	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling/bench/load/serving"
 	"github.com/starlingdeploy/starling/bench/load/testapp"
+	"github.com/starlingdeploy/starling/bench/trial"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/world"
 )
 
 // The serving apps of --serving-share.
@@ -85,4 +91,59 @@ func (l *local) checkWatches(ctx context.Context, records []*record) error {
 		}
 	}
 	return nil
+}
+
+func servingOnlyFlags() []string {
+	return []string{"churn", "request-rate", "start-time", "balancer-delay", "crash-interval", "min-requests", "min-shipped"}
+}
+
+func (c *config) servingFlags(p *pflag.FlagSet) {
+	p.BoolVar(&c.serves, "serving", false, "run HTTP apps with the settings of starling init, and judge by what their visitors get")
+	p.StringVar(&c.churn, "churn", "0%", "with --serving: `percentage` of machines that are rebooting, absent or drained; others join")
+	p.IntVar(&c.serving.RequestRate, "request-rate", 30, "with --serving: requests per second for each app; 10 at most for one that stops first")
+	p.DurationVar(&c.serving.StartTime, "start-time", 15*time.Second, "with --serving: the longest `time` that a release needs to start")
+	p.DurationVar(&c.serving.BalancerDelay, "balancer-delay", 5*time.Second, "with --serving: `time` until the balancer follows a change of the endpoints")
+	p.DurationVar(&c.serving.CrashInterval, "crash-interval", time.Hour, "with --serving: mean `time` between crashes of each process; 0: none")
+	p.IntVar(&c.serving.MinRequests, "min-requests", 0, "with --serving: fail if visitors sent fewer requests")
+	p.IntVar(&c.serving.MinShipped, "min-shipped", 0, "with --serving: fail if fewer good releases shipped")
+	p.StringVar(&c.servingPercent, "serving-share", "0%", "without --serving: `percentage` of the apps that have the settings of starling init, and visitors")
+	trial.Optional(p, append(servingOnlyFlags(), "serving", "serving-share")...)
+}
+
+func (c *config) checkServing(p *pflag.FlagSet) error {
+	if !c.serves {
+		percent, err := parsePercent("serving-share", c.servingPercent)
+		c.servingShare = percent / 100
+		return cmp.Or(err, between("serving-share", percent, 0, 75), refuse(p, "needs --serving", servingOnlyFlags()...))
+	}
+	percent, err := parsePercent("churn", c.churn)
+	if err != nil {
+		return err
+	}
+	if c.size.Machines < serving.MachinesPerApp*c.size.Regions {
+		return starling.Invalidf("machines", "--serving needs %d for each region", serving.MachinesPerApp)
+	}
+	s := &c.serving
+	s.Bin, s.Prefix, s.Seed, s.Churn = c.bin, c.prefix, c.seed, percent/100
+	s.Apps, s.Deployments, s.Machines = c.apps, c.deployments, c.size.Machines
+	s.FaultTime, s.Timeout, s.Duration = c.faultTime, c.timeout, c.duration
+	if !p.Changed("timeout") {
+		s.Timeout = servingTimeout
+	}
+	return cmp.Or(refuse(p, "cannot be used with --serving", "broken", "slots", "rate", "concurrency", "serving-share"),
+		between("churn", cmp.Or(percent, 1), 0.01, 50), between("machines", s.Machines, 1, 160), between("request-rate", s.RequestRate, 1, 1000),
+		between("start-time", s.StartTime, 0, 45*time.Second), between("balancer-delay", s.BalancerDelay, 0, time.Minute),
+		between("min-requests", s.MinRequests, 0, math.MaxInt32), between("min-shipped", s.MinShipped, 0, s.Deployments),
+		between("crash-interval", cmp.Or(s.CrashInterval, time.Hour), time.Second, 10_000*time.Hour))
+}
+
+// servingTimeout lets two waves wait for traffic, and the progress deadline pass.
+const servingTimeout = 6 * time.Minute
+
+// worldSize has no workers with --serving, because its releases are pushed.
+func (c *config) worldSize() world.Size {
+	if !c.serves {
+		return c.size
+	}
+	return world.Size{Regions: c.size.Regions, Servers: 1, Caches: 1, Machines: c.size.Machines + c.serving.Joiners()}
 }

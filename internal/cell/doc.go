@@ -17,8 +17,8 @@
 //   - hear.go: news through other members. upstream.go: a relay's way to the servers.
 //   - offer.go: news ahead of the gossip. fetch.go: requests for changes of goals.
 //   - own.go: what a member reports. speaker.go: how the speaker sums that up. changes.go: what the leader lacks.
-//   - pull.go: the speaker asks for reports that are overdue. push.go: a server calls a silent cell.
-//   - tally.go, members.go, recount.go, leaving.go, waves.go, merge.go: counting, in a cell and at the leader.
+//   - pull.go: the speaker asks for reports that are overdue, and a server calls a silent cell.
+//   - tally.go, members.go, recount.go, merge.go: counting, in a cell and at the leader.
 //   - faults.go: members that are alive but broken. turns.go: forwarding requests under max_unavailable.
 //   - feed.go: what servers sign. secrets.go: how secrets travel. serving.go: who serves an app.
 //   - member.go, serve.go, dial.go: the shell. member_test.go shows what may go wrong.

@@ -43,7 +43,7 @@ type appTally struct {
 	goal    *starling.Goal    // that targets were chosen for; nil: none were
 	version uint64            // Tally.membership at that time
 	targets []target
-	leavers []target  // see leaving.go
+	leavers []target  // see members.go
 	since   time.Time // when this revision of the goal was first counted
 
 	newcomersFrom time.Time    // see catchingUp

@@ -58,7 +58,7 @@ func (a *LeaseWaiter) Withdraw() bool { return a.taken.CompareAndSwap(false, tru
 
 // LeaseQueue decides which job requests become commands, first come, first served. It proposes no more leases than
 // there are jobs, so idle workers cost no log entries, and batches them into one entry. If jobs outnumber workers,
-// JobLine picks the jobs. Workers that have built an app before are preferred for it; see warmth.go. It is not safe
+// JobLine picks the jobs. Workers that have built an app before are preferred for it; see workerchoice.go. It is not safe
 // for concurrent use.
 type LeaseQueue struct {
 	Waiting  []*LeaseWaiter

@@ -3,6 +3,7 @@ package control
 import (
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/starlingdeploy/starling/internal/sorteddiff"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -92,4 +93,30 @@ func (r *LeaderState) unsettledArtifacts(v raftfsm.View) []starling.Digest {
 	}
 	slices.SortFunc(list, compareDigests)
 	return slices.Compact(list)
+}
+
+// tableCache holds a list that is read from the state far more often than it changes.
+type tableCache[T any] struct {
+	mu      sync.Mutex
+	edition raftfsm.Edition
+	items   []T
+}
+
+func (c *tableCache[T]) get(edition raftfsm.Edition, read func() []T) []T {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if edition != c.edition {
+		c.edition, c.items = edition, read()
+	}
+	return c.items
+}
+
+// Placed returns v.PlacedAll(). The result is shared and must not be modified.
+func (r *LeaderState) Placed(v raftfsm.View) []starling.Digest {
+	return r.placedCache.get(v.PlacedEdition(), v.PlacedAll)
+}
+
+// goals returns v.Goals(). The result is shared and must not be modified.
+func (r *LeaderState) goals(v raftfsm.View) []*starling.Goal {
+	return r.goalCache.get(v.GoalsEdition(), v.Goals)
 }

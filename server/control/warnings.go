@@ -2,8 +2,13 @@ package control
 
 import (
 	"fmt"
+	"math"
+	"regexp"
+	"strings"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/cell"
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -124,4 +129,62 @@ func (d *Directories) Warnings(now time.Time) []starling.Warning {
 		}
 	}
 	return out
+}
+
+// warningOmitted says that another region has more warnings or unhealthy apps than it sends.
+const warningOmitted starling.WarningKind = "omitted"
+
+func omissionWarnings(region string, dir *rpc.Directory) (out []starling.Warning) {
+	add := func(n int, what string) {
+		if n > 0 {
+			out = append(out, starling.Warning{
+				Kind: warningOmitted, Region: region, Subject: what, Text: fmt.Sprintf("%s that are not listed here: %d", what, n),
+				Hint: "`starling status --full --region " + region + "` lists them",
+			})
+		}
+	}
+	add(dir.OmittedAilments, "unhealthy apps")
+	add(dir.OmittedWarnings, "warnings")
+	return out
+}
+
+var regionalCommandRE = regexp.MustCompile("`starling (node (list|status|drain|undrain|cordon|revoke|remove|token)|cell list|server force-leave)[^`]*")
+
+// RemoteHint returns a warning's hint with commands that work at the address of any region.
+func RemoteHint(w starling.Warning) string {
+	return regionalCommandRE.ReplaceAllStringFunc(w.Hint, func(command string) string { return command + " --region " + w.Region })
+}
+
+// boundRemarks limits the remarks in a report of a cell or a region, and drops those with impossible counts.
+func boundRemarks(groups []starling.RemarkGroup, region string) (out []starling.RemarkGroup) {
+	const maxNodeBytes = 63
+	for _, g := range groups[:min(len(groups), starling.MaxRemarkCauses)] {
+		if g.Machines > 0 && g.Machines <= math.MaxInt32 {
+			g.Region, g.Node = region, starling.Clip(g.Node, maxNodeBytes)
+			g.Cause, g.Text = cell.ClipCode(g.Cause), starling.Clip(g.Text, starling.MaxRemarkBytes)
+			out = append(out, g)
+		}
+	}
+	return out
+}
+
+// remarks merges those of all regions, while the deployment rolls out.
+func (c *Deciding) remarks() (all []starling.RemarkGroup) {
+	if c.Dep.Phase != starling.PhaseRollingOut {
+		return nil
+	}
+	for _, p := range c.Dep.Regions {
+		if r, ok := c.report(p.Name); ok && c.Obs.Now.Sub(r.At) < RegionSeenWithin {
+			all = starling.AddRemarks(all, r.Remarks...)
+		}
+	}
+	return all
+}
+
+// remarkLines returns one line for each cause.
+func (c *Deciding) remarkLines() (lines []string) {
+	for _, r := range c.remarks() {
+		lines = append(lines, strings.Join(strings.Fields(r.String()), " "))
+	}
+	return lines
 }

@@ -1,10 +1,12 @@
 package control
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -131,4 +133,129 @@ func (d *LeaseQueue) repeatsFailure(v raftfsm.View, order []string) bool {
 	return len(d.Waiting) > 1 && slices.ContainsFunc(v.Buildable(), func(j *starling.Deployment) bool {
 		return (len(next) == 0 || slices.Contains(next, j.ID)) && len(recentFailures(v, j)) > 0
 	})
+}
+
+// waitsForSigner reports whether a job waits that only some workers may build.
+func waitsForSigner(v raftfsm.View) bool {
+	return v.Level() >= raftfsm.LevelAccess &&
+		slices.ContainsFunc(v.Buildable(), func(j *starling.Deployment) bool {
+			return j.Spec.Deploy.Provenance.NamesSigners() || j.Spec.UsesImageSettings()
+		})
+}
+
+// takeMatched assigns up to free jobs, in order, each to its best slot. Counting jobs
+// is not enough here: a slot that is eligible for none would cause an endless series of log entries.
+func (d *LeaseQueue) takeMatched(v raftfsm.View, free int) (batch []*LeaseWaiter) {
+	jobs, able := v.Buildable(), d.dockerfileSlots()
+	hasSlot := func(j *starling.Deployment) bool { return len(able) > 0 || !needsDockerfileWorker(j) }
+	if !slices.ContainsFunc(jobs, hasSlot) {
+		return nil
+	}
+	for _, j := range d.Line.order(v, jobs, d.picked, hasSlot) {
+		if len(batch) == min(free, len(d.Waiting), raftfsm.MaxEntryCommands) {
+			break
+		}
+		slots := d.Waiting
+		if needsDockerfileWorker(j) {
+			slots = able
+		}
+		best := d.bestSlot(v, j, slots)
+		if best != nil && best.taken.CompareAndSwap(false, true) { // else its caller has gone
+			best.Pick, best.noRefs, best.images = j.ID, !best.Refs, j.Spec.UsesImageSettings()
+			d.picked[j.ID], d.Busy[best.Worker] = true, true
+			batch = append(batch, best)
+		}
+	}
+	d.Waiting = slices.DeleteFunc(d.Waiting, func(a *LeaseWaiter) bool { return a.Pick != "" })
+	return batch
+}
+
+// bestSlot returns the eligible slot whose worker has not failed the app, or else failed it longest ago. BuildKit for a
+// Dockerfile, and then the newest build cache, break a tie. Only idle slots are compared, so these preferences delay no build. It returns nil if none is eligible.
+func (d *LeaseQueue) bestSlot(v raftfsm.View, j *starling.Deployment, slots []*LeaseWaiter) *LeaseWaiter {
+	job := BuildJob(j)
+	var eligible []*LeaseWaiter
+	for _, a := range slots {
+		supported := (a.Refs || !j.NeedsNewWorker()) && (a.Images || !j.Spec.UsesImageSettings())
+		if !d.Busy[a.Worker] && !a.taken.Load() && supported && j.MayBeBuiltBy(a.Worker) && !d.excludes(a, job) {
+			eligible = append(eligible, a)
+		}
+	}
+	if len(eligible) == 0 {
+		return nil
+	}
+	failures, warmth := recentFailures(v, j), warmthFor(v, j)
+	engine := func(a *LeaseWaiter) int {
+		if needsDockerfileWorker(j) && d.HasBuildKit(workerOf(a.Worker)) {
+			return 0
+		}
+		return 1
+	}
+	return slices.MinFunc(eligible, func(a, b *LeaseWaiter) int {
+		return cmp.Or(cmp.Compare(failures[workerOf(a.Worker)], failures[workerOf(b.Worker)]), engine(a)-engine(b), cmp.Compare(warmth(b), warmth(a)))
+	})
+}
+
+// Warmth maps each app that a worker has built to the lease of its last successful build. A higher lease means a more
+// recent build cache.
+type Warmth map[string]uint64
+
+// WarmthOf returns the Warmth of the caches that a worker reports.
+func WarmthOf(caches []rpc.BuildCache) Warmth {
+	if len(caches) == 0 {
+		return nil
+	}
+	w := make(Warmth, len(caches))
+	for _, c := range caches {
+		w[c.App] = max(w[c.App], c.Lease)
+	}
+	return w
+}
+
+// maxWarmComparisons bounds the job and slot pairs that one Take compares. Remaining jobs go to the slots that have waited longest.
+const maxWarmComparisons = 100_000
+
+// takeWarm assigns up to free jobs to slots that have built their app before. It considers only jobs that would be
+// leased now anyway, so no job waits for a warm worker. order is the job order, or empty if there are enough slots for
+// all.
+func (d *LeaseQueue) takeWarm(v raftfsm.View, order []string, free int) (batch []*LeaseWaiter) {
+	idle := slices.DeleteFunc(slices.Clone(d.Waiting), func(a *LeaseWaiter) bool { return d.Busy[a.Worker] })
+	if free <= 0 || !slices.ContainsFunc(idle, func(a *LeaseWaiter) bool { return len(a.Warm) > 0 }) {
+		return nil
+	}
+	jobs := v.Buildable()
+	if len(order) > 0 { // the others are not handed out yet
+		jobs = jobs[:0]
+		for _, id := range order[:min(len(order), len(idle))] {
+			if j, ok := v.Deployment(id); ok {
+				jobs = append(jobs, j)
+			}
+		}
+	}
+	looks := maxWarmComparisons
+	for _, j := range jobs {
+		if looks -= len(idle); looks < 0 || len(batch) == min(free, raftfsm.MaxEntryCommands) {
+			break
+		}
+		if d.picked[j.ID] {
+			continue
+		}
+		if a := warmest(idle, j); a != nil && a.taken.CompareAndSwap(false, true) { // else its caller has gone
+			a.Pick = j.ID
+			d.picked[j.ID], d.Busy[a.Worker] = true, true
+			batch = append(batch, a)
+		}
+	}
+	d.Waiting = slices.DeleteFunc(d.Waiting, func(a *LeaseWaiter) bool { return a.Pick != "" })
+	return batch
+}
+
+// warmest returns the slot that built the job's app most recently, the first on a tie, or nil if none has.
+func warmest(idle []*LeaseWaiter, j *starling.Deployment) (best *LeaseWaiter) {
+	for _, a := range idle {
+		if a.Pick == "" && a.Warm[j.App] > 0 && (best == nil || a.Warm[j.App] > best.Warm[j.App]) && (a.Refs || !j.NeedsNewWorker()) {
+			best = a
+		}
+	}
+	return best
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/archive"
@@ -77,4 +78,59 @@ func (s *Service) enforceQuotas(ctx context.Context, t *replica.Term, withArtifa
 		failed = errors.Join(failed, unread, err)
 	}
 	return errors.Join(failed, retry.Sleep(ctx, quotaRestFactor*cost))
+}
+
+// Every region holds all of a cluster's apps, so these limits are the cluster's.
+const (
+	// MaxApps leaves room below rpc.MaxCellApps for deleted apps, and for those that several regions create at once.
+	MaxApps = 15_000
+	// maxGoalBytes leaves room below rpc.MaxListBytes for base64, and for goals that grow.
+	maxGoalBytes = rpc.MaxListBytes / 2
+)
+
+// whyFull names the limit that the cluster has reached, or returns "".
+func (s *Service) whyFull() string {
+	if v := s.replica.View(); v.CountApps() >= MaxApps && len(v.Apps()) >= MaxApps {
+		return fmt.Sprintf("the cluster has reached its limit of %d apps, counting each environment", MaxApps)
+	}
+	if s.cfg.GoalBytes() >= maxGoalBytes {
+		return fmt.Sprintf("the deploy blocks of the cluster's apps have reached their limit of %d MiB", maxGoalBytes>>20)
+	}
+	return ""
+}
+
+const fullHint = "delete unused apps, or start another cluster"
+
+// checkRoom refuses a new app in a full cluster. Without many_apps, there is only a warning.
+func (s *Service) checkRoom(app string) error {
+	if _, exists := s.replica.App(app); exists || !s.cfg.ManyApps {
+		return nil
+	}
+	if why := s.whyFull(); why != "" {
+		return fmt.Errorf("%w: %s: %s", starling.ErrConflict, why, fullHint)
+	}
+	return nil
+}
+
+// LimitWarnings names the limits on apps and releases that the cluster has reached.
+func (s *Service) LimitWarnings() (out []starling.Warning) {
+	if why := s.whyFull(); why != "" {
+		out = append(out, starling.Warning{Kind: starling.WarningLimit, Subject: "apps", Text: why, Hint: fullHint})
+	}
+	if s.replica.View().NearsArtifactLimit() {
+		out = append(out, starling.Warning{
+			Kind: starling.WarningLimit, Subject: "artifacts",
+			Text: fmt.Sprintf("releases may use most of the %d artifact records, so a pushed artifact may be forgotten before it is deployed", raftfsm.MaxArtifactsPerRegion),
+			Hint: "upgrade all nodes, and set server.many_apps = true",
+		})
+	}
+	return out
+}
+
+// raiseArtifactLimit waits until that is needed, because the servers cannot be downgraded afterwards.
+func (s *Service) raiseArtifactLimit(ctx context.Context, t *replica.Term) (err error) {
+	if s.cfg.ManyApps && s.replica.View().NearsArtifactLimit() {
+		_, err = s.replica.Propose(ctx, t.Actor(), raftfsm.TypeArtifactLimitRaise, raftfsm.ArtifactLimitRaise{})
+	}
+	return err
 }

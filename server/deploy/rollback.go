@@ -7,10 +7,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/starlingdeploy/starling/internal/rollbackdiff"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/raftnode"
+	"github.com/starlingdeploy/starling/server/replica"
 )
 
 // submitRollback submits a rollback in the best form that all of the region's servers can apply.
@@ -139,4 +141,97 @@ func (s *Service) queueRollback(ctx context.Context, actor string, sub raftfsm.S
 		}
 	}
 	return &out, created, nil
+}
+
+// RollbackPlan implements httpapi.Deploy. It changes nothing, and fails if the release or its files are missing.
+func (s *Service) RollbackPlan(ctx context.Context, app string, o starling.RollbackOptions) (*starling.RollbackPlan, error) {
+	v, sub := s.replica.View(), s.rollbackSubmission(app, o)
+	warnings, err := s.prepareRollback(ctx, v, &sub)
+	if err != nil {
+		return nil, err
+	}
+	d, err := v.PlanRollback(&sub)
+	if err != nil {
+		return nil, err
+	}
+	from := s.replacedBy(v, d)
+	p := &starling.RollbackPlan{
+		App: app, From: d.Rollback.From, To: d.Rollback.To, SkippedHooks: d.SkippedHooks, Warnings: warnings,
+		Changes: rollbackdiff.Settings(from, d), Secrets: rollbackdiff.Secrets(from, d),
+	}
+	p.Warnings = append(p.Warnings, furtherBackWarnings(v, app, o.To)...)
+	if !o.AtOnce {
+		p.MaxUnavailable, p.DeregisterDelay = d.Spec.Deploy.Strategy.MaxUnavailable, d.Spec.Deploy.DeregisterDelay
+	}
+	active := v.ActiveOf(app)
+	for _, other := range active[:min(len(active), starling.MaxCancelledListed)] {
+		p.Cancels = append(p.Cancels, other.ID)
+	}
+	return p, nil
+}
+
+// furtherBackWarnings warns if the release that a rollback replaces is itself being restored, or was restored by a revert.
+func furtherBackWarnings(v raftfsm.View, app string, to uint64) []string {
+	g, ok := v.Goal(app)
+	if !ok || to != 0 {
+		return nil
+	}
+	switch d, active := v.UnderWay(app); {
+	case active && d.RollbackOf != "" && v.ActivatedDeployment(app) == d.ID:
+		return []string{fmt.Sprintf("rollback %s has not finished. This one goes further back, and is compared with the release that it restores", d.ID)}
+	case g.IsRevert():
+		return []string{"the last deployment was already reverted. This rollback goes further back"}
+	}
+	return nil
+}
+
+// replacedBy returns the deployment that a rollback replaces. If its record was pruned, only the release's settings are set.
+func (s *Service) replacedBy(v raftfsm.View, rollback *starling.Deployment) *starling.Deployment {
+	if d, ok := s.replica.FindDeployment(v, rollback.Rollback.From.Deployment); ok {
+		return d
+	}
+	pruned := new(starling.Deployment)
+	if rel, ok := v.Release(rollback.App); ok {
+		pruned.Spec.Deploy = rel.Deploy
+	}
+	return pruned
+}
+
+// RevertWatched rolls back the watched deployments that the leader has found failing. If a rollback is refused, the watch
+// ends with an event that says why.
+func (s *Service) RevertWatched(ctx context.Context, t *replica.Term) (failed error) {
+	for _, revert := range t.State.DueReverts() {
+		v := s.replica.View()
+		d, ok := v.Deployment(revert.Deployment)
+		if !ok || !v.MayRevert(d, t.Now()) {
+			continue
+		}
+		revert.AfterSubmission = v.SubmittedAfter(d)
+		err := s.submitRevert(ctx, t.Actor(), v, d, revert)
+		if errors.Is(err, starling.ErrConflict) || errors.Is(err, starling.ErrNotFound) || starling.IsInvalid(err) {
+			revert.Reason += ". The automatic rollback was refused: " + strings.TrimPrefix(err.Error(), starling.ErrConflict.Error()+": ")
+			_, err = s.replica.Propose(ctx, t.Actor(), raftfsm.TypeWatchFail, revert)
+		}
+		if err != nil && !errors.Is(err, starling.ErrFenced) && !errors.Is(err, raftnode.ErrServerTooOld) { // raftnode logs the latter once
+			failed = errors.Join(failed, fmt.Errorf("revert deployment %s: %w", d.ID, err))
+		}
+	}
+	return failed
+}
+
+// submitRevert never builds lost files again, because nobody would have approved the result.
+func (s *Service) submitRevert(ctx context.Context, actor string, v raftfsm.View, d *starling.Deployment, revert raftfsm.Revert) error {
+	previous, err := v.ReplacedRelease(d)
+	if err != nil {
+		return err
+	}
+	sub := raftfsm.Submit{App: d.App, Rollback: true, RollbackTo: previous.Generation.Sequence, Stepwise: true, Preempt: true, Revert: &revert}
+	if err := s.checkRollback(v, &sub); err != nil {
+		return err
+	}
+	if s.cfg.Copies.Check(ctx, s.copyRegions(v, &d.Spec), previous.Artifact).Gone() {
+		return errGone(fmt.Sprint("release ", previous.Generation.Number()))
+	}
+	_, _, err = s.Enqueue(ctx, actor, sub)
+	return err
 }

@@ -86,3 +86,10 @@ func (a *api) commits(ctx context.Context, in *commitsRead) (*answer[[]starling.
 	ids = slices.DeleteFunc(ids, func(id string) bool { return a.onDeployments(ctx, id) != nil })
 	return &answer[[]starling.Commit]{a.State.Leader().Index, list(a.Jobs.Commits(ctx, ids))}, nil
 }
+
+// listPage is a response with a list that a limit may have truncated.
+type listPage[T any] struct {
+	Index uint64 `header:"X-Starling-Index"`
+	More  bool   `header:"X-Starling-More" doc:"Whether the list continues beyond the limit"`
+	Body  []T
+}

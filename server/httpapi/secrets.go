@@ -72,3 +72,53 @@ func (a *api) setSecret(ctx context.Context, app, name string) (*starling.Secret
 	}
 	return a.Secrets.SetSecretIf(ctx, c.actor, app, name, c.body, ifKnown == nil)
 }
+
+func (a *api) registerKeys() {
+	register(a, route{
+		method: http.MethodGet, path: "/v1/operator/gossip/keyring", id: "list-gossip-keys", summary: "Ask the region's servers, caches and workers for the IDs of their gossip keys",
+		role:   starling.ACLOperator,
+		demand: needsRole(),
+	}, func(context.Context, *none) (*answer[*starling.Keyring], error) {
+		ring, err := a.Fleet.Keyring()
+		return &answer[*starling.Keyring]{a.State.Leader().Index, ring}, err
+	})
+	register(a, route{
+		method: http.MethodPost, path: "/v1/operator/gossip/keyring", id: "change-gossip-keys", summary: "Install, use or remove a gossip key in the whole region",
+		role: starling.ACLOperator, place: atLeader, body: starling.KeyringChange{}, keyed: true,
+		demand: needsRole(),
+	}, func(ctx context.Context, _ *none) (*answer[*starling.Keyring], error) {
+		c := callOf(ctx)
+		var change starling.KeyringChange
+		if err := decode(c.body, &change); err != nil {
+			return nil, err
+		}
+		ring, err := a.Fleet.ChangeKeyring(ctx, c.actor, change)
+		return &answer[*starling.Keyring]{a.State.Leader().Index, ring}, err
+	})
+	register(a, route{
+		method: http.MethodPost, path: "/v1/webhooks/{name}/rotate", id: "rotate-webhook", summary: "Rotate a webhook's secret; both secrets are accepted during the overlap",
+		role: starling.ACLOperator, place: atLeader, body: starling.SecretRotation{},
+		demand: needsRole(),
+	}, func(ctx context.Context, in *webhookName) (*secret[*starling.RotatedSecret], error) {
+		return rotateSecret(ctx, in.Name, a.Pushes.RotateWebhook)
+	})
+	register(a, route{
+		method: http.MethodPost, path: "/v1/sinks/{name}/rotate", id: "rotate-sink", summary: "Rotate a sink's secret; both secrets sign during the overlap",
+		role: starling.ACLOperator, place: atLeader, body: starling.SecretRotation{},
+		demand: needsRole(),
+	}, func(ctx context.Context, in *sinkName) (*secret[*starling.RotatedSecret], error) {
+		return rotateSecret(ctx, in.Name, a.Sinks.RotateSink)
+	})
+}
+
+type secretRotator func(ctx context.Context, actor, name string, r starling.SecretRotation) (*starling.RotatedSecret, error)
+
+func rotateSecret(ctx context.Context, name string, rotate secretRotator) (*secret[*starling.RotatedSecret], error) {
+	c := callOf(ctx)
+	var r starling.SecretRotation
+	if err := decode(c.body, &r); err != nil {
+		return nil, err
+	}
+	out, err := rotate(ctx, c.actor, name, r)
+	return &secret[*starling.RotatedSecret]{"no-store", out}, err
+}

@@ -1,13 +1,17 @@
 package status
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/logtext"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control"
 )
 
 // Bounds of the search for a failed release's error message.
@@ -112,5 +116,57 @@ func (e *excerpt) add(o *starling.Output) {
 		default:
 			e.open = false
 		}
+	}
+}
+
+// suspectFor is how long after its deployment a release that is not watched stays under suspicion.
+const suspectFor = 10 * time.Minute
+
+// watchedUntil returns the end of the watch of d's release, or zero unless it is being watched.
+func (s *Service) watchedUntil(v raftfsm.View, d *starling.Deployment) time.Time {
+	g, _ := v.Goal(d.App)
+	watched, ok := v.Watched(g, s.replica.StateTime())
+	if !ok || d.Phase != starling.PhaseSucceeded || d.Generation.Compare(watched.Generation) < 0 {
+		return time.Time{}
+	}
+	return watched.WatchEnd
+}
+
+// suspicion describes the wave that makes d's release suspect, or returns "".
+func (s *Service) suspicion(d *starling.Deployment) string {
+	now := s.replica.StateTime()
+	recent := d.Phase == starling.PhaseSucceeded && (now.Before(d.WatchEnd) || now.Sub(d.EndedAt) < suspectFor)
+	if _, ok := d.Suspicion(); ok && !d.Phase.Terminal() {
+		present, _ := s.replica.Deployment(d.ID) // the leader has newer figures than the log
+		d = cmp.Or(present, d)
+	}
+	if v, ok := d.Suspicion(); ok && (recent || !d.Phase.Terminal()) {
+		return d.VerdictText(v)
+	}
+	return ""
+}
+
+func rollbackReason(d *starling.Deployment) string {
+	if d.Rollback == nil {
+		return ""
+	}
+	return d.Rollback.Reason
+}
+
+// explainWatch adds a deployment's watch period, or the automatic rollback that it has caused or is.
+func (s *Service) explainWatch(d *starling.Deployment, w *starling.Why) {
+	if until := s.watchedUntil(s.replica.View(), d); !until.IsZero() {
+		left := until.Sub(s.replica.StateTime()).Round(time.Second)
+		w.Answer = append(w.Answer, fmt.Sprintf("The release is watched for another %s, and is rolled back if it fails.", control.Brief(left)))
+	}
+	if reason := rollbackReason(d); reason != "" {
+		w.Answer = append(w.Answer, "This is an automatic rollback: "+reason+".")
+	}
+	if d.RevertedBy != "" {
+		text := "The release failed while it was watched, which started rollback " + d.RevertedBy
+		if back, ok := s.replica.Deployment(d.RevertedBy); ok {
+			text += ": " + rollbackReason(back)
+		}
+		w.Answer = append(w.Answer, text+".")
 	}
 }

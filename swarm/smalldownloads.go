@@ -2,6 +2,28 @@ package swarm
 
 import "time"
 
+// On a saturated link, a request takes as long as the transfer of a small chunk. Such chunks (see
+// artifact.Packing.SmallChunks) are therefore pipelined from the start, and their senders accept a short queue.
+const (
+	maxSmallChunkBytes = 256 << 10
+	smallBacklogBytes  = 200 << 10
+)
+
+// hasSmallChunks is false for standard chunks, of which only the last can be small.
+func (d *download) hasSmallChunks() bool { return d.n > 2 && d.mean < maxSmallChunkBytes*2/3 }
+
+// transferTime returns the part of a fetch's time that predicts fetches from peers. A small chunk spends nearly all
+// of its time from a cache in the queue.
+func (p *Peer) transferTime(s *source, f *fetch, took time.Duration) time.Duration {
+	switch {
+	case !s.origin || !f.d.hasSmallChunks():
+		return took
+	case f.flow.bytes == 0:
+		return min(took, ProgressEvery)
+	}
+	return max(p.now-f.flow.startedAt, time.Millisecond)
+}
+
 // An artifact of few chunks spends most of its time on hops between machines. Two transfers that share a
 // downlink both take twice as long, and occupy two uplinks for that time. Such an artifact is therefore fetched one
 // chunk at a time, as in the optimal schedule of Mundinger, Weber and Weiss (2008).
@@ -56,4 +78,25 @@ func (p *Peer) exclusiveUntil(s *source, f *fetch) time.Duration {
 		seconds = min(seconds, serialChunkTimes*f.d.bestPace*float64(f.size))
 	}
 	return began + time.Duration(seconds*float64(time.Second))
+}
+
+const (
+	// lapseFor is how long other caches are preferred to one that let a request time out, or wait in vain.
+	lapseFor = 30 * time.Second
+	// A download is small if a copy for every member is at most smallSwarmBytes. After smallPatience its machines stop
+	// waiting for the member that should bring a chunk, which may be frozen or unable to write.
+	smallSwarmBytes = 16 << 20
+	smallChunks     = 16
+	smallMembers    = 100 // each may open a connection to a cache
+	smallPatience   = time.Second
+)
+
+func (d *download) small() bool {
+	few := d.n <= smallChunks || d.hasSmallChunks()
+	return few && len(d.members) <= smallMembers && int64(d.n)*d.mean*int64(len(d.members)) <= smallSwarmBytes
+}
+
+// lapsed reports whether a cache has failed recently, and later than the other one.
+func (p *Peer) lapsed(cache, other string) bool {
+	return p.caches[cache].lapsedTo > max(p.now, p.caches[other].lapsedTo)
 }
