@@ -19,7 +19,7 @@ type bringing struct {
 	from    blobs
 	addr    string
 	wait    time.Duration
-	stripe  bool // addr is this machine's parent in a tree
+	order   int // swarm.Place.Order if addr is this machine's parent in a tree, or else 0
 	patcher *blobcache.Patcher
 	buffers []*[]byte // of the current chunk
 }
@@ -83,8 +83,8 @@ func (b *bringing) request(ctx context.Context, chunks []*chunkFetch, bases *old
 		b.freeBuffers()
 		done(c, got, err)
 	}
-	if b.stripe && len(run) > 0 {
-		b.from.FetchStripe(ctx, b.addr, run, each)
+	if b.order > 0 && len(run) > 0 {
+		b.from.FetchStripe(ctx, b.addr, b.order, run, each)
 		return
 	}
 	for i, w := range run {

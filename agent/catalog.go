@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/internal/broadcast"
@@ -19,10 +18,9 @@ type catalog struct {
 	urgent   map[starling.Digest]blobcache.Urgency // of the artifacts that goals want; never changed
 	// incoming has the verified envelopes of downloads that have no release yet, or nil while one is being fetched.
 	incoming map[starling.Digest][]byte
-	added    broadcast.Signal // a release or an envelope
-	// patience says how long a child may wait for a chunk, for each artifact that is being downloaded.
-	patience map[starling.Digest]time.Duration
-	relayed  broadcast.Signal // a chunk was written, or patience has changed
+	added    broadcast.Signal               // a release or an envelope
+	relays   map[starling.Digest]relayState // of the artifacts that are being downloaded
+	relayed  broadcast.Signal               // a chunk was written, or relays has changed
 }
 
 func (c *catalog) add(r *release) {

@@ -230,7 +230,7 @@ func (p patching) FetchPatch(_ context.Context, _ string, f blobcache.Fetch, bas
 	return out, nil
 }
 
-func (p patching) FetchStripe(ctx context.Context, addr string, run []blobcache.Wanted, each func(int, blobcache.Patch, error)) {
+func (p patching) FetchStripe(ctx context.Context, addr string, _ int, run []blobcache.Wanted, each func(int, blobcache.Patch, error)) {
 	for i, w := range run {
 		patch, err := p.FetchPatch(ctx, addr, w.Fetch, w.Bases, nil)
 		each(i, patch, err)

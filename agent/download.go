@@ -223,7 +223,7 @@ func (e downloadPrepared) apply() {
 		d.fail(e.err)
 	case e.err != nil:
 		d.withdrawOffer()
-		d.f.catalog.setPatience(d.artifact, 0)
+		d.f.catalog.setRelay(d.artifact, relayState{})
 		level := slog.LevelWarn
 		if errors.Is(e.err, starling.ErrNotFound) { // the region's caches may not have heard of it yet
 			level = slog.LevelInfo
@@ -350,7 +350,7 @@ func (a *Agent) startDownload(ctx context.Context, cancel context.CancelFunc, p 
 	d.gone = func() {
 		delete(a.swarm.downloads, d.artifact)
 		a.catalog.dropIncoming(d.artifact)
-		a.catalog.dropPatience(d.artifact)
+		a.catalog.dropRelay(d.artifact)
 		p.download = nil
 		if g := p.state.Staging(); g != nil && g.Artifact == d.artifact {
 			p.stagedBytes = p.stagedBytes.Add(d.bytes)
@@ -373,7 +373,7 @@ func (a *Agent) startDownload(ctx context.Context, cancel context.CancelFunc, p 
 	}
 	a.swarm.downloads[g.Artifact] = d
 	a.catalog.setIncoming(g.Artifact, nil)
-	a.catalog.setPatience(g.Artifact, swarm.WaitForPrepared)
+	a.catalog.setRelay(g.Artifact, relayState{patience: swarm.WaitForPrepared})
 	d.start()
 	return d
 }

@@ -16,7 +16,7 @@ import (
 type blobs interface {
 	Fetch(ctx context.Context, addr string, f blobcache.Fetch, buf []byte) ([]byte, error)
 	FetchPatch(ctx context.Context, addr string, f blobcache.Fetch, bases []starling.Digest, buf []byte) (blobcache.Patch, error)
-	FetchStripe(ctx context.Context, addr string, stripe []blobcache.Wanted, each func(int, blobcache.Patch, error))
+	FetchStripe(ctx context.Context, addr string, order int, stripe []blobcache.Wanted, each func(int, blobcache.Patch, error))
 	FetchManifest(ctx context.Context, addr string, f blobcache.ManifestFetch) (envelope []byte, moved int64, err error)
 	AwaitManifest(ctx context.Context, addr string, artifact starling.Digest, wait time.Duration) error
 }

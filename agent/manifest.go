@@ -118,7 +118,14 @@ func (e manifestFetched) apply() {
 	e.d.f.fetched.add(kind, e.moved)
 }
 
-const maxManifestSources = 8 // asked in one round, besides the one that is awaited
+// The machines that fetch an artifact form a tree for its manifest, in their rendezvous order. The roots ask a cache,
+// and the others their parent. A parent always precedes its children in that order, so machines that disagree about the
+// members cannot wait for each other. A cell of 1,500 machines has four levels.
+const (
+	manifestRoots      = 4
+	manifestChildren   = 8
+	maxManifestSources = 8 // asked in one round, besides the one that is awaited
+)
 
 // manifestSource is a node to ask for a manifest.
 type manifestSource struct {
@@ -131,14 +138,28 @@ type manifestSource struct {
 // caches, then some machines. Each group is shuffled to spread the load.
 func (d *download) manifestSources() []manifestSource {
 	f := d.f
-	machines := slices.DeleteFunc(slices.Clone(f.machines), func(n *starling.Node) bool {
-		return n.Name == f.node.Name || f.distrusted[n.Name] || !d.sel.Matches(n)
-	})
-	parent, hasParent := machines.find(d.place(f.targets(d.sel)).ManifestParent())
+	idle := map[string]bool{}
+	if learned := d.app.a.learned; learned != nil {
+		for _, name := range learned.idle {
+			idle[name] = true
+		}
+	}
+	machines := make(nodeList, 0, len(f.machines))
+	fetching := append(make([]string, 0, len(f.machines)+1), f.node.Name)
+	for _, n := range f.machines {
+		if n.Name != f.node.Name && !f.distrusted[n.Name] && d.sel.Matches(n) {
+			machines = append(machines, n)
+			if !idle[n.Name] {
+				fetching = append(fetching, n.Name)
+			}
+		}
+	}
 	// At most half of the slots go to caches, so that machines are tried if all caches are down.
 	caches := sampleSources(slices.Clone(f.caches), maxManifestSources/2, true)
 	out := slices.Concat(caches, sampleSources(machines, maxManifestSources-len(caches), false))
-	if hasParent {
+	order := starling.Rendezvous(d.artifact, fetching, len(fetching))
+	if i := slices.Index(order, f.node.Name); i >= manifestRoots {
+		parent, _ := f.machines.find(order[(i-manifestRoots)/manifestChildren])
 		return slices.Insert(out, 0, manifestSource{Node: parent, await: true})
 	}
 	if len(caches) > 0 { // it waits only if no cache has the manifest yet

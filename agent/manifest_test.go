@@ -102,12 +102,14 @@ func TestManifestWithoutTheParent(t *testing.T) {
 			onVirtualTime(t, func(t *testing.T, r *region) {
 				r.startCache()
 				manifest, d := emptyFiles(1)
-				r.publish(manifest)
-				store, parent := blobcache.NewMemStore(1<<20), machineNode("a")
-				r.serveBlobs(parent, store)
+				order := starling.Rendezvous(r.publish(manifest), []string{"a", "b", "c", "d", "e"}, 5)
+				store, parent := blobcache.NewMemStore(1<<20), machineNode(order[0])
+				for _, root := range order[:4] {
+					r.serveBlobs(machineNode(root), store)
+				}
 				switch name {
 				case "cordoned":
-					r.leader.cordoned = []string{"a"}
+					r.leader.cordoned = order[:1]
 				case "damaged":
 					if err := store.PutManifest(t.Context(), d, []byte("damaged")); err != nil {
 						t.Fatal(err)
@@ -118,7 +120,7 @@ func TestManifestWithoutTheParent(t *testing.T) {
 				case "stuck":
 					r.serveBlobs(parent, neverFetched{store})
 				}
-				m := r.machine("b")
+				m := r.machine(order[4])
 				time.Sleep(5 * time.Second) // until it knows the others
 				r.leader.setGoal(goal(1, d))
 				if rep := m.await(1, starling.MachineHealthy); m.prepareMS(d) != wantMS || rep.Bytes.CacheOut == 0 {

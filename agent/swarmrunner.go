@@ -101,7 +101,7 @@ func (f *swarmRunner) execute(e swarm.Effect) {
 	case swarm.Fetch:
 		f.fetch([]swarm.Request{e.Request}, bringing{wait: e.Wait})
 	case swarm.FetchRun:
-		f.fetch(e.Requests, bringing{stripe: true})
+		f.fetch(e.Requests, bringing{order: e.Order})
 	case swarm.Relay:
 		f.relay(e)
 	case swarm.CancelFetch:

@@ -24,28 +24,35 @@ func (d *download) place(members []swarm.Member) swarm.Place {
 	return swarm.PlaceOf(d.f.node.Name, members, speaker)
 }
 
+// relayState says how long children may wait for the chunks of a download.
+type relayState struct {
+	patience time.Duration
+	order    int // which they must have; 0: any
+}
+
 // relay tells this machine's children whether to wait for an artifact's chunks.
 func (f *swarmRunner) relay(e swarm.Relay) {
-	d, patience := f.downloads[e.Artifact], time.Duration(0)
+	d, state := f.downloads[e.Artifact], relayState{}
 	if d == nil {
 		return
 	}
 	if e.On {
-		patience = swarm.WaitForStripe
+		state = relayState{swarm.WaitForStripe, e.Order}
 	} else if e.Reason != "" {
 		d.log.Info("leaving the trees for the swarm", "reason", e.Reason)
 	}
-	f.catalog.setPatience(e.Artifact, patience)
+	f.catalog.setRelay(e.Artifact, state)
 }
 
 // Relay is blobcache.ServerConfig.Relay for this machine.
-func (a *Agent) Relay(artifact starling.Digest) (patience time.Duration, changed <-chan struct{}) {
+func (a *Agent) Relay(artifact starling.Digest, order int) (patience time.Duration, changed <-chan struct{}) {
 	c, contended := a.catalog, a.conf.Load.Contended()
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	patience, known := c.patience[artifact]
-	if !known {
+	if state, known := c.relays[artifact]; !known {
 		patience = swarm.WaitForGoal
+	} else if state.order == 0 || state.order == order {
+		patience = state.patience
 	}
 	if contended {
 		patience *= swarm.ContendedGain
@@ -53,18 +60,18 @@ func (a *Agent) Relay(artifact starling.Digest) (patience time.Duration, changed
 	return patience, c.relayed.Next()
 }
 
-func (c *catalog) setPatience(artifact starling.Digest, patience time.Duration) {
+func (c *catalog) setRelay(artifact starling.Digest, state relayState) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.patience == nil {
-		c.patience = map[starling.Digest]time.Duration{}
+	if c.relays == nil {
+		c.relays = map[starling.Digest]relayState{}
 	}
-	c.patience[artifact] = patience
+	c.relays[artifact] = state
 	c.relayed.Notify()
 }
 
-func (c *catalog) dropPatience(artifact starling.Digest) {
+func (c *catalog) dropRelay(artifact starling.Digest) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	delete(c.patience, artifact)
+	delete(c.relays, artifact)
 }

@@ -67,16 +67,15 @@ func TestReleaseAndUpdateFlowDownTheTrees(t *testing.T) {
 			files["version"] = fmt.Append(nil, "v", seq)
 			r.leader.setGoal(goal(seq+1, r.push(files)))
 			for _, m := range machines {
-				m.await(seq+1, starling.MachineHealthy)
+				if b := m.await(seq+1, starling.MachineHealthy).Bytes; m.node.Name == "m2" && b.CacheOut > 1<<20 {
+					t.Errorf("the speaker is a root: %+v", b)
+				}
 				checkTree(t, m, files)
 			}
 		}
 		time.Sleep(time.Minute)
 		if dials, leftAt := watch.result(); dials > 0 || !leftAt.IsZero() || r.bytesOut() > 3<<20+50_000 {
 			t.Errorf("%d links, left the trees: %t, %d bytes from the cache", dials, !leftAt.IsZero(), r.bytesOut())
-		}
-		if first := r.leader.report("m2", "hello").Bytes; first.CacheOut > 0 {
-			t.Errorf("the speaker is a root: %+v", first)
 		}
 	})
 }
@@ -114,6 +113,26 @@ func TestSwarmTakesOverFromABadParent(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestMachinesThatDisagreeDoNotWaitForEachOther(t *testing.T) {
+	onVirtualTime(t, func(t *testing.T, r *region) {
+		r.startCache()
+		var machines []*machine
+		for _, name := range []string{"m1", "m2", "m3"} { // each is a leaf by its own view
+			machines = append(machines, r.machine(name, func(c *Config) { c.Speaker = func() string { return name } }))
+		}
+		time.Sleep(5 * time.Second)
+		r.packing.SmallChunks = true
+		r.leader.setGoal(goal(1, r.push(map[string][]byte{"version": []byte("v1"), "big": noise(3, 1<<20)})))
+		began := time.Now()
+		for _, m := range machines {
+			m.await(1, starling.MachineHealthy)
+		}
+		if took := time.Since(began); took > 1500*time.Millisecond {
+			t.Errorf("it took %s", took)
+		}
+	})
 }
 
 // impatient answers at once that it lacks a chunk.

@@ -22,11 +22,14 @@ type Wanted struct {
 // stripeTimeout only ends a stripe that the caller has forgotten: package swarm watches its progress.
 const stripeTimeout = 10 * time.Minute
 
+// stripeWaitMS plus swarm.Place.Order is the wait in a request of a stripe, so that earlier releases accept it.
+const stripeWaitMS = maxWaitMS - swarm.MaxOrder
+
 // FetchStripe requests chunks of a parent in a tree, which answers each when it has it. It calls each with the result
 // of FetchPatch for every one, in order. After an error, all remaining chunks get that error.
-func (c *Client) FetchStripe(ctx context.Context, addr string, stripe []Wanted, each func(i int, p Patch, err error)) {
+func (c *Client) FetchStripe(ctx context.Context, addr string, order int, stripe []Wanted, each func(i int, p Patch, err error)) {
 	for i := range stripe {
-		stripe[i].Wait = maxWaitMS * time.Millisecond
+		stripe[i].Wait = time.Duration(stripeWaitMS+order) * time.Millisecond
 	}
 	var writer sync.WaitGroup // many requests exceed the stream's window, so answers must be read meanwhile
 	next := 0
@@ -54,7 +57,7 @@ func (c *Client) FetchStripe(ctx context.Context, addr string, stripe []Wanted, 
 
 // relayed reports whether a request is part of a stripe.
 func (q request) relayed() bool {
-	return q.op == opGetFrame && q.role == starling.RoleMachine && q.arg == maxWaitMS
+	return q.op == opGetFrame && q.role == starling.RoleMachine && q.arg > stripeWaitMS
 }
 
 // awaitRelayed is await for a request of a stripe. It sends heartbeats meanwhile.
@@ -62,7 +65,7 @@ func (s *Server) awaitRelayed(ctx context.Context, conn net.Conn, q request) (si
 	beat := time.NewTimer(swarm.PendingEvery)
 	defer beat.Stop()
 	for began := time.Now(); err == nil; {
-		patience, changed := s.cfg.Relay(q.artifact)
+		patience, changed := s.cfg.Relay(q.artifact, int(q.arg)-stripeWaitMS)
 		if size, ok = s.cfg.Source.Stat(q.digest); ok || time.Since(began) >= patience {
 			break
 		}

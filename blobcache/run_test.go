@@ -13,6 +13,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/broadcast"
 	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/swarm"
 )
 
 // tappedStream counts writes, and ends once it has read a number of bytes.
@@ -59,7 +60,7 @@ func TestFetchStripe(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := newNetwork(t, true)
 			store, _ := startServer(n, func(c *ServerConfig) {
-				c.Relay = func(starling.Digest) (time.Duration, <-chan struct{}) { return 0, nil }
+				c.Relay = func(starling.Digest, int) (time.Duration, <-chan struct{}) { return 0, nil }
 			})
 			c := n.client(identity("eu", "caller", starling.RoleMachine))
 			c.Role = starling.RoleMachine
@@ -75,7 +76,7 @@ func TestFetchStripe(t *testing.T) {
 				}
 			}
 			results := 0
-			c.FetchStripe(within(t, time.Minute), "cache", stripe, func(i int, p Patch, err error) {
+			c.FetchStripe(within(t, time.Minute), "cache", swarm.MaxOrder, stripe, func(i int, p Patch, err error) {
 				if arrived := err == nil && bytes.Equal(p.Data, want[i]); i != results || arrived != (i < tt.answered) || !arrived && !errors.Is(err, tt.err) {
 					t.Errorf("result %d is for chunk %d: %d bytes, %v", results, i, len(p.Data), err)
 				}
@@ -94,7 +95,12 @@ func TestParentKeepsARequestAndSendsHeartbeats(t *testing.T) {
 		const patience = 3 * time.Second
 		n, arrived := newNetwork(t, false), &broadcast.Signal{}
 		store, _ := startServer(n, func(c *ServerConfig) {
-			c.Relay = func(starling.Digest) (time.Duration, <-chan struct{}) { return patience, arrived.Next() }
+			c.Relay = func(_ starling.Digest, order int) (time.Duration, <-chan struct{}) {
+				if order != swarm.MaxOrder {
+					t.Errorf("the order arrives as %d", order)
+				}
+				return patience, arrived.Next()
+			}
 		})
 		c := n.client(identity("eu", "caller", starling.RoleMachine))
 		c.Role = starling.RoleMachine
@@ -107,7 +113,7 @@ func TestParentKeepsARequestAndSendsHeartbeats(t *testing.T) {
 			arrived.Notify()
 		})
 		var got []string
-		c.FetchStripe(t.Context(), "cache", stripe, func(i int, _ Patch, err error) {
+		c.FetchStripe(t.Context(), "cache", swarm.MaxOrder, stripe, func(i int, _ Patch, err error) {
 			got = append(got, fmt.Sprint(time.Since(began), stripe[i].Progress.Heartbeats.Load(), err == nil, errors.Is(err, starling.ErrNotFound)))
 		})
 		if want := []string{"1s 3 true false", "4s 10 false true"}; !slices.Equal(got, want) {

@@ -52,7 +52,7 @@ type ServerConfig struct {
 	MaxStreams     int   // open at once; further ones are closed; 0: 1,024
 	MaxBufferBytes int64 // of chunks and envelopes in memory; 0: 96 MiB
 	// Relay tells how long a child in an artifact's trees may wait for a chunk, and when to look again. Nil: there is no machine.
-	Relay func(artifact starling.Digest) (patience time.Duration, changed <-chan struct{})
+	Relay func(artifact starling.Digest, order int) (patience time.Duration, changed <-chan struct{})
 	// Patcher makes patches for those who hold older chunks; nil: an own one.
 	Patcher *Patcher
 	// ReadBase reads an older chunk that Source lacks from nearby; nil: there is nowhere.

@@ -57,7 +57,7 @@ import (
 // The digests of a gete are artifacts whose manifests the caller holds. So are those of a pute, which says
 // missing if its patch cannot be applied.
 //
-// A machine's getz with the longest wait is part of a stripe. Any number of empty pending responses may precede its answer.
+// A machine's getz with a wait above stripeWaitMS is part of a stripe. Any number of empty pending responses may precede its answer.
 // Machines up to 0.6.0 answer it without waiting.
 // A drop with the largest idle time deletes nothing: see demoteIdleMS.
 // Commit 2effe5a knows neither getz, putz, putp nor drop, and closes the stream without an answer: see elders.
@@ -190,7 +190,7 @@ func (o op) waits() bool {
 }
 
 func (q request) mayPend() bool {
-	return q.op == opHasManifest || q.op == opGetFrame && q.arg == maxWaitMS
+	return q.op == opHasManifest || q.op == opGetFrame && q.arg > stripeWaitMS
 }
 
 // bodyBytes is how much follows the request.

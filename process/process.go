@@ -51,12 +51,12 @@ type Process struct {
 	blobs     *blobcache.Client // any cache or machine
 	Caches    *blobcache.Region // the caches of this region as one
 
-	metrics  *prometheus.Registry                                   // every role registers here
-	apps     *http.ServeMux                                         // what servers ask about apps where they run
-	public   net.Listener                                           // the HTTP API's; servers only
-	releases blobcache.Source                                       // what the machine role holds, for the cache role to serve
-	account  func(starling.Digest) ([]byte, error)                  // and how it came here
-	relay    func(starling.Digest) (time.Duration, <-chan struct{}) // see agent.Agent.Relay; nil without a machine
+	metrics  *prometheus.Registry                                        // every role registers here
+	apps     *http.ServeMux                                              // what servers ask about apps where they run
+	public   net.Listener                                                // the HTTP API's; servers only
+	releases blobcache.Source                                            // what the machine role holds, for the cache role to serve
+	account  func(starling.Digest) ([]byte, error)                       // and how it came here
+	relay    func(starling.Digest, int) (time.Duration, <-chan struct{}) // see agent.Agent.Relay; nil without a machine
 
 	live          atomic.Pointer[settings] // as last reloaded, where cfg is as at the start; good for the fields of isLive only
 	configuredKey atomic.Pointer[[]byte]   // the gossip key that the agent file names; nil where pool is

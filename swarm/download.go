@@ -45,7 +45,7 @@ type download struct {
 	onTrees  bool          // the trees bring it, or have brought it, so it needs no neighbours
 	stripes  []stripe      // nil: the trees bring nothing more
 	checkAt  time.Duration // of the stripes
-	patience time.Duration // with a stripe that lags
+	patience time.Duration // with a stripe that lags, beyond lagPatience
 
 	members []Member
 	roster  *roster // nil before the first Members

@@ -206,13 +206,17 @@ type Fetch struct {
 
 // FetchRun is a Fetch for each chunk of a stripe, from one parent. It only follows a Begin with a Place. The runner
 // should send the requests together, and the parent should answer each when it has the chunk.
-type FetchRun struct{ Requests []Request }
+type FetchRun struct {
+	Requests []Request
+	Order    int // see Place
+}
 
 // Relay says whether this machine's children should wait for an artifact's chunks. If not, their requests should be
 // answered at once.
 type Relay struct {
 	Artifact starling.Digest
 	On       bool
+	Order    int    // see Place; only with On
 	Reason   string // for people, if the machine has left the trees
 }
 

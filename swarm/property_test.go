@@ -62,7 +62,7 @@ func TestBooksHoldUnderAnyEvents(t *testing.T) {
 				ev.Have = bitmap(size[a])
 			}
 			for i := range rapid.IntRange(0, 2).Draw(t, "branches") {
-				ev.Place[i] = Branch{Parent: peer.Draw(t, "parent"), Depth: 1}
+				ev.Place.Branches[i], ev.Place.Order = Branch{Parent: peer.Draw(t, "parent"), Depth: 1}, 1
 			}
 			ev.Seed = rapid.IntRange(0, 5).Draw(t, "seed only") == 0
 			step(ev)
@@ -241,7 +241,7 @@ func TestRecordSurvivesJSON(t *testing.T) {
 		{10, Lost{blobA, []uint32{1}}, nil},
 		{11, Failed{Request: q, Reason: ReasonBusy}, []Effect{Distrust{"a", "why", true}}},
 		{12, Tick{}, nil},
-		{13, Begin{Place: Place{{Parent: "a", Depth: 1}}, Prepared: 2}, []Effect{Relay{Artifact: blobA, On: true}, FetchRun{[]Request{q}}}},
+		{13, Begin{Place: belowAB, Prepared: 2}, []Effect{Relay{Artifact: blobA, On: true}, FetchRun{[]Request{q}, 3}}},
 		{14, Pending{q}, nil},
 	}
 	b, err := json.Marshal(trace)

@@ -22,7 +22,7 @@ const (
 	WaitForGoal     = time.Second     // while it does not know the artifact
 	WaitForPrepared = 4 * time.Second // while it fetches the manifest and prepares the directory
 	WaitForStripe   = time.Minute     // after a Relay that is On
-	// ContendedGain multiplies all time limits of the trees while CPU is the limit, because the swarm would need even more of it.
+	// ContendedGain multiplies these, and how far a stripe may lag, while CPU is the limit, because the swarm would need even more of it.
 	ContendedGain = 4
 )
 
@@ -55,34 +55,34 @@ type stripe struct {
 
 // plant starts the stripes of a download, if it is small and nothing speaks against it.
 func (p *Peer) plant(d *download, ev Begin) {
-	if d.stripes != nil || ev.Place == (Place{}) {
+	if d.stripes != nil || ev.Place.Order == 0 {
 		return
 	}
-	suits := p.suitsTrees(d, ev.Place)
-	if p.emit(Relay{Artifact: d.artifact, On: suits}); !suits {
+	if !p.suitsTrees(d, ev.Place.Branches) {
+		p.emit(Relay{Artifact: d.artifact})
 		return
 	}
-	d.onTrees, d.stripes = true, make([]stripe, len(ev.Place))
-	d.checkAt, d.patience = p.now+checkEvery, lagPatience+2*ev.Prepared
+	p.emit(Relay{Artifact: d.artifact, On: true, Order: ev.Place.Order})
+	d.onTrees, d.stripes = true, make([]stripe, len(ev.Place.Branches))
+	d.checkAt, d.patience = p.now+checkEvery, 2*ev.Prepared
 	// All machines must split alike, whatever they hold. Equal chunks are requested once.
-	var bytes [len(ev.Place)]int64
-	dealt := map[starling.Digest]bool{}
+	var bytes [len(ev.Place.Branches)]int64
+	dealt, asked := map[starling.Digest]*stripe{}, map[starling.Digest]bool{}
 	for c, chunk := range d.chunks {
 		d.unwant(c)
-		if dealt[chunk.Digest] {
-			continue
+		if dealt[chunk.Digest] == nil {
+			i := slices.Index(bytes[:], min(bytes[0], bytes[1]))
+			dealt[chunk.Digest], bytes[i] = &d.stripes[i], bytes[i]+d.size(c)
 		}
-		i := slices.Index(bytes[:], min(bytes[0], bytes[1]))
-		dealt[chunk.Digest], bytes[i] = true, bytes[i]+d.size(c)
-		if s := &d.stripes[i]; !d.held.has(c) {
-			s.chunks, s.largest = append(s.chunks, c), max(s.largest, d.size(c))
+		if s := dealt[chunk.Digest]; !d.held.has(c) && !asked[chunk.Digest] {
+			s.chunks, s.largest, asked[chunk.Digest] = append(s.chunks, c), max(s.largest, d.size(c)), true
 		}
 	}
 	for i := range d.stripes {
 		s := &d.stripes[i]
-		s.Branch, s.from = ev.Place[i], p.now+WaitForPrepared
+		s.Branch, s.from = ev.Place.Branches[i], p.now+WaitForGoal
 		if requests := s.requests(d); len(requests) > 0 {
-			p.emit(FetchRun{Requests: requests})
+			p.emit(FetchRun{Requests: requests, Order: ev.Place.Order})
 		}
 	}
 	d.redeal(p.cfg.Self)
@@ -92,7 +92,7 @@ func (p *Peer) plant(d *download, ev Begin) {
 }
 
 // suitsTrees reports whether a download may use the trees. They cannot yield to a more urgent download.
-func (p *Peer) suitsTrees(d *download, place Place) bool {
+func (p *Peer) suitsTrees(d *download, place [2]Branch) bool {
 	missing, others := int64(0), 0
 	for c := range d.n {
 		if !d.held.has(c) {
@@ -209,9 +209,13 @@ func (p *Peer) checkStripes(d *download) {
 		return
 	}
 	d.checkAt = p.now + checkEvery
-	fastest, gain := float64(minStripeRate), 1
+	if len(d.stripes[0].chunks)+len(d.stripes[1].chunks) == 0 {
+		p.leaveTrees(d, "the stripes have ended")
+		return
+	}
+	fastest, gain, silence := float64(minStripeRate), 1.0, silentChecks
 	if p.saturated {
-		gain = ContendedGain
+		gain, silence = ContendedGain, 2*silentChecks
 	}
 	for i := range d.stripes {
 		s := &d.stripes[i]
@@ -227,8 +231,8 @@ func (p *Peer) checkStripes(d *download) {
 		if s.silent++; len(s.chunks) == 0 || s.Parent == "" && p.inFlightBytes > p.parkedBytes { // a cache may queue requests
 			s.silent = 0
 		}
-		due := d.patience.Seconds() + lagGain*float64(s.bytes+s.arrived+s.delay())/fastest
-		if s.silent >= gain*silentChecks || len(s.chunks) > 0 && (p.now-s.from).Seconds() > float64(gain)*due {
+		due := lagPatience.Seconds() + lagGain*float64(s.bytes+s.arrived+s.delay())/fastest
+		if s.silent >= silence || len(s.chunks) > 0 && (p.now-s.from-d.patience).Seconds() > gain*due {
 			p.leaveTrees(d, "too little arrives from "+cmp.Or(s.Parent, "the caches"))
 			return
 		}

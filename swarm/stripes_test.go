@@ -8,7 +8,7 @@ import (
 
 const stripeChunk, stripeChunks = 140_000, 200
 
-var belowAB = Place{{Parent: "a", Depth: 1, Relays: true}, {Parent: "b", Depth: 1}}
+var belowAB = Place{Branches: [2]Branch{{Parent: "a", Depth: 1}, {Parent: "b", Depth: 1}}, Order: 1}
 
 // singleFetches replaces each FetchRun by its fetches.
 func singleFetches(effects []Effect) (out []Effect) {
@@ -47,7 +47,7 @@ func (r *rig) flow(a, b time.Duration) {
 	for !r.left() && len(r.open) > 0 && r.now < 5*time.Minute {
 		r.pass(10 * time.Millisecond)
 		for i, every := range []time.Duration{a, b} {
-			parent := belowAB[i].Parent
+			parent := belowAB.Branches[i].Parent
 			switch {
 			case r.left() || every == 0 || r.count(from(parent)) == 0:
 			case every > 0 && r.now%every == 0:
@@ -84,8 +84,8 @@ func TestLeavingTheTreesInTime(t *testing.T) {
 		from, to       time.Duration // 0: it stays
 	}{
 		"a silent parent":                   {a: fast, from: time.Second, to: time.Second},
-		"the same, short of CPU":            {a: fast, saturated: true, from: 4 * time.Second, to: 4 * time.Second},
-		"heartbeats without chunks":         {a: fast, b: heartbeats, from: 4600 * ms, to: 5000 * ms},
+		"the same, short of CPU":            {a: fast, saturated: true, from: 2 * time.Second, to: 2 * time.Second},
+		"heartbeats without chunks":         {a: fast, b: heartbeats, from: 1600 * ms, to: 2000 * ms},
 		"a third of the other's rate":       {a: fast, b: 3 * fast, from: 1000 * ms, to: 1400 * ms},
 		"the same after a slow preparation": {a: fast, b: 3 * fast, prepared: time.Second, from: 4000 * ms, to: 4600 * ms},
 		"a third, short of CPU":             {a: fast, b: 3 * fast, saturated: true},
@@ -144,7 +144,7 @@ func TestWhatNeverUsesTheTrees(t *testing.T) {
 		"below a liar": func(r *rig, _ *Begin) { r.p.source("b", false).distrusted = true },
 		"beside many others": func(r *rig, _ *Begin) {
 			for i := range byte(maxTreeDownloads) {
-				r.step(Begin{Artifact: [32]byte{i}, Chunks: equalChunks(1, kib), Place: Place{{Parent: "x"}}})
+				r.step(Begin{Artifact: [32]byte{i}, Chunks: equalChunks(1, kib), Place: Place{Branches: [2]Branch{{Parent: "x"}}, Order: 1}})
 			}
 		},
 	} {
@@ -170,8 +170,22 @@ func TestStripesAreTheSameWhateverAMachineHolds(t *testing.T) {
 	}
 }
 
+func TestRepeatedChunkIsRequestedIfAnyCopyIsMissing(t *testing.T) {
+	r := onTrees(t, func(_ *rig, b *Begin) {
+		b.Chunks = b.Chunks[:3]
+		b.Chunks[1], b.Chunks[2], b.Have = b.Chunks[0], b.Chunks[0], Bitmap{1}
+	})
+	if len(r.open) != 1 || r.count(from("a")) != 1 {
+		t.Fatalf("requests: %v", r.open)
+	}
+	r.got(from("a")) // and the runner does not say that the third copy is held too
+	if r.pass(checkEvery); !r.left() {
+		t.Error("a chunk is missing that nobody brings")
+	}
+}
+
 func TestRootAsksTheCachesInOrder(t *testing.T) {
-	r := onTrees(t, func(_ *rig, b *Begin) { b.Place[0] = Branch{Relays: true} })
+	r := onTrees(t, func(_ *rig, b *Begin) { b.Place.Branches[0] = Branch{} })
 	for want := 0; want < stripeChunks; want += 2 {
 		if r.count(cacheReq) != min(maxCacheChunks, (stripeChunks-want)/2) || r.count(func(q Request) bool { return q.Origin && q.Chunk == want }) != 1 {
 			t.Fatalf("chunk %d is next, and %d requests are at the cache", want, r.count(cacheReq))

@@ -15,45 +15,50 @@ import (
 type Branch struct {
 	Parent string // empty: the machine is the root, and asks the caches
 	Depth  int    // machines above it
-	Relays bool   // it has children
 }
 
 // Place is a machine's position in both trees.
-type Place [2]Branch
-
-// ManifestParent returns whom to ask for the manifest; empty: the caches. No machine waits for one of its descendants.
-func (p Place) ManifestParent() string {
-	if p[1].Relays && !p[0].Relays {
-		return p[1].Parent
-	}
-	return p[0].Parent
+type Place struct {
+	Branches [2]Branch
+	// Order is a hash of the members' order, from 1 to MaxOrder. A parent must not keep the requests of a child with
+	// another one, because machines that disagree about the members could wait for each other.
+	Order int
 }
 
+// MaxOrder bounds Place.Order.
+const MaxOrder = 1000
+
 // PlaceOf returns the place of self among the members that fetch an artifact. The member named busy, if any, gets no
-// children. A machine that is alone or no member is the root of both trees.
-func PlaceOf(self string, members []Member, busy string) Place {
+// children. The place is zero if self is no member, or if there are fewer than three.
+func PlaceOf(self string, members []Member, busy string) (place Place) {
 	order := slices.SortedFunc(slices.Values(members), func(a, b Member) int {
 		return cmp.Or(strings.Compare(a.Zone, b.Zone), strings.Compare(a.Rack, b.Rack), strings.Compare(a.Name, b.Name))
 	})
 	if i := slices.IndexFunc(order, func(m Member) bool { return m.Name == busy }); i >= 0 {
 		order = append(slices.Delete(order, i, i+1), Member{Name: busy})
 	}
-	at := 1 + slices.IndexFunc(order, func(m Member) bool { return m.Name == self })
-	if at == 0 {
-		return Place{}
+	at, hash := 1+slices.IndexFunc(order, func(m Member) bool { return m.Name == self }), uint64(0)
+	if at == 0 || len(order) < 3 {
+		return place
 	}
-	// The trees hold an odd number of machines. The last of them is a leaf in both, so it can serve one more.
+	for _, m := range order {
+		hash = mix(hash ^ hashName(m.Name))
+	}
+	place.Order = 1 + int(hash%MaxOrder)
+	// The trees hold an odd number of machines. The last of them is a leaf in both, so it can serve one more in each.
 	n := len(order) - 1 + len(order)%2
-	var place Place
-	for tree := range place {
+	for tree := range place.Branches {
 		mirrored := func(position int) int {
 			if tree == 1 && position < n {
 				return n - position
 			}
 			return position
 		}
-		b, position := &place[tree], mirrored(at)
-		b.Relays = at <= n && position%2 == 0 || at == n && n < len(order)
+		b, position := &place.Branches[tree], mirrored(at)
+		// Two leaves swap places. With one parent for both stripes, a machine could not tell that it is slow.
+		if tree == 1 && n < len(order) && (position == 1 || position == n+1) {
+			position = n + 2 - position
+		}
 		for position = parentOf(position, n); position > 0; position = parentOf(position, n) {
 			b.Parent = cmp.Or(b.Parent, order[mirrored(position)-1].Name)
 			b.Depth++

@@ -3,6 +3,7 @@ package swarm
 import (
 	"fmt"
 	"math/bits"
+	"slices"
 	"testing"
 )
 
@@ -24,16 +25,16 @@ func placesOf(members []Member, busy string) map[string]Place {
 }
 
 func TestEveryMachineUploadsAtMostOneCopy(t *testing.T) {
-	for n := 2; n <= 70; n++ {
+	for n := 3; n <= 70; n++ {
 		members := rackedMembers(n)
 		speaker := members[n/3].Name
 		places, children := placesOf(members, speaker), map[string][2]int{}
 		for name, place := range places {
-			for tree, b := range place {
+			for tree, b := range place.Branches {
 				c := children[b.Parent]
 				c[tree]++
 				children[b.Parent] = c
-				if above := places[b.Parent][tree]; b.Parent != "" && (b.Depth != above.Depth+1 || !above.Relays) || b.Depth > bits.Len(uint(n)) {
+				if above := places[b.Parent].Branches[tree]; b.Parent != "" && b.Depth != above.Depth+1 || b.Depth > bits.Len(uint(n)) {
 					t.Fatalf("%d machines: %s has %+v, and its parent %+v", n, name, b, above)
 				}
 			}
@@ -43,15 +44,19 @@ func TestEveryMachineUploadsAtMostOneCopy(t *testing.T) {
 		}
 		for name, place := range places {
 			c := children[name]
-			if c[0]+c[1] > 2 || place[0].Relays != (c[0] > 0) || place[1].Relays != (c[1] > 0) {
+			if c[0]+c[1] > 2 || place.Branches[0].Parent == place.Branches[1].Parent || place.Order != places[speaker].Order {
 				t.Errorf("%d machines: %s has %v children, and the place %+v", n, name, c, place)
 			}
-			for hops := 0; name != ""; hops, name = hops+1, places[name].ManifestParent() {
-				if hops > bits.Len(uint(n)) {
-					t.Fatalf("%d machines: a manifest takes %d hops", n, hops)
-				}
-			}
 		}
+	}
+}
+
+func TestOtherMembersGiveAnotherOrder(t *testing.T) {
+	members := rackedMembers(9)
+	self := members[0].Name
+	orders := []int{PlaceOf(self, members, "").Order, PlaceOf(self, members[:8], "").Order, PlaceOf(self, members, members[1].Name).Order}
+	if slices.Sort(orders); len(slices.Compact(orders)) != 3 {
+		t.Errorf("orders: %v", orders)
 	}
 }
 
@@ -63,7 +68,7 @@ func TestFewEdgesLeaveARackOrZone(t *testing.T) {
 	}
 	racks, zones := 0, 0
 	for name, place := range placesOf(members, "") {
-		for _, b := range place {
+		for _, b := range place.Branches {
 			if parent, ok := byName[b.Parent]; ok && parent.Rack != byName[name].Rack {
 				racks++
 				if parent.Zone != byName[name].Zone {
@@ -77,9 +82,9 @@ func TestFewEdgesLeaveARackOrZone(t *testing.T) {
 	}
 }
 
-func TestMachineWithoutOthersHasNoPlace(t *testing.T) {
+func TestPairsAndStrangersHaveNoPlace(t *testing.T) {
 	members := rackedMembers(3)
-	if alone, stranger := PlaceOf(members[0].Name, members[:1], ""), PlaceOf("other", members, ""); alone != (Place{}) || stranger != (Place{}) {
-		t.Errorf("alone: %+v; no member: %+v", alone, stranger)
+	if paired, stranger := PlaceOf(members[0].Name, members[:2], ""), PlaceOf("other", members, ""); paired != (Place{}) || stranger != (Place{}) {
+		t.Errorf("one of two: %+v; no member: %+v", paired, stranger)
 	}
 }

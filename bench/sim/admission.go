@@ -30,7 +30,7 @@ func (w *world) running(p *port, job int32) swarm.Backlog {
 }
 
 func (w *world) admits(p *port, f *fetch, b swarm.Backlog) bool {
-	return int(f.m) >= w.cfg.Machines || f.relayed || w.admissionOf(p, f.job).Admits(w.clock.now, p.slots, b, f.size)
+	return int(f.m) >= w.cfg.Machines || f.order > 0 || w.admissionOf(p, f.job).Admits(w.clock.now, p.slots, b, f.size)
 }
 
 // admit starts waiting uploads, in the order of the queue.
@@ -73,7 +73,7 @@ func (w *world) refuses(p *port, f *fetch) bool {
 			backlog.AddWaiting(o.size)
 		}
 	}
-	if p.frozen || f.relayed || !w.admissionOf(p, f.job).Refuses(w.clock.now, p.slots, backlog, f.size) {
+	if p.frozen || f.order > 0 || !w.admissionOf(p, f.job).Refuses(w.clock.now, p.slots, backlog, f.size) {
 		return false
 	}
 	f.retryAfter = backlog.RetryAfter()

@@ -60,7 +60,7 @@ type fetch struct {
 	corrupt    bool          // the bytes will be wrong
 	lost       bool          // the bytes get nowhere, and nothing is acknowledged
 	kept       bool          // by a cache, until it has the chunk
-	relayed    bool          // it is part of a stripe
+	order      int           // of the stripe that it is part of; 0: none
 	behind     bool          // an earlier request of its stripe is not answered yet
 	next       waiting       // the following request of its stripe, if that is behind
 	cancelled  bool          // nobody waits for it any more

@@ -20,9 +20,9 @@ type machine struct {
 	name        string
 	peer        *swarm.Peer // nil: not begun, or dead
 
-	held      []swarm.Bitmap // by job
-	relays    map[int32]bool // by job: the latest swarm.Relay
-	kept      []waiting      // its children's requests
+	held      []swarm.Bitmap        // by job
+	relays    map[int32]swarm.Relay // the latest, by job
+	kept      []waiting             // its children's requests
 	links     []int32
 	open      []int32         // fetches without an answer
 	done      []time.Duration // by job; 0: not yet
@@ -41,7 +41,7 @@ func (m *machine) boot() {
 		return
 	}
 	m.life++
-	m.progressDue, m.relays = false, map[int32]bool{}
+	m.progressDue, m.relays = false, map[int32]swarm.Relay{}
 	m.peer = swarm.New(swarm.Config{Self: m.name, Seed: w.cfg.Seed})
 	m.step(swarm.Origins{Names: w.origins})
 	for j := range w.jobs {
@@ -64,7 +64,7 @@ func (m *machine) begin(j int) {
 	}
 	begin := swarm.Begin{Artifact: w.jobs[j].artifact, Chunks: w.jobs[j].chunks, Have: have, Priority: w.jobs[j].priority}
 	if !m.old {
-		begin.Place = m.place()
+		begin.Place = swarm.PlaceOf(m.name, w.cells[m.cell].members, "")
 	}
 	m.step(begin)
 	m.step(swarm.Members{Artifact: w.jobs[j].artifact, Members: w.cells[m.cell].members})
@@ -119,9 +119,9 @@ func (m *machine) do(e swarm.Effect) {
 		i := m.fetch(&e.Request, e.Wait)
 		w.clock.after(w.sendMessage(m.index, w.fetches[i].from), event{kind: asked, a: i, life: w.fetches[i].gen})
 	case swarm.FetchRun:
-		m.fetchStripe(e.Requests)
+		m.fetchStripe(e)
 	case swarm.Relay:
-		m.relays[int32(w.jobOf(e.Artifact))] = e.On
+		m.relays[int32(w.jobOf(e.Artifact))] = e
 		m.serveKept()
 	case swarm.CancelFetch:
 		if i := m.find(&e.Request); i >= 0 {

@@ -1,15 +1,21 @@
 package sim
 
-import "time"
+import (
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
 
 // QUICPayloadShare converts a link's rate to the payload rate that Config takes. Headers are 5.4% of quic-go's
 // bytes, and acknowledgements 1.4% (measured at 50 Mbit/s).
 const QUICPayloadShare = 1 - 0.054 - 0.014
 
 // Before a machine asks for a chunk, the goal travels down one tree (package cell) and the manifest down another
-// (package swarm). Every edge is taken to need a new connection.
+// (package agent). Every edge is taken to need a new connection.
 const (
-	goalChildren = 8
+	goalChildren     = 8
+	manifestRoots    = 4
+	manifestChildren = 8
 
 	commitTrips         = 4    // round trips for Raft to commit the submission and the goal, and to tell a relay
 	handshakeTrips      = 2    // for QUIC, and the first stream's greeting
@@ -42,16 +48,13 @@ func (w *world) delayStarts(c cell) {
 		names[i] = machines[i].name
 		ready[names[i]] = parent + edge(goalChildren, goalBytes)
 	}
-	hasManifest := map[string]time.Duration{"": 0} // the caches have it
-	var arrival func(name string) time.Duration
-	arrival = func(name string) time.Duration {
-		if _, known := hasManifest[name]; !known {
-			parent := w.machines[w.named(name)].place().ManifestParent()
-			hasManifest[name] = max(ready[name], arrival(parent)) + edge(2, manifestBytesAChunk*w.cfg.Chunks)
+	order := starling.Rendezvous(w.jobs[0].artifact, names, len(names))
+	for i, name := range order {
+		siblings := manifestRoots
+		if i >= manifestRoots {
+			siblings, ready[name] = manifestChildren, max(ready[name], ready[order[(i-manifestRoots)/manifestChildren]])
 		}
-		return hasManifest[name]
-	}
-	for i := range machines {
-		machines[i].startsAt += arrival(machines[i].name)
+		ready[name] += edge(siblings, manifestBytesAChunk*w.cfg.Chunks)
+		w.machines[w.named(name)].startsAt += ready[name]
 	}
 }

@@ -6,22 +6,20 @@ import (
 	"github.com/starlingdeploy/starling/swarm"
 )
 
-func (m *machine) place() swarm.Place { return swarm.PlaceOf(m.name, m.w.cells[m.cell].members, "") }
-
 // fetchStripe sends requests that the parent reads one after the other, as on one stream.
-func (m *machine) fetchStripe(requests []swarm.Request) {
-	w, next := m.w, waiting{}
+func (m *machine) fetchStripe(run swarm.FetchRun) {
+	w, requests, next := m.w, run.Requests, waiting{}
 	for k := len(requests) - 1; k >= 0; k-- {
 		i := m.fetch(&requests[k], 0)
 		f := &w.fetches[i]
-		f.relayed, f.behind, f.next, next = true, k > 0, next, waiting{i, f.gen}
+		f.order, f.behind, f.next, next = run.Order, k > 0, next, waiting{i, f.gen}
 	}
 	w.clock.after(w.connectTime(m.index, w.fetches[next.fetch].from), event{kind: asked, a: next.fetch, life: next.gen})
 }
 
 // follows lets the parent read the request after one that it has answered.
 func (w *world) follows(answered *fetch) {
-	if f := &w.fetches[answered.next.fetch]; f.gen == answered.next.gen && f.behind && f.m == answered.m && answered.relayed {
+	if f := &w.fetches[answered.next.fetch]; f.gen == answered.next.gen && f.behind && f.m == answered.m && answered.order > 0 {
 		f.behind, f.at = false, w.clock.now
 		w.clock.after(0, event{kind: asked, a: answered.next.fetch, life: f.gen})
 	}
@@ -29,10 +27,10 @@ func (w *world) follows(answered *fetch) {
 
 // patience returns how long the machine keeps a child's request for a chunk that it lacks.
 func (m *machine) patience(f *fetch) time.Duration {
-	switch on, begun := m.relays[f.job]; {
-	case !f.relayed || m.old || begun && !on:
+	switch relay, begun := m.relays[f.job]; {
+	case f.order == 0 || m.old || begun && relay.Order != f.order:
 		return 0
-	case on:
+	case begun:
 		return swarm.WaitForStripe
 	}
 	return swarm.WaitForGoal
