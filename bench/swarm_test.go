@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -455,5 +456,13 @@ func TestRepeatedDeploymentsOverTCP(t *testing.T) {
 	}
 	if r := res.Rounds[0]; res.Transport != "tcp" || len(r.FurtherLastS) != 2 || slices.Min(r.FurtherLastS) <= 0 || r.Symptoms == nil {
 		t.Errorf("transport %q, further deployments %v", res.Transport, r.FurtherLastS)
+	}
+}
+
+func TestIdleShareEndsWithTheTransfer(t *testing.T) {
+	cores := float64(runtime.NumCPU())
+	r := &Round{LastS: 1.9, Samples: []Sample{{AtS: 0, idleS: 100}, {AtS: 2, idleS: 100 + cores/2}, {AtS: 9, idleS: 100 + 7*cores}}}
+	if got, unsampled := r.idleShare(), (&Round{LastS: 1}).idleShare(); got != 0.25 || unsampled != 0 {
+		t.Errorf("idle share %v, and %v without samples", got, unsampled)
 	}
 }
