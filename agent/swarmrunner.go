@@ -185,6 +185,9 @@ func (f *swarmRunner) begin(r *release, sel starling.Selector) {
 	begin := swarm.Begin{Artifact: r.artifact, Chunks: r.manifest.Chunks, Have: haveOf(r), Priority: u.Priority, Seed: damaged}
 	if d := f.downloads[r.artifact]; d != nil && d.rel == r {
 		begin.Place, begin.Prepared = d.place(f.membersOf(p)), time.Since(d.startedAt)
+		if begin.Place.Order == 0 {
+			f.relay(swarm.Relay{Artifact: r.artifact})
+		}
 	}
 	f.step(begin)
 	if f.downloads[r.artifact] == nil && !damaged { // a restart or rollback of a whole cell must not open links everywhere

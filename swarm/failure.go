@@ -14,7 +14,7 @@ func (p *Peer) patience(s *source, f *fetch) time.Duration {
 	if p.took == 0 || s.origin && s.samples == 0 { // nothing is known yet; or a whole cell may queue there
 		least = firstGuess
 	}
-	if s.origin && len(p.origins) > 1 && f.d.small() {
+	if s.origin && len(p.origins) > 1 && f.d.impatient() {
 		least = smallPatience
 	}
 	likely := (s.pace + 4*s.paceDev) * float64(f.ahead)

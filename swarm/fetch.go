@@ -114,7 +114,7 @@ func (p *Peer) greeted(d *download) bool {
 			told++
 		}
 	}
-	return told >= min(links, enoughGreetings)
+	return d.onTrees || told >= min(links, enoughGreetings)
 }
 
 // cacheRoom reports whether any cache may be asked for anything now.
@@ -148,7 +148,7 @@ func (p *Peer) cacheFor(d *download, c int) *source {
 		return p.origins[0]
 	}
 	order := starling.Rendezvous(d.chunks[c].Digest, p.originNames, len(p.originNames))
-	if d.small() && d.tries[c] == 0 && p.lapsed(order[0], order[1]) {
+	if d.impatient() && d.tries[c] == 0 && p.lapsed(order[0], order[1]) {
 		d.tries[c]++
 	}
 	return p.caches[order[d.tries[c]%len(order)]]

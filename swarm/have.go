@@ -52,7 +52,9 @@ func (p *Peer) hold(d *download, c int, from *source) {
 func (p *Peer) finished(d *download) {
 	if d.left == 0 && !d.done {
 		d.done = true
-		p.leaveTrees(d, "")
+		if p.leaveTrees(d, ""); d.onTrees {
+			p.greetAll(d)
+		}
 		p.emit(Done{Artifact: d.artifact})
 	}
 }

@@ -96,6 +96,9 @@ func (d *download) small() bool {
 	return few && len(d.members) <= smallMembers && int64(d.n)*d.mean*int64(len(d.members)) <= smallSwarmBytes
 }
 
+// impatient reports whether a download soon prefers another cache to a silent one. A whole tree waits for its root.
+func (d *download) impatient() bool { return d.small() || d.onTrees }
+
 // lapsed reports whether a cache has failed recently, and later than the other one.
 func (p *Peer) lapsed(cache, other string) bool {
 	return p.caches[cache].lapsedTo > max(p.now, p.caches[other].lapsedTo)

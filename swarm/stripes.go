@@ -64,7 +64,7 @@ func (p *Peer) plant(d *download, ev Begin) {
 	}
 	p.emit(Relay{Artifact: d.artifact, On: true, Order: ev.Place.Order})
 	d.onTrees, d.stripes = true, make([]stripe, len(ev.Place.Branches))
-	d.checkAt, d.patience = p.now+checkEvery, 2*ev.Prepared
+	d.checkAt, d.patience = p.now+checkEvery, 2*min(ev.Prepared, WaitForPrepared)
 	// All machines must split alike, whatever they hold. Equal chunks are requested once.
 	var bytes [len(ev.Place.Branches)]int64
 	dealt, asked := map[starling.Digest]*stripe{}, map[starling.Digest]bool{}
@@ -162,9 +162,21 @@ func (p *Peer) rootRoom(d *download) bool {
 		most = 1
 	}
 	for _, s := range p.origins {
-		most += s.extraChunks(d)/len(p.origins) - s.requests(d)
+		most += s.extraChunks(d) / len(p.origins)
 	}
-	return most > 0
+	return p.atCaches(d) < most
+}
+
+// atCaches counts the requests of d for chunks that caches are expected to hold.
+func (p *Peer) atCaches(d *download) (n int) {
+	for _, s := range p.origins {
+		for _, f := range s.fetches {
+			if f.d == d && f.wait == 0 {
+				n++
+			}
+		}
+	}
+	return n
 }
 
 // heard notes that so many bytes of the next chunk have arrived.
@@ -228,7 +240,7 @@ func (p *Peer) checkStripes(d *download) {
 	}
 	for i := range d.stripes {
 		s := &d.stripes[i]
-		if s.silent++; len(s.chunks) == 0 || s.Parent == "" && p.inFlightBytes > p.parkedBytes { // a cache may queue requests
+		if s.silent++; len(s.chunks) == 0 || s.Parent == "" && p.atCaches(d) > 0 { // a cache may queue requests
 			s.silent = 0
 		}
 		due := lagPatience.Seconds() + lagGain*float64(s.bytes+s.arrived+s.delay())/fastest

@@ -59,7 +59,7 @@ func (r *rig) flow(a, b time.Duration) {
 	}
 }
 
-func TestTreesNeedNoLinksOrAnnouncements(t *testing.T) {
+func TestTreesNeedNoLinksAndAnnounceOnlyTheEnd(t *testing.T) {
 	r := onTrees(t, func(r *rig, _ *Begin) { r.step(PeerUp{Peer: "x"}) })
 	if a, b := r.count(from("a")), r.count(from("b")); a != stripeChunks/2 || b != stripeChunks/2 || r.count(cacheReq) > 0 {
 		t.Fatalf("the parents are asked for %d and %d chunks", a, b)
@@ -70,9 +70,9 @@ func TestTreesNeedNoLinksOrAnnouncements(t *testing.T) {
 	r.pass(time.Second)
 	_, done := find[Done](r.seen)
 	_, dials := find[Connect](r.seen)
-	_, announces := find[Announce](r.seen)
-	if !done || dials || announces || r.left() {
-		t.Errorf("done: %t, dials: %t, announces: %t, left the trees: %t", done, dials, announces, r.left())
+	first, _ := find[Announce](r.seen)
+	if !done || dials || first.All.Count() != stripeChunks || r.left() {
+		t.Errorf("done: %t, dials: %t, left the trees: %t; the first announcement is %+v", done, dials, r.left(), first)
 	}
 }
 
@@ -88,6 +88,7 @@ func TestLeavingTheTreesInTime(t *testing.T) {
 		"heartbeats without chunks":         {a: fast, b: heartbeats, from: 1600 * ms, to: 2000 * ms},
 		"a third of the other's rate":       {a: fast, b: 3 * fast, from: 1000 * ms, to: 1400 * ms},
 		"the same after a slow preparation": {a: fast, b: 3 * fast, prepared: time.Second, from: 4000 * ms, to: 4600 * ms},
+		"a tenth after an outage":           {a: fast, b: 10 * fast, prepared: time.Hour, from: 8 * time.Second, to: 11 * time.Second},
 		"a third, short of CPU":             {a: fast, b: 3 * fast, saturated: true},
 		"a tenth, short of CPU":             {a: fast, b: 10 * fast, saturated: true, from: 4 * time.Second, to: 6 * time.Second},
 		"both at 10 Mbit/s":                 {a: 240 * ms, b: 240 * ms},
@@ -203,5 +204,36 @@ func TestEndCancelsTheStripes(t *testing.T) {
 	r := onTrees(t, nil)
 	if r.step(End{Artifact: blobA}); len(r.open) > 0 {
 		t.Errorf("%d requests are open", len(r.open))
+	}
+}
+
+func TestRootGetsItsTurnBesideASwarmDownload(t *testing.T) {
+	r := onTrees(t, func(r *rig, b *Begin) {
+		r.step(Origins{Names: []string{"c1", "c2", "c3"}})
+		r.begin(blobB, 1000)
+		b.Place.Branches[0] = Branch{}
+	})
+	for range 6 {
+		r.got(func(q Request) bool { return q.Artifact == blobB })
+	}
+	if r.count(func(q Request) bool { return q.Artifact == blobA && q.Origin }) == 0 {
+		t.Error("the other download keeps all places at the caches")
+	}
+}
+
+func TestRootAvoidsAFrozenCache(t *testing.T) {
+	r := onTrees(t, func(r *rig, b *Begin) {
+		r.step(Origins{Names: []string{"frozen", "good"}})
+		b.Place.Branches[0], b.Prepared = Branch{}, 2*time.Second
+	})
+	for ; r.now < 3*time.Second; r.pass(10 * time.Millisecond) {
+		for _, source := range []func(Request) bool{from("b"), func(q Request) bool { return q.From == "good" }} {
+			if r.count(source) > 0 {
+				r.got(source)
+			}
+		}
+	}
+	if _, done := find[Done](r.seen); !done || r.left() {
+		t.Errorf("after 3 s, done: %t, left the trees: %t", done, r.left())
 	}
 }

@@ -14,5 +14,5 @@
 // caches alone, which tells when each chunk is where. The benchmark of real machines runs the
 // same distribution here too, and compares the two. fleet.go has the regions and cells, cache.go who is
 // filled from where, world.go and link.go one world. Between regions, replication.go models
-// the choice of sources and shared links, and congestion.go loss and congestion control.
+// the choice of sources and shared links, loss and congestion control.
 package sim
