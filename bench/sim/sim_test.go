@@ -110,7 +110,9 @@ func checkCostOfFaults(t *testing.T, atScale bool) {
 	large.Seed = 1
 	var sound time.Duration
 	if atScale {
-		sound = run(t, large).Last
+		swarmOnly := large // any fault ends the trees, so their gain is no part of its cost
+		swarmOnly.Old = 1
+		sound = run(t, swarmOnly).Last
 	}
 	for _, c := range []struct {
 		name               string
