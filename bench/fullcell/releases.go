@@ -81,7 +81,8 @@ func (c *cluster) push(app, dir string) (release, error) {
 		return r, err
 	}
 	defer root.Close()
-	manifest, err := artifact.Pack(c.ctx, root, func(p artifact.Piece) error { return c.api.PutChunk(c.ctx, p.Digest, p.Data) })
+	packing := artifact.Packing{SmallChunks: c.SmallChunks}
+	manifest, err := packing.Pack(c.ctx, root, func(p artifact.Piece) error { return c.api.PutChunk(c.ctx, p.Digest, p.Data) })
 	if err != nil {
 		return r, err
 	}

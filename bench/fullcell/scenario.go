@@ -26,6 +26,7 @@ type config struct {
 	Steps                    []string
 	Seed                     uint64
 	Dir, Logs                string
+	SmallChunks              bool
 }
 
 // Scenario returns the scenario for this program's path and a directory for temporary files.
@@ -42,6 +43,7 @@ Each machine needs disk space for the artifact. A wrong result fails the run; a 
 	p := s.Params
 	p.IntVar(&c.Machines, "machines", 150, "machines, 4 to 1,500")
 	trial.BytesVar(p, &c.Bytes, "bytes", 20_000_000, "of the first deployment's artifact")
+	p.BoolVar(&c.SmallChunks, "small-chunks", false, "cut an artifact of up to 32 MiB as for an app with defaults = 5")
 	p.IntVar(&c.RateMbit, "rate", 100, "`Mbit/s` of each link; 0: unshaped")
 	p.DurationVar(&c.Latency, "latency", 500*time.Microsecond, "one-way `time` between hosts, up to 100ms; packets are delivered once a millisecond")
 	p.StringVar(&loss, "loss", "0%", "`share` of the UDP packets that are lost, up to 20%")
@@ -53,6 +55,7 @@ Each machine needs disk space for the artifact. A wrong result fails the run; a 
 	p.StringVar(&c.Logs, "logs", "", "a `folder` for the agents' log and for profiles")
 	limit := p.Duration("duration", 3*time.Hour, "give up after this real `time`")
 	trial.Place(p, "dir", "logs")
+	trial.Optional(p, "small-chunks")
 	s.Metrics = metrics()
 	s.Limit = func() time.Duration { return *limit }
 	s.Check = func() (err error) {
