@@ -42,8 +42,8 @@ type fetchRun struct {
 	next    int  // the first of chunks that has not ended
 }
 
-// fetch starts a worker for a run of chunks. The brain bounds the fetches, in
-// bytes (swarm.Config.MaxInFlightBytes) and per source.
+// fetch starts a worker for a run: one chunk, or a stripe. The swarm.Peer bounds single fetches
+// by bytes and per source, and a stripe holds one chunk in memory at a time.
 func (f *swarmRunner) fetch(requests []swarm.Request, job bringing) {
 	q := requests[0]
 	fail := func(r swarm.Reason) {

@@ -22,7 +22,7 @@ const (
 	WaitForGoal     = time.Second     // while it does not know the artifact
 	WaitForPrepared = 4 * time.Second // while it fetches the manifest and prepares the directory
 	WaitForStripe   = time.Minute     // after a Relay that is On
-	// ContendedGain multiplies these, and how far a stripe may lag, while CPU is the limit, because the swarm would need even more of it.
+	// ContendedGain multiplies these waits and a stripe's permitted lag while CPU is the limit: the swarm would need more CPU.
 	ContendedGain = 4
 )
 
@@ -30,7 +30,7 @@ const (
 	maxTreeDownloads = 4 // at once; each holds up to two chunks in memory
 	// maxStripedBytes applies with several caches. The swarm reads from all of them at once, and avoids a dead one sooner.
 	maxStripedBytes = 64 << 20
-	chunksPerHop    = 8 // at least, if they are large
+	chunksPerHop    = 8 // large chunks that a first release needs for each level of the trees
 	// Silence is counted in checks, so that a pause of this process is not attributed to the parent.
 	checkEvery   = 200 * time.Millisecond
 	silentChecks = 5
@@ -53,7 +53,7 @@ type stripe struct {
 	silent  int           // checks since the last sign of life
 }
 
-// plant starts the stripes of a download, if it is small and nothing speaks against it.
+// plant starts the stripes of a download, if it suits the trees.
 func (p *Peer) plant(d *download, ev Begin) {
 	if d.stripes != nil || ev.Place.Order == 0 {
 		return

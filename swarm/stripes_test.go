@@ -237,3 +237,85 @@ func TestRootAvoidsAFrozenCache(t *testing.T) {
 		t.Errorf("after 3 s, done: %t, left the trees: %t", done, r.left())
 	}
 }
+
+func TestWhichSizesUseTheTrees(t *testing.T) {
+	const mib = 1 << 20
+	for name, c := range map[string]struct {
+		chunks, bytes, held, caches int
+		want                        bool
+	}{
+		"64 MiB from two caches":        {64, mib, 0, 2, true},
+		"more from two caches":          {65, mib, 0, 2, false},
+		"as much, of which one is held": {65, mib, 1, 2, true},
+		"1 GiB from one cache":          {1024, mib, 0, 1, true},
+		"enough large chunks":           {3 * chunksPerHop, mib, 0, 1, true},
+		"too few large chunks":          {3*chunksPerHop - 1, mib, 0, 1, false},
+		"an update of few large chunks": {4, mib, 1, 1, true},
+		"few small chunks":              {4, maxSmallChunkBytes, 0, 1, true},
+		"nothing is missing":            {1, kib, 1, 1, false},
+	} {
+		for deep := range 2 {
+			r := onTrees(t, func(r *rig, b *Begin) {
+				r.step(Origins{Names: []string{"c1", "c2"}[:c.caches]})
+				b.Chunks, b.Have, b.Place.Branches[deep].Depth = equalChunks(c.chunks, c.bytes), NewBitmap(c.chunks), 3
+				if c.held > 0 {
+					b.Have.Set(0)
+				}
+			})
+			if got := slices.Contains(r.seen, Effect(Relay{Artifact: blobA, On: true, Order: 1})); got != c.want || r.left() == c.want {
+				t.Errorf("%s: children are told to wait: %t, not to wait: %t", name, got, r.left())
+			}
+		}
+	}
+}
+
+func TestRootThatIsAheadAsksForOneChunkAtATime(t *testing.T) {
+	for tree, other := range []string{"b", "a"} {
+		r := onTrees(t, func(r *rig, b *Begin) {
+			r.step(Origins{Names: []string{"c1", "c2", "c3"}})
+			b.Place.Branches[tree] = Branch{}
+		})
+		atFirst := r.count(cacheReq)
+		for range 4 {
+			r.got(cacheReq)
+		}
+		ahead := r.count(cacheReq)
+		for r.count(from(other)) > 0 {
+			r.got(from(other))
+		}
+		if alone := r.count(cacheReq); atFirst != 2 || ahead != 1 || alone != 2 || r.count(from("")) > 0 {
+			t.Errorf("tree %d: %d requests at first, %d when ahead, %d once the other stripe is complete", tree, atFirst, ahead, alone)
+		}
+	}
+}
+
+func TestOnlyAParentsFailureEndsTheTreesAndOnlyOnce(t *testing.T) {
+	r := onTrees(t, nil)
+	r.step(Begin{Artifact: blobA, Chunks: equalChunks(stripeChunks, stripeChunk), Place: belowAB})
+	r.step(Failed{Request: Request{Artifact: blobA, From: "x"}, Reason: ReasonMissing})
+	if r.step(Failed{Request: Request{Artifact: blobA, From: "a", Origin: true}, Reason: ReasonMissing}); r.left() {
+		t.Fatal("a repeated Begin or another source's failure ends the trees")
+	}
+	r.got(from("a"))
+	r.pass(500 * time.Millisecond)
+	if r.fail(from("a"), ReasonMissing); r.count(cacheReq) > 0 {
+		t.Error("the caches are asked before the neighbours can answer")
+	}
+	if _, again := find[Relay](r.step(Lost{Artifact: blobA, Chunks: []uint32{0}})); again {
+		t.Error("the trees are left twice")
+	}
+}
+
+func TestRootWaitsInTheQueueOfItsOnlyCache(t *testing.T) {
+	for parentAlive, wantLeft := range map[bool]bool{true: false, false: true} {
+		r := onTrees(t, func(_ *rig, b *Begin) { b.Place.Branches[0], b.Prepared = Branch{}, time.Second })
+		for r.now < 2*time.Second && !r.left() {
+			if r.pass(checkEvery); parentAlive {
+				r.step(Pending{Request{Artifact: blobA, From: "b", Chunk: 1}})
+			}
+		}
+		if r.left() != wantLeft {
+			t.Errorf("the other parent lives: %t; left the trees: %t", parentAlive, r.left())
+		}
+	}
+}

@@ -44,7 +44,7 @@ func TestEveryMachineUploadsAtMostOneCopy(t *testing.T) {
 		}
 		for name, place := range places {
 			c := children[name]
-			if c[0]+c[1] > 2 || place.Branches[0].Parent == place.Branches[1].Parent || place.Order != places[speaker].Order {
+			if c[0]+c[1] > 2 || place.Branches[0].Parent == place.Branches[1].Parent || place.Order != places[speaker].Order || place.Order < 1 {
 				t.Errorf("%d machines: %s has %v children, and the place %+v", n, name, c, place)
 			}
 		}

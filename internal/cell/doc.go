@@ -36,7 +36,7 @@ import (
 // Rhythms of a member.
 const (
 	fetchSpread     = 500 * time.Millisecond  // over which a cell fetches what was announced
-	offerLead       = 500 * time.Millisecond  // before that, in cells from a tenth of manyMembers
+	offerLead       = 500 * time.Millisecond  // that a member waits for an offer before it fetches; less below 100 members
 	retryFetch      = 50 * time.Millisecond   // until the next member is asked, doubled each time
 	patientMax      = 500 * time.Millisecond  // between two rounds of asking members that answer and have no news
 	pollEvery       = time.Minute             // that a member asks for news which it has not heard of; a quarter more or less
