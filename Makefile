@@ -198,7 +198,7 @@ test-behaviour: tools build ## Check: Compare what apps and scripts see with ear
 test-all: ## Check: Run every stage of CI at full size, and those that it omits (root, hours)
 	FULL=1 packaging/stages.sh ci-tools lint build compat cross test test-slow-packages test-slow-e2e test-latency test-simulators test-race-packages test-race-clusters \
 		test-behaviour demo demo-installed test-switching verdicts backups test-dockerfiles test-imagediff test-imageapps test-images test-web test-clients test-recipes \
-		fuzz mutants model soak histories wan wan-short cell-short 'cell MISSED=0' growth day-short 'day MISSED=0' 'serving MISSED=0' bench-update chaos test-hosts test-package test-vm
+		fuzz mutants model soak histories wan wan-short cell-short 'cell MISSED=0' growth day-short 'day MISSED=0' serving bench-update chaos test-hosts test-package test-vm
 
 prebuild: ## Prerequisites: Compile what test-slow and test-race need
 	go test -vet=off -count=1 -timeout 0 ./packaging/released -run TestEveryReleaseBuilds
@@ -319,9 +319,9 @@ day-short: tools build ## Faults: Run day with 80 deployments (root)
 
 # Apps with visitors on machines that keep changing: docs/load-testing.md. It needs root. SERVINGFLAGS adds or overrides flags.
 .PHONY: serving serving-short
-serving: tools build ## Faults: Run 500 deployments with visitors while machines reboot, join and are drained (root)
+serving: tools build ## Faults: Run 500 deployments with visitors while machines reboot, join and are drained, and leaders die (root)
 	bin/starling-bench load --serving --churn 5% --seed $(SEED) --regions 1 --machines 6 --apps 21 --deployments 500 \
-		--min-requests 50000 --min-shipped 150 --missed-exit-code $(MISSED) --json $(SERVINGFLAGS)
+		--election-interval 1m --min-requests 50000 --min-shipped 150 --missed-exit-code $(MISSED) --json $(SERVINGFLAGS)
 serving-short: tools build ## Faults: Run serving with four apps (root)
 	bin/starling-bench load --serving --churn 10% --seed 1 --regions 1 --machines 4 --apps 4 --deployments 7 \
 		--start-time 2s --balancer-delay 1s --fault-time 6s --request-rate 100 --crash-interval 0 \

@@ -85,9 +85,12 @@ type Size struct {
 	Enrol bool
 }
 
-// Client returns a client of a server's API.
-func (p *Proc) Client() (*client.Client, error) {
+// Client returns a client of a server's API, which turns to the others if that one fails.
+func (p *Proc) Client(others ...*Proc) (*client.Client, error) {
 	cfg := client.Config{Addr: "http://" + p.HTTP}
+	for _, o := range others {
+		cfg.Addr += ",http://" + o.HTTP
+	}
 	if p.host.Dial != nil {
 		cfg.HTTP = &http.Client{Transport: &http.Transport{DialContext: p.host.Dial}}
 	}

@@ -94,7 +94,7 @@ func (l *local) checkWatches(ctx context.Context, records []*record) error {
 }
 
 func servingOnlyFlags() []string {
-	return []string{"churn", "request-rate", "start-time", "balancer-delay", "crash-interval", "min-requests", "min-shipped"}
+	return []string{"churn", "request-rate", "start-time", "balancer-delay", "crash-interval", "election-interval", "min-requests", "min-shipped"}
 }
 
 func (c *config) servingFlags(p *pflag.FlagSet) {
@@ -104,6 +104,7 @@ func (c *config) servingFlags(p *pflag.FlagSet) {
 	p.DurationVar(&c.serving.StartTime, "start-time", 15*time.Second, "with --serving: the longest `time` that a release needs to start")
 	p.DurationVar(&c.serving.BalancerDelay, "balancer-delay", 5*time.Second, "with --serving: `time` until the balancer follows a change of the endpoints")
 	p.DurationVar(&c.serving.CrashInterval, "crash-interval", time.Hour, "with --serving: mean `time` between crashes of each process; 0: none")
+	p.DurationVar(&c.serving.ElectionInterval, "election-interval", 0, "with --serving: run three servers in each region, and kill a leader after this mean `time`; 0: one server")
 	p.IntVar(&c.serving.MinRequests, "min-requests", 0, "with --serving: fail if visitors sent fewer requests")
 	p.IntVar(&c.serving.MinShipped, "min-shipped", 0, "with --serving: fail if fewer good releases shipped")
 	p.StringVar(&c.servingPercent, "serving-share", "0%", "without --serving: `percentage` of the apps that have the settings of starling init, and visitors")
@@ -134,6 +135,7 @@ func (c *config) checkServing(p *pflag.FlagSet) error {
 		between("churn", cmp.Or(percent, 1), 0.01, 50), between("machines", s.Machines, 1, 160), between("request-rate", s.RequestRate, 1, 1000),
 		between("start-time", s.StartTime, 0, 45*time.Second), between("balancer-delay", s.BalancerDelay, 0, time.Minute),
 		between("min-requests", s.MinRequests, 0, math.MaxInt32), between("min-shipped", s.MinShipped, 0, s.Deployments),
+		between("election-interval", cmp.Or(s.ElectionInterval, time.Hour), 10*time.Second, 10_000*time.Hour),
 		between("crash-interval", cmp.Or(s.CrashInterval, time.Hour), time.Second, 10_000*time.Hour))
 }
 
@@ -145,5 +147,9 @@ func (c *config) worldSize() world.Size {
 	if !c.serves {
 		return c.size
 	}
-	return world.Size{Regions: c.size.Regions, Servers: 1, Caches: 1, Machines: c.size.Machines + c.serving.Joiners()}
+	size := world.Size{Regions: c.size.Regions, Servers: 1, Caches: 1, Machines: c.size.Machines + c.serving.Joiners()}
+	if c.serving.ElectionInterval > 0 {
+		size.Servers = 3
+	}
+	return size
 }

@@ -11,16 +11,19 @@ import (
 
 	"github.com/starlingdeploy/starling/bench/load/outage"
 	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/world"
 )
 
 type change string
 
 const (
-	reboot  change = "reboot"
-	drain   change = "drain"
-	join    change = "join"
-	absence change = "absence"
-	crash   change = "crash"
+	reboot   change = "reboot"
+	drain    change = "drain"
+	join     change = "join"
+	absence  change = "absence"
+	crash    change = "crash"
+	election change = "election"
 )
 
 // churn changes random machines, at a pace that keeps the share Churn of them out of service on average.
@@ -123,6 +126,34 @@ func (r *run) crashProcesses(ctx context.Context) error {
 					r.record(func(res *result) { res.Faults[crash]++ })
 				}
 			}
+		}
+	}
+	return nil
+}
+
+func (r *run) serversOf(region string) []*world.Proc {
+	return slices.DeleteFunc(r.world.WithRole(starling.RoleServer), func(p *world.Proc) bool { return p.Region != region })
+}
+
+// killLeaders kills a region's leader now and then, and starts it again after a reboot's time. That explains no failed request.
+func (r *run) killLeaders(ctx context.Context) error {
+	random := r.random(streamElections)
+	for r.ElectionInterval > 0 && retry.Sleep(ctx, r.ElectionInterval/2+upTo(random, r.ElectionInterval)) == nil {
+		var leader *world.Proc
+		api := r.clients[r.machines[random.IntN(len(r.machines))].Region]
+		if found, err := await(ctx, r.Timeout, func() (bool, error) {
+			status, err := api.Leader(ctx)
+			leader = r.world.Named(status.Name)
+			return leader != nil, err
+		}); !found {
+			return errors.Join(err, errors.New("a region has no leader"))
+		}
+		for _, a := range r.apps {
+			a.note("the leader %s is killed", leader.Name)
+		}
+		r.record(func(res *result) { res.Faults[election]++ })
+		if err := errors.Join(leader.Kill(), retry.Sleep(ctx, r.FaultTime/6), r.world.StartOne(leader)); err != nil {
+			return err
 		}
 	}
 	return nil

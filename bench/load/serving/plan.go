@@ -21,6 +21,7 @@ const (
 const (
 	streamChurn = -1 - iota
 	streamCrashes
+	streamElections
 )
 
 // moment says when an operator rolls a step back.

@@ -41,6 +41,7 @@ type Config struct {
 
 	StartTime, BalancerDelay, CrashInterval time.Duration
 	FaultTime, Timeout, Duration            time.Duration
+	ElectionInterval                        time.Duration
 }
 
 // Joiners returns how many machines the world needs besides Machines.
@@ -110,6 +111,11 @@ func (r *run) startCluster(ctx context.Context) (err error) {
 		return err
 	}
 	r.clients, err = r.world.Ready(ctx)
+	for region := range r.clients {
+		if servers := r.serversOf(region); err == nil {
+			r.clients[region], err = servers[0].Client(servers[1:]...)
+		}
+	}
 	return err
 }
 
@@ -131,7 +137,7 @@ func (r *run) measure(ctx context.Context) error {
 	}
 	r.tell.Tell("deploying", 0, float64(r.Deployments), "deployments")
 	start := time.Now()
-	err := during(ctx, each(operators, (*operator).work), each(balancers, (*balancer).run), r.churn, r.crashProcesses)
+	err := during(ctx, each(operators, (*operator).work), each(balancers, (*balancer).run), r.churn, r.crashProcesses, r.killLeaders)
 	r.result.WallS = time.Since(start).Round(time.Second).Seconds()
 	return err
 }
