@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"crypto/x509"
 	"fmt"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -136,6 +139,7 @@ func TestRotationsByTheManual(t *testing.T) {
 	d.holdsUp("starling tls wait trusted ca-2/ca.pem", worker.Name+": another ca.pem")
 	d.hand(members, "ca-2", caFile)
 	d.do("starling tls wait trusted ca-2/ca.pem")
+	awaitRoute := d.restartTraefik(servers[2], d.read(d.dir, "ca-2", caFile))
 	d.do("starling tls ca enrol --ca-dir ca-2 --dir us-east-3 --region us-east")
 	d.do("starling tls ca renewal --ca-dir ca-2 --dir us-east-3 --region us-east")
 	d.holdsUp("starling tls wait signed ca-2/ca.pem", "under CA")
@@ -156,4 +160,31 @@ func TestRotationsByTheManual(t *testing.T) {
 	}
 	d.deploy(api, "shop", repo.commit(release("v2", true)), starling.PhaseSucceeded)
 	d.haveRelease("v2", machines...)
+
+	d.end(servers[2].Name) // so that Traefik cannot use a connection from before the rotation
+	d.run(servers[2])
+	d.eventually(certPatience, func() error {
+		_, err := api.ApplyApp(t.Context(), repo.app("later", func(a *starling.App) { a.Deploy.Port, a.Deploy.Hosts = 8080, []string{"later.example"} }), nil)
+		return err
+	})
+	awaitRoute("later.example")
+}
+
+// restartTraefik starts a Traefik that keeps trusting ca, and returns a function that waits for a route. Without Traefik, that does nothing.
+func (d *operatorDesk) restartTraefik(server *world.Proc, ca []byte) (awaitRoute func(host string)) {
+	if _, err := exec.LookPath(traefikProgram()); err != nil {
+		d.t.Log("Traefik's part is not tested:", err)
+		return func(string) {}
+	}
+	address := fmt.Sprint("127.0.0.1:", testenv.FreePort(d.t))
+	startProcessGroup(d.t, exec.Command(traefikProgram(), "--global.checkNewVersion=false", "--global.sendAnonymousUsage=false", "--entryPoints.web.address="+address,
+		"--providers.http.endpoint=https://"+server.HTTP+"/v1/ingress?format=traefik", "--providers.http.tls.ca="+testenv.WriteFile(d.t, "ca.pem", string(ca))), nil, syscall.SIGKILL)
+	return func(host string) {
+		d.eventually(2*time.Minute, func() error {
+			if status, _ := sh(d.t, fmt.Sprintf("curl -s --noproxy '*' -o /dev/null -w '%%{http_code}' -H 'Host: %s' http://%s/", host, address)); status != "503" {
+				return fmt.Errorf("status %s, want that of a route without endpoints", status)
+			}
+			return nil
+		})
+	}
 }

@@ -71,6 +71,7 @@ func (g *productionGuide) startTraefik(printed string) {
 		"https://acme-v02.api.letsencrypt.org/directory": g.startPebble(dir),
 
 		"//starling.example": "//" + g.subnet + "1",
+		"/etc/traefik":       dir,
 		`":80"`:              g.traefik.http,
 		`":443"`:             g.traefik.https,
 	} {

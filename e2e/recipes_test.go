@@ -22,8 +22,10 @@ var recipeProjects = []struct {
 	{heading: "Next.js", create: `mkdir pages public; echo 'a public file' >public/robots.txt
 		echo 'export default () => <p>Hello from Next</p>' >pages/index.js
 		echo 'module.exports = { output: "standalone" }' >next.config.js
+		echo 'import { NextResponse } from "next/server"; export const config = { matcher: "/old" }' >middleware.js
+		echo 'export const middleware = r => NextResponse.rewrite(new URL("/", r.url))' >>middleware.js
 		echo '{"scripts": {"build": "next build"}}' >package.json; npm install --package-lock-only next@15 react@19 react-dom@19`,
-		answers: map[string]string{"/": "Hello from Next", "/robots.txt": "a public file"}},
+		answers: map[string]string{"/": "Hello from Next", "/old": "Hello from Next", "/robots.txt": "a public file"}},
 	{heading: "A pnpm workspace", create: `mkdir -p apps/web packages/text; echo '{}' >package.json
 		echo 'packages: [apps/*, packages/*]' >pnpm-workspace.yaml
 		echo '{"name": "text", "version": "1.0.0", "scripts": {"build": "cp source.js index.js"}}' >packages/text/package.json
@@ -36,8 +38,8 @@ var recipeProjects = []struct {
 		cat ../recipe.python >>shop/settings.py; echo 'DEBUG = False' >>shop/settings.py`,
 		answers: map[string]string{"/admin/login/": "Django", "/static/admin/css/base.css": "DJANGO"}},
 	{heading: "PHP", create: `cp ../recipe.apache apache.conf; echo '{}' >composer.json; mkdir public; echo 'p {}' >public/a.css
-		echo '<?php require "../vendor/autoload.php"; echo "Hello from " . $_SERVER["REQUEST_URI"];' >public/index.php`,
-		answers: map[string]string{"/cart": "Hello from /cart", "/a.css": "p {}"}},
+		echo '<?php require "../vendor/autoload.php"; echo "Hello from " . $_SERVER["REQUEST_URI"] . " to " . $_SERVER["HTTP_AUTHORIZATION"];' >public/index.php`,
+		answers: map[string]string{"/cart": "Hello from /cart to Bearer ann", "/a.css": "p {}"}},
 	{heading: "A scheduled job", create: `printf '#!/bin/sh\necho sent; exit 1\n' >report; chmod +x report`, logs: "sent\nsent\n"},
 	{heading: "Secrets from an outside manager", create: `printf '#!/bin/sh\necho "length ${#DATABASE_URL}"; exec sleep 1000\n' >server; chmod +x server
 		gpg --batch --passphrase '' --quick-generate-key t@starling.example future-default; pass init t@starling.example
@@ -72,7 +74,8 @@ func TestRecipes(t *testing.T) {
 				}
 				at := regexp.MustCompile(`127\.0\.0\.1 +\d+`).FindString(n.run("cd project; starling app endpoints", 0, ""))
 				for path, want := range r.answers {
-					if got := get(t.Context(), "http://"+strings.Join(strings.Fields(at), ":")+path); !strings.Contains(got, want) {
+					const behindHTTPS = "curl -s --noproxy '*' -H 'X-Forwarded-Proto: https' -H 'Authorization: Bearer ann' http://"
+					if got, _ := sh(t, behindHTTPS+strings.Join(strings.Fields(at), ":")+path); !strings.Contains(got, want) {
 						return fmt.Errorf("%s answers %q, want %q", path, got, want)
 					}
 				}

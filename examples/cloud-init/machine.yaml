@@ -9,7 +9,7 @@ runcmd:
   - |
     set -eu
     trap 'rm -f /run/starling-token /root/starling.deb' EXIT
-    curl -fsS --retry 5 -o /root/starling.deb https://files.example/starling.deb
+    curl -fsSL --retry 5 -o /root/starling.deb https://files.example/starling.deb
     echo 'SHA256  /root/starling.deb' | sha256sum --check
     apt-get install -y -o DPkg::Lock::Timeout=300 /root/starling.deb
     starling cluster join - </run/starling-token

@@ -9,7 +9,7 @@ providers:
     headers:
       Authorization: "Bearer @TOKEN@"
     tls:
-      ca: ca.pem # the cluster's CA
+      ca: /etc/traefik/ca.pem # the cluster's CA; Traefik reads it only when it starts
 
 entryPoints:
   web:
@@ -31,6 +31,6 @@ certificatesResolvers:
     acme:
       caServer: "https://acme-v02.api.letsencrypt.org/directory"
       email: admin@example.com
-      storage: acme.json # private keys and certificates; keep it across restarts
+      storage: /etc/traefik/acme.json # private keys and certificates; keep it across restarts
       httpChallenge:
         entryPoint: web
