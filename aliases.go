@@ -885,6 +885,19 @@ const (
 	EndpointSilent EndpointHealth = starling.EndpointSilent
 )
 
+// EndpointDoubt says why an endpoint gets visitors only while its process has no better one.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.EndpointDoubt] for its definition and methods.
+type EndpointDoubt = starling.EndpointDoubt
+
+// Values of EndpointDoubt.
+const (
+	DoubtSlow      EndpointDoubt = starling.DoubtSlow      // its requests or checks time out, so it is overloaded or hung
+	DoubtRejected  EndpointDoubt = starling.DoubtRejected  // its release has failed or was rolled back, and the machine could not switch
+	DoubtSwitching EndpointDoubt = starling.DoubtSwitching // it stops one release to start another
+	DoubtCrashed   EndpointDoubt = starling.DoubtCrashed   // it has just become ailing, and may be restarting
+)
+
 // EndpointList is a snapshot of an app's endpoints in one or more regions.
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.EndpointList] for its definition and methods.
@@ -2706,6 +2719,7 @@ const (
 	WarningPush               WarningKind = starling.WarningPush               // a push could not be submitted for an app
 	WarningVersions           WarningKind = starling.WarningVersions           // agents of one region run different versions
 	WarningHostConflict       WarningKind = starling.WarningHostConflict       // an app lists a host name that another claimed earlier
+	WarningIngress            WarningKind = starling.WarningIngress            // an ingress has stopped polling
 	WarningNameConflict       WarningKind = starling.WarningNameConflict       // an app has replaced one that another region created with its name
 	WarningLimit              WarningKind = starling.WarningLimit              // the cluster has too many apps or releases
 	WarningAudit              WarningKind = starling.WarningAudit              // a stream, a copy or the chain of the audit trail is held up
@@ -2772,6 +2786,11 @@ const (
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.Webhook] for its definition and methods.
 type Webhook = starling.Webhook
+
+// FailedPush is an app's last push, if that could not be submitted.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.FailedPush] for its definition and methods.
+type FailedPush = starling.FailedPush
 
 // NewWebhook is what an operator asks for.
 //

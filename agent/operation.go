@@ -82,7 +82,7 @@ func (e operationDone) answer() appstate.Event {
 	}
 	return appstate.Switched{
 		Running: out.now.goal, Problem: problemOf(out.err), Interrupted: out.broken || errors.Is(out.err, errGone),
-		Started: out.started, StoppedFirst: out.stoppedFirst, Before: out.before, After: out.after,
+		Leftovers: problemOf(out.leftovers), Started: out.started, StoppedFirst: out.stoppedFirst, Before: out.before, After: out.after,
 	}
 }
 

@@ -40,8 +40,9 @@ type standing struct {
 // run one at a time for each app, except oneOffCommand, which changes nothing.
 type operator struct {
 	upgrade func(ctx context.Context, dir, attempt string) error // see Config.Upgrade
-	// awaitTurn waits until this machine may stop the app for a switch. done ends its turn. Nil: no wait.
-	awaitTurn func(ctx context.Context, goal *starling.Goal, was standing) (done func(), err error)
+	// awaitTurn waits until this machine may stop the app for a switch. done ends its turn, and serveFor is
+	// rpc.TurnAnswer.ServeMS. Nil: no wait.
+	awaitTurn func(ctx context.Context, goal *starling.Goal, was standing) (done func(), serveFor time.Duration, err error)
 
 	balancer balancerState
 
@@ -78,6 +79,8 @@ type outcome struct {
 	err    error          // why the goal failed here; nil: it is reached
 	broken bool           // interrupted by a newer goal or the end of the agent: neither reached nor failed
 	moved  starling.Bytes // transferred to repair the release
+
+	leftovers error // why files of a stopped release remain
 
 	started       bool // a hook or program of the release may have run
 	stoppedFirst  bool // the previous release was stopped for it
@@ -184,11 +187,9 @@ func (o *operator) resume(goal *starling.Goal, secrets map[string]string) (*driv
 	return spec, o.dir.switchTo(goal.Artifact)
 }
 
-// withdraw stops the running release and removes the link "current".
+// withdraw stops the running release and removes the link "current". The stop does not depend on the disk.
 func (o *operator) withdraw(life context.Context, was standing, stop appstate.Stop) outcome {
-	if err := o.dir.forgetSwitch(); err != nil {
-		return outcome{now: was, err: err}
-	}
+	forgetErr := o.dir.forgetSwitch()
 	var byDefault time.Duration
 	if was.svc != nil && len(o.listens(was.goal)) > 0 {
 		byDefault = defaultDeregisterDelay(&was.goal.Deploy)
@@ -203,11 +204,11 @@ func (o *operator) withdraw(life context.Context, was standing, stop appstate.St
 		was.svc.Stop()
 		was.svc = nil
 	}
-	if err := errors.Join(o.stopAll(was.goal), o.dir.removeCurrent(), o.releasePorts(stop.Temporary), o.vault.Clear()); err != nil {
+	if err := o.stopAll(was.goal); err != nil {
 		now, backErr := o.goBack(life, was)
 		return outcome{now: now, err: errors.Join(err, backErr)}
 	}
-	return outcome{}
+	return outcome{leftovers: errors.Join(forgetErr, o.dir.removeCurrent(), o.releasePorts(stop.Temporary), o.vault.Clear())}
 }
 
 // restore adopts or restarts the recorded release after the agent has started. Processes of generation since are adopted too.

@@ -11,11 +11,11 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// defaultDeregisterDelay applies without deploy.deregister_delay, unless another release follows. Clients of the endpoint
+// defaultDeregisterDelay applies without deploy.deregister_delay, if no other release follows. Clients of the endpoint
 // list learn of the removal in that time.
 func defaultDeregisterDelay(spec *starling.DeploySpec) time.Duration {
 	if spec.HasHosts() {
-		return 12 * time.Second // Traefik polls every 5 s and throttles changes by 2 s; reports and cached lists add to that
+		return starling.IngressDelay
 	}
 	return 2 * time.Second
 }
@@ -61,15 +61,18 @@ func (p *app) serving() *starling.Serving {
 		if r.conditions != nil {
 			does = r.conditions.PartCondition(l.part)
 		}
+		doubt := p.doubtOf(&l, does)
 		switch {
 		case does == driver.Ended:
 		case l.process == "":
-			now.Ports, now.Ailing = l.ports, does == driver.Down
+			now.Ports, now.Ailing, now.Doubt = l.ports, does == driver.Down, doubt
 		default:
 			if i := len(now.Processes) - 1; i >= 0 && now.Processes[i].Name == l.process && maps.Equal(now.Processes[i].Ports, l.ports) {
-				now.Processes[i].Ailing = now.Processes[i].Ailing && does == driver.Down // copies behind one proxy
+				if same := &now.Processes[i]; same.Ailing { // copies behind one proxy are as good as the best
+					same.Ailing, same.Doubt = does == driver.Down, doubt
+				}
 			} else {
-				now.Processes = append(now.Processes, starling.ServingProcess{Name: l.process, Ports: l.ports, Ailing: does == driver.Down})
+				now.Processes = append(now.Processes, starling.ServingProcess{Name: l.process, Ports: l.ports, Ailing: does == driver.Down, Doubt: doubt})
 			}
 			if last := &now.Processes[len(now.Processes)-1]; len(l.own) > 0 {
 				last.Copies = append(last.Copies, starling.EndpointCopy{Copy: l.copy, Ports: l.own, Ailing: does == driver.Down})
@@ -80,6 +83,20 @@ func (p *app) serving() *starling.Serving {
 		r.now = now
 	}
 	return r.now
+}
+
+// doubtOf returns what speaks against visitors for a part, besides its condition.
+func (p *app) doubtOf(l *listening, does driver.Condition) starling.EndpointDoubt {
+	switch {
+	case does == driver.Down && p.reach.conditions.Cause() == starling.CauseCheckTimeout:
+		return starling.DoubtSlow
+	case does == driver.Down:
+	case p.state.RunsRejected():
+		return starling.DoubtRejected
+	case p.ops.native.Hangs(l.ports[""]):
+		return starling.DoubtSlow
+	}
+	return ""
 }
 
 // conditions is nil for a release without a process.

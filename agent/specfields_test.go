@@ -27,7 +27,7 @@ var specDecisions = map[string]string{
 		Process.Switch Process.ListenAddress Process.StopScope Container.Entrypoint Container.User Container.DataDir Container.NoInit
 		Container.Port Container.Ports Container.Volumes Container.ShmMB`,
 	"neither": `App.ID App.FirstHome App.Displaced App.Stub App.LabelsAt App.Home App.Epoch App.Line App.Revision App.DeletedAt App.Deleted App.Labels SourceSpec.Branch
-		SourceSpec.Image SourceSpec.ImageSecret Container.ShareVolumes App.HostsAt DeploySpec.Hosts Process.Hosts
+		SourceSpec.Image SourceSpec.ImageSecret Container.ShareVolumes App.HostsAt DeploySpec.Hosts DeploySpec.Sticky Process.Hosts
 		DeploySpec.Targets DeploySpec.Drain DeploySpec.Alone DeploySpec.Attestation DeploySpec.Deadline DeploySpec.Keep Process.Drain Process.Alone
 		DeploySpec.DollarEscapes DeploySpec.RecordedDefaults Hooks.Pre Hooks.Post Hooks.Timeout Hooks.SkipOnRollback
 		OnceHooks.Pre OnceHooks.Post OnceHooks.Timeout OnceHooks.NoNetwork OnceHooks.Env OnceHooks.Secrets OnceHooks.SkipOnRollback

@@ -27,9 +27,9 @@ type turn struct {
 }
 
 // awaitTurn returns when this machine may stop the running release. It implements operator.awaitTurn.
-func (p *app) awaitTurn(ctx context.Context, goal *starling.Goal, was standing) (done func(), err error) {
+func (p *app) awaitTurn(ctx context.Context, goal *starling.Goal, was standing) (done func(), serveFor time.Duration, err error) {
 	if goal.Deploy.Strategy.MaxUnavailable == "" || was.goal == nil || p.a.conf.Turn == nil {
-		return func() {}, nil
+		return func() {}, 0, nil
 	}
 	t := p.turn.Turn
 	if t == nil {
@@ -41,12 +41,12 @@ func (p *app) awaitTurn(ctx context.Context, goal *starling.Goal, was standing) 
 	granted := p.holdTurn(ctx, t, goal, was)
 	if ctx.Err() != nil {
 		done()
-		return nil, context.Cause(ctx)
+		return nil, 0, context.Cause(ctx)
 	}
 	if granted {
 		p.turn.generation = goal.Generation
 	}
-	return done, nil
+	return done, t.ServeFor(), nil
 }
 
 // holdTurn waits until t is granted, and reports whether it was. It takes the turn without a grant if waiting helps no client.
@@ -140,14 +140,9 @@ func (p *app) turnOverdue() bool {
 		return false
 	}
 	spec := &p.now.goal.Deploy
-	var limit starling.Duration
-	for _, part := range spec.Parts() {
-		if check := part.Deploy.Health; check != nil {
-			limit = max(limit, check.Deadline)
-		}
-	}
+	limit := spec.StartLimit()
 	if len(spec.Hooks.Register) > 0 {
-		limit += spec.Hooks.Timeout
+		limit += spec.Hooks.Timeout.D()
 	}
-	return time.Since(p.turn.idleSince) >= limit.D()
+	return time.Since(p.turn.idleSince) >= limit
 }

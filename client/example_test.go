@@ -225,6 +225,8 @@ func (b *stage) Leader() starling.LeaderStatus {
 	return starling.LeaderStatus{Region: "eu", Name: "s1", Self: true, Index: b.fsm.View().Index()}
 }
 
+func (*stage) AwaitReports(context.Context) {}
+
 func (b *stage) WaitIndex(ctx context.Context, index uint64) uint64 {
 	select {
 	case <-b.fsm.Changed(index):

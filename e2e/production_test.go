@@ -78,8 +78,8 @@ func TestProductionGuide(t *testing.T) {
 	g.step("node drain")
 	testenv.WantLines(t, g.onTerminal("starling status"), "Drained or cordoned in main: h3")
 	g.wantPrices(map[string]int{"h2": 15, "h4": 15})
+	g.shell("starling node drain h3 --wait=2m") // the apps stop while visitors arrive, and the disk is read-only
 	repair()
-	g.shell("starling node drain h3 --wait=2m") // so that the apps stop while visitors arrive
 	g.step("node undrain")
 	g.wantPrices(everywhere(15))
 	stopVisitors()

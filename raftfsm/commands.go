@@ -23,6 +23,7 @@ var commands = map[Type]struct {
 
 	TypeArtifactLimitRaise: {LevelManyApps, on((*tx).artifactLimitRaise)},
 	TypeBuildsExpire:       {LevelBuilds, on((*tx).buildsExpire)},
+	TypeRefResolve:         {LevelServing, on((*tx).refResolve)},
 
 	TypeAppApply:          {1, on((*tx).appApply)},
 	TypeSubmit:            {1, on((*tx).submit)},

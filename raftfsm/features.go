@@ -97,6 +97,8 @@ const (
 
 	// LevelLastingWatch covers Revert.AfterSubmission. An older server refuses that rollback.
 	LevelLastingWatch = 9
+	// LevelServing covers DeploySpec.Sticky and RefResolve.
+	LevelServing = 9
 )
 
 // levelHookCause is the level from which causedByHook uses hook states and labels. No command raises the level for it.
@@ -233,6 +235,10 @@ var features = []feature{
 		inDeployments(func(d *starling.Deployment) bool { return d.Spec.Deploy.UsesLevel8Settings() }),
 	)},
 
+	{"sticky sessions", LevelServing, anyOf(
+		inSpecs(func(s *starling.DeploySpec) bool { return s.Sticky }),
+		inDeployments(func(d *starling.Deployment) bool { return d.Spec.Deploy.Sticky }),
+	)},
 	{"watch after a submission", LevelLastingWatch, anyOf(
 		inPayload(func(p Submit) bool { return p.Revert != nil && p.Revert.AfterSubmission }),
 		inPayload(func(p Revert) bool { return p.AfterSubmission }),

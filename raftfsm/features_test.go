@@ -76,6 +76,7 @@ var emptyPayloads = map[Type]any{
 	TypeJoinTokenRevoke:   JoinTokenRevoke{},
 	TypeWebhookCreate:     WebhookCreate{},
 	TypeWebhookDelete:     WebhookDelete{},
+	TypeRefResolve:        RefResolve{},
 	TypeWebhookRotate:     SecretRotate{},
 	TypeSinkRotate:        SecretRotate{},
 	TypeSinkCreate:        SinkCreate{},

@@ -2,6 +2,7 @@ package raftfsm
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 
@@ -22,6 +23,9 @@ type WebhookDelete struct {
 	Name string `json:"name"`
 }
 
+// MaxFailedPushes bounds the failures that are stored with a webhook.
+const MaxFailedPushes = 256
+
 // SinkCreate adds a sink. It is told of what happens from now on. Result: Sink, Created.
 type SinkCreate struct {
 	Sink starling.Sink `json:"sink"`
@@ -37,6 +41,9 @@ type SinkDelete struct {
 // deposed leader may still be telling.
 type SinkProgress struct {
 	Sinks []SinkTold `json:"sinks"`
+	// FailedPushes replaces the failures of some webhooks, by name. No transition reads them, so an older server may drop
+	// them. A command of their own would raise the level, and one failed push would then rule out a downgrade.
+	FailedPushes map[string][]starling.FailedPush `json:"failed_pushes,omitempty" audit:"-"`
 }
 
 // SinkTold is how far one sink has been told.
@@ -159,6 +166,13 @@ func (t *tx) sinkProgress(p *SinkProgress) (Result, error) {
 		k.Progress = told.Progress
 		k.Progress.LastError = clip(k.Progress.LastError, starling.MaxSinkErrorBytes)
 		put(t, tableSinks, old, &row[starling.Sink]{rec: &k})
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.FailedPushes)) {
+		if old, failed := get[starling.Webhook](t.reader, tableWebhooks, byID, strKey(name)), p.FailedPushes[name]; old != nil {
+			w := *old.rec
+			w.Failed = failed[:min(len(failed), MaxFailedPushes)]
+			put(t, tableWebhooks, old, &row[starling.Webhook]{rec: &w})
+		}
 	}
 	return Result{}, nil
 }

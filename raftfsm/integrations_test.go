@@ -42,7 +42,7 @@ func TestWebhooksAndSinks(t *testing.T) {
 
 	tell := func(made, index uint64, n int, delivered uint64) starling.SinkProgress {
 		t.Helper()
-		d.must(d.cmd(TypeSinkProgress, SinkProgress{[]SinkTold{
+		d.must(d.cmd(TypeSinkProgress, SinkProgress{Sinks: []SinkTold{
 			{Name: "gone", Progress: starling.SinkProgress{Index: 99}},
 			{Name: "chat", Made: made, Progress: starling.SinkProgress{Index: index, N: n, Delivered: delivered}},
 		}}))

@@ -1,6 +1,41 @@
 package raftfsm
 
-import "github.com/starlingdeploy/starling/pkg/starling"
+import (
+	"fmt"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// TypeRefResolve names the command RefResolve.
+const TypeRefResolve Type = "deployment.resolve"
+
+// RefResolve gives a queued deployment of a ref the existing build of its commit. The last two fields are as in Submit.
+type RefResolve struct {
+	ID          string          `json:"id"`
+	SHA         string          `json:"sha"`
+	Attested    starling.Digest `json:"attested,omitzero"`
+	Attestation string          `json:"attestation,omitempty"`
+}
+
+func (t *tx) refResolve(p *RefResolve) (Result, error) {
+	r, err := t.homed(p.ID)
+	if err != nil {
+		return Result{}, err
+	}
+	d := *r.rec
+	if d.Phase != starling.PhaseQueued || d.Ref == "" || d.SHA != "" || d.IsBuild() {
+		return Result{}, fmt.Errorf("%w: deployment %s is not waiting for its ref", starling.ErrConflict, d.ID)
+	}
+	if err := t.submitCommit(&d, p.SHA); err != nil {
+		return Result{}, err
+	}
+	if err := attest(&d, &d.Spec, &Submit{Attested: p.Attested, Attestation: p.Attestation}); err != nil || d.Artifact.IsZero() {
+		return Result{}, fmt.Errorf("%w: commit %.12s has no usable build", starling.ErrConflict, p.SHA)
+	}
+	d.Commits = t.commitsOfKept(&d.Spec, &d)
+	t.putDeployment(r, &d)
+	return Result{Deployment: &d}, nil
+}
 
 // submitRef makes d build the commit that ref points to when a worker fetches it. sha, if set, is the provisional
 // commit until then.

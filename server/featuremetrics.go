@@ -79,8 +79,8 @@ func (m censusMetrics) collect(out chan<- prometheus.Metric, v raftfsm.View, lis
 	}
 }
 
-// integrationMetrics count the apps for which sinks and webhooks fail.
-type integrationMetrics struct{ sinks, webhooks *prometheus.Desc }
+// integrationMetrics show failing sinks and webhooks, and ingresses that have stopped polling.
+type integrationMetrics struct{ sinks, webhooks, polls *prometheus.Desc }
 
 func newIntegrationMetrics() integrationMetrics {
 	return integrationMetrics{
@@ -88,15 +88,21 @@ func newIntegrationMetrics() integrationMetrics {
 			"Apps whose last notification failed, by sink; from the leader only.", []string{"sink"}, nil),
 		webhooks: prometheus.NewDesc("starling_webhook_failing_apps",
 			"Apps whose last push could not be submitted, by webhook; from the leader only.", []string{"webhook"}, nil),
+		polls: prometheus.NewDesc("starling_ingress_poll_age_seconds",
+			"Time since an ingress last fetched its routes from this region; from the leader only.", []string{"ingress"}, nil),
 	}
 }
 
 func (m integrationMetrics) describe(out chan<- *prometheus.Desc) {
 	out <- m.sinks
 	out <- m.webhooks
+	out <- m.polls
 }
 
 func (m integrationMetrics) collect(out chan<- prometheus.Metric, s *Server) {
+	for name, age := range s.AppIO.IngressPolls().Ages(s.Replica.StateTime()) {
+		out <- prometheus.MustNewConstMetric(m.polls, prometheus.GaugeValue, age.Seconds(), name)
+	}
 	for name, apps := range s.Sinks.FailingApps() {
 		out <- prometheus.MustNewConstMetric(m.sinks, prometheus.GaugeValue, float64(apps), name)
 	}

@@ -191,8 +191,10 @@ func (m *metrics) Collect(out chan<- prometheus.Metric) {
 	leads := 0.0
 	if t != nil {
 		leads = 1
-		m.collectCells(out, t.State.Cells.Sums(now))
-		m.collectAbsent(out, t, v)
+		if t.State.Informed(m.s.Replica.OtherRegions(v), now) { // before that, all would appear missing
+			m.collectCells(out, t.State.Cells.Sums(now))
+			m.collectAbsent(out, t, v)
+		}
 		m.broken.collect(out, t.State.BrokenNodes(now))
 		m.census.collect(out, v, m.s.Status.LastStatuses())
 		m.traffic.collect(out, t, v)

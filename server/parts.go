@@ -63,6 +63,9 @@ func (s *Server) wireParts() {
 		CompareCommits: func(ctx context.Context, app *starling.App, pairs []starling.OutOfOrder) ([]starling.OutOfOrder, error) {
 			return s.Jobs.CompareCommits(ctx, app, pairs)
 		},
+		Repository: func(ctx context.Context, app, ref string) (*starling.Repository, error) {
+			return s.Jobs.Repository(ctx, app, ref)
+		},
 		InspectImage: func(ctx context.Context, app *starling.App, image string, archs []string) (*starling.ImageInfo, error) {
 			return s.Jobs.InspectImage(ctx, app, image, archs)
 		},
@@ -76,7 +79,7 @@ func (s *Server) wireParts() {
 		Enrolled: s.metrics.enrolled, Renewed: s.metrics.renewed,
 	})
 	s.AppIO = appio.New(r, appio.Config{DialApp: cfg.DialApp, Machine: s.Fleet.MachineNode, Secrets: s.Secrets.Values})
-	s.Status = status.New(r, status.Config{Backup: s.Backup, CopyWarnings: s.Copies.Warnings, PushWarnings: s.Pushes.Warnings, SinkWarnings: s.Sinks.Warnings, Fleet: s.Fleet, Deploy: s.Deploy, Artifacts: s.Artifacts, Account: cfg.Account, Left: cfg.Left, SignedBy: cfg.SignedBy, TotalsFile: cfg.TotalsFile, ManyApps: cfg.ManyApps, Output: s.AppIO.AppOutput})
+	s.Status = status.New(r, status.Config{Backup: s.Backup, Warnings: []func() []starling.Warning{s.Copies.Warnings, s.Pushes.Warnings, s.Sinks.Warnings, s.AppIO.Warnings}, Fleet: s.Fleet, Deploy: s.Deploy, Artifacts: s.Artifacts, Account: cfg.Account, Left: cfg.Left, SignedBy: cfg.SignedBy, TotalsFile: cfg.TotalsFile, ManyApps: cfg.ManyApps, Output: s.AppIO.AppOutput})
 	s.Regions = regions.New(r, regions.Config{Secrets: s.Secrets, Status: s.Status, Artifacts: s.Artifacts, Blobs: cfg.Blobs, Introductions: cfg.HostJoins.Privileged})
 }
 
@@ -89,7 +92,7 @@ func (s *Server) routeTable() []rpcapi.Handler {
 }
 
 func (s *Server) leaderLoops() []replica.Loop {
-	return []replica.Loop{s.Artifacts.Lead, s.Backup.Lead, s.Canary.Lead, s.Deploy.Lead, s.Fleet.Lead, s.Jobs.Lead, s.Regions.Lead, s.Secrets.Lead, s.Sinks.Lead, s.trace}
+	return []replica.Loop{s.Artifacts.Lead, s.Backup.Lead, s.Canary.Lead, s.Deploy.Lead, s.Fleet.Lead, s.Jobs.Lead, s.Pushes.Lead, s.Regions.Lead, s.Secrets.Lead, s.Sinks.Lead, s.trace}
 }
 
 // Services returns the services behind the HTTP API.

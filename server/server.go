@@ -80,6 +80,7 @@ func (s *Server) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.Status.Run(ctx) })
 	g.Go(func() error { return s.Fleet.Run(ctx) })
+	g.Go(func() error { return s.AppIO.Run(ctx) })
 	g.Go(func() error { return s.Regions.WatchRemoval(ctx, s.cfg.Removals) })
 	g.Go(func() error { return s.Replica.Trail.Run(ctx) })
 	g.Go(func() error { return s.Replica.Run(ctx, s.leaderLoops()...) })

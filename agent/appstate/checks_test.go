@@ -17,6 +17,7 @@ type history struct {
 	accepted     *starling.Goal
 	failed       starling.Generation // the goal whose release has crashed on a working machine
 	savedFailure starling.Generation
+	saveFailed   bool                         // the last attempt
 	hindered     map[starling.Generation]bool // goals that met a disk error
 }
 
@@ -92,7 +93,9 @@ func (m *machine) checkEffect(effect appstate.Effect) {
 			m.require(e.Running.Generation != r.Generation, noReturn)
 		}
 	case appstate.Stop:
-		m.checkSwitch()
+		if m.checkOperation(); !m.saveFailed {
+			m.checkSwitch()
+		}
 	case appstate.Adopt:
 		m.checkRelease(e.Goal)
 		m.require(m.runs(e.Goal), "only a running release is adopted")

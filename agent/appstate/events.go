@@ -67,9 +67,10 @@ type (
 	Switched struct {
 		Running       *starling.Goal // the release that is now current; nil: none
 		Problem       *Problem
-		Interrupted   bool // with a Problem: the release has neither failed nor succeeded
-		Started       bool // a hook or program of the release may have run
-		StoppedFirst  bool // the previous release was stopped for it
+		Leftovers     *Problem // a Stop has ended the processes, but could not remove their files
+		Interrupted   bool     // with a Problem: the release has neither failed nor succeeded
+		Started       bool     // a hook or program of the release may have run
+		StoppedFirst  bool     // the previous release was stopped for it
 		Before, After blame.Checks
 	}
 	// Removed answers Remove.

@@ -219,7 +219,7 @@ func answer(events ...appstate.Event) []appstate.Event { return events }
 func (m *machine) perform(t *task) []appstate.Event {
 	switch e := t.effect.(type) {
 	case appstate.Save:
-		if m.disk == nil {
+		if m.saveFailed = m.disk != nil; !m.saveFailed {
 			m.record, m.savedFailure = e.Record, t.failure
 		}
 		return answer(appstate.Saved{Problem: m.disk})

@@ -36,6 +36,10 @@ func (e Switched) apply(s *State) bool {
 		s.revert = nil
 	}
 	s.recordResult(t, e)
+	if s.leftovers = e.Leftovers != nil; s.leftovers {
+		s.logError("the app has stopped, but its files cannot be removed; retrying", "error", e.Leftovers.Text)
+		s.retryLater()
+	}
 	switch {
 	case e.Problem == nil, s.observed.Health != NoProcess:
 		s.restoration = restoration{phase: Idle}

@@ -23,6 +23,20 @@ func (s *State) rejectsRunning(t Target) bool {
 	return GoesBack(t.Goal)
 }
 
+// noteRejection remembers that the machine cannot go back from the running release. A newer goal does not make that release good.
+func (s *State) noteRejection() {
+	stuck := s.Failed() || s.due() && s.saving.problem != nil
+	if stuck && s.Targeted() && s.rejectsRunning(Target{Goal: s.rec.Goal}) {
+		s.rejected = s.rec.Running.Generation
+	}
+}
+
+// RunsRejected reports whether the running release has failed or was rolled back, and the machine could not replace it.
+func (s *State) RunsRejected() bool {
+	r := s.rec.Running
+	return r != nil && !s.rejected.IsZero() && r.Generation == s.rejected && !sameRelease(r, s.rec.Goal)
+}
+
 // unfinished reports whether the running release was kept after an interruption. Its trial or post-hook may be missing,
 // so a goal that asks for it activates it again.
 func (r *Record) unfinished() bool {

@@ -49,6 +49,8 @@ type State struct {
 	removing     map[starling.Digest]bool
 	attempts     attempts
 	history      blame.History
+	leftovers    bool                // see Switched
+	rejected     starling.Generation // of a running release that a revert or rollback could not replace
 	timerSet     bool
 	mayStage     bool // see StagingAllowed
 
@@ -103,6 +105,7 @@ func (s *State) reconcile() {
 	s.steerDownload()
 	s.steerImageCheck()
 	s.steerProcesses()
+	s.noteRejection()
 	s.removeSurplus()
 	s.purgeIfDeleted()
 }

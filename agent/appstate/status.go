@@ -102,7 +102,7 @@ func (s *State) leavingProgress() (starling.MachineState, string) {
 		return starling.MachineFailed, s.rec.Failed.Reason
 	case s.switchingToGoal():
 		return starling.MachineActivating, s.saving.problem.text()
-	case s.stopped():
+	case s.stopped(), s.Phase() == Idle && s.rec.Running == nil && s.saving.problem != nil:
 		return starling.MachineHealthy, ""
 	}
 	return starling.MachineStaged, s.saving.problem.text()

@@ -27,7 +27,7 @@ func (s *State) switchTo(t Target) {
 		s.rec.Running, s.rec.Stood, s.restoration = t.Goal, nil, restoration{phase: Restoring}
 		s.recordChanged()
 		s.restore()
-	case !s.saved(): // nothing switches before the goal that asks for it is on disk
+	case !s.saved() && !(t.Stop && s.saving.problem != nil): // a switch waits until its goal is on disk, a stop only for one attempt
 	case t.Reason == UnfinishedRevert:
 		s.finishRevert(t)
 	case t.Reason == Current:
@@ -93,7 +93,7 @@ func (s *State) activate(t Target) {
 }
 
 func (s *State) stop(t Target) {
-	if s.rec.Running != nil {
+	if s.rec.Running != nil || s.leftovers && s.saved() && !s.timerSet {
 		s.operation = &t
 		if s.rec.Drained {
 			s.emit(Stop{Temporary: s.asksToRun(t.Goal)})

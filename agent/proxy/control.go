@@ -34,8 +34,9 @@ type Routes struct {
 	ProxyProtocol bool     `json:"proxy_protocol,omitempty"`
 	Backends      []string `json:"backends"` // host:port; without any, clients wait
 	// FailFast makes clients fail instead of wait, because no backend is expected.
-	FailFast bool   `json:"fail_fast,omitempty"`
-	Doubt    *Doubt `json:"doubt,omitempty"` // ignored by proxies up to 0.5.0
+	FailFast   bool          `json:"fail_fast,omitempty"`
+	Doubt      *Doubt        `json:"doubt,omitempty"`       // ignored by proxies up to 0.5.0
+	HoldLonger time.Duration `json:"hold_longer,omitempty"` // is added to HoldTimeout
 	// Restarting become backends if the agent goes silent, because their keepers restart them and nobody checks them.
 	Restarting []string `json:"restarting,omitempty"`
 	// Copies are further ports, each for one backend alone. An empty address means that the copy is down.
@@ -79,6 +80,7 @@ type Status struct {
 	Retired        bool         `json:"retired,omitempty"`
 	Unattended     bool         `json:"unattended,omitempty"`      // it has added Routes.Restarting to its backends
 	Problem        string       `json:"problem,omitempty"`         // why it accepts no connections
+	Hung           bool         `json:"hung,omitempty"`            // no backend answers requests; see unanswered
 	UnopenedCopies []int        `json:"unopened_copies,omitempty"` // ports of Routes.Copies; the next Route tries them again
 	Errors         []ErrorCount `json:"errors,omitempty"`
 	Traffic        *Traffic     `json:"traffic,omitempty"` // only for TakeTraffic

@@ -10,7 +10,7 @@
 //   - process.go: starting the process, and its main function. handover.go: replacing it without closing the port.
 //     threads.go: how many threads it uses.
 //   - pool.go: the backends, how one is chosen, and how requests wait while there is none. dial.go: connecting to one.
-//     hang.go: telling a hung backend from a busy one.
+//     hang.go: telling a hung backend from a busy one. unanswered.go: finding one that passes its check, but answers nobody.
 //   - conn.go: a TCP connection that tells a reset from a close. tcp.go: plain TCP and upgraded connections.
 //   - http1.go: a client's HTTP/1 connection. http1exchange.go: one request and its response.
 //     http1head.go, http1fields.go, http1framing.go, http1body.go: their syntax. spool.go: buffered request bodies.

@@ -65,7 +65,7 @@ func (p *pool) allHang() bool {
 
 // answered follows the head of a response.
 func (p *pool) answered(b *backend) {
-	if b.silence.measured.Load() {
+	if b.unanswered.answered(); b.silence.measured.Load() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		b.silence.since, b.silence.asked = time.Now(), false

@@ -12,7 +12,7 @@ import (
 
 // Bounds of waiting for a backend.
 const (
-	// HoldTimeout is how long a request or connection waits for a release.
+	// HoldTimeout is how long a request or connection waits for a release, besides Routes.HoldLonger.
 	HoldTimeout = 30 * time.Second
 	maxWaiting  = 4096                  // requests and connections
 	redialPause = 50 * time.Millisecond // after every backend has refused
@@ -20,11 +20,12 @@ const (
 
 // backend is the private address of one process.
 type backend struct {
-	address string
-	routed  context.Context // ends when it gets no new requests
-	remove  context.CancelFunc
-	active  int // requests and connections; guarded by pool.mu
-	silence silence
+	address    string
+	routed     context.Context // ends when it gets no new requests
+	remove     context.CancelFunc
+	active     int // requests and connections; guarded by pool.mu
+	silence    silence
+	unanswered unanswered
 }
 
 // pool holds the routes of one listener. A removed backend stays in it until its last request has ended.
@@ -75,10 +76,10 @@ func (p *pool) route(r Routes) {
 
 // attempt is one request's search for a backend.
 type attempt struct {
-	record   *record // nil for a TCP connection
-	refused  []*backend
-	deadline time.Time // zero until it first waits
-	changed  <-chan struct{}
+	record  *record // nil for a TCP connection
+	refused []*backend
+	began   time.Time // zero until it first waits
+	changed <-chan struct{}
 }
 
 // acquire returns the least busy backend that has not refused and does not hang, or nil. Equally busy ones take turns.
@@ -96,6 +97,7 @@ func (p *pool) acquire(a *attempt) (best *backend) {
 	if a.changed = p.changed.Next(); best != nil {
 		best.active++
 		best.silence.ask()
+		best.unanswered.asked()
 	}
 	return best
 }
@@ -131,10 +133,10 @@ func (p *pool) use(r *record, connect func(*backend) error) (*backend, *failure)
 
 // wait follows an acquire that found nothing. It returns nil when it is worth trying again, or when ctx ends.
 func (p *pool) wait(ctx context.Context, a *attempt) *failure {
-	if a.deadline.IsZero() {
-		a.deadline = time.Now().Add(HoldTimeout)
+	if a.began.IsZero() {
+		a.began = time.Now()
 	}
-	pause := time.Until(a.deadline)
+	pause := HoldTimeout + p.currentRoutes().HoldLonger - time.Since(a.began)
 	if f := p.beginWait(a, pause); f != nil {
 		return f
 	}

@@ -296,6 +296,7 @@ func (s *server) pools() []*pool {
 
 func (s *server) status() Status {
 	st := Status{PID: os.Getpid(), Address: s.address, Program: s.program, Retired: s.retiring.Err() != nil, Unattended: s.unattended.Load(), Errors: s.failures.counts()}
+	st.Hung = s.public.pool.probeSilent()
 	if problem := s.public.problem.Load(); problem != nil {
 		st.Problem = *problem
 	}

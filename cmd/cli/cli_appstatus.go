@@ -63,6 +63,7 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 	if s.Release != nil && !s.Release.Container {
 		defer showWrittenFiles(cmd, c, app)
 	}
+	showWithoutVisitors(cmd, c, &s)
 	var pending view.Undeployed
 	if writesToTerminal(cmd.OutOrStdout()) {
 		pending = findUndeployed(cmd.Context(), c, &s)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"net"
@@ -29,7 +30,7 @@ func appEndpointsCommand() *cobra.Command {
 			if len(all.Silent) > 0 {
 				fmt.Fprintf(cmd.ErrOrStderr(), "no response from %s: machines there are not listed\n", strings.Join(all.Silent, ", "))
 			}
-			fmt.Fprint(notesOf(cmd), staleEndpointsText(all.List, time.Now()), listenAddressText(args[0], all.List))
+			fmt.Fprint(notesOf(cmd), staleEndpointsText(all.List, time.Now()), view.Doubts(all.List), listenAddressText(args[0], all.List))
 			header := "MACHINE\tREGION\tZONE\tADDRESS\tPORT\tHEALTH\tRELEASE"
 			several := slices.ContainsFunc(all.List, func(e starling.Endpoint) bool { return e.Process != "" })
 			if several {
@@ -47,6 +48,18 @@ func appEndpointsCommand() *cobra.Command {
 		})
 	cmd.Flags().StringVar(&region, "region", "", "machines of this region only")
 	return cmd
+}
+
+// showWithoutVisitors names the machines whose health does not show why they get no visitors.
+func showWithoutVisitors(cmd *cobra.Command, c *client.Client, s *starling.AppStatus) {
+	if s.Release == nil || s.Census == nil || s.Census.Total > maxListedMachines || s.Census.Unknown > 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), time.Second)
+	defer cancel()
+	if all, err := c.Endpoints(ctx, s.Name, ""); err == nil { // the status has named the regions that do not answer
+		fmt.Fprint(notesOf(cmd), view.Doubts(all.List))
+	}
 }
 
 // staleEndpointsText says, for each region, how many entries are unconfirmed and how old the oldest is.

@@ -76,7 +76,11 @@ func showNodes(cmd *cobra.Command, a *apiFlags, nodes []starling.NodeStatus) err
 			if len(runs) > 1 && writesToTerminal(cmd.OutOrStdout()) {
 				runs = []string{view.AppsText(slices.Sorted(maps.Keys(n.Running)))}
 			}
-			row(n.Name, n.Region, n.Zone, n.Rack, strings.Join(roles, ","), n.Addr, n.Alive, n.Cell, shownStanding(n.Standing, n.Cordoned), strings.Join(runs, " "), n.Problem, n.Version)
+			var alive any = n.Alive
+			if n.NotKnownYet {
+				alive = "unknown"
+			}
+			row(n.Name, n.Region, n.Zone, n.Rack, strings.Join(roles, ","), n.Addr, alive, n.Cell, shownStanding(n.Standing, n.Cordoned), strings.Join(runs, " "), n.Problem, n.Version)
 		}
 	})
 }
@@ -202,6 +206,9 @@ func nodeDrainCommand() *cobra.Command {
 			if m.Worker {
 				return awaitIdle(cmd, c, m.Name, wait)
 			}
+			if len(m.LastOf) > 0 {
+				fmt.Fprintf(notesOf(cmd), "warning: no other machine of this region is left to run %s; to undo the drain: starling node undrain %s\n", strings.Join(m.LastOf, ", "), m.Name)
+			}
 			if wait == 0 {
 				return nil
 			}
@@ -222,6 +229,7 @@ func awaitEmpty(cmd *cobra.Command, c *client.Client, name string, wait time.Dur
 	for {
 		d, err := c.Node(ctx, name)
 		switch {
+		case errors.Is(err, starling.ErrUnavailable), err == nil && d.NotKnownYet: // as during an election
 		case err != nil && ctx.Err() == nil:
 			return err
 		case err == nil && !d.Alive:

@@ -15,7 +15,7 @@ import (
 
 const firstPageTimeout = 2 * time.Second
 
-// firstPageWarning requests / once from an HTTP server that has only a TCP check, and warns if it answers with an error.
+// firstPageWarning requests / once from an HTTP server whose health check does not, and warns if it answers with an error.
 // Only apps with a traffic block get the request, so those of earlier releases do not.
 func firstPageWarning(ctx context.Context, d *starling.Deployment, endpoints []starling.Endpoint) string {
 	if d.Spec.Deploy.Strategy.Traffic == nil {
@@ -26,7 +26,7 @@ func firstPageWarning(ctx context.Context, d *starling.Deployment, endpoints []s
 		i := slices.IndexFunc(endpoints, func(e starling.Endpoint) bool {
 			return e.Process == part.Name() && e.Port != 0 && e.Health == starling.EndpointHealthy
 		})
-		if i < 0 || spec.Health == nil || spec.Health.TCP == "" || spec.ListenAddress != "" || spec.ProxyProtocolOf("").Protocol != starling.ProxyHTTP {
+		if i < 0 || spec.Health == nil || spec.Health.TCP == "" && spec.HasHTTPProxy() || spec.ListenAddress != "" || spec.ProxyProtocolOf("").Protocol != starling.ProxyHTTP {
 			continue
 		}
 		url := "http://" + net.JoinHostPort(endpoints[i].Address, strconv.Itoa(endpoints[i].Port)) + "/"
@@ -34,9 +34,13 @@ func firstPageWarning(ctx context.Context, d *starling.Deployment, endpoints []s
 		if status == http.StatusBadGateway && speaksHTTP2(ctx, url) {
 			break
 		}
-		if status == http.StatusBadRequest || status == http.StatusNotFound || status >= http.StatusInternalServerError {
-			return fmt.Sprintf("warning: %s answers %d %s, which the TCP health check does not notice.\n"+
-				"  If that is wrong, see starling logs %s. Set health.http to a page that must work.\n", view.OneLine(url), status, http.StatusText(status), d.App)
+		check, failed := "health check", status >= http.StatusInternalServerError // an API with a health route may have no page at /
+		if spec.Health.TCP != "" {
+			check, failed = "TCP health check", failed || status == http.StatusBadRequest || status == http.StatusNotFound
+		}
+		if failed {
+			return fmt.Sprintf("warning: %s answers %d %s, which the %s does not notice.\n"+
+				"  If that is wrong, see starling logs %s. Set health.http to a page that must work.\n", view.OneLine(url), status, http.StatusText(status), check, d.App)
 		}
 		break
 	}

@@ -56,3 +56,20 @@ func deployedAt(srv *httptest.Server) (*starling.Deployment, []starling.Endpoint
 	}}}
 	return d, endpoints
 }
+
+func TestAHealthRouteDoesNotHideServerErrors(t *testing.T) {
+	for status, want := range map[int]bool{404: false, 500: true} {
+		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
+		t.Cleanup(srv.Close)
+		d, endpoints := deployedAt(srv)
+		spec := &d.Spec.Deploy
+		spec.Strategy.Traffic, spec.Proxy, spec.Health = &starling.TrafficAnalysis{}, nil, &starling.Health{HTTP: "http://127.0.0.1:$PORT/healthz"}
+		if text := firstPageWarning(t.Context(), d, endpoints); text != "" {
+			t.Errorf("behind the proxy, traffic analysis judges the pages: %q", text)
+		}
+		spec.Switch = starling.SwitchStopFirst
+		if text := firstPageWarning(t.Context(), d, endpoints); (text != "") != want {
+			t.Errorf("status %d: %q", status, text)
+		}
+	}
+}

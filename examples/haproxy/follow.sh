@@ -19,7 +19,7 @@ while :; do
 	index=$(tr -d '\r' <"$new/head" | awk 'tolower($1) == "x-starling-index:" {print $2}')
 	{
 		printf 'backend app\n\tbalance leastconn\n'
-		jq -r '.[] | "\tserver \(.region)-\(.machine)-\(.port) \(.address):\(.port) check inter 1s"' "$new/list"
+		jq -r '.[] | select(.gets_visitors != false) | "\tserver \(.region)-\(.machine)-\(.port) \(.address):\(.port) check inter 1s"' "$new/list"
 	} >"$new/servers"
 	cmp -s "$new/servers" "$file" && continue
 	cp "$new/servers" "$file.new" && mv "$file.new" "$file"

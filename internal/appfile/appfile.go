@@ -90,6 +90,7 @@ type deployBlock struct {
 
 	DeregisterDelay string       `hcl:"deregister_delay,optional"`
 	Hosts           []string     `hcl:"hosts,optional"`
+	Sticky          bool         `hcl:"sticky,optional"`
 	User            string       `hcl:"user,optional"`
 	Limits          *limitsBlock `hcl:"limits,block"`
 

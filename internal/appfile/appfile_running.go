@@ -72,7 +72,7 @@ func (b *deployBlock) surroundings(out *starling.DeploySpec, d *durations) {
 		out.Limits = (*starling.Limits)(b.Limits)
 	}
 	out.Drain = d.read("deploy.drain", b.Drain)
-	out.Hosts = b.Hosts
+	out.Hosts, out.Sticky = b.Hosts, b.Sticky
 	out.DeregisterDelay = d.read("deploy.deregister_delay", b.DeregisterDelay)
 	out.Secrets, out.SecretFiles = b.Secrets, b.SecretFiles
 	for _, e := range b.EnvFor {

@@ -349,5 +349,10 @@ func (b *Brain) Member(name string) (rpc.CellMember, bool) {
 	if o := b.speaker; o != nil && o.speaking {
 		m.Reports, m.SeenAt = o.tally.Last(name)
 	}
+	if name == b.node.Name && m.SeenAt.IsZero() {
+		for _, app := range slices.Sorted(maps.Keys(b.own.apps)) {
+			m.Reports = append(m.Reports, b.own.apps[app].report)
+		}
+	}
 	return m, true
 }

@@ -136,6 +136,8 @@ var (
 	RouteAppCountChanges = Route[None, AppCountChanges]{Pattern: "GET /rpc/v1/app-counts/changes", Role: starling.RoleServer, AnyRegion: true, Leader: true}
 	// RouteAppMachines lists the machines that run an app. Query: app, and optionally a machine, which is listed whatever it runs.
 	RouteAppMachines = Route[None, AppMachines]{Pattern: "GET /rpc/v1/apps/machines", Role: starling.RoleServer, AnyRegion: true, Leader: true}
+	// RouteIngressHandover is for the leader's followers.
+	RouteIngressHandover = Route[None, IngressHandover]{Pattern: "GET /rpc/v1/ingress/handover", Role: starling.RoleServer, Leader: true}
 	// RouteIngress returns the addresses of all apps that have host names.
 	RouteIngress = Route[None, IngressPools]{Pattern: "GET /rpc/v1/ingress", Role: starling.RoleServer, AnyRegion: true, Leader: true}
 	// RouteEndpoints is a long poll for an app's endpoints. Query: app, index, wait.

@@ -10,6 +10,9 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
+// unaffectedRate is the error rate below which a machine has no part in its release's failures.
+const unaffectedRate = 0.01
+
 // Merger merges the reports of a changing set of sources into one whose totals only grow. The zero value is ready to use.
 type Merger struct {
 	sources map[string]*starling.TrafficReport
@@ -58,6 +61,9 @@ func (m *Merger) Merge(sources map[string]*starling.TrafficReport, newest string
 			if t.Machines == 1 && Worse(t.Before, typical) && !worsened {
 				t = omitBroken(t, deployment == newest && slower(t.Recent, t.Before))
 			}
+			if t.Machines == 1 && t.Recent.ErrorRate() < unaffectedRate {
+				t.Unaffected = 1
+			}
 			sum = Add(sum, t)
 		}
 		out.Releases = append(out.Releases, sum)
@@ -97,7 +103,7 @@ func medianHistory(group []starling.ReleaseTraffic) counts {
 func Add(a, b starling.ReleaseTraffic) starling.ReleaseTraffic {
 	return starling.ReleaseTraffic{
 		Deployment: cmp.Or(a.Deployment, b.Deployment), Previous: cmp.Or(a.Previous, b.Previous), Machines: a.Machines + b.Machines, Crashed: a.Crashed + b.Crashed,
-		Waiting: a.Waiting + b.Waiting, Total: a.Total.Add(b.Total), Recent: a.Recent.Add(b.Recent), Before: a.Before.Add(b.Before),
+		Unaffected: a.Unaffected + b.Unaffected, Waiting: a.Waiting + b.Waiting, Total: a.Total.Add(b.Total), Recent: a.Recent.Add(b.Recent), Before: a.Before.Add(b.Before),
 		RateBefore: a.RateBefore + b.RateBefore, BrokenBefore: a.BrokenBefore.Add(b.BrokenBefore),
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/retry"
@@ -22,6 +23,7 @@ type Turn struct {
 	log      *slog.Logger
 	failures int // consecutive; Run owns it
 
+	serveMS           atomic.Int64
 	held, ended       chan struct{}
 	holdOnce, endOnce sync.Once
 }
@@ -36,6 +38,9 @@ func (t *Turn) Held() <-chan struct{} { return t.held }
 
 // IsHeld reports whether Held is closed.
 func (t *Turn) IsHeld() bool { return closed(t.held) }
+
+// ServeFor returns rpc.TurnAnswer.ServeMS of the grant, or 0.
+func (t *Turn) ServeFor() time.Duration { return time.Duration(t.serveMS.Load()) * time.Millisecond }
 
 // Take holds the turn without waiting for a grant. It still counts against the limit of the other machines.
 func (t *Turn) Take() { t.holdOnce.Do(func() { close(t.held) }) }
@@ -56,6 +61,7 @@ func (t *Turn) Run(ctx context.Context) {
 		case !ok:
 			pause, taken = time.Duration(t.failures)*time.Second, t.held
 		case answer.Granted:
+			t.serveMS.Store(answer.ServeMS)
 			t.Take()
 		default:
 			pause, taken = time.Duration(answer.RetryMS)*time.Millisecond, t.held

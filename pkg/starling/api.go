@@ -241,14 +241,16 @@ type SnapshotInfo struct {
 // NodeStatus is a member of a region with what it last reported, for node status.
 type NodeStatus struct {
 	Node
-	Version  string            `json:"version,omitempty"`  // of its agent; empty: not known, as of earlier releases
-	Cell     string            `json:"cell,omitempty"`     // of a machine
-	Standing Standing          `json:"standing,omitempty"` // of a machine that is enrolled
-	Cordoned bool              `json:"cordoned,omitempty"` // it is draining, but keeps its apps
-	Running  map[string]Digest `json:"running,omitempty"`  // by app
-	Problem  string            `json:"problem,omitempty"`
-	Fault    NodeFault         `json:"fault,omitempty"` // set if it is alive but broken
-	SeenAt   time.Time         `json:"seen_at,omitzero"`
+	// NotKnownYet says that Alive is false only because the machine's cell has yet to report, as just after an election.
+	NotKnownYet bool              `json:"not_known_yet,omitempty"`
+	Version     string            `json:"version,omitempty"`  // of its agent; empty: not known, as of earlier releases
+	Cell        string            `json:"cell,omitempty"`     // of a machine
+	Standing    Standing          `json:"standing,omitempty"` // of a machine that is enrolled
+	Cordoned    bool              `json:"cordoned,omitempty"` // it is draining, but keeps its apps
+	Running     map[string]Digest `json:"running,omitempty"`  // by app
+	Problem     string            `json:"problem,omitempty"`
+	Fault       NodeFault         `json:"fault,omitempty"` // set if it is alive but broken
+	SeenAt      time.Time         `json:"seen_at,omitzero"`
 
 	// DiskFreeBytes is the free space in a machine's data directory. It is nil without NodeFilter.Disk, or if the machine did not answer.
 	DiskFreeBytes *int64 `json:"disk_free_bytes,omitempty"`

@@ -135,6 +135,8 @@ type DeploySpec struct {
 	Ports map[string]int `json:"ports,omitempty"`
 	// Hosts are the names that an ingress routes to $PORT. With Processes, they go to the one named web.
 	Hosts []string `json:"hosts,omitempty"`
+	// Sticky makes the ingress send each visitor to the same machine, by a cookie.
+	Sticky bool `json:"sticky,omitempty"`
 	// Drain is what the release before has for its connections when the next one has taken over.
 	Drain Duration `json:"drain,omitempty"`
 	// DeregisterDelay is how long a machine keeps serving after it has left the endpoints for a planned stop.

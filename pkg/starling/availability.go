@@ -41,6 +41,16 @@ func (d DeploySpec) WithAvailabilityOf(current *DeploySpec) DeploySpec {
 	return d
 }
 
+// StartLimit returns the longest time that the spec's health checks allow for a start.
+func (d *DeploySpec) StartLimit() (limit time.Duration) {
+	for _, part := range d.Parts() {
+		if check := part.Deploy.Health; check != nil {
+			limit = max(limit, check.Deadline.D())
+		}
+	}
+	return limit
+}
+
 // UsesLevel8Settings reports whether the spec has a setting that servers of release 0.5.0 and earlier would drop or refuse.
 // Goals get no guard for them, because a rollback inherits two of them and must not fail on an older agent.
 func (d *DeploySpec) UsesLevel8Settings() bool {

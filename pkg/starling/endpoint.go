@@ -16,7 +16,8 @@ type Serving struct {
 	Deployment string         `json:"deployment"`       // the deployment of the running release
 	Ports      map[string]int `json:"ports"`            // by name; $PORT has the name ""
 	Ailing     bool           `json:"ailing,omitempty"` // it crashes, or fails its check
-	// Processes replaces Ports and Ailing for a release with several processes. It lists those that serve clients. Each
+	Doubt      EndpointDoubt  `json:"doubt,omitempty"`
+	// Processes replaces Ports, Ailing and Doubt for a release with several processes. It lists those that serve clients. Each
 	// copy with public ports of its own has its own entry.
 	Processes []ServingProcess `json:"processes,omitempty"`
 }
@@ -26,6 +27,7 @@ type ServingProcess struct {
 	Name   string         `json:"name"`
 	Ports  map[string]int `json:"ports"`
 	Ailing bool           `json:"ailing,omitempty"`
+	Doubt  EndpointDoubt  `json:"doubt,omitempty"`
 	Copies []EndpointCopy `json:"copies,omitempty"` // if they share Ports behind the proxy
 }
 
@@ -37,7 +39,7 @@ type EndpointCopy struct {
 }
 
 func (p *ServingProcess) equal(o *ServingProcess) bool {
-	return p.Name == o.Name && p.Ailing == o.Ailing && maps.Equal(p.Ports, o.Ports) &&
+	return p.Name == o.Name && p.Ailing == o.Ailing && p.Doubt == o.Doubt && maps.Equal(p.Ports, o.Ports) &&
 		slices.EqualFunc(p.Copies, o.Copies, func(a, b EndpointCopy) bool {
 			return a.Copy == b.Copy && a.Ailing == b.Ailing && maps.Equal(a.Ports, b.Ports)
 		})
@@ -48,7 +50,7 @@ func (s *Serving) Equal(o *Serving) bool {
 	if s == nil || o == nil {
 		return s == o
 	}
-	return s.Deployment == o.Deployment && s.Ailing == o.Ailing && maps.Equal(s.Ports, o.Ports) &&
+	return s.Deployment == o.Deployment && s.Ailing == o.Ailing && s.Doubt == o.Doubt && maps.Equal(s.Ports, o.Ports) &&
 		slices.EqualFunc(s.Processes, o.Processes, func(a, b ServingProcess) bool { return a.equal(&b) })
 }
 
@@ -67,10 +69,10 @@ func (s *Serving) Sum(machine string) uint64 {
 	}
 	add(machine)
 	if s != nil {
-		add(s.Deployment, strconv.FormatBool(s.Ailing))
+		add(s.Deployment, strconv.FormatBool(s.Ailing)+string(s.Doubt))
 		addPorts(s.Ports)
 		for _, p := range s.Processes {
-			add("process", p.Name, strconv.FormatBool(p.Ailing))
+			add("process", p.Name, strconv.FormatBool(p.Ailing)+string(p.Doubt))
 			addPorts(p.Ports)
 			for _, c := range p.Copies {
 				add("copy", strconv.Itoa(c.Copy), strconv.FormatBool(c.Ailing))
@@ -126,11 +128,12 @@ func mainPort(ports map[string]int) int {
 func (s *Serving) Endpoints() []Endpoint {
 	all := s.Processes
 	if len(all) == 0 {
-		all = []ServingProcess{{Ports: s.Ports, Ailing: s.Ailing}}
+		all = []ServingProcess{{Ports: s.Ports, Ailing: s.Ailing, Doubt: s.Doubt}}
 	}
 	out := make([]Endpoint, 0, len(all))
 	for _, p := range all {
-		out = append(out, Endpoint{Process: p.Name, Health: EndpointHealthy, Release: s.Deployment, Copies: p.Copies}.at(p.Ports, p.Ailing))
+		doubt := EndpointDoubt(Clip(string(p.Doubt), maxDeploymentID))
+		out = append(out, Endpoint{Process: p.Name, Health: EndpointHealthy, Doubt: doubt, Release: s.Deployment, Copies: p.Copies}.at(p.Ports, p.Ailing))
 	}
 	return out
 }
@@ -169,6 +172,17 @@ const (
 	EndpointSilent EndpointHealth = "silent"
 )
 
+// EndpointDoubt says why an endpoint gets visitors only while its process has no better one.
+type EndpointDoubt string
+
+// Values of EndpointDoubt.
+const (
+	DoubtSlow      EndpointDoubt = "slow"      // its requests or checks time out, so it is overloaded or hung
+	DoubtRejected  EndpointDoubt = "rejected"  // its release has failed or was rolled back, and the machine could not switch
+	DoubtSwitching EndpointDoubt = "switching" // it stops one release to start another
+	DoubtCrashed   EndpointDoubt = "crashed"   // it has just become ailing, and may be restarting
+)
+
 // EndpointList is a snapshot of an app's endpoints in one or more regions.
 type EndpointList struct {
 	Index  uint64     // changes when the list changes
@@ -189,6 +203,9 @@ type Endpoint struct {
 	Health  EndpointHealth `json:"health"`
 	Release string         `json:"release"`          // the deployment of the running release
 	Copies  []EndpointCopy `json:"copies,omitempty"` // that share the ports behind the proxy
+	// GetsVisitors says whether load balancers should use it.
+	GetsVisitors bool          `json:"gets_visitors"`
+	Doubt        EndpointDoubt `json:"doubt,omitempty"`
 	// ListenAddress is set if the ports accept connections only at this IP address. Address is always the machine's.
 	ListenAddress string `json:"listen_address,omitempty"`
 	// StaleSince is set while the machine or its region is silent. The entry has not been confirmed since then, or longer.

@@ -160,6 +160,7 @@ func hints() map[string]string {
 		"deploy.hooks.deregister":            `a program in the running release and its arguments, e.g. ["./balancer", "remove"]`,
 		"deploy.hooks.register":              `a program in the running release and its arguments, e.g. ["./balancer", "add"]`,
 		"deploy.hosts":                       `the names that an ingress routes to the app, e.g. ["shop.example"]`,
+		"deploy.sticky":                      "true sends each visitor of hosts to the same machine",
 		"deploy.deregister_delay":            "how long the load balancer needs to notice that a machine has left, e.g. 30s",
 		"deploy.strategy.max_unavailable":    `how many machines of a region may have the app stopped at one time, e.g. "1" or "25%"`,
 		"deploy.hooks.timeout":               "a duration, e.g. 1m",

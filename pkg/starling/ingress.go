@@ -13,6 +13,10 @@ const (
 	maxHostBytes = 253
 )
 
+// IngressDelay is how long the ingress may go on using a machine that has left the endpoints. Traefik polls every 5 s and
+// throttles changes by 2 s; reports and cached lists add to that.
+const IngressDelay = 12 * time.Second
+
 var hostNameRE = lazyregexp.New(`^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)*[a-z]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
 // IngressRoute sends the requests for a host name to $PORT of a process.
@@ -53,9 +57,9 @@ func (a *App) ClaimHosts(before map[string]time.Time, now time.Time) {
 	}
 }
 
-// WithoutHosts returns a copy of the spec without host names, which belong to the app and not to a release.
+// WithoutHosts returns a copy of the spec without its settings for the ingress, which belong to the app and not to a release.
 func (d DeploySpec) WithoutHosts() DeploySpec {
-	d.Hosts = nil
+	d.Hosts, d.Sticky = nil, false
 	d.mapProcesses(func(p Process) Process {
 		p.Hosts = nil
 		return p
@@ -67,6 +71,9 @@ func (d *DeploySpec) checkHosts() error {
 	routes := d.routes("")
 	if len(routes) > maxHosts {
 		return Invalidf("deploy.hosts", "an app can have at most %d names", maxHosts)
+	}
+	if d.Sticky && len(routes) == 0 {
+		return Invalidf("deploy.sticky", "needs hosts, because the ingress sets the cookie")
 	}
 	for i, r := range routes {
 		field := "deploy.hosts"

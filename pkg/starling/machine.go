@@ -51,6 +51,16 @@ type Machine struct {
 
 	// Worker is set only in the result of a cordon or drain that applied to a worker.
 	Worker bool `json:"worker,omitempty" audit:"-"`
+	// LastOf is set only in the result of a drain. It lists the apps that no other machine of the region is left to run.
+	LastOf []string `json:"last_of,omitempty" audit:"-"`
+}
+
+// KeepsApps reports whether the machine's standing lets it run apps.
+func (m *Machine) KeepsApps() bool { return m.Standing == StandingActive || m.Cordoned }
+
+// Node returns what selectors see of a machine of a region.
+func (m *Machine) Node(region string) Node {
+	return Node{Name: m.Name, Region: region, Zone: m.Zone, Rack: m.Rack, Tags: m.Tags}
 }
 
 // Cell is a set of machines that gossip in one pool and swarm together, near each other

@@ -51,7 +51,7 @@ func (f *NodeFilter) Matches(n *NodeStatus) bool {
 			return false
 		}
 	case NodeAlive, NodeDead:
-		if n.Alive != (f.State == NodeAlive) {
+		if n.NotKnownYet || n.Alive != (f.State == NodeAlive) {
 			return false
 		}
 	default:

@@ -164,9 +164,10 @@ func (c TrafficCounts) SlowerThan(d time.Duration) (sum float64) {
 // ReleaseTraffic is the traffic of the machines that run one release.
 type ReleaseTraffic struct {
 	Deployment string `json:"deployment"`
-	Machines   int    `json:"machines"`          // that count requests
-	Crashed    int    `json:"crashed,omitempty"` // those on which a process of this release has exited unexpectedly
-	Waiting    int64  `json:"waiting,omitempty"` // open requests that have had no response for SlowResponse
+	Machines   int    `json:"machines"`             // that count requests
+	Crashed    int    `json:"crashed,omitempty"`    // those on which a process of this release has exited unexpectedly
+	Unaffected int    `json:"unaffected,omitempty"` // those whose recent requests hardly ever failed
+	Waiting    int64  `json:"waiting,omitempty"`    // open requests that have had no response for SlowResponse
 	// Total grows while the release stays in the reports of one TrafficReport.Stream. Only its differences have a meaning.
 	Total  TrafficCounts `json:"total"`
 	Recent TrafficCounts `json:"recent"` // in the last minute
@@ -213,7 +214,7 @@ func (r *TrafficReport) Checked(maxMachines int) *TrafficReport {
 	const maxIDBytes = 128
 	if len(r.All()) > MaxTrafficReleases || slices.ContainsFunc(r.All(), func(t ReleaseTraffic) bool {
 		return max(len(t.Deployment), len(t.Previous)) > maxIDBytes || t.Crashed < 0 || t.Crashed > t.Machines || t.Machines > maxMachines ||
-			t.RateBefore < 0 || t.RateBefore > maxTrafficCount ||
+			t.Unaffected < 0 || t.Unaffected > t.Machines || t.RateBefore < 0 || t.RateBefore > maxTrafficCount ||
 			t.Waiting < 0 || t.Waiting > maxTrafficCount || !t.Total.valid() || !t.Recent.valid() || !t.Before.valid() || !t.BrokenBefore.valid()
 	}) {
 		return nil

@@ -20,6 +20,7 @@ const (
 	WarningPush               WarningKind = "push"                // a push could not be submitted for an app
 	WarningVersions           WarningKind = "versions"            // agents of one region run different versions
 	WarningHostConflict       WarningKind = "host_conflict"       // an app lists a host name that another claimed earlier
+	WarningIngress            WarningKind = "ingress"             // an ingress has stopped polling
 	WarningNameConflict       WarningKind = "name_conflict"       // an app has replaced one that another region created with its name
 	WarningLimit              WarningKind = "limit"               // the cluster has too many apps or releases
 	WarningAudit              WarningKind = "audit"               // a stream, a copy or the chain of the audit trail is held up

@@ -38,6 +38,16 @@ type Webhook struct {
 	OldUntil  time.Time   `json:"old_until,omitzero"` // until when the secret before the last rotation counts
 	// Unmatched describes the latest pushes that matched no app, newest first. Only the leader knows them: they are not stored.
 	Unmatched []string `json:"unmatched,omitempty"`
+	// Failed is only stored: the API shows it as warnings, to those who may inspect each app.
+	Failed []FailedPush `json:"failed,omitempty" hidden:"true" audit:"-"`
+}
+
+// FailedPush is an app's last push, if that could not be submitted.
+type FailedPush struct {
+	App    string    `json:"app"`
+	SHA    string    `json:"sha"`
+	Reason string    `json:"reason"`
+	At     time.Time `json:"at"`
 }
 
 // NewWebhook is what an operator asks for.

@@ -16,6 +16,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/route"
 )
 
@@ -67,20 +68,23 @@ func (b *machineCache) of(g *starling.Goal, now time.Time, find func() (rpc.AppM
 func (t *Term) AppMachines(v raftfsm.View, app, machine string) (rpc.AppMachines, error) {
 	if machine != "" {
 		m, known := v.Machine(machine)
-		switch {
-		case !known:
+		if !known {
 			return rpc.AppMachines{}, nil
-		case t.state.Cells.Sees(m, t.now()):
-			return rpc.AppMachines{Total: 1, Machines: []string{machine}}, nil
 		}
-		return rpc.AppMachines{Dead: []string{machine}}, nil
+		switch t.state.Cells.PresenceOf(m, t.now()) {
+		case control.Present:
+			return rpc.AppMachines{Total: 1, Machines: []string{machine}}, nil
+		case control.Down:
+			return rpc.AppMachines{Dead: []string{machine}}, nil
+		}
+		return rpc.AppMachines{}, t.state.ErrUninformed()
 	}
 	g, ok := v.Goal(app)
 	if !ok {
 		return rpc.AppMachines{}, nil
 	}
 	if !t.state.Cells.Known(t.now()) {
-		return rpc.AppMachines{}, fmt.Errorf("the leader of region %s has not heard from all its machines yet: %w", t.state.Conf.Region, starling.ErrUnavailable)
+		return rpc.AppMachines{}, t.state.ErrUninformed()
 	}
 	return t.machineLists.of(g, t.now(), func() (rpc.AppMachines, error) {
 		sel, err := starling.StoredSelector(g.Deploy.Targets)

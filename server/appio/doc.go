@@ -4,6 +4,7 @@
 //   - output.go, outputmask.go: reading output, with secrets masked. run.go: commands beside an app.
 //   - written.go: files that an app has written beside its code.
 //   - serving.go: an app's endpoints in this region, as cells report them. endpoints.go: those of all regions.
+//   - handover.go: what the next leader needs for the ingress. Run's goroutine copies it.
 //
 // A reader of output has one goroutine for each machine that it follows; they end with it.
 package appio

@@ -14,6 +14,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/retry"
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/ingress"
 )
 
 // Limits on endpoint queries across regions.
@@ -182,6 +183,7 @@ func (s *Service) endpointsOf(ctx context.Context, app string, regions []string)
 		return out, said, errors.Join(errs...)
 	}
 	setListenAddresses(s.replica.View(), app, out.List)
+	out.List = ingress.Choose(out.List)
 	return out, said, nil
 }
 
@@ -202,6 +204,8 @@ func (s *Service) endpointsIn(ctx context.Context, k endpointKey, wait time.Dura
 	case out.Same:
 		s.told.confirm(k, before.Index, s.replica.Now())
 		return before, nil
+	case out.Partial && len(out.List) == 0 && len(before.List) > 0: // the caller keeps the previous leader's list
+		return rpc.Endpoints{}, fmt.Errorf("the leader of region %s has not heard from the app's machines: %w", k.region, starling.ErrUnavailable)
 	}
 	out.List = out.List[:min(len(out.List), starling.MaxEndpoints)]
 	s.told.put(k, out, s.replica.Now())

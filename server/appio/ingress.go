@@ -20,20 +20,18 @@ import (
 )
 
 const (
-	poolsMaxAge       = time.Second             // polls within this time share one query of each region
-	poolsWithin       = AskWithin + time.Second // Traefik waits 5 s
-	regionSilentAfter = 30 * time.Second
-	cellsWithin       = 5 * time.Minute // that a new leader waits for a cell, whose machines may be serving
-	maxAppsAtOnce     = 32
+	poolsMaxAge   = time.Second             // polls within this time share one query of each region
+	poolsWithin   = AskWithin + time.Second // Traefik waits 5 s
+	silentAfter   = 30 * time.Second        // a leader that has inherited no pools waits this long for a region or cell
+	maxAppsAtOnce = 32
 )
 
 // regionPools is a region's latest answer. Its maps are replaced, and never modified.
 type regionPools struct {
 	mu           sync.Mutex              // held during a query
-	apps         map[string]rpc.AppPools // nil: it has not answered in this term
+	apps         map[string]rpc.AppPools // nil: it has answered neither this leader nor the last
 	askedAt      time.Time
 	failingSince time.Time
-	trackers     map[string]*ingress.Tracker // by app, for this server's region
 }
 
 // IngressAddresses implements httpapi.AppIO. It fails rather than omit endpoints that it expects to learn soon, because an
@@ -92,10 +90,14 @@ func (s *Service) serveIngress(ctx context.Context, c *rpcapi.Caller, _ rpc.None
 	return rpc.IngressPools{Apps: apps}, err
 }
 
+func (t *Term) regionPools(region string) *regionPools {
+	entry, _ := t.pools.LoadOrStore(region, &regionPools{apps: t.inherited.Regions[region]})
+	return entry.(*regionPools)
+}
+
 // poolsOf returns a region's latest pools, and fails if there are none.
 func (t *Term) poolsOf(ctx context.Context, region string) (_ map[string]rpc.AppPools, silent bool, err error) {
-	entry, _ := t.pools.LoadOrStore(region, new(regionPools))
-	r := entry.(*regionPools)
+	r := t.regionPools(region)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if t.now().Sub(r.askedAt) >= poolsMaxAge {
@@ -112,7 +114,7 @@ func (t *Term) poolsOf(ctx context.Context, region string) (_ map[string]rpc.App
 			t.s.replica.Logger.Warn("cannot update the endpoints for the ingress", "of_region", region, "err", err)
 		}
 	}
-	silent = !r.failingSince.IsZero() && t.now().Sub(r.failingSince) >= regionSilentAfter
+	silent = !r.failingSince.IsZero() && t.now().Sub(r.failingSince) >= silentAfter
 	if r.apps == nil {
 		return nil, silent, fmt.Errorf("the endpoints of region %s are not known yet: %w", region, starling.ErrUnavailable)
 	}
@@ -148,7 +150,7 @@ func (t *Term) collectPools(ctx context.Context, r *regionPools) error {
 			goals = append(goals, goal)
 		}
 	}
-	if r.apps == nil && len(goals) > 0 && !t.state.Cells.KnownWithin(t.now(), cellsWithin) {
+	if r.apps == nil && len(goals) > 0 && !t.state.Cells.KnownWithin(t.now(), silentAfter) {
 		return errors.New("a cell has not reported to this leader yet")
 	}
 	lists, errs := make([]rpc.Endpoints, len(goals)), make([]error, len(goals))
@@ -167,15 +169,22 @@ func (t *Term) collectPools(ctx context.Context, r *regionPools) error {
 	if err := cmp.Or(errs...); err != nil && r.apps == nil {
 		return err
 	}
-	apps, trackers := make(map[string]rpc.AppPools, len(goals)), make(map[string]*ingress.Tracker, len(goals))
+	apps := make(map[string]rpc.AppPools, len(goals))
 	for i, goal := range goals {
 		name := goal.App
-		if apps[name], trackers[name] = r.apps[name], cmp.Or(r.trackers[name], new(ingress.Tracker)); errs[i] == nil {
-			list := slices.Clone(lists[i].List)
-			setListenAddresses(v, name, list)
-			apps[name] = rpc.AppPools{Pools: trackers[name].Update(list, goal.Deploy.Targets, t.now()), Privacy: v.PrivacyKey(name)}
+		if apps[name] = r.apps[name]; errs[i] != nil {
+			continue
 		}
+		list := slices.Clone(lists[i].List)
+		setListenAddresses(v, name, list)
+		pools := ingress.Pools(list)
+		for process, before := range t.inherited.Regions[t.s.replica.Region][name].Pools {
+			if _, found := pools[process]; !found && lists[i].Partial {
+				pools[process] = rpc.Pool{Addresses: before.Addresses, Unconfirmed: true}
+			}
+		}
+		apps[name] = rpc.AppPools{Pools: pools, Privacy: v.PrivacyKey(name)}
 	}
-	r.apps, r.trackers = apps, trackers
+	r.apps = apps
 	return nil
 }

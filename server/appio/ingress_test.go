@@ -56,15 +56,20 @@ func TestIngressNeverOmitsEndpointsThatItCannotRead(t *testing.T) {
 	}
 	poll(2, true, both)
 	poll(2, false, "[10.0.0.1:81]", serves("m1", 81))
-	poll(3, false, "[10.0.0.1:81]") // between two releases
+	poll(3, false, both) // between two releases
 	if _, err := b.Server.AppIO.IngressAddresses(t.Context(), "eu"); !errors.Is(err, starling.ErrNotFound) {
 		t.Errorf("an unknown region: %v", err)
 	}
 
 	b.Look(b.Elect())
-	b.Clock.Advance(time.Minute)
-	if _, err := b.Server.AppIO.IngressAddresses(t.Context(), ""); !errors.Is(err, starling.ErrUnavailable) {
-		t.Errorf("a new leader that has not heard its cell: %v", err)
+	for _, step := range []struct {
+		pause time.Duration
+		want  error
+	}{{30 * time.Second, starling.ErrUnavailable}, {time.Second, nil}} {
+		b.Clock.Advance(step.pause)
+		if _, err := b.Server.AppIO.IngressAddresses(t.Context(), ""); !errors.Is(err, step.want) {
+			t.Errorf("a new leader that has inherited nothing, and has not heard its cell: %v, want %v", err, step.want)
+		}
 	}
 
 	b.App("later", claim)

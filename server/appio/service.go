@@ -5,11 +5,13 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/ingress"
 	"github.com/starlingdeploy/starling/server/replica"
 	"github.com/starlingdeploy/starling/server/rpcapi"
 )
@@ -26,15 +28,17 @@ type Config struct {
 
 // Service reaches apps on their machines, in all regions. It implements httpapi.AppIO.
 type Service struct {
-	replica *replica.Replica
-	cfg     Config
-	toApps  *http.Transport // nil without DialApp
-	told    endpointCache
+	replica  *replica.Replica
+	cfg      Config
+	toApps   *http.Transport // nil without DialApp
+	told     endpointCache
+	handover atomic.Pointer[rpc.IngressHandover] // for this server's next term
 }
 
 // New returns a service.
 func New(r *replica.Replica, cfg Config) *Service {
 	s := &Service{replica: r, cfg: cfg}
+	s.handover.Store(new(rpc.IngressHandover))
 	if cfg.DialApp != nil {
 		s.toApps = &http.Transport{ // one stream for each request: an idle one would keep the connection open
 			DialContext:       func(ctx context.Context, _, addr string) (net.Conn, error) { return cfg.DialApp(ctx, addr) },
@@ -48,7 +52,7 @@ func New(r *replica.Replica, cfg Config) *Service {
 func (s *Service) Routes() []rpcapi.Handler {
 	return []rpcapi.Handler{
 		rpcapi.Handle(rpc.RouteAppMachines, s.serveAppMachines), rpcapi.Handle(rpc.RouteEndpoints, s.serveEndpoints),
-		rpcapi.Handle(rpc.RouteIngress, s.serveIngress),
+		rpcapi.Handle(rpc.RouteIngress, s.serveIngress), rpcapi.Handle(rpc.RouteIngressHandover, s.serveHandover),
 	}
 }
 
@@ -76,11 +80,15 @@ type Term struct {
 	serving      servingCache
 	machineLists machineCache
 	pools        sync.Map // *regionPools by region
+	inherited    *rpc.IngressHandover
+	polls        atomic.Pointer[ingress.Polls]
 }
 
 func (s *Service) termOf(t *replica.Term) *Term {
 	return replica.Local(t, func() *Term {
-		return &Term{s: s, state: t.State, now: t.Now, serving: servingCache{apps: map[string]*appServing{}}}
+		term := &Term{s: s, state: t.State, now: t.Now, serving: servingCache{apps: map[string]*appServing{}}, inherited: s.handover.Load()}
+		term.polls.Store(new(ingress.Polls(term.inherited.Polls)))
+		return term
 	})
 }
 

@@ -3,11 +3,9 @@ package appio
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"net/http"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -63,7 +61,9 @@ type servingMachine struct {
 	unheard time.Time // since when its cell's new speaker has had no report from it; zero if it has one
 	unseen  time.Time // since when its cell has not reported it alive; zero if it is alive or the cell has no speaker
 	silent  bool
-	stale   time.Time // since when it is silent
+	stale   time.Time            // since when it is silent
+	left    time.Time            // since when it reports that it serves nothing; zero if it serves
+	ailing  map[string]time.Time // by process: since when
 }
 
 // of returns an app's cache entry, creating it if necessary.
@@ -94,9 +94,8 @@ func (t *Term) endpoints(ctx context.Context, app string) (rpc.Endpoints, error)
 	if !a.refreshedAt.IsZero() && begun.Sub(a.refreshedAt) < a.rest {
 		return a.out, nil
 	}
-	unheard := fmt.Errorf("the leader of region %s has not heard from all its machines yet: %w", t.state.Conf.Region, starling.ErrUnavailable)
 	if !t.state.Cells.Known(begun) {
-		return rpc.Endpoints{}, unheard
+		return rpc.Endpoints{}, t.state.ErrUninformed()
 	}
 	cells := t.state.Cells.Serving(app)
 	v := t.s.replica.View()
@@ -104,16 +103,23 @@ func (t *Term) endpoints(ctx context.Context, app string) (rpc.Endpoints, error)
 	if a.refreshedAt.IsZero() && begun.Sub(a.since) < rpc.CellSilentAfter {
 		for name, c := range cells {
 			if len(c.Speakers) > 0 && !a.heard[name] {
-				return rpc.Endpoints{}, unheard
+				return rpc.Endpoints{}, t.state.ErrUninformed()
 			}
 		}
 	}
 	now := t.now()
-	if g, ok := v.Goal(app); !ok || g.Deleted {
+	g, ok := v.Goal(app)
+	if !ok || g.Deleted {
 		clear(a.machines) // it was deleted
 		clear(a.told)
+		g = &starling.Goal{Deploy: starling.DeploySpec{Targets: starling.StoppedTargets}}
 	}
-	a.tell(v, t.state.Conf.Region, cells, now)
+	sel, err := starling.StoredSelector(g.Deploy.Targets)
+	targets := func(m *starling.Machine) bool { return err == nil && sel.Matches(new(m.Node(t.state.Conf.Region))) }
+	a.tell(v, cells, targets, ServeSilentFor+g.Deploy.DeregisterDelay.D()+g.Deploy.StartLimit(), now)
+	a.out.Partial = err == nil && slices.ContainsFunc(slices.Collect(maps.Keys(cells)), func(cell string) bool {
+		return !a.heard[cell] && t.state.Cells.HasTargets(cell, sel)
+	})
 	a.refreshedAt, a.rest = now, min(max(4*now.Sub(begun), minRefreshInterval), ServeLookMax)
 	return a.out, nil
 }
@@ -178,27 +184,25 @@ func (a *appServing) take(v raftfsm.View, cell string, said *rpc.CellServing, ot
 	for _, s := range said.Servers[:min(len(said.Servers), starling.MaxCellMachines)] {
 		if plain := s.Serving.Plain(); plain != nil && !elsewhere(s.Name) {
 			serves[s.Name] = true
-			var stale time.Time // a speaker also lists dead members
-			if old := a.machines[s.Name]; old != nil {
-				stale = old.stale
-			}
-			a.machines[s.Name] = &servingMachine{CellServer: rpc.CellServer{Name: s.Name, Host: s.Host, Serving: *plain}, cell: cell, stale: stale}
+			old := cmp.Or(a.machines[s.Name], new(servingMachine)) // a speaker also lists dead members
+			a.machines[s.Name] = &servingMachine{CellServer: rpc.CellServer{Name: s.Name, Host: s.Host, Serving: *plain}, cell: cell, stale: old.stale, ailing: old.ailing}
 		}
 	}
 	for name, s := range a.machines {
 		if s.cell != cell || serves[name] || elsewhere(name) {
 			continue
 		}
-		if m, ok := v.Machine(name); !ok || said.Heard.Has(m.Slot) {
-			delete(a.machines, name)
-		} else if s.unheard.IsZero() {
-			s.unheard = now
+		if m, ok := v.Machine(name); ok && said.Heard.Has(m.Slot) {
+			s.left, s.unheard = cmp.Or(s.left, now), time.Time{}
+		} else {
+			s.unheard = cmp.Or(s.unheard, now)
 		}
 	}
 }
 
-// tell rebuilds the endpoint list, and advances its index if it has changed.
-func (a *appServing) tell(v raftfsm.View, region string, cells map[string]control.ServingCell, now time.Time) {
+// tell rebuilds the endpoint list, and advances its index if it has changed. A live target that has stopped serving stays in it
+// for switchLimit, because it lets connections wait for its next release.
+func (a *appServing) tell(v raftfsm.View, cells map[string]control.ServingCell, targets func(*starling.Machine) bool, switchLimit time.Duration, now time.Time) {
 	list := []starling.Endpoint{}
 	var sum uint64
 	for _, name := range slices.Sorted(maps.Keys(a.machines)) {
@@ -207,27 +211,47 @@ func (a *appServing) tell(v raftfsm.View, region string, cells map[string]contro
 		if ok {
 			s.see(cells[m.Cell], m.Slot, now)
 		}
-		if !ok || long(s.unheard, now) || long(s.unseen, now) {
+		switching := ok && m.KeepsApps() && !s.silent && now.Sub(s.left) < switchLimit && targets(m)
+		if !ok || long(s.unheard, now) || long(s.unseen, now) || !s.left.IsZero() && !switching {
 			delete(a.machines, name)
 			continue
 		}
-		if m.Standing != starling.StandingActive && !m.Cordoned || len(list) >= starling.MaxEndpoints {
+		if !m.KeepsApps() || len(list) >= starling.MaxEndpoints {
 			continue // a draining machine leaves the list before it stops any process
 		}
-		for _, e := range s.Endpoints() {
-			e.Machine, e.Address, e.Region, e.Zone = s.Name, s.Host, region, m.Zone
-			e.StaleSince = s.stale
-			if s.silent {
-				e.Health = starling.EndpointSilent
-			}
-			list = append(list, e)
+		state := name + " " + s.Host + " " + m.Zone
+		for _, e := range s.endpoints(now) {
+			e.Region, e.Zone = v.Region(), m.Zone
+			list, state = append(list, e), state+" "+string(e.Health)+string(e.Doubt)
 		}
-		sum = 31*sum + s.Sum(name+" "+s.Host+" "+m.Zone+" "+strconv.FormatBool(s.silent))
+		sum = 31*sum + s.Sum(state)
 	}
 	if sum != a.sum || a.out.Index == 0 {
 		a.sum = sum
 		a.out = rpc.Endpoints{Index: max(a.out.Index+1, uint64(now.UnixMilli())), List: list}
 	}
+}
+
+// endpoints adds what the leader knows to what the machine has reported.
+func (s *servingMachine) endpoints(now time.Time) []starling.Endpoint {
+	all, before := s.Endpoints(), s.ailing
+	s.ailing = map[string]time.Time{}
+	for i := range all {
+		e := &all[i]
+		e.Machine, e.Address, e.StaleSince = s.Name, s.Host, s.stale
+		if e.Health == starling.EndpointAiling {
+			s.ailing[e.Process] = cmp.Or(before[e.Process], now)
+		}
+		switch {
+		case s.silent:
+			e.Health = starling.EndpointSilent
+		case !s.left.IsZero():
+			e.Health, e.Doubt = starling.EndpointAiling, starling.DoubtSwitching
+		case e.Health == starling.EndpointAiling && !long(s.ailing[e.Process], now):
+			e.Doubt = cmp.Or(e.Doubt, starling.DoubtCrashed)
+		}
+	}
+	return all
 }
 
 // see records whether a machine's cell reports it alive. A machine does not count as gone while its cell has no speaker.

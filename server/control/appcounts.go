@@ -1,7 +1,6 @@
 package control
 
 import (
-	"fmt"
 	"reflect"
 	"slices"
 	"time"
@@ -19,7 +18,7 @@ func (r *LeaderState) AppCounts(v raftfsm.View, now time.Time) (map[string]rpc.A
 // AppCountsOf is AppCounts for only one app, unless that is empty.
 func (r *LeaderState) AppCountsOf(v raftfsm.View, only string, now time.Time) (map[string]rpc.AppCount, error) {
 	if now.Before(r.Conf.Settled) || !r.Cells.Known(now) {
-		return nil, fmt.Errorf("the leader of region %s has not heard from all its machines yet: %w", r.Conf.Region, starling.ErrUnavailable)
+		return nil, r.ErrUninformed()
 	}
 	ailments := map[string]starling.Ailment{}
 	for _, a := range r.ailmentsOf(v, only, now) {

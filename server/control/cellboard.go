@@ -390,19 +390,6 @@ func (c *cellState) inherited() bool {
 	return false
 }
 
-// Sees reports whether a cell shows a member alive that was recorded as m.
-func (b *CellBoard) Sees(m *starling.Machine, now time.Time) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	c := b.cells[m.Cell]
-	if c == nil {
-		return false
-	}
-	return slices.ContainsFunc(c.accepted, func(e *cellEntry) bool {
-		return now.Sub(e.at) <= rpc.CellSilentAfter && e.Alive.Has(m.Slot)
-	})
-}
-
 // Speakers lists the gossip addresses of those who speak for a machine's cell, but for itself.
 func (b *CellBoard) Speakers(m *starling.Machine) []string {
 	b.mu.Lock()

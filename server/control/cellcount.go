@@ -237,9 +237,7 @@ func (c *cellState) targets(m *starling.Machine, sel interface{ Matches(*starlin
 	return sel.Matches(&n)
 }
 
-func (c *cellState) node(m *starling.Machine) starling.Node {
-	return starling.Node{Name: m.Name, Region: c.region, Zone: m.Zone, Rack: m.Rack, Tags: m.Tags}
-}
+func (c *cellState) node(m *starling.Machine) starling.Node { return m.Node(c.region) }
 
 func (c *cellState) due(m *starling.Machine, g *starling.Goal, leaving bool) bool {
 	return g.Stage.AtLeast(starling.StageActivate) && g.Selects(new(c.node(m)), leaving)

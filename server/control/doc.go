@@ -25,6 +25,7 @@
 //   - claims.go, wants.go, drafts.go, caches.go: what caches are to hold, and do.
 //   - cellreport.go, cellboard.go, cellcount.go: the region's machines, as their cells report
 //     them. cells.go: when a cell is split or merged.
+//   - presence.go: what a new leader does not know yet.
 //   - cellroster.go: reports counted by an older roster, and the grace period of suspected machines.
 //   - brokennodes.go, cellfaults.go: nodes that are alive but broken. leftbehind.go: deployments without them.
 //   - emptyregions.go: deployments without a region that has no machine of the app, or is skipped on request.

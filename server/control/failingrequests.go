@@ -82,7 +82,7 @@ func (b *requestBoard) check(v raftfsm.View, g *starling.Goal, report *starling.
 	}
 	b.failing[g.App] = f
 	reason := fmt.Sprintf("%d of %d requests failed in the last minute (before this release: %d of %d)", t.Recent.Errors, t.Recent.Requests, f.before.Errors, f.before.Requests)
-	return &starling.Ailing{Machines: t.Machines, Samples: []starling.FailureSample{{Node: requestsSample, Region: v.Region(), Reason: reason}}}
+	return &starling.Ailing{Machines: max(1, t.Machines-t.Unaffected), Samples: []starling.FailureSample{{Node: requestsSample, Region: v.Region(), Reason: reason}}}
 }
 
 // failingInRollout returns the machines of all releases whose requests fail, as in a paused or waiting deployment. It remembers
@@ -91,7 +91,7 @@ func failingInRollout(report *starling.TrafficReport, region string) (out *starl
 	for _, t := range report.All() {
 		if requestsFail(t.Recent, t.AllBefore()) {
 			reason := fmt.Sprintf("%d of %d requests to %s failed in the last minute", t.Recent.Errors, t.Recent.Requests, t.Deployment)
-			out = out.Add(&starling.Ailing{Machines: t.Machines, Samples: []starling.FailureSample{{Node: requestsSample, Region: region, Reason: reason}}})
+			out = out.Add(&starling.Ailing{Machines: max(1, t.Machines-t.Unaffected), Samples: []starling.FailureSample{{Node: requestsSample, Region: region, Reason: reason}}})
 		}
 	}
 	return out

@@ -82,7 +82,7 @@ func (b *hostBoard) faults() HostFaults {
 func (r *LeaderState) HostFaults(v raftfsm.View, now time.Time) HostFaults {
 	all, members := r.hosts.faults(), r.nodes()
 	maps.DeleteFunc(all, func(name string, _ hostFault) bool {
-		if m, ok := v.Machine(name); ok && r.Cells.Sees(m, now) {
+		if m, ok := v.Machine(name); ok && r.Cells.PresenceOf(m, now) == Present {
 			return false
 		}
 		return !slices.ContainsFunc(members, func(n starling.Node) bool { return n.Name == name && n.Alive })

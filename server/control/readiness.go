@@ -1,7 +1,6 @@
 package control
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -19,7 +18,7 @@ func (r *LeaderState) Readiness(v raftfsm.View, q *rpc.ReadinessRequest, now tim
 		return out, err
 	}
 	if now.Before(r.Conf.Settled) || !r.Cells.Known(now) {
-		return out, fmt.Errorf("the leader of region %s has not heard from all its machines yet: %w", r.Conf.Region, starling.ErrUnavailable)
+		return out, r.ErrUninformed()
 	}
 	for _, a := range q.Artifacts {
 		if v.Placed(a) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/internal/turns"
+	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
@@ -17,21 +18,35 @@ func (r *LeaderState) Turns(v raftfsm.View, requests []rpc.TurnRequest, now time
 			since = s.until
 		}
 	}
-	answers, limits := make([]rpc.TurnAnswer, len(requests)), map[string]int{}
+	answers, targets := make([]rpc.TurnAnswer, len(requests)), map[string]int{}
 	for i, req := range requests {
 		g, hasGoal := v.Goal(req.App)
 		if _, known := v.Machine(req.Machine); !known || !hasGoal {
 			answers[i].RetryMS = turns.Handover.Milliseconds()
 			continue
 		}
-		limit, ok := limits[req.App]
+		if _, counted := targets[req.App]; !counted {
+			targets[req.App] = r.Cells.Count(g.In(r.Conf.Region), now).Counts.Target
+		}
+		limit, ok := g.Deploy.Strategy.UnavailableLimit(targets[req.App])
 		if !ok {
-			if limit, ok = g.Deploy.Strategy.UnavailableLimit(r.Cells.Count(g.In(r.Conf.Region), now).Counts.Target); !ok {
-				limit = math.MaxInt32 // the newest goal has lifted the cap
-			}
-			limits[req.App] = limit
+			limit = math.MaxInt32 // the newest goal has lifted the cap
 		}
 		answers[i] = r.turns.Answer(req, limit, since, now)
+		if app, ok := v.App(req.App); ok && answers[i].Granted && len(app.HostsAt) > 0 && awaitsIngress(&g.Deploy, targets[req.App], limit) {
+			answers[i].ServeMS = starling.IngressDelay.Milliseconds()
+		}
 	}
 	return answers
+}
+
+// awaitsIngress reports whether other machines serve during a turn, and the delays take at most a quarter of each deadline.
+func awaitsIngress(d *starling.DeploySpec, targets, limit int) bool {
+	if targets <= limit {
+		return false
+	}
+	fits := func(turns int, deadline starling.Duration) bool {
+		return deadline == 0 || 4*time.Duration(turns)*starling.IngressDelay <= deadline.D()
+	}
+	return fits(1, d.Strategy.ProgressDeadline) && fits((targets+limit-1)/limit, d.Deadline)
 }

@@ -5,7 +5,7 @@
 //   - plan.go, planned.go, planlinks.go: plans and approvals. readiness.go: queries to regions.
 //   - environments.go, promotion.go: app families. quotas.go: retention.
 //   - images.go: the origin of a deployment's image, and warnings about it. rollback.go: manual and automatic rollbacks.
-//   - builds.go: builds without a deployment. commitorder.go: commits that are submitted out of order.
+//   - builds.go: builds without a deployment. commitorder.go: commits that are submitted out of order. refs.go: refs that are built already.
 package deploy
 
 import (
@@ -38,6 +38,7 @@ type Config struct {
 	CurrentTags       func(ctx context.Context, app *starling.App, sha string) (buildinputs.Tags, error)                      // the same
 
 	CompareCommits func(ctx context.Context, app *starling.App, pairs []starling.OutOfOrder) ([]starling.OutOfOrder, error) // the same
+	Repository     func(ctx context.Context, app, ref string) (*starling.Repository, error)                                 // the same
 }
 
 // Canary is what this package uses of canary.Service.
@@ -78,10 +79,11 @@ func (s *Service) Routes() []rpcapi.Handler {
 	}
 }
 
-// Lead enforces quotas, reverts watched releases that fail, and ends deployments whose files are lost.
+// Lead enforces quotas, reverts watched releases that fail, resolves refs, and ends deployments whose files are lost.
 func (s *Service) Lead(ctx context.Context, t *replica.Term) error {
 	return t.RunAll(ctx, replica.Repeated("cannot delete data that exceeds a quota; retrying", s.quotaJob()),
 		replica.Repeated("cannot raise the limit on artifact records; retrying", s.raiseArtifactLimit),
 		replica.Repeated("cannot roll back a failing release; retrying", s.RevertWatched),
+		replica.Repeated("cannot look up the ref of a queued deployment", s.resolveRefs()),
 		replica.Repeated("cannot end a deployment whose files are lost; retrying", s.failLost()))
 }

@@ -68,6 +68,20 @@ func (s *Service) askCell(ctx context.Context, t *replica.Term, m *starling.Mach
 	return rpc.CellMember{}, errors.Join(errs...)
 }
 
+// ownReports asks a machine for its reports. It returns none if the machine cannot be reached from here.
+func (s *Service) ownReports(ctx context.Context, n starling.Node) []starling.MachineReport {
+	if s.replica.ToCells == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, appio.AskWithin)
+	defer cancel()
+	own, err := rpc.NewClient(route.To(s.replica.ToCells, n.Addr)).CellMachine(ctx, n.Name, rpc.WithReports)
+	if err != nil {
+		s.replica.Logger.Debug("cannot query a machine", "machine", n.Name, "error", err)
+	}
+	return own.Reports
+}
+
 func (s *Service) serveMember(ctx context.Context, c *rpcapi.Caller, _ rpc.None) (rpc.CellMember, error) {
 	name := c.Query.Get("name")
 	m, ok := s.replica.View().Machine(name)

@@ -13,6 +13,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/raftnode"
 	"github.com/starlingdeploy/starling/server/replica"
 )
@@ -107,13 +108,14 @@ func (s *Service) MemberStatuses() []starling.NodeStatus {
 
 // machineStatus is a machine as the roster and its cell's reports show it.
 func (s *Service) machineStatus(t *replica.Term, m *starling.Machine) starling.NodeStatus {
-	return starling.NodeStatus{
-		Node: starling.Node{
-			Name: m.Name, Region: s.replica.Region, Zone: m.Zone, Rack: m.Rack, Tags: m.Tags,
-			Roles: []starling.Role{starling.RoleMachine}, Alive: t != nil && t.State.Cells.Sees(m, t.Now()),
-		},
-		Cell: m.Cell, Standing: m.Standing, Cordoned: m.Cordoned,
+	n := starling.NodeStatus{Node: m.Node(s.replica.Region), Cell: m.Cell, Standing: m.Standing, Cordoned: m.Cordoned}
+	n.Roles = []starling.Role{starling.RoleMachine}
+	presence := control.NotKnownYet // to a follower
+	if t != nil {
+		presence = t.State.Cells.PresenceOf(m, t.Now())
 	}
+	n.Alive, n.NotKnownYet = presence == control.Present, presence == control.NotKnownYet
+	return n
 }
 
 func (s *Service) Node(ctx context.Context, name string) (*starling.NodeDetail, error) {
@@ -161,6 +163,9 @@ func (s *Service) Node(ctx context.Context, name string) (*starling.NodeDetail, 
 		d.Unasked = err.Error()
 		return d, nil
 	}
+	if d.Alive && told.SeenAt.IsZero() { // a new speaker has no reports yet, which must not read as an empty machine
+		told.Reports = s.ownReports(ctx, told.Node)
+	}
 	hideFormerText(v, told.Reports)
 	d.Reports = slices.DeleteFunc(told.Reports, func(r starling.MachineReport) bool {
 		g, ok := v.Goal(r.App)
@@ -176,7 +181,34 @@ func (s *Service) setMachineStanding(ctx context.Context, actor string, c starli
 		change.Cordon, change.Evict = c.Cordon, !c.Cordon
 	}
 	res, err := s.replica.Propose(ctx, actor, raftfsm.TypeMachineStanding, change)
-	return res.Machine, err
+	if err != nil || !change.Evict || res.Machine == nil {
+		return res.Machine, err
+	}
+	drained := *res.Machine
+	drained.LastOf = s.lastOf(&drained)
+	return &drained, nil
+}
+
+// lastOf lists the apps that target a drained machine, and no other of the region that may be alive.
+func (s *Service) lastOf(drained *starling.Machine) (apps []string) {
+	v, t := s.replica.View(), s.replica.LeaderTerm()
+	for _, g := range v.Goals() {
+		sel, err := starling.StoredSelector(g.Deploy.Targets)
+		last := err == nil && !g.Artifact.IsZero() && sel.Matches(new(drained.Node(s.replica.Region)))
+		for m := range v.Machines("") {
+			if !last {
+				break
+			}
+			if m.KeepsApps() && sel.Matches(new(m.Node(s.replica.Region))) {
+				n := s.machineStatus(t, m)
+				last = !n.Alive && !n.NotKnownYet
+			}
+		}
+		if last {
+			apps = append(apps, g.App)
+		}
+	}
+	return apps
 }
 
 func (s *Service) RemoveMachine(ctx context.Context, actor, name string, force bool) error {

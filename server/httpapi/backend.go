@@ -43,6 +43,8 @@ type State interface {
 	Deployment(id string) (*starling.Deployment, bool)
 	Deployments(f starling.DeploymentFilter) []*starling.Deployment
 	Leader() starling.LeaderStatus
+	// AwaitReports returns once a new leader's memory is worth reading.
+	AwaitReports(ctx context.Context)
 	// WaitIndex returns the applied index as soon as it is above index, or when ctx ends.
 	WaitIndex(ctx context.Context, index uint64) uint64
 	// EventsAfter returns events after (index, n), oldest first, limit at most. gap is
@@ -302,6 +304,8 @@ type AppIO interface {
 	// Endpoints tells who serves an app in all regions, or in one, as soon as that is not what index stands for, or
 	// after wait.
 	Endpoints(ctx context.Context, app, region string, index uint64, wait time.Duration) (starling.EndpointList, error)
+	// NoteIngressPoll records that a client has fetched the configuration of an ingress.
+	NoteIngressPoll(client string)
 	// IngressAddresses returns a function that gives the addresses of a route, in one region or in all.
 	IngressAddresses(ctx context.Context, region string) (func(starling.IngressRoute) []string, error)
 }

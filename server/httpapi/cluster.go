@@ -30,7 +30,7 @@ func text(s string) *textAnswer { return &textAnswer{"text/plain; charset=utf-8"
 func (a *api) registerCluster() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/regions", id: "list-regions", summary: "List all regions, as seen from this region",
-		role: starling.ACLViewer, place: atLeader,
+		role: starling.ACLViewer, place: atLeader, observes: true,
 		demand: needsRead(),
 	}, func(ctx context.Context, in *listRead) (*answer[[]starling.RegionStatus], error) {
 		index, err := a.block(ctx, in.Blocking)
@@ -41,7 +41,7 @@ func (a *api) registerCluster() {
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/regions/{region}", id: "get-region", summary: "Show a region, as seen from this region",
-		role: starling.ACLViewer, place: atLeader,
+		role: starling.ACLViewer, place: atLeader, observes: true,
 		demand: needsRead(),
 	}, func(_ context.Context, in *regionPath) (*answer[*starling.RegionDetail], error) {
 		d, ok := a.Status.Region(in.Region)
@@ -80,7 +80,7 @@ func (a *api) registerCluster() {
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/warnings", id: "list-warnings", summary: "List warnings for operators",
-		role: starling.ACLViewer, place: atLeader, regional: true,
+		role: starling.ACLViewer, place: atLeader, observes: true, regional: true,
 		demand: needsRead(),
 	}, func(ctx context.Context, in *listRead) (*answer[[]starling.Warning], error) {
 		index, err := a.block(ctx, in.Blocking)

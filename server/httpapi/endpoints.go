@@ -150,5 +150,8 @@ func (a *api) getIngress(ctx context.Context, in *ingressRead) (*ingressAnswer, 
 	if err != nil {
 		return nil, err
 	}
+	if c := callOf(ctx); in.App == "" {
+		a.AppIO.NoteIngressPoll(c.actor + " at " + c.from.Addr)
+	}
 	return &ingressAnswer{ingress.Traefik(claims, routes, addresses)}, nil
 }

@@ -45,7 +45,9 @@ func (a *api) serve(r route, hctx huma.Context, next func(huma.Context), c *call
 	}
 	begun := time.Now()
 	handle := func() error {
-		c.attempt = &attempt{}
+		if c.attempt = (&attempt{}); r.observes && !c.stale {
+			a.State.AwaitReports(req.Context())
+		}
 		a.handling(req)
 		next(plainContext{huma.WithValue(hctx, callKey{}, *c), c.attempt})
 		if c.attempt.lost == nil && r.method != http.MethodGet && !r.reads {

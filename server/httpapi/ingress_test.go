@@ -14,6 +14,10 @@ func (*backend) IngressAddresses(context.Context, string) (func(starling.Ingress
 	return func(starling.IngressRoute) []string { return []string{"10.0.0.1:80"} }, nil
 }
 
+func (*backend) NoteIngressPoll(string) {}
+
+func (*backend) AwaitReports(context.Context) {}
+
 func TestIngressHidesPrivateAppsAndKeepsTheirClaims(t *testing.T) {
 	b, pay := newBackend("r1"), map[string]string{"team": "pay"}
 	srv := serve(t, Config{Services: servicesOf(b), ACLEnabled: true})

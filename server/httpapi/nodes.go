@@ -69,7 +69,7 @@ func documentJoinToken(k *starling.JoinToken) joinTokenDoc {
 func (a *api) registerNodes() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/ailments", id: "list-ailments", summary: "List apps that became unhealthy after a successful deployment, in all regions",
-		role: starling.ACLViewer, place: atLeader, regional: true,
+		role: starling.ACLViewer, place: atLeader, observes: true, regional: true,
 		demand: needsRead(),
 	}, func(ctx context.Context, in *listRead) (*answer[[]starling.Ailment], error) {
 		index, err := a.block(ctx, in.Blocking)
@@ -80,7 +80,7 @@ func (a *api) registerNodes() {
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/nodes", id: "list-nodes", summary: "List the members of this region and its machines, by name",
-		role: starling.ACLViewer, place: atLeader, regional: true,
+		role: starling.ACLViewer, place: atLeader, observes: true, regional: true,
 		demand: needsRead(),
 	}, func(ctx context.Context, in *nodeList) (*listPage[starling.NodeStatus], error) {
 		f := starling.NodeFilter{Role: starling.Role(in.Role), Cell: in.Cell, Zone: in.Zone, State: in.State, After: in.After, Limit: in.Limit, Disk: in.Disk}
@@ -104,7 +104,7 @@ func (a *api) registerNodes() {
 	})
 	register(a, route{
 		method: http.MethodGet, path: "/v1/nodes/{name}", id: "get-node", summary: "Show a member of this region or a machine",
-		role: starling.ACLViewer, place: atLeader, regional: true,
+		role: starling.ACLViewer, place: atLeader, observes: true, regional: true,
 		demand: needsRead(),
 	}, func(ctx context.Context, in *nodeName) (*answer[*starling.NodeDetail], error) {
 		d, err := a.Fleet.Node(ctx, in.Name)
@@ -167,6 +167,9 @@ func (a *api) registerStanding(verb, summary string, to starling.Standing, deman
 		if err != nil {
 			return nil, err
 		}
+		if len(m.LastOf) > 0 {
+			m.LastOf = visible(ctx, a, m.LastOf, func(app string) string { return app })
+		}
 		return &answer[*starling.Machine]{a.State.Leader().Index, m}, nil
 	})
 }
@@ -174,7 +177,7 @@ func (a *api) registerStanding(verb, summary string, to starling.Standing, deman
 func (a *api) registerCells() {
 	register(a, route{
 		method: http.MethodGet, path: "/v1/cells", id: "list-cells", summary: "List the cells of this region's machines",
-		role: starling.ACLViewer, place: atLeader, regional: true,
+		role: starling.ACLViewer, place: atLeader, observes: true, regional: true,
 		demand: needsRead(),
 	}, func(ctx context.Context, in *listRead) (*answer[[]starling.CellStatus], error) {
 		index, err := a.block(ctx, in.Blocking)

@@ -48,6 +48,7 @@ type route struct {
 	status       int                                           // of success, 0: 200
 	consistent   bool                                          // a read that takes ?consistent
 	regional     bool                                          // takes ?region, and is then served by that region
+	observes     bool                                          // it shows what nodes report, for which a new leader waits
 	reads        bool                                          // changes nothing, though it is no GET
 	anywhere     bool                                          // where its place cannot be reached, any server tells what it knows
 	keyed        bool                                          // a change that is harmless twice, by an idempotency key or by itself

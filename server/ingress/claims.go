@@ -1,5 +1,6 @@
 // Package ingress decides what an outside ingress is told: which app has a host name (claims.go), which addresses serve it
-// (pools.go), and how Traefik is configured for that (traefik.go). It does no I/O; package appio collects the endpoints.
+// (visitors.go), and how Traefik is configured for that (traefik.go). polls.go notices an ingress that has stopped asking.
+// It does no I/O; package appio collects the endpoints.
 package ingress
 
 import (

@@ -68,29 +68,6 @@ func TestAConflictNamesTheOwnerUnlessThatIsPrivate(t *testing.T) {
 	}
 }
 
-func TestEachProcessHasAPoolOfItsListenAddresses(t *testing.T) {
-	var tracker Tracker
-	got := fmt.Sprint(tracker.Update([]starling.Endpoint{
-		{Address: "a", Port: 1}, {Address: "b", ListenAddress: "c", Port: 2, Process: "web"}, {Address: "a", Port: 3, Process: "api"},
-	}, "all", time.Unix(0, 0)))
-	if got != "map[api:{[a:3] false} web:{[a:1 c:2] false}]" {
-		t.Error(got)
-	}
-	if got := tracker.Update(nil, "others", time.Unix(1, 0)); len(got) > 0 {
-		t.Errorf("held for other targets: %v", got)
-	}
-}
-
-func TestExpiredPoolsAreForgotten(t *testing.T) {
-	var tracker Tracker
-	tracker.Update([]starling.Endpoint{{Address: "a"}}, "", time.Unix(0, 0))
-	for _, second := range []int64{60, 59} { // the clock is set back
-		if got := tracker.Update(nil, "", time.Unix(second, 0)); len(got) > 0 {
-			t.Errorf("at %d s: %v", second, got)
-		}
-	}
-}
-
 func TestMergePrefersConfirmedAddresses(t *testing.T) {
 	unconfirmed := rpc.Pool{Addresses: []string{"u"}, Unconfirmed: true}
 	for want, pools := range map[string][]rpc.Pool{
@@ -117,39 +94,15 @@ func TestTraefikConfiguration(t *testing.T) {
 			"y":{"rule":"Host(\"y\")","service":"a_web_http","middlewares":["starling"]},
 			"y__grpc":{"rule":"Host(\"y\")GRPC","service":"a_web_h2c","middlewares":["starling"]}},
 		"services":{
-			"a_web_h2c":{"loadBalancer":{"servers":[{"url":"h2c://a:1"},{"url":"h2c://web:2"}],"serversTransport":"starling"}},
+			"a_web_h2c":{"loadBalancer":{"servers":[{"url":"h2c://a:1"},{"url":"h2c://web:2"}],"serversTransport":"starling-direct-grpc"}},
 			"a_web_http":{"loadBalancer":{"servers":[{"url":"http://a:1"},{"url":"http://web:2"}],"serversTransport":"starling-single-use"}}},
 		"middlewares":{"starling":{"retry":{"attempts":10,"initialInterval":"100ms"}}},
 		"serversTransports":{
-			"starling":{"forwardingTimeouts":{"dialTimeout":"3s"},"maxIdleConnsPerHost":200},
+			"starling":{"forwardingTimeouts":{"dialTimeout":"3s","pingTimeout":"15s","readIdleTimeout":"15s"},"maxIdleConnsPerHost":200},
+			"starling-direct-grpc":{"forwardingTimeouts":{"dialTimeout":"3s"},"maxIdleConnsPerHost":200},
 			"starling-single-use":{"forwardingTimeouts":{"dialTimeout":"3s"},"maxIdleConnsPerHost":-1}}}}`)
 	if err != nil || string(got) != want || lookups != 2 {
 		t.Errorf("after %d lookups: %v\ngot  %s\nwant %s", lookups, err, got, want)
-	}
-}
-
-func TestPoolsPreferHealthyEndpoints(t *testing.T) {
-	var tracker Tracker
-	for _, step := range []struct {
-		second                int64
-		health, targets, want string
-	}{
-		{0, "healthy ailing silent healthy", "", "{[[::1]:0 [::1]:3] false}"},
-		{1, "ailing silent", "", "{[[::1]:1] true}"},
-		{2, "healthy", "", "{[[::1]:0] false}"},
-		{61, "", "", "{[[::1]:0] true}"},
-		{62, "ailing", "", "{[] false}"},
-		{63, "healthy", "", "{[[::1]:0] false}"},
-		{64, "healthy", starling.StoppedTargets, "{[[::1]:0] false}"},
-		{65, "", starling.StoppedTargets, "{[] false}"},
-	} {
-		var list []starling.Endpoint
-		for port, health := range strings.Fields(step.health) {
-			list = append(list, starling.Endpoint{Address: "::1", Port: port, Health: starling.EndpointHealth(health)})
-		}
-		if got := fmt.Sprint(tracker.Update(list, step.targets, time.Unix(step.second, 0))["web"]); got != step.want {
-			t.Errorf("at %d s: got %s, want %s", step.second, got, step.want)
-		}
 	}
 }
 
@@ -174,9 +127,20 @@ func TestOnlyConnectionsToTheHTTPProxyAreKept(t *testing.T) {
 		"direct": {Health: check, Hosts: []string{"z"}},
 	}}}, 1, "x")
 	c := Traefik(ClaimsOf([]*starling.App{app}), app.Routes(), func(starling.IngressRoute) []string { return nil })
-	for name, want := range map[string]string{"a_web_http": shared, "a_tcp_http": singleUse, "a_direct_http": singleUse, "a_direct_h2c": shared} {
+	for name, want := range map[string]string{"a_web_http": shared, "a_tcp_http": singleUse, "a_direct_http": singleUse, "a_web_h2c": shared, "a_direct_h2c": directGRPC} {
 		if got := c.HTTP.Services[name].LoadBalancer.Transport; got != want {
 			t.Errorf("%s uses %q, want %s", name, got, want)
 		}
+	}
+}
+
+func TestStickySessionsNeedHosts(t *testing.T) {
+	app := &starling.App{Name: "a", Deploy: starling.DeploySpec{Run: []string{"./web"}, Port: 80, Sticky: true}}
+	if app.SetDefaults(); !strings.Contains(fmt.Sprint(app.Validate()), "needs hosts") {
+		t.Error(app.Validate())
+	}
+	c := Traefik(ClaimsOf([]*starling.App{apply(app, 1, "x")}), app.Routes(), func(starling.IngressRoute) []string { return nil })
+	if got := fmt.Sprint(c.HTTP.Services["a_web_http"].LoadBalancer.Sticky); got != "map[cookie:map[httpOnly:true name:starling_a_web_http]]" || app.Validate() != nil {
+		t.Error(got, app.Validate())
 	}
 }

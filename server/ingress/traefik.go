@@ -31,6 +31,7 @@ type service struct {
 	LoadBalancer struct {
 		Servers   []server `json:"servers,omitempty"`
 		Transport string   `json:"serversTransport"`
+		Sticky    object   `json:"sticky,omitempty"`
 	} `json:"loadBalancer"`
 }
 
@@ -44,12 +45,14 @@ const (
 	// singleUse names the transport with one connection for each request. A program that stops closes its HTTP/1 connections
 	// without notice, and Traefik cannot repeat a POST that it has just sent on one.
 	singleUse = "starling-single-use"
+	// directGRPC names a transport that sends no pings. gRPC servers close a connection with too many, but the proxy answers them itself.
+	directGRPC = "starling-direct-grpc"
 )
 
 // Only gRPC goes to an app as HTTP/2, which other servers may not speak. Traefik tries the longer rule first.
-var protocols = []struct{ suffix, scheme, rule string }{
-	{"", "http://", ""},
-	{"__grpc", "h2c://", " && HeaderRegexp(`Content-Type`, `^application/grpc($|[+;])`)"},
+var protocols = []struct{ suffix, scheme, rule, withoutProxy string }{
+	{"", "http://", "", singleUse},
+	{"__grpc", "h2c://", " && HeaderRegexp(`Content-Type`, `^application/grpc($|[+;])`)", directGRPC},
 }
 
 // Traefik configures routes. Each name has its own routers, so that one without a DNS record cannot block the certificates of others.
@@ -59,21 +62,26 @@ func Traefik(claims Claims, routes []starling.IngressRoute, addresses func(starl
 	c.HTTP.Routers, c.HTTP.Services = map[string]router{}, map[string]service{}
 	// Traefik repeats only requests that it has not sent. That covers a machine that has failed since the last poll.
 	c.HTTP.Middlewares = object{shared: object{"retry": object{"attempts": 10, "initialInterval": "100ms"}}}
+	// A responseHeaderTimeout would also end the requests to a silent machine, but it would cut slow responses.
 	timeouts := object{"dialTimeout": "3s"}
 	c.HTTP.Transports = object{
-		shared:    object{"maxIdleConnsPerHost": 200, "forwardingTimeouts": timeouts},
-		singleUse: object{"maxIdleConnsPerHost": -1, "forwardingTimeouts": timeouts},
+		shared:     object{"maxIdleConnsPerHost": 200, "forwardingTimeouts": object{"dialTimeout": "3s", "readIdleTimeout": "15s", "pingTimeout": "15s"}},
+		singleUse:  object{"maxIdleConnsPerHost": -1, "forwardingTimeouts": timeouts},
+		directGRPC: object{"maxIdleConnsPerHost": 200, "forwardingTimeouts": timeouts},
 	}
 	for _, r := range routes {
 		for _, p := range protocols {
 			name := r.App + "_" + r.Process + "_" + strings.TrimSuffix(p.scheme, "://")
 			c.HTTP.Routers[strings.ReplaceAll(r.Host, ".", "_")+p.suffix] = router{"Host(" + strconv.Quote(r.Host) + ")" + p.rule, name, []string{shared}}
 			if _, exists := c.HTTP.Services[name]; !exists {
-				transport := shared
-				if p.scheme == "http://" && !hasHTTPProxy(claims[r.Host], r.Process) {
-					transport = singleUse
+				app, s := claims[r.Host], newService(p.scheme, p.withoutProxy, addresses(r))
+				if hasHTTPProxy(app, r.Process) {
+					s.LoadBalancer.Transport = shared
 				}
-				c.HTTP.Services[name] = newService(p.scheme, transport, addresses(r))
+				if app != nil && app.Deploy.Sticky {
+					s.LoadBalancer.Sticky = object{"cookie": object{"name": "starling_" + name, "httpOnly": true}}
+				}
+				c.HTTP.Services[name] = s
 			}
 		}
 	}

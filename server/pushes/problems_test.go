@@ -1,12 +1,14 @@
 package pushes_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
 
@@ -59,4 +61,27 @@ func TestUnmatchedPushesAreListed(t *testing.T) {
 	if got := push("web", "topic"); len(got) != 8 || !strings.Contains(got[0], `"git.example/r19"`) {
 		t.Errorf("a topic branch must not displace unknown repositories: %q", got)
 	}
+}
+
+func TestAFailedPushOutlastsItsLeader(t *testing.T) {
+	p := newPusher(t, func(a *starling.App) { a.Deploy.Secrets = []string{"DATABASE_URL"} })
+	afterElection := func(want int) {
+		t.Helper()
+		p.Elect()
+		if got := p.Server.Pushes.Warnings(); len(got) != want || want > 0 && !strings.Contains(got[0].Text, "DATABASE_URL") {
+			t.Fatalf("got %+v, want %d warnings", got, want)
+		}
+	}
+	if _, err := p.tell("first", 0, 1); err != nil {
+		t.Fatal(err)
+	}
+	if afterElection(1); p.FSM.View().Level() >= raftfsm.LevelServing {
+		t.Error("a failed push has ruled out a downgrade")
+	}
+	if listed, err := json.Marshal(p.Server.Pushes.Webhooks()); err != nil || strings.Contains(string(listed), "DATABASE_URL") {
+		t.Errorf("the list of webhooks shows the failure of an app that may be private: %s, %v", listed, err)
+	}
+	p.App("web", func(a *starling.App) { a.Source.Branch = "main" })
+	p.deploys("second", 1, 2)
+	afterElection(0)
 }

@@ -90,7 +90,7 @@ func (s *Service) ReceivePush(ctx context.Context, name string, h http.Header, b
 		SHA: push.SHA, Webhook: hook.Name, IdempotencyKey: "push-" + hook.Name + "-" + id[:48], Before: push.Before,
 		Pusher: starling.Clip(push.By, starling.MaxOriginBytes), PusherEmail: starling.Clip(push.ByEmail, starling.MaxOriginBytes),
 	})
-	s.recordResults(hook.Name, push.SHA, apps, errs)
+	s.recordResults(ctx, hook.Name, push.SHA, apps, errs)
 	if err := pushFailure(apps, errs); err != nil {
 		s.replica.Logger.Warn("a push has not deployed all its apps", "webhook", hook.Name, "sha", push.SHA, "err", err) // the sender may have gone
 		// GitLab disables a webhook after four failed deliveries, which would stop the pushes of all its apps.

@@ -105,6 +105,19 @@ func (r *Replica) Unsettled() time.Duration {
 	return max(0, r.Settle-max(0, r.Now().Sub(*r.started.Load())))
 }
 
+// AwaitReports returns once a new leader has heard from its cells and the other regions, or has waited long enough for them.
+// It returns at once on a follower.
+func (r *Replica) AwaitReports(ctx context.Context) {
+	t := r.LeaderTerm()
+	if t == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, rpc.CellSilentAfter-t.Now().Sub(t.State.Since))
+	defer cancel()
+	for t.Ctx.Err() == nil && !t.State.Informed(r.OtherRegions(r.View()), t.Now()) && retry.Sleep(ctx, 20*time.Millisecond) == nil {
+	}
+}
+
 // Within returns a context that also ends with the term.
 func (t *Term) Within(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)

@@ -30,7 +30,7 @@ type Config struct {
 	TotalsFile string
 	ManyApps   bool
 
-	CopyWarnings, PushWarnings, SinkWarnings func() []starling.Warning
+	Warnings []func() []starling.Warning // of other features
 }
 
 // Fleet is what this package uses of fleet.Service.

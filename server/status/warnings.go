@@ -15,7 +15,7 @@ import (
 // warningSources lists the functions that produce warnings. Each reads only memory, also runs on followers, and
 // leaves Region empty.
 func (s *Service) warningSources() []func() []starling.Warning {
-	return []func() []starling.Warning{s.reportedWarnings, s.cfg.CopyWarnings, s.cfg.PushWarnings, s.cfg.SinkWarnings, s.memberWarnings, s.conflictWarnings, s.cfg.Fleet.VersionWarnings, s.cfg.Fleet.ExpiryWarnings, s.replica.Trail.Warnings, s.cfg.Backup.Warnings, s.cfg.Deploy.LimitWarnings}
+	return append([]func() []starling.Warning{s.reportedWarnings, s.memberWarnings, s.conflictWarnings, s.cfg.Fleet.VersionWarnings, s.cfg.Fleet.ExpiryWarnings, s.replica.Trail.Warnings, s.cfg.Backup.Warnings, s.cfg.Deploy.LimitWarnings}, s.cfg.Warnings...)
 }
 
 // Warnings implements httpapi.Status. It returns this region's warnings, followed on the leader by those of other regions.

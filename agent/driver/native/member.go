@@ -73,6 +73,15 @@ type startOptions struct {
 	shared   map[string]*sharedPort // where the previous release listens, by part
 }
 
+// holdsLonger returns how much longer than usual clients wait for a release's start. An ingress cannot repeat a request that
+// it has sent, so its requests wait for as long as the start may take.
+func holdsLonger(g *starling.Goal) time.Duration {
+	if !g.Deploy.HasHosts() {
+		return 0
+	}
+	return g.Deploy.StartLimit()
+}
+
 func isProxied(p *driver.Part) bool { return p.Goal.Deploy.Switch == starling.SwitchProxy }
 
 func portList(ports map[string]int) []uint16 {
@@ -322,6 +331,9 @@ func (m *member) awaitListening(ctx context.Context, p *proc.Process) error {
 		ports = []uint16{m.checked}
 	} else if deploy.Health == nil {
 		standby.extend(ports, cmp.Or(m.driver.conf.StandbyWithoutCheck, listenTimeout))
+	}
+	if longer := holdsLonger(m.spec.Goal); longer > 0 {
+		standby.extend(m.listens, standbyTimeout+longer)
 	}
 	groups, err := awaitListener(ctx, p, ports, func() bool { return standby.holds(ports) })
 	switch {

@@ -249,6 +249,7 @@ func (s *proxies) routesFor(public *publicPort) (_ proxy.Routes, release *starli
 			} else if state == doubted && (doubt == nil || m.doubt(since).NotBefore.After(doubt.NotBefore)) {
 				doubt = m.doubt(since)
 			}
+			routes.HoldLonger = holdsLonger(m.spec.Goal)
 			backends[state] = append(backends[state], addresses[name])
 			if address := m.restartAddress(name); state == expected && address != "" {
 				restarting = append(restarting, address)

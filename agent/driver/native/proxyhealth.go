@@ -72,6 +72,9 @@ func (h *proxyHealth) observe(port uint16, status proxy.Status) {
 	h.setProblem(port, status.Problem)
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if h.last[port].Hung != status.Hung {
+		go h.changed()
+	}
 	if before := h.last[port]; before.PID == status.PID {
 		h.addTotals(before.Errors, -1)
 	}
@@ -109,6 +112,14 @@ func (d *Driver) ProxyErrors() (count int64, text string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.count, h.text
+}
+
+// Hangs reports whether no process behind the proxy of a port answers requests.
+func (d *Driver) Hangs(port int) bool {
+	h := d.proxies.health
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.last[uint16(port)].Hung
 }
 
 // ProxyErrorTotals counts all errors that the app's proxies have returned.

@@ -42,6 +42,25 @@ func URLs(routes []starling.IngressRoute) string {
 	return strings.Join(lines, "\n") + "\n"
 }
 
+// Doubts names the machines that are slow or run a rejected release, and says whether they get visitors.
+func Doubts(list []starling.Endpoint) (text string) {
+	reasons := map[starling.EndpointDoubt]string{
+		starling.DoubtSlow: "it does not answer in time", starling.DoubtRejected: "it could not switch back from a release that was rejected",
+	}
+	list = slices.DeleteFunc(slices.Clone(list), func(e starling.Endpoint) bool { return reasons[e.Doubt] == "" })
+	for _, e := range list[:min(len(list), maxShownAddresses)] {
+		format := "warning: %s gets no visitors, because %s\n"
+		if e.GetsVisitors {
+			format = "warning: %s gets visitors only for lack of a better machine: %s\n"
+		}
+		text += fmt.Sprintf(format, OneLine(strings.TrimSpace(e.Machine+" "+e.Process)), reasons[e.Doubt])
+	}
+	if more := len(list) - maxShownAddresses; more > 0 {
+		text += fmt.Sprintf("and %d more\n", more)
+	}
+	return text
+}
+
 func knownToListen(p starling.Part) bool {
 	return p.Deploy.Switch == starling.SwitchProxy || p.Deploy.Health != nil && len(p.Deploy.Health.Exec) == 0
 }

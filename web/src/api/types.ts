@@ -125,7 +125,7 @@ export interface CurvePoint { at_ms: number; progress: number[] }
 export interface Release { app: string; home: string; generation: Generation; deployment: string; sha?: string; image?: string; artifact: string; at: string }
 
 export interface Node {
-  name: string; region: string; zone?: string; rack?: string; roles: string[]; alive: boolean; addr: string; http?: string
+  name: string; region: string; zone?: string; rack?: string; roles: string[]; alive: boolean; not_known_yet?: boolean; addr: string; http?: string
   version?: string; cell?: string; standing?: string; running?: Record<string, string>; problem?: string; tags?: Record<string, string>
   disk_free_bytes?: number; fault?: string
 }

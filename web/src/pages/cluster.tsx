@@ -128,7 +128,7 @@ function Machine({ n, freeBytes }: { n: Node; freeBytes: number | undefined }) {
   return (
     <tr data-machine={n.name}>
       <td class="mono strong">{n.name}</td>
-      <td>{n.fault ? <Alive alive={false} word="broken" /> : <Alive alive={n.alive} word={n.alive ? 'alive' : 'absent'} />} {n.standing && n.standing !== 'active' && <span class="pill warn">{n.standing}</span>}{n.problem && <div class="bad small">{n.problem}</div>}</td>
+      <td>{n.fault ? <Alive alive={false} word="broken" /> : n.not_known_yet ? <span class="dim">not known yet</span> : <Alive alive={n.alive} word={n.alive ? 'alive' : 'absent'} />} {n.standing && n.standing !== 'active' && <span class="pill warn">{n.standing}</span>}{n.problem && <div class="bad small">{n.problem}</div>}</td>
       <td><div class="tags">{Object.entries(n.tags ?? {}).map(([k, v]) => <span key={k} class="pill mono">{k}={v}</span>)}</div></td>
       <td>{n.version || '–'}</td>
       <td class="num">{n.alive && freeBytes !== undefined ? bytes(freeBytes) : '–'}</td>
@@ -137,7 +137,7 @@ function Machine({ n, freeBytes }: { n: Node; freeBytes: number | undefined }) {
   )
 }
 
-const isFaulty = (n: Node): boolean => !n.alive || Boolean(n.fault)
+const isFaulty = (n: Node): boolean => !n.alive && !n.not_known_yet || Boolean(n.fault)
 const faultyFirst = (nodes: Node[]): Node[] => [...nodes.filter(isFaulty), ...nodes.filter((n) => !isFaulty(n))]
 
 function Machines({ cells, region }: { cells: Cell[]; region?: string }) {

@@ -1,0 +1,68 @@
+package control
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// Presence is what a leader knows of whether a machine is alive.
+type Presence int
+
+// The values of Presence.
+const (
+	NotKnownYet Presence = iota // its cell has yet to reach a new leader, or to replace its speaker
+	Present
+	Down
+)
+
+// regionsSpeakWithin is how long a new leader's answers wait for the other regions.
+const regionsSpeakWithin = 3 * time.Second
+
+// Informed reports whether the cells and the given regions have reported to this leader, or have had the time to.
+// Before that, what is missing from its memory says nothing about them.
+func (r *LeaderState) Informed(regions []string, now time.Time) bool {
+	unheard := func(region string) bool { st, _ := r.Dirs.Status(region, now); return !st.Seen }
+	return r.Cells.Known(now) && (now.Sub(r.Since) >= regionsSpeakWithin || !slices.ContainsFunc(regions, unheard))
+}
+
+// ErrUninformed is the answer to a question about machines whose cells have not reported to this leader.
+func (r *LeaderState) ErrUninformed() error {
+	return fmt.Errorf("the leader of region %s has not heard from all its machines yet: %w", r.Conf.Region, starling.ErrUnavailable)
+}
+
+// PresenceOf tells whether the machine that was recorded as m is alive.
+func (b *CellBoard) PresenceOf(m *starling.Machine, now time.Time) Presence {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	c := b.cells[m.Cell]
+	switch {
+	case m.Cell == "":
+		return Down
+	case c == nil || c.heardAt.IsZero():
+		return unknownUntil(b.since.Add(SpeakWithin), now)
+	case slices.ContainsFunc(c.accepted, func(e *cellEntry) bool { return now.Sub(e.at) <= rpc.CellSilentAfter && e.Alive.Has(m.Slot) }):
+		return Present
+	case now.Sub(c.heardAt) >= rpc.CellSilentAfter && c.seen.Has(m.Slot) && c.cell.Machines > 1: // a single machine has no successor to wait for
+		return unknownUntil(c.heardAt.Add(SpeakWithin), now)
+	}
+	return Down
+}
+
+func unknownUntil(end, now time.Time) Presence {
+	if now.Before(end) {
+		return NotKnownYet
+	}
+	return Down
+}
+
+// HasTargets reports whether a goal's targets match a machine of a cell.
+func (b *CellBoard) HasTargets(cell string, sel starling.Selector) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	c := b.cells[cell]
+	return c != nil && slices.ContainsFunc(c.matching(starling.AnyOf{sel}), func(slot int) bool { return c.machines[slot].KeepsApps() })
+}

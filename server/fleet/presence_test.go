@@ -1,0 +1,94 @@
+package fleet_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
+)
+
+func TestAMachineIsNotDownBeforeItsCellCouldReport(t *testing.T) {
+	f := servertest.NewCellFleet(t, 4, 3)
+	want := func(when, states string) {
+		t.Helper()
+		f.Look(f.Term)
+		got := ""
+		for _, n := range f.Server.Fleet.Nodes(t.Context(), starling.NodeFilter{Role: starling.RoleMachine}) {
+			got += map[[2]bool]string{{true, false}: "+", {false, true}: "?", {false, false}: "-"}[[2]bool{n.Alive, n.NotKnownYet}]
+		}
+		dead := f.Server.Fleet.Nodes(t.Context(), starling.NodeFilter{State: starling.NodeDead})
+		if got != states || (len(dead) == 0) != (states == "???" || states == "+++") {
+			t.Errorf("%s: %s with %d listed as dead, want %s", when, got, len(dead), states)
+		}
+	}
+	want("after an election", "???")
+	if f.Term.State.Informed(nil, f.Clock.Now()) {
+		t.Error("the leader counts as informed")
+	}
+	f.Say(0, starling.MachineStaged, 0, 1)
+	want("after a report", "++-")
+	if now := f.Clock.Now(); !f.Term.State.Informed(nil, now) || f.Term.State.Informed([]string{"eu"}, now) || !f.Term.State.Informed([]string{"eu"}, now.Add(3*time.Second)) {
+		t.Error("it must wait only for the other region, and not for long")
+	}
+	f.Say(0, starling.MachineStaged, 0, 1, 2)
+	f.Clock.Advance(rpc.CellSilentAfter + time.Millisecond)
+	want("while the cell replaces its speaker", "???")
+	f.Clock.Advance(control.SpeakWithin - rpc.CellSilentAfter)
+	want("when it stays silent", "---")
+	f.Term = f.Elect()
+	f.Look(f.Term)
+	f.Clock.Advance(control.SpeakWithin)
+	want("when it never reports to the next leader", "---")
+}
+
+func TestDrainingTheLastMachineOfAnAppIsNamed(t *testing.T) {
+	f := servertest.NewCellFleet(t, 4, 4)
+	f.App("pinned", func(a *starling.App) { a.Deploy.Targets = "name == m1" })
+	f.Submit("d2", "pinned", f.Artifact("v2"))
+	f.Look(f.Term)
+	f.Say(0, starling.MachineStaged, 0, 1, 2) // m3 is down
+	for _, step := range []struct {
+		machine string
+		cordon  bool
+		want    string
+	}{{"m0", true, "[]"}, {"m1", false, "[pinned]"}, {"m2", false, "[]"}, {"m0", false, "[web]"}} {
+		m, err := f.Server.Fleet.SetStanding(t.Context(), "ann", starling.StandingChange{Name: step.machine, To: starling.StandingDraining, Cordon: step.cordon})
+		if err != nil || fmt.Sprint(m.LastOf) != step.want {
+			t.Errorf("%+v: %+v, %v", step, m, err)
+		}
+	}
+}
+
+func TestATurnWaitsForTheIngressOnlyIfThatHelps(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*starling.DeploySpec)
+		want   time.Duration
+	}{
+		"others serve":            {func(*starling.DeploySpec) {}, starling.IngressDelay},
+		"no hosts":                {func(d *starling.DeploySpec) { d.Hosts = nil }, 0},
+		"all stop together":       {func(d *starling.DeploySpec) { d.Strategy.MaxUnavailable = "3" }, 0},
+		"the deadline suffices":   {func(d *starling.DeploySpec) { d.Deadline = starling.Duration(96 * time.Second) }, starling.IngressDelay},
+		"short deadline":          {func(d *starling.DeploySpec) { d.Deadline = starling.Duration(95 * time.Second) }, 0},
+		"short progress deadline": {func(d *starling.DeploySpec) { d.Strategy.ProgressDeadline = starling.Duration(47 * time.Second) }, 0},
+	} {
+		f := servertest.NewCellFleet(t, 4, 3)
+		f.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: "d1", Phase: starling.PhaseCancelled})
+		f.App("web", func(a *starling.App) {
+			a.Deploy.Run, a.Deploy.Port, a.Deploy.Hosts, a.Deploy.Strategy.MaxUnavailable = []string{"./web"}, 80, []string{"web.example"}, "2"
+			c.change(&a.Deploy)
+		})
+		f.Submit("d2", "web", f.Artifact("v2"))
+		f.Look(f.Term)
+		f.Clock.Advance(time.Minute) // a new leader grants no turn
+		f.Say(0, starling.MachineStaged, 0, 1, 2)
+		got := f.Term.State.Turns(f.FSM.View(), []rpc.TurnRequest{{App: "web", Machine: "m0", ID: 1, State: rpc.TurnWanted}}, f.Clock.Now())[0]
+		if !got.Granted || got.ServeMS != c.want.Milliseconds() {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}

@@ -1,0 +1,60 @@
+package ingress
+
+import (
+	"cmp"
+	"net"
+	"slices"
+	"strconv"
+
+	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+func processOf(e *starling.Endpoint) string { return cmp.Or(e.Process, starling.MainProcess) }
+
+// sound reports whether an endpoint passes its check, answers requests, and runs a release that was not rejected.
+func sound(e *starling.Endpoint) bool { return e.Health == starling.EndpointHealthy && e.Doubt == "" }
+
+// Choose decides which of an app's endpoints get visitors. Those are the sound ones or, if a process has none, the silent and
+// doubted ones: a machine that is slow or switching serves more visitors than no machine. It modifies list.
+func Choose(list []starling.Endpoint) []starling.Endpoint {
+	served := map[string]bool{} // by process
+	for i := range list {
+		if e := &list[i]; sound(e) && e.StaleSince.IsZero() {
+			served[processOf(e)] = true
+		}
+	}
+	for i := range list {
+		e := &list[i]
+		lastResort := e.Doubt != "" || e.Health == starling.EndpointSilent
+		if e.GetsVisitors = sound(e) || lastResort && !served[processOf(e)]; !e.GetsVisitors && e.Health == starling.EndpointHealthy {
+			e.Health = starling.EndpointAiling
+		}
+	}
+	return slices.DeleteFunc(list, func(e starling.Endpoint) bool { return e.Doubt == starling.DoubtSwitching && !e.GetsVisitors })
+}
+
+// Pools returns the addresses that Choose gives visitors, by process. It modifies list.
+func Pools(list []starling.Endpoint) map[string]rpc.Pool {
+	pools := map[string]rpc.Pool{}
+	for _, e := range Choose(list) {
+		if e.GetsVisitors {
+			address := net.JoinHostPort(cmp.Or(e.ListenAddress, e.Address), strconv.Itoa(e.Port))
+			pools[processOf(&e)] = rpc.Pool{Addresses: append(pools[processOf(&e)].Addresses, address), Unconfirmed: !sound(&e)}
+		}
+	}
+	return pools
+}
+
+// Merge joins the confirmed pools of several regions, or the others if there are none.
+func Merge(pools []rpc.Pool) rpc.Pool {
+	out := rpc.Pool{Unconfirmed: !slices.ContainsFunc(pools, func(p rpc.Pool) bool { return !p.Unconfirmed && len(p.Addresses) > 0 })}
+	for _, p := range pools {
+		if p.Unconfirmed == out.Unconfirmed {
+			out.Addresses = append(out.Addresses, p.Addresses...)
+		}
+	}
+	slices.Sort(out.Addresses)
+	out.Addresses = slices.Compact(out.Addresses)
+	return out
+}
