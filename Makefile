@@ -113,8 +113,8 @@ test-recipes: tools ## Integration: Deploy the apps of docs/recipes.md
 .PHONY: test-switching
 test-switching: build ## Integration: Switch real servers by each method (root)
 	@packaging/need.sh gunicorn puma /usr/sbin/nginx:nginx-light node:nodejs redis-server setpriv:util-linux
-	go -C bench/switching/testdata/programs build -o $(CURDIR)/bin/switching-programs .
-	$(GOTEST) ./bench/switching -parallel $$((3 * $$(nproc) + 1)) -timeout 30m -switching.bin $(CURDIR)/bin -switching.only '$(ONLY)'
+	go -C e2e/switching/testdata/programs build -o $(CURDIR)/bin/switching-programs .
+	$(GOTEST) ./e2e/switching -parallel $$((3 * $$(nproc) + 1)) -timeout 30m -switching.bin $(CURDIR)/bin -switching.only '$(ONLY)'
 
 # What CI runs of it: every server behind the proxy, one for each other method, and gRPC's interoperability cases.
 .PHONY: test-switching-short
@@ -125,8 +125,8 @@ test-switching-short: ## Integration: Run CI's part of test-switching (root)
 .PHONY: verdicts verdicts-short
 verdicts: tools build ## Integration: Test traffic analysis with real servers behind HAProxy
 	@packaging/need.sh gunicorn node:nodejs haproxy
-	go -C bench/switching/testdata/programs build -o $(CURDIR)/bin/switching-programs .
-	$(GOTEST) ./bench/verdicts -parallel $$((10 * $$(nproc))) -timeout 0 -binary $(CURDIR)/bin/starling -seed $(SEED) -only '$(ONLY)' $(VERDICTFLAGS)
+	go -C e2e/switching/testdata/programs build -o $(CURDIR)/bin/switching-programs .
+	$(GOTEST) ./e2e/verdicts -parallel $$((10 * $$(nproc))) -timeout 0 -binary $(CURDIR)/bin/starling -seed $(SEED) -only '$(ONLY)' $(VERDICTFLAGS)
 verdicts-short: ## Integration: Run the verdicts that do not depend on the host's speed
 	$(MAKE) verdicts SEED=1 ONLY='(same-probes|hotfix-busy|dropped-busy|crash-none)-node|(same-none|fix404-busy|404-busy)-gunicorn|(same-probes|hotfix-busy|5xx-busy)-grpc'
 
@@ -134,7 +134,7 @@ verdicts-short: ## Integration: Run the verdicts that do not depend on the host'
 .PHONY: backups backups-short
 backups: build ## Faults: Restore from MinIO after random changes and faults (root)
 	@packaging/need.sh ip:iproute2 unshare:util-linux mount
-	minio=$$(packaging/minio.sh) && $(GOTEST) ./bench/backups -parallel 8 -timeout 0 \
+	minio=$$(packaging/minio.sh) && $(GOTEST) ./e2e/backups -parallel 8 -timeout 0 \
 		-binary $(CURDIR)/bin/starling -minio "$$minio" -seed $(SEED) -seeds $(or $(SEEDS),48) -steps $(or $(STEPS),10)
 backups-short: ## Faults: Run four short seeds of backups (root)
 	$(MAKE) backups SEED=1 SEEDS=4 STEPS=4
@@ -143,14 +143,14 @@ backups-short: ## Faults: Run four short seeds of backups (root)
 .PHONY: test-imagediff test-imageapps
 test-imagediff: tools build ## Integration: Compare generated images under Starling and podman (root)
 	@packaging/need.sh podman runc crun slirp4netns gcc
-	$(GOTEST) ./bench/imagediff -parallel 4 -timeout 30m -imagediff.bin $(CURDIR)/bin/starling -imagediff.seeds $(or $(SEEDS),8)
+	$(GOTEST) ./e2e/imagediff -parallel 4 -timeout 30m -imagediff.bin $(CURDIR)/bin/starling -imagediff.seeds $(or $(SEEDS),8)
 .PHONY: test-dockerfiles
 test-dockerfiles: test-tools buildkit ## Integration: Build Dockerfiles with BuildKit and two versions of buildah, as root and as another user (root)
 	@packaging/need.sh buildah runc crun newuidmap:uidmap /usr/share/doc/busybox-static/copyright:busybox-static
 	packaging/test-dockerfiles.sh
 test-imageapps: build ## Integration: Run images like those of popular servers under load (root)
 	@packaging/need.sh runc slirp4netns
-	$(GOTEST) ./bench/imageapps -parallel 7 -timeout 30m -imageapps.bin $(CURDIR)/bin/starling -imageapps.only '$(ONLY)'
+	$(GOTEST) ./e2e/imageapps -parallel 7 -timeout 30m -imageapps.bin $(CURDIR)/bin/starling -imageapps.only '$(ONLY)'
 
 # The Go API, flags and OpenAPI document against those of each release in packaging/previous: docs/contributing/testing.md.
 .PHONY: compat
@@ -246,7 +246,7 @@ SEED ?= $(shell date +%s)
 
 HISTORY ?= 10m
 histories: ## Faults: Record and check histories under faults; HISTORY=10m sets the duration
-	go test ./process ./e2e -run TestHistories -v -timeout 0 -history.for=$(HISTORY) -history.seed=$(SEED)
+	go test ./node ./e2e -run TestHistories -v -timeout 0 -history.for=$(HISTORY) -history.seed=$(SEED)
 
 bench: demo ## Benchmarks: Measure the main figures of docs/performance.md (root)
 	@packaging/need.sh ip:iproute2 zstd aria2c:aria2 opentracker haproxy
@@ -375,11 +375,11 @@ model: ## Faults: Explore takeovers, elections and a machine's decisions in dept
 	go test ./agent/appstate -run TestRandomEvents -v -count=1 -timeout 0 -seeds 100000
 
 # Schedules of the simulated control plane, from a seed of the clock on (FIRST=n: from there); any that fails is
-# played again by go test ./bench/plane -run TestPlane -seed N.
+# played again by go test ./bench/sim/controlsim -run TestPlane -seed N.
 SECONDS ?= 60
 FIRST   ?= 0
 soak: ## Faults: Simulate the control plane with new seeds; SECONDS=60 sets the duration
-	go test ./bench/plane -run TestPlane -v -count=1 -timeout 0 -soak $(SECONDS)s -first $(FIRST)
+	go test ./bench/sim/controlsim -run TestPlane -v -count=1 -timeout 0 -soak $(SECONDS)s -first $(FIRST)
 
 # git and bubblewrap are what builds need; installs them on Debian, or says how.
 tools: ## Prerequisites: Install git and bubblewrap, which builds need

@@ -17,7 +17,7 @@ import (
 var reasonReaders = map[string]string{
 	"pkg/starling/causetext.go": "it recognizes the sentences of released versions",
 	"raftfsm/rollbackhooks.go":  "the replay of old log entries must store the same reason",
-	"build/causes.go":           "it reads the messages of build tools, and only chooses advice",
+	"worker/causes.go":          "it reads the messages of build tools, and only chooses advice",
 	"bench/soak/app.go":         "it checks the reason that users see",
 }
 

@@ -59,7 +59,7 @@ func TestManualLinksResolveAndEveryPageIsInTheIndex(t *testing.T) {
 // designNotes lists the pages beside the code that explain decisions.
 func designNotes(t *testing.T) []string {
 	t.Helper()
-	notes := []string{"agent/driver/native/SWITCHING.md", "agent/proxy/PROTOCOL.md", "internal/traffic/README.md"}
+	notes := []string{"agent/driver/native/SWITCHING.md", "agent/proxy/PROTOCOL.md", "internal/rollout/traffic/README.md"}
 	for _, pattern := range []string{"*/DESIGN.md", "*/*/DESIGN.md", "*/*/*/DESIGN.md"} {
 		found, err := filepath.Glob(pattern)
 		if err != nil {
@@ -128,7 +128,7 @@ func TestTroubleshootingQuotesRealMessages(t *testing.T) {
 	}
 	for _, m := range messages {
 		pattern := `"[^"]*` + strings.ReplaceAll(regexp.QuoteMeta(string(m[1])), "…", "%.")
-		grep := exec.CommandContext(t.Context(), "grep", "-rqE", "--include=*.go", "--exclude=*_test.go", pattern, "agent", "build", "cmd", "internal", "pkg", "server")
+		grep := exec.CommandContext(t.Context(), "grep", "-rqE", "--include=*.go", "--exclude=*_test.go", pattern, "agent", "worker", "cmd", "internal", "pkg", "server")
 		if err := grep.Run(); err != nil {
 			t.Errorf("no message contains %q: %v", m[1], err)
 		}

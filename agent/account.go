@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/cpuload"
+	"github.com/starlingdeploy/starling/internal/host/cpuload"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
 )

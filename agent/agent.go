@@ -23,8 +23,8 @@ import (
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/agent/vault"
 	"github.com/starlingdeploy/starling/blobcache"
-	"github.com/starlingdeploy/starling/internal/fsutil"
-	"github.com/starlingdeploy/starling/internal/selftest"
+	"github.com/starlingdeploy/starling/internal/host/fsutil"
+	"github.com/starlingdeploy/starling/internal/host/selftest"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
 )

@@ -11,8 +11,8 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/appstate"
-	"github.com/starlingdeploy/starling/internal/retry"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/starlingdeploy/starling/blobcache"
-	"github.com/starlingdeploy/starling/internal/broadcast"
+	"github.com/starlingdeploy/starling/internal/base/broadcast"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

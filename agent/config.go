@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/cpuload"
-	"github.com/starlingdeploy/starling/internal/rpc"
-	"github.com/starlingdeploy/starling/internal/tracing"
-	"github.com/starlingdeploy/starling/internal/turns"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/turns"
+	"github.com/starlingdeploy/starling/internal/host/cpuload"
+	"github.com/starlingdeploy/starling/internal/telemetry/tracing"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/driver/container"
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/agent/proc"
-	"github.com/starlingdeploy/starling/internal/testimage"
+	"github.com/starlingdeploy/starling/internal/testenv/testimage"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/internal/testenv"
-	"github.com/starlingdeploy/starling/internal/testimage"
+	"github.com/starlingdeploy/starling/internal/testenv/testimage"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/fault"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

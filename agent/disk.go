@@ -10,7 +10,7 @@ import (
 	"github.com/google/renameio/v2"
 
 	"github.com/starlingdeploy/starling/artifact"
-	"github.com/starlingdeploy/starling/internal/fsutil"
+	"github.com/starlingdeploy/starling/internal/host/fsutil"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/agent/fault"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
 )

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/starlingdeploy/starling/agent/proc"
-	"github.com/starlingdeploy/starling/internal/fsutil"
+	"github.com/starlingdeploy/starling/internal/host/fsutil"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

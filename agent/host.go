@@ -7,7 +7,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/driver/systemd"
 	"github.com/starlingdeploy/starling/agent/proc"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

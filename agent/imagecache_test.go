@@ -9,7 +9,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/artifact"
-	"github.com/starlingdeploy/starling/internal/testimage"
+	"github.com/starlingdeploy/starling/internal/testenv/testimage"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

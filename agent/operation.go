@@ -7,7 +7,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/health"
-	"github.com/starlingdeploy/starling/internal/blame"
+	"github.com/starlingdeploy/starling/internal/rollout/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

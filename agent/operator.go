@@ -22,7 +22,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/agent/proxy"
 	"github.com/starlingdeploy/starling/agent/vault"
-	"github.com/starlingdeploy/starling/internal/blame"
+	"github.com/starlingdeploy/starling/internal/rollout/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

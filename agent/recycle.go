@@ -9,7 +9,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/inuse"
 	"github.com/starlingdeploy/starling/artifact"
-	"github.com/starlingdeploy/starling/internal/fsutil"
+	"github.com/starlingdeploy/starling/internal/host/fsutil"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/driver"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

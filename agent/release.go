@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"github.com/starlingdeploy/starling/artifact"
-	"github.com/starlingdeploy/starling/internal/bufpool"
+	"github.com/starlingdeploy/starling/internal/base/bufpool"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

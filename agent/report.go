@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/appstate"
-	"github.com/starlingdeploy/starling/internal/cpuload"
-	"github.com/starlingdeploy/starling/internal/retry"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/internal/host/cpuload"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

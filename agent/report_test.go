@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
-	"github.com/starlingdeploy/starling/internal/bubble"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -19,7 +19,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/proc"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

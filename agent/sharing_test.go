@@ -18,8 +18,8 @@ import (
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/blobcache"
-	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
 )

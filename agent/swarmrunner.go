@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/blobcache"
-	"github.com/starlingdeploy/starling/internal/cpuload"
+	"github.com/starlingdeploy/starling/internal/host/cpuload"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
 )

@@ -8,7 +8,7 @@ import (
 	"os"
 
 	"github.com/starlingdeploy/starling/agent/appstate"
-	"github.com/starlingdeploy/starling/internal/fsutil"
+	"github.com/starlingdeploy/starling/internal/host/fsutil"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

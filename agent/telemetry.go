@@ -11,8 +11,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/starlingdeploy/starling/agent/driver/native"
-	"github.com/starlingdeploy/starling/internal/metric"
-	"github.com/starlingdeploy/starling/internal/tracing"
+	"github.com/starlingdeploy/starling/internal/telemetry/metric"
+	"github.com/starlingdeploy/starling/internal/telemetry/tracing"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/agent/driver"
-	"github.com/starlingdeploy/starling/internal/turns"
+	"github.com/starlingdeploy/starling/internal/cluster/turns"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/turns"
 	"github.com/starlingdeploy/starling/internal/testenv"
-	"github.com/starlingdeploy/starling/internal/turns"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -18,7 +18,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/inuse"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/blobcache"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
 )

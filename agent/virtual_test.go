@@ -3,8 +3,8 @@ package agent
 import (
 	"testing"
 
-	"github.com/starlingdeploy/starling/internal/bubble"
-	"github.com/starlingdeploy/starling/internal/pipenet"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv/pipenet"
 )
 
 // onVirtualTime runs a test in a region whose nodes are connected by pipes, so that rates and timeouts do not depend on

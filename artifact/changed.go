@@ -5,7 +5,7 @@ import (
 	"errors"
 	"io/fs"
 
-	"github.com/starlingdeploy/starling/internal/stableread"
+	"github.com/starlingdeploy/starling/internal/host/stableread"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

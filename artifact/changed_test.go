@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/starlingdeploy/starling/internal/stableread"
+	"github.com/starlingdeploy/starling/internal/host/stableread"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/starlingdeploy/starling/internal/testdisk"
+	"github.com/starlingdeploy/starling/internal/testenv/testdisk"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

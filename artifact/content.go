@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/starlingdeploy/starling/internal/fsutil"
-	"github.com/starlingdeploy/starling/internal/stableread"
+	"github.com/starlingdeploy/starling/internal/host/fsutil"
+	"github.com/starlingdeploy/starling/internal/host/stableread"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

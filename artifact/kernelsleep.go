@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/starlingdeploy/starling/internal/fsutil"
+	"github.com/starlingdeploy/starling/internal/host/fsutil"
 )
 
 // kernelSleep waits on the clock that file times use. On the virtual time of tests and benchmarks, time.Sleep would not

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
 )
 
 func TestStampsWaitForTheRealClock(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/starlingdeploy/starling/internal/fsutil"
+	"github.com/starlingdeploy/starling/internal/host/fsutil"
 )
 
 // openat runs *at system calls on a tree's entries. It keeps the last parent directory open, since entries come in path

@@ -21,9 +21,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/starlingdeploy/starling/internal/fsutil"
-	"github.com/starlingdeploy/starling/internal/testdisk"
+	"github.com/starlingdeploy/starling/internal/host/fsutil"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/internal/testenv/testdisk"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

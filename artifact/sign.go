@@ -12,7 +12,7 @@ import (
 
 	"github.com/secure-systems-lab/go-securesystemslib/dsse"
 
-	"github.com/starlingdeploy/starling/internal/rawenvelope"
+	"github.com/starlingdeploy/starling/internal/base/rawenvelope"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 )

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/starlingdeploy/starling/internal/testdisk"
+	"github.com/starlingdeploy/starling/internal/testenv/testdisk"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

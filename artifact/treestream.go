@@ -8,7 +8,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/starlingdeploy/starling/internal/bufpool"
+	"github.com/starlingdeploy/starling/internal/base/bufpool"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -15,8 +15,8 @@ import (
 
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // TestTenGigabytes deploys 10 GB, as one file and as 50,000, from a cache to two
@@ -42,8 +42,8 @@ const (
 )
 
 func deployBig(t *testing.T, bin string, files int, total int64) {
-	size := world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: bigMachines}
-	err := inWorld(t.Context(), bin, "", size, nil, func(w *world.World, api *client.Client) error {
+	size := devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: bigMachines}
+	err := inWorld(t.Context(), bin, "", size, nil, func(w *devcluster.World, api *client.Client) error {
 		began := time.Now()
 		record, err := pushPattern(t.Context(), api, files, total)
 		if err != nil {
@@ -105,7 +105,7 @@ func pushPattern(ctx context.Context, api *client.Client, files int, total int64
 	return api.RegisterArtifact(ctx, "", encoded)
 }
 
-func checkFootprint(t *testing.T, w *world.World, total int64) error {
+func checkFootprint(t *testing.T, w *devcluster.World, total int64) error {
 	for _, p := range w.Procs {
 		proc := fmt.Sprintf("/proc/%d", p.PID())
 		_, _, high, err := residentMB(filepath.Join(proc, "status"))

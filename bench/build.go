@@ -17,9 +17,9 @@ import (
 
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // BuildConfig configures a benchmark of incremental builds, in which each commit changes the file VERSION. It compares
@@ -70,8 +70,8 @@ func (c *BuildConfig) Run(ctx context.Context) (*BuildResult, error) {
 		return nil, err
 	}
 	res := &BuildResult{}
-	size := world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1}
-	err := inWorld(ctx, c.Bin, c.Dir, size, c.Tell, func(w *world.World, api *client.Client) error {
+	size := devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1}
+	err := inWorld(ctx, c.Bin, c.Dir, size, c.Tell, func(w *devcluster.World, api *client.Client) error {
 		b := &builds{BuildConfig: c, w: w, api: api, worker: w.WithRole(starling.RoleWorker)[0], repo: filepath.Join(w.Dir, "repo")}
 		if err := b.makeApp(ctx); err != nil {
 			return err
@@ -84,9 +84,9 @@ func (c *BuildConfig) Run(ctx context.Context) (*BuildResult, error) {
 // builds is the state of one run.
 type builds struct {
 	*BuildConfig
-	w      *world.World
+	w      *devcluster.World
 	api    *client.Client
-	worker *world.Proc
+	worker *devcluster.Proc
 	repo   string
 	done   int
 }

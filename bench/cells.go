@@ -7,8 +7,8 @@ import (
 
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 const (
@@ -32,7 +32,7 @@ type CellsResult struct {
 }
 
 // measureCells looks at a world whose deployment is over.
-func (c *SwarmConfig) measureCells(ctx context.Context, s *stand, w *world.World, api *client.Client) (*CellsResult, error) {
+func (c *SwarmConfig) measureCells(ctx context.Context, s *stand, w *devcluster.World, api *client.Client) (*CellsResult, error) {
 	cells, err := api.Cells(ctx)
 	if err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ func (c *SwarmConfig) measureCells(ctx context.Context, s *stand, w *world.World
 }
 
 // watchIdle measures what the agents take while nothing is deployed.
-func (r *CellsResult) watchIdle(ctx context.Context, s *stand, w *world.World, machines []*world.Proc, tell trial.Progress) error {
+func (r *CellsResult) watchIdle(ctx context.Context, s *stand, w *devcluster.World, machines []*devcluster.Proc, tell trial.Progress) error {
 	before, err := idleUsage(s, w, machines)
 	if err != nil {
 		return err
@@ -94,7 +94,7 @@ type look struct {
 	sent   []int64 // bytes, by machine; none without hosts of their own
 }
 
-func idleUsage(s *stand, w *world.World, machines []*world.Proc) (l look, err error) {
+func idleUsage(s *stand, w *devcluster.World, machines []*devcluster.Proc) (l look, err error) {
 	l.at = time.Now()
 	if l.agents, err = usageOfEach(machines); err != nil {
 		return l, err
@@ -128,7 +128,7 @@ func pass(ctx context.Context, d time.Duration, what string, tell trial.Progress
 	return nil
 }
 
-func usageOfEach(procs []*world.Proc) ([]usage, error) {
+func usageOfEach(procs []*devcluster.Proc) ([]usage, error) {
 	out := make([]usage, len(procs))
 	for i, p := range procs {
 		var err error

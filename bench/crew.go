@@ -11,7 +11,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/starlingdeploy/starling/bench/lab"
+	"github.com/starlingdeploy/starling/bench/rig/lab"
 )
 
 // crew is the processes of a rival's round. Its methods are for one goroutine.

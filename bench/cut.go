@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling/bench/lab"
+	"github.com/starlingdeploy/starling/bench/rig/lab"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -6,8 +6,8 @@ import (
 	"math/rand/v2"
 	"os"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // DeltaResult is how a second artifact, of which a share of the bytes differs from the
@@ -134,7 +134,7 @@ func (res *DeltaResult) count(d *distribution) error {
 }
 
 // movedTo returns how much of the content a machine fetched.
-func movedTo(p *world.Proc, d *distribution) (int64, error) {
+func movedTo(p *devcluster.Proc, d *distribution) (int64, error) {
 	b, err := os.ReadFile(p.Log)
 	if err != nil {
 		return 0, err

@@ -8,15 +8,15 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // distribution is one deployment of one artifact to the machines of a world.
 type distribution struct {
 	cfg      SwarmConfig
 	stand    *stand // nil: loopback
-	world    *world.World
+	world    *devcluster.World
 	api      *client.Client
 	artifact starling.Digest
 	account  *account

@@ -17,13 +17,13 @@ import (
 	"github.com/prometheus/procfs"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/starlingdeploy/starling/bench/lab"
+	"github.com/starlingdeploy/starling/bench/rig/lab"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/appfile"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/config/appfile"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 //go:embed dockerfile.sh
@@ -128,7 +128,7 @@ func (c *dockerfileConfig) compare(ctx context.Context, shape string) (*lineComp
 		if err := r.step(ctx, r.coordinator(), "prepare", c.files, dockerfileSteps(shape)); err != nil {
 			return err
 		}
-		return r.inCluster(ctx, func(_ *world.World, api *client.Client) error {
+		return r.inCluster(ctx, func(_ *devcluster.World, api *client.Client) error {
 			r.api = api
 			return errors.Join(r.alternate(ctx, c.rounds, res), r.onPodmanMachines(context.WithoutCancel(ctx), "remove"))
 		})

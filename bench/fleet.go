@@ -14,11 +14,11 @@ import (
 
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/transport"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // FleetConfig measures the servers of one region under a fleet of machines, all of which one
@@ -148,9 +148,9 @@ type fleet struct {
 	cfg     FleetConfig
 	ctx     context.Context
 	work    sync.WaitGroup // calls and cells
-	world   *world.World
+	world   *devcluster.World
 	region  string
-	servers []*world.Proc
+	servers []*devcluster.Proc
 	addrs   []string // QUIC addresses
 	creds   *pki.Credentials
 	token   starling.JoinTokenText
@@ -215,8 +215,8 @@ func (c *FleetConfig) Check() error {
 	return size.Check()
 }
 
-func (c *FleetConfig) size() world.Size {
-	size := world.Size{Regions: 1, Servers: c.Servers, Caches: 1, CellMax: c.CellMax, Enrol: true}
+func (c *FleetConfig) size() devcluster.Size {
+	size := devcluster.Size{Regions: 1, Servers: c.Servers, Caches: 1, CellMax: c.CellMax, Enrol: true}
 	if c.Apps > 0 {
 		size.Machines, size.ManyApps = realAgents, true
 	}
@@ -233,7 +233,7 @@ func (c FleetConfig) Run(ctx context.Context) (*FleetResult, error) {
 		res.FleetApps = &FleetApps{Apps: c.Apps, InFlight: c.InFlight}
 	}
 	c.Tell.Tell("starting a region", 0, 0, "")
-	err := inWorld(ctx, c.Bin, c.Dir, c.size(), c.Tell, func(w *world.World, api *client.Client) error {
+	err := inWorld(ctx, c.Bin, c.Dir, c.size(), c.Tell, func(w *devcluster.World, api *client.Client) error {
 		ctx, cancel := context.WithCancel(ctx)
 		f := &fleet{
 			cfg: c, ctx: ctx, world: w, res: res, leaving: make(chan struct{}, registerInFlight), servers: w.WithRole(starling.RoleServer),

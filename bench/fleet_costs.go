@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 const (
@@ -27,7 +27,7 @@ const (
 type processCost struct{ cpuMS, writtenBytes float64 }
 
 // costOf reads the kernel's account. Scheduler statistics are finer than the clock ticks of usageOf.
-func costOf(p *world.Proc) (c processCost, err error) {
+func costOf(p *devcluster.Proc) (c processCost, err error) {
 	dir := fmt.Sprint("/proc/", p.PID())
 	threads, err := filepath.Glob(dir + "/task/*/schedstat")
 	for _, name := range threads {
@@ -51,7 +51,7 @@ func scanFile(name, format string, into ...any) error {
 }
 
 // costsDuring returns what each process uses while do runs, and for how long that is.
-func costsDuring(procs []*world.Proc, do func() error) ([]processCost, time.Duration, error) {
+func costsDuring(procs []*devcluster.Proc, do func() error) ([]processCost, time.Duration, error) {
 	costs, began := make([]processCost, len(procs)), time.Now()
 	read := func() error {
 		for i, p := range procs {
@@ -69,7 +69,7 @@ func costsDuring(procs []*world.Proc, do func() error) ([]processCost, time.Dura
 
 func middleOf(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
 
-func (f *fleet) leaderProc(ctx context.Context, api *client.Client) (*world.Proc, error) {
+func (f *fleet) leaderProc(ctx context.Context, api *client.Client) (*devcluster.Proc, error) {
 	status, err := api.Leader(ctx)
 	if err != nil {
 		return nil, err
@@ -128,14 +128,14 @@ func (f *fleet) measureCosts(ctx context.Context, api *client.Client) error {
 	return f.measureStatus(ctx, leader)
 }
 
-func (f *fleet) measureStatus(ctx context.Context, leader *world.Proc) error {
+func (f *fleet) measureStatus(ctx context.Context, leader *devcluster.Proc) error {
 	api, err := leader.Client()
 	if err != nil {
 		return err
 	}
 	var cpu []float64
 	for i := range measuredStatuses {
-		used, _, err := costsDuring([]*world.Proc{leader}, func() error {
+		used, _, err := costsDuring([]*devcluster.Proc{leader}, func() error {
 			list, err := api.AppStatuses(ctx, poolApp(i))
 			if err == nil && (len(list.Apps) != 1 || len(list.Apps[0].Regions) != 1) {
 				err = fmt.Errorf("the status of %s has no machines: %+v", poolApp(i), list)

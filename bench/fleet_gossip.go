@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/cell"
+	"github.com/starlingdeploy/starling/internal/cluster/cell"
 )
 
 // How memberlist spreads a word, with the settings of a real cell (membership.ProfileCell).

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/retry"
-	"github.com/starlingdeploy/starling/world"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 )
 
 const watchEvery = 5 * time.Millisecond // that it is looked at how many machines have a goal
@@ -41,7 +41,7 @@ func (f *fleet) killLeader(ctx context.Context, api *client.Client) error {
 	if err := leader.Signal(syscall.SIGKILL, fleetCallWithin); err != nil {
 		return err
 	}
-	var rest []*world.Proc
+	var rest []*devcluster.Proc
 	for _, p := range f.servers {
 		if p != leader {
 			rest = append(rest, p)

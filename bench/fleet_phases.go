@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // use is what all servers together, and the largest of them, have used so far.
@@ -46,7 +46,7 @@ func (f *fleet) use(ctx context.Context) (use, error) {
 	return u, nil
 }
 
-func leaderOf(ctx context.Context, p *world.Proc) (starling.LeaderStatus, error) {
+func leaderOf(ctx context.Context, p *devcluster.Proc) (starling.LeaderStatus, error) {
 	api, err := p.Client()
 	if err != nil {
 		return starling.LeaderStatus{}, err

@@ -25,12 +25,12 @@ import (
 	"oras.land/oras-go/v2"
 	"oras.land/oras-go/v2/registry/remote"
 
-	"github.com/starlingdeploy/starling/bench/lab"
+	"github.com/starlingdeploy/starling/bench/rig/lab"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // imageConfig configures a benchmark that distributes a container image from a registry to machines. Every process has
@@ -135,17 +135,17 @@ func (r *imageRun) measure(what string, do func() error) (imageTransfer, error) 
 }
 
 // inCluster calls f while Starling runs on the stand.
-func (r *imageRun) inCluster(ctx context.Context, f func(*world.World, *client.Client) error) error {
-	var hosts []world.Host
+func (r *imageRun) inCluster(ctx context.Context, f func(*devcluster.World, *client.Client) error) error {
+	var hosts []devcluster.Host
 	for _, h := range append([]lab.Host{r.coordinator()}, r.lab.Hosts()[2:1+r.seeds+r.res.Machines]...) {
-		hosts = append(hosts, world.Host{IP: h.IP, Prefix: h.Prefix(), Dial: h.Dial})
+		hosts = append(hosts, devcluster.Host{IP: h.IP, Prefix: h.Prefix(), Dial: h.Dial})
 	}
-	size := world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: r.res.Machines, InsecureRegistry: r.registry}
+	size := devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: r.res.Machines, InsecureRegistry: r.registry}
 	return inWorld(ctx, r.bin, r.dir, size, r.tell, f, hosts...)
 }
 
 func (r *imageRun) deployAll(ctx context.Context, steps []*imageStep) error {
-	return r.inCluster(ctx, func(w *world.World, api *client.Client) error {
+	return r.inCluster(ctx, func(w *devcluster.World, api *client.Client) error {
 		app := starling.App{Name: "bench", Source: starling.SourceSpec{Image: r.registry + "/bench"}}
 		if _, err := api.ApplyApp(ctx, app, nil); err != nil {
 			return err

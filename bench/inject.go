@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/starlingdeploy/starling/bench/lab"
+	"github.com/starlingdeploy/starling/bench/rig/lab"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // FaultResult is what a fault of the script did.
@@ -50,35 +50,35 @@ const (
 type injector struct {
 	cfg      SwarmConfig
 	stand    *stand
-	world    *world.World
+	world    *devcluster.World
 	account  *account
 	zero     []lab.Traffic // before the round
 	pending  []*injection
 	restarts []*restart
 	cuts     []*cutting
-	harmed   map[*world.Proc]bool // by whatever fault
-	stopped  []*world.Proc
+	harmed   map[*devcluster.Proc]bool // by whatever fault
+	stopped  []*devcluster.Proc
 	results  []*FaultResult
 }
 
 // injection is a fault with those whom it befalls.
 type injection struct {
 	Fault
-	procs  []*world.Proc
+	procs  []*devcluster.Proc
 	hosts  []lab.Host
 	result *FaultResult
 }
 
 type restart struct {
 	due    time.Time // to start again; zero: it has been
-	proc   *world.Proc
+	proc   *devcluster.Proc
 	host   lab.Host
 	hadIn  int64 // bytes that had come through its link
 	result *FaultResult
 }
 
-func newInjector(c SwarmConfig, s *stand, w *world.World, a *account, seed uint64) (*injector, error) {
-	in := &injector{cfg: c, stand: s, world: w, account: a, harmed: map[*world.Proc]bool{}}
+func newInjector(c SwarmConfig, s *stand, w *devcluster.World, a *account, seed uint64) (*injector, error) {
+	in := &injector{cfg: c, stand: s, world: w, account: a, harmed: map[*devcluster.Proc]bool{}}
 	if len(c.Faults) == 0 {
 		return in, nil
 	}
@@ -173,7 +173,7 @@ func (in *injector) tick(since time.Duration) error {
 	return nil
 }
 
-func (in *injector) harm(j *injection, p *world.Proc, h lab.Host) error {
+func (in *injector) harm(j *injection, p *devcluster.Proc, h lab.Host) error {
 	switch j.Action {
 	case Kill, Restart:
 		if err := in.account.bury(p); err != nil {
@@ -207,12 +207,12 @@ func (in *injector) harm(j *injection, p *world.Proc, h lab.Host) error {
 
 // awaited are the machines that must hold all in the end: the unharmed, and those that
 // are, or are to be, started again.
-func (in *injector) awaited() []*world.Proc {
+func (in *injector) awaited() []*devcluster.Proc {
 	machines := in.world.WithRole(starling.RoleMachine)
-	return slices.DeleteFunc(machines, func(p *world.Proc) bool { return in.harmed[p] && !in.again(p) })
+	return slices.DeleteFunc(machines, func(p *devcluster.Proc) bool { return in.harmed[p] && !in.again(p) })
 }
 
-func (in *injector) again(p *world.Proc) bool {
+func (in *injector) again(p *devcluster.Proc) bool {
 	return slices.ContainsFunc(in.restarts, func(r *restart) bool { return r.proc == p })
 }
 

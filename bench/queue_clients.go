@@ -16,12 +16,12 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/retry"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/transport"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // Bounds of the clients.
@@ -34,9 +34,9 @@ const (
 
 // round measures this system with each number of clients, in one region that lives as long.
 func (c QueueConfig) round(ctx context.Context, samples map[int][]queueSample) error {
-	size := world.Size{Regions: 1, Servers: c.Servers}
+	size := devcluster.Size{Regions: 1, Servers: c.Servers}
 	c.Tell.Tell("starting a region", 0, 0, "")
-	return inWorld(ctx, c.Bin, c.Dir, size, c.Tell, func(w *world.World, _ *client.Client) error {
+	return inWorld(ctx, c.Bin, c.Dir, size, c.Tell, func(w *devcluster.World, _ *client.Client) error {
 		for i, n := range c.Clients {
 			c.tell(ours, i, n)
 			s, err := c.sample(ctx, w, n)
@@ -70,7 +70,7 @@ type queueClients struct {
 }
 
 // sample runs n clients for a while and then counts for c.Duration.
-func (c QueueConfig) sample(ctx context.Context, w *world.World, n int) (_ queueSample, err error) {
+func (c QueueConfig) sample(ctx context.Context, w *devcluster.World, n int) (_ queueSample, err error) {
 	defer debug.SetGCPercent(debug.SetGCPercent(clientsGCPercent))
 	q := &queueClients{cycle: newLatencies(), submit: newLatencies()}
 	defer func() { err = errors.Join(err, q.close()) }()
@@ -98,7 +98,7 @@ func (c QueueConfig) sample(ctx context.Context, w *world.World, n int) (_ queue
 }
 
 // connect finds the leader and opens the ways to it.
-func (q *queueClients) connect(ctx context.Context, w *world.World, clients int) error {
+func (q *queueClients) connect(ctx context.Context, w *devcluster.World, clients int) error {
 	api, _, err := leaderAndFollower(ctx, w)
 	if err != nil {
 		return err
@@ -253,7 +253,7 @@ func pathOf(route, deployment string) string {
 }
 
 // measure counts for a while, once the clients have warmed up.
-func (q *queueClients) measure(ctx context.Context, w *world.World, d time.Duration) (queueSample, error) {
+func (q *queueClients) measure(ctx context.Context, w *devcluster.World, d time.Duration) (queueSample, error) {
 	var s queueSample
 	if err := retry.Sleep(ctx, queueWarmUp); err != nil {
 		return s, err

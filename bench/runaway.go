@@ -19,9 +19,9 @@ import (
 
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // The usual load: the busiest hour of 5,000 deployments a day, and 1,000 engineers who each read three times a minute.
@@ -83,7 +83,7 @@ func (c RunawayConfig) Run(ctx context.Context) (_ *RunawayResult, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	w, err := world.New(c.Bin, dir, world.Size{Regions: 1, Servers: 3})
+	w, err := devcluster.New(c.Bin, dir, devcluster.Size{Regions: 1, Servers: 3})
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +148,7 @@ func (c RunawayConfig) measure(ctx context.Context, o *apiCallers, loops int, sp
 // apiCallers simulates engineers who share one IP address. Each has a token, an app and a server to call. The last one runs
 // the script.
 type apiCallers struct {
-	w       *world.World
+	w       *devcluster.World
 	http    *http.Client
 	tokens  []string
 	commits atomic.Int64

@@ -10,21 +10,21 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling/bench/day"
+	"github.com/starlingdeploy/starling/bench/sim/daysim"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // DayResult is a day, and the same with more load.
 type DayResult struct {
-	*day.Result
-	Loads         []*day.Result `json:"loads"`                    // further ones
-	WorkersNeeded int           `json:"workers_needed,omitempty"` // with which the first day reaches the target; 0: not looked for, or more than four times as many
-	BreaksFirst   string        `json:"breaks_first,omitempty"`   // when load grows; "": nothing does
+	*daysim.Result
+	Loads         []*daysim.Result `json:"loads"`                    // further ones
+	WorkersNeeded int              `json:"workers_needed,omitempty"` // with which the first day reaches the target; 0: not looked for, or more than four times as many
+	BreaksFirst   string           `json:"breaks_first,omitempty"`   // when load grows; "": nothing does
 }
 
 func dayScenario(Env) *trial.Scenario {
-	var c day.Config
+	var c daysim.Config
 	var more []string
 	var find bool
 	s := trial.New("day", "A day of deployments, simulated: queues, workers, links, what breaks first")
@@ -59,8 +59,8 @@ the same for the same parameters and seed.`
 		out := []float64{1}
 		for _, text := range more {
 			x, err := strconv.ParseFloat(text, 64)
-			if err != nil || !(x > 0 && x <= day.MaxLoad) {
-				return nil, starling.Invalidf("loads", "%q: want numbers above 0, %d at most", text, day.MaxLoad)
+			if err != nil || !(x > 0 && x <= daysim.MaxLoad) {
+				return nil, starling.Invalidf("loads", "%q: want numbers above 0, %d at most", text, daysim.MaxLoad)
 			}
 			out = append(out, x)
 		}
@@ -83,20 +83,20 @@ the same for the same parameters and seed.`
 			return nil, err
 		}
 		tell.Tell("simulating", 0, float64(len(all)), "days")
-		days, err := day.Loads(c, all, func(done int) { tell.Tell("simulating", float64(done), float64(len(all)), "days") })
+		days, err := daysim.Loads(c, all, func(done int) { tell.Tell("simulating", float64(done), float64(len(all)), "days") })
 		if err != nil {
 			return nil, err
 		}
-		res := &DayResult{Result: days[0], Loads: days[1:], BreaksFirst: day.BreaksFirst(days)}
+		res := &DayResult{Result: days[0], Loads: days[1:], BreaksFirst: daysim.BreaksFirst(days)}
 		if find {
 			tell.Tell("finding how many workers are needed", 0, 0, "")
-			if res.WorkersNeeded, err = day.WorkersFor(c, 4*c.Workers); err != nil {
+			if res.WorkersNeeded, err = daysim.WorkersFor(c, 4*c.Workers); err != nil {
 				return nil, err
 			}
 		}
 		out := &trial.Outcome{Result: res, Pictures: res.pictures()}
-		if days[0].InTime < day.Target {
-			out.Notes = append(out.Notes, fmt.Sprintf("%.2f %% came to their own end in time, less than %.1f %%", 100*days[0].InTime, 100*day.Target))
+		if days[0].InTime < daysim.Target {
+			out.Notes = append(out.Notes, fmt.Sprintf("%.2f %% came to their own end in time, less than %.1f %%", 100*days[0].InTime, 100*daysim.Target))
 		}
 		return out, nil
 	}
@@ -106,7 +106,7 @@ the same for the same parameters and seed.`
 // pictures draws the days' times beside each other.
 func (r *DayResult) pictures() trial.Pictures {
 	t := trial.Table{Title: "Days", Columns: []string{"load", "submitted", "in time %", "total p50 s", "p99 s", "queued p99 s", "hotfix p99 s", "workers' busiest hour %", "late for want of"}}
-	for _, d := range append([]*day.Result{r.Result}, r.Loads...) {
+	for _, d := range append([]*daysim.Result{r.Result}, r.Loads...) {
 		t.Rows = append(t.Rows, []string{
 			fmt.Sprint(d.Load), fmt.Sprint(d.Deployments), fmt.Sprintf("%.2f", 100*d.InTime), fmt.Sprintf("%.0f", d.Total.P50), fmt.Sprintf("%.0f", d.Total.P99),
 			fmt.Sprintf("%.0f", d.Phases["queued"].P99), fmt.Sprintf("%.0f", d.Hotfix.Total.P99), fmt.Sprintf("%.0f", 100*d.Use["workers"].Peak), wanted(d.LateIn),

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/starlingdeploy/starling/bench/rollouts"
+	"github.com/starlingdeploy/starling/bench/sim/trafficsim"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -16,11 +16,11 @@ func trafficScenario(Env) *trial.Scenario {
 	var seed uint64
 	s := trial.New("traffic", "Simulated rollouts: how often traffic analysis decides correctly")
 	s.About = `Merging and decisions are the production code. Requests, machines and the delays of reports
-are simulated; internal/traffic/README.md lists the assumptions. The same seed gives the same result.`
+are simulated; internal/rollout/traffic/README.md lists the assumptions. The same seed gives the same result.`
 	s.Params.IntVar(&n, "rollouts", 2000, "rollouts of each case")
 	s.Params.Uint64Var(&seed, "seed", 1, "of the first rollout")
 	s.Limit = func() time.Duration { return time.Minute + time.Duration(n)*5*time.Second }
-	for _, c := range rollouts.Cases() {
+	for _, c := range trafficsim.Cases() {
 		s.Metrics = append(s.Metrics, trial.Metric{Name: string(c) + ".correct", Unit: "share", Better: trial.Higher, Exact: true, Help: "of rollouts that ended as they should"})
 	}
 	s.Check = func() error {
@@ -30,11 +30,11 @@ are simulated; internal/traffic/README.md lists the assumptions. The same seed g
 		return nil
 	}
 	s.Run = func(ctx context.Context, tell trial.Progress) (*trial.Outcome, error) {
-		results := map[rollouts.Case]rollouts.Result{}
+		results := map[trafficsim.Case]trafficsim.Result{}
 		out := &trial.Outcome{Result: results}
-		for i, c := range rollouts.Cases() {
-			tell.Tell("simulating", float64(i), float64(len(rollouts.Cases())), "cases")
-			r, err := rollouts.Run(ctx, c, n, seed)
+		for i, c := range trafficsim.Cases() {
+			tell.Tell("simulating", float64(i), float64(len(trafficsim.Cases())), "cases")
+			r, err := trafficsim.Run(ctx, c, n, seed)
 			if err != nil {
 				return nil, err
 			}

@@ -18,8 +18,8 @@ import (
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // ServeConfig configures a benchmark of Starling's effect on an app's clients. It alternates between the same program
@@ -120,7 +120,7 @@ func (c ServeConfig) Run(ctx context.Context) (*ServeResult, error) {
 	}
 	res := &ServeResult{Switches: c.Switches}
 	c.Tell.Tell("starting a region", 0, 0, "")
-	err := inWorld(ctx, c.Bin, "", world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, c.Tell, func(w *world.World, api *client.Client) error {
+	err := inWorld(ctx, c.Bin, "", devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, c.Tell, func(w *devcluster.World, api *client.Client) error {
 		m := w.WithRole(starling.RoleMachine)[0]
 		s := &serving{ServeConfig: c, api: api, agent: m, appAt: net.JoinHostPort("127.0.0.1", strconv.Itoa(m.AppPort)), dir: filepath.Join(w.Dir, "served")}
 		return s.measure(ctx, res)
@@ -134,7 +134,7 @@ type serving struct {
 	api      *client.Client
 	dir      string // the program's folder
 	appAt    string
-	agent    *world.Proc
+	agent    *devcluster.Proc
 	releases [2]starling.Digest
 }
 

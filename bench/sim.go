@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/starlingdeploy/starling/bench/sim"
+	"github.com/starlingdeploy/starling/bench/sim/swarmsim"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -38,7 +38,7 @@ type SimConfig struct {
 	Startup           bool          // see sim.Config
 	Rollout           SimRollout
 	Seed              uint64
-	Faults            sim.Faults
+	Faults            swarmsim.Faults
 	Tell              trial.Progress
 }
 
@@ -132,10 +132,10 @@ func (c SimConfig) Check() error {
 	c.setDefaults()
 	most := starling.MaxChunks * int64(simChunkBytes)
 	switch {
-	case c.Regions < 1 || c.Regions > sim.MaxRegions:
-		return starling.Invalidf("regions", "%d: want 1 to %d", c.Regions, sim.MaxRegions)
-	case c.Machines < c.Regions || c.Machines > sim.MaxMachines*c.Regions:
-		return starling.Invalidf("machines", "%d in %d regions: want 1 to %d in each", c.Machines, c.Regions, sim.MaxMachines)
+	case c.Regions < 1 || c.Regions > swarmsim.MaxRegions:
+		return starling.Invalidf("regions", "%d: want 1 to %d", c.Regions, swarmsim.MaxRegions)
+	case c.Machines < c.Regions || c.Machines > swarmsim.MaxMachines*c.Regions:
+		return starling.Invalidf("machines", "%d in %d regions: want 1 to %d in each", c.Machines, c.Regions, swarmsim.MaxMachines)
 	case c.CellSize < 1 || c.Caches < 1 || c.RackSize < 0 || c.Parallelism < 1:
 		return starling.Invalidf("cell-size", "machines of a cell, caches and what runs at once must be 1 or more")
 	case c.Bytes < 1 || c.Bytes > most:
@@ -146,8 +146,8 @@ func (c SimConfig) Check() error {
 		return starling.Invalidf("rate", "rates and latencies must not be negative")
 	case c.UplinkMbit < 0:
 		return starling.Invalidf("uplink", "%d is negative", c.UplinkMbit)
-	case c.WANLoss < 0 || c.WANLoss > sim.MaxLoss:
-		return starling.Invalidf("wan-loss", "%g%% is not between 0%% and %g%%", 100*c.WANLoss, 100*sim.MaxLoss)
+	case c.WANLoss < 0 || c.WANLoss > swarmsim.MaxLoss:
+		return starling.Invalidf("wan-loss", "%g%% is not between 0%% and %g%%", 100*c.WANLoss, 100*swarmsim.MaxLoss)
 	case !(c.CPUPerGB >= 0 && c.CPUPerGB <= 1000):
 		return starling.Invalidf("cpu-per-gb", "%g is not between 0 and 1000", c.CPUPerGB)
 	case c.Cores < 0 || c.CacheCores < 0:
@@ -160,11 +160,11 @@ func (c SimConfig) Check() error {
 }
 
 // fleet is what is simulated.
-func (c *SimConfig) fleet() sim.Fleet {
+func (c *SimConfig) fleet() swarmsim.Fleet {
 	perRegion := (c.Machines + c.Regions - 1) / c.Regions
 	cells := (perRegion + c.CellSize - 1) / c.CellSize
 	chunks := (c.Bytes + c.ChunkBytes - 1) / c.ChunkBytes
-	return sim.Fleet{
+	return swarmsim.Fleet{
 		Seed: c.Seed, Regions: c.Regions, Cells: cells, CellMachines: (perRegion + cells - 1) / cells,
 		RackMachines: c.RackSize, Caches: c.Caches, Chunks: int(chunks), ChunkBytes: int(max(16, c.Bytes/chunks)),
 		MachineRate: int64(c.RateMbit) * bytesPerMbit, CacheRate: int64(c.CacheMbit) * bytesPerMbit,

@@ -3,7 +3,7 @@ package bench
 import (
 	"time"
 
-	"github.com/starlingdeploy/starling/bench/sim"
+	"github.com/starlingdeploy/starling/bench/sim/swarmsim"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -28,7 +28,7 @@ func (r SimRollout) check() error {
 
 // healthy returns when the home knows that the last wave has ended, or 0 without waves.
 // Staging needs one goal and one round of reports, as each wave does.
-func (r SimRollout) healthy(transfer sim.FleetResult) time.Duration {
+func (r SimRollout) healthy(transfer swarmsim.FleetResult) time.Duration {
 	if r.Waves == 0 {
 		return 0
 	}

@@ -5,12 +5,12 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/starlingdeploy/starling/bench/sim"
+	"github.com/starlingdeploy/starling/bench/sim/swarmsim"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestSim(t *testing.T) {
-	cfg := SimConfig{Machines: 12, Bytes: 50_000_000, RateMbit: 100, Seed: 3, Faults: sim.Faults{Lie: 0.1}}
+	cfg := SimConfig{Machines: 12, Bytes: 50_000_000, RateMbit: 100, Seed: 3, Faults: swarmsim.Faults{Lie: 0.1}}
 	res, err := cfg.Run(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -65,7 +65,7 @@ func TestSimOfRegions(t *testing.T) {
 
 func TestSimRefusesNonsense(t *testing.T) {
 	for _, c := range []SimConfig{
-		{Machines: 0, Bytes: 1}, {Machines: sim.MaxMachines + 1, Bytes: 1}, {Machines: 1}, {Machines: 1, Bytes: 1 << 60},
+		{Machines: 0, Bytes: 1}, {Machines: swarmsim.MaxMachines + 1, Bytes: 1}, {Machines: 1}, {Machines: 1, Bytes: 1 << 60},
 		{Machines: 1, Bytes: 1, RateMbit: -1}, {Machines: 1, Bytes: 1, Regions: 2}, {Machines: 1, Bytes: 1, Regions: -1},
 		{Machines: 1, Bytes: 1, CellSize: -1}, {Machines: 1, Bytes: 1, Caches: -1}, {Machines: 1, Bytes: 1, ChunkBytes: 8},
 		{Machines: 1, Bytes: 1 << 40, ChunkBytes: 16}, {Machines: 1, Bytes: 1, WANLatency: -1}, {Machines: 1, Bytes: 1, Sample: 2}, {Machines: 1, Bytes: 1, Sample: -1},

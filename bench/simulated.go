@@ -3,7 +3,7 @@ package bench
 import (
 	"time"
 
-	"github.com/starlingdeploy/starling/bench/sim"
+	"github.com/starlingdeploy/starling/bench/sim/swarmsim"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -21,7 +21,7 @@ type SimulatedResult struct {
 // What the simulator is told of hosts in network namespaces.
 const (
 	simulatedSeeds    = 5
-	payloadShare      = sim.QUICPayloadShare
+	payloadShare      = swarmsim.QUICPayloadShare
 	simulatedChunk    = 1_206_000             // bytes, the mean that artifact's cutting gives
 	simulatedLatency  = 50 * time.Microsecond // of a pair of virtual interfaces and two hosts' stacks, one way
 	simulatedUploads  = 8                     // as blobcache.Server has
@@ -49,7 +49,7 @@ func (c SwarmConfig) simulated(res *SwarmResult) (*SimulatedResult, error) {
 	chunks := max(1, (c.Bytes+simulatedChunk/2)/simulatedChunk)
 	out := &SimulatedResult{PayloadMbit: float64(c.RateMbit) * payloadShare}
 	for i := range simulatedSeeds {
-		r, err := sim.Run(sim.Config{
+		r, err := swarmsim.Run(swarmsim.Config{
 			Seed: c.Seed + uint64(i), Machines: c.Machines, Chunks: int(chunks), ChunkBytes: int(max(16, c.Bytes/chunks)), CutSizes: true,
 			Zones: 1, Racks: 1, UpRate: rate, DownRate: rate, Caches: c.Caches, CacheRate: rate, CacheSlots: simulatedUploads,
 			RackLatency: simulatedLatency, ZoneLatency: simulatedLatency, CellLatency: simulatedLatency,

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling/bench/lab"
+	"github.com/starlingdeploy/starling/bench/rig/lab"
 )
 
 // stand is the hosts of a swarm scenario: the first, never shaped, for what coordinates (servers, a

@@ -8,8 +8,8 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // SubmitConfig measures how soon a submission is acknowledged by an idle region.
@@ -62,7 +62,7 @@ func (c *SubmitConfig) Check() error {
 	if c.Count < 1 || c.Count > maxSubmissions {
 		return starling.Invalidf("--count", "%d is not between 1 and %d", c.Count, maxSubmissions)
 	}
-	size := world.Size{Regions: 1, Servers: c.Servers, Machines: 1}
+	size := devcluster.Size{Regions: 1, Servers: c.Servers, Machines: 1}
 	return size.Check()
 }
 
@@ -73,9 +73,9 @@ func (c SubmitConfig) Run(ctx context.Context) (*SubmitResult, error) {
 		return nil, err
 	}
 	res := &SubmitResult{Servers: c.Servers, Count: c.Count}
-	size := world.Size{Regions: 1, Servers: c.Servers, Machines: 1}
+	size := devcluster.Size{Regions: 1, Servers: c.Servers, Machines: 1}
 	c.Tell.Tell("starting a region", 0, 0, "")
-	err := inWorld(ctx, c.Bin, "", size, c.Tell, func(w *world.World, _ *client.Client) error {
+	err := inWorld(ctx, c.Bin, "", size, c.Tell, func(w *devcluster.World, _ *client.Client) error {
 		var err error
 		c.Tell.Tell("idle, for its memory", 0, 0, "")
 		if res.IdleRSSMB, err = idleRSS(ctx, w, idleSettle); err != nil {
@@ -122,7 +122,7 @@ func (c SubmitConfig) measure(ctx context.Context, api *client.Client, asked str
 }
 
 // leaderAndFollower returns clients of the leader and of a follower, nil if there is none.
-func leaderAndFollower(ctx context.Context, w *world.World) (leader, follower *client.Client, err error) {
+func leaderAndFollower(ctx context.Context, w *devcluster.World) (leader, follower *client.Client, err error) {
 	for _, p := range w.WithRole(starling.RoleServer) {
 		c, err := p.Client()
 		if err != nil {

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/artifact"
-	"github.com/starlingdeploy/starling/bench/lab"
+	"github.com/starlingdeploy/starling/bench/rig/lab"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // SwarmConfig measures how one artifact reaches many machines, each a process on a
@@ -268,21 +268,21 @@ func medianDelta(rounds []*Round) *DeltaResult {
 // round runs Starling once: it starts a world, pushes random content, shapes the
 // links, deploys, and stops the world.
 func (c SwarmConfig) round(ctx context.Context, s *stand, seed uint64) (*Round, error) {
-	var hosts []world.Host
+	var hosts []devcluster.Host
 	if s != nil {
 		if err := s.shape(0); err != nil {
 			return nil, err
 		}
 		for _, h := range s.lab.Hosts() {
-			hosts = append(hosts, world.Host{IP: h.IP, Prefix: h.Prefix(), Dial: h.Dial, OwnPIDs: true})
+			hosts = append(hosts, devcluster.Host{IP: h.IP, Prefix: h.Prefix(), Dial: h.Dial, OwnPIDs: true})
 		}
 	}
-	size := world.Size{Regions: 1, Servers: 1, Caches: c.Caches, Machines: c.Machines, CapMbit: c.CapMbit, Cores: c.Cores, TCP: c.TCP}
+	size := devcluster.Size{Regions: 1, Servers: 1, Caches: c.Caches, Machines: c.Machines, CapMbit: c.CapMbit, Cores: c.Cores, TCP: c.TCP}
 	if c.CellSize > 0 {
 		size.CellMax, size.CellQuiet = c.CellSize, benchQuiet
 	}
 	r := &Round{}
-	err := inWorld(ctx, c.Bin, c.Dir, size, c.Tell, func(w *world.World, api *client.Client) error {
+	err := inWorld(ctx, c.Bin, c.Dir, size, c.Tell, func(w *devcluster.World, api *client.Client) error {
 		c.Tell.Tell("pushing the artifact", 0, 0, "")
 		record, err := c.push(ctx, api, w.Dir, seed)
 		if err != nil {

@@ -8,9 +8,9 @@ import (
 	"os"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/transport"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // Symptoms counts log lines that a healthy cluster does not write, over all its processes since their start.
@@ -22,7 +22,7 @@ type Symptoms struct {
 	LeftTrees     int `json:"left_trees"`
 }
 
-func countSymptoms(procs []*world.Proc) (*Symptoms, error) {
+func countSymptoms(procs []*devcluster.Proc) (*Symptoms, error) {
 	s := &Symptoms{}
 	for _, p := range procs {
 		log, err := os.ReadFile(p.Log)

@@ -9,12 +9,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling/bench/lab"
-	"github.com/starlingdeploy/starling/bench/sim"
+	"github.com/starlingdeploy/starling/bench/rig/lab"
+	"github.com/starlingdeploy/starling/bench/sim/swarmsim"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // WANConfig measures one deployment over emulated long links. The flags in wanScenario describe its fields.
@@ -75,7 +75,7 @@ func (c *WANConfig) link(from, to int) lab.Link {
 type wanRun struct {
 	*WANConfig
 	net    *lab.WAN
-	world  *world.World
+	world  *devcluster.World
 	api    *client.Client // of the home
 	caches [][]cacheGauge // by region
 }
@@ -124,20 +124,20 @@ func (c *WANConfig) Run(ctx context.Context) (res *WANResult, err error) {
 func regionName(i int) string { return fmt.Sprintf("r%d", i+1) }
 
 // newWorld puts all processes of a region on that region's host.
-func (r *wanRun) newWorld(dir string) (*world.World, error) {
+func (r *wanRun) newWorld(dir string) (*devcluster.World, error) {
 	bin, errBin := filepath.Abs(r.Bin)
 	dir, errDir := filepath.Abs(dir)
 	if err := errors.Join(errBin, errDir); err != nil {
 		return nil, err
 	}
-	size := world.Size{Regions: r.Regions, Servers: 1, Caches: r.Caches, Workers: 1, Machines: r.Regions}
-	var services, machines []world.Host
+	size := devcluster.Size{Regions: r.Regions, Servers: 1, Caches: r.Caches, Workers: 1, Machines: r.Regions}
+	var services, machines []devcluster.Host
 	for _, h := range r.net.Hosts() {
-		host := world.Host{IP: h.IP, Prefix: h.Prefix(), Dial: h.Dial}
-		services = append(services, slices.Repeat([]world.Host{host}, size.Servers+size.Caches+size.Workers)...)
+		host := devcluster.Host{IP: h.IP, Prefix: h.Prefix(), Dial: h.Dial}
+		services = append(services, slices.Repeat([]devcluster.Host{host}, size.Servers+size.Caches+size.Workers)...)
 		machines = append(machines, host)
 	}
-	return world.New(bin, dir, size, append(services, machines...)...)
+	return devcluster.New(bin, dir, size, append(services, machines...)...)
 }
 
 func (r *wanRun) start() error {
@@ -185,7 +185,7 @@ func (r *wanRun) measure(ctx context.Context, res *WANResult) error {
 	if err := t.summarize(res); err != nil {
 		return err
 	}
-	if !r.Build && r.Cut == 0 && r.Loss <= sim.MaxLoss { // what the simulator models
+	if !r.Build && r.Cut == 0 && r.Loss <= swarmsim.MaxLoss { // what the simulator models
 		res.Simulated, err = r.predict(ctx, res.Goodput)
 	}
 	if err != nil || r.CachesOnly {

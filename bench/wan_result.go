@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling/bench/sim"
+	"github.com/starlingdeploy/starling/bench/sim/swarmsim"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -169,12 +169,12 @@ type WANPrediction struct {
 // predict simulates the replication of a pushed artifact, and compares it with a measurement.
 func (c *WANConfig) predict(ctx context.Context, measured Goodput) (*WANPrediction, error) {
 	chunks, bytes := max(1, c.Bytes/simulatedChunk), float64(c.Bytes)
-	res, err := sim.Replication{
+	res, err := swarmsim.Replication{
 		Regions: c.Regions, Caches: c.Caches, Chunks: slices.Repeat([]int{int(c.Bytes / chunks)}, int(chunks)),
 		HomeRate: int64(c.UplinkMbit) * bytesPerMbit,
-		Path: func(from, to int) sim.Path {
+		Path: func(from, to int) swarmsim.Path {
 			l := c.link(from, to)
-			return sim.Path{RTT: 2 * l.Delay, Loss: l.Loss, Rate: int64(l.Mbit * bytesPerMbit)}
+			return swarmsim.Path{RTT: 2 * l.Delay, Loss: l.Loss, Rate: int64(l.Mbit * bytesPerMbit)}
 		},
 	}.Run(ctx)
 	if err != nil {

@@ -14,19 +14,19 @@ import (
 
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // inWorld starts a world of the given size in a new folder in dir ("": where temporary
 // files go), waits until it is ready, and calls f; everything is gone afterwards.
-func inWorld(ctx context.Context, bin, dir string, size world.Size, tell trial.Progress, f func(*world.World, *client.Client) error, hosts ...world.Host) (err error) {
+func inWorld(ctx context.Context, bin, dir string, size devcluster.Size, tell trial.Progress, f func(*devcluster.World, *client.Client) error, hosts ...devcluster.Host) (err error) {
 	dir, err = os.MkdirTemp(dir, "starling-bench-")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	w, err := world.New(bin, dir, size, hosts...)
+	w, err := devcluster.New(bin, dir, size, hosts...)
 	if err != nil {
 		return err
 	}
@@ -113,17 +113,17 @@ func childrenOf(dir string) ([]int, error) {
 
 // account is the usage of a world's processes, of which some may be gone.
 type account struct {
-	procs  []*world.Proc
-	buried map[*world.Proc]bool
+	procs  []*devcluster.Proc
+	buried map[*devcluster.Proc]bool
 	lost   usage // of runs that have ended
 }
 
-func newAccount(procs []*world.Proc) *account {
-	return &account{procs: procs, buried: map[*world.Proc]bool{}}
+func newAccount(procs []*devcluster.Proc) *account {
+	return &account{procs: procs, buried: map[*devcluster.Proc]bool{}}
 }
 
 // bury takes the account of a process that is about to be killed.
-func (a *account) bury(p *world.Proc) error {
+func (a *account) bury(p *devcluster.Proc) error {
 	u, err := usageOf([]int{p.PID()})
 	if err != nil {
 		return err
@@ -135,19 +135,19 @@ func (a *account) bury(p *world.Proc) error {
 }
 
 func (a *account) usage() (usage, error) {
-	living := slices.DeleteFunc(slices.Clone(a.procs), func(p *world.Proc) bool { return a.buried[p] })
+	living := slices.DeleteFunc(slices.Clone(a.procs), func(p *devcluster.Proc) bool { return a.buried[p] })
 	u, err := usageOf(pidsOf(living))
 	if err != nil {
 		return u, err
 	}
 	// The server's peak is that of packing the artifact, before anything is measured.
-	movers, err := usageOf(pidsOf(slices.DeleteFunc(living, func(p *world.Proc) bool { return p.Role == starling.RoleServer })))
+	movers, err := usageOf(pidsOf(slices.DeleteFunc(living, func(p *devcluster.Proc) bool { return p.Role == starling.RoleServer })))
 	u.cpuS += a.lost.cpuS
 	u.rssMaxMB = max(movers.rssMaxMB, a.lost.rssMaxMB)
 	return u, err
 }
 
-func pidsOf(procs []*world.Proc) []int {
+func pidsOf(procs []*devcluster.Proc) []int {
 	var out []int
 	for _, p := range procs {
 		out = append(out, p.PID())
@@ -199,7 +199,7 @@ func residentMB(status string) (now, own, high float64, err error) {
 }
 
 // idleRSS measures the largest resident memory by role, in MB, settle after the start.
-func idleRSS(ctx context.Context, w *world.World, settle time.Duration) (map[starling.Role]float64, error) {
+func idleRSS(ctx context.Context, w *devcluster.World, settle time.Duration) (map[starling.Role]float64, error) {
 	select {
 	case <-ctx.Done():
 		return nil, ctx.Err()

@@ -11,7 +11,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/starlingdeploy/starling/delta"
-	"github.com/starlingdeploy/starling/internal/bufpool"
+	"github.com/starlingdeploy/starling/internal/base/bufpool"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/delta"
-	"github.com/starlingdeploy/starling/internal/bufpool"
+	"github.com/starlingdeploy/starling/internal/base/bufpool"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

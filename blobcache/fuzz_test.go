@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

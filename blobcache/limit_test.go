@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
 )
 
 // A cap holds within 5 % over 3 s and more, with one stream and with many, from the

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/manifestcodec"
-	"github.com/starlingdeploy/starling/internal/rawenvelope"
+	"github.com/starlingdeploy/starling/blobcache/internal/manifestcodec"
+	"github.com/starlingdeploy/starling/internal/base/rawenvelope"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

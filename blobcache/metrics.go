@@ -3,7 +3,7 @@ package blobcache
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/starlingdeploy/starling/internal/metric"
+	"github.com/starlingdeploy/starling/internal/telemetry/metric"
 )
 
 // Metrics returns a collector of what a cache holds and has sent.

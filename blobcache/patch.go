@@ -6,7 +6,7 @@ import (
 	"net"
 
 	"github.com/starlingdeploy/starling/delta"
-	"github.com/starlingdeploy/starling/internal/bufpool"
+	"github.com/starlingdeploy/starling/internal/base/bufpool"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

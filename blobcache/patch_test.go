@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/delta"
-	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/cpuload"
+	"github.com/starlingdeploy/starling/internal/host/cpuload"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -28,8 +28,8 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/input"
-	"github.com/starlingdeploy/starling/internal/outbound"
+	"github.com/starlingdeploy/starling/internal/config/input"
+	"github.com/starlingdeploy/starling/internal/host/outbound"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

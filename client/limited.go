@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 )
 
 // MaxLimitedWait is the total time for which one call retries after HTTP 429 responses.

@@ -13,7 +13,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/stall"
+	"github.com/starlingdeploy/starling/client/internal/stall"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // refuses expects a command to have failed with some words.
@@ -30,7 +30,7 @@ func refuses(t *testing.T, words string) func(out, errs string, code int) {
 func TestManualNeverLockedOut(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	w, err := world.New("", t.TempDir(), world.Size{Regions: 1, Servers: 3})
+	w, err := devcluster.New("", t.TempDir(), devcluster.Size{Regions: 1, Servers: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func TestManualNeverLockedOut(t *testing.T) {
 		c.run(p)
 	}
 	leader, _ := c.leader()
-	follower := servers[slices.IndexFunc(servers, func(p *world.Proc) bool { return p != leader })]
+	follower := servers[slices.IndexFunc(servers, func(p *devcluster.Proc) bool { return p != leader })]
 	c.use(follower)
 	soon := func(ok bool, args ...string) {
 		t.Helper()

@@ -7,16 +7,16 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/proxy"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/packaging/released"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 func TestAccessLogHasEveryRequestAcrossUpgrades(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, released.All(t)[2].Binary(t))
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, released.All(t)[2].Binary(t))
 	server, machine := c.w.WithRole(starling.RoleServer)[0], c.w.WithRole(starling.RoleMachine)[0]
 	c.exchange("", server)
 	api := c.client(server)

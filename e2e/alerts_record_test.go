@@ -16,10 +16,10 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/bench/chaos"
-	"github.com/starlingdeploy/starling/bench/faults"
+	"github.com/starlingdeploy/starling/bench/rig/faults"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
-	"github.com/starlingdeploy/starling/world"
 )
 
 var recordFaults = flag.Bool("faults.record", false, "bring about each alert's fault, and write testdata/faults anew")
@@ -28,17 +28,17 @@ var recordFaults = flag.Bool("faults.record", false, "bring about each alert's f
 type recordedFault struct {
 	name   string
 	alerts string // that fire in the end, without "Starling"
-	size   world.Size
+	size   devcluster.Size
 	begin  func(*monitored) (strike func()) // starts the world
 }
 
 func recordedFaults() []recordedFault {
-	one, three := world.Size{Regions: 1, Servers: 1}, world.Size{Regions: 1, Servers: 3}
-	fleet := world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 2}
+	one, three := devcluster.Size{Regions: 1, Servers: 1}, devcluster.Size{Regions: 1, Servers: 3}
+	fleet := devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 2}
 	return []recordedFault{
 		{"server-killed", "ProcessDown NoSpareServer", three, faultKill("r1-server-1")},
 		{"quorum-killed", "ProcessDown NoLeader", three, faultKill("r1-server-1", "r1-server-2")},
-		{"region-killed", "ProcessDown NoLeader RegionSilent", world.Size{Regions: 2, Servers: 1}, faultKill("r2-server-1")},
+		{"region-killed", "ProcessDown NoLeader RegionSilent", devcluster.Size{Regions: 2, Servers: 1}, faultKill("r2-server-1")},
 		{"leaders-crash", "LeaderFlaps", three, faultLeadersCrash},
 		{"server-disk-full", "ServerDiskLow", three, faultFullDisk("r1-server-1")},
 		{"server-disk-slow", "ServerDiskSlow", one, faultSlowDisk},

@@ -19,10 +19,10 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/webhook"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // trailReceiver is a webhook or a syslog that keeps what it gets.
@@ -97,7 +97,7 @@ func (c *cluster) recorded(api *client.Client, words ...string) {
 func TestManualAuditTrail(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c, dir := planInProcess(t, world.Size{Regions: 1, Servers: 3}), t.TempDir()
+	c, dir := planInProcess(t, devcluster.Size{Regions: 1, Servers: 3}), t.TempDir()
 	ok := func(errs ...error) {
 		t.Helper()
 		if err := errors.Join(errs...); err != nil {
@@ -110,7 +110,7 @@ func TestManualAuditTrail(t *testing.T) {
 		c.run(p)
 	}
 	leader, _ := c.leader()
-	follower := c.w.Procs[slices.IndexFunc(c.w.Procs, func(p *world.Proc) bool { return p != leader })]
+	follower := c.w.Procs[slices.IndexFunc(c.w.Procs, func(p *devcluster.Proc) bool { return p != leader })]
 	c.use(follower)
 	lastWord := func(s string) string { return strings.Fields(s)[len(strings.Fields(s))-1] }
 	as := func(secret string) *client.Client {
@@ -212,9 +212,9 @@ func TestManualAuditTrail(t *testing.T) {
 func TestAuditAcrossTakeoverAndRestore(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c, dir := asProcesses(t, world.Size{Regions: 2, Servers: 1}), t.TempDir()
+	c, dir := asProcesses(t, devcluster.Size{Regions: 2, Servers: 1}), t.TempDir()
 	one, two := c.w.Named("r1-server-1"), c.w.Named("r2-server-1")
-	at := func(p *world.Proc, args ...string) string {
+	at := func(p *devcluster.Proc, args ...string) string {
 		t.Helper()
 		return mustCLI(t, append(args, "--addr", "http://"+p.HTTP)...)
 	}

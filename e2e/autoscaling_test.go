@@ -15,10 +15,10 @@ import (
 
 	"github.com/starlingdeploy/starling/agent"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/signin/signintest"
-	"github.com/starlingdeploy/starling/world"
+	"github.com/starlingdeploy/starling/server/auth/signin/signintest"
 )
 
 // scalingGroup is one server, and machines that enrol as processes of their own.
@@ -30,7 +30,7 @@ type scalingGroup struct {
 }
 
 func newScalingGroup(t *testing.T, edits ...string) *scalingGroup {
-	c := &company{cluster: planInProcess(t, world.Size{Regions: 1, Servers: 1, Together: true, Enrol: true})}
+	c := &company{cluster: planInProcess(t, devcluster.Size{Regions: 1, Servers: 1, Together: true, Enrol: true})}
 	c.near = c.w.Procs[0]
 	c.edit(c.near, edits...)
 	c.run(c.near)

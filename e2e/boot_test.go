@@ -13,11 +13,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/cell"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/cell"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pki"
-	"github.com/starlingdeploy/starling/server/route"
+	"github.com/starlingdeploy/starling/server/routing/route"
 	"github.com/starlingdeploy/starling/transport"
 )
 

@@ -10,15 +10,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 func TestAFullCacheDoesNotBlockDeployments(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 2, Workers: 1, Machines: 2})
+	c := inProcess(t, devcluster.Size{Regions: 2, Servers: 1, Caches: 2, Workers: 1, Machines: 2})
 	for _, name := range []string{"r1-cache-2", "r2-cache-2"} {
 		c.restartWith(name, "20GiB", "64MiB")
 	}
@@ -30,7 +30,7 @@ func TestAFullCacheDoesNotBlockDeployments(t *testing.T) {
 func TestStoredReleasesMakeRoomForARollback(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
 	block := fmt.Sprintf("object_store { url = %q }\n", "file://"+t.TempDir())
 	c.restartWith("r1-cache-1", "", block)
 	c.restartWith("r1-server-1", "", block)
@@ -53,7 +53,7 @@ func TestStoredReleasesMakeRoomForARollback(t *testing.T) {
 func TestEarlierReleasesOfOtherHomesMakeRoom(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Workers: 1, Machines: 2})
+	c := inProcess(t, devcluster.Size{Regions: 2, Servers: 1, Caches: 1, Workers: 1, Machines: 2})
 	c.restartWith("r2-cache-1", "20GiB", "64MiB")
 	c.applyFilesOnly()
 	for range 4 {
@@ -64,7 +64,7 @@ func TestEarlierReleasesOfOtherHomesMakeRoom(t *testing.T) {
 func TestALostArtifactIsStoredWhenItIsPushedAgain(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
 	c.applyFilesOnly()
 	push := []string{"artifact", "push", "--app", "hello", filepath.Dir(testenv.WriteFile(t, "data", "lost"))}
 	mustCLI(t, push...)
@@ -111,7 +111,7 @@ func (c *cluster) wantData(data string) {
 func TestAPushReplacesChunksThatWereDeletedFromDisk(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
 	c.applyFilesOnly()
 	dir := filepath.Dir(testenv.WriteFile(t, "data", "content"))
 	for range 2 {

@@ -17,9 +17,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/appfile"
+	"github.com/starlingdeploy/starling/internal/config/appfile"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // caddyOptions keep Caddy on loopback, without ACME, and out of the host's trust store.
@@ -103,7 +103,7 @@ func TestTLSGuideLosesNoRequestInADeployment(t *testing.T) {
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", filepath.Join(dir, "server"), "./testdata/headers").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
 	c.apply(c.apis["r1"], apps[0])
 	first := c.deployWithPage("shop", dir, "one")
 	c.eventually(time.Minute, func() error { _, err := postThroughCaddy(caddy, url, want); return err })

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/node"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/process"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // staged is a push of a small prebuilt artifact of a version, for an app that is only placed.
@@ -88,7 +88,7 @@ func sum(sizes []int) (n int) {
 func TestCellsSplitAndMergeInMidDeployment(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 7, CellMax: 4, CellQuiet: "2s"})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 7, CellMax: 4, CellQuiet: "2s"})
 	api := c.apis["r1"]
 	bake := starling.Strategy{Waves: []string{"50%", "100%"}, Bake: starling.Duration(5 * time.Second)}
 	d := c.submit(api, c.staged(api, "v1", bake))
@@ -130,7 +130,7 @@ func TestCellsSplitAndMergeInMidDeployment(t *testing.T) {
 func TestRelayDiesInMidDeployment(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 5})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 5})
 	api := c.apis["r1"]
 	cells := c.cells(api, func(sizes []int) bool { return slices.Equal(sizes, []int{5}) })
 	speaker := cells[0].Speakers[0]
@@ -157,7 +157,7 @@ func TestRelayDiesInMidDeployment(t *testing.T) {
 // The least there can be: one server that is a cache, and one machine.
 func TestRegionOfOneMachine(t *testing.T) {
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Together: true, Machines: 1})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Together: true, Machines: 1})
 	api := c.apis["r1"]
 	c.cells(api, func(sizes []int) bool { return slices.Equal(sizes, []int{1}) })
 	c.succeeds(api, c.submit(api, c.staged(api, "v1", starling.Strategy{})), 1)
@@ -168,7 +168,7 @@ func TestRegionOfOneMachine(t *testing.T) {
 func TestGossipKeyRotatesInMidDeployment(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 4})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 4})
 	api := c.apis["r1"]
 	c.cells(api, func(sizes []int) bool { return slices.Equal(sizes, []int{4}) })
 	m := c.w.WithRole(starling.RoleMachine)
@@ -180,7 +180,7 @@ func TestGossipKeyRotatesInMidDeployment(t *testing.T) {
 	if err := api.RotateCells(t.Context(), "", true); err != nil {
 		t.Fatal(err)
 	}
-	ring := func(p *world.Proc) string {
+	ring := func(p *devcluster.Proc) string {
 		files, err := filepath.Glob(filepath.Join(filepath.Dir(p.Config), "data", "cells", "*", "keyring.json"))
 		if err != nil || len(files) != 1 {
 			t.Fatalf("keyrings of %s: %v, %v", p.Name, files, err)
@@ -215,7 +215,7 @@ func TestGossipKeyRotatesInMidDeployment(t *testing.T) {
 func TestCloneOfAMachineEnds(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Together: true, Machines: 3})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Together: true, Machines: 3})
 	api := c.apis["r1"]
 	c.cells(api, func(sizes []int) bool { return slices.Equal(sizes, []int{3}) })
 	m := c.w.WithRole(starling.RoleMachine)[1]
@@ -223,18 +223,18 @@ func TestCloneOfAMachineEnds(t *testing.T) {
 	if err := os.CopyFS(home, os.DirFS(filepath.Dir(m.Config))); err != nil {
 		t.Fatal(err)
 	}
-	cfg, err := process.Load([]string{filepath.Join(home, "agent.hcl")})
+	cfg, err := node.Load([]string{filepath.Join(home, "agent.hcl")})
 	if err != nil {
 		t.Fatal(err)
 	}
 	any := 0
-	cfg.Ports = &process.Ports{QUIC: &any, Gossip: &any}
+	cfg.Ports = &node.Ports{QUIC: &any, Gossip: &any}
 	if err := cfg.Finish(); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience(t, 90*time.Second))
 	defer cancel()
-	testenv.WantError(t, process.Run(ctx, cfg, logTo(t, filepath.Join(home, "agent.log")), nil), starling.ErrConflict,
+	testenv.WantError(t, node.Run(ctx, cfg, logTo(t, filepath.Join(home, "agent.log")), nil), starling.ErrConflict,
 		"another machine answers as "+m.Name+" at 127.0.0.1")
 	c.succeeds(api, c.submit(api, c.staged(api, "v1", starling.Strategy{})), 3)
 	c.everywhere("files", "v1")
@@ -244,7 +244,7 @@ func TestCloneOfAMachineEnds(t *testing.T) {
 func TestServersAreFoundInTheGossip(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Together: true, Machines: 1})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Together: true, Machines: 1})
 	m := c.w.WithRole(starling.RoleMachine)[0]
 	addr := func() string {
 		n, err := c.apis["r1"].Node(t.Context(), m.Name)
@@ -261,18 +261,18 @@ func TestServersAreFoundInTheGossip(t *testing.T) {
 		return nil
 	})
 	c.end(m.Name)
-	cfg, err := process.Load([]string{m.Config})
+	cfg, err := node.Load([]string{m.Config})
 	if err != nil {
 		t.Fatal(err)
 	}
 	free := 0
-	cfg.Servers, cfg.Ports, cfg.DataDir = nil, &process.Ports{QUIC: &free, Gossip: &free}, t.TempDir()
+	cfg.Servers, cfg.Ports, cfg.DataDir = nil, &node.Ports{QUIC: &free, Gossip: &free}, t.TempDir()
 	if err := cfg.Finish(); err != nil {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- process.Run(ctx, cfg, logTo(t, filepath.Join(t.TempDir(), "agent.log")), nil) }()
+	go func() { ended <- node.Run(ctx, cfg, logTo(t, filepath.Join(t.TempDir(), "agent.log")), nil) }()
 	c.eventually(time.Minute, func() error {
 		if now := addr(); now == "" || now == before {
 			return fmt.Errorf("the machine is at %q, and was at %s", now, before)
@@ -290,7 +290,7 @@ func TestServersAreFoundInTheGossip(t *testing.T) {
 func TestMachineStartsWithoutServers(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 3})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 3})
 	api := c.apis["r1"]
 	c.cells(api, func(sizes []int) bool { return slices.Equal(sizes, []int{3}) })
 	m := c.w.WithRole(starling.RoleMachine)[1]
@@ -309,7 +309,7 @@ func TestMachineStartsWithoutServers(t *testing.T) {
 	c.succeeds(api, c.submit(api, starling.Submission{App: "runs", Artifact: record.Digest}), 3)
 
 	server, cache := c.w.Named("r1-server-1"), c.w.Named("r1-cache-1")
-	for _, p := range []*world.Proc{m, cache, server} {
+	for _, p := range []*devcluster.Proc{m, cache, server} {
 		c.end(p.Name)
 	}
 	c.endApps(m) // as its computer's restart does

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // operatorDesk is the folder in which an operator runs the commands of docs/certificates.md.
@@ -49,7 +49,7 @@ func (d *operatorDesk) holdsUp(command, why string) {
 	}, "exit 1", "not safe yet", why)
 }
 
-func (d *operatorDesk) hand(to []*world.Proc, folder string, files ...string) {
+func (d *operatorDesk) hand(to []*devcluster.Proc, folder string, files ...string) {
 	for _, p := range to {
 		for _, file := range files {
 			d.put(p, file, d.read(d.dir, folder, file))
@@ -58,7 +58,7 @@ func (d *operatorDesk) hand(to []*world.Proc, folder string, files ...string) {
 }
 
 // hasTrust waits until a machine's ca.pem is that of a folder.
-func (d *operatorDesk) hasTrust(p *world.Proc, folder string) {
+func (d *operatorDesk) hasTrust(p *devcluster.Proc, folder string) {
 	d.t.Helper()
 	d.eventually(certPatience, func() error {
 		if !bytes.Equal(d.get(p, "data/"+caFile), d.read(d.dir, folder, caFile)) {
@@ -68,7 +68,7 @@ func (d *operatorDesk) hasTrust(p *world.Proc, folder string) {
 	})
 }
 
-func (d *operatorDesk) haveRelease(version string, machines ...*world.Proc) {
+func (d *operatorDesk) haveRelease(version string, machines ...*devcluster.Proc) {
 	d.t.Helper()
 	for _, p := range machines {
 		d.prints(func() string { return p.Name + " has " + current(p, "shop") }, " has "+version)
@@ -78,7 +78,7 @@ func (d *operatorDesk) haveRelease(version string, machines ...*world.Proc) {
 func TestRotationsByTheManual(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	d := &operatorDesk{certWorld: newCertWorld(t, world.Size{Regions: 1, Servers: 3, Caches: 1, Workers: 1, Machines: 3, Enrol: true}), dir: t.TempDir()}
+	d := &operatorDesk{certWorld: newCertWorld(t, devcluster.Size{Regions: 1, Servers: 3, Caches: 1, Workers: 1, Machines: 3, Enrol: true}), dir: t.TempDir()}
 	servers, members, machines := d.w.Procs[:3], d.w.Procs[:5], d.w.Procs[5:]
 	worker, stays, away, late := members[4], machines[0], machines[1], machines[2]
 	ca := filepath.Join(d.dir, "ca")
@@ -86,7 +86,7 @@ func TestRotationsByTheManual(t *testing.T) {
 	mustCLI(t, "tls", "ca", "enrol", "--ca-dir", ca, "--dir", filepath.Join(d.dir, "us-east"), "--region", "r1")
 	for _, p := range members {
 		mustCLI(t, "tls", "cert", "create", "--ca-dir", ca, "--dir", filepath.Join(d.dir, p.Name), "--region", "r1", "--name", p.Name, "--role", string(p.Role))
-		d.hand([]*world.Proc{p}, p.Name, caFile, certFile, keyFile)
+		d.hand([]*devcluster.Proc{p}, p.Name, caFile, certFile, keyFile)
 	}
 	d.hand(servers[2:], servers[2].Name, httpFile, httpKeyFile)
 	d.useHTTPS(servers[2])
@@ -171,7 +171,7 @@ func TestRotationsByTheManual(t *testing.T) {
 }
 
 // restartTraefik starts a Traefik that keeps trusting ca, and returns a function that waits for a route. Without Traefik, that does nothing.
-func (d *operatorDesk) restartTraefik(server *world.Proc, ca []byte) (awaitRoute func(host string)) {
+func (d *operatorDesk) restartTraefik(server *devcluster.Proc, ca []byte) (awaitRoute func(host string)) {
 	if _, err := exec.LookPath(traefikProgram()); err != nil {
 		d.t.Log("Traefik's part is not tested:", err)
 		return func(string) {}

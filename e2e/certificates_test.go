@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
-	"github.com/starlingdeploy/starling/world"
 )
 
 const (
@@ -32,7 +32,7 @@ type certWorld struct {
 	ca *pki.CA
 }
 
-func newCertWorld(t *testing.T, size world.Size) *certWorld {
+func newCertWorld(t *testing.T, size devcluster.Size) *certWorld {
 	t.Helper()
 	c := &certWorld{cluster: planInProcess(t, size)}
 	var err error
@@ -59,28 +59,28 @@ func (c *certWorld) read(path ...string) []byte {
 	return b
 }
 
-func (c *certWorld) get(p *world.Proc, file string) []byte {
+func (c *certWorld) get(p *devcluster.Proc, file string) []byte {
 	c.t.Helper()
 	return c.read(filepath.Dir(p.Config), file)
 }
 
-func (c *certWorld) put(p *world.Proc, file string, content []byte) {
+func (c *certWorld) put(p *devcluster.Proc, file string, content []byte) {
 	c.t.Helper()
 	c.check(os.WriteFile(filepath.Join(filepath.Dir(p.Config), file), content, 0o600))
 }
 
 // addTLS adds lines to the tls block.
-func (c *certWorld) addTLS(p *world.Proc, lines string) {
+func (c *certWorld) addTLS(p *devcluster.Proc, lines string) {
 	c.put(p, "agent.hcl", []byte(strings.Replace(string(c.get(p, "agent.hcl")), "tls {\n", "tls {\n"+lines+"\n", 1)))
 }
 
-func (c *certWorld) useHTTPS(p *world.Proc) {
+func (c *certWorld) useHTTPS(p *devcluster.Proc) {
 	c.addTLS(p, "http_cert = \"http.pem\"\nhttp_key = \"http-key.pem\"")
 	c.put(p, "agent.hcl", []byte(strings.Replace(string(c.get(p, "agent.hcl")), "tls = false", "tls = true", 1)))
 }
 
 // useRenewal adds the lines that the manual has for that.
-func (c *certWorld) useRenewal(p *world.Proc) {
+func (c *certWorld) useRenewal(p *devcluster.Proc) {
 	for line := range strings.Lines(string(c.read("../docs/certificates.md"))) {
 		if strings.HasPrefix(line, "    renew_") {
 			c.addTLS(p, line)
@@ -89,7 +89,7 @@ func (c *certWorld) useRenewal(p *world.Proc) {
 }
 
 // certify gives a process a certificate of a year, of which so much is left.
-func (c *certWorld) certify(p *world.Proc, left time.Duration) {
+func (c *certWorld) certify(p *devcluster.Proc, left time.Duration) {
 	c.t.Helper()
 	cert, key, err := c.ca.Issue(pki.Request{Name: p.Name, Region: p.Region, Roles: []starling.Role{p.Role}}, time.Now().Add(left-pki.DefaultTTL))
 	c.check(err)
@@ -112,11 +112,11 @@ func (c *certWorld) prints(text func() string, parts ...string) {
 	})
 }
 
-func (c *certWorld) logOf(p *world.Proc) func() string {
+func (c *certWorld) logOf(p *devcluster.Proc) func() string {
 	return func() string { return string(c.read(p.Log)) }
 }
 
-func (c *cluster) answerOf(p *world.Proc, path string) func() string {
+func (c *cluster) answerOf(p *devcluster.Proc, path string) func() string {
 	return func() string {
 		res, err := http.Get("http://" + p.HTTP + path)
 		if err != nil {
@@ -129,7 +129,7 @@ func (c *cluster) answerOf(p *world.Proc, path string) func() string {
 }
 
 // served waits until a client that trusts caPEM gets a certificate for localhost that is as wanted.
-func (c *certWorld) served(p *world.Proc, caPEM []byte, want func(*x509.Certificate) bool) {
+func (c *certWorld) served(p *devcluster.Proc, caPEM []byte, want func(*x509.Certificate) bool) {
 	c.t.Helper()
 	dialer := tls.Dialer{Config: &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "localhost"}}
 	dialer.Config.RootCAs.AppendCertsFromPEM(caPEM)
@@ -147,7 +147,7 @@ func (c *certWorld) served(p *world.Proc, caPEM []byte, want func(*x509.Certific
 }
 
 // leaderBut waits until the other servers agree on another leader and commit, and returns it. not may be nil.
-func (c *certWorld) leaderBut(not *world.Proc) (leader *world.Proc) {
+func (c *certWorld) leaderBut(not *devcluster.Proc) (leader *devcluster.Proc) {
 	c.t.Helper()
 	c.eventually(certPatience, func() error {
 		ctx, cancel := context.WithTimeout(c.t.Context(), 10*time.Second)
@@ -175,7 +175,7 @@ func (c *certWorld) leaderBut(not *world.Proc) (leader *world.Proc) {
 func TestExpiryIsSeenAndSurvived(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := newCertWorld(t, world.Size{Regions: 1, Servers: 3, Caches: 1, Enrol: true})
+	c := newCertWorld(t, devcluster.Size{Regions: 1, Servers: 3, Caches: 1, Enrol: true})
 	servers, cache := c.w.WithRole(starling.RoleServer), c.w.WithRole(starling.RoleCache)[0]
 	enrol, enrolKey, err := c.ca.IssueEnroller("r1", 20*certDay+time.Hour, time.Now())
 	c.check(err)
@@ -252,7 +252,7 @@ func TestExpiryIsSeenAndSurvived(t *testing.T) {
 func TestCertificatesRenewAndAreReadAgain(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := newCertWorld(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1})
+	c := newCertWorld(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1})
 	server, longAgo := c.w.Procs[0], time.Now().Add(-300*certDay)
 	renew, renewKey, err := c.ca.IssueRenewer("r1", pki.DefaultRenewerTTL, longAgo)
 	c.check(err)

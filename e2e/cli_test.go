@@ -13,8 +13,8 @@ import (
 
 	"github.com/starlingdeploy/starling/agent"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/node"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/process"
 )
 
 // One process with all roles, set up by hand with an operator's commands: certificates,
@@ -274,7 +274,7 @@ func checkWhy(t *testing.T, id string) {
 // start runs an agent file within the test until it ends.
 func start(t *testing.T, file string) {
 	t.Helper()
-	cfg, err := process.Load([]string{file})
+	cfg, err := node.Load([]string{file})
 	if err == nil {
 		err = cfg.Finish()
 	}
@@ -285,7 +285,7 @@ func start(t *testing.T, file string) {
 	ready := make(chan struct{})
 	log := logTo(t, filepath.Join(t.TempDir(), "agent.log"))
 	ctx := t.Context() // ends before the clean-up begins
-	go func() { ended <- process.Run(ctx, cfg, log, func(*process.Process) { close(ready) }) }()
+	go func() { ended <- node.Run(ctx, cfg, log, func(*node.Process) { close(ready) }) }()
 	t.Cleanup(func() {
 		if err := errors.Join(<-ended, agent.EndApps(filepath.Join(cfg.DataDir, "machine"), log)); err != nil {
 			t.Error(err)

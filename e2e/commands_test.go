@@ -16,8 +16,8 @@ import (
 
 	"github.com/starlingdeploy/starling/client"
 	commands "github.com/starlingdeploy/starling/cmd/cli"
+	"github.com/starlingdeploy/starling/node"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/process"
 )
 
 // Documented exit codes and file names. They are repeated here so that a change to one fails these tests.
@@ -43,7 +43,7 @@ const (
 
 // TestMain runs the test binary as the starling program when it is started as one.
 func TestMain(m *testing.M) {
-	if filepath.Base(os.Args[0]) == "starling" || len(os.Args) > 1 && (os.Args[1] == "agent" || os.Args[1] == process.KeeperCommand) {
+	if filepath.Base(os.Args[0]) == "starling" || len(os.Args) > 1 && (os.Args[1] == "agent" || os.Args[1] == node.KeeperCommand) {
 		commands.Main("")
 	}
 	// This process hosts the agents of several clusters. With one thread per core, one busy agent would stall all of them.

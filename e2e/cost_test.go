@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 var streamBytesRE = regexp.MustCompile(`(?m)^starling_quic_(?:sent|received)_bytes_total\S* (\S+)$`)
@@ -48,7 +48,7 @@ func TestDeploymentBytesDoNotGrowWithApps(t *testing.T) {
 	for _, regions := range []int{1, 2} {
 		t.Run(fmt.Sprint(regions, " regions"), func(t *testing.T) {
 			t.Parallel()
-			c := inProcess(t, world.Size{Regions: regions, Servers: 1, Caches: 1, Workers: 1, Machines: regions})
+			c := inProcess(t, devcluster.Size{Regions: regions, Servers: 1, Caches: 1, Workers: 1, Machines: regions})
 			c.applyFilesOnly()
 			c.deployRandom(8) // the first has no earlier release to look at
 			few, api := c.deploymentBytes(), c.apis["r1"]

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // Machines have the artifact on disk while another region does not hold it yet, but do
@@ -16,12 +16,12 @@ import (
 func TestMachinesStageWhileARegionReplicates(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Workers: 1, Machines: 4})
+	c := inProcess(t, devcluster.Size{Regions: 2, Servers: 1, Caches: 1, Workers: 1, Machines: 4})
 	api := c.apis["r1"]
 	r := newRepo(t)
 	c.apply(api, r.app("hello", nil))
 	caches := c.w.WithRole(starling.RoleCache)
-	away := caches[slices.IndexFunc(caches, func(p *world.Proc) bool { return p.Region == "r2" })]
+	away := caches[slices.IndexFunc(caches, func(p *devcluster.Proc) bool { return p.Region == "r2" })]
 	c.end(away.Name)
 	d, err := api.Submit(t.Context(), starling.Submission{App: "hello", SHA: r.commit(release("v1", true))})
 	if err != nil {

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/packaging/released"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // observedStart records how each process of an app was started, and then serves.
@@ -59,7 +59,7 @@ func appsKeepTheirBehaviour(t *testing.T, from released.Release, defaults starli
 	}
 	// No machine has seen this one before the upgrade, so only the servers' record can decide.
 	late := &observedApp{name: "late", health: byTCP, stuck: true, machine: len(apps), out: t.TempDir()}
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: len(apps) + 1}, from.Binary(t))
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: len(apps) + 1}, from.Binary(t))
 	api := c.client(c.w.WithRole(starling.RoleServer)[0])
 	c.apply(api, late.spec())
 	before := map[string]string{}

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // HAProxy has a fixed list of servers, and retries nothing. The app serves its data directory, where the hooks keep the
@@ -29,7 +29,7 @@ func TestHAProxyThatChecksEveryTenSecondsLosesNoRequest(t *testing.T) {
 			t.Skipf("%s is not installed", needed)
 		}
 	}
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 2})
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 2})
 	c.use(c.w.Named("r1-server-1"))
 	inData := func(script string) []string { return []string{"sh", "-c", `cd "$STARLING_DATA_DIR" && ` + script} }
 	app := starling.App{Name: "hello", Deploy: starling.DeploySpec{

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // pushScript applies an app with the secret TOKEN, and pushes a release with run.sh and seed.json.
@@ -43,7 +43,7 @@ func (c *cluster) pushScript(t *testing.T, api *client.Client, name, script stri
 func TestDeployWarnsOfWrittenFiles(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 2})
+	c := inProcess(t, devcluster.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 2})
 	api := c.client(c.w.Procs[0])
 	setenv(t, "STARLING_ADDR", api.Origins()[0])
 	spec := starling.DeploySpec{Run: []string{"./run.sh"}, Hooks: starling.Hooks{Pre: []string{"touch", "generated.css", "notes.db"}}}
@@ -159,7 +159,7 @@ func TestDeployWarnsOfWrittenFiles(t *testing.T) {
 func TestFailureNamesItsCause(t *testing.T) {
 	t.Parallel()
 	testenv.Slow(t)
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
 	api := c.client(c.w.Procs[0])
 	listen := func(where string) string {
 		return "#!/bin/sh\nexec node -e \"require('http').createServer((q, r) => r.end()).listen(" + where + ")\"\n"
@@ -206,7 +206,7 @@ func TestFailureNamesItsCause(t *testing.T) {
 func TestApplyWarnsOfLikelyMistakes(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
 	setenv(t, "STARLING_ADDR", c.client(c.w.Procs[0]).Origins()[0])
 	file := filepath.Join(t.TempDir(), "app.hcl")
 	for _, tt := range []struct {

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/node"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/process"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // A server does not start on a damaged log, and says what to do; done so, it joins as a
@@ -20,7 +20,7 @@ import (
 func TestServerWithDamagedDataIsReplaced(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 3, Caches: 1, Workers: 1, Machines: 1})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 3, Caches: 1, Workers: 1, Machines: 1})
 	servers := c.w.WithRole(starling.RoleServer)
 	victim, other := servers[0], c.client(servers[1])
 	c.apply(other, newRepo(t).app("hello", nil))
@@ -31,7 +31,7 @@ func TestServerWithDamagedDataIsReplaced(t *testing.T) {
 	if err := os.Truncate(filepath.Join(dir, "raft.db"), int64(3*os.Getpagesize())); err != nil {
 		t.Fatal(err)
 	}
-	cfg, err := process.Load([]string{victim.Config})
+	cfg, err := node.Load([]string{victim.Config})
 	if err == nil {
 		err = cfg.Finish()
 	}
@@ -40,7 +40,7 @@ func TestServerWithDamagedDataIsReplaced(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience(t, time.Minute))
 	defer cancel()
-	testenv.WantError(t, process.Run(ctx, cfg, logTo(t, victim.Log), nil), starling.ErrCorrupt, "away and start again")
+	testenv.WantError(t, node.Run(ctx, cfg, logTo(t, victim.Log), nil), starling.ErrCorrupt, "away and start again")
 
 	if err := os.Rename(dir, dir+".damaged"); err != nil {
 		t.Fatal(err)

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // A drained machine leaves the list of endpoints, then stops its apps, and stays empty: through a restart while no
@@ -17,7 +17,7 @@ func TestDrainedMachineTakesNothing(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	old := previousBinary(t)
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 3})
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 3})
 	server, machines := c.w.Named("r1-server-1"), c.w.WithRole(starling.RoleMachine)
 	drained, stays, before := machines[0], machines[1], machines[2]
 	c.use(server)
@@ -25,7 +25,7 @@ func TestDrainedMachineTakesNothing(t *testing.T) {
 	c.apply(api, r.app("web", func(a *starling.App) { a.Deploy.Targets = "" }))
 	c.deploy(api, "web", r.commit(release("v1", true)), starling.PhaseSucceeded)
 	c.everywhere("web", "v1")
-	listed := func(p *world.Proc) bool {
+	listed := func(p *devcluster.Proc) bool {
 		t.Helper()
 		l, err := api.Endpoints(t.Context(), "web", "")
 		if err != nil {

@@ -12,16 +12,16 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // The whole way, in two regions: deploy, update, fail and revert, roll back, a machine
 // that was away, submissions at every server, reuse of an artifact.
 func TestWholeWay(t *testing.T) {
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Workers: 1, Machines: 4})
+	c := inProcess(t, devcluster.Size{Regions: 2, Servers: 1, Caches: 1, Workers: 1, Machines: 4})
 	home, far := c.apis["r1"], c.apis["r2"]
 	r := newRepo(t)
 	c.apply(home, r.app("hello", nil))
@@ -106,7 +106,7 @@ func TestWholeWay(t *testing.T) {
 func TestBadInput(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
 	api, ctx := c.apis["r1"], t.Context()
 	r := newRepo(t)
 	sha := r.commit(release("v1", true))
@@ -165,7 +165,7 @@ func TestBadInput(t *testing.T) {
 // A folder pushed as an artifact is deployed, pulled back and compared.
 func TestPrebuiltArtifact(t *testing.T) {
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 2})
+	c := inProcess(t, devcluster.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 2})
 	api := c.apis["r1"]
 	dir := t.TempDir()
 	blob := make([]byte, 6<<20)
@@ -230,7 +230,7 @@ func TestPrebuiltArtifact(t *testing.T) {
 // the app's next deployment is free to go.
 func TestCancelFencesTheBuild(t *testing.T) {
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
 	api, ctx := c.apis["r1"], t.Context()
 	r := newRepo(t)
 	sha := r.commit(release("v1", true))
@@ -264,11 +264,11 @@ func TestCancelFencesTheBuild(t *testing.T) {
 }
 
 // A deployment whose deadline passes ends as failed and says where it stood.
-// TestDeadlineIsEnforcedPromptly in server/replica limits the delay.
+// TestDeadlineIsEnforcedPromptly in server/raft/replica limits the delay.
 func TestDeadline(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}) // no worker
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}) // no worker
 	api := c.apis["r1"]
 	r := newRepo(t)
 	sha := r.commit(release("v1", true))
@@ -284,7 +284,7 @@ func TestDeadline(t *testing.T) {
 func TestThreeServersRestart(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 3, Caches: 2, Workers: 1, Machines: 2})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 3, Caches: 2, Workers: 1, Machines: 2})
 	servers := c.w.WithRole(starling.RoleServer)
 	r := newRepo(t)
 	sha := r.commit(release("v1", true))
@@ -334,7 +334,7 @@ func TestThreeServersRestart(t *testing.T) {
 func TestEventsResume(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Machines: 1, Caches: 1})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Machines: 1, Caches: 1})
 	api := c.apis["r1"]
 	app := starling.App{Name: "files"}
 	app.SetDefaults()

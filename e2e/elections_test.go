@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 var electionSeed = flag.Uint64("elections.seed", 1, "chooses how and when TestAnswersAreTrueDuringElections changes the leader")
@@ -21,14 +21,14 @@ var electionSeed = flag.Uint64("elections.seed", 1, "chooses how and when TestAn
 type electing struct {
 	*cluster
 	random   *rand.Rand
-	machines []*world.Proc
+	machines []*devcluster.Proc
 }
 
 // The truth is what the machines' files say: they are all alive throughout, and only commands stop their app.
 func TestAnswersAreTrueDuringElections(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 3, Caches: 1, Workers: 1, Machines: 3})
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 3, Caches: 1, Workers: 1, Machines: 3})
 	e := &electing{c, rand.New(rand.NewPCG(*electionSeed, 0)), c.w.WithRole(starling.RoleMachine)}
 	var addresses []string
 	for _, p := range c.w.WithRole(starling.RoleServer) {

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // program starts a program that ends with the test.
@@ -53,7 +53,7 @@ func TestHAProxyFollowsTheEndpoints(t *testing.T) {
 			t.Skipf("%s is not installed", needed)
 		}
 	}
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 3})
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 3})
 	c.use(c.w.Named("r1-server-1"))
 	api, dir := c.apis["r1"], t.TempDir()
 	build := exec.Command("go", "build", "-o", filepath.Join(dir, "hello"), ".")

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/enrol"
+	"github.com/starlingdeploy/starling/internal/cluster/enrol"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/node"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/process"
 )
 
 // checkEnrolling has a computer become a machine with a join token, as an operator, and another refused.
@@ -81,7 +81,7 @@ machine {
 // checkRenewalUnderWay deploys to the machine that has enrolled, while its certificate, of seconds, is renewed.
 func checkRenewalUnderWay(t *testing.T, machine string) {
 	t.Helper()
-	cfg, err := process.Load([]string{machine})
+	cfg, err := node.Load([]string{machine})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -154,7 +154,7 @@ machine {
 		"half authority": {`machine {`, "tls {\n  ca   = \"a\"\n  cert = \"b\"\n  key  = \"c\"\n  enrol_key = \"d\"\n}\nmachine {", "together with enrol_key"},
 		"a short life":   {`machine {`, "tls {\n  ca   = \"a\"\n  cert = \"b\"\n  key  = \"c\"\n  machine_ttl = \"1s\"\n}\nmachine {", "want a duration such as 168h"},
 	} {
-		cfg, err := process.Load([]string{testenv.WriteFile(t, "agent.hcl", strings.Replace(machine, c.from, c.to, 1))})
+		cfg, err := node.Load([]string{testenv.WriteFile(t, "agent.hcl", strings.Replace(machine, c.from, c.to, 1))})
 		if err == nil {
 			err = cfg.Finish()
 		}
@@ -162,7 +162,7 @@ machine {
 			t.Errorf("%s: %v, want %q", name, err, c.want)
 		}
 	}
-	packaged, err := process.Load([]string{"../packaging/machine.hcl"})
+	packaged, err := node.Load([]string{"../packaging/machine.hcl"})
 	if err == nil {
 		err = packaged.Finish()
 	}

@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/appfile"
+	"github.com/starlingdeploy/starling/internal/config/appfile"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // familyRig is one family in a world that it shares. All is asked of r1.
@@ -133,7 +133,7 @@ func (f *familyRig) push(sha string) []starling.PushDeployment {
 func TestEnvironments(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Together: true, Workers: 1, Machines: 2})
+	c := inProcess(t, devcluster.Size{Regions: 2, Servers: 1, Together: true, Workers: 1, Machines: 2})
 	var wg sync.WaitGroup
 	for name, story := range map[string]func(*familyRig){"shop": promotedAsDocumented, "blog": gainsEnvironments, "wiki": promotesOnlyWhatIsProven} {
 		wg.Go(func() { t.Run(name, func(t *testing.T) { story(newFamilyRig(t, c, name)) }) })
@@ -290,7 +290,7 @@ func promotesOnlyWhatIsProven(f *familyRig) {
 func TestEnvironmentsAtServersOfTheVersionBefore(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	f := newFamilyRig(t, asProcesses(t, world.Size{Regions: 2, Servers: 1}, previousFor(t, "*/r1-server-1/*")), "shop")
+	f := newFamilyRig(t, asProcesses(t, devcluster.Size{Regions: 2, Servers: 1}, previousFor(t, "*/r1-server-1/*")), "shop")
 	f.says("app apply "+f.write("plain.hcl", `app "shop" {}`), 0)
 	f.says("app apply "+f.write("shop.hcl", f.documented()), exitFailed, "upgrade the servers")
 	f.name, f.at = "blog", "--addr=http://"+f.w.Named("r2-server-1").HTTP
@@ -301,7 +301,7 @@ func TestEnvironmentsAtServersOfTheVersionBefore(t *testing.T) {
 func TestEnvironmentsOfOthersArePassedOver(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := &company{cluster: planInProcess(t, world.Size{Regions: 1, Servers: 1})}
+	c := &company{cluster: planInProcess(t, devcluster.Size{Regions: 1, Servers: 1})}
 	server, ctx := c.w.Procs[0], t.Context()
 	c.edit(server, "acl = false", "acl = true")
 	c.run(server)

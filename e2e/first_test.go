@@ -13,13 +13,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // asProcessOne returns the agent of p as the first process of a container that has nothing else.
-func asProcessOne(t *testing.T, p *world.Proc) *exec.Cmd {
+func asProcessOne(t *testing.T, p *devcluster.Proc) *exec.Cmd {
 	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
@@ -61,7 +61,7 @@ func zombies(t *testing.T, pid int) (n int) {
 func TestAgentAsProcessOne(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
 	m := c.w.WithRole(starling.RoleMachine)[0]
 	c.end(m.Name)
 	log, err := os.OpenFile(m.Log, os.O_APPEND|os.O_WRONLY, 0)

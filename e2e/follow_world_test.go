@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // lockedBuffer is written by a command while a test reads it.
@@ -40,9 +40,9 @@ func (l *lockedBuffer) String() string {
 func TestDeployFollowsOverTheLeadersDeath(t *testing.T) {
 	t.Parallel()
 	const lines = 50
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 3, Caches: 1, Workers: 1, Machines: 2})
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 3, Caches: 1, Workers: 1, Machines: 2})
 	leader, api := c.leader()
-	var others []*world.Proc
+	var others []*devcluster.Proc
 	for _, p := range c.w.WithRole(starling.RoleServer) {
 		if p != leader {
 			others = append(others, p)

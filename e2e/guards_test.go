@@ -19,11 +19,11 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/transport"
-	"github.com/starlingdeploy/starling/world"
 )
 
 func TestGuardsOfARunningRegion(t *testing.T) {
@@ -36,7 +36,7 @@ func TestGuardsOfARunningRegion(t *testing.T) {
 		}
 	}
 	// The machine never runs: its app's port, which the world holds, serves for metrics.
-	c := planInProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
+	c := planInProcess(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
 	server, cache := c.w.Named("r1-server-1"), c.w.Named("r1-cache-1")
 	metrics := fmt.Sprint("127.0.0.1:", c.w.WithRole(starling.RoleMachine)[0].AppPort)
 	file, err := os.ReadFile(server.Config)
@@ -125,7 +125,7 @@ func TestGuardsOfARunningRegion(t *testing.T) {
 	var sealed []byte
 	_, rest, _ := bytes.Cut(backup, []byte(`"sealed":`))
 	must(json.NewDecoder(bytes.NewReader(rest)).Decode(&sealed))
-	for _, p := range []*world.Proc{server, cache} {
+	for _, p := range []*devcluster.Proc{server, cache} {
 		var keys [][]byte
 		ring, err := os.ReadFile(filepath.Join(filepath.Dir(p.Config), "data", "keyring.json"))
 		must(errors.Join(err, json.Unmarshal(ring, &keys)))

@@ -12,13 +12,13 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/artifact"
-	"github.com/starlingdeploy/starling/bench/history"
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/e2e/history"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/node"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/process"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // What clients see of three server processes that are killed and frozen, and of the two
@@ -35,7 +35,7 @@ func TestHistoriesOfProcesses(t *testing.T) {
 }
 
 func checkHistoryOfProcesses(t *testing.T, span time.Duration, seed uint64) {
-	c, workers := withoutWorkers(t, world.Size{Regions: 1, Servers: 3, Caches: 2, Workers: 2})
+	c, workers := withoutWorkers(t, devcluster.Size{Regions: 1, Servers: 3, Caches: 2, Workers: 2})
 	_, api := c.leader()
 	apps := []string{"a00", "b00", "c00", "d00"}
 	for _, app := range apps {
@@ -56,13 +56,13 @@ func checkHistoryOfProcesses(t *testing.T, span time.Duration, seed uint64) {
 }
 
 // withoutWorkers runs a world whose workers are not processes: the test speaks for them.
-func withoutWorkers(t *testing.T, size world.Size) (*cluster, []history.Worker) {
+func withoutWorkers(t *testing.T, size devcluster.Size) (*cluster, []history.Worker) {
 	t.Helper()
 	bin, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	w, err := world.New(bin, t.TempDir(), size)
+	w, err := devcluster.New(bin, t.TempDir(), size)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,14 +88,14 @@ func withoutWorkers(t *testing.T, size world.Size) (*cluster, []history.Worker) 
 			c.again(p)
 			continue
 		}
-		cfg, err := process.Load([]string{p.Config})
+		cfg, err := node.Load([]string{p.Config})
 		if err == nil {
 			err = cfg.Finish()
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		node, err := process.New(cfg, logTo(t, p.Log))
+		node, err := node.New(cfg, logTo(t, p.Log))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -115,7 +115,7 @@ func withoutWorkers(t *testing.T, size world.Size) (*cluster, []history.Worker) 
 }
 
 // pretend stores an artifact of one small file as the result of a job.
-func pretend(ctx context.Context, p *process.Process, job *rpc.Job) (starling.Digest, error) {
+func pretend(ctx context.Context, p *node.Process, job *rpc.Job) (starling.Digest, error) {
 	data := fmt.Appendf(nil, "%s under %d", job.SHA, job.Lease)
 	m := starling.Manifest{Version: 1, Chunker: "none",
 		Files:  []starling.File{{Path: "f", Kind: starling.KindFile, Size: int64(len(data))}},
@@ -162,7 +162,7 @@ func (c *cluster) faults(ctx context.Context, rnd *rand.Rand) {
 			c.t.Error(err)
 		}
 	}
-	var l *world.Proc
+	var l *devcluster.Proc
 	for end := time.Now().Add(20 * time.Second); l == nil && time.Now().Before(end); {
 		l = c.leads(context.WithoutCancel(ctx))
 	}
@@ -179,14 +179,14 @@ func (c *cluster) faults(ctx context.Context, rnd *rand.Rand) {
 	}
 }
 
-func (c *cluster) freeze(p *world.Proc, sig syscall.Signal) {
+func (c *cluster) freeze(p *devcluster.Proc, sig syscall.Signal) {
 	if err := syscall.Kill(p.PID(), sig); err != nil {
 		c.t.Errorf("%s to %s: %v", sig, p.Name, err)
 	}
 }
 
 // leads asks every server once who leads; nil if none says that it does.
-func (c *cluster) leads(ctx context.Context) *world.Proc {
+func (c *cluster) leads(ctx context.Context) *devcluster.Proc {
 	for _, p := range c.w.WithRole(starling.RoleServer) {
 		call, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
 		s, err := c.client(p).Leader(call)

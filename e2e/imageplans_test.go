@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
-	"github.com/starlingdeploy/starling/internal/testimage"
+	"github.com/starlingdeploy/starling/internal/testenv/testimage"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 const imageFamily = `app "shop" {
@@ -36,7 +36,7 @@ func TestImageDigestsAndWarningsFollowARelease(t *testing.T) {
 	testenv.Slow(t)
 	testimage.NeedRuntime(t, "runc")
 	t.Parallel()
-	f := newFamilyRig(t, asProcesses(t, world.Size{Regions: 2, Servers: 1, Together: true, Workers: 1, Machines: 2}), "shop")
+	f := newFamilyRig(t, asProcesses(t, devcluster.Size{Regions: 2, Servers: 1, Together: true, Workers: 1, Machines: 2}), "shop")
 	registry, foreign := testimage.NewRegistry(t), testimage.NewRegistry(t)
 	foreign.Inject(func(http.ResponseWriter, *http.Request, http.HandlerFunc) {
 		t.Error("a plan contacted a registry that no applied app names")

@@ -14,16 +14,16 @@ import (
 	v1 "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
-	"github.com/starlingdeploy/starling/internal/testimage"
+	"github.com/starlingdeploy/starling/internal/testenv/testimage"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // processCluster starts a region of real processes, with one worker.
 func processCluster(t *testing.T, machines int) (*company, *client.Client) {
 	t.Helper()
-	w, err := world.New(testenv.Starling(t), t.TempDir(), world.Size{Regions: 1, Servers: 1, Together: true, Workers: 1, Machines: machines, AppPorts: true})
+	w, err := devcluster.New(testenv.Starling(t), t.TempDir(), devcluster.Size{Regions: 1, Servers: 1, Together: true, Workers: 1, Machines: machines, AppPorts: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -190,7 +190,7 @@ func TestImagesRunInOtherRegions(t *testing.T) {
 	testenv.Slow(t)
 	testimage.NeedRuntime(t, "runc")
 	t.Parallel()
-	c := asProcesses(t, world.Size{Regions: 2, Servers: 1, Together: true, Workers: 1, Machines: 2})
+	c := asProcesses(t, devcluster.Size{Regions: 2, Servers: 1, Together: true, Workers: 1, Machines: 2})
 	api, registry := c.apis["r1"], testimage.NewRegistry(t)
 	registry.Push("1.4", shellImage(t, "", "v1"))
 	c.apply(api, starling.App{Name: "shop", Source: starling.SourceSpec{Image: registry.Host + "/shop", ImageSecret: "LOGIN"}})

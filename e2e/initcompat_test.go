@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/packaging/released"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 func TestInitWritesWhatTheClusterAccepts(t *testing.T) {
@@ -20,7 +20,7 @@ func TestInitWritesWhatTheClusterAccepts(t *testing.T) {
 }
 
 func initWritesWhatTheClusterAccepts(t *testing.T, from released.Release) {
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 3, Caches: 1, Machines: 1}, from.Binary(t))
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 3, Caches: 1, Machines: 1}, from.Binary(t))
 	servers := c.w.WithRole(starling.RoleServer)
 	c.use(servers[0])
 	dir := filepath.Dir(testenv.WriteFile(t, "Procfile", "web: ./serve\n"))
@@ -60,7 +60,7 @@ func initWritesWhatTheClusterAccepts(t *testing.T, from released.Release) {
 func TestCompatAndDefaults5DuringAnUpgradeFrom04(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, released.All(t)[3].Binary(t))
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, released.All(t)[3].Binary(t))
 	server := c.w.WithRole(starling.RoleServer)[0]
 	c.use(server)
 	setenv(t, "STARLING_COMPAT", "0.3")

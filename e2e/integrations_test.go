@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // shellOf returns the indented lines of a section of docs/integrations.md.
@@ -103,7 +103,7 @@ func (w *toldOnes) of(id, kind string) bool {
 func TestIntegrationsAsDocumented(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
 	api := c.apis["r1"]
 	addr := "http://" + c.w.WithRole(starling.RoleServer)[0].HTTP
 	setenv(t, "STARLING_ADDR", addr)

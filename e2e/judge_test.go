@@ -18,9 +18,9 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // judgeExample returns the example of docs/traffic-analysis.md that begins with some words.
@@ -144,7 +144,7 @@ func TestPrometheusJudgesWaves(t *testing.T) {
 		}
 	}
 	doc := readManualOf(t, "traffic-analysis.md", "Overrule it")
-	s := &judgedShop{company: &company{cluster: planInProcess(t, world.Size{Regions: 1, Servers: 3, Caches: 1, Machines: 2})}, dir: t.TempDir()}
+	s := &judgedShop{company: &company{cluster: planInProcess(t, devcluster.Size{Regions: 1, Servers: 3, Caches: 1, Machines: 2})}, dir: t.TempDir()}
 	if out, err := exec.Command("go", "build", "-ldflags=-s", "-o", s.dir, "./testdata/metered").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -222,7 +222,7 @@ func TestMetricsBesideTheFirstRelease(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	old := previousBinary(t)
-	s := &judgedShop{company: &company{cluster: planInProcess(t, world.Size{Regions: 2, Servers: 1})}}
+	s := &judgedShop{company: &company{cluster: planInProcess(t, devcluster.Size{Regions: 2, Servers: 1})}}
 	s.near, s.far = s.w.Procs[0], s.w.Procs[1]
 	silent := httptest.NewServer(http.NotFoundHandler())
 	t.Cleanup(silent.Close)

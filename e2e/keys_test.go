@@ -16,15 +16,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/node"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/process"
 	"github.com/starlingdeploy/starling/webhook"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // cellKeysOf returns the keys that a machine gossips with; none while their file is being written.
-func cellKeysOf(p *world.Proc) (keys []string) {
+func cellKeysOf(p *devcluster.Proc) (keys []string) {
 	files, _ := filepath.Glob(filepath.Join(filepath.Dir(p.Config), "data", "cells", "*", "keyring.json"))
 	for _, name := range files {
 		if text, err := os.ReadFile(name); err != nil || json.Unmarshal(text, &keys) != nil {
@@ -35,7 +35,7 @@ func cellKeysOf(p *world.Proc) (keys []string) {
 }
 
 // oneCellKeyBut waits until machines have one key, another than old.
-func (c *cluster) oneCellKeyBut(old string, machines ...*world.Proc) (key string) {
+func (c *cluster) oneCellKeyBut(old string, machines ...*devcluster.Proc) (key string) {
 	c.t.Helper()
 	c.eventually(2*time.Minute, func() error {
 		key = ""
@@ -55,7 +55,7 @@ func TestRegionsGossipKeyRotates(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	doc := readManualOf(t, "certificates.md", "The gossip key")
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Enrol: true})
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Enrol: true})
 	api := c.apis["r1"]
 	server, cache, worker := c.w.WithRole(starling.RoleServer)[0], c.w.WithRole(starling.RoleCache)[0], c.w.WithRole(starling.RoleWorker)[0]
 	first, second := c.newcomer("first"), c.newcomer("second")
@@ -66,7 +66,7 @@ func TestRegionsGossipKeyRotates(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	cfg, err := process.Load([]string{server.Config})
+	cfg, err := node.Load([]string{server.Config})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -149,7 +149,7 @@ func TestHookSecretsOverlap(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	doc := readManualOf(t, "certificates.md", "Secrets of webhooks and sinks")
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Together: true})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Together: true})
 	api, addr, ctx := c.apis["r1"], "http://"+c.w.Procs[0].HTTP, t.Context()
 	rotate := func(command string, with ...string) string {
 		t.Helper()

@@ -11,20 +11,20 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // asProcesses runs a world of real processes: this test binary plays the agent, or
 // another program that they begin with.
-func asProcesses(t *testing.T, size world.Size, begin ...string) *cluster {
+func asProcesses(t *testing.T, size devcluster.Size, begin ...string) *cluster {
 	t.Helper()
 	bin, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	w, err := world.New(bin, t.TempDir(), size)
+	w, err := devcluster.New(bin, t.TempDir(), size)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,14 +54,14 @@ func asProcesses(t *testing.T, size world.Size, begin ...string) *cluster {
 }
 
 // kill ends a process as a crash would; again starts it as a reboot would.
-func (c *cluster) kill(p *world.Proc) {
+func (c *cluster) kill(p *devcluster.Proc) {
 	c.t.Helper()
 	if err := p.Kill(); err != nil {
 		c.t.Fatal(err)
 	}
 }
 
-func (c *cluster) again(p *world.Proc) {
+func (c *cluster) again(p *devcluster.Proc) {
 	c.t.Helper()
 	if err := c.w.StartOne(p); err != nil {
 		c.t.Fatal(err)
@@ -69,7 +69,7 @@ func (c *cluster) again(p *world.Proc) {
 }
 
 // leader returns the process that leads a region and a client of one that does not.
-func (c *cluster) leader() (leader *world.Proc, other *client.Client) {
+func (c *cluster) leader() (leader *devcluster.Proc, other *client.Client) {
 	c.t.Helper()
 	c.eventually(30*time.Second, func() error {
 		leader, other = nil, nil
@@ -114,7 +114,7 @@ func (c *cluster) until(api *client.Client, id string, want starling.Phase) {
 func TestKills(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 3, Caches: 2, Workers: 1, Machines: 3})
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 3, Caches: 2, Workers: 1, Machines: 3})
 	r := newRepo(t)
 	slow := func(a *starling.App) { // long enough to be hit, short enough to wait for
 		a.Build.Command = []string{"sh", "-c", "echo begun; sleep 4; cp -R src out"}

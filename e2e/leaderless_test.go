@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // More bytes: go test ./e2e -run TestBulk -v -bulk.mib=2000
@@ -31,7 +31,7 @@ func medianAndMost(ds []time.Duration) (time.Duration, time.Duration) {
 func TestBulkTrafficBesideRaft(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 3, Workers: 1, Machines: 3, Together: true})
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 3, Workers: 1, Machines: 3, Together: true})
 	leader, api := c.leader()
 	r := newRepo(t)
 	c.apply(api, r.app("bulk", func(a *starling.App) {
@@ -93,7 +93,7 @@ func (c *cluster) terms() int {
 }
 
 // count counts the lines of a process's log that hold a text.
-func (c *cluster) count(p *world.Proc, text string) int {
+func (c *cluster) count(p *devcluster.Proc, text string) int {
 	b, err := os.ReadFile(p.Log)
 	if err != nil {
 		c.t.Fatal(err)

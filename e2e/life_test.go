@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // An app is restarted, stopped, started and deleted by a user's commands, on machines of this version and of the one
@@ -19,7 +19,7 @@ func TestAppFromRestartToDeletion(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	old := previousBinary(t)
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 3, Caches: 1, Workers: 1, Machines: 3})
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 3, Caches: 1, Workers: 1, Machines: 3})
 	machines := c.w.WithRole(starling.RoleMachine)
 	c.exchange(old, machines[2])
 	c.use(c.w.Named("r1-server-1"))
@@ -30,10 +30,10 @@ func TestAppFromRestartToDeletion(t *testing.T) {
 	c.apply(api, app)
 	c.deploy(api, "web", sha, starling.PhaseSucceeded)
 	c.everywhere("web", "v1")
-	folder := func(m *world.Proc) string {
+	folder := func(m *devcluster.Proc) string {
 		return filepath.Join(filepath.Dir(m.Config), "data", "machine", "apps", "web")
 	}
-	runs := func(m *world.Proc) int {
+	runs := func(m *devcluster.Proc) int {
 		b, err := os.ReadFile(filepath.Join(folder(m), "data", "runs"))
 		if err != nil {
 			return -1

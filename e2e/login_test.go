@@ -17,11 +17,11 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/node"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/process"
-	"github.com/starlingdeploy/starling/server/signin/signintest"
-	"github.com/starlingdeploy/starling/world"
+	"github.com/starlingdeploy/starling/server/auth/signin/signintest"
 )
 
 // company is two regions of one server. Only the first knows the issuers, by the block of docs/sign-in.md; the second is the app's home.
@@ -29,7 +29,7 @@ type company struct {
 	*cluster
 	provider    *signintest.Provider
 	ci          *signintest.CI
-	near, far   *world.Proc
+	near, far   *devcluster.Proc
 	file, token string // of credentials; of an operator
 }
 
@@ -40,19 +40,19 @@ func (c *company) ok(err error) {
 	}
 }
 
-func (c *company) at(p *world.Proc, token string) *client.Client {
+func (c *company) at(p *devcluster.Proc, token string) *client.Client {
 	api, err := client.New(client.Config{Addr: "http://" + p.HTTP, Token: token})
 	c.ok(err)
 	return api
 }
 
-func (c *company) edit(p *world.Proc, pairs ...string) {
+func (c *company) edit(p *devcluster.Proc, pairs ...string) {
 	b, err := os.ReadFile(p.Config)
 	c.ok(errors.Join(err, os.WriteFile(p.Config, []byte(strings.NewReplacer(pairs...).Replace(string(b))), 0o600)))
 }
 
 func planCompany(t *testing.T) *company {
-	c := &company{cluster: planInProcess(t, world.Size{Regions: 2, Servers: 1}), file: filepath.Join(t.TempDir(), "starling", "credentials.json")}
+	c := &company{cluster: planInProcess(t, devcluster.Size{Regions: 2, Servers: 1}), file: filepath.Join(t.TempDir(), "starling", "credentials.json")}
 	c.near, c.far = c.w.Procs[0], c.w.Procs[1]
 	page, err := os.ReadFile("../docs/sign-in.md")
 	c.ok(err)
@@ -88,7 +88,7 @@ func (c *company) bootstrap() {
 }
 
 // soon waits until a server answers a secret in some way.
-func (c *company) soon(p *world.Proc, secret string, want error) {
+func (c *company) soon(p *devcluster.Proc, secret string, want error) {
 	c.t.Helper()
 	api := c.at(p, secret)
 	c.eventually(time.Minute, func() error {
@@ -286,7 +286,7 @@ func TestSignInBlockIsChecked(t *testing.T) {
 	} {
 		before, after, _ := strings.Cut(string(good), bad[0])
 		c.ok(os.WriteFile(c.near.Config, []byte(before+bad[1]+after), 0o600))
-		cfg, err := process.Load([]string{c.near.Config})
+		cfg, err := node.Load([]string{c.near.Config})
 		c.ok(err)
 		if err = cfg.Finish(); err == nil {
 			err = cfg.Validate(true)

@@ -9,16 +9,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // The files on the disks of caches and machines decide what Starling must say and do.
 func TestReleasesWithLostFiles(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Workers: 1, Machines: 2})
+	c := inProcess(t, devcluster.Size{Regions: 2, Servers: 1, Caches: 1, Workers: 1, Machines: 2})
 	r := &roomy{cluster: c, repo: newRepo(t), r1: c.apis["r1"], r2: c.apis["r2"]}
 	c.use(c.w.Named("r2-server-1"))
 	app := r.repo.app("hello", func(a *starling.App) { a.Deploy.Run, a.Deploy.Health, a.Deploy.Keep = nil, nil, 2 })

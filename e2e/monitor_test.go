@@ -19,9 +19,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // Every role tells its metrics. A full cache disk, an app that crashes again and again and an absent machine show in them and in
@@ -31,7 +31,7 @@ func TestTroublesAreSeen(t *testing.T) {
 	t.Parallel()
 	needSmallDisks(t)
 	m := readManualOf(t, "monitor.md", "What is wrong now")
-	c := newMonitored(t, world.Size{Regions: 2, Servers: 3, Caches: 1, Workers: 1, Machines: 3})
+	c := newMonitored(t, devcluster.Size{Regions: 2, Servers: 3, Caches: 1, Workers: 1, Machines: 3})
 	c.onSmallDisk("r2-cache-1")
 	c.start()
 	status := func(want bool, parts ...string) {
@@ -129,13 +129,13 @@ type monitored struct {
 }
 
 // newMonitored plans one; start runs it.
-func newMonitored(t *testing.T, size world.Size) *monitored {
+func newMonitored(t *testing.T, size devcluster.Size) *monitored {
 	t.Helper()
 	program, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	w, err := world.New(program, t.TempDir(), size)
+	w, err := devcluster.New(program, t.TempDir(), size)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -276,7 +276,7 @@ func (c *monitored) scrape() map[string]float64 {
 	return all
 }
 
-func scrapeText(ctx context.Context, p *world.Proc) (string, error) {
+func scrapeText(ctx context.Context, p *devcluster.Proc) (string, error) {
 	path := "/metrics"
 	if p.Role == starling.RoleServer {
 		path = "/v1/metrics"

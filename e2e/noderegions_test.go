@@ -4,16 +4,16 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 func TestNodeCommandsReachOtherRegions(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	const machine = "r2-machine-1"
-	c := &company{cluster: planInProcess(t, world.Size{Regions: 2, Servers: 1, Machines: 2})}
+	c := &company{cluster: planInProcess(t, devcluster.Size{Regions: 2, Servers: 1, Machines: 2})}
 	c.near, c.far = c.w.Named("r1-server-1"), c.w.Named("r2-server-1")
 	c.edit(c.near, "acl = false", "acl = true")
 	c.edit(c.far, "acl = false", "acl = true")

@@ -9,14 +9,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/node"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/process"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // askedAt is the replacement that sends a command of the manual to a server.
-func askedAt(p *world.Proc, with ...string) []string {
+func askedAt(p *devcluster.Proc, with ...string) []string {
 	return append(with, "starling ", "starling --addr=http://"+p.HTTP+" ")
 }
 
@@ -40,9 +40,9 @@ func TestManualReplacesServerAndCache(t *testing.T) {
 	t.Parallel()
 	const peers, forceLeave = "starling operator raft list-peers", "starling server force-leave s3"
 	m := readManual(t, "Grow, shrink, replace")
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 3, Caches: 1})
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 3, Caches: 1})
 	stays, leaves, dead, cache := c.w.Named("r1-server-1"), c.w.Named("r1-server-2"), c.w.Named("r1-server-3"), c.w.Named("r1-cache-1")
-	gone := func(p *world.Proc) {
+	gone := func(p *devcluster.Proc) {
 		c.eventually(time.Minute, func() error {
 			if out := c.repeat(m, peers, stays.Name, askedAt(stays)...); strings.Contains(out, p.Name) {
 				return fmt.Errorf("%s is still a peer:\n%s", p.Name, out)
@@ -88,10 +88,10 @@ func TestManualTakesOverAndGivesBack(t *testing.T) {
 	t.Parallel()
 	const show = "starling region show us-east --addr https://s1.us-east.example:7470"
 	m := readManualOf(t, "backup.md", "A region is lost")
-	c := asProcesses(t, world.Size{Regions: 2, Servers: 1})
+	c := asProcesses(t, devcluster.Size{Regions: 2, Servers: 1})
 	east, west := c.w.Named("r1-server-1"), c.w.Named("r2-server-1")
 	names := []string{"https://s1.us-east.example:7470", "http://" + east.HTTP, "us-east", "r1", "eu-west", "r2"}
-	home := func(want string, servers ...*world.Proc) {
+	home := func(want string, servers ...*devcluster.Proc) {
 		for _, p := range servers {
 			c.eventually(time.Minute, func() error {
 				r, err := c.client(p).Region(t.Context(), want)
@@ -140,7 +140,7 @@ func TestManualsSettingsFitTheExamples(t *testing.T) {
 		files = append(files, strings.Replace(off.ReplaceAllString(server, "$1"), "server {", block[1], 1))
 	}
 	for _, file := range files {
-		cfg, err := process.Load([]string{testenv.WriteFile(t, "agent.hcl", file)})
+		cfg, err := node.Load([]string{testenv.WriteFile(t, "agent.hcl", file)})
 		if err == nil {
 			cfg.Name = "host"
 			err = cfg.Finish()

@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/node"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/process"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // hello puts the example's program into a folder.
@@ -57,7 +57,7 @@ func (c *cluster) keeperOf(app string) (pid int) {
 	for _, name := range all {
 		words, _ := os.ReadFile(name) // it may have ended
 		log, _ := os.Readlink(filepath.Join(filepath.Dir(name), "fd", "2"))
-		if strings.HasPrefix(log, c.w.Dir+"/") && strings.Contains(string(words), "\x00"+process.KeeperCommand+"\x00"+app+"\x00") {
+		if strings.HasPrefix(log, c.w.Dir+"/") && strings.Contains(string(words), "\x00"+node.KeeperCommand+"\x00"+app+"\x00") {
 			if pid != 0 {
 				t.Errorf("two processes keep %s", app)
 			}
@@ -102,7 +102,7 @@ func ticksOf(t *testing.T, pid int) int {
 func TestAgentsComeAndGoUnderTheirApps(t *testing.T) {
 	t.Parallel()
 	bin := testenv.Starling(t) // as people have it: what it takes is measured
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, bin)
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, bin)
 	m := c.w.WithRole(starling.RoleMachine)[0]
 	c.runs("outliving", hello(t), "/bin/sh", "-c", "(n=0; while sleep 0.01; do echo line $n; n=$((n+1)); done) & exec ./hello")
 	c.runs("still", t.TempDir(), "/bin/sleep", "infinity")
@@ -191,7 +191,7 @@ func TestAgentsComeAndGoUnderTheirApps(t *testing.T) {
 func TestAppsOfTheVersionBeforeGetKeepers(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, previousBinary(t))
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, previousBinary(t))
 	m := c.w.WithRole(starling.RoleMachine)[0]
 	c.runs("taken-over", hello(t), "./hello")
 	if c.keeperOf("taken-over") != 0 {

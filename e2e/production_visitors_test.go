@@ -44,7 +44,7 @@ app "stock" {
 // addOtherApps deploys two more apps while Traefik runs.
 func (g *productionGuide) addOtherApps() {
 	program := filepath.Join(g.t.TempDir(), "programs")
-	source, err := filepath.Abs("../bench/switching/testdata/programs")
+	source, err := filepath.Abs("switching/testdata/programs")
 	g.ok(err)
 	g.shell(fmt.Sprintf("go -C %q build -buildvcs=false -o %q .", source, program))
 	for app := range strings.SplitSeq(fmt.Sprintf(otherApps, program), "---") {

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/appfile"
+	"github.com/starlingdeploy/starling/internal/config/appfile"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // previousFor returns a program that is the version before for agents whose files match a pattern of the shell, and else this one.
@@ -35,7 +35,7 @@ func previousFor(t *testing.T, pattern string) string {
 func TestProvenanceInOtherRegions(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := asProcesses(t, world.Size{Regions: 3, Servers: 1, Together: true, Workers: 1, Machines: 3}, previousFor(t, "*/r3-server-1/*"))
+	c := asProcesses(t, devcluster.Size{Regions: 3, Servers: 1, Together: true, Workers: 1, Machines: 3}, previousFor(t, "*/r3-server-1/*"))
 	api, r := c.apis["r1"], newRepo(t)
 	sha := r.commit(release("v1", true))
 	submit := func(region string) *starling.Deployment {
@@ -56,7 +56,7 @@ func TestProvenanceInOtherRegions(t *testing.T) {
 func TestProvenance(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 2, Machines: 2}, previousFor(t, "*/r1-cache-1/*|*/r1-machine-2/*"))
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 2, Machines: 2}, previousFor(t, "*/r1-cache-1/*|*/r1-machine-2/*"))
 	api, server, machine := c.apis["r1"], c.w.Named("r1-server-1"), c.w.Named("r1-machine-1")
 	at, r := "--addr=http://"+server.HTTP, newRepo(t)
 	apply := func(name, targets string, demand *starling.ProvenanceDemand) {

@@ -16,10 +16,10 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/proxy"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/packaging/released"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // runsBehindProxy deploys two copies of the example as the app "web".
@@ -40,7 +40,7 @@ func (c *cluster) runsBehindProxy(api *client.Client) {
 func TestProxyErrorsAndCopiesAreVisibleFromAnotherRegion(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := asProcesses(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 2, AppPorts: true})
+	c := asProcesses(t, devcluster.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 2, AppPorts: true})
 	server, far := c.w.WithRole(starling.RoleServer)[0], c.w.WithRole(starling.RoleMachine)[1]
 	c.runsBehindProxy(c.client(server))
 	conn, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", far.AppPort))
@@ -85,7 +85,7 @@ func TestUpgradeReplacesTheProxyUnderLoad(t *testing.T) {
 				}
 				from = released.All(t)[2].Binary(t)
 			}
-			c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, from)
+			c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, from)
 			api, machine := c.client(c.w.WithRole(starling.RoleServer)[0]), c.w.WithRole(starling.RoleMachine)[0]
 			c.runsBehindProxy(api)
 			address := fmt.Sprint("127.0.0.1:", machine.AppPort)

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
-	"github.com/starlingdeploy/starling/world"
 )
 
 const makeArchives = `
@@ -28,7 +28,7 @@ mkdir -p mac/__MACOSX; echo a >mac/__MACOSX/._key; echo a >mac/key; chmod 600 ma
 func TestPushTakesArchivesAndFiles(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1})
 	c.use(c.w.Named("r1-server-1"))
 	script := exec.Command("sh", "-ec", makeArchives)
 	script.Dir = t.TempDir()

@@ -19,15 +19,15 @@ import (
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/delta"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 func TestPushCompressesAndPatches(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := &company{cluster: planInProcess(t, world.Size{Regions: 1, Servers: 1, Together: true})}
+	c := &company{cluster: planInProcess(t, devcluster.Size{Regions: 1, Servers: 1, Together: true})}
 	c.near, c.far = c.w.Procs[0], c.w.Procs[0]
 	c.edit(c.near, "acl = false", "acl = true")
 	c.run(c.near)

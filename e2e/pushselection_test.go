@@ -8,15 +8,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 func TestPushSelectsFilesAndWarns(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1})
 	c.use(c.w.Named("r1-server-1"))
 	for name, defaults := range map[string]starling.Defaults{"four": starling.Defaults4, "five": starling.Defaults5} {
 		app := starling.App{Name: name, Deploy: starling.DeploySpec{Defaults: defaults}}

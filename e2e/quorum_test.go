@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // Two of three servers are gone: the one that is left says in words what it last knew, that
@@ -18,7 +18,7 @@ import (
 func TestWhyWithoutAQuorum(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 3})
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 3})
 	leader, _ := c.leader()
 	api := c.client(leader)
 	app := starling.App{Name: "a", Source: starling.SourceSpec{Git: "https://git.example/x.git"},
@@ -30,7 +30,7 @@ func TestWhyWithoutAQuorum(t *testing.T) {
 		t.Fatal(err)
 	}
 	servers := c.w.WithRole(starling.RoleServer)
-	left := servers[slices.IndexFunc(servers, func(p *world.Proc) bool { return p != leader })]
+	left := servers[slices.IndexFunc(servers, func(p *devcluster.Proc) bool { return p != leader })]
 	c.eventually(30*time.Second, func() error {
 		_, err := c.client(left).Stale().Deployment(t.Context(), d.ID)
 		return err

@@ -8,15 +8,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 func TestAQuotaKeepsWhatAnAbsentRegionAccepted(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Workers: 1, Machines: 2})
+	c := inProcess(t, devcluster.Size{Regions: 2, Servers: 1, Caches: 1, Workers: 1, Machines: 2})
 	c.applyFilesOnly()
 	c.apply(c.apis["r2"], newRepo(t).app("other", func(a *starling.App) { a.Deploy.Run, a.Deploy.Health = nil, nil }))
 	push := func(app, content string) string {

@@ -7,15 +7,15 @@ import (
 	"testing"
 
 	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 func TestRefusedPushesAreEvictedFirst(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c, ctx := planInProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1}), t.Context()
+	c, ctx := planInProcess(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1}), t.Context()
 	check := func(err error) {
 		t.Helper()
 		if err != nil {

@@ -7,21 +7,21 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 func TestRateLimitsByReload(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 3})
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 3})
 	// One change in 1,000 s is longer than a client waits.
 	for _, p := range c.w.Procs {
 		editAgentFile(t, p, "server {", "server {\n  rate_limits {\n    changes = 0.001\n    burst = 2\n  }")
 		mustCLI(t, "agent", "reload", "--config", p.Config)
 	}
-	change := func(p *world.Proc) (limited bool) {
+	change := func(p *devcluster.Proc) (limited bool) {
 		_, err := c.client(p).ApplyApp(t.Context(), starling.App{Name: "shop"}, nil)
 		e, ok := errors.AsType[*client.Error](err)
 		if err != nil && !errors.Is(err, starling.ErrUnavailable) { // an election changes nothing of the count

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // Who pastes the README's commands into a shell has an app deployed, updated and rolled back. Only the build is made short.
@@ -47,7 +47,7 @@ func TestReadme(t *testing.T) {
 	if err := os.Symlink(self, filepath.Join(clone, "bin", "starling")); err != nil {
 		t.Fatal(err)
 	}
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 2, AppPorts: true})
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 2, AppPorts: true})
 	shell := exec.CommandContext(t.Context(), "bash", "-euxc", commands)
 	shell.Dir = clone
 	shell.Env = append(os.Environ(), "HOME="+home, "STARLING_ADDR=http://"+c.w.WithRole(starling.RoleServer)[0].HTTP)

@@ -8,23 +8,23 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/node"
 	"github.com/starlingdeploy/starling/packaging/released"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/process"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // The agent files of each release load, its app files apply, and its hello example deploys.
 func TestReleasedExamples(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
 	api, addr := c.apis["r1"], "--addr=http://"+c.w.WithRole(starling.RoleServer)[0].HTTP
 	for _, r := range released.All(t) {
 		source := r.Source(t)
 		for _, file := range released.Files(t, source, "packaging/*.hcl") {
-			cfg, err := process.Load([]string{file})
+			cfg, err := node.Load([]string{file})
 			if err == nil {
 				cfg.Name = "host"
 				err = cfg.Finish()
@@ -58,7 +58,7 @@ func TestUpgradeKeepsBehaviour(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	released.Sample(t, released.All(t), func(t *testing.T, r released.Release) {
-		c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 2}, r.Binary(t))
+		c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 2}, r.Binary(t))
 		api, machines, first := c.apis["r1"], c.w.WithRole(starling.RoleMachine), r == released.All(t)[0]
 		active, drained, addr := machines[0], machines[1], "--addr=http://"+c.w.WithRole(starling.RoleServer)[0].HTTP
 		file := testenv.WriteFile(t, "app.hcl", `app "kept" {
@@ -78,7 +78,7 @@ func TestUpgradeKeepsBehaviour(t *testing.T) {
 			}
 			c.succeeds(api, c.submit(api, starling.Submission{App: "kept", Artifact: record.Digest}), healthy)
 		}
-		runs := func(p *world.Proc, version string) { // "": nothing
+		runs := func(p *devcluster.Proc, version string) { // "": nothing
 			t.Helper()
 			current := filepath.Join(filepath.Dir(p.Config), "data", "machine", "apps", "kept", "current")
 			want := version + " db7 pa$word kept\n"

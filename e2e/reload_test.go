@@ -12,13 +12,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // editAgentFile replaces texts in an agent file; an empty one stands for its beginning. undo puts the file back.
-func editAgentFile(t *testing.T, p *world.Proc, fromTo ...string) (undo func()) {
+func editAgentFile(t *testing.T, p *devcluster.Proc, fromTo ...string) (undo func()) {
 	t.Helper()
 	was, err := os.ReadFile(p.Config)
 	if err != nil {
@@ -41,7 +41,7 @@ func editAgentFile(t *testing.T, p *world.Proc, fromTo ...string) (undo func()) 
 }
 
 // newcomer starts a machine of r1 that enrols with a token for the tag rank=new, and logs JSON.
-func (c *cluster) newcomer(name string) *world.Proc {
+func (c *cluster) newcomer(name string) *devcluster.Proc {
 	c.t.Helper()
 	addr := "--addr=http://" + c.w.WithRole(starling.RoleServer)[0].HTTP
 	var token starling.IssuedJoinToken
@@ -53,7 +53,7 @@ func (c *cluster) newcomer(name string) *world.Proc {
 		c.t.Fatal(err)
 	}
 	dir := filepath.Join(c.w.Dir, name)
-	p := &world.Proc{Name: name, Region: "r1", Role: starling.RoleMachine, Config: filepath.Join(dir, "agent.hcl"), Log: filepath.Join(dir, "agent.log")}
+	p := &devcluster.Proc{Name: name, Region: "r1", Role: starling.RoleMachine, Config: filepath.Join(dir, "agent.hcl"), Log: filepath.Join(dir, "agent.log")}
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		c.t.Fatal(err)
 	}
@@ -81,7 +81,7 @@ machine {
 	return p
 }
 
-func (c *cluster) awaitLog(p *world.Proc, text string) {
+func (c *cluster) awaitLog(p *devcluster.Proc, text string) {
 	c.t.Helper()
 	c.eventually(time.Minute, func() error {
 		if c.count(p, text) == 0 {
@@ -97,12 +97,12 @@ func TestReloadOnEveryRole(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	doc := readManualOf(t, "agent-file.md", "Reload")
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Enrol: true})
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Enrol: true})
 	api, r := c.apis["r1"], newRepo(t)
 	server, cache, worker := c.w.WithRole(starling.RoleServer)[0], c.w.WithRole(starling.RoleCache)[0], c.w.WithRole(starling.RoleWorker)[0]
 	machine := c.newcomer("new")
 	c.cells(api, func(sizes []int) bool { return sum(sizes) == 1 })
-	reload := func(p *world.Proc, want string, fromTo ...string) {
+	reload := func(p *devcluster.Proc, want string, fromTo ...string) {
 		t.Helper()
 		c.awaitLog(p, "running")
 		editAgentFile(t, p, fromTo...)
@@ -203,7 +203,7 @@ func TestReloadOnEveryRole(t *testing.T) {
 func TestReloadAddsARegion(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	w, err := world.New("/proc/self/exe", t.TempDir(), world.Size{Regions: 2, Servers: 1, Together: true})
+	w, err := devcluster.New("/proc/self/exe", t.TempDir(), devcluster.Size{Regions: 2, Servers: 1, Together: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -230,7 +230,7 @@ func TestReloadAddsARegion(t *testing.T) {
 }
 
 // startRelative runs a process anew from the world's folder, with a relative --config and the --data-dir elsewhere.
-func (c *cluster) startRelative(p *world.Proc) {
+func (c *cluster) startRelative(p *devcluster.Proc) {
 	c.t.Helper()
 	if err := p.Signal(syscall.SIGTERM, time.Minute); err != nil {
 		c.t.Fatal(err)
@@ -252,7 +252,7 @@ func (c *cluster) startRelative(p *world.Proc) {
 
 func TestValidateSaysWhereAndWhat(t *testing.T) {
 	t.Parallel()
-	w, err := world.New("", t.TempDir(), world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1, Enrol: true})
+	w, err := devcluster.New("", t.TempDir(), devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1, Enrol: true})
 	if err != nil {
 		t.Fatal(err)
 	}

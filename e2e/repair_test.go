@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // push deploys a prebuilt version of an app that is only placed on disk.
@@ -28,10 +28,10 @@ func (c *cluster) push(app, version string) {
 }
 
 // use makes the commands that follow talk to a server.
-func (c *cluster) use(p *world.Proc) { setenv(c.t, "STARLING_ADDR", "http://"+p.HTTP) }
+func (c *cluster) use(p *devcluster.Proc) { setenv(c.t, "STARLING_ADDR", "http://"+p.HTTP) }
 
 // restart stops a process in good order and starts it with its present configuration.
-func (c *cluster) restart(procs ...*world.Proc) {
+func (c *cluster) restart(procs ...*devcluster.Proc) {
 	c.t.Helper()
 	for _, p := range procs {
 		if err := p.Signal(syscall.SIGTERM, 20*time.Second); err != nil {
@@ -42,7 +42,7 @@ func (c *cluster) restart(procs ...*world.Proc) {
 }
 
 // serves waits until a server's region has a leader.
-func (c *cluster) serves(p *world.Proc) {
+func (c *cluster) serves(p *devcluster.Proc) {
 	c.t.Helper()
 	c.eventually(30*time.Second, func() error {
 		s, err := c.client(p).Leader(c.t.Context())
@@ -54,7 +54,7 @@ func (c *cluster) serves(p *world.Proc) {
 }
 
 // lose kills a server for good.
-func (c *cluster) lose(p *world.Proc) {
+func (c *cluster) lose(p *devcluster.Proc) {
 	c.t.Helper()
 	c.kill(p)
 	c.w.Forget(p)
@@ -68,7 +68,7 @@ func TestRegionIsRestoredOntoNewMachines(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	m := readManualOf(t, "backup.md", "Snapshots by hand")
-	c := asProcesses(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 2})
+	c := asProcesses(t, devcluster.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 2})
 	old, other := c.w.Named("r1-server-1"), c.w.Named("r2-server-1")
 	file := filepath.Join(t.TempDir(), "r1.snapshot")
 	name := []string{"us-east.snapshot", file}
@@ -128,7 +128,7 @@ func TestRegionIsRestoredOntoNewMachines(t *testing.T) {
 }
 
 // refuseSnapshots offers files that must not be restored.
-func refuseSnapshots(t *testing.T, m *manual, c *cluster, file string, other *world.Proc) {
+func refuseSnapshots(t *testing.T, m *manual, c *cluster, file string, other *devcluster.Proc) {
 	t.Helper()
 	b, err := os.ReadFile(file)
 	if err != nil {
@@ -153,7 +153,7 @@ func refuseSnapshots(t *testing.T, m *manual, c *cluster, file string, other *wo
 }
 
 // holds fails unless a server itself, not the leader that it would ask, can show a record.
-func (c *cluster) holds(p *world.Proc, path string) error {
+func (c *cluster) holds(p *devcluster.Proc, path string) error {
 	res, err := http.Get("http://" + p.HTTP + path + "?stale")
 	if err != nil {
 		return err
@@ -171,7 +171,7 @@ func TestQuorumIsLostAndFound(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	lost, grow := readManualOf(t, "backup.md", "Quorum is lost"), readManual(t, "Grow, shrink, replace")
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 3})
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 3})
 	servers := c.w.WithRole(starling.RoleServer)
 	left := servers[2]
 	c.apply(c.apis["r1"], starling.App{Name: "kept"})
@@ -250,7 +250,7 @@ func TestQuorumIsLostAndFound(t *testing.T) {
 }
 
 // leftBehind starts a server that was given up with its old files: it ends by itself.
-func leftBehind(t *testing.T, c *cluster, old *world.Proc) {
+func leftBehind(t *testing.T, c *cluster, old *devcluster.Proc) {
 	t.Helper()
 	c.w.Procs = append(c.w.Procs, old)
 	if err := c.w.Configure(); err != nil {

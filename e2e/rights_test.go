@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/signin/signintest"
-	"github.com/starlingdeploy/starling/world"
+	"github.com/starlingdeploy/starling/server/auth/signin/signintest"
 )
 
 // shopTeam is the rules and the app of docs/rights.md. Rules are applied in r1, the app is at home in r2, and eu is r1.
@@ -77,7 +77,7 @@ func (s *shopTeam) bring(name, version string) (d *starling.Deployment) {
 	return d
 }
 
-func (c *company) hasRules(p *world.Proc, revision uint64) {
+func (c *company) hasRules(p *devcluster.Proc, revision uint64) {
 	c.t.Helper()
 	api := c.at(p, c.token)
 	c.eventually(time.Minute, func() error {
@@ -90,7 +90,7 @@ func (c *company) hasRules(p *world.Proc, revision uint64) {
 }
 
 func newShopTeam(t *testing.T) *shopTeam {
-	c := &company{cluster: planInProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 1}), file: filepath.Join(t.TempDir(), "starling", "credentials.json")}
+	c := &company{cluster: planInProcess(t, devcluster.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 1}), file: filepath.Join(t.TempDir(), "starling", "credentials.json")}
 	c.near, c.far = c.w.Named("r1-server-1"), c.w.Named("r2-server-1")
 	var err error
 	c.provider, err = signintest.NewProvider()
@@ -256,7 +256,7 @@ func TestRightsBesideTheFirstRelease(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	old := previousBinary(t)
-	c := &company{cluster: planInProcess(t, world.Size{Regions: 2, Servers: 1})}
+	c := &company{cluster: planInProcess(t, devcluster.Size{Regions: 2, Servers: 1})}
 	c.near, c.far = c.w.Procs[0], c.w.Procs[1]
 	for _, p := range c.w.Procs {
 		c.edit(p, "acl = false", "acl = true")
@@ -265,7 +265,7 @@ func TestRightsBesideTheFirstRelease(t *testing.T) {
 	c.run(c.near)
 	c.again(c.far)
 	c.bootstrap()
-	issue := func(at *world.Proc, g *starling.Grant) *starling.IssuedToken {
+	issue := func(at *devcluster.Proc, g *starling.Grant) *starling.IssuedToken {
 		k, err := c.at(at, c.token).CreateToken(t.Context(), starling.NewToken{Name: "ci", Role: starling.ACLOperator, Grant: g})
 		c.ok(err)
 		return k

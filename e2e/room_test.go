@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/webhook"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // roomy is two regions, with app hello at home in the first.
@@ -31,7 +31,7 @@ type roomy struct {
 func TestManualMakeRoom(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Workers: 1, Machines: 2})
+	c := inProcess(t, devcluster.Size{Regions: 2, Servers: 1, Caches: 1, Workers: 1, Machines: 2})
 	r := &roomy{cluster: c, repo: newRepo(t), r1: c.apis["r1"], r2: c.apis["r2"]}
 	c.use(c.w.Named("r2-server-1"))
 	c.apply(r.r1, r.repo.app("hello", func(a *starling.App) {

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // counts deploys an app that counts aloud, and knows a secret.
@@ -73,7 +73,7 @@ func (n *counted) add(o *starling.Output) {
 func TestOutputIsFollowed(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 4})
+	c := inProcess(t, devcluster.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 4})
 	api := c.apis["r1"]
 	c.counts(api, 4)
 
@@ -164,7 +164,7 @@ func TestOutputIsFollowed(t *testing.T) {
 func TestRunBesideAnApp(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 2})
+	c := inProcess(t, devcluster.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 2})
 	api := c.apis["r1"]
 	c.counts(api, 2)
 	for i := range 4 { // by a server of either region, which passes the request on to the app's home or does not

@@ -19,10 +19,10 @@ import (
 	standard "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/node"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/process"
-	"github.com/starlingdeploy/starling/world"
 )
 
 func savedByPowerShell(t *testing.T, name, text string) string {
@@ -36,7 +36,7 @@ func savedByPowerShell(t *testing.T, name, text string) string {
 func TestSavedAgentFile(t *testing.T) {
 	t.Parallel()
 	name := savedByPowerShell(t, filepath.Join(t.TempDir(), "a"), "rack = 01\nmachine {\nenabled = true\nenv = { V = 1.10 }\ntags = { a = 1, a = 2 }\n}\n")
-	cfg, err := process.Load([]string{name})
+	cfg, err := node.Load([]string{name})
 	if err != nil || cfg.Rack != "1" || cfg.Machine.Env["V"] != "1.10" || cfg.Machine.Tags["a"] != "2" {
 		t.Fatalf("%+v, %v", cfg, err)
 	}
@@ -100,7 +100,7 @@ func (o outsider) made(lib *standard.Webhook, err error) *standard.Webhook {
 func TestAsOthersSaveAndSend(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
 	api, o := c.apis["r1"], outsider{t, "http://" + c.w.WithRole(starling.RoleServer)[0].HTTP}
 	r := newRepo(t)
 	sha := r.commit(release("v1", true))

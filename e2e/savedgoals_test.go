@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/cell"
+	"github.com/starlingdeploy/starling/internal/cluster/cell"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"

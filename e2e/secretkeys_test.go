@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // A machine that boots has nothing in memory, and nobody to ask while the servers are away: the release waits for them,
@@ -20,7 +20,7 @@ import (
 func TestSecretsComeBackAfterAReboot(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
 	api := c.apis["r1"]
 	server, machine := c.w.Named("r1-server-1"), c.w.Named("r1-machine-1")
 	c.use(server)
@@ -55,7 +55,7 @@ func TestSecretsComeBackAfterAReboot(t *testing.T) {
 }
 
 // sealKeys gives a server a file of keys; it reads it when it starts, and then whenever it needs one.
-func sealKeys(t *testing.T, p *world.Proc, keys string) (file string) {
+func sealKeys(t *testing.T, p *devcluster.Proc, keys string) (file string) {
 	t.Helper()
 	file = filepath.Join(filepath.Dir(p.Config), "seal.keys")
 	text, err := os.ReadFile(p.Config)
@@ -73,7 +73,7 @@ func sealKeys(t *testing.T, p *world.Proc, keys string) (file string) {
 func TestSecretsAfterARestore(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
 	old, machine := c.w.Named("r1-server-1"), c.w.Named("r1-machine-1")
 	c.use(old)
 	sub := c.shopWithSecrets(c.apis["r1"], "role == web")
@@ -142,10 +142,10 @@ func TestSecretsAfterARestore(t *testing.T) {
 func TestSecretsAfterATakeover(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 2})
+	c := inProcess(t, devcluster.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 2})
 	lost, left, machine := c.w.Named("r1-server-1"), c.w.Named("r2-server-1"), c.w.Named("r2-machine-1")
 	keys := newGossipKey(t)
-	for _, p := range []*world.Proc{lost, left} {
+	for _, p := range []*devcluster.Proc{lost, left} {
 		c.end(p.Name)
 		sealKeys(t, p, keys)
 		c.run(p)

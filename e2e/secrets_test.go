@@ -19,13 +19,13 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/cell"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/cell"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/transport"
-	"github.com/starlingdeploy/starling/world"
 )
 
 const (
@@ -93,7 +93,7 @@ func tellsNot(t *testing.T, what string, text []byte) {
 // no answer of the API, no backup, no other machine. A change of one rolls out, and back.
 func TestSecretsReachTheAppsMachinesOnly(t *testing.T) {
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 4})
+	c := inProcess(t, devcluster.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 4})
 	api, ctx := c.apis["r1"], t.Context()
 	c.use(c.w.Named("r1-server-1"))
 	var targets []string
@@ -235,7 +235,7 @@ func TestOldMachinesRefuseReleasesWithSecrets(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	old := previousBinary(t)
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 2})
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 2})
 	api := c.apis["r1"]
 	behind := c.w.WithRole(starling.RoleMachine)[1]
 	c.exchange(old, behind)

@@ -19,8 +19,8 @@ import (
 	"github.com/starlingdeploy/starling/agent"
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/node/upgrade"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/process/upgrade"
 )
 
 // site runs `starling cluster` for hosts on loopback, and starts their agents in place of systemd. packaging has the test with systemd.

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/appfile"
+	"github.com/starlingdeploy/starling/internal/config/appfile"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // guideBlock returns a page's first code block in a language, with port in place of 8080.
@@ -55,7 +55,7 @@ func TestStaticSiteRunsWithoutAccessToTheAgentsBinary(t *testing.T) {
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, bin)
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, bin)
 	if err := errors.Join(os.Remove(bin), os.Chmod(filepath.Dir(private), 0o711)); err != nil {
 		t.Fatal(err)
 	}

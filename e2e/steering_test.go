@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // steered is a world of two regions in which an app rolls out in r2 first, though its home
@@ -26,7 +26,7 @@ type steered struct {
 
 func newSteered(t *testing.T) *steered {
 	t.Helper()
-	c := asProcesses(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 4})
+	c := asProcesses(t, devcluster.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 4})
 	s := &steered{cluster: c, home: "--addr=http://" + c.w.Named("r1-server-1").HTTP, far: "--addr=http://" + c.w.Named("r2-server-1").HTTP,
 		gate: filepath.Join(t.TempDir(), "gate"), releases: map[string]string{}}
 	for _, v := range []string{"v1", "v2", "v3"} {

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
-	"github.com/starlingdeploy/starling/world"
 )
 
 const socketIOServer = `const server = require("http").createServer((_, response) => response.end(process.env.STARLING_NODE))
@@ -60,7 +60,7 @@ func TestSocketIONeedsStickySessions(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 2})
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 2})
 	server, port := c.w.Named("r1-server-1"), testenv.FreePort(t)
 	c.use(server)
 	apply := func(setting string) {

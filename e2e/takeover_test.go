@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // lost is a world of three regions whose first one, home of an app, is about to be lost
@@ -19,14 +19,14 @@ import (
 type lost struct {
 	*cluster
 	repo   *repo
-	server *world.Proc // the first region's
+	server *devcluster.Proc // the first region's
 	r1     *client.Client
 	r2, r3 *client.Client
 	before *starling.Deployment
 }
 
 func aboutToBeLost(t *testing.T, takeoverAfter string) *lost {
-	c := asProcesses(t, world.Size{Regions: 3, Servers: 1, Caches: 1, Workers: 1, Machines: 3, TakeoverAfter: takeoverAfter})
+	c := asProcesses(t, devcluster.Size{Regions: 3, Servers: 1, Caches: 1, Workers: 1, Machines: 3, TakeoverAfter: takeoverAfter})
 	l := &lost{cluster: c, repo: newRepo(t), server: c.w.Named("r1-server-1"), r1: c.apis["r1"], r2: c.apis["r2"], r3: c.apis["r3"]}
 	app := l.repo.app("hello", nil)
 	c.apply(l.r1, app)
@@ -136,7 +136,7 @@ func orderedTakeover(t *testing.T) {
 	}
 	// What r1 accepts while the others stand still, and their last questions have been
 	// answered, nobody else sees.
-	others := []*world.Proc{l.w.Named("r2-server-1"), l.w.Named("r3-server-1")}
+	others := []*devcluster.Proc{l.w.Named("r2-server-1"), l.w.Named("r3-server-1")}
 	for _, p := range others {
 		sendSignal(t, p, syscall.SIGSTOP)
 	}
@@ -185,7 +185,7 @@ func orderedTakeover(t *testing.T) {
 	}
 }
 
-func sendSignal(t *testing.T, p *world.Proc, sig syscall.Signal) {
+func sendSignal(t *testing.T, p *devcluster.Proc, sig syscall.Signal) {
 	t.Helper()
 	if err := syscall.Kill(p.PID(), sig); err != nil {
 		t.Fatal(err)

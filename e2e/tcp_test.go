@@ -6,16 +6,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // Machines with and without transport.tcp share one swarm.
 func TestChunksTravelOverTCPWhereEnabled(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := newMonitored(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 3, TCP: true})
+	c := newMonitored(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 3, TCP: true})
 	without := c.w.Named("r1-machine-3")
 	c.write(without.Config, strings.Replace(textOf(t, without.Config), "tcp = true", "tcp = false", 1))
 	c.start()

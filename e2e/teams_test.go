@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // request returns the status and what arrives of the body within 300 ms of it.
@@ -59,7 +59,7 @@ func (c *company) readEverything(token string, d *starling.Deployment, machine s
 func TestManualTeams(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := &company{cluster: planInProcess(t, world.Size{Regions: 1, Servers: 1, Together: true, Workers: 1, Machines: 1})}
+	c := &company{cluster: planInProcess(t, devcluster.Size{Regions: 1, Servers: 1, Together: true, Workers: 1, Machines: 1})}
 	c.near = c.w.Procs[0]
 	c.far = c.near
 	c.edit(c.near, "acl = false", "acl = true")

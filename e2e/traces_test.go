@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 type receivedSpan struct {
@@ -85,7 +85,7 @@ func TestDeploymentIsOneTrace(t *testing.T) {
 		t.Fatalf("the document has another block: %s", block)
 	}
 
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
 	api, r := c.apis["r1"], newRepo(t)
 	for _, p := range c.w.Procs {
 		c.awaitLog(p, "msg=running")

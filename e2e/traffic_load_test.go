@@ -9,12 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/world"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 )
 
 // shopAnswer is what a client of testdata/shop saw.
 type shopAnswer struct {
-	machine *world.Proc
+	machine *devcluster.Proc
 	version string // empty unless the app answered
 	failed  bool
 	at      time.Time
@@ -23,7 +23,7 @@ type shopAnswer struct {
 
 // shopClients sends requests to every machine and records each answer.
 type shopClients struct {
-	machines []*world.Proc
+	machines []*devcluster.Proc
 	http     *http.Client
 
 	mu      sync.Mutex
@@ -32,14 +32,14 @@ type shopClients struct {
 
 const shopClientsPerMachine = 6
 
-func newShopClients(t *testing.T, machines []*world.Proc) *shopClients {
+func newShopClients(t *testing.T, machines []*devcluster.Proc) *shopClients {
 	c := &shopClients{machines: machines, http: &http.Client{Timeout: time.Minute, Transport: &http.Transport{MaxIdleConnsPerHost: shopClientsPerMachine}}}
 	t.Cleanup(c.http.CloseIdleConnections)
 	return c
 }
 
 // post sends a request that neither the client nor the proxy repeats.
-func (c *shopClients) post(m *world.Proc, path string) {
+func (c *shopClients) post(m *devcluster.Proc, path string) {
 	a, began := shopAnswer{machine: m, failed: true}, time.Now()
 	if res, err := c.http.Post(fmt.Sprint("http://127.0.0.1:", m.AppPort, path), "", nil); err == nil {
 		res.Body.Close()
@@ -80,7 +80,7 @@ func (c *shopClients) failedSince(since time.Time) []shopAnswer {
 
 // machinesWith counts the machines that have answered with a version since some time.
 func (c *shopClients) machinesWith(version string, since time.Time) int {
-	seen := map[*world.Proc]bool{}
+	seen := map[*devcluster.Proc]bool{}
 	for _, a := range c.where(func(a shopAnswer) bool { return a.version == version && a.at.After(since) }) {
 		seen[a.machine] = true
 	}

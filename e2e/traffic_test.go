@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // trafficShop runs testdata/shop behind the proxy, on two machines in each of three regions.
@@ -33,7 +33,7 @@ func TestTrafficCatchesBadReleases(t *testing.T) {
 	if out, err := exec.Command("go", "build", "-ldflags=-s", "-o", s.dir, "./testdata/shop").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	s.cluster = asProcesses(t, world.Size{Regions: 3, Servers: 1, Caches: 1, Machines: 6, AppPorts: true})
+	s.cluster = asProcesses(t, devcluster.Size{Regions: 3, Servers: 1, Caches: 1, Machines: 6, AppPorts: true})
 	home := s.w.Named("r1-server-1")
 	s.use(home)
 	s.api, s.clients = s.client(home), newShopClients(t, s.w.WithRole(starling.RoleMachine))

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/cluster/turns"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
-	"github.com/starlingdeploy/starling/internal/turns"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // The app logs when it begins and ceases to serve. It does not begin while the file "hold" exists.
@@ -38,7 +38,7 @@ func cappedSpec(dir string, bake time.Duration, waves ...string) starling.Deploy
 func TestEachRegionHasItsOwnMaxUnavailable(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := asProcesses(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 4})
+	c := asProcesses(t, devcluster.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 4})
 	api, dir, machines := c.client(c.w.WithRole(starling.RoleServer)[0]), t.TempDir(), len(c.w.WithRole(starling.RoleMachine))
 	deploy := func(version string) *starling.Deployment {
 		return c.submit(api, starling.Submission{App: "web", Artifact: c.pushScript(t, api, "web", fmt.Sprintf(loggingApp, dir, version), cappedSpec(dir, 0))})
@@ -89,7 +89,7 @@ func TestMaxUnavailable(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	const machines = 4 // one more than the relays
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 3, Caches: 1, Machines: machines})
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 3, Caches: 1, Machines: machines})
 	leader, api := c.leader()
 	dir := t.TempDir()
 	started := func(d *starling.Deployment, err error) *starling.Deployment {

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // upgradeStep is a numbered step of docs/upgrade.md: whose program is exchanged, and the commands that follow each.
@@ -48,7 +48,7 @@ func (c *cluster) upgradeAsDocumented(section, bin string, tr *traffic) {
 		procs := c.w.WithRole(step.role)
 		if step.role == starling.RoleServer {
 			leader, _ := c.leader()
-			procs = append(slices.DeleteFunc(procs, func(p *world.Proc) bool { return p == leader }), leader)
+			procs = append(slices.DeleteFunc(procs, func(p *devcluster.Proc) bool { return p == leader }), leader)
 		}
 		for _, p := range procs {
 			c.exchange(bin, p)
@@ -64,7 +64,7 @@ func (c *cluster) upgradeAsDocumented(section, bin string, tr *traffic) {
 }
 
 // isBack looks at what the manual tells to wait for.
-func (c *cluster) isBack(p *world.Proc, commands []string) error {
+func (c *cluster) isBack(p *devcluster.Proc, commands []string) error {
 	for _, command := range commands {
 		out, errs, code := cli(c.t, append(strings.Fields(command)[1:], "--addr", "http://"+c.w.Procs[0].HTTP)...)
 		if code != 0 || !strings.Contains(out, p.Name) || strings.Contains(out, "healthy: false") {
@@ -77,7 +77,7 @@ func (c *cluster) isBack(p *world.Proc, commands []string) error {
 	return nil
 }
 
-func saysHello(ctx context.Context, machine *world.Proc) bool {
+func saysHello(ctx context.Context, machine *devcluster.Proc) bool {
 	return strings.TrimSpace(get(ctx, fmt.Sprintf("http://127.0.0.1:%d/healthz", machine.AppPort))) == "ok"
 }
 
@@ -89,7 +89,7 @@ func (c *cluster) keepAsking() (stop func()) {
 		defer close(done)
 		machines := slices.Repeat(c.w.WithRole(starling.RoleMachine), 2) // one may return, and the next go, between two questions
 		for retry.Sleep(ctx, 50*time.Millisecond) == nil {
-			if !slices.ContainsFunc(machines, func(m *world.Proc) bool { return saysHello(ctx, m) }) && ctx.Err() == nil {
+			if !slices.ContainsFunc(machines, func(m *devcluster.Proc) bool { return saysHello(ctx, m) }) && ctx.Err() == nil {
 				c.t.Error("the app answers on no machine")
 				return
 			}

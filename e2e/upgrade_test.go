@@ -21,11 +21,11 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/packaging/released"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // previousBinary returns the program of the first release, for tests of what that one lacks.
@@ -93,7 +93,7 @@ func awaitEnd(ctx context.Context, apis []*client.Client, id string) {
 }
 
 // submitUntilAcked tries again, as a user would, while servers are away.
-func submitUntilAcked(ctx context.Context, servers []*world.Proc, sub starling.Submission) (string, error) {
+func submitUntilAcked(ctx context.Context, servers []*devcluster.Proc, sub starling.Submission) (string, error) {
 	deadline := time.Now().Add(30 * time.Second)
 	for try := 0; ; try++ {
 		api, err := servers[try%len(servers)].Client()
@@ -160,7 +160,7 @@ func (c *cluster) ended(tr *traffic) int {
 }
 
 // exchange stops processes in good order and starts them as another program.
-func (c *cluster) exchange(bin string, procs ...*world.Proc) {
+func (c *cluster) exchange(bin string, procs ...*devcluster.Proc) {
 	c.t.Helper()
 	var stopping errgroup.Group
 	for _, p := range procs {
@@ -251,7 +251,7 @@ func stateAt(ctx context.Context, api *client.Client) (map[string]string, error)
 }
 
 // levelInUse reads a server's gauge.
-func levelInUse(t *testing.T, p *world.Proc) string {
+func levelInUse(t *testing.T, p *devcluster.Proc) string {
 	t.Helper()
 	resp, err := http.Get("http://" + p.HTTP + "/v1/metrics")
 	if err != nil {
@@ -281,7 +281,7 @@ func TestRollingUpgradeAndBack(t *testing.T) {
 
 func rollingUpgradeAndBack(t *testing.T, from released.Release) {
 	old, steady := from.Binary(t), "steady-"+from.Commit
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 3, Caches: 2, Workers: 1, Machines: 2}, old)
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 3, Caches: 2, Workers: 1, Machines: 2}, old)
 	r := newRepo(t)
 	apps := []string{"a1", "a2", "a3"}
 	api := c.client(c.w.WithRole(starling.RoleServer)[0])
@@ -316,7 +316,7 @@ func rollingUpgradeAndBack(t *testing.T, from released.Release) {
 func TestOldAgentsAreNamed(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := asProcesses(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, previousBinary(t))
+	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, previousBinary(t))
 	server := c.w.WithRole(starling.RoleServer)[0]
 	c.exchange("", server)
 	api := c.client(server)
@@ -340,10 +340,10 @@ func TestOldAndNewShareASwarm(t *testing.T) {
 
 func oldAndNewShareASwarm(t *testing.T, r released.Release) {
 	old := r.Binary(t)
-	c := asProcesses(t, world.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 3}, old)
+	c := asProcesses(t, devcluster.Size{Regions: 2, Servers: 1, Caches: 1, Machines: 3}, old)
 	api, caches, machines := c.apis["r1"], c.w.WithRole(starling.RoleCache), c.w.WithRole(starling.RoleMachine)
 	cache, farCache, young, elder := caches[0], caches[1], machines[0], machines[2] // the second machine is far, and old
-	stop := func(procs ...*world.Proc) {
+	stop := func(procs ...*devcluster.Proc) {
 		t.Helper()
 		var stopping errgroup.Group
 		for _, p := range procs {
@@ -369,7 +369,7 @@ func oldAndNewShareASwarm(t *testing.T, r released.Release) {
 		c.succeeds(api, d, 3)
 		return c.wait(api, d).Bytes
 	}
-	refetch := func(p *world.Proc, from string) { // which is stopped
+	refetch := func(p *devcluster.Proc, from string) { // which is stopped
 		t.Helper()
 		app := filepath.Join(filepath.Dir(p.Config), "data", "machine", "apps", "files")
 		if err := os.RemoveAll(app); err != nil {
@@ -392,7 +392,7 @@ func oldAndNewShareASwarm(t *testing.T, r released.Release) {
 
 	stop(cache, farCache)
 	cache.Bin, farCache.Bin = "", old
-	for _, p := range []*world.Proc{cache, farCache, elder} {
+	for _, p := range []*devcluster.Proc{cache, farCache, elder} {
 		c.again(p)
 	}
 	t.Logf("new cache to old cache: %+v", deploy("statement"))

@@ -7,16 +7,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // The worker that has built an app builds it again; when that is gone, another one does, with the same build cache.
 func TestAnotherWorkerIsWarm(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	c := inProcess(t, world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 2, Machines: 1})
+	c := inProcess(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 2, Machines: 1})
 	api, r := c.apis["r1"], newRepo(t)
 	c.apply(api, r.app("hello", func(a *starling.App) {
 		a.Build.Command = []string{"sh", "-c", `cp -R src out; made="$XDG_CACHE_HOME/made"; if [ -e "$made" ]; then echo it is WARM; else echo it is COLD; echo 1 >"$made"; fi`}

@@ -14,10 +14,10 @@ import (
 
 	"github.com/starlingdeploy/starling/agent"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/node"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/process"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // logTo writes a process's log to a file, shown when the test fails.
@@ -44,7 +44,7 @@ func logTo(t *testing.T, name string) *slog.Logger {
 // cluster is a world whose processes all live in this one.
 type cluster struct {
 	t    *testing.T
-	w    *world.World
+	w    *devcluster.World
 	apis map[string]*client.Client // of each region's first server
 
 	mu   sync.Mutex
@@ -52,7 +52,7 @@ type cluster struct {
 }
 
 // inProcess runs a world within the test, on real sockets, and waits until it is ready.
-func inProcess(t *testing.T, size world.Size) *cluster {
+func inProcess(t *testing.T, size devcluster.Size) *cluster {
 	t.Helper()
 	c := planInProcess(t, size)
 	for _, p := range c.w.Procs {
@@ -68,11 +68,11 @@ func inProcess(t *testing.T, size world.Size) *cluster {
 }
 
 // planInProcess writes the files of such a world, and runs nothing yet.
-func planInProcess(t *testing.T, size world.Size) *cluster {
+func planInProcess(t *testing.T, size devcluster.Size) *cluster {
 	t.Helper()
 	testenv.Integration(t)
 	size.AppPorts = true
-	w, err := world.New("", t.TempDir(), size)
+	w, err := devcluster.New("", t.TempDir(), size)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,9 +94,9 @@ func planInProcess(t *testing.T, size world.Size) *cluster {
 }
 
 // run starts one process of the world.
-func (c *cluster) run(p *world.Proc) {
+func (c *cluster) run(p *devcluster.Proc) {
 	c.t.Helper()
-	cfg, err := process.Load([]string{p.Config})
+	cfg, err := node.Load([]string{p.Config})
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -111,7 +111,7 @@ func (c *cluster) run(p *world.Proc) {
 	log := logTo(c.t, p.Log)
 	go func() {
 		defer close(ended)
-		if err := process.Run(ctx, cfg, log, nil); err != nil {
+		if err := node.Run(ctx, cfg, log, nil); err != nil {
 			c.t.Errorf("%s: %v", p.Name, err)
 		}
 	}()
@@ -132,14 +132,14 @@ func (c *cluster) end(name string) {
 }
 
 // endApps ends what a machine's agent has left running.
-func (c *cluster) endApps(p *world.Proc) {
+func (c *cluster) endApps(p *devcluster.Proc) {
 	c.t.Helper()
 	if err := agent.EndApps(filepath.Join(filepath.Dir(p.Config), "data", "machine"), slog.Default()); err != nil {
 		c.t.Error(err)
 	}
 }
 
-func (c *cluster) client(p *world.Proc) *client.Client {
+func (c *cluster) client(p *devcluster.Proc) *client.Client {
 	c.t.Helper()
 	api, err := client.New(client.Config{Addr: "http://" + p.HTTP})
 	if err != nil {
@@ -260,7 +260,7 @@ func (c *cluster) deploy(api *client.Client, app, sha string, want starling.Phas
 }
 
 // current reads the version that a machine's current release holds; "" if none.
-func current(p *world.Proc, app string) string {
+func current(p *devcluster.Proc, app string) string {
 	b, err := os.ReadFile(filepath.Join(filepath.Dir(p.Config), "data", "machine", "apps", app, "current", "version"))
 	if err != nil {
 		return ""

@@ -8,7 +8,7 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"github.com/starlingdeploy/starling/internal/input"
+	"github.com/starlingdeploy/starling/internal/config/input"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

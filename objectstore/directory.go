@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/fsutil"
-	"github.com/starlingdeploy/starling/internal/mounts"
+	"github.com/starlingdeploy/starling/internal/host/fsutil"
+	"github.com/starlingdeploy/starling/internal/host/mounts"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 
-	"github.com/starlingdeploy/starling/internal/outbound"
+	"github.com/starlingdeploy/starling/internal/host/outbound"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
 )
 
 type roundTrip func(*http.Request) (*http.Response, error)

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/starlingdeploy/starling/bench/faults"
+	"github.com/starlingdeploy/starling/bench/rig/faults"
 )
 
 // stepClock offsets the wall clock of the host's Starling processes until correct is called. That includes those that start

@@ -25,6 +25,6 @@ export PATH="$dir/bin:$PATH"
 run() { packaging/gotest.sh testname -count=1 -parallel 4 -run '^TestDockerfile' "$@"; }
 for engine in buildkit buildah; do
 	export STARLING_TEST_DOCKERFILES=$engine
-	run ./build ./e2e
-	run -skip Generated -exec "unshare --mount '$PWD/packaging/test-dockerfiles.sh' --as-nobody '$dir'" ./build
+	run ./worker ./e2e
+	run -skip Generated -exec "unshare --mount '$PWD/packaging/test-dockerfiles.sh' --as-nobody '$dir'" ./worker
 done

@@ -8,13 +8,14 @@ flags=(-timeout 30m "$@")
 export GORACE=atexit_sleep_ms=0
 
 # Of these state machines, simulators and whole clusters, only the tests in $raced run under the race detector.
-sampled=(./e2e ./server/httpapi/conformance ./raftfsm ./bench/sim ./bench/day)
+sampled=(./e2e ./server/httpapi/conformance ./raftfsm ./bench/sim/swarmsim ./bench/sim/daysim)
 raced='^Test(ReadersBesideTheLog|UnderRaft|FleetIsItsSeeds|WorkersBreakFirst|EveryOperationIsAsDescribed'
 raced+='|WholeWay|Kills|OperatorAndEngineer|CellsSplitAndMergeInMidDeployment|RollOutIsSteered|Takeover|ReloadOnEveryRole)$'
 
 # These have nothing concurrent to test, or only drive other processes.
-sequential=(. ./pkg/starling ./swarm ./agent/appstate ./delta ./server/{control,rights} ./internal/{blame,appfile,scaffold,hclfile,input,units,logtext,operatorenv}
-	./bench/{backups,plane,rollouts,imageapps,imagediff,switching,verdicts} ./packaging ./packaging/{behaviour,compat,mutants,released,skips,units})
+sequential=(. ./pkg/starling ./swarm ./agent/appstate ./delta ./server/{control,auth/rights} ./cmd/cli/{scaffold,operatorenv}
+	./internal/{rollout/blame,telemetry/logtext} ./internal/config/{appfile,hclfile,input,units} ./bench/sim/{controlsim,trafficsim}
+	./e2e/{backups,imageapps,imagediff,switching,verdicts} ./packaging ./packaging/{behaviour,compat,mutants,released,skips,units})
 
 # The race detector's sample omits the benchmarks, and these models and seed loops, which run on one goroutine.
 models='^Test(IncrementalPackEqualsFullPack|ChangedTreesAreMended|LinkedTreesEqualFreshOnes|PageCacheIsLeftToOthers|UnpackLayerEqualsGoArchive'
@@ -26,7 +27,7 @@ except() { grep -vxFf <(printf '%s\n' "$@"); }
 # packages [EXCEPT...]: prints the directories with tests. The longest come first, so that they overlap with the rest.
 packages() {
 	{
-		printf '%s\n' ./agent ./e2e ./build
+		printf '%s\n' ./agent ./e2e ./worker
 		go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | sed "s|^$(go list -m)|.|"
 	} | awk '!seen[$0]++' | except "$@"
 }
@@ -53,7 +54,7 @@ slow_tests() {
 			else if (dir == "./e2e") part = "slow-e2e"
 			else if (name == "TestRegionsWithProcesses") part = "slow-packages"
 			# These do not depend on timing, so they can use the processor time in which clusters wait.
-			else if (dir ~ /^\.\/(bench\/(day|plane|rollouts|sim)|raftfsm|server\/(backup|control|deploy)|agent\/appstate)$/) part = "simulators"
+			else if (dir ~ /^\.\/(bench\/sim\/[a-z]+|raftfsm|server\/(backup|control|deploy)|agent\/appstate)$/) part = "simulators"
 			else part = "slow-packages"
 			if (part == wanted) print dir, name
 		}'

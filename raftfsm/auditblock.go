@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/lazyregexp"
+	"github.com/starlingdeploy/starling/internal/base/lazyregexp"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -12,21 +12,21 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/starlingdeploy/starling/internal/cell"
-	"github.com/starlingdeploy/starling/internal/compatmode"
-	"github.com/starlingdeploy/starling/internal/outbound"
-	"github.com/starlingdeploy/starling/internal/tracing"
+	"github.com/starlingdeploy/starling/internal/cluster/cell"
+	"github.com/starlingdeploy/starling/internal/config/compatmode"
+	"github.com/starlingdeploy/starling/internal/host/outbound"
+	"github.com/starlingdeploy/starling/internal/telemetry/tracing"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/archive"
 	"github.com/starlingdeploy/starling/server/artifacts"
+	"github.com/starlingdeploy/starling/server/auth/seal"
+	"github.com/starlingdeploy/starling/server/auth/secrets"
 	"github.com/starlingdeploy/starling/server/backup"
 	"github.com/starlingdeploy/starling/server/fleet"
-	"github.com/starlingdeploy/starling/server/removal"
-	"github.com/starlingdeploy/starling/server/replica"
-	"github.com/starlingdeploy/starling/server/seal"
-	"github.com/starlingdeploy/starling/server/secrets"
+	"github.com/starlingdeploy/starling/server/raft/archive"
+	"github.com/starlingdeploy/starling/server/raft/removal"
+	"github.com/starlingdeploy/starling/server/raft/replica"
 )
 
 // Config is what a server needs of the others. Fields without a default are required.

@@ -9,14 +9,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/bubble"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
-	"github.com/starlingdeploy/starling/server/route"
+	"github.com/starlingdeploy/starling/server/routing/route"
 )
 
 func TestTwoRegionsDeployFailOverAndRevert(t *testing.T) {

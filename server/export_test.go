@@ -1,5 +1,5 @@
 package server
 
-import "github.com/starlingdeploy/starling/server/rpcapi"
+import "github.com/starlingdeploy/starling/server/routing/rpcapi"
 
 func (s *Server) RouteTable() []rpcapi.Handler { return s.routeTable() }

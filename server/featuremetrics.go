@@ -6,10 +6,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/starlingdeploy/starling/internal/metric"
+	"github.com/starlingdeploy/starling/internal/telemetry/metric"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/raft/replica"
 	"github.com/starlingdeploy/starling/server/status"
 )
 

@@ -11,14 +11,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/bubble"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server"
-	"github.com/starlingdeploy/starling/server/archive"
 	"github.com/starlingdeploy/starling/server/fleet"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
+	"github.com/starlingdeploy/starling/server/raft/archive"
 )
 
 // FuzzEveryRoute sends a query and a body to each internal route, and to that of enrolment, at a fresh leader.

@@ -9,13 +9,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
-	"github.com/starlingdeploy/starling/server/raftnode"
-	"github.com/starlingdeploy/starling/server/rpcapi"
+	"github.com/starlingdeploy/starling/server/raft/raftnode"
+	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
 
 // call sends a request as a node and returns the status.

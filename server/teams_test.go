@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/bubble"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/archive"
 	"github.com/starlingdeploy/starling/server/httpapi"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
+	"github.com/starlingdeploy/starling/server/raft/archive"
 )
 
 // teams is a region in which the apps of teams pay and bank are private. Each team has a token of its name.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/quic-go/quic-go"
 
-	"github.com/starlingdeploy/starling/internal/cpuload"
-	"github.com/starlingdeploy/starling/internal/hostnet"
+	"github.com/starlingdeploy/starling/internal/host/cpuload"
+	"github.com/starlingdeploy/starling/internal/host/hostnet"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
 )

@@ -11,7 +11,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 
-	"github.com/starlingdeploy/starling/internal/bufpool"
+	"github.com/starlingdeploy/starling/internal/base/bufpool"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -15,8 +15,8 @@ import (
 	"github.com/quic-go/quic-go"
 	"pgregory.net/rapid"
 
-	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/net/ipv4"
 
-	"github.com/starlingdeploy/starling/internal/rawsock"
+	"github.com/starlingdeploy/starling/internal/host/rawsock"
 )
 
 // yieldPackets is after how many packets the reader lets connections process them. quic-go queues

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 )
 
 // With Config.TCP on both ends, a blob stream within a region is a TCP connection with mutual TLS, to the port

@@ -7,7 +7,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 
-	"github.com/starlingdeploy/starling/internal/cpuload"
+	"github.com/starlingdeploy/starling/internal/host/cpuload"
 )
 
 const (

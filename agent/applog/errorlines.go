@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/logtext"
+	"github.com/starlingdeploy/starling/internal/telemetry/logtext"
 )
 
 const (

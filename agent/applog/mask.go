@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starlingdeploy/starling/internal/logtext"
+	"github.com/starlingdeploy/starling/internal/telemetry/logtext"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/starlingdeploy/starling/internal/logtext"
+	"github.com/starlingdeploy/starling/internal/telemetry/logtext"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/appstate"
-	"github.com/starlingdeploy/starling/internal/blame"
+	"github.com/starlingdeploy/starling/internal/rollout/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

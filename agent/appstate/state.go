@@ -3,7 +3,7 @@ package appstate
 import (
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/blame"
+	"github.com/starlingdeploy/starling/internal/rollout/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

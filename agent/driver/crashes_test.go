@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/health"
-	"github.com/starlingdeploy/starling/internal/bubble"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
 )
 
 // loop is the pulse of a release that crashes after each run, and of which a driver tells the board.

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/proc"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

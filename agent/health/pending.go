@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 )
 
 // An error's text may differ in every check, and each change costs a report from every machine. So only the first ones are prompt.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/sockets"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 )
 
 // Intervals for polling a connection's state. Each poll makes the kernel walk its connection table.

@@ -21,7 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/agent/sockets"
-	"github.com/starlingdeploy/starling/internal/fsutil"
+	"github.com/starlingdeploy/starling/internal/host/fsutil"
 )
 
 // During a switch, two releases of an app listen on one port. That requires SO_REUSEPORT, which few programs set. So the

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
 )
 
 func TestEndingAnAppsTreesSparesALaterOne(t *testing.T) {

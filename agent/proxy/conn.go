@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/starlingdeploy/starling/internal/rawsock"
+	"github.com/starlingdeploy/starling/internal/host/rawsock"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/broadcast"
+	"github.com/starlingdeploy/starling/internal/base/broadcast"
 )
 
 // Bounds of waiting for a backend.

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/proc"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 )
 
 // Arg is the first argument after the keeper's command that makes the process a proxy.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/traffic"
+	"github.com/starlingdeploy/starling/internal/rollout/traffic"
 )
 
 // abandonedAfter is how long a client must have waited for a response head for its leaving to be the app's error.

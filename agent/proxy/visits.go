@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starlingdeploy/starling/internal/traffic"
+	"github.com/starlingdeploy/starling/internal/rollout/traffic"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/starlingdeploy/starling/internal/metric"
+	"github.com/starlingdeploy/starling/internal/telemetry/metric"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/proxy"
-	"github.com/starlingdeploy/starling/internal/traffic"
+	"github.com/starlingdeploy/starling/internal/rollout/traffic"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -20,8 +20,8 @@ import (
 	"oras.land/oras-go/v2/registry/remote/auth"
 	"oras.land/oras-go/v2/registry/remote/errcode"
 
-	"github.com/starlingdeploy/starling/internal/outbound"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/host/outbound"
 )
 
 // retryLimits bound the requests for one file. The span starts again whenever new bytes of a blob arrive.

@@ -18,7 +18,7 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
-	"github.com/starlingdeploy/starling/internal/testimage"
+	"github.com/starlingdeploy/starling/internal/testenv/testimage"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -20,9 +20,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/starlingdeploy/starling/internal/testdisk"
 	"github.com/starlingdeploy/starling/internal/testenv"
-	"github.com/starlingdeploy/starling/internal/testimage"
+	"github.com/starlingdeploy/starling/internal/testenv/testdisk"
+	"github.com/starlingdeploy/starling/internal/testenv/testimage"
 )
 
 var extractSeeds = flag.Int("extract.seeds", 60, "generated images that are compared with go-archive")

@@ -8,7 +8,7 @@ import (
 
 	"oras.land/oras-go/v2/registry/remote/auth"
 
-	"github.com/starlingdeploy/starling/internal/lazyregexp"
+	"github.com/starlingdeploy/starling/internal/base/lazyregexp"
 )
 
 // permanentError marks an error that another attempt would repeat.

@@ -21,7 +21,7 @@ import (
 	"oras.land/oras-go/v2/registry/remote/credentials"
 	"oras.land/oras-go/v2/registry/remote/errcode"
 
-	"github.com/starlingdeploy/starling/internal/outbound"
+	"github.com/starlingdeploy/starling/internal/host/outbound"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -14,11 +14,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/starlingdeploy/starling/bench/faults"
-	"github.com/starlingdeploy/starling/bench/lab"
+	"github.com/starlingdeploy/starling/bench/rig/faults"
+	"github.com/starlingdeploy/starling/bench/rig/lab"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // diskBytes is the size of the small file system of each server and cache. It lies in
@@ -30,7 +30,7 @@ const restartAfter = time.Second
 
 // actor is one process with all that can be done to it.
 type actor struct {
-	*world.Proc
+	*devcluster.Proc
 	host  lab.Host
 	api   *client.Client // servers only
 	disk  string         // mount point of its small file system; "": none
@@ -42,7 +42,7 @@ type actor struct {
 // changes about actors.
 type stage struct {
 	lab    *lab.Lab
-	world  *world.World
+	world  *devcluster.World
 	actors []*actor
 	syncs  *faults.Syncs // nil: syncs cannot be held up
 	log    *slog.Logger
@@ -54,8 +54,8 @@ type stage struct {
 }
 
 // size is the world of a configuration.
-func (c *Config) size() world.Size {
-	return world.Size{Regions: c.Regions, Servers: c.Servers, Caches: c.Caches, Workers: c.Workers, Machines: c.Machines}
+func (c *Config) size() devcluster.Size {
+	return devcluster.Size{Regions: c.Regions, Servers: c.Servers, Caches: c.Caches, Workers: c.Workers, Machines: c.Machines}
 }
 
 // newStage makes hosts, file systems and processes, and starts them.
@@ -78,15 +78,15 @@ func newStage(c *Config, dir string) (s *stage, err error) {
 	// A process's place among its hosts says its role: world.New has servers, caches and
 	// workers of each region, then the machines.
 	each := size.Servers + size.Caches + size.Workers
-	var hosts []world.Host
+	var hosts []devcluster.Host
 	for i, h := range s.lab.Hosts() {
 		prefix := h.Prefix()
 		if i < size.Regions*each && i%each < size.Servers+size.Caches {
 			prefix = append(prefix, c.Self, ExecCommand, socket, h.Name)
 		}
-		hosts = append(hosts, world.Host{IP: h.IP, Prefix: prefix, Dial: h.Dial})
+		hosts = append(hosts, devcluster.Host{IP: h.IP, Prefix: prefix, Dial: h.Dial})
 	}
-	if s.world, err = world.New(c.Bin, filepath.Join(dir, "world"), size, hosts...); err != nil {
+	if s.world, err = devcluster.New(c.Bin, filepath.Join(dir, "world"), size, hosts...); err != nil {
 		return nil, err
 	}
 	for i, p := range s.world.Procs {

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/starlingdeploy/starling/bench/faults"
-	"github.com/starlingdeploy/starling/bench/lab"
+	"github.com/starlingdeploy/starling/bench/rig/faults"
+	"github.com/starlingdeploy/starling/bench/rig/lab"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -17,7 +17,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/starlingdeploy/starling/bench/faults"
+	"github.com/starlingdeploy/starling/bench/rig/faults"
 	"github.com/starlingdeploy/starling/bench/trial"
 )
 

@@ -17,12 +17,12 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/starlingdeploy/starling/bench/memnet"
+	"github.com/starlingdeploy/starling/bench/rig/memnet"
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/node/upgrade"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
-	"github.com/starlingdeploy/starling/process/upgrade"
 )
 
 const (

@@ -12,11 +12,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling/bench/memnet"
+	"github.com/starlingdeploy/starling/bench/rig/memnet"
+	"github.com/starlingdeploy/starling/node"
+	"github.com/starlingdeploy/starling/node/upgrade"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
-	"github.com/starlingdeploy/starling/process"
-	"github.com/starlingdeploy/starling/process/upgrade"
 )
 
 // host is a computer with one agent.
@@ -53,14 +53,14 @@ func (c *cluster) addHost(role starling.Role, rack int) (*host, error) {
 	return h, err
 }
 
-func (c *cluster) agentConfig(h *host) *process.Config {
+func (c *cluster) agentConfig(h *host) *node.Config {
 	file := func(name string) string { return filepath.Join(h.dir, name) }
-	conf := &process.Config{
+	conf := &node.Config{
 		Name: h.name, Region: region, Rack: fmt.Sprint("rack-", h.rack), DataDir: file("data"), Bind: h.ip.String(),
-		TLS: &process.TLSBlock{CA: file("ca.pem"), Cert: file("node.pem"), Key: file("node-key.pem")},
+		TLS: &node.TLSBlock{CA: file("ca.pem"), Cert: file("node.pem"), Key: file("node-key.pem")},
 	}
 	if slices.Contains(c.Steps, "upgrade") { // it adds a ninth gossip tag, which doubles Serf's map for each member
-		conf.Upgrade = &process.UpgradeBlock{PublicKey: file("upgrade.pem")}
+		conf.Upgrade = &node.UpgradeBlock{PublicKey: file("upgrade.pem")}
 	}
 	var servers []string
 	for _, s := range c.servers {
@@ -68,18 +68,18 @@ func (c *cluster) agentConfig(h *host) *process.Config {
 	}
 	switch h.role {
 	case starling.RoleMachine:
-		conf.Machine = &process.MachineBlock{Enabled: true}
+		conf.Machine = &node.MachineBlock{Enabled: true}
 		for _, s := range servers {
 			conf.Servers = append(conf.Servers, s+":7471")
 		}
 		return conf
 	case starling.RoleServer:
-		conf.Server = &process.ServerBlock{Enabled: true, BootstrapExpect: len(servers), Cells: &process.CellsBlock{Quiet: "24h"}} // or a full cell is split
-		conf.HTTP = &process.HTTPBlock{Bind: "127.0.0.1", TLS: new(false), ACL: new(false)}
+		conf.Server = &node.ServerBlock{Enabled: true, BootstrapExpect: len(servers), Cells: &node.CellsBlock{Quiet: "24h"}} // or a full cell is split
+		conf.HTTP = &node.HTTPBlock{Bind: "127.0.0.1", TLS: new(false), ACL: new(false)}
 	default:
-		conf.Cache = &process.CacheBlock{Enabled: true}
+		conf.Cache = &node.CacheBlock{Enabled: true}
 	}
-	conf.Join, conf.Gossip = servers, &process.GossipBlock{Key: c.gossipKey}
+	conf.Join, conf.Gossip = servers, &node.GossipBlock{Key: c.gossipKey}
 	return conf
 }
 
@@ -115,8 +115,8 @@ func (c *cluster) runAgent(ctx context.Context, h *host, network *memnet.Host) e
 		state.Current = state.Trial.Binary
 	}
 	program := upgrade.Program{Digest: func() (starling.Digest, error) { return state.Current, nil }, Launched: !state.Current.IsZero()}
-	conf.Embed(process.Embedding{Network: network, Program: program})
-	return process.Run(ctx, conf, slog.New(logWatcher{c.log, &c.truth, h, ctx}).With("host", h.name), nil)
+	conf.Embed(node.Embedding{Network: network, Program: program})
+	return node.Run(ctx, conf, slog.New(logWatcher{c.log, &c.truth, h, ctx}).With("host", h.name), nil)
 }
 
 // powerOff disconnects hosts before it stops their agents, so that no peer hears of it.

@@ -3,8 +3,8 @@ package fullcell
 import (
 	"fmt"
 
-	"github.com/starlingdeploy/starling/bench/memnet"
-	"github.com/starlingdeploy/starling/bench/sim"
+	"github.com/starlingdeploy/starling/bench/rig/memnet"
+	"github.com/starlingdeploy/starling/bench/sim/swarmsim"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -34,12 +34,12 @@ func (c *config) simulate(res *result) error {
 	if len(res.ChunkSizes) == 0 {
 		return nil
 	}
-	rate := int64(float64(c.bitsPerSecond()) / 8 * sim.QUICPayloadShare)
+	rate := int64(float64(c.bitsPerSecond()) / 8 * swarmsim.QUICPayloadShare)
 	latency := c.Latency.Truncate(memnet.Tick) + memnet.Tick                         // a packet is delivered at the next tick
 	queueBytes := max(0, streamWindowBytes-int64(2*latency.Seconds()*float64(rate))) // the part of the window that the path does not hold
 	out := &simulated{}
 	for i := range uint64(simulatedSeeds) {
-		r, err := sim.Run(sim.Config{
+		r, err := swarmsim.Run(swarmsim.Config{
 			Seed: c.Seed + i, Machines: c.Machines, Sizes: res.ChunkSizes, Startup: true,
 			Zones: 1, RackMachines: min(rackMachines, c.Machines/minMachines), RackLatency: latency, ZoneLatency: latency,
 			UpRate: rate, DownRate: rate, CacheSlots: cacheUploads, QuantumBytes: sendPieceBytes, QueueBytes: queueBytes,

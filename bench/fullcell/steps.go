@@ -11,8 +11,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/node/upgrade"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/process/upgrade"
 )
 
 // Later steps use small apps, because every machine's copy costs real disk space and CPU time.

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/membership"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/cluster/membership"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"testing"
 
-	"github.com/starlingdeploy/starling/internal/membership"
+	"github.com/starlingdeploy/starling/internal/cluster/membership"
 )
 
 func TestVerdictsAreJudgedByReachability(t *testing.T) {

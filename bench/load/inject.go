@@ -13,11 +13,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/starlingdeploy/starling/bench/faults"
-	"github.com/starlingdeploy/starling/bench/lab"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/bench/rig/faults"
+	"github.com/starlingdeploy/starling/bench/rig/lab"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 const (
@@ -87,7 +87,7 @@ func (l *local) inject(ctx context.Context, f fault) error {
 
 func (l *local) breakUntilDone(ctx context.Context, f fault) (err error) {
 	p, disk := l.world.Named(f.name), dataDir(l.world.Dir, f.name)
-	isServer := func(q *world.Proc) bool { return q.Role == starling.RoleServer && q.Region == f.region }
+	isServer := func(q *devcluster.Proc) bool { return q.Role == starling.RoleServer && q.Region == f.region }
 	switch f.kind {
 	case fullDisk:
 		for ok := true; ok; ok = err == nil && retry.Sleep(ctx, refillEvery) == nil {
@@ -112,12 +112,12 @@ func (l *local) breakUntilDone(ctx context.Context, f fault) (err error) {
 			return freeze(ctx, l.world.Procs[slices.IndexFunc(l.world.Procs, isServer)])
 		}
 		// Machines talk only within their region.
-		return l.partition(ctx, l.hostsOf(func(q *world.Proc) bool { return q.Role != starling.RoleMachine && q.Region == f.region }),
-			l.hostsOf(func(q *world.Proc) bool { return q.Role != starling.RoleMachine && q.Region != f.region }))
+		return l.partition(ctx, l.hostsOf(func(q *devcluster.Proc) bool { return q.Role != starling.RoleMachine && q.Region == f.region }),
+			l.hostsOf(func(q *devcluster.Proc) bool { return q.Role != starling.RoleMachine && q.Region != f.region }))
 	}
 }
 
-func freeze(ctx context.Context, p *world.Proc) error {
+func freeze(ctx context.Context, p *devcluster.Proc) error {
 	if err := p.Send(syscall.SIGSTOP); err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func freeze(ctx context.Context, p *world.Proc) error {
 	return p.Send(syscall.SIGCONT)
 }
 
-func (l *local) hostsOf(selected func(*world.Proc) bool) (hosts []lab.Host) {
+func (l *local) hostsOf(selected func(*devcluster.Proc) bool) (hosts []lab.Host) {
 	for _, p := range l.world.Procs {
 		if selected(p) {
 			hosts = append(hosts, l.hosts[p.Name])

@@ -14,13 +14,13 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/starlingdeploy/starling/bench/faults"
-	"github.com/starlingdeploy/starling/bench/lab"
 	"github.com/starlingdeploy/starling/bench/load/serving"
+	"github.com/starlingdeploy/starling/bench/rig/faults"
+	"github.com/starlingdeploy/starling/bench/rig/lab"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 const (
@@ -36,7 +36,7 @@ const (
 type local struct {
 	cfg     *config
 	clock   clock
-	world   *world.World
+	world   *devcluster.World
 	lab     *lab.Lab            // nil without root
 	hosts   map[string]lab.Host // by process name
 	nodes   []node              // that can break
@@ -160,20 +160,20 @@ func (l *local) deploy(ctx context.Context, d *driver, res *result) (err error) 
 // createWorld gives each process its own namespaces and disk, if it can.
 func (l *local) createWorld(dir string) (err error) {
 	size := l.cfg.worldSize()
-	var hosts []world.Host
+	var hosts []devcluster.Host
 	if lab.Isolated() {
 		if l.lab, err = lab.Up(size.Regions*(size.Servers+size.Caches+size.Workers) + size.Machines); err != nil {
 			return err
 		}
 		l.closers = append(l.closers, l.lab.Down)
 		for i, h := range l.lab.Hosts() {
-			hosts = append(hosts, world.Host{IP: h.IP, Prefix: append(h.Prefix(), scheduling(size, i, l.cfg.serves)...), Dial: h.Dial, OwnPIDs: true})
+			hosts = append(hosts, devcluster.Host{IP: h.IP, Prefix: append(h.Prefix(), scheduling(size, i, l.cfg.serves)...), Dial: h.Dial, OwnPIDs: true})
 		}
 	} else if l.cfg.brokenShare > 0 {
 		l.cfg.log.Warn("no disk or network faults: nodes are only frozen or slow, and an absent region's server is frozen", "reason", lab.Possible())
 	}
 	size.AppPorts = l.lab == nil
-	if l.world, err = world.New(l.cfg.bin, dir, size, hosts...); err != nil {
+	if l.world, err = devcluster.New(l.cfg.bin, dir, size, hosts...); err != nil {
 		return err
 	}
 	defer func() { l.closers = append(l.closers, l.world.Close) }() // so that it closes before the disks
@@ -285,7 +285,7 @@ func (l *local) submit(ctx context.Context, records []*record) error {
 // scheduling returns the command prefix with which the i-th process of a world shares the computer. Wake-ups
 // of 150 agents would otherwise take most of two cores, and an equal share would starve the servers.
 // Machines that serve visitors keep their priority, because their delays would fail releases.
-func scheduling(size world.Size, i int, serves bool) []string {
+func scheduling(size devcluster.Size, i int, serves bool) []string {
 	const timerSlackNS = 1_000_000
 	nice, perRegion := 5, size.Servers+size.Caches+size.Workers
 	if serves {

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/bench/trial"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 func TestExistingClusterIsLeftAsItWas(t *testing.T) {
@@ -20,7 +20,7 @@ func TestExistingClusterIsLeftAsItWas(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	w, err := world.New(testenv.Starling(t), t.TempDir(), world.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
+	w, err := devcluster.New(testenv.Starling(t), t.TempDir(), devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
 	must(err)
 	t.Cleanup(func() { must(w.Close()) })
 	must(w.Start())

@@ -20,8 +20,8 @@ import (
 
 	"github.com/starlingdeploy/starling/bench/load/serving"
 	"github.com/starlingdeploy/starling/bench/trial"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 type config struct {
@@ -34,7 +34,7 @@ type config struct {
 
 	addr, token, caCert, targets, git, ref string
 
-	size             world.Size
+	size             devcluster.Size
 	slots            int
 	broken, bin, dir string
 	brokenShare      float64
@@ -62,7 +62,7 @@ func (c *config) random(stream uint64) *rand.Rand { return rand.New(rand.NewPCG(
 
 // Scenario returns the scenario for a starling binary and a directory for temporary files.
 func Scenario(bin, temp string, log *slog.Logger) *trial.Scenario {
-	c := &config{size: world.Size{Servers: 1, Caches: 2, Workers: 2}, bin: bin, dir: temp, log: log}
+	c := &config{size: devcluster.Size{Servers: 1, Caches: 2, Workers: 2}, bin: bin, dir: temp, log: log}
 	s := trial.New("load", "Load test of an existing cluster, or of a local one with broken nodes")
 	s.About = `Deploys a mix of commits, monorepo pushes, bursts, rollbacks and 5% bad releases.
 

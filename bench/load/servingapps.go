@@ -15,8 +15,8 @@ import (
 	"github.com/starlingdeploy/starling/bench/load/serving"
 	"github.com/starlingdeploy/starling/bench/load/testapp"
 	"github.com/starlingdeploy/starling/bench/trial"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // The serving apps of --serving-share.
@@ -143,11 +143,11 @@ func (c *config) checkServing(p *pflag.FlagSet) error {
 const servingTimeout = 6 * time.Minute
 
 // worldSize has no workers with --serving, because its releases are pushed.
-func (c *config) worldSize() world.Size {
+func (c *config) worldSize() devcluster.Size {
 	if !c.serves {
 		return c.size
 	}
-	size := world.Size{Regions: c.size.Regions, Servers: 1, Caches: 1, Machines: c.size.Machines + c.serving.Joiners()}
+	size := devcluster.Size{Regions: c.size.Regions, Servers: 1, Caches: 1, Machines: c.size.Machines + c.serving.Joiners()}
 	if c.serving.ElectionInterval > 0 {
 		size.Servers = 3
 	}

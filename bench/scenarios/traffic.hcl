@@ -1,4 +1,4 @@
-# Traffic analysis on simulated rollouts: internal/traffic/README.md.
+# Traffic analysis on simulated rollouts: internal/rollout/traffic/README.md.
 
 scenario "traffic" {
   rollouts = 2000

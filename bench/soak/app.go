@@ -17,8 +17,8 @@ import (
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 type action string
@@ -40,7 +40,7 @@ type app struct {
 	index    int
 	api      *client.Client
 	root     string
-	machines []*world.Proc
+	machines []*devcluster.Proc
 
 	deletions         int
 	current, previous string // seeds of the releases' content; empty: none

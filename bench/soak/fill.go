@@ -13,14 +13,14 @@ import (
 
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/bench/trial"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // fillArtifacts fills the region's table of artifact records, which otherwise grows for 20,000 deployments.
 // The fillers belong to an app, so that their records are nearly as large as those that replace them.
-func fillArtifacts(ctx context.Context, w *world.World, a *app, tell trial.Progress) error {
+func fillArtifacts(ctx context.Context, w *devcluster.World, a *app, tell trial.Progress) error {
 	const (
 		fillers  = raftfsm.MaxArtifactsPerRegion + 1 // the last one shows that the table drops records
 		perBatch = 11_000                            // manifests that fit on the cache's disk
@@ -59,7 +59,7 @@ func (a *app) registerEmptyFile(ctx context.Context, name string) error {
 }
 
 // emptyCache restarts the cache without its blobs. It would keep the fillers' manifests for an hour, and a full disk hides growth.
-func emptyCache(ctx context.Context, w *world.World, a *app) error {
+func emptyCache(ctx context.Context, w *devcluster.World, a *app) error {
 	cache := w.WithRole(starling.RoleCache)[0]
 	if err := cache.Signal(syscall.SIGTERM, roundTimeout); err != nil {
 		return err

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/bench/trial"
-	"github.com/starlingdeploy/starling/world"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 )
 
 const (
@@ -52,7 +52,7 @@ func (r *result) add(name string, round int, value float64) {
 }
 
 // measure records a finished round: memory and disk per process of each role, and times per deployment.
-func (r *result) measure(round int, w *world.World, apps []*app) error {
+func (r *result) measure(round int, w *devcluster.World, apps []*app) error {
 	for _, a := range apps {
 		r.Checked[a.last]++
 		r.add("deployment_wall_ms", round, 1000*a.took.Seconds()/float64(len(apps)))
@@ -79,7 +79,7 @@ type usage struct {
 	cpuMS    float64 // including children that have exited
 }
 
-func usageOf(p *world.Proc) (usage, error) {
+func usageOf(p *devcluster.Proc) (usage, error) {
 	proc, err := procfs.NewProc(p.PID())
 	if err != nil {
 		return usage{}, err

@@ -11,11 +11,11 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/starlingdeploy/starling/bench/lab"
+	"github.com/starlingdeploy/starling/bench/rig/lab"
 	"github.com/starlingdeploy/starling/bench/trial"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 const (
@@ -36,7 +36,7 @@ func diskMiB(role starling.Role) int {
 	}
 }
 
-func dataDir(p *world.Proc) string { return filepath.Join(filepath.Dir(p.Config), "data") }
+func dataDir(p *devcluster.Proc) string { return filepath.Join(filepath.Dir(p.Config), "data") }
 
 func (c *config) run(ctx context.Context, tell trial.Progress) (_ *result, err error) {
 	network, err := lab.Up(1) // for its loopback
@@ -55,7 +55,7 @@ func (c *config) run(ctx context.Context, tell trial.Progress) (_ *result, err e
 			err = os.RemoveAll(dir)
 		}
 	}()
-	w, err := world.New(c.bin, dir, c.size)
+	w, err := devcluster.New(c.bin, dir, c.size)
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func (c *config) run(ctx context.Context, tell trial.Progress) (_ *result, err e
 }
 
 // rounds deploys all apps at once, again and again, and measures between the rounds.
-func (c *config) rounds(ctx context.Context, w *world.World, tell trial.Progress) (*result, error) {
+func (c *config) rounds(ctx context.Context, w *devcluster.World, tell trial.Progress) (*result, error) {
 	clients, err := w.Ready(ctx)
 	if err != nil {
 		return nil, err
@@ -121,7 +121,7 @@ func together(ctx context.Context, apps []*app, f func(context.Context, *app) er
 }
 
 // deleteAll deletes the remaining apps, and checks that workers and machines keep no files of any app.
-func deleteAll(ctx context.Context, w *world.World, apps []*app) error {
+func deleteAll(ctx context.Context, w *devcluster.World, apps []*app) error {
 	err := together(ctx, apps, func(ctx context.Context, a *app) error {
 		if a.current == "" {
 			return nil

@@ -10,20 +10,20 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/bench/trial"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 type config struct {
 	bin, dir                   string
 	deployments, apps, history int
-	size                       world.Size
+	size                       devcluster.Size
 	fill, judge, keep          bool
 }
 
 // Scenario returns the scenario for a starling binary and a directory for temporary files.
 func Scenario(bin, temp string) *trial.Scenario {
-	c := config{size: world.Size{Regions: 1, Caches: 1, Workers: 1}}
+	c := config{size: devcluster.Size{Regions: 1, Caches: 1, Workers: 1}}
 	s := trial.New("soak", "Growth of memory, disk use and time over thousands of deployments")
 	s.About = `Deploys every app once per round to real processes on small tmpfs disks, with failures, rollbacks
 and deletions, and checks each outcome against the machines' files. Fails if a mean of the last fifth

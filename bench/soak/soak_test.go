@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/starlingdeploy/starling/world"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 )
 
 func TestVerdictComparesTheLastWindowWithTheSecond(t *testing.T) {
@@ -28,8 +28,8 @@ func TestVerdictComparesTheLastWindowWithTheSecond(t *testing.T) {
 }
 
 func TestWrongFilesAreNoticed(t *testing.T) {
-	m := &world.Proc{Config: filepath.Join(t.TempDir(), "agent.hcl")}
-	a := app{machines: []*world.Proc{m}, current: "v1"}
+	m := &devcluster.Proc{Config: filepath.Join(t.TempDir(), "agent.hcl")}
+	a := app{machines: []*devcluster.Proc{m}, current: "v1"}
 	if a.checkMachines() == nil {
 		t.Error("a machine without the release passes")
 	}

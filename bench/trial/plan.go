@@ -13,8 +13,8 @@ import (
 	"github.com/zclconf/go-cty/cty"
 	"github.com/zclconf/go-cty/cty/convert"
 
-	"github.com/starlingdeploy/starling/internal/hclfile"
-	"github.com/starlingdeploy/starling/internal/input"
+	"github.com/starlingdeploy/starling/internal/config/hclfile"
+	"github.com/starlingdeploy/starling/internal/config/input"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

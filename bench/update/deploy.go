@@ -11,12 +11,12 @@ import (
 
 	"github.com/prometheus/procfs"
 
-	"github.com/starlingdeploy/starling/bench/lab"
+	"github.com/starlingdeploy/starling/bench/rig/lab"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 const (
@@ -32,7 +32,7 @@ const (
 
 // cluster has a server, a cache, a worker and the machines, each on its own host. A pusher replaces the worker.
 type cluster struct {
-	*world.World
+	*devcluster.World
 	network *lab.Lab
 	api     *client.Client
 	src     *source
@@ -56,14 +56,14 @@ func (c *config) newNetwork(hosts int) (*lab.Lab, error) {
 	return network, nil
 }
 
-func (r *cluster) newWorld(dir string) (*world.World, error) {
-	var hosts []world.Host
+func (r *cluster) newWorld(dir string) (*devcluster.World, error) {
+	var hosts []devcluster.Host
 	for _, h := range r.network.Hosts() {
-		hosts = append(hosts, world.Host{IP: h.IP, Prefix: h.Prefix(), Dial: h.Dial})
+		hosts = append(hosts, devcluster.Host{IP: h.IP, Prefix: h.Prefix(), Dial: h.Dial})
 	}
-	size := world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: r.cfg.machines}
+	size := devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: r.cfg.machines}
 	if r.cfg.push {
-		return world.New(r.cfg.bin, dir, size, hosts[:len(hosts)-1]...)
+		return devcluster.New(r.cfg.bin, dir, size, hosts[:len(hosts)-1]...)
 	}
 	if err := installGitWrapper(r.gitDir); err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func (r *cluster) newWorld(dir string) (*world.World, error) {
 	size.Workers = 1
 	worker := &hosts[size.Servers+size.Caches]
 	worker.Prefix = append(worker.Prefix, "env", "PATH="+r.gitDir+":"+os.Getenv("PATH"))
-	return world.New(r.cfg.bin, dir, size, hosts...)
+	return devcluster.New(r.cfg.bin, dir, size, hosts...)
 }
 
 func (c *config) measureStarling(ctx context.Context, src *source, dir string, out costs) (err error) {

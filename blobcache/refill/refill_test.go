@@ -10,8 +10,8 @@ import (
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/blobcache/internal/blobtest"
 	"github.com/starlingdeploy/starling/blobcache/refill"
-	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

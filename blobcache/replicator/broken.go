@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling/blobcache"
-	"github.com/starlingdeploy/starling/internal/selftest"
+	"github.com/starlingdeploy/starling/internal/host/selftest"
 )
 
 // Fetching a small artifact twice costs less than waiting for a slow neighbour.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/blobcache"
-	"github.com/starlingdeploy/starling/internal/rpc"
-	"github.com/starlingdeploy/starling/internal/tracing"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/internal/telemetry/tracing"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

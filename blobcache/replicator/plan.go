@@ -12,7 +12,7 @@ import (
 
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/delta"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

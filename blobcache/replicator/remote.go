@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 )
 
 const (

@@ -13,10 +13,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling/blobcache"
-	"github.com/starlingdeploy/starling/internal/retry"
-	"github.com/starlingdeploy/starling/internal/rpc"
-	"github.com/starlingdeploy/starling/internal/selftest"
-	"github.com/starlingdeploy/starling/internal/tracing"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/internal/host/selftest"
+	"github.com/starlingdeploy/starling/internal/telemetry/tracing"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/blobcache/internal/blobtest"
 	"github.com/starlingdeploy/starling/blobcache/upkeep"
-	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

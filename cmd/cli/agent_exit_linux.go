@@ -10,9 +10,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/starlingdeploy/starling/internal/retry"
-	"github.com/starlingdeploy/starling/internal/setup"
-	"github.com/starlingdeploy/starling/process"
+	"github.com/starlingdeploy/starling/cmd/cli/setup"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/node"
 )
 
 // Installed units never restart an agent after exit codes 2, 4, 5 and 6, or after five starts within 10 s.
@@ -36,7 +36,7 @@ func abortOnCrash(env Env) error {
 
 // serviceExit returns the error with which an agent ends under systemd, so that its unit starts it again if that can help.
 func serviceExit(ctx context.Context, err error, dataDir string, started time.Time, log *slog.Logger) error {
-	if _, late := errors.AsType[unreadableConfig](err); late || process.Temporary(err, dataDir) {
+	if _, late := errors.AsType[unreadableConfig](err); late || node.Temporary(err, dataDir) {
 		err = &exitError{exitFailed, err.Error()}
 	}
 	if exitCode(err) == exitFailed && ctx.Err() == nil {

@@ -18,9 +18,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/cmd/cmdline"
+	"github.com/starlingdeploy/starling/node"
+	"github.com/starlingdeploy/starling/node/upgrade"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/process"
-	"github.com/starlingdeploy/starling/process/upgrade"
 )
 
 func agentCommand() *cobra.Command {
@@ -39,7 +39,7 @@ func agentCommand() *cobra.Command {
 			signal.Notify(hangups, syscall.SIGHUP)
 			defer signal.Stop(hangups)
 			started, service := time.Now(), underSystemd(envOf(cmd.Context()))
-			dataDir, err := untilInterrupted(cmd.Context(), func() (string, error) { return process.DataDirOf(files), nil })
+			dataDir, err := untilInterrupted(cmd.Context(), func() (string, error) { return node.DataDirOf(files), nil })
 			if err != nil {
 				return err
 			}
@@ -51,19 +51,19 @@ func agentCommand() *cobra.Command {
 				return serviceExit(cmd.Context(), err, dataDir, started, slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil)))
 			}
 			if service && dataDir != "" {
-				if err := process.CheckMounted(dataDir); err != nil {
+				if err := node.CheckMounted(dataDir); err != nil {
 					return early(err)
 				}
 			}
 			if launched, err := launchUpgrade(cmd, dataDir, hangups); launched || err != nil {
 				return early(err)
 			}
-			read := func() (*process.Config, error) { return flags.read(cmd, files, dev) }
+			read := func() (*node.Config, error) { return flags.read(cmd, files, dev) }
 			cfg, err := read()
 			if err != nil {
 				return early(err)
 			}
-			cfg.ReloadBy(process.Reloads{Read: read, Signals: hangups})
+			cfg.ReloadBy(node.Reloads{Read: read, Signals: hangups})
 			log := cfg.Logger(cmd.ErrOrStderr())
 			if cfg.LogJSON {
 				slog.SetDefault(log) // for libraries that use package log
@@ -78,16 +78,16 @@ func agentCommand() *cobra.Command {
 				log.Debug("the process wakes up more often than it need", "error", err)
 			}
 			cfg.WatchLoad(log)
-			err = process.Run(cmd.Context(), cfg, log, nil)
-			for errors.Is(err, process.ErrAddressChanged) {
+			err = node.Run(cmd.Context(), cfg, log, nil)
+			for errors.Is(err, node.ErrAddressChanged) {
 				log.Warn("restarting the agent", "reason", err)
 				next, readErr := read()
 				if readErr != nil {
 					return early(readErr)
 				}
-				next.ReloadBy(process.Reloads{Read: read, Signals: hangups})
+				next.ReloadBy(node.Reloads{Read: read, Signals: hangups})
 				next.WatchLoad(log)
-				err = process.Run(cmd.Context(), next, next.Logger(cmd.ErrOrStderr()), nil)
+				err = node.Run(cmd.Context(), next, next.Logger(cmd.ErrOrStderr()), nil)
 			}
 			if errors.Is(err, upgrade.ErrRestart) {
 				return restartAgent()
@@ -121,17 +121,17 @@ type agentFlags struct {
 // textFlags lists the flags that each set one string field of the configuration.
 var textFlags = []struct {
 	name, usage string
-	field       func(*process.Config) *string
+	field       func(*node.Config) *string
 }{
-	{"name", "node name, unique in its region (default: the hostname)", func(c *process.Config) *string { return &c.Name }},
-	{"region", "region", func(c *process.Config) *string { return &c.Region }},
-	{"zone", "zone within the region", func(c *process.Config) *string { return &c.Zone }},
-	{"rack", "rack within the zone", func(c *process.Config) *string { return &c.Rack }},
-	{"data-dir", "directory for the agent's state", func(c *process.Config) *string { return &c.DataDir }},
-	{"bind", "IP address to listen on", func(c *process.Config) *string { return &c.Bind }},
-	{"advertise", "IP address at which others reach this process, or auto, an interface or a subnet", func(c *process.Config) *string { return &c.Advertise }},
-	{"join-token", "join token for a machine that has no certificate yet (prefer a file: see join_token_file)", func(c *process.Config) *string { return &c.JoinToken }},
-	{"log-level", "debug, info, warn or error", func(c *process.Config) *string { return &c.LogLevel }},
+	{"name", "node name, unique in its region (default: the hostname)", func(c *node.Config) *string { return &c.Name }},
+	{"region", "region", func(c *node.Config) *string { return &c.Region }},
+	{"zone", "zone within the region", func(c *node.Config) *string { return &c.Zone }},
+	{"rack", "rack within the zone", func(c *node.Config) *string { return &c.Rack }},
+	{"data-dir", "directory for the agent's state", func(c *node.Config) *string { return &c.DataDir }},
+	{"bind", "IP address to listen on", func(c *node.Config) *string { return &c.Bind }},
+	{"advertise", "IP address at which others reach this process, or auto, an interface or a subnet", func(c *node.Config) *string { return &c.Advertise }},
+	{"join-token", "join token for a machine that has no certificate yet (prefer a file: see join_token_file)", func(c *node.Config) *string { return &c.JoinToken }},
+	{"log-level", "debug, info, warn or error", func(c *node.Config) *string { return &c.LogLevel }},
 }
 
 func (f *agentFlags) register(c *cobra.Command) {
@@ -152,17 +152,17 @@ func (f *agentFlags) register(c *cobra.Command) {
 }
 
 // read loads the agent files, applies the flags, and returns the finished configuration.
-func (f *agentFlags) read(cmd *cobra.Command, files []string, dev bool) (*process.Config, error) {
-	return untilInterrupted(cmd.Context(), func() (*process.Config, error) { return f.load(cmd, files, dev) })
+func (f *agentFlags) read(cmd *cobra.Command, files []string, dev bool) (*node.Config, error) {
+	return untilInterrupted(cmd.Context(), func() (*node.Config, error) { return f.load(cmd, files, dev) })
 }
 
-func (f *agentFlags) load(cmd *cobra.Command, files []string, dev bool) (*process.Config, error) {
+func (f *agentFlags) load(cmd *cobra.Command, files []string, dev bool) (*node.Config, error) {
 	names := make([]string, len(files))
 	for i, file := range files {
 		names[i] = inputName(file)
 	}
 	var unread error
-	cfg, err := process.LoadBy(func(name string) ([]byte, error) {
+	cfg, err := node.LoadBy(func(name string) ([]byte, error) {
 		text, err := readInput(cmdline.Stdin(cmd), files[slices.Index(names, name)])
 		unread = err
 		return text, err
@@ -185,7 +185,7 @@ func (f *agentFlags) load(cmd *cobra.Command, files []string, dev bool) (*proces
 }
 
 // apply merges the command-line flags into c. They take precedence over the files.
-func (f *agentFlags) apply(cmd *cobra.Command, c *process.Config) error {
+func (f *agentFlags) apply(cmd *cobra.Command, c *node.Config) error {
 	for _, t := range textFlags {
 		if cmd.Flags().Changed(t.name) {
 			*t.field(c) = *f.text[t.name]
@@ -196,7 +196,7 @@ func (f *agentFlags) apply(cmd *cobra.Command, c *process.Config) error {
 	}
 	if f.server || f.bootstrapExpect > 0 {
 		if c.Server == nil {
-			c.Server = &process.ServerBlock{}
+			c.Server = &node.ServerBlock{}
 		}
 		c.Server.Enabled = c.Server.Enabled || f.server
 		if f.bootstrapExpect > 0 {
@@ -205,19 +205,19 @@ func (f *agentFlags) apply(cmd *cobra.Command, c *process.Config) error {
 	}
 	if f.cache {
 		if c.Cache == nil {
-			c.Cache = &process.CacheBlock{}
+			c.Cache = &node.CacheBlock{}
 		}
 		c.Cache.Enabled = true
 	}
 	if f.worker {
 		if c.Worker == nil {
-			c.Worker = &process.WorkerBlock{}
+			c.Worker = &node.WorkerBlock{}
 		}
 		c.Worker.Enabled = true
 	}
 	if f.machine || len(f.tags) > 0 || f.joins(cmd, c) {
 		if c.Machine == nil {
-			c.Machine = &process.MachineBlock{}
+			c.Machine = &node.MachineBlock{}
 		}
 		c.Machine.Enabled = c.Machine.Enabled || f.machine || f.joins(cmd, c)
 	}
@@ -237,10 +237,10 @@ func (f *agentFlags) apply(cmd *cobra.Command, c *process.Config) error {
 }
 
 // joins reports whether --join-token was given without any role, which implies the machine role.
-func (f *agentFlags) joins(cmd *cobra.Command, c *process.Config) bool {
+func (f *agentFlags) joins(cmd *cobra.Command, c *node.Config) bool {
 	return cmd.Flags().Changed("join-token") && len(c.Roles()) == 0
 }
 
-func loadAgentFiles(ctx context.Context, files []string) (*process.Config, error) {
-	return untilInterrupted(ctx, func() (*process.Config, error) { return process.Load(files) })
+func loadAgentFiles(ctx context.Context, files []string) (*node.Config, error) {
+	return untilInterrupted(ctx, func() (*node.Config, error) { return node.Load(files) })
 }

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starlingdeploy/starling/process"
-	"github.com/starlingdeploy/starling/process/upgrade"
+	"github.com/starlingdeploy/starling/node"
+	"github.com/starlingdeploy/starling/node/upgrade"
 )
 
 // defaultAgentFile is where packages put the agent file.
@@ -62,7 +62,7 @@ Exit 2: a file is wrong, and nothing has changed.`,
 			if err != nil {
 				return invalidFile(fmt.Errorf("nothing has changed: %w", err))
 			}
-			r, err := process.Reload(cmd.Context(), dataDir)
+			r, err := node.Reload(cmd.Context(), dataDir)
 			if err != nil {
 				return err
 			}
@@ -85,7 +85,7 @@ Exit 2: a file is wrong, and nothing has changed.`,
 	return c
 }
 
-func printReloaded(w io.Writer, r *process.Reloaded) {
+func printReloaded(w io.Writer, r *node.Reloaded) {
 	if len(r.Taken) > 0 {
 		fmt.Fprintln(w, "taken:", strings.Join(r.Taken, ", "))
 	}
@@ -115,12 +115,12 @@ func (l *localAgent) dataDir() (string, error) {
 	if l.dir != "" {
 		return l.dir, nil
 	}
-	if dir := process.DataDirOf(l.files); dir != "" {
+	if dir := node.DataDirOf(l.files); dir != "" {
 		if s, err := upgrade.In(dir).State(); err == nil && !s.Current.IsZero() { // the agent may know fields that this binary does not
 			return dir, nil
 		}
 	}
-	cfg, err := process.Load(l.files)
+	cfg, err := node.Load(l.files)
 	if err != nil {
 		return "", err
 	}

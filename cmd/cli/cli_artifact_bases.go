@@ -9,8 +9,8 @@ import (
 	"slices"
 
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/basestore"
-	"github.com/starlingdeploy/starling/internal/units"
+	"github.com/starlingdeploy/starling/internal/builds/basestore"
+	"github.com/starlingdeploy/starling/internal/config/units"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/retry"
-	"github.com/starlingdeploy/starling/internal/stableread"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/host/stableread"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -20,12 +20,12 @@ import (
 
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/chunkpush"
 	"github.com/starlingdeploy/starling/cmd/cli/view"
-	"github.com/starlingdeploy/starling/internal/chunkpush"
-	"github.com/starlingdeploy/starling/internal/filetime"
-	"github.com/starlingdeploy/starling/internal/inflight"
-	"github.com/starlingdeploy/starling/internal/patchbase"
-	"github.com/starlingdeploy/starling/internal/treecheck"
+	"github.com/starlingdeploy/starling/internal/builds/filetime"
+	"github.com/starlingdeploy/starling/internal/builds/inflight"
+	"github.com/starlingdeploy/starling/internal/builds/patchbase"
+	"github.com/starlingdeploy/starling/internal/builds/treecheck"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

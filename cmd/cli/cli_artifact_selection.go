@@ -12,7 +12,7 @@ import (
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cli/view"
-	"github.com/starlingdeploy/starling/internal/treecheck"
+	"github.com/starlingdeploy/starling/internal/builds/treecheck"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

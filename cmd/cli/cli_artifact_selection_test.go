@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling/internal/treecheck"
+	"github.com/starlingdeploy/starling/internal/builds/treecheck"
 )
 
 func TestPushWarnsOfAHomeInsideTheFolder(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/artifact/oci"
-	"github.com/starlingdeploy/starling/internal/unarchive"
+	"github.com/starlingdeploy/starling/cmd/cli/unarchive"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

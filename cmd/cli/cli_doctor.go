@@ -13,10 +13,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starlingdeploy/starling/internal/doctor"
-	"github.com/starlingdeploy/starling/internal/setup"
+	"github.com/starlingdeploy/starling/cmd/cli/setup"
+	"github.com/starlingdeploy/starling/node"
+	"github.com/starlingdeploy/starling/node/doctor"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/process"
 )
 
 func doctorCommand() *cobra.Command {
@@ -72,7 +72,7 @@ func diagnose(ctx context.Context, files []string, roles []starling.Role, offlin
 		if owner := ownerName(cfg.DataDir); owner != "" && slices.Contains(cfg.Roles(), starling.RoleWorker) {
 			worker = owner
 		}
-		network, err := process.Network(ctx, cfg.DataDir)
+		network, err := node.Network(ctx, cfg.DataDir)
 		agentChecksKeys := err == nil && len(network.Store) > 0 // it also knows what other servers have saved
 		if cfg.Server != nil && (cfg.Server.HostJoins && !agentChecksKeys || offline != "") {
 			agents = append(agents, regionKeys(cfg, file).Check(offline))

@@ -16,8 +16,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/appfile"
-	"github.com/starlingdeploy/starling/internal/scaffold"
+	"github.com/starlingdeploy/starling/cmd/cli/scaffold"
+	"github.com/starlingdeploy/starling/internal/config/appfile"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"testing/fstest"
 
-	"github.com/starlingdeploy/starling/internal/appcheck"
-	"github.com/starlingdeploy/starling/internal/appfile"
-	"github.com/starlingdeploy/starling/internal/scaffold"
+	"github.com/starlingdeploy/starling/cmd/cli/appcheck"
+	"github.com/starlingdeploy/starling/cmd/cli/scaffold"
+	"github.com/starlingdeploy/starling/internal/config/appfile"
 )
 
 func TestScaffoldedAppFiles(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
-	"github.com/starlingdeploy/starling/internal/input"
+	"github.com/starlingdeploy/starling/internal/config/input"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -18,10 +18,10 @@ import (
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
+	"github.com/starlingdeploy/starling/node"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/process"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/raftnode"
+	"github.com/starlingdeploy/starling/server/raft/raftnode"
 )
 
 func snapshotCommand() *cobra.Command {
@@ -165,11 +165,11 @@ with their old files: erase their data_dir/raft first.`,
 	return c
 }
 
-func recoverServer(cmd *cobra.Command, cfg *process.Config, yes bool) error {
+func recoverServer(cmd *cobra.Command, cfg *node.Config, yes bool) error {
 	if err := becomeOwner(filepath.Join(cfg.DataDir, "raft")); err != nil {
 		return err
 	}
-	unlock, err := process.LockDataDir(cfg.DataDir)
+	unlock, err := node.LockDataDir(cfg.DataDir)
 	if err != nil {
 		return err
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cli/view"
-	"github.com/starlingdeploy/starling/internal/rollbackdiff"
+	"github.com/starlingdeploy/starling/internal/rollout/rollbackdiff"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

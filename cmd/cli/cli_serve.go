@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starlingdeploy/starling/internal/static"
+	"github.com/starlingdeploy/starling/cmd/cli/static"
 )
 
 func serveCommand() *cobra.Command {

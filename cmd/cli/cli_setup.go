@@ -14,11 +14,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/setup"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
-	"github.com/starlingdeploy/starling/internal/hostaddr"
-	"github.com/starlingdeploy/starling/internal/setup"
+	"github.com/starlingdeploy/starling/internal/host/hostaddr"
+	"github.com/starlingdeploy/starling/node"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/process"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
@@ -38,7 +38,7 @@ func asRoles(names []string) (roles []starling.Role) {
 
 // hostCommand adds the flags that describe this host.
 func hostCommand(c *cobra.Command, run func(*cobra.Command, *setup.Host, []string) error) *cobra.Command {
-	h := &setup.Host{Dial: process.DialEnrolment}
+	h := &setup.Host{Dial: node.DialEnrolment}
 	var tags []string
 	c.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if h.Tags, err = parseTags(tags); err != nil {

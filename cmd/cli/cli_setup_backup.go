@@ -15,9 +15,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starlingdeploy/starling/internal/setup"
+	"github.com/starlingdeploy/starling/cmd/cli/setup"
+	"github.com/starlingdeploy/starling/node"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/process"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
@@ -60,7 +60,7 @@ func (r *clusterRestoreFlags) run(cmd *cobra.Command, h *setup.Host, roles []sta
 	if r.Source, err = r.digest(); err != nil {
 		return err
 	}
-	r.Risks, r.Identify = process.RestoreRisks, process.Identify
+	r.Risks, r.Identify = node.RestoreRisks, node.Identify
 	r.Print = func(changes []starling.RestoreChange) error { return printRestoreChanges(h.Out, changes) }
 	if h.ObjectStore.Block == nil {
 		return h.Restore(cmd.Context(), r.Restore, roles)
@@ -122,7 +122,7 @@ func (r *clusterRestoreFlags) readBackup(ctx context.Context, h *setup.Host) (b 
 	return b, nil
 }
 
-func regionKeys(cfg *process.Config, file string) setup.RegionKeys {
+func regionKeys(cfg *node.Config, file string) setup.RegionKeys {
 	k := setup.RegionKeys{Region: cfg.Region, AgentFile: file, Keyring: filepath.Join(cfg.DataDir, "keyring.json")}
 	k.Gossip, k.Seal, k.CA, k.Upgrade = cfg.KeyFiles()
 	if cfg.Gossip != nil {

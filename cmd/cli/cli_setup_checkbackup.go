@@ -12,10 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starlingdeploy/starling/internal/setup"
-	"github.com/starlingdeploy/starling/internal/units"
+	"github.com/starlingdeploy/starling/cmd/cli/setup"
+	"github.com/starlingdeploy/starling/internal/config/units"
+	"github.com/starlingdeploy/starling/node"
 	"github.com/starlingdeploy/starling/objectstore/backupcheck"
-	"github.com/starlingdeploy/starling/process"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
@@ -29,7 +29,7 @@ func clusterCheckBackupCommand() *cobra.Command {
 each app's current release and rollback target. It writes nothing, and needs no running cluster.
 It exits with 1 if the backup is incomplete, unreadable or too old.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			store, err := process.LoadObjectStore(storeFile)
+			store, err := node.LoadObjectStore(storeFile)
 			if err != nil {
 				return usageError{err}
 			}
@@ -66,7 +66,7 @@ It exits with 1 if the backup is incomplete, unreadable or too old.`,
 	return c
 }
 
-func newBackupChecker(store *process.ObjectStore, offline string) (*backupcheck.Checker, error) {
+func newBackupChecker(store *node.ObjectStore, offline string) (*backupcheck.Checker, error) {
 	ca, err := loadCA(offline)
 	if err != nil {
 		return nil, fmt.Errorf("%s is not a complete offline folder: %w", offline, cmp.Or(errors.Unwrap(err), err))
@@ -80,7 +80,7 @@ func newBackupChecker(store *process.ObjectStore, offline string) (*backupcheck.
 		if err != nil {
 			return nil, err
 		}
-		unreadable, err := process.UnreadableSecrets(b.View, keys)
+		unreadable, err := node.UnreadableSecrets(b.View, keys)
 		for _, c := range append(risks, unreadable...) {
 			problems = append(problems, strings.TrimSpace(c.Kind+" "+c.Name)+": "+c.Detail)
 		}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starlingdeploy/starling/internal/setup"
-	"github.com/starlingdeploy/starling/process"
+	"github.com/starlingdeploy/starling/cmd/cli/setup"
+	"github.com/starlingdeploy/starling/node"
 )
 
 const (
@@ -24,7 +24,7 @@ func useObjectStore(h *setup.Host, file string) error {
 	if file == "" {
 		return nil
 	}
-	store, err := process.LoadObjectStore(file)
+	store, err := node.LoadObjectStore(file)
 	if err != nil {
 		return usageError{err}
 	}
@@ -37,7 +37,7 @@ func useObjectStore(h *setup.Host, file string) error {
 
 // openStoredSnapshot returns the key and the content of a snapshot that the keys in an offline folder authenticate.
 func openStoredSnapshot(ctx context.Context, storeFile, offline, from string) (string, io.Reader, error) {
-	store, err := process.LoadObjectStore(storeFile)
+	store, err := node.LoadObjectStore(storeFile)
 	if err != nil {
 		return "", nil, usageError{err}
 	}

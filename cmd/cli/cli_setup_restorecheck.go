@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/setup"
+	"github.com/starlingdeploy/starling/cmd/cli/setup"
+	"github.com/starlingdeploy/starling/node"
 	"github.com/starlingdeploy/starling/objectstore/backupcheck"
 	"github.com/starlingdeploy/starling/objectstore/layout"
-	"github.com/starlingdeploy/starling/process"
 )
 
 // restoreCheckWithin bounds how long a slow store delays a restore.
@@ -27,7 +27,7 @@ type restoreCheck struct {
 }
 
 func newRestoreCheck(r *setup.Restore, storeFile string) (*restoreCheck, error) {
-	store, err := process.LoadObjectStore(storeFile)
+	store, err := node.LoadObjectStore(storeFile)
 	if err != nil {
 		return nil, err
 	}

@@ -18,10 +18,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/input"
-	"github.com/starlingdeploy/starling/internal/setup"
+	"github.com/starlingdeploy/starling/cmd/cli/setup"
+	"github.com/starlingdeploy/starling/internal/config/input"
+	"github.com/starlingdeploy/starling/node/upgrade"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/process/upgrade"
 )
 
 // launchUpgrade runs the agent as a child if an upgrade has replaced this binary.

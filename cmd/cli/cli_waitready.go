@@ -14,9 +14,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starlingdeploy/starling/internal/retry"
-	"github.com/starlingdeploy/starling/internal/setup"
-	"github.com/starlingdeploy/starling/process"
+	"github.com/starlingdeploy/starling/cmd/cli/setup"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/node"
 )
 
 func nodeWaitReadyCommand() *cobra.Command {
@@ -68,7 +68,7 @@ It exits 1 at the timeout.`,
 
 // readiness queries the local agent for the health of its apps. It returns an error only if a retry cannot help.
 func readiness(ctx context.Context, dataDir string, required []string) (healthy []string, waiting string, err error) {
-	r, err := process.Readiness(ctx, dataDir)
+	r, err := node.Readiness(ctx, dataDir)
 	if errors.Is(err, fs.ErrPermission) {
 		return nil, "", err
 	}

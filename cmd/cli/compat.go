@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/compatmode"
+	"github.com/starlingdeploy/starling/internal/config/compatmode"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling/internal/compatmode"
+	"github.com/starlingdeploy/starling/internal/config/compatmode"
 )
 
 func TestCompatSelectsTheLastColumn(t *testing.T) {

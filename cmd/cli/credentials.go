@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/fsutil"
+	"github.com/starlingdeploy/starling/internal/host/fsutil"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

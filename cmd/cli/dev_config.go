@@ -9,14 +9,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/starlingdeploy/starling/node"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
-	"github.com/starlingdeploy/starling/process"
 )
 
 // devConfig fills a configuration for --dev: every role on loopback, plain HTTP
 // without tokens, and certificates of its own, made once below the data directory.
-func devConfig(c *process.Config) error {
+func devConfig(c *node.Config) error {
 	if c.Name == "" {
 		c.Name = "dev"
 	}
@@ -31,15 +31,15 @@ func devConfig(c *process.Config) error {
 		return fmt.Errorf("data_dir: %w", err)
 	}
 	c.DataDir = dir
-	c.Server = &process.ServerBlock{Enabled: true, BootstrapExpect: 1, Replicas: 1}
-	c.Cache = &process.CacheBlock{Enabled: true}
-	c.Worker = &process.WorkerBlock{Enabled: true, AllowFileRepos: true}
+	c.Server = &node.ServerBlock{Enabled: true, BootstrapExpect: 1, Replicas: 1}
+	c.Cache = &node.CacheBlock{Enabled: true}
+	c.Worker = &node.WorkerBlock{Enabled: true, AllowFileRepos: true}
 	if c.Machine == nil {
-		c.Machine = &process.MachineBlock{}
+		c.Machine = &node.MachineBlock{}
 	}
 	c.Machine.Enabled = true
 	off := false
-	c.HTTP = &process.HTTPBlock{TLS: &off, ACL: &off}
+	c.HTTP = &node.HTTPBlock{TLS: &off, ACL: &off}
 
 	tlsDir := filepath.Join(dir, "tls")
 	keyFileName := filepath.Join(tlsDir, "gossip.key")
@@ -48,14 +48,14 @@ func devConfig(c *process.Config) error {
 			return err
 		}
 	}
-	c.TLS = &process.TLSBlock{CA: filepath.Join(tlsDir, caFile), Cert: filepath.Join(tlsDir, certFile), Key: filepath.Join(tlsDir, keyFile)}
-	c.Gossip = &process.GossipBlock{KeyFile: keyFileName}
+	c.TLS = &node.TLSBlock{CA: filepath.Join(tlsDir, caFile), Cert: filepath.Join(tlsDir, certFile), Key: filepath.Join(tlsDir, keyFile)}
+	c.Gossip = &node.GossipBlock{KeyFile: keyFileName}
 	return nil
 }
 
 // makeDevIdentity makes an authority, one certificate with all roles and a gossip key.
 // The authority's key is not kept.
-func makeDevIdentity(c *process.Config, dir string) error {
+func makeDevIdentity(c *node.Config, dir string) error {
 	ca, err := pki.NewCA("dev", time.Now())
 	if err != nil {
 		return err

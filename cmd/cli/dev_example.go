@@ -19,7 +19,7 @@ import (
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cli/view"
-	"github.com/starlingdeploy/starling/internal/appfile"
+	"github.com/starlingdeploy/starling/internal/config/appfile"
 )
 
 const exampleName = "example"

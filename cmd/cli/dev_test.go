@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/starlingdeploy/starling/internal/testenv"
-	"github.com/starlingdeploy/starling/process"
+	"github.com/starlingdeploy/starling/node"
 )
 
 func TestDevKeepsEarlierWorlds(t *testing.T) {
@@ -27,8 +27,8 @@ func TestDevKeepsEarlierWorlds(t *testing.T) {
 func TestAgentRefusesToStart(t *testing.T) {
 	testenv.Integration(t)
 	dir := t.TempDir()
-	dev := func(change func(*process.Config)) error {
-		cfg := &process.Config{DataDir: filepath.Join(dir, "data"), Bind: "127.0.0.1", Ports: &process.Ports{HTTP: new(int), QUIC: new(int), Gossip: new(int)}}
+	dev := func(change func(*node.Config)) error {
+		cfg := &node.Config{DataDir: filepath.Join(dir, "data"), Bind: "127.0.0.1", Ports: &node.Ports{HTTP: new(int), QUIC: new(int), Gossip: new(int)}}
 		if err := devConfig(cfg); err != nil {
 			t.Fatal(err)
 		}
@@ -36,7 +36,7 @@ func TestAgentRefusesToStart(t *testing.T) {
 		if err := cfg.Finish(); err != nil {
 			t.Fatal(err)
 		}
-		return process.Run(t.Context(), cfg, slog.New(slog.NewTextHandler(t.Output(), nil)), nil)
+		return node.Run(t.Context(), cfg, slog.New(slog.NewTextHandler(t.Output(), nil)), nil)
 	}
 	busy, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -44,13 +44,13 @@ func TestAgentRefusesToStart(t *testing.T) {
 	}
 	defer busy.Close()
 	port := busy.Addr().(*net.TCPAddr).Port
-	testenv.WantError(t, dev(func(c *process.Config) { c.Ports.HTTP = &port }), nil, "another port")
-	testenv.WantError(t, dev(func(c *process.Config) { c.Name = "somebody-else" }), nil, "is for dev in region dev")
+	testenv.WantError(t, dev(func(c *node.Config) { c.Ports.HTTP = &port }), nil, "another port")
+	testenv.WantError(t, dev(func(c *node.Config) { c.Name = "somebody-else" }), nil, "is for dev in region dev")
 
-	unlock, err := process.LockDataDir(filepath.Join(dir, "data"))
+	unlock, err := node.LockDataDir(filepath.Join(dir, "data"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer unlock()
-	testenv.WantError(t, dev(func(*process.Config) {}), nil, "in use by another process")
+	testenv.WantError(t, dev(func(*node.Config) {}), nil, "in use by another process")
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/operatorenv"
+	"github.com/starlingdeploy/starling/cmd/cli/operatorenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -8,7 +8,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/starlingdeploy/starling/process"
+	"github.com/starlingdeploy/starling/node"
 )
 
 // runAsInit acts as a minimal init if this is process 1, as in a container: it runs the program again as a child,
@@ -16,7 +16,7 @@ import (
 // reaping does not consume the exit statuses of its own children. done is false if the caller should run the program
 // itself.
 func runAsInit() (exitCode int, done bool) {
-	if os.Getpid() != 1 || len(os.Args) > 1 && os.Args[1] == process.KeeperCommand { // the init of an app's container
+	if os.Getpid() != 1 || len(os.Args) > 1 && os.Args[1] == node.KeeperCommand { // the init of an app's container
 		return 0, false
 	}
 	program, err := os.Executable()

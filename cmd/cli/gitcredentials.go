@@ -17,7 +17,7 @@ import (
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
-	"github.com/starlingdeploy/starling/internal/input"
+	"github.com/starlingdeploy/starling/internal/config/input"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

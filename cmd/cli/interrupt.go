@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/starlingdeploy/starling/internal/appcheck"
-	"github.com/starlingdeploy/starling/internal/appfile"
+	"github.com/starlingdeploy/starling/cmd/cli/appcheck"
+	"github.com/starlingdeploy/starling/internal/config/appfile"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/appcheck"
 	"github.com/starlingdeploy/starling/cmd/cli/view"
-	"github.com/starlingdeploy/starling/internal/appcheck"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

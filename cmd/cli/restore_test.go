@@ -18,8 +18,8 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/cmd/cmdline"
-	"github.com/starlingdeploy/starling/internal/cell"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/cell"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"

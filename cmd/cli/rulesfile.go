@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/starlingdeploy/starling/internal/hclfile"
+	"github.com/starlingdeploy/starling/internal/config/hclfile"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

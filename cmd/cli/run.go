@@ -12,7 +12,7 @@ import (
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
-	"github.com/starlingdeploy/starling/internal/compatmode"
+	"github.com/starlingdeploy/starling/internal/config/compatmode"
 )
 
 // Env looks up an environment variable, as [os.Getenv] does.

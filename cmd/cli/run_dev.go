@@ -13,12 +13,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 func devCommand() *cobra.Command {
-	size := world.Size{AppPorts: true}
+	size := devcluster.Size{AppPorts: true}
 	var dir, example string
 	var once, empty bool
 	c := &cobra.Command{
@@ -48,7 +48,7 @@ func devCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			w, err := world.New(bin, root, size)
+			w, err := devcluster.New(bin, root, size)
 			if err != nil {
 				return err
 			}
@@ -130,7 +130,7 @@ func holdsFiles(dir string) bool {
 }
 
 // introduceWorld waits for the world to be ready, applies the example if there is one, and says what is where.
-func introduceWorld(ctx context.Context, out io.Writer, w *world.World, example *devExample) error {
+func introduceWorld(ctx context.Context, out io.Writer, w *devcluster.World, example *devExample) error {
 	apis, err := w.Ready(ctx)
 	if err != nil {
 		return err
@@ -160,8 +160,8 @@ func introduceWorld(ctx context.Context, out io.Writer, w *world.World, example 
 }
 
 // watchWorld reports processes that end, until ctx does.
-func watchWorld(ctx context.Context, out io.Writer, w *world.World, program string) {
-	ended := make(chan *world.Proc)
+func watchWorld(ctx context.Context, out io.Writer, w *devcluster.World, program string) {
+	ended := make(chan *devcluster.Proc)
 	for _, p := range w.Procs {
 		go func() {
 			<-p.Exited()

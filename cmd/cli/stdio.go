@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/starlingdeploy/starling/internal/input"
+	"github.com/starlingdeploy/starling/internal/config/input"
 )
 
 // stdio is the name of a file that stands for standard input or output.

@@ -18,16 +18,16 @@ import (
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cli/view"
-	"github.com/starlingdeploy/starling/internal/appfile"
+	"github.com/starlingdeploy/starling/internal/config/appfile"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 // tour is the scripted main job: what `make demo` shows. Every step checks what it
 // claims over HTTP at the machines themselves.
 type tour struct {
 	out   io.Writer
-	w     *world.World
+	w     *devcluster.World
 	api   *client.Client // of a server that the tour never kills
 	repo  string
 	began time.Time
@@ -45,7 +45,7 @@ const (
 	patchBytes   = 64 << 10
 )
 
-func runTour(ctx context.Context, out io.Writer, w *world.World, example string) error {
+func runTour(ctx context.Context, out io.Writer, w *devcluster.World, example string) error {
 	t := &tour{out: out, w: w, repo: filepath.Join(w.Dir, "hello.git"), began: time.Now()}
 	steps := []struct {
 		title string

@@ -21,9 +21,9 @@ import (
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
-	"github.com/starlingdeploy/starling/internal/bubble"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/starlingdeploy/starling/internal/units"
+	"github.com/starlingdeploy/starling/internal/config/units"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -17,10 +17,10 @@ import (
 
 	"github.com/starlingdeploy/starling/bench"
 	"github.com/starlingdeploy/starling/bench/chaos"
-	"github.com/starlingdeploy/starling/bench/faults"
 	"github.com/starlingdeploy/starling/bench/fullcell"
 	"github.com/starlingdeploy/starling/bench/load"
 	"github.com/starlingdeploy/starling/bench/load/testapp"
+	"github.com/starlingdeploy/starling/bench/rig/faults"
 	"github.com/starlingdeploy/starling/bench/soak"
 	"github.com/starlingdeploy/starling/bench/trial"
 	updatebench "github.com/starlingdeploy/starling/bench/update"

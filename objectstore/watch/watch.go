@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/objectstore"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )

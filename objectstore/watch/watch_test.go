@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
 	"github.com/starlingdeploy/starling/objectstore"
 	"github.com/starlingdeploy/starling/objectstore/watch"
 	"github.com/starlingdeploy/starling/pkg/starling"

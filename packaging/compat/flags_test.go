@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling/internal/units"
+	"github.com/starlingdeploy/starling/internal/config/units"
 	"github.com/starlingdeploy/starling/packaging/released"
 )
 

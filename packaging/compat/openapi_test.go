@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 func fetchOpenAPI(t *testing.T) []byte {
@@ -24,7 +24,7 @@ func fetchOpenAPI(t *testing.T) []byte {
 			t.Fatal(err)
 		}
 	}
-	w, err := world.New(filepath.Join(*binDir, "starling"), t.TempDir(), world.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
+	w, err := devcluster.New(filepath.Join(*binDir, "starling"), t.TempDir(), devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1})
 	must(err)
 	defer func() { must(w.Close()) }()
 	must(w.Start())

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/lazyregexp"
+	"github.com/starlingdeploy/starling/internal/base/lazyregexp"
 )
 
 // Duration is a time.Duration whose text form is that of time.ParseDuration ("15m").

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starlingdeploy/starling/internal/lazyregexp"
+	"github.com/starlingdeploy/starling/internal/base/lazyregexp"
 )
 
 // Container says that an app's artifacts are container images, and how machines run them.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/lazyregexp"
+	"github.com/starlingdeploy/starling/internal/base/lazyregexp"
 )
 
 // Freeze is a window in which no step of a roll-out begins. It recurs, every day or on some

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starlingdeploy/starling/internal/lazyregexp"
+	"github.com/starlingdeploy/starling/internal/base/lazyregexp"
 )
 
 // ImageRef is a parsed reference such as registry.example/shop:1.4.

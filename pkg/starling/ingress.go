@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/lazyregexp"
+	"github.com/starlingdeploy/starling/internal/base/lazyregexp"
 )
 
 const (

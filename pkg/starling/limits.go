@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/starlingdeploy/starling/internal/lazyregexp"
+	"github.com/starlingdeploy/starling/internal/base/lazyregexp"
 )
 
 // Limits bounds the resources that a release may use on a machine. A zero field means no limit.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/lazyregexp"
+	"github.com/starlingdeploy/starling/internal/base/lazyregexp"
 )
 
 // Act is a permission that a rule or token can grant.

@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/logtext"
-	"github.com/starlingdeploy/starling/internal/retry"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/internal/telemetry/logtext"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

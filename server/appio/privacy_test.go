@@ -6,11 +6,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/auth/privacy"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
-	"github.com/starlingdeploy/starling/server/privacy"
 )
 
 // duplexRecorder is a recorder that a forwarding handler accepts.

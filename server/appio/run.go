@@ -10,10 +10,10 @@ import (
 	"math/rand/v2"
 	"net/url"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/raftnode"
+	"github.com/starlingdeploy/starling/server/raft/raftnode"
 )
 
 const maxRunTries = 5 // machines checked to find one where the app is healthy

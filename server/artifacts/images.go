@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/starlingdeploy/starling/artifact/oci"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

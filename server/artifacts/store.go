@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/blobcache"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/replica"
-	"github.com/starlingdeploy/starling/server/rpcapi"
+	"github.com/starlingdeploy/starling/server/raft/replica"
+	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
 
 // ManifestWithin is how long the caches may take to return a manifest.

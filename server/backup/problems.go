@@ -10,12 +10,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
-	"github.com/starlingdeploy/starling/internal/savedkeys"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/objectstore/layout"
 	"github.com/starlingdeploy/starling/objectstore/watch"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/rpcapi"
+	"github.com/starlingdeploy/starling/server/backup/savedkeys"
+	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
 
 // nodeReportLifetime ends the report of a live node that no longer sends any, as after a downgrade.

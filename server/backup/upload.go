@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/objectstore/layout"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )

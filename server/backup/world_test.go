@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/objectstore"
 	"github.com/starlingdeploy/starling/objectstore/layout"
 	"github.com/starlingdeploy/starling/pkg/starling"

@@ -11,7 +11,7 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
-	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/raft/replica"
 )
 
 // court is a home on virtual time whose machines are in eu and ap, 50,000 each, and healthy as soon as it is their turn.

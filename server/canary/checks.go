@@ -11,8 +11,8 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/canary/promquery"
 	"github.com/starlingdeploy/starling/server/control"
-	"github.com/starlingdeploy/starling/server/promquery"
 )
 
 // tryMetricsWithin is how long apply and plan wait for Prometheus.

@@ -4,8 +4,8 @@ package canary
 import (
 	"sync/atomic"
 
-	"github.com/starlingdeploy/starling/server/promquery"
-	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/canary/promquery"
+	"github.com/starlingdeploy/starling/server/raft/replica"
 )
 
 // Service queries Prometheus.

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
+	"github.com/starlingdeploy/starling/server/canary/promquery"
 	"github.com/starlingdeploy/starling/server/control"
-	"github.com/starlingdeploy/starling/server/promquery"
 )
 
 // silentPrometheus never answers.

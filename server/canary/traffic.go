@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/traffic"
+	"github.com/starlingdeploy/starling/internal/rollout/traffic"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/control"
 )

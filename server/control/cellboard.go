@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/cell"
-	"github.com/starlingdeploy/starling/internal/goaldiff"
-	"github.com/starlingdeploy/starling/internal/rpc"
-	"github.com/starlingdeploy/starling/internal/traffic"
+	"github.com/starlingdeploy/starling/internal/cluster/cell"
+	"github.com/starlingdeploy/starling/internal/cluster/goaldiff"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/internal/rollout/traffic"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )

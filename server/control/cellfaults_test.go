@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/cell"
+	"github.com/starlingdeploy/starling/internal/cluster/cell"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

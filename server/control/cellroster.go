@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/nodeindex"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/nodeindex"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

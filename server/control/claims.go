@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/goaldiff"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/goaldiff"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )

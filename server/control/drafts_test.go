@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/artifact"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/blame"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/internal/rollout/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )

@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/broadcast"
-	"github.com/starlingdeploy/starling/internal/logtimes"
+	"github.com/starlingdeploy/starling/internal/base/broadcast"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/jobs/logtimes"
 )
 
 const (

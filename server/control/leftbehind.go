@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starlingdeploy/starling/internal/blame"
+	"github.com/starlingdeploy/starling/internal/rollout/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

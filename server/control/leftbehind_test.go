@@ -11,7 +11,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
-	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/raft/replica"
 )
 
 // conduct is what a machine of a faultyFleet does with a release.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/goaldiff"
+	"github.com/starlingdeploy/starling/internal/cluster/goaldiff"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

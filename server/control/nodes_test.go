@@ -3,7 +3,7 @@ package control
 import (
 	"testing"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/goaldiff"
-	"github.com/starlingdeploy/starling/internal/sorteddiff"
+	"github.com/starlingdeploy/starling/internal/base/sorteddiff"
+	"github.com/starlingdeploy/starling/internal/cluster/goaldiff"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/starlingdeploy/starling/internal/sorteddiff"
+	"github.com/starlingdeploy/starling/internal/base/sorteddiff"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/units"
+	"github.com/starlingdeploy/starling/internal/config/units"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

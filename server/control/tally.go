@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/blame"
+	"github.com/starlingdeploy/starling/internal/rollout/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/traffic"
+	"github.com/starlingdeploy/starling/internal/rollout/traffic"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )

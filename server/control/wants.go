@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/broadcast"
-	"github.com/starlingdeploy/starling/internal/rpc"
-	"github.com/starlingdeploy/starling/internal/sorteddiff"
+	"github.com/starlingdeploy/starling/internal/base/broadcast"
+	"github.com/starlingdeploy/starling/internal/base/sorteddiff"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )

@@ -10,9 +10,9 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/archive"
 	"github.com/starlingdeploy/starling/server/control"
-	"github.com/starlingdeploy/starling/server/raftnode"
+	"github.com/starlingdeploy/starling/server/raft/archive"
+	"github.com/starlingdeploy/starling/server/raft/raftnode"
 )
 
 const artifactWait = 5 * time.Second // that a submission waits for its artifact to be mirrored

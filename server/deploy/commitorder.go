@@ -7,8 +7,8 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/commitorder"
-	"github.com/starlingdeploy/starling/server/raftnode"
+	"github.com/starlingdeploy/starling/server/deploy/commitorder"
+	"github.com/starlingdeploy/starling/server/raft/raftnode"
 )
 
 // maxOrderChecks bounds how often a submission is compared again because another one has arrived meanwhile.

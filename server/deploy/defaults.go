@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/starlingdeploy/starling/internal/compatmode"
+	"github.com/starlingdeploy/starling/internal/config/compatmode"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/starlingdeploy/starling/internal/bubble"
-	"github.com/starlingdeploy/starling/internal/compatmode"
+	"github.com/starlingdeploy/starling/internal/config/compatmode"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server"
 	"github.com/starlingdeploy/starling/server/internal/servertest"

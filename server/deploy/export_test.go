@@ -3,7 +3,7 @@ package deploy
 import (
 	"context"
 
-	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/raft/replica"
 )
 
 // ResolveRefs exposes the leader's job to tests.

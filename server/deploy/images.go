@@ -10,7 +10,7 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/privacy"
+	"github.com/starlingdeploy/starling/server/auth/privacy"
 )
 
 const (

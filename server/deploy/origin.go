@@ -3,7 +3,7 @@ package deploy
 import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/privacy"
+	"github.com/starlingdeploy/starling/server/auth/privacy"
 )
 
 // RecordedCommit returns the commit recorded by a deployment's build or by its artifact's build, or nil.

@@ -3,7 +3,7 @@ package deploy
 import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/rights"
+	"github.com/starlingdeploy/starling/server/auth/rights"
 )
 
 // pusherOf returns who pushed a commit or artifact to an app or its family, or the zero value. An approval searches for

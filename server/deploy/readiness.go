@@ -5,10 +5,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/route"
-	"github.com/starlingdeploy/starling/server/rpcapi"
+	"github.com/starlingdeploy/starling/server/routing/route"
+	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
 
 // ReadinessWithin is the timeout of a readiness query to another region.

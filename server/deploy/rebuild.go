@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/buildinputs"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/builds/buildinputs"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )

@@ -7,8 +7,8 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/raftnode"
-	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/raft/raftnode"
+	"github.com/starlingdeploy/starling/server/raft/replica"
 )
 
 // resolveRefs returns a job that looks up the refs of deployments that wait for a build slot. One whose commit is built needs none.

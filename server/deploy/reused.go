@@ -5,7 +5,7 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/archive"
+	"github.com/starlingdeploy/starling/server/raft/archive"
 )
 
 // reusedElsewhere rejects an idempotency key that another app's deployment has used. It cannot detect a use in

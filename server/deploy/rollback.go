@@ -7,12 +7,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starlingdeploy/starling/internal/rollbackdiff"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/internal/rollout/rollbackdiff"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/raftnode"
-	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/raft/raftnode"
+	"github.com/starlingdeploy/starling/server/raft/replica"
 )
 
 // submitRollback submits a rollback in the best form that all of the region's servers can apply.

@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server"
-	"github.com/starlingdeploy/starling/server/forward"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
+	"github.com/starlingdeploy/starling/server/routing/forward"
 )
 
 // twoReleases deploys twice and returns the first artifact.

@@ -12,15 +12,15 @@ import (
 	"context"
 	"sync"
 
-	"github.com/starlingdeploy/starling/internal/buildinputs"
-	"github.com/starlingdeploy/starling/internal/compatmode"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/builds/buildinputs"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/internal/config/compatmode"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/artifacts"
-	"github.com/starlingdeploy/starling/server/copies"
-	"github.com/starlingdeploy/starling/server/replica"
-	"github.com/starlingdeploy/starling/server/rpcapi"
+	"github.com/starlingdeploy/starling/server/artifacts/copies"
+	"github.com/starlingdeploy/starling/server/raft/replica"
+	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
 
 // Config is what a Service needs apart from the replica. Fields of the same name are documented in server.Config.

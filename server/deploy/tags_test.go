@@ -6,7 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/starlingdeploy/starling/internal/buildinputs"
+	"github.com/starlingdeploy/starling/internal/builds/buildinputs"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

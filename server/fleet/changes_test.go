@@ -11,12 +11,12 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/starlingdeploy/starling/internal/bubble"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
-	"github.com/starlingdeploy/starling/server/rpcapi"
+	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
 
 // countingTransport adds up the bodies of requests and whole responses, by path.

@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/raft/replica"
 )
 
 const maxAccusedNamed = 1024 // of which the log told, in a term

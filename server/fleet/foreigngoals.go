@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/goaldiff"
+	"github.com/starlingdeploy/starling/internal/cluster/goaldiff"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )

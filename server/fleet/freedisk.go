@@ -4,10 +4,10 @@ import (
 	"context"
 	"sync"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/appio"
-	"github.com/starlingdeploy/starling/server/route"
+	"github.com/starlingdeploy/starling/server/routing/route"
 )
 
 // maxDisksAsked bounds the machines that are contacted for one page of nodes.

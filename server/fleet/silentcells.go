@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"sync"
 
-	"github.com/starlingdeploy/starling/internal/retry"
-	"github.com/starlingdeploy/starling/internal/rpc"
-	"github.com/starlingdeploy/starling/server/reconnect"
-	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/server/raft/reconnect"
+	"github.com/starlingdeploy/starling/server/raft/replica"
 )
 
 // callSilentCells sends the servers' addresses to cells that do not report, and to absent machines of the others.

@@ -3,9 +3,9 @@ package fleet
 import (
 	"context"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/rpcapi"
+	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
 
 func (s *Service) serveTurns(_ context.Context, c *rpcapi.Caller, requests []rpc.TurnRequest) ([]rpc.TurnAnswer, error) {

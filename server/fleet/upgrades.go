@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/rpcapi"
+	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
 
 // serveUpgrade decides whether a server, cache or worker may upgrade now. A leader transfers leadership first, and

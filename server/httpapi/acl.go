@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/rights"
+	"github.com/starlingdeploy/starling/server/auth/rights"
 )
 
 // tokenDoc is a token's record without the hash of its secret.

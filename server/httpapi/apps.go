@@ -8,7 +8,7 @@ import (
 	"net/http"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/rights"
+	"github.com/starlingdeploy/starling/server/auth/rights"
 )
 
 // answer is a body with the index that it shows.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/applist"
+	"github.com/starlingdeploy/starling/server/httpapi/applist"
 )
 
 type (

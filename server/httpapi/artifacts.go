@@ -12,7 +12,7 @@ import (
 
 	"github.com/starlingdeploy/starling/blobcache"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/privacy"
+	"github.com/starlingdeploy/starling/server/auth/privacy"
 )
 
 type (

@@ -10,10 +10,10 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
-	"github.com/starlingdeploy/starling/internal/metric"
+	"github.com/starlingdeploy/starling/internal/telemetry/metric"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/forward"
-	"github.com/starlingdeploy/starling/server/signin"
+	"github.com/starlingdeploy/starling/server/auth/signin"
+	"github.com/starlingdeploy/starling/server/routing/forward"
 )
 
 // Bounds.

@@ -7,7 +7,7 @@ import (
 	"io"
 	"reflect"
 
-	"github.com/starlingdeploy/starling/internal/input"
+	"github.com/starlingdeploy/starling/internal/config/input"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/privacy"
+	"github.com/starlingdeploy/starling/server/auth/privacy"
 )
 
 type eventsRead struct {

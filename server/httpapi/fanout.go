@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/broadcast"
+	"github.com/starlingdeploy/starling/internal/base/broadcast"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

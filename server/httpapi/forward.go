@@ -18,7 +18,7 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/forward"
+	"github.com/starlingdeploy/starling/server/routing/forward"
 )
 
 // attempt is the outcome of handling a request on this server.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/privacy"
-	"github.com/starlingdeploy/starling/server/rights"
+	"github.com/starlingdeploy/starling/server/auth/privacy"
+	"github.com/starlingdeploy/starling/server/auth/rights"
 )
 
 // A response about one app may contain records of another: of a deleted app of the same name, or of an app with the

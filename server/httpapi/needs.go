@@ -9,8 +9,8 @@ import (
 	"net/http"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/privacy"
-	"github.com/starlingdeploy/starling/server/rights"
+	"github.com/starlingdeploy/starling/server/auth/privacy"
+	"github.com/starlingdeploy/starling/server/auth/rights"
 )
 
 // demand is the permission that a route requires. The zero value is undeclared, and register refuses it.

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/privacy"
-	"github.com/starlingdeploy/starling/server/rights"
+	"github.com/starlingdeploy/starling/server/auth/privacy"
+	"github.com/starlingdeploy/starling/server/auth/rights"
 )
 
 // Routes about one app refuse callers who may not inspect it, and lists leave such apps out.

@@ -10,7 +10,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/forward"
+	"github.com/starlingdeploy/starling/server/routing/forward"
 )
 
 // Problem is the answer to a request that failed (RFC 9457, "application/problem+json").

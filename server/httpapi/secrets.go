@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/rights"
+	"github.com/starlingdeploy/starling/server/auth/rights"
 )
 
 type (

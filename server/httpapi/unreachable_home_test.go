@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/forward"
+	"github.com/starlingdeploy/starling/server/routing/forward"
 )
 
 // lostHome is a backend whose apps have their home in a region that does not answer.

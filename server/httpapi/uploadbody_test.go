@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/bubble"
-	"github.com/starlingdeploy/starling/internal/pipenet"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
+	"github.com/starlingdeploy/starling/internal/testenv/pipenet"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

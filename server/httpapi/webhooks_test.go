@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/bubble"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

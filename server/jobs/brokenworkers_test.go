@@ -7,12 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
-	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/raft/replica"
 )
 
 var readOnly = rpc.WorkerFault{Fault: starling.FaultDiskReadOnly, Detail: "open work"}

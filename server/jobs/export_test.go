@@ -3,7 +3,7 @@ package jobs
 import (
 	"context"
 
-	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/raft/replica"
 )
 
 const MaxGrantEntries = maxGrantEntries

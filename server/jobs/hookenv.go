@@ -1,7 +1,7 @@
 package jobs
 
 import (
-	"github.com/starlingdeploy/starling/internal/hookenv"
+	"github.com/starlingdeploy/starling/internal/config/hookenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/logtimes"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/jobs/logtimes"
 )
 
 const (

@@ -4,13 +4,13 @@ package jobs
 import (
 	"context"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/artifacts"
 	"github.com/starlingdeploy/starling/server/control"
-	"github.com/starlingdeploy/starling/server/replica"
-	"github.com/starlingdeploy/starling/server/rpcapi"
+	"github.com/starlingdeploy/starling/server/raft/replica"
+	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
 
 // Config is what a Service needs apart from the replica. Fields of the same name are documented in server.Config.

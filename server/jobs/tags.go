@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/starlingdeploy/starling/internal/buildinputs"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/builds/buildinputs"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/control"
-	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/raft/replica"
 )
 
 // unsandboxed maps worker names to the reason why they build without a sandbox. Workers report it with every job

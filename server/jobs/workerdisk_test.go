@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/bubble"
-	"github.com/starlingdeploy/starling/internal/retry"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/internal/testenv/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server"
 	"github.com/starlingdeploy/starling/server/internal/servertest"

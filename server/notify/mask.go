@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/starlingdeploy/starling/internal/outbound"
+	"github.com/starlingdeploy/starling/internal/host/outbound"
 )
 
 // minPathSecret is the length from which a path segment may be a token.

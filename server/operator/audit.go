@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/rpcapi"
+	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
 
 func (s *Service) serveAuditNotes(ctx context.Context, c *rpcapi.Caller, notes raftfsm.AuditNotes) error {

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/reconnect"
-	"github.com/starlingdeploy/starling/server/route"
-	"github.com/starlingdeploy/starling/server/secrets"
+	"github.com/starlingdeploy/starling/server/auth/secrets"
+	"github.com/starlingdeploy/starling/server/raft/reconnect"
+	"github.com/starlingdeploy/starling/server/routing/route"
 )
 
 // RestoreSnapshot implements httpapi.Operator. It reads the whole snapshot and checks it

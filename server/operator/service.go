@@ -3,11 +3,11 @@
 package operator
 
 import (
-	"github.com/starlingdeploy/starling/internal/rpc"
-	"github.com/starlingdeploy/starling/server/removal"
-	"github.com/starlingdeploy/starling/server/replica"
-	"github.com/starlingdeploy/starling/server/rpcapi"
-	"github.com/starlingdeploy/starling/server/trail"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/server/audit/trail"
+	"github.com/starlingdeploy/starling/server/raft/removal"
+	"github.com/starlingdeploy/starling/server/raft/replica"
+	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
 
 // Config is what a Service needs apart from the replica. Fields of the same name are documented in server.Config.

@@ -3,8 +3,8 @@ package operator
 import (
 	"context"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
-	"github.com/starlingdeploy/starling/server/rpcapi"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
 
 func (s *Service) serveStatus(_ context.Context, c *rpcapi.Caller, _ rpc.None) (rpc.Status, error) {

@@ -3,7 +3,7 @@ package pushes
 import (
 	"context"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 )
 
 const MaxPushTries = maxPushTries

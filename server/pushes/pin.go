@@ -7,12 +7,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starlingdeploy/starling/internal/buildinputs"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/builds/buildinputs"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/archive"
 	"github.com/starlingdeploy/starling/server/deploy"
+	"github.com/starlingdeploy/starling/server/raft/archive"
 )
 
 // IsPush reports whether a webhook submitted a deployment.

@@ -5,11 +5,11 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/archive"
 	"github.com/starlingdeploy/starling/server/deploy"
+	"github.com/starlingdeploy/starling/server/raft/archive"
 )
 
 // Limits on processing a push.

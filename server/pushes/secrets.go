@@ -6,7 +6,7 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/seal"
+	"github.com/starlingdeploy/starling/server/auth/seal"
 )
 
 // RotateWebhook implements httpapi.Pushes.

@@ -7,12 +7,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/route"
-	"github.com/starlingdeploy/starling/server/rpcapi"
-	"github.com/starlingdeploy/starling/server/seal"
+	"github.com/starlingdeploy/starling/server/auth/seal"
+	"github.com/starlingdeploy/starling/server/routing/route"
+	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 	"github.com/starlingdeploy/starling/webhook"
 )
 

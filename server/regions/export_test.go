@@ -3,10 +3,10 @@ package regions
 import (
 	"context"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/raft/replica"
 )
 
 func (s *Service) CommitMirror(ctx context.Context, t *replica.Term, m starling.Mirror) ([]raftfsm.Result, error) {

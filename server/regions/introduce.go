@@ -9,13 +9,13 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/retry"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
-	"github.com/starlingdeploy/starling/server/replica"
-	"github.com/starlingdeploy/starling/server/rpcapi"
+	"github.com/starlingdeploy/starling/server/raft/replica"
+	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
 
 const (

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/raftnode"
-	"github.com/starlingdeploy/starling/server/route"
-	"github.com/starlingdeploy/starling/server/rpcapi"
+	"github.com/starlingdeploy/starling/server/raft/raftnode"
+	"github.com/starlingdeploy/starling/server/routing/route"
+	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
 
 // maxReconciliations bounds how often one batch is deferred, because a former home keeps accepting changes meanwhile.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/google/renameio/v2/maybe"
 
-	"github.com/starlingdeploy/starling/internal/retry"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/deploy"

@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 )
 
 func TestOnlyChangedCountsAreSent(t *testing.T) {

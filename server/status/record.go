@@ -7,13 +7,13 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/archive"
 	"github.com/starlingdeploy/starling/server/artifacts"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/deploy"
+	"github.com/starlingdeploy/starling/server/raft/archive"
 )
 
 // maxDiffed bounds the deployments between the two that are compared.

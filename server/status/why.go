@@ -8,11 +8,11 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/fleet"
-	"github.com/starlingdeploy/starling/server/route"
-	"github.com/starlingdeploy/starling/server/rpcapi"
+	"github.com/starlingdeploy/starling/server/routing/route"
+	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
 
 // Why implements httpapi.Status. What a deployment under way waits for is known to

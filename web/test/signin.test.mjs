@@ -40,7 +40,7 @@ server {
 
 before(async () => {
   const dir = mkdtempSync(path.join(tmpdir(), 'starling-signin-'))
-  execFileSync('go', ['build', '-trimpath', '-o', dir, './server/signin/signintest/provider'], { cwd: root })
+  execFileSync('go', ['build', '-trimpath', '-o', dir, './server/auth/signin/signintest/provider'], { cwd: root })
   provider = spawn(path.join(dir, 'provider'), { stdio: ['pipe', 'pipe', 'ignore'] })
   const issuer = String(await once(provider.stdout, 'data')).trim()
   execFileSync(starling, ['tls', 'ca', 'create', '--cluster', 'signin'], { cwd: dir })

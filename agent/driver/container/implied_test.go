@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/starlingdeploy/starling/internal/testdisk"
-	"github.com/starlingdeploy/starling/internal/testimage"
+	"github.com/starlingdeploy/starling/internal/testenv/testdisk"
+	"github.com/starlingdeploy/starling/internal/testenv/testimage"
 )
 
 // layerOf has a directory for each name that ends with a slash, and a file for each other.

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/artifact/oci"
-	"github.com/starlingdeploy/starling/internal/fsutil"
+	"github.com/starlingdeploy/starling/internal/host/fsutil"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"strconv"
 
 	"github.com/starlingdeploy/starling/artifact/oci"
-	"github.com/starlingdeploy/starling/internal/fsutil"
+	"github.com/starlingdeploy/starling/internal/host/fsutil"
 )
 
 // A spare is a layer of stubs that became unused while an image was being fetched. It waits in the trash, and a new layer

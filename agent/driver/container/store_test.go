@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/artifact/oci"
-	"github.com/starlingdeploy/starling/internal/testdisk"
-	"github.com/starlingdeploy/starling/internal/testimage"
+	"github.com/starlingdeploy/starling/internal/testenv/testdisk"
+	"github.com/starlingdeploy/starling/internal/testenv/testimage"
 )
 
 const layerFiles = 20

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/proc"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 )
 
 // minBackupPause is the shortest restart delay that is worth the start of a backup keeper.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/agent/sockets"
-	"github.com/starlingdeploy/starling/internal/lazyregexp"
+	"github.com/starlingdeploy/starling/internal/base/lazyregexp"
 )
 
 // likelyCause implements portHandler.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/proc"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 )
 
 // replacement is a switch in which the new release starts while the previous one serves.

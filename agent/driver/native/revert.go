@@ -12,7 +12,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/health"
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/agent/sockets"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 )
 
 // errCanServe interrupts a trial whose process can take clients.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/sockets"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 )
 
 // sharedPort steers connections while a new process listens at the addresses of the previous release.

@@ -16,7 +16,7 @@ import (
 	"github.com/starlingdeploy/starling/bench/load/outage"
 	"github.com/starlingdeploy/starling/bench/load/testapp"
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/appfile"
+	"github.com/starlingdeploy/starling/internal/config/appfile"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

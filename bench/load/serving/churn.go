@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling/bench/load/outage"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 type change string
@@ -131,15 +131,15 @@ func (r *run) crashProcesses(ctx context.Context) error {
 	return nil
 }
 
-func (r *run) serversOf(region string) []*world.Proc {
-	return slices.DeleteFunc(r.world.WithRole(starling.RoleServer), func(p *world.Proc) bool { return p.Region != region })
+func (r *run) serversOf(region string) []*devcluster.Proc {
+	return slices.DeleteFunc(r.world.WithRole(starling.RoleServer), func(p *devcluster.Proc) bool { return p.Region != region })
 }
 
 // killLeaders kills a region's leader now and then, and starts it again after a reboot's time. That explains no failed request.
 func (r *run) killLeaders(ctx context.Context) error {
 	random := r.random(streamElections)
 	for r.ElectionInterval > 0 && retry.Sleep(ctx, r.ElectionInterval/2+upTo(random, r.ElectionInterval)) == nil {
-		var leader *world.Proc
+		var leader *devcluster.Proc
 		api := r.clients[r.machines[random.IntN(len(r.machines))].Region]
 		if found, err := await(ctx, r.Timeout, func() (bool, error) {
 			status, err := api.Leader(ctx)

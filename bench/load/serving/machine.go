@@ -13,14 +13,14 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/starlingdeploy/starling/bench/lab"
 	"github.com/starlingdeploy/starling/bench/load/outage"
 	"github.com/starlingdeploy/starling/bench/load/testapp"
-	"github.com/starlingdeploy/starling/world"
+	"github.com/starlingdeploy/starling/bench/rig/lab"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 )
 
 type machine struct {
-	*world.Proc
+	*devcluster.Proc
 	host     lab.Host
 	apps     map[string]*app
 	changing atomic.Bool

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/bench/load/testapp"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -15,13 +15,13 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/starlingdeploy/starling/bench/lab"
 	"github.com/starlingdeploy/starling/bench/load/outage"
+	"github.com/starlingdeploy/starling/bench/rig/lab"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/retry"
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/world"
 )
 
 const (
@@ -54,7 +54,7 @@ func (c *Config) Joiners() int {
 
 type run struct {
 	Config
-	world    *world.World
+	world    *devcluster.World
 	tell     trial.Progress
 	clients  map[string]*client.Client // by region
 	machines []*machine                // the joiners are last
@@ -74,7 +74,7 @@ func (r *run) record(change func(*result)) {
 }
 
 // Run starts w and measures it. Each process needs its own PID namespace, and a host under its name. The caller closes w.
-func Run(ctx context.Context, cfg Config, w *world.World, hosts map[string]lab.Host, tell trial.Progress) (*trial.Outcome, error) {
+func Run(ctx context.Context, cfg Config, w *devcluster.World, hosts map[string]lab.Host, tell trial.Progress) (*trial.Outcome, error) {
 	r := &run{Config: cfg, world: w, tell: tell, result: result{Truth: "visitors", Seed: cfg.Seed, Faults: map[change]int{}, Outcomes: map[starling.Phase]int{}}}
 	for _, p := range w.WithRole(starling.RoleMachine) {
 		r.machines = append(r.machines, &machine{Proc: p, host: hosts[p.Name], apps: map[string]*app{}})

@@ -3,7 +3,7 @@ package view
 import (
 	"slices"
 
-	"github.com/starlingdeploy/starling/internal/cpuload"
+	"github.com/starlingdeploy/starling/internal/host/cpuload"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

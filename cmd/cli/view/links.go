@@ -3,7 +3,7 @@ package view
 import (
 	"fmt"
 
-	"github.com/starlingdeploy/starling/internal/units"
+	"github.com/starlingdeploy/starling/internal/config/units"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -10,7 +10,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/starlingdeploy/starling/internal/logtext"
+	"github.com/starlingdeploy/starling/internal/telemetry/logtext"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/starlingdeploy/starling/internal/traffic"
+	"github.com/starlingdeploy/starling/internal/rollout/traffic"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 

@@ -17,10 +17,10 @@ import (
 
 	"github.com/getkin/kin-openapi/openapi3"
 
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/signin/signintest"
-	"github.com/starlingdeploy/starling/world"
+	"github.com/starlingdeploy/starling/server/auth/signin/signintest"
 )
 
 const (
@@ -48,7 +48,7 @@ func TestEveryOperationIsAsDescribed(t *testing.T) {
 		fmt.Fprint(w, `{"status":"success","data":{"resultType":"vector","result":[{"metric":{},"value":[0,"1"]}]}}`)
 	}))
 	t.Cleanup(prometheus.Close)
-	r.cluster = start(t, world.Size{Regions: 2, Servers: 1, Together: true, Workers: 1, Machines: 1, Enrol: true, AppPorts: true},
+	r.cluster = start(t, devcluster.Size{Regions: 2, Servers: 1, Together: true, Workers: 1, Machines: 1, Enrol: true, AppPorts: true},
 		"acl = false", "acl = true", "server {", fmt.Sprintf(`server {
 			prometheus "default" { url = %q }
 			rate_limits {
@@ -372,7 +372,7 @@ func (r *tour) regions() {
 
 // threeServers is the part of the tour that changes who is in Raft.
 func threeServers(t *testing.T, d *description) {
-	w := start(t, world.Size{Regions: 1, Servers: 3}, "server {\n", "server {\nrate_limits {\nreads = 1\nburst = 1\n}\n")
+	w := start(t, devcluster.Size{Regions: 1, Servers: 3}, "server {\n", "server {\nrate_limits {\nreads = 1\nburst = 1\n}\n")
 	c := caller{description: d, t: t, addr: w.Procs[0].HTTP}
 	c.repeat(func(x exchange) bool { return strings.Count(x.body, `"voter":true`) == 3 }, "GET /v1/operator/raft", "")
 	c.repeat(func(x exchange) bool { return x.status == http.StatusTooManyRequests }, "GET /v1/apps", "")

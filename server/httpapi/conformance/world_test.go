@@ -14,17 +14,17 @@ import (
 	"testing"
 
 	"github.com/starlingdeploy/starling/agent"
-	"github.com/starlingdeploy/starling/process"
-	"github.com/starlingdeploy/starling/world"
+	"github.com/starlingdeploy/starling/internal/devcluster"
+	"github.com/starlingdeploy/starling/node"
 )
 
 // TestMain lets machines start the test program as the keeper of a release.
 func TestMain(m *testing.M) {
-	if len(os.Args) < 2 || os.Args[1] != process.KeeperCommand {
+	if len(os.Args) < 2 || os.Args[1] != node.KeeperCommand {
 		os.Exit(m.Run())
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := process.KeepRelease(ctx, os.Args[2:])
+	err := node.KeepRelease(ctx, os.Args[2:])
 	if stop(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
@@ -40,13 +40,13 @@ func must(t *testing.T, err error) {
 
 // cluster is a world whose processes live in this one, on real sockets.
 type cluster struct {
-	*world.World
+	*devcluster.World
 	stop map[string]func() // by name; waits for the end
 }
 
 // start runs a world, with pairs of texts replaced in its agent files.
-func start(t *testing.T, size world.Size, edits ...string) cluster {
-	w, err := world.New("", t.TempDir(), size)
+func start(t *testing.T, size devcluster.Size, edits ...string) cluster {
+	w, err := devcluster.New("", t.TempDir(), size)
 	must(t, err)
 	c := cluster{w, map[string]func(){}}
 	t.Cleanup(func() {
@@ -72,8 +72,8 @@ func start(t *testing.T, size world.Size, edits ...string) cluster {
 	return c
 }
 
-func run(t *testing.T, p *world.Proc) (stop func()) {
-	cfg, err := process.Load([]string{p.Config})
+func run(t *testing.T, p *devcluster.Proc) (stop func()) {
+	cfg, err := node.Load([]string{p.Config})
 	must(t, err)
 	if cfg.Server != nil {
 		cfg.Server.NotifyLocal = true
@@ -85,14 +85,14 @@ func run(t *testing.T, p *world.Proc) (stop func()) {
 	var running sync.WaitGroup
 	running.Go(func() {
 		defer log.Close()
-		if err := process.Run(ctx, cfg, slog.New(slog.NewTextHandler(log, nil)), nil); err != nil {
+		if err := node.Run(ctx, cfg, slog.New(slog.NewTextHandler(log, nil)), nil); err != nil {
 			t.Errorf("%s: %v", p.Name, err)
 		}
 	})
 	return func() { cancel(); running.Wait() }
 }
 
-func dataDir(p *world.Proc) string { return filepath.Join(filepath.Dir(p.Config), "data") }
+func dataDir(p *devcluster.Proc) string { return filepath.Join(filepath.Dir(p.Config), "data") }
 
 // commit adds a commit to the repository in dir, which it makes if need be.
 func commit(t *testing.T, dir, version string) (sha string) {

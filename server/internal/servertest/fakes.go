@@ -17,10 +17,10 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/starlingdeploy/starling/blobcache"
-	"github.com/starlingdeploy/starling/internal/pipenet"
+	"github.com/starlingdeploy/starling/internal/testenv/pipenet"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/raftnode"
+	"github.com/starlingdeploy/starling/server/raft/raftnode"
 )
 
 // soloRaft applies proposals to a state machine at once, as a Raft of one server

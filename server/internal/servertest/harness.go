@@ -12,14 +12,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/cell"
-	"github.com/starlingdeploy/starling/internal/rpc"
+	"github.com/starlingdeploy/starling/internal/cluster/cell"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/fleet"
-	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/raft/replica"
 )
 
 // fakeClock is a wall clock that tests move by hand.

@@ -6,7 +6,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
-	"github.com/starlingdeploy/starling/server/replica"
+	"github.com/starlingdeploy/starling/server/raft/replica"
 )
 
 // Reached builds d1 up to a phase and returns the leader's term, the lease that its worker

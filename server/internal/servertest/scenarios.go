@@ -12,10 +12,10 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server"
-	"github.com/starlingdeploy/starling/server/replica"
-	"github.com/starlingdeploy/starling/server/seal"
-	"github.com/starlingdeploy/starling/server/secrets"
-	"github.com/starlingdeploy/starling/server/sinks"
+	"github.com/starlingdeploy/starling/server/auth/seal"
+	"github.com/starlingdeploy/starling/server/auth/secrets"
+	"github.com/starlingdeploy/starling/server/notify/sinks"
+	"github.com/starlingdeploy/starling/server/raft/replica"
 )
 
 // OneRegion is a bench with a cache, a worker and machines.

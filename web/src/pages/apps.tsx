@@ -76,7 +76,7 @@ function Row({ a }: { a: AppStatus }): VNode {
 /** It stays while one looks at an app and comes back. */
 const chosen = signal({ text: '', filter: 'all', offset: 0 })
 
-/** Whether the apps need several pages. The server then searches and filters them, by the rules of server/applist. */
+/** Whether the apps need several pages. The server then searches and filters them, by the rules of server/httpapi/applist. */
 const paged = signal(false)
 
 interface Shown { value: AppStatusList | null; problem: Problem | null; items: AppStatus[]; total(filter: string): number }

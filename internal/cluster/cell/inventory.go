@@ -1,0 +1,111 @@
+package cell
+
+import (
+	"fmt"
+	"net/http"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+const maxDeploymentIDBytes = 64
+
+// SetSlots takes the members' slots in the roster, by which reports name dead members. Call it before SetMembers.
+func (t *Tally) SetSlots(slots map[string]int) { t.slots = slots }
+
+// inventory groups the members by what they run. Unlike the counts of a deployment, it covers reports on any
+// generation, and machines that the goal does not target.
+func (t *Tally) inventory(a *appTally) *rpc.Inventory {
+	out := &rpc.Inventory{}
+	index := map[rpc.RunState]int{}
+	for _, m := range a.involved {
+		n := &m.node
+		e, barred := a.entries[n.Name], t.barred[n.Name]
+		s := rpc.RunState{Reason: starling.CensusUnreported}
+		outdated := n.Alive && m.selectors&1 != 0 && t.words[n.Name].Delivery != Delivered // other machines count by what they last ran
+		reported := e != nil && e.report.State != "" && !outdated && !abandoned(&e.report, a.goal, barred || m.selectors&1 != 0)
+		if reported {
+			s = runState(&e.report, a.goal)
+		}
+		s.Selectors = m.selectors
+		runs := !s.Artifact.IsZero()
+		if !n.Alive {
+			if slot, ok := t.slots[n.Name]; ok && runs {
+				out.DeadRunning.Set(slot)
+			} else if ok && reported && e.report.Leaving {
+				out.DeadIdle.Set(slot)
+			}
+			continue
+		}
+		if !runs && (barred || s.Selectors == 0) {
+			continue
+		}
+		if barred {
+			s.Reason = starling.CensusCordoned
+			if e.report.Leaving { // a drained machine is no target, whichever release it still runs
+				s.Selectors = 0
+			}
+		}
+		at, ok := index[s]
+		if !ok {
+			at = len(out.Groups)
+			index[s], out.Groups = at, append(out.Groups, rpc.RunGroup{RunState: s, Example: n.Name})
+		}
+		out.Groups[at].Machines++
+	}
+	out.Groups = rpc.MergeRunGroups(out.Groups)
+	return out
+}
+
+// abandoned reports whether a report may have outlived the release that it names. Agents of earlier releases stop
+// reporting on an app that they no longer keep, without a final report.
+func abandoned(r *starling.MachineReport, g *starling.Goal, keepsApp bool) bool {
+	return r.RunningDeployment == "" && !r.Running.IsZero() && (g.Deleted || !keepsApp && r.Generation != g.Generation)
+}
+
+// runState extracts from a report what the machine runs, and why that is not the goal's release.
+func runState(r *starling.MachineReport, g *starling.Goal) rpc.RunState {
+	s := rpc.RunState{Deployment: r.RunningDeployment, Artifact: r.Running, Restart: r.RunningRestart, Ailing: r.Ailing}
+	switch {
+	case r.Generation != g.Generation:
+		s.Reason = starling.CensusBehind
+	case r.Fault != "" && r.State != starling.MachineHealthy && starling.LeavesBrokenMachines.AppliesTo(&g.Deploy):
+		s.Reason = starling.CensusBroken
+	case r.State == starling.MachineFailed:
+		s.Reason = starling.CensusFailed
+	case r.State == starling.MachineFetching:
+		s.Reason = starling.CensusFetching
+	case r.State == starling.MachineStaged && !g.IsRevert(): // a revert has no waves
+		s.Reason = starling.CensusWaiting
+	case r.State != starling.MachineHealthy:
+		s.Reason = starling.CensusSwitching
+	case s.Deployment == "" && !r.Leaving && !g.Artifact.IsZero(): // an earlier release's agent that has reached the goal
+		s.Deployment, s.Artifact = g.Deployment, g.Artifact
+	}
+	if s.Deployment == "" && r.Serves != nil && s.Reason != starling.CensusSwitching {
+		s.Deployment = r.Serves.Deployment
+	}
+	return s
+}
+
+// stillRuns reports whether a member was last known to run a deleted app.
+func (t *Tally) stillRuns(app string) bool {
+	if a := t.apps[app]; a != nil {
+		for _, e := range a.entries {
+			if e.report.RunningDeployment != "" {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (m *Member) serveDisk(*http.Request, starling.Identity) (any, error) {
+	var st unix.Statfs_t
+	if err := unix.Statfs(m.conf.DataDir, &st); err != nil {
+		return nil, fmt.Errorf("read free disk space: %w", err)
+	}
+	return rpc.CellDisk{FreeBytes: int64(st.Bavail * uint64(st.Bsize))}, nil
+}

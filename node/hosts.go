@@ -1,0 +1,152 @@
+package node
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"net"
+	"net/http"
+	"net/netip"
+	"runtime"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/internal/config/input"
+	"github.com/starlingdeploy/starling/internal/host/portcheck"
+	"github.com/starlingdeploy/starling/internal/host/selftest"
+	"github.com/starlingdeploy/starling/node/doctor"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+const (
+	probeTimeout           = 8 * time.Second
+	dockerfileCheckTimeout = time.Second
+	maxProbedPeers         = 8 // of each kind
+)
+
+// hostFiles returns what a joining host needs for its roles, which do not include the machine role.
+func (p *Process) hostFiles(roles []starling.Role) (files rpc.HostFiles, err error) {
+	read := func(name string) []byte {
+		if name == "" {
+			return nil
+		}
+		text, readErr := input.ReadFile(name)
+		err = errors.Join(err, readErr)
+		return text
+	}
+	if s := p.cfg.store; s != nil && (slices.Contains(roles, starling.RoleServer) || slices.Contains(roles, starling.RoleCache)) {
+		files.ObjectStore, err = s.block.export()
+	}
+	files.CA, files.Upgrade = p.Credentials().Trust().PEM(), read(p.cfg.upgradeKeyFile)
+	if len(roles) > 0 {
+		files.GossipKey = base64.StdEncoding.AppendEncode(nil, p.pool.OwnKeys()[0])
+	}
+	if s := p.cfg.server; slices.Contains(roles, starling.RoleServer) {
+		files.SealKeys = read(p.live.Load().server.sealKeyFile)
+		files.EnrolCert, files.EnrolKey, files.RenewCert, files.RenewKey = read(s.enrolCertFile), read(s.enrolKeyFile), read(s.renewCertFile), read(s.renewKeyFile)
+	}
+	return files, err
+}
+
+// network returns, for `starling doctor`, the peers that this process must reach and the result of a server's probe of it.
+func (p *Process) network(ctx context.Context) doctor.Network {
+	n := doctor.Network{Advertise: p.cfg.advertise, GossipBlocked: p.place != nil && p.place.unreachable.Load()}
+	n.Store = p.store.findings(ctx)
+	if a := p.machine.Load(); a != nil {
+		n.Transfers = doctor.Transfers{CPUBound: a.CPUBoundDownload(), TCP: p.cfg.tcp, Cores: runtime.GOMAXPROCS(0), HostCores: runtime.NumCPU()}
+	}
+	if w := p.worker.Load(); w != nil {
+		n.Engine = w.Engine()
+	}
+	servers := slices.DeleteFunc(p.ownServers(), func(addr string) bool { return addr == p.endpoint.Addr() })
+	n.QUIC = slices.Clone(servers[:min(len(servers), maxProbedPeers)])
+	for _, m := range p.members.Members() {
+		if m.Alive && m.Name != p.cfg.name && !slices.Contains(n.QUIC, m.Addr) && len(n.QUIC) < 2*maxProbedPeers {
+			n.QUIC = append(n.QUIC, m.Addr)
+		}
+	}
+	ports := []portcheck.Port{{UDP: true, Number: portOf(p.endpoint.Addr())}}
+	if p.pool != nil {
+		ports = append(ports, portcheck.Port{Number: portOf(p.pool.Addr())})
+		n.Gossip = p.pool.Sample(maxProbedPeers)
+	}
+	if p.place != nil {
+		ports = append(ports, portcheck.Port{Number: portOf(p.place.gossip)})
+		if cell := p.peers.cellPool(); cell != nil {
+			n.Gossip = append(n.Gossip, cell.Sample(maxProbedPeers)...)
+		}
+	}
+	if p.public != nil && !p.public.Addr().(*net.TCPAddr).IP.IsLoopback() {
+		ports = append(ports, portcheck.Port{Number: portOf(p.public.Addr().String())})
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	elsewhere := func(addr string) bool {
+		host, _, err := net.SplitHostPort(addr)
+		return err == nil && host != p.cfg.advertise
+	}
+	for _, addr := range slices.DeleteFunc(servers, func(addr string) bool { return !elsewhere(addr) }) {
+		res, err := rpc.RouteProbe.Call(ctx, rpc.NewClient(oneServer{p.toServers, addr}), rpc.ProbeRequest{Ports: ports})
+		if err == nil {
+			n.Seen, n.ClockOffset, n.ProbeError = &res, time.Since(res.Now), ""
+			break
+		}
+		n.ProbeError = err.Error()
+	}
+	n.Dockerfiles = p.checkDockerfiles(ctx)
+	return n
+}
+
+// checkDockerfiles finds no problem if the leader is unreachable or runs an earlier release.
+func (p *Process) checkDockerfiles(ctx context.Context) rpc.DockerfileCheck {
+	if p.cfg.worker == nil {
+		return rpc.DockerfileCheck{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, dockerfileCheckTimeout)
+	defer cancel()
+	found, err := rpc.RouteDockerfiles.Call(ctx, p.Servers, struct{}{})
+	if err != nil {
+		p.log.Debug("cannot ask the leader about Dockerfile apps", "err", err)
+	}
+	return found
+}
+
+// portOf returns the port of an address on which this process listens.
+func portOf(addr string) int { return int(netip.MustParseAddrPort(addr).Port()) }
+
+// Network asks the agent that runs in a data directory for its part of `starling doctor`.
+func Network(ctx context.Context, dataDir string) (*doctor.Network, error) {
+	return askAgent[doctor.Network](ctx, dataDir, http.MethodGet, "/network")
+}
+
+// hostReportEvery is how often a machine reports although nothing has changed, since it cannot see its own clock drift.
+const hostReportEvery = time.Hour
+
+// hostWatch notices shortages of the host, and steps of its clock.
+type hostWatch struct {
+	shortage atomic.Pointer[selftest.Shortage]
+	changed  wakeSignal // the leader needs a report
+}
+
+func newHostWatch() *hostWatch {
+	h := &hostWatch{changed: make(wakeSignal, 1)}
+	h.shortage.Store(new(selftest.Shortage))
+	return h
+}
+
+// run tests the host until ctx ends.
+func (h *hostWatch) run(ctx context.Context, dataDir string) {
+	test, reported := selftest.NewHost(dataDir), time.Now()
+	for retry.Sleep(ctx, selftest.Interval) == nil {
+		shortage, now := selftest.ShortageOf(test.Test(ctx).Err), time.Now()
+		elapsed := now.Sub(reported)
+		step := now.Round(0).Sub(reported) - elapsed // Round removes the monotonic reading
+		if *h.shortage.Swap(&shortage) != shortage || step.Abs() > selftest.ClockTolerance/4 || elapsed > hostReportEvery {
+			reported = now
+			h.changed.notify()
+		}
+	}
+}

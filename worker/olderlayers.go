@@ -1,0 +1,65 @@
+package worker
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// cachedLayers are the layers that this worker kept from an app's previous import, by size. If that image is the running
+// release, patches can be made against them without reading the release back from the caches.
+type cachedLayers map[int64]string
+
+// listLayers lists a layer cache. Call it before an import adds to the cache.
+func listLayers(dir string) (cachedLayers, error) {
+	entries, err := os.ReadDir(dir)
+	layers := cachedLayers{}
+	for _, e := range entries {
+		info, statErr := e.Info()
+		if err = errors.Join(err, statErr); statErr == nil {
+			layers[info.Size()] = filepath.Join(dir, e.Name())
+		}
+	}
+	return layers, err
+}
+
+// localChunk is where a file on this worker may have a chunk.
+type localChunk struct {
+	path   string
+	offset int64
+	size   int
+}
+
+// locate returns those chunks of release that lie within one file, if a cached layer has that file's size.
+func (c cachedLayers) locate(release *starling.Manifest) map[starling.Digest]localChunk {
+	if len(c) == 0 || release == nil {
+		return nil
+	}
+	found := map[starling.Digest]localChunk{}
+	files, offset := release.Files, int64(0) // of the chunk in files[0]
+	for _, chunk := range release.Chunks {
+		for offset >= files[0].Size { // a valid manifest has as many bytes in files as in chunks
+			offset, files = offset-files[0].Size, files[1:]
+		}
+		if path := c[files[0].Size]; path != "" && offset+int64(chunk.Size) <= files[0].Size {
+			found[chunk.Digest] = localChunk{path, offset, chunk.Size}
+		}
+		offset += int64(chunk.Size)
+	}
+	return found
+}
+
+// read returns the chunk, or an error if the file has other content.
+func (c localChunk) read(want starling.Digest) ([]byte, error) {
+	f, err := os.Open(c.path)
+	if err != nil {
+		return nil, err
+	}
+	data := make([]byte, c.size)
+	if _, err = f.ReadAt(data, c.offset); err == nil && starling.DigestOf(data) != want {
+		err = starling.ErrCorrupt
+	}
+	return data, errors.Join(err, f.Close())
+}

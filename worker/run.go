@@ -1,0 +1,126 @@
+package worker
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/internal/builds/buildinputs"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// runBuild runs the app's command or Dockerfile, and says in words why it failed. It returns the time that
+// everything made of the commit has, in seconds since 1970: the commit's or, by
+// SOURCE_DATE_EPOCH, the app's own (reproducible-builds.org/specs/source-date-epoch). If the command reads tags, facts records them.
+func (w *Worker) runBuild(ctx context.Context, job *rpc.Job, arch string, ws workspace, guard *diskGuard, got commit, facts *artifact.Build, out *buildLog) (epoch int64, err error) {
+	env := w.envWith(job.App.Build.Env)
+	if err := addSecrets(env, job.App.Build.Secrets, job.Secrets); err != nil {
+		return 0, err
+	}
+	env["STARLING_SHA"] = got.id
+	env["STARLING_APP"] = job.App.Name
+	if arch != "" {
+		env["STARLING_ARCH"], env["GOARCH"] = arch, arch
+	}
+	epoch, err = strconv.ParseInt(env["SOURCE_DATE_EPOCH"], 10, 64)
+	if err != nil || epoch < 0 {
+		epoch = max(got.at.Unix(), 0)
+	}
+	if _, set := env["SOURCE_DATE_EPOCH"]; !set {
+		env["SOURCE_DATE_EPOCH"] = strconv.FormatInt(epoch, 10)
+	}
+	var run func(context.Context) error
+	if ws.docker == nil {
+		run = w.prepareCommand(ctx, &job.App, ws, env, out)
+	} else if run, err = ws.docker.prepare(ctx, ws, arch, env); err == nil {
+		facts.BaseImages, facts.Engine = strings.Join(ws.docker.bases, " "), ws.docker.engine.Engine.String()
+	} else {
+		return 0, err
+	}
+	watch := watchTags(filepath.Join(ws.src(), ".git"), got.tags)
+	guard.tags.Store(watch)
+	err = w.runLimited(ctx, job.App.Build, ws.docker, run, guard, out)
+	tagsWereRead, watchErr := watch.end(starling.RebuildsForAnyTag.AppliesTo(&job.App.Deploy))
+	if watchErr != nil {
+		w.log.Debug("cannot watch a checkout's tags", "err", watchErr)
+	}
+	if tagsWereRead {
+		read := buildinputs.DigestTags(got.tags)
+		facts.Tags, facts.VersionTags = read.All, read.Versions
+	}
+	return epoch, err
+}
+
+// prepareCommand returns a function that runs an app's build command.
+func (w *Worker) prepareCommand(ctx context.Context, app *starling.App, ws workspace, env map[string]string, out *buildLog) func(context.Context) error {
+	if err := w.useCargoCache(ctx, app, ws, env); err != nil {
+		out.printf("Cargo builds without its cache: %v", err)
+	}
+	spec := app.Build
+	c := command{
+		argv: spec.Command, ws: ws, env: env, mark: w.newMark(), network: spec.Network,
+		memoryBytes: spec.MemoryMB << 20, diskBytes: spec.DiskMB << 20,
+	}
+	out.printf("running %s", strings.Join(spec.Command, " "))
+	return func(ctx context.Context) error { return w.box.run(ctx, &c, out) }
+}
+
+// runLimited applies a build's timeout to run, and explains its errors.
+func (w *Worker) runLimited(ctx context.Context, spec *starling.BuildSpec, docker *dockerBuild, run func(context.Context) error, guard *diskGuard, out *buildLog) error {
+	out.begin()
+	timeout := spec.Timeout.D()
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, &timeoutError{timeout})
+	defer cancel()
+	err := run(ctx)
+	if err == nil {
+		return nil
+	}
+	exit, ok := errors.AsType[*exitError](err)
+	if !ok {
+		if late, ok := errors.AsType[*timeoutError](err); ok {
+			return withLog(late.Error(), out)
+		}
+		return err
+	}
+	if lerr := guard.check(); lerr != nil {
+		return lerr // it could write no more, and ended before the guard saw it
+	}
+	if exit.tooBig() {
+		return &limitError{"disk", fmt.Sprintf("%d MB", spec.DiskMB)}
+	}
+	if docker != nil {
+		w.doubtEngine()
+		return docker.failure(exit)
+	}
+	return commandFailure(exit, spec.Command[0], out, !spec.Network && w.box.sandboxed())
+}
+
+// addSecrets gives a command the secrets that its spec names.
+func addSecrets(env map[string]string, names []string, values rpc.SecretValues) error {
+	for _, name := range names {
+		value, ok := values[name]
+		if !ok {
+			return fmt.Errorf("the secret %s is not set, or the servers cannot decrypt it: set it with starling secret set", name)
+		}
+		if bytes.IndexByte(value, 0) >= 0 {
+			return fmt.Errorf("the secret %s contains a NUL byte, which is not allowed in an environment variable", name)
+		}
+		env[name] = string(value)
+	}
+	return nil
+}
+
+// envWith returns the worker's variables and those of a build or hook, which win.
+func (w *Worker) envWith(own map[string]string) map[string]string {
+	env := make(map[string]string)
+	maps.Copy(env, w.cfg.Env)
+	overlayEnv(env, own)
+	return env
+}
