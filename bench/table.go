@@ -1,31 +1,22 @@
 package bench
 
-import "github.com/starlingdeploy/starling/bench/trial"
-
-// Env is what the scenarios find on this computer.
-type Env struct {
-	Bin    string // the starling binary
-	Self   string // a program that answers AnswerCommand
-	Temp   string // where data goes
-	Memory string // a folder in memory, where there is one
-}
+import (
+	"github.com/starlingdeploy/starling/bench/api"
+	"github.com/starlingdeploy/starling/bench/distribute"
+	"github.com/starlingdeploy/starling/bench/fleet"
+	"github.com/starlingdeploy/starling/bench/image"
+	"github.com/starlingdeploy/starling/bench/packing"
+	"github.com/starlingdeploy/starling/bench/rig"
+	"github.com/starlingdeploy/starling/bench/serve"
+	"github.com/starlingdeploy/starling/bench/sim"
+	"github.com/starlingdeploy/starling/bench/trial"
+	"github.com/starlingdeploy/starling/bench/wan"
+)
 
 // Scenarios lists them, see package trial.
-func Scenarios(env Env) trial.Registry {
-	with := func(f func(Env) *trial.Scenario) func() *trial.Scenario {
+func Scenarios(env rig.Env) trial.Registry {
+	with := func(f func(rig.Env) *trial.Scenario) func() *trial.Scenario {
 		return func() *trial.Scenario { return f(env) }
 	}
-	return trial.Registry{with(chunkScenario), with(submitScenario), with(buildScenario), with(swarmScenario), with(wanScenario), with(simScenario), with(dayScenario), with(queueScenario), with(fleetScenario), with(serveScenario), with(runawayScenario), with(imageScenario), with(dockerfileScenario), with(trafficScenario)}
-}
-
-// starlingBinary adds the parameter that says where the program to measure is.
-func starlingBinary(s *trial.Scenario, p *string, env Env) {
-	s.Params.StringVar(p, "starling", env.Bin, "the starling `binary`")
-	trial.Place(s.Params, "starling")
-}
-
-// folder adds the parameter that says where the data goes.
-func folder(s *trial.Scenario, p *string, value string) {
-	s.Params.StringVar(p, "dir", value, "the `folder` where the data goes")
-	trial.Place(s.Params, "dir")
+	return trial.Registry{with(packing.ChunkScenario), with(api.SubmitScenario), with(packing.BuildScenario), with(distribute.Scenario), with(wan.Scenario), with(sim.Scenario), with(sim.DayScenario), with(api.QueueScenario), with(fleet.Scenario), with(serve.Scenario), with(api.RunawayScenario), with(image.Scenario), with(image.DockerfileScenario), with(sim.TrafficScenario)}
 }

@@ -20,7 +20,9 @@ import (
 	"github.com/starlingdeploy/starling/bench/fullcell"
 	"github.com/starlingdeploy/starling/bench/load"
 	"github.com/starlingdeploy/starling/bench/load/testapp"
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/rig/faults"
+	"github.com/starlingdeploy/starling/bench/serve"
 	"github.com/starlingdeploy/starling/bench/soak"
 	"github.com/starlingdeploy/starling/bench/trial"
 	updatebench "github.com/starlingdeploy/starling/bench/update"
@@ -71,7 +73,7 @@ func registry(m *meter) trial.Registry {
 	if err != nil {
 		self = os.Args[0]
 	}
-	env := bench.Env{Bin: besideMe("starling"), Self: self, Temp: os.TempDir(), Memory: memoryDir()}
+	env := rig.Env{Bin: besideMe("starling"), Self: self, Temp: os.TempDir(), Memory: memoryDir()}
 	return append(bench.Scenarios(env), func() *trial.Scenario {
 		return chaos.Scenario(chaos.Env{Bin: env.Bin, Self: self, Temp: env.Temp, Log: m.log()})
 	}, func() *trial.Scenario { return soak.Scenario(env.Bin, env.Temp) }, func() *trial.Scenario { return updatebench.Scenario(env.Bin, env.Temp) },
@@ -98,7 +100,7 @@ func newExecTrapped() *cobra.Command {
 
 // newAnswer is the program that the scenario "serve" serves.
 func newAnswer() *cobra.Command {
-	return &cobra.Command{Use: bench.AnswerCommand, Hidden: true, Args: exactly(0), RunE: func(*cobra.Command, []string) error { return bench.Answer() }}
+	return &cobra.Command{Use: serve.AnswerCommand, Hidden: true, Args: exactly(0), RunE: func(*cobra.Command, []string) error { return serve.Answer() }}
 }
 
 // exactly refuses another number of arguments, as wrong usage.

@@ -1,0 +1,127 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/starlingdeploy/starling/bench/rig"
+	"github.com/starlingdeploy/starling/bench/trial"
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/devcluster"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// SubmitConfig measures how soon a submission is acknowledged by an idle region.
+type SubmitConfig struct {
+	Bin     string        // the starling binary
+	Servers int           // 1, 3 or 5, each a process, fsync on
+	Count   int           // submissions, one after the other
+	Pause   time.Duration // between two, so that the region is idle
+	Tell    trial.Progress
+}
+
+// SubmitResult is its result.
+type SubmitResult struct {
+	Servers int          `json:"servers"`
+	Count   int          `json:"count"`
+	AckMS   rig.Quantile `json:"ack_ms"`
+	// AckFollowerMS is the same when a follower is asked, which passes the request on.
+	AckFollowerMS rig.Quantile              `json:"ack_follower_ms,omitzero"`
+	IdleRSSMB     map[starling.Role]float64 `json:"idle_rss_mb"`
+
+	latencies []rig.Latencies // for the report
+}
+
+// idleSettle is how long a world runs before its idle memory is read.
+const idleSettle = 10 * time.Second
+
+// maxSubmissions bounds SubmitConfig.Count: each needs an app of its own.
+const maxSubmissions = 10_000
+
+// Check refuses what cannot be measured.
+func (c *SubmitConfig) Check() error {
+	if c.Count < 1 || c.Count > maxSubmissions {
+		return starling.Invalidf("--count", "%d is not between 1 and %d", c.Count, maxSubmissions)
+	}
+	size := devcluster.Size{Regions: 1, Servers: c.Servers, Machines: 1}
+	return size.Check()
+}
+
+// Run starts a region, submits, and stops it. Each app gets one submission: the
+// measure is of the acknowledgement, not of a queue.
+func (c SubmitConfig) Run(ctx context.Context) (*SubmitResult, error) {
+	if err := c.Check(); err != nil {
+		return nil, err
+	}
+	res := &SubmitResult{Servers: c.Servers, Count: c.Count}
+	size := devcluster.Size{Regions: 1, Servers: c.Servers, Machines: 1}
+	c.Tell.Tell("starting a region", 0, 0, "")
+	err := rig.InWorld(ctx, c.Bin, "", size, c.Tell, func(w *devcluster.World, _ *client.Client) error {
+		var err error
+		c.Tell.Tell("idle, for its memory", 0, 0, "")
+		if res.IdleRSSMB, err = rig.IdleRSS(ctx, w, idleSettle); err != nil {
+			return err
+		}
+		leader, follower, err := leaderAndFollower(ctx, w)
+		if err != nil {
+			return err
+		}
+		if res.AckMS, err = c.measure(ctx, leader, "the leader", res); err != nil || follower == nil {
+			return err
+		}
+		res.AckFollowerMS, err = c.measure(ctx, follower, "a follower", res)
+		return err
+	})
+	return res, err
+}
+
+func (c SubmitConfig) measure(ctx context.Context, api *client.Client, asked string, res *SubmitResult) (rig.Quantile, error) {
+	h := rig.NewLatencies()
+	res.latencies = append(res.latencies, rig.Latencies{Title: "acknowledged by " + asked, H: h})
+	for i := range c.Count {
+		c.Tell.Tell("asking "+asked, float64(i), float64(c.Count), "submissions")
+		app := starling.App{Name: fmt.Sprintf("bench-%d-%d", len(res.latencies), i),
+			Source: starling.SourceSpec{Git: "/nowhere"}, Build: &starling.BuildSpec{Command: []string{"true"}}}
+		app.SetDefaults()
+		if _, err := api.ApplyApp(ctx, app, nil); err != nil {
+			return rig.Quantile{}, err
+		}
+		began := time.Now()
+		if _, err := api.Submit(ctx, starling.Submission{App: app.Name, SHA: fmt.Sprintf("%040x", i)}); err != nil {
+			return rig.Quantile{}, err
+		}
+		if err := rig.Record(h, time.Since(began)); err != nil {
+			return rig.Quantile{}, err
+		}
+		select {
+		case <-ctx.Done():
+			return rig.Quantile{}, ctx.Err()
+		case <-time.After(c.Pause):
+		}
+	}
+	return rig.QuantileMS(h), nil
+}
+
+// leaderAndFollower returns clients of the leader and of a follower, nil if there is none.
+func leaderAndFollower(ctx context.Context, w *devcluster.World) (leader, follower *client.Client, err error) {
+	for _, p := range w.WithRole(starling.RoleServer) {
+		c, err := p.Client()
+		if err != nil {
+			return nil, nil, err
+		}
+		status, err := c.Leader(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		if status.Self {
+			leader = c
+		} else {
+			follower = c
+		}
+	}
+	if leader == nil {
+		return nil, nil, fmt.Errorf("the region has no leader")
+	}
+	return leader, follower, nil
+}

@@ -1,0 +1,2 @@
+// Package image measures deployments of container images, and builds of Dockerfiles.
+package image

@@ -1,0 +1,2 @@
+// Package packing measures builds, and cutting their output into chunks.
+package packing

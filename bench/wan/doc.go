@@ -1,0 +1,2 @@
+// Package wan measures replication between regions over emulated long links.
+package wan

@@ -1,0 +1,146 @@
+package wan
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/bench/rig"
+	"github.com/starlingdeploy/starling/bench/serve"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+const (
+	bulkApp = "bulk"
+	// listChecksums lists a tree's files without any of the product's code. Each artifact carries the list as CHECKSUMS.
+	listChecksums = `find . -type f ! -name CHECKSUMS -print0 | LC_ALL=C sort -z | xargs -0 cksum`
+	// wanBuildScript takes the number of random bytes.
+	wanBuildScript = `mkdir out; cp server out/
+xargs -0r cp --parents --no-preserve=mode -t out <programs
+cd out; head -c %d /dev/urandom >data
+` + listChecksums + ` >CHECKSUMS`
+)
+
+// runScript runs a shell script in a directory and returns its output.
+func runScript(ctx context.Context, dir, script string, args ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, "sh", append([]string{"-ec", script, "sh"}, args...)...)
+	cmd.Dir = dir
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("%w: %.2000s", err, out)
+	}
+	return strings.TrimSpace(string(out)), nil
+}
+
+func (r *wanRun) apply(ctx context.Context, app starling.App) error {
+	app.SetDefaults()
+	_, err := r.api.ApplyApp(ctx, app, nil)
+	return err
+}
+
+// preparePush stores random bytes in the home.
+func (r *wanRun) preparePush(ctx context.Context) (starling.Submission, error) {
+	a, err := rig.PushRandom(ctx, r.api, r.world.Dir, r.Bytes, r.Seed, artifact.Packing{}, func(name string) error {
+		_, err := runScript(ctx, filepath.Dir(name), listChecksums+" >CHECKSUMS")
+		return err
+	})
+	if err != nil {
+		return starling.Submission{}, fmt.Errorf("push the artifact: %w", err)
+	}
+	return starling.Submission{App: bulkApp, Artifact: a.Digest}, r.apply(ctx, starling.App{Name: bulkApp})
+}
+
+// prepareCommit makes a commit whose build yields an HTTP server, installed programs up to a quarter of the size,
+// and random bytes for the rest.
+func (r *wanRun) prepareCommit(ctx context.Context) (starling.Submission, error) {
+	s := starling.Submission{App: bulkApp}
+	server, err := r.serverProgram()
+	if err != nil {
+		return s, err
+	}
+	serverBytes := int64(len(server))
+	if r.Bytes < serverBytes {
+		return s, starling.Invalidf("--bytes", "--build needs at least %d, the size of the app's server", serverBytes)
+	}
+	programs, programBytes, err := installedPrograms(r.Bytes/4 - serverBytes)
+	if err != nil {
+		return s, err
+	}
+	repo := filepath.Join(r.world.Dir, "repo")
+	if err := errors.Join(os.Mkdir(repo, 0o755), os.WriteFile(filepath.Join(repo, "programs"), programs, 0o644),
+		os.WriteFile(filepath.Join(repo, "server"), server, 0o755)); err != nil {
+		return s, err
+	}
+	s.SHA, err = runScript(ctx, repo, `git init -q --initial-branch=main; git config core.compression 0; git add --all
+git -c user.name=Bench -c user.email=bench@starling.example commit -qm release; git rev-parse HEAD`)
+	if err != nil {
+		return s, fmt.Errorf("make the commit: %w", err)
+	}
+	script := fmt.Sprintf(wanBuildScript, r.Bytes-serverBytes-programBytes)
+	return s, r.apply(ctx, starling.App{
+		Name: bulkApp, Source: starling.SourceSpec{Git: repo},
+		Build: &starling.BuildSpec{Command: []string{"sh", "-ec", script}, Output: "out"},
+		Deploy: starling.DeploySpec{
+			Run: []string{"./server", serve.AnswerCommand},
+			Health: &starling.Health{
+				HTTP: "http://127.0.0.1:$PORT/", Interval: starling.Duration(200 * time.Millisecond), HealthyAfter: starling.Duration(time.Second),
+			},
+		},
+	})
+}
+
+// serverProgram returns this program or, if the artifact is too small for it, a script that starts it.
+func (r *wanRun) serverProgram() ([]byte, error) {
+	program, err := os.ReadFile(r.Self)
+	if err != nil || int64(len(program)) <= r.Bytes {
+		return program, err
+	}
+	return fmt.Appendf(nil, "#!/bin/sh\nexec '%s' \"$@\"\n", strings.ReplaceAll(r.Self, "'", `'\''`)), nil
+}
+
+// installedPrograms lists executables and shared libraries that a build can read, up to a total size.
+// Each name ends with NUL.
+func installedPrograms(maxBytes int64) (names []byte, total int64, err error) {
+	const minFileBytes = 64 << 10
+	visit := func(name string, e fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		info, err := e.Info()
+		if err != nil {
+			return err
+		}
+		mode, size := info.Mode(), info.Size()
+		program := mode.IsRegular() && mode&0o004 != 0 && (mode&0o001 != 0 || strings.Contains(e.Name(), ".so"))
+		switch {
+		case maxBytes-total < minFileBytes:
+			return fs.SkipAll
+		case mode.IsDir() && mode&0o005 != 0o005:
+			return fs.SkipDir
+		case program && size >= minFileBytes && total+size <= maxBytes:
+			names, total = append(append(names, name...), 0), total+size
+		}
+		return nil
+	}
+	err = errors.Join(filepath.WalkDir("/usr/bin", visit), filepath.WalkDir("/usr/lib", visit))
+	return names, total, err
+}
+
+// verify compares each machine's release with the checksums taken at the source.
+func (r *wanRun) verify(ctx context.Context) error {
+	for i, p := range r.world.WithRole(starling.RoleMachine) {
+		r.Tell.Tell("verifying files", float64(i), float64(r.Regions), "machines")
+		release := filepath.Join(filepath.Dir(p.Config), "data", "machine", "apps", bulkApp, "current")
+		if _, err := runScript(ctx, release, listChecksums+" | diff CHECKSUMS -"); err != nil {
+			return fmt.Errorf("verify the files of %s: %w", p.Name, err)
+		}
+	}
+	return nil
+}
