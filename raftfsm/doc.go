@@ -18,35 +18,28 @@
 //   - schema.go, store.go, state.go: the tables, the B-trees below them, and the transaction of
 //     one entry. view.go: what readers see. snapshot.go: the state as bytes. fsm.go: the adapter
 //     to hashicorp/raft.
-//   - deployments.go, refs.go, jobs.go, rollout.go, steps.go, hooks.go: a deployment from its
-//     submission to its end. rollback.go, orders.go (stop, start, restart), deletion.go: those
+//   - deployments.go, jobs.go, rollout.go, steps.go, hooks.go: a deployment from its submission to its end.
+//     sources.go: the ref, image or promoted release that it deploys. rollback.go, orders.go (stop, start, restart, delete): those
 //     that build nothing. preempt.go: how a rollback replaces unfinished deployments.
-//     scope.go: which regions take part.
-//   - builds.go: builds without a deployment. keptbuilds.go: keeping and staging their artifacts.
-//   - goals.go: what machines are to run, and the releases that they may return to.
-//   - waves.go: adding machines to a wave until it has its size.
-//   - verdicts.go: what metrics say of a wave, and who overrules them.
-//   - approvals.go: how they are counted. rules.go: who may do what, the same in all regions.
-//   - provenance.go: what an app demands of its artifacts. environments.go: what a promotion carries.
+//   - builds.go: builds without a deployment, and staging their artifacts.
+//   - goals.go: what machines are to run, and the releases that they may return to. baseline.go: the release for machines that have missed it.
+//   - waves.go: the size of a wave, its approvals, and what metrics say of it. watch.go: a release that fails after its deployment.
+//   - rules.go: who may do what, which apps are private, and sessions that were ended.
 //   - secrets.go, secretcopies.go: sealed values, and those of other regions.
-//   - signouts.go: sessions that were ended.
 //   - roster.go, machines.go, cells.go, jointokens.go: who the region's machines are, and in
-//     which cell.
+//     which cell. enrolment.go: hosts that join, and machines that are ephemeral, removed or missing from a snapshot.
 //   - mirror.go: copies of what is homed in other regions. takeover.go, fence.go, votes.go: how a
 //     home moves, for the new one, the others and those who vote; takeover_model_test.go tries
-//     all that can happen.
-//   - skip.go, rejoin.go, missedhooks.go, catchup.go: going on without a region, and the hooks that it runs on return.
-//     baseline.go: the release for machines that have missed it.
-//   - inventory.go, repair.go, newercopies.go: finding and repairing differences between regions.
-//     rivals.go: which app keeps a name that has two homes. reconcile.go: what a home keeps of the records that it overwrites.
-//   - claims.go, owners.go: the apps that artifacts and other records belong to. private.go: which apps are private.
+//     all that can happen. move.go: one app gets another home, or a region is removed.
+//   - skip.go: which regions take part in a deployment. missedhooks.go: the hooks that a skipped region runs on return.
+//   - inventory.go, repair.go: finding and repairing differences between regions.
+//     reconcile.go: which app keeps a name that has two homes, and what a home keeps of the records that it overwrites.
+//   - claims.go: the apps that artifacts and other records belong to.
 //   - audit.go: the audit trail. auditentry.go: what a command leaves in it. auditblock.go: its chains, and their retention.
 //   - history.go, keys.go: the archive of ended deployments and their idempotency keys.
-//   - quotas.go, discards.go: what is kept of an app, and what was deleted. move.go: one app gets another home.
-//   - restore.go: the state with which a restored region goes on. restoremerge.go, restorefeed.go: what it keeps
-//     of the present. restorechanges.go: the list of its effects. lostenrolment.go: machines that it missed.
-//     undone.go: the settings of the deployments that it removed.
-//   - formernames.go: the names of removed machines.
+//   - quotas.go, discards.go: what is kept of an app, and what was deleted.
+//   - restore.go: the state with which a restored region goes on. restoremerge.go: what it keeps
+//     of the present. restorechanges.go: the list of its effects, and what it takes from machines. refound.go: a restore onto new servers.
 //
 // What a command does to the state reads as a story in testdata/*.txt.
 package raftfsm

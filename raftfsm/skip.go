@@ -3,6 +3,7 @@ package raftfsm
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -127,4 +128,154 @@ func StripSkipRequests(m *starling.Mirror) (stripped bool) {
 		}
 	}
 	return stripped
+}
+
+// TypeRegionRejoin names the command RegionRejoin.
+const TypeRegionRejoin Type = "deployment.rejoin_region"
+
+// RegionRejoin lets a skipped region that has returned take part in a deployment again. Result: Deployment.
+type RegionRejoin struct {
+	ID     string `json:"id"`
+	Region string `json:"region"`
+}
+
+// MayRejoin reports whether RegionRejoin is accepted. Rollbacks and orders do not wait for a region that they have skipped.
+func (v View) MayRejoin(d *starling.Deployment, region string) bool {
+	finishing := slices.ContainsFunc(d.Hooks, func(h starling.HookRun) bool { return h.Post })
+	return slices.Contains(d.SkippedRegions, region) && d.Order == "" && d.RollbackOf == "" && !finishing && !v.Lost(region) && !v.RegionRemoved(region)
+}
+
+func (t *tx) regionRejoin(p *RegionRejoin) (Result, error) {
+	r, err := t.running(p.ID)
+	if err != nil {
+		return Result{}, err
+	}
+	d := *r.rec
+	if !(View{reader: t.reader, meta: t.meta}).MayRejoin(&d, p.Region) {
+		return Result{}, fmt.Errorf("%w: region %.80q cannot rejoin deployment %s", starling.ErrConflict, p.Region, d.ID)
+	}
+	d.SkippedRegions = slices.DeleteFunc(slices.Clone(d.SkippedRegions), func(name string) bool { return name == p.Region })
+	switch {
+	case len(ownRegions(&d, []string{p.Region})) > 0: // as the only one that remained
+	case d.Spec.Deploy.ExcludesRegion(p.Region):
+		d.LeavingRegions = slices.Sorted(slices.Values(append(slices.Clip(d.LeavingRegions), p.Region)))
+	default:
+		d.Regions = append(slices.Clone(d.Regions), starling.Placing{Name: p.Region})
+		slices.SortFunc(d.Regions, func(a, b starling.Placing) int { return strings.Compare(a.Name, b.Name) })
+	}
+	if d.Phase == starling.PhaseRollingOut {
+		addPreHook(&d, p.Region)
+	}
+	t.putDeployment(r, &d)
+	return Result{Deployment: &d}, nil
+}
+
+// addPreHook makes a region's pre hook due, unless it has run.
+func addPreHook(d *starling.Deployment, region string) {
+	d.Hooks = slices.Clone(d.Hooks)
+	for _, due := range hooksDue(d, false) {
+		switch h := d.Hook(due.Name()); {
+		case due.Region != region || due.Scope != starling.HookRegion:
+		case h == nil:
+			d.Hooks = append(d.Hooks, due)
+		case h.State == starling.HookDropped:
+			h.State, h.Worker = starling.HookWaiting, ""
+		}
+	}
+}
+
+// Scope divides the regions of a deployment that has no goal yet into Regions, LeavingRegions and
+// ExcludedRegions, as a submission would now.
+func (v View) Scope(d *starling.Deployment) { v.scope(d) }
+
+// scope runs at submission and again when the goal is made, because deployments that end in
+// between can change where the app runs, and with that the targets of a rollback or an order.
+func (r reader) scope(d *starling.Deployment) {
+	names := slices.DeleteFunc(slices.Concat(d.LeavingRegions, d.ExcludedRegions), r.lost)
+	placings := map[string]starling.Placing{}
+	for _, p := range d.Regions {
+		names, placings[p.Name] = append(names, p.Name), p
+	}
+	names = append(names, d.Home)
+	slices.Sort(names)
+	running := r.runningSpecs(d.App)
+	runs := func(region string) bool {
+		return slices.ContainsFunc(running, func(s *starling.DeploySpec) bool { return !s.ExcludesRegion(region) })
+	}
+	targeted := func(region string) bool {
+		if stopsApp(d.Order) { // the home opens the gate, so the order succeeds even if the app's regions are down
+			return region == d.Home || len(running) == 0 || runs(region)
+		}
+		return !d.Spec.Deploy.ExcludesRegion(region)
+	}
+	nowhere := !slices.ContainsFunc(names, targeted)
+	d.Regions, d.LeavingRegions, d.ExcludedRegions = nil, nil, nil
+	for _, name := range slices.Compact(names) {
+		switch {
+		case targeted(name), nowhere && name == d.Home: // a deployment has at least one region
+			p := placings[name]
+			p.Name = name
+			d.Regions = append(d.Regions, p)
+		case runs(name):
+			d.LeavingRegions = append(d.LeavingRegions, name)
+		default:
+			d.ExcludedRegions = append(d.ExcludedRegions, name)
+		}
+	}
+}
+
+// runningSpecs returns the specs under which machines may be running an app: those of its goal
+// and of its newest release, unless they stop it.
+func (r reader) runningSpecs(app string) []*starling.DeploySpec {
+	var out []*starling.DeploySpec
+	if g := get[starling.Goal](r, tableGoals, byID, strKey(app)); g != nil && !g.rec.Artifact.IsZero() {
+		out = append(out, &g.rec.Deploy)
+	}
+	if rel := r.release(app); rel != nil {
+		out = append(out, &rel.Deploy)
+	}
+	return slices.DeleteFunc(out, func(s *starling.DeploySpec) bool { return s.Targets == starling.StoppedTargets })
+}
+
+// ExcludesAny reports whether an app's spec, goal or newest release excludes one of the regions.
+func (v View) ExcludesAny(app string, regions []string) bool {
+	specs := v.runningSpecs(app)
+	if a, ok := v.App(app); ok {
+		specs = append(specs, &a.Deploy)
+	}
+	return slices.ContainsFunc(specs, func(s *starling.DeploySpec) bool { return slices.ContainsFunc(regions, s.ExcludesRegion) })
+}
+
+// Excludes reports whether neither an app's goal nor its newest release lets it run in a region.
+// It is false for an app that runs nowhere.
+func (v View) Excludes(app, region string) bool {
+	specs := v.runningSpecs(app)
+	return len(specs) > 0 && !slices.ContainsFunc(specs, func(s *starling.DeploySpec) bool { return !s.ExcludesRegion(region) })
+}
+
+func isScoped(d *starling.Deployment) bool {
+	return d != nil && len(d.LeavingRegions)+len(d.ExcludedRegions) > 0
+}
+
+// StripScopes removes from a batch what servers below LevelScope would drop, and reports whether
+// there was anything. The copies then differ only after a takeover, when the new home takes part.
+func StripScopes(m *starling.Mirror) (stripped bool) {
+	for _, d := range m.Deployments {
+		if isScoped(d) {
+			d.LeavingRegions, d.ExcludedRegions, stripped = nil, nil, true
+		}
+	}
+	return stripExactWaves(m) || stripped
+}
+
+// omits reports whether d lists a region as leaving or excluded.
+func omits(d *starling.Deployment, region string) bool {
+	return slices.Contains(d.LeavingRegions, region) || slices.Contains(d.ExcludedRegions, region)
+}
+
+// dropOmitted removes a region from the leaving and excluded regions of d.
+func dropOmitted(d *starling.Deployment, region string) {
+	is := func(name string) bool { return name == region }
+	d.LeavingRegions = slices.DeleteFunc(slices.Clone(d.LeavingRegions), is)
+	d.ExcludedRegions = slices.DeleteFunc(slices.Clone(d.ExcludedRegions), is)
 }

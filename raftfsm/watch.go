@@ -170,3 +170,101 @@ func (t *tx) watchFail(p *Revert) (Result, error) {
 	g, _ := View{reader: t.reader}.Goal(d.App) // endWatch has found it
 	return t.unhealthy(&Unhealthy{App: d.App, Generation: g.Generation, Reason: p.Reason})
 }
+
+// TypeUnhealthy names the command Unhealthy.
+const TypeUnhealthy Type = "app.unhealthy"
+
+const maxUnhealthyBytes = 1024 // of a reason
+
+// Unhealthy emits the event that an app's release has become unhealthy. It is refused if the goal has another generation.
+type Unhealthy struct {
+	App        string              `json:"app"`
+	Generation starling.Generation `json:"generation"`
+	Reason     string              `json:"reason"`
+}
+
+func (t *tx) unhealthy(p *Unhealthy) (Result, error) {
+	if _, err := t.app(p.App); err != nil {
+		return Result{}, err
+	}
+	v := View{reader: t.reader, meta: t.meta}
+	id := v.ActivatedDeployment(p.App)
+	if g, ok := v.Goal(p.App); !ok || g.Generation != p.Generation || id == "" {
+		return Result{}, fmt.Errorf("%w: app %s does not run that release", starling.ErrFenced, p.App)
+	}
+	detail := clip(p.Reason, maxUnhealthyBytes)
+	if command := v.RollbackCommand(p.App); command != "" {
+		detail += ". To roll back, run `" + command + "`"
+	}
+	t.emit(starling.Event{Type: starling.EventDeploymentUnhealthy, App: p.App, Deployment: id, Detail: detail})
+	return Result{}, nil
+}
+
+// ActivatedDeployment returns the ID of the deployment that an app's machines were last allowed to switch to, or "".
+func (v View) ActivatedDeployment(app string) string {
+	if g := v.activatedGoal(app); g != nil {
+		return g.Deployment
+	}
+	return ""
+}
+
+// RollbackCommand returns the command that restores an app's previous release. It is empty if there is none, if the app is
+// stopped, or during a rollback. It names the release, so that running it twice does not go further back.
+func (v View) RollbackCommand(app string) string {
+	g, ok := v.Goal(app)
+	if !ok || g.Stopped() {
+		return ""
+	}
+	if d, ok := v.Deployment(g.Deployment); ok && d.RollbackOf != "" && !d.Phase.Terminal() {
+		return ""
+	}
+	previous, err := v.RollbackTarget(app)
+	if err == nil && v.meta.Level >= LevelAvailability { // events store the command, so older servers must compute the same
+		previous, err = v.unreverted(previous, v.Deployment)
+	}
+	if err != nil { // there is no earlier release
+		return ""
+	}
+	return fmt.Sprintf("starling rollback %s --to %d", app, previous.Generation.Number())
+}
+
+// A person's rollback cancels the app's unfinished deployments. An automatic one only postpones them, because their
+// submitters have not changed their minds. Only commands of LevelLastingWatch lead here.
+
+func isAutomatic(d *starling.Deployment) bool { return d.Rollback != nil && d.Rollback.Reason != "" }
+
+// outlasts reports whether a deployment is still wanted after a rollback. One that repeats the failed release is not.
+func (r reader) outlasts(d, rollback *starling.Deployment) bool {
+	if !isAutomatic(rollback) || d.Order != "" {
+		return false
+	}
+	failed := r.deployment(rollback.Rollback.From.Deployment)
+	return failed == nil || !Repeats(d, failed.rec)
+}
+
+// postpone returns a deployment that has its artifact to the queue. A build goes on. The caller stores d.
+func (t *tx) postpone(d, rollback *starling.Deployment) error {
+	if d.Phase == starling.PhaseQueued || d.Artifact.IsZero() {
+		return nil
+	}
+	regions := make([]starling.Placing, len(d.Regions))
+	for i, p := range d.Regions {
+		regions[i].Name = p.Name
+	}
+	d.Generation, d.Regions, d.Machines = starling.Generation{}, regions, starling.Counts{}
+	d.Approvals = nil // they were given for a plan that replaced another release
+	if h := d.Hold; h != nil {
+		d.Hold = &starling.Hold{Index: h.Index, By: h.By, At: h.At}
+	}
+	return t.become(d, starling.PhaseQueued, "it follows automatic rollback "+rollback.ID)
+}
+
+// replicateOrPostpone takes a deployment whose build has ended. The caller stores d.
+func (t *tx) replicateOrPostpone(d *starling.Deployment) error {
+	for r := range scan[starling.Deployment](t.reader, tableDeployments, byLane, newKey().str(LaneOf(d)).byte(laneUnderWay)) {
+		if isAutomatic(r.rec) {
+			return t.postpone(d, r.rec)
+		}
+	}
+	return t.replicate(d)
+}

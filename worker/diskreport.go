@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"syscall"
 
 	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
@@ -59,4 +60,9 @@ func ReportCannotStart(ctx context.Context, leader DiskLeader) error {
 	defer cancel()
 	_, err := leader.ReportWorkerDisk(ctx, rpc.WorkerDisk{Full: "no space left to start"})
 	return err
+}
+
+// DiskFull reports whether err is due to a full disk or quota. New may then be called again.
+func DiskFull(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }

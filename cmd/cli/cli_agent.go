@@ -6,6 +6,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -243,4 +245,121 @@ func (f *agentFlags) joins(cmd *cobra.Command, c *node.Config) bool {
 
 func loadAgentFiles(ctx context.Context, files []string) (*node.Config, error) {
 	return untilInterrupted(ctx, func() (*node.Config, error) { return node.Load(files) })
+}
+
+// defaultAgentFile is where packages put the agent file.
+const defaultAgentFile = "/etc/starling/agent.hcl"
+
+func agentValidateCommand() *cobra.Command {
+	var flags agentFlags
+	var alone bool
+	c := &cobra.Command{
+		Use:   "validate FILE...",
+		Short: "Check an agent file, and the certificates and keys that it names",
+		Long: `Checks agent files as one, with the flags that the agent is to be given beside them. It
+opens no port and writes nothing, so the agent may be running. Exit 2: something is wrong.`,
+		RunE: func(cmd *cobra.Command, files []string) error {
+			if len(files) == 0 {
+				return &exitError{exitUsage, "specify the file: starling agent validate " + defaultAgentFile}
+			}
+			cfg, err := flags.read(cmd, files, false)
+			if err != nil {
+				return err
+			}
+			for _, warning := range cfg.Warnings() {
+				fmt.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
+			}
+			if err := cfg.Validate(!alone); err != nil {
+				return err
+			}
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s: valid for %s in region %s, as %v\n", strings.Join(files, ", "), cfg.Name, cfg.Region, cfg.Roles())
+			return err
+		},
+	}
+	c.Flags().BoolVar(&alone, "no-files", false, "skip the files that it refers to, for checking another host's configuration")
+	flags.register(c)
+	return c
+}
+
+func agentReloadCommand() *cobra.Command {
+	var local localAgent
+	var asJSON bool
+	c := &cobra.Command{
+		Use:   "reload",
+		Short: "Reload the local agent's configuration, and list the changes",
+		Long: `Reloads the files that the agent was started with, as SIGHUP does, and lists what was
+applied and what needs a restart. Nothing is interrupted. Run it as the agent's user or as root.
+Exit 2: a file is wrong, and nothing has changed.`,
+		Args: exactArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			dataDir, err := untilInterrupted(cmd.Context(), local.dataDir)
+			if err != nil {
+				return invalidFile(fmt.Errorf("nothing has changed: %w", err))
+			}
+			r, err := node.Reload(cmd.Context(), dataDir)
+			if err != nil {
+				return err
+			}
+			if asJSON {
+				err = printJSON(cmd.OutOrStdout(), r)
+			} else if r.Refused == "" {
+				printReloaded(cmd.OutOrStdout(), r)
+			}
+			switch {
+			case r.Refused != "":
+				return &exitError{exitUsage, "nothing has changed: " + r.Refused}
+			case len(r.Failed) > 0:
+				return &exitError{exitFailed, "not taken: " + strings.Join(r.Failed, "; ")}
+			}
+			return err
+		},
+	}
+	local.register(c)
+	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	return c
+}
+
+func printReloaded(w io.Writer, r *node.Reloaded) {
+	if len(r.Taken) > 0 {
+		fmt.Fprintln(w, "taken:", strings.Join(r.Taken, ", "))
+	}
+	if len(r.Restart) > 0 {
+		fmt.Fprintln(w, "needs a restart:", strings.Join(r.Restart, ", "))
+	}
+	if len(r.Taken)+len(r.Restart)+len(r.Failed) == 0 {
+		fmt.Fprintln(w, "reloaded: no setting has changed")
+	}
+	for _, warning := range r.Warnings {
+		fmt.Fprintln(w, "warning:", warning)
+	}
+}
+
+// localAgent holds the flags that find the agent on this host.
+type localAgent struct {
+	files []string
+	dir   string
+}
+
+func (l *localAgent) register(c *cobra.Command) {
+	c.Flags().StringArrayVar(&l.files, "config", []string{defaultAgentFile}, "agent file whose data_dir identifies the agent; may be given several times")
+	c.Flags().StringVar(&l.dir, "data-dir", "", "the agent's data directory, in place of --config")
+}
+
+func (l *localAgent) dataDir() (string, error) {
+	if l.dir != "" {
+		return l.dir, nil
+	}
+	if dir := node.DataDirOf(l.files); dir != "" {
+		if s, err := upgrade.In(dir).State(); err == nil && !s.Current.IsZero() { // the agent may know fields that this binary does not
+			return dir, nil
+		}
+	}
+	cfg, err := node.Load(l.files)
+	if err != nil {
+		return "", err
+	}
+	if cfg.DataDir == "" {
+		return "", fmt.Errorf("%s has no data_dir: specify the agent's data directory with --data-dir", l.files[0])
+	}
+	return cfg.DataDir, nil
 }

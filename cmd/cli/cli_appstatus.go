@@ -1,9 +1,14 @@
 package cli
 
 import (
+	"cmp"
+	"context"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -104,4 +109,172 @@ func showAppProblems(cmd *cobra.Command, c *client.Client, app string) error {
 		cmd.PrintErr(view.RevertingLine(s.Name, s.Reverting))
 	}
 	return show(cmd, view.ProxyErrors(list))
+}
+
+// showAilments prints the unhealthy apps that choose selects, or nothing if there are none.
+func showAilments(cmd *cobra.Command, c *client.Client, choose func(*starling.Ailment) bool) error {
+	all, err := c.Ailments(cmd.Context())
+	switch {
+	case errors.Is(err, starling.ErrNotFound): // a server of the first release
+		return nil
+	case err != nil:
+		_, err = fmt.Fprintf(cmd.ErrOrStderr(), "cannot check for unhealthy apps: %v\n", err)
+		return err
+	}
+	var chosen []starling.Ailment
+	for _, a := range all {
+		if choose(&a) { // it may change a
+			chosen = append(chosen, a)
+		}
+	}
+	return show(cmd, outputStyle(cmd).Ailments(chosen, time.Now()))
+}
+
+// whyOf explains the named deployment. If name is an app, it explains the deployment of its unhealthy release or the rollout that replaces it, or else
+// its newest one.
+func whyOf(ctx context.Context, c *client.Client, name, machine, region string) (*starling.Why, error) {
+	w, err := c.Why(ctx, name, machine, region)
+	if !errors.Is(err, starling.ErrNotFound) || starling.CheckName("app", name) != nil {
+		return w, err
+	}
+	if ailments, aerr := c.Ailments(ctx); aerr == nil {
+		for _, a := range ailments {
+			if a.App != name {
+				continue
+			}
+			if next, err := c.Deployments(ctx, starling.DeploymentFilter{App: name, Limit: 1}); err == nil && len(next) > 0 && next[0].Phase == starling.PhaseRollingOut {
+				a.Deployment = next[0].ID // its explanation includes the ailment
+			}
+			return c.Why(ctx, a.Deployment, machine, region)
+		}
+	}
+	newest, derr := c.Deployments(ctx, starling.DeploymentFilter{App: name, Limit: recentDeployments})
+	if i := slices.IndexFunc(newest, func(d *starling.Deployment) bool { return d.EndCause() != starling.CauseUnrelatedPush }); i > 0 {
+		newest = newest[i:]
+	}
+	if derr != nil || len(newest) == 0 {
+		if !strings.HasPrefix(name, "d-") { // an app was meant
+			if _, appErr := c.App(ctx, name); appErr != nil || derr != nil {
+				return nil, cmp.Or(appErr, derr)
+			}
+			return nil, starling.Advise(fmt.Errorf("app %s has no deployment", name), "starling deploy %s creates one", name)
+		}
+		return nil, err
+	}
+	return c.Why(ctx, newest[0].ID, machine, region)
+}
+
+// checkStatus implements `status --check` for one app, which may be deleted, or for all.
+func checkStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string) error {
+	list, err := c.AppStatuses(cmd.Context(), app)
+	if app != "" && errors.Is(err, starling.ErrNotFound) {
+		list, err = c.AppStatuses(cmd.Context(), "")
+	}
+	if err != nil {
+		return err
+	}
+	unasked := func(s starling.AppStatus) bool { return app != "" && s.Name != app }
+	list.Apps, list.Deleted = slices.DeleteFunc(list.Apps, unasked), slices.DeleteFunc(list.Deleted, unasked)
+	all := slices.Concat(list.Apps, list.Deleted)
+	switch {
+	case app != "" && len(all) == 0:
+		return fmt.Errorf("app %.80q: %w", app, starling.ErrNotFound)
+	case slices.ContainsFunc(all, func(s starling.AppStatus) bool { return s.Census == nil }):
+		return errors.New("this server is too old to report what machines run: upgrade it, or use another one")
+	}
+	// A silent region may have apps that this server does not know.
+	failed := slices.ContainsFunc(all, view.Diverges) || app == "" && len(list.Unheard) > 0
+	switch {
+	case a.json:
+		err = printJSON(cmd.OutOrStdout(), list)
+	case failed:
+		err = show(cmd, outputStyle(cmd).FailedCheck(list))
+	default:
+		_, err = fmt.Fprintln(cmd.OutOrStdout(), "ok: all machines run what was asked for")
+	}
+	if err == nil && failed {
+		return &exitError{exitFailed, ""}
+	}
+	return err
+}
+
+// showOverview implements status without an argument: a summary on a terminal, and otherwise every item.
+func showOverview(cmd *cobra.Command, c *client.Client, a *apiFlags, app string, finished bool) error {
+	ds, err := statusDeployments(cmd, c, app, finished)
+	if err != nil {
+		return err
+	}
+	summarize := writesToTerminal(cmd.OutOrStdout())
+	if full := cmd.Flag("full"); full.Changed {
+		summarize = full.Value.String() == "false"
+	}
+	if !summarize || finished || a.json {
+		if err := showDeployments(cmd, a, ds); err != nil || a.json {
+			return err
+		}
+	}
+	if !summarize {
+		return errors.Join(showAilments(cmd, c, func(x *starling.Ailment) bool { return app == "" || x.App == app }),
+			showAppProblems(cmd, c, app), showObjectStore(cmd, c), listWarnings(cmd, c))
+	}
+	o := queryProblems(cmd, c, app)
+	o.Active, o.OmitActive, o.FullCommand = ds, finished, "starling status --full"+serverFlags(cmd)
+	return show(cmd, outputStyle(cmd).Overview(o, time.Now()))
+}
+
+func showDeployments(cmd *cobra.Command, a *apiFlags, ds []*starling.Deployment) error {
+	if a.json {
+		return printJSON(cmd.OutOrStdout(), ds)
+	}
+	return show(cmd, outputStyle(cmd).Deployments(ds))
+}
+
+// queryProblems queries the cluster's problems. It reports a failed query, and continues with the others.
+func queryProblems(cmd *cobra.Command, c *client.Client, app string) *view.Overview {
+	report := func(what string, err error) {
+		if err != nil && !errors.Is(err, starling.ErrNotFound) { // servers of earlier releases lack some routes
+			cmd.PrintErrf("cannot check %s: %v\n", what, err)
+		}
+	}
+	ailments, err := c.Ailments(cmd.Context())
+	report("for unhealthy apps", err)
+	ailments = slices.DeleteFunc(ailments, func(x starling.Ailment) bool { return app != "" && x.App != app })
+	apps, err := c.AppStatuses(cmd.Context(), app)
+	if report("what machines run", err); apps == nil {
+		apps = &starling.AppStatusList{}
+	}
+	regions, err := c.Regions(cmd.Context())
+	report("for broken nodes", err)
+	warnings, err := c.Warnings(cmd.Context())
+	report("for warnings", err)
+	drained, err := c.FindNodes(cmd.Context(), starling.NodeFilter{State: string(starling.StandingDraining), Limit: view.MaxDrainedNamed + 1})
+	report("for drained machines", err)
+	outdated := outdatedSecretsByApp(cmd.Context(), c, apps.Apps, ailments)
+	return &view.Overview{Apps: *apps, Ailments: ailments, OutdatedSecrets: outdated, Regions: regions, Warnings: warnings, Drained: drained}
+}
+
+// listWarnings prints the cluster's warnings with their hints, or nothing if there are none.
+func listWarnings(cmd *cobra.Command, c *client.Client) error {
+	all, err := c.Warnings(cmd.Context())
+	switch {
+	case errors.Is(err, starling.ErrNotFound), err == nil && len(all) == 0: // a server of the first release has none
+		return nil
+	case err != nil:
+		_, err = fmt.Fprintf(cmd.ErrOrStderr(), "cannot check for warnings: %v\n", err)
+		return err
+	}
+	return show(cmd, view.ClusterWarnings(all))
+}
+
+// showObjectStore prints the region's backlog and last snapshot, or nothing if it has no store. Errors are among the warnings.
+func showObjectStore(cmd *cobra.Command, c *client.Client) error {
+	regions, err := c.Regions(cmd.Context())
+	if err != nil {
+		_, err = fmt.Fprintf(cmd.ErrOrStderr(), "cannot check for an object store: %v\n", err)
+		return err
+	}
+	if text := view.ObjectStoreText(regions); text != "" {
+		return show(cmd, "\n"+text)
+	}
+	return nil
 }

@@ -1,10 +1,12 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -12,6 +14,7 @@ import (
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cli/view"
+	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -111,4 +114,99 @@ func fileOrAppFile(cmd *cobra.Command, args []string) error {
 		return starling.Advise(exactArgs(1)(cmd, args), "this directory has no %s: name a file, or write one with starling init", appFileName)
 	}
 	return atMostOneArg(cmd, args)
+}
+
+// appFileName is what init writes, and where deploy looks for changes.
+const appFileName = "starling.hcl"
+
+// readAppFile reads a file that the user has not named, so it refuses a pipe or a device, which could block.
+func readAppFile(ctx context.Context, path string) (text []byte, apps []starling.App, err error) {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return nil, nil, fmt.Errorf("%s is not a regular file", path)
+	}
+	if text, err = readInput(nil, path); err == nil {
+		apps, err = parseApps(ctx, path, text)
+	}
+	return text, apps, err
+}
+
+// unappliedChanges warns if the app file in this directory, or at the root of its repository, differs from what the
+// cluster has. It is advice only: a file or server that cannot be read gives no warning.
+func unappliedChanges(ctx context.Context, c *client.Client, name string) []string {
+	paths := []string{appFileName, filepath.Join(gitOutput(ctx, ".", "rev-parse", "--show-cdup"), appFileName)}
+	for _, path := range slices.Compact(paths) {
+		_, apps, err := readAppFile(ctx, path)
+		i := slices.IndexFunc(apps, func(a starling.App) bool { return a.Name == name })
+		if err != nil || i < 0 {
+			continue
+		}
+		_, changes, err := readRevision(ctx, c, &apps[i])
+		if err != nil || len(changes) == 0 {
+			return nil
+		}
+		return []string{fmt.Sprintf("%s differs from the applied app in %s%s; this deployment uses the applied settings. To change them, run: starling app apply %s",
+			path, changes[0].Field, view.AndMore(len(changes)-1), path)}
+	}
+	return nil
+}
+
+// mayOfferApply is false if the command line names the app. Released versions ask nothing then, and
+// scripts under `ssh -t` or `docker run -it` would wait for an answer forever.
+func mayOfferApply(cmd *cobra.Command) bool {
+	return cmd.Flags().NArg() == 0 && !flagIsTrue(cmd, "json") && terminalOf(cmd.InOrStdin()) != nil && writesToTerminal(cmd.ErrOrStderr())
+}
+
+// offerApply shows how this directory's app file differs from the applied app, and applies it if the user agrees.
+func offerApply(cmd *cobra.Command, c *client.Client, name string) error {
+	ctx, w := cmd.Context(), cmd.ErrOrStderr()
+	src, apps, err := readAppFile(ctx, appFileName)
+	i := slices.IndexFunc(apps, func(a starling.App) bool { return a.Name == name })
+	if i < 0 {
+		return err
+	}
+	app := apps[i]
+	revision, changes, err := readRevision(ctx, c, &app)
+	if errors.Is(err, starling.ErrUnavailable) || errors.Is(err, starling.ErrForbidden) {
+		return nil // the submission retries, and needs another permission
+	} else if err != nil {
+		return err
+	}
+	creates := *revision == 0
+	question := fmt.Sprintf("%s differs from the applied app %s:\n%sapply it before deploying?", appFileName, name, styleOf(w).Changes(changes))
+	if creates {
+		question = fmt.Sprintf("app %s does not exist yet; create it from %s?", name, appFileName)
+	} else if len(changes) == 0 {
+		return nil
+	}
+	if yes, err := askYesNo(w, cmdline.Stdin(cmd), question); ctx.Err() != nil {
+		return &exitError{exitInterrupted, "interrupted: nothing was submitted"}
+	} else if !yes {
+		return err
+	}
+	if err := checkNoOrphanedApps(ctx, c, appFileName, apps, blockOf(&app)); err != nil {
+		return err
+	}
+	applied, err := c.ApplyApp(ctx, app, revision)
+	if err != nil {
+		return fmt.Errorf("app %s: %w", name, explainMissingCredentials(&app, err))
+	}
+	return errors.Join(printApplied(w, &apiFlags{}, applied, nil), warnOfApplied(cmd, c, app, applied, changes, creates), printZeroWarnings(cmd, appFileName, src))
+}
+
+// uncommittedChanges warns of changed and untracked files if the deployment is of the commit or branch that is checked
+// out in this directory. App files do not count, because they are applied, not built. A failure of git gives no warning.
+func uncommittedChanges(ctx context.Context, sha, ref string) []string {
+	checkedOut := sha != "" && sha == gitOutput(ctx, ".", "rev-parse", "--verify", "HEAD") ||
+		ref != "" && ref == gitOutput(ctx, ".", "symbolic-ref", "--short", "HEAD")
+	if !checkedOut {
+		return nil
+	}
+	status := gitOutput(ctx, ".", "--no-optional-locks", "status", "--porcelain", "--no-renames", "--", ":/", ":(top,exclude,glob)**/"+appFileName)
+	if status == "" {
+		return nil
+	}
+	first, _, _ := strings.Cut(status, "\n")
+	_, path, _ := strings.Cut(first, " ")
+	return []string{fmt.Sprintf("uncommitted changes are not deployed (%s%s): to include them, commit them and deploy again",
+		strings.TrimSpace(path), view.AndMore(strings.Count(status, "\n")))}
 }

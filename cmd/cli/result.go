@@ -4,12 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cli/view"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -96,4 +101,133 @@ func showTraffic(cmd *cobra.Command, c *client.Client, d *starling.Deployment) e
 	}
 	_, err = fmt.Fprint(cmd.OutOrStdout(), text)
 	return err
+}
+
+// How long a command waits for the order of commits after its deployment has ended.
+const (
+	commitOrderWithin     = 500 * time.Millisecond
+	supersededOrderWithin = 5 * time.Second // the comparison can only start then
+)
+
+// watchCommitOrder asks whether a deployment replaces a newer commit, while it runs. warn also asks whether an older one
+// replaces it, and prints both answers. They are advice, so a failed or late query omits them.
+func watchCommitOrder(ctx context.Context, cmd *cobra.Command, c *client.Client, d *starling.Deployment) (warn func(end *starling.Deployment)) {
+	if d.SHA+d.Ref == "" || d.Order != "" || d.RollbackOf != "" {
+		return func(*starling.Deployment) {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	ask := func() []starling.OutOfOrder {
+		found, err := c.OutOfOrder(ctx, d.ID)
+		if err != nil {
+			return nil
+		}
+		return found
+	}
+	first := make(chan []starling.OutOfOrder, 1)
+	go func() { first <- ask() }()
+	return func(end *starling.Deployment) {
+		defer cancel()
+		within := commitOrderWithin
+		if end.SupersededBy != "" {
+			within = supersededOrderWithin
+		} else if end.Phase != starling.PhaseSucceeded {
+			return
+		}
+		defer time.AfterFunc(within, cancel).Stop()
+		found := ask()
+		for _, o := range <-first {
+			known := slices.ContainsFunc(found, func(f starling.OutOfOrder) bool { return f.Newer.Deployment == o.Newer.Deployment })
+			if !known && end.Phase == starling.PhaseSucceeded {
+				found = append(found, o)
+			}
+		}
+		cmd.PrintErr(view.OutOfOrderWarnings(d, found))
+	}
+}
+
+// How long deploy waits for the list of written files, before and after it shows the progress. The deployment never waits.
+const (
+	writtenWaitBefore = 250 * time.Millisecond
+	writtenWaitAfter  = time.Second
+	writtenWaitUrgent = 100 * time.Millisecond // after a rollback
+)
+
+// warnOfWrittenFiles warns once of each release before d that has written files beside its code. finish asks again, because
+// the app can write its first files during the deployment. It is advice only: a failed query gives no warning.
+func warnOfWrittenFiles(cmd *cobra.Command, c *client.Client, d *starling.Deployment) (finish func()) {
+	if d.App == upgradeApp || d.Order != "" && d.Order != starling.OrderRestart { // for stop and delete, see warnBeforeStopping
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(cmd.Context())
+	answers, pending := make(chan []starling.WrittenFiles, 2), 0
+	app, id, warned := d.App, d.ID, map[string]bool{}
+	check := func(limit time.Duration) {
+		pending++
+		go func() {
+			all, _ := c.WrittenFiles(ctx, app, id)
+			answers <- all
+		}()
+		for timeout := time.After(limit); pending > 0; pending-- {
+			select {
+			case all := <-answers:
+				if all = slices.DeleteFunc(all, func(w starling.WrittenFiles) bool { return warned[path.Base(w.Dir)] }); len(all) > 0 {
+					cmd.PrintErr(view.WrittenWarning(all))
+				}
+				for _, w := range all {
+					warned[path.Base(w.Dir)] = true
+				}
+			case <-timeout:
+				return
+			}
+		}
+	}
+	check(writtenWaitBefore)
+	limit := writtenWaitAfter
+	if d.Priority == starling.MaxPriority {
+		limit = writtenWaitUrgent
+	}
+	return func() {
+		check(limit)
+		cancel()
+	}
+}
+
+// findWrittenFiles is advice only: a failed or slow query finds nothing.
+func findWrittenFiles(ctx context.Context, c *client.Client, app string, limit time.Duration) []starling.WrittenFiles {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	all, _ := c.WrittenFiles(ctx, app, "")
+	return all
+}
+
+// showWrittenFiles prints the warning for commands that change nothing.
+func showWrittenFiles(cmd *cobra.Command, c *client.Client, app string) {
+	if all := findWrittenFiles(cmd.Context(), c, app, writtenWaitAfter); len(all) > 0 {
+		cmd.PrintErr(view.WrittenWarning(all))
+	}
+}
+
+// deletionPause is the time that a person has to interrupt a deletion after the warning.
+const deletionPause = 10 * time.Second
+
+// warnBeforeStopping asks before the order is submitted, because machines answer only for an app that they run.
+// It fails only if the command is interrupted.
+func warnBeforeStopping(cmd *cobra.Command, c *client.Client, app string, order starling.Order) error {
+	limit := writtenWaitBefore
+	if order == starling.OrderDelete {
+		limit += writtenWaitAfter
+	}
+	switch all := findWrittenFiles(cmd.Context(), c, app, limit); {
+	case len(all) == 0:
+	case order != starling.OrderDelete:
+		cmd.PrintErr(view.WrittenWarning(all))
+	default:
+		cmd.PrintErrf("warning: this also deletes the files that the app has written beside its code, below %s on %s: %s\n",
+			view.OneLine(all[0].Dir), view.OneLine(all[0].Machine), view.OneLine(strings.Join(all[0].Paths, ", ")))
+		if out, ok := cmd.ErrOrStderr().(*os.File); ok && isTerminal(out) {
+			cmd.PrintErrf("  To keep them, press Ctrl-C within %s.\n", deletionPause)
+			return retry.Sleep(cmd.Context(), deletionPause)
+		}
+	}
+	return nil
 }

@@ -1,7 +1,9 @@
 package starling
 
 import (
+	"errors"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -41,4 +43,65 @@ func MemberName(host string, roles []Role) string {
 		return host + "-" + string(members[0])
 	}
 	return host
+}
+
+// Bounds and default of the absence after which an ephemeral machine is removed.
+const (
+	MinRemoveAfter     = 10 * time.Second
+	DefaultRemoveAfter = 10 * time.Minute
+	MaxRemoveAfter     = 30 * 24 * time.Hour
+)
+
+// CheckRemoveAfter checks that d is between MinRemoveAfter and MaxRemoveAfter, or 0 for machines that are not ephemeral.
+func CheckRemoveAfter(field string, d time.Duration) error {
+	if d != 0 && (d < MinRemoveAfter || d > MaxRemoveAfter) {
+		return Invalidf(field, "%s is not between %s and %s", d, MinRemoveAfter, MaxRemoveAfter)
+	}
+	return nil
+}
+
+// Ephemeral reports whether the machine is removed automatically when it is gone.
+func (m *Machine) Ephemeral() bool { return m.RemoveAfter > 0 }
+
+// NodeRemoval selects machines to remove. Only those that are neither alive nor revoked are removed.
+type NodeRemoval struct {
+	Selector string `json:"selector" doc:"Selector in the same syntax as an app's targets, such as role == web"`
+	DryRun   bool   `json:"dry_run,omitempty" doc:"List the machines without removing them"`
+}
+
+// RemovedError marks an ErrNotFound for a machine that the region used to have.
+type RemovedError struct{ Err error }
+
+func (e *RemovedError) Error() string { return e.Err.Error() }
+func (e *RemovedError) Unwrap() error { return e.Err }
+
+// WorkerStatus says whether a worker takes jobs, and which it runs.
+type WorkerStatus struct {
+	Standing Standing `json:"standing"`           // draining: it takes no new jobs
+	Cordoned bool     `json:"cordoned,omitempty"` // it is draining because of a cordon
+	Jobs     []string `json:"jobs,omitempty"`     // IDs of the deployments whose builds or hooks it runs
+}
+
+// SelectsWorkers reports whether the app sets build.workers.
+func (a *App) SelectsWorkers() bool { return a.Build != nil && a.Build.Workers != "" }
+
+// WorkerSelector parses build.workers.
+func (a *App) WorkerSelector() (Selector, error) {
+	if !a.SelectsWorkers() {
+		return Selector{}, nil
+	}
+	s, err := ParseSelector(a.Build.Workers)
+	if invalid, ok := errors.AsType[*FieldError](err); ok {
+		return s, Invalidf("build.workers", "%s", invalid.Problem)
+	}
+	return s, err
+}
+
+// FailedWorker returns the name of the worker on which the deployment's build failed or timed out, or "".
+func (d *Deployment) FailedWorker() string {
+	if !d.Artifact.IsZero() || d.Phase != PhaseFailed {
+		return ""
+	}
+	name, _, _ := strings.Cut(d.Worker, "/")
+	return name
 }

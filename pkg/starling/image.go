@@ -1,6 +1,10 @@
 package starling
 
 import (
+	"errors"
+	"fmt"
+	"maps"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -125,3 +129,115 @@ func (a *App) UsesImageSettings() bool {
 
 // needsImages is the guard command for UsesImageSettings; see needsNewAgent.
 const needsImages = "this machine's agent, or a server of its region, is too old for container images and architectures: upgrade it, and deploy again"
+
+// TagArch is the tag in which machines and workers report their architecture, as GOARCH names it.
+const TagArch = "cpu_arch"
+
+// Architectures are the values of DeploySpec.Architectures.
+var Architectures = []string{"amd64", "arm64"}
+
+// ErrWrongArch says that an artifact has nothing for a machine's architecture.
+var ErrWrongArch = errors.New("no matching architecture")
+
+// archDirPrefix starts the top-level directories of a multi-architecture artifact. No chunk spans two of them.
+const archDirPrefix = "starling.arch."
+
+// JoinArchs returns one manifest that holds a tree for each architecture. A tree under the key "" is returned as it is.
+func JoinArchs(trees map[string]*Manifest) (*Manifest, error) {
+	if m, ok := trees[""]; ok {
+		return m, nil
+	}
+	all := &Manifest{Version: ManifestVersion}
+	for _, arch := range slices.Sorted(maps.Keys(trees)) {
+		m, dir := trees[arch], archDirPrefix+arch
+		all.Chunker, all.Chunks = m.Chunker, append(all.Chunks, m.Chunks...)
+		all.Files = append(all.Files, File{Path: dir, Kind: KindDir, Mode: 0o755})
+		for _, f := range m.Files {
+			f.Path = dir + "/" + f.Path
+			all.Files = append(all.Files, f)
+		}
+	}
+	return all, all.Validate()
+}
+
+// MultiArch reports whether JoinArchs made the manifest.
+func (m *Manifest) MultiArch() bool {
+	return len(m.Files) > 0 && strings.HasPrefix(m.Files[0].Path, archDirPrefix)
+}
+
+// ForArch returns the tree of one architecture in a valid manifest, or m itself unless it is MultiArch.
+func (m *Manifest) ForArch(arch string) (*Manifest, error) {
+	if !m.MultiArch() {
+		return m, nil
+	}
+	own := &Manifest{Version: m.Version, Chunker: m.Chunker, Time: m.Time}
+	var has []string
+	var start, size int64 // of the tree in the concatenated content
+	for _, f := range m.Files {
+		if name, ok := strings.CutPrefix(f.Path, archDirPrefix+arch+"/"); ok {
+			f.Path, size = name, size+f.Size
+			own.Files = append(own.Files, f)
+		} else if own.Files == nil {
+			start += f.Size
+		}
+		if name, ok := strings.CutPrefix(f.Path, archDirPrefix); ok && !strings.Contains(name, "/") {
+			has = append(has, name)
+		}
+	}
+	if own.Files == nil {
+		return nil, fmt.Errorf("%w: the artifact is for %.100s, not %s: add that architecture to deploy.architectures, or select machines by %s",
+			ErrWrongArch, strings.Join(has, " and "), arch, TagArch)
+	}
+	var at int64
+	for _, c := range m.Chunks {
+		if at >= start && at+int64(c.Size) <= start+size {
+			own.Chunks = append(own.Chunks, c)
+		}
+		at += int64(c.Size)
+	}
+	if err := own.Validate(); err != nil {
+		return nil, fmt.Errorf("%w: names that start with %s are reserved: %w", ErrWrongArch, archDirPrefix, err)
+	}
+	return own, nil
+}
+
+const (
+	maxBuildArgsBytes = 64 << 10
+	maxStageNameBytes = 128
+)
+
+// BuildsDockerfile reports whether the app sets build.dockerfile.
+func (a *App) BuildsDockerfile() bool { return a.Build != nil && a.Build.Dockerfile != "" }
+
+func (b *BuildSpec) validateDockerfile() error {
+	if b.Dockerfile == "" {
+		if b.Context != "" || b.Target != "" || len(b.Args) > 0 || b.ImageRegistry != "" {
+			return Invalidf("build.dockerfile", "is needed for context, target, args and image_registry")
+		}
+		return nil
+	}
+	switch context := path.Clean(b.Context); {
+	case len(b.Command) > 0 || b.Image != "" || b.Output != ".":
+		return WithHint("build.dockerfile", "remove them from the build block", "replaces command, output and image")
+	case CheckPath(path.Clean(b.Dockerfile)) != nil:
+		return Invalidf("build.dockerfile", "%.200q is not a file inside the checkout", b.Dockerfile)
+	case context != "." && CheckPath(context) != nil:
+		return Invalidf("build.context", "%.200q is not a directory inside the checkout", b.Context)
+	case len(b.Target) > maxStageNameBytes || strings.ContainsAny(b.Target, " \t\r\n\x00"):
+		return Invalidf("build.target", "%.80q is not the name of a stage", b.Target)
+	case b.ImageSecret != "" && b.ImageRegistry == "":
+		return WithHint("build.image_secret", `name the registry that may receive it, as in image_registry = "docker.io"`, "needs build.image_registry")
+	case b.ImageRegistry != "" && (len(b.ImageRegistry) > maxImageRefBytes || !registryRE.MatchString(b.ImageRegistry)):
+		return Invalidf("build.image_registry", "must be a host or host:port, such as registry.example")
+	}
+	size := 0
+	for _, name := range slices.Sorted(maps.Keys(b.Args)) {
+		if name == "" || strings.ContainsAny(name, "=\x00") || strings.Contains(b.Args[name], "\x00") {
+			return Invalidf("build.args", "%.80q cannot be set", name)
+		}
+		if size += len(name) + len(b.Args[name]); size > maxBuildArgsBytes {
+			return Invalidf("build.args", "is longer than %d bytes", maxBuildArgsBytes)
+		}
+	}
+	return nil
+}

@@ -1,6 +1,7 @@
 package starling
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 )
@@ -46,6 +47,87 @@ func (l *CommitLog) Find(sha string) *Commit {
 		if c.SHA != "" && strings.HasPrefix(sha, c.SHA) {
 			c.SHA = sha
 			return &c
+		}
+	}
+	return nil
+}
+
+// DeployedCommit is a deployment and its commit.
+type DeployedCommit struct {
+	Deployment string `json:"deployment"`
+	Commit     string `json:"commit"` // a SHA, or a ref that no worker has resolved
+}
+
+// Short returns the commit, abbreviated if it is a SHA.
+func (c DeployedCommit) Short() string {
+	if IsSHA(c.Commit) {
+		return c.Commit[:12]
+	}
+	return c.Commit
+}
+
+// OutOfOrder says that a commit was submitted after one of its descendants.
+type OutOfOrder struct {
+	Older DeployedCommit `json:"older"`
+	Newer DeployedCommit `json:"newer"`
+}
+
+func (o OutOfOrder) String() string {
+	return fmt.Sprintf("commit %s is older than commit %s of the earlier deployment %s", o.Older.Short(), o.Newer.Short(), o.Newer.Deployment)
+}
+
+// MaxRefBytes bounds the name of a branch or tag.
+const MaxRefBytes = 255
+
+// CheckRef validates a branch, a tag, a full ref such as refs/heads/main, or an abbreviated commit ID. It applies the
+// rules of git check-ref-format, and also rejects a leading dash, which git would read as an option.
+func CheckRef(s string) error {
+	const hint = "a tag, a branch, refs/heads/NAME, or an abbreviated commit SHA"
+	bad := len(s) == 0 || len(s) > MaxRefBytes || s == "@" || strings.HasPrefix(s, "-") || strings.HasSuffix(s, ".") ||
+		strings.Contains(s, "..") || strings.Contains(s, "@{") || strings.ContainsAny(s, " ~^:?*[\\") ||
+		strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r == 0x7f || r == '�' })
+	for part := range strings.SplitSeq(s, "/") {
+		bad = bad || part == "" || part[0] == '.' || strings.HasSuffix(part, ".lock")
+	}
+	if bad {
+		return WithHint("ref", hint, "%.80q is not a valid git ref", s)
+	}
+	return nil
+}
+
+// IsSHA reports whether s is the full id of a commit.
+func IsSHA(s string) bool { return shaRE().MatchString(s) }
+
+const maxSourcePaths = 100
+
+// PathList returns Paths, or nil if it is not set.
+func (s *SourceSpec) PathList() []string {
+	if s.Paths == nil {
+		return nil
+	}
+	return *s.Paths
+}
+
+// Pathspecs returns Paths as git pathspecs.
+func (s *SourceSpec) Pathspecs() []string {
+	specs := make([]string, len(s.PathList()))
+	for i, p := range s.PathList() {
+		if excluded, ok := strings.CutPrefix(p, "!"); ok {
+			specs[i] = ":(exclude,glob)" + excluded
+		} else {
+			specs[i] = ":(glob)" + p
+		}
+	}
+	return specs
+}
+
+func (s *SourceSpec) validatePaths() error {
+	if len(s.PathList()) > maxSourcePaths {
+		return Invalidf("source.paths", "%d paths exceed the limit of %d", len(s.PathList()), maxSourcePaths)
+	}
+	for _, p := range s.PathList() {
+		if CheckPath(strings.TrimSuffix(strings.TrimPrefix(p, "!"), "/")) != nil {
+			return Invalidf("source.paths", "%.80q: use a path from the root of the repository, without ./ or a leading /", p)
 		}
 	}
 	return nil

@@ -16,28 +16,26 @@
 //     answer.go, explain.go: what it waits for, in words. progress.go, estimate.go, marks.go,
 //     curve.go: how far it is, when it will have ended, and its timeline.
 //   - builds.go: builds without a deployment, from replication to staging.
-//   - waves.go: a wave's size in each zone, and whether it is full. wavepools.go: the machines that a region offers for it.
-//   - questions.go: when Prometheus is asked about a wave, and what. verdict.go: what its answer means.
+//   - waves.go: a wave's size in each zone, the machines that a region offers for it, and whether it is full.
+//   - verdict.go: when Prometheus is asked about a wave, and what its answer means.
 //   - traffic.go: a wave's traffic verdict. watch.go: when a release is reverted after its deployment.
-//     failingrequests.go, unhealthy.go: when it is reported as unhealthy instead.
+//     failingrequests.go: when it is reported as unhealthy instead.
 //   - leasequeue.go, jobline.go, workerchoice.go: which worker gets which job. jobs.go, hookboard.go, joblog.go:
 //     heartbeats and logs of builds and hooks.
 //   - claims.go, wants.go, drafts.go, caches.go: what caches are to hold, and do.
 //   - cellreport.go, cellboard.go, cellcount.go: the region's machines, as their cells report
 //     them. cells.go: when a cell is split or merged.
-//   - presence.go: what a new leader does not know yet.
+//   - presence.go: which machines are alive and serve, and what a new leader does not know yet.
 //   - cellroster.go: reports counted by an older roster, and the grace period of suspected machines.
-//   - brokennodes.go, cellfaults.go: nodes that are alive but broken. leftbehind.go: deployments without them.
-//   - emptyregions.go: deployments without a region that has no machine of the app, or is skipped on request.
+//   - cellfaults.go: nodes that are alive but broken. leftbehind.go: deployments without them.
 //   - regional.go, homereports.go, directory.go: what regions tell each other.
 //   - workerchoice.go: cordons, build.workers and earlier failures. hostfaults.go: shortages and wrong clocks of nodes.
 //   - workerwait.go: how long a queued build will wait for a worker.
 //   - links.go: round trip, loss and throughput between regions. replication.go: transfer times estimated from them.
-//   - scope.go: what a region that an app's targets exclude holds, and when it is awaited.
-//   - unreachable.go, catchup.go: regions that are away, and their return. conflicts.go: names with two homes.
+//   - unreachable.go: regions that are away, empty or excluded. catchup.go: their return. conflicts.go: names with two homes.
 //   - inventory.go, census.go: what machines run, compared with what was asked for.
 //   - reverting.go: machines that have yet to leave a failed release.
-//   - proof.go: whether a release may be promoted. ancestry.go: which environment is ahead of which.
+//   - proof.go: whether a release may be promoted, and which environment is ahead of which.
 //   - ailments.go, warnings.go: apps, caches and machines that are not well.
 //   - election.go: which region may act as a home, and when another is to take over.
 package control

@@ -1,12 +1,16 @@
 package control
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/internal/rollout/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
 )
 
 // exclusion returns the verdict on the broken machines of all regions.
@@ -139,4 +143,121 @@ func (c *Deciding) whyBroken() (out []string) {
 		out = append(out, "Broken and left behind: "+namedOf(names, n.Broken)+".")
 	}
 	return append(out, c.whyRetrial()...)
+}
+
+// evidence merges the regions' recent reports, and returns some of the machines.
+func (c *Deciding) evidence() (blame.Evidence, []starling.FailureSample) {
+	var reports []starling.RegionReport
+	proxiedCrashes := 0
+	for _, p := range c.Dep.Regions {
+		if r, ok := c.report(p.Name); ok && c.Obs.since(r.At) < RegionSeenWithin {
+			reports = append(reports, r.RegionReport)
+			for _, t := range r.Traffic.All() {
+				if t.Crashed > 0 && c.runsRelease(t.Deployment) {
+					proxiedCrashes += t.Crashed
+				}
+			}
+		}
+	}
+	e, samples := blame.Release{
+		Succeeded: c.Dep.Phase == starling.PhaseSucceeded, Followed: c.followed(), Auto: allowanceOf(c.Dep).Auto,
+		WarmingUp: warmingUp(&c.Dep.Spec.Deploy, cmp.Or(c.restart(), c.Dep).EndedAt, c.Obs.Now),
+	}.Evidence(reports...)
+	e.Targets = max(e.Targets, c.Dep.Machines.Target+c.Dep.Machines.Leaving.Target) // includes regions that do not report
+	if !allowanceOf(c.Dep).Auto {
+		e.Crashed = proxiedCrashes
+	}
+	return e, samples
+}
+
+// failingMachines returns a reason if more machines than max_failed allows have crashed, failed or stayed unhealthy.
+func (c *Deciding) failingMachines(w *blame.Watch) string {
+	e, samples := c.evidence()
+	verdict, machines := e.Judge(allowanceOf(c.Dep))
+	if !w.Reverts(verdict, c.Obs.Now, c.Obs.since) {
+		return ""
+	}
+	if verdict == blame.FillsDisks {
+		return fmt.Sprintf("the disks of %d of %s have become full since the release started%s", machines, CountMachines(e.Targets), firstSample(samples))
+	}
+	what := "crashed or failed"
+	if verdict == blame.Unhealthy {
+		what = "stayed unhealthy for " + Brief(blame.UnhealthyFor)
+	}
+	return fmt.Sprintf("%d of %s %s, %s%s%s", machines, CountMachines(e.Targets), what, exceededText(c.Dep), crashRatesText(e), firstSample(samples))
+}
+
+// crashesInRollout ends a rollout whose crash loop would hold the wave until the deadline.
+func (c *Deciding) crashesInRollout(t *tally) ending {
+	d := c.Dep
+	compares := allowanceOf(d).Auto && d.RollbackOf == "" && d.Order == ""
+	if !compares && !d.Spec.Deploy.ComparesRequests() || d.IgnoreMetrics != nil || d.Paused {
+		return ending{}
+	}
+	if compares && !t.complete() {
+		return ending{}
+	}
+	if reason := c.failingMachines(new(blame.Watch)); reason != "" { // a new watch gives unhealthy machines more time
+		return ending{starling.CauseCrashed, reason}
+	}
+	return ending{}
+}
+
+// releaseExcused reports whether a region's unhealthy and failed machines are no reason to roll the goal's release back.
+func releaseExcused(v raftfsm.View, g *starling.Goal, fleet *rpc.CellApp) bool {
+	d, known := v.Deployment(g.Deployment)
+	release := blame.Release{Succeeded: !known || d.Phase == starling.PhaseSucceeded, Auto: g.Deploy.Strategy.MaxFailed == starling.MaxFailedAuto}
+	e, _ := release.Evidence(starling.RegionReport{Counts: fleet.Counts, Ailing: fleet.Ailing, Stability: fleet.Stability, Faults: fleet.Faults})
+	verdict, _ := e.Judge(starling.Allowance{Auto: release.Auto})
+	return verdict == blame.Acceptable
+}
+
+func exceededText(d *starling.Deployment) string {
+	if allowanceOf(d).Auto {
+		return `more than max_failed = "auto" allows`
+	}
+	return "more than the " + d.Spec.Deploy.Strategy.MaxFailed + " allowed"
+}
+
+func crashRatesText(e blame.Evidence) string {
+	if e.Recent.Crashes == 0 || e.Previous.Seconds == 0 {
+		return ""
+	}
+	perDay := func(r starling.CrashRate) float64 { return 86400 * float64(r.Crashes) / float64(max(1, r.Seconds)) }
+	return fmt.Sprintf(" (crashes per machine and day: %.0f, previously %.0f)", perDay(e.Recent), perDay(e.Previous))
+}
+
+// retrial is a wave whose only canary has broken after the release started there.
+type retrial struct {
+	wave  int
+	until time.Time // the wave does not end before
+}
+
+// inRetrial reports whether the machine that replaces a broken canary must be observed for longer.
+func (c *Deciding) inRetrial() bool {
+	r, known := c.decider.retrials[c.Dep.ID]
+	if known = known && r.wave == c.Dep.Wave; !known && c.exclusion().Retrial {
+		length := min(blame.RetrialFactor*c.Obs.since(c.Dep.WaveAt), c.Dep.Deadline.Sub(c.Obs.Now)/2)
+		r, known = retrial{c.Dep.Wave, c.Obs.Now.Add(length)}, true
+		c.decider.retrials[c.Dep.ID] = r
+		delete(c.decider.analyses, c.Dep.ID) // the replacement gets a whole traffic analysis
+	}
+	return known && c.Obs.Now.Before(r.until)
+}
+
+func (c *Deciding) whyRetrial() []string {
+	if _, more := c.Dep.NextStep(); !more || c.Dep.Phase != starling.PhaseRollingOut || c.Dep.Wave > 0 || !c.exclusion().Struck {
+		return nil
+	}
+	return []string{fmt.Sprintf("A machine broke after the release started there. If it was the only one of %s, its replacement is observed "+
+		"for twice as long as that took.", c.Dep.StepText())}
+}
+
+// workingReport is report without the machines whose health proves nothing, because their disks have filled.
+func (c *Deciding) workingReport(region string) (Report, bool) {
+	r, ok := c.report(region)
+	if full, _ := c.fullReport(region); ok && len(full.Faults) > 0 && c.exclusion().Struck {
+		r.Counts = blame.WithoutFilled(r.Counts, full.Faults)
+	}
+	return r, ok
 }

@@ -105,3 +105,163 @@ func (c *Deciding) yieldToStop() bool {
 	c.end(starling.PhaseCancelled, ending{starling.CausePreempted, reason}, c.tally())
 	return true
 }
+
+// mayGoWithout reports whether a deployment skips a region although it is no rollback or order.
+func (c *Deciding) mayGoWithout(p starling.Placing) bool {
+	if c.goal == nil || c.Dep.Order != "" || c.Dep.RollbackOf != "" {
+		return false
+	}
+	if c.unreachable(p.Name) {
+		return (c.skipRequested() || c.isEmpty(p.Name)) && c.hasReachableTargets()
+	}
+	// Its caches may be broken.
+	late := !p.Placed && c.Obs.since(c.Dep.PhaseAt) >= RegionSeenWithin
+	return late && c.reportsEmpty(p.Name) && c.occupiedRegionsPlaced()
+}
+
+// skipRequested reports whether the deployment, or one that is queued behind it, has SkipUnreachable.
+func (c *Deciding) skipRequested() bool {
+	return slices.ContainsFunc(c.View.ActiveOf(c.Dep.App), func(d *starling.Deployment) bool { return d.SkipUnreachable })
+}
+
+// reportsEmpty reports whether a region has said that the deployment concerns none of its machines.
+// Like isEmpty, it is false for an app without SkipsEmptyRegions.
+func (c *Deciding) reportsEmpty(region string) bool {
+	r, ok := c.fullReport(region)
+	n := &r.Counts
+	return ok && starling.SkipsEmptyRegions.AppliesTo(&c.Dep.Spec.Deploy) && n.Target+n.Absent+n.Leaving.Target+n.AbsentLeaving+n.Cordoned == 0
+}
+
+// isEmpty reports whether the app had no machine in a region when that last reported.
+func (c *Deciding) isEmpty(region string) bool {
+	if _, reported := c.fullReport(region); reported || !starling.SkipsEmptyRegions.AppliesTo(&c.Dep.Spec.Deploy) {
+		return c.reportsEmpty(region)
+	}
+	rel, released := c.View.Release(c.Dep.App)
+	if !released || slices.Contains(rel.EmptyRegions, region) {
+		return true
+	}
+	return rel.Deploy.Targets != starling.StoppedTargets && rel.Deploy.ExcludesRegion(region)
+}
+
+// emptyRegions returns the value of Release.EmptyRegions.
+func (c *Deciding) emptyRegions() []string {
+	names := slices.Clone(c.Dep.SkippedRegions)
+	for _, p := range c.Dep.Regions {
+		names = append(names, p.Name)
+	}
+	slices.Sort(names)
+	return slices.DeleteFunc(names, func(region string) bool { return !c.isEmpty(region) })
+}
+
+// hasReachableTargets reports whether skipping the unreachable regions leaves a machine to deploy to.
+func (c *Deciding) hasReachableTargets() bool {
+	return slices.ContainsFunc(c.Dep.Regions, func(p starling.Placing) bool {
+		r, ok := c.fullReport(p.Name)
+		return ok && r.Counts.Target > 0 && !c.unreachable(p.Name)
+	})
+}
+
+func (c *Deciding) occupiedRegionsPlaced() bool {
+	awaited := func(p starling.Placing) bool { return !p.Placed && !c.reportsEmpty(p.Name) }
+	return c.hasReachableTargets() && !slices.ContainsFunc(c.Dep.Regions, awaited)
+}
+
+// whyUnreachable says how to deploy without the unreachable regions that hold the deployment.
+func (c *Deciding) whyUnreachable() []string {
+	var held []string
+	for _, p := range c.countedRegions() {
+		if c.unreachable(p.Name) && (p.Placed || takesAll(c.Dep)) {
+			held = append(held, p.Name)
+		}
+	}
+	if len(held) > 0 && c.Dep.IsBuild() {
+		return []string{"To continue without " + Named(held, "") + ", build again with `--skip-unreachable`."}
+	}
+	if len(held) == 0 || c.Dep.Order != "" || !c.hasReachableTargets() {
+		return nil
+	}
+	return []string{"To continue without " + Named(held, "") + ", deploy again with `--skip-unreachable`. A skipped region catches up when it returns."}
+}
+
+// fetchersOf lists the regions whose caches hold the artifact of a deployment. The home is always
+// one: it runs the deployment's hooks, reads the manifest, and supplies regions that are added later.
+func fetchersOf(d *starling.Deployment) []string {
+	out := []string{d.Home}
+	for _, p := range d.Regions {
+		if p.Name != d.Home {
+			out = append(out, p.Name)
+		}
+	}
+	return out
+}
+
+// needsArtifact reports whether a region fetches the artifact and the drafts of a deployment. It does
+// if the deployment lists it, whatever the targets say: an older home waits for every region.
+func needsArtifact(d *starling.Deployment, region string) bool {
+	spec := &d.Spec.Deploy
+	return region == d.Home || TakesPart(d, region) || spec.Targets != starling.StoppedTargets && !spec.ExcludesRegion(region)
+}
+
+// keepsReleases reports whether a region holds an app's goal and the releases kept for rollback, which are given
+// newest first. A stopped app's releases stay in the regions where it would restart.
+func keepsReleases(g *starling.Goal, releases []*starling.Release, region string) bool {
+	spec := &g.Deploy
+	for _, r := range releases {
+		if spec.Targets != starling.StoppedTargets {
+			break
+		}
+		spec = &r.Deploy
+	}
+	if spec.Targets == starling.StoppedTargets { // there is no release to start
+		return region == g.Home
+	}
+	return region == g.Home || !spec.ExcludesRegion(region)
+}
+
+// countedRegions lists the regions whose machines count: those that take part and are not skipped, and the leaving ones
+// while they answer. A leaving region needs no artifact, so it is returned as placed.
+func (c *Deciding) countedRegions() []starling.Placing {
+	out := slices.Clip(c.Dep.Regions)
+	if slices.ContainsFunc(out, c.skips) {
+		out = slices.DeleteFunc(slices.Clone(out), c.skips)
+	}
+	for _, name := range c.Dep.LeavingRegions {
+		if c.answers(name) {
+			out = append(out, starling.Placing{Name: name, Placed: true})
+		}
+	}
+	return out
+}
+
+// answers reports whether a region has reported recently, or its first report can still be expected.
+func (c *Deciding) answers(region string) bool {
+	if r, ok := c.report(region); ok {
+		return c.Obs.since(r.At) < RegionSeenWithin
+	}
+	if c.Obs.since(c.Obs.Since) < RegionSeenWithin { // a new leader does not have every region's report yet
+		return true
+	}
+	return c.expectsReport(region)
+}
+
+// expectsReport reports whether a region is reachable and the phase has only just begun.
+func (c *Deciding) expectsReport(region string) bool {
+	reachable := region == c.Dep.Home
+	if !reachable && c.Obs.dirs != nil {
+		st, _ := c.Obs.dirs.Status(region, c.Obs.Now)
+		reachable = st.Seen
+	}
+	return reachable && c.Obs.since(c.Dep.PhaseAt) < RegionSeenWithin
+}
+
+// HomesOfExcludingApps lists the homes of the apps whose releases this region does not hold.
+func HomesOfExcludingApps(v raftfsm.View) []string {
+	var out []string
+	for _, g := range v.Goals() {
+		if !g.Artifact.IsZero() && !slices.Contains(out, g.Home) && !keepsReleases(g, v.Releases(g.App), v.Region()) {
+			out = append(out, g.Home)
+		}
+	}
+	return out
+}

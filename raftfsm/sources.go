@@ -74,3 +74,57 @@ func found(d *starling.Deployment, sha string) error {
 	}
 	return nil
 }
+
+// submitImage makes d wait for a worker, which imports the image.
+func submitImage(d *starling.Deployment, image string) error {
+	d.Image = image
+	return d.Spec.CheckImage(image)
+}
+
+// commitForGoal returns sha if all servers store it in goals.
+func (t *tx) commitForGoal(sha string) string {
+	if t.meta.Level < LevelReuse {
+		return ""
+	}
+	return sha
+}
+
+// attest applies the app's current provenance requirement to a submission. The leader has already looked up the
+// attestation, and machines verify it.
+func attest(d *starling.Deployment, app *starling.App, p *Submit) error {
+	spec := &d.Spec.Deploy
+	spec.Provenance = app.Deploy.Provenance
+	switch {
+	case spec.Provenance == nil:
+		spec.Attestation = ""
+	case d.Artifact.IsZero(), spec.Attestation != "": // the build will produce an attestation, or the release has one
+	case p.Attested == d.Artifact:
+		spec.Attestation = p.Attestation
+	case d.CacheHit:
+		d.Artifact, d.CacheHit, d.Sandboxed = starling.Digest{}, false, false // it is built again
+	default:
+		return starling.Advise(fmt.Errorf("%w: app %s requires provenance, and this release predates that requirement", starling.ErrConflict, d.App),
+			"deploy its commit, or: starling deploy %s --artifact %s", d.App, d.Artifact)
+	}
+	return nil
+}
+
+// Carried is the metadata that a deployment inherits from an earlier release of its artifact. Several commits can
+// produce the same artifact, and its record names only the first.
+type Carried struct {
+	SHA       string              `json:"sha,omitempty"`
+	Promotion *starling.Promotion `json:"promotion,omitempty"`
+	Commits   *starling.CommitLog `json:"commits,omitempty"`
+}
+
+// Into copies the metadata to d. c may be nil.
+func (c *Carried) Into(d *starling.Deployment) {
+	if c != nil {
+		d.SHA, d.Promotion, d.Commits = c.SHA, c.Promotion, c.Commits
+	}
+}
+
+// Family returns the environments of a family.
+func (v View) Family(name string) starling.Family {
+	return starling.FamilyOf(records(scan[starling.App](v.reader, tableApps, byFamily, strKey(name))), name)
+}
