@@ -74,7 +74,8 @@ func checkID(field, id string) error {
 		return starling.Invalidf(field, "%.80q: want 1 to %d bytes", id, MaxIDBytes)
 	}
 	for _, c := range []byte(id) {
-		if !(c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '-' || c == '_') {
+		letter, digit := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z', c >= '0' && c <= '9'
+		if !letter && !digit && c != '-' && c != '_' {
 			return starling.Invalidf(field, "%.80q: use letters, digits, dashes and underscores", id)
 		}
 	}

@@ -386,7 +386,8 @@ func (t *tx) storeDeployment(old *row[starling.Deployment], d *starling.Deployme
 		t.countDeployment(now, 1)
 	}
 	had := old != nil && old.mod != 0
-	if (now.mod != 0 || had) && (!had || now.mod == 0 || old.rec.Phase != d.Phase || old.rec.Paused != d.Paused || old.rec.Artifact != d.Artifact) {
+	advanced := had && (old.rec.Phase != d.Phase || old.rec.Paused != d.Paused || old.rec.Artifact != d.Artifact)
+	if has := now.mod != 0; has != had || advanced {
 		t.relane(LaneOf(d))
 	}
 }

@@ -283,7 +283,8 @@ func hasQuotedSelector(a *starling.App) bool {
 
 func hasRuntimeSettings(a *starling.App) bool {
 	d := &a.Deploy
-	return d.Surrounded() || d.Drain != 0 || d.Alone || d.ListenFDs || d.User != "" || d.Limits != nil || len(a.WorkerSecretNames()) > 0
+	switches, confined := d.Drain != 0 || d.Alone || d.ListenFDs, d.User != "" || d.Limits != nil
+	return d.Surrounded() || switches || confined || len(a.WorkerSecretNames()) > 0
 }
 
 func hasLabelsOrApprovers(a *starling.App) bool {

@@ -246,7 +246,11 @@ func (t *tx) hookRequeue(p *HookRequeue) (Result, error) {
 func (t *tx) hookEnd(p *HookEnd) (Result, error) {
 	if known := t.deployment(p.ID); known != nil && p.Lease != 0 {
 		h := known.rec.Hook(p.Hook)
-		if h != nil && h.Lease == p.Lease && (h.State == starling.HookDone && !p.Failed || h.State == starling.HookFailed && p.Failed) {
+		result := starling.HookDone
+		if p.Failed {
+			result = starling.HookFailed
+		}
+		if h != nil && h.Lease == p.Lease && h.State == result {
 			return Result{Deployment: known.rec}, nil // a retry
 		}
 	}

@@ -158,8 +158,9 @@ func (v View) compareApp(a *row[starling.App], region string, inv *starling.Inve
 // homeLacks reports whether a copy has something that its home, which has the given summary, has lost.
 func homeLacks(home starling.AppSummary, c *starling.AppRecords) bool {
 	epoch := epochOf(c)
-	return home.Epoch < epoch || recreated(home, &c.App) ||
-		home.Epoch == epoch && home.Home == c.App.Home && !home.HasGoal && c.Goal != nil && c.Goal.Home == home.Home
+	sameHome := home.Epoch == epoch && home.Home == c.App.Home
+	lacksGoal := !home.HasGoal && c.Goal != nil && c.Goal.Home == home.Home
+	return home.Epoch < epoch || recreated(home, &c.App) || sameHome && lacksGoal
 }
 
 func (v View) unknownDeployments(ids []string) []string {

@@ -169,8 +169,8 @@ func keepGranted(m *starling.Machine, p *MachineRegister) error {
 
 // sameMachine compares what registering may change.
 func sameMachine(a, b *starling.Machine) bool {
-	return a.Zone == b.Zone && a.Rack == b.Rack && a.Gossip == b.Gossip && a.Key == b.Key &&
-		a.Cell == b.Cell && a.Cell != "" && maps.Equal(a.Tags, b.Tags)
+	samePlace := a.Zone == b.Zone && a.Rack == b.Rack && a.Cell == b.Cell && a.Cell != ""
+	return samePlace && a.Gossip == b.Gossip && a.Key == b.Key && maps.Equal(a.Tags, b.Tags)
 }
 
 // settle stores a machine in place of old, which may be nil, in its cell or a new one.

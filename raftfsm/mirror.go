@@ -178,9 +178,9 @@ func checkDeployment(d *starling.Deployment) error {
 
 func (t *tx) mirrorGoal(from string, g *starling.Goal) {
 	old := get[starling.Goal](t.reader, tableGoals, byID, strKey(g.App))
-	if g.Home != from || starling.CheckName("goal.app", g.App) != nil || t.foreign(from, g.App) ||
-		!g.Stage.AtLeast(starling.StageFetch) || !cutoffsValid(g) ||
-		old != nil && (!g.Supersedes(old.rec) || old.rec.Home != from && g.Generation.Epoch == old.rec.Generation.Epoch) {
+	valid := starling.CheckName("goal.app", g.App) == nil && g.Stage.AtLeast(starling.StageFetch) && cutoffsValid(g)
+	outdated := old != nil && !replacesGoal(g, old.rec)
+	if !valid || outdated || g.Home != from || t.foreign(from, g.App) {
 		return
 	}
 	if g.Deploy.NeedsGuard() {
@@ -227,7 +227,8 @@ func (t *tx) mirrorRelease(from string, rel *starling.Release) {
 func (t *tx) mirrorToken(from string, k *starling.Token) {
 	old := get[starling.Token](t.reader, tableTokens, byID, strKey(k.ID))
 	same := get[starling.Token](t.reader, tableTokens, byHash, digKey(k.Hash))
-	if k.Region != from || checkToken(k) != nil || old != nil && old.rec.Region != from || same != nil && same.rec.ID != k.ID {
+	idTaken, secretTaken := old != nil && old.rec.Region != from, same != nil && same.rec.ID != k.ID
+	if k.Region != from || checkToken(k) != nil || idTaken || secretTaken {
 		return
 	}
 	t.pruneTokens(from)
@@ -306,4 +307,9 @@ func changes[T any](v View, table string, index uint64, add func(*T)) *source {
 	}
 	advance()
 	return s
+}
+
+// replacesGoal reports whether a goal is newer than old. Another home's must also be of another epoch.
+func replacesGoal(g, old *starling.Goal) bool {
+	return g.Supersedes(old) && (old.Home == g.Home || g.Generation.Epoch != old.Generation.Epoch)
 }

@@ -222,14 +222,19 @@ func (v View) DefersPostHook(app, region string) bool {
 	if busy && d.Phase == starling.PhaseRollingOut && d.Spec.Deploy.Strategy.GroupOf(region) <= d.Step().Group {
 		return true
 	}
-	return busy && (d.Order != "" || g == nil || rel == nil || rel.Deploy.Targets == starling.StoppedTargets || !g.FollowsRelease && !v.settled(g))
+	runsNothing := g == nil || rel == nil || rel.Deploy.Targets == starling.StoppedTargets
+	goingBack := g != nil && !g.FollowsRelease && !v.settled(g)
+	return busy && (d.Order != "" || runsNothing || goingBack)
 }
 
 // MayCatchUp reports whether CatchUpBegin is accepted.
 func (v View) MayCatchUp(app, region string) bool {
 	h, missed := v.MissedHook(app, region)
 	a, ok := v.App(app)
-	if !ok || a.Moving() || !missed || h.State != starling.HookWaiting || h.Post && v.DefersPostHook(app, region) || v.CatchUpObstacle(app, region) != "" {
+	if waiting := missed && h.State == starling.HookWaiting; !waiting || !ok || a.Moving() {
+		return false
+	}
+	if deferred := h.Post && v.DefersPostHook(app, region); deferred || v.CatchUpObstacle(app, region) != "" {
 		return false
 	}
 	return !slices.ContainsFunc(v.ActiveOf(app), func(d *starling.Deployment) bool {

@@ -245,7 +245,7 @@ func (v View) retainArtifacts(r *starling.Retention, oldest time.Time) {
 	for _, a := range own[:max(0, len(own)-1)] {
 		many := r.Quota.Artifacts > 0 && r.Used.Artifacts-r.Excess.Artifacts > r.Quota.Artifacts
 		large := r.Quota.ArtifactBytes > 0 && r.Used.ArtifactBytes-r.Excess.ArtifactBytes > r.Quota.ArtifactBytes
-		if (many || large || pushedAt(r.App, a).Before(oldest)) && !kept[a.Digest] && !v.exemptFromQuota(r.App, a.Digest) && !v.awaitedByAnother(r.App, a) {
+		if excess := many || large || pushedAt(r.App, a).Before(oldest); excess && !kept[a.Digest] && !v.exemptFromQuota(r.App, a.Digest) && !v.awaitedByAnother(r.App, a) {
 			r.Artifacts = append(r.Artifacts, a)
 			r.Excess.Artifacts++
 			r.Excess.ArtifactBytes += a.Bytes

@@ -43,8 +43,7 @@ func (t *tx) regionUpsert(p *RegionUpsert) (Result, error) {
 		return Result{}, fmt.Errorf("%w: there are already %d regions", starling.ErrConflict, MaxRegions)
 	case old != nil && old.rec.Removed && !p.Introduced: // decided before the removal
 		return Result{}, nil
-	case old != nil && !old.rec.Removed && slices.Equal(old.rec.Servers, g.Servers) && reflect.DeepEqual(old.rec.Nodes, g.Nodes) && old.rec.Defaults == g.Defaults &&
-		old.rec.GossipKeyID == g.GossipKeyID:
+	case old != nil && !old.rec.Removed && sameRegion(old.rec, &g):
 		return Result{}, nil
 	}
 	put(t, tableRegions, old, &row[Region]{rec: &g})
@@ -60,4 +59,8 @@ func (r reader) regions() []Region {
 		out = append(out, *g.rec)
 	}
 	return out
+}
+
+func sameRegion(a, b *Region) bool {
+	return slices.Equal(a.Servers, b.Servers) && reflect.DeepEqual(a.Nodes, b.Nodes) && a.Defaults == b.Defaults && a.GossipKeyID == b.GossipKeyID
 }

@@ -54,9 +54,10 @@ func (v View) repairFor(from string, theirs *starling.AppRecords) func(*tx, *sta
 
 func wellFormed(a *starling.AppRecords) bool {
 	name := a.App.Name
-	return starling.CheckName("app", name) == nil && (a.Goal == nil || a.Goal.App == name) &&
-		!slices.ContainsFunc(a.Releases, func(r *starling.Release) bool { return r == nil || r.App != name }) &&
-		!slices.ContainsFunc(a.Secrets, func(s *starling.Secret) bool { return s == nil || s.App != name })
+	foreignGoal := a.Goal != nil && a.Goal.App != name
+	foreignRelease := slices.ContainsFunc(a.Releases, func(r *starling.Release) bool { return r == nil || r.App != name })
+	foreignSecret := slices.ContainsFunc(a.Secrets, func(s *starling.Secret) bool { return s == nil || s.App != name })
+	return starling.CheckName("app", name) == nil && !foreignGoal && !foreignRelease && !foreignSecret
 }
 
 // mayRecover reports whether this region takes back a copy now. It does not wait for deployments in an outdated epoch,
@@ -171,15 +172,20 @@ func (t *tx) deleteAgain(c *starling.AppRecords) {
 // A home that was restored onto new servers may have only a stub of an app, made from a feed, an earlier app of the
 // same name, or an earlier epoch. Other regions keep their copies of such an app until the home has taken one back.
 
+// liveCopyOf reports whether a copy is not deleted, and has the same home and epoch as the home's record.
+func liveCopyOf(home starling.AppSummary, c *starling.App) bool {
+	return home.Home == c.Home && home.Epoch == c.CurrentEpoch() && !c.Deleted
+}
+
 // recreated reports whether a copy is of a later app than the one that its home has under that name.
 func recreated(home starling.AppSummary, c *starling.App) bool {
-	return home.Home == c.Home && home.Epoch == c.CurrentEpoch() && home.Revision < c.Revision && !home.Stub && !c.Deleted &&
-		(home.Deleted || !home.Identity.Same(starling.IdentityOf(c))) // a tombstone without an ID has its successor's identity
+	otherApp := home.Deleted || !home.Identity.Same(starling.IdentityOf(c)) // a tombstone without an ID has its successor's identity
+	return liveCopyOf(home, c) && otherApp && home.Revision < c.Revision && !home.Stub
 }
 
 // completes reports whether a copy has the spec of an app whose home has only a stub.
 func completes(home starling.AppSummary, c *starling.App) bool {
-	return home.Stub && home.Home == c.Home && home.Epoch == c.CurrentEpoch() && !c.Stub && !c.Deleted
+	return liveCopyOf(home, c) && home.Stub && !c.Stub
 }
 
 // keepsCopy reports whether this region's copy of an app is better than its home's record.
@@ -191,8 +197,9 @@ func (v View) keepsCopy(a *starling.App) bool {
 
 // reapplied reports whether a home has created its app after a restore, without knowing the copy's app of that name.
 func reapplied(home starling.AppSummary, c *starling.App) bool {
-	return home.Home == c.Home && home.Epoch == c.CurrentEpoch() && home.Identity.ID != "" && home.Identity.ID != c.ID && !c.Deleted &&
-		c.Revision/IndexStep < home.Revision/IndexStep && !home.Identity.DeletedAt.After(c.DeletedAt)
+	otherApp := home.Identity.ID != "" && home.Identity.ID != c.ID
+	beforeRestore := c.Revision/IndexStep < home.Revision/IndexStep
+	return liveCopyOf(home, c) && otherApp && beforeRestore && !home.Identity.DeletedAt.After(c.DeletedAt)
 }
 
 // keepsLostApp reports whether this region has a released app that its home has lost and reapplied. The home takes the

@@ -64,7 +64,9 @@ func (t *tx) reseal(p *Reseal) (Result, error) {
 // after a takeover. A region that did not support secrets when this one was set gets its copy when it is set again.
 func (t *tx) mirrorSecret(from string, s *starling.Secret) {
 	a := get[starling.App](t.reader, tableApps, byID, strKey(s.App))
-	if a == nil || a.rec.Deleted || a.rec.Home != from || s.Version == 0 || starling.CheckSecretName("name", s.Name) != nil || len(s.Sealed) > MaxSealedSecretBytes {
+	fromHome := a != nil && !a.rec.Deleted && a.rec.Home == from
+	valid := s.Version != 0 && starling.CheckSecretName("name", s.Name) == nil && len(s.Sealed) <= MaxSealedSecretBytes
+	if !fromHome || !valid {
 		return
 	}
 	old := get[starling.Secret](t.reader, tableSecrets, byID, secretKey(s.App, s.Name).uint(s.Version))

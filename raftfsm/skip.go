@@ -142,7 +142,8 @@ type RegionRejoin struct {
 // MayRejoin reports whether RegionRejoin is accepted. Rollbacks and orders do not wait for a region that they have skipped.
 func (v View) MayRejoin(d *starling.Deployment, region string) bool {
 	finishing := slices.ContainsFunc(d.Hooks, func(h starling.HookRun) bool { return h.Post })
-	return slices.Contains(d.SkippedRegions, region) && d.Order == "" && d.RollbackOf == "" && !finishing && !v.Lost(region) && !v.RegionRemoved(region)
+	ordinary, gone := d.Order == "" && d.RollbackOf == "", v.Lost(region) || v.RegionRemoved(region)
+	return slices.Contains(d.SkippedRegions, region) && ordinary && !finishing && !gone
 }
 
 func (t *tx) regionRejoin(p *RegionRejoin) (Result, error) {

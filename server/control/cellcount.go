@@ -34,7 +34,8 @@ func (b *CellBoard) count(g *starling.Goal, grace time.Duration, now time.Time) 
 	t, change := b.tallies[countKey{g.App, grace}], b.change+b.reported.of(g.App)
 	if t != nil && t.generation == g.Generation && t.revision == g.Revision {
 		due := t.change != change || !t.until.IsZero() && !now.Before(t.until)
-		if !due || len(b.cells) > 1 && now.Sub(t.countedAt) < recountLargeAfter && !b.small() && (t.through || !b.through(g)) {
+		tooSoon := due && len(b.cells) > 1 && now.Sub(t.countedAt) < recountLargeAfter && !b.small()
+		if !due || tooSoon && (t.through || !b.through(g)) {
 			return t.merged
 		}
 	}
@@ -81,7 +82,8 @@ func (b *CellBoard) small() bool {
 // count returns what the cell adds to the state of a goal.
 func (c *cellState) count(g *starling.Goal, sel starling.Selector, grace time.Duration, now time.Time) *cellCount {
 	n, change := c.counts[countKey{g.App, grace}], c.change+c.reported.of(g.App)
-	if n != nil && n.generation == g.Generation && n.revision == g.Revision && n.change == change && (n.until.IsZero() || now.Before(n.until)) {
+	ofGoal := n != nil && n.generation == g.Generation && n.revision == g.Revision
+	if ofGoal && n.change == change && (n.until.IsZero() || now.Before(n.until)) {
 		return n
 	}
 	previous := n

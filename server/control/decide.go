@@ -283,7 +283,9 @@ func (c *Deciding) checkpoint(t tally) {
 }
 
 func SameCounts(a, b starling.Counts) bool {
-	return slices.Equal(a.Samples, b.Samples) && slices.Equal(a.Distrusted, b.Distrusted) && a.Target == b.Target && a.Staged == b.Staged &&
-		a.Due == b.Due && a.Healthy == b.Healthy && a.Failed == b.Failed && a.Absent == b.Absent &&
-		a.Leaving == b.Leaving && a.Broken == b.Broken
+	numbers := func(c *starling.Counts) [6]int {
+		return [...]int{c.Target, c.Staged, c.Due, c.Healthy, c.Failed, c.Absent}
+	}
+	sameMachines := slices.Equal(a.Samples, b.Samples) && slices.Equal(a.Distrusted, b.Distrusted)
+	return sameMachines && numbers(&a) == numbers(&b) && a.Leaving == b.Leaving && a.Broken == b.Broken
 }

@@ -200,8 +200,10 @@ func (d *Directories) Status(region string, now time.Time) (starling.RegionStatu
 
 func sameNodes(a, b []starling.Node) bool {
 	return slices.EqualFunc(a, b, func(x, y starling.Node) bool {
-		return x.Name == y.Name && x.Addr == y.Addr && x.HTTP == y.HTTP && x.Alive == y.Alive &&
-			x.Zone == y.Zone && x.Rack == y.Rack && slices.Equal(x.Roles, y.Roles) && x.Tags[rpc.TagCertificates] == y.Tags[rpc.TagCertificates]
+		words := func(n *starling.Node) [6]string {
+			return [...]string{n.Name, n.Addr, n.HTTP, n.Zone, n.Rack, n.Tags[rpc.TagCertificates]}
+		}
+		return words(&x) == words(&y) && x.Alive == y.Alive && slices.Equal(x.Roles, y.Roles)
 	})
 }
 

@@ -127,6 +127,21 @@ type announcer struct {
 	last   map[string]starling.Event // announcement, by app
 }
 
+// concernsOwnRelease reports whether an ailment is of the settled release of an app that is homed here.
+func (r *LeaderState) concernsOwnRelease(v raftfsm.View, a *starling.Ailment) bool {
+	g, ok := v.Goal(a.App)
+	if !ok || g.Home != r.Conf.Region || g.Generation != a.Generation {
+		return false
+	}
+	return !g.Stopped() && !switching(v, g)
+}
+
+// blamesRelease is false if an ailment's machines are only starting, or are broken themselves.
+func blamesRelease(a *starling.Ailment) bool {
+	onlyStarting := a.Excused && len(blame.WithoutStarting(a.Samples)) == 0
+	return !onlyStarting && !blame.OnlyMachineFaults(a.Samples)
+}
+
 // announceUnhealthy returns the announcements that are due. Only a traffic block or a sink's notice enables them. Both need
 // raftfsm.LevelTraffic, so announcements never raise a region's level.
 func (r *LeaderState) announceUnhealthy(v raftfsm.View, now time.Time) (out []Decision) {
@@ -137,9 +152,8 @@ func (r *LeaderState) announceUnhealthy(v raftfsm.View, now time.Time) (out []De
 	subscribed := slices.ContainsFunc(v.Sinks(), func(k *starling.Sink) bool { return slices.Contains(k.Notices, starling.NoticeUnhealthy) })
 	var previous string
 	for _, a := range r.mergedAilments(v, now) {
-		g, ok := v.Goal(a.App)
-		if !ok || a.App == previous || g.Home != r.Conf.Region || g.Generation != a.Generation || g.Stopped() || switching(v, g) ||
-			a.Excused && len(blame.WithoutStarting(a.Samples)) == 0 || blame.OnlyMachineFaults(a.Samples) || now.Sub(a.Since) < announceAfter || !subscribed && !analysesTraffic(v, a.App) {
+		wanted := subscribed || analysesTraffic(v, a.App)
+		if a.App == previous || !wanted || !r.concernsOwnRelease(v, &a) || !blamesRelease(&a) || now.Sub(a.Since) < announceAfter {
 			continue
 		}
 		last, id := r.announcer.lastOf(v, a.App), v.ActivatedDeployment(a.App)

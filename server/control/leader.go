@@ -44,10 +44,10 @@ func sameMilestone(a, b starling.RegionReport) bool {
 	a.Counts, _ = blame.AllBroken.Apply(a.Counts, a.Region, a.Faults)
 	b.Counts, _ = blame.AllBroken.Apply(b.Counts, b.Region, b.Faults)
 	staged := func(c *starling.Counts) bool { return c.Staged+c.Failed >= c.Target }
-	return a.App == b.App && a.Generation == b.Generation && a.Revision == b.Revision &&
-		a.Placing.Placed == b.Placing.Placed && a.Upgrades == b.Upgrades && a.Counts.Failed == b.Counts.Failed &&
-		a.Counts.Leaving.Failed == b.Counts.Leaving.Failed && a.Counts.Broken == b.Counts.Broken &&
-		staged(&a.Counts) == staged(&b.Counts) && a.Counts.Settled() == b.Counts.Settled()
+	sameGoal := a.App == b.App && a.Generation == b.Generation && a.Revision == b.Revision
+	sameFailures := a.Counts.Failed == b.Counts.Failed && a.Counts.Leaving.Failed == b.Counts.Leaving.Failed && a.Counts.Broken == b.Counts.Broken
+	sameProgress := a.Placing.Placed == b.Placing.Placed && staged(&a.Counts) == staged(&b.Counts) && a.Counts.Settled() == b.Counts.Settled()
+	return sameGoal && sameFailures && sameProgress && a.Upgrades == b.Upgrades
 }
 
 const RefusedRetryAfter = 2 * time.Second // before a refused decision is proposed again
@@ -354,7 +354,9 @@ func (r *LeaderState) RegionReports(v raftfsm.View, reports []starling.RegionRep
 		g, _ := v.Goal(report.App)
 		watched, watching := v.Watched(g, now)
 		watching = watching && TakesPart(watched, report.Region)
-		if d, ok := v.UnderWay(report.App); catchingUp || watching || awaitsBuildReport(v, &report) || ok && (TakesPart(d, report.Region) || slices.Contains(d.LeavingRegions, report.Region)) {
+		d, underWay := v.UnderWay(report.App)
+		deploying := underWay && (TakesPart(d, report.Region) || slices.Contains(d.LeavingRegions, report.Region))
+		if catchingUp || watching || deploying || awaitsBuildReport(v, &report) {
 			r.HomeReports.Record(report, now)
 		}
 	}

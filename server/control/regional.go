@@ -36,9 +36,12 @@ func (r *LeaderState) regionUpserts(v raftfsm.View) []Decision {
 		if name == r.Conf.Region && r.Conf.GossipKeyID != nil {
 			keyID = r.Conf.GossipKeyID()
 		}
-		if ok && have.GossipKeyID == keyID && (len(servers) == 0 || slices.Equal(have.Servers, servers)) && sameNodes(have.Nodes, nodes) &&
-			have.Defaults == defaults && (defaults == 0 || !v.LacksDefaults()) {
-			return
+		if ok {
+			sameMembers := (len(servers) == 0 || slices.Equal(have.Servers, servers)) && sameNodes(have.Nodes, nodes)
+			defaultsRecorded := have.Defaults == defaults && (defaults == 0 || !v.LacksDefaults())
+			if sameMembers && defaultsRecorded && have.GossipKeyID == keyID {
+				return
+			}
 		}
 		out = append(out, Decision{raftfsm.TypeRegionUpsert, raftfsm.RegionUpsert{Region: raftfsm.Region{Name: name, Servers: servers, Nodes: nodes, Defaults: defaults, GossipKeyID: keyID}}})
 	}

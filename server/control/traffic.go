@@ -91,7 +91,8 @@ func (c *Deciding) analyseTraffic(settled, baked bool) ending {
 		return ending{}
 	}
 	v.Metric, v.Wave, v.Looks = last.Metric, last.Wave, last.Looks+1
-	changed := settled && (v.State != last.State || v.Cause != last.Cause) && (!begun || c.Obs.Now.Sub(last.At) >= trafficVerdictRest && last.Looks < maxTrafficVerdicts)
+	mayRecord := !begun || c.Obs.Now.Sub(last.At) >= trafficVerdictRest && last.Looks < maxTrafficVerdicts
+	changed := settled && mayRecord && (v.State != last.State || v.Cause != last.Cause)
 	if !last.State.Final() && (v.State.Final() || changed) || last.State.Clears() && v.State == starling.VerdictFailed {
 		c.propose(raftfsm.TypeJudge, raftfsm.Judge{ID: d.ID, Verdict: v})
 	}

@@ -59,8 +59,10 @@ func (c *Deciding) skipAbsentRegions() {
 	resumes := c.Dep.Order == starling.OrderStart || c.Dep.Order == starling.OrderRestart
 	for _, p := range c.Dep.Regions {
 		hook := slices.ContainsFunc(c.Dep.Hooks, func(h starling.HookRun) bool { return h.Region == p.Name && raftfsm.HookDroppable(c.Dep, &h) })
-		skip := c.View.Lost(p.Name) || c.View.RegionRemoved(p.Name) || (resumes || hook) && c.unreachable(p.Name) || resumes && c.View.PreHookFailed(c.Dep.App, p.Name)
-		if p.Name != c.Dep.Home && (skip || c.mayGoWithout(p)) {
+		gone := c.View.Lost(p.Name) || c.View.RegionRemoved(p.Name)
+		away := (resumes || hook) && c.unreachable(p.Name)
+		cannotResume := resumes && c.View.PreHookFailed(c.Dep.App, p.Name)
+		if skip := gone || away || cannotResume; p.Name != c.Dep.Home && (skip || c.mayGoWithout(p)) {
 			c.propose(raftfsm.TypeRegionSkip, raftfsm.RegionSkip{ID: c.Dep.ID, Region: p.Name})
 		}
 	}

@@ -365,9 +365,9 @@ func sampleRanks(ranks []starling.Rank) (samples []starling.Rank) {
 // checkPools validates the pools in another region's report.
 func checkPools(pools []starling.WavePool) error {
 	invalid := func(p starling.WavePool) bool {
-		return p.Suspected < 0 || p.Selected < p.Suspected || p.Live < p.Selected || p.Live > math.MaxInt32 ||
-			len(p.Zone) > raftfsm.MaxMachineWordBytes || len(p.Next) > maxRankSamples || !slices.IsSorted(p.Next) ||
-			len(p.Next) > 0 && slices.Max(p.Next) >= starling.CutoffAll.Limit()
+		countsNest := slices.IsSorted([]int{0, p.Suspected, p.Selected, p.Live, math.MaxInt32})
+		ranksFit := len(p.Next) == 0 || len(p.Next) <= maxRankSamples && slices.IsSorted(p.Next) && slices.Max(p.Next) < starling.CutoffAll.Limit()
+		return !countsNest || !ranksFit || len(p.Zone) > raftfsm.MaxMachineWordBytes
 	}
 	if len(pools) > maxWavePools || slices.ContainsFunc(pools, invalid) {
 		return starling.Invalidf("reports.pools", "must be at most %d pools, with consistent counts and ascending ranks", maxWavePools)

@@ -255,7 +255,8 @@ func (d *LeaseQueue) takeWarm(v raftfsm.View, order []string, free int) (batch [
 // warmest returns the slot that built the job's app most recently, the first on a tie, or nil if none has.
 func warmest(idle []*LeaseWaiter, j *starling.Deployment) (best *LeaseWaiter) {
 	for _, a := range idle {
-		if a.Pick == "" && a.Warm[j.App] > 0 && (best == nil || a.Warm[j.App] > best.Warm[j.App]) && (a.Refs || !j.NeedsNewWorker()) {
+		able := a.Pick == "" && (a.Refs || !j.NeedsNewWorker())
+		if able && a.Warm[j.App] > 0 && (best == nil || a.Warm[j.App] > best.Warm[j.App]) {
 			best = a
 		}
 	}
@@ -293,7 +294,7 @@ func (r *LeaderState) SavedCache(v raftfsm.View, worker string, c rpc.BuildCache
 	switch {
 	case !ok || c.Index.IsZero() || deletedSince(v, d.App, d.CreatedAt):
 		return fmt.Errorf("saved cache of deployment %.80q: %w", c.Deployment, starling.ErrNotFound)
-	case d.App != c.App || d.Home != r.Conf.Region || c.Lease == 0 || lease != c.Lease || d.Artifact.IsZero() || !holds(d, worker):
+	case d.App != c.App || d.Home != r.Conf.Region || !builtUnder(d, worker, c.Lease, lease):
 		return fmt.Errorf("%s has not built %.80s for deployment %s under lease %d: %w", worker, c.App, d.ID, c.Lease, starling.ErrForbidden)
 	}
 	b := r.BuildCaches
@@ -332,4 +333,9 @@ func (b *BuildCacheBoard) dropDeleted(v raftfsm.View, now time.Time) {
 func deletedSince(v raftfsm.View, name string, at time.Time) bool {
 	app, ok := v.App(name)
 	return !ok || !at.After(app.DeletedAt)
+}
+
+// builtUnder reports whether a worker has finished d's build, and names the lease that d had for it.
+func builtUnder(d *starling.Deployment, worker string, named, lease uint64) bool {
+	return named != 0 && named == lease && !d.Artifact.IsZero() && holds(d, worker)
 }
