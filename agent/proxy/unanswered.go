@@ -14,8 +14,8 @@ import (
 
 const (
 	probeAfter   = 10 * time.Second // without any response since a request
-	probeTimeout = 5 * time.Second
-	probeRequest = "HEAD / HTTP/1.1\r\nHost: localhost\r\nUser-Agent: starling\r\nConnection: close\r\n\r\n"
+	hungAfter    = 10 * time.Second // without a response to the probe
+	probeTimeout = 30 * time.Second // a later response than hungAfter still shows that the backend works
 )
 
 // unanswered finds a backend that passes its health check, but answers no visitor. Open requests do not prove that, because
@@ -23,7 +23,7 @@ const (
 type unanswered struct {
 	since   atomic.Pointer[time.Time] // of the first request after the last response; nil: none
 	probing atomic.Bool
-	hung    atomic.Bool
+	failed  atomic.Pointer[time.Time] // the value of since during which a probe failed
 }
 
 func (u *unanswered) asked() {
@@ -32,10 +32,11 @@ func (u *unanswered) asked() {
 	}
 }
 
-func (u *unanswered) answered() {
-	if u.since.Store(nil); u.hung.Load() {
-		u.hung.Store(false)
-	}
+func (u *unanswered) answered() { u.since.Store(nil) }
+
+func (u *unanswered) hung() bool {
+	since := u.since.Load()
+	return since != nil && since == u.failed.Load()
 }
 
 // probeSilent starts the probes that are due, and reports whether all backends have failed their last one.
@@ -50,16 +51,17 @@ func (p *pool) probeSilent() (allHung bool) {
 			go b.probe(since, p.routes.ProxyProtocol)
 		}
 	}
-	return len(p.backends) > 0 && !slices.ContainsFunc(p.backends, func(b *backend) bool { return !b.unanswered.hung.Load() })
+	return len(p.backends) > 0 && !slices.ContainsFunc(p.backends, func(b *backend) bool { return !b.unanswered.hung() })
 }
 
 // probe accepts any reaction, even a closed connection: the backend may speak only HTTP/2.
 func (b *backend) probe(silentSince *time.Time, proxyProtocol bool) {
 	defer b.unanswered.probing.Store(false)
+	verdict := time.AfterFunc(hungAfter, func() { b.unanswered.failed.Store(silentSince) })
 	c, err := net.DialTimeout("tcp", b.address, probeTimeout)
 	if err == nil {
 		defer c.Close()
-		request := probeRequest
+		request := "HEAD / HTTP/1.1\r\nHost: " + b.address + "\r\nUser-Agent: starling\r\nConnection: close\r\n\r\n"
 		if proxyProtocol {
 			request = ProxyHeader(c.LocalAddr().(*net.TCPAddr).AddrPort(), c.RemoteAddr().(*net.TCPAddr).AddrPort()) + request
 		}
@@ -68,9 +70,7 @@ func (b *backend) probe(silentSince *time.Time, proxyProtocol bool) {
 			_, err = c.Read(make([]byte, 4096))
 		}
 	}
-	if !os.IsTimeout(err) {
+	if verdict.Stop(); !os.IsTimeout(err) {
 		b.unanswered.answered()
-	} else if b.unanswered.since.Load() == silentSince {
-		b.unanswered.hung.Store(true)
 	}
 }

@@ -17,8 +17,8 @@ func TestOnlyAnUnansweredProbeShowsAHang(t *testing.T) {
 	var probes atomic.Int32
 	var hangs atomic.Bool
 	app := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		if probes.Add(1); hangs.Load() {
-			<-r.Context().Done()
+		for probes.Add(1); hangs.Load() && r.Context().Err() == nil; {
+			time.Sleep(10 * time.Millisecond)
 		}
 	}))
 	defer app.Close()
@@ -42,6 +42,9 @@ func TestOnlyAnUnansweredProbeShowsAHang(t *testing.T) {
 	testenv.Until(t, time.Minute, "the hang is found", p.probeSilent)
 	hangs.Store(false)
 	testenv.Until(t, time.Minute, "the recovery is found without visitors", func() bool { return !p.probeSilent() })
+	if probes.Load() != 2 {
+		t.Errorf("%d probes: the late response to the second did not count", probes.Load())
+	}
 }
 
 func TestRequestsWaitAsLongAsTheRoutesSay(t *testing.T) {

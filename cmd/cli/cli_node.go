@@ -209,6 +209,12 @@ func nodeDrainCommand() *cobra.Command {
 			if len(m.LastOf) > 0 {
 				fmt.Fprintf(notesOf(cmd), "warning: no other machine of this region is left to run %s; to undo the drain: starling node undrain %s\n", strings.Join(m.LastOf, ", "), m.Name)
 			}
+			warnings, _ := c.Warnings(cmd.Context()) // the drain has succeeded, whether or not this user may read them
+			for _, w := range warnings {
+				if w.Kind == starling.WarningIngress {
+					fmt.Fprintf(notesOf(cmd), "warning: %s\n", view.OneLine(w.Text))
+				}
+			}
 			if wait == 0 {
 				return nil
 			}
@@ -247,7 +253,7 @@ func awaitEmpty(cmd *cobra.Command, c *client.Client, name string, wait time.Dur
 			if region := cmd.Flag("region"); region != nil && region.Changed {
 				args += " --region " + region.Value.String()
 			}
-			return &exitError{exitFailed, fmt.Sprintf("machine %s still runs %s after %s: see `starling node status %s`", name, cmp.Or(strings.Join(runs, ", "), "apps, as far as is known,"), wait, args)}
+			return &exitError{exitFailed, fmt.Sprintf("machine %s still runs %s after %s: see `starling node status %s`", name, cmp.Or(strings.Join(runs, ", "), "apps, or has not reported,"), wait, args)}
 		case <-time.After(pollEvery):
 		}
 	}

@@ -43,3 +43,26 @@ func TestDrainWaitsUntilTheWorkerIsIdle(t *testing.T) {
 		}
 	}
 }
+
+func TestDrainWarnsOfAnIngressThatDoesNotPoll(t *testing.T) {
+	answers := map[string]any{
+		"/v1/regions":        []starling.RegionStatus{{Name: "us"}},
+		"/v1/nodes/m1/drain": starling.Machine{Name: "m1", Standing: starling.StandingDraining},
+		"/v1/warnings":       []starling.Warning{{Kind: starling.WarningIngress, Text: "the ingress has not polled"}, {Text: "another"}},
+	}
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		if err := json.NewEncoder(w).Encode(answers[r.URL.Path]); err != nil {
+			t.Error(err)
+		}
+	}))
+	defer srv.Close()
+	var out strings.Builder
+	cmd := nodeDrainCommand()
+	cmd.SetOut(&out)
+	cmd.SetErr(&out)
+	cmd.SetArgs([]string{"m1", "--addr", srv.URL})
+	if err := cmd.ExecuteContext(t.Context()); err != nil || out.String() != "machine m1 is draining\nwarning: the ingress has not polled\n" {
+		t.Errorf("%v\n%s", err, &out)
+	}
+}

@@ -112,3 +112,22 @@ func TestANewLeaderKeepsTheEndpointsOfASilentCell(t *testing.T) {
 	r.report(0, serves("m1", 81))
 	r.want("when it reports", 81)
 }
+
+func TestInheritedEndpointsDoNotReturn(t *testing.T) {
+	r := newRouted(t)
+	if all := r.Enlist(8); all[7].Cell == r.tickets[0].Cell {
+		t.Fatal("the test needs a second cell, which stays silent")
+	}
+	r.report(time.Minute, serves("m0", 80))
+	r.want("at first", 80)
+	r.Server.AppIO.CopyHandover(t.Context())
+	r.term = r.Elect()
+	r.Look(r.term)
+	r.report(time.Minute, serves("m0", 80))
+	r.want("after the election", 80)
+	if _, err := r.Server.Fleet.SetStanding(t.Context(), "ann", starling.StandingChange{Name: "m0", To: starling.StandingDraining}); err != nil {
+		t.Fatal(err)
+	}
+	r.report(0)
+	r.want("after the drain")
+}

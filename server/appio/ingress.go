@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"slices"
@@ -30,6 +31,7 @@ const (
 type regionPools struct {
 	mu           sync.Mutex              // held during a query
 	apps         map[string]rpc.AppPools // nil: it has answered neither this leader nor the last
+	inherited    map[string]rpc.AppPools // the last leader's, until this one has seen the app serve; a copy, which is modified
 	askedAt      time.Time
 	failingSince time.Time
 }
@@ -91,7 +93,10 @@ func (s *Service) serveIngress(ctx context.Context, c *rpcapi.Caller, _ rpc.None
 }
 
 func (t *Term) regionPools(region string) *regionPools {
-	entry, _ := t.pools.LoadOrStore(region, &regionPools{apps: t.inherited.Regions[region]})
+	entry, found := t.pools.Load(region)
+	if apps := t.inherited.Regions[region]; !found {
+		entry, _ = t.pools.LoadOrStore(region, &regionPools{apps: apps, inherited: maps.Clone(apps)})
+	}
 	return entry.(*regionPools)
 }
 
@@ -143,6 +148,7 @@ func (t *Term) askPools(ctx context.Context, region string, r *regionPools) erro
 func (t *Term) collectPools(ctx context.Context, r *regionPools) error {
 	ctx, cancel := context.WithTimeout(ctx, AskWithin)
 	defer cancel()
+	t.state.IngressPoll.Store(new(t.now()))
 	v := t.s.replica.View()
 	var goals []*starling.Goal
 	for _, app := range v.Apps() {
@@ -178,10 +184,14 @@ func (t *Term) collectPools(ctx context.Context, r *regionPools) error {
 		list := slices.Clone(lists[i].List)
 		setListenAddresses(v, name, list)
 		pools := ingress.Pools(list)
-		for process, before := range t.inherited.Regions[t.s.replica.Region][name].Pools {
+		heard := len(pools)
+		for process, before := range r.inherited[name].Pools {
 			if _, found := pools[process]; !found && lists[i].Partial {
 				pools[process] = rpc.Pool{Addresses: before.Addresses, Unconfirmed: true}
 			}
+		}
+		if len(pools) == heard {
+			delete(r.inherited, name)
 		}
 		apps[name] = rpc.AppPools{Pools: pools, Privacy: v.PrivacyKey(name)}
 	}

@@ -10,6 +10,8 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
+const maxPollGap = 2 * time.Minute // after failed polls, Traefik waits up to 90 s
+
 // Turns answers the requests of machines that stop an app under max_unavailable. Unknown apps and machines get no turn.
 func (r *LeaderState) Turns(v raftfsm.View, requests []rpc.TurnRequest, now time.Time) []rpc.TurnAnswer {
 	since := r.Since
@@ -18,6 +20,8 @@ func (r *LeaderState) Turns(v raftfsm.View, requests []rpc.TurnRequest, now time
 			since = s.until
 		}
 	}
+	poll := r.IngressPoll.Load()
+	polled := poll != nil && now.Sub(*poll) < maxPollGap
 	answers, targets := make([]rpc.TurnAnswer, len(requests)), map[string]int{}
 	for i, req := range requests {
 		g, hasGoal := v.Goal(req.App)
@@ -33,7 +37,8 @@ func (r *LeaderState) Turns(v raftfsm.View, requests []rpc.TurnRequest, now time
 			limit = math.MaxInt32 // the newest goal has lifted the cap
 		}
 		answers[i] = r.turns.Answer(req, limit, since, now)
-		if app, ok := v.App(req.App); ok && answers[i].Granted && len(app.HostsAt) > 0 && awaitsIngress(&g.Deploy, targets[req.App], limit) {
+		app, ok := v.App(req.App)
+		if routed := polled && ok && len(app.HostsAt) > 0; routed && answers[i].Granted && awaitsIngress(&g.Deploy, targets[req.App], limit) {
 			answers[i].ServeMS = starling.IngressDelay.Milliseconds()
 		}
 	}

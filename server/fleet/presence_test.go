@@ -1,6 +1,7 @@
 package fleet_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -70,6 +71,7 @@ func TestATurnWaitsForTheIngressOnlyIfThatHelps(t *testing.T) {
 		want   time.Duration
 	}{
 		"others serve":            {func(*starling.DeploySpec) {}, starling.IngressDelay},
+		"no ingress polls":        {func(*starling.DeploySpec) {}, 0},
 		"no hosts":                {func(d *starling.DeploySpec) { d.Hosts = nil }, 0},
 		"all stop together":       {func(d *starling.DeploySpec) { d.Strategy.MaxUnavailable = "3" }, 0},
 		"the deadline suffices":   {func(d *starling.DeploySpec) { d.Deadline = starling.Duration(96 * time.Second) }, starling.IngressDelay},
@@ -86,6 +88,11 @@ func TestATurnWaitsForTheIngressOnlyIfThatHelps(t *testing.T) {
 		f.Look(f.Term)
 		f.Clock.Advance(time.Minute) // a new leader grants no turn
 		f.Say(0, starling.MachineStaged, 0, 1, 2)
+		if name != "no ingress polls" {
+			if _, err := f.Server.AppIO.IngressAddresses(t.Context(), ""); err != nil && !errors.Is(err, starling.ErrUnavailable) {
+				t.Fatal(err)
+			}
+		}
 		got := f.Term.State.Turns(f.FSM.View(), []rpc.TurnRequest{{App: "web", Machine: "m0", ID: 1, State: rpc.TurnWanted}}, f.Clock.Now())[0]
 		if !got.Granted || got.ServeMS != c.want.Milliseconds() {
 			t.Errorf("%s: %+v", name, got)
