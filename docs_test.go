@@ -35,7 +35,7 @@ func TestManualLinksResolveAndEveryPageIsInTheIndex(t *testing.T) {
 		t.Fatal(err)
 	}
 	references := []string{"packaging/monitoring/METRICS.md", "packaging/compat/DIFFERENCES.md", "server/audit/AUDIT.md"}
-	references = append(references, designNotes(t)...)
+	references = slices.Concat(references, designNotes(t), folderGuides(t))
 	for _, page := range append(slices.Concat(pages, contributing, references), "docs/ui/README.md", "README.md", "ARCHITECTURE.md", "CONTRIBUTING.md") {
 		for _, m := range link.FindAllStringSubmatch(read(page), -1) {
 			target := page
@@ -71,15 +71,56 @@ func designNotes(t *testing.T) []string {
 	return slices.DeleteFunc(notes, func(note string) bool { return strings.HasPrefix(note, "bin/") })
 }
 
+// guideOf returns the page that describes a package, which is the nearest README above it, and the package's name there.
+func guideOf(pkg string) (guide, name string) {
+	for dir := filepath.Dir(pkg); dir != "."; dir = filepath.Dir(dir) {
+		if _, err := os.Stat(dir + "/README.md"); err == nil {
+			return dir + "/README.md", strings.TrimPrefix(pkg, dir+"/")
+		}
+	}
+	return "ARCHITECTURE.md", pkg
+}
+
+func folderGuides(t *testing.T) (guides []string) {
+	t.Helper()
+	for _, p := range list(t) {
+		pkg, _, _ := place(p.ImportPath)
+		if guide, _ := guideOf(pkg); !slices.Contains(guides, guide) {
+			guides = append(guides, guide)
+		}
+	}
+	return guides
+}
+
+func TestEveryPackageIsDescribedBesideIt(t *testing.T) {
+	for _, p := range list(t) {
+		pkg, _, _ := place(p.ImportPath)
+		guide, name := guideOf(pkg)
+		text, err := os.ReadFile(guide)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(string(text), "`"+name+"`") && !strings.Contains(string(text), "["+name+"]") && pkg != "." {
+			t.Errorf("%s does not describe %s", guide, name)
+		}
+	}
+}
+
 func TestDesignNotesAreLinkedAndNameRealFiles(t *testing.T) {
-	architecture, err := os.ReadFile("ARCHITECTURE.md")
-	if err != nil {
-		t.Fatal(err)
+	linked := map[string]bool{}
+	for _, guide := range folderGuides(t) {
+		text, err := os.ReadFile(guide)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range regexp.MustCompile(`\]\(([^)#]+)`).FindAllSubmatch(text, -1) {
+			linked[filepath.Join(filepath.Dir(guide), string(m[1]))] = true
+		}
 	}
 	source := regexp.MustCompile("`([a-z]+/[a-z_/]+\\.go)`")
 	for _, note := range designNotes(t) {
-		if !strings.Contains(string(architecture), "]("+note+")") {
-			t.Errorf("ARCHITECTURE.md does not link to %s", note)
+		if !linked[note] {
+			t.Errorf("neither ARCHITECTURE.md nor a folder's README links to %s", note)
 		}
 		text, err := os.ReadFile(note)
 		if err != nil {

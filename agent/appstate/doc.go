@@ -1,7 +1,7 @@
 // Package appstate decides what a machine does for one app. It does no I/O, reads no clock and starts no goroutine.
 //
 // The caller passes each [Event] to [State.Step], and performs the returned effects in order. Package agent does that with
-// real disks and processes, and the simulators on virtual time. ARCHITECTURE.md has a diagram of the phases.
+// real disks and processes, and the simulators on virtual time. DESIGN.md has a diagram of the phases.
 //
 // Start with these files:
 //
