@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -134,21 +133,13 @@ func TestAFailedTrialSaysWhichPortToSet(t *testing.T) {
 
 // isolated runs the test again in new network and mount namespaces, and reports whether this is that run.
 func isolated(t *testing.T) bool {
-	const variable = "STARLING_TEST_ISOLATED"
 	needPrivateNetworks(t)
 	testimage.NeedRuntime(t, "ip")
-	if os.Getenv(variable) != "" {
+	inside := testenv.InNamespaces(t, unix.CLONE_NEWNET|unix.CLONE_NEWNS, testapp.HelperVariable+"="+testapp.Helper(t))
+	if inside {
 		succeed(t, exec.Command("sh", "-c", "ip link set lo up && ip address add 192.0.2.1/24 dev lo").Run())
-		return true
 	}
-	t.Parallel()
-	cmd := exec.Command(testapp.Exe(t), "-test.run=^"+t.Name()+"$")
-	cmd.Env = append(os.Environ(), variable+"=1", testapp.HelperVariable+"="+testapp.Helper(t))
-	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS}
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
-	}
-	return false
+	return inside
 }
 
 type endless struct{}

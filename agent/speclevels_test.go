@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"os"
 	"reflect"
 	"strings"
 	"testing"
@@ -18,12 +17,9 @@ func TestEveryDeployFieldHasALevel(t *testing.T) {
 	setByServers := map[string]bool{"DeploySpec.Attestation": true, "DeploySpec.SecretVersions": true, "DeploySpec.RecordedDefaults": true}
 	setByServers["TrafficAnalysis.BriefWaits"] = true // an app that loses it waits as in those releases
 	for _, release := range released.All(t) {
-		api, err := os.ReadFile("../packaging/compat/testdata/" + release.Commit + ".txt")
-		if err != nil {
-			t.Fatal(err)
-		}
+		api := "\n" + strings.Join(release.Facts(t), "\n")
 		walkSpec(reflect.TypeFor[starling.DeploySpec](), nil, func(field string, path []string) {
-			if setByServers[field] || strings.Contains(string(api), "\ngo starling."+field+" ") {
+			if setByServers[field] || strings.Contains(api, "\ngo starling."+field+" ") {
 				return
 			}
 			var app starling.App

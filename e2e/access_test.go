@@ -30,19 +30,8 @@ func refuses(t *testing.T, words string) func(out, errs string, code int) {
 func TestManualNeverLockedOut(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	w, err := devcluster.New("", t.TempDir(), devcluster.Size{Regions: 1, Servers: 3})
-	if err != nil {
-		t.Fatal(err)
-	}
-	c, servers := &cluster{t: t, w: w, stop: map[string]func(){}}, w.Procs
-	defer func() {
-		for _, p := range servers {
-			c.end(p.Name)
-		}
-		if err := w.Close(); err != nil {
-			t.Error(err)
-		}
-	}()
+	c := planInProcess(t, devcluster.Size{Regions: 1, Servers: 3})
+	servers := c.w.Procs
 	for _, p := range servers {
 		b, err := os.ReadFile(p.Config)
 		if err := errors.Join(err, os.WriteFile(p.Config, bytes.ReplaceAll(b, []byte("acl = false"), []byte("acl = true")), 0o600)); err != nil {

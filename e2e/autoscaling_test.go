@@ -15,6 +15,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/e2e/inprocess"
 	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -71,7 +72,7 @@ func (g *scalingGroup) launch(name, dir string, n int, settings string) *instanc
 	}()
 	t.Cleanup(func() {
 		<-i.done
-		g.ok(agent.EndApps(filepath.Join(dir, "data", "machine"), logTo(t, filepath.Join(dir, "end.log"))))
+		g.ok(agent.EndApps(filepath.Join(dir, "data", "machine"), inprocess.LogTo(t, filepath.Join(dir, "end.log"))))
 		if t.Failed() {
 			t.Log(textOf(t, log.Name()))
 		}

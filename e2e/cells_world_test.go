@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/e2e/inprocess"
 	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/node"
@@ -234,7 +235,7 @@ func TestCloneOfAMachineEnds(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience(t, 90*time.Second))
 	defer cancel()
-	testenv.WantError(t, node.Run(ctx, cfg, logTo(t, filepath.Join(home, "agent.log")), nil), starling.ErrConflict,
+	testenv.WantError(t, node.Run(ctx, cfg, inprocess.LogTo(t, filepath.Join(home, "agent.log")), nil), starling.ErrConflict,
 		"another machine answers as "+m.Name+" at 127.0.0.1")
 	c.succeeds(api, c.submit(api, c.staged(api, "v1", starling.Strategy{})), 3)
 	c.everywhere("files", "v1")
@@ -272,7 +273,7 @@ func TestServersAreFoundInTheGossip(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- node.Run(ctx, cfg, logTo(t, filepath.Join(t.TempDir(), "agent.log")), nil) }()
+	go func() { ended <- node.Run(ctx, cfg, inprocess.LogTo(t, filepath.Join(t.TempDir(), "agent.log")), nil) }()
 	c.eventually(time.Minute, func() error {
 		if now := addr(); now == "" || now == before {
 			return fmt.Errorf("the machine is at %q, and was at %s", now, before)

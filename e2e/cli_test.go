@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent"
+	"github.com/starlingdeploy/starling/e2e/inprocess"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/node"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -283,7 +284,7 @@ func start(t *testing.T, file string) {
 	}
 	ended := make(chan error, 1)
 	ready := make(chan struct{})
-	log := logTo(t, filepath.Join(t.TempDir(), "agent.log"))
+	log := inprocess.LogTo(t, filepath.Join(t.TempDir(), "agent.log"))
 	ctx := t.Context() // ends before the clean-up begins
 	go func() { ended <- node.Run(ctx, cfg, log, func(*node.Process) { close(ready) }) }()
 	t.Cleanup(func() {

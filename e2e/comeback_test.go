@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent"
+	"github.com/starlingdeploy/starling/e2e/inprocess"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
@@ -35,7 +36,7 @@ func TestMachineComesBackByItself(t *testing.T) {
 	}
 
 	data := filepath.Join(m.dir, "data")
-	g.ok(agent.EndApps(filepath.Join(data, "machine"), logTo(t, filepath.Join(m.dir, "end.log"))))
+	g.ok(agent.EndApps(filepath.Join(data, "machine"), inprocess.LogTo(t, filepath.Join(m.dir, "end.log"))))
 	g.ok(os.Remove(filepath.Join(data, "machine/apps/web/current")))
 	valid := func() bool {
 		_, err := pki.LoadFiles(data+"/ca.pem", data+"/machine.pem", data+"/machine-key.pem")

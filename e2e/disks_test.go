@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/e2e/inprocess"
 	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/node"
@@ -40,7 +41,7 @@ func TestServerWithDamagedDataIsReplaced(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), testenv.Patience(t, time.Minute))
 	defer cancel()
-	testenv.WantError(t, node.Run(ctx, cfg, logTo(t, victim.Log), nil), starling.ErrCorrupt, "away and start again")
+	testenv.WantError(t, node.Run(ctx, cfg, inprocess.LogTo(t, victim.Log), nil), starling.ErrCorrupt, "away and start again")
 
 	if err := os.Rename(dir, dir+".damaged"); err != nil {
 		t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/e2e/history"
+	"github.com/starlingdeploy/starling/e2e/inprocess"
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
@@ -95,7 +96,7 @@ func withoutWorkers(t *testing.T, size devcluster.Size) (*cluster, []history.Wor
 		if err != nil {
 			t.Fatal(err)
 		}
-		node, err := node.New(cfg, logTo(t, p.Log))
+		node, err := node.New(cfg, inprocess.LogTo(t, p.Log))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -9,11 +8,11 @@ import (
 	"net/http"
 	"path/filepath"
 	"strings"
-	"sync"
 	"time"
 
 	"golang.org/x/net/websocket"
 
+	"github.com/starlingdeploy/starling/e2e/visitors"
 	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
@@ -74,28 +73,24 @@ func (g *productionGuide) changeOtherApps(command, release string) {
 
 // startVisitors sends requests to all apps until stop is called. None is repeated, and none may fail.
 func (g *productionGuide) startVisitors() (stop func()) {
-	ctx, cancel := context.WithCancel(g.t.Context())
-	var visitors sync.WaitGroup
+	crowd := visitors.New(g.t)
 	for name, ask := range map[string]func() (string, error){
 		"POST to shop":      g.traefik.post("https://shop.example/orders", "text/plain", ""),
 		"POST to chat":      g.traefik.post("https://chat.example/", "text/plain", "hello"),
 		"WebSocket to chat": g.traefik.chat,
 		"gRPC to stock":     g.traefik.grpc(),
 	} {
-		visitors.Go(func() {
-			const maxFailures = 10
-			sent, failed := 0, 0
-			for ; ctx.Err() == nil && failed < maxFailures; sent++ {
-				if _, err := ask(); err != nil {
-					failed++
-					g.t.Errorf("%s: %s: %v", time.Now().Format(time.StampMilli), name, err)
-				}
-				time.Sleep(100 * time.Millisecond)
+		const maxShown = 10
+		failed := 0
+		crowd.Go(func(r *visitors.Request) time.Duration {
+			if _, r.Err = ask(); r.Err != nil && failed < maxShown {
+				failed++
+				g.t.Errorf("%s: %s: %v", time.Now().Format(time.StampMilli), name, r.Err)
 			}
-			g.t.Logf("%s: %d of %d failed", name, failed, sent)
-		})
+			return 100 * time.Millisecond
+		}, nil)
 	}
-	return func() { cancel(); visitors.Wait() }
+	return func() { g.t.Logf("%d requests were sent", len(crowd.Stop())) }
 }
 
 // grpc returns a function that makes a call with an empty message.

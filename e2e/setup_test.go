@@ -18,6 +18,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/e2e/inprocess"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/node/upgrade"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -86,7 +87,7 @@ func (s *site) startAgent(file string) {
 		}
 		data := map[string]string{"machine.hcl": "starling-machine", "agent.hcl": "starling"}[filepath.Base(file)]
 		if dir := filepath.Join(file, "../../../var/lib", data, "machine"); strings.Contains(textOf(s.t, file), "machine {") {
-			s.ok(agent.EndApps(dir, logTo(s.t, file+".end")))
+			s.ok(agent.EndApps(dir, inprocess.LogTo(s.t, file+".end")))
 		}
 	})
 }

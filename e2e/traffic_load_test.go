@@ -1,14 +1,14 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/e2e/visitors"
 	"github.com/starlingdeploy/starling/internal/devcluster"
 )
 
@@ -25,9 +25,7 @@ type shopAnswer struct {
 type shopClients struct {
 	machines []*devcluster.Proc
 	http     *http.Client
-
-	mu      sync.Mutex
-	answers []shopAnswer
+	crowds   []*visitors.Crowd // one for each start
 }
 
 const shopClientsPerMachine = 6
@@ -40,38 +38,43 @@ func newShopClients(t *testing.T, machines []*devcluster.Proc) *shopClients {
 
 // post sends a request that neither the client nor the proxy repeats.
 func (c *shopClients) post(m *devcluster.Proc, path string) {
-	a, began := shopAnswer{machine: m, failed: true}, time.Now()
-	if res, err := c.http.Post(fmt.Sprint("http://127.0.0.1:", m.AppPort, path), "", nil); err == nil {
-		res.Body.Close()
-		a.version, a.failed = res.Header.Get("Version"), res.StatusCode != http.StatusOK
+	c.crowds[len(c.crowds)-1].Send(c.request(m, path))
+}
+
+func (c *shopClients) request(m *devcluster.Proc, path string) func(*visitors.Request) time.Duration {
+	return func(r *visitors.Request) time.Duration {
+		res, err := c.http.Post(fmt.Sprint("http://127.0.0.1:", m.AppPort, path), "", nil)
+		if r.Target, r.Err = m.Name, err; err == nil {
+			res.Body.Close()
+			if r.Release = res.Header.Get("Version"); res.StatusCode != http.StatusOK {
+				r.Err = errors.New(res.Status)
+			}
+		}
+		return 100*time.Millisecond - time.Since(r.Began)
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	a.at, a.took = time.Now(), time.Since(began)
-	c.answers = append(c.answers, a)
 }
 
 // start sends up to 10 requests a second from each client.
 func (c *shopClients) start(t *testing.T) (stop func()) {
-	var done atomic.Bool
-	var clients sync.WaitGroup
+	crowd := visitors.New(t)
+	c.crowds = append(c.crowds, crowd)
 	for _, m := range slices.Repeat(c.machines, shopClientsPerMachine) {
-		clients.Go(func() {
-			for tick := time.Tick(100 * time.Millisecond); !done.Load(); <-tick {
-				c.post(m, "/")
-			}
-		})
+		crowd.Go(c.request(m, "/"), nil)
 	}
-	stop = func() { done.Store(true); clients.Wait() }
-	t.Cleanup(stop)
-	return stop
+	return func() { crowd.Stop() }
 }
 
 // where returns the matching answers, oldest first.
-func (c *shopClients) where(match func(shopAnswer) bool) []shopAnswer {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(c.answers), func(a shopAnswer) bool { return !match(a) })
+func (c *shopClients) where(match func(shopAnswer) bool) (answers []shopAnswer) {
+	for _, crowd := range c.crowds {
+		for _, r := range crowd.Since(time.Time{}) {
+			m := c.machines[slices.IndexFunc(c.machines, func(m *devcluster.Proc) bool { return m.Name == r.Target })]
+			if a := (shopAnswer{m, r.Release, r.Err != nil, r.Began.Add(r.Took), r.Took}); match(a) {
+				answers = append(answers, a)
+			}
+		}
+	}
+	return answers
 }
 
 func (c *shopClients) failedSince(since time.Time) []shopAnswer {

@@ -3,52 +3,26 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
-	"github.com/starlingdeploy/starling/agent"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/e2e/inprocess"
 	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
-	"github.com/starlingdeploy/starling/node"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// logTo writes a process's log to a file, shown when the test fails.
-func logTo(t *testing.T, name string) *slog.Logger {
-	t.Helper()
-	f, err := os.Create(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		f.Close()
-		if !t.Failed() {
-			return
-		}
-		b, err := os.ReadFile(name)
-		if err != nil {
-			t.Error(err)
-		}
-		t.Logf("%s:\n%s", filepath.Base(filepath.Dir(name)), b[max(0, len(b)-6000):])
-	})
-	return slog.New(slog.NewTextHandler(f, nil))
-}
-
 // cluster is a world whose processes all live in this one.
 type cluster struct {
-	t    *testing.T
-	w    *devcluster.World
-	apis map[string]*client.Client // of each region's first server
-
-	mu   sync.Mutex
-	stop map[string]func() // by name; waits until the process has ended
+	t     *testing.T
+	w     *devcluster.World
+	apis  map[string]*client.Client // of each region's first server
+	nodes *inprocess.Cluster
 }
 
 // inProcess runs a world within the test, on real sockets, and waits until it is ready.
@@ -72,71 +46,8 @@ func planInProcess(t *testing.T, size devcluster.Size) *cluster {
 	t.Helper()
 	testenv.Integration(t)
 	size.AppPorts = true
-	w, err := devcluster.New("", t.TempDir(), size)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := &cluster{t: t, w: w, stop: map[string]func(){}}
-	t.Cleanup(func() {
-		var all sync.WaitGroup
-		for _, p := range w.Procs {
-			all.Go(func() {
-				c.end(p.Name)
-				c.endApps(p)
-			})
-		}
-		all.Wait()
-		if err := w.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return c
-}
-
-// run starts one process of the world.
-func (c *cluster) run(p *devcluster.Proc) {
-	c.t.Helper()
-	cfg, err := node.Load([]string{p.Config})
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	if cfg.Server != nil {
-		cfg.Server.NotifyLocal = true // whoever is told is in this process too
-	}
-	if err := cfg.Finish(); err != nil {
-		c.t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan struct{})
-	log := logTo(c.t, p.Log)
-	go func() {
-		defer close(ended)
-		if err := node.Run(ctx, cfg, log, nil); err != nil {
-			c.t.Errorf("%s: %v", p.Name, err)
-		}
-	}()
-	c.mu.Lock()
-	c.stop[p.Name] = func() { cancel(); <-ended }
-	c.mu.Unlock()
-}
-
-// end stops one process in good order; ending it again does nothing.
-func (c *cluster) end(name string) {
-	c.mu.Lock()
-	stop := c.stop[name]
-	delete(c.stop, name)
-	c.mu.Unlock()
-	if stop != nil {
-		stop()
-	}
-}
-
-// endApps ends what a machine's agent has left running.
-func (c *cluster) endApps(p *devcluster.Proc) {
-	c.t.Helper()
-	if err := agent.EndApps(filepath.Join(filepath.Dir(p.Config), "data", "machine"), slog.Default()); err != nil {
-		c.t.Error(err)
-	}
+	nodes := inprocess.New(t, size)
+	return &cluster{t: t, w: nodes.World, nodes: nodes}
 }
 
 func (c *cluster) client(p *devcluster.Proc) *client.Client {
@@ -285,3 +196,7 @@ func (c *cluster) eventually(within time.Duration, f func() error) {
 	c.t.Helper()
 	testenv.Eventually(c.t, within, f)
 }
+
+func (c *cluster) run(p *devcluster.Proc)     { c.nodes.Run(p) }
+func (c *cluster) end(name string)            { c.nodes.End(name) }
+func (c *cluster) endApps(p *devcluster.Proc) { inprocess.EndApps(c.t, p) }

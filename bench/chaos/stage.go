@@ -75,7 +75,7 @@ func newStage(c *Config, dir string) (s *stage, err error) {
 			err = errors.Join(err, s.close())
 		}
 	}()
-	// A process's place among its hosts says its role: world.New has servers, caches and
+	// A process's place among its hosts says its role: devcluster.New has servers, caches and
 	// workers of each region, then the machines.
 	each := size.Servers + size.Caches + size.Workers
 	var hosts []devcluster.Host

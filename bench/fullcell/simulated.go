@@ -19,7 +19,7 @@ const (
 	simulatedSeeds    = 3
 	cacheUploads      = 8         // as in blobcache.Server
 	sendPieceBytes    = 64 << 10  // likewise
-	streamWindowBytes = 128 << 10 // as in package process
+	streamWindowBytes = 128 << 10 // as in package node
 )
 
 func chunkSizes(m *starling.Manifest) (sizes []int) {

@@ -121,7 +121,7 @@ func (c *WANConfig) Run(ctx context.Context) (res *WANResult, err error) {
 	return res, r.measure(ctx, res)
 }
 
-// regionName is the name that package world gives a region; 0 is the home.
+// regionName is the name that package devcluster gives a region; 0 is the home.
 func regionName(i int) string { return fmt.Sprintf("r%d", i+1) }
 
 // newWorld puts all processes of a region on that region's host.

@@ -1,7 +1,7 @@
 // Package history records what concurrent clients see of a region, with faults running,
 // and checks that it is one that a single server without faults could have given: that
 // submissions, leases, results, cancellations, rollbacks and consistent reads of each app
-// are linearizable (Herlihy and Wing 1990), checked by Porcupine. The tests of package process
+// are linearizable (Herlihy and Wing 1990), checked by Porcupine. The tests of package node
 // (history_test.go, rig_test.go) record them from clusters under faults.
 //
 // The model holds one app's deployment log and its goal. What leaders do by themselves,

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/e2e/visitors"
 	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
@@ -33,10 +34,10 @@ func runSteps(t *testing.T, c *cluster, a app) {
 	images := a.saveImages(t, t.TempDir())
 	first, second := c.starling(t, "artifact", "push", images[0], "--quiet"), c.starling(t, "artifact", "push", images[1], "--quiet")
 	d := &deployed{app: a, cluster: c, public: c.create(t, a, a.name, first)}
-	wantVersion(t, "after the deployment", startLoad(t, a, d.public).stop(), "v1")
+	wantVersion(t, "after the deployment", startLoad(t, a, d.public).Stop(), "v1")
 	if a.twin {
 		twin := startLoad(t, a, c.create(t, a, a.name+"-twin", first))
-		defer func() { wantVersion(t, "at the second app", twin.stop(), "v1") }()
+		defer func() { wantVersion(t, "at the second app", twin.Stop(), "v1") }()
 	}
 	for _, s := range []step{
 		{"update", "v2", []string{"deploy", a.name, "--artifact", second}},
@@ -71,14 +72,14 @@ func (d *deployed) play(t *testing.T, s step) {
 	if !s.graceful() {
 		ready := time.Now()
 		testenv.Until(t, stepTimeout, "the app answers again", func() bool {
-			return slices.ContainsFunc(l.since(ready), func(r request) bool { return r.err == nil })
+			return slices.ContainsFunc(l.Since(ready), func(r visitors.Request) bool { return r.Err == nil })
 		})
 		ended = time.Now()
 	}
-	l.awaitRequests(t)
-	requests := l.stop()
+	awaitRequests(t, l)
+	requests := l.Stop()
 	t.Logf("%s: %.1f s, %s", s.name, ended.Sub(began).Seconds(), summary(requests))
-	wantVersion(t, "after the "+s.name, l.since(ended), s.version)
+	wantVersion(t, "after the "+s.name, l.Since(ended), s.version)
 	if d.stored != nil { // a database closes its connections when it stops, which no proxy can hide
 		d.checkWrites(t, s, requests)
 	} else if s.graceful() {
@@ -130,12 +131,12 @@ func (d *deployed) awaitLogs(t *testing.T, s step, since time.Time) {
 	}
 }
 
-func (d *deployed) checkWrites(t *testing.T, s step, requests []request) {
+func (d *deployed) checkWrites(t *testing.T, s step, requests []visitors.Request) {
 	if s.graceful() || d.durable {
 		d.saved, d.recent = append(d.saved, d.recent...), nil
 		for _, r := range requests {
-			if r.err == nil {
-				d.recent = append(d.recent, r.id)
+			if r.Err == nil {
+				d.recent = append(d.recent, r.ID)
 			}
 		}
 	} else {
@@ -148,25 +149,25 @@ func (d *deployed) checkWrites(t *testing.T, s step, requests []request) {
 	}
 }
 
-func wantVersion(t *testing.T, when string, requests []request, versions ...string) {
+func wantVersion(t *testing.T, when string, requests []visitors.Request, versions ...string) {
 	t.Helper()
 	for _, r := range requests {
-		if r.err != nil || !slices.Contains(versions, r.version) {
-			t.Errorf("%s, a request at %s got %q, %v; want one of %s", when, r.began.Format(time.StampMilli), r.version, r.err, versions)
+		if r.Err != nil || !slices.Contains(versions, r.Release) {
+			t.Errorf("%s, a request at %s got %q, %v; want one of %s", when, r.Began.Format(time.StampMilli), r.Release, r.Err, versions)
 			return
 		}
 	}
 }
 
-func summary(requests []request) string {
+func summary(requests []visitors.Request) string {
 	failed := map[bool]int{}
 	var slowest time.Duration
 	var example string
 	for _, r := range requests {
-		slowest = max(slowest, r.took)
-		if r.err != nil {
-			failed[r.kept]++
-			example = fmt.Sprintf(": %.150s", r.err)
+		slowest = max(slowest, r.Took)
+		if r.Err != nil {
+			failed[r.Kept]++
+			example = fmt.Sprintf(": %.150s", r.Err)
 		}
 	}
 	return fmt.Sprintf("%d requests, slowest %.1f s, %d failed on new connections and %d on kept ones%s",

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/e2e/visitors"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -19,7 +20,7 @@ type event struct {
 type scene struct {
 	*machine
 	app  string
-	load *load
+	load *visitors.Crowd
 }
 
 // events run in this order, beginning with release v1.
@@ -33,7 +34,7 @@ var events = []event{
 			t.Error("the bad release never started")
 		}
 		failed := time.Now()
-		testenv.Until(t, 90*time.Second, "v2 serves again", func() bool { return s.load.answeredBy("v2", failed) })
+		testenv.Until(t, 90*time.Second, "v2 serves again", func() bool { return s.answeredBy("v2", failed) })
 	}},
 	{"rollback", "v1", func(t *testing.T, s *scene) {
 		d, err := s.api.Rollback(t.Context(), s.app, 0, "")
@@ -48,7 +49,7 @@ var events = []event{
 	}},
 	{"kill at first answer", "v4", func(t *testing.T, s *scene) {
 		d := s.submit(t, s.app, "v4")
-		testenv.Until(t, 90*time.Second, "v4 answers a client", func() bool { return s.load.answeredBy("v4", time.Time{}) })
+		testenv.Until(t, 90*time.Second, "v4 answers a client", func() bool { return s.answeredBy("v4", time.Time{}) })
 		s.killAgent(t)
 		s.await(t, d, starling.PhaseSucceeded)
 	}},
@@ -60,7 +61,7 @@ func runEvents(t *testing.T, c *testCase, m *machine) {
 	link := startRelay(t, m.address())
 	var confirmed []string
 	for _, e := range events {
-		requests := play(t, e, &scene{m, c.name(), startLoad(t.Context(), c.server.newCaller, link)})
+		requests := play(t, e, &scene{m, c.name(), startLoad(t, c.server.newCaller, link)})
 		r := summarize(requests)
 		c.results = append(c.results, r)
 		t.Logf("%s: %s", e.name, r)
@@ -69,8 +70,8 @@ func runEvents(t *testing.T, c *testCase, m *machine) {
 			t.Errorf("%s: requests failed behind the proxy", e.name)
 		}
 		for _, r := range requests {
-			if r.err == nil {
-				confirmed = append(confirmed, r.id)
+			if r.Err == nil {
+				confirmed = append(confirmed, r.ID)
 			}
 		}
 	}
@@ -85,17 +86,17 @@ func runEvents(t *testing.T, c *testCase, m *machine) {
 }
 
 // play runs an event under load, checks which release serves afterwards, and returns all requests.
-func play(t *testing.T, e event, s *scene) []request {
-	defer s.load.stop()
+func play(t *testing.T, e event, s *scene) []visitors.Request {
+	defer s.load.Stop()
 	const requestsBefore, requestsAfter = 2 * clients, 5 * clients
-	testenv.Until(t, 90*time.Second, "the clients have begun", func() bool { return len(s.load.since(time.Time{})) >= requestsBefore })
+	testenv.Until(t, 90*time.Second, "the clients have begun", func() bool { return len(s.load.Since(time.Time{})) >= requestsBefore })
 	e.run(t, s)
 	ended := time.Now()
-	testenv.Until(t, 90*time.Second, "the clients have sent more requests", func() bool { return len(s.load.since(ended)) >= requestsAfter })
-	requests := s.load.stop()
-	for _, r := range s.load.since(ended) {
-		if r.err != nil || r.release != e.serving {
-			t.Errorf("after the %s, a request at %s got %q, %v; want %s", e.name, r.began.Format(clock), r.release, r.err, e.serving)
+	testenv.Until(t, 90*time.Second, "the clients have sent more requests", func() bool { return len(s.load.Since(ended)) >= requestsAfter })
+	requests := s.load.Stop()
+	for _, r := range s.load.Since(ended) {
+		if r.Err != nil || r.Release != e.serving {
+			t.Errorf("after the %s, a request at %s got %q, %v; want %s", e.name, r.Began.Format(clock), r.Release, r.Err, e.serving)
 			break
 		}
 	}

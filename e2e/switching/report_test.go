@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/starlingdeploy/starling/e2e/visitors"
 )
 
 // clock is the format of times that a reader looks up in an agent's log.
@@ -19,20 +21,20 @@ type result struct {
 	firstFailures         []string
 }
 
-func summarize(requests []request) result {
+func summarize(requests []visitors.Request) result {
 	sum := result{requests: len(requests)}
 	for _, r := range requests {
-		sum.slowest = max(sum.slowest, r.took)
-		if r.err == nil {
+		sum.slowest = max(sum.slowest, r.Took)
+		if r.Err == nil {
 			continue
 		}
-		if r.kept {
+		if r.Kept {
 			sum.failedKept++
 		} else {
 			sum.failedNew++
 		}
 		if len(sum.firstFailures) < 3 {
-			sum.firstFailures = append(sum.firstFailures, fmt.Sprintf("\n%s +%s kept=%t: %v", r.began.Format(clock), r.took.Round(time.Millisecond), r.kept, r.err))
+			sum.firstFailures = append(sum.firstFailures, fmt.Sprintf("\n%s +%s kept=%t: %v", r.Began.Format(clock), r.Took.Round(time.Millisecond), r.Kept, r.Err))
 		}
 	}
 	return sum

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// The blocks lie above Linux's ephemeral ports, the ports of package world and the default range for apps.
+// The blocks lie above Linux's ephemeral ports, the ports of package devcluster and the default range for apps.
 const (
 	// BlockPorts is the number of ports in a block.
 	BlockPorts = 20

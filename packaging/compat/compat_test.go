@@ -70,20 +70,42 @@ func compare(old []string, now facts, patterns []string) (broken, unused []strin
 	return broken, unused
 }
 
+// recordRelease replaces a release's facts by those of its source and the given programs.
+func recordRelease(t *testing.T, commit string) {
+	releases := released.All(t)
+	i := slices.IndexFunc(releases, func(r released.Release) bool { return r.Commit == commit })
+	if i < 0 {
+		t.Fatalf("packaging/previous does not list %s", commit)
+	}
+	all, version := released.Interfaces(t), releases[i].Version
+	for fact, versions := range all {
+		all[fact] = slices.DeleteFunc(versions, func(v string) bool { return v == version })
+	}
+	for fact := range describe(t, releases[i].Source(t)) {
+		all[fact] = append(all[fact], version)
+	}
+	var text strings.Builder
+	for _, fact := range slices.Sorted(maps.Keys(all)) {
+		if len(all[fact]) > 0 {
+			text.WriteString(fact + "\t" + strings.Join(all[fact], " ") + "\n")
+		}
+	}
+	if err := os.WriteFile(filepath.Join(testenv.Root(t), released.InterfacesFile), []byte(text.String()), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestReleasedInterfaces(t *testing.T) {
 	if *binDir == "" {
 		t.Skip("needs the built programs: make compat")
 	}
 	if *record != "" {
-		f := describe(t, released.Release{Commit: *record}.Source(t))
-		if err := os.WriteFile(filepath.Join("testdata", *record+".txt"), []byte(strings.Join(f.sorted(), "\n")+"\n"), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		recordRelease(t, *record)
 		return
 	}
 	now, manual := describe(t, testenv.Root(t)), read(t, "DIFFERENCES.md")
 	released.Each(t, func(t *testing.T, r released.Release) {
-		broken, unused := compare(strings.Split(read(t, filepath.Join("testdata", r.Commit+".txt")), "\n"), now, accepted(manual, r.Version))
+		broken, unused := compare(r.Facts(t), now, accepted(manual, r.Version))
 		if len(broken) > 0 {
 			t.Errorf("no longer true; restore it, or list it in DIFFERENCES.md:\n%s", strings.Join(broken, "\n"))
 		}

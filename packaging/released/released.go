@@ -3,9 +3,11 @@ package released
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -101,4 +103,33 @@ func Run(t *testing.T, dir, name string, args ...string) string {
 		t.Fatalf("%s %v: %v\n%s%s", name, args, err, out, &stderr)
 	}
 	return string(out)
+}
+
+// InterfacesFile has a line for each fact of a released interface: the fact, a tab, and the versions of which it is true.
+const InterfacesFile = "packaging/compat/testdata/interfaces.txt"
+
+// Interfaces returns the versions of each fact in InterfacesFile.
+func Interfaces(t *testing.T) map[string][]string {
+	t.Helper()
+	b, err := os.ReadFile(filepath.Join(testenv.Root(t), InterfacesFile))
+	if err != nil {
+		t.Fatal(err)
+	}
+	facts := map[string][]string{}
+	for line := range strings.Lines(string(b)) {
+		fact, versions, _ := strings.Cut(line, "\t")
+		facts[fact] = strings.Fields(versions)
+	}
+	return facts
+}
+
+// Facts returns the sorted facts of the release's interfaces.
+func (r Release) Facts(t *testing.T) []string {
+	t.Helper()
+	all := Interfaces(t)
+	maps.DeleteFunc(all, func(_ string, versions []string) bool { return !slices.Contains(versions, r.Version) })
+	if len(all) == 0 {
+		t.Fatalf("%s has nothing of %s", InterfacesFile, r.Version)
+	}
+	return slices.Sorted(maps.Keys(all))
 }

@@ -120,11 +120,8 @@ func parsePackage(t *testing.T, dir string) (files []*ast.File) {
 func releasedNames(t *testing.T) (names []string) {
 	t.Helper()
 	fact := regexp.MustCompile(`(?m)^go starling\.(\w+) `)
-	for line := range strings.Lines(string(readFile(t, filepath.Join(rootDir, "packaging/previous")))) {
-		commit, _, _ := strings.Cut(line, " ")
-		for _, m := range fact.FindAllSubmatch(readFile(t, filepath.Join(rootDir, "packaging/compat/testdata", commit+".txt")), -1) {
-			names = append(names, string(m[1]))
-		}
+	for _, m := range fact.FindAllSubmatch(readFile(t, filepath.Join(rootDir, "packaging/compat/testdata/interfaces.txt")), -1) {
+		names = append(names, string(m[1]))
 	}
 	return names
 }

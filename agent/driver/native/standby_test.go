@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"os/exec"
 	"syscall"
 	"testing"
 
@@ -18,20 +17,10 @@ import (
 	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
-const inNamespace = "STARLING_TEST_NAMESPACE"
-
 // Go and Node listen on [::] even where IPv6 is disabled, so the relay must not assume that ::1 exists.
 func TestWaitingConnectionsAreRelayedWithoutIPv6(t *testing.T) {
 	testenv.Integration(t)
-	if os.Getenv(inNamespace) == "" {
-		if os.Geteuid() != 0 {
-			t.Skip("needs root for a network namespace")
-		}
-		cmd := exec.Command(testapp.Exe(t), "-test.run=^"+t.Name()+"$", "-test.timeout=2m")
-		cmd.Env, cmd.SysProcAttr = append(os.Environ(), inNamespace+"=1"), &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Errorf("%v: %s", err, out)
-		}
+	if !testenv.InNamespaces(t, syscall.CLONE_NEWNET) {
 		return
 	}
 	check := func(err error) {

@@ -30,7 +30,7 @@ type Restore struct {
 	Source        starling.Digest // of the files that Backup was read from
 	StoredKey     string          // of the snapshot in the object store; empty: it is a file
 	DryRun, Force bool
-	// Risks lists unreadable secrets and orphaned machines; see process.RestoreRisks.
+	// Risks lists unreadable secrets and orphaned machines; see node.RestoreRisks.
 	Risks func(ctx context.Context, state raftfsm.View, as *pki.Credentials, bind, addr string, keys []string) ([]starling.RestoreChange, uint64, error)
 	// Identify returns the verified identity of the agent at a QUIC address.
 	Identify func(ctx context.Context, as *pki.Credentials, bind, addr string) (starling.Identity, error)

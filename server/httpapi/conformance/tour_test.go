@@ -17,6 +17,7 @@ import (
 
 	"github.com/getkin/kin-openapi/openapi3"
 
+	"github.com/starlingdeploy/starling/e2e/inprocess"
 	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -32,7 +33,7 @@ const (
 // tour is an operator who tries everything in two regions. Requests say as little as they may.
 type tour struct {
 	caller
-	cluster
+	*inprocess.Cluster
 	provider *signintest.Provider
 	repo     string
 	last     exchange // a deployment of the app shop that has succeeded
@@ -48,7 +49,7 @@ func TestEveryOperationIsAsDescribed(t *testing.T) {
 		fmt.Fprint(w, `{"status":"success","data":{"resultType":"vector","result":[{"metric":{},"value":[0,"1"]}]}}`)
 	}))
 	t.Cleanup(prometheus.Close)
-	r.cluster = start(t, devcluster.Size{Regions: 2, Servers: 1, Together: true, Workers: 1, Machines: 1, Enrol: true, AppPorts: true},
+	r.Cluster = start(t, devcluster.Size{Regions: 2, Servers: 1, Together: true, Workers: 1, Machines: 1, Enrol: true, AppPorts: true},
 		"acl = false", "acl = true", "server {", fmt.Sprintf(`server {
 			prometheus "default" { url = %q }
 			rate_limits {
@@ -352,7 +353,7 @@ func (r *tour) machines() {
 	r.do(204, "POST /v1/operator/gossip/rotate-cell", `{"all":true}`)
 	r.do(200, "POST /v1/nodes/r1-machine-1/cordon", "")
 	r.do(200, "POST /v1/nodes/r1-machine-1/drain", "")
-	r.stop["r1-machine-1"]()
+	r.End("r1-machine-1")
 	r.do(200, "POST /v1/nodes/r1-machine-1/revoke", "")
 	r.readAll("/v1/nodes", "", "")
 	r.do(200, "POST /v1/node-removals", `{"selector":"role == web","dry_run":true}`)
@@ -362,7 +363,7 @@ func (r *tour) machines() {
 func (r *tour) regions() {
 	r.await("POST /v1/apps/bare-1/move", `{"to":"r2"}`, "")
 	r.await("GET /v1/apps/bare-1?stale", "", `"home":"r2"`)
-	r.stop["r2-server-1"]()
+	r.End("r2-server-1")
 	r.do(200, "POST /v1/regions/r2/takeover", `{"force":true}`)
 	r.readAll("/v1/regions", "", "")
 	r.await("DELETE /v1/regions/r2", "", "")
@@ -382,7 +383,7 @@ func threeServers(t *testing.T, d *description) {
 	addrs, _, _ = strings.Cut(addrs, "\n")
 	c.await("POST /v1/operator/join", `{"addrs":`+addrs+`}`, "")
 	c.await("POST /v1/operator/raft/transfer-leadership", "", "")
-	w.stop["r1-server-3"]()
+	w.End("r1-server-3")
 	c.await("DELETE /v1/operator/raft/r1-server-3", "", "")
 	c.await("POST /v1/operator/force-leave", `{"name":"r1-server-3"}`, "")
 	c.await("POST /v1/operator/leave", "", "")
