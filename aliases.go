@@ -156,20 +156,6 @@ func LastOperator(tokens []*Token, id string, now time.Time) bool {
 // ResetFile is the file in a server's data_dir that holds the digest of a proof, for which that server gives an operator's token.
 const ResetFile = starling.ResetFile
 
-// MaxAilments bounds the ailments that one region reports to the others.
-const MaxAilments = starling.MaxAilments
-
-// Ailing counts the machines on which a release has turned unhealthy but has not yet been declared failed.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.Ailing] for its definition and methods.
-type Ailing = starling.Ailing
-
-// Ailment describes an app that is unhealthy on machines of one region after a successful deployment there: its
-// release crashes, fails its health check or its requests, or is no longer restarted.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.Ailment] for its definition and methods.
-type Ailment = starling.Ailment
-
 // Submission is what an engineer sends to POST /v1/deployments: an app and
 // a commit, an image or an artifact.
 //
@@ -318,6 +304,93 @@ func CheckName(field, s string) error { return starling.CheckName(field, s) }
 // CheckSHA refuses anything that is not a full git object name.
 func CheckSHA(s string) error { return starling.CheckSHA(s) }
 
+// AppIdentity distinguishes the apps that have had the same name.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.AppIdentity] for its definition and methods.
+type AppIdentity = starling.AppIdentity
+
+// Lineage records which app a goal belongs to, and the last deletions of apps with that name. Its generations keep
+// their original values when a takeover or restore renumbers the goal.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Lineage] for its definition and methods.
+type Lineage = starling.Lineage
+
+// Owner holds the properties of an app that permissions depend on. It is stored with records that may outlive the app.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Owner] for its definition and methods.
+type Owner = starling.Owner
+
+// Uploader is a caller who pushed an artifact without naming an app.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Uploader] for its definition and methods.
+type Uploader = starling.Uploader
+
+// Claims records who has an artifact's content. Servers store and exchange it; the HTTP API never shows it.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Claims] for its definition and methods.
+type Claims = starling.Claims
+
+// Condition is an app's current state, according to its machines' latest reports.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Condition] for its definition and methods.
+type Condition = starling.Condition
+
+// Values of Condition. If several apply, the first one is reported.
+const (
+	ConditionAiling     Condition = starling.ConditionAiling     // it crashes or fails its check on some machine
+	ConditionUndeployed Condition = starling.ConditionUndeployed // no machine has been allowed to run it yet
+	ConditionStopped    Condition = starling.ConditionStopped
+	ConditionUnknown    Condition = starling.ConditionUnknown  // some regions or cells do not answer, and the others have no live machine for it
+	ConditionDown       Condition = starling.ConditionDown     // it has no live machine
+	ConditionMixed      Condition = starling.ConditionMixed    // a roll-out failed and was not reverted
+	ConditionUpdating   Condition = starling.ConditionUpdating // machines switch to a release, or start it
+	ConditionHealthy    Condition = starling.ConditionHealthy
+)
+
+// AppStatusList holds the status of several apps.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.AppStatusList] for its definition and methods.
+type AppStatusList = starling.AppStatusList
+
+// AppStatus summarizes an app's release, its health in each region, and its pending deployments.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.AppStatus] for its definition and methods.
+type AppStatus = starling.AppStatus
+
+// AppRegion counts an app's machines in a region, whichever release they run.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.AppRegion] for its definition and methods.
+type AppRegion = starling.AppRegion
+
+// DeploymentBrief is the summary of a deployment in an AppStatus.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.DeploymentBrief] for its definition and methods.
+type DeploymentBrief = starling.DeploymentBrief
+
+// AppTraffic summarizes the HTTP requests that an app's proxies have counted.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.AppTraffic] for its definition and methods.
+type AppTraffic = starling.AppTraffic
+
+// TrafficSummary is the traffic of one release in the last minute, or before it was replaced.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.TrafficSummary] for its definition and methods.
+type TrafficSummary = starling.TrafficSummary
+
+// MaxAilments bounds the ailments that one region reports to the others.
+const MaxAilments = starling.MaxAilments
+
+// Ailing counts the machines on which a release has turned unhealthy but has not yet been declared failed.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Ailing] for its definition and methods.
+type Ailing = starling.Ailing
+
+// Ailment describes an app that is unhealthy on machines of one region after a successful deployment there: its
+// release crashes, fails its health check or its requests, or is no longer restarted.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Ailment] for its definition and methods.
+type Ailment = starling.Ailment
+
 // AppCensus compares what an app's machines report with what was asked for. It counts each machine once: every target,
 // and every other machine that still runs the app or may do so.
 //
@@ -377,109 +450,6 @@ const (
 
 // CensusUnhealthy is the reason of a CensusProblem about machines that run the wanted release, but are unhealthy.
 const CensusUnhealthy CensusReason = starling.CensusUnhealthy
-
-// AppIdentity distinguishes the apps that have had the same name.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.AppIdentity] for its definition and methods.
-type AppIdentity = starling.AppIdentity
-
-// Lineage records which app a goal belongs to, and the last deletions of apps with that name. Its generations keep
-// their original values when a takeover or restore renumbers the goal.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.Lineage] for its definition and methods.
-type Lineage = starling.Lineage
-
-// Event types for access rules and approvals.
-const (
-	EventRulesApplied         = starling.EventRulesApplied         // Detail: which rules were applied, by whom, and in which region
-	EventAppApproval          = starling.EventAppApproval          // Detail: the old and the new requirement
-	EventDeploymentApproved   = starling.EventDeploymentApproved   // Detail: approvals given and required, and the plan
-	EventDeploymentUnapproved = starling.EventDeploymentUnapproved // its plan has changed
-	EventDeploymentEmergency  = starling.EventDeploymentEmergency  // Detail: the reason
-)
-
-// MaxApprovers bounds Approvers.Count.
-const MaxApprovers = starling.MaxApprovers
-
-// Approvers says who must approve a deployment. All must name the same plan.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.Approvers] for its definition and methods.
-type Approvers = starling.Approvers
-
-// Condition is an app's current state, according to its machines' latest reports.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.Condition] for its definition and methods.
-type Condition = starling.Condition
-
-// Values of Condition. If several apply, the first one is reported.
-const (
-	ConditionAiling     Condition = starling.ConditionAiling     // it crashes or fails its check on some machine
-	ConditionUndeployed Condition = starling.ConditionUndeployed // no machine has been allowed to run it yet
-	ConditionStopped    Condition = starling.ConditionStopped
-	ConditionUnknown    Condition = starling.ConditionUnknown  // some regions or cells do not answer, and the others have no live machine for it
-	ConditionDown       Condition = starling.ConditionDown     // it has no live machine
-	ConditionMixed      Condition = starling.ConditionMixed    // a roll-out failed and was not reverted
-	ConditionUpdating   Condition = starling.ConditionUpdating // machines switch to a release, or start it
-	ConditionHealthy    Condition = starling.ConditionHealthy
-)
-
-// AppStatusList holds the status of several apps.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.AppStatusList] for its definition and methods.
-type AppStatusList = starling.AppStatusList
-
-// AppStatus summarizes an app's release, its health in each region, and its pending deployments.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.AppStatus] for its definition and methods.
-type AppStatus = starling.AppStatus
-
-// AppRegion counts an app's machines in a region, whichever release they run.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.AppRegion] for its definition and methods.
-type AppRegion = starling.AppRegion
-
-// DeploymentBrief is the summary of a deployment in an AppStatus.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.DeploymentBrief] for its definition and methods.
-type DeploymentBrief = starling.DeploymentBrief
-
-// AppTraffic summarizes the HTTP requests that an app's proxies have counted.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.AppTraffic] for its definition and methods.
-type AppTraffic = starling.AppTraffic
-
-// TrafficSummary is the traffic of one release in the last minute, or before it was replaced.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.TrafficSummary] for its definition and methods.
-type TrafficSummary = starling.TrafficSummary
-
-// TagArch is the tag in which machines and workers report their architecture, as GOARCH names it.
-const TagArch = starling.TagArch
-
-// Architectures are the values of DeploySpec.Architectures.
-var Architectures = starling.Architectures
-
-// ErrWrongArch says that an artifact has nothing for a machine's architecture.
-var ErrWrongArch = starling.ErrWrongArch
-
-// JoinArchs returns one manifest that holds a tree for each architecture. A tree under the key "" is returned as it is.
-func JoinArchs(trees map[string]*Manifest) (*Manifest, error) { return starling.JoinArchs(trees) }
-
-// Bounds of provenance.
-const (
-	MaxAttestationBytes = starling.MaxAttestationBytes // of a signed statement, and of all that are kept with one artifact
-	MaxDemandNames      = starling.MaxDemandNames      // in each list of a ProvenanceDemand
-)
-
-// Attestation is a worker's signed provenance statement for one build, with the fields extracted during verification.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.Attestation] for its definition and methods.
-type Attestation = starling.Attestation
-
-// ProvenanceDemand restricts an app to artifacts whose build provenance a worker has signed.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.ProvenanceDemand] for its definition and methods.
-type ProvenanceDemand = starling.ProvenanceDemand
 
 // AuditOutcome is the result of an audited request.
 //
@@ -562,13 +532,25 @@ func AuditText(s string) string { return starling.AuditText(s) }
 // ErrNoAudit says that a region keeps no audit trail.
 var ErrNoAudit = starling.ErrNoAudit
 
-// CauseAwaitsTurn is the cause of the remark of a machine that waits because of max_unavailable.
-const CauseAwaitsTurn Cause = starling.CauseAwaitsTurn
-
 // DefaultsStep lists what one version of defaults changes for an app, compared with the version before it.
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.DefaultsStep] for its definition and methods.
 type DefaultsStep = starling.DefaultsStep
+
+// Defaults names the release whose default behaviour an app follows. Servers record it when the app is created or
+// the cluster is upgraded, so that an upgrade changes no app. docs/upgrade.md lists the differences.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Defaults] for its definition and methods.
+type Defaults = starling.Defaults
+
+// The versions of defaults.
+const (
+	Defaults1 Defaults = starling.Defaults1 // of 0.1.0: the previous release always stops first
+	Defaults2 Defaults = starling.Defaults2 // of 0.2.0: releases overlap whatever their check, and memory_mb may be per process
+	Defaults3 Defaults = starling.Defaults3 // of 0.3.0: releases overlap with an HTTP check
+	Defaults4 Defaults = starling.Defaults4 // the proxy sends no client to a process that fails its check
+	Defaults5 Defaults = starling.Defaults5 // applies only if the app file asks for it
+)
 
 // NodeFault says why a live node is broken. One rule holds for machines, workers and caches: a node is broken if it
 // fails at work that does not involve the new release. Later versions may have more faults.
@@ -598,6 +580,23 @@ type BrokenNode = starling.BrokenNode
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.FaultGroup] for its definition and methods.
 type FaultGroup = starling.FaultGroup
+
+// Stability says what the problems of a set of machines show about a goal's release. It qualifies Counts and Ailing.
+// Nodes up to 0.5.0 report the zero value, with which every problem counts against the release.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Stability] for its definition and methods.
+type Stability = starling.Stability
+
+// EarlierRelease is the evidence against the release that machines keep running until a goal's rollout reaches them.
+// Its watch needs that. Nodes up to 0.6.0 report the zero value.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.EarlierRelease] for its definition and methods.
+type EarlierRelease = starling.EarlierRelease
+
+// CrashRate is the number of crashes in a running time. Both are sums over machines.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.CrashRate] for its definition and methods.
+type CrashRate = starling.CrashRate
 
 // BuildRequest asks for a build without a deployment. Fields that a Submission also has mean the same.
 //
@@ -636,6 +635,22 @@ type KeptBuild = starling.KeptBuild
 // See [github.com/starlingdeploy/starling/pkg/starling.KeptBuilds] for its definition and methods.
 type KeptBuilds = starling.KeptBuilds
 
+// Bounds of provenance.
+const (
+	MaxAttestationBytes = starling.MaxAttestationBytes // of a signed statement, and of all that are kept with one artifact
+	MaxDemandNames      = starling.MaxDemandNames      // in each list of a ProvenanceDemand
+)
+
+// Attestation is a worker's signed provenance statement for one build, with the fields extracted during verification.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Attestation] for its definition and methods.
+type Attestation = starling.Attestation
+
+// ProvenanceDemand restricts an app to artifacts whose build provenance a worker has signed.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.ProvenanceDemand] for its definition and methods.
+type ProvenanceDemand = starling.ProvenanceDemand
+
 // Cause is the code of a reason. Programs decide by the code, and people read the reason. Most reasons have no code, and
 // later releases may add values.
 //
@@ -668,15 +683,6 @@ const (
 	CauseStarting     Cause = starling.CauseStarting     // the release is within the time that it may take to start
 	CauseRecovering   Cause = starling.CauseRecovering   // it passes its check, but has crashed too recently to be healthy
 )
-
-// Census counts machines by selector key, then by value, so that misspelled values can be reported. Machines that lack
-// a tag count under the empty value.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.Census] for its definition and methods.
-type Census = starling.Census
-
-// Closest returns the element of names that name most likely misspells, or "" if none is similar.
-func Closest(name string, names []string) string { return starling.Closest(name, names) }
 
 // ExpiryKind is the kind of certificate or token that expires.
 //
@@ -731,53 +737,69 @@ type Holders = starling.Holders
 // See [github.com/starlingdeploy/starling/pkg/starling.CertificateStatus] for its definition and methods.
 type CertificateStatus = starling.CertificateStatus
 
-// DeployedCommit is a deployment and its commit.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.DeployedCommit] for its definition and methods.
-type DeployedCommit = starling.DeployedCommit
+// MaxGossipKeys bounds a region's keyring, because decrypting a message may try every key.
+const MaxGossipKeys = starling.MaxGossipKeys
 
-// OutOfOrder says that a commit was submitted after one of its descendants.
+// GossipKeyID returns an identifier for a gossip key that does not reveal the key.
+func GossipKeyID(key []byte) string { return starling.GossipKeyID(key) }
+
+// Keyring summarizes the gossip keys that a region's servers, caches and workers report.
 //
-// See [github.com/starlingdeploy/starling/pkg/starling.OutOfOrder] for its definition and methods.
-type OutOfOrder = starling.OutOfOrder
+// See [github.com/starlingdeploy/starling/pkg/starling.Keyring] for its definition and methods.
+type Keyring = starling.Keyring
+
+// GossipKey is one key of a Keyring.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.GossipKey] for its definition and methods.
+type GossipKey = starling.GossipKey
+
+// KeyStep is a step of a gossip key's rotation.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.KeyStep] for its definition and methods.
+type KeyStep = starling.KeyStep
+
+// Values of KeyStep, in the order of a rotation.
+const (
+	KeyInstall KeyStep = starling.KeyInstall
+	KeyUse     KeyStep = starling.KeyUse
+	KeyRemove  KeyStep = starling.KeyRemove
+)
+
+// KeyringChange is a request to install, use or remove a gossip key.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.KeyringChange] for its definition and methods.
+type KeyringChange = starling.KeyringChange
+
+// Default and maximum time for which the old secret of a webhook or sink stays valid after a rotation.
+const (
+	DefaultSecretOverlap = starling.DefaultSecretOverlap
+	MaxSecretOverlap     = starling.MaxSecretOverlap
+)
+
+// SecretRotation is a request to replace the secret of a webhook or sink.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.SecretRotation] for its definition and methods.
+type SecretRotation = starling.SecretRotation
+
+// RotatedSecret is the response to a SecretRotation.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RotatedSecret] for its definition and methods.
+type RotatedSecret = starling.RotatedSecret
 
 // Container says that an app's artifacts are container images, and how machines run them.
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.Container] for its definition and methods.
 type Container = starling.Container
 
-// CopiesState says whether an artifact can be deployed.
+// ImageInfo describes an image in a registry, for all of an app's architectures together.
 //
-// See [github.com/starlingdeploy/starling/pkg/starling.CopiesState] for its definition and methods.
-type CopiesState = starling.CopiesState
+// See [github.com/starlingdeploy/starling/pkg/starling.ImageInfo] for its definition and methods.
+type ImageInfo = starling.ImageInfo
 
-// The states of an artifact's copies.
-const (
-	CopiesAvailable CopiesState = starling.CopiesAvailable // a complete copy exists
-	CopiesRebuild   CopiesState = starling.CopiesRebuild   // none exists, and its commit would be built again
-	CopiesLost      CopiesState = starling.CopiesLost      // none exists, so a deployment is refused
-	CopiesUnknown   CopiesState = starling.CopiesUnknown   // none was found, but not every place could be checked
-)
-
-// Copies says where an artifact's files are. Each list has region names.
+// ImageDeclarations are an image's USER, VOLUME and EXPOSE instructions, sorted.
 //
-// See [github.com/starlingdeploy/starling/pkg/starling.Copies] for its definition and methods.
-type Copies = starling.Copies
-
-// Defaults names the release whose default behaviour an app follows. Servers record it when the app is created or
-// the cluster is upgraded, so that an upgrade changes no app. docs/upgrade.md lists the differences.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.Defaults] for its definition and methods.
-type Defaults = starling.Defaults
-
-// The versions of defaults.
-const (
-	Defaults1 Defaults = starling.Defaults1 // of 0.1.0: the previous release always stops first
-	Defaults2 Defaults = starling.Defaults2 // of 0.2.0: releases overlap whatever their check, and memory_mb may be per process
-	Defaults3 Defaults = starling.Defaults3 // of 0.3.0: releases overlap with an HTTP check
-	Defaults4 Defaults = starling.Defaults4 // the proxy sends no client to a process that fails its check
-	Defaults5 Defaults = starling.Defaults5 // applies only if the app file asks for it
-)
+// See [github.com/starlingdeploy/starling/pkg/starling.ImageDeclarations] for its definition and methods.
+type ImageDeclarations = starling.ImageDeclarations
 
 // Phase is where a deployment stands.
 //
@@ -908,6 +930,11 @@ type EndpointList = starling.EndpointList
 // See [github.com/starlingdeploy/starling/pkg/starling.Endpoint] for its definition and methods.
 type Endpoint = starling.Endpoint
 
+// IngressRoute sends the requests for a host name to $PORT of a process.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.IngressRoute] for its definition and methods.
+type IngressRoute = starling.IngressRoute
+
 // MaxEnvironments bounds the environments of a family.
 const MaxEnvironments = starling.MaxEnvironments
 
@@ -957,23 +984,6 @@ type EnvironmentRelease = starling.EnvironmentRelease
 // CheckPromotion validates the promote_from and ref fields of a deployment request. A promotion takes no ref; a commit
 // or artifact in the request acts as a precondition.
 func CheckPromotion(from, ref string) error { return starling.CheckPromotion(from, ref) }
-
-// Bounds and default of the absence after which an ephemeral machine is removed.
-const (
-	MinRemoveAfter     = starling.MinRemoveAfter
-	DefaultRemoveAfter = starling.DefaultRemoveAfter
-	MaxRemoveAfter     = starling.MaxRemoveAfter
-)
-
-// CheckRemoveAfter checks that d is between MinRemoveAfter and MaxRemoveAfter, or 0 for machines that are not ephemeral.
-func CheckRemoveAfter(field string, d time.Duration) error {
-	return starling.CheckRemoveAfter(field, d)
-}
-
-// NodeRemoval selects machines to remove. Only those that are neither alive nor revoked are removed.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.NodeRemoval] for its definition and methods.
-type NodeRemoval = starling.NodeRemoval
 
 // Sentinel errors. Callers test them with errors.Is; httpapi maps each to a status.
 var (
@@ -1209,11 +1219,6 @@ const (
 // See [github.com/starlingdeploy/starling/pkg/starling.HookRun] for its definition and methods.
 type HookRun = starling.HookRun
 
-// RollbackOptions says how to roll back.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.RollbackOptions] for its definition and methods.
-type RollbackOptions = starling.RollbackOptions
-
 // Bounds of join tokens that give more than the machine role.
 const (
 	DefaultHostTokenTTL = starling.DefaultHostTokenTTL
@@ -1233,6 +1238,28 @@ func MemberRoles(roles []Role) []Role { return starling.MemberRoles(roles) }
 // of its own, and has the host's name.
 func MemberName(host string, roles []Role) string { return starling.MemberName(host, roles) }
 
+// Bounds and default of the absence after which an ephemeral machine is removed.
+const (
+	MinRemoveAfter     = starling.MinRemoveAfter
+	DefaultRemoveAfter = starling.DefaultRemoveAfter
+	MaxRemoveAfter     = starling.MaxRemoveAfter
+)
+
+// CheckRemoveAfter checks that d is between MinRemoveAfter and MaxRemoveAfter, or 0 for machines that are not ephemeral.
+func CheckRemoveAfter(field string, d time.Duration) error {
+	return starling.CheckRemoveAfter(field, d)
+}
+
+// NodeRemoval selects machines to remove. Only those that are neither alive nor revoked are removed.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.NodeRemoval] for its definition and methods.
+type NodeRemoval = starling.NodeRemoval
+
+// WorkerStatus says whether a worker takes jobs, and which it runs.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.WorkerStatus] for its definition and methods.
+type WorkerStatus = starling.WorkerStatus
+
 // ImageRef is a parsed reference such as registry.example/shop:1.4.
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.ImageRef] for its definition and methods.
@@ -1241,20 +1268,17 @@ type ImageRef = starling.ImageRef
 // ParseImageRef parses a reference as Docker does: a name without a registry is on docker.io. field names it in errors.
 func ParseImageRef(field, text string) (ImageRef, error) { return starling.ParseImageRef(field, text) }
 
-// ImageInfo describes an image in a registry, for all of an app's architectures together.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.ImageInfo] for its definition and methods.
-type ImageInfo = starling.ImageInfo
+// TagArch is the tag in which machines and workers report their architecture, as GOARCH names it.
+const TagArch = starling.TagArch
 
-// ImageDeclarations are an image's USER, VOLUME and EXPOSE instructions, sorted.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.ImageDeclarations] for its definition and methods.
-type ImageDeclarations = starling.ImageDeclarations
+// Architectures are the values of DeploySpec.Architectures.
+var Architectures = starling.Architectures
 
-// IngressRoute sends the requests for a host name to $PORT of a process.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.IngressRoute] for its definition and methods.
-type IngressRoute = starling.IngressRoute
+// ErrWrongArch says that an artifact has nothing for a machine's architecture.
+var ErrWrongArch = starling.ErrWrongArch
+
+// JoinArchs returns one manifest that holds a tree for each architecture. A tree under the key "" is returned as it is.
+func JoinArchs(trees map[string]*Manifest) (*Manifest, error) { return starling.JoinArchs(trees) }
 
 // JoinTokenSecretBytes is how long the secret of a join token is.
 const JoinTokenSecretBytes = starling.JoinTokenSecretBytes
@@ -1268,85 +1292,6 @@ type JoinTokenText = starling.JoinTokenText
 // ParseJoinToken reads a token as Text writes it, with white space around it or not. Its
 // errors show nothing of the secret.
 func ParseJoinToken(s string) (JoinTokenText, error) { return starling.ParseJoinToken(s) }
-
-// MaxGossipKeys bounds a region's keyring, because decrypting a message may try every key.
-const MaxGossipKeys = starling.MaxGossipKeys
-
-// GossipKeyID returns an identifier for a gossip key that does not reveal the key.
-func GossipKeyID(key []byte) string { return starling.GossipKeyID(key) }
-
-// Keyring summarizes the gossip keys that a region's servers, caches and workers report.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.Keyring] for its definition and methods.
-type Keyring = starling.Keyring
-
-// GossipKey is one key of a Keyring.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.GossipKey] for its definition and methods.
-type GossipKey = starling.GossipKey
-
-// KeyStep is a step of a gossip key's rotation.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.KeyStep] for its definition and methods.
-type KeyStep = starling.KeyStep
-
-// Values of KeyStep, in the order of a rotation.
-const (
-	KeyInstall KeyStep = starling.KeyInstall
-	KeyUse     KeyStep = starling.KeyUse
-	KeyRemove  KeyStep = starling.KeyRemove
-)
-
-// KeyringChange is a request to install, use or remove a gossip key.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.KeyringChange] for its definition and methods.
-type KeyringChange = starling.KeyringChange
-
-// Default and maximum time for which the old secret of a webhook or sink stays valid after a rotation.
-const (
-	DefaultSecretOverlap = starling.DefaultSecretOverlap
-	MaxSecretOverlap     = starling.MaxSecretOverlap
-)
-
-// SecretRotation is a request to replace the secret of a webhook or sink.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.SecretRotation] for its definition and methods.
-type SecretRotation = starling.SecretRotation
-
-// RotatedSecret is the response to a SecretRotation.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.RotatedSecret] for its definition and methods.
-type RotatedSecret = starling.RotatedSecret
-
-// Limits bounds the resources that a release may use on a machine. A zero field means no limit.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.Limits] for its definition and methods.
-type Limits = starling.Limits
-
-// Valid ranges of the fields of Limits.
-const (
-	MinMemoryMB  = starling.MinMemoryMB
-	MaxMemoryMB  = starling.MaxMemoryMB
-	MinCPU       = starling.MinCPU
-	MaxCPU       = starling.MaxCPU
-	MinOpenFiles = starling.MinOpenFiles
-	MaxOpenFiles = starling.MaxOpenFiles
-)
-
-// OwnUser is reported in place of a user name if the machine runs the app as a dedicated user.
-const OwnUser = starling.OwnUser
-
-// MaxUsers bounds the distinct users that AddUsers counts.
-const MaxUsers = starling.MaxUsers
-
-// AddUsers merges counts of machines by the user that they run an app as. What is beyond MaxUsers is left out.
-func AddUsers(a, b map[string]int) map[string]int { return starling.AddUsers(a, b) }
-
-// RegionLink describes what the caches of one region receive from another
-// region. Leaders keep these measurements in memory only.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.RegionLink] for its definition and methods.
-type RegionLink = starling.RegionLink
 
 // DeploymentProgress is how a deployment under way stands at one moment, by the word of
 // its home's leader: what GET /v1/events?progress sends beside the committed events.
@@ -1553,6 +1498,10 @@ func SecretLines(values ...[]byte) (lines []string) { return starling.SecretLine
 // MaskSecrets returns a replacer that substitutes Mask for each of the values' SecretLines.
 func MaskSecrets(values ...[]byte) *strings.Replacer { return starling.MaskSecrets(values...) }
 
+// Clip returns s as valid UTF-8 of at most n bytes. It cuts out the middle, because an error text usually starts with
+// what failed and ends with why.
+func Clip(s string, n int) string { return starling.Clip(s, n) }
+
 // Metric is a Prometheus query for canary analysis of every wave. Each series in the result must stay within all bounds.
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.Metric] for its definition and methods.
@@ -1562,6 +1511,46 @@ type Metric = starling.Metric
 const (
 	MaxMetrics = starling.MaxMetrics // of an app
 )
+
+// Event types for canary analysis.
+const (
+	EventDeploymentMetric   = starling.EventDeploymentMetric   // a verdict changed state; Detail: its text
+	EventDeploymentUnjudged = starling.EventDeploymentUnjudged // its metrics are ignored from now on; Detail: by whom, and why
+)
+
+// WaitMetric is the kind of PlanWait for a metric that judges the waves.
+const WaitMetric = starling.WaitMetric
+
+// VerdictState is the state of a metric's evaluation for one wave.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.VerdictState] for its definition and methods.
+type VerdictState = starling.VerdictState
+
+// The states of a verdict. The last three are final.
+const (
+	VerdictMeasuring VerdictState = starling.VerdictMeasuring // its first window is not over
+	VerdictGood      VerdictState = starling.VerdictGood      // within bounds, while the wave bakes
+	VerdictBreached  VerdictState = starling.VerdictBreached  // out of bounds, but fewer than Metric.Failures times
+	VerdictUnknown   VerdictState = starling.VerdictUnknown   // there is no usable answer
+	VerdictPassed    VerdictState = starling.VerdictPassed
+	VerdictFailed    VerdictState = starling.VerdictFailed
+	VerdictSkipped   VerdictState = starling.VerdictSkipped // there was nothing to judge, or a person has overruled it
+)
+
+// MetricVerdict is the latest result of one metric in one step of a roll-out.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.MetricVerdict] for its definition and methods.
+type MetricVerdict = starling.MetricVerdict
+
+// Waiver records who allowed a deployment to ignore its metrics, and why.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Waiver] for its definition and methods.
+type Waiver = starling.Waiver
+
+// Sample is one series in the answer to a metric's query.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Sample] for its definition and methods.
+type Sample = starling.Sample
 
 // Release is one goal that an app's machines were, or are, to run in full.
 //
@@ -1663,6 +1652,27 @@ type ObjectStoreStatus = starling.ObjectStoreStatus
 // See [github.com/starlingdeploy/starling/pkg/starling.ObjectStoreProblem] for its definition and methods.
 type ObjectStoreProblem = starling.ObjectStoreProblem
 
+// MaxRestoreChanges bounds the changes of one kind and effect that a restore lists. One more entry counts the rest.
+const MaxRestoreChanges = starling.MaxRestoreChanges
+
+// RestoreEffect says what a restore does to something that differs from the snapshot.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RestoreEffect] for its definition and methods.
+type RestoreEffect = starling.RestoreEffect
+
+// The effects of a restore.
+const (
+	RestoreLost     RestoreEffect = starling.RestoreLost     // the snapshot lacks it
+	RestoreReverted RestoreEffect = starling.RestoreReverted // it becomes what the snapshot says
+	RestoreKept     RestoreEffect = starling.RestoreKept     // it stays as it is
+	RestoreUnknown  RestoreEffect = starling.RestoreUnknown  // the servers cannot tell, so the operator must check
+)
+
+// RestoreChange is one difference between a region's state and a snapshot.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RestoreChange] for its definition and methods.
+type RestoreChange = starling.RestoreChange
+
 // Order is a lifecycle operation that a deployment performs on the app's current release. A deployment without an
 // order rolls out a release, which also starts a stopped app.
 //
@@ -1687,6 +1697,17 @@ const StoppedTargets = starling.StoppedTargets
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.OrderOptions] for its definition and methods.
 type OrderOptions = starling.OrderOptions
+
+// TagSelfUpgrade is "true" on processes whose agent file has an upgrade block.
+const TagSelfUpgrade = starling.TagSelfUpgrade
+
+// MaxUpgradeTimeout is the longest that a new binary can be given to become healthy.
+const MaxUpgradeTimeout = starling.MaxUpgradeTimeout
+
+// MemberUpgrades is the upgrade progress of a region's servers, caches and workers. Both fields are empty when it is complete.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.MemberUpgrades] for its definition and methods.
+type MemberUpgrades = starling.MemberUpgrades
 
 // Limits on reading apps' output.
 const (
@@ -1724,6 +1745,43 @@ func ParseOutputPlace(field, s string) (OutputPlace, error) {
 	return starling.ParseOutputPlace(field, s)
 }
 
+// WrittenFiles describes the files that a release has created or changed in its own directory on one machine.
+// Other releases do not have them.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.WrittenFiles] for its definition and methods.
+type WrittenFiles = starling.WrittenFiles
+
+// Limits of one-off commands; see RunRequest.
+const (
+	MaxRunBytes   = starling.MaxRunBytes // of a command with its arguments
+	MaxRunArgs    = starling.MaxRunArgs
+	MaxRunTimeout = starling.MaxRunTimeout
+)
+
+// RunRequest asks for a one-off command on a machine that runs an app. The command gets the user, working directory,
+// variables, secrets and limits of the app's release.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RunRequest] for its definition and methods.
+type RunRequest = starling.RunRequest
+
+// ReadRunRequest reads a request from the first line of a stream, in JSON. What follows is the command's standard input.
+func ReadRunRequest(r io.Reader) (*RunRequest, io.Reader, error) { return starling.ReadRunRequest(r) }
+
+// RunEvent is one message in the stream of a running command. At most one field is set; an empty event is a keep-alive.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RunEvent] for its definition and methods.
+type RunEvent = starling.RunEvent
+
+// RunBegan says where a command runs.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RunBegan] for its definition and methods.
+type RunBegan = starling.RunBegan
+
+// RunEnded says how a command has ended.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RunEnded] for its definition and methods.
+type RunEnded = starling.RunEnded
+
 // AppTime is the part of a deployment's duration that the app's own settings cause, in milliseconds.
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.AppTime] for its definition and methods.
@@ -1739,20 +1797,11 @@ type Windows = starling.Windows
 // See [github.com/starlingdeploy/starling/pkg/starling.Overhead] for its definition and methods.
 type Overhead = starling.Overhead
 
-// Owner holds the properties of an app that permissions depend on. It is stored with records that may outlive the app.
+// RegionLink describes what the caches of one region receive from another
+// region. Leaders keep these measurements in memory only.
 //
-// See [github.com/starlingdeploy/starling/pkg/starling.Owner] for its definition and methods.
-type Owner = starling.Owner
-
-// Uploader is a caller who pushed an artifact without naming an app.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.Uploader] for its definition and methods.
-type Uploader = starling.Uploader
-
-// Claims records who has an artifact's content. Servers store and exchange it; the HTTP API never shows it.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.Claims] for its definition and methods.
-type Claims = starling.Claims
+// See [github.com/starlingdeploy/starling/pkg/starling.RegionLink] for its definition and methods.
+type RegionLink = starling.RegionLink
 
 // CacheStatus is a cache of a region and what it last said of itself.
 //
@@ -1867,6 +1916,30 @@ const MainProcess = starling.MainProcess
 // See [github.com/starlingdeploy/starling/pkg/starling.Part] for its definition and methods.
 type Part = starling.Part
 
+// Limits bounds the resources that a release may use on a machine. A zero field means no limit.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Limits] for its definition and methods.
+type Limits = starling.Limits
+
+// Valid ranges of the fields of Limits.
+const (
+	MinMemoryMB  = starling.MinMemoryMB
+	MaxMemoryMB  = starling.MaxMemoryMB
+	MinCPU       = starling.MinCPU
+	MaxCPU       = starling.MaxCPU
+	MinOpenFiles = starling.MinOpenFiles
+	MaxOpenFiles = starling.MaxOpenFiles
+)
+
+// OwnUser is reported in place of a user name if the machine runs the app as a dedicated user.
+const OwnUser = starling.OwnUser
+
+// MaxUsers bounds the distinct users that AddUsers counts.
+const MaxUsers = starling.MaxUsers
+
+// AddUsers merges counts of machines by the user that they run an app as. What is beyond MaxUsers is left out.
+func AddUsers(a, b map[string]int) map[string]int { return starling.AddUsers(a, b) }
+
 // Origin says from where a submission came.
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.Origin] for its definition and methods.
@@ -1947,29 +2020,6 @@ const (
 // See [github.com/starlingdeploy/starling/pkg/starling.ProxyErrors] for its definition and methods.
 type ProxyErrors = starling.ProxyErrors
 
-// MaxRefBytes bounds the name of a branch or tag.
-const MaxRefBytes = starling.MaxRefBytes
-
-// CheckRef validates a branch, a tag, a full ref such as refs/heads/main, or an abbreviated commit ID. It applies the
-// rules of git check-ref-format, and also rejects a leading dash, which git would read as an option.
-func CheckRef(s string) error { return starling.CheckRef(s) }
-
-// IsSHA reports whether s is the full id of a commit.
-func IsSHA(s string) bool { return starling.IsSHA(s) }
-
-// CauseCheckPending is the cause of a remark that quotes the error of a new release's health check, before its deadline.
-const CauseCheckPending Cause = starling.CauseCheckPending
-
-// Remark says what an activating machine is waiting for. It is only displayed, and never counts as a failure.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.Remark] for its definition and methods.
-type Remark = starling.Remark
-
-// RemarkGroup counts the machines whose remarks have one cause, and quotes the first by region and name.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.RemarkGroup] for its definition and methods.
-type RemarkGroup = starling.RemarkGroup
-
 // Rendezvous returns the n names that are responsible for key, best first, by
 // highest random weight (Thaler and Ravishankar, 1998): adding or losing one name
 // moves only its own share. It returns all names if there are n or fewer.
@@ -2046,26 +2096,25 @@ const (
 // See [github.com/starlingdeploy/starling/pkg/starling.Repository] for its definition and methods.
 type Repository = starling.Repository
 
-// MaxRestoreChanges bounds the changes of one kind and effect that a restore lists. One more entry counts the rest.
-const MaxRestoreChanges = starling.MaxRestoreChanges
-
-// RestoreEffect says what a restore does to something that differs from the snapshot.
+// DeployedCommit is a deployment and its commit.
 //
-// See [github.com/starlingdeploy/starling/pkg/starling.RestoreEffect] for its definition and methods.
-type RestoreEffect = starling.RestoreEffect
+// See [github.com/starlingdeploy/starling/pkg/starling.DeployedCommit] for its definition and methods.
+type DeployedCommit = starling.DeployedCommit
 
-// The effects of a restore.
-const (
-	RestoreLost     RestoreEffect = starling.RestoreLost     // the snapshot lacks it
-	RestoreReverted RestoreEffect = starling.RestoreReverted // it becomes what the snapshot says
-	RestoreKept     RestoreEffect = starling.RestoreKept     // it stays as it is
-	RestoreUnknown  RestoreEffect = starling.RestoreUnknown  // the servers cannot tell, so the operator must check
-)
-
-// RestoreChange is one difference between a region's state and a snapshot.
+// OutOfOrder says that a commit was submitted after one of its descendants.
 //
-// See [github.com/starlingdeploy/starling/pkg/starling.RestoreChange] for its definition and methods.
-type RestoreChange = starling.RestoreChange
+// See [github.com/starlingdeploy/starling/pkg/starling.OutOfOrder] for its definition and methods.
+type OutOfOrder = starling.OutOfOrder
+
+// MaxRefBytes bounds the name of a branch or tag.
+const MaxRefBytes = starling.MaxRefBytes
+
+// CheckRef validates a branch, a tag, a full ref such as refs/heads/main, or an abbreviated commit ID. It applies the
+// rules of git check-ref-format, and also rejects a leading dash, which git would read as an option.
+func CheckRef(s string) error { return starling.CheckRef(s) }
+
+// IsSHA reports whether s is the full id of a commit.
+func IsSHA(s string) bool { return starling.IsSHA(s) }
 
 // MaxCancelledListed bounds RollbackSummary.Cancelled.
 const MaxCancelledListed = starling.MaxCancelledListed
@@ -2089,6 +2138,11 @@ type RollbackPlan = starling.RollbackPlan
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.SecretChange] for its definition and methods.
 type SecretChange = starling.SecretChange
+
+// RollbackOptions says how to roll back.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RollbackOptions] for its definition and methods.
+type RollbackOptions = starling.RollbackOptions
 
 // Upkeep is the administrative state of an app, set by operators and servers. Applying a spec does not change it.
 //
@@ -2123,6 +2177,24 @@ type Room = starling.Room
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.Discard] for its definition and methods.
 type Discard = starling.Discard
+
+// CopiesState says whether an artifact can be deployed.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.CopiesState] for its definition and methods.
+type CopiesState = starling.CopiesState
+
+// The states of an artifact's copies.
+const (
+	CopiesAvailable CopiesState = starling.CopiesAvailable // a complete copy exists
+	CopiesRebuild   CopiesState = starling.CopiesRebuild   // none exists, and its commit would be built again
+	CopiesLost      CopiesState = starling.CopiesLost      // none exists, so a deployment is refused
+	CopiesUnknown   CopiesState = starling.CopiesUnknown   // none was found, but not every place could be checked
+)
+
+// Copies says where an artifact's files are. Each list has region names.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Copies] for its definition and methods.
+type Copies = starling.Copies
 
 // Act is a permission that a rule or token can grant.
 //
@@ -2198,36 +2270,48 @@ type RightsQuery = starling.RightsQuery
 // See [github.com/starlingdeploy/starling/pkg/starling.RightsAnswer] for its definition and methods.
 type RightsAnswer = starling.RightsAnswer
 
-// Limits of one-off commands; see RunRequest.
+// Prefixes and limits of sessions. A server signs a session and the client stores it; regions store only sign-outs.
 const (
-	MaxRunBytes   = starling.MaxRunBytes // of a command with its arguments
-	MaxRunArgs    = starling.MaxRunArgs
-	MaxRunTimeout = starling.MaxRunTimeout
+	SessionSecretPrefix = starling.SessionSecretPrefix // begins a session's bearer secret
+	SessionIDPrefix     = starling.SessionIDPrefix     // begins its ID
+	MaxSessionAge       = starling.MaxSessionAge       // since the sign-in, however often it was renewed
+	MaxPersonNameBytes  = starling.MaxPersonNameBytes
 )
 
-// RunRequest asks for a one-off command on a machine that runs an app. The command gets the user, working directory,
-// variables, secrets and limits of the app's release.
+// SignInOffer says how people sign in at a server.
 //
-// See [github.com/starlingdeploy/starling/pkg/starling.RunRequest] for its definition and methods.
-type RunRequest = starling.RunRequest
+// See [github.com/starlingdeploy/starling/pkg/starling.SignInOffer] for its definition and methods.
+type SignInOffer = starling.SignInOffer
 
-// ReadRunRequest reads a request from the first line of a stream, in JSON. What follows is the command's standard input.
-func ReadRunRequest(r io.Reader) (*RunRequest, io.Reader, error) { return starling.ReadRunRequest(r) }
-
-// RunEvent is one message in the stream of a running command. At most one field is set; an empty event is a keep-alive.
+// BrowserSignIn is a pending authorization code flow with PKCE (RFC 6749, section 4.1, and RFC 7636).
 //
-// See [github.com/starlingdeploy/starling/pkg/starling.RunEvent] for its definition and methods.
-type RunEvent = starling.RunEvent
+// See [github.com/starlingdeploy/starling/pkg/starling.BrowserSignIn] for its definition and methods.
+type BrowserSignIn = starling.BrowserSignIn
 
-// RunBegan says where a command runs.
+// DeviceSignIn is a pending device authorization flow (RFC 8628).
 //
-// See [github.com/starlingdeploy/starling/pkg/starling.RunBegan] for its definition and methods.
-type RunBegan = starling.RunBegan
+// See [github.com/starlingdeploy/starling/pkg/starling.DeviceSignIn] for its definition and methods.
+type DeviceSignIn = starling.DeviceSignIn
 
-// RunEnded says how a command has ended.
+// SessionProof is the credential to exchange for a session: exactly one of Code, DeviceCode, Renewal and IDToken.
 //
-// See [github.com/starlingdeploy/starling/pkg/starling.RunEnded] for its definition and methods.
-type RunEnded = starling.RunEnded
+// See [github.com/starlingdeploy/starling/pkg/starling.SessionProof] for its definition and methods.
+type SessionProof = starling.SessionProof
+
+// Session is the answer to a SessionProof.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Session] for its definition and methods.
+type Session = starling.Session
+
+// SessionChoice selects either one session or all sessions of one person.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.SessionChoice] for its definition and methods.
+type SessionChoice = starling.SessionChoice
+
+// SignOut records the revocation of one session, or of all sessions that a person had started by At.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.SignOut] for its definition and methods.
+type SignOut = starling.SignOut
 
 // RestartMode says what becomes of a release that has used up its restarts.
 //
@@ -2328,48 +2412,14 @@ func RuledSelector(s string) (Selector, bool) { return starling.RuledSelector(s)
 // RuledSelector would read s differently. A few values, such as those with commas, have no common form.
 func CommonTargets(s string) string { return starling.CommonTargets(s) }
 
-// Prefixes and limits of sessions. A server signs a session and the client stores it; regions store only sign-outs.
-const (
-	SessionSecretPrefix = starling.SessionSecretPrefix // begins a session's bearer secret
-	SessionIDPrefix     = starling.SessionIDPrefix     // begins its ID
-	MaxSessionAge       = starling.MaxSessionAge       // since the sign-in, however often it was renewed
-	MaxPersonNameBytes  = starling.MaxPersonNameBytes
-)
-
-// SignInOffer says how people sign in at a server.
+// Census counts machines by selector key, then by value, so that misspelled values can be reported. Machines that lack
+// a tag count under the empty value.
 //
-// See [github.com/starlingdeploy/starling/pkg/starling.SignInOffer] for its definition and methods.
-type SignInOffer = starling.SignInOffer
+// See [github.com/starlingdeploy/starling/pkg/starling.Census] for its definition and methods.
+type Census = starling.Census
 
-// BrowserSignIn is a pending authorization code flow with PKCE (RFC 6749, section 4.1, and RFC 7636).
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.BrowserSignIn] for its definition and methods.
-type BrowserSignIn = starling.BrowserSignIn
-
-// DeviceSignIn is a pending device authorization flow (RFC 8628).
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.DeviceSignIn] for its definition and methods.
-type DeviceSignIn = starling.DeviceSignIn
-
-// SessionProof is the credential to exchange for a session: exactly one of Code, DeviceCode, Renewal and IDToken.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.SessionProof] for its definition and methods.
-type SessionProof = starling.SessionProof
-
-// Session is the answer to a SessionProof.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.Session] for its definition and methods.
-type Session = starling.Session
-
-// SessionChoice selects either one session or all sessions of one person.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.SessionChoice] for its definition and methods.
-type SessionChoice = starling.SessionChoice
-
-// SignOut records the revocation of one session, or of all sessions that a person had started by At.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.SignOut] for its definition and methods.
-type SignOut = starling.SignOut
+// Closest returns the element of names that name most likely misspells, or "" if none is similar.
+func Closest(name string, names []string) string { return starling.Closest(name, names) }
 
 // SinkKind says in whose form a sink is told of deployments.
 //
@@ -2430,23 +2480,6 @@ type IssuedSink = starling.IssuedSink
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.SinkTrial] for its definition and methods.
 type SinkTrial = starling.SinkTrial
-
-// Stability says what the problems of a set of machines show about a goal's release. It qualifies Counts and Ailing.
-// Nodes up to 0.5.0 report the zero value, with which every problem counts against the release.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.Stability] for its definition and methods.
-type Stability = starling.Stability
-
-// EarlierRelease is the evidence against the release that machines keep running until a goal's rollout reaches them.
-// Its watch needs that. Nodes up to 0.6.0 report the zero value.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.EarlierRelease] for its definition and methods.
-type EarlierRelease = starling.EarlierRelease
-
-// CrashRate is the number of crashes in a running time. Both are sums over machines.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.CrashRate] for its definition and methods.
-type CrashRate = starling.CrashRate
 
 // Gate says when machines may begin.
 //
@@ -2561,10 +2594,6 @@ type Claim = starling.Claim
 // See [github.com/starlingdeploy/starling/pkg/starling.Unseen] for its definition and methods.
 type Unseen = starling.Unseen
 
-// Clip returns s as valid UTF-8 of at most n bytes. It cuts out the middle, because an error text usually starts with
-// what failed and ends with why.
-func Clip(s string, n int) string { return starling.Clip(s, n) }
-
 // RegionTimes says when a region came how far with a deployment, in milliseconds after
 // the deployment's creation; 0: not yet, or it was so before.
 //
@@ -2618,17 +2647,6 @@ type ReleaseTraffic = starling.ReleaseTraffic
 // See [github.com/starlingdeploy/starling/pkg/starling.TrafficReport] for its definition and methods.
 type TrafficReport = starling.TrafficReport
 
-// TagSelfUpgrade is "true" on processes whose agent file has an upgrade block.
-const TagSelfUpgrade = starling.TagSelfUpgrade
-
-// MaxUpgradeTimeout is the longest that a new binary can be given to become healthy.
-const MaxUpgradeTimeout = starling.MaxUpgradeTimeout
-
-// MemberUpgrades is the upgrade progress of a region's servers, caches and workers. Both fields are empty when it is complete.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.MemberUpgrades] for its definition and methods.
-type MemberUpgrades = starling.MemberUpgrades
-
 // EnvFor sets environment variables on the machines that a selector matches.
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.EnvFor] for its definition and methods.
@@ -2656,46 +2674,6 @@ func ExpandArgs(argv []string, lookup func(name string) (value string, ok bool))
 
 // ShellScript returns the script of a command such as sh -c SCRIPT, or "" for any other command.
 func ShellScript(argv []string) string { return starling.ShellScript(argv) }
-
-// Event types for canary analysis.
-const (
-	EventDeploymentMetric   = starling.EventDeploymentMetric   // a verdict changed state; Detail: its text
-	EventDeploymentUnjudged = starling.EventDeploymentUnjudged // its metrics are ignored from now on; Detail: by whom, and why
-)
-
-// WaitMetric is the kind of PlanWait for a metric that judges the waves.
-const WaitMetric = starling.WaitMetric
-
-// VerdictState is the state of a metric's evaluation for one wave.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.VerdictState] for its definition and methods.
-type VerdictState = starling.VerdictState
-
-// The states of a verdict. The last three are final.
-const (
-	VerdictMeasuring VerdictState = starling.VerdictMeasuring // its first window is not over
-	VerdictGood      VerdictState = starling.VerdictGood      // within bounds, while the wave bakes
-	VerdictBreached  VerdictState = starling.VerdictBreached  // out of bounds, but fewer than Metric.Failures times
-	VerdictUnknown   VerdictState = starling.VerdictUnknown   // there is no usable answer
-	VerdictPassed    VerdictState = starling.VerdictPassed
-	VerdictFailed    VerdictState = starling.VerdictFailed
-	VerdictSkipped   VerdictState = starling.VerdictSkipped // there was nothing to judge, or a person has overruled it
-)
-
-// MetricVerdict is the latest result of one metric in one step of a roll-out.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.MetricVerdict] for its definition and methods.
-type MetricVerdict = starling.MetricVerdict
-
-// Waiver records who allowed a deployment to ignore its metrics, and why.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.Waiver] for its definition and methods.
-type Waiver = starling.Waiver
-
-// Sample is one series in the answer to a metric's query.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.Sample] for its definition and methods.
-type Sample = starling.Sample
 
 // WarningKind says what a Warning is about. Later versions may have more kinds.
 //
@@ -2730,6 +2708,19 @@ const (
 // See [github.com/starlingdeploy/starling/pkg/starling.Warning] for its definition and methods.
 type Warning = starling.Warning
 
+// CauseCheckPending is the cause of a remark that quotes the error of a new release's health check, before its deadline.
+const CauseCheckPending Cause = starling.CauseCheckPending
+
+// Remark says what an activating machine is waiting for. It is only displayed, and never counts as a failure.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Remark] for its definition and methods.
+type Remark = starling.Remark
+
+// RemarkGroup counts the machines whose remarks have one cause, and quotes the first by region and name.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.RemarkGroup] for its definition and methods.
+type RemarkGroup = starling.RemarkGroup
+
 // Rank orders the machines of a deployment: waves take the lowest first. Its upper bits are the
 // place that a Cutoff compares, and the lower ones break ties.
 //
@@ -2754,6 +2745,26 @@ type WavePool = starling.WavePool
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.PassedWave] for its definition and methods.
 type PassedWave = starling.PassedWave
+
+// CauseAwaitsTurn is the cause of the remark of a machine that waits because of max_unavailable.
+const CauseAwaitsTurn Cause = starling.CauseAwaitsTurn
+
+// Event types for access rules and approvals.
+const (
+	EventRulesApplied         = starling.EventRulesApplied         // Detail: which rules were applied, by whom, and in which region
+	EventAppApproval          = starling.EventAppApproval          // Detail: the old and the new requirement
+	EventDeploymentApproved   = starling.EventDeploymentApproved   // Detail: approvals given and required, and the plan
+	EventDeploymentUnapproved = starling.EventDeploymentUnapproved // its plan has changed
+	EventDeploymentEmergency  = starling.EventDeploymentEmergency  // Detail: the reason
+)
+
+// MaxApprovers bounds Approvers.Count.
+const MaxApprovers = starling.MaxApprovers
+
+// Approvers says who must approve a deployment. All must name the same plan.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.Approvers] for its definition and methods.
+type Approvers = starling.Approvers
 
 // WebhookKind says in whose form a webhook's pushes are told and signed.
 //
@@ -2812,14 +2823,3 @@ type PushOutcome = starling.PushOutcome
 //
 // See [github.com/starlingdeploy/starling/pkg/starling.PushDeployment] for its definition and methods.
 type PushDeployment = starling.PushDeployment
-
-// WorkerStatus says whether a worker takes jobs, and which it runs.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.WorkerStatus] for its definition and methods.
-type WorkerStatus = starling.WorkerStatus
-
-// WrittenFiles describes the files that a release has created or changed in its own directory on one machine.
-// Other releases do not have them.
-//
-// See [github.com/starlingdeploy/starling/pkg/starling.WrittenFiles] for its definition and methods.
-type WrittenFiles = starling.WrittenFiles

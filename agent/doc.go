@@ -10,7 +10,7 @@
 //     deletion.go: the files of deleted apps.
 //   - stagedbuilds.go: when builds are downloaded ahead of their deployment.
 //   - swarmrunner.go, links.go, fetch.go, download.go, prepare.go, trees.go: the shell around the swarm's brain
-//     (package swarm); wire.go: the frames of a link between two machines; swarmslots.go: how many
+//     (package swarm); wire.go: the frames of a link between two machines; trees.go: how many
 //     swarms a machine is in; rest.go: links that
 //     nobody needs; older.go: the release against which patches are asked for.
 //   - disk.go, record.go, release.go: what stands on disk, and in which order it is written.
@@ -23,7 +23,7 @@
 //     turn.go: waiting under max_unavailable.
 //   - parts.go, ports.go, machineport.go, users.go: a release's processes, ports and user.
 //   - host.go: scopes of systemd, and the host's shutdown.
-//   - upgrade.go: the behaviour of earlier agents that apps keep.
+//   - binary.go: self-upgrades, and the behaviour of earlier agents that apps keep.
 //   - environ.go: variables. binary.go: the program behind $STARLING_BIN. Secrets are in package vault.
 //   - approutes.go, runonce.go: what apps print, and commands beside them. written.go: files that they write beside their code.
 //   - report.go, status.go: reports. downloadstats.go, meter.go, account.go: where chunks came from, and

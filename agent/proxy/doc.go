@@ -15,7 +15,7 @@
 //   - http1.go: a client's HTTP/1 connection. http1exchange.go: one request and its response.
 //     http1head.go, http1fields.go, http1framing.go, http1body.go: their syntax. spool.go: buffered request bodies.
 //   - http2.go: a client's HTTP/2 connection and its routing. http2peer.go: frames. http2stream.go: flow control.
-//     http2states.go, http2message.go: the rules for closed streams and for messages.
+//     http2message.go: the rules for messages.
 //   - origin.go: the client's address, forwarding headers and the PROXY protocol.
 //   - failures.go: the errors that the proxy itself returns.
 //   - record.go: the outcome of a request. counter.go, accesslog.go: counts and log lines, until the agent takes them.

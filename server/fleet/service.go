@@ -1,9 +1,8 @@
 // Package fleet admits hosts and machines, publishes their goals, and receives the reports of their cells.
 //
 //   - enrol.go, hosts.go, register.go, receipt.go, ephemeral.go: joining and leaving.
-//   - goals.go, feed.go, silentcells.go: what machines are sent. cellreport.go, distrust.go: what they report.
-//   - turns.go: their requests under max_unavailable.
-//   - nodes.go, nodeask.go, drill.go, versions.go: listings.
+//   - goals.go, feed.go: what machines are sent. cellreport.go, distrust.go: what they report, and their requests under max_unavailable.
+//   - nodes.go, nodeask.go, drill.go, upgrades.go: listings.
 //   - certificates.go, keyring.go, upgrades.go: renewals, gossip keys and self-upgrades.
 package fleet
 

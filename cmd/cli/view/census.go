@@ -3,6 +3,7 @@ package view
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -82,4 +83,130 @@ func (s Style) censusCaveat(app starling.AppStatus) string {
 		parts = append(parts, fmt.Sprintf("%d in an unknown state", n))
 	}
 	return " (" + cmp.Or(strings.Join(parts, ", "), "needs attention") + ")"
+}
+
+// machinesText counts a deployment's machines, and names those that are away.
+func machinesText(n *starling.Counts, healthy, failed string) string {
+	text := fmt.Sprintf("%d of %d %s, %d %s", n.Healthy, n.Target, healthy, n.Failed+n.Leaving.Failed, failed)
+	if n.Absent > 0 {
+		text += ", " + absentText(n)
+	}
+	if n.Broken > 0 {
+		text += ", " + leftBehindText(n)
+		if n.Leaving.Target > 0 || n.Target == 0 {
+			text += ", where it may still run until the repair"
+		}
+	}
+	if n.Leaving.Target > 0 {
+		text += fmt.Sprintf(", stopped on %d of %d that are no longer targets", n.Leaving.Stopped, n.Leaving.Target)
+	}
+	if n.AbsentLeaving > 0 {
+		text += fmt.Sprintf(", may still run on %d absent that are no longer targets", n.AbsentLeaving)
+	}
+	if n.Cordoned > 0 {
+		text += fmt.Sprintf(", not confirmed on %d cordoned", n.Cordoned)
+	}
+	return text
+}
+
+// absentText counts and names the machines that are away: "7 absent (eu/m1, eu/m2 and 5 more)".
+func absentText(n *starling.Counts) string {
+	text := fmt.Sprintf("%d absent", n.Absent)
+	var names []string
+	for _, m := range n.AbsentSamples {
+		names = append(names, m.Region+"/"+m.Node)
+	}
+	if len(names) == 0 { // a server of the first release
+		return text
+	}
+	text += " (" + strings.Join(names, ", ")
+	if more := n.Absent - len(names); more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text + ")"
+}
+
+// leftBehindText counts broken machines and names them by cause: "2 broken and left behind (eu/m1, eu/m2: the disk is full)".
+func leftBehindText(n *starling.Counts) string {
+	text := fmt.Sprintf("%d broken and left behind", n.Broken)
+	var parts []string
+	for _, g := range groupByFault(n.BrokenSamples) {
+		parts = append(parts, strings.Join(Distinct(g, brokenName), ", ")+": "+g[0].Fault.Text())
+	}
+	if len(parts) == 0 {
+		return text
+	}
+	if more := n.Broken - len(n.BrokenSamples); more > 0 {
+		parts = append(parts, fmt.Sprintf("and %d more", more))
+	}
+	return text + " (" + OneLine(strings.Join(parts, "; ")) + ")"
+}
+
+func healthyCell(n *starling.Counts) string {
+	text := fmt.Sprintf("%d/%d", n.Healthy, n.Target)
+	if n.Absent > 0 {
+		text += fmt.Sprintf(" (%d absent)", n.Absent)
+	}
+	if n.Broken > 0 {
+		text += fmt.Sprintf(" (%d broken)", n.Broken)
+	}
+	return text
+}
+
+// outcomeText counts a deployment's machines. On a terminal it qualifies the counts if the release failed in a way that they do not include.
+func (s Style) outcomeText(d *starling.Deployment) string {
+	healthy, failed := "healthy", "failed"
+	switch {
+	case !s.Terminal:
+	case failedBeforeSwitch(d):
+		return "none switched"
+	case d.RevertedBy != "":
+		failed = "failed when the rollout ended"
+	case d.EndCause() == starling.CauseCrashed:
+		failed = "failed to start"
+	case d.Phase == starling.PhaseFailed, d.Phase == starling.PhaseCancelled:
+		healthy = "became healthy on this release"
+	}
+	return machinesText(&d.Machines, healthy, failed)
+}
+
+// countsMachines is false for a deployment that has not got as far as its machines.
+func countsMachines(d *starling.Deployment) bool {
+	n := &d.Machines
+	return d.Phase == starling.PhaseSucceeded ||
+		n.Target+n.Healthy+n.Failed+n.Absent+n.Broken+n.Leaving.Target+n.Leaving.Failed+n.AbsentLeaving+n.Cordoned > 0
+}
+
+// groupBy returns the groups of items with equal keys, the largest first.
+func groupBy[T any](all []T, key func(T) string) (groups [][]T) {
+	index := map[string]int{}
+	for _, item := range all {
+		k := key(item)
+		if _, ok := index[k]; !ok {
+			index[k], groups = len(groups), append(groups, nil)
+		}
+		groups[index[k]] = append(groups[index[k]], item)
+	}
+	slices.SortStableFunc(groups, func(a, b []T) int { return cmp.Compare(len(b), len(a)) })
+	return groups
+}
+
+// Distinct returns the different names of items, sorted.
+func Distinct[T any](all []T, name func(T) string) (names []string) {
+	for _, item := range all {
+		names = append(names, name(item))
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+var digitsRE = regexp.MustCompile(`\d+`)
+
+// withoutDigits is the key that groups texts which differ only in numbers.
+func withoutDigits(text string) string { return digitsRE.ReplaceAllString(text, "") }
+
+func brokenName(n starling.BrokenNode) string { return n.Region + "/" + n.Node }
+
+func groupByFault(all []starling.BrokenNode) [][]starling.BrokenNode {
+	return groupBy(all, func(n starling.BrokenNode) string { return string(n.Fault) })
 }

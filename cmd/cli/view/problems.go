@@ -2,6 +2,8 @@ package view
 
 import (
 	"fmt"
+	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -61,4 +63,63 @@ func ClusterWarnings(all []starling.Warning) string {
 		fmt.Fprintf(&b, "%s: %s\n    %s\n", w.Region, OneLine(w.Text), OneLine(w.Hint))
 	}
 	return "\nWarnings:\n" + b.String()
+}
+
+// Undeployed is what has changed since an app's running release was deployed.
+type Undeployed struct {
+	Secrets  []string
+	Settings []starling.FieldChange
+}
+
+// Warnings has one warning for the secrets, and one for the settings.
+func (u Undeployed) Warnings(app string) (warnings []string) {
+	if len(u.Secrets) > 0 {
+		warnings = append(warnings, outdatedSecretsText(app, u.Secrets))
+	}
+	if len(u.Settings) > 0 {
+		warnings = append(warnings, fmt.Sprintf("%[1]s does not run with its applied settings: %[2]s. "+
+			"Its next deployment, such as `starling deploy %[1]s --current`, will use them", app, u.Settings[0].Field+AndMore(len(u.Settings)-1)))
+	}
+	return warnings
+}
+
+func outdatedSecretsText(app string, secrets []string) string {
+	return fmt.Sprintf("%[1]s runs with earlier values of secrets: %[2]s. If those no longer work, "+
+		"run `starling deploy %[1]s --current` instead of a rollback", app, strings.Join(secrets, ", "))
+}
+
+// WrittenWarning has one warning for each release.
+func WrittenWarning(all []starling.WrittenFiles) string {
+	var b strings.Builder
+	byRelease := map[string][]starling.WrittenFiles{}
+	for _, w := range all {
+		byRelease[path.Base(w.Dir)] = append(byRelease[path.Base(w.Dir)], w)
+	}
+	for _, w := range all {
+		if same := byRelease[path.Base(w.Dir)]; same != nil {
+			b.WriteString(releaseWarning(w, same[1:]))
+			delete(byRelease, path.Base(w.Dir))
+		}
+	}
+	return b.String() + "  Store such files in $STARLING_DATA_DIR, which is kept across releases.\n"
+}
+
+func releaseWarning(w starling.WrittenFiles, others []starling.WrittenFiles) string {
+	problem, advice := "the app has written files beside its code, which it loses at a deployment, and may lose at a crash or restart", "Copy them now."
+	if w.Previous {
+		problem, advice = "an earlier release left files beside its code, which the running one does not have", "Move them now: the next deployment may delete them, and a rollback moves them to aside/."
+	}
+	files, where := strings.Join(w.Paths, ", ")+AndMore(w.Count-len(w.Paths)), w.Region+"/"+w.Machine
+	if w.Partial {
+		files = "at least " + files
+	}
+	if len(others) > 0 {
+		where += " (there are more on " + others[0].Region + "/" + others[0].Machine + AndMore(len(others)-1) + ")"
+	}
+	if slices.ContainsFunc(w.Paths, func(name string) bool { return strings.HasPrefix(name, "aside/") }) {
+		files += " (a restart has moved those in aside/, so the app no longer sees them)"
+	}
+	return fmt.Sprintf("warning: %s: %s\n"+
+		"  They remain below %s on %s until later deployments, even failed ones, or restarts replace them, or the app is deleted. %s\n",
+		problem, OneLine(files), OneLine(w.Dir), where, advice)
 }

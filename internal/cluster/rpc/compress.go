@@ -7,7 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"sync"
+	"sync/atomic"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // contentCoding names the HTTP content coding of feeds and reports: a zlib stream (RFC 1950) with a preset
@@ -66,4 +70,112 @@ func decompress(body []byte) ([]byte, error) {
 		return nil, fmt.Errorf("longer than %d bytes when decompressed", maxCompressedBytes)
 	}
 	return out, err
+}
+
+const (
+	headerAccept   = "Accept-Encoding"
+	headerEncoding = "Content-Encoding"
+)
+
+// Compression negotiates compressed bodies for a series of calls. Requests are compressed once a response has
+// announced support (RFC 7694), so all requests with a body should go to one receiver at a time, such as the leader.
+// It must not be used for apps' secrets. The zero value is ready for concurrent use.
+type Compression struct {
+	accepted atomic.Bool
+}
+
+// Client returns a client that uses the transport of c, with compression.
+func (z *Compression) Client(c *Client) *Client {
+	return &Client{HTTP: c.HTTP, compression: z}
+}
+
+// do sends a request. The caller decompresses the response.
+func (z *Compression) do(via *http.Client, req *http.Request) (*http.Response, error) {
+	if z == nil {
+		return via.Do(req)
+	}
+	req.Header.Set(headerAccept, contentCoding)
+	req.Header.Set("User-Agent", "") // omits the header
+	if z.accepted.Load() && req.GetBody != nil && compressible(req.ContentLength) {
+		compressed, err := compressRequest(req)
+		if err != nil {
+			return nil, err
+		}
+		res, err := via.Do(compressed)
+		if err != nil || res.StatusCode != http.StatusBadRequest {
+			return res, err
+		}
+		res.Body.Close()
+		z.accepted.Store(false) // the receiver may now be of an earlier release, which finds no valid JSON
+	}
+	res, err := via.Do(req)
+	if err == nil && res.Header.Get(headerAccept) == contentCoding {
+		z.accepted.Store(true)
+	}
+	return res, err
+}
+
+// compressRequest returns a compressed copy of req, whose own body stays unread.
+func compressRequest(req *http.Request) (*http.Request, error) {
+	r, err := req.GetBody()
+	if err != nil {
+		return nil, err
+	}
+	body, err := io.ReadAll(r)
+	if err = errors.Join(err, r.Close()); err != nil {
+		return nil, err
+	}
+	if body, err = compress(body); err != nil {
+		return nil, err
+	}
+	out, err := http.NewRequestWithContext(req.Context(), req.Method, req.URL.String(), bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	out.Header = req.Header.Clone()
+	out.Header.Set(headerEncoding, contentCoding)
+	return out, nil
+}
+
+// DecompressRequest replaces a compressed body with its content. A route's size limit must be applied afterwards.
+func DecompressRequest(r *http.Request) error {
+	if r.Header.Get(headerEncoding) != contentCoding {
+		return nil
+	}
+	body, err := io.ReadAll(io.LimitReader(r.Body, 2*maxCompressedBytes)) // random data grows a little
+	if err != nil {
+		return errors.Join(starling.ErrUnavailable, err)
+	}
+	if body, err = decompress(body); err != nil {
+		return starling.Invalidf("body", "cannot decompress: %v", err)
+	}
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	return nil
+}
+
+// WriteJSON answers a request that has passed DecompressRequest. A caller that uses Compression gets a compressed body
+// and no optional headers. An error is returned before anything is written.
+func WriteJSON(w http.ResponseWriter, r *http.Request, v any) error {
+	parts, err := marshalParts(v)
+	if err != nil {
+		return fmt.Errorf("answer: %w", err)
+	}
+	h := w.Header()
+	h.Set("Content-Type", "application/json")
+	if r.Header.Get(headerAccept) == contentCoding {
+		if len(parts) == 1 && compressible(int64(len(parts[0]))) {
+			if parts[0], err = compress(parts[0]); err != nil {
+				return fmt.Errorf("answer: %w", err)
+			}
+			h.Set(headerEncoding, contentCoding)
+		}
+		if r.ContentLength != 0 && r.Header.Get(headerEncoding) == "" {
+			h.Set(headerAccept, contentCoding)
+		}
+		h["Date"], h["Content-Type"] = nil, nil
+	}
+	for _, part := range parts {
+		_, _ = w.Write(part) // fails only if the caller has gone
+	}
+	return nil
 }

@@ -8,5 +8,5 @@
 // Errors are status codes: 400 invalid, 403 forbidden, 404 not found, 409 conflict,
 // 410 fenced, 503 unavailable (retry with back-off), with a Problem as the body.
 //
-// Feeds and reports are compressed where both sides support it: negotiate.go and compress.go.
+// Feeds and reports are compressed where both sides support it: compress.go.
 package rpc

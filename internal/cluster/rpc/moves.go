@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"encoding/json"
+	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -27,4 +28,13 @@ type Whereabouts struct {
 type OpenWebhook struct {
 	Webhook starling.Webhook `json:"webhook"`
 	Secrets json.RawMessage  `json:"secrets"`
+}
+
+// QueryFloor is the parameter of RouteIntroduce with the caller's raftfsm.View.RestoredAt. Earlier releases omit it.
+const QueryFloor = "floor"
+
+// RegionRemoval is raftfsm.RegionRemoval on the wire.
+type RegionRemoval struct {
+	Floor uint64    `json:"floor,omitempty"`
+	At    time.Time `json:"at"`
 }

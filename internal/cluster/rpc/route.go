@@ -2,6 +2,8 @@ package rpc
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 
@@ -59,3 +61,14 @@ func (r Route[Request, Response]) Send(ctx context.Context, c *Client, req Reque
 
 // NewClient returns a client that sends its requests through a transport.
 func NewClient(via http.RoundTripper) *Client { return &Client{HTTP: &http.Client{Transport: via}} }
+
+// Refused reports whether the peer responded with ErrForbidden. It excludes a failed TLS handshake, which is also
+// ErrForbidden but may be temporary, as when a clock is wrong.
+func Refused(err error) bool {
+	return errors.Is(err, starling.ErrForbidden) && !errors.Is(err, starling.ErrUnavailable)
+}
+
+// Unavailable returns an error with the text of err that is only ErrUnavailable, so that callers try again.
+func Unavailable(err error) error {
+	return fmt.Errorf("%w: %s", starling.ErrUnavailable, err.Error())
+}
