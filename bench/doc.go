@@ -5,5 +5,5 @@
 // Scenarios lists them for package trial, which makes flags, files, repeats, comparisons and
 // pages of them. A new one is a function in its subject's folder, named in Scenarios: package
 // trial's documentation says how it looks, packing/scenario_chunk.go is the least of them. An example file
-// for it goes to scenarios/NAME.hcl.
+// for it goes to scenarios/NAME.hcl. Those that run for long, such as load, are registered in cmd/starling-bench.
 package bench
