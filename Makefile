@@ -365,7 +365,7 @@ fuzz-changed: ## Faults: Run the fuzz targets of the packages whose source diffe
 # Mutation testing: docs/contributing/testing.md. ONLY names files or folders, and MUTANTFLAGS adds flags.
 .PHONY: mutants
 mutants: tools ## Check: Find wrong rules that no test notices, in the lines changed since the last release
-	go run ./packaging/mutants -since $(SINCE) $(MUTANTFLAGS) $(or $(ONLY),':!bench' ':!packaging' ':!internal/test*')
+	go run ./packaging/mutants -since $(SINCE) $(MUTANTFLAGS) $(or $(ONLY),':!bench' ':!e2e' ':!packaging' ':!internal/test*')
 
 # All that can become of three regions and a lost one, within bounds, and many schedules of their elections.
 # Then many more seeds of a machine's decisions than make test plays.

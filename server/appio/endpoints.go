@@ -204,7 +204,7 @@ func (s *Service) endpointsIn(ctx context.Context, k endpointKey, wait time.Dura
 	case out.Same:
 		s.told.confirm(k, before.Index, s.replica.Now())
 		return before, nil
-	case out.Partial && !before.Partial && len(out.List) == 0 && len(before.List) > 0: // the caller keeps the previous leader's list
+	case out.PartialIn != "" && out.PartialIn != before.PartialIn && len(out.List) == 0 && len(before.List) > 0: // the caller keeps the previous leader's list
 		return rpc.Endpoints{}, fmt.Errorf("the leader of region %s has not heard from the app's machines: %w", k.region, starling.ErrUnavailable)
 	}
 	out.List = out.List[:min(len(out.List), starling.MaxEndpoints)]

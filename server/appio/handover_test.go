@@ -125,6 +125,13 @@ func TestInheritedEndpointsDoNotReturn(t *testing.T) {
 	r.Look(r.term)
 	r.report(time.Minute, serves("m0", 80))
 	r.want("after the election", 80)
+	r.Server.AppIO.CopyHandover(t.Context())
+	r.term = r.Elect()
+	r.Look(r.term)
+	r.Clock.Advance(time.Hour)
+	r.want("after a second election, while both cells are silent", 80)
+	r.report(time.Minute, serves("m0", 80))
+	r.want("when the first reports", 80)
 	if _, err := r.Server.Fleet.SetStanding(t.Context(), "ann", starling.StandingChange{Name: "m0", To: starling.StandingDraining}); err != nil {
 		t.Fatal(err)
 	}

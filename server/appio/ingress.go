@@ -31,7 +31,7 @@ const (
 type regionPools struct {
 	mu           sync.Mutex              // held during a query
 	apps         map[string]rpc.AppPools // nil: it has answered neither this leader nor the last
-	inherited    map[string]rpc.AppPools // the last leader's, until this one has seen the app serve; a copy, which is modified
+	inherited    map[string]rpc.AppPools // the last leader's, while a cell has not reported to this one; a copy, which is modified
 	askedAt      time.Time
 	failingSince time.Time
 }
@@ -184,13 +184,9 @@ func (t *Term) collectPools(ctx context.Context, r *regionPools) error {
 		list := slices.Clone(lists[i].List)
 		setListenAddresses(v, name, list)
 		pools := ingress.Pools(list)
-		heard := len(pools)
-		for process, before := range r.inherited[name].Pools {
-			if _, found := pools[process]; !found && lists[i].Partial {
-				pools[process] = rpc.Pool{Addresses: before.Addresses, Unconfirmed: true}
-			}
-		}
-		if len(pools) == heard {
+		if before := r.inherited[name].Pools; lists[i].PartialIn != "" && len(before) > 0 {
+			r.inherited[name] = rpc.AppPools{Pools: ingress.Inherit(pools, before)}
+		} else {
 			delete(r.inherited, name)
 		}
 		apps[name] = rpc.AppPools{Pools: pools, Privacy: v.PrivacyKey(name)}

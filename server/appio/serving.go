@@ -117,9 +117,10 @@ func (t *Term) endpoints(ctx context.Context, app string) (rpc.Endpoints, error)
 	sel, err := starling.StoredSelector(g.Deploy.Targets)
 	targets := func(m *starling.Machine) bool { return err == nil && sel.Matches(new(m.Node(t.state.Conf.Region))) }
 	a.tell(v, cells, targets, ServeSilentFor+g.Deploy.DeregisterDelay.D()+g.Deploy.StartLimit(), now)
-	a.out.Partial = err == nil && slices.ContainsFunc(slices.Collect(maps.Keys(cells)), func(cell string) bool {
-		return !a.heard[cell] && t.state.Cells.HasTargets(cell, sel)
-	})
+	unheard := func(cell string) bool { return !a.heard[cell] && t.state.Cells.HasTargets(cell, sel) }
+	if a.out.PartialIn = ""; err == nil && slices.ContainsFunc(slices.Collect(maps.Keys(cells)), unheard) {
+		a.out.PartialIn = t.state.Conf.Term
+	}
 	a.refreshedAt, a.rest = now, min(max(4*now.Sub(begun), minRefreshInterval), ServeLookMax)
 	return a.out, nil
 }

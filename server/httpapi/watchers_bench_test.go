@@ -13,7 +13,7 @@ import (
 )
 
 // How long an event takes from its commit to each of 500 watchers of one server, over real
-// connections: go test ./httpapi -run - -bench Watchers -benchtime 50x
+// connections: go test ./server/httpapi -run - -bench Watchers -benchtime 50x
 func BenchmarkWatchers(b *testing.B) {
 	const watchers = 500
 	back := newBackend("r1")

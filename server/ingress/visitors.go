@@ -46,6 +46,21 @@ func Pools(list []starling.Endpoint) map[string]rpc.Pool {
 	return pools
 }
 
+// Inherit fills missing pools from those of the last leader, and returns what may still be inherited later. An address that
+// this leader has seen is not inherited again, so that it does not return after a drain.
+func Inherit(pools, before map[string]rpc.Pool) map[string]rpc.Pool {
+	unseen := map[string]rpc.Pool{}
+	for process, old := range before {
+		now, found := pools[process]
+		seen := slices.Sorted(slices.Values(now.Addresses))
+		rest := slices.DeleteFunc(slices.Clone(old.Addresses), func(a string) bool { _, ok := slices.BinarySearch(seen, a); return ok })
+		if unseen[process] = (rpc.Pool{Addresses: rest, Unconfirmed: true}); !found && len(rest) > 0 {
+			pools[process] = unseen[process]
+		}
+	}
+	return unseen
+}
+
 // Merge joins the confirmed pools of several regions, or the others if there are none.
 func Merge(pools []rpc.Pool) rpc.Pool {
 	out := rpc.Pool{Unconfirmed: !slices.ContainsFunc(pools, func(p rpc.Pool) bool { return !p.Unconfirmed && len(p.Addresses) > 0 })}

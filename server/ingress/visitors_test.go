@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -84,5 +85,17 @@ func TestAnIngressThatStopsPollingIsNamed(t *testing.T) {
 	}
 	if polls = polls.With("edge", at(71)); len(polls) != maxIngresses || !polls["edge"].At.Equal(at(71)) {
 		t.Errorf("%d clients, and edge has %+v", len(polls), polls["edge"])
+	}
+}
+
+func TestOnlyUnseenAddressesAreInherited(t *testing.T) {
+	before := map[string]rpc.Pool{"web": {Addresses: []string{"heard", "silent"}}, "api": {Addresses: []string{"silent"}}, "job": {Addresses: []string{"heard"}}}
+	pools := map[string]rpc.Pool{"web": {Addresses: []string{"heard"}}, "job": {Addresses: []string{"heard"}}}
+	if before = Inherit(pools, before); fmt.Sprint(pools) != "map[api:{[silent] true} job:{[heard] false} web:{[heard] false}]" {
+		t.Errorf("after the election: %v", pools)
+	}
+	clear(pools)
+	if Inherit(pools, before); fmt.Sprint(pools) != "map[api:{[silent] true} web:{[silent] true}]" {
+		t.Errorf("after a drain of the machine that was heard: %v", pools)
 	}
 }

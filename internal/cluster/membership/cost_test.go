@@ -17,7 +17,7 @@ import (
 
 var costMembers = flag.Int("members", 0, "measure what a quiet cell of so many members in one process costs; 0: skip")
 
-// What gossip costs: go test ./membership -run TestCost -v -members 100. On two cores each of 100 members sends 150 bytes a
+// What gossip costs: go test ./internal/cluster/membership -run TestCost -v -members 100. On two cores each of 100 members sends 150 bytes a
 // second and takes 0.44 ms of CPU in a second and 320 kB; the last of them has news after 0.37 s. 200 in one process do not
 // come to rest within three minutes there.
 func TestCostOfAQuietCell(t *testing.T) {
