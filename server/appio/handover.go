@@ -1,6 +1,7 @@
 package appio
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -59,12 +60,10 @@ func (s *Service) serveHandover(_ context.Context, c *rpcapi.Caller, _ rpc.None)
 func (t *Term) handover() *rpc.IngressHandover {
 	out := &rpc.IngressHandover{Regions: map[string]map[string]rpc.AppPools{}, Polls: *t.polls.Load()}
 	for _, region := range t.s.replica.LiveRegions(t.s.replica.View()) {
-		r := t.regionPools(region)
-		r.mu.Lock()
-		if t.now().Sub(r.askedAt) < handoverMaxAge || t.now().Sub(t.state.Since) < handoverMaxAge {
-			out.Regions[region] = r.apps
+		told := cmp.Or(t.regionPools(region).told.Load(), &toldPools{t.inherited.Regions[region], t.state.Since})
+		if t.now().Sub(told.at) < handoverMaxAge {
+			out.Regions[region] = told.apps
 		}
-		r.mu.Unlock()
 	}
 	return out
 }

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -34,6 +35,12 @@ type regionPools struct {
 	inherited    map[string]rpc.AppPools // the last leader's, while a cell has not reported to this one; a copy, which is modified
 	askedAt      time.Time
 	failingSince time.Time
+	told         atomic.Pointer[toldPools] // apps and askedAt, for readers that must not wait for a query
+}
+
+type toldPools struct {
+	apps map[string]rpc.AppPools
+	at   time.Time
 }
 
 // IngressAddresses implements httpapi.AppIO. It fails rather than omit endpoints that it expects to learn soon, because an
@@ -118,6 +125,7 @@ func (t *Term) poolsOf(ctx context.Context, region string) (_ map[string]rpc.App
 			r.failingSince = r.askedAt
 			t.s.replica.Logger.Warn("cannot update the endpoints for the ingress", "of_region", region, "err", err)
 		}
+		r.told.Store(&toldPools{r.apps, r.askedAt})
 	}
 	silent = !r.failingSince.IsZero() && t.now().Sub(r.failingSince) >= silentAfter
 	if r.apps == nil {
