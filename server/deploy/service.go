@@ -1,7 +1,7 @@
 // Package deploy accepts apps and deployments, and the actions that people take on them. Package control advances them.
 //
 //   - apps.go: applying and submitting. creation.go: new apps. actions.go, rollback.go: later actions. reused.go: idempotency keys.
-//   - targets.go, portclash.go, defaults.go, rebuild.go, lostfiles.go: checks and choices at submission.
+//   - targets.go, defaults.go, rebuild.go, lostfiles.go: checks and choices at submission.
 //   - plan.go, planned.go: plans and approvals. readiness.go: queries to regions.
 //   - environments.go, promotion.go: app families. quotas.go: retention.
 //   - images.go: the origin of a deployment's image, and warnings about it. rollback.go: manual and automatic rollbacks.
