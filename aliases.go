@@ -864,6 +864,11 @@ type Bytes = starling.Bytes
 // See [github.com/starlingdeploy/starling/pkg/starling.Artifact] for its definition and methods.
 type Artifact = starling.Artifact
 
+// DeploymentStanding says what holds a deployment, why it ended and what undid it. Its texts are for people.
+//
+// See [github.com/starlingdeploy/starling/pkg/starling.DeploymentStanding] for its definition and methods.
+type DeploymentStanding = starling.DeploymentStanding
+
 // Digest is a SHA-256 of some content. Its text form is "sha256:<64 hex digits>".
 // The zero Digest means "none" and has the empty text form.
 //

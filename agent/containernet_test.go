@@ -115,6 +115,7 @@ func TestAFailedTrialSaysWhichPortToSet(t *testing.T) {
 		"another port":    {fixedPort, "helper helper-listen :8080", ":8080, but container.port needs 0.0.0.0:80"},
 		"ignores $PORT":   {behindProxy, "sleep 1000", advice},
 		"cannot bind":     {behindProxy, "helper helper-listen $TAKEN", advice},
+		"no EXPOSE":       {behindProxy, "helper helper-listen 127.0.0.1:0", "or set container.port = "},
 		"another failure": {behindProxy, "exit 3", "exit status 3"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -122,6 +123,9 @@ func TestAFailedTrialSaysWhichPortToSet(t *testing.T) {
 			taken := serveBytes(t, "127.0.0.1:0", 0)
 			files := helperImage(t, "v1", "ok", func(img *testimage.Image) {
 				img.Config.ExposedPorts, img.Config.Env = map[string]struct{}{"80/tcp": {}, "53/udp": {}}, []string{"TAKEN=" + taken}
+				if name == "no EXPOSE" {
+					img.Config.ExposedPorts = nil
+				}
 			})
 			got := m.deploy(files, starling.MachineFailed, c.network, entrypoint(c.script), tcpCheck, func(g *starling.Goal) { g.Deploy.Health.Deadline = testapp.Dur(15 * time.Second) }).Reason
 			if !strings.Contains(got, c.want) || strings.Contains(got, "EXPOSE") != (c.want == advice) {

@@ -50,7 +50,7 @@ func logsCommand() *cobra.Command {
 			}
 			return err
 		})
-	c.Flags().BoolVarP(&q.Follow, "follow", "f", false, "keep printing new lines; for a deployment, until it finishes")
+	c.Flags().BoolVarP(&q.Follow, "follow", "f", false, "keep printing new lines; for a deployment, until its build and hooks have ended")
 	c.Flags().StringVar(&from, "from", "", "resume a deployment's log at the position that an interrupted call printed")
 	c.Flags().IntVar(&q.Tail, "tail", starling.DefaultTailLines, "number of recent lines from each machine")
 	c.Flags().StringVar(&q.Machine, "node", "", "only output from this machine")

@@ -36,7 +36,7 @@ func printResult(cmd *cobra.Command, c *client.Client, d *starling.Deployment) e
 	}
 	switch {
 	case !d.RevertedTo.IsZero():
-		return show(cmd, style.Revert(d, d.RollbackOf == "" && revertConfirmed(cmd, c, d)))
+		return show(cmd, style.Revert(d, d.RollbackOf == "" && revertConfirmed(cmd, c, d))+style.NextStep(d))
 	case d.RevertedBy != "":
 		back, err := c.Stale().Deployment(cmd.Context(), d.RevertedBy)
 		if err != nil {
@@ -44,7 +44,7 @@ func printResult(cmd *cobra.Command, c *client.Client, d *starling.Deployment) e
 		}
 		return show(cmd, view.RolledBackBy(d.RevertedBy, back))
 	}
-	return nil
+	return show(cmd, style.NextStep(d))
 }
 
 // failureWithin bounds the query for the details of a failure.

@@ -40,3 +40,10 @@ func TestSummaryAdvisesNoRollbackToAnOutdatedSecret(t *testing.T) {
 		t.Errorf("a rollback would restore the same password:\n%s", out)
 	}
 }
+
+func TestHostsNeedNoDeployment(t *testing.T) {
+	applied := starling.DeploySpec{Hosts: []string{"shop.example"}, Sticky: true}
+	if changes := runtimeChanges(starling.DeploySpec{}, applied); len(changes) > 0 {
+		t.Error(changes)
+	}
+}

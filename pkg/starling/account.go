@@ -325,6 +325,7 @@ type Why struct {
 	// Traffic is the app's, while the deployment's release runs or is the previous one.
 	Traffic *AppTraffic `json:"traffic,omitempty"`
 
+	Standing DeploymentStanding `json:"standing,omitzero"`
 	// Reverting is set while machines return from this deployment to the previous release, or while this automatic rollback runs.
 	Reverting *Reverting `json:"reverting,omitempty"`
 	// Output is the most likely error message that the app printed before its release failed, if a machine's log still has it.

@@ -91,7 +91,8 @@ type DeploymentBrief struct {
 	// Suspicion describes a wave whose traffic pointed to harm without showing it. It is dropped some time after the deployment's end.
 	Suspicion string `json:"suspicion,omitempty"`
 
-	Branch string `json:"branch,omitempty"`
+	Branch   string             `json:"branch,omitempty"`
+	Standing DeploymentStanding `json:"standing,omitzero"`
 }
 
 // AppTraffic summarizes the HTTP requests that an app's proxies have counted.

@@ -130,6 +130,12 @@ func SplitReason(reason string) (summary, output string, hasOutput bool) {
 	return strings.Cut(reason, outputLabel)
 }
 
+// withoutSample removes the failed machine that a deployment's reason quotes. It serves only the display.
+func withoutSample(reason, machine string) (decision string, quoted bool) {
+	decision, _, quoted = strings.Cut(reason, ": "+machine)
+	return decision, quoted
+}
+
 // errorLineRE matches the line in which most runtimes name an error.
 var errorLineRE = regexp.MustCompile(`^\s*([\w.]*(Error|Exception)\b|panic:|earlier output:)`)
 

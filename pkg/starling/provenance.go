@@ -162,6 +162,8 @@ type HistoryEntry struct {
 
 	Branch     string `json:"branch,omitempty"`
 	RevertedBy string `json:"reverted_by,omitempty"` // the automatic rollback that ended its watch
+
+	Standing DeploymentStanding `json:"standing,omitzero"`
 }
 
 // DeploymentDiff is what lies between two deployments of an app.

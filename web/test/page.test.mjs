@@ -137,7 +137,8 @@ test('a release whose health check fails is seen to fail and to be reverted', { 
   await page.goto(`${addr}/ui/deployments/${d.id}`)
   await phase(page, 'failed')
   await page.locator('.ending').filter({ hasText: 'Machines were told to revert to' }).waitFor()
-  await page.locator('.samples li').filter({ hasText: /machine-\d[^]*this release is broken/ }).first().waitFor()
+  await page.locator('.first-failure').filter({ hasText: 'this release is broken' }).filter({ hasText: /machine-\d/ }).waitFor()
+  assert.equal(await page.getByRole('log').count(), 0, 'the build has succeeded')
   assert.match(await page.locator('.ending').innerText(), /more than the 0% allowed/)
   assert.match(await page.locator('.verdict').innerText(), /^Failed while rolling out: machines were told to revert/)
   assert.equal((await panels(page))[0], 'What failed')
@@ -294,7 +295,7 @@ test('every page can be used without mouse, without eyes, and on a phone', { tim
   const waiting = await submit('ledger', 'v5')
   await until('it waits for approval', async () => (await api(addr, 'GET', `/v1/deployments/${waiting.id}`)).phase === 'awaiting_approval')
   const pages = { overview: '/', apps: '/apps', deployment: `/deployments/${waiting.id}`, failure: `/deployments/${ds.find((d) => d.phase === 'failed' && d.machines.failed > 0).id}`, app: '/apps/checkout', cluster: '/cluster' }
-  const ready = { overview: '.grid-row', apps: '.a-next [data-phase=awaiting_approval]', deployment: '.matrix', failure: '.samples li', app: '.history', cluster: '[data-cache] .meter' }
+  const ready = { overview: '.grid-row', apps: '.a-next [data-phase=awaiting_approval]', deployment: '.matrix', failure: '.first-failure', app: '.history', cluster: '[data-cache] .meter' }
   for (const [kind, options] of Object.entries({ light: {}, dark: { colorScheme: 'dark' }, phone: { viewport: { width: 360, height: 740 }, colorScheme: 'dark', hasTouch: true, isMobile: true } })) {
     const { context, page, seen } = await open(browser, options)
     for (const [name, url] of Object.entries(pages)) {

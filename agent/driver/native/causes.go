@@ -92,6 +92,8 @@ func (m *member) listenerAdvice(failure error) string {
 	case !known, len(own) == 0 && !refused:
 	case len(own) == 0:
 		return "it listens on no TCP port: it is not a server, or needs a longer health.deadline"
+	case len(onPort) == 0 && port == m.mainPort() && m.spec.Launcher != nil:
+		return fmt.Sprintf("it listens on %s, not on $PORT (%d): make it use $PORT, or set container.port = %d", addressList(own), port, own[0].At.Port())
 	case len(onPort) == 0 && port == m.mainPort():
 		return fmt.Sprintf("it listens on %s, not on $PORT (%d): make it use $PORT", addressList(own), port)
 	case len(onPort) == 0:

@@ -25,7 +25,7 @@ func Frame(p *starling.DeploymentProgress, now time.Time, columns int) []string 
 		head += fmt.Sprintf("  attempt %d on %s", p.Attempt, p.Worker)
 	case p.Phase == starling.PhaseRollingOut && p.Step != "":
 		head += ": " + p.Step
-	case p.Phase.Terminal() && p.Reason != "":
+	case p.Phase.Terminal() && p.Reason != "" && len(p.Machines.Samples) == 0: // else the result follows with it
 		head += "  " + OneLine(p.Reason)
 	case p.Phase == starling.PhaseAwaitingApproval:
 		head += fmt.Sprintf(": starling approve %s", p.Deployment)

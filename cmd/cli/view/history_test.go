@@ -50,11 +50,11 @@ func TestHistoryShowsApprovalsChangesAndCommits(t *testing.T) {
 	for i := range all {
 		all[i].CreatedAt, all[i].Actor = noon, "ann"
 	}
-	for style, parts := range map[Style][]any{piped: {"", " from -\n  reason: a\nb"}, terminal: {"release 3, ", "\n  worker: w1\n  reason: a\n    b"}} {
+	for style, parts := range map[Style][]any{piped: {"", "(not set) →", " from -\n  reason: a\nb"}, terminal: {"release 3, ", "+", "\n  worker: w1\n  reason: a\n    b"}} {
 		wantText(t, style.History(all), fmt.Sprintf(`2100-01-02 12:00:00  d-3  succeeded  %simage nginx by ann from host (cli)
   image: nginx@`+digestB.String()+`
   approved by cy and bob, 2100-01-02 13:00:00, plan aa0000000000
-  deploy.port: (not set) → 80
+  deploy.port: %s 80
   abc  Fix  Dee, 2100-01-02 12:00:00
   and 1 older commits
   removes 1 previously deployed commits, compared with fedcba987654

@@ -39,11 +39,12 @@ func (s Style) HistoryTable(all []starling.HistoryEntry) string {
 		if a := all[i].Approval; a != nil && a.Emergency != "" {
 			lines[i+1] += wrapIndented(OneLine("EMERGENCY by " + a.By + ": " + a.Emergency))
 		}
-		if by := all[i].RevertedBy; by != "" {
-			lines[i+1] += "  failed while watched, which started rollback " + by + "\n"
-		}
-		if reason := all[i].Reason; reason != "" {
-			lines[i+1] += "  " + fit(s.reasonLine(reason), max(minWhatColumns, width-2)) + "\n"
+		older := (&starling.Deployment{Reason: all[i].Reason, RevertedBy: all[i].RevertedBy}).Standing().Brief() // for servers that send none
+		standing := cmp.Or(all[i].Standing, older)
+		for _, fact := range []string{standing.Undo, standing.Summary()} {
+			if fact != "" {
+				lines[i+1] += "  " + fit(OneLine(fact), max(minWhatColumns, width-2)) + "\n"
+			}
 		}
 	}
 	return strings.Join(lines, "")

@@ -144,7 +144,11 @@ func (s Style) Changes(changes []starling.FieldChange) string {
 	}
 	var b strings.Builder
 	for _, c := range changes {
-		fmt.Fprintf(&b, "  %s: %s → %s\n", c.Field, s.paint(red, side(c.Old)), s.paint(green, side(c.New)))
+		old := s.paint(red, side(c.Old)) + " → "
+		if s.Terminal && c.Old == "" {
+			old = "+ "
+		}
+		fmt.Fprintf(&b, "  %s: %s%s\n", c.Field, old, s.paint(green, side(c.New)))
 	}
 	return b.String()
 }

@@ -33,6 +33,14 @@ func (s Style) Result(d *starling.Deployment, now time.Time) string {
 	if d.Reason != "" {
 		reason = "  reason: " + s.indented(d.Reason) + "\n"
 	}
+	if standing := d.Standing(); s.Terminal && d.Phase == starling.PhaseFailed {
+		if standing.Failure != "" {
+			machines, reason = s.failure(standing)+machines, ""
+		}
+		for line := range strings.Lines(EscapeControls(failedMachinesText(d.Machines.Samples, standing.Failure))) {
+			machines += "  " + line
+		}
+	}
 	if d.IsBuild() {
 		return "build " + d.ID + " " + state + "\n" + buildLines(d) + imageLine(d.Image, d.ImageDigest) + failedWorkerLine(d.FailedWorker()) + reason
 	}
@@ -41,6 +49,22 @@ func (s Style) Result(d *starling.Deployment, now time.Time) string {
 	}
 	return d.ID + " " + state + stages + "\n" + machines + imageLine(d.Image, d.ImageDigest) + overhead + rollbackLines(d, "  ") +
 		unreachableLine(d) + verdictLines(d) + s.choose("", lowTrafficAdvice(d)) + hookLines(d) + s.choose("", failedWorkerLine(d.FailedWorker())) + reason + fence
+}
+
+// failure has the app's output, then what the machine saw, then what was decided.
+func (s Style) failure(f starling.DeploymentStanding) (text string) {
+	if f.Output != "" {
+		text = "\n    " + s.paint(bold, s.indented(EscapeControls(f.Output))) + "\n\n"
+	}
+	return text + "  " + s.indented(EscapeControls(f.Failure)) + "\n  " + OneLine(f.Reason) + "\n"
+}
+
+// NextStep says, on a terminal, what to do after machines have failed.
+func (s Style) NextStep(d *starling.Deployment) string {
+	if !s.Terminal || d.Standing().Failure == "" {
+		return ""
+	}
+	return "  next: correct the cause and deploy again; `starling logs " + d.App + "` has more output\n"
 }
 
 // Revert says how far the revert of d has come. confirmed means that all machines are known to run the previous release.

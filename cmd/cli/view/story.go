@@ -47,6 +47,8 @@ const standingMark = "…"
 // Story tells how a deployment goes, a line for each fact and each fact once, whether it
 // comes as an event, with the progress, or from the record after a gap. It reads no clock.
 type Story struct {
+	ResultFollows bool // on the same terminal, which then needs no failure from the story
+
 	words   Style
 	created time.Time
 	phase   starling.Phase // told last
@@ -115,12 +117,19 @@ func (s *Story) Record(d *starling.Deployment) []Line {
 	if d.Phase.Terminal() {
 		s.since = d.EndedAt
 	}
-	out = append(out, s.failures(s.since, d.Machines.Samples)...)
+	out = append(out, s.failures(s.since, d.Phase, d.Machines.Samples)...)
 	if d.Phase != s.phase {
 		s.phase, s.stand = d.Phase, s.since
-		out = append(out, s.line(s.since, string(d.Phase), s.words.reasonLine(d.Reason)))
+		out = append(out, s.phaseLine(s.since, d.Reason))
 	}
 	return out
+}
+
+func (s *Story) phaseLine(at time.Time, reason string) Line {
+	if s.ResultFollows && s.phase == starling.PhaseFailed {
+		reason = ""
+	}
+	return s.line(at, string(s.phase), s.words.reasonLine(reason))
 }
 
 // Event tells of a committed change.
@@ -133,7 +142,7 @@ func (s *Story) Event(e *starling.Event) []Line {
 			return nil
 		}
 		s.phase, s.stand = e.Phase, e.At
-		return []Line{s.line(e.At, string(e.Phase), s.words.reasonLine(e.Detail))}
+		return []Line{s.phaseLine(e.At, e.Detail)}
 	case starling.EventDeploymentPlaced, starling.EventBuildPlaced:
 		return s.once("placed "+e.Detail, e.At, "placed", e.Detail)
 	}
@@ -146,7 +155,7 @@ func (s *Story) Event(e *starling.Event) []Line {
 
 // Progress tells of machines that failed, and now and then how far the phase is.
 func (s *Story) Progress(p *starling.DeploymentProgress) []Line {
-	out := s.failures(p.At, p.Machines.Samples)
+	out := s.failures(p.At, p.Phase, p.Machines.Samples)
 	if p.Obstacle == "" {
 		delete(s.told, "obstacle")
 	} else {
@@ -188,8 +197,10 @@ func (s *Story) remarks(p *starling.DeploymentProgress) (out []Line) {
 	return out
 }
 
-func (s *Story) failures(at time.Time, samples []starling.FailureSample) []Line {
-	var out []Line
+func (s *Story) failures(at time.Time, phase starling.Phase, samples []starling.FailureSample) (out []Line) {
+	if s.ResultFollows && phase == starling.PhaseFailed {
+		return nil
+	}
 	for _, f := range samples {
 		out = append(out, s.once("failed "+f.Region+"/"+f.Node+" "+f.Reason, at, "failed", fmt.Sprintf("%s/%s: %s", f.Region, f.Node, s.words.reasonLine(f.Reason)))...)
 	}
@@ -267,7 +278,7 @@ func toGo(p *starling.DeploymentProgress, now time.Time) string {
 	switch left := p.EndsAt.Sub(now); {
 	case left > 0:
 		return fmt.Sprintf("about %s to go", roughly(left.Milliseconds()))
-	case p.LeftMS > 0:
+	case p.LeftMS > 0 && p.Phase != starling.PhaseRollingOut: // waves do not advance evenly, so that figure grows while one waits
 		return fmt.Sprintf("about %s left in this phase", roughly(p.LeftMS))
 	}
 	return ""

@@ -120,9 +120,10 @@ func TestFrameFitsTheTerminal(t *testing.T) {
 		}
 	}
 	p.Phase, p.Regions, p.Paused, p.App = starling.PhaseRollingOut, p.Regions[7:9], false, "web"
+	p.EndsAt = storyBegan.Add(10*time.Minute + 95*time.Second)
 	got := strings.Join(Frame(p, storyBegan.Add(10*time.Minute), 79), "\n")
 	want := `d-0123456789abcdef  web  rolling out: wave 2 of 3 in eu
-budget         [====>          ] 10m0s of 30m, about 1m35s left in this phase
+budget         [========>                   ] 10m0s of 30m, about 1m35s to go
 a-region-with… caches [=>      ] machines [====>          ] 3500/10000 1 failed
 a-region-with… caches [==>     ] machines [=====>         ] 4000/10000
 hold it        [=======================] 100000/100000

@@ -26,7 +26,9 @@ func (s Style) Why(y *starling.Why) string {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s of %s %s %s%s%s\n", y.Deployment, y.App, verb, y.Phase, since, took)
-	if reason != "" {
+	if brief && y.Standing.Failure != "" {
+		b.WriteString(s.failure(y.Standing))
+	} else if reason != "" {
 		b.WriteString("  reason: " + s.indented(reason) + "\n")
 	}
 	b.WriteString(s.fenceLine(y.Fence))
@@ -35,7 +37,7 @@ func (s Style) Why(y *starling.Why) string {
 	}
 	switch traffic := TrafficLines(y.Traffic); {
 	case brief:
-		return b.String() + startingAdvice(y) + traffic + failedMachinesText(y.Machines.Samples)
+		return b.String() + startingAdvice(y) + traffic + failedMachinesText(y.Machines.Samples, y.Standing.Failure)
 	case s.Terminal && !reachedRegions(y):
 		return b.String() + traffic + s.namedMachines(&y.Machines)
 	default:

@@ -40,11 +40,13 @@ func reasonWithoutSample(y *starling.Why) string {
 	return y.Reason
 }
 
-// failedMachinesText groups machines whose reasons differ only in numbers, such as times and process IDs.
-func failedMachinesText(samples []starling.FailureSample) string {
+// failedMachinesText groups machines whose reasons differ only in numbers, such as times and process IDs. It does not repeat the failure that is shown.
+func failedMachinesText(samples []starling.FailureSample, shown string) string {
 	var b strings.Builder
 	for _, g := range groupBy(samples, func(f starling.FailureSample) string { return withoutDigits(f.Reason) }) {
-		fmt.Fprintf(&b, "failed: %s/%s: %s\n", g[0].Region, g[0].Node, strings.ReplaceAll(g[0].Reason, "\n", "\n    "))
+		if machine := g[0].Region + "/" + g[0].Node + ": "; !strings.HasPrefix(shown, machine) {
+			fmt.Fprintf(&b, "failed: %s%s\n", machine, strings.ReplaceAll(g[0].Reason, "\n", "\n    "))
+		}
 		if others := Distinct(g[1:], func(f starling.FailureSample) string { return f.Region + "/" + f.Node }); len(others) > 0 {
 			fmt.Fprintf(&b, "failed in a similar way: %s\n", strings.Join(others, ", "))
 		}

@@ -111,6 +111,7 @@ export interface RegionWhy extends Placing {
 export interface Revert { from: string; to: string; machines: number }
 export interface Why {
   traffic?: AppTraffic; phase_ms: number; waits_for: string[]; answer?: string[]; node_notes?: string[]; regions: RegionWhy[]
+  standing?: { hold?: string; output?: string; failure?: string; reason?: string; undo?: string }
   reverting?: Revert; output?: { region?: string; machine?: string; text?: string; note?: string }
 }
 

@@ -133,9 +133,8 @@ function Heading({ d }: { d: Deployment }): VNode {
   )
 }
 
-function Ending({ d }: { d: Deployment }): VNode {
-  const first = d.machines.samples?.[0]
-  const [reason, ...output] = (first ? d.reason.split(`: ${first.region}/${first.node}: `)[0]! : d.reason).split('\n') // the machines are listed below it
+function Ending({ d, decision }: { d: Deployment; decision?: string | undefined }): VNode {
+  const [reason, ...output] = (decision ?? d.reason).split('\n')
   const back = list.value.find((o) => o.app === d.app && o.artifact === d.reverted_to && o.phase === 'succeeded' && o.created_at < d.created_at)
   return (
     <div class="ending" role="status">
@@ -147,13 +146,24 @@ function Ending({ d }: { d: Deployment }): VNode {
 }
 
 /** Why it has failed, and which machines have: those with the same reason together. */
-function Failing({ d }: { d: Deployment }): VNode | null {
-  const samples = d.machines.samples ?? []
-  if (d.phase !== 'failed' && samples.length === 0) return null
-  const more = d.machines.failed - samples.length
+function Failing({ d, standing }: { d: Deployment; standing: Why['standing'] }): VNode | null {
+  const all = d.machines.samples ?? []
+  if (d.phase !== 'failed' && all.length === 0) return null
+  const first = all.find((s) => standing?.failure?.startsWith(`${s.region}/${s.node}: `))
+  const alike = all.filter((s) => s.reason.replaceAll(/\d+/g, '') === first?.reason.replaceAll(/\d+/g, ''))
+  const samples = all.filter((s) => !alike.includes(s))
+  const more = d.machines.failed - all.length
   return (
     <Panel title={terminal(d.phase) ? 'What failed' : 'What is failing'} class="failing">
-      {d.phase === 'failed' && <Ending d={d} />}
+      {first && (
+        <div class="first-failure">
+          {standing?.output && <pre tabIndex={0}>{standing.output}</pre>}
+          <p>{standing?.failure}</p>
+          {alike.length > 1 && <p class="dim">Failed in a similar way: {alike.filter((s) => s !== first).map((s) => `${s.region}/${s.node}`).join(', ')}</p>}
+        </div>
+      )}
+      {d.phase === 'failed' && <Ending d={d} decision={standing?.reason} />}
+      {first && <p class="first-failure"><span>Correct the cause and deploy again. For more output, run <code>starling logs {d.app} --node {first.node}</code>.</span></p>}
       {samples.length > 0 && (
         <ul class="samples">
           {[...new Set(samples.map((s) => s.reason))].map((reason) => (
@@ -205,12 +215,16 @@ export function DeploymentPage({ id }: { id: string }) {
   const { d, problem } = useDeployment(id)
   const under = d ? !terminal(d.phase) : true
   const [reverting, setReverting] = useState(false)
+  const [logWanted, wantLog] = useState(false)
   const why = useRead<Why>(`/v1/deployments/${id}/why`, reverting ? statusEveryMS : under ? liveMS : 0, [d?.phase, d?.reverted_by].join())
   useEffect(() => setReverting(Boolean(why.value?.reverting)), [why.value])
   useEffect(() => { document.title = d ? `${d.app}: ${words(d.phase)} – Starling` : 'Starling' }, [d?.app, d?.phase])
   if (!d) return <Missing name={id} problem={problem} />
   const ailing = ailments.value.filter((a) => a.deployment === id)
   const spreads = d.generation.sequence > 0
+  const failed = d.phase === 'failed'
+  const failure = <>{why.value?.output && <FailureOutput o={why.value.output} />}<Failing d={d} standing={why.value?.standing} /></>
+  const logMatters = logWanted || !failed || !d.machines.samples?.length
   return (
     <div class="page deployment" data-deployment={d.id} data-phase={d.phase}>
       <header class="title">
@@ -218,6 +232,7 @@ export function DeploymentPage({ id }: { id: string }) {
         <div class="title-right" aria-live="polite"><PhaseBadge phase={d.phase} paused={d.paused} large /></div>
         <Actions d={d} />
       </header>
+      {failed && failure}
       <section class="panel padded" aria-label="Progress">
         {d.build_only ? <BuildResult d={d} /> : (
           <>
@@ -234,12 +249,11 @@ export function DeploymentPage({ id }: { id: string }) {
       {d.reverted_by && <RevertedBy id={d.reverted_by} />}
       {d.rollback?.reason && <AutomaticRollback id={d.id} reason={d.rollback.reason} />}
       <Ailing of={ailing} />
-      <Failing d={d} />
-      {why.value?.output && <FailureOutput o={why.value.output} />}
+      {!failed && failure}
       <div class="two">
         <div class="stack">
           {under && <Panel title="Next steps" class="next"><Waits why={why.value} d={d} />{!d.build_only && <><p class="then">Then {nextOf(d)}.</p><Waves d={d} now={now.value} /></>}</Panel>}
-          {(d.attempt > 0 || Boolean(d.hooks?.length)) && <Panel title="Log"><Log id={id} growing={under} /></Panel>}
+          {(d.attempt > 0 || Boolean(d.hooks?.length)) && <Panel title="Log" aside={!logMatters && <button type="button" onClick={() => wantLog(true)}>Show build and hooks</button>}>{logMatters && <Log id={id} growing={under} />}</Panel>}
           {!under && d.timings.rollout_ms > 0 && <Panel title="Waves"><Waves d={d} now={now.value} /></Panel>}
           {why.value?.traffic && <DeploymentTraffic d={d} />}
           <Metrics d={d} />

@@ -26,7 +26,7 @@ function budgetOf(d: Deployment, now: number): { scale: number; label: string; s
   const budget = Math.max(1, Date.parse(d.deadline) - begin)
   const used = (d.ended_at ? Date.parse(d.ended_at) : Math.max(now, Date.parse(d.phase_at))) - begin
   const left = budget - used
-  const label = terminal(d.phase) ? `took ${span(used)}` : left >= 0 ? `${clock(left)} left of ${clock(budget)}` : `${clock(-left)} over`
+  const label = terminal(d.phase) ? `took ${span(used)}` : left >= 0 ? `deadline in ${clock(left)}` : `${clock(-left)} past the deadline`
   return { scale: Math.max(budget, used), label, short: !terminal(d.phase) && left < budget / 6 }
 }
 
@@ -63,7 +63,7 @@ export function Phases({ d, now }: { d: Deployment; now: number }): VNode {
       </ol>
       <ul class="budget-legend">
         {toGo > 0 && <li>about {span(toGo)} to go</li>}
-        <li class={short ? 'warn' : ''}>{!terminal(d.phase) && 'deadline: '}{label}</li>
+        <li class={short ? 'warn' : ''}>{label}</li>
         {d.overhead && (
           <li class="budget-overhead" title={`Total time excluding the build command (${span(d.overhead.command_ms)}), health windows (${span(d.overhead.windows_ms)}) and the wait for approval`}>
             including overhead <b>{span(d.overhead.overhead_ms)}</b>

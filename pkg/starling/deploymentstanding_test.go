@@ -1,0 +1,45 @@
+package starling
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestStandingSeparatesTheErrorFromTheDecision(t *testing.T) {
+	const (
+		decision  = "1 of 2 machines failed in phase rolling_out, more than the 0% allowed"
+		node      = "ReferenceError: user is not defined\n    at Server.<anonymous> (app:1:42)"
+		traceback = "Traceback (most recent call last):\n  File \"app\", line 3, in do_GET\nKeyError: 'user'"
+		answered  = "not healthy within 12s: health check: http://127.0.0.1:20604/ answered 500 Internal Server Error"
+		page      = `: "<!DOCTYPE html>\n<html lang=\"en\">"`
+	)
+	for name, c := range map[string]struct{ reason, output, failure, summary string }{
+		"an error for each check": {answered + page + outputLabel + "\napp:1:42)\n" + node + "\n" + node + "\n" + node, node, answered, "ReferenceError: user is not defined"},
+		"with times":              {"exited" + outputLabel + "\n10:01 GET\n" + traceback + "\n10:02 GET\n" + traceback, "10:02 GET\n" + traceback, "exited", "KeyError: 'user'"},
+		"equal lines after it":    {"exited" + outputLabel + "\npanic: no\nframe\nframe", "panic: no\nframe\nframe", "exited", "panic: no"},
+		"only a page":             {answered + page, "", answered + page, "r1/m1: " + answered + page},
+		"advice":                  {"refused\nlikely cause: another port", "", "refused\nlikely cause: another port", "r1/m1: refused"},
+		"output without an error": {"killed" + outputLabel + "\nstarting", "starting", "killed", "r1/m1: killed"},
+	} {
+		d := &Deployment{Phase: PhaseFailed, Reason: decision + ": r1/m1: " + Clip(c.reason, 40)}
+		d.Machines.Samples = []FailureSample{{Region: "r1", Node: "m10", Reason: "other"}, {Region: "r1", Node: "m1", Reason: c.reason}}
+		want := DeploymentStanding{Output: c.output, Failure: "r1/m1: " + c.failure, Reason: decision}
+		if got := d.Standing(); got != want || got.Brief().Summary() != c.summary {
+			t.Errorf("%s: %+v, in short %q", name, got, got.Brief().Summary())
+		}
+	}
+}
+
+func TestStandingNamesHoldsAndRollbacks(t *testing.T) {
+	for want, d := range map[string]Deployment{
+		"starling resume d-1":       {ID: "d-1", Phase: PhaseRollingOut, Paused: true},
+		"starling approve d-1":      {ID: "d-1", Phase: PhaseAwaitingApproval},
+		"started rollback d-2":      {Phase: PhaseSucceeded, RevertedBy: "d-2"},
+		"automatic rollback: error": {Phase: PhaseSucceeded, Rollback: &RollbackSummary{Reason: "error"}},
+		"cancelled by ann":          {Phase: PhaseCancelled, Paused: true, Reason: "cancelled by ann"},
+	} {
+		if s := d.Standing(); !strings.Contains(s.Summary()+s.Undo, want) {
+			t.Errorf("%+v lacks %q", s, want)
+		}
+	}
+}
