@@ -11,7 +11,7 @@
 //   - enrol.go: a new machine's certificate. place.go, ticket.go: its cell, also after a restart
 //     without servers. peers.go: the members that it knows. feedfile.go: saving its state after a full disk.
 //   - certificates*.go: the process's certificates, and the loops that reload, renew and report them to the leader.
-//   - servers.go: the transport to any server of the region. secrets.go: the keys with which servers encrypt secrets.
-//   - secrets.go: the configured gossip key and its relation to the keyring.
+//   - servers.go: the transport to any server of the region.
+//   - secrets.go: the keys with which servers encrypt secrets; the configured gossip key and its relation to the keyring.
 //   - heap.go: a server's garbage collection. metrics.go: Prometheus metrics common to all roles, and their listener.
 package node
