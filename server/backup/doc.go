@@ -4,7 +4,7 @@
 //   - wanted.go: what to store. inventory.go: what is stored, and what is garbage. Neither does I/O.
 //   - writer.go: opening the directory. upload.go, snapshots.go, collect.go, verify.go, audit.go: the jobs.
 //   - schedule.go: when each job runs. saving.go: when a snapshot is due.
-//   - service.go: the leader's loop. status.go, metrics.go: progress.
+//   - service.go: the leader's loop. status.go: progress.
 //   - problems.go: unsaved keys, and the reports of servers and caches.
 //
 // Safety depends neither on clocks nor on conditional writes, only on listings that include completed writes:

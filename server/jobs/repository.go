@@ -3,12 +3,14 @@ package jobs
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/base/broadcast"
+	"github.com/starlingdeploy/starling/internal/builds/buildinputs"
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/control"
@@ -200,4 +202,73 @@ func (s *Service) serveLookLease(ctx context.Context, c *rpcapi.Caller, _ struct
 func (s *Service) serveLookEnd(_ context.Context, c *rpcapi.Caller, result rpc.LookResult) error {
 	stateOf(c.Term).queries.end(c.Name, c.ID, result)
 	return nil
+}
+
+// CompareCommits asks a worker which of the pairs are out of order. It does not wait for a build slot.
+func (s *Service) CompareCommits(ctx context.Context, app *starling.App, pairs []starling.OutOfOrder) (found []starling.OutOfOrder, _ error) {
+	if len(pairs) == 0 {
+		return nil, nil
+	}
+	t := s.replica.LeaderTerm()
+	if t == nil {
+		return nil, fmt.Errorf("%s: %w", s.replica.Name, starling.ErrNotLeader)
+	}
+	r, err := s.askWorker(ctx, t, app, rpc.Look{Compare: pairs})
+	if err != nil {
+		return nil, err
+	}
+	if len(r.OutOfOrder) != len(pairs) {
+		return nil, fmt.Errorf("%w: the worker runs an older version, which cannot compare commits", starling.ErrConflict)
+	}
+	for i, pair := range pairs {
+		if r.OutOfOrder[i] {
+			found = append(found, pair)
+		}
+	}
+	return found, nil
+}
+
+// CurrentTags has a worker read the tags in a commit's history. It does not wait for a build slot.
+func (s *Service) CurrentTags(ctx context.Context, app *starling.App, sha string) (buildinputs.Tags, error) {
+	t := s.replica.LeaderTerm()
+	if t == nil {
+		return buildinputs.Tags{}, fmt.Errorf("%s: %w", s.replica.Name, starling.ErrNotLeader)
+	}
+	r, err := s.askWorker(ctx, t, app, rpc.Look{SHAs: []string{sha}, Tags: true})
+	if err != nil {
+		return buildinputs.Tags{}, err
+	}
+	if r.TagsDigest == "" {
+		return buildinputs.Tags{}, errors.New("the worker runs an older version")
+	}
+	return buildinputs.Tags{All: r.TagsDigest, Versions: r.VersionTagsDigest}, nil
+}
+
+// InspectImage has a worker resolve an image of an applied app, because servers may lack access to the registry.
+func (s *Service) InspectImage(ctx context.Context, app *starling.App, image string, archs []string) (*starling.ImageInfo, error) {
+	t := s.replica.LeaderTerm()
+	if t == nil {
+		return nil, fmt.Errorf("%s: %w", s.replica.Name, starling.ErrNotLeader)
+	}
+	if t.State.LiveWorkers() == 0 {
+		return nil, starling.Advise(fmt.Errorf("%w: region %s has no live worker", starling.ErrConflict, app.Home), "start an agent with the worker role")
+	}
+	if err := s.checkPermitted(t, app); err != nil {
+		return nil, err
+	}
+	ctx, cancel := t.Within(ctx)
+	defer cancel()
+	q := &rpc.ImageQuery{Reference: image, Architectures: archs, Secret: app.Source.ImageSecret}
+	if q.Secret != "" {
+		q.Secrets = s.cfg.Secrets.Newest(app.Name, []string{q.Secret})
+	}
+	r, err := stateOf(t).queries.ask(ctx, &repositoryQuery{Look: rpc.Look{ID: rand.Text(), App: app.Name, Image: q}, app: app, result: make(chan rpc.LookResult, 1)})
+	if err != nil {
+		return nil, err
+	}
+	if r.Image == nil {
+		return nil, starling.Advise(fmt.Errorf("%w: %s", starling.ErrConflict, starling.Clip(starling.MaskURLs(r.Problem), starling.MaxReasonBytes)),
+			"check the reference, and the workers' access to the registry")
+	}
+	return r.Image, nil
 }

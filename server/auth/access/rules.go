@@ -17,3 +17,9 @@ func (s *Service) ApplyRules(ctx context.Context, actor string, rules []starling
 	_, err := s.replica.Propose(ctx, actor, raftfsm.TypeRulesApply, apply)
 	return err
 }
+
+// EndSessions implements httpapi.Access.
+func (s *Service) EndSessions(ctx context.Context, actor string, c starling.SessionChoice) error {
+	_, err := s.replica.Propose(ctx, actor, raftfsm.TypeSignOut, c)
+	return err
+}

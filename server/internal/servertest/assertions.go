@@ -52,3 +52,29 @@ func Contains(t testing.TB, text string, parts ...string) {
 		}
 	}
 }
+
+// WantCause checks that the code and the sentence of a deployment's end each give the cause without the other.
+func WantCause(t testing.TB, d *starling.Deployment, want starling.Cause) {
+	t.Helper()
+	if text := (&starling.Deployment{Reason: d.Reason}).EndCause(); d.Cause != want || text != want {
+		t.Errorf("deployment %s has the code %q, and its reason %q gives %q; want %q", d.ID, d.Cause, d.Reason, text, want)
+	}
+}
+
+var (
+	USServer  = Node("us", "s9", starling.RoleServer)
+	USWorker  = Node("us", "w1", starling.RoleWorker)
+	USCache   = Node("us", "c1", starling.RoleCache)
+	USMachine = Node("us", "m0", starling.RoleMachine)
+	EUServer  = Node("eu", "s1", starling.RoleServer)
+	EUMachine = Node("eu", "m0", starling.RoleMachine)
+	EUWorker  = Node("eu", "w1", starling.RoleWorker)
+)
+
+func Names(nodes []starling.Node) []string {
+	var out []string
+	for _, n := range nodes {
+		out = append(out, n.Name)
+	}
+	return out
+}
