@@ -66,7 +66,7 @@ var ownPIDRE = regexp.MustCompile(`(?i)worker (with |exiting \(|\()pid:`)
 // mayConflict reports whether a process that has exited printed nothing, or something that suggests a second copy as the cause.
 func mayConflict(failure error) bool {
 	_, output, _ := strings.Cut(failure.Error(), "its last output:")
-	return output == "" || conflictRE.MatchString(ownPIDRE.ReplaceAllString(output, ""))
+	return output == "" && !strings.Contains(failure.Error(), "it ran out of memory") || conflictRE.MatchString(ownPIDRE.ReplaceAllString(output, ""))
 }
 
 // lacksDependency recognizes the errors of shells, Node.js, Python and Ruby for a missing program or library.

@@ -29,6 +29,9 @@ func TestADependencyThatPanicsAtStartIsNamed(t *testing.T) {
 }
 
 func TestOnlyConflictsSuggestRunningAlone(t *testing.T) {
+	if mayConflict(errors.New("it ran out of memory: deploy.limits.memory_mb is 64: signal: killed")) {
+		t.Error("each release has its own memory limit")
+	}
 	for output, want := range map[string]bool{
 		"": true, "database is locked": true, "A server is already running": true, "TypeError: block is not a function": false, "index.html does not exist": false,
 		"NameError\n[INFO] Worker exiting (pid: 6203)": false, "running as pid 12": true, "check tmp/server.pid": true,
