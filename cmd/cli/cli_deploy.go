@@ -235,7 +235,7 @@ func awaitEnd(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Dep
 	if stderr, ok := cmd.ErrOrStderr().(*os.File); ok && canDraw(stderr) && !a.json {
 		f.screen = newLiveScreen(stderr, isVerbose(cmd))
 		f.story = view.NewStory(d, styleOf(stderr))
-		f.story.ResultFollows = writesToTerminal(cmd.OutOrStdout())
+		f.story.ResultFollows = writesToTerminal(cmd.OutOrStdout()) && !d.IsBuild()
 	}
 	end, err := f.run(cmd.Context(), d)
 	f.screen.close()

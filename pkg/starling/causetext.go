@@ -130,10 +130,18 @@ func SplitReason(reason string) (summary, output string, hasOutput bool) {
 	return strings.Cut(reason, outputLabel)
 }
 
-// withoutSample removes the failed machine that a deployment's reason quotes. It serves only the display.
-func withoutSample(reason, machine string) (decision string, quoted bool) {
-	decision, _, quoted = strings.Cut(reason, ": "+machine)
-	return decision, quoted
+// withoutSamples removes the failed machines that a deployment's reason quotes, for display. A clipped quotation keeps its end.
+func withoutSamples(reason string, samples []FailureSample) (decision string, quoted bool) {
+	if len(samples) == 0 {
+		return reason, false
+	}
+	last := samples[len(samples)-1].Reason
+	ending := last[max(0, len(last)-20):]
+	before, quotations, _ := strings.Cut(reason, ": "+samples[0].Region+"/"+samples[0].Node+": ")
+	if end := strings.LastIndex(quotations, ending); end >= 0 && quotations != "" {
+		return before + quotations[end+len(ending):], true
+	}
+	return reason, false
 }
 
 // errorLineRE matches the line in which most runtimes name an error.

@@ -18,7 +18,7 @@ type DeploymentStanding struct {
 
 var (
 	quotedPageRE = regexp.MustCompile(`: "\s*<(\\.|[^"\\\n])*"`)
-	digitsRE     = regexp.MustCompile(`\d+`)
+	clockRE      = regexp.MustCompile(`\d\d:\d\d:\d\d[.,\d]*`)
 )
 
 // Standing is the one account of a deployment that all screens show.
@@ -36,37 +36,41 @@ func (d *Deployment) Standing() DeploymentStanding {
 	} else if d.Rollback != nil && d.Rollback.Reason != "" {
 		s.Undo = "automatic rollback: " + d.Rollback.Reason
 	}
-	for _, f := range d.Machines.Samples {
-		machine := f.Region + "/" + f.Node + ": "
-		if decision, named := withoutSample(d.Reason, machine); named {
-			failure, output, hasOutput := SplitReason(f.Reason)
-			if hasOutput { // an error page says less than the output
-				failure = quotedPageRE.ReplaceAllString(failure, "")
-			}
-			s.Reason, s.Failure, s.Output = decision, machine+failure, lastRepetition(strings.Trim(output, "\n"))
-			break
+	if decision, quoted := withoutSamples(d.Reason, d.Machines.Samples); quoted && !d.IsBuild() {
+		f := d.Machines.Samples[0]
+		failure, output, hasOutput := SplitReason(f.Reason)
+		if hasOutput { // an error page says less than the output
+			failure = quotedPageRE.ReplaceAllString(failure, "")
 		}
+		s.Reason, s.Failure, s.Output = decision, f.Region+"/"+f.Node+": "+failure, withoutRepeats(strings.Trim(output, "\n"))
 	}
 	return s
 }
 
-// lastRepetition shortens output that ends with the same error several times, as after each health check.
-func lastRepetition(output string) string {
-	lines, plain := strings.Split(output, "\n"), strings.Split(digitsRE.ReplaceAllString(output, "0"), "\n")
+// withoutRepeats keeps the last of several equal errors at the end of output, as an app prints one for each health check.
+func withoutRepeats(output string) string {
+	lines, plain := strings.Split(output, "\n"), strings.Split(clockRE.ReplaceAllString(output, ""), "\n")
 	for n, period := len(lines), 1; 2*period <= n; period++ {
-		if last := lines[n-period:]; slices.Equal(plain[n-period:], plain[n-2*period:n-period]) && slices.ContainsFunc(last, errorLineRE.MatchString) {
-			return strings.Join(last, "\n")
+		first := n - period // the repetitions begin here; the output may begin within one of their lines
+		for first > 0 && (plain[first-1] == plain[first-1+period] || first == 1 && strings.HasSuffix(plain[period], plain[0])) {
+			first--
+		}
+		if last := lines[n-period:]; first <= n-2*period && slices.ContainsFunc(last, errorLineRE.MatchString) {
+			return strings.Join(slices.Concat(lines[:first], last), "\n")
 		}
 	}
 	return output
 }
 
-// Brief keeps only the line of the output that names an error, and the first of the failure. It is for lists.
+// Brief has single lines, for lists. Output is the line that names an error; without one, its last line follows Failure.
 func (s DeploymentStanding) Brief() DeploymentStanding {
-	lines := slices.DeleteFunc(strings.Split(s.Output, "\n"), func(line string) bool { return !errorLineRE.MatchString(line) })
-	s.Output = strings.TrimSpace(strings.Join(lines[max(0, len(lines)-1):], ""))
-	s.Failure, _, _ = strings.Cut(s.Failure, "\n")
-	s.Reason = Headline(s.Reason)
+	failure, _, _ := strings.Cut(s.Failure, "\n")
+	s.Failure, s.Reason = Headline(strings.TrimSpace(failure+"\n"+s.Output)), Headline(s.Reason)
+	if named := slices.ContainsFunc(strings.Split(s.Output, "\n"), errorLineRE.MatchString); named {
+		s.Failure, s.Output = failure, strings.TrimPrefix(s.Failure, failure+": ")
+	} else {
+		s.Output = ""
+	}
 	return s
 }
 

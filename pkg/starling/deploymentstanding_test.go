@@ -8,6 +8,7 @@ import (
 func TestStandingSeparatesTheErrorFromTheDecision(t *testing.T) {
 	const (
 		decision  = "1 of 2 machines failed in phase rolling_out, more than the 0% allowed"
+		excess    = "; 3 machines are broken"
 		node      = "ReferenceError: user is not defined\n    at Server.<anonymous> (app:1:42)"
 		traceback = "Traceback (most recent call last):\n  File \"app\", line 3, in do_GET\nKeyError: 'user'"
 		answered  = "not healthy within 12s: health check: http://127.0.0.1:20604/ answered 500 Internal Server Error"
@@ -15,15 +16,17 @@ func TestStandingSeparatesTheErrorFromTheDecision(t *testing.T) {
 	)
 	for name, c := range map[string]struct{ reason, output, failure, summary string }{
 		"an error for each check": {answered + page + outputLabel + "\napp:1:42)\n" + node + "\n" + node + "\n" + node, node, answered, "ReferenceError: user is not defined"},
-		"with times":              {"exited" + outputLabel + "\n10:01 GET\n" + traceback + "\n10:02 GET\n" + traceback, "10:02 GET\n" + traceback, "exited", "KeyError: 'user'"},
+		"with times":              {"exited" + outputLabel + "\n10:01:00 GET\n" + traceback + "\n10:02:00 GET\n" + traceback, "10:02:00 GET\n" + traceback, "exited", "KeyError: 'user'"},
 		"equal lines after it":    {"exited" + outputLabel + "\npanic: no\nframe\nframe", "panic: no\nframe\nframe", "exited", "panic: no"},
 		"only a page":             {answered + page, "", answered + page, "r1/m1: " + answered + page},
 		"advice":                  {"refused\nlikely cause: another port", "", "refused\nlikely cause: another port", "r1/m1: refused"},
-		"output without an error": {"killed" + outputLabel + "\nstarting", "starting", "killed", "r1/m1: killed"},
+		"output without an error": {"killed" + outputLabel + "\nstarting", "starting", "killed", "r1/m1: killed: starting"},
+		"a cause before retries":  {"exited" + outputLabel + "\nno config\nError: retry\nError: retry", "no config\nError: retry", "exited", "Error: retry"},
+		"other addresses":         {"exited" + outputLabel + "\nError: 10.0.0.1\nError: 10.0.0.2", "Error: 10.0.0.1\nError: 10.0.0.2", "exited", "Error: 10.0.0.2"},
 	} {
-		d := &Deployment{Phase: PhaseFailed, Reason: decision + ": r1/m1: " + Clip(c.reason, 40)}
-		d.Machines.Samples = []FailureSample{{Region: "r1", Node: "m10", Reason: "other"}, {Region: "r1", Node: "m1", Reason: c.reason}}
-		want := DeploymentStanding{Output: c.output, Failure: "r1/m1: " + c.failure, Reason: decision}
+		d := &Deployment{Phase: PhaseFailed, Reason: decision + ": r1/m1: " + Clip(c.reason, 40) + "; r1/m2: " + Clip(c.reason, 50) + excess}
+		d.Machines.Samples = []FailureSample{{Region: "r1", Node: "m1", Reason: c.reason}, {Region: "r1", Node: "m2", Reason: c.reason}}
+		want := DeploymentStanding{Output: c.output, Failure: "r1/m1: " + c.failure, Reason: decision + excess}
 		if got := d.Standing(); got != want || got.Brief().Summary() != c.summary {
 			t.Errorf("%s: %+v, in short %q", name, got, got.Brief().Summary())
 		}

@@ -49,7 +49,7 @@ func buildLines(d *starling.Deployment) string {
 		return b.String()
 	}
 	if d.BuildOnly.Stage {
-		fmt.Fprintf(&b, "  staged: %s\n", standing(&starling.DeploymentProgress{Phase: starling.PhaseStaging, Machines: d.Machines}))
+		fmt.Fprintf(&b, "  staged: %s\n", standing(&starling.DeploymentProgress{Phase: starling.PhaseStaging, Machines: d.Machines}, false))
 	}
 	fmt.Fprintf(&b, "  it expires at %s unless it is deployed\n", expiry(d.BuildOnly.ExpiresAt))
 	return b.String()

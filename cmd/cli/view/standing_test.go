@@ -30,9 +30,15 @@ func TestEveryScreenLeadsWithTheAppsError(t *testing.T) {
 			t.Errorf("%s:\n%s", screen, text)
 		}
 	}
-	d.Machines.Samples = append(d.Machines.Samples, starling.FailureSample{Region: "r1", Node: "m3", Reason: "the disk is full"})
-	if text := s.Result(d, time.Time{}); !strings.Contains(text, "  failed in a similar way: r1/m2\n  failed: r1/m3: the disk is full\n") {
+	other := starling.FailureSample{Region: "r1", Node: "m3", Reason: strings.Replace(sample.Reason, "500", "503", 1)}
+	d.Machines.Samples = append(d.Machines.Samples, other)
+	if text := s.Result(d, time.Time{}); !strings.Contains(text, "  failed in a similar way: r1/m2\n  failed: r1/m3: it answered 503") {
 		t.Errorf("other machines:\n%s", text)
+	}
+	build := *d
+	build.BuildOnly = &starling.BuildOnly{}
+	if text := s.Result(&build, time.Time{}); !strings.Contains(text, appError) {
+		t.Errorf("a build that fails in staging:\n%s", text)
 	}
 	if piped := (Style{}).Result(d, time.Time{}); !strings.Contains(piped, "  reason: "+d.Reason+"\n") {
 		t.Errorf("piped:\n%s", piped)
@@ -41,7 +47,7 @@ func TestEveryScreenLeadsWithTheAppsError(t *testing.T) {
 
 func TestAWaitingWaveHasNoGrowingEstimate(t *testing.T) {
 	for phase, want := range map[starling.Phase]bool{starling.PhaseStaging: true, starling.PhaseRollingOut: false} {
-		if got := toGo(&starling.DeploymentProgress{Phase: phase, LeftMS: 4000}, time.Now()); (got != "") != want {
+		if got := toGo(&starling.DeploymentProgress{Phase: phase, LeftMS: 4000}, time.Now(), true); (got != "") != want {
 			t.Errorf("%s: %q", phase, got)
 		}
 	}

@@ -175,7 +175,7 @@ func (s *Story) Progress(p *starling.DeploymentProgress) []Line {
 		}
 	}
 	if p.Phase == s.phase && !p.Phase.Terminal() && p.At.Sub(s.stand) >= storyStandEvery {
-		if text := standing(p); text != "" {
+		if text := standing(p, s.words.Terminal); text != "" {
 			out = append(out, s.line(p.At, standingMark, text))
 		}
 		s.stand = p.At
@@ -231,7 +231,7 @@ func (s *Story) LogLines(last bool) []Line {
 }
 
 // standing says in a few words how far a phase is; empty where there is nothing to count.
-func standing(p *starling.DeploymentProgress) string {
+func standing(p *starling.DeploymentProgress, terminal bool) string {
 	var text string
 	n := &p.Machines
 	switch p.Phase {
@@ -266,7 +266,7 @@ func standing(p *starling.DeploymentProgress) string {
 	if p.Paused {
 		text += "; paused"
 	}
-	if left := toGo(p, p.At); left != "" {
+	if left := toGo(p, p.At, terminal); left != "" {
 		text += "; " + left
 	}
 	return text
@@ -274,11 +274,11 @@ func standing(p *starling.DeploymentProgress) string {
 
 // toGo tells how long it will take, from now on, to the end or at least that of its phase;
 // empty where nobody knows.
-func toGo(p *starling.DeploymentProgress, now time.Time) string {
+func toGo(p *starling.DeploymentProgress, now time.Time, terminal bool) string {
 	switch left := p.EndsAt.Sub(now); {
 	case left > 0:
 		return fmt.Sprintf("about %s to go", roughly(left.Milliseconds()))
-	case p.LeftMS > 0 && p.Phase != starling.PhaseRollingOut: // waves do not advance evenly, so that figure grows while one waits
+	case p.LeftMS > 0 && (!terminal || p.Phase != starling.PhaseRollingOut): // waves do not advance evenly, so that figure grows while one waits
 		return fmt.Sprintf("about %s left in this phase", roughly(p.LeftMS))
 	}
 	return ""

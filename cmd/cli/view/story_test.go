@@ -257,12 +257,12 @@ func TestStandingCountsWhatMattersInEachPhase(t *testing.T) {
 		{starling.PhaseRollingOut, "wave 1 of 1: 4 of 6 machines healthy", ", stopped on 0 of 1 others, 3 failed, 1 absent, 1 broken and left behind; paused"},
 	} {
 		p.Phase, p.Paused, p.Machines = c.phase, false, starling.Counts{Target: 6, Staged: 5, Healthy: 4}
-		wantText(t, standing(p), c.quiet)
+		wantText(t, standing(p, false), c.quiet)
 		p.Paused, p.Machines.Failed, p.Machines.Absent, p.Machines.Broken, p.Machines.Leaving = true, 2, 1, 1, starling.Leaving{Target: 1, Failed: 1}
-		wantText(t, standing(p), c.quiet+c.added)
+		wantText(t, standing(p, false), c.quiet+c.added)
 	}
 	p = &starling.DeploymentProgress{Phase: starling.PhaseRollingOut, Wave: 1, Waves: 3, Machines: starling.Counts{Failed: 1}}
-	wantText(t, standing(p), "wave 2 of 3: 0 of 0 machines healthy, 1 failed")
+	wantText(t, standing(p, false), "wave 2 of 3: 0 of 0 machines healthy, 1 failed")
 	p.Step = "wave 1 of 2 in us"
-	wantText(t, standing(p), "wave 1 of 2 in us: 0 of 0 machines healthy, 1 failed")
+	wantText(t, standing(p, false), "wave 1 of 2 in us: 0 of 0 machines healthy, 1 failed")
 }

@@ -2,6 +2,7 @@ package view
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -40,10 +41,12 @@ func reasonWithoutSample(y *starling.Why) string {
 	return y.Reason
 }
 
-// failedMachinesText groups machines whose reasons differ only in numbers, such as times and process IDs. It does not repeat the failure that is shown.
+var statusRE = regexp.MustCompile(`(exit status|answered) \d+`)
+
+// failedMachinesText groups machines whose reasons differ only in numbers other than their status, such as times and process IDs. It does not repeat the failure that is shown.
 func failedMachinesText(samples []starling.FailureSample, shown string) string {
 	var b strings.Builder
-	for _, g := range groupBy(samples, func(f starling.FailureSample) string { return withoutDigits(f.Reason) }) {
+	for _, g := range groupBy(samples, func(f starling.FailureSample) string { return withoutDigits(f.Reason) + statusRE.FindString(f.Reason) }) {
 		if machine := g[0].Region + "/" + g[0].Node + ": "; !strings.HasPrefix(shown, machine) {
 			fmt.Fprintf(&b, "failed: %s%s\n", machine, strings.ReplaceAll(g[0].Reason, "\n", "\n    "))
 		}

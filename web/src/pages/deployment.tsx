@@ -134,7 +134,8 @@ function Heading({ d }: { d: Deployment }): VNode {
 }
 
 function Ending({ d, decision }: { d: Deployment; decision?: string | undefined }): VNode {
-  const [reason, ...output] = (decision ?? d.reason).split('\n')
+  const first = d.machines.samples?.[0] // older servers send no decision
+  const [reason, ...output] = (decision ?? (first ? d.reason.split(`: ${first.region}/${first.node}: `)[0]! : d.reason)).split('\n')
   const back = list.value.find((o) => o.app === d.app && o.artifact === d.reverted_to && o.phase === 'succeeded' && o.created_at < d.created_at)
   return (
     <div class="ending" role="status">
@@ -145,12 +146,15 @@ function Ending({ d, decision }: { d: Deployment; decision?: string | undefined 
   )
 }
 
+/** A reason without its times, ports and process IDs. */
+const kindOf = (reason: string): string => reason.replaceAll(/(?<!(exit status|answered) \d*)\d+/g, '')
+
 /** Why it has failed, and which machines have: those with the same reason together. */
 function Failing({ d, standing }: { d: Deployment; standing: Why['standing'] }): VNode | null {
   const all = d.machines.samples ?? []
   if (d.phase !== 'failed' && all.length === 0) return null
   const first = all.find((s) => standing?.failure?.startsWith(`${s.region}/${s.node}: `))
-  const alike = all.filter((s) => s.reason.replaceAll(/\d+/g, '') === first?.reason.replaceAll(/\d+/g, ''))
+  const alike = all.filter((s) => first && kindOf(s.reason) === kindOf(first.reason))
   const samples = all.filter((s) => !alike.includes(s))
   const more = d.machines.failed - all.length
   return (
@@ -162,9 +166,9 @@ function Failing({ d, standing }: { d: Deployment; standing: Why['standing'] }):
           {alike.length > 1 && <p class="dim">Failed in a similar way: {alike.filter((s) => s !== first).map((s) => `${s.region}/${s.node}`).join(', ')}</p>}
         </div>
       )}
-      {d.phase === 'failed' && <Ending d={d} decision={standing?.reason} />}
+      {d.phase === 'failed' && <Ending d={d} decision={standing?.failure ? standing.reason : undefined} />}
       {first && <p class="first-failure"><span>Correct the cause and deploy again. For more output, run <code>starling logs {d.app} --node {first.node}</code>.</span></p>}
-      {samples.length > 0 && (
+      {samples.length + more > 0 && (
         <ul class="samples">
           {[...new Set(samples.map((s) => s.reason))].map((reason) => (
             <li key={reason}><b class="mono"><span class="bad">✕</span> {samples.filter((s) => s.reason === reason).map((s) => `${s.region}/${s.node}`).join(', ')}</b><pre tabIndex={0}>{reason}</pre></li>
