@@ -142,7 +142,7 @@ func (c *config) flags(p *pflag.FlagSet) {
 
 func refuse(p *pflag.FlagSet, why string, names ...string) error {
 	for _, name := range names {
-		if f := p.Lookup(name); f.Changed || f.Value.String() != f.DefValue {
+		if f := p.Lookup(name); f.Changed || !trial.IsDefault(f) {
 			return starling.Invalidf(name, "%s", why)
 		}
 	}

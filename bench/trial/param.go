@@ -47,7 +47,7 @@ func parameters(params *pflag.FlagSet) map[string]string {
 	out := map[string]string{}
 	params.VisitAll(func(f *pflag.Flag) {
 		_, optional := f.Annotations[optionalMark]
-		if !isPlace(f) && (!optional || f.Value.String() != f.DefValue) {
+		if !isPlace(f) && (!optional || !IsDefault(f)) {
 			out[f.Name] = f.Value.String()
 		}
 	})
@@ -137,4 +137,9 @@ func Describe(f *pflag.Flag) (form, what string) {
 		return form + ", " + unit, usage
 	}
 	return form, f.Usage
+}
+
+// IsDefault reports whether a flag has its default value. For the help, the default of a zero duration is "0".
+func IsDefault(f *pflag.Flag) bool {
+	return f.Value.String() == f.DefValue || f.DefValue == "0" && f.Value.String() == "0s"
 }

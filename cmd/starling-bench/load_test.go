@@ -55,3 +55,11 @@ func TestResultsOmitTheToken(t *testing.T) {
 		t.Errorf("a scenario file with a token: %v", err)
 	}
 }
+
+func TestLoadAcceptsItsDefaults(t *testing.T) {
+	server := httptest.NewServer(http.NotFoundHandler())
+	defer server.Close()
+	if _, err := do(t, "load", "--addr", server.URL, "--targets", "a==b"); err == nil || isUsage(err) {
+		t.Errorf("want the server's refusal, got %v", err)
+	}
+}
