@@ -206,8 +206,8 @@ func nodeDrainCommand() *cobra.Command {
 			if m.Worker {
 				return awaitIdle(cmd, c, m.Name, wait)
 			}
-			if len(m.LastOf) > 0 {
-				fmt.Fprintf(notesOf(cmd), "warning: no other machine of this region is left to run %s; to undo the drain: starling node undrain %s\n", strings.Join(m.LastOf, ", "), m.Name)
+			if m.LastOf != nil && len(*m.LastOf) > 0 {
+				fmt.Fprintf(notesOf(cmd), "warning: no other machine of this region is left to run %s; to undo the drain: starling node undrain %s\n", strings.Join(*m.LastOf, ", "), m.Name)
 			}
 			warnings, _ := c.Warnings(cmd.Context()) // the drain has succeeded, whether or not this user may read them
 			for _, w := range warnings {

@@ -46,13 +46,13 @@ type Machine struct {
 	// With neither, an earlier release drained it, and its agent keeps that release's behaviour.
 	Cordoned bool `json:"cordoned,omitempty"`
 	Evicted  bool `json:"evicted,omitempty"`
+	// Worker is set only in the result of a cordon or drain that applied to a worker.
+	Worker bool `json:"worker,omitempty" audit:"-"`
 
 	RemoveAfter Duration `json:"remove_after,omitzero"` // if set, the machine is ephemeral, and is removed after this absence
 
-	// Worker is set only in the result of a cordon or drain that applied to a worker.
-	Worker bool `json:"worker,omitempty" audit:"-"`
-	// LastOf is set only in the result of a drain. It lists the apps that no other machine of the region is left to run.
-	LastOf []string `json:"last_of,omitempty" audit:"-"`
+	// LastOf is set only in the result of a drain. It lists the apps that no other machine of the region is left to run; a pointer, to keep stored records small.
+	LastOf *[]string `json:"last_of,omitempty" audit:"-"`
 }
 
 // KeepsApps reports whether the machine's standing lets it run apps.

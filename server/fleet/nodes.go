@@ -185,7 +185,9 @@ func (s *Service) setMachineStanding(ctx context.Context, actor string, c starli
 		return res.Machine, err
 	}
 	drained := *res.Machine
-	drained.LastOf = s.lastOf(&drained)
+	if apps := s.lastOf(&drained); len(apps) > 0 {
+		drained.LastOf = &apps
+	}
 	return &drained, nil
 }
 

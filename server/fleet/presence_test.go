@@ -1,6 +1,7 @@
 package fleet_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"testing"
@@ -59,7 +60,7 @@ func TestDrainingTheLastMachineOfAnAppIsNamed(t *testing.T) {
 		want    string
 	}{{"m0", true, "[]"}, {"m1", false, "[pinned]"}, {"m2", false, "[]"}, {"m0", false, "[web]"}} {
 		m, err := f.Server.Fleet.SetStanding(t.Context(), "ann", starling.StandingChange{Name: step.machine, To: starling.StandingDraining, Cordon: step.cordon})
-		if err != nil || fmt.Sprint(m.LastOf) != step.want {
+		if err != nil || fmt.Sprint(*cmp.Or(m.LastOf, new([]string))) != step.want {
 			t.Errorf("%+v: %+v, %v", step, m, err)
 		}
 	}

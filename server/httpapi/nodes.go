@@ -167,8 +167,8 @@ func (a *api) registerStanding(verb, summary string, to starling.Standing, deman
 		if err != nil {
 			return nil, err
 		}
-		if len(m.LastOf) > 0 {
-			m.LastOf = visible(ctx, a, m.LastOf, func(app string) string { return app })
+		if m.LastOf != nil {
+			*m.LastOf = visible(ctx, a, *m.LastOf, func(app string) string { return app })
 		}
 		return &answer[*starling.Machine]{a.State.Leader().Index, m}, nil
 	})
