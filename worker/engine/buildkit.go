@@ -25,12 +25,12 @@ const (
 
 type buildKit struct{}
 
-// withDaemon runs a script while buildkitd runs. The history has the steps' unmasked output, and so must not stay.
+// withDaemon runs a script once buildkitd answers: its socket exists before it listens. The history has the steps' unmasked output, and so must not stay.
 func withDaemon(script string) string {
 	return `PATH=${ENGINE%/*}:$PATH; export BUILDKIT_HOST=unix:///run/buildkit.sock
 "$ENGINE" --config /etc/containers/buildkitd.toml --addr $BUILDKIT_HOST >/tmp/daemon.log 2>&1 &
 trap 'kill $! 2>/dev/null || tail /tmp/daemon.log; wait' EXIT
-until [ -S /run/buildkit.sock ]; do kill -0 $! 2>/dev/null; sleep 0.005; done
+until [ -S /run/buildkit.sock ] && buildctl debug workers >/dev/null 2>&1; do kill -0 $! 2>/dev/null; sleep 0.005; done
 ` + script + "\nbuildctl prune-histories >/dev/null"
 }
 
