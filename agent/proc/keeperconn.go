@@ -320,7 +320,7 @@ func FindKept(dir string, spare []uint64, log *slog.Logger) ([]Kept, error) {
 		switch {
 		case errors.Is(err, unix.ECONNREFUSED): // it has died
 			if err := os.Remove(socket); err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return found, fmt.Errorf("find running releases: %w", err)
+				log.Warn("cannot remove the socket of a keeper that has ended", "error", err) // a stop must work on a read-only disk
 			}
 		case err != nil:
 			log.Warn("a keeper is not responding", "socket", socket, "error", err)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cli/view"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -197,6 +198,11 @@ func nodeDrainCommand() *cobra.Command {
 				drain = c.DrainWorker
 			}
 			m, err := drain(cmd.Context(), args[0], off)
+			for end := time.Now().Add(min(wait, maxElection)); errors.Is(err, starling.ErrUnavailable) && time.Now().Before(end); {
+				if err = retry.Sleep(cmd.Context(), pollEvery); err == nil {
+					m, err = drain(cmd.Context(), args[0], off)
+				}
+			}
 			if err != nil {
 				return err
 			}
@@ -225,6 +231,8 @@ func nodeDrainCommand() *cobra.Command {
 	c.Flags().DurationVar(&wait, "wait", 0, "how long to wait until it runs nothing")
 	return c
 }
+
+const maxElection = 30 * time.Second // for which a drain with --wait is repeated
 
 // awaitEmpty waits until a machine reports that it runs nothing. One that is not alive is not waited for: it will
 // hear of it when it comes back.
