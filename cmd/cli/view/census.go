@@ -200,7 +200,7 @@ func Distinct[T any](all []T, name func(T) string) (names []string) {
 	return slices.Compact(names)
 }
 
-var digitsRE = regexp.MustCompile(`\d+`)
+var digitsRE, statusRE = regexp.MustCompile(`\d+`), regexp.MustCompile(`(exit status|answered) \d+`)
 
 // withoutDigits is the key that groups texts which differ only in numbers.
 func withoutDigits(text string) string { return digitsRE.ReplaceAllString(text, "") }

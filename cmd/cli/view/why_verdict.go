@@ -2,7 +2,6 @@ package view
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -41,12 +40,13 @@ func reasonWithoutSample(y *starling.Why) string {
 	return y.Reason
 }
 
-var statusRE = regexp.MustCompile(`(exit status|answered) \d+`)
+// withoutMinorDigits is withoutDigits, but keeps the status of a process or response.
+func withoutMinorDigits(text string) string { return withoutDigits(text) + statusRE.FindString(text) }
 
-// failedMachinesText groups machines whose reasons differ only in numbers other than their status, such as times and process IDs. It does not repeat the failure that is shown.
+// failedMachinesText groups machines whose reasons differ only in times or process IDs, and does not repeat the failure that is shown.
 func failedMachinesText(samples []starling.FailureSample, shown string) string {
 	var b strings.Builder
-	for _, g := range groupBy(samples, func(f starling.FailureSample) string { return withoutDigits(f.Reason) + statusRE.FindString(f.Reason) }) {
+	for _, g := range groupBy(samples, func(f starling.FailureSample) string { return withoutMinorDigits(f.Reason) }) {
 		if machine := g[0].Region + "/" + g[0].Node + ": "; !strings.HasPrefix(shown, machine) {
 			fmt.Fprintf(&b, "failed: %s%s\n", machine, strings.ReplaceAll(g[0].Reason, "\n", "\n    "))
 		}
