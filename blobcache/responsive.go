@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -187,10 +188,8 @@ func (c *Client) awaitSilence(ctx context.Context, ch *choice, addr string) erro
 		limit = int(avoidPeerFor / silenceTick)
 	}
 	for quiet, seen := 1, p.reads.Load(); ; {
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, silenceTick) != nil {
 			return ctx.Err()
-		case <-time.After(silenceTick):
 		}
 		quiet++
 		switch reads := p.reads.Load(); {

@@ -123,9 +123,7 @@ func awaitHealthy(ctx context.Context, spec starling.Health, probe func(context.
 		case !since.IsZero(): // and its last check is at its end
 			pause = min(pause, spec.HealthyAfter.D()-time.Since(since))
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, pause) != nil {
 			if errors.Is(context.Cause(ctx), errHealthDeadline) {
 				return fmt.Errorf("not healthy within %s: %w", spec.Deadline, cmp.Or(last, errTooShort))
 			}

@@ -8,6 +8,7 @@ import (
 	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -94,10 +95,8 @@ func (c SubmitConfig) measure(ctx context.Context, api *client.Client, asked str
 		if err := rig.Record(h, time.Since(began)); err != nil {
 			return rig.Quantile{}, err
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, c.Pause) != nil {
 			return rig.Quantile{}, ctx.Err()
-		case <-time.After(c.Pause):
 		}
 	}
 	return rig.QuantileMS(h), nil

@@ -15,6 +15,7 @@ import (
 
 	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/rig/lab"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -239,10 +240,8 @@ func waitFor(ctx context.Context, procs *rig.Crew, members []*rig.Member, file s
 		if err := errors.Join(err, procs.Check()); err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, lookEvery) != nil {
 			return fmt.Errorf("%s is not %s: %w; the end of its log:\n%s", members[i].Name, file, ctx.Err(), members[i].Tail())
-		case <-time.After(lookEvery):
 		}
 	}
 	return nil
@@ -277,10 +276,8 @@ func announced(ctx context.Context, procs *rig.Crew, h lab.Host, at string, t *t
 				return nil
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, lookEvery) != nil {
 			return fmt.Errorf("the tracker does not know %d seeds: %w", seeds, ctx.Err())
-		case <-time.After(lookEvery):
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/internal/cluster/cell"
 	"github.com/starlingdeploy/starling/internal/cluster/enrol"
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
@@ -90,10 +91,7 @@ func (w *robotWire) close() {
 
 // retire closes once the last poll has ended.
 func (w *robotWire) retire(ctx context.Context) {
-	select {
-	case <-time.After(fleetPollWithin):
-	case <-ctx.Done():
-	}
+	_ = retry.Sleep(ctx, fleetPollWithin) // it closes either way
 	w.close()
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -200,10 +201,8 @@ func ResidentMB(status string) (now, own, high float64, err error) {
 
 // IdleRSS measures the largest resident memory by role, in MB, settle after the start.
 func IdleRSS(ctx context.Context, w *devcluster.World, settle time.Duration) (map[starling.Role]float64, error) {
-	select {
-	case <-ctx.Done():
+	if retry.Sleep(ctx, settle) != nil {
 		return nil, ctx.Err()
-	case <-time.After(settle):
 	}
 	out := map[starling.Role]float64{}
 	for _, r := range starling.Roles {

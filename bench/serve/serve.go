@@ -19,6 +19,7 @@ import (
 	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -195,7 +196,7 @@ func (s *serving) measureInTurns(ctx context.Context, targets []target) error {
 			t := &targets[(i+round)%len(targets)] // rotate which target goes first
 			s.Tell.Tell("asking "+t.at, float64(round), float64(s.Rounds), "rounds")
 			l := startLoad(ctx, t.at, s.method(), s.Clients)
-			wait(ctx, s.Round)
+			_ = retry.Sleep(ctx, s.Round) // what follows looks at ctx
 			t.rounds = append(t.rounds, l)
 			if err := l.stop(); err != nil {
 				return err
@@ -278,13 +279,6 @@ func (s *serving) switchTo(ctx context.Context, release int) error {
 		err = fmt.Errorf("deployment %s ended as %s: %s", d.ID, d.Phase, d.Reason)
 	}
 	return err
-}
-
-func wait(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 func Scenario(env rig.Env) *trial.Scenario {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/proxy"
 	"github.com/starlingdeploy/starling/bench/rig"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 )
 
 const (
@@ -132,7 +133,7 @@ func (s *serving) startSideServer(ctx context.Context, command func(at string) [
 		return nil, err
 	}
 	server, probe := &sideServer{at, cmd}, loadClient{at: at, request: requestText(s.method(), at), fresh: true}
-	for deadline := time.Now().Add(30 * time.Second); ; wait(ctx, 20*time.Millisecond) {
+	for deadline := time.Now().Add(30 * time.Second); ; _ = retry.Sleep(ctx, 20*time.Millisecond) {
 		err := probe.ask()
 		if err == nil {
 			return server, nil
@@ -155,7 +156,7 @@ func (s *serving) measureIdle(ctx context.Context, res *ServeResult, rivals []ri
 		return nil
 	}
 	s.Tell.Tell("waiting until the proxies are idle", 0, 0, "")
-	if wait(ctx, s.Idle); ctx.Err() != nil {
+	if retry.Sleep(ctx, s.Idle) != nil {
 		return ctx.Err()
 	}
 	for _, r := range rivals {

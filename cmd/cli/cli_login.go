@@ -177,9 +177,7 @@ func loginByDevice(ctx context.Context, api *client.Client, tell io.Writer) (*st
 	}
 	fmt.Fprintf(tell, "On any device, open %s and confirm the code %s within %s\n", view.OneLine(begun.URL), view.OneLine(begun.UserCode), min(begun.ExpiresIn.D(), loginWithin))
 	for pause := max(begun.Interval.D(), time.Second); ; {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, pause) != nil {
 			return nil, context.Cause(ctx)
 		}
 		switch s, err := api.OpenSession(ctx, starling.SessionProof{DeviceCode: begun.DeviceCode}); {

@@ -255,14 +255,12 @@ func awaitEmpty(cmd *cobra.Command, c *client.Client, name string, wait time.Dur
 				return err
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, pollEvery) != nil {
 			args := name
 			if region := cmd.Flag("region"); region != nil && region.Changed {
 				args += " --region " + region.Value.String()
 			}
 			return &exitError{exitFailed, fmt.Sprintf("machine %s still runs %s after %s: see `starling node status %s`", name, cmp.Or(strings.Join(runs, ", "), "apps, or has not reported,"), wait, args)}
-		case <-time.After(pollEvery):
 		}
 	}
 }

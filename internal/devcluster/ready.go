@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -48,10 +49,8 @@ func (w *World) Ready(ctx context.Context) (map[string]*client.Client, error) {
 			if err := w.Crashed(); err != nil {
 				return nil, err
 			}
-			select {
-			case <-ctx.Done():
+			if retry.Sleep(ctx, 100*time.Millisecond) != nil {
 				return nil, fmt.Errorf("%s is not ready after %s: %s; the end of its log:\n%s", s.Name, within, w.unseen(s.Region, nodes, err), s.Tail())
-			case <-time.After(100 * time.Millisecond):
 			}
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/quic-go/quic-go"
+
+	"github.com/starlingdeploy/starling/internal/base/broadcast"
 )
 
 // frameCostBytes is the memory that a stored frame takes besides its buffer.
@@ -33,7 +35,7 @@ func (f frame) cost() int64 { return int64(cap(f.buf)) + frameCostBytes }
 func (s *Stream) Read(p []byte) (int, error) {
 	for {
 		deadline := s.readDeadline.done()
-		if isClosed(deadline) {
+		if broadcast.Closed(deadline) {
 			return 0, os.ErrDeadlineExceeded
 		}
 		if n, err := s.take(p); n > 0 || err != nil || len(p) == 0 {
@@ -127,7 +129,7 @@ func (s *Stream) CancelRead(code quic.StreamErrorCode) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.failRead(net.ErrClosed, code)
-	if !isClosed(s.cancelled) {
+	if !broadcast.Closed(s.cancelled) {
 		close(s.cancelled)
 	}
 }

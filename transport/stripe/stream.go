@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/quic-go/quic-go"
+
+	"github.com/starlingdeploy/starling/internal/base/broadcast"
 )
 
 const (
@@ -93,11 +95,11 @@ func (s *Stream) writeSegment(payload []byte, bulk bool) error {
 	for {
 		var inline chan<- frame
 		switch {
-		case isClosed(s.finished):
+		case broadcast.Closed(s.finished):
 			return net.ErrClosed
-		case isClosed(closed):
+		case broadcast.Closed(closed):
 			return context.Cause(s.Context())
-		case isClosed(deadline):
+		case broadcast.Closed(deadline):
 			return os.ErrDeadlineExceeded
 		case f.value+int64(len(payload)) > s.peerRead.Load()+streamWindowBytes:
 		case bulk && s.peerReady.Load() && s.group.send(f, deadline, closed):

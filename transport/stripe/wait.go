@@ -3,6 +3,8 @@ package stripe
 import (
 	"sync"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/base/broadcast"
 )
 
 // signal wakes one waiting goroutine. Notifications are merged.
@@ -14,15 +16,6 @@ func (s signal) notify() {
 	select {
 	case s <- struct{}{}:
 	default:
-	}
-}
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
 	}
 }
 
@@ -50,7 +43,7 @@ func (d *deadline) set(t time.Time) {
 		d.timer.Stop()
 		d.timer = nil
 	}
-	if isClosed(d.expired) {
+	if broadcast.Closed(d.expired) {
 		d.expired = make(chan struct{})
 	}
 	switch left := time.Until(t); {

@@ -30,3 +30,13 @@ func (s *Signal) Notify() {
 		s.next = nil
 	}
 }
+
+// Closed reports whether a channel that is never sent to has been closed.
+func Closed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/serf/serf"
 
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -72,12 +73,10 @@ func (p *Pool) keepAddress(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		select {
-		case <-time.After(reannouncePause):
-			p.compare() // whose answer signals again, as long as it has the old address
-		case <-ctx.Done():
+		if retry.Sleep(ctx, reannouncePause) != nil {
 			return
 		}
+		p.compare() // whose answer signals again, as long as it has the old address
 	}
 }
 
@@ -111,9 +110,7 @@ func (p *Pool) watchDouble(ctx context.Context) {
 			close(p.failed)
 			return
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, pause) != nil {
 			return
 		}
 	}

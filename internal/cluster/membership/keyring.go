@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/hashicorp/serf/serf"
 
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -203,9 +204,7 @@ func (p *Pool) rotateStep(ctx context.Context, verb string, do func([]byte) (Key
 		if try == rotateTries {
 			return nil
 		}
-		select {
-		case <-time.After(rotatePause):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, rotatePause) != nil {
 			return ctx.Err()
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/serf/serf"
 
 	"github.com/starlingdeploy/starling/internal/base/broadcast"
+	"github.com/starlingdeploy/starling/internal/base/retry"
 )
 
 // The user event that tells a cell how new its region's goals are.
@@ -83,9 +84,7 @@ func (p *Pool) keepAnnouncing(ctx context.Context) {
 		if err := p.serf.UserEvent(newsEvent, strconv.AppendUint(nil, want, 10), true); err != nil {
 			p.logger.Warn("cannot announce new goals; machines will find them by polling", "error", err)
 		}
-		select {
-		case <-time.After(newsEvery):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, newsEvery) != nil {
 			return
 		}
 	}

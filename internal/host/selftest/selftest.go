@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -116,10 +117,8 @@ func Watch(ctx context.Context, test func(context.Context) Result, changed func(
 		if last != "" {
 			pause = RetryInterval
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, pause) != nil {
 			return
-		case <-time.After(pause):
 		}
 	}
 }
