@@ -8,6 +8,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/internal/base/namelist"
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/internal/rollout/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -152,7 +153,7 @@ func (a *activation) preHook(ctx context.Context) error {
 	a.markPrepared()
 	names, err := rel.tree.Exempt(found)
 	if len(names) > 0 {
-		a.log.Info("the pre-hook modified release files: the changes remain until the release is activated again", "files", someOf(names))
+		a.log.Info("the pre-hook modified release files: the changes remain until the release is activated again", "files", namelist.First(names, maxNamesLogged))
 	}
 	return err
 }

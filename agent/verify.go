@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -18,6 +17,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/inuse"
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/internal/base/namelist"
 	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/swarm"
@@ -64,7 +64,7 @@ func (o *operator) verify(ctx context.Context, goal *starling.Goal, anew bool) (
 	}
 	changed, extra := d.Changed(), d.Extra
 	if !anew && mustPostponeRepair(rel.root, changed) {
-		o.log.Warn("not repairing release files while a process writes to one; apps should store their own files in STARLING_DATA_DIR", "files", someOf(changed))
+		o.log.Warn("not repairing release files while a process writes to one; apps should store their own files in STARLING_DATA_DIR", "files", namelist.First(changed, maxNamesLogged))
 		return starling.Bytes{}, nil
 	}
 	aside := asideFor(o.dir.release(goal.Artifact))
@@ -77,7 +77,7 @@ func (o *operator) verify(ctx context.Context, goal *starling.Goal, anew bool) (
 		return fault.Try(func() ([]byte, error) { return job.fetch(ctx, i, buf) })
 	}
 	if err := rel.tree.Mend(ctx, d, aside, fetch); err != nil {
-		return job.moved, fmt.Errorf("the release differs from what was built (%s) and cannot be repaired: %w", someOf(changed), err)
+		return job.moved, fmt.Errorf("the release differs from what was built (%s) and cannot be repaired: %w", namelist.First(changed, maxNamesLogged), err)
 	}
 	log := o.log.With("artifact", goal.Artifact.Short(), "aside", o.dir.join(releasesDir, goal.Artifact.Hex()[:idDigits], aside))
 	logRepair(log, changed, extra, d.Extra)
@@ -103,13 +103,13 @@ var errGone = errors.New("the release has been removed from this machine")
 
 func logRepair(log *slog.Logger, changed, extra, stayed []string) {
 	if len(changed) > 0 {
-		log.Warn("repaired release files that differed from the build; apps should store their own files in STARLING_DATA_DIR", "files", someOf(changed))
+		log.Warn("repaired release files that differed from the build; apps should store their own files in STARLING_DATA_DIR", "files", namelist.First(changed, maxNamesLogged))
 	}
 	if len(extra) > len(stayed) {
-		log.Warn("moved files that are not part of the build out of the release; apps should store their own files in STARLING_DATA_DIR", "files", someOf(extra))
+		log.Warn("moved files that are not part of the build out of the release; apps should store their own files in STARLING_DATA_DIR", "files", namelist.First(extra, maxNamesLogged))
 	}
 	if len(stayed) > 0 {
-		log.Warn("cannot move files that are not part of the build out of the release", "files", someOf(stayed))
+		log.Warn("cannot move files that are not part of the build out of the release", "files", namelist.First(stayed, maxNamesLogged))
 	}
 }
 
@@ -141,14 +141,6 @@ func asideFor(release string) string {
 		}
 	}
 	return filepath.Join(asideName, strconv.Itoa(n))
-}
-
-// someOf formats up to maxNamesLogged names for a message.
-func someOf(names []string) string {
-	if len(names) <= maxNamesLogged {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamesLogged], ", "), len(names)-maxNamesLogged)
 }
 
 // repairJob repairs one release.

@@ -9,6 +9,8 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/starlingdeploy/starling/internal/base/namelist"
 )
 
 // maxLostNames bounds Loss.Names.
@@ -22,13 +24,7 @@ type Loss struct {
 	Count int
 }
 
-func (l Loss) String() string {
-	names := strings.Join(l.Names, ", ")
-	if more := l.Count - len(l.Names); more > 0 {
-		names += fmt.Sprintf(" and %d more", more)
-	}
-	return l.What + ": " + names
-}
+func (l Loss) String() string { return l.What + ": " + namelist.Of(l.Names, l.Count) }
 
 // Values of Loss.What.
 const (

@@ -9,6 +9,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/starlingdeploy/starling/internal/base/namelist"
 )
 
 // gitlink is the mode of a submodule in git's index.
@@ -199,10 +201,4 @@ func parseShort(s string) (*url.URL, bool) {
 }
 
 // listed joins the first five names for a message, and counts the rest.
-func listed(names []string) string {
-	const few = 5
-	if more := len(names) - few; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:few], ", "), more)
-	}
-	return strings.Join(names, ", ")
-}
+func listed(names []string) string { return namelist.First(names, 5) }

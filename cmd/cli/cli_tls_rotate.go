@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/google/renameio/v2/maybe"
@@ -15,6 +14,7 @@ import (
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
+	"github.com/starlingdeploy/starling/internal/base/namelist"
 	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
@@ -177,10 +177,7 @@ func warnOfExpiries(cmd *cobra.Command, c *client.Client) error {
 }
 
 func holderNames(h starling.Holders) string {
-	names := strings.Join(h.Names, ", ")
-	if more := h.Count - len(h.Names); more > 0 {
-		names += fmt.Sprintf(" and %d more", more)
-	}
+	names := namelist.Of(h.Names, h.Count)
 	if h.Away {
 		names += " (away)"
 	}

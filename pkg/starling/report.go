@@ -3,6 +3,8 @@ package starling
 import (
 	"cmp"
 	"slices"
+
+	"github.com/starlingdeploy/starling/internal/base/namelist"
 )
 
 // MachineState is where a machine stands with a goal.
@@ -193,4 +195,13 @@ type RegionReport struct {
 	Awaited []string     `json:"awaited,omitempty"` // the first machines that have yet to do what the goal asks
 
 	Stability Stability `json:"stability,omitzero"`
+}
+
+// AbsentNames names the first of the absent machines and counts the others.
+func (c *Counts) AbsentNames() string {
+	var names []string
+	for _, m := range c.AbsentSamples {
+		names = append(names, m.Region+"/"+m.Node)
+	}
+	return namelist.Of(names, c.Absent)
 }

@@ -1,11 +1,13 @@
 package control
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/base/namelist"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -182,14 +184,7 @@ func before(o, d *starling.Deployment) string {
 
 // Named lists a few and counts the others.
 func Named(all []string, none string) string {
-	if len(all) == 0 {
-		return none
-	}
-	text := strings.Join(all[:min(len(all), maxNamedInAnswer)], ", ")
-	if more := len(all) - maxNamedInAnswer; more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text
+	return cmp.Or(namelist.First(all, maxNamedInAnswer), none)
 }
 
 // whyReplicating names the regions that do not hold the artifact, the one that is least

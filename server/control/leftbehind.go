@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/base/namelist"
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/internal/rollout/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -83,7 +84,7 @@ func (c *Deciding) excessText() string {
 		if r, ok := c.fullReport(p.Name); ok {
 			causes = append(causes, describeFaults(r.Faults)...)
 			if r.Counts.Absent > 0 {
-				causes = append(causes, absentText(&r.Counts)+" (absent)")
+				causes = append(causes, r.Counts.AbsentNames()+" (absent)")
 			}
 		}
 	}
@@ -102,11 +103,7 @@ func describeFaults(groups []starling.FaultGroup) (out []string) {
 
 // namedOf lists the first few of total machines, and counts the others.
 func namedOf(names []string, total int) string {
-	names = names[:min(len(names), maxNamedInAnswer)]
-	if total > len(names) {
-		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), total-len(names))
-	}
-	return strings.Join(names, ", ")
+	return namelist.Of(names[:min(len(names), maxNamedInAnswer)], total)
 }
 
 // awaitedText is a sentence that names the machines which a region waits for, or "".

@@ -2,7 +2,6 @@ package control
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -90,19 +89,6 @@ func (c *Deciding) nobody() []string {
 	case n.Absent == 0:
 		return []string{"its targets choose no machine"}
 	default:
-		return []string{fmt.Sprintf("none of the %s that it targets is alive: %s", CountMachines(n.Absent), absentText(n))}
+		return []string{fmt.Sprintf("none of the %s that it targets is alive: %s", CountMachines(n.Absent), n.AbsentNames())}
 	}
-}
-
-// absentText names the first of the absent machines and counts the others.
-func absentText(n *starling.Counts) string {
-	var names []string
-	for _, m := range n.AbsentSamples {
-		names = append(names, m.Region+"/"+m.Node)
-	}
-	text := strings.Join(names, ", ")
-	if more := n.Absent - len(names); more > 0 && len(names) > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text
 }

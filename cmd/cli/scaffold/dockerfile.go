@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/starlingdeploy/starling/internal/base/lazyregexp"
+	"github.com/starlingdeploy/starling/internal/base/namelist"
 	"github.com/starlingdeploy/starling/internal/builds/dockerfile"
 )
 
@@ -65,12 +66,7 @@ func FromDockerfile(root fs.FS, dir, name string) (*App, error) {
 func within(name, dir string) bool { return strings.HasPrefix(name+"/", dir+"/") }
 
 // some lists the first of the names.
-func some(names []string) string {
-	if len(names) > maxNamedFiles {
-		return fmt.Sprintf("%s and %d more", some(names[:maxNamedFiles]), len(names)-maxNamedFiles)
-	}
-	return strings.Join(names, ", ")
-}
+func some(names []string) string { return namelist.First(names, maxNamedFiles) }
 
 var (
 	dockerfileNameRE = lazyregexp.New(`^(?:(?:Docker|Container)file(?:[._-][\w-]+)?|(?:[\w-]+\.)?[Dd]ockerfile)$`)

@@ -111,19 +111,7 @@ func machinesText(n *starling.Counts, healthy, failed string) string {
 
 // absentText counts and names the machines that are away: "7 absent (eu/m1, eu/m2 and 5 more)".
 func absentText(n *starling.Counts) string {
-	text := fmt.Sprintf("%d absent", n.Absent)
-	var names []string
-	for _, m := range n.AbsentSamples {
-		names = append(names, m.Region+"/"+m.Node)
-	}
-	if len(names) == 0 { // a server of the first release
-		return text
-	}
-	text += " (" + strings.Join(names, ", ")
-	if more := n.Absent - len(names); more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text + ")"
+	return strings.TrimSuffix(fmt.Sprintf("%d absent (%s)", n.Absent, n.AbsentNames()), " ()") // the first release sends no names
 }
 
 // leftBehindText counts broken machines and names them by cause: "2 broken and left behind (eu/m1, eu/m2: the disk is full)".

@@ -8,6 +8,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"github.com/starlingdeploy/starling/internal/base/namelist"
 )
 
 // Filter selects the files of a push, and records what it has seen. It is not safe for concurrent use.
@@ -96,14 +98,8 @@ func isVersionControl(tree fs.FS, name string) bool {
 }
 
 // VersionControl names the version-control data that no pattern has excluded. It is empty if there is none.
-func (f *Filter) VersionControl() string { return firstOf(slices.Sorted(maps.Keys(f.versionControl))) }
-
-func firstOf(all []string) string {
-	text := strings.Join(all[:min(len(all), maxNamedFiles)], ", ")
-	if more := len(all) - maxNamedFiles; more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text
+func (f *Filter) VersionControl() string {
+	return namelist.First(slices.Sorted(maps.Keys(f.versionControl)), maxNamedFiles)
 }
 
 // Unused returns the patterns that have excluded nothing.

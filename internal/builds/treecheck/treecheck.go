@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/starlingdeploy/starling/internal/base/namelist"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -40,7 +41,7 @@ func ArchiveWarnings(files []starling.File, app *starling.App) (warnings []strin
 			}
 		}
 		if len(paths) > 0 {
-			warnings = append(warnings, fmt.Sprintf("%s %s; %s", problem, firstOf(paths), remedy))
+			warnings = append(warnings, fmt.Sprintf("%s %s; %s", problem, namelist.First(paths, maxNamedFiles), remedy))
 		}
 	}
 	const metadata = "the release contains metadata of macOS:"
