@@ -23,6 +23,8 @@ import (
 	"github.com/starlingdeploy/starling/internal/telemetry/tracing"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/pki"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/raft/raftnode"
 	"github.com/starlingdeploy/starling/server/raft/removal"
 	"github.com/starlingdeploy/starling/transport"
 	"github.com/starlingdeploy/starling/worker"
@@ -142,7 +144,7 @@ func (p *Process) ownRoles() []starling.Role {
 func (p *Process) openRegion(key []byte, roles ...starling.Role) (*membership.Pool, error) {
 	reserved := map[string]string{rpc.TagVersion: Version}
 	if p.removals != nil {
-		reserved[tagServerID] = p.removals.ID()
+		reserved[tagServerID], reserved[raftnode.TagLevel] = p.removals.ID(), strconv.Itoa(raftfsm.Level)
 	}
 	return membership.Start(membership.Config{
 		Cluster: p.Credentials().Identity.Cluster, Node: p.node(roles...), Bind: p.cfg.gossipAddr, Advertise: p.cfg.advertise,

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	autopilot "github.com/hashicorp/raft-autopilot"
 
@@ -63,7 +64,7 @@ var (
 	_ autopilot.Promoter               = (*pilot)(nil)
 )
 
-func newPilot(n *Node, log *hlog) (*pilot, *autopilot.Autopilot) {
+func newPilot(n *Node, log hclog.Logger) (*pilot, *autopilot.Autopilot) {
 	p := &pilot{n: n, conf: n.conf.Autopilot, stats: n.conf.Stats, gone: make(map[raft.ServerID]time.Time)}
 	return p, autopilot.New(n.raft, p,
 		autopilot.WithLogger(log), autopilot.WithPromoter(p),

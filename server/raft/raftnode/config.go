@@ -40,7 +40,7 @@ const (
 	tagIntent    = "intent" // digest of the set that the server would begin with
 	tagBoot      = "boot"   // "1": has a configuration
 	tagRecovered = "line"   // how often the region has been recovered; none: never
-	tagLevel     = "level"  // raftfsm.Level of its program
+	TagLevel     = "level"  // raftfsm.Level of its program; a member without it counts as the first release
 	tagFresh     = "fresh"  // number of a server that has none
 	tagAdmit     = "admit"  // fresh servers that may take part
 	tagDisk      = "disk"   // "low" or "full"

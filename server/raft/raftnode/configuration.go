@@ -32,7 +32,7 @@ func (n *Node) keepConfiguration(ctx context.Context) {
 		}
 		leadership := n.Leadership()
 		peers := n.directory.refresh(n.conf.Peers())
-		n.announce(tagLevel, strconv.Itoa(raftfsm.Level))
+		n.announce(TagLevel, strconv.Itoa(raftfsm.Level))
 		n.announce(tagDisk, room(n.room.Load()).String())
 		if err := n.leftBehind(peers); err != nil {
 			n.stores.disk.stop(err)

@@ -37,7 +37,7 @@ type stored struct {
 func read(dir string) (out stored, err error) {
 	c := Config{Name: "s1", DataDir: dir, Logger: quiet}
 	c.withDefaults()
-	s, err := openStores(&c, &hlog{to: quiet})
+	s, err := openStores(&c, quiet)
 	if err != nil {
 		return out, err
 	}
@@ -77,7 +77,7 @@ func fill(t *testing.T, dir string, first, last uint64) {
 	t.Helper()
 	c := Config{Name: "s1", DataDir: dir, Logger: quiet}
 	c.withDefaults()
-	s, err := openUnchecked(&c, &hlog{to: quiet})
+	s, err := openUnchecked(&c, quiet)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -270,7 +270,7 @@ func content(index uint64) []byte { return bytes.Repeat([]byte{byte(index)}, int
 func write(t *testing.T, dir string) {
 	c := Config{Name: "s1", DataDir: dir, Logger: quiet}
 	c.withDefaults()
-	s, err := openStores(&c, &hlog{to: quiet})
+	s, err := openStores(&c, quiet)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -294,7 +294,7 @@ func readEntries(dir string) (out []raft.Log, last uint64, err error) {
 	}
 	c := Config{Name: "s1", DataDir: dir, Logger: quiet}
 	c.withDefaults()
-	s, err := openUnchecked(&c, &hlog{to: quiet})
+	s, err := openUnchecked(&c, quiet)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -439,7 +439,7 @@ func TestDamagedSnapshotIsRefused(t *testing.T) {
 func dropLog(dir string, first, last uint64) error {
 	c := Config{Name: "s1", DataDir: dir, Logger: quiet}
 	c.withDefaults()
-	s, err := openUnchecked(&c, &hlog{to: quiet})
+	s, err := openUnchecked(&c, quiet)
 	if err != nil {
 		return err
 	}

@@ -14,7 +14,7 @@ import (
 
 // level returns what a server speaks, as far as gossip tells: the first release's level at least.
 func (p *Peer) level() int {
-	n, err := strconv.Atoi(p.Tags[tagLevel])
+	n, err := strconv.Atoi(p.Tags[TagLevel])
 	if err != nil {
 		return raftfsm.FirstLevel
 	}

@@ -21,9 +21,9 @@ func (g *gossip) speaks(name, level string) {
 	g.edit(func(m map[string]Peer) {
 		p := m[name]
 		p.Tags = maps.Clone(p.Tags)
-		delete(p.Tags, tagLevel)
+		delete(p.Tags, TagLevel)
 		if level != "" {
-			p.Tags[tagLevel] = level
+			p.Tags[TagLevel] = level
 		}
 		m[name] = p
 	})
@@ -95,7 +95,7 @@ func TestAServerThatSpeaksTooLittleIsNotAdded(t *testing.T) {
 		old := testConfig(t, g, "s2", t.TempDir(), 0)
 		announce := old.SetTag
 		old.SetTag = func(k, v string) error {
-			if k == tagLevel { // the test says what it speaks
+			if k == TagLevel { // the test says what it speaks
 				return nil
 			}
 			return announce(k, v)
@@ -145,7 +145,7 @@ func TestAProgramThatSpeaksTooLittleDoesNotStartOnASnapshot(t *testing.T) {
 	dir := t.TempDir()
 	conf := Config{Name: "s1", DataDir: dir, Logger: quiet}
 	conf.withDefaults()
-	st, err := openStores(&conf, &hlog{to: quiet})
+	st, err := openStores(&conf, quiet)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -4,20 +4,19 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"log"
 	"log/slog"
 
 	"github.com/hashicorp/go-hclog"
 )
 
-// hlog is an hclog.Logger that writes to a slog.Logger, whose level rules.
-type hlog struct {
-	to   *slog.Logger
-	name string
-	args []any
+// newRaftLogger returns an hclog.Logger that writes to a slog.Logger, whose level rules.
+func newRaftLogger(to *slog.Logger) hclog.Logger {
+	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Level: hclog.Off, Output: io.Discard})
+	l.RegisterSink(slogSink{to})
+	return l
 }
 
-var _ hclog.Logger = (*hlog)(nil)
+type slogSink struct{ to *slog.Logger }
 
 func slogLevel(l hclog.Level) slog.Level {
 	switch l {
@@ -32,7 +31,7 @@ func slogLevel(l hclog.Level) slog.Level {
 	}
 }
 
-func (h *hlog) Log(l hclog.Level, msg string, args ...any) {
+func (h slogSink) Accept(_ string, l hclog.Level, msg string, args ...any) {
 	level := slogLevel(l)
 	ctx := context.Background()
 	if !h.to.Enabled(ctx, level) {
@@ -46,59 +45,4 @@ func (h *hlog) Log(l hclog.Level, msg string, args ...any) {
 		out[i] = a
 	}
 	h.to.Log(ctx, level, "raft: "+msg, out...)
-}
-
-func (h *hlog) Trace(msg string, args ...any) { h.Log(hclog.Trace, msg, args...) }
-func (h *hlog) Debug(msg string, args ...any) { h.Log(hclog.Debug, msg, args...) }
-func (h *hlog) Info(msg string, args ...any)  { h.Log(hclog.Info, msg, args...) }
-func (h *hlog) Warn(msg string, args ...any)  { h.Log(hclog.Warn, msg, args...) }
-func (h *hlog) Error(msg string, args ...any) { h.Log(hclog.Error, msg, args...) }
-
-func (h *hlog) enabled(l hclog.Level) bool {
-	return h.to.Enabled(context.Background(), slogLevel(l))
-}
-
-func (h *hlog) IsTrace() bool { return h.enabled(hclog.Trace) }
-func (h *hlog) IsDebug() bool { return h.enabled(hclog.Debug) }
-func (h *hlog) IsInfo() bool  { return h.enabled(hclog.Info) }
-func (h *hlog) IsWarn() bool  { return h.enabled(hclog.Warn) }
-func (h *hlog) IsError() bool { return h.enabled(hclog.Error) }
-
-func (h *hlog) ImpliedArgs() []any { return h.args }
-
-func (h *hlog) With(args ...any) hclog.Logger {
-	return &hlog{to: h.to.With(args...), name: h.name, args: append(h.args[:len(h.args):len(h.args)], args...)}
-}
-
-func (h *hlog) Name() string { return h.name }
-
-func (h *hlog) Named(name string) hclog.Logger {
-	if h.name != "" {
-		name = h.name + "." + name
-	}
-	return h.ResetNamed(name)
-}
-
-func (h *hlog) ResetNamed(name string) hclog.Logger {
-	return &hlog{to: h.to, name: name, args: h.args}
-}
-
-// SetLevel does nothing: the slog handler decides.
-func (h *hlog) SetLevel(hclog.Level) {}
-
-func (h *hlog) GetLevel() hclog.Level {
-	for _, l := range []hclog.Level{hclog.Debug, hclog.Info, hclog.Warn} {
-		if h.enabled(l) {
-			return l
-		}
-	}
-	return hclog.Error
-}
-
-func (h *hlog) StandardLogger(o *hclog.StandardLoggerOptions) *log.Logger {
-	return log.New(h.StandardWriter(o), "", 0)
-}
-
-func (h *hlog) StandardWriter(*hclog.StandardLoggerOptions) io.Writer {
-	return slog.NewLogLogger(h.to.Handler(), slog.LevelInfo).Writer()
 }

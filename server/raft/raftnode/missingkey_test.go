@@ -11,7 +11,7 @@ import (
 func TestMissingKeyIsNoDiskFailure(t *testing.T) {
 	conf := Config{Name: "a", DataDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)}
 	conf.withDefaults()
-	st, err := openStores(&conf, &hlog{to: conf.Logger})
+	st, err := openStores(&conf, conf.Logger)
 	if err != nil {
 		t.Fatal(err)
 	}

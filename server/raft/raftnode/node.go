@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	autopilot "github.com/hashicorp/raft-autopilot"
 
@@ -78,8 +79,8 @@ func Open(conf Config) (*Node, error) {
 		return nil, err
 	}
 	conf.withDefaults()
-	log := &hlog{to: conf.Logger}
-	st, err := openStores(&conf, log)
+	log := newRaftLogger(conf.Logger)
+	st, err := openStores(&conf, conf.Logger)
 	if err != nil {
 		return nil, err
 	}
@@ -139,7 +140,7 @@ func Open(conf Config) (*Node, error) {
 }
 
 // newRaft starts hashicorp/raft, on a goroutine that ends where the disk fails.
-func (n *Node) newRaft(log *hlog) (r *raft.Raft, err error) {
+func (n *Node) newRaft(log hclog.Logger) (r *raft.Raft, err error) {
 	if err := n.fsm.replay(n.conf.DataDir, n.stores); err != nil {
 		return nil, err
 	}
@@ -157,7 +158,7 @@ func (n *Node) newRaft(log *hlog) (r *raft.Raft, err error) {
 	return r, err
 }
 
-func (n *Node) raftConfig(log *hlog) *raft.Config {
+func (n *Node) raftConfig(log hclog.Logger) *raft.Config {
 	c := raft.DefaultConfig()
 	t := n.conf.Timing
 	c.LocalID = raft.ServerID(n.conf.Name)

@@ -63,7 +63,7 @@ func (r *Recovery) open() (*stores, error) {
 	}
 	conf := Config{Name: r.Name, DataDir: r.DataDir, Logger: r.Logger}
 	conf.withDefaults()
-	st, err := openStores(&conf, &hlog{to: r.Logger})
+	st, err := openStores(&conf, r.Logger)
 	if err != nil {
 		return nil, fmt.Errorf("recover: %w", err)
 	}

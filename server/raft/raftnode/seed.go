@@ -17,7 +17,7 @@ import (
 func Seed(dir, name, addr string, state raftfsm.View) (err error) {
 	conf := Config{Name: name, DataDir: dir, Logger: slog.New(slog.DiscardHandler)}
 	conf.withDefaults()
-	st, err := openStores(&conf, &hlog{to: conf.Logger})
+	st, err := openStores(&conf, conf.Logger)
 	if err != nil {
 		return err
 	}

@@ -41,13 +41,13 @@ type snapshots struct {
 	newest  uint64          // index of the newest one that is whole
 }
 
-func openSnapshots(dir string, l *hlog, d *disk, z *sizes) (*snapshots, error) {
-	files, err := raft.NewFileSnapshotStoreWithLogger(dir, snapshotsRetained, l)
+func openSnapshots(dir string, l *slog.Logger, d *disk, z *sizes) (*snapshots, error) {
+	files, err := raft.NewFileSnapshotStoreWithLogger(dir, snapshotsRetained, newRaftLogger(l))
 	if err != nil {
 		return nil, fmt.Errorf("raft snapshots in %s: %w", dir, err)
 	}
 	s := &snapshots{
-		FileSnapshotStore: files, dir: filepath.Join(dir, snapshotsDir), logger: l.to, disk: d, sizes: z,
+		FileSnapshotStore: files, dir: filepath.Join(dir, snapshotsDir), logger: l, disk: d, sizes: z,
 		damaged: make(map[string]bool),
 	}
 	return s, nil

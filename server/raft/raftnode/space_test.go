@@ -219,7 +219,7 @@ func TestIncompleteSnapshotsAreSwept(t *testing.T) {
 	dir := t.TempDir()
 	c := Config{Name: "s1", DataDir: dir, Logger: quiet}
 	c.withDefaults()
-	s, err := openStores(&c, &hlog{to: quiet})
+	s, err := openStores(&c, quiet)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -365,7 +365,7 @@ func TestLogFileIsMadeSmaller(t *testing.T) {
 	}
 	c := Config{Name: "s1", DataDir: dir, Logger: quiet, compactMin: 1}
 	c.withDefaults()
-	s, err := openStores(&c, &hlog{to: quiet})
+	s, err := openStores(&c, quiet)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -391,7 +391,7 @@ func TestLogFileIsMadeSmaller(t *testing.T) {
 // addSnapshot puts a snapshot into a directory.
 func addSnapshot(t *testing.T, dir string, index uint64) {
 	t.Helper()
-	snaps, err := raft.NewFileSnapshotStoreWithLogger(dir, snapshotsRetained, &hlog{to: quiet})
+	snaps, err := raft.NewFileSnapshotStoreWithLogger(dir, snapshotsRetained, newRaftLogger(quiet))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,6 +3,7 @@ package raftnode
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 
@@ -30,7 +31,7 @@ type stores struct {
 // openStores opens and checks the files. Every write of the log is synced to disk before
 // it counts. The lock on raft.db keeps a second process out. starling.ErrCorrupt: what
 // is there is damaged, or not all that this server has promised to keep.
-func openStores(c *Config, l *hlog) (*stores, error) {
+func openStores(c *Config, l *slog.Logger) (*stores, error) {
 	dir := c.DataDir
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("raft data directory: %w", err)
@@ -51,7 +52,7 @@ func openStores(c *Config, l *hlog) (*stores, error) {
 }
 
 // openUnchecked opens the files and believes them.
-func openUnchecked(c *Config, l *hlog) (*stores, error) {
+func openUnchecked(c *Config, l *slog.Logger) (*stores, error) {
 	path := filepath.Join(c.DataDir, boltFile)
 	bolt, err := raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: boltOptions(), MsgpackUseNewTimeFormat: true})
 	if errors.Is(err, bolterrors.ErrTimeout) {
