@@ -135,7 +135,8 @@ func (l *File) Bound(maxBytes int64, files int) {
 	defer l.mu.Unlock()
 	l.maxBytes, l.files = maxBytes, files
 	for i := max(1, files); i <= starling.MaxLogFiles; i++ {
-		if err := os.Remove(l.Name(i)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		_, absent := os.Lstat(l.Name(i)) // a read-only disk also refuses to remove what does not exist
+		if err := os.Remove(l.Name(i)); err != nil && absent == nil {
 			l.log.Warn("cannot remove an old log", "file", l.Name(i), "error", err)
 		}
 	}

@@ -3,6 +3,7 @@ package applog
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -209,5 +210,15 @@ func TestLogFilesAreRotated(t *testing.T) {
 	}
 	if err := l.Close(); err != nil {
 		t.Error(err)
+	}
+}
+
+// A read-only disk, like this path, refuses to remove a file that does not exist.
+func TestAbsentLogsGiveNoWarningEach(t *testing.T) {
+	t.Parallel()
+	var log strings.Builder
+	NewFile(filepath.Join(os.DevNull, "output.log"), 1, 1, slog.New(slog.NewTextHandler(&log, nil))).Bound(1, 1)
+	if strings.Contains(log.String(), "cannot remove an old log") {
+		t.Error(log.String())
 	}
 }
