@@ -236,7 +236,7 @@ func TestWhoAnswersForHooks(t *testing.T) {
 // A connection alone a proxy need not pass on: that the release listens must do, unless an app of ours answers.
 func TestAConnectionToAProxy(t *testing.T) {
 	t.Parallel()
-	own := neighbour(t, testapp.Exe(t), nil, "127.0.0.1:"+strconv.Itoa(testenv.FreePort(t)))
+	own := neighbour(t, testapp.Exe(t), nil, "127.0.0.1:"+strconv.Itoa(portWithoutConnections(t)))
 	for app, want := range map[string]bool{"": true, "other": false} {
 		if got := mayBeProxy(holder{app: app}, false, []int{own}); got != want {
 			t.Errorf("app %q: %v", app, got)
