@@ -107,3 +107,17 @@ func TestOnlyAnEmptyPushIsARetry(t *testing.T) {
 		}
 	}
 }
+
+func TestTagsFollowWhatAnIgnoreFileKeepsOfGit(t *testing.T) {
+	for kept, want := range map[string]bool{"refs/tags": true, "objects": false} {
+		dir := t.TempDir()
+		if err := os.MkdirAll(filepath.Join(dir, kept), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		watch := watchTags(dir, []buildinputs.Tag{{Name: "refs/tags/v1", Object: "ab"}})
+		_, err := os.Stat(filepath.Join(dir, "refs/tags/v1"))
+		if read, _ := watch.end(true); (err == nil) != want || read != want { // without packed-refs, it assumes that they were read
+			t.Errorf("with %s: %v, read: %t", kept, err, read)
+		}
+	}
+}

@@ -25,10 +25,11 @@ type tagWatch struct {
 
 // watchTags starts to observe a checkout. The caller must call end. It returns nil if an ignore file has removed the tags.
 func watchTags(gitDir string, tags []buildinputs.Tag) *tagWatch {
-	if _, err := os.Lstat(filepath.Join(gitDir, "packed-refs")); errors.Is(err, os.ErrNotExist) {
+	t := &tagWatch{dir: filepath.Join(gitDir, "refs", "tags")}
+	removed := func(name string) bool { _, err := os.Lstat(name); return errors.Is(err, os.ErrNotExist) }
+	if removed(t.dir) && removed(filepath.Join(gitDir, "packed-refs")) {
 		return nil
 	}
-	t := &tagWatch{dir: filepath.Join(gitDir, "refs", "tags")}
 	if dirs, err := t.writeLoose(gitDir, tags[max(0, len(tags)-maxLooseTags):]); err != nil {
 		t.loose.err = err
 	} else {

@@ -69,3 +69,14 @@ func TestIgnoredFilesAreRemoved(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestADirectoryWhoseNameIsNotUTF8IsRemoved(t *testing.T) {
+	dir := t.TempDir()
+	files, err := os.OpenRoot(dir)
+	check(t, err, os.MkdirAll(dir+"/t/caf\xe9/x", 0o700))
+	_, err = removeIgnored(&Request{File: parse(t, "FROM scratch"), Ignore: []byte("t")}, files)
+	left, readErr := os.ReadDir(dir)
+	if check(t, err, readErr, files.Close()); len(left) > 0 {
+		t.Errorf("left %v", left)
+	}
+}

@@ -3,8 +3,8 @@ package engine
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path"
 	"slices"
@@ -26,7 +26,7 @@ func removeIgnored(r *Request, files *os.Root) (warnings []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	ignored, _, err := listIgnored(files.FS(), ".", patterns, patternmatcher.MatchInfo{})
+	ignored, _, err := listIgnored(files, ".", patterns, patternmatcher.MatchInfo{})
 	var mounted []string
 	for _, in := range r.File.Instructions() {
 		for _, m := range in.Mounts("bind") {
@@ -47,8 +47,13 @@ func removeIgnored(r *Request, files *os.Root) (warnings []string, err error) {
 }
 
 // listIgnored returns what is ignored below dir, each directory after its entries, and whether anything is left.
-func listIgnored(files fs.FS, dir string, patterns *patternmatcher.PatternMatcher, parent patternmatcher.MatchInfo) (names []string, left bool, err error) {
-	entries, err := fs.ReadDir(files, dir)
+func listIgnored(files *os.Root, dir string, patterns *patternmatcher.PatternMatcher, parent patternmatcher.MatchInfo) (names []string, left bool, err error) {
+	f, err := files.Open(dir) // fs.ReadDir refuses names that are not UTF-8
+	if err != nil {
+		return nil, false, err
+	}
+	entries, err := f.ReadDir(0)
+	err = errors.Join(err, f.Close())
 	for _, e := range entries {
 		name, below, needed := path.Join(dir, e.Name()), []string(nil), false
 		ignored, match, err := patterns.MatchesUsingParentResults(name, parent)
