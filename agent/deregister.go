@@ -101,21 +101,10 @@ func (o *operator) hasClients(was standing) bool {
 
 // takeTurn waits until this machine may stop processes of the app. An activation needs one turn.
 func (a *activation) takeTurn(ctx context.Context) (err error) {
-	if a.awaitTurn == nil || a.balancer.endTurn != nil {
-		return nil
-	}
-	var serveFor time.Duration
-	a.balancer.endTurn, serveFor, err = a.awaitTurn(ctx, a.spec.Goal, a.was)
-	if serveFor > 0 && a.departure.delay == 0 && !a.rejectsPrevious && a.mayHaveVisitors() {
-		a.departure.delay = serveFor
+	if a.awaitTurn != nil && a.balancer.endTurn == nil {
+		a.balancer.endTurn, err = a.awaitTurn(ctx, a.spec.Goal, a.was)
 	}
 	return err
-}
-
-// mayHaveVisitors is false if the proxy has counted none for the previous release in the last minute.
-func (a *activation) mayHaveVisitors() bool {
-	report := a.native.Requests().Fresh()
-	return report == nil || report.Of(a.was.goal.Deployment).Recent.Requests > 0
 }
 
 // departOnce precedes the stop of the previous release. It fails if the activation was interrupted, and that release is to stay.

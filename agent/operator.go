@@ -40,9 +40,8 @@ type standing struct {
 // run one at a time for each app, except oneOffCommand, which changes nothing.
 type operator struct {
 	upgrade func(ctx context.Context, dir, attempt string) error // see Config.Upgrade
-	// awaitTurn waits until this machine may stop the app for a switch. done ends its turn, and serveFor is
-	// rpc.TurnAnswer.ServeMS. Nil: no wait.
-	awaitTurn func(ctx context.Context, goal *starling.Goal, was standing) (done func(), serveFor time.Duration, err error)
+	// awaitTurn waits until this machine may stop the app for a switch. done ends its turn. Nil: no wait.
+	awaitTurn func(ctx context.Context, goal *starling.Goal, was standing) (done func(), err error)
 
 	balancer balancerState
 

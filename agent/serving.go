@@ -15,7 +15,7 @@ import (
 // list learn of the removal in that time.
 func defaultDeregisterDelay(spec *starling.DeploySpec) time.Duration {
 	if spec.HasHosts() {
-		return starling.IngressDelay
+		return 12 * time.Second // Traefik polls every 5 s and throttles changes by 2 s; reports and cached lists add to that
 	}
 	return 2 * time.Second
 }

@@ -27,9 +27,9 @@ type turn struct {
 }
 
 // awaitTurn returns when this machine may stop the running release. It implements operator.awaitTurn.
-func (p *app) awaitTurn(ctx context.Context, goal *starling.Goal, was standing) (done func(), serveFor time.Duration, err error) {
+func (p *app) awaitTurn(ctx context.Context, goal *starling.Goal, was standing) (done func(), err error) {
 	if goal.Deploy.Strategy.MaxUnavailable == "" || was.goal == nil || p.a.conf.Turn == nil {
-		return func() {}, 0, nil
+		return func() {}, nil
 	}
 	t := p.turn.Turn
 	if t == nil {
@@ -41,12 +41,12 @@ func (p *app) awaitTurn(ctx context.Context, goal *starling.Goal, was standing) 
 	granted := p.holdTurn(ctx, t, goal, was)
 	if ctx.Err() != nil {
 		done()
-		return nil, 0, context.Cause(ctx)
+		return nil, context.Cause(ctx)
 	}
 	if granted {
 		p.turn.generation = goal.Generation
 	}
-	return done, t.ServeFor(), nil
+	return done, nil
 }
 
 // holdTurn waits until t is granted, and reports whether it was. It takes the turn without a grant if waiting helps no client.

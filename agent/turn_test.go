@@ -145,22 +145,3 @@ func TestUnregisteredMachineBlocksOnlyItsOwnRollout(t *testing.T) {
 	m.submit(smallFiles("v3", "ok"), oneAtATime, func(g *starling.Goal) { g.Stage, g.Cutoff = starling.StageFetch, 0 })
 	m.until("the turn is returned", rival.IsHeld)
 }
-
-func TestATurnLetsTheIngressMoveTheVisitorsFirst(t *testing.T) {
-	t.Parallel()
-	r := newRegion(t)
-	r.startCache()
-	m := r.machine("m1", kept(t), func(c *Config) {
-		c.Turn = func(context.Context, rpc.TurnRequest) (rpc.TurnAnswer, error) {
-			return rpc.TurnAnswer{Granted: true, ServeMS: time.Hour.Milliseconds()}, nil
-		}
-	})
-	m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, analysed, oneAtATime)
-	m.deploy(smallFiles("v2", "ok"), starling.MachineHealthy, analysed, oneAtATime) // without visitors it does not wait
-	m.send("/version", 1)
-	m.submit(smallFiles("v3", "ok"), analysed, oneAtATime)
-	m.awaitReport("it has left the endpoints", func(r starling.MachineReport) bool { return r.Serves == nil && r.Remark.Cause == causeDeregistering })
-	if got := m.version(); got != "v2" {
-		t.Errorf("%q answers during the delay", got)
-	}
-}

@@ -31,7 +31,7 @@ type Config struct {
 	Log          *slog.Logger // for errors of that file
 }
 
-// Tracker is safe for concurrent use. Only Serve, Collect and Fresh wait for the proxies.
+// Tracker is safe for concurrent use. Only Serve and Collect wait for the proxies.
 type Tracker struct {
 	conf  Config
 	began time.Time
@@ -117,15 +117,6 @@ func (t *Tracker) Collect() {
 	t.collecting.Lock()
 	defer t.collecting.Unlock()
 	t.collect(t.serving) // serving changes only under both locks
-}
-
-// Fresh is Report, including what the proxies have counted since the last one was due.
-func (t *Tracker) Fresh() *starling.TrafficReport {
-	t.mu.Lock()
-	t.reportDue = time.Time{}
-	t.mu.Unlock()
-	t.tick()
-	return t.Report()
 }
 
 func (t *Tracker) tick() {

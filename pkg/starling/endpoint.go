@@ -219,10 +219,6 @@ const (
 	maxHostBytes = 253
 )
 
-// IngressDelay is how long the ingress may go on using a machine that has left the endpoints. Traefik polls every 5 s and
-// throttles changes by 2 s; reports and cached lists add to that.
-const IngressDelay = 12 * time.Second
-
 var hostNameRE = lazyregexp.New(`^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)*[a-z]([a-z0-9-]{0,61}[a-z0-9])?$`)
 
 // IngressRoute sends the requests for a host name to $PORT of a process.

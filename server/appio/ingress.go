@@ -156,7 +156,6 @@ func (t *Term) askPools(ctx context.Context, region string, r *regionPools) erro
 func (t *Term) collectPools(ctx context.Context, r *regionPools) error {
 	ctx, cancel := context.WithTimeout(ctx, AskWithin)
 	defer cancel()
-	t.state.IngressPoll.Store(new(t.now()))
 	v := t.s.replica.View()
 	var goals []*starling.Goal
 	for _, app := range v.Apps() {

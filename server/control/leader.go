@@ -87,8 +87,7 @@ type LeaderState struct {
 	Stalls      Stalls
 	placer      placer
 	open        openGoals
-	Refusals    map[string]time.Time      // decisions not to repeat before a time
-	IngressPoll atomic.Pointer[time.Time] // when an ingress, in any region, last asked for this region's endpoints
+	Refusals    map[string]time.Time // decisions not to repeat before a time
 
 	Stored StoredBoard
 

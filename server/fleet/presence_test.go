@@ -2,14 +2,12 @@ package fleet_test
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"testing"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
@@ -62,41 +60,6 @@ func TestDrainingTheLastMachineOfAnAppIsNamed(t *testing.T) {
 		m, err := f.Server.Fleet.SetStanding(t.Context(), "ann", starling.StandingChange{Name: step.machine, To: starling.StandingDraining, Cordon: step.cordon})
 		if err != nil || fmt.Sprint(*cmp.Or(m.LastOf, new([]string))) != step.want {
 			t.Errorf("%+v: %+v, %v", step, m, err)
-		}
-	}
-}
-
-func TestATurnWaitsForTheIngressOnlyIfThatHelps(t *testing.T) {
-	for name, c := range map[string]struct {
-		change func(*starling.DeploySpec)
-		want   time.Duration
-	}{
-		"others serve":            {func(*starling.DeploySpec) {}, starling.IngressDelay},
-		"no ingress polls":        {func(*starling.DeploySpec) {}, 0},
-		"no hosts":                {func(d *starling.DeploySpec) { d.Hosts = nil }, 0},
-		"all stop together":       {func(d *starling.DeploySpec) { d.Strategy.MaxUnavailable = "3" }, 0},
-		"the deadline suffices":   {func(d *starling.DeploySpec) { d.Deadline = starling.Duration(96 * time.Second) }, starling.IngressDelay},
-		"short deadline":          {func(d *starling.DeploySpec) { d.Deadline = starling.Duration(95 * time.Second) }, 0},
-		"short progress deadline": {func(d *starling.DeploySpec) { d.Strategy.ProgressDeadline = starling.Duration(47 * time.Second) }, 0},
-	} {
-		f := servertest.NewCellFleet(t, 4, 3)
-		f.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: "d1", Phase: starling.PhaseCancelled})
-		f.App("web", func(a *starling.App) {
-			a.Deploy.Run, a.Deploy.Port, a.Deploy.Hosts, a.Deploy.Strategy.MaxUnavailable = []string{"./web"}, 80, []string{"web.example"}, "2"
-			c.change(&a.Deploy)
-		})
-		f.Submit("d2", "web", f.Artifact("v2"))
-		f.Look(f.Term)
-		f.Clock.Advance(time.Minute) // a new leader grants no turn
-		f.Say(0, starling.MachineStaged, 0, 1, 2)
-		if name != "no ingress polls" {
-			if _, err := f.Server.AppIO.IngressAddresses(t.Context(), ""); err != nil && !errors.Is(err, starling.ErrUnavailable) {
-				t.Fatal(err)
-			}
-		}
-		got := f.Term.State.Turns(f.FSM.View(), []rpc.TurnRequest{{App: "web", Machine: "m0", ID: 1, State: rpc.TurnWanted}}, f.Clock.Now())[0]
-		if !got.Granted || got.ServeMS != c.want.Milliseconds() {
-			t.Errorf("%s: %+v", name, got)
 		}
 	}
 }

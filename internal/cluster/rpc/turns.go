@@ -30,8 +30,6 @@ type TurnRequest struct {
 type TurnAnswer struct {
 	Granted bool  `json:"granted,omitempty"`
 	RetryMS int64 `json:"retry_ms,omitempty"` // the mean pause before the next request
-	// ServeMS comes with a grant. The machine keeps serving for that long, while the ingress moves its visitors to the others.
-	ServeMS int64 `json:"serve_ms,omitempty"`
 }
 
 // CellTurn sends a request to a relay of the caller's cell.

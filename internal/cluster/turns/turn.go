@@ -5,9 +5,9 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/base/broadcast"
 	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 )
@@ -23,7 +23,6 @@ type Turn struct {
 	log      *slog.Logger
 	failures int // consecutive; Run owns it
 
-	serveMS           atomic.Int64
 	held, ended       chan struct{}
 	holdOnce, endOnce sync.Once
 }
@@ -37,10 +36,7 @@ func New(app string, ask Ask, log *slog.Logger) *Turn {
 func (t *Turn) Held() <-chan struct{} { return t.held }
 
 // IsHeld reports whether Held is closed.
-func (t *Turn) IsHeld() bool { return closed(t.held) }
-
-// ServeFor returns rpc.TurnAnswer.ServeMS of the grant, or 0.
-func (t *Turn) ServeFor() time.Duration { return time.Duration(t.serveMS.Load()) * time.Millisecond }
+func (t *Turn) IsHeld() bool { return broadcast.Closed(t.held) }
 
 // Take holds the turn without waiting for a grant. It still counts against the limit of the other machines.
 func (t *Turn) Take() { t.holdOnce.Do(func() { close(t.held) }) }
@@ -51,7 +47,7 @@ func (t *Turn) End() { t.endOnce.Do(func() { close(t.ended) }) }
 // Run asks for the turn, renews it, and returns it after End. If ctx ends first, the turn stays with the leader until it
 // expires, because the app may still be stopped.
 func (t *Turn) Run(ctx context.Context) {
-	for ctx.Err() == nil && !closed(t.ended) {
+	for ctx.Err() == nil && !broadcast.Closed(t.ended) {
 		state, pause, taken := rpc.TurnHeld, renewEvery, (<-chan struct{})(nil)
 		if !t.IsHeld() {
 			state = rpc.TurnWanted
@@ -61,7 +57,6 @@ func (t *Turn) Run(ctx context.Context) {
 		case !ok:
 			pause, taken = time.Duration(t.failures)*time.Second, t.held
 		case answer.Granted:
-			t.serveMS.Store(answer.ServeMS)
 			t.Take()
 		default:
 			pause, taken = time.Duration(answer.RetryMS)*time.Millisecond, t.held
@@ -92,13 +87,4 @@ func (t *Turn) send(ctx context.Context, state rpc.TurnState) (rpc.TurnAnswer, b
 		t.log.Warn("cannot reach the leader about max_unavailable; retrying", "turn", state, "error", err)
 	}
 	return rpc.TurnAnswer{}, false
-}
-
-func closed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }
