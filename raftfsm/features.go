@@ -97,7 +97,7 @@ const (
 
 	// LevelLastingWatch covers Revert.AfterSubmission. An older server refuses that rollback.
 	LevelLastingWatch = 9
-	// LevelServing covers DeploySpec.Sticky and RefResolve.
+	// LevelServing covers DeploySpec.UsesLevel9Settings and RefResolve.
 	LevelServing = 9
 )
 
@@ -235,9 +235,9 @@ var features = []feature{
 		inDeployments(func(d *starling.Deployment) bool { return d.Spec.Deploy.UsesLevel8Settings() }),
 	)},
 
-	{"sticky sessions", LevelServing, anyOf(
-		inSpecs(func(s *starling.DeploySpec) bool { return s.Sticky }),
-		inDeployments(func(d *starling.Deployment) bool { return d.Spec.Deploy.Sticky }),
+	{"level 9 settings", LevelServing, anyOf(
+		inSpecs((*starling.DeploySpec).UsesLevel9Settings),
+		inDeployments(func(d *starling.Deployment) bool { return d.Spec.Deploy.UsesLevel9Settings() }),
 	)},
 	{"watch after a submission", LevelLastingWatch, anyOf(
 		inPayload(func(p Submit) bool { return p.Revert != nil && p.Revert.AfterSubmission }),

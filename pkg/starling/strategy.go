@@ -40,6 +40,8 @@ type Strategy struct {
 	MaxFailed string     `json:"max_failed"` // a share of the targets ("5%") or a number of machines ("12"), or MaxFailedAuto
 	// MaxUnavailable caps the machines of each region on which the app is stopped for a switch: "1" or "25%". Empty: no cap.
 	MaxUnavailable string `json:"max_unavailable,omitempty"`
+	// AwaitVisitors lets traffic analysis hold a wave for a few visitors, and for one or two failed requests.
+	AwaitVisitors bool `json:"await_visitors,omitempty"`
 	// MinHealthyTime is for how long a machine must be healthy before it counts as that; the
 	// health check's healthy_after, where that is longer. 0: that alone.
 	MinHealthyTime Duration `json:"min_healthy_time,omitempty"`

@@ -276,3 +276,6 @@ func (d *Deployment) MissingApprovals() string {
 func (s *Strategy) SameApproval(o *Strategy) bool {
 	return s.Approval == o.Approval && s.ApprovalPlan == o.ApprovalPlan && reflect.DeepEqual(s.Approvers, o.Approvers)
 }
+
+// UsesLevel9Settings reports whether servers of 0.6.0 would drop one of the settings.
+func (d *DeploySpec) UsesLevel9Settings() bool { return d.Sticky || d.Strategy.AwaitVisitors }

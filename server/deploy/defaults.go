@@ -51,7 +51,7 @@ var versionedSettings = []struct {
 	level  int
 	usedBy func(*starling.DeploySpec) bool
 }{
-	{"sticky", raftfsm.LevelServing, func(d *starling.DeploySpec) bool { return d.Sticky }},
+	{"sticky and await_visitors", raftfsm.LevelServing, (*starling.DeploySpec).UsesLevel9Settings},
 	{`max_failed = "auto", max_unavailable, hosts, deregister_delay and the hooks deregister and register`, raftfsm.LevelAvailability, (*starling.DeploySpec).UsesLevel8Settings},
 	{"defaults = 5", raftfsm.LevelDefaults5, (*starling.DeploySpec).UsesLevel7Settings},
 	{"defaults, trusted, buffer_requests and access_log", raftfsm.LevelDefaults, (*starling.DeploySpec).UsesLevel6Settings},

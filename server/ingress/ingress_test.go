@@ -143,4 +143,9 @@ func TestStickySessionsNeedHosts(t *testing.T) {
 	if got := fmt.Sprint(c.HTTP.Services["a_web_http"].LoadBalancer.Sticky); got != "map[cookie:map[httpOnly:true]]" || app.Validate() != nil {
 		t.Error(got, app.Validate())
 	}
+	app.Deploy.Sticky = false
+	c = Traefik(ClaimsOf([]*starling.App{app}), app.Routes(), func(starling.IngressRoute) []string { return nil })
+	if got := c.HTTP.Services["a_web_http"].LoadBalancer.Sticky; got != nil {
+		t.Errorf("without the setting: %v", got)
+	}
 }

@@ -18,7 +18,7 @@ var (
 // playWatched plays a release with the strategy that `starling init` writes. The watch counts as a third wave, and its time only if it reverts.
 func playWatched(fault Case, seed uint64, s shape) (o Outcome) {
 	settings := &starling.TrafficAnalysis{Watch: starling.Duration(duration(watchSeconds))}
-	r := newRollout(fault, seed, s, starling.Strategy{MaxFailed: starling.MaxFailedAuto, Traffic: settings})
+	r := newRollout(fault, seed, s, starling.Strategy{MaxFailed: starling.MaxFailedAuto, AwaitVisitors: true, Traffic: settings})
 	for i, n := range []int{1, s.machines} {
 		v := r.wave(i, r.machines[:n])
 		if o.Seconds = r.now - r.machines[0].switchedAt; v.State == starling.VerdictFailed {

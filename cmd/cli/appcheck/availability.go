@@ -45,3 +45,18 @@ func hostsOnLoopback(s *subject) (hosts []string) {
 	}
 	return hosts
 }
+
+// hostsWithoutDelay returns the names whose visitors other machines could serve while one switches.
+func hostsWithoutDelay(s *subject) (hosts []string) {
+	for _, r := range s.app.Routes() {
+		stopsFirst := func(p starling.SwitchPlan) bool { return !p.Overlap && (p.Process == "" || p.Process == r.Process) }
+		if s.Strategy.MaxUnavailable != "" && s.DeregisterDelay == 0 && slices.ContainsFunc(s.SwitchPlans(), stopsFirst) {
+			hosts = append(hosts, r.Host)
+		}
+	}
+	return hosts
+}
+
+func awaitsWithoutAnalysis(s *subject) []string {
+	return when(s.Strategy.AwaitVisitors && (!s.ComparesRequests() || s.Defaults != 0 && s.Defaults < starling.Defaults5), "deploy.strategy.await_visitors")
+}

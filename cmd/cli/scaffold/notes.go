@@ -29,9 +29,9 @@ func (a *App) AllNotes() []string {
 	default:
 		notes = append(notes, "No health route was found, so a release that only answers with errors counts as healthy. Set health.http to a page that must work.")
 	}
-	if a.Cluster != Current && a.image != nil {
+	if a.Cluster > Release06 && a.image != nil {
 		notes = append(notes, "The cluster at STARLING_ADDR has servers of an earlier release, which cannot build Dockerfiles. Upgrade it before you apply this file.")
-	} else if a.Cluster != Current {
+	} else if a.Cluster > Release06 {
 		notes = append(notes, "The cluster at STARLING_ADDR has servers of an earlier release, so this file omits the settings that they refuse.")
 	}
 	if a.Cluster == Release03 && a.site != nil {

@@ -114,7 +114,7 @@ func (m *image) writeContainer(line func(string, ...any)) {
 func (a *App) serves() bool { return a.image != nil || a.webCommand() != "" }
 
 func (a *App) writeLimits(line func(string, ...any)) {
-	if a.Cluster != Current {
+	if a.Cluster > Release06 {
 		return
 	}
 	line(`max_failed = "auto" # tolerate as many crashes as the previous release had`)
@@ -128,6 +128,9 @@ func (a *App) writeTraffic(line func(string, ...any)) {
 	switch httpProxy := a.serves() && a.fixedPort == "" && !a.plainTCP; {
 	case httpProxy && a.Cluster != Release03:
 		line(block + " # also revert on crashes, errors or slow requests, until this long after the deployment")
+		if a.Cluster == Current {
+			line("await_visitors = true # on a quiet site, hold a wave for a few visitors")
+		}
 	case a.plainTCP && a.fixedPort != "": // with the block, machines would send it an HTTP request
 	case a.Cluster <= Release05:
 		line(block + " # also roll back a release that crashes, until this long after the deployment")
@@ -156,8 +159,8 @@ func (a *App) writeWeb(line func(string, ...any)) {
 	}
 	if a.fixedPort != "" {
 		line("port = %s\nswitch = \"stop-first\" # the previous release stops before the next one starts", a.fixedPort)
-		if a.Cluster == Current {
-			line(`# deregister_delay = "30s" # behind a load balancer: keep serving until it has removed the machine`)
+		if a.Cluster <= Release06 {
+			line(`# deregister_delay = "30s" # behind a load balancer (12s for Traefik): keep serving until it has removed the machine`)
 		}
 	} else {
 		line("# port = 8080 # where clients connect; by default each machine picks a free port")

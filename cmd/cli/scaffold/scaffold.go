@@ -27,6 +27,7 @@ type Cluster int
 // The releases that differ in what they accept.
 const (
 	Current Cluster = iota
+	Release06
 	Release05
 	Release04
 	Release03 // or earlier
@@ -34,15 +35,7 @@ const (
 
 // ClusterAt returns the release whose servers support a compatibility level.
 func ClusterAt(level int) Cluster {
-	switch {
-	case level < 6:
-		return Release03
-	case level == 6:
-		return Release04
-	case level == 7:
-		return Release05
-	}
-	return Current
+	return Cluster(min(max(9-level, int(Current)), int(Release03))) // each release since 0.4.0 has added one level
 }
 
 // App describes how to build and run a detected app.

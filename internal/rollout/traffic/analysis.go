@@ -30,7 +30,7 @@ type Analysis struct {
 // NewAnalysis returns an analysis without evidence. spec must have a traffic block.
 func NewAnalysis(deployment string, spec *starling.DeploySpec) *Analysis {
 	with := func(r rules) *Analysis {
-		r.cautious = spec.Strategy.MaxFailed == starling.MaxFailedAuto
+		r.cautious, r.awaits = spec.Strategy.MaxFailed == starling.MaxFailedAuto, spec.Strategy.AwaitVisitors
 		return &Analysis{
 			deployment: deployment, settings: spec.Strategy.Traffic.WithDefaults(), regions: map[string]*comparison{}, rules: r,
 			repeats: map[string]bool{}, before: map[string]counts{},

@@ -17,6 +17,7 @@ type rules struct {
 	unservedToHold, unservedToFail int64
 
 	cautious bool // max_failed is "auto"
+	awaits   bool // await_visitors is set
 }
 
 func strictRules() rules  { return rules{strict: true, unservedToHold: 1, unservedToFail: 3} }

@@ -16,6 +16,8 @@ const (
 	suspectFailures = 2
 	suspectShare    = 0.1 // of the requests, and suspectRatio times as many as the previous release
 	suspectRatio    = 4
+
+	plainFailures, plainShare = 3, 0.4 // are also needed without await_visitors
 )
 
 // sparse counts the requests of each sparseWindow as one trial, so that neither a burst nor one client can decide.
@@ -43,7 +45,8 @@ func (s *sparse) observe(c counts, now time.Time) {
 func (c *comparison) failsManyOfFew(evidence float64) finding {
 	fresh, history, baseline := newFailures(c.sum.fresh.Total), errorsOf(c.sum.history()), errorsOf(c.sum.baseline.Total)
 	many := fresh.events >= suspectFailures && fresh.rate() >= max(suspectShare, suspectRatio*max(history.lowerRate(), baseline.lowerRate()))
-	if !c.strict || c.signals[0].untestable || !many {
+	holds := c.awaits || fresh.events >= plainFailures && fresh.rate() >= plainShare
+	if !c.strict || c.signals[0].untestable || !many || !holds {
 		return nothing
 	}
 	w, rate := c.sparse.windows, max(sparseMinRate, history.add(baseline).upperRate(), baseline.rate())

@@ -46,10 +46,10 @@ func (a *Analysis) waitLimit(suspect bool, now time.Time) time.Duration {
 // ordinaryWait is the waitLimit of a wave that is not suspect.
 func (a *Analysis) ordinaryWait(now time.Time) time.Duration {
 	w, patience := &a.wave, a.settings.Patience.D()
-	switch {
-	case a.settings.WaitsBriefly() && w.failsMoreThanBefore():
+	switch quiet := now.Sub(w.lastRequest) >= quietIfUsed; {
+	case a.settings.WaitsBriefly() && w.failsMoreThanBefore() && (w.awaits || !quiet):
 		return patience
-	case now.Sub(w.lastRequest) >= quietIfUsed:
+	case quiet:
 		return 0
 	case w.lastRequest.Equal(w.began) && !w.expectsRequests():
 		return min(patience, quietIfUnused)
@@ -82,7 +82,7 @@ func (w *wave) expectsRequests() bool {
 	switch {
 	case fresh.Before.Probes >= minFailedProbes && fresh.Recent.Probes == 0:
 		return true
-	case w.strict && w.cautious && earlier > 1 && (fresh.RateBefore > 0 || w.sum.baseline.Recent.Requests > 0):
+	case w.awaits && earlier > 1 && (fresh.RateBefore > 0 || w.sum.baseline.Recent.Requests > 0):
 		return true
 	}
 	return earlier >= minTimedHistory || fresh.Recent.Requests > 0 || fresh.RateBefore >= minSteadyRate
@@ -100,8 +100,8 @@ func (a *Analysis) waitText(waited, limit time.Duration) string {
 // neededText says how many requests a wave has and needs.
 func (a *Analysis) neededText(limit time.Duration) string {
 	text := fmt.Sprintf("it has %d, and a verdict needs about %d", a.wave.sum.fresh.Total.Requests, verdictRequests)
-	if a.settings.WaitsBriefly() && limit < a.settings.Patience.D() {
-		text += fmt.Sprintf("; at this rate, %d end the wait", briefRequests)
+	if a.settings.WaitsBriefly() && limit > quietIfUnused && limit < a.settings.Patience.D() {
+		text += fmt.Sprintf("; at this rate, %d end the wait, and a higher rate can extend it to %s", briefRequests, a.settings.Patience.D())
 	}
 	return text
 }

@@ -12,6 +12,7 @@ import (
 // quietSite has two machines with evenly spaced visitors, and the strategy that `starling init` writes.
 type quietSite struct {
 	every      time.Duration // between the visitors of one machine; 0: there are none
+	silent     bool          // the visitors stop before the rollout
 	history    time.Duration // of the previous release; 0: a minute
 	old, fresh string        // the answers that a release repeats: x fails. Empty: none does
 	deadline   time.Duration // 0: an hour
@@ -25,6 +26,7 @@ func (s quietSite) wave() (v starling.MetricVerdict, took time.Duration, waiting
 	const tick = 50 * time.Millisecond
 	spec := specWith(starling.Defaults5)
 	spec.Strategy.MaxFailed, spec.Strategy.Traffic.Watch = starling.MaxFailedAuto, starling.Duration(2*time.Minute)
+	spec.Strategy.AwaitVisitors = true
 	if s.change != nil {
 		s.change(spec)
 	}
@@ -37,7 +39,7 @@ func (s quietSite) wave() (v starling.MetricVerdict, took time.Duration, waiting
 	serve := func(m *Meter, release, answers string) *starling.TrafficReport {
 		m.Run(release)
 		var c counts
-		if s.every > 0 && (took-tick)%s.every == 0 {
+		if s.every > 0 && (!s.silent || took < 0) && (took-tick)%s.every == 0 {
 			if c = answered(1, time.Millisecond); answers != "" && answers[visits[m]%len(answers)] == 'x' {
 				c = counts{Requests: 1, Errors: 1}
 			}
@@ -140,6 +142,33 @@ func TestWatchEndsWithARollbackIfHarmIsLikely(t *testing.T) {
 		v, took, _ := quietSite{every: 10 * time.Second, history: time.Hour / 4, fresh: answers, watch: watch}.wave()
 		if took != want || strings.Contains(v.Reason, "errors have risen") != (want < watch) {
 			t.Errorf("%s: %q after %s", answers, v.Reason, took)
+		}
+	}
+}
+
+// These waves take no longer than with 0.6.0.
+func TestOnlyAwaitVisitorsHoldsAWaveForWeakEvidence(t *testing.T) {
+	const s = time.Second
+	without := func(d *starling.DeploySpec) { d.Strategy.AwaitVisitors = false }
+	for name, c := range map[string]struct {
+		site quietSite
+		want time.Duration
+	}{
+		"a smoke test before":       {quietSite{every: 10 * s, history: 15 * s, silent: true}, 2 * s},
+		"one failure, then silence": {quietSite{every: 16 * s, fresh: "x" + strings.Repeat(".", 20)}, 31050 * time.Millisecond},
+		"two failures among ten":    {quietSite{every: 5 * s, fresh: ".x.x" + strings.Repeat(".", 40)}, 60 * s},
+	} {
+		_, awaiting, _ := c.site.wave()
+		c.site.change = without
+		if v, took, _ := c.site.wave(); !v.State.Clears() || v.Cause == starling.CauseSuspect || took != c.want || awaiting <= took {
+			t.Errorf("%s: %+v after %s, want %s; with the setting %s", name, v, took, c.want, awaiting)
+		}
+	}
+	for _, every := range []time.Duration{10 * s, 3 * s, s} {
+		for _, answers := range []string{"x.", "xx.", "x"} {
+			if v, took, _ := (quietSite{every: every, history: time.Hour / 4, fresh: answers, change: without}).wave(); v.State != starling.VerdictFailed {
+				t.Errorf("%s every %s: %+v after %s", answers, every, v, took)
+			}
 		}
 	}
 }
