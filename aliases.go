@@ -667,6 +667,7 @@ const (
 	CauseUnrelatedPush Cause = starling.CauseUnrelatedPush // its push changed no file in source.paths
 	CauseLatePush      Cause = starling.CauseLatePush      // the push of a newer commit arrived first
 	CauseCrashed       Cause = starling.CauseCrashed       // during traffic analysis, too many machines crashed or failed
+	CauseMachines      Cause = starling.CauseMachines      // too many machines failed to stage or start the release
 	CauseMetric        Cause = starling.CauseMetric        // a verdict has failed
 )
 

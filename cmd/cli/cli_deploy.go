@@ -195,16 +195,20 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 	if merged && !a.json && end.Phase == starling.PhaseSucceeded { // the summary stays last for scripts
 		cmd.PrintErr(closedRouteWarning(cmd, c, end) + addressesText(cmd, c, end))
 	}
-	if merged && !a.json {
-		showFailure(cmd, c, end)
-	} else if !a.json {
-		defer showFailure(cmd, c, end)
+	why := &starling.Why{}
+	if !a.json {
+		why = failureOf(cmd, c, end)
+	}
+	if details := outputStyle(cmd).FailureText(why); merged {
+		cmd.PrintErr(details)
+	} else {
+		defer cmd.PrintErr(details)
 	}
 	if a.json {
 		if err := printJSON(cmd.OutOrStdout(), end); err != nil {
 			return err
 		}
-	} else if err := printResult(cmd, c, end); err != nil {
+	} else if err := printResult(cmd, c, end, why); err != nil {
 		return err
 	} else if end.RevertedBy == "" {
 		fmt.Fprint(cmd.OutOrStdout(), view.WatchLine(end.WatchedUntil()))
@@ -287,8 +291,9 @@ func statusCommand() *cobra.Command {
 				if a.json {
 					return printJSON(cmd.OutOrStdout(), d)
 				}
-				defer showFailure(cmd, c, d)
-				if err := errors.Join(printResult(cmd, c, d), showTraffic(cmd, c, d), printWarnings(notesOf(cmd), d.Warnings), showAilments(cmd, c, func(x *starling.Ailment) bool { return x.Deployment == d.ID })); err != nil || !timeline {
+				why := failureOf(cmd, c, d)
+				defer cmd.PrintErr(outputStyle(cmd).FailureText(why))
+				if err := errors.Join(printResult(cmd, c, d, why), showTraffic(cmd, c, d), printWarnings(notesOf(cmd), d.Warnings), showAilments(cmd, c, func(x *starling.Ailment) bool { return x.Deployment == d.ID })); err != nil || !timeline {
 					return err
 				}
 				return show(cmd, view.Timeline(d, time.Now()))

@@ -32,7 +32,7 @@ func whyCommand() *cobra.Command {
 					}
 					now = outputStyle(cmd).AppHeadline(app)
 				}
-				defer cmd.PrintErr(view.NodeNotes(w) + view.CPUAdvice(w) + view.FailureText(w))
+				defer cmd.PrintErr(view.NodeNotes(w) + view.CPUAdvice(w) + outputStyle(cmd).FailureText(w))
 				return show(cmd, now+outputStyle(cmd).Why(w))
 			case chunks:
 				return show(cmd, outputStyle(cmd).Chunks(w.Account))

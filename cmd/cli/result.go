@@ -29,9 +29,9 @@ func revertConfirmed(cmd *cobra.Command, c *client.Client, d *starling.Deploymen
 }
 
 // printResult prints a deployment's summary, and how far its revert has come.
-func printResult(cmd *cobra.Command, c *client.Client, d *starling.Deployment) error {
+func printResult(cmd *cobra.Command, c *client.Client, d *starling.Deployment, why *starling.Why) error {
 	style := outputStyle(cmd)
-	if err := show(cmd, style.Result(d, time.Now())); err != nil {
+	if err := show(cmd, style.ExplainedResult(d, why, time.Now())); err != nil {
 		return err
 	}
 	switch {
@@ -50,20 +50,19 @@ func printResult(cmd *cobra.Command, c *client.Client, d *starling.Deployment) e
 // failureWithin bounds the query for the details of a failure.
 const failureWithin = 5 * time.Second
 
-// showFailure prints failureText for a deployment that has ended during its rollout, or is part of an automatic rollback.
-func showFailure(cmd *cobra.Command, c *client.Client, d *starling.Deployment) {
+// failureOf explains a deployment that has ended during its rollout, or is part of an automatic rollback. Otherwise it is empty.
+func failureOf(cmd *cobra.Command, c *client.Client, d *starling.Deployment) *starling.Why {
 	endedInRollout := d.Phase.Terminal() && d.Phase != starling.PhaseSucceeded && d.Timings.RolloutMS > 0
 	if !endedInRollout && d.RevertedBy == "" && (d.Rollback == nil || d.Rollback.Reason == "") {
-		return
+		return &starling.Why{}
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), failureWithin)
 	defer cancel()
 	w, err := c.Why(ctx, d.ID, "", "")
 	if err != nil {
-		cmd.PrintErrln("cannot read the details of the failure:", err)
-		return
+		return &starling.Why{Output: &starling.Output{Note: "cannot read the details of the failure: " + err.Error()}}
 	}
-	cmd.PrintErr(view.FailureText(w))
+	return w
 }
 
 // closedRouteWithin is short, because the query waits for unreachable regions.

@@ -10,13 +10,14 @@ type Cause string
 
 // Causes of a deployment's end.
 const (
-	CauseCancelled     Cause = "cancelled"      // by a user
-	CauseAborted       Cause = "aborted"        // by a user
-	CausePreempted     Cause = "preempted"      // a rollback or a stop has cancelled it
-	CauseUnrelatedPush Cause = "unrelated_push" // its push changed no file in source.paths
-	CauseLatePush      Cause = "late_push"      // the push of a newer commit arrived first
-	CauseCrashed       Cause = "crashed"        // during traffic analysis, too many machines crashed or failed
-	CauseMetric        Cause = "metric"         // a verdict has failed
+	CauseCancelled     Cause = "cancelled"       // by a user
+	CauseAborted       Cause = "aborted"         // by a user
+	CausePreempted     Cause = "preempted"       // a rollback or a stop has cancelled it
+	CauseUnrelatedPush Cause = "unrelated_push"  // its push changed no file in source.paths
+	CauseLatePush      Cause = "late_push"       // the push of a newer commit arrived first
+	CauseCrashed       Cause = "crashed"         // during traffic analysis, too many machines crashed or failed
+	CauseMachines      Cause = "machines_failed" // too many machines failed to stage or start the release
+	CauseMetric        Cause = "metric"          // a verdict has failed
 )
 
 // Causes of a verdict.

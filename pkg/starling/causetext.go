@@ -2,7 +2,6 @@ package starling
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 )
 
@@ -123,7 +122,7 @@ func censusProblemOf(text string) CensusProblem {
 	return CensusProblem{Region: m[1], Reason: reason, Text: text}
 }
 
-const outputLabel = "; its last output:"
+const outputLabel, earlierLabel = "; its last output:", "earlier output: "
 
 // SplitReason separates a machine's reason from the output of the app. The output keeps its leading line break.
 func SplitReason(reason string) (summary, output string, hasOutput bool) {
@@ -153,12 +152,16 @@ func Headline(reason string) string {
 	if len(lines) == 1 {
 		return reason
 	}
+	return strings.TrimSuffix(lines[0], outputLabel) + ": " + likeliestError(lines[1:])
+}
+
+// likeliestError returns the last line that names an error, or else the last line.
+func likeliestError(lines []string) string {
 	likeliest := lines[len(lines)-1]
-	for _, line := range slices.Backward(lines[1:]) {
+	for _, line := range lines {
 		if errorLineRE.MatchString(line) {
 			likeliest = line
-			break
 		}
 	}
-	return strings.TrimSuffix(lines[0], outputLabel) + ": " + strings.TrimPrefix(strings.TrimSpace(likeliest), "earlier output: ")
+	return strings.TrimPrefix(strings.TrimSpace(likeliest), earlierLabel)
 }

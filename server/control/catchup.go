@@ -140,7 +140,7 @@ func (c *Deciding) awaitMachines(region string) {
 			c.propose(raftfsm.TypeHookBegin, raftfsm.HookBegin{ID: c.Dep.ID})
 		}
 	case t.tooManyFailed():
-		c.finishCounts(t.failedReason(), t)
+		c.end(starling.PhaseFailed, ending{starling.CauseMachines, t.failedReason()}, t)
 	case r.Counts.Settled() && (r.Counts.Target > 0 || r.Counts.Absent == 0):
 		c.propose(raftfsm.TypeHookBegin, raftfsm.HookBegin{ID: c.Dep.ID})
 	}

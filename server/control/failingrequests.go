@@ -5,7 +5,6 @@ import (
 	"maps"
 	"math"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -183,7 +182,7 @@ func firstSample(all []starling.FailureSample) string {
 	if len(all) == 0 {
 		return ""
 	}
-	return fmt.Sprintf(": %s: %s", all[0].Node, starling.Clip(strings.Join(strings.Fields(all[0].Reason), " "), MaxToldReasonBytes))
+	return ": " + all[0].Quote(MaxToldReasonBytes)
 }
 
 // switching reports whether the deployment of a goal is rolling out.

@@ -219,3 +219,17 @@ func TestApprovalByPlanWaitsForTheFreeze(t *testing.T) {
 		t.Errorf("within it: %v", err)
 	}
 }
+
+func TestAFreezeHoldsADeploymentOnEveryScreen(t *testing.T) {
+	b, _ := awaiting(t, func(a *starling.App) {
+		a.Deploy.Strategy.Freeze = []starling.Freeze{{Name: "now", From: "2000-01-01T00:00:00Z", Until: "2500-01-01T00:00:00Z"}}
+	})
+	why, errWhy := b.Server.Status.Why(t.Context(), "d1", "", "")
+	apps, errApps := b.Server.Status.AppStatuses(t.Context(), "web")
+	if err := errors.Join(errWhy, errApps); err != nil {
+		t.Fatal(err)
+	}
+	if hold := why.Standing.Hold; !strings.Contains(hold, "frozen by now") || !strings.Contains(hold, "starling approve") || apps.Apps[0].Next.Standing.Hold != hold {
+		t.Errorf("why has %q, and status %q", hold, apps.Apps[0].Next.Standing.Hold)
+	}
+}

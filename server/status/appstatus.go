@@ -147,7 +147,7 @@ func (s *Service) briefOf(v raftfsm.View, d *starling.Deployment) *starling.Depl
 	return &starling.DeploymentBrief{
 		ID: d.ID, Phase: d.Phase, PhaseAt: d.PhaseAt, Paused: d.Paused, Actor: d.Actor, Container: d.Spec.Deploy.Container != nil,
 		SHA: d.SHA, Ref: d.Ref, Branch: d.Branch, Image: d.Image, ImageDigest: d.ImageDigest, Commit: deploy.RecordedCommit(v, d), Artifact: d.Artifact, RollbackOf: d.RollbackOf, Order: d.Order,
-		WatchedUntil: s.watchedUntil(v, d), RollbackReason: rollbackReason(d), Suspicion: s.suspicion(d), Standing: d.Standing().Brief(),
+		WatchedUntil: s.watchedUntil(v, d), RollbackReason: rollbackReason(d), Suspicion: s.suspicion(d), Standing: s.standingOf(d).Brief(),
 	}
 }
 

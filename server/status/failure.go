@@ -23,6 +23,15 @@ const (
 	maxExcerptLineBytes = 400
 )
 
+// standingOf adds a freeze, which only the home's leader evaluates.
+func (s *Service) standingOf(d *starling.Deployment) starling.DeploymentStanding {
+	standing := d.Standing()
+	if t := s.replica.LeaderTerm(); t != nil && !d.Phase.Terminal() && d.Home == s.replica.Region {
+		standing.Hold = strings.Trim(standing.Hold+"; "+t.State.Frozen(s.replica.View(), d, t.Now()), "; ")
+	}
+	return standing
+}
+
 // explainFailure adds the progress of a revert and the app's error message, if d has failed or is an automatic rollback.
 func (s *Service) explainFailure(ctx context.Context, d *starling.Deployment, w *starling.Why) {
 	if rollbackReason(d) != "" {

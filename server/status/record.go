@@ -36,7 +36,7 @@ func (s *Service) History(f starling.DeploymentFilter) ([]starling.HistoryEntry,
 		e := starling.HistoryEntry{
 			ID: d.ID, Actor: d.Actor, From: d.From, CreatedAt: d.CreatedAt, EndedAt: d.EndedAt, Phase: d.Phase, Reason: d.Reason,
 			SHA: d.SHA, Ref: d.Ref, Branch: d.Branch, Image: d.Image, ImageDigest: d.ImageDigest, Artifact: d.Artifact, Generation: d.Generation, Release: d.Generation.Number(), RollbackOf: d.RollbackOf, Order: d.Order, Revision: d.Spec.Revision,
-			Approval: d.Approval, ApprovedBy: d.ApprovedBy(), Commits: d.Commits, Promotion: d.Promotion, FailedWorker: d.FailedWorker(), RevertedBy: d.RevertedBy, Standing: d.Standing().Brief(), Changes: []starling.FieldChange{},
+			Approval: d.Approval, ApprovedBy: d.ApprovedBy(), Commits: d.Commits, Promotion: d.Promotion, FailedWorker: d.FailedWorker(), RevertedBy: d.RevertedBy, Standing: s.standingOf(d).Brief(), Changes: []starling.FieldChange{},
 		}
 		if d.Repeats == "" && i+1 < len(ds) && raftfsm.DeploymentOwner(d).Same(raftfsm.DeploymentOwner(ds[i+1])) {
 			e.Changes = specs.changes(ds[i+1], d)

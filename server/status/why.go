@@ -27,7 +27,7 @@ func (s *Service) Why(ctx context.Context, id, machine, region string) (*starlin
 		return nil, fmt.Errorf("deployment %.80q: %w", id, starling.ErrNotFound)
 	}
 	w := &starling.Why{
-		Deployment: d.ID, App: d.App, Artifact: d.Artifact, Phase: d.Phase, Reason: d.Reason, Standing: d.Standing(),
+		Deployment: d.ID, App: d.App, Artifact: d.Artifact, Phase: d.Phase, Reason: d.Reason, Standing: s.standingOf(d),
 		Timings: d.Took(), Bytes: d.Bytes, Machines: d.Machines, Fence: d.Fence, WaitsFor: []string{}, Regions: []starling.RegionWhy{},
 	}
 	if !d.Phase.Terminal() {

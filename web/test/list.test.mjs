@@ -159,6 +159,7 @@ test('a hundred thousand machines in ten regions fit on the page', { timeout: 18
     await page.locator('.grid[aria-rowcount="1000"]').waitFor()
     await live(page)
     assert.equal(await page.locator('.region').count(), 10)
+    assert.match(await page.locator('.numbers li').filter({ hasText: 'Oldest active' }).textContent(), /deadline in \d/)
     assert.deepEqual(await page.locator('.region h3').evaluateAll((all) => all.map((h) => h.textContent).slice(0, 3)), ['us-west', 'us-central', 'us-easthere'], 'from west to east')
     assert.equal(await page.locator('.strip-flow').count(), 9, 'lines to the nine regions that fetch')
     assert.deepEqual(await page.locator('.region-machines').evaluateAll((all) => all.filter((p) => p.scrollWidth > p.clientWidth).map((p) => p.textContent)), [], 'numbers fit their cards')

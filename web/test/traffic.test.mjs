@@ -65,6 +65,7 @@ test('traffic holds a wave, is compared, and rolls a release back', async (t) =>
     await page.getByRole('region', { name: 'Output before the failure' }).getByText('TypeError: no price').waitFor({ timeout: 10_000 })
     return true
   })
+  assert.match(await page.locator('.deployment > header + *').textContent(), /TypeError: no price/, 'the error comes first')
   await page.goto(`${addr}/ui/apps/shop`)
   await page.getByText(/^Automatic rollback .*requests failed/).waitFor()
   await panel.waitFor()

@@ -23,7 +23,11 @@ func (s Style) Apps(apps []*starling.App, statuses map[string]starling.AppStatus
 
 // AppHeadline gives an app's health in one line.
 func (s Style) AppHeadline(app *starling.AppStatus) string {
-	return fmt.Sprintf("%s: %s; %s machines are healthy%s\n", app.Name, s.condition(app), healthyOf(app.Regions...), cordonedCaveat(app)+s.censusCaveat(*app))
+	caveats := cordonedCaveat(app) + s.censusCaveat(*app)
+	if s.Terminal && app.Condition == starling.ConditionUpdating && caveats == "" { // the others may serve the previous one
+		caveats = " on the wanted release"
+	}
+	return fmt.Sprintf("%s: %s; %s machines are healthy%s\n", app.Name, s.condition(app), healthyOf(app.Regions...), caveats)
 }
 
 // AppStatus describes one app. unheard are the regions that have not reported.
@@ -50,7 +54,11 @@ func (s Style) AppStatus(app *starling.AppStatus, unheard []string) string {
 			if fact := d.Standing.Summary(); s.Terminal && fact != "" {
 				b.WriteString("    " + OneLine(fact) + "\n")
 			}
-			for line := range strings.Lines(imageLine(d.Image, d.ImageDigest) + WatchLine(d.WatchedUntil) + automaticRollbackLine(d.RollbackReason) + suspicionLine(d.Suspicion)) {
+			undo := d.RollbackReason
+			if s.Terminal && d.Standing.Output != "" {
+				undo, _, _ = starling.SplitReason(undo)
+			}
+			for line := range strings.Lines(imageLine(d.Image, d.ImageDigest) + WatchLine(d.WatchedUntil) + automaticRollbackLine(undo) + suspicionLine(d.Suspicion)) {
 				b.WriteString("  " + line)
 			}
 		}
@@ -69,7 +77,7 @@ func (s Style) AppStatus(app *starling.AppStatus, unheard []string) string {
 	return b.String()
 }
 
-// condition is an app's condition. Terminals get a more exact word in its place, and a suspect app is never called healthy.
+// condition is an app's condition. Terminals get a more exact word in its place.
 func (s Style) condition(app *starling.AppStatus) string {
 	switch {
 	case s.Terminal && app.Reverting != nil:
@@ -78,7 +86,7 @@ func (s Style) condition(app *starling.AppStatus) string {
 		return "needs attention"
 	case app.Condition == starling.ConditionAiling:
 		return "unhealthy"
-	case app.Condition == starling.ConditionHealthy && isSuspect(app):
+	case s.Terminal && app.Condition == starling.ConditionHealthy && isSuspect(app):
 		return "suspect"
 	}
 	return OrDash(string(app.Condition))

@@ -41,7 +41,7 @@ func (s Style) HistoryTable(all []starling.HistoryEntry) string {
 		}
 		older := (&starling.Deployment{Reason: all[i].Reason, RevertedBy: all[i].RevertedBy}).Standing().Brief() // for servers that send none
 		standing := cmp.Or(all[i].Standing, older)
-		for _, fact := range []string{standing.Undo, standing.Summary()} {
+		for _, fact := range []string{standing.Summary(), standing.Undo} {
 			if fact != "" {
 				lines[i+1] += "  " + fit(OneLine(fact), max(minWhatColumns, width-2)) + "\n"
 			}

@@ -56,7 +56,10 @@ func (s Style) Plan(p *starling.Plan) string {
 			row(r.Name, r.Machines, r.Absent, r.Held, r.Placed, r.Leaving)
 		}
 	})
-	w.WriteString(regions + "\n" + s.stageTable(p) + s.Changes(p.Changes))
+	w.WriteString(regions + "\n" + s.stageTable(p))
+	if !s.Terminal || !p.Previous.Artifact.IsZero() { // before the first release, every setting is a change
+		w.WriteString(s.Changes(p.Changes))
+	}
 	for _, wait := range p.WaitsFor {
 		fmt.Fprintf(w, "waits for: %s\n", wait.Text)
 	}

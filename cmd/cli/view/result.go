@@ -11,6 +11,11 @@ import (
 
 // Result says how a deployment stands at now, or how it has ended.
 func (s Style) Result(d *starling.Deployment, now time.Time) string {
+	return s.ExplainedResult(d, &starling.Why{}, now)
+}
+
+// ExplainedResult is Result, with the output that y has found in the app's log.
+func (s Style) ExplainedResult(d *starling.Deployment, y *starling.Why, now time.Time) string {
 	phase := s.value(d.Phase)
 	state := phase + " in " + MS(d.Timings.TotalMS)
 	if !d.Phase.Terminal() {
@@ -33,10 +38,13 @@ func (s Style) Result(d *starling.Deployment, now time.Time) string {
 	if d.Reason != "" {
 		reason = "  reason: " + s.indented(d.Reason) + "\n"
 	}
-	if standing := d.Standing(); s.Terminal && d.Phase == starling.PhaseFailed {
-		if standing.Failure != "" {
-			machines, reason = s.failure(standing)+machines, ""
-		}
+	standing, rollback := withLoggedError(d.Standing(), y), rollbackLines(d, "  ")
+	if s.Terminal && standing.Failure+standing.Output != "" && d.Phase.Terminal() {
+		machines, reason = s.failure(standing)+machines, ""
+		rollback, _, _ = starling.SplitReason(strings.TrimSuffix(rollback, "\n"))
+		rollback = strings.TrimPrefix(rollback+"\n", "\n")
+	}
+	if s.Terminal && d.Phase == starling.PhaseFailed {
 		for line := range strings.Lines(EscapeControls(failedMachinesText(d.Machines.Samples, standing.Failure))) {
 			machines += "  " + line
 		}
@@ -47,7 +55,7 @@ func (s Style) Result(d *starling.Deployment, now time.Time) string {
 	if s.Verbose && d.Fence != nil {
 		fence = "  " + fenceText(d.Fence) + "\n"
 	}
-	return d.ID + " " + state + stages + "\n" + machines + imageLine(d.Image, d.ImageDigest) + overhead + rollbackLines(d, "  ") +
+	return d.ID + " " + state + stages + "\n" + machines + imageLine(d.Image, d.ImageDigest) + overhead + rollback +
 		unreachableLine(d) + verdictLines(d) + s.choose("", lowTrafficAdvice(d)) + hookLines(d) + s.choose("", failedWorkerLine(d.FailedWorker())) + reason + fence
 }
 
@@ -56,12 +64,25 @@ func (s Style) failure(f starling.DeploymentStanding) (text string) {
 	if f.Output != "" {
 		text = "\n    " + s.paint(bold, s.indented(EscapeControls(f.Output))) + "\n\n"
 	}
-	return text + "  " + s.indented(EscapeControls(f.Failure)) + "\n  " + OneLine(f.Reason) + "\n"
+	for _, fact := range []string{s.indented(EscapeControls(f.Failure)), OneLine(f.Reason)} {
+		if fact != "" {
+			text += "  " + fact + "\n"
+		}
+	}
+	return text
+}
+
+// withLoggedError prefers the excerpt from the app's log, which has stack frames, to a reason's single line.
+func withLoggedError(f starling.DeploymentStanding, y *starling.Why) starling.DeploymentStanding {
+	if f.Failure == "" && y.Output != nil && y.Output.Text != "" {
+		f.Output, f.Failure = strings.TrimSuffix(y.Output.Text, "\n"), y.Output.Region+"/"+y.Output.Machine+" printed this before the failure"
+	}
+	return f
 }
 
 // NextStep says, on a terminal, what to do after machines have failed.
 func (s Style) NextStep(d *starling.Deployment) string {
-	if !s.Terminal || d.Standing().Failure == "" {
+	if cause := d.EndCause(); !s.Terminal || d.Standing().Failure == "" && cause != starling.CauseMetric && cause != starling.CauseCrashed {
 		return ""
 	}
 	return "  next: correct the cause and deploy again; `starling logs " + d.App + "` has more output\n"

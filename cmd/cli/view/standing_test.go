@@ -51,4 +51,147 @@ func TestAWaitingWaveHasNoGrowingEstimate(t *testing.T) {
 			t.Errorf("%s: %q", phase, got)
 		}
 	}
+	if got := toGo(&starling.DeploymentProgress{EndsAt: time.Unix(1, 3e8)}, time.Unix(1, 0), true); got != "" {
+		t.Errorf("less than a second: %q", got)
+	}
+}
+
+func TestAFailureFoundByVisitorsLeadsWithTheLoggedError(t *testing.T) {
+	const appError = "KeyError: 'cart'"
+	s, logged := Style{Terminal: true}, &starling.Output{Region: "r1", Machine: "m1", Text: appError + "\n"}
+	for _, d := range []*starling.Deployment{
+		{Phase: starling.PhaseFailed, Reason: "metric traffic: too many errors"},
+		{Phase: starling.PhaseSucceeded, Rollback: &starling.RollbackSummary{Reason: "too many errors: m1: crashed; its last output: " + appError}},
+	} {
+		y := &starling.Why{Phase: d.Phase, Reason: d.Reason, Standing: d.Standing(), Output: logged}
+		if d.Rollback != nil {
+			y.Answer = []string{"This is an automatic rollback: " + d.Rollback.Reason + "."}
+		}
+		for screen, text := range map[string]string{"result": s.ExplainedResult(d, y, time.Time{}), "why": s.Why(y) + s.FailureText(y)} {
+			if screen == "why" && strings.Contains(text, "was rolled back") != (d.Rollback != nil) {
+				t.Errorf("whose error it is:\n%s", text)
+			}
+			if _, after, _ := strings.Cut(text, appError); !strings.Contains(after, "too many errors") || strings.Contains(after, appError) || strings.Contains(text, "same rack") {
+				t.Errorf("%s:\n%s", screen, text)
+			}
+		}
+	}
+}
+
+func TestAFirstPlanListsNoSettingsOnATerminal(t *testing.T) {
+	p := &starling.Plan{Changes: []starling.FieldChange{{Field: "deploy.run", New: "x"}}}
+	lists := func(s Style) bool { return strings.Contains(s.Plan(p), "deploy.run") }
+	if lists(Style{Terminal: true}) || !lists(Style{}) {
+		t.Error("only the piped plan must list them")
+	}
+	if p.Previous.Artifact = (starling.Digest{1}); !lists(Style{Terminal: true}) {
+		t.Error("a later plan must list its changes")
+	}
+}
+
+func TestARolloutIsNotCalledAnOutage(t *testing.T) {
+	app := &starling.AppStatus{Name: "shop", Condition: starling.ConditionUpdating, Regions: []starling.AppRegion{{Machines: 3}}}
+	wantText(t, Style{Terminal: true}.AppHeadline(app), "shop: updating; 0/3 machines are healthy on the wanted release\n")
+	wantText(t, Style{}.AppHeadline(app), "shop: updating; 0/3 machines are healthy\n")
+}
+
+func TestNextStepFollowsAFailureOfTheRelease(t *testing.T) {
+	sample := starling.FailureSample{Region: "r1", Node: "m1", Reason: "exited"}
+	for _, c := range []struct {
+		d    starling.Deployment
+		want bool
+	}{
+		{starling.Deployment{Reason: "too many: r1/m1: exited", Machines: starling.Counts{Samples: []starling.FailureSample{sample}}}, true},
+		{starling.Deployment{Cause: starling.CauseMetric}, true},
+		{starling.Deployment{Cause: starling.CauseCrashed}, true},
+		{starling.Deployment{Cause: starling.CauseAborted}, false},
+	} {
+		if got := (Style{Terminal: true}).NextStep(&c.d); (got != "") != c.want || piped.NextStep(&c.d) != "" {
+			t.Errorf("%q, %q: %q", c.d.Reason, c.d.Cause, got)
+		}
+	}
+}
+
+func TestTheErrorOfAnAutomaticRollbackAppearsOnce(t *testing.T) {
+	const appError = "panic: no"
+	d := &starling.Deployment{ID: "d-2", Phase: starling.PhaseSucceeded, Rollback: &starling.RollbackSummary{Reason: "m1: crashed; its last output: " + appError}}
+	y := &starling.Why{Phase: d.Phase, Standing: d.Standing(), Answer: []string{d.Rollback.Reason}, Output: &starling.Output{Note: "unavailable"}}
+	for _, s := range []Style{{Terminal: true}, piped} {
+		brief := func(standing starling.DeploymentStanding) *starling.AppStatus {
+			return &starling.AppStatus{Release: &starling.DeploymentBrief{RollbackReason: d.Rollback.Reason, Standing: standing}}
+		}
+		for screen, text := range map[string]string{
+			"status": s.AppStatus(brief(d.Standing().Brief()), nil), "status from an older server": s.AppStatus(brief(starling.DeploymentStanding{}), nil),
+			"result": s.ExplainedResult(d, y, noon), "why": s.Why(y),
+		} {
+			lead := strings.Contains(text, "\n    ") && !strings.Contains(text, "last output")
+			if strings.Count(text, appError) != 1 || !strings.HasSuffix(text, "\n") || strings.Contains(text, "\n  \n") || lead != (s.Terminal && !strings.Contains(screen, "older")) {
+				t.Errorf("%s, terminal %t:\n%s", screen, s.Terminal, text)
+			}
+			if strings.Contains(text, "was rolled back") != (s.Terminal && screen == "why") {
+				t.Errorf("%s, terminal %t, about the rollback:\n%s", screen, s.Terminal, text)
+			}
+		}
+	}
+}
+
+func TestAMachinesOwnReportIsPreferredToTheLog(t *testing.T) {
+	sample := starling.FailureSample{Region: "r1", Node: "m1", Reason: "out of memory"}
+	d := &starling.Deployment{Phase: starling.PhaseFailed, Reason: "too many: r1/m1: " + sample.Reason}
+	d.Machines = starling.Counts{Target: 1, Failed: 1, Samples: []starling.FailureSample{sample}}
+	y := &starling.Why{Phase: d.Phase, Reason: d.Reason, Machines: d.Machines, Standing: d.Standing(), Output: &starling.Output{Text: "Error: other\n"}}
+	s := Style{Terminal: true}
+	for _, text := range []string{s.ExplainedResult(d, y, noon), s.Why(y)} {
+		if !strings.Contains(text, "\n  r1/m1: out of memory\n  too many\n") || strings.Contains(text, "Error: other") {
+			t.Error(text)
+		}
+	}
+	if text := piped.ExplainedResult(d, y, noon); strings.Count(text, sample.Reason) != 1 {
+		t.Error(text)
+	}
+}
+
+func TestOnlyAHealthyAppIsCalledSuspect(t *testing.T) {
+	for condition, want := range map[starling.Condition]string{starling.ConditionHealthy: "suspect", starling.ConditionUpdating: "updating"} {
+		app := &starling.AppStatus{Condition: condition, Release: &starling.DeploymentBrief{Suspicion: "more errors"}}
+		wantText(t, Style{Terminal: true}.condition(app), want)
+		wantText(t, piped.condition(app), string(condition))
+	}
+}
+
+func TestPipedEstimatesAreUnchanged(t *testing.T) {
+	wave := &starling.DeploymentProgress{Phase: starling.PhaseRollingOut, LeftMS: 4000}
+	wantText(t, toGo(wave, noon, false), "about 4s left in this phase")
+	if got := toGo(&starling.DeploymentProgress{EndsAt: noon.Add(time.Second / 2)}, noon, false); !strings.HasSuffix(got, " to go") {
+		t.Errorf("less than a second: %q", got)
+	}
+}
+
+func TestEstimatesAtTheirLimits(t *testing.T) {
+	wantText(t, toGo(&starling.DeploymentProgress{EndsAt: noon.Add(time.Second)}, noon, true), "about 1s to go")
+	overdue := &starling.DeploymentProgress{Phase: starling.PhaseStaging, EndsAt: noon, LeftMS: 4000}
+	wantText(t, toGo(overdue, noon, true), "about 4s left in this phase")
+}
+
+func TestOnlyAFailedResultListsFailedMachines(t *testing.T) {
+	sample := starling.FailureSample{Region: "r1", Node: "m1", Reason: "no space left"}
+	for phase, want := range map[starling.Phase]bool{starling.PhaseFailed: true, starling.PhaseSucceeded: false} {
+		d := &starling.Deployment{Phase: phase, Machines: starling.Counts{Target: 200, Failed: 1, Samples: []starling.FailureSample{sample}}}
+		if text := (Style{Terminal: true}).Result(d, noon); strings.Contains(text, "failed: r1/m1: no space left") != want {
+			t.Errorf("%s:\n%s", phase, text)
+		}
+	}
+}
+
+func TestWhyKeepsOutputThatItsLeadDoesNotShow(t *testing.T) {
+	const answer = "m2 is unhealthy; its last output: no database"
+	for name, y := range map[string]*starling.Why{
+		"an open deployment":   {Phase: starling.PhaseRollingOut},
+		"an unhealthy machine": {Phase: starling.PhaseSucceeded, Ailments: make([]starling.Ailment, 1)},
+	} {
+		y.Standing.Output, y.Answer = "panic: no", []string{answer}
+		if text := (Style{Terminal: true}).Why(y); !strings.Contains(text, answer) || strings.Contains(text, "rolled back") {
+			t.Errorf("%s:\n%s", name, text)
+		}
+	}
 }

@@ -276,6 +276,7 @@ func standing(p *starling.DeploymentProgress, terminal bool) string {
 // empty where nobody knows.
 func toGo(p *starling.DeploymentProgress, now time.Time, terminal bool) string {
 	switch left := p.EndsAt.Sub(now); {
+	case terminal && left > 0 && left < time.Second:
 	case left > 0:
 		return fmt.Sprintf("about %s to go", roughly(left.Milliseconds()))
 	case p.LeftMS > 0 && (!terminal || p.Phase != starling.PhaseRollingOut): // waves do not advance evenly, so that figure grows while one waits

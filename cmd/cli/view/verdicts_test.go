@@ -53,7 +53,10 @@ func TestSuspectReleaseIsNotCalledHealthy(t *testing.T) {
 	suspect := &starling.DeploymentBrief{ID: "d1", Suspicion: "2 of 9 requests failed"}
 	for _, app := range []*starling.AppStatus{{Release: suspect}, {Release: &starling.DeploymentBrief{ID: "d1"}, Next: suspect}} {
 		app.Name, app.Condition = "shop", starling.ConditionHealthy
-		text := piped.AppStatus(app, nil)
+		if text := piped.AppStatus(app, nil); !strings.HasPrefix(text, "shop: healthy;") || !strings.Contains(text, "suspect: 2 of 9") {
+			t.Errorf("scripts parse the first line, and need the suspicion too:\n%s", text)
+		}
+		text := Style{Terminal: true}.AppStatus(app, nil)
 		if !strings.HasPrefix(text, "shop: suspect;") || !strings.Contains(text, "suspect: 2 of 9") || HealthySentence(&starling.Why{Deployment: "d1"}, app) != "" {
 			t.Error(text)
 		}

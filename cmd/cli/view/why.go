@@ -21,18 +21,26 @@ func (s Style) Why(y *starling.Why) string {
 	if brief || s.Terminal && y.Timings == (starling.Timings{}) {
 		took = ""
 	}
+	if brief && y.Phase == starling.PhaseSucceeded && y.Standing.Undo != "" {
+		took = ". A release was rolled back automatically:"
+	}
 	if s.Terminal && (y.Phase == starling.PhaseFailed || y.Phase == starling.PhaseSucceeded) {
 		verb = "has"
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s of %s %s %s%s%s\n", y.Deployment, y.App, verb, y.Phase, since, took)
-	if brief && y.Standing.Failure != "" {
-		b.WriteString(s.failure(y.Standing))
+	standing := withLoggedError(y.Standing, y)
+	leads := s.Terminal && standing.Output != "" || brief && standing.Failure != ""
+	if leads {
+		b.WriteString(s.failure(standing))
 	} else if reason != "" {
 		b.WriteString("  reason: " + s.indented(reason) + "\n")
 	}
 	b.WriteString(s.fenceLine(y.Fence))
 	for _, sentence := range answer {
+		if leads && y.Phase.Terminal() && len(y.Ailments) == 0 {
+			sentence, _, _ = starling.SplitReason(sentence)
+		}
 		b.WriteString("  " + OneLine(sentence) + "\n")
 	}
 	switch traffic := TrafficLines(y.Traffic); {

@@ -152,11 +152,11 @@ func TestWhyConcernsTheReleaseOnceItsTransferIsOver(t *testing.T) {
 
 func TestFailureTextShowsTheOutputOrWhyThereIsNone(t *testing.T) {
 	y := &starling.Why{App: "web"}
-	wantText(t, FailureText(y), "")
+	wantText(t, Style{}.FailureText(y), "")
 	y.Output = &starling.Output{Region: "eu", Machine: "m1", Text: "a\x1b[2J\nb\n"}
-	wantLines(t, FailureText(y), "output of web on eu/m1 before the failure:", `  a\x1b[2J`, "  b")
+	wantLines(t, Style{}.FailureText(y), "output of web on eu/m1 before the failure:", `  a\x1b[2J`, "  b")
 	y.Output.Note, y.Reverting = "not\npermitted", &starling.Reverting{From: "d-1", To: digestA}
-	wantLines(t, FailureText(y), "not; permitted", "web is reverting from d-1 to the previous release (aa0000000000); no rollback is needed")
+	wantLines(t, Style{}.FailureText(y), "not; permitted", "web is reverting from d-1 to the previous release (aa0000000000); no rollback is needed")
 }
 
 func TestAnAppIsCalledHealthyOnlyIfNothingNeedsAnExplanation(t *testing.T) {

@@ -17,7 +17,7 @@ func concernsRelease(y *starling.Why) bool {
 		unplaced := slices.ContainsFunc(y.Regions, func(r starling.RegionWhy) bool { return r.ChunksDone < r.ChunksTotal && !r.Placed })
 		return !unplaced && len(n.Distrusted) == 0 && n.Target > 0 && n.Staged+n.Failed >= n.Target
 	default:
-		return y.Phase == starling.PhaseSucceeded && len(y.Ailments) > 0
+		return y.Phase == starling.PhaseSucceeded && (len(y.Ailments) > 0 || y.Standing.Undo != "")
 	}
 }
 
@@ -58,13 +58,13 @@ func failedMachinesText(samples []starling.FailureSample, shown string) string {
 }
 
 // FailureText has the app's error message and the progress of its revert. It is for standard error.
-func FailureText(w *starling.Why) string {
+func (s Style) FailureText(w *starling.Why) string {
 	var b strings.Builder
 	switch o := w.Output; {
 	case o == nil:
 	case o.Note != "":
 		b.WriteString(OneLine(o.Note) + "\n")
-	default:
+	case !s.Terminal: // there, the result leads with it
 		fmt.Fprintf(&b, "output of %s on %s/%s before the failure:\n", w.App, o.Region, o.Machine)
 		for line := range strings.Lines(EscapeControls(o.Text)) {
 			b.WriteString("  " + line)

@@ -228,7 +228,8 @@ export function DeploymentPage({ id }: { id: string }) {
   const spreads = d.generation.sequence > 0
   const failed = d.phase === 'failed'
   const failure = <>{why.value?.output && <FailureOutput o={why.value.output} />}<Failing d={d} standing={why.value?.standing} /></>
-  const logMatters = logWanted || !failed || !d.machines.samples?.length
+  const leads = failed || Boolean(why.value?.output)
+  const logMatters = logWanted || !leads || !(d.machines.samples?.length || why.value?.output?.text) || Boolean(d.hooks?.some((h) => h.state === 'failed'))
   return (
     <div class="page deployment" data-deployment={d.id} data-phase={d.phase}>
       <header class="title">
@@ -236,7 +237,7 @@ export function DeploymentPage({ id }: { id: string }) {
         <div class="title-right" aria-live="polite"><PhaseBadge phase={d.phase} paused={d.paused} large /></div>
         <Actions d={d} />
       </header>
-      {failed && failure}
+      {leads && failure}
       <section class="panel padded" aria-label="Progress">
         {d.build_only ? <BuildResult d={d} /> : (
           <>
@@ -253,7 +254,7 @@ export function DeploymentPage({ id }: { id: string }) {
       {d.reverted_by && <RevertedBy id={d.reverted_by} />}
       {d.rollback?.reason && <AutomaticRollback id={d.id} reason={d.rollback.reason} />}
       <Ailing of={ailing} />
-      {!failed && failure}
+      {!leads && failure}
       <div class="two">
         <div class="stack">
           {under && <Panel title="Next steps" class="next"><Waits why={why.value} d={d} />{!d.build_only && <><p class="then">Then {nextOf(d)}.</p><Waves d={d} now={now.value} /></>}</Panel>}

@@ -34,7 +34,7 @@ function Numbers() {
   return (
     <ul class="numbers" aria-label="Now">
       <li><span class="label">In flight</span><b class="num">{count(flying.length)}</b><span class="dim">{waits > 0 ? `${waits} awaiting approval` : flying.filter((d) => d.phase === 'queued').length + ' queued'}</span></li>
-      <li class={oldest && age > budget * 0.8 ? 'warn' : ''}><span class="label">Oldest active</span><b class="num">{oldest ? clock(age) : '–'}</b><span class="dim">{oldest ? <Link to={`/deployments/${oldest.id}`}>{oldest.app}, {clock(Math.max(0, budget - age))} left</Link> : 'none in progress'}</span></li>
+      <li class={oldest && age > budget * 0.8 ? 'warn' : ''}><span class="label">Oldest active</span><b class="num">{oldest ? clock(age) : '–'}</b><span class="dim">{oldest ? <Link to={`/deployments/${oldest.id}`}>{oldest.app}, deadline in {clock(Math.max(0, budget - age))}</Link> : 'none in progress'}</span></li>
       <li class="wide"><span class="label">Throughput now</span><b class="num">{bytes(r.wan + r.cache + r.peer)}/s</b><span class="dim num">peers {bytes(r.peer)} · caches {bytes(r.cache)} · WAN {bytes(r.wan)}</span><Spark values={rates.value.map((x) => x.total)} label="Throughput over the last minute" /></li>
       <li><span class="label">Finished in 24 h</span><b class="num">{count(ended.length)}{partial && '+'}</b><span class="dim num"><span class="good">✓ {count(good)}</span> · <span class={bad ? 'bad' : ''}>✕ {count(bad)}</span></span></li>
     </ul>
