@@ -27,7 +27,7 @@ type WANConfig struct {
 	RTT, Queue, Cut                time.Duration
 	Loss                           float64 // 0 to 1
 	RateMbit, UplinkMbit, SlowMbit int
-	Build, CachesOnly, TCP         bool
+	Build, Update, CachesOnly, TCP bool
 	Seed                           uint64
 	Tell                           trial.Progress
 }
@@ -46,6 +46,8 @@ func (c *WANConfig) Check() error {
 		return starling.Invalidf("--urgent", "%d is not between 0 and 5%% of --bytes", c.UrgentBytes)
 	case c.UrgentBytes > 0 && c.CachesOnly:
 		return starling.Invalidf("--urgent", "needs the machines that --caches-only throttles")
+	case c.Update && (!c.Build || c.CachesOnly):
+		return starling.Invalidf("--update", "needs --build, and the machines that --caches-only throttles")
 	case c.RTT < 2*time.Millisecond || c.RTT > time.Second:
 		return starling.Invalidf("--rtt", "%s is not between 2ms and 1s", c.RTT)
 	case c.Queue < 2*time.Millisecond || c.Queue > time.Second:
@@ -192,7 +194,11 @@ func (r *wanRun) measure(ctx context.Context, res *WANResult) error {
 	if err != nil || r.CachesOnly {
 		return err
 	}
-	return r.verify(ctx)
+	if err := r.verify(ctx); err != nil || !r.Update {
+		return err
+	}
+	res.Update, err = r.measureUpdate(ctx)
+	return err
 }
 
 func (r *wanRun) copyLogs() error {
@@ -228,12 +234,14 @@ Needs root, iproute2 and /dev/net/tun; --build also needs git and bubblewrap.`
 	p.IntVar(&c.SlowMbit, "slow-path", 0, "`Mbit/s` between the home and the last region; 0: as --rate")
 	p.DurationVar(&c.Cut, "cut", 0, "disconnect the last region for this `time` during replication")
 	p.BoolVar(&c.Build, "build", false, "build a commit into programs and random data, and run it with a health check, instead of pushing random data")
+	p.BoolVar(&c.Update, "update", false, "with --build, then deploy one changed line; needs openssl, and six times --bytes of disk")
 	trial.BytesVar(p, &c.UrgentBytes, "urgent", 0, "also time an urgent deployment of this size, alone and beside the transfer")
 	p.BoolVar(&c.CachesOnly, "caches-only", false, "throttle the machines and stop once all caches hold the artifact, which leaves the CPU to replication")
 	p.BoolVar(&c.TCP, "tcp", true, "first measure one TCP stream with BBR from the home to the second region")
 	p.Uint64Var(&c.Seed, "seed", 1, "of packet loss and pushed content")
 	p.StringVar(&c.Logs, "logs", "", "copy the processes' logs to this `folder` at the end")
 	trial.Place(p, "logs")
+	trial.Optional(p, "update")
 	limit := p.Duration("duration", 40*time.Minute, "give up after this `time`")
 	s.Limit = func() time.Duration { return *limit }
 	rig.Folder(s, &c.Dir, env.Temp)
@@ -249,6 +257,7 @@ Needs root, iproute2 and /dev/net/tun; --build also needs git and bubblewrap.`
 		{Name: "home_copies", Unit: "copies", Better: trial.Lower, Help: "of the stored artifact that left the home, with packet headers"},
 		{Name: "cache_rss_mb", Unit: "MB", Better: trial.Lower, Help: "peak resident memory of the largest cache"},
 		{Name: "healthy_s", Unit: "s", Better: trial.Lower, Help: "from the build's end, or the submission, until all machines are healthy"},
+		{Name: "update.healthy_s", Unit: "s", Better: trial.Lower, Help: "the same for the changed line"},
 		{Name: "urgent.ratio", Unit: "× alone", Better: trial.Lower, Help: "median time of an urgent deployment beside the transfer"},
 	}
 	s.Check = func() (err error) {

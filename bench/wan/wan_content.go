@@ -21,11 +21,15 @@ const (
 	bulkApp = "bulk"
 	// listChecksums lists a tree's files without any of the product's code. Each artifact carries the list as CHECKSUMS.
 	listChecksums = `find . -type f ! -name CHECKSUMS -print0 | LC_ALL=C sort -z | xargs -0 cksum`
-	// wanBuildScript takes the number of random bytes.
-	wanBuildScript = `mkdir out; cp server out/
+	// wanBuildScript takes a command that prints random bytes, and their number.
+	wanBuildScript = `mkdir out; cp server VERSION out/
 xargs -0r cp --parents --no-preserve=mode -t out <programs
-cd out; head -c %d /dev/urandom >data
+cd out; %s | head -c %d >data
 ` + listChecksums + ` >CHECKSUMS`
+	repeatableRandom = `openssl enc -aes-128-ctr -K $(printf %032d 0) -iv $(printf %032d 0) </dev/zero 2>/dev/null`
+	// commitVersion writes its argument into VERSION, commits all files, and prints the commit.
+	commitVersion = `echo "$1" >VERSION; git add --all
+git -c user.name=Bench -c user.email=bench@starling.example commit -qm release; git rev-parse HEAD`
 )
 
 // runScript runs a shell script in a directory and returns its output.
@@ -78,12 +82,15 @@ func (r *wanRun) prepareCommit(ctx context.Context) (starling.Submission, error)
 		os.WriteFile(filepath.Join(repo, "server"), server, 0o755)); err != nil {
 		return s, err
 	}
-	s.SHA, err = runScript(ctx, repo, `git init -q --initial-branch=main; git config core.compression 0; git add --all
-git -c user.name=Bench -c user.email=bench@starling.example commit -qm release; git rev-parse HEAD`)
+	s.SHA, err = runScript(ctx, repo, "git init -q --initial-branch=main; git config core.compression 0; "+commitVersion, "1")
 	if err != nil {
 		return s, fmt.Errorf("make the commit: %w", err)
 	}
-	script := fmt.Sprintf(wanBuildScript, r.Bytes-serverBytes-programBytes)
+	random := "cat /dev/urandom"
+	if r.Update {
+		random = repeatableRandom
+	}
+	script := fmt.Sprintf(wanBuildScript, random, r.Bytes-serverBytes-programBytes)
 	return s, r.apply(ctx, starling.App{
 		Name: bulkApp, Source: starling.SourceSpec{Git: repo},
 		Build: &starling.BuildSpec{Command: []string{"sh", "-ec", script}, Output: "out"},
@@ -94,6 +101,24 @@ git -c user.name=Bench -c user.email=bench@starling.example commit -qm release; 
 			},
 		},
 	})
+}
+
+// measureUpdate deploys a commit that changes one line of the release.
+func (r *wanRun) measureUpdate(ctx context.Context) (*WANUpdate, error) {
+	sha, err := runScript(ctx, filepath.Join(r.world.Dir, "repo"), commitVersion, "2")
+	if err != nil {
+		return nil, fmt.Errorf("change a line: %w", err)
+	}
+	r.Cut = 0
+	t := &wanTransfer{wanRun: r}
+	if err := t.run(ctx, starling.Submission{App: bulkApp, SHA: sha}); err != nil {
+		return nil, err
+	}
+	took := t.deployment.Timings
+	return &WANUpdate{
+		BuildS: float64(took.BuildMS) / 1000, StageS: float64(took.StageMS) / 1000,
+		HealthyS: float64(took.TotalMS-took.QueuedMS-took.BuildMS) / 1000, WireBytes: t.inbound(r.Regions - 1).Bytes,
+	}, r.verify(ctx)
 }
 
 // serverProgram returns this program or, if the artifact is too small for it, a script that starts it.

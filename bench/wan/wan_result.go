@@ -38,12 +38,21 @@ type WANResult struct {
 	CutAtS      float64            `json:"cut_at_s,omitempty"` // after the build's end; negative: before it
 	Simulated   *WANPrediction     `json:"simulated,omitempty"`
 	Urgent      *UrgentResult      `json:"urgent,omitempty"`
+	Update      *WANUpdate         `json:"update,omitempty"`
 	Bytes       int64              `json:"bytes"`
 	StoredBytes int64              `json:"stored_bytes"` // one compressed copy
 	CPUS        map[string]float64 `json:"cpu_s"`        // by role; "bench" includes the link emulator
 	Regions     []WANRegion        `json:"regions"`      // without the home
 
 	lines []trial.Line
+}
+
+// WANUpdate is the result for one changed line.
+type WANUpdate struct {
+	BuildS    float64 `json:"build_s"`
+	StageS    float64 `json:"stage_s"`    // machines write the second release whole
+	HealthyS  float64 `json:"healthy_s"`  // after the build's end
+	WireBytes int64   `json:"wire_bytes"` // all traffic to the last region since the submission
 }
 
 // WANRegion is the result for one region.
