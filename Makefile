@@ -198,7 +198,7 @@ test-behaviour: tools build ## Check: Compare what apps and scripts see with ear
 test-all: ## Check: Run every stage of CI at full size, and those that it omits (root, hours)
 	FULL=1 packaging/stages.sh ci-tools lint build compat cross test test-slow-packages test-slow-e2e test-latency test-simulators test-race-packages test-race-clusters \
 		test-behaviour demo demo-installed test-switching verdicts backups test-dockerfiles test-imagediff test-imageapps test-images test-web test-clients test-recipes \
-		fuzz mutants model soak histories wan wan-short cell-short 'cell MISSED=0' growth day-short 'day MISSED=0' serving bench-update chaos test-hosts test-package test-vm
+		fuzz mutants model soak histories wan wan-short cell-short cell growth day-short day serving bench-update chaos test-hosts test-package test-vm
 
 prebuild: ## Prerequisites: Compile what test-slow and test-race need
 	go test -vet=off -count=1 -timeout 0 ./packaging/released -run TestEveryReleaseBuilds
@@ -248,26 +248,13 @@ HISTORY ?= 10m
 histories: ## Faults: Record and check histories under faults; HISTORY=10m sets the duration
 	go test ./node ./e2e -run TestHistories -v -timeout 0 -history.for=$(HISTORY) -history.seed=$(SEED)
 
-bench: demo ## Benchmarks: Measure the main figures of docs/performance.md (root)
-	@packaging/need.sh ip:iproute2 zstd aria2c:aria2 opentracker haproxy
-	@/usr/bin/python3 -c 'import libtorrent' 2>/dev/null || packaging/need.sh python3-libtorrent
-	bin/starling-bench build --json
-	bin/starling-bench swarm --json --compare aria2,libtorrent --rate 200
-	bin/starling-bench swarm --json --compare aria2 --machines 40 --bytes 20MB --rate 10
-	bin/starling-bench swarm --json --compare aria2 --machines 1 --bytes 1GB --baseline
-	bin/starling-bench swarm --json --tcp --machines 1 --bytes 1GB
-	bin/starling-bench swarm --json --tcp
-	bin/starling-bench run bench/scenarios/global.hcl
-	bin/starling-bench serve --json --switch proxy --compare haproxy$$(command -v traefik >/dev/null && echo ,traefik)
-	bin/starling-bench serve --json
-	bin/starling-bench fleet --json --machines 100000
-	go test ./artifact -run - -bench ManySmallFiles -benchtime 2x
-	bin/starling-bench chunk --json
-	bin/starling-bench submit --json
-	bin/starling-bench swarm --json --compare aria2,libtorrent
-	bin/starling-bench swarm --json --compare aria2,libtorrent --rate 200 --tree "$$(go env GOROOT)"
-	bin/starling-bench queue --json
-	bin/starling-bench sim --json
+# It needs root, an idle computer, 60 GB of disk and over an hour. KRAKEN names a built checkout of Kraken: docs/contributing/benchmarks.md.
+bench: tools build buildkit ## Benchmarks: Measure, and write the figures of README.md and docs/performance.md (root)
+	@packaging/need.sh ip:iproute2 jq openssl rsync npm javac:default-jdk-headless haproxy /usr/sbin/nginx:nginx-light buildah podman runc slirp4netns \
+		/usr/share/doc/busybox-static/copyright:busybox-static
+	@packaging/need.sh --unpack docker-registry:docker-registry
+	KRAKEN=$(KRAKEN) bench/figures/measure.sh bin/figures
+	go test ./bench -run TestPagesHaveTheRecordedFigures -count=1 -figures $(CURDIR)/bin/figures
 
 # An empty cache refills 2 GB from an S3 server, against `rclone copy`: docs/backup.md.
 .PHONY: bench-refill
@@ -340,8 +327,8 @@ wan: build ## Benchmarks: Measure replication over emulated long links (root)
 	@packaging/need.sh ip:iproute2
 	bin/starling-bench run bench/scenarios/wan.hcl
 wan-short: tools build ## Benchmarks: Check the results of a small replication, but not its timing (root)
-	@packaging/need.sh ip:iproute2
-	bin/starling-bench wan --build --regions 3 --bytes 60MB --rtt 20ms --loss 0.01% --rate 100 --cut 2s --tcp=false --duration 5m --json
+	@packaging/need.sh ip:iproute2 openssl
+	bin/starling-bench wan --build --update --regions 3 --bytes 60MB --rtt 20ms --loss 0.01% --rate 100 --cut 2s --tcp=false --duration 5m --json
 
 .PHONY: lint-page lint-code
 lint: lint-page lint-code ## Check: Run lint-page and lint-code

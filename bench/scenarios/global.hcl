@@ -1,5 +1,5 @@
 # 10 GB and a small update to 100,000 machines in ten regions, simulated with packet loss, a shared home uplink and CPU limits.
-# docs/contributing/benchmarks.md gives the sources of the times for unpacking and waves.
+# `make bench` writes its measurements into cpu-per-gb and unpack: see docs/contributing/benchmarks.md.
 # About five minutes of one core. Without `sample` and `slowest-region`, all 80 cells run, which takes hours.
 
 scenario "sim" "300 Mbit/s" {
@@ -9,9 +9,9 @@ scenario "sim" "300 Mbit/s" {
   wan-rate       = 300
   uplink         = 300
   wan-loss       = "0.1%"
-  cpu-per-gb     = 14
+  cpu-per-gb     = 3.8
   startup        = true
-  unpack         = "30s"
+  unpack         = "10s"
   waves          = 3
   wave-report    = "300ms"
   sample         = 1
@@ -27,9 +27,9 @@ scenario "sim" "300 Mbit/s, 1% broken" {
   wan-rate       = 300
   uplink         = 300
   wan-loss       = "0.1%"
-  cpu-per-gb     = 14
+  cpu-per-gb     = 3.8
   startup        = true
-  unpack         = "30s"
+  unpack         = "10s"
   waves          = 3
   wave-report    = "300ms"
   sample         = 1
@@ -44,9 +44,9 @@ scenario "sim" "2000 Mbit/s" {
   wan-rate       = 2000
   uplink         = 2000
   wan-loss       = "0.1%"
-  cpu-per-gb     = 14
+  cpu-per-gb     = 3.8
   startup        = true
-  unpack         = "30s"
+  unpack         = "10s"
   waves          = 3
   wave-report    = "300ms"
   sample         = 1
@@ -61,9 +61,9 @@ scenario "sim" "small update" {
   wan-rate       = 300
   uplink         = 300
   wan-loss       = "0.1%"
-  cpu-per-gb     = 14
+  cpu-per-gb     = 3.8
   startup        = true
-  unpack         = "1100ms"
+  unpack         = "1081ms"
   waves          = 3
   wave-report    = "300ms"
   sample         = 1
