@@ -11,6 +11,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/appstate"
+	"github.com/starlingdeploy/starling/internal/base/broadcast"
 	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -70,9 +71,7 @@ func (d *appRoutes) admit(r *http.Request) (*appSnapshot, error) {
 	if err := starling.CheckName("app", q.Get("app")); err != nil {
 		return nil, err
 	}
-	select {
-	case <-d.ready:
-	default:
+	if !broadcast.Closed(d.ready) {
 		return nil, fmt.Errorf("machine %s is still starting: %w", node.Name, starling.ErrUnavailable)
 	}
 	ref, err := rpc.ParseAppRef(q)

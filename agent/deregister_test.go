@@ -2,6 +2,7 @@ package agent
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -101,6 +102,44 @@ func TestDeregisterDelay(t *testing.T) {
 
 	r.leader.drain("m1")
 	delays("v5")
+}
+
+// A load balancer may still list a machine whose app has crashed a moment ago, and answers again.
+func TestDeregisterDelayAppliesDuringHealthyAfter(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"program", "unit"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRegion(t)
+			r.startCache()
+			var m *machine
+			method, fault := withoutOverlap, "/die"
+			if name == "unit" {
+				m, _ = unitMachine(t, r)
+				method, fault = byUnit, "/sicken"
+			} else {
+				m = r.machine("m1", kept(t))
+			}
+			passes := filepath.Join(t.TempDir(), "passes")
+			m.deploy(smallFiles("v1", "ok"), starling.MachineHealthy, method, balanced(t, time.Hour), func(g *starling.Goal) {
+				h := g.Deploy.Health
+				h.HTTP, h.Exec = "", []string{"sh", "-c", `"$0" helper-ask "http://127.0.0.1:$PORT/healthz" && echo >>"$1"`, testapp.Helper(t), passes}
+				h.HealthyAfter, h.Deadline = starling.Duration(2*time.Second), starling.Duration(time.Minute)
+			})
+			m.awaitHooks("+v1")
+			m.fresh(fault)
+			m.until("the app is unhealthy", func() bool { return m.report().Ailing })
+			before := len(testapp.ReadFileOr(passes, ""))
+			m.fresh("/recover")
+			m.until("two checks pass", func() bool { return len(testapp.ReadFileOr(passes, "")) >= before+2 })
+
+			m.submit(smallFiles("v2", "ok"), method, balanced(t, time.Hour))
+			m.until("the delay begins, or the app stops", func() bool { return m.report().Remark.Cause == causeDeregistering || m.version() != "v1" })
+			if got := m.version(); got != "v1" {
+				t.Fatalf("the app was stopped without the delay: %q", got)
+			}
+		})
+	}
 }
 
 func TestRollbackWithoutHooksStaysRegistered(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/agent/driver"
+	"github.com/starlingdeploy/starling/internal/base/broadcast"
 	"github.com/starlingdeploy/starling/internal/cluster/turns"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -96,9 +97,7 @@ func (o *operator) servesNothing(was standing, presumeHung bool) bool {
 	}
 	parts := was.goal.Deploy.Parts()
 	hasServer := slices.ContainsFunc(parts, func(p starling.Part) bool { return p.Serves() })
-	return !slices.ContainsFunc(parts, func(p starling.Part) bool {
-		return p.Serves() == hasServer && conditions.PartCondition(p.Name()) == driver.Up
-	})
+	return !slices.ContainsFunc(parts, func(p starling.Part) bool { return p.Serves() == hasServer && conditions.PartPasses(p.Name()) })
 }
 
 // returnTurn ends the turn once the app is available, or the turn is overdue. The loop calls it after each event.
@@ -118,12 +117,9 @@ func (p *app) returnTurn() {
 
 // stillUnavailable reports whether the register hook is pending, or a release that served has no healthy successor.
 func (p *app) stillUnavailable() bool {
-	select {
-	case <-p.turn.finished:
-	default:
-		return true
-	}
 	switch {
+	case !broadcast.Closed(p.turn.finished):
+		return true
 	case p.turn.generation.IsZero():
 		return false
 	case p.now.svc == nil:

@@ -34,7 +34,8 @@ type Board struct {
 	now     Condition
 	reason  string
 	cause   starling.Cause // of reason
-	news    chan struct{}  // capacity 1
+	setAt   time.Time
+	news    chan struct{} // capacity 1
 	Crashes crashHistory
 	bug     sync.Once // logs only the first panic
 }
@@ -55,6 +56,13 @@ func (b *Board) Cause() starling.Cause {
 	return b.cause
 }
 
+// Passes reports whether the release is healthy, or check has been passing since it was last found not to be. check may be nil.
+func (b *Board) Passes(check *health.Checker) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.now == Up || check != nil && check.PassedSince(b.setAt) && check.FailingFor() == 0
+}
+
 // Set records a condition whose reason has no code.
 func (b *Board) Set(c Condition, reason string) { b.set(c, reason, "") }
 
@@ -64,7 +72,7 @@ func (b *Board) SetDown(err error) { b.set(Down, err.Error(), health.CauseOf(err
 func (b *Board) set(c Condition, reason string, cause starling.Cause) {
 	b.mu.Lock()
 	same := b.now == c && b.reason == reason && b.cause == cause
-	b.now, b.reason, b.cause = c, reason, cause
+	b.now, b.reason, b.cause, b.setAt = c, reason, cause, time.Now()
 	b.mu.Unlock()
 	if same {
 		return

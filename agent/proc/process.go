@@ -21,6 +21,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/fault"
 	"github.com/starlingdeploy/starling/agent/sockets"
+	"github.com/starlingdeploy/starling/internal/base/broadcast"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -382,14 +383,7 @@ func (p *Process) Pids() []int {
 }
 
 // Ended reports whether the first process has exited.
-func (p *Process) Ended() bool {
-	select {
-	case <-p.Exited:
-		return true
-	default:
-		return false
-	}
-}
+func (p *Process) Ended() bool { return broadcast.Closed(p.Exited) }
 
 // program resolves a command name in the command's own PATH. A name that has a slash or is not found is returned
 // unchanged, and exec.Command then searches the agent's PATH for the latter.

@@ -17,6 +17,7 @@ import (
 	"github.com/starlingdeploy/starling/bench/rig/faults"
 	"github.com/starlingdeploy/starling/bench/rig/lab"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/base/broadcast"
 	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -195,14 +196,7 @@ func (s *stage) look(a *actor, since map[*actor]time.Time) error {
 	return s.startLocked(a)
 }
 
-func (a *actor) ended() bool {
-	select {
-	case <-a.Exited():
-		return true
-	default:
-		return false
-	}
-}
+func (a *actor) ended() bool { return broadcast.Closed(a.Exited()) }
 
 func (s *stage) startLocked(a *actor) error {
 	a.down = false

@@ -156,6 +156,11 @@ func (ms members) PartCondition(name string) driver.Condition {
 	return now
 }
 
+// PartPasses implements driver.Conditions.
+func (ms members) PartPasses(name string) bool {
+	return ms.PartCondition(name) == driver.Up || slices.ContainsFunc(ms, func(m *member) bool { return m.part.Name == name && m.Passes(m.check) })
+}
+
 // UID implements driver.Instance.
 func (g *group) UID() int {
 	for _, m := range g.where((*member).running) {

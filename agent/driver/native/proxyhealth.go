@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/proxy"
+	"github.com/starlingdeploy/starling/internal/base/broadcast"
 )
 
 // errorReportPause bounds how often changing counts of proxy errors cause a report.
@@ -135,9 +136,7 @@ const startupGrace = 5 * time.Second
 
 // failsSinceStart reports whether an accepted process has had time to start, and has not passed a check.
 func (s *service) failsSinceStart() bool {
-	select {
-	case <-s.well:
-	default:
+	if !broadcast.Closed(s.well) {
 		return false
 	}
 	began := s.began.Load()

@@ -46,6 +46,9 @@ func (u *unitService) PartCondition(string) driver.Condition {
 	return now
 }
 
+// PartPasses implements driver.Conditions.
+func (u *unitService) PartPasses(string) bool { return u.Passes(u.check) }
+
 // UID implements driver.Instance. The user is the unit's own setting.
 func (u *unitService) UID() int { return -1 }
 
