@@ -13,7 +13,9 @@ measure() {
 	result=$out/$1.json
 	shift
 	[ -f "$result" ] && [ "$(jq -r .version "$result")" = "$version" ] && return
-	starling-bench "$@" --out "$result.new"
+	rm -f "$result.new"
+	# A load test that fails is recorded too. Repeating it until it passes would bias its figures.
+	starling-bench "$@" --out "$result.new" || [ "$1" = load ]
 	mv "$result.new" "$result"
 }
 swarm() { measure "$@" --small-chunks --duration 30m ${KRAKEN:+--compare kraken-tuned --kraken "$KRAKEN"}; }
