@@ -97,7 +97,10 @@ func (o *operator) servesNothing(was standing, presumeHung bool) bool {
 	}
 	parts := was.goal.Deploy.Parts()
 	hasServer := slices.ContainsFunc(parts, func(p starling.Part) bool { return p.Serves() })
-	return !slices.ContainsFunc(parts, func(p starling.Part) bool { return p.Serves() == hasServer && conditions.PartPasses(p.Name()) })
+	works := func(name string) bool {
+		return conditions.PartCondition(name) == driver.Up || conditions.PartRecovers(name)
+	}
+	return !slices.ContainsFunc(parts, func(p starling.Part) bool { return p.Serves() == hasServer && works(p.Name()) })
 }
 
 // returnTurn ends the turn once the app is available, or the turn is overdue. The loop calls it after each event.

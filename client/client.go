@@ -28,6 +28,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/internal/config/input"
 	"github.com/starlingdeploy/starling/internal/host/outbound"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -463,10 +464,8 @@ func (c *Client) Wait(ctx context.Context, id string, every time.Duration, progr
 		case !errors.Is(err, starling.ErrUnavailable):
 			return nil, err
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, every) != nil {
 			return nil, ctx.Err()
-		case <-time.After(every):
 		}
 	}
 }

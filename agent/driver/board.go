@@ -56,11 +56,12 @@ func (b *Board) Cause() starling.Cause {
 	return b.cause
 }
 
-// Passes reports whether the release is healthy, or check has been passing since it was last found not to be. check may be nil.
-func (b *Board) Passes(check *health.Checker) bool {
+// Recovers reports whether check, which may be nil, passes although the release is still down. A crash loop is no recovery.
+func (b *Board) Recovers(check *health.Checker) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.now == Up || check != nil && check.PassedSince(b.setAt) && check.FailingFor() == 0
+	probes := check != nil && len(check.Spec.HTTP)+len(check.Spec.TCP)+len(check.Spec.Exec) > 0 // unlike health.Running
+	return probes && b.now == Down && len(b.Crashes.at) < 2 && check.PassedSince(b.setAt) && check.FailingFor() == 0
 }
 
 // Set records a condition whose reason has no code.

@@ -65,8 +65,8 @@ type Conditions interface {
 	Cause() starling.Cause
 	// PartCondition returns the condition of one part.
 	PartCondition(name string) Condition
-	// PartPasses reports whether a part is healthy, or passes its check and is not healthy yet.
-	PartPasses(name string) bool
+	// PartRecovers reports whether a part passes its check again, and is not healthy yet.
+	PartRecovers(name string) bool
 }
 
 var (

@@ -156,9 +156,9 @@ func (ms members) PartCondition(name string) driver.Condition {
 	return now
 }
 
-// PartPasses implements driver.Conditions.
-func (ms members) PartPasses(name string) bool {
-	return ms.PartCondition(name) == driver.Up || slices.ContainsFunc(ms, func(m *member) bool { return m.part.Name == name && m.Passes(m.check) })
+// PartRecovers implements driver.Conditions.
+func (ms members) PartRecovers(name string) bool {
+	return slices.ContainsFunc(ms, func(m *member) bool { return m.part.Name == name && m.Recovers(m.check) })
 }
 
 // UID implements driver.Instance.

@@ -46,8 +46,8 @@ func (u *unitService) PartCondition(string) driver.Condition {
 	return now
 }
 
-// PartPasses implements driver.Conditions.
-func (u *unitService) PartPasses(string) bool { return u.Passes(u.check) }
+// PartRecovers implements driver.Conditions.
+func (u *unitService) PartRecovers(string) bool { return u.Recovers(u.check) }
 
 // UID implements driver.Instance. The user is the unit's own setting.
 func (u *unitService) UID() int { return -1 }

@@ -70,12 +70,10 @@ func (t toLocalLeader) RoundTrip(req *http.Request) (*http.Response, error) {
 		for ctx.Err() == nil {
 			elected := t.s.cfg.Raft.Leadership()
 			if p, ok := t.s.cfg.Raft.Leader(); !ok || p.Addr != t.addr {
-				select {
-				case <-time.After(grace):
-					return ErrLeaderChanged
-				case <-ctx.Done():
+				if retry.Sleep(ctx, grace) != nil {
 					return nil
 				}
+				return ErrLeaderChanged
 			}
 			select {
 			case <-elected:
