@@ -23,6 +23,8 @@ type Release struct {
 	MissedHooks []HookRun `json:"missed_hooks,omitempty"`
 	// EmptyRegions had no machine of the app when the release was deployed.
 	EmptyRegions []string `json:"empty_regions,omitempty"`
+
+	Trial
 }
 
 // Mirror is a batch of records that another region keeps as read-only copies: all

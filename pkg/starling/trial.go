@@ -1,0 +1,34 @@
+package starling
+
+import "time"
+
+// ReleaseState says what is known of a release, which is its files and settings.
+type ReleaseState string
+
+// The states of a release.
+const (
+	ReleaseOnTrial  ReleaseState = "trial"    // it has not run through a whole watch
+	ReleaseProven   ReleaseState = "proven"   // it has, or it was deployed without one
+	ReleaseRejected ReleaseState = "rejected" // it has failed, or a person has rolled it back
+)
+
+// Trial is the state of a release, and what an automatic rollback needs to know of it.
+type Trial struct {
+	State ReleaseState `json:"state,omitempty" doc:"trial, proven or rejected; empty for a stop"`
+	// WatchEnd is zero while another release rolls out, and stays so if that succeeds.
+	WatchEnd time.Time `json:"watched_until,omitzero"`
+	// WatchOf is the deployment that began the watch. Deploying the same release again continues it.
+	WatchOf string `json:"watch_of,omitempty"`
+	// LastProven is the release beyond which no automatic rollback from this one goes.
+	LastProven Generation `json:"last_proven,omitzero"`
+
+	RejectedAt time.Time `json:"rejected_at,omitzero"`
+	Rejection  string    `json:"rejection,omitempty" doc:"Why the release was rejected"`
+	// RolledBackBy is the person who rejected it. It is empty if it has failed.
+	RolledBackBy string `json:"rolled_back_by,omitempty"`
+
+	// FailedRollback is the automatic rollback that has failed, until the leader has chosen the next step.
+	FailedRollback string `json:"failed_rollback,omitempty"`
+	// GaveUp says why automatic rollbacks have stopped at this release, although the app fails.
+	GaveUp string `json:"gave_up,omitempty" doc:"Why automatic rollbacks have stopped at this release, although the app failed"`
+}

@@ -1,0 +1,75 @@
+package raftfsm
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// JudgedReleases is Releases with the present state of each. Records with the same files and settings have the newest one's.
+func (v View) JudgedReleases(app string, now time.Time) []*starling.Release {
+	stored := v.Releases(app)
+	out := make([]*starling.Release, len(stored))
+	for i, rel := range stored {
+		out[i] = new(*rel)
+		switch newest := slices.IndexFunc(stored[:i], v.sameAs(rel)); {
+		case rel.Deploy.Targets == starling.StoppedTargets:
+			out[i].Trial = starling.Trial{}
+		case newest >= 0:
+			out[i].Trial = out[newest].Trial
+		default:
+			out[i].Trial = v.trialOf(rel, now)
+		}
+	}
+	return out
+}
+
+// StateOf returns the state of the release that a deployment has brought or tried, or "" if it is not known.
+// judged is the result of JudgedReleases.
+func StateOf(d *starling.Deployment, judged []*starling.Release) starling.ReleaseState {
+	if i := slices.IndexFunc(judged, func(r *starling.Release) bool { return r.Deployment == d.ID }); i >= 0 {
+		return judged[i].State
+	}
+	if failedOnMachines(d) {
+		return starling.ReleaseRejected
+	}
+	return ""
+}
+
+// failedOnMachines reports whether the machines or their visitors have shown during a rollout that its release does not work.
+func failedOnMachines(d *starling.Deployment) bool {
+	evidence := []starling.Cause{starling.CauseMachines, starling.CauseCrashed, starling.CauseMetric}
+	return d.Order == "" && d.RollbackOf == "" && slices.Contains(evidence, d.Cause) && activated(d)
+}
+
+// trialOf returns the trial of one record at a time.
+func (r reader) trialOf(rel *starling.Release, now time.Time) starling.Trial {
+	trial := rel.Trial
+	if trial.State == "" {
+		trial = r.trialAtLevel9(rel)
+	}
+	if trial.State == starling.ReleaseOnTrial && !trial.WatchEnd.IsZero() && !now.Before(trial.WatchEnd) {
+		trial.State = starling.ReleaseProven
+	}
+	if trial.State == starling.ReleaseProven {
+		trial.LastProven = rel.Generation
+	}
+	return trial
+}
+
+// sameAs returns a test for the records that have the files and settings of rel. Stops are not among them.
+func (r reader) sameAs(rel *starling.Release) func(*starling.Release) bool {
+	settings := func(x *starling.Release) []byte {
+		return runtimeSettings(r.withOriginalHooks(x.App, x.Restores, x.Deploy))
+	}
+	return func(other *starling.Release) bool {
+		return other.Artifact == rel.Artifact && other.Deploy.Targets != starling.StoppedTargets && bytes.Equal(settings(other), settings(rel))
+	}
+}
+
+// releaseFrom returns the files and settings of a deployment, for sameAs.
+func releaseFrom(d *starling.Deployment) *starling.Release {
+	return &starling.Release{App: d.App, Artifact: d.Artifact, Deploy: d.Spec.Deploy}
+}
