@@ -19,10 +19,19 @@ type Host interface {
 	Report(starling.MachineReport)
 }
 
+// Processes stands in for the driver of a Host whose releases can fail after they have started.
+type Processes interface {
+	// Observe returns the health of the release that has the clients.
+	Observe() appstate.Observation
+	// Conclude adds to the result of an activation what only the driver knows, such as whether the previous release fails too.
+	Conclude(*appstate.Switched)
+}
+
 // App runs the agent's own decisions for one app on a Host. It has no rules of its own.
 type App struct {
-	Node starling.Node
-	Host Host
+	Node      starling.Node
+	Host      Host
+	Processes Processes // nil: a release that has started stays healthy
 
 	record    appstate.Record     // on disk
 	dataSince starling.Generation // on disk
@@ -55,11 +64,35 @@ func (a *App) OfferStaging(g *starling.Goal, index uint64) {
 
 // Restart continues from the disk after a crash.
 func (a *App) Restart() {
-	*a = App{Node: a.Node, Host: a.Host, record: a.record, dataSince: a.dataSince}
+	*a = App{Node: a.Node, Host: a.Host, Processes: a.Processes, record: a.record, dataSince: a.dataSince}
 	if a.record.Goal != nil {
 		a.state = appstate.New(a.record, a.Node, false)
 		a.step(appstate.Reconcile{})
 	}
+}
+
+// Tick is the agent's timer, which fires about once a second.
+func (a *App) Tick() { a.step(appstate.Tick{}) }
+
+// Crashed reports the exit of a process that was started for a goal and had become healthy.
+func (a *App) Crashed(g *starling.Goal) { a.step(appstate.Crashed{Goal: g}) }
+
+// Publish reports the app's status. Call it when the health of Processes has changed.
+func (a *App) Publish() {
+	if a.state != nil {
+		a.observe()
+		a.begin(appstate.Publish{})
+	}
+}
+
+func (a *App) observe() {
+	var observed appstate.Observation
+	if a.Processes != nil {
+		observed = a.Processes.Observe()
+	} else if a.running != nil {
+		observed.Health = appstate.Up
+	}
+	a.state.Observe(observed)
 }
 
 func (a *App) step(events ...appstate.Event) {
@@ -68,11 +101,7 @@ func (a *App) step(events ...appstate.Event) {
 		return
 	}
 	for ; len(a.events) > 0 && a.state != nil; a.events = a.events[1:] {
-		var observed appstate.Observation
-		if a.running != nil {
-			observed.Health = appstate.Up
-		}
-		a.state.Observe(observed)
+		a.observe()
 		for _, e := range a.state.Step(a.Host.Now(), a.events[0]) {
 			a.begin(e)
 		}
@@ -100,7 +129,7 @@ func (a *App) begin(effect appstate.Effect) {
 		if a.activation != nil {
 			a.activation = nil
 			a.Host.Perform(e)
-			a.step(appstate.Switched{Running: a.running, Interrupted: true, Problem: &appstate.Problem{Text: e.Cause}})
+			a.switched(appstate.Switched{Running: a.running, Interrupted: true, Problem: &appstate.Problem{Text: e.Cause}})
 		}
 	case appstate.Download:
 		a.fetch(&e)
@@ -127,8 +156,16 @@ func (a *App) activate(e *appstate.Activate) {
 		if a.activation = nil; problem == nil {
 			a.running = e.Goal
 		}
-		a.step(appstate.Switched{Running: a.running, Problem: problem, Started: true})
+		a.switched(appstate.Switched{Running: a.running, Problem: problem, Started: true})
 	})
+}
+
+func (a *App) switched(result appstate.Switched) {
+	if a.Processes != nil {
+		a.Processes.Conclude(&result)
+	}
+	a.running = result.Running
+	a.step(result)
 }
 
 func (a *App) fetch(e *appstate.Download) {
@@ -157,6 +194,8 @@ func (a *App) succeed(effect appstate.Effect) appstate.Event {
 		return appstate.Switched{}
 	case appstate.Remove:
 		return appstate.Removed{Artifact: e.Artifact}
+	case appstate.SetTimer:
+		return appstate.TimerFired{}
 	case appstate.Purge:
 		a.record, a.dataSince = appstate.Record{}, e.Goal.Generation
 		return appstate.Purged{}

@@ -23,13 +23,6 @@ type urgentSwitch struct {
 	waiting []*machine
 }
 
-func (s *scenario) fault(kind, format string, args ...any) {
-	if !slices.Contains(s.faults, kind) {
-		s.faults = append(s.faults, kind)
-		s.logf("FAULT %s: %s", kind, fmt.Sprintf(format, args...))
-	}
-}
-
 func (s *scenario) count(match func(*machine) bool) (n int) {
 	for _, m := range s.machines {
 		if match(m) {

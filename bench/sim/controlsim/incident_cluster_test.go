@@ -2,9 +2,11 @@ package controlsim_test
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"testing"
 	"time"
 
@@ -37,7 +39,16 @@ type cluster struct {
 	observe   func()                     // called after each of the home's own decisions
 	migrated  string                     // a rollback whose pre hook finds a newer database in the home region
 	downloads int
-	trace     []string
+	outputs   map[string]output // of builds, by deployment; by default, each commit has its own artifact after buildTime
+
+	trace   []string
+	faults  []string // their kinds
+	reached map[string]int
+}
+
+type output struct {
+	artifact starling.Digest
+	takes    time.Duration
 }
 
 type region struct {
@@ -55,6 +66,13 @@ func (c *cluster) home() *region { return c.regions[0] }
 
 func (c *cluster) logf(format string, args ...any) {
 	c.trace = append(c.trace, c.now.Format("04:05.00 ")+fmt.Sprintf(format, args...))
+}
+
+func (c *cluster) fault(kind, format string, args ...any) {
+	if !slices.Contains(c.faults, kind) {
+		c.faults = append(c.faults, kind)
+		c.logf("FAULT %s: %s", kind, fmt.Sprintf(format, args...))
+	}
 }
 
 func (c *cluster) must(err error) {
@@ -193,10 +211,15 @@ func (c *cluster) build() {
 		c.observe()
 	}
 	for _, d := range v.Active() {
-		if d.Phase != starling.PhaseBuilding || c.now.Sub(d.PhaseAt) < buildTime {
+		if d.Phase != starling.PhaseBuilding {
 			continue
 		}
-		built := starling.Artifact{Digest: artifactOf(d.SHA), Bytes: 1000, Files: 1, Chunks: 1}
+		out := cmp.Or(c.outputs[d.ID], output{artifactOf(d.SHA), buildTime})
+		if c.now.Sub(d.PhaseAt) < out.takes {
+			home.leader.Builds.Beat(d.ID, d.Lease, c.now)
+			continue
+		}
+		built := starling.Artifact{Digest: out.artifact, Bytes: 1000, Files: 1, Chunks: 1}
 		done, _, err := home.leader.Complete(v, "server", d.ID, rpc.CompleteRequest{Lease: d.Lease, Artifact: built})
 		c.must(err)
 		c.must(c.propose(home, raftfsm.TypeJobComplete, done).Err)

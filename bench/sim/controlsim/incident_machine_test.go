@@ -74,6 +74,8 @@ func (m *machine) Await(work appstate.Effect, done func()) {
 	switch e := work.(type) {
 	case appstate.Download:
 		end = end.Add(fetchTime)
+	case appstate.SetTimer:
+		end = end.Add(e.After)
 	case appstate.Activate:
 		end, m.switchingTo = end.Add(switchTime), new(m.cluster.versionOf(e.Goal.Artifact, &e.Goal.Deploy))
 	case appstate.Stop:

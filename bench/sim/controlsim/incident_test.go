@@ -99,9 +99,6 @@ type scenario struct {
 	kept     map[*machine][]version
 	urgent   *urgentSwitch
 	lastAway map[*machine]time.Time
-
-	faults  []string
-	reached map[string]int
 }
 
 func pick[T any](s *scenario, from ...T) T { return from[s.rng.IntN(len(from))] }
