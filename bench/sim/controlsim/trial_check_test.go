@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -191,16 +192,12 @@ func (s *trial) checkRound() {
 			s.fault("paused canary keeps crashing", "%s of %s", sub.id, sub.release)
 		}
 	}
-	for _, r := range s.regions {
-		broken := r.leader.BrokenNodes(s.now)
-		for _, m := range s.supervisors {
-			listed := slices.ContainsFunc(broken, func(n starling.BrokenNode) bool { return n.Node == m.Name })
-			if listed && !m.mayLookBroken && !s.mayBeProven(m.running()) {
-				s.fault("machine called broken", "%s, which runs %s", m.Name, m.running())
-			}
-			if !listed && m.region == r && m.report.State == starling.MachineHealthy && m.report.Fault == "" && m.published.Remark == "" {
-				m.mayLookBroken = false
-			}
+	for _, m := range s.supervisors {
+		switch r := &m.report; {
+		case r.Fault != "" && !m.mayLookBroken && !s.mayBeProven(m.running()):
+			s.fault("machine called broken", "%s, which runs %s: %s", m.Name, m.running(), r.Fault)
+		case r.Fault == "" && r.State == starling.MachineHealthy && m.Observe().Health == appstate.Up:
+			m.mayLookBroken = false
 		}
 	}
 }

@@ -20,7 +20,7 @@ var (
 )
 
 const (
-	actionsPerTrial = 16
+	actionsPerTrial = 12
 	quietFor        = watchTime + 2*watchTolerance // without a log entry, things have settled
 	settleWithin    = starling.DefaultDeadline + 15*time.Minute
 	retryWithin     = 10 * time.Minute // a machine tries a goal again
@@ -38,12 +38,13 @@ func TestTrials(t *testing.T) {
 		}
 		return
 	}
-	failed, reached := map[string][]uint64{}, map[string]int{}
+	failed, reached, failing := map[string][]uint64{}, map[string]int{}, 0
 	for i := range *trials {
 		s := runTrial(t, *firstTrial+i)
-		if len(s.faults) > 0 { // later ones may follow from the first
-			failed[s.faults[0]] = append(failed[s.faults[0]], s.seed)
+		for _, kind := range s.faults {
+			failed[kind] = append(failed[kind], s.seed)
 		}
+		failing += min(len(s.faults), 1)
 		for name, n := range s.reached {
 			reached[name] += min(n, 1)
 		}
@@ -52,7 +53,7 @@ func TestTrials(t *testing.T) {
 		seeds := failed[kind]
 		t.Errorf("%s: %d seeds; repeat with -trial %v", kind, len(seeds), seeds[:min(len(seeds), 10)])
 	}
-	t.Log(reached)
+	t.Logf("%d of %d seeds failed; seeds that reached each situation: %v", failing, *trials, reached)
 	for _, name := range situations() {
 		if reached[name] == 0 {
 			t.Errorf("no seed reached %q", name)
@@ -126,15 +127,22 @@ func runTrial(t *testing.T, seed uint64) *trial {
 	}
 	for i := 0; i < actionsPerTrial && len(s.faults) == 0; i++ {
 		s.advance()
-		a := oneOf(s, actions...)
-		s.logf("%s", a.name)
-		if a.do() {
-			s.reached[a.name]++
+		for !s.try(oneOf(s, actions...)) && len(s.faults) == 0 {
+			s.wait(time.Second, nil)
 		}
-		s.observe()
 	}
 	s.settle()
 	return s
+}
+
+// try performs an action, and reports whether it was possible.
+func (s *trial) try(a action) bool {
+	s.logf("%s", a.name)
+	done := a.do()
+	if s.observe(); done {
+		s.reached[a.name]++
+	}
+	return done
 }
 
 // setUp draws a cluster and an app, and deploys the first release.
@@ -205,9 +213,9 @@ func (s *trial) advance() {
 	s.wait(time.Duration(s.rng.IntN(8000))*time.Millisecond, nil)
 }
 
-// wait runs the cluster until done, which may be nil, the time limit, or a fault.
+// wait runs the cluster until done, which may be nil, or the time limit.
 func (s *trial) wait(limit time.Duration, done func() bool) {
-	for end := s.now.Add(limit); s.now.Before(end) && len(s.faults) == 0 && (done == nil || !done()); {
+	for end := s.now.Add(limit); s.now.Before(end) && (done == nil || !done()); {
 		s.round()
 		for _, m := range s.supervisors {
 			m.tick()
@@ -235,13 +243,10 @@ func (s *trial) settle() {
 		s.wait(retryWithin, func() bool { return s.allRun(want) })
 		s.wait(settleWithin, quiet)
 	}
-	switch {
-	case len(s.faults) > 0:
-	case !quiet():
+	if !quiet() {
 		s.fault("log does not go quiet", "index %d", index)
-	default:
-		s.checkRest()
 	}
+	s.checkRest()
 }
 
 // bugPending reports whether a running release works only until its uptime triggers a bug.

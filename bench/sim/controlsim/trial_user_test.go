@@ -47,17 +47,17 @@ type submission struct {
 func (s *trial) actions() []action {
 	all := []action{
 		{"good commit", 4, func() bool { return s.commit(&program{bugs: s.head.bugs}) }},
-		{"fix", 2, func() bool { return len(s.head.bugs) > 0 && s.commit(&program{}) }},
+		{"fix", 3, func() bool { return len(s.head.bugs) > 0 && s.commit(&program{}) }},
 		{"commit that fails at start", 2, func() bool { return s.commit(&program{bugs: s.head.bugs, failsAtStart: true}) }},
 		{"commit with a bug", 5, s.commitBug},
-		{"trigger", 5, s.triggerBug},
+		{"trigger", 12, s.triggerBug},
 		{"same artifact", 2, func() bool { return s.deploy(s.earlier().release.program, raftfsm.Submit{}, true) }},
 		{"rebuild", 2, s.rebuild},
 		{"setting", 1, s.changeSetting},
 		{"restart", 2, func() bool {
 			return s.submit(raftfsm.Submit{Order: starling.OrderRestart}, &submission{kind: restartOrder})
 		}},
-		{"pause", 3, s.pause},
+		{"pause", 5, s.pause},
 		{"election", 2, func() bool { s.elect(oneOf(s, s.regions...)); return true }},
 	}
 	if s.hasOutages {
@@ -67,7 +67,7 @@ func (s *trial) actions() []action {
 		all = append(all, action{"hook failure", 3, s.breakHook})
 	}
 	if s.hasOverrides {
-		all = append(all, action{"rollback", 2, s.rollBack}, action{"ignore metrics", 1, func() bool {
+		all = append(all, action{"rollback", 4, s.rollBack}, action{"ignore metrics", 1, func() bool {
 			return s.deploy(s.head, raftfsm.Submit{IgnoreMetrics: "maintenance"}, false)
 		}})
 	}
