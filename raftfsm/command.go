@@ -175,7 +175,7 @@ type Submit struct {
 
 	// BuildAgain makes a rollback build its release's commit with these settings, because the artifact is gone.
 	BuildAgain *starling.BuildSpec `json:"build_again,omitempty"`
-	// Revert makes a preempting rollback automatic; see watch.go.
+	// Revert makes a preempting rollback automatic; see fallback.go.
 	Revert *Revert `json:"revert,omitempty"`
 
 	// BuildOnly makes it a build; see builds.go.
@@ -217,6 +217,8 @@ type Advance struct {
 	Unreachable []string `json:"unreachable,omitempty"` // regions; recorded only
 	// EmptyRegions become those of the release. They are set only for apps that need LevelDefaults5.
 	EmptyRegions []string `json:"empty_regions,omitempty"`
+	// Trial records the state of the release. It is in the command so that the replay of an entry without it gives the same state as before.
+	Trial bool `json:"trial,omitempty" audit:"-"`
 }
 
 // Wave begins the given step, which must be the one after the current. The current one

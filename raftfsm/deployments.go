@@ -115,7 +115,7 @@ func (t *tx) submit(p *Submit) (Result, error) {
 	}
 	t.putDeployment(nil, d)
 	var detail string
-	if isAutomatic(d) {
+	if d.IsAutomaticRollback() {
 		detail = "automatic rollback: " + d.Rollback.Reason
 	}
 	t.emitFor(starling.EventDeploymentQueued, d, detail)

@@ -18,6 +18,9 @@ const LevelDisabled = 10
 // LevelReadRoutes covers tokens with starling.ActReadRoutes.
 const LevelReadRoutes = 10
 
+// LevelTrial covers Revert.Release.
+const LevelTrial = 10
+
 // feature is payload content that servers below a level would drop or misread.
 type feature struct {
 	level  int
@@ -30,6 +33,8 @@ var features = []feature{
 	{LevelAnyWatch, inApps(func(a *starling.App) bool { return a.Deploy.HasWatchThatLevel9Refuses() })},
 	{LevelDisabled, inApps(func(a *starling.App) bool { return len(a.Deploy.Strategy.Disabled) > 0 })},
 	{LevelLongJoinToken, isLongJoinToken},
+	{LevelTrial, func(payload any) bool { p, _ := payload.(Submit); return p.Revert != nil && !p.Revert.Release.IsZero() }},
+	{LevelTrial, func(payload any) bool { p, _ := payload.(Revert); return !p.Release.IsZero() }},
 	{LevelCurrentSecrets, func(payload any) bool { p, _ := payload.(Submit); return p.CurrentSecrets }},
 	{LevelReadRoutes, func(payload any) bool { p, _ := payload.(TokenCreate); return p.Token.ReadsRoutes() }},
 	{LevelReadRoutes, func(payload any) bool {

@@ -39,7 +39,7 @@ func (t *tx) replicate(d *starling.Deployment) error {
 	if rel := t.release(d.App); rel != nil {
 		g.Previous = rel.Artifact
 	}
-	g.Former = t.formerTargets(old, g)
+	g.Former, g.TrialSince = t.formerTargets(old, g), t.trialSince(g.App)
 	d.Generation = g.Generation
 	put(t, tableGoals, old, &row[starling.Goal]{rec: g, mod: t.index})
 	return t.become(d, starling.PhaseReplicating, "")
@@ -85,6 +85,7 @@ func (t *tx) changeGoal(old *row[starling.Goal], f func(*starling.Goal)) {
 	g := *old.rec
 	f(&g)
 	g.Revision++
+	g.TrialSince = t.trialSince(g.App)
 	put(t, tableGoals, old, &row[starling.Goal]{rec: &g, mod: t.index})
 }
 
@@ -113,7 +114,7 @@ func (t *tx) revert(d *starling.Deployment, old *row[starling.Goal]) starling.Ge
 			g.Deploy.Hooks, _ = rel.Deploy.Hooks.ForRollback(&d.Spec.Deploy.Hooks, false)
 		}
 	}
-	g.Former = t.formerTargets(old, g)
+	g.Former, g.TrialSince = t.formerTargets(old, g), t.trialSince(g.App)
 	put(t, tableGoals, old, &row[starling.Goal]{rec: g, mod: t.index})
 	return g.Generation
 }
@@ -128,14 +129,14 @@ func (r reader) release(app string) *starling.Release {
 
 // addRelease records that the goal of d is what all machines run. A restart makes none: it would push out one to
 // go back to.
-func (t *tx) addRelease(d *starling.Deployment, g *starling.Goal, emptyRegions []string) {
+func (t *tx) addRelease(d *starling.Deployment, g *starling.Goal, emptyRegions []string, trial starling.Trial) {
 	if d.Order == starling.OrderRestart || t.stopsUnreleased(d) {
 		return
 	}
 	rel := &starling.Release{
 		App: d.App, Home: t.region, Generation: d.Generation, Deployment: d.ID, SHA: d.SHA,
 		Artifact: d.Artifact, Origin: g.Origin, Deploy: d.Spec.Deploy, At: t.now, Promotion: d.Promotion, MissedHooks: t.missedHooks(d),
-		EmptyRegions: emptyRegions,
+		EmptyRegions: emptyRegions, Trial: trial,
 	}
 	if (d.RollbackOf != "" || d.Order != "") && t.meta.Level >= levelStepwise {
 		rel.Restores = t.placeOf(d)

@@ -212,7 +212,7 @@ func (t *tx) mirrorRelease(from string, rel *starling.Release) {
 		return
 	}
 	old := get[starling.Release](t.reader, tableReleases, byID, releaseKey(rel.App, rel.Generation))
-	if old != nil && len(old.rec.MissedHooks)+len(rel.MissedHooks) == 0 {
+	if old != nil && len(old.rec.MissedHooks)+len(rel.MissedHooks) == 0 && old.rec.Trial == rel.Trial {
 		return // nothing else in a release changes
 	}
 	if t.meta.Level < levelStepwise && !rel.Restores.IsZero() { // a replay must drop it, as the first run did

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -31,7 +32,7 @@ func (v View) SkipReverted(p *Submit, find findDeployment) error {
 // unreverted returns the release that a rollback should restore, given its RollbackTarget.
 func (v View) unreverted(target *starling.Release, currentSecrets bool, find findDeployment) (*starling.Release, error) {
 	g := v.activatedGoal(target.App)
-	if failed := v.failedRollback(g); failed != nil && failed.RollbackOf == target.Deployment && !rejectedByWatch(target, find) {
+	if failed := v.failedRollback(g); failed != nil && failed.RollbackOf == target.Deployment && !v.hasFailed(target, find) {
 		return target, nil
 	}
 	return v.unrevertedBefore(target.App, g, currentSecrets, find)
@@ -57,7 +58,7 @@ func (v View) unrevertedBefore(app string, g *starling.Goal, currentSecrets bool
 		}
 		undone := rel.Generation.Compare(place) >= 0
 		if rel.Artifact != g.Artifact || !bytes.Equal(settings(rel.Restores, rel.Deploy), now) {
-			if !undone && !rejectedByWatch(rel, find) {
+			if !undone && !v.hasFailed(rel, find) {
 				return rel, nil
 			}
 			rejected = cmp.Or(rejected, rel)
@@ -71,13 +72,22 @@ func (v View) unrevertedBefore(app string, g *starling.Goal, currentSecrets bool
 		return nil, err
 	}
 	why := "was rolled back"
-	if rejectedByWatch(rejected, find) {
+	if v.hasFailed(rejected, find) {
 		why = "failed while it was watched"
 	}
 	return nil, starling.Advise(err, "release %[1]d %[3]s; to restore it anyway: starling rollback %[2]s --to %[1]d", rejected.Generation.Number(), app, why)
 }
 
-// rejectedByWatch reports whether a watch has rolled a release back, and that rollback was not undone.
+// hasFailed reports whether a release was rejected because it failed, and has not been deployed again since.
+func (v View) hasFailed(rel *starling.Release, find findDeployment) bool {
+	releases := v.Releases(rel.App)
+	if i := slices.IndexFunc(releases, v.sameAs(rel)); i >= 0 && releases[i].State != "" {
+		return releases[i].State == starling.ReleaseRejected && releases[i].RolledBackBy == ""
+	}
+	return rejectedByWatch(rel, find)
+}
+
+// rejectedByWatch reports whether a watch of level 9 has rolled a release back, and that rollback was not undone.
 func rejectedByWatch(rel *starling.Release, find findDeployment) bool {
 	d, ok := find(rel.Deployment)
 	if !ok || d.RevertedBy == "" {

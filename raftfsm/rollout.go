@@ -76,8 +76,13 @@ func (t *tx) advance(p *Advance) (Result, error) {
 		if d.Order == starling.OrderDelete {
 			t.bury(&d)
 		} else {
+			var trial starling.Trial
+			if p.Trial {
+				t.rejectRolledBack(&d)
+				trial = t.beginTrial(&d)
+			}
 			t.beginWatch(&d)
-			t.addRelease(&d, g.rec, empty)
+			t.addRelease(&d, g.rec, empty, trial)
 		}
 		if d.Order == "" {
 			err = t.endCatchUps(&d)
@@ -263,6 +268,11 @@ func (t *tx) end(d *starling.Deployment, to starling.Phase, reason string) error
 	var goal starling.Generation // that replaces d's
 	if g, err := t.goalOf(d); err == nil {
 		s := &d.Spec.Deploy.Strategy
+		if d.IsAutomaticRollback() {
+			t.endAutomaticRollback(d, to, reason)
+		} else {
+			t.renewWatch(d.App)
+		}
 		if to == starling.PhaseCancelled || s.AutoRevert || !g.rec.Stage.AtLeast(starling.StageActivate) {
 			t.keepAutomaticRollback(d.App)
 			goal = t.revert(d, g)

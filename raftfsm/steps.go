@@ -19,6 +19,7 @@ func (t *tx) firstWave(d *starling.Deployment, g *row[starling.Goal]) error {
 	if err != nil {
 		return err
 	}
+	t.suspendWatch(d)
 	t.changeGoal(g, func(g *starling.Goal) { t.letGo(d, g, all, ahead) })
 	return nil
 }

@@ -54,9 +54,10 @@ func (s *State) diagnose(g *starling.Goal, e Switched) *Failure {
 	f := failureOf(g, e.Problem.Text)
 	f.Cause = e.Problem.Cause
 	f.Artifact, f.History = g.Artifact, s.attempts.history
+	previousFails := e.Before.PreviousFails || e.After.PreviousFails || s.Unhealthy() != ""
 	f.Finding = f.History.Diagnose(blame.Checks{
 		Disk:          cmp.Or(e.After.Disk, e.Before.Disk, e.Problem.Disk),
-		PreviousFails: e.Before.PreviousFails || e.After.PreviousFails || s.Unhealthy() != "",
+		PreviousFails: previousFails && !g.Doubts(s.rec.Running),
 	}, &g.Deploy)
 	f.Retry = f.Fault != ""
 	olderRestarted := e.StoppedFirst && s.observed.Health != NoProcess && !e.After.PreviousFails

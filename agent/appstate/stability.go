@@ -34,6 +34,7 @@ func (s *State) updateHistory() bool {
 		Up:         s.observed.Health == Up,
 		RolledBack: s.rec.Running != nil && GoesBack(s.rec.Running),
 		Recovering: s.observed.Cause == starling.CauseRecovering,
+		GoingBack:  GoesBack(g),
 		Due:        Due(g, &s.node, false),
 		Staged:     s.rec.Holds(g.Artifact),
 		Untried:    s.rec.Running == nil && (s.rec.Failed == nil || s.Failed()),

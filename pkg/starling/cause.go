@@ -15,6 +15,7 @@ const (
 	CausePreempted     Cause = "preempted"       // a rollback or a stop has cancelled it
 	CauseUnrelatedPush Cause = "unrelated_push"  // its push changed no file in source.paths
 	CauseLatePush      Cause = "late_push"       // the push of a newer commit arrived first
+	CauseRejected      Cause = "rejected"        // its files and settings were rejected after its submission
 	CauseCrashed       Cause = "crashed"         // during traffic analysis, too many machines crashed or failed
 	CauseMachines      Cause = "machines_failed" // too many machines failed to stage or start the release
 	CauseMetric        Cause = "metric"          // a verdict has failed

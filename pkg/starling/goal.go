@@ -100,7 +100,9 @@ type Goal struct {
 	Lineage Lineage `json:"lineage,omitzero" audit:"-"`
 	// FollowsRelease says that machines run the app's newest release, if any, until this goal selects them.
 	FollowsRelease bool `json:"follows_release,omitempty" audit:"-"`
-	// Baseline is that release as a goal, for machines that have missed it. Servers add it to the feed, and never store it.
+	// TrialSince is the generation of the first release after the newest proven one. It is zero if there is none.
+	TrialSince Generation `json:"trial_since,omitzero" audit:"-"`
+	// Baseline is the newest release as a goal, for machines that have missed it. Servers add it to the feed, and never store it.
 	Baseline *Goal `json:"baseline,omitempty"`
 }
 

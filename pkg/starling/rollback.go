@@ -15,6 +15,9 @@ type RollbackSummary struct {
 	Reason string `json:"reason,omitempty"`
 }
 
+// IsAutomaticRollback reports whether d is a rollback that no person has asked for.
+func (d *Deployment) IsAutomaticRollback() bool { return d.Rollback != nil && d.Rollback.Reason != "" }
+
 // IsRevert reports whether a goal restores the newest release after a deployment failed or was cancelled.
 func (g *Goal) IsRevert() bool {
 	return g.Priority == MaxPriority && g.Deadline.IsZero() && g.Artifact == g.Previous

@@ -32,3 +32,9 @@ type Trial struct {
 	// GaveUp says why automatic rollbacks have stopped at this release, although the app fails.
 	GaveUp string `json:"gave_up,omitempty" doc:"Why automatic rollbacks have stopped at this release, although the app failed"`
 }
+
+// Doubts reports whether a machine's release, which may be nil, came after the newest proven one.
+// Its failure then says nothing about the machine, and its crashes excuse no other release.
+func (g *Goal) Doubts(running *Goal) bool {
+	return running != nil && !g.TrialSince.IsZero() && running.Generation.Compare(g.TrialSince) >= 0
+}

@@ -175,7 +175,9 @@ func (c *Deciding) step() {
 	case starling.PhaseReplicating:
 		c.commitPlaced()
 		t := c.tally()
-		switch members := c.memberUpgrades(); {
+		switch members, rejection := c.memberUpgrades(), c.View.Rejection(c.Dep); {
+		case rejection != "":
+			c.end(starling.PhaseCancelled, ending{starling.CauseRejected, rejection}, t)
 		case c.Dep.Paused:
 		case members.Failed != "":
 			c.finishCounts(members.Failed, t)
@@ -237,7 +239,7 @@ func (c *Deciding) advance(to starling.Phase, t tally) {
 	a := raftfsm.Advance{ID: c.Dep.ID, From: c.Dep.Phase, To: to, Counts: t.counts, Bytes: t.bytes, Times: c.times()}
 	if to == starling.PhaseSucceeded {
 		a.Windows, a.Unreachable = c.windows(t.counts.Healthy, 0), c.unreachableRegions()
-		a.EmptyRegions = c.emptyRegions()
+		a.EmptyRegions, a.Trial = c.emptyRegions(), true
 	}
 	c.propose(raftfsm.TypeAdvance, a)
 }

@@ -153,7 +153,8 @@ func (c *Deciding) evidence() (blame.Evidence, []starling.FailureSample) {
 		}
 	}
 	e, samples := blame.Release{
-		Succeeded: c.Dep.Phase == starling.PhaseSucceeded, Followed: c.followed(), Auto: allowanceOf(c.Dep).Auto,
+		Succeeded: c.Dep.Phase == starling.PhaseSucceeded || c.Dep.Paused, // a pause leaves time to look at a machine that kept its release
+		Followed:  c.followed(), Auto: allowanceOf(c.Dep).Auto,
 		WarmingUp: warmingUp(&c.Dep.Spec.Deploy, cmp.Or(c.restart(), c.Dep).EndedAt, c.Obs.Now),
 	}.Evidence(reports...)
 	e.Targets = max(e.Targets, c.Dep.Machines.Target+c.Dep.Machines.Leaving.Target) // includes regions that do not report
@@ -183,8 +184,8 @@ func (c *Deciding) failingMachines(w *blame.Watch) string {
 // crashesInRollout ends a rollout whose crash loop would hold the wave until the deadline.
 func (c *Deciding) crashesInRollout(t *tally) ending {
 	d := c.Dep
-	compares := allowanceOf(d).Auto && d.RollbackOf == "" && d.Order == ""
-	if !compares && !d.Spec.Deploy.ComparesRequests() || d.IgnoreMetrics != nil || d.Paused {
+	compares := allowanceOf(d).Auto && (d.RollbackOf == "" || d.IsAutomaticRollback()) && d.Order == ""
+	if !compares && !d.Spec.Deploy.ComparesRequests() || d.IgnoreMetrics != nil {
 		return ending{}
 	}
 	if compares && !t.complete() {

@@ -43,10 +43,11 @@ func (r *LeaderState) openGoals(v raftfsm.View, now time.Time) []*starling.Goal 
 	return o.open
 }
 
-// isOpen reports whether a goal is being deployed or watched, or awaits a hook.
+// isOpen reports whether a goal is being deployed or watched, or awaits a hook or another rollback.
 func isOpen(v raftfsm.View, g *starling.Goal, now time.Time) bool {
+	_, goesFurtherBack := v.FailedRollback(g.App)
 	switch d, recorded := v.Deployment(g.Deployment); {
-	case awaitsPostHook(v, g):
+	case awaitsPostHook(v, g), goesFurtherBack:
 		return true
 	case recorded:
 		return !d.Phase.Terminal() || reportedWatch(v, g, now) != nil

@@ -75,7 +75,9 @@ func (c *Deciding) rollingOut() {
 		failure = cmp.Or(c.analyseTraffic(complete, over), c.measure(complete, over))
 	}
 	switch {
-	case c.Dep.Paused:
+	case c.Dep.Paused && failure != (ending{}): // a pause holds the next wave, not the revert
+		c.end(starling.PhaseFailed, failure, t)
+	case c.Dep.Paused, c.rollbackUndecided(&t):
 		c.checkpoint(t)
 	case t.tooManyFailed(), t.current && wave.allFailed():
 		c.end(starling.PhaseFailed, ending{starling.CauseMachines, t.failedReason()}, t)
@@ -98,6 +100,16 @@ func (c *Deciding) rollingOut() {
 	default:
 		c.checkpoint(t)
 	}
+}
+
+// rollbackPatience is how long a failing automatic rollback waits for the machines that are still trying it.
+const rollbackPatience = time.Minute
+
+// rollbackUndecided reports whether an automatic rollback fails on some machines, and may yet work on others. If it ended now,
+// those would return to the rejected release.
+func (c *Deciding) rollbackUndecided(t *tally) bool {
+	trying := t.counts.Failed > 0 && t.counts.Healthy == 0 && !t.settled()
+	return trying && c.Dep.IsAutomaticRollback() && c.Obs.since(c.Dep.WaveAt) < rollbackPatience
 }
 
 // progress is how far the awaited machines of a deployment ever were in a step, and since

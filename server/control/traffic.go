@@ -69,7 +69,7 @@ func (c *Deciding) observeTraffic() *analysis {
 // analyseTraffic advances the current step's traffic verdict, and returns the reason if the release does harm.
 func (c *Deciding) analyseTraffic(settled, baked bool) ending {
 	d := c.Dep
-	if !d.Spec.Deploy.ComparesRequests() || d.IgnoreMetrics != nil || d.Paused {
+	if !d.Spec.Deploy.ComparesRequests() || d.IgnoreMetrics != nil {
 		delete(c.decider.analyses, d.ID)
 		return ending{}
 	}
@@ -93,7 +93,8 @@ func (c *Deciding) analyseTraffic(settled, baked bool) ending {
 	v.Metric, v.Wave, v.Looks = last.Metric, last.Wave, last.Looks+1
 	mayRecord := !begun || c.Obs.Now.Sub(last.At) >= trafficVerdictRest && last.Looks < maxTrafficVerdicts
 	changed := settled && mayRecord && (v.State != last.State || v.Cause != last.Cause)
-	if !last.State.Final() && (v.State.Final() || changed) || last.State.Clears() && v.State == starling.VerdictFailed {
+	news := !last.State.Final() && (v.State.Final() || changed) || last.State.Clears() && v.State == starling.VerdictFailed
+	if news && !d.Paused {
 		c.propose(raftfsm.TypeJudge, raftfsm.Judge{ID: d.ID, Verdict: v})
 	}
 	if settled && !v.State.Final() {

@@ -2,6 +2,7 @@ package control
 
 import (
 	"cmp"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -31,7 +32,7 @@ type watch struct {
 	end            time.Time // it may resume until then
 }
 
-// DueReverts lists the watched deployments that must be rolled back. The server submits the rollbacks, because that needs I/O.
+// DueReverts lists the releases that fail. The server submits the rollbacks, because that needs I/O.
 func (r *LeaderState) DueReverts() []raftfsm.Revert {
 	if due := r.watcher.due.Load(); due != nil {
 		return *due
@@ -47,6 +48,16 @@ func watchedOf(v raftfsm.View, goals []*starling.Goal, now time.Time) (out []*st
 		}
 		if d, ok := v.Watched(g, now); ok {
 			out = append(out, d)
+		}
+	}
+	return out
+}
+
+// failedRollbacks returns the reverts that are due because an automatic rollback has failed.
+func failedRollbacks(v raftfsm.View, goals []*starling.Goal) (out []raftfsm.Revert) {
+	for _, g := range goals {
+		if due, ok := v.FailedRollback(g.App); ok {
+			out = append(out, due)
 		}
 	}
 	return out
@@ -74,10 +85,10 @@ func (r *LeaderState) watchReport(g *starling.Goal, now time.Time) (starling.Reg
 
 // checkWatches updates DueReverts, at most every watchEvery.
 func (r *LeaderState) checkWatches(v raftfsm.View, o Observations) {
-	if len(o.watched)+len(r.watcher.watches) == 0 || o.Now.Sub(r.watcher.at).Abs() < watchEvery {
+	due := failedRollbacks(v, r.openGoals(v, o.Now))
+	if len(o.watched)+len(r.watcher.watches)+len(due)+len(r.DueReverts()) == 0 || o.Now.Sub(r.watcher.at).Abs() < watchEvery {
 		return
 	}
-	var due []raftfsm.Revert
 	watches := make(map[string]watch, len(o.watched))
 	for id, w := range r.watcher.watches {
 		if o.Now.Before(w.end) {
@@ -93,11 +104,16 @@ func (r *LeaderState) checkWatches(v raftfsm.View, o Observations) {
 			}
 		}
 		o.Reports[d.App] = r.HomeReports.Of(d.App)
+		for region, report := range o.Reports[d.App] {
+			report.Traffic = withProvenBaseline(v, report.Traffic, o.Now)
+			o.Reports[d.App][region] = report
+		}
 		w := r.watcher.watches[d.ID]
 		w.end, w.previousFailed = d.WatchEnd, w.previousFailed || c.previousFailed()
 		machines := c.failingMachines(&w.machines)
-		if w.failure = cmp.Or(w.failure, machines, c.harmDuringWatch()); w.failure != "" && !w.previousFailed && v.MayRevert(d, o.Now) {
-			due = append(due, raftfsm.Revert{Deployment: d.ID, Reason: w.failure})
+		if w.failure = cmp.Or(w.failure, machines, c.harmDuringWatch()); w.failure != "" && !w.previousFailed {
+			newest, _ := v.Release(d.App)
+			due = append(due, raftfsm.Revert{Deployment: d.ID, Reason: w.failure, Release: newest.Generation})
 		} else {
 			w.failure = ""
 		}
@@ -150,7 +166,30 @@ func (c *Deciding) previousFailed() bool {
 	for _, r := range c.Obs.Reports[c.Dep.App] {
 		before = before.Add(r.Traffic.Of(c.Dep.ID).Before)
 	}
-	return mostlyFails(before) || traffic.RefusesNearlyAll(before)
+	return outage(before)
+}
+
+func outage(c starling.TrafficCounts) bool { return mostlyFails(c) || traffic.RefusesNearlyAll(c) }
+
+// withProvenBaseline removes the failing traffic of earlier releases that are not proven. It would excuse a fault that the
+// watched release has in common with them.
+func withProvenBaseline(v raftfsm.View, report *starling.TrafficReport, now time.Time) *starling.TrafficReport {
+	for i, t := range report.All() {
+		before := t.AllBefore()
+		previous, known := v.Deployment(t.Previous)
+		if !known || before.ErrorRate() < failingRate && !outage(before) {
+			continue
+		}
+		if restarted, ok := v.Deployment(previous.Repeats); ok {
+			previous = restarted
+		}
+		state := raftfsm.StateOf(previous, v.JudgedReleases(previous.App, now))
+		if state == starling.ReleaseRejected || state == starling.ReleaseOnTrial && outage(before) {
+			report = &starling.TrafficReport{Stream: report.Stream, Releases: slices.Clone(report.Releases)}
+			report.Releases[i].Before, report.Releases[i].BrokenBefore = starling.TrafficCounts{}, starling.TrafficCounts{}
+		}
+	}
+	return report
 }
 
 // warmingUp reports whether a machine may still be within the warm_up of spec, or within the health window that follows a busy period.

@@ -33,9 +33,10 @@ type Machine struct {
 	RolledBack bool // Running has replaced a release that was rejected
 	Recovering bool // Running passes its check, but has crashed too recently to be healthy
 
-	Due     bool // the goal's rollout has reached the machine
-	Staged  bool // the goal's release is on disk
-	Untried bool // no earlier release has run or failed here
+	GoingBack bool // the goal is a revert or a rollback
+	Due       bool // the goal's rollout has reached the machine
+	Staged    bool // the goal's release is on disk
+	Untried   bool // no earlier release has run or failed here
 }
 
 // History is what a machine remembers about an app's starts and crashes. The zero value is ready to use, and copies are independent.
@@ -114,7 +115,7 @@ func (h *History) switchTo(g *starling.Goal) {
 	case h.previous.isOf(g): // a revert
 		next, h.previous = h.previous, run{}
 		next.recent = nil
-	case old != nil && old.Artifact == g.Previous && !h.machine.RolledBack: // a release that has failed excuses nothing
+	case old != nil && old.Artifact == g.Previous && !h.machine.RolledBack && !g.Doubts(old): // only a proven release excuses crashes
 		h.previous = h.current.after(h.previous)
 	}
 	if h.early.isOf(g) {
@@ -179,7 +180,7 @@ func (h *History) Starting() bool {
 func (h *History) Qualify(r *starling.MachineReport) {
 	m, s := &h.machine, &r.Stability
 	runs := m.Running != nil && m.Running.Generation == m.Goal.Generation
-	waits := !runs && !m.Due && mayBeWatched(m.Running) && m.Running.Artifact == m.Goal.Previous
+	waits := !runs && !m.Due && m.Running != nil && m.Running.Artifact == m.Goal.Previous
 	excused := h.arriving() || h.restarting()
 	var own starling.EarlierRelease // the evidence against the running release
 	if own.Unhealthy = oneIf(r.Ailing && r.Previous && !excused); h.compares() && !h.broken() {
@@ -192,7 +193,7 @@ func (h *History) Qualify(r *starling.MachineReport) {
 		s.Filled, s.FilledDown = 1, oneIf(r.Ailing)
 	}
 	if r.State == starling.MachineFailed {
-		if !runs && r.Fault == "" {
+		if evidence := m.Goal.Doubts(m.Running) && (r.Ailing || m.GoingBack); !runs && r.Fault == "" && !evidence {
 			arrived := h.newcomer && m.Running == nil && replacesRelease(m.Goal)
 			s.NotRunning, s.Inconclusive = 1, oneIf(arrived || h.compares() && !m.Staged)
 		}
@@ -209,11 +210,6 @@ func (h *History) Qualify(r *starling.MachineReport) {
 		s.Starting = oneIf(h.arriving() && (runs || h.compares()))
 		s.Interrupted = max(s.Starting, oneIf(runs && r.Ailing && h.compares()))
 	}
-}
-
-// mayBeWatched reports whether a release has a watch, or is a restart, whose goal does not say so.
-func mayBeWatched(g *starling.Goal) bool {
-	return g != nil && (g.Anew != "" || g.Deploy.Strategy.Traffic != nil && g.Deploy.Strategy.Traffic.Watch > 0)
 }
 
 // Recent returns the running release's recent crashes. It is zero unless max_failed is "auto".

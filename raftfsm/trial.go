@@ -1,0 +1,127 @@
+package raftfsm
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// These transitions change the state of releases. A server of level 9 does not record it, so no other part of the state may
+// depend on it. The leader reads it, and names its choice in the command.
+
+// setTrial changes the trial in a release's record.
+func (t *tx) setTrial(rel *starling.Release, change func(*starling.Trial)) {
+	if rel == nil || rel.State == "" && t.meta.Level < LevelTrial { // a stored entry replays as it first ran
+		return
+	}
+	next := *rel
+	next.Trial = t.trialOf(rel, t.now)
+	if change(&next.Trial); next.Trial != rel.Trial {
+		old := get[starling.Release](t.reader, tableReleases, byID, releaseKey(rel.App, rel.Generation))
+		put(t, tableReleases, old, &row[starling.Release]{rec: &next, mod: t.index})
+	}
+}
+
+// beginTrial returns the trial of the release that d is about to add.
+func (t *tx) beginTrial(d *starling.Deployment) starling.Trial {
+	proven, previous := starling.Trial{State: starling.ReleaseProven}, t.release(d.App)
+	if previous == nil {
+		return proven
+	}
+	before, watch := t.trialOf(previous, t.now), watchLength(d.Spec.Deploy.Strategy.Traffic)
+	restored := t.releaseOf(d.App, d.RollbackOf)
+	switch {
+	case d.IsAutomaticRollback() && restored != nil: // a proven one is watched too, to tell people if it fails
+		trial := t.trialOf(restored, t.now)
+		trial.WatchOf, trial.WatchEnd = d.ID, t.now.Add(watchLength(t.trafficSettings(d.App)))
+		trial.FailedRollback, trial.GaveUp = "", ""
+		return trial
+	case watch == 0, d.IgnoreMetrics != nil, previous.Deploy.Targets == starling.StoppedTargets:
+		return proven
+	case t.sameAs(previous)(releaseFrom(d)) && (before.State == starling.ReleaseProven || t.now.Before(before.WatchEnd)):
+		before.FailedRollback, before.GaveUp = "", ""
+		return before
+	}
+	return starling.Trial{State: starling.ReleaseOnTrial, WatchOf: d.ID, WatchEnd: t.now.Add(watch), LastProven: before.LastProven}
+}
+
+// suspendWatch stops the watch when d begins to replace the release. One that is still on trial stays so.
+func (t *tx) suspendWatch(d *starling.Deployment) {
+	if rel := t.release(d.App); rel != nil && (withdraws(d) || !t.sameAs(rel)(releaseFrom(d))) {
+		t.setTrial(rel, func(trial *starling.Trial) { trial.WatchEnd = time.Time{} })
+	}
+}
+
+// renewWatch starts a suspended watch again, in full, when the release's successor has not succeeded.
+func (t *tx) renewWatch(app string) {
+	t.setTrial(t.release(app), func(trial *starling.Trial) {
+		if trial.State == starling.ReleaseOnTrial && trial.WatchEnd.IsZero() {
+			trial.WatchEnd = t.now.Add(watchLength(t.trafficSettings(app)))
+		}
+	})
+}
+
+// reject records that a release has failed. That does not change one that is proven, or already rejected.
+func (t *tx) reject(rel *starling.Release, reason string) {
+	t.setTrial(rel, func(trial *starling.Trial) {
+		if trial.WatchEnd, trial.FailedRollback = (time.Time{}), ""; trial.State == starling.ReleaseOnTrial {
+			trial.State, trial.RejectedAt, trial.Rejection = starling.ReleaseRejected, t.now, clip(reason, maxUnhealthyBytes)
+		}
+	})
+}
+
+// rejectRolledBack records that a person's rollback, which is succeeding, has replaced a later release.
+func (t *tx) rejectRolledBack(d *starling.Deployment) {
+	if d.Rollback == nil || d.IsAutomaticRollback() {
+		return
+	}
+	from := t.releaseOf(d.App, d.Rollback.From.Deployment)
+	if from == nil || t.placeOfRelease(from).Compare(t.placeOf(d)) <= 0 {
+		return
+	}
+	t.setTrial(from, func(trial *starling.Trial) {
+		if trial.State != starling.ReleaseRejected {
+			trial.State, trial.RejectedAt, trial.RolledBackBy = starling.ReleaseRejected, d.CreatedAt, d.Actor
+			trial.Rejection = "it was rolled back by " + d.Actor + " with " + d.ID
+		}
+	})
+}
+
+// endAutomaticRollback precedes the revert of an automatic rollback that has not succeeded.
+func (t *tx) endAutomaticRollback(d *starling.Deployment, to starling.Phase, reason string) {
+	if to == starling.PhaseCancelled || d.Cause == starling.CauseAborted { // a person prefers the rejected release
+		t.setTrial(t.release(d.App), func(trial *starling.Trial) {
+			if trial.State == starling.ReleaseRejected {
+				*trial = starling.Trial{State: starling.ReleaseOnTrial, WatchOf: trial.WatchOf, LastProven: trial.LastProven}
+			}
+		})
+		return
+	}
+	if t.meta.Level < LevelTrial {
+		return
+	}
+	// Machines that have left the rejected release must not return to it.
+	postHookRan := slices.ContainsFunc(d.Hooks, func(h starling.HookRun) bool { return h.Post })
+	if activated(d) && (d.Machines.Healthy > 0 || postHookRan || !d.Spec.Deploy.Strategy.AutoRevert) {
+		t.addRelease(d, &starling.Goal{Origin: t.origin(d.Artifact)}, nil, t.beginTrial(d))
+		t.reject(t.release(d.App), reason)
+	} else {
+		t.reject(t.releaseOf(d.App, d.RollbackOf), reason)
+	}
+	t.setTrial(t.release(d.App), func(trial *starling.Trial) { trial.FailedRollback = d.ID })
+}
+
+// trialSince returns Goal.TrialSince for the next goal or revision of an app.
+func (t *tx) trialSince(app string) (since starling.Generation) {
+	var lastProven starling.Generation
+	for r := range scanBack[starling.Release](t.reader, tableReleases, byID, strKey(app)) {
+		lastProven = cmp.Or(lastProven, t.trialOf(r.rec, t.now).LastProven)
+		if r.rec.State == "" || r.rec.Generation.Compare(lastProven) <= 0 {
+			break
+		}
+		since = r.rec.Generation
+	}
+	return since
+}
