@@ -69,7 +69,10 @@ type Checker struct {
 	Greeting func(from, to netip.AddrPort) string
 	// Suspended makes checks pass without running. It is set while the next release shares the port.
 	Suspended atomic.Bool
+	// RenewedSince reports whether a worker has finished and was started again after t. Nil: never.
+	RenewedSince func(t time.Time) bool
 
+	passBegan    atomic.Pointer[time.Time] // when the last probe that passed began; nil: none has
 	failingSince atomic.Pointer[time.Time] // nil: the last check passed
 	passedAt     atomic.Pointer[time.Time] // nil: none has
 }
@@ -214,8 +217,7 @@ func (c *Checker) Once(ctx context.Context) error {
 	if c.Suspended.Load() {
 		return nil
 	}
-	began := time.Now()
-	err := c.probe(ctx)
+	began, err := c.probeAcrossRuns(ctx)
 	if err != nil && time.Since(began) >= c.Spec.Timeout.D() {
 		err = fmt.Errorf("%w: %w", ErrTimeout, err)
 	}
@@ -238,6 +240,24 @@ func (c *Checker) Once(ctx context.Context) error {
 		c.failingSince.CompareAndSwap(nil, new(time.Now()))
 	}
 	return err
+}
+
+// probeAcrossRuns repeats a probe that fails while a worker's next run is starting, for up to the deadline of any start.
+// A check that was failing before gets no such time. It returns when the last probe began, and its result.
+func (c *Checker) probeAcrossRuns(ctx context.Context) (time.Time, error) {
+	for due := time.Now().Add(c.Spec.Deadline.D()); ; {
+		began := time.Now()
+		err := c.probe(ctx)
+		if err == nil {
+			c.passBegan.Store(new(began))
+			return began, nil
+		}
+		passed := c.passBegan.Load()
+		starting := c.RenewedSince != nil && passed != nil && c.failingSince.Load() == nil && c.RenewedSince(*passed)
+		if !starting || time.Now().After(due) || retry.Sleep(ctx, c.Spec.Interval.D()) != nil {
+			return began, err
+		}
+	}
 }
 
 func (c *Checker) probe(ctx context.Context) error {

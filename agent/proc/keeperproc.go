@@ -174,9 +174,14 @@ func (k *releaseKeeper) ended(e *keptEnding) {
 		return
 	}
 	e.Tail = k.last.Summary()
+	p := k.p
 	k.p, k.ending = nil, e
 	if k.agent != nil || k.ordered {
 		k.finish()
+		return
+	}
+	if k.order.Worker && p != nil && k.turns.Finished(p, time.Since(k.began)) {
+		k.start()
 		return
 	}
 	pause, again := k.turns.Next(time.Since(k.began))

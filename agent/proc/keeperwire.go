@@ -46,6 +46,9 @@ type KeeperOrder struct {
 	// Backup, if positive, makes a backup keeper: it starts the program only if its agent goes away, and not before this pause is over.
 	Backup time.Duration `json:"backup,omitempty"`
 
+	// Worker is set if the program has no port; see Restarts.Finished.
+	Worker bool `json:"worker,omitempty"`
+
 	Launcher *Launcher `json:"launcher,omitempty"`
 
 	SharePorts    bool           `json:"share_ports,omitempty"`    // set SO_REUSEPORT when the program binds one of Ports

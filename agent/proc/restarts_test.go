@@ -1,7 +1,9 @@
 package proc
 
 import (
+	"errors"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -34,6 +36,47 @@ func TestRestartPolicy(t *testing.T) {
 		}
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: pauses %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestFinishedWorker(t *testing.T) {
+	// Each letter is a run: w has worked and exits with 0, s exits with 0 at once, f fails at once, F fails after a
+	// while, and b leaves a background process. Each digit is the delay in seconds, and - means that it stays down.
+	for runs, want := range map[string]string{
+		"wwwwww":     "000000",
+		"sssswssssw": "0000000000",
+		"sssssss":    "000012-",
+		"sssssws":    "0000100",
+		"ssssFs":     "000010",
+		"ssfsss":     "001002",
+		"ffwffwfff":  "12012012-",
+		"fsfsf":      "1020-",
+		"bb":         "12",
+	} {
+		r := Restarts{Policy: (&starling.DeploySpec{Restart: &starling.Restart{Mode: starling.RestartFail, Attempts: 2}}).RestartOrDefault()}
+		got := ""
+		for _, run := range runs {
+			p, ran := &Process{}, MinWorkTime
+			if run == 's' || run == 'f' {
+				ran--
+			}
+			if run == 'f' || run == 'F' {
+				p.Err = errors.New("exit status 1")
+			}
+			if run == 'b' {
+				p.left = 1
+			}
+			if r.Finished(p, ran) {
+				got += "0"
+			} else if pause, again := r.Next(ran); again {
+				got += strconv.Itoa(int(pause / time.Second))
+			} else {
+				got += "-"
+			}
+		}
+		if got != want {
+			t.Errorf("%s: delays %s, want %s", runs, got, want)
 		}
 	}
 }

@@ -58,6 +58,8 @@ type member struct {
 	displaced atomic.Bool // the link "current" leads to the next release, whose code a restart might run
 	retiring  atomic.Bool // the next release takes its ports, so a crash opens no standby socket
 
+	listened atomic.Bool // it was seen listening on $PORT; see hasPort
+
 	bindings atomic.Pointer[[]sockets.Binding] // where it listened when it last became healthy
 
 	standbyMu sync.Mutex // orders admitClients and holdConnections
@@ -130,9 +132,6 @@ func (d *Driver) startMember(spec *driver.Spec, part driver.Part, how startOptio
 		changed: spec.Changed,
 	}
 	c.cmd.Log, c.cmd.Limits = c.log, deploy.LimitsOrNone()
-	if part.Main && !how.accepted {
-		c.cmd.TreeID = spec.Tree
-	}
 	if spec.Launcher != nil {
 		_, forward := m.containerPorts()
 		c.cmd = spec.Launcher.Service(c.cmd, deploy, forward)
@@ -141,6 +140,10 @@ func (d *Driver) startMember(spec *driver.Spec, part driver.Part, how startOptio
 		m.setUpCheck(c.check, how.accepted)
 	} else { // a release that a rollback restores may never have listened
 		m.mustListen = m.succeedsServer() && m.mainPort() != 0 && spec.Goal.Priority != starling.MaxPriority
+	}
+	// The post-hook runs in spec.Tree. A worker that finished meanwhile would end it if they shared that tree.
+	if part.Main && !how.accepted && (m.hasPort() || len(deploy.Hooks.Post) == 0) {
+		c.cmd.TreeID = spec.Tree
 	}
 	if d.conf.Keeper != nil {
 		c.launch, c.backup = m.launchKept, m.launchBackup
@@ -160,6 +163,7 @@ func (d *Driver) startMember(spec *driver.Spec, part driver.Part, how startOptio
 	if spec.Launcher != nil {
 		go m.followHost()
 	}
+	go m.watchForListener()
 	return m, nil
 }
 
@@ -259,7 +263,7 @@ func (m *member) keeperOrder() proc.KeeperOrder {
 	logs := goal.Deploy.LogsOrDefault()
 	return proc.KeeperOrder{
 		Release: proc.KeptRelease{Generation: goal.Generation, Artifact: goal.Artifact, Part: m.part.Name},
-		Restart: goal.Deploy.RestartOrDefault(), With: conf.KeeperEnv, Scope: conf.Scope,
+		Restart: goal.Deploy.RestartOrDefault(), Worker: !m.hasPort(), With: conf.KeeperEnv, Scope: conf.Scope,
 		Log: conf.LogFile, LogMax: int64(logs.MaxMB) << 20, Logs: logs.Files,
 		ListenFDs: goal.Deploy.PassesSockets(), ListenAddress: goal.Deploy.ListenAddress,
 		SharePorts: m.private == nil && setsReusePort(&goal.Deploy), Ours: m.driver.standby.inodes(), Private: m.private,

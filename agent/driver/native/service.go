@@ -16,13 +16,14 @@ import (
 	"github.com/starlingdeploy/starling/agent/fault"
 	"github.com/starlingdeploy/starling/agent/health"
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/internal/base/broadcast"
 	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // service keeps a release's run command running. While it is on trial, the first
-// exit ends it; once kept, it is started again with back-off. One goroutine, run,
-// owns the process.
+// crash ends it; once kept, it is started again with back-off. A worker that has
+// finished has not crashed: see worker.go. One goroutine, run, owns the process.
 type service struct {
 	cmd     proc.Command
 	check   *health.Checker // nil: it need only run for settleTime
@@ -45,6 +46,8 @@ type service struct {
 	runs     atomic.Pointer[proc.Process] // the present process; nil before the first
 	reported atomic.Pointer[proc.Process] // see reportFailing
 	leaves   atomic.Bool                  // what a keeper holds goes on without this agent
+	renewed  atomic.Pointer[time.Time]    // when a worker's last run ended; nil before that, and after a crash
+	worked   atomic.Bool                  // that run lasted proc.MinWorkTime
 
 	cancel context.CancelFunc
 	done   chan struct{} // closed when the process is gone for good
@@ -53,6 +56,7 @@ type service struct {
 
 // portHandler directs traffic as a service's process comes and goes.
 type portHandler interface {
+	hasPort() bool
 	awaitListening(ctx context.Context, p *proc.Process) error // before the health check
 	healthy(p *proc.Process)
 	exiting()                           // by itself, or because of restart_after
@@ -97,6 +101,7 @@ func newService(c serviceConfig) *service {
 	}
 	if c.check != nil {
 		c.check.Owner = &health.PortOwnerCheck{Pids: s.pids, Env: c.check.Env}
+		c.check.RenewedSince = s.renewedSince
 		observe := c.check.Observe
 		c.check.Observe = func(err error) {
 			if s.reportFailing(err); observe != nil {
@@ -122,7 +127,7 @@ func (s *service) start() error {
 			return err
 		}
 		s.runs.Store(p)
-		s.cmd.TreeID = 0 // each run after this one has a tree of its own
+		s.cmd.TreeID = 0 // each run after a crash has a tree of its own
 	}
 	ctx, cancel := context.WithCancel(context.Background()) // ended by Stop, which every owner calls
 	s.cancel = cancel
@@ -131,7 +136,7 @@ func (s *service) start() error {
 		defer cancel()
 		s.err = s.overseen(ctx, func() (err error) {
 			if p == nil {
-				p, err = s.begin(ctx)
+				p, err = s.begin(ctx, s.cmd)
 			}
 			return s.run(ctx, p, err)
 		})
@@ -143,6 +148,7 @@ func (s *service) AwaitUp(ctx context.Context) error { return s.Await(ctx, drive
 
 // Keep ends the trial well. An error says why it had ended ill already.
 func (s *service) Keep() error {
+	s.awaitVerdict()
 	if s.keepUp() {
 		return nil
 	}
@@ -186,6 +192,9 @@ func (s *service) becomesWell(ctx context.Context) error {
 		}
 	}
 	err := driver.UntilWell(ctx, s.check)
+	if err == nil {
+		err = s.awaitSteadyRun(ctx)
+	}
 	if err == nil && s.ports != nil {
 		s.ports.healthy(s.runs.Load())
 	}
@@ -220,7 +229,7 @@ func (s *service) run(ctx context.Context, p *proc.Process, err error) error {
 	for {
 		began := time.Now()
 		if p != nil {
-			err = s.oversee(ctx, p)
+			err = s.oversee(ctx, p, &turns)
 		}
 		if ctx.Err() != nil {
 			return nil
@@ -228,6 +237,7 @@ func (s *service) run(ctx context.Context, p *proc.Process, err error) error {
 		if s.endTrial() {
 			return err
 		}
+		s.renewed.Store(nil)
 		often := s.Fall(time.Now(), time.Since(began), applog.WithOutput(err, s.last))
 		pause, again := turns.Next(time.Since(began))
 		if !again {
@@ -247,14 +257,14 @@ func (s *service) run(ctx context.Context, p *proc.Process, err error) error {
 		if s.awaitRestart(ctx, pause) != nil {
 			return nil
 		}
-		p, err = s.begin(ctx)
+		p, err = s.begin(ctx, s.cmd)
 	}
 }
 
 // begin starts the release as soon as it is what was built. That it cannot be repaired now is no crash of it.
-func (s *service) begin(ctx context.Context) (*proc.Process, error) {
+func (s *service) begin(ctx context.Context, cmd proc.Command) (*proc.Process, error) {
 	// The pause is told to people, so chance has no part in it as it has in package retry.
-	for pause := driver.ReadyRetryMin; s.ready != nil; pause = min(2*pause, driver.ReadyRetryMax) {
+	for pause := driver.ReadyRetryMin; s.ready != nil && broadcast.Closed(s.well); pause = min(2*pause, driver.ReadyRetryMax) {
 		err := s.ready(ctx)
 		if err == nil {
 			break
@@ -269,17 +279,22 @@ func (s *service) begin(ctx context.Context) (*proc.Process, error) {
 		}
 	}
 	s.last.Clear()
-	return s.launch(s.cmd)
+	return s.launch(cmd)
 }
 
-// oversee waits until p has ended, or stops it when ctx ends. Once the trial is over, it has
-// told how the process does.
-func (s *service) oversee(ctx context.Context, p *proc.Process) error {
-	s.runs.Store(p)
+// track makes p the present process.
+func (s *service) track(p *proc.Process) {
 	s.began.Store(new(time.Now()))
+	s.runs.Store(p)
 	if p.Keeper != nil {
 		s.last.SetSource(p.LastLines)
 	}
+}
+
+// oversee waits until p has crashed, or stops it when ctx ends. Once the trial is over, it has
+// told how the process does. It covers all runs of a worker up to a crash, so that checks go on across them.
+func (s *service) oversee(ctx context.Context, p *proc.Process, turns *proc.Restarts) error {
+	s.track(p)
 	watching, cancel := context.WithCancel(ctx)
 	watched := make(chan struct{})
 	go func() {
@@ -302,28 +317,37 @@ func (s *service) oversee(ctx context.Context, p *proc.Process) error {
 			s.ports.exiting()
 		}
 	}
-	select {
-	case <-p.Exited:
-		s.endTrial()
-		exiting() // what it has left behind may still answer
-		<-p.Done
-		if p.Stuck != nil {
-			s.log.Error("an exited release left processes behind", "error", p.Stuck)
-		}
-		return proc.ExitError(p)
-	case <-s.staysUnhealthy(watching):
-		if exiting(); s.ports != nil {
-			s.ports.finishRequests(ctx)
-		}
-		s.stopProcess(p)
-		return fmt.Errorf("it was stopped because its health check failed for %s (restart_after)", s.restartAfter())
-	case <-ctx.Done():
-		if p.Keeper != nil && s.leaves.Load() {
-			p.LeaveKept()
-		} else {
+	for unhealthy := s.staysUnhealthy(watching); ; {
+		select {
+		case <-p.Exited:
+			if s.finished(p, turns) {
+				var err error
+				if p, err = s.renew(ctx, p); err != nil {
+					return err
+				}
+				continue
+			}
+			s.endTrial()
+			exiting() // what it has left behind may still answer
+			<-p.Done
+			if p.Stuck != nil {
+				s.log.Error("an exited release left processes behind", "error", p.Stuck)
+			}
+			return turns.Explain(p)
+		case <-unhealthy:
+			if exiting(); s.ports != nil {
+				s.ports.finishRequests(ctx)
+			}
 			s.stopProcess(p)
+			return fmt.Errorf("it was stopped because its health check failed for %s (restart_after)", s.restartAfter())
+		case <-ctx.Done():
+			if p.Keeper != nil && s.leaves.Load() {
+				p.LeaveKept()
+			} else {
+				s.stopProcess(p)
+			}
+			return ctx.Err()
 		}
-		return ctx.Err()
 	}
 }
 
@@ -367,7 +391,10 @@ func (s *service) ComesUp(ctx context.Context) error {
 
 // Beats implements pulse.
 func (s *service) Beats(ctx context.Context) error {
-	return s.withReason(s.Guard(s.log, func() error { return s.check.Again(ctx) }))
+	if err := s.Guard(s.log, func() error { return s.check.Again(ctx) }); err != nil {
+		return s.withReason(err)
+	}
+	return s.awaitSteadyRun(ctx)
 }
 
 func (s *service) withReason(err error) error {
