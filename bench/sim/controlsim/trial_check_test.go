@@ -123,7 +123,8 @@ func (s *trial) rejectedSince(sub *submission) certainty {
 func (s *trial) checkMayRollOut(sub *submission) {
 	brings := slices.ContainsFunc(s.supervisors, func(m *supervisor) bool { return m.running() != sub.release })
 	switch {
-	case sub.kind == automaticRollback, sub.kind == manualRollback, !brings:
+	case sub.kind == automaticRollback, !brings:
+	case sub.unwatched: // a person has overruled the checks
 	case s.rejectedSince(sub) == yes:
 		s.reached["rejection of a waiting release"]++
 		s.fault("rejected release came back", "%s brings %s", sub.id, sub.release)
@@ -186,12 +187,7 @@ func (s *trial) checkRound() {
 	if !s.elsewhereDue.IsZero() && s.now.After(s.elsewhereDue) {
 		s.fault("no event that the cause is elsewhere", "the rollback to the proven release has failed")
 	}
-	if sub := s.rollingOut(); sub != nil && !sub.pausedUntil.IsZero() && !sub.loopingAt.IsZero() && s.now.Sub(sub.loopingAt) > answerWithin {
-		// The crashes of an earlier release may excuse the canary's.
-		if sub.release != s.current().release && len(s.exitedAt) == 1 && !s.disturbed() {
-			s.fault("paused canary keeps crashing", "%s of %s", sub.id, sub.release)
-		}
-	}
+	s.checkCanary()
 	for _, m := range s.supervisors {
 		switch r := &m.report; {
 		case r.Fault != "" && !m.mayLookBroken && !s.mayBeProven(m.running()):
@@ -199,6 +195,22 @@ func (s *trial) checkRound() {
 		case r.Fault == "" && r.State == starling.MachineHealthy && m.Observe().Health == appstate.Up:
 			m.mayLookBroken = false
 		}
+	}
+}
+
+// checkCanary checks that a rollout does not wait for machines on which its release keeps crashing.
+func (s *trial) checkCanary() {
+	sub := s.rollingOut()
+	if sub == nil || sub.kind != newCommit || sub.unwatched || sub.loopingAt.IsZero() || sub.release == s.current().release {
+		return
+	}
+	// The crashes of a proven release may excuse as many of the canary's, but not that it cannot run at all.
+	excused := s.disturbed() || slices.ContainsFunc(s.tenures, func(t *tenure) bool { return t.proven != no && !s.exitedAt[t.release].IsZero() })
+	switch looping := s.now.Sub(sub.loopingAt); {
+	case looping > answerWithin && !sub.pausedUntil.IsZero() && !excused:
+		s.fault("paused canary keeps crashing", "%s of %s", sub.id, sub.release)
+	case looping > crashMemory && !s.inOutage() && s.exits(sub.release, healthyAfter):
+		s.fault("canary that cannot start holds the rollout", "%s of %s", sub.id, sub.release)
 	}
 }
 

@@ -129,6 +129,7 @@ func (s *trial) noteExit(m *supervisor, r release) {
 		s.reached["crash during the next rollout"]++
 	}
 	if sub != nil && sub.release == r {
+		sub.othersFail = sub.othersFail || m.mayLookBroken || s.mayBeProven(m.running()) && !m.running().works()
 		if sub.exits++; sub.exits == enoughCrashes {
 			sub.loopingAt = s.now
 		}
@@ -218,6 +219,8 @@ func (s *trial) noteFailure(sub *submission, d *starling.Deployment) {
 	}
 	switch {
 	case !failed, !sub.rolledOut, sub.exits == 0 && !sub.hookFailed:
+	case sub.othersFail, s.proven(sub.release) != no: // the cause may be elsewhere
+		s.reject(sub.release, maybe)
 	case sub.kind == newCommit && !unchanged && !sub.hookFailed && s.now.Before(d.Deadline):
 		s.reject(sub.release, yes)
 	case sub.exits > 0 || !sub.workerHookFailed:

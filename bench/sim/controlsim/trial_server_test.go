@@ -14,16 +14,8 @@ const workerHookTime = 4 * time.Second
 // answerFailures is the step of deploy.Service.RevertWatched.
 func (s *trial) answerFailures() {
 	for _, due := range s.home().leader.DueReverts() {
-		v := s.home().fsm.View()
-		d, ok := v.Deployment(due.Deployment)
-		if !ok || !v.MayRevert(d, s.now) {
-			continue
-		}
-		due.AfterSubmission = v.SubmittedAfter(d)
-		if previous, err := v.ReplacedRelease(d); err != nil {
-			s.answer(raftfsm.TypeWatchFail, due)
-		} else {
-			s.answer(raftfsm.TypeSubmit, raftfsm.Submit{App: d.App, Rollback: true, RollbackTo: previous.Generation.Sequence, Stepwise: true, Preempt: true, Revert: &due})
+		if t, payload, ok := s.home().fsm.View().AnswerFailure(due, s.now, func(*starling.Release) error { return nil }); ok {
+			s.answer(t, payload)
 		}
 	}
 }

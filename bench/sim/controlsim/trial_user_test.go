@@ -38,6 +38,7 @@ type submission struct {
 
 	exits            int       // of its release's processes, during the rollout
 	loopingAt        time.Time // when there had been enoughCrashes
+	othersFail       bool      // so did a proven release or a dependency, on one of those machines
 	started          bool      // a machine has become healthy on it
 	hookFailed       bool
 	workerHookFailed bool
