@@ -65,9 +65,7 @@ func (s *trial) followEvent(e *starling.Event) {
 	s.logf("  event %s of %s: %s", e.Type, e.Deployment, e.Detail)
 	s.explained = true
 	if about := s.byID[e.Deployment]; about != nil {
-		for _, sub := range s.submissions {
-			sub.reverted = sub.reverted || sub.release == about.release
-		}
+		s.reasonGiven[about.release] = true
 	}
 	if strings.Contains(e.Detail, elsewhereText) {
 		s.elsewhereDue = time.Time{}
@@ -171,13 +169,25 @@ func (s *trial) checkEnded(sub *submission, d *starling.Deployment) {
 // because later crashes are compared with those that it has caused.
 func (s *trial) disturbed() bool { return s.hookFailed || !s.outage.until.IsZero() }
 
+// provenHasCrashed reports whether a release's crashes may be compared with those of another one.
+func (s *trial) provenHasCrashed(other release) bool {
+	return slices.ContainsFunc(s.tenures, func(t *tenure) bool {
+		return t.release != other && t.proven != no && !s.exitedAt[t.release].IsZero()
+	})
+}
+
+// afterCrashes tells apart the faults that such a comparison may have caused.
+func (s *trial) afterCrashes(r release) string {
+	return map[bool]string{true: " (after crashes of a proven release)"}[s.provenHasCrashed(r)]
+}
+
 // checkWatchPassed checks that a watch which has run to its end had no cause for a rollback.
 func (s *trial) checkWatchPassed(t *tenure) {
 	if t.failingAt.IsZero() || t.watchEnd.Sub(t.failingAt) <= watchTolerance || s.disturbed() {
 		return
 	}
 	if want, ok := s.fallback(); ok {
-		s.fault("failing release passed its watch", "%s exited %d times, and %s works", t.release, t.exits, want)
+		s.fault("failing release passed its watch"+s.afterCrashes(t.release), "%s exited %d times, and %s works", t.release, t.exits, want)
 	}
 }
 
@@ -205,12 +215,12 @@ func (s *trial) checkCanary() {
 		return
 	}
 	// The crashes of a proven release may excuse as many of the canary's, but not that it cannot run at all.
-	excused := s.disturbed() || slices.ContainsFunc(s.tenures, func(t *tenure) bool { return t.proven != no && !s.exitedAt[t.release].IsZero() })
+	excused := s.disturbed() || s.provenHasCrashed(sub.release)
 	switch looping := s.now.Sub(sub.loopingAt); {
 	case looping > answerWithin && !sub.pausedUntil.IsZero() && !excused:
 		s.fault("paused canary keeps crashing", "%s of %s", sub.id, sub.release)
 	case looping > crashMemory && !s.inOutage() && s.exits(sub.release, healthyAfter):
-		s.fault("canary that cannot start holds the rollout", "%s of %s", sub.id, sub.release)
+		s.fault("canary that cannot start holds the rollout"+s.afterCrashes(sub.release), "%s of %s", sub.id, sub.release)
 	}
 }
 
@@ -235,11 +245,11 @@ func (s *trial) checkRest() {
 	for _, m := range s.supervisors {
 		switch runs := m.running(); {
 		case reachable && runs != want && !s.disturbed():
-			s.fault("not on the newest working release", "%s runs %s, want %s", m.Name, runs, want)
+			s.fault("not on the newest working release"+s.afterCrashes(runs), "%s runs %s, want %s", m.Name, runs, want)
 		case runs == newest.release:
 		case !runs.works() && !s.explained:
-			s.fault("app fails without a reason", "%s runs %s", m.Name, runs)
-		case runs.works() && newest.reason == "" && !newest.reverted && !s.explained && !s.replacedByPerson(newest):
+			s.fault("app fails without a reason"+s.afterCrashes(runs), "%s runs %s", m.Name, runs)
+		case runs.works() && newest.reason == "" && !s.reasonGiven[newest.release] && !s.explained && !s.replacedByPerson(newest):
 			s.fault("older release without a reason", "%s runs %s, want %s", m.Name, runs, newest.release)
 		}
 	}

@@ -233,6 +233,7 @@ func (s *trial) noteFailure(sub *submission, d *starling.Deployment) {
 
 func (s *trial) noteFailedRollback(sub *submission) {
 	s.reached["failed automatic rollback"]++
+	s.reasonGiven[sub.release] = true
 	proven := s.proven(sub.release)
 	s.reject(sub.release, yes-proven)
 	if proven == yes && !sub.hookFailed {

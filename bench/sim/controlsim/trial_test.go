@@ -106,9 +106,10 @@ type trial struct {
 
 	standings
 	lastEvent       starling.Event
-	explained       bool      // a reason was given since the last successful deployment
-	elsewhereDue    time.Time // of the event that the cause is elsewhere; zero: none is
-	elsewhereEvents int       // since the last rollout that a person asked for
+	reasonGiven     map[release]bool // for leaving it, in an event or by a failed rollback
+	explained       bool             // a reason was given since the last successful deployment
+	elsewhereDue    time.Time        // of the event that the cause is elsewhere; zero: none is
+	elsewhereEvents int              // since the last rollout that a person asked for
 }
 
 func oneOf[T any](s *trial, from ...T) T { return from[s.rng.IntN(len(from))] }
@@ -117,7 +118,7 @@ func runTrial(t *testing.T, seed uint64) *trial {
 	s := &trial{
 		t: t, now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), outputs: map[string]output{}, reached: map[string]int{},
 		seed: seed, rng: rand.New(rand.NewPCG(seed, 2)), programs: map[starling.Digest]*program{}, byID: map[string]*submission{},
-		rejections: map[release]rejection{}, exitedAt: map[release]time.Time{},
+		rejections: map[release]rejection{}, exitedAt: map[release]time.Time{}, reasonGiven: map[release]bool{},
 	}
 	s.observe = s.follow
 	s.setUp()

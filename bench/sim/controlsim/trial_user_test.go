@@ -42,7 +42,6 @@ type submission struct {
 	started          bool      // a machine has become healthy on it
 	hookFailed       bool
 	workerHookFailed bool
-	reverted         bool // an event says so
 }
 
 func (s *trial) actions() []action {
