@@ -33,8 +33,7 @@ func (v View) FailedRollback(app string) (Revert, bool) {
 	if !ok {
 		return Revert{}, false
 	}
-	_, cause, _ := strings.Cut(failed.Reason, causeLabel)
-	reason := fmt.Sprintf("rollback %s to release %d failed: %s", failed.ID, failed.Rollback.To.Generation.Number(), cause)
+	reason := fmt.Sprintf("%s did not restore release %d: %s", failed.ID, failed.Rollback.To.Generation.Number(), failed.Reason)
 	return Revert{Deployment: rel.Deployment, Reason: reason, Release: rel.Generation}, true
 }
 
@@ -72,7 +71,7 @@ func (v View) AnswerFailure(p Revert, now time.Time, unusable func(*starling.Rel
 			break
 		}
 	}
-	p.Reason = clip(p.Reason, maxUnhealthyBytes/2) + ". " + why + ". No further rollback is tried"
+	p.Reason = clip(p.Reason, maxUnhealthyBytes/2) + ". " + why + ". No further rollback is tried. Once the cause is fixed, run `starling deploy " + d.App + " --current`"
 	return TypeWatchFail, p, true
 }
 

@@ -78,11 +78,12 @@ func (v View) unrevertedBefore(app string, g *starling.Goal, currentSecrets bool
 	return nil, starling.Advise(err, "release %[1]d %[3]s; to restore it anyway: starling rollback %[2]s --to %[1]d", rejected.Generation.Number(), app, why)
 }
 
-// hasFailed reports whether a release was rejected because it failed, and has not been deployed again since.
+// hasFailed reports whether a release was rejected because it failed, and has not been deployed again since. One that
+// no earlier release could replace does not count.
 func (v View) hasFailed(rel *starling.Release, find findDeployment) bool {
 	releases := v.Releases(rel.App)
 	if i := slices.IndexFunc(releases, v.sameAs(rel)); i >= 0 && releases[i].State != "" {
-		return releases[i].State == starling.ReleaseRejected && releases[i].RolledBackBy == ""
+		return releases[i].State == starling.ReleaseRejected && releases[i].RolledBackBy == "" && releases[i].GaveUp == ""
 	}
 	return rejectedByWatch(rel, find)
 }

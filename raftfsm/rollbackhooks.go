@@ -22,10 +22,8 @@ func (t *tx) failedRollbackReason(d *starling.Deployment, cause string) string {
 	if to := t.releaseOf(d.App, d.RollbackOf); to != nil && len(hooks) > 0 && t.causedByHook(d, cause) {
 		text += fmt.Sprintf(". Run `starling rollback %s --to %d --skip-hooks`, or list the hook in skip_on_rollback and apply the app file", d.App, to.Generation.Number())
 	}
-	return text + causeLabel + cause
+	return text + ". Cause: " + cause
 }
-
-const causeLabel = ". Cause: "
 
 // machineHookRE matches the label that agents of every release put before a hook's error. They report failures only as text.
 var machineHookRE = regexp.MustCompile(`(^|: )(pre|post)-hook(: | \[)`)

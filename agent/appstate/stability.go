@@ -32,7 +32,6 @@ func (s *State) updateHistory() bool {
 		Goal: g, Running: s.rec.Running, Disk: s.observed.Disk,
 		Suspended:  booting || !s.Targeted() || s.observed.HostStopping,
 		Up:         s.observed.Health == Up,
-		RolledBack: s.rec.Running != nil && GoesBack(s.rec.Running),
 		Recovering: s.observed.Cause == starling.CauseRecovering,
 		GoingBack:  GoesBack(g),
 		Due:        Due(g, &s.node, false),

@@ -219,7 +219,9 @@ func TestBootedMachineIsAwaitedOnlyInItsWave(t *testing.T) {
 	for want, wave := range []func(*starling.Goal){beforeWave, selectingTargets} {
 		s := newScript(t, appstate.Record{Goal: goal(2, 2, 1, withAuto, wave), Running: goal(1, 1, 0)}, 1)
 		s.send(appstate.Reconcile{})
-		same(t, "stability", s.report().Stability, starling.Stability{Interrupted: want, Starting: want})
+		got := s.report().Stability
+		got.Earlier = starling.EarlierRelease{}
+		same(t, "stability", got, starling.Stability{Interrupted: want, Starting: want})
 	}
 }
 

@@ -150,8 +150,8 @@ func claimsOf(v raftfsm.View, g *starling.Goal) (a appClaims) {
 	add(claim{artifact: g.Previous, priority: wantPrevious}, "")
 	kept := map[starling.Digest]bool{}
 	for _, r := range releases {
-		if len(kept) >= max(maxKeptReleases, g.Deploy.Keep) {
-			break
+		if len(kept) >= max(maxKeptReleases, g.Deploy.Keep) && r.Generation != newest.LastProven {
+			continue
 		}
 		kept[r.Artifact] = true
 		add(claim{artifact: r.Artifact, priority: wantKept}, r.Origin)

@@ -152,6 +152,9 @@ func (r *LeaderState) announceUnhealthy(v raftfsm.View, now time.Time) (out []De
 		if a.App == previous || !r.concernsOwnRelease(v, &a) || !blamesRelease(&a) || now.Sub(a.Since) < announceAfter {
 			continue
 		}
+		if rel, ok := v.Release(a.App); ok && now.Sub(rel.At) < announceAfter { // the ailment began with the release before
+			continue
+		}
 		last, id := r.announcer.lastOf(v, a.App), v.ActivatedDeployment(a.App)
 		if id == "" || last.Deployment == id && (a.Since.Before(last.At) || now.Sub(last.At) < announceAgainAfter) {
 			continue

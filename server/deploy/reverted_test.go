@@ -14,7 +14,9 @@ func failedWatch(t *testing.T) (*servertest.Serving, string) {
 	t.Helper()
 	s := servertest.NewServing(t, nil, watchOneMinute)
 	s.Edit(func(d *starling.DeploySpec) { d.DeregisterDelay = starling.Duration(time.Second) }) // for level 8
-	s.Release("v0", "v1", "v2")
+	s.Release("v0", "v1")
+	s.For(time.Minute)
+	s.Release("v2")
 	s.Break("v2", servertest.Fault{Crashed: true})
 	if !s.Until(time.Minute, func() bool { return s.Deployment("v2").RevertedBy != "" }) {
 		t.Fatal("v2 was not reverted")
@@ -54,6 +56,7 @@ func TestReleaseStaysATargetIfItsAutomaticRollbackWasUndone(t *testing.T) {
 		s, back := failedWatch(t)
 		s.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: back, Phase: end, Reason: "a test"})
 		s.Break("v2", servertest.Fault{})
+		s.For(2 * time.Second)
 		s.Release("v3")
 		d, _, err := s.Server.Deploy.Rollback(t.Context(), "ann", "web", starling.RollbackOptions{}, "", starling.Origin{})
 		if err != nil {

@@ -170,4 +170,3 @@ func (s *Service) replacedBy(v raftfsm.View, rollback *starling.Deployment) *sta
 	}
 	return pruned
 }
-

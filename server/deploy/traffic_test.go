@@ -174,16 +174,24 @@ func TestTrafficIsJudgedThroughoutTheBake(t *testing.T) {
 	wantVerdict(t, s.Await("v2", starling.PhaseFailed), 0, starling.VerdictFailed)
 }
 
-func TestTrafficDecidesNothingWhilePaused(t *testing.T) {
-	for rate, want := range map[float64]starling.Phase{0: starling.PhaseSucceeded, 1: starling.PhaseFailed} {
+func TestPauseHoldsTheNextWaveButNotTheRevert(t *testing.T) {
+	for _, fault := range []servertest.Fault{{ErrorRate: 0.93}, {Crashed: true}, {Failed: true, Stability: starling.Stability{NotRunning: 1}}, {}} {
 		s := secondRollout(t, unchanged)
-		s.Break("v2", servertest.Fault{ErrorRate: 1})
 		s.Await("v2", starling.PhaseRollingOut)
 		s.Must(raftfsm.TypePause, raftfsm.Pause{ID: "v2", Paused: true})
-		s.For(30 * time.Second)
-		s.Break("v2", servertest.Fault{ErrorRate: rate})
+		s.Break("v2", fault)
+		if s.For(40 * time.Second); fault.ErrorRate > 0 || fault.Crashed {
+			servertest.WantPhase(t, s.Deployment("v2"), starling.PhaseFailed)
+			wantEverywhere(t, s, "v1")
+			continue
+		}
+		if d := s.Deployment("v2"); d.Phase != starling.PhaseRollingOut || d.Wave != 0 {
+			t.Fatalf("%+v: it is %s in wave %d", fault, d.Phase, d.Wave)
+		}
+		s.Break("v2", servertest.Fault{})
+		s.For(2 * time.Second)
 		s.Must(raftfsm.TypePause, raftfsm.Pause{ID: "v2"})
-		s.Await("v2", want)
+		s.Await("v2", starling.PhaseSucceeded)
 	}
 }
 

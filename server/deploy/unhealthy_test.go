@@ -86,15 +86,14 @@ func TestUnhealthyWithoutTheTrafficBlock(t *testing.T) {
 	}
 }
 
-func TestPausedRolloutShowsFailingRequests(t *testing.T) {
+func TestRolloutShowsFailingRequests(t *testing.T) {
 	s := secondRollout(t, func(s *starling.Strategy) { s.Bake = starling.Duration(5 * time.Minute) })
 	s.For(20 * time.Second)
-	s.Must(raftfsm.TypePause, raftfsm.Pause{ID: "v2", Paused: true})
+	s.Must(raftfsm.TypeIgnoreMetrics, raftfsm.IgnoreMetrics{ID: "v2", Reason: "a test"})
 	s.Break("v2", servertest.Fault{ErrorRate: 0.25})
 	s.For(30 * time.Second)
 	servertest.Contains(t, servertest.Text(t, s.Server.Status.Ailments()), "requests to v2 failed")
-	s.Must(raftfsm.TypePause, raftfsm.Pause{ID: "v2"})
-	s.Await("v2", starling.PhaseFailed)
+	s.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: "v2", Phase: starling.PhaseFailed, Reason: "a test"})
 	if s.For(5 * time.Second); len(s.Server.Status.Ailments()) > 0 {
 		t.Errorf("after the revert: %+v", s.Server.Status.Ailments())
 	}

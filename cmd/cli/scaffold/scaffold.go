@@ -205,7 +205,7 @@ func (a *App) readProcfile(r repo) {
 			a.notef("The Procfile's %s is taken for a one-off command, and left out. Use starling run for it.", name)
 		default:
 			a.workers[name] = m[2]
-			a.notef("Every machine also runs %s, and the deployment fails if it exits. If the app does not need it, remove its process block.", name)
+			a.notef("Every machine also runs %s, and the deployment fails if it crashes. If the app does not need it, remove its process block.", name)
 		}
 	}
 }

@@ -1,5 +1,5 @@
 // Package blame decides which machines count against a release, and what their evidence means. It does no I/O and reads no clock.
-// Rollouts, watches and rollback advice all use it. TestManual has the tables of docs/traffic-analysis.md.
+// Rollouts, watches and rollback advice all use it. TestManual has the table of DESIGN.md.
 //
 // On a machine:
 //

@@ -30,7 +30,6 @@ type Machine struct {
 
 	Suspended  bool // the app is not expected to run: the machine is booting, drained or not a target
 	Up         bool // Running is healthy
-	RolledBack bool // Running has replaced a release that was rejected
 	Recovering bool // Running passes its check, but has crashed too recently to be healthy
 
 	GoingBack bool // the goal is a revert or a rollback
@@ -110,14 +109,10 @@ func (h *History) Observe(m Machine, now time.Time) {
 func replacesRelease(g *starling.Goal) bool { return !g.Previous.IsZero() && len(g.Former) == 0 }
 
 func (h *History) switchTo(g *starling.Goal) {
-	var next run
-	switch old := h.current.goal; {
-	case h.previous.isOf(g): // a revert
-		next, h.previous = h.previous, run{}
-		next.recent = nil
-	case old != nil && old.Artifact == g.Previous && !h.machine.RolledBack && !g.Doubts(old): // only a proven release excuses crashes
-		h.previous = h.current.after(h.previous)
+	if old := h.current.goal; old != nil && old.Artifact == g.Previous && !h.machine.GoingBack && !g.Doubts(old) {
+		h.previous = h.current.after(h.previous) // only a proven release excuses crashes
 	}
+	var next run
 	if h.early.isOf(g) {
 		next = h.early
 	}

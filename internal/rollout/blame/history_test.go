@@ -21,6 +21,7 @@ func TestABriefReleaseKeepsItsPredecessorsCrashRate(t *testing.T) {
 		"long enough":        {[]rate{hourly, {Seconds: 20000}}, rate{Seconds: 20000}},
 		"ended a crash loop": {[]rate{{Crashes: 20, Seconds: 200}, brief}, brief},
 		"rollback":           {[]rate{{Seconds: 900}, {Crashes: 1, Seconds: 300}, brief}, rate{Seconds: 1000}},
+		"on trial":           {[]rate{{Seconds: 900}, {Crashes: 3, Seconds: 60}}, rate{Seconds: 900}},
 		"has its own rate":   {[]rate{{Seconds: 86400}, {Crashes: 2, Seconds: 100}}, rate{Crashes: 2, Seconds: 100}},
 	} {
 		var h History
@@ -28,7 +29,10 @@ func TestABriefReleaseKeepsItsPredecessorsCrashRate(t *testing.T) {
 		for i, r := range append(c.releases, rate{}) {
 			g := &starling.Goal{Deployment: fmt.Sprint("d", i), Artifact: starling.Digest{byte(i + 1)}, Previous: starling.Digest{byte(i)}}
 			g.Deploy.Strategy.MaxFailed = starling.MaxFailedAuto
-			h.Observe(Machine{Goal: g, Running: g, Up: true, RolledBack: name == "rollback" && i == 2}, now)
+			if g.Generation.Sequence = uint64(i + 1); name == "on trial" {
+				g.TrialSince.Sequence = 2
+			}
+			h.Observe(Machine{Goal: g, Running: g, Up: true, GoingBack: name == "rollback" && i == 2}, now)
 			for range r.Crashes {
 				h.Crash(g, now)
 			}
@@ -172,15 +176,15 @@ func TestWhichReleaseCrashesBelongTo(t *testing.T) {
 			a.run(second, 0, 0)
 		}, crashes(0, 30), crashes(2, 110)},
 		"a release that the goal does not follow": {func(a *app) { a.run(third, 0, 0) }, crashes(0, 30), crashes(0, 0)},
-		"a revert resumes the running time": {func(a *app) {
+		"a reverted release is no baseline": {func(a *app) {
 			a.run(second, 5, 10*s)
 			a.run(first, 0, 0)
-		}, crashes(0, 120), crashes(0, 0)},
-		"and the crashes": {func(a *app) {
+		}, crashes(0, 30), crashes(2, 100)},
+		"the restored one is": {func(a *app) {
 			a.run(second, 5, 10*s)
 			a.run(first, 1, 20*s)
 			a.run(second, 0, 0)
-		}, crashes(0, 30), crashes(3, 120)},
+		}, crashes(0, 30), crashes(1, 20)},
 		"too brief to miss three crashes": {func(a *app) {
 			a.run(second, 0, 149*s)
 			a.run(third, 0, 0)
@@ -340,8 +344,27 @@ func TestWhatAFailureShows(t *testing.T) {
 		for _, a.Machine = range c.states[1:] {
 			a.wait(time.Second)
 		}
-		if got := a.qualified(starling.MachineReport{State: starling.MachineFailed, Ailing: true, Fault: c.fault}).Stability; got != c.want {
+		got := a.qualified(starling.MachineReport{State: starling.MachineFailed, Ailing: true, Fault: c.fault}).Stability
+		if got.Earlier = (starling.EarlierRelease{}); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
+		}
+	}
+}
+
+func TestFailedSwitchFromAReleaseOnTrialIsEvidence(t *testing.T) {
+	for name, c := range map[string]struct{ onTrial, ailing, goingBack, counts bool }{
+		"the release on trial is down":      {onTrial: true, ailing: true, counts: true},
+		"a revert cannot replace it":        {onTrial: true, goingBack: true, counts: true},
+		"it runs on, and only a hook fails": {onTrial: true},
+		"a proven release is down":          {ailing: true, goingBack: true},
+	} {
+		g := release(3)
+		if c.onTrial {
+			g.TrialSince = release(2).Generation
+		}
+		a := newApp(Machine{Goal: g, Running: release(2), Staged: true, GoingBack: c.goingBack})
+		if got := a.qualified(starling.MachineReport{State: starling.MachineFailed, Ailing: c.ailing}).Stability; (got.NotRunning == 0) != c.counts {
+			t.Errorf("%s: %+v", name, got)
 		}
 	}
 }

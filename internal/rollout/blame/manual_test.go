@@ -44,7 +44,6 @@ func watched(machines, affected int, e event, followed bool) Verdict {
 		a := newApp(healthy(release(1)))
 		a.wait(time.Hour)
 		a.Machine = healthy(release(2))
-		a.Running.Deploy.Strategy.Traffic = &starling.TrafficAnalysis{Watch: 1}
 		if a.wait(0); followed {
 			a.Goal, a.Due = release(3), false
 		}
@@ -65,9 +64,9 @@ func watched(machines, affected int, e event, followed bool) Verdict {
 	return verdict
 }
 
-// Each row is one of the manual, with an example. It holds whether or not the next deployment is waiting.
+// Each row is one of DESIGN.md, with an example. It holds whether or not the next deployment is waiting.
 func TestManual(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/traffic-analysis.md")
+	manual, err := os.ReadFile("DESIGN.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +97,7 @@ func TestManual(t *testing.T) {
 		{"fewer disks fill up", "stays", 2, 1, all(full, down)},
 	} {
 		if line := "| " + c.row + " | " + c.result + " |"; !strings.Contains(string(manual), line) {
-			t.Errorf("the manual lacks the row %s", line)
+			t.Errorf("DESIGN.md lacks the row %s", line)
 		}
 		for _, followed := range []bool{false, true} {
 			if got := watched(c.machines, c.affected, c.event, followed); (got == Acceptable) != (c.result == "stays") {

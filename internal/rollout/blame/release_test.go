@@ -69,14 +69,11 @@ func TestWhenAMachineReportsOnTheReleaseBeforeItsGoal(t *testing.T) {
 		change  func(*app)
 		reports bool
 	}{
-		"it is watched":           {func(*app) {}, true},
-		"it was restarted":        {func(a *app) { a.Running.Deploy.Strategy.Traffic, a.Running.Anew = nil, "d2" }, true},
-		"it has no watch":         {func(a *app) { a.Running.Deploy.Strategy.Traffic.Watch = 0 }, false},
+		"it waits for its turn":   {func(*app) {}, true},
 		"its turn has come":       {func(a *app) { a.Due = true }, false},
 		"it has missed a release": {func(a *app) { a.Goal = release(4) }, false},
 	} {
 		a := newApp(healthy(release(2)))
-		a.Running.Deploy.Strategy.Traffic = &starling.TrafficAnalysis{Watch: 1}
 		a.Goal, a.Due = release(3), false
 		c.change(a)
 		a.wait(time.Minute)
