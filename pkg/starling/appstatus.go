@@ -44,6 +44,8 @@ type AppStatus struct {
 	Cordoned int `json:"cordoned,omitempty"`
 	// Reverting is set until the machines have returned to the previous release, whatever Condition says.
 	Reverting *Reverting `json:"reverting,omitempty"`
+	// GaveUp is set while the app is unhealthy, or its last deployment is the failed rollback.
+	GaveUp string `json:"gave_up,omitempty" doc:"Why automatic rollbacks have stopped, although the app has failed"`
 
 	// Census says what the machines run.
 	Census *AppCensus `json:"census,omitempty"`
@@ -169,7 +171,8 @@ type Ailment struct {
 	Targets    int             `json:"targets"`           // machines that should run the app
 	Since      time.Time       `json:"since"`             // when the region's leader first noticed, by its clock
 	Samples    []FailureSample `json:"samples,omitempty"` // some of the machines, with the reason
-	// Rollback is the command that restores the previous release. It is empty if there is none, during a busy warm-up, or while a rollback or revert is in progress.
+	// Rollback is the command that restores the previous release. It is empty if there is none, during a busy warm-up,
+	// while a rollback or revert is in progress, or after automatic rollbacks have stopped.
 	Rollback string `json:"rollback,omitempty"`
 	// Excused says that these machines do not count against the release, for example because they are starting. Rollback is then empty.
 	Excused bool `json:"excused,omitempty"`

@@ -173,6 +173,8 @@ type Deployment struct {
 	// Warnings are about what is probably not meant, as misspelt targets. Only the answer to the submission
 	// has them all. Those about a container's volumes and ports are also added when one deployment is read.
 	Warnings []string `json:"warnings,omitempty"`
+	// RestoredState is set only in the answer to a rollback's submission, and is never recorded.
+	RestoredState ReleaseState `json:"restored_state,omitempty" doc:"State that the restored release had when this rollback was submitted; only in the response to that"`
 
 	// Branch is that of a push, or Submission.Branch. Records of releases up to 0.5.0 lack it.
 	Branch string `json:"branch,omitempty" audit:"-"`

@@ -164,6 +164,9 @@ type HistoryEntry struct {
 	RevertedBy string `json:"reverted_by,omitempty"` // the automatic rollback that ended its watch
 
 	Standing DeploymentStanding `json:"standing,omitzero"`
+
+	State     ReleaseState `json:"state,omitempty" doc:"Present state of the release that it has brought or tried: trial, proven or rejected; omitted if that is not known"`
+	Rejection string       `json:"rejection,omitempty" doc:"Why that release was rejected. A failed deployment has reason instead"`
 }
 
 // DeploymentDiff is what lies between two deployments of an app.

@@ -32,6 +32,7 @@ type RollbackPlan struct {
 	App             string         `json:"app"`
 	From            PlanRelease    `json:"from"`
 	To              PlanRelease    `json:"to"`
+	RestoredState   ReleaseState   `json:"restored_state,omitempty" doc:"State of the release in to: trial, proven or rejected"`
 	Changes         []FieldChange  `json:"changes" doc:"Settings that would go back; new is the restored value"`
 	Secrets         []SecretChange `json:"secrets" doc:"Secrets that would go back"`
 	ReplacedSecrets []string       `json:"replaced_secrets,omitempty" doc:"Secrets whose replaced values would return. The rollback then needs the field secrets"`

@@ -28,7 +28,8 @@ func (s *Service) submitRollback(ctx context.Context, actor string, sub raftfsm.
 		warnings = append(warnings, furtherBackWarnings(v, sub.App, to)...)
 	}
 	if sub.BuildAgain != nil {
-		return s.queueRollback(ctx, actor, sub, warnings)
+		d, created, err := s.queueRollback(ctx, actor, sub, warnings)
+		return s.withRestoredState(v, d), created, err
 	}
 	sub.Preempt = true
 	d, created, err := s.ask(ctx, actor, sub)
@@ -37,7 +38,7 @@ func (s *Service) submitRollback(ctx context.Context, actor string, sub raftfsm.
 			err = starling.Advise(err, "deployment %[1]s is still in progress: starling cancel %[1]s", other.ID)
 		}
 	}
-	return withWarnings(d, warnings), created, err
+	return s.withRestoredState(v, withWarnings(d, warnings)), created, err
 }
 
 // prepareRollback skips reverted releases, checks a rollback's secrets and files, and sets sub.BuildAgain if the files are gone.
@@ -135,7 +136,8 @@ func (s *Service) RollbackPlan(ctx context.Context, app string, o starling.Rollb
 		App: app, From: d.Rollback.From, To: d.Rollback.To, SkippedHooks: d.SkippedHooks, Warnings: warnings,
 		Changes: rollbackdiff.Settings(from, d), Secrets: rollbackdiff.Secrets(from, d), ReplacedSecrets: replaced,
 	}
-	p.Warnings = append(p.Warnings, furtherBackWarnings(v, app, o.To)...)
+	state, rejected := s.restoredState(v, d)
+	p.RestoredState, p.Warnings = state, slices.Concat(p.Warnings, furtherBackWarnings(v, app, o.To), rejected)
 	if !o.AtOnce {
 		p.MaxUnavailable, p.DeregisterDelay = d.Spec.Deploy.Strategy.MaxUnavailable, d.Spec.Deploy.DeregisterDelay
 	}

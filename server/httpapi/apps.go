@@ -210,7 +210,7 @@ func (a *api) listReleases(ctx context.Context, in *releasesRead) (*answer[[]sta
 		return &answer[[]starling.ReleaseStatus]{index, list(all)}, err
 	}
 	all := []starling.ReleaseStatus{}
-	for _, r := range a.State.Releases(in.App) {
+	for _, r := range a.Status.Releases(in.App) {
 		all = append(all, starling.ReleaseStatus{Release: *r, Number: r.Generation.Number()})
 	}
 	return &answer[[]starling.ReleaseStatus]{index, all}, nil

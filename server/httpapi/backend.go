@@ -37,8 +37,7 @@ type State interface {
 	View() raftfsm.View // for package privacy
 	App(name string) (*starling.App, bool)
 	Apps() []*starling.App
-	Goal(app string) (*starling.Goal, bool)  // in force
-	Releases(app string) []*starling.Release // newest first
+	Goal(app string) (*starling.Goal, bool) // in force
 	// Deployment returns the record with live counts where this server has them.
 	Deployment(id string) (*starling.Deployment, bool)
 	Deployments(f starling.DeploymentFilter) []*starling.Deployment
@@ -215,7 +214,9 @@ type Status interface {
 	Diff(app, from, to string) (*starling.DeploymentDiff, error)
 	// Provenance says where a deployment's artifact came from.
 	Provenance(ctx context.Context, id string) (*starling.Provenance, error)
-	// Readiness lists an app's releases, newest first, with what a rollback to each takes.
+	// Releases lists an app's releases, newest first, with their present states.
+	Releases(app string) []*starling.Release
+	// Readiness is Releases with what a rollback to each takes.
 	Readiness(ctx context.Context, app string) ([]starling.ReleaseStatus, error)
 	RegionStatuses() []starling.RegionStatus
 	// Ailments lists the apps that are not well in any region though their deployments went well.

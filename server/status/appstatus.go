@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/url"
-	"slices"
 	"sync"
 	"time"
 
@@ -97,16 +96,26 @@ func (s *Service) addDeployments(v raftfsm.View, st *starling.AppStatus, active 
 	if len(active) > 0 {
 		st.Next, st.Behind = s.briefOf(v, currentOrNext(active)), len(active)-1
 	}
-	recent := v.WithoutFormer(v.Deployments(starling.DeploymentFilter{App: st.Name, Limit: deploy.MaxLookBack}))
-	unrelated := func(d *starling.Deployment) bool { return d.EndCause() == starling.CauseUnrelatedPush }
-	if last := slices.DeleteFunc(recent, unrelated); len(last) > 0 && last[0].Phase == starling.PhaseFailed {
-		st.Failed = s.briefOf(v, last[0])
+	last := lastDeployment(v, st.Name)
+	if last != nil && last.Phase == starling.PhaseFailed {
+		st.Failed = s.briefOf(v, last)
 	}
+	st.GaveUp = s.gaveUp(v, st.Name, st.Condition == starling.ConditionAiling, last)
 	for _, r := range b.regions {
 		if st.Next != nil && r.Region == st.Home && !r.Silent {
 			st.Next.Frozen = r.Apps[st.Name].Frozen
 		}
 	}
+}
+
+// lastDeployment returns an app's newest deployment that is not a skipped push, or nil.
+func lastDeployment(v raftfsm.View, app string) *starling.Deployment {
+	for _, d := range v.WithoutFormer(v.Deployments(starling.DeploymentFilter{App: app, Limit: deploy.MaxLookBack})) {
+		if d.EndCause() != starling.CauseUnrelatedPush {
+			return d
+		}
+	}
+	return nil
 }
 
 // currentOrNext returns the deployment that is running or next in the queue. active lists one app's deployments, newest first.

@@ -31,12 +31,14 @@ func (s *Service) History(f starling.DeploymentFilter) ([]starling.HistoryEntry,
 		return nil, fmt.Errorf("app %.80q: %w", f.App, starling.ErrNotFound)
 	}
 	out, specs := []starling.HistoryEntry{}, s.newSpecComparer(v, ds...)
+	judged := v.JudgedReleases(f.App, s.replica.StateTime())
 	for i, d := range ds[:min(len(ds), limit)] {
 		d = s.cfg.Deploy.WithImage(d)
 		e := starling.HistoryEntry{
 			ID: d.ID, Actor: d.Actor, From: d.From, CreatedAt: d.CreatedAt, EndedAt: d.EndedAt, Phase: d.Phase, Reason: d.Reason,
 			SHA: d.SHA, Ref: d.Ref, Branch: d.Branch, Image: d.Image, ImageDigest: d.ImageDigest, Artifact: d.Artifact, Generation: d.Generation, Release: d.Generation.Number(), RollbackOf: d.RollbackOf, Order: d.Order, Revision: d.Spec.Revision,
 			Approval: d.Approval, ApprovedBy: d.ApprovedBy(), Commits: d.Commits, Promotion: d.Promotion, FailedWorker: d.FailedWorker(), RevertedBy: d.RevertedBy, Standing: s.standingOf(d).Brief(), Changes: []starling.FieldChange{},
+			State: raftfsm.StateOf(d, judged), Rejection: rejectionOf(d, judged),
 		}
 		if d.Repeats == "" && i+1 < len(ds) && raftfsm.DeploymentOwner(d).Same(raftfsm.DeploymentOwner(ds[i+1])) {
 			e.Changes = specs.changes(ds[i+1], d)
@@ -158,7 +160,7 @@ func (s *Service) Readiness(ctx context.Context, app string) ([]starling.Release
 	if !ok {
 		return nil, fmt.Errorf("app %.80q: %w", app, starling.ErrNotFound)
 	}
-	releases := v.Releases(app)
+	releases := v.JudgedReleases(app, s.replica.StateTime())
 	q := &rpc.ReadinessRequest{App: app, Targets: a.Deploy.Targets}
 	g, running := v.Goal(app)
 	if running {

@@ -100,7 +100,14 @@ func (s *Service) Ailments() []starling.Ailment {
 	if t == nil {
 		return nil
 	}
-	return t.State.AllAilments(s.replica.View(), t.Now())
+	v := s.replica.View()
+	all := t.State.AllAilments(v, t.Now())
+	for i, a := range all {
+		if a.Rollback != "" && s.gaveUp(v, a.App, true, nil) != "" { // the cause is not in the release
+			all[i].Rollback = ""
+		}
+	}
+	return all
 }
 
 // ailmentText describes in one sentence why an app is unhealthy.

@@ -66,7 +66,7 @@ func (s *Service) Why(ctx context.Context, id, machine, region string) (*starlin
 	return w, err
 }
 
-// explainAilments adds where the app is not well now.
+// explainAilments adds where the app is not well now, and whether to roll back.
 func (s *Service) explainAilments(w *starling.Why) {
 	for _, a := range s.Ailments() {
 		if a.App == w.App {
@@ -76,6 +76,10 @@ func (s *Service) explainAilments(w *starling.Why) {
 	}
 	if i := slices.IndexFunc(w.Ailments, func(a starling.Ailment) bool { return a.Rollback != "" }); i >= 0 {
 		w.Answer = append(w.Answer, "To roll back, run `"+w.Ailments[i].Rollback+"`.")
+	}
+	v := s.replica.View()
+	if text := s.gaveUp(v, w.App, len(w.Ailments) > 0, lastDeployment(v, w.App)); text != "" {
+		w.Answer = append(w.Answer, "Automatic rollbacks have stopped: "+strings.TrimSuffix(text, ".")+".")
 	}
 }
 

@@ -1,0 +1,33 @@
+package status
+
+import (
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// Releases implements httpapi.Status.
+func (s *Service) Releases(app string) []*starling.Release {
+	return s.replica.View().JudgedReleases(app, s.replica.StateTime())
+}
+
+// rejectionOf returns why the release that a deployment has brought was rejected, or "".
+func rejectionOf(d *starling.Deployment, judged []*starling.Release) string {
+	for _, rel := range judged {
+		if rel.Deployment == d.ID && rel.State == starling.ReleaseRejected {
+			return rel.Rejection
+		}
+	}
+	return ""
+}
+
+// gaveUp returns why an app's automatic rollbacks have stopped, or "". That matters only while the app is unhealthy,
+// or while its last deployment, which may be nil, is a failed rollback.
+func (s *Service) gaveUp(v raftfsm.View, app string, unhealthy bool, last *starling.Deployment) string {
+	if !unhealthy && (last == nil || last.RollbackOf == "" || last.Phase != starling.PhaseFailed) {
+		return ""
+	}
+	if judged := v.JudgedReleases(app, s.replica.StateTime()); len(judged) > 0 {
+		return judged[0].GaveUp
+	}
+	return ""
+}
