@@ -210,12 +210,16 @@ func printApplied(w io.Writer, a *apiFlags, app *starling.App, changes []starlin
 }
 
 func appReleasesCommand() *cobra.Command {
-	return apiCommand("releases [APP]", "List an app's releases, how many machines still hold each, and how long a rollback would take", exactArgs(1),
+	return apiCommand("releases [APP]", "List an app's releases, their states, how many machines still hold each, and how long a rollback would take", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			all, err := c.Readiness(cmd.Context(), args[0])
 			if err != nil {
 				return err
 			}
+			if !a.json {
+				defer noteRejected(cmd, all)
+			}
+			withState := writesToTerminal(cmd.OutOrStdout()) // the columns stay unchanged for scripts
 			return a.show(cmd, all, "RELEASE\tARTIFACT\tSHA\tSINCE\tHELD BY\tSHARE\tBY REGION\tROLLBACK\tFILES", func(row func(...any)) {
 				for i := range all {
 					r := &all[i]
@@ -227,11 +231,20 @@ func appReleasesCommand() *cobra.Command {
 					case r.Readiness.RollbackMS == 0:
 						back = "-"
 					}
+					if withState {
+						name = strings.TrimSpace(name + " " + view.StateText(r.State))
+					}
 					row(name, r.Artifact.Short(), cmp.Or(view.ShortSHA(r.SHA), r.Image), r.At.Local().Format(time.DateTime),
 						fmt.Sprintf("%d/%d", r.Readiness.Held, r.Readiness.Machines), view.Percent(int64(r.Readiness.Held), int64(r.Readiness.Machines)), byRegion(r.Readiness), back, r.Readiness.Copies.String())
 				}
 			})
 		})
+}
+
+func noteRejected(cmd *cobra.Command, all []starling.ReleaseStatus) {
+	for i := range all {
+		cmd.PrintErr(view.RejectedLine(all[i].Generation.Number(), all[i].State, all[i].Rejection))
+	}
 }
 
 func byRegion(r *starling.Readiness) string {

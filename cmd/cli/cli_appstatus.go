@@ -64,7 +64,7 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 		return printJSON(cmd.OutOrStdout(), s)
 	}
 	err = show(cmd, outputStyle(cmd).AppStatus(&s, list.Unheard))
-	defer cmd.PrintErr(view.RevertingLine(app, s.Reverting))
+	defer cmd.PrintErr(view.RevertingLine(app, s.Reverting) + view.GaveUpLine(&s))
 	if s.Release != nil {
 		defer showWrittenFiles(cmd, c, app)
 	}

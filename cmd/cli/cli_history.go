@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/view"
 )
 
 func historyCommand() *cobra.Command {
@@ -39,6 +40,9 @@ func historyCommand() *cobra.Command {
 				defer noteOlderHistory(cmd, c, args[0], all, limit)
 				if a.json {
 					return printJSON(cmd.OutOrStdout(), all)
+				}
+				if !writesToTerminal(cmd.OutOrStdout()) { // piped output stays stable
+					defer cmd.PrintErr(view.RejectedReleases(all))
 				}
 				if !isVerbose(cmd) {
 					return show(cmd, outputStyle(cmd).HistoryTable(all))

@@ -58,7 +58,11 @@ func showRollbackPlan(cmd *cobra.Command, c *client.Client, a *apiFlags, app str
 	if a.json {
 		return printJSON(cmd.OutOrStdout(), p)
 	}
-	return errors.Join(show(cmd, outputStyle(cmd).RollbackPlan(p)), printWarnings(notesOf(cmd), p.Warnings))
+	style := outputStyle(cmd)
+	if !style.Terminal { // piped output stays stable
+		cmd.PrintErr(view.StateLine(p.To, p.RestoredState))
+	}
+	return errors.Join(show(cmd, style.RollbackPlan(p)), printWarnings(notesOf(cmd), p.Warnings))
 }
 
 // restoredText tells a terminal what a rollback restores. It follows the submission, so it cannot delay or prevent that.

@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"fmt"
 	"maps"
 	"strings"
 	"time"
@@ -15,7 +16,7 @@ type responses = map[string]any
 // screens returns the commands that have transcripts, by the name of the file.
 func screens() map[string]*commandScreen {
 	all := map[string]*commandScreen{}
-	for _, some := range []map[string]*commandScreen{deployScreens(), statusScreens(), whyScreens(), planScreens(), historyScreens(), appScreens()} {
+	for _, some := range []map[string]*commandScreen{deployScreens(), statusScreens(), whyScreens(), planScreens(), historyScreens(), appScreens(), stateScreens()} {
 		maps.Copy(all, some)
 	}
 	return all
@@ -217,5 +218,39 @@ func appScreens() map[string]*commandScreen {
 		"app-mistyped":      {command: "app show shpo", responses: all},
 		"why-healthy":       {command: "why shop", responses: all},
 		"why-not-converged": {command: "why shop", responses: troubled},
+	}
+}
+
+// stateScreens have the states of releases. The other screens show a server that sends none.
+func stateScreens() map[string]*commandScreen {
+	const rejection = "2 of 3 machines crashed while it was watched"
+	var releases []starling.ReleaseStatus
+	var history []starling.HistoryEntry
+	for i, trial := range []starling.Trial{{State: starling.ReleaseOnTrial}, {State: starling.ReleaseRejected, Rejection: rejection}, {State: starling.ReleaseProven}} {
+		g := starling.Generation{Sequence: uint64(8 - i)}
+		releases = append(releases, starling.ReleaseStatus{
+			Release:   starling.Release{Generation: g, Artifact: oldArtifact, SHA: newCommit, At: submittedAt, Trial: trial},
+			Readiness: &starling.Readiness{Current: i == 0},
+		})
+		history = append(history, starling.HistoryEntry{
+			ID: fmt.Sprint("d-", g.Sequence), Phase: starling.PhaseSucceeded, Release: g.Number(), SHA: newCommit, Actor: "token:ci", CreatedAt: submittedAt,
+			State: trial.State, Rejection: trial.Rejection,
+		})
+	}
+	history = append(history, starling.HistoryEntry{ID: "d-5", Phase: starling.PhaseFailed, SHA: oldCommit, Actor: "token:ci", CreatedAt: submittedAt, State: starling.ReleaseRejected})
+	warnings, stopped := []string{"release 7 was rejected: " + rejection}, healthyApp()
+	stopped.Condition, stopped.GaveUp = starling.ConditionAiling, "release 6, which was proven, fails too"
+	rollback := record(starling.PhaseRollingOut, asRollback, func(d *starling.Deployment) { d.RestoredState, d.Warnings = starling.ReleaseRejected, warnings })
+	all := responses{
+		"apps/shop/releases": releases, "apps/shop/history": history, "status/apps": statuses(stopped),
+		"GET apps/shop/rollback": starling.RollbackPlan{App: "shop", From: newRelease, To: oldRelease, RestoredState: starling.ReleaseRejected, Warnings: warnings},
+	}
+	return map[string]*commandScreen{
+		"states-releases":         {command: "app releases shop", responses: all},
+		"states-history":          {command: "history shop", responses: all},
+		"states-history-verbose":  {command: "history shop --verbose", responses: all},
+		"states-rollback-dry-run": {command: "rollback shop --to 7 --dry-run", responses: all},
+		"states-rollback":         following("rollback shop --to 7 --detach", rollback, rollback, nil),
+		"states-gave-up":          {command: "status shop", responses: all},
 	}
 }

@@ -154,7 +154,11 @@ func unrevertedLine(s *starling.AppStatus) string {
 		}
 	case s.Release != nil && s.Release.ID == c.Deployment:
 	case mixed, s.Failed != nil && s.Failed.ID == c.Deployment:
-		return fmt.Sprintf("  %s failed and was not reverted: %d of %d machines run it; deploy again or roll back\n", c.Deployment, c.Wanted, c.Total)
+		advice := "; deploy again or roll back"
+		if s.GaveUp != "" {
+			advice = ""
+		}
+		return fmt.Sprintf("  %s failed and was not reverted: %d of %d machines run it%s\n", c.Deployment, c.Wanted, c.Total, advice)
 	}
 	return ""
 }

@@ -5,7 +5,7 @@
 //
 //   - style.go: what a command knows of its output, and colours. table.go, text.go: tables, numbers and names.
 //   - story.go, frame.go, log.go: the lines, progress bars and log of a deployment that a command follows.
-//   - result.go, verdicts.go, rollback.go, hooks.go, timeline.go, addresses.go: how a deployment stands or has ended.
+//   - result.go, verdicts.go, rollback.go, releasestate.go, hooks.go, timeline.go, addresses.go: how a deployment stands or has ended.
 //   - appstatus.go, census.go, problems.go, objectstore.go: the parts of status.
 //     overview.go: its summary for a terminal.
 //   - why.go, why_verdict.go, account.go: why. plan.go, history.go: the commands of those names.

@@ -20,6 +20,9 @@ func (s Style) History(all []starling.HistoryEntry) string {
 		}
 		fmt.Fprintf(&b, "%s  %s  %s  %s by %s%s\n", e.CreatedAt.Local().Format(time.DateTime), e.ID, e.Phase, s.deployedText(e), e.Actor, from)
 		b.WriteString(imageLine(e.Image, e.ImageDigest) + s.choose("", failedWorkerLine(e.FailedWorker)))
+		if s.Terminal && e.State != "" {
+			fmt.Fprintf(&b, "  %s\n", stateFact(e.State, e.Rejection))
+		}
 		if e.Reason != "" {
 			fmt.Fprintf(&b, "  reason: %s\n", s.indented(e.Reason))
 		}

@@ -10,28 +10,29 @@ import (
 
 // Widths in the table of deployments.
 const (
-	historyFixedColumns = 48 // the columns before BY, with their gaps
+	historyFixedColumns = 41 // the columns before BY, with their gaps, but without RELEASE
 	maxActorColumns     = 24
 	minWhatColumns      = 8
 )
 
-// HistoryTable has a row for each deployment. A line below it gives a failure's reason, an automatic rollback or an emergency approval.
+// HistoryTable has a row for each deployment. A line below it gives a failure's reason, a rejection, an automatic rollback or an emergency approval.
 func (s Style) HistoryTable(all []starling.HistoryEntry) string {
 	if len(all) == 0 {
 		return "no deployments\n"
 	}
-	width, actorColumns := cmp.Or(s.Columns, wrapColumns), 0
+	width, actorColumns, releaseColumns := cmp.Or(s.Columns, wrapColumns), 0, len("RELEASE")
 	for i := range all {
 		actorColumns = min(max(actorColumns, len(all[i].Actor)), maxActorColumns)
+		releaseColumns = max(releaseColumns, len(s.releaseCell(&all[i])))
 	}
 	table := s.Table("STARTED\tID\tRELEASE\tRESULT\tBY\tWHAT", func(row func(...any)) {
 		for i := range all {
-			e, release := &all[i], "-"
-			if e.Phase == starling.PhaseSucceeded && e.Release != 0 {
-				release = fmt.Sprint(e.Release)
+			e, result := &all[i], any(all[i].Phase)
+			if e.Phase == starling.PhaseSucceeded && e.State == starling.ReleaseRejected {
+				result = string(e.Phase) // not green
 			}
-			row(e.CreatedAt.Local().Format("01-02 15:04"), e.ID, release, e.Phase, fit(e.Actor, maxActorColumns),
-				cutTo(historySummary(e), max(minWhatColumns, width-historyFixedColumns-actorColumns-3)))
+			row(e.CreatedAt.Local().Format("01-02 15:04"), e.ID, s.releaseCell(e), result, fit(e.Actor, maxActorColumns),
+				cutTo(historySummary(e), max(minWhatColumns, width-historyFixedColumns-releaseColumns-actorColumns-3)))
 		}
 	})
 	lines := strings.SplitAfter(table, "\n")
@@ -39,14 +40,26 @@ func (s Style) HistoryTable(all []starling.HistoryEntry) string {
 		if a := all[i].Approval; a != nil && a.Emergency != "" {
 			lines[i+1] += wrapIndented(OneLine("EMERGENCY by " + a.By + ": " + a.Emergency))
 		}
-		standing := all[i].Standing
-		for _, fact := range []string{standing.Summary(), standing.Undo} {
+		facts := []string{all[i].Standing.Summary(), all[i].Standing.Undo}
+		if s.Terminal && all[i].Rejection != "" {
+			facts = append(facts, stateFact(all[i].State, all[i].Rejection))
+		}
+		for _, fact := range facts {
 			if fact != "" {
 				lines[i+1] += "  " + fit(OneLine(fact), max(minWhatColumns, width-2)) + "\n"
 			}
 		}
 	}
 	return strings.Join(lines, "")
+}
+
+// releaseCell has the number of a deployment's release and, on a terminal, its state.
+func (s Style) releaseCell(e *starling.HistoryEntry) string {
+	number := ""
+	if e.Phase == starling.PhaseSucceeded && e.Release != 0 {
+		number = fmt.Sprint(e.Release)
+	}
+	return OrDash(strings.TrimSpace(number + " " + s.choose("", StateText(e.State))))
 }
 
 // historySummary puts the most important facts first, because its end may be cut.

@@ -11,6 +11,9 @@ import (
 // RollbackSubmitted says what a rollback that was just submitted does.
 func RollbackSubmitted(d *starling.Deployment) string {
 	text := rollbackLines(d, "")
+	if d.Rollback != nil {
+		text += StateLine(d.Rollback.To, d.RestoredState)
+	}
 	if d.Phase == starling.PhaseAwaitingApproval {
 		text += "no machine switches until it is approved: starling approve " + d.ID + "\n"
 	}
@@ -75,7 +78,8 @@ func RevertingLine(app string, r *starling.Reverting) string {
 
 // RollbackPlan says what a rollback would do.
 func (s Style) RollbackPlan(p *starling.RollbackPlan) string {
-	text := fmt.Sprintf("%s would go back from %s to %s\n", p.App, releaseLabel(p.From), releaseLabel(p.To)) + s.Restored(p.Changes, p.Secrets)
+	text := fmt.Sprintf("%s would go back from %s to %s\n", p.App, releaseLabel(p.From), releaseLabel(p.To))
+	text += s.choose("", StateLine(p.To, p.RestoredState)) + s.Restored(p.Changes, p.Secrets)
 	if len(p.Cancels) > 0 {
 		text += "would cancel: " + strings.Join(p.Cancels, ", ") + "\n"
 	}
