@@ -123,7 +123,9 @@ export interface CellProgress {
 /** How the machines' shares have grown: progress[i] counts those that hold i twentieths of the artifact. */
 export interface CurvePoint { at_ms: number; progress: number[] }
 
-export interface Release { app: string; home: string; generation: Generation; deployment: string; sha?: string; image?: string; artifact: string; at: string }
+/** What is known of a release; newer servers tell. */
+export interface Judged { state?: 'trial' | 'proven' | 'rejected' | undefined; rejection?: string }
+export interface Release extends Judged { app: string; home: string; generation: Generation; deployment: string; sha?: string; image?: string; artifact: string; at: string }
 
 export interface Node {
   name: string; region: string; zone?: string; rack?: string; roles: string[]; alive: boolean; not_known_yet?: boolean; addr: string; http?: string

@@ -1,11 +1,12 @@
 import type { VNode } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { useAllowed } from '../allowed'
-import { terminal, type Approval, type AppSpec, type Brought, type FieldChange, type Phase, type Release } from '../api/types'
+import { terminal, type Approval, type AppSpec, type Brought, type FieldChange, type Judged, type Phase, type Release } from '../api/types'
 import { ago, count, day, digest, percent, release, span, who } from '../format'
 import { Ailing } from '../parts/ailing'
 import { Build, Builds } from '../parts/builds'
 import { Life } from '../parts/life'
+import { Rejection, ReleaseState } from '../parts/releasestate'
 import { Reverting } from '../parts/reverting'
 import { RollBack } from '../parts/rollback'
 import { Secrets } from '../parts/secrets'
@@ -75,8 +76,8 @@ function Releases({ app, goal }: { app: string; goal: Goal | null }) {
             const here = r === present
             return (
               <tr key={`${r.generation.epoch}.${r.generation.sequence}`} class={here ? 'present' : ''}>
-                <td class="num" title={`artifact ${digest(r.artifact)}`}><Link to={`/deployments/${r.deployment}`}>{release(r.generation)}</Link>{here && <span class="pill good">current</span>}</td>
-                <td class="what"><CommitOf d={{ ...r, id: r.deployment }} stacked /></td>
+                <td class="num" title={`artifact ${digest(r.artifact)}`}><Link to={`/deployments/${r.deployment}`}>{release(r.generation)}</Link>{here && <span class="pill good">current</span>}<div><ReleaseState state={r.state} /></div></td>
+                <td class="what"><CommitOf d={{ ...r, id: r.deployment }} stacked /><Rejection of={r} /></td>
                 <td class="held"><Held r={r.readiness} /></td>
                 <td class="num dim" title={day(r.at)}>{ago(r.at, now.value)}</td>
                 <td>{!here && r.readiness?.copies?.state !== 'lost' && allowed?.includes('rollback-app') && <button type="button" class="button quiet" aria-label={`Roll back to release ${release(r.generation)}`} onClick={() => setBack(r)}>Roll back…</button>}</td>
@@ -96,7 +97,7 @@ function Releases({ app, goal }: { app: string; goal: Goal | null }) {
 }
 
 /** What a deployment changed, and from where it was submitted; newer servers tell. */
-interface Entry extends Brought {
+interface Entry extends Brought, Judged {
   phase: Phase; actor: string; created_at: string; ended_at?: string
   from?: { addr?: string; agent?: string }; approval?: Approval; approved_by?: string[]; changes?: FieldChange[]
 }
@@ -104,9 +105,10 @@ interface Entry extends Brought {
 const maxNews = 3 // commits and changes of one deployment that are shown
 const maxHistory = 50
 
-function History({ app }: { app: string }) {
+/** The end of a watch proves a release without any event, so `watchedUntil` renews the list too. */
+function History({ app, watchedUntil }: { app: string; watchedUntil: string }) {
   const phases = list.value.filter((d) => d.app === app).map((d) => d.id + d.phase).join()
-  const { value, problem } = useRead<Entry[]>(`/v1/apps/${app}/history?limit=${maxHistory + 1}`, 0, phases)
+  const { value, problem } = useRead<Entry[]>(`/v1/apps/${app}/history?limit=${maxHistory + 1}`, 0, phases + watchedUntil)
   if (!value) return <Empty>{problem?.message ?? 'Loading…'}</Empty>
   if (value.length === 0) return <Empty>Not deployed yet: <code>starling deploy {app}</code></Empty>
   return (
@@ -114,9 +116,9 @@ function History({ app }: { app: string }) {
       <thead><tr><th scope="col">Phase</th><th scope="col">Commit</th><th scope="col">Duration</th><th scope="col">By</th><th scope="col">When</th></tr></thead>
       <tbody>
         {value.slice(0, maxHistory).map((e) => (
-          <tr key={e.id}>
-            <td><PhaseBadge phase={e.phase} /></td>
-            <td class="what"><CommitOf d={e} link stacked /><News log={{ ...e.commits, commits: e.commits?.commits?.filter((c) => !e.sha?.startsWith(c.sha)) ?? [] }} changes={e.changes} most={maxNews} /></td>
+          <tr key={e.id} data-state={e.state}>
+            <td><PhaseBadge phase={e.phase} /><div><ReleaseState state={e.state} /></div></td>
+            <td class="what"><CommitOf d={e} link stacked /><Rejection of={e} /><News log={{ ...e.commits, commits: e.commits?.commits?.filter((c) => !e.sha?.startsWith(c.sha)) ?? [] }} changes={e.changes} most={maxNews} /></td>
             <td class="num">{e.ended_at && span(Date.parse(e.ended_at) - Date.parse(e.created_at))}</td>
             <td class="dim actor" title={[e.from?.addr, e.from?.agent].filter(Boolean).join(', ')}>{who(e.actor)}{e.approval && <div class="small">{approvedBy(e)}</div>}</td>
             <td class="num dim" title={day(e.created_at)}>{ago(e.created_at, now.value)}</td>
@@ -170,6 +172,7 @@ export function AppPage({ name }: { name: string }) {
       {app.value.hosts_at && <URLs app={name} />}
       <Unheard regions={status?.unheard ?? []} />
       {standing?.reverting && <Reverting r={standing.reverting} />}
+      {standing?.gave_up && <p class="unheard" role="status"><b>Automatic rollbacks have stopped</b>: {standing.gave_up}</p>}
       {standing && <Divergence a={standing} />}
       {[standing?.release, standing?.next, standing?.failed].map((b) => b?.rollback_reason && <AutomaticRollback key={b.id} id={b.id} reason={b.rollback_reason} />)}
       {standing && <Running a={standing} />}
@@ -183,7 +186,7 @@ export function AppPage({ name }: { name: string }) {
           <Releases app={name} goal={goal.value} />
           <Builds app={name} changes={n} />
           {goal.value?.artifact && <Output app={name} />}
-          <Panel title="History"><History app={name} /></Panel>
+          <Panel title="History"><History app={name} watchedUntil={standing?.release?.watched_until ?? ''} /></Panel>
         </div>
         <div class="stack">
           <Serving app={name} />

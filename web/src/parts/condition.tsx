@@ -17,7 +17,7 @@ interface RegionCensus extends CensusCounts { name: string; silent?: boolean; ot
 export interface Census extends CensusCounts { regions: RegionCensus[]; converged: boolean; problems?: string[] }
 export interface AppStatus {
   name: string; environment?: { name: string }; condition: keyof typeof looks; ailing_since?: string; regions: AppRegion[]
-  release?: Brief; next?: Brief; behind?: number; failed?: Brief; census?: Census; cordoned?: number; reverting?: Revert; traffic?: AppTraffic
+  release?: Brief; next?: Brief; behind?: number; failed?: Brief; census?: Census; cordoned?: number; reverting?: Revert; gave_up?: string; traffic?: AppTraffic
 }
 export interface AppStatusList { apps: AppStatus[]; unheard: string[]; deleted?: AppStatus[]; totals?: Record<string, number> }
 

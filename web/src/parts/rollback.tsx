@@ -1,17 +1,18 @@
 import type { ComponentChildren, VNode } from 'preact'
 import { useRef, useState } from 'preact/hooks'
 import { post } from '../api/http'
-import type { Deployment, FieldChange, Generation } from '../api/types'
+import type { Deployment, FieldChange, Generation, Judged } from '../api/types'
 import { release } from '../format'
 import { navigate } from '../route'
 import { put } from '../store'
 import { useRead } from '../use'
 import { News } from './commit'
 import { Confirm } from './dialog'
+import { ReleaseState } from './releasestate'
 
 interface RollbackPlan {
   to: { generation: Generation }; changes: FieldChange[]; secrets: { name: string; old?: number; new?: number }[]
-  replaced_secrets?: string[]; cancels?: string[]; max_unavailable?: string; deregister_delay?: string; warnings?: string[]
+  restored_state?: Judged['state']; replaced_secrets?: string[]; cancels?: string[]; max_unavailable?: string; deregister_delay?: string; warnings?: string[]
 }
 
 const version = (n: number | undefined): string => (n ? `version ${n}` : '')
@@ -20,6 +21,7 @@ function Restored({ plan }: { plan: RollbackPlan }): VNode {
   const secrets = plan.secrets.map((s) => ({ field: s.name, old: version(s.old), new: version(s.new) }))
   return (
     <div class="plan">
+      {plan.restored_state && <p>This release is <ReleaseState state={plan.restored_state} /></p>}
       {plan.changes.length + secrets.length === 0 && <p>Settings and secrets stay the same.</p>}
       {plan.changes.length > 0 && <div><b>Settings that go back</b><News changes={plan.changes} most={Infinity} /></div>}
       {secrets.length > 0 && <div><b>Secrets that go back</b><News changes={secrets} most={Infinity} /></div>}
