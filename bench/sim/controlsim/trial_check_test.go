@@ -112,8 +112,10 @@ func (s *trial) checkRollback(sub *submission) {
 }
 
 func (s *trial) rejectedSince(sub *submission) certainty {
-	if r := s.rejections[sub.release]; r.index > sub.index {
-		return r.certainty
+	for c := s.rejections[sub.release].certainty; c > no; c-- {
+		if s.rejections[sub.release].index[c] > sub.index {
+			return c
+		}
 	}
 	return no
 }
@@ -137,7 +139,7 @@ func (s *trial) checkSwitch(m *supervisor, c *change) {
 		return
 	}
 	rollback := s.byID[m.service.goal.Deployment]
-	if rollback.kind != automaticRollback || m.service.acceptedAt.IsZero() || s.byID[c.Goal.Deployment].index > rollback.index {
+	if rollback.kind != automaticRollback || m.service.acceptedAt.IsZero() || !c.Goal.IsRevert() || s.byID[c.Goal.Deployment].index > rollback.index {
 		return
 	}
 	if rollback.endedAt.Sub(m.service.acceptedAt) > reportWithin && rollback.phase == starling.PhaseFailed {
@@ -215,7 +217,7 @@ func (s *trial) checkCanary() {
 		return
 	}
 	// The crashes of a proven release may excuse as many of the canary's, but not that it cannot run at all.
-	excused := s.disturbed() || s.provenHasCrashed(sub.release)
+	excused := s.disturbed() || s.proven(sub.release) != no || s.provenHasCrashed(sub.release)
 	switch looping := s.now.Sub(sub.loopingAt); {
 	case looping > answerWithin && !sub.pausedUntil.IsZero() && !excused:
 		s.fault("paused canary keeps crashing", "%s of %s", sub.id, sub.release)

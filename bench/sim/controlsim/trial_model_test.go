@@ -37,7 +37,7 @@ type tenure struct {
 
 type rejection struct {
 	certainty
-	index uint64 // of the home's log
+	index [yes + 1]uint64 // in the home's log, of the last rejection with each certainty
 }
 
 // standings is what is known of an app's releases.
@@ -78,9 +78,9 @@ func (m *standings) fallback() (release, bool) {
 }
 
 func (s *trial) reject(r release, c certainty) {
-	if c != no {
-		s.rejections[r] = rejection{max(c, s.rejections[r].certainty), s.home().fsm.View().Index()}
-	}
+	last := s.rejections[r]
+	last.certainty, last.index[c] = max(c, last.certainty), s.home().fsm.View().Index()
+	s.rejections[r] = last
 }
 
 func (s *trial) beginWatch() {
@@ -179,6 +179,9 @@ func (s *trial) noteRollout(sub *submission) {
 	s.checkMayRollOut(sub)
 	if sub.rolledOut = true; sub.release != s.current().release {
 		s.stopWatch()
+	}
+	if t := s.current(); sub.unwatched && sub.release == t.release { // this is how a person ends a watch
+		t.watchEnd, t.proven = time.Time{}, max(t.proven, maybe)
 	}
 	if sub.kind != automaticRollback {
 		s.elsewhereEvents = 0
