@@ -271,6 +271,7 @@ func (t *tx) end(d *starling.Deployment, to starling.Phase, reason string) error
 		if d.IsAutomaticRollback() {
 			t.endAutomaticRollback(d, to, reason)
 		} else {
+			t.rejectEarlierRecord(d, reason)
 			t.renewWatch(d.App)
 		}
 		if to == starling.PhaseCancelled || s.AutoRevert || !g.rec.Stage.AtLeast(starling.StageActivate) {

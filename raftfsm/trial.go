@@ -72,6 +72,14 @@ func (t *tx) reject(rel *starling.Release, reason string) {
 	})
 }
 
+// rejectEarlierRecord rejects a replaced release that has failed in another rollout.
+func (t *tx) rejectEarlierRecord(d *starling.Deployment, reason string) {
+	releases := View{reader: t.reader}.Releases(d.App)
+	if i := slices.IndexFunc(releases, t.sameAs(releaseFrom(d))); i > 0 && failedOnMachines(d) {
+		t.reject(releases[i], reason)
+	}
+}
+
 // rejectRolledBack records that a person's rollback, which is succeeding, has replaced a later release.
 func (t *tx) rejectRolledBack(d *starling.Deployment) {
 	if d.Rollback == nil || d.IsAutomaticRollback() {

@@ -54,12 +54,13 @@ type Observations struct {
 type Decider struct {
 	Baked    map[string]bake
 	advanced map[string]progress
-	Kept     map[string]time.Time // last checkpoint proposed, by deployment
-	empty    map[string]time.Time // since when its targets choose no machine, by deployment
-	overCap  map[string]time.Time // since when too many machines are broken, by deployment
-	rolling  map[string]time.Time // when a roll-out was last seen, by app
-	analyses map[string]*analysis // by deployment
-	retrials map[string]retrial   // by deployment
+	Kept     map[string]time.Time    // last checkpoint proposed, by deployment
+	empty    map[string]time.Time    // since when its targets choose no machine, by deployment
+	overCap  map[string]time.Time    // since when too many machines are broken, by deployment
+	rolling  map[string]time.Time    // when a roll-out was last seen, by app
+	analyses map[string]*analysis    // by deployment
+	retrials map[string]retrial      // by deployment
+	ailing   map[string]*blame.Watch // by deployment
 
 	// Of the last Decide:
 	questions []Question
@@ -74,7 +75,7 @@ type bake struct {
 
 // NewDecider returns a decider that remembers nothing.
 func NewDecider() *Decider {
-	return &Decider{Baked: map[string]bake{}, advanced: map[string]progress{}, Kept: map[string]time.Time{}, empty: map[string]time.Time{}, overCap: map[string]time.Time{}, rolling: map[string]time.Time{}, analyses: map[string]*analysis{}, retrials: map[string]retrial{}}
+	return &Decider{Baked: map[string]bake{}, advanced: map[string]progress{}, Kept: map[string]time.Time{}, empty: map[string]time.Time{}, overCap: map[string]time.Time{}, rolling: map[string]time.Time{}, analyses: map[string]*analysis{}, retrials: map[string]retrial{}, ailing: map[string]*blame.Watch{}}
 }
 
 // Decide returns what should be proposed now, oldest deployment first. Decisions
@@ -120,7 +121,7 @@ func (d *Decider) Decide(v raftfsm.View, o Observations) []Decision {
 
 // forget drops what is remembered of deployments that have ended and are not watched, or have returned to the queue.
 func (d *Decider) forget(active []*starling.Deployment) {
-	if len(d.Baked)+len(d.advanced)+len(d.Kept)+len(d.empty)+len(d.overCap)+len(d.analyses)+len(d.retrials) == 0 {
+	if len(d.Baked)+len(d.advanced)+len(d.Kept)+len(d.empty)+len(d.overCap)+len(d.analyses)+len(d.retrials)+len(d.ailing) == 0 {
 		return
 	}
 	ids := make(map[string]bool, len(active))
@@ -132,6 +133,7 @@ func (d *Decider) forget(active []*starling.Deployment) {
 	maps.DeleteFunc(d.Kept, func(id string, _ time.Time) bool { return !ids[id] })
 	maps.DeleteFunc(d.analyses, func(id string, _ *analysis) bool { return !ids[id] })
 	maps.DeleteFunc(d.retrials, func(id string, _ retrial) bool { return !ids[id] })
+	maps.DeleteFunc(d.ailing, func(id string, _ *blame.Watch) bool { return !ids[id] })
 	maps.DeleteFunc(d.overCap, func(id string, _ time.Time) bool { return !ids[id] })
 	maps.DeleteFunc(d.empty, func(id string, _ time.Time) bool { return !ids[id] })
 }

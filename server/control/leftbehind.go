@@ -176,7 +176,7 @@ func (c *Deciding) failingMachines(w *blame.Watch) string {
 	}
 	what := "crashed or failed"
 	if verdict == blame.Unhealthy {
-		what = "stayed unhealthy for " + Brief(blame.UnhealthyFor)
+		what = "stayed unhealthy for " + Brief(blame.UnhealthyFor+w.Patience)
 	}
 	return fmt.Sprintf("%d of %s %s, %s%s%s", machines, CountMachines(e.Targets), what, exceededText(c.Dep), crashRatesText(e), firstSample(samples))
 }
@@ -191,7 +191,11 @@ func (c *Deciding) crashesInRollout(t *tally) ending {
 	if compares && !t.complete() {
 		return ending{}
 	}
-	if reason := c.failingMachines(new(blame.Watch)); reason != "" { // a new watch gives unhealthy machines more time
+	w := cmp.Or(c.decider.ailing[d.ID], &blame.Watch{Patience: time.Minute - blame.UnhealthyFor})
+	if compares { // otherwise unhealthy machines hold their wave
+		c.decider.ailing[d.ID] = w
+	}
+	if reason := c.failingMachines(w); reason != "" {
 		return ending{starling.CauseCrashed, reason}
 	}
 	return ending{}

@@ -129,16 +129,19 @@ func (e Evidence) Judge(allowed starling.Allowance) (Verdict, int) {
 }
 
 // Watch follows the verdicts on one release. The zero value is ready to use.
-type Watch struct{ unhealthySince time.Time }
+type Watch struct {
+	Patience       time.Duration // in addition to UnhealthyFor
+	unhealthySince time.Time
+}
 
 // Reverts takes the present verdict, and reports whether the release must be reverted. since returns the time that has passed.
 func (w *Watch) Reverts(v Verdict, now time.Time, since func(time.Time) time.Duration) bool {
 	if v == Acceptable {
-		*w = Watch{}
+		w.unhealthySince = time.Time{}
 		return false
 	}
 	w.unhealthySince = cmp.Or(w.unhealthySince, now)
-	return v == Failing || since(w.unhealthySince) >= UnhealthyFor
+	return v == Failing || since(w.unhealthySince) >= UnhealthyFor+w.Patience
 }
 
 // Settled is Counts.Settled, except that it does not wait for interrupted machines if they are fewer than a tenth.

@@ -44,6 +44,7 @@ type History struct {
 	machine Machine
 
 	arrivedAt time.Time // when the app was last suspended; zero once it has started, or has had the time to
+	passedAt  time.Time // when the app last passed its check
 	newcomer  bool      // the machine was untried when it got the goal
 
 	current, previous run
@@ -82,6 +83,9 @@ func (h *History) Observe(m Machine, now time.Time) {
 	if was.Running != nil {
 		h.current.length += max(0, now.Sub(h.now))
 	}
+	if was.Up || was.Recovering {
+		h.passedAt = now
+	}
 	h.machine, h.now = m, now
 	if was.Goal == nil || was.Goal.Generation != m.Goal.Generation {
 		h.newcomer = m.Untried
@@ -117,7 +121,7 @@ func (h *History) switchTo(g *starling.Goal) {
 		next = h.early
 	}
 	next.goal = g
-	h.current, h.early = next, run{}
+	h.current, h.early, h.passedAt = next, run{}, h.now
 }
 
 // Crash records an unexpected exit of a release that has passed its trial.
@@ -158,12 +162,13 @@ func (h *History) broken() bool { return h.machine.Disk != "" && IgnoresBroken(&
 func (h *History) arriving() bool { return !h.arrivedAt.IsZero() }
 
 // restarting reports whether the release is down because of a crash that is compared with the previous release's.
+// One that does not come up again in time is unhealthy, however often its predecessor crashed.
 func (h *History) restarting() bool {
 	crashes := h.current.recent
 	if !h.compares() || h.machine.Up {
 		return false
 	}
-	return h.machine.Recovering || len(crashes) > 0 && h.withinStartTime(crashes[len(crashes)-1])
+	return h.machine.Recovering || len(crashes) > 0 && h.withinStartTime(crashes[len(crashes)-1]) && h.withinStartTime(h.passedAt)
 }
 
 // Starting reports whether the app cannot be expected to answer yet, so that its requests say nothing about the release.

@@ -351,6 +351,20 @@ func TestWhatAFailureShows(t *testing.T) {
 	}
 }
 
+func TestCrashesExcuseAReleaseOnlyForItsStartTime(t *testing.T) {
+	a := newApp(healthy(release(2)))
+	a.wait(time.Hour)
+	a.Up = false
+	a.wait(0)
+	for _, excused := range []int{1, 1, 0, 0} {
+		a.crash(release(2), 1)
+		a.wait(25 * time.Second)
+		if got := a.qualified(starling.MachineReport{State: starling.MachineActivating, Ailing: true}).Stability.Excused; got != excused {
+			t.Errorf("excused: %d, want %d", got, excused)
+		}
+	}
+}
+
 func TestFailedSwitchFromAReleaseOnTrialIsEvidence(t *testing.T) {
 	for name, c := range map[string]struct{ onTrial, ailing, goingBack, counts bool }{
 		"the release on trial is down":      {onTrial: true, ailing: true, counts: true},
