@@ -17,6 +17,8 @@ const TypeWatchFail Type = "deployment.watch_fail"
 type Revert struct {
 	Deployment string `json:"deployment"` // that began the watch
 	Reason     string `json:"reason"`
+	// Cause is only recorded, in the release.
+	Cause starling.Cause `json:"cause,omitempty" audit:"-"`
 	// Release is the generation of that release. The command fails with ErrFenced if machines are no longer to run it. It takes LevelTrial.
 	Release starling.Generation `json:"release,omitzero"`
 	// AfterSubmission belongs to level 9; see RevertAtLevel9.
@@ -30,7 +32,7 @@ func (v View) FailedRollback(app string) (Revert, bool) {
 		return Revert{}, false
 	}
 	failed, ok := v.Deployment(rel.FailedRollback)
-	if !ok {
+	if g, _ := v.Goal(app); !ok || g == nil || g.Generation.Epoch != rel.Generation.Epoch { // another home does not continue it
 		return Revert{}, false
 	}
 	reason := fmt.Sprintf("%s did not restore release %d: %s", failed.ID, failed.Rollback.To.Generation.Number(), failed.Reason)
@@ -60,7 +62,8 @@ func (v View) AnswerFailure(p Revert, now time.Time, unusable func(*starling.Rel
 			why = fmt.Sprintf("Release %d was proven and fails too, so the cause is probably elsewhere", v.placeOfRelease(rel).Number())
 			break
 		}
-		if rel.State != starling.ReleaseRejected && rel.State != "" && !v.sameAs(releases[0])(rel) {
+		tried := failed != nil && rel.Generation.Compare(failed.Rollback.To.Generation) >= 0
+		if rel.State != starling.ReleaseRejected && rel.State != "" && !tried && !v.sameAs(releases[0])(rel) {
 			err := unusable(rel)
 			if err == nil {
 				return TypeSubmit, Submit{App: d.App, Rollback: true, RollbackTo: rel.Generation.Sequence, Stepwise: true, Preempt: true, Revert: &p}, true
@@ -123,7 +126,7 @@ func (t *tx) submitRevert(d *starling.Deployment, p *Submit) (err error) {
 		return err
 	}
 	d.Rollback.Reason = clip(p.Revert.Reason, maxUnhealthyBytes)
-	t.reject(t.release(d.App), p.Revert.Reason)
+	t.reject(t.release(d.App), p.Revert.Cause, p.Revert.Reason)
 	t.emitFor(starling.EventDeploymentReverted, watched, fmt.Sprintf("automatic rollback %s to release %d: %s", d.ID, d.Rollback.To.Generation.Number(), d.Rollback.Reason))
 	return nil
 }
@@ -137,8 +140,7 @@ func (t *tx) watchFail(p *Revert) (Result, error) {
 		return Result{}, err
 	}
 	reason := clip(p.Reason, maxUnhealthyBytes)
-	t.reject(t.release(d.App), reason)
-	t.setTrial(t.release(d.App), func(trial *starling.Trial) { trial.GaveUp = reason })
+	t.giveUp(d.App, p.Cause, reason)
 	t.emit(starling.Event{Type: starling.EventDeploymentUnhealthy, App: d.App, Deployment: View{reader: t.reader, meta: t.meta}.ActivatedDeployment(d.App), Detail: reason})
 	return Result{}, nil
 }

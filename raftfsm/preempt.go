@@ -72,7 +72,7 @@ func (t *tx) keepRollback(app string) {
 		return
 	}
 	if g, err := t.goalOf(r.rec); err == nil {
-		t.addRelease(r.rec, g.rec, nil, starling.Trial{})
+		t.addRelease(r.rec, g.rec, nil, t.preemptedTrial(r.rec))
 	}
 }
 

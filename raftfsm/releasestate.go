@@ -26,22 +26,25 @@ func (v View) JudgedReleases(app string, now time.Time) []*starling.Release {
 	return out
 }
 
-// StateOf returns the state of the release that a deployment has brought or tried, or "" if it is not known.
+// TrialOf returns the trial of the release that a deployment has brought or tried. It is zero if that is not known.
 // judged is the result of JudgedReleases.
-func StateOf(d *starling.Deployment, judged []*starling.Release) starling.ReleaseState {
+func TrialOf(d *starling.Deployment, judged []*starling.Release) starling.Trial {
 	if i := slices.IndexFunc(judged, func(r *starling.Release) bool { return r.Deployment == d.ID }); i >= 0 {
-		return judged[i].State
+		return judged[i].Trial
 	}
 	if failedOnMachines(d) {
-		return starling.ReleaseRejected
+		return starling.Trial{State: starling.ReleaseRejected, Cause: d.Cause}
 	}
-	return ""
+	return starling.Trial{}
 }
 
 // failedOnMachines reports whether the machines or their visitors have shown during a rollout that its release does not work.
 func failedOnMachines(d *starling.Deployment) bool {
-	evidence := []starling.Cause{starling.CauseMachines, starling.CauseCrashed, starling.CauseMetric}
-	return d.Order == "" && d.RollbackOf == "" && slices.Contains(evidence, d.Cause) && activated(d)
+	return d.Order == "" && d.RollbackOf == "" && showsFailure(d.Cause) && activated(d)
+}
+
+func showsFailure(c starling.Cause) bool {
+	return slices.Contains([]starling.Cause{starling.CauseMachines, starling.CauseCrashed, starling.CauseMetric}, c)
 }
 
 // trialOf returns the trial of one record at a time.

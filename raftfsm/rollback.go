@@ -213,6 +213,6 @@ func (t *tx) keepAutomaticRollback(app string) {
 	}
 	back := t.deployment(watched.rec.RevertedBy)
 	if preempted := back != nil && back.rec.Phase == starling.PhaseCancelled && back.rec.RevertedTo.IsZero(); preempted && activated(back.rec) {
-		t.addRelease(back.rec, &starling.Goal{Origin: t.origin(back.rec.Artifact)}, nil, starling.Trial{})
+		t.addRelease(back.rec, &starling.Goal{Origin: t.origin(back.rec.Artifact)}, nil, t.preemptedTrial(back.rec))
 	}
 }

@@ -32,6 +32,7 @@ func (t *tx) beginTrial(d *starling.Deployment) starling.Trial {
 	}
 	before, watch := t.trialOf(previous, t.now), watchLength(d.Spec.Deploy.Strategy.Traffic)
 	restored := t.releaseOf(d.App, d.RollbackOf)
+	lastProven := get[starling.Release](t.reader, tableReleases, byID, releaseKey(d.App, before.LastProven))
 	switch {
 	case d.IsAutomaticRollback() && restored != nil: // a proven one is watched too, to tell people if it fails
 		trial := t.trialOf(restored, t.now)
@@ -40,6 +41,8 @@ func (t *tx) beginTrial(d *starling.Deployment) starling.Trial {
 		return trial
 	case watch == 0, d.IgnoreMetrics != nil, previous.Deploy.Targets == starling.StoppedTargets:
 		return proven
+	case lastProven != nil && lastProven.rec != previous && t.sameAs(lastProven.rec)(releaseFrom(d)): // as after a git revert
+		return starling.Trial{State: starling.ReleaseProven, WatchOf: d.ID, WatchEnd: t.now.Add(watch)}
 	case t.sameAs(previous)(releaseFrom(d)) && (before.State == starling.ReleaseProven || t.now.Before(before.WatchEnd)):
 		before.FailedRollback, before.GaveUp = "", ""
 		return before
@@ -49,7 +52,7 @@ func (t *tx) beginTrial(d *starling.Deployment) starling.Trial {
 
 // suspendWatch stops the watch when d begins to replace the release. One that is still on trial stays so.
 func (t *tx) suspendWatch(d *starling.Deployment) {
-	if rel := t.release(d.App); rel != nil && (withdraws(d) || !t.sameAs(rel)(releaseFrom(d))) {
+	if rel := t.release(d.App); rel != nil && d.Order != starling.OrderRestart && (withdraws(d) || !t.sameAs(rel)(releaseFrom(d))) {
 		t.setTrial(rel, func(trial *starling.Trial) { trial.WatchEnd = time.Time{} })
 	}
 }
@@ -57,17 +60,17 @@ func (t *tx) suspendWatch(d *starling.Deployment) {
 // renewWatch starts a suspended watch again, in full, when the release's successor has not succeeded.
 func (t *tx) renewWatch(app string) {
 	t.setTrial(t.release(app), func(trial *starling.Trial) {
-		if trial.State == starling.ReleaseOnTrial && trial.WatchEnd.IsZero() {
+		if trial.State == starling.ReleaseOnTrial && trial.WatchEnd.IsZero() && trial.WatchOf != "" {
 			trial.WatchEnd = t.now.Add(watchLength(t.trafficSettings(app)))
 		}
 	})
 }
 
 // reject records that a release has failed. That does not change one that is proven, or already rejected.
-func (t *tx) reject(rel *starling.Release, reason string) {
+func (t *tx) reject(rel *starling.Release, cause starling.Cause, reason string) {
 	t.setTrial(rel, func(trial *starling.Trial) {
 		if trial.WatchEnd, trial.FailedRollback = (time.Time{}), ""; trial.State == starling.ReleaseOnTrial {
-			trial.State, trial.RejectedAt, trial.Rejection = starling.ReleaseRejected, t.now, clip(reason, maxUnhealthyBytes)
+			trial.State, trial.RejectedAt, trial.Cause, trial.Rejection = starling.ReleaseRejected, t.now, cause, clip(reason, maxUnhealthyBytes)
 		}
 	})
 }
@@ -76,7 +79,7 @@ func (t *tx) reject(rel *starling.Release, reason string) {
 func (t *tx) rejectEarlierRecord(d *starling.Deployment, reason string) {
 	releases := View{reader: t.reader}.Releases(d.App)
 	if i := slices.IndexFunc(releases, t.sameAs(releaseFrom(d))); i > 0 && failedOnMachines(d) {
-		t.reject(releases[i], reason)
+		t.reject(releases[i], d.Cause, reason)
 	}
 }
 
@@ -102,7 +105,7 @@ func (t *tx) endAutomaticRollback(d *starling.Deployment, to starling.Phase, rea
 	if to == starling.PhaseCancelled || d.Cause == starling.CauseAborted { // a person prefers the rejected release
 		t.setTrial(t.release(d.App), func(trial *starling.Trial) {
 			if trial.State == starling.ReleaseRejected {
-				*trial = starling.Trial{State: starling.ReleaseOnTrial, WatchOf: trial.WatchOf, LastProven: trial.LastProven}
+				*trial = starling.Trial{State: starling.ReleaseOnTrial, LastProven: trial.LastProven}
 			}
 		})
 		return
@@ -110,15 +113,33 @@ func (t *tx) endAutomaticRollback(d *starling.Deployment, to starling.Phase, rea
 	if t.meta.Level < LevelTrial {
 		return
 	}
-	// Machines that have left the rejected release must not return to it.
+	restored := t.releaseOf(d.App, d.RollbackOf)
+	evidence := showsFailure(d.Cause) || slices.ContainsFunc(d.Hooks, func(h starling.HookRun) bool { return h.State == starling.HookFailed })
 	postHookRan := slices.ContainsFunc(d.Hooks, func(h starling.HookRun) bool { return h.Post })
-	if activated(d) && (d.Machines.Healthy > 0 || postHookRan || !d.Spec.Deploy.Strategy.AutoRevert) {
+	if activated(d) && (d.Machines.Healthy > 0 || postHookRan || !d.Spec.Deploy.Strategy.AutoRevert) { // machines must not return to the rejected release
 		t.addRelease(d, &starling.Goal{Origin: t.origin(d.Artifact)}, nil, t.beginTrial(d))
-		t.reject(t.release(d.App), reason)
-	} else {
-		t.reject(t.releaseOf(d.App, d.RollbackOf), reason)
+		if restored = t.release(d.App); !evidence { // its watch decides
+			return
+		}
+	}
+	if evidence {
+		t.reject(restored, d.Cause, reason)
 	}
 	t.setTrial(t.release(d.App), func(trial *starling.Trial) { trial.FailedRollback = d.ID })
+}
+
+// preemptedTrial is beginTrial for a rollback whose release is recorded because another command has preempted it.
+func (t *tx) preemptedTrial(d *starling.Deployment) starling.Trial {
+	if rel := t.release(d.App); rel == nil || rel.State == "" {
+		return starling.Trial{}
+	}
+	return t.beginTrial(d)
+}
+
+// giveUp rejects an app's newest release, although no rollback follows.
+func (t *tx) giveUp(app string, cause starling.Cause, reason string) {
+	t.reject(t.release(app), cause, reason)
+	t.setTrial(t.release(app), func(trial *starling.Trial) { trial.GaveUp = clip(reason, maxUnhealthyBytes) })
 }
 
 // trialSince returns Goal.TrialSince for the next goal or revision of an app.

@@ -16,6 +16,8 @@ type Unhealthy struct {
 	App        string              `json:"app"`
 	Generation starling.Generation `json:"generation"`
 	Reason     string              `json:"reason"`
+	// GiveUp also ends the release's trial, where a server of level 9 prevents a TypeWatchFail. It is only recorded.
+	GiveUp bool `json:"give_up,omitempty" audit:"-"`
 }
 
 func (t *tx) unhealthy(p *Unhealthy) (Result, error) {
@@ -26,6 +28,9 @@ func (t *tx) unhealthy(p *Unhealthy) (Result, error) {
 	id := v.ActivatedDeployment(p.App)
 	if g, ok := v.Goal(p.App); !ok || g.Generation != p.Generation || id == "" {
 		return Result{}, fmt.Errorf("%w: app %s does not run that release", starling.ErrFenced, p.App)
+	}
+	if p.GiveUp {
+		t.giveUp(p.App, "", p.Reason)
 	}
 	detail := clip(p.Reason, maxUnhealthyBytes)
 	if command := v.rollbackCommand(p.App, t.meta.Level); command != "" {

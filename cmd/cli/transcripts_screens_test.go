@@ -229,7 +229,7 @@ func stateScreens() map[string]*commandScreen {
 	for i, trial := range []starling.Trial{{State: starling.ReleaseOnTrial}, {State: starling.ReleaseRejected, Rejection: rejection}, {State: starling.ReleaseProven}} {
 		g := starling.Generation{Sequence: uint64(8 - i)}
 		releases = append(releases, starling.ReleaseStatus{
-			Release:   starling.Release{Generation: g, Artifact: oldArtifact, SHA: newCommit, At: submittedAt, Trial: trial},
+			Generation: g, Artifact: oldArtifact, SHA: newCommit, At: submittedAt, Trial: trial,
 			Readiness: &starling.Readiness{Current: i == 0},
 		})
 		history = append(history, starling.HistoryEntry{

@@ -24,7 +24,7 @@ type Release struct {
 	// EmptyRegions had no machine of the app when the release was deployed.
 	EmptyRegions []string `json:"empty_regions,omitempty"`
 
-	Trial
+	Trial `audit:"-"`
 }
 
 // Mirror is a batch of records that another region keeps as read-only copies: all

@@ -18,12 +18,15 @@ type Trial struct {
 	// WatchEnd is zero while another release rolls out, and stays so if that succeeds.
 	WatchEnd time.Time `json:"watched_until,omitzero"`
 	// WatchOf is the deployment that began the watch. Deploying the same release again continues it.
+	// It is empty if a person has ended the watch by cancelling an automatic rollback.
 	WatchOf string `json:"watch_of,omitempty"`
 	// LastProven is the release beyond which no automatic rollback from this one goes.
 	LastProven Generation `json:"last_proven,omitzero"`
 
 	RejectedAt time.Time `json:"rejected_at,omitzero"`
 	Rejection  string    `json:"rejection,omitempty" doc:"Why the release was rejected"`
+	// Cause is CauseMetric if its requests have rejected it.
+	Cause Cause `json:"rejection_cause,omitempty"`
 	// RolledBackBy is the person who rejected it. It is empty if it has failed.
 	RolledBackBy string `json:"rolled_back_by,omitempty"`
 

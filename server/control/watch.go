@@ -26,7 +26,7 @@ type watcher struct {
 
 type watch struct {
 	machines blame.Watch
-	failure  string // kept until the rollback is submitted
+	failure  ending // kept until the rollback is submitted
 
 	previousFailed bool      // kept, because machines forget it at a restart of the agent and at the next rollout
 	end            time.Time // it may resume until then
@@ -110,12 +110,11 @@ func (r *LeaderState) checkWatches(v raftfsm.View, o Observations) {
 		}
 		w := r.watcher.watches[d.ID]
 		w.end, w.previousFailed = d.WatchEnd, w.previousFailed || c.previousFailed()
-		machines := c.failingMachines(&w.machines)
-		if w.failure = cmp.Or(w.failure, machines, c.harmDuringWatch()); w.failure != "" && !w.previousFailed {
+		if w.failure = cmp.Or(w.failure, c.failureDuringWatch(&w.machines)); w.failure != (ending{}) && !w.previousFailed {
 			newest, _ := v.Release(d.App)
-			due = append(due, raftfsm.Revert{Deployment: d.ID, Reason: w.failure, Release: newest.Generation})
+			due = append(due, raftfsm.Revert{Deployment: d.ID, Reason: w.failure.reason, Cause: w.failure.cause, Release: newest.Generation})
 		} else {
-			w.failure = ""
+			w.failure = ending{}
 		}
 		watches[d.ID] = w
 	}
@@ -123,11 +122,17 @@ func (r *LeaderState) checkWatches(v raftfsm.View, o Observations) {
 	r.watcher.due.Store(&due)
 }
 
-func (c *Deciding) harmDuringWatch() string {
-	if c.Dep.Spec.Deploy.Strategy.Disables(starling.ProtectionCompare) {
-		return ""
+func (c *Deciding) failureDuringWatch(machines *blame.Watch) ending {
+	if reason := c.failingMachines(machines); reason != "" {
+		return ending{starling.CauseCrashed, reason}
 	}
-	return c.observeTraffic().Harm(c.Dep.WatchEnd.Sub(c.Obs.Now))
+	if c.Dep.Spec.Deploy.Strategy.Disables(starling.ProtectionCompare) {
+		return ending{}
+	}
+	if reason := c.observeTraffic().Harm(c.Dep.WatchEnd.Sub(c.Obs.Now)); reason != "" {
+		return ending{starling.CauseMetric, reason}
+	}
+	return ending{}
 }
 
 // watching returns the Deciding of a watch. Regions report on the app's present goal, so its Dep has that goal's generation.
@@ -171,8 +176,8 @@ func (c *Deciding) previousFailed() bool {
 
 func outage(c starling.TrafficCounts) bool { return mostlyFails(c) || traffic.RefusesNearlyAll(c) }
 
-// withProvenBaseline removes the failing traffic of earlier releases that are not proven. It would excuse a fault that the
-// watched release has in common with them.
+// withProvenBaseline removes the earlier traffic of a release that it has rejected, and an outage of any that is not proven.
+// It would excuse a fault that the watched release has in common with them.
 func withProvenBaseline(v raftfsm.View, report *starling.TrafficReport, now time.Time) *starling.TrafficReport {
 	for i, t := range report.All() {
 		before := t.AllBefore()
@@ -183,8 +188,9 @@ func withProvenBaseline(v raftfsm.View, report *starling.TrafficReport, now time
 		if restarted, ok := v.Deployment(previous.Repeats); ok {
 			previous = restarted
 		}
-		state := raftfsm.StateOf(previous, v.JudgedReleases(previous.App, now))
-		if state == starling.ReleaseRejected || state == starling.ReleaseOnTrial && outage(before) {
+		trial := raftfsm.TrialOf(previous, v.JudgedReleases(previous.App, now))
+		unproven := trial.State == starling.ReleaseOnTrial || trial.State == starling.ReleaseRejected
+		if trial.Cause == starling.CauseMetric || unproven && mostlyFails(before) {
 			report = &starling.TrafficReport{Stream: report.Stream, Releases: slices.Clone(report.Releases)}
 			report.Releases[i].Before, report.Releases[i].BrokenBefore = starling.TrafficCounts{}, starling.TrafficCounts{}
 		}

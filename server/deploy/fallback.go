@@ -14,7 +14,11 @@ import (
 // RevertWatched rolls back the releases that the leader has found failing. If no release is left to restore, an event says why.
 func (s *Service) RevertWatched(ctx context.Context, t *replica.Term) (failed error) {
 	for _, due := range t.State.DueReverts() {
-		if err := s.answerFailure(ctx, t, due); err != nil && !errors.Is(err, starling.ErrFenced) {
+		err := s.answerFailure(ctx, t, due)
+		if errors.Is(err, raftnode.ErrServerTooOld) {
+			err = s.giveUpDuringUpgrade(ctx, t, due)
+		}
+		if err != nil && !errors.Is(err, starling.ErrFenced) {
 			failed = errors.Join(failed, fmt.Errorf("revert deployment %s: %w", due.Deployment, err))
 		}
 	}
@@ -38,10 +42,11 @@ func (s *Service) answerFailure(ctx context.Context, t *replica.Term, due raftfs
 		sub, rollsBack := payload.(raftfsm.Submit)
 		if !rollsBack {
 			_, err := s.replica.Propose(ctx, t.Actor(), kind, payload)
-			return unlessUpgrading(err)
+			return err
 		}
 		err := s.submitRevert(ctx, t, v, sub)
-		if !errors.Is(err, starling.ErrConflict) && !errors.Is(err, starling.ErrNotFound) && !starling.IsInvalid(err) {
+		refusal := errors.Is(err, starling.ErrConflict) || errors.Is(err, starling.ErrNotFound) || starling.IsInvalid(err)
+		if !refusal || errors.Is(err, raftnode.ErrServerTooOld) {
 			return err
 		}
 		refused[chosen] = err
@@ -69,13 +74,21 @@ func (s *Service) submitRevert(ctx context.Context, t *replica.Term, v raftfsm.V
 			_, _, err = s.Enqueue(ctx, t.Actor(), older)
 		}
 	}
-	return unlessUpgrading(err)
+	return err
 }
 
-// unlessUpgrading drops the refusal of a command that a server could not apply. The app is announced as unhealthy in any case.
-func unlessUpgrading(err error) error {
-	if errors.Is(err, raftnode.ErrServerTooOld) {
+// giveUpDuringUpgrade tells people of a failing release that a server of the previous level keeps from being rolled back.
+func (s *Service) giveUpDuringUpgrade(ctx context.Context, t *replica.Term, due raftfsm.Revert) error {
+	v := s.replica.View()
+	d, ok := v.Deployment(due.Deployment)
+	if !ok {
 		return nil
 	}
+	g, ok := v.Goal(d.App)
+	if !ok {
+		return nil
+	}
+	reason := due.Reason + ". No further rollback is tried while a server runs the previous version of Starling"
+	_, err := s.replica.Propose(ctx, t.Actor(), raftfsm.TypeUnhealthy, raftfsm.Unhealthy{App: d.App, Generation: g.Generation, Reason: reason, GiveUp: true})
 	return err
 }

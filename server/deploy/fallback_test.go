@@ -166,4 +166,69 @@ func TestRollbackBesideAServerOfThePreviousLevel(t *testing.T) {
 	if level := s.FSM.View().Level(); level != raftfsm.MinLevel {
 		t.Errorf("the level is %d", level)
 	}
+	s.Break("v2", servertest.Fault{Crashed: true})
+	s.For(70 * time.Second)
+	wantStates(t, s, "proven proven rejected rejected")
+	wantAnnounced(t, s, 1, "while a server runs the previous version", "starling rollback web --to 2")
+}
+
+func TestUsualErrorsDoNotRejectARestoredRelease(t *testing.T) {
+	s := trials(t)
+	for _, name := range []string{"v1", "v2", "v3"} {
+		s.Break(name, servertest.Fault{ErrorRate: 0.2})
+	}
+	s.For(70 * time.Second)
+	s.Release("v2", "v3")
+	s.Break("v3", servertest.Fault{ErrorRate: 0.2, Crashed: true})
+	s.For(80 * time.Second)
+	wantStates(t, s, "proven proven proven rejected")
+}
+
+func TestNewestProvenReleaseStaysProvenWhenItIsDeployedAgain(t *testing.T) {
+	s := trials(t, "v2")
+	s.Submit("again", "web", s.Deployment("v1").Artifact, "us", "eu", "ap")
+	awaitEverywhere(t, s, "v1")
+	s.Break("v1", servertest.Fault{Ailing: true})
+	wantNoRevert(t, s, "v1")
+	wantStates(t, s, "proven proven trial")
+	wantAnnounced(t, s, 1, "cause is probably elsewhere")
+}
+
+func TestRestartContinuesTheWatchOfARestoredRelease(t *testing.T) {
+	s := trials(t)
+	s.Edit(func(d *starling.DeploySpec) {
+		d.Hooks.Pre, d.Hooks.SkipOnRollback = []string{"migrate"}, []string{"pre"}
+	})
+	s.Release("v2", "v3")
+	s.Break("v3", servertest.Fault{Crashed: true})
+	awaitEverywhere(t, s, "v2")
+	s.Must(raftfsm.TypeSubmit, raftfsm.Submit{ID: "restart", App: "web", Order: starling.OrderRestart, Regions: []string{"us", "eu", "ap"}})
+	s.Await("restart", starling.PhaseSucceeded)
+	s.Break("v2", servertest.Fault{Crashed: true})
+	awaitEverywhere(t, s, "v1")
+}
+
+// endAutomaticRollback lets a release crash, and ends its rollback before any machine has switched.
+func endAutomaticRollback(s *servertest.Serving, name string, phase starling.Phase) {
+	s.Break(name, servertest.Fault{Crashed: true})
+	s.Until(time.Minute, func() bool { return s.Deployment(name).RevertedBy != "" })
+	s.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: s.Deployment(name).RevertedBy, Phase: phase, Reason: "a test"})
+}
+
+func TestCancelledRollbackIsNotRepeated(t *testing.T) {
+	s := trials(t, "v2")
+	endAutomaticRollback(s, "v2", starling.PhaseCancelled)
+	s.Begin("v3")
+	s.Await("v3", starling.PhaseRollingOut)
+	s.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: "v3", Phase: starling.PhaseCancelled, Reason: "a test"})
+	s.For(30 * time.Second)
+	wantEverywhere(t, s, "v2")
+	wantStates(t, s, "proven proven trial")
+}
+
+func TestRollbackThatFailsWithoutEvidenceRejectsNothing(t *testing.T) {
+	s := trials(t, "v2", "v3")
+	endAutomaticRollback(s, "v3", starling.PhaseFailed)
+	awaitEverywhere(t, s, "v1")
+	wantStates(t, s, "proven proven trial rejected")
 }

@@ -138,6 +138,9 @@ func (s *Service) watchedUntil(v raftfsm.View, d *starling.Deployment) time.Time
 	if !ok || d.Phase != starling.PhaseSucceeded || d.Generation.Compare(watched.Generation) < 0 {
 		return time.Time{}
 	}
+	if v.JudgedReleases(d.App, s.replica.StateTime())[0].State == starling.ReleaseProven { // no rollback would follow
+		return time.Time{}
+	}
 	return watched.WatchEnd
 }
 

@@ -34,11 +34,12 @@ func (s *Service) History(f starling.DeploymentFilter) ([]starling.HistoryEntry,
 	judged := v.JudgedReleases(f.App, s.replica.StateTime())
 	for i, d := range ds[:min(len(ds), limit)] {
 		d = s.cfg.Deploy.WithImage(d)
+		trial := raftfsm.TrialOf(d, judged)
 		e := starling.HistoryEntry{
 			ID: d.ID, Actor: d.Actor, From: d.From, CreatedAt: d.CreatedAt, EndedAt: d.EndedAt, Phase: d.Phase, Reason: d.Reason,
 			SHA: d.SHA, Ref: d.Ref, Branch: d.Branch, Image: d.Image, ImageDigest: d.ImageDigest, Artifact: d.Artifact, Generation: d.Generation, Release: d.Generation.Number(), RollbackOf: d.RollbackOf, Order: d.Order, Revision: d.Spec.Revision,
 			Approval: d.Approval, ApprovedBy: d.ApprovedBy(), Commits: d.Commits, Promotion: d.Promotion, FailedWorker: d.FailedWorker(), RevertedBy: d.RevertedBy, Standing: s.standingOf(d).Brief(), Changes: []starling.FieldChange{},
-			State: raftfsm.StateOf(d, judged), Rejection: rejectionOf(d, judged),
+			State: trial.State, Rejection: trial.Rejection,
 		}
 		if d.Repeats == "" && i+1 < len(ds) && raftfsm.DeploymentOwner(d).Same(raftfsm.DeploymentOwner(ds[i+1])) {
 			e.Changes = specs.changes(ds[i+1], d)

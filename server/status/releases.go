@@ -10,16 +10,6 @@ func (s *Service) Releases(app string) []*starling.Release {
 	return s.replica.View().JudgedReleases(app, s.replica.StateTime())
 }
 
-// rejectionOf returns why the release that a deployment has brought was rejected, or "".
-func rejectionOf(d *starling.Deployment, judged []*starling.Release) string {
-	for _, rel := range judged {
-		if rel.Deployment == d.ID && rel.State == starling.ReleaseRejected {
-			return rel.Rejection
-		}
-	}
-	return ""
-}
-
 // gaveUp returns why an app's automatic rollbacks have stopped, or "". That matters only while the app is unhealthy,
 // or while its last deployment, which may be nil, is a failed rollback.
 func (s *Service) gaveUp(v raftfsm.View, app string, unhealthy bool, last *starling.Deployment) string {

@@ -141,8 +141,8 @@ func (d *Driver) startMember(spec *driver.Spec, part driver.Part, how startOptio
 	} else { // a release that a rollback restores may never have listened
 		m.mustListen = m.succeedsServer() && m.mainPort() != 0 && spec.Goal.Priority != starling.MaxPriority
 	}
-	// The post-hook runs in spec.Tree. A worker that finished meanwhile would end it if they shared that tree.
-	if part.Main && !how.accepted && (m.hasPort() || len(deploy.Hooks.Post) == 0) {
+	// The hooks run in spec.Tree. Sharing it keeps what a pre-hook leaves running, but a worker that finished would end the post-hook.
+	if part.Main && !how.accepted && (m.hasPort() || len(deploy.Hooks.Post) == 0 || len(deploy.Hooks.Pre) > 0) {
 		c.cmd.TreeID = spec.Tree
 	}
 	if d.conf.Keeper != nil {
