@@ -35,7 +35,7 @@ func (v View) FailedRollback(app string) (Revert, bool) {
 	if g, _ := v.Goal(app); !ok || g == nil || g.Generation.Epoch != rel.Generation.Epoch { // another home does not continue it
 		return Revert{}, false
 	}
-	reason := fmt.Sprintf("%s did not restore release %d: %s", failed.ID, failed.Rollback.To.Generation.Number(), failed.Reason)
+	reason := fmt.Sprintf("release %d could not be restored by %s: %s", failed.Rollback.To.Generation.Number(), failed.ID, rel.RollbackFailure)
 	return Revert{Deployment: rel.Deployment, Reason: reason, Release: rel.Generation}, true
 }
 
@@ -59,7 +59,7 @@ func (v View) AnswerFailure(p Revert, now time.Time, unusable func(*starling.Rel
 			break
 		}
 		if proven && (i == 0 || failed != nil && failed.RollbackOf == rel.Deployment) {
-			why = fmt.Sprintf("Release %d was proven and fails too, so the cause is probably elsewhere", v.placeOfRelease(rel).Number())
+			why = fmt.Sprintf("Release %d was proven and fails too, so the cause is probably elsewhere", rel.Generation.Number())
 			break
 		}
 		tried := failed != nil && rel.Generation.Compare(failed.Rollback.To.Generation) >= 0
@@ -74,7 +74,7 @@ func (v View) AnswerFailure(p Revert, now time.Time, unusable func(*starling.Rel
 			break
 		}
 	}
-	p.Reason = clip(p.Reason, maxUnhealthyBytes/2) + ". " + why + ". No further rollback is tried. Once the cause is fixed, run `starling deploy " + d.App + " --current`"
+	p.Reason = why + ". No further rollback is tried: fix the cause, and deploy again. The failure: " + p.Reason
 	return TypeWatchFail, p, true
 }
 

@@ -39,7 +39,7 @@ func (t *tx) replicate(d *starling.Deployment) error {
 	if rel := t.release(d.App); rel != nil {
 		g.Previous = rel.Artifact
 	}
-	g.Former, g.TrialSince = t.formerTargets(old, g), t.trialSince(g.App)
+	g.Former, g.TrialSince = t.formerTargets(old, g), t.trialSince(g)
 	d.Generation = g.Generation
 	put(t, tableGoals, old, &row[starling.Goal]{rec: g, mod: t.index})
 	return t.become(d, starling.PhaseReplicating, "")
@@ -85,7 +85,7 @@ func (t *tx) changeGoal(old *row[starling.Goal], f func(*starling.Goal)) {
 	g := *old.rec
 	f(&g)
 	g.Revision++
-	g.TrialSince = t.trialSince(g.App)
+	g.TrialSince = t.trialSince(&g)
 	put(t, tableGoals, old, &row[starling.Goal]{rec: &g, mod: t.index})
 }
 
@@ -114,7 +114,7 @@ func (t *tx) revert(d *starling.Deployment, old *row[starling.Goal]) starling.Ge
 			g.Deploy.Hooks, _ = rel.Deploy.Hooks.ForRollback(&d.Spec.Deploy.Hooks, false)
 		}
 	}
-	g.Former, g.TrialSince = t.formerTargets(old, g), t.trialSince(g.App)
+	g.Former, g.TrialSince = t.formerTargets(old, g), t.trialSince(g)
 	put(t, tableGoals, old, &row[starling.Goal]{rec: g, mod: t.index})
 	return g.Generation
 }

@@ -34,20 +34,34 @@ func (t *tx) beginTrial(d *starling.Deployment) starling.Trial {
 	restored := t.releaseOf(d.App, d.RollbackOf)
 	lastProven := get[starling.Release](t.reader, tableReleases, byID, releaseKey(d.App, before.LastProven))
 	switch {
-	case d.IsAutomaticRollback() && restored != nil: // a proven one is watched too, to tell people if it fails
-		trial := t.trialOf(restored, t.now)
-		trial.WatchOf, trial.WatchEnd = d.ID, t.now.Add(watchLength(t.trafficSettings(d.App)))
-		trial.FailedRollback, trial.GaveUp = "", ""
-		return trial
+	case restored != nil:
+		return t.resumeTrial(d, restored)
 	case watch == 0, d.IgnoreMetrics != nil, previous.Deploy.Targets == starling.StoppedTargets:
 		return proven
 	case lastProven != nil && lastProven.rec != previous && t.sameAs(lastProven.rec)(releaseFrom(d)): // as after a git revert
 		return starling.Trial{State: starling.ReleaseProven, WatchOf: d.ID, WatchEnd: t.now.Add(watch)}
 	case t.sameAs(previous)(releaseFrom(d)) && (before.State == starling.ReleaseProven || t.now.Before(before.WatchEnd)):
-		before.FailedRollback, before.GaveUp = "", ""
+		before.FailedRollback, before.RollbackFailure, before.GaveUp = "", "", ""
 		return before
 	}
 	return starling.Trial{State: starling.ReleaseOnTrial, WatchOf: d.ID, WatchEnd: t.now.Add(watch), LastProven: before.LastProven}
+}
+
+// resumeTrial returns the trial of a release that the rollback d has restored.
+func (t *tx) resumeTrial(d *starling.Deployment, restored *starling.Release) starling.Trial {
+	releases := View{reader: t.reader}.Releases(d.App)
+	if i := slices.IndexFunc(releases, t.sameAs(restored)); i >= 0 {
+		restored = releases[i]
+	}
+	before := t.trialOf(restored, t.now)
+	trial := starling.Trial{State: before.State, LastProven: before.LastProven}
+	switch {
+	case before.State == starling.ReleaseRejected: // a person knows of its failure
+		trial.State = starling.ReleaseOnTrial
+	case before.State == starling.ReleaseOnTrial, d.IsAutomaticRollback(): // people are told if a proven one fails too
+		trial.WatchOf, trial.WatchEnd = d.ID, t.now.Add(watchLength(t.trafficSettings(d.App)))
+	}
+	return trial
 }
 
 // suspendWatch stops the watch when d begins to replace the release. One that is still on trial stays so.
@@ -69,7 +83,7 @@ func (t *tx) renewWatch(app string) {
 // reject records that a release has failed. That does not change one that is proven, or already rejected.
 func (t *tx) reject(rel *starling.Release, cause starling.Cause, reason string) {
 	t.setTrial(rel, func(trial *starling.Trial) {
-		if trial.WatchEnd, trial.FailedRollback = (time.Time{}), ""; trial.State == starling.ReleaseOnTrial {
+		if trial.WatchEnd, trial.FailedRollback, trial.RollbackFailure = (time.Time{}), "", ""; trial.State == starling.ReleaseOnTrial {
 			trial.State, trial.RejectedAt, trial.Cause, trial.Rejection = starling.ReleaseRejected, t.now, cause, clip(reason, maxUnhealthyBytes)
 		}
 	})
@@ -125,7 +139,9 @@ func (t *tx) endAutomaticRollback(d *starling.Deployment, to starling.Phase, rea
 	if evidence {
 		t.reject(restored, d.Cause, reason)
 	}
-	t.setTrial(t.release(d.App), func(trial *starling.Trial) { trial.FailedRollback = d.ID })
+	t.setTrial(t.release(d.App), func(trial *starling.Trial) {
+		trial.FailedRollback, trial.RollbackFailure = d.ID, clip(reason, maxUnhealthyBytes)
+	})
 }
 
 // preemptedTrial is beginTrial for a rollback whose release is recorded because another command has preempted it.
@@ -142,8 +158,16 @@ func (t *tx) giveUp(app string, cause starling.Cause, reason string) {
 	t.setTrial(t.release(app), func(trial *starling.Trial) { trial.GaveUp = clip(reason, maxUnhealthyBytes) })
 }
 
-// trialSince returns Goal.TrialSince for the next goal or revision of an app.
-func (t *tx) trialSince(app string) (since starling.Generation) {
+// trialSince returns TrialSince for a new goal or revision. It is zero in a rollback that a person or a proof stands
+// behind, so that a machine on which both releases fail is left behind.
+func (t *tx) trialSince(g *starling.Goal) (since starling.Generation) {
+	app := g.App
+	if d := t.deployment(g.Deployment); d != nil && d.rec.RollbackOf != "" && !d.rec.Phase.Terminal() {
+		restored := t.releaseOf(app, d.rec.RollbackOf)
+		if !d.rec.IsAutomaticRollback() || restored == nil || t.trialOf(restored, t.now).State == starling.ReleaseProven {
+			return since
+		}
+	}
 	var lastProven starling.Generation
 	for r := range scanBack[starling.Release](t.reader, tableReleases, byID, strKey(app)) {
 		lastProven = cmp.Or(lastProven, t.trialOf(r.rec, t.now).LastProven)

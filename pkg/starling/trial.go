@@ -18,7 +18,7 @@ type Trial struct {
 	// WatchEnd is zero while another release rolls out, and stays so if that succeeds.
 	WatchEnd time.Time `json:"watched_until,omitzero"`
 	// WatchOf is the deployment that began the watch. Deploying the same release again continues it.
-	// It is empty if a person has ended the watch by cancelling an automatic rollback.
+	// It is empty if a person has chosen a rejected release, which is then not watched.
 	WatchOf string `json:"watch_of,omitempty"`
 	// LastProven is the release beyond which no automatic rollback from this one goes.
 	LastProven Generation `json:"last_proven,omitzero"`
@@ -31,7 +31,8 @@ type Trial struct {
 	RolledBackBy string `json:"rolled_back_by,omitempty"`
 
 	// FailedRollback is the automatic rollback that has failed, until the leader has chosen the next step.
-	FailedRollback string `json:"failed_rollback,omitempty"`
+	FailedRollback  string `json:"failed_rollback,omitempty"`
+	RollbackFailure string `json:"rollback_failure,omitempty"`
 	// GaveUp says why automatic rollbacks have stopped at this release, although the app fails.
 	GaveUp string `json:"gave_up,omitempty" doc:"Why automatic rollbacks have stopped at this release, although the app failed"`
 }

@@ -129,7 +129,8 @@ func (c *Deciding) failureDuringWatch(machines *blame.Watch) ending {
 	if c.Dep.Spec.Deploy.Strategy.Disables(starling.ProtectionCompare) {
 		return ending{}
 	}
-	if reason := c.observeTraffic().Harm(c.Dep.WatchEnd.Sub(c.Obs.Now)); reason != "" {
+	a := c.observeTraffic()
+	if reason := cmp.Or(a.Harm(c.Dep.WatchEnd.Sub(c.Obs.Now)), c.failsLikeUnproven(a)); reason != "" {
 		return ending{starling.CauseMetric, reason}
 	}
 	return ending{}

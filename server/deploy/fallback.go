@@ -88,7 +88,7 @@ func (s *Service) giveUpDuringUpgrade(ctx context.Context, t *replica.Term, due 
 	if !ok {
 		return nil
 	}
-	reason := due.Reason + ". No further rollback is tried while a server runs the previous version of Starling"
+	reason := "No further rollback is tried while a server runs the previous version of Starling. The failure: " + due.Reason
 	_, err := s.replica.Propose(ctx, t.Actor(), raftfsm.TypeUnhealthy, raftfsm.Unhealthy{App: d.App, Generation: g.Generation, Reason: reason, GiveUp: true})
 	return err
 }

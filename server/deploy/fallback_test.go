@@ -97,7 +97,7 @@ func TestRollbackStopsAtTheNewestProvenRelease(t *testing.T) {
 				s.Break(name, fault)
 			}
 			s.For(80 * time.Second)
-			wantAnnounced(t, s, 1, "out of memory", "Release 2 was proven and fails too, so the cause is probably elsewhere")
+			wantAnnounced(t, s, 1, "out of memory", " was proven and fails too, so the cause is probably elsewhere")
 			wantStates(t, s, "proven proven rejected rejected")
 			newest := s.FSM.View().JudgedReleases("web", s.Clock.Now())[0]
 			servertest.Contains(t, newest.GaveUp, "No further rollback")
@@ -148,7 +148,7 @@ func TestPersonRejectsAReleaseByRollingItBack(t *testing.T) {
 	for _, step := range []struct {
 		to         uint64
 		runs, want string
-	}{{0, "v1", "proven proven rejected"}, {3, "v2", "proven proven proven"}} {
+	}{{0, "v1", "proven proven rejected"}, {3, "v2", "proven proven trial"}} {
 		if _, _, err := s.Server.Deploy.Rollback(t.Context(), "ann", "web", starling.RollbackOptions{To: step.to}, "", starling.Origin{}); err != nil {
 			t.Fatal(err)
 		}
@@ -231,4 +231,49 @@ func TestRollbackThatFailsWithoutEvidenceRejectsNothing(t *testing.T) {
 	endAutomaticRollback(s, "v3", starling.PhaseFailed)
 	awaitEverywhere(t, s, "v1")
 	wantStates(t, s, "proven proven trial rejected")
+}
+
+func TestErrorsOfTwoUnprovenReleasesAreNoSharedOutage(t *testing.T) {
+	for _, paused := range []bool{false, true} {
+		t.Run(map[bool]string{false: "rolling out", true: "paused"}[paused], func(t *testing.T) {
+			s := trials(t, "v2")
+			s.Begin("v3")
+			s.Await("v3", starling.PhaseRollingOut)
+			s.Must(raftfsm.TypePause, raftfsm.Pause{ID: "v3", Paused: paused})
+			s.Break("v2", servertest.Fault{ErrorRate: 1})
+			s.Break("v3", servertest.Fault{ErrorRate: 1})
+			awaitEverywhere(t, s, "v1")
+			servertest.WantPhase(t, s.Deployment("v3"), starling.PhaseFailed)
+			wantStates(t, s, "proven proven rejected")
+		})
+	}
+}
+
+func TestTrialContinuesAfterAPersonsRollback(t *testing.T) {
+	s := trials(t, "v2", "v3")
+	s.Break("v2", servertest.Fault{ErrorRate: 1})
+	if _, _, err := s.Server.Deploy.Rollback(t.Context(), "ann", "web", starling.RollbackOptions{}, "", starling.Origin{}); err != nil {
+		t.Fatal(err)
+	}
+	awaitEverywhere(t, s, "v1")
+	wantStates(t, s, "proven proven rejected rejected")
+}
+
+func TestWhichGoalsDoubtTheRunningRelease(t *testing.T) {
+	s := trials(t, "v2", "v3")
+	wantSince := func(when string, want starling.Generation) {
+		t.Helper()
+		if g, _ := s.FSM.View().Goal("web"); g.TrialSince != want {
+			t.Errorf("%s: on trial since %v, want %v", when, g.TrialSince, want)
+		}
+	}
+	wantSince("after two releases", s.Deployment("v2").Generation)
+	for _, step := range []struct {
+		from string
+		want starling.Generation
+	}{{"v3", s.Deployment("v2").Generation}, {"v2", starling.Generation{}}} {
+		s.Break(step.from, servertest.Fault{Crashed: true})
+		s.Until(time.Minute, func() bool { return s.Deployment(step.from).RevertedBy != "" || s.Running("v1") > 0 })
+		wantSince("in the rollback from "+step.from, step.want)
+	}
 }

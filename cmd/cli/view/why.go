@@ -38,7 +38,7 @@ func (s Style) Why(y *starling.Why) string {
 	}
 	b.WriteString(s.fenceLine(y.Fence))
 	for _, sentence := range answer {
-		if leads && y.Phase.Terminal() && len(y.Ailments) == 0 && !strings.HasPrefix(sentence, starling.GaveUpText) { // its conclusion follows the output
+		if leads && y.Phase.Terminal() && len(y.Ailments) == 0 {
 			sentence, _, _ = starling.SplitReason(sentence)
 		}
 		b.WriteString("  " + OneLine(sentence) + "\n")
