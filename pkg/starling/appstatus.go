@@ -182,9 +182,6 @@ type Ailment struct {
 	Privacy string `json:"privacy,omitempty"`
 }
 
-// GaveUpText begins the sentence of Why.Answer that has AppStatus.GaveUp.
-const GaveUpText = "Automatic rollbacks have stopped: "
-
 // StillRunningText precedes, in a machine's reason, a problem of the release that its goal has yet to replace.
 const StillRunningText = "the release still running: "
 

@@ -79,7 +79,7 @@ func (s *Service) explainAilments(w *starling.Why) {
 	}
 	v := s.replica.View()
 	if text := s.gaveUp(v, w.App, len(w.Ailments) > 0, lastDeployment(v, w.App)); text != "" {
-		w.Answer = append(w.Answer, starling.GaveUpText+strings.TrimSuffix(text, ".")+".")
+		w.Answer = append(w.Answer, "Automatic rollbacks have stopped: "+strings.TrimSuffix(text, ".")+".")
 	}
 }
 
