@@ -1,6 +1,7 @@
 package deploy_test
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -276,4 +277,46 @@ func TestWhichGoalsDoubtTheRunningRelease(t *testing.T) {
 		s.Until(time.Minute, func() bool { return s.Deployment(step.from).RevertedBy != "" || s.Running("v1") > 0 })
 		wantSince("in the rollback from "+step.from, step.want)
 	}
+}
+
+func TestLateDecisionToRollBackIsRefused(t *testing.T) {
+	submit := func(sub raftfsm.Submit) func(*servertest.Serving) {
+		sub.ID, sub.App = "other", "web"
+		return func(s *servertest.Serving) { s.Must(raftfsm.TypeSubmit, sub) }
+	}
+	for name, c := range map[string]struct {
+		meanwhile func(*servertest.Serving)
+		want      error
+	}{
+		"nothing":          {func(*servertest.Serving) {}, nil},
+		"a restart":        {submit(raftfsm.Submit{Order: starling.OrderRestart}), nil},
+		"a stop":           {submit(raftfsm.Submit{Order: starling.OrderStop}), starling.ErrFenced},
+		"a rollback":       {submit(raftfsm.Submit{Rollback: true, Preempt: true}), starling.ErrFenced},
+		"the next canary":  {func(s *servertest.Serving) { s.Begin("v3"); s.Await("v3", starling.PhaseRollingOut) }, starling.ErrFenced},
+		"the next release": {func(s *servertest.Serving) { s.Release("v3") }, starling.ErrFenced},
+		"a move":           {func(s *servertest.Serving) { s.Must(raftfsm.TypeAppLeave, raftfsm.AppLeave{App: "web", To: "eu"}) }, starling.ErrUnavailable},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := trials(t, "v2")
+			due := raftfsm.Revert{Deployment: "v2", Reason: "late", Release: s.Deployment("v2").Generation}
+			kind, payload, _ := s.FSM.View().AnswerFailure(due, s.Clock.Now(), func(*starling.Release) error { return nil })
+			sub, _ := payload.(raftfsm.Submit)
+			sub.ID = "late"
+			c.meanwhile(s)
+			if _, err := s.Server.Replica.Propose(t.Context(), "leader", kind, sub); !errors.Is(err, c.want) {
+				t.Errorf("got %v, want %v", err, c.want)
+			}
+		})
+	}
+}
+
+func TestTakeoverEndsTheWatch(t *testing.T) {
+	s := trials(t, "v2")
+	s.For(time.Second)
+	eu := s.Regions[1]
+	eu.Must(raftfsm.TypeTakeover, raftfsm.Takeover{From: "us", Epoch: eu.FSM.View().NextEpoch("us")})
+	s.ServingRegion = eu
+	s.For(2 * time.Second)
+	s.Break("v2", servertest.Fault{Crashed: true})
+	wantNoRevert(t, s, "v2")
 }

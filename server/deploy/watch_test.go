@@ -59,7 +59,9 @@ func TestWatchReverts(t *testing.T) {
 		for _, election := range []bool{false, true} {
 			t.Run(fmt.Sprint(reason, election), func(t *testing.T) {
 				s := servertest.NewServing(t, nil, watchOneMinute)
-				s.Release("v0", "v1", "v2")
+				s.Release("v0", "v1")
+				s.For(time.Minute)
+				s.Release("v2")
 				s.Edit(func(d *starling.DeploySpec) {
 					d.Strategy.Approval, d.Strategy.Approvers = true, &starling.Approvers{Count: 2}
 					d.Strategy.Freeze = []starling.Freeze{{Name: "always", From: "00:00", To: "24:00"}}

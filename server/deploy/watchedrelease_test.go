@@ -85,7 +85,11 @@ func TestWatchOutlastsLaterDeployments(t *testing.T) {
 				s := watchedV2(t)
 				c.act(s)
 				wantNoRevert(t, s, "v2")
-				if got := watchedUntil(t, s); !got.Equal(s.Deployment("v2").WatchEnd) {
+				want := s.Deployment("v2").WatchEnd
+				if name == "reverted" { // the watch has started again
+					want = want.Add(s.Deployment("next").EndedAt.Sub(s.Deployment("v2").EndedAt))
+				}
+				if got := watchedUntil(t, s); !got.Equal(want) {
 					t.Errorf("status says that it is watched until %v", got)
 				}
 				s.Faults["v2"] = onlyIn("ap", 4, fault)
