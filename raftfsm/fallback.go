@@ -58,6 +58,9 @@ func (v View) AnswerFailure(p Revert, now time.Time, unusable func(*starling.Rel
 		if rel.Generation.Compare(releases[0].LastProven) < 0 {
 			break
 		}
+		if v.placeOfRelease(rel).Compare(v.placeOfRelease(releases[0])) > 0 { // a rollback has passed over it
+			continue
+		}
 		if proven && (i == 0 || failed != nil && failed.RollbackOf == rel.Deployment) {
 			why = fmt.Sprintf("Release %d was proven and fails too, so the cause is probably elsewhere", rel.Generation.Number())
 			break
@@ -109,6 +112,7 @@ func (t *tx) endWatch(p *Revert, rollback string) (*starling.Deployment, error) 
 
 // submitRevert makes d an automatic rollback. Like auto_revert, it needs no approval.
 func (t *tx) submitRevert(d *starling.Deployment, p *Submit) (err error) {
+	t.reject(t.release(d.App), p.Revert.Cause, p.Revert.Reason) // first, because the end of a watch of level 9 would prove it
 	var watched *starling.Deployment
 	if p.Revert.Release.IsZero() {
 		watched, err = t.revertAtLevel9(d, p)
@@ -126,7 +130,6 @@ func (t *tx) submitRevert(d *starling.Deployment, p *Submit) (err error) {
 		return err
 	}
 	d.Rollback.Reason = clip(p.Revert.Reason, maxUnhealthyBytes)
-	t.reject(t.release(d.App), p.Revert.Cause, p.Revert.Reason)
 	t.emitFor(starling.EventDeploymentReverted, watched, fmt.Sprintf("automatic rollback %s to release %d: %s", d.ID, d.Rollback.To.Generation.Number(), d.Rollback.Reason))
 	return nil
 }
@@ -135,12 +138,14 @@ func (t *tx) watchFail(p *Revert) (Result, error) {
 	if p.Release.IsZero() {
 		return t.watchFailAtLevel9(p)
 	}
+	reason := clip(p.Reason, maxUnhealthyBytes)
+	if r := t.deployment(p.Deployment); r != nil {
+		t.giveUp(r.rec.App, p.Cause, reason)
+	}
 	d, err := t.endWatch(p, "")
 	if err != nil {
 		return Result{}, err
 	}
-	reason := clip(p.Reason, maxUnhealthyBytes)
-	t.giveUp(d.App, p.Cause, reason)
 	t.emit(starling.Event{Type: starling.EventDeploymentUnhealthy, App: d.App, Deployment: View{reader: t.reader, meta: t.meta}.ActivatedDeployment(d.App), Detail: reason})
 	return Result{}, nil
 }

@@ -51,7 +51,7 @@ func showsFailure(c starling.Cause) bool {
 func (r reader) trialOf(rel *starling.Release, now time.Time) starling.Trial {
 	trial := rel.Trial
 	if trial.State == "" {
-		trial = r.trialAtLevel9(rel)
+		trial = r.trialAtLevel9(rel, now)
 	}
 	if trial.State == starling.ReleaseOnTrial && !trial.WatchEnd.IsZero() && !now.Before(trial.WatchEnd) {
 		trial.State = starling.ReleaseProven

@@ -13,9 +13,12 @@ import (
 
 // setTrial changes the trial in a release's record.
 func (t *tx) setTrial(rel *starling.Release, change func(*starling.Trial)) {
-	if rel == nil || rel.State == "" && t.meta.Level < LevelTrial { // a stored entry replays as it first ran
-		return
+	if rel != nil && (rel.State != "" || t.meta.Level >= LevelTrial) { // a stored entry replays as it first ran
+		t.writeTrial(rel, change)
 	}
+}
+
+func (t *tx) writeTrial(rel *starling.Release, change func(*starling.Trial)) {
 	next := *rel
 	next.Trial = t.trialOf(rel, t.now)
 	if change(&next.Trial); next.Trial != rel.Trial {
@@ -55,10 +58,13 @@ func (t *tx) resumeTrial(d *starling.Deployment, restored *starling.Release) sta
 	}
 	before := t.trialOf(restored, t.now)
 	trial := starling.Trial{State: before.State, LastProven: before.LastProven}
+	if before.LastProven == restored.Generation { // also if a person has rolled it back since
+		trial.State = starling.ReleaseProven
+	}
 	switch {
-	case before.State == starling.ReleaseRejected: // a person knows of its failure
+	case trial.State == starling.ReleaseRejected: // a person knows of its failure
 		trial.State = starling.ReleaseOnTrial
-	case before.State == starling.ReleaseOnTrial, d.IsAutomaticRollback(): // people are told if a proven one fails too
+	case trial.State == starling.ReleaseOnTrial, d.IsAutomaticRollback(): // people are told if a proven one fails too
 		trial.WatchOf, trial.WatchEnd = d.ID, t.now.Add(watchLength(t.trafficSettings(d.App)))
 	}
 	return trial
@@ -154,8 +160,10 @@ func (t *tx) preemptedTrial(d *starling.Deployment) starling.Trial {
 
 // giveUp rejects an app's newest release, although no rollback follows.
 func (t *tx) giveUp(app string, cause starling.Cause, reason string) {
-	t.reject(t.release(app), cause, reason)
-	t.setTrial(t.release(app), func(trial *starling.Trial) { trial.GaveUp = clip(reason, maxUnhealthyBytes) })
+	if rel := t.release(app); rel != nil {
+		t.writeTrial(rel, func(trial *starling.Trial) { trial.GaveUp = clip(reason, maxUnhealthyBytes) })
+		t.reject(t.release(app), cause, reason)
+	}
 }
 
 // trialSince returns TrialSince for a new goal or revision. It is zero in a rollback that a person or a proof stands

@@ -13,9 +13,13 @@ import (
 // they apply while a server of that level remains.
 
 // trialAtLevel9 derives the state of a release that was stored without one.
-func (r reader) trialAtLevel9(rel *starling.Release) starling.Trial {
+func (r reader) trialAtLevel9(rel *starling.Release, now time.Time) starling.Trial {
 	v := View{reader: r}
-	switch d, ok := v.Deployment(rel.Deployment); {
+	d, ok := v.Deployment(rel.Deployment)
+	if watched := r.watchedReleases(rel.App, now); len(watched) > 1 && watched[0].rec.ID == rel.Deployment { // it continues a watch
+		d = watched[len(watched)-1].rec
+	}
+	switch {
 	case rejectedByWatch(rel, v.Deployment):
 		return starling.Trial{State: starling.ReleaseRejected, RejectedAt: d.WatchEnd, Rejection: "it failed while it was watched"}
 	case ok && !d.WatchEnd.IsZero():

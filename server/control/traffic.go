@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/rollout/blame"
 	"github.com/starlingdeploy/starling/internal/rollout/traffic"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -40,33 +39,7 @@ type analysis struct {
 	cleared  bool // it has let that wave end
 	promoted bool // it holds evidence from a wave that a person has overruled
 
-	failing blame.Watch // see failsLikeUnproven
-}
-
-// failsLikeUnproven returns a reason if the release has failed most requests for a while, and no proven release serves
-// for a comparison. That an unproven one fails them too is no sign of an outage: the two may have the same fault.
-func (c *Deciding) failsLikeUnproven(a *analysis) string {
-	var recent starling.TrafficCounts
-	for _, p := range c.Dep.Regions {
-		if r, ok := c.report(p.Name); ok && c.Obs.since(r.At) < RegionSeenWithin {
-			for _, t := range r.Traffic.All() {
-				if c.runsRelease(t.Deployment) {
-					recent = recent.Add(t.Recent)
-				}
-			}
-		}
-	}
-	if warmingUp(&c.Dep.Spec.Deploy, c.Dep.EndedAt, c.Obs.Now) {
-		recent.Errors -= recent.TimedOut
-	}
-	verdict := blame.Acceptable
-	if c.goal != nil && !c.goal.TrialSince.IsZero() && mostlyFails(recent) {
-		verdict = blame.Unhealthy
-	}
-	if !a.failing.Reverts(verdict, c.Obs.Now, c.Obs.since) {
-		return ""
-	}
-	return fmt.Sprintf("most requests fail: %d of %d in the last minute", recent.Errors, recent.Requests)
+	failing streak // see failsLikeUnproven
 }
 
 // observeTraffic passes the regions' reports to the deployment's analysis, and returns it. After an election it starts without evidence.

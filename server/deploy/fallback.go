@@ -14,11 +14,7 @@ import (
 // RevertWatched rolls back the releases that the leader has found failing. If no release is left to restore, an event says why.
 func (s *Service) RevertWatched(ctx context.Context, t *replica.Term) (failed error) {
 	for _, due := range t.State.DueReverts() {
-		err := s.answerFailure(ctx, t, due)
-		if errors.Is(err, raftnode.ErrServerTooOld) {
-			err = s.giveUpDuringUpgrade(ctx, t, due)
-		}
-		if err != nil && !errors.Is(err, starling.ErrFenced) {
+		if err := s.answerFailure(ctx, t, due); err != nil && !errors.Is(err, starling.ErrFenced) {
 			failed = errors.Join(failed, fmt.Errorf("revert deployment %s: %w", due.Deployment, err))
 		}
 	}
@@ -30,7 +26,7 @@ func (s *Service) answerFailure(ctx context.Context, t *replica.Term, due raftfs
 	for range raftfsm.MaxReleasesPerApp + 1 {
 		v := s.replica.View()
 		var chosen starling.Generation
-		kind, payload, ok := v.AnswerFailure(due, t.Now(), func(rel *starling.Release) error {
+		_, payload, ok := v.AnswerFailure(due, t.Now(), func(rel *starling.Release) error {
 			if chosen = rel.Generation; refused[chosen] != nil {
 				return refused[chosen]
 			}
@@ -41,12 +37,11 @@ func (s *Service) answerFailure(ctx context.Context, t *replica.Term, due raftfs
 		}
 		sub, rollsBack := payload.(raftfsm.Submit)
 		if !rollsBack {
-			_, err := s.replica.Propose(ctx, t.Actor(), kind, payload)
-			return err
+			giveUp, _ := payload.(raftfsm.Revert)
+			return s.giveUp(ctx, t, v, giveUp)
 		}
 		err := s.submitRevert(ctx, t, v, sub)
-		refusal := errors.Is(err, starling.ErrConflict) || errors.Is(err, starling.ErrNotFound) || starling.IsInvalid(err)
-		if !refusal || errors.Is(err, raftnode.ErrServerTooOld) {
+		if !errors.Is(err, starling.ErrConflict) && !errors.Is(err, starling.ErrNotFound) && !starling.IsInvalid(err) {
 			return err
 		}
 		refused[chosen] = err
@@ -72,23 +67,20 @@ func (s *Service) submitRevert(ctx context.Context, t *replica.Term, v raftfsm.V
 	if errors.Is(err, raftnode.ErrServerTooOld) {
 		if older, same := v.RevertAtLevel9(sub, t.Now()); same {
 			_, _, err = s.Enqueue(ctx, t.Actor(), older)
+		} else {
+			err = fmt.Errorf("%w: it is not possible while a server runs the previous version of Starling", starling.ErrConflict)
 		}
 	}
 	return err
 }
 
-// giveUpDuringUpgrade tells people of a failing release that a server of the previous level keeps from being rolled back.
-func (s *Service) giveUpDuringUpgrade(ctx context.Context, t *replica.Term, due raftfsm.Revert) error {
-	v := s.replica.View()
-	d, ok := v.Deployment(due.Deployment)
-	if !ok {
-		return nil
+// giveUp ends a watch without a rollback, in a form that every server of the region can apply.
+func (s *Service) giveUp(ctx context.Context, t *replica.Term, v raftfsm.View, p raftfsm.Revert) error {
+	_, err := s.replica.Propose(ctx, t.Actor(), raftfsm.TypeWatchFail, p)
+	if errors.Is(err, raftnode.ErrServerTooOld) {
+		d, _ := v.Deployment(p.Deployment) // AnswerFailure has found both in v
+		g, _ := v.Goal(d.App)
+		_, err = s.replica.Propose(ctx, t.Actor(), raftfsm.TypeUnhealthy, raftfsm.Unhealthy{App: d.App, Generation: g.Generation, Reason: p.Reason, GiveUp: true})
 	}
-	g, ok := v.Goal(d.App)
-	if !ok {
-		return nil
-	}
-	reason := "No further rollback is tried while a server runs the previous version of Starling. The failure: " + due.Reason
-	_, err := s.replica.Propose(ctx, t.Actor(), raftfsm.TypeUnhealthy, raftfsm.Unhealthy{App: d.App, Generation: g.Generation, Reason: reason, GiveUp: true})
 	return err
 }

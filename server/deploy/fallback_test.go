@@ -320,3 +320,26 @@ func TestTakeoverEndsTheWatch(t *testing.T) {
 	s.Break("v2", servertest.Fault{Crashed: true})
 	wantNoRevert(t, s, "v2")
 }
+
+func TestShortOutageDoesNotFailTheSuccessorOfAnUnprovenRelease(t *testing.T) {
+	s := trials(t, "v2")
+	s.Begin("v3")
+	s.Await("v3", starling.PhaseRollingOut)
+	s.For(2 * time.Second)
+	s.Break("v2", servertest.Fault{ErrorRate: 1})
+	s.Break("v3", servertest.Fault{ErrorRate: 1})
+	s.For(8 * time.Second)
+	clear(s.Faults)
+	s.Await("v3", starling.PhaseSucceeded)
+}
+
+func TestAutomaticRollbackDoesNotGoForward(t *testing.T) {
+	s := trials(t, "v2", "v3")
+	s.For(time.Minute)
+	s.Release("v4")
+	s.Break("v2", servertest.Fault{Crashed: true})
+	if _, _, err := s.Server.Deploy.Rollback(t.Context(), "ann", "web", starling.RollbackOptions{To: 3}, "", starling.Origin{}); err != nil {
+		t.Fatal(err)
+	}
+	awaitEverywhere(t, s, "v1")
+}
