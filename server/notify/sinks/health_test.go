@@ -16,7 +16,9 @@ func TestDefaultSinkGetsRevertedAndUnhealthyReleases(t *testing.T) {
 	s := servertest.NewServing(t, func(c *server.Config) { c.NotifyLocal, c.SealKeys = true, servertest.SealedWith("k") },
 		func(s *starling.Strategy) { s.Traffic.Watch = starling.Duration(time.Minute) })
 	t.Cleanup(s.Server.Replica.Poster.Close)
-	s.Release("v1", "v2", "v3")
+	s.Release("v1", "v2")
+	s.For(time.Minute)
+	s.Release("v3")
 	r := newReceiver(t)
 	r.secret = s.Sink(starling.NewSink{Name: "ops", Kind: starling.SinkWebhook, URL: r.URL}).Secret
 	texts := map[string]string{}
@@ -30,5 +32,5 @@ func TestDefaultSinkGetsRevertedAndUnhealthyReleases(t *testing.T) {
 	end()
 	servertest.Contains(t, texts["deployment.reverted"], "web became unhealthy", s.Deployment("v3").RevertedBy+" to release 2", "crashed")
 	servertest.Contains(t, texts["deployment.succeeded"], "web (automatic rollback) succeeded", "crashed")
-	servertest.Contains(t, texts["deployment.unhealthy"], "became unhealthy", "requests failed", "`starling rollback web --to 1`")
+	servertest.Contains(t, texts["deployment.unhealthy"], "became unhealthy", "requests failed", "the cause is probably elsewhere")
 }
