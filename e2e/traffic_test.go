@@ -127,6 +127,7 @@ func (s *trafficShop) failingReleaseIsReverted() {
 }
 
 func (s *trafficShop) goodReleasePasses() {
+	s.setStrategy(twoWaves + `traffic { watch = "0s" }`) // only a proven release shows that an outage is shared
 	began := time.Now()
 	d := s.ends(s.release("v3"), starling.PhaseSucceeded)
 	s.t.Logf("a good release took %d ms", d.Timings.RolloutMS)
