@@ -76,7 +76,7 @@ function Releases({ app, goal }: { app: string; goal: Goal | null }) {
             const here = r === present
             return (
               <tr key={`${r.generation.epoch}.${r.generation.sequence}`} class={here ? 'present' : ''}>
-                <td class="num" title={`artifact ${digest(r.artifact)}`}><Link to={`/deployments/${r.deployment}`}>{release(r.generation)}</Link>{here && <span class="pill good">current</span>}<div><ReleaseState state={r.state} /></div></td>
+                <td class="num release-number" title={`artifact ${digest(r.artifact)}`}><Link to={`/deployments/${r.deployment}`}>{release(r.generation)}</Link>{here && <span class="pill good">current</span>}<div><ReleaseState state={r.state} /></div></td>
                 <td class="what"><CommitOf d={{ ...r, id: r.deployment }} stacked /><Rejection of={r} /></td>
                 <td class="held"><Held r={r.readiness} /></td>
                 <td class="num dim" title={day(r.at)}>{ago(r.at, now.value)}</td>
