@@ -23,7 +23,9 @@
 //     that build nothing. preempt.go: how a rollback replaces unfinished deployments.
 //   - builds.go: builds without a deployment, and staging their artifacts.
 //   - goals.go: what machines are to run, and the releases that they may return to. baseline.go: the release for machines that have missed it.
-//   - waves.go: the size of a wave, its approvals, and what metrics say of it. watch.go: a release that fails after its deployment.
+//   - waves.go: the size of a wave, its approvals, and what metrics say of it.
+//   - trial.go, releasestate.go: whether a release is on trial, proven or rejected. watch.go, watch_level9.go: which one is watched.
+//     fallback.go: automatic rollbacks. postpone.go: the deployments that wait for one. unhealthy.go: the event of a failing release.
 //   - rules.go: who may do what, which apps are private, and sessions that were ended.
 //   - secrets.go, secretcopies.go: sealed values, and those of other regions.
 //   - roster.go, machines.go, cells.go, jointokens.go: who the region's machines are, and in

@@ -8,8 +8,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// These transitions change the state of releases. A server of level 9 does not record it, so no other part of the state may
-// depend on it. The leader reads it, and names its choice in the command.
+// These transitions change the state of releases. A server of level 9 does not record it, so only Goal.TrialSince
+// and the advice in events may depend on it. The leader reads it, and names its choice in the command.
 
 // setTrial changes the trial in a release's record.
 func (t *tx) setTrial(rel *starling.Release, change func(*starling.Trial)) {
@@ -166,8 +166,8 @@ func (t *tx) giveUp(app string, cause starling.Cause, reason string) {
 	}
 }
 
-// trialSince returns TrialSince for a new goal or revision. It is zero in a rollback that a person or a proof stands
-// behind, so that a machine on which both releases fail is left behind.
+// trialSince returns TrialSince for a new goal or revision. It is zero in a person's rollback and in one to a proven
+// release, so that a machine on which both releases fail is left behind.
 func (t *tx) trialSince(g *starling.Goal) (since starling.Generation) {
 	app := g.App
 	if d := t.deployment(g.Deployment); d != nil && d.rec.RollbackOf != "" && !d.rec.Phase.Terminal() {

@@ -19,6 +19,7 @@
 //   - waves.go: a wave's size in each zone, the machines that a region offers for it, and whether it is full.
 //   - verdict.go: when Prometheus is asked about a wave, and what its answer means.
 //   - traffic.go: a wave's traffic verdict. watch.go: when a release is reverted after its deployment.
+//     unproven.go: failing requests where no proven release serves for a comparison.
 //     failingrequests.go: when it is reported as unhealthy instead.
 //   - leasequeue.go, jobline.go, workerchoice.go: which worker gets which job. jobs.go, hookboard.go, joblog.go:
 //     heartbeats and logs of builds and hooks.
