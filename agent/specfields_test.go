@@ -37,7 +37,7 @@ var specDecisions = map[string]string{
 		ProvenanceDemand.Required ProvenanceDemand.Signers ProvenanceDemand.BuiltFor
 		Strategy.Gate Strategy.Waves Strategy.Regions Strategy.Bake Strategy.MaxFailed Strategy.MinHealthyTime Strategy.ProgressDeadline
 		Strategy.Queue Strategy.AutoRevert Strategy.Approval Strategy.ApprovalPlan Strategy.MaxUnavailable Strategy.AwaitVisitors Strategy.Disabled
-		DeploySpec.DeregisterDelay Hooks.Deregister Hooks.Register
+		DeploySpec.Assets DeploySpec.WithdrawAssets DeploySpec.DeregisterDelay Hooks.Deregister Hooks.Register
 		Freeze.Name Freeze.Days Freeze.From Freeze.To Freeze.Zone Freeze.Until
 		Approvers.Count Approvers.Groups Approvers.Submitter Approvers.ExcludePusher Approvers.Stop
 		Metric.Source Metric.Query Metric.Window Metric.Delay Metric.Min Metric.Max Metric.MinRatio Metric.MaxRatio Metric.Margin

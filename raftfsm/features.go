@@ -9,6 +9,9 @@ import (
 // LevelAnyWatch covers starling.DeploySpec.HasWatchThatLevel9Refuses.
 const LevelAnyWatch = 10
 
+// LevelAssets covers starling.DeploySpec.HasAssetSettings.
+const LevelAssets = 10
+
 // LevelCurrentSecrets covers Submit.CurrentSecrets.
 const LevelCurrentSecrets = 10
 
@@ -31,6 +34,7 @@ type feature struct {
 // A row is deleted when MinLevel reaches its level.
 var features = []feature{
 	{LevelAnyWatch, inApps(func(a *starling.App) bool { return a.Deploy.HasWatchThatLevel9Refuses() })},
+	{LevelAssets, inApps(func(a *starling.App) bool { return a.Deploy.HasAssetSettings() })},
 	{LevelDisabled, inApps(func(a *starling.App) bool { return len(a.Deploy.Strategy.Disabled) > 0 })},
 	{LevelLongJoinToken, isLongJoinToken},
 	{LevelTrial, func(payload any) bool { p, _ := payload.(Submit); return p.Revert != nil && !p.Revert.Release.IsZero() }},

@@ -137,6 +137,10 @@ type DeploySpec struct {
 	Hosts []string `json:"hosts,omitempty"`
 	// Sticky makes the ingress send each visitor to the same machine, by a cookie.
 	Sticky bool `json:"sticky,omitempty"`
+	// Assets are the release's public folders, by URL prefix. Every machine's proxy answers for those of all kept releases.
+	Assets map[string]string `json:"assets,omitempty"`
+	// WithdrawAssets are URL paths or patterns that the proxy no longer answers for.
+	WithdrawAssets []string `json:"withdraw_assets,omitempty"`
 	// Drain is what the release before has for its connections when the next one has taken over.
 	Drain Duration `json:"drain,omitempty"`
 	// DeregisterDelay is how long a machine keeps serving after it has left the endpoints for a planned stop.
@@ -379,7 +383,7 @@ func (d *DeploySpec) validate() error {
 	if err := d.checkMetrics(); err != nil {
 		return err
 	}
-	if err := cmp.Or(d.checkAvailability(), d.checkHosts()); err != nil {
+	if err := cmp.Or(d.checkAvailability(), d.checkHosts(), d.checkAssets()); err != nil {
 		return err
 	}
 	return d.checkTrial()

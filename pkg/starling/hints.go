@@ -160,6 +160,8 @@ func hints() map[string]string {
 		"deploy.hooks.deregister":            `a program in the running release and its arguments, e.g. ["./balancer", "remove"]`,
 		"deploy.hooks.register":              `a program in the running release and its arguments, e.g. ["./balancer", "add"]`,
 		"deploy.hosts":                       `the names that an ingress routes to the app, e.g. ["shop.example"]`,
+		"deploy.assets":                      `URL prefixes and their public folders in the release, e.g. { "/assets" = "dist/assets" }`,
+		"deploy.withdraw_assets":             `URL paths of earlier releases' files that must no longer be served, e.g. ["/assets/index-*.js"]`,
 		"deploy.sticky":                      "true sends each visitor of hosts to the same machine",
 		"deploy.deregister_delay":            "how long the load balancer needs to notice that a machine has left, e.g. 30s",
 		"deploy.strategy.await_visitors":     "true lets traffic analysis hold a wave for a few visitors, and for one or two failed requests",

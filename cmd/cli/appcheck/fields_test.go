@@ -25,7 +25,7 @@ var decisions = map[string]struct {
 	"BuildSpec":   {warned: "Timeout Env", refused: "ImageSecret Context Target Args ImageRegistry", applies: "Dockerfile Command Output Network MemoryMB DiskMB Secrets Image Workers"},
 	"DeploySpec": {
 		warned:   "Hosts Restart StopSignal StopTimeout Env EnvFor Secrets SecretFiles Port Ports Drain Switch ListenAddress Proxy StopScope Architectures Limits",
-		refused:  "Run SystemdUnit Logs ListenFDs User Health Sticky",
+		refused:  "Run SystemdUnit Logs ListenFDs User Health Sticky Assets WithdrawAssets",
 		applies:  "Targets Processes Alone DeregisterDelay Defaults Container Provenance Deadline Keep Hooks Strategy",
 		internal: "SecretVersions DollarEscapes RecordedDefaults Upgrade Attestation",
 	},

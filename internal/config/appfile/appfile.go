@@ -94,6 +94,9 @@ type deployBlock struct {
 	User            string       `hcl:"user,optional"`
 	Limits          *limitsBlock `hcl:"limits,block"`
 
+	Assets         map[string]string `hcl:"assets,optional"`
+	WithdrawAssets []string          `hcl:"withdraw_assets,optional"`
+
 	Switch        string      `hcl:"switch,optional"`
 	ListenAddress string      `hcl:"listen_address,optional"`
 	Proxy         *proxyBlock `hcl:"proxy,block"`

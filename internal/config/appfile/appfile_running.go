@@ -73,6 +73,7 @@ func (b *deployBlock) surroundings(out *starling.DeploySpec, d *durations) {
 	}
 	out.Drain = d.read("deploy.drain", b.Drain)
 	out.Hosts, out.Sticky = b.Hosts, b.Sticky
+	out.Assets, out.WithdrawAssets = b.Assets, b.WithdrawAssets
 	out.DeregisterDelay = d.read("deploy.deregister_delay", b.DeregisterDelay)
 	out.Secrets, out.SecretFiles = b.Secrets, b.SecretFiles
 	for _, e := range b.EnvFor {
