@@ -6,11 +6,11 @@ import (
 	"log/slog"
 	"net"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/cmd/cli/static"
+	"github.com/starlingdeploy/starling/internal/webfiles"
 )
 
 func serveCommand() *cobra.Command {
@@ -31,9 +31,7 @@ func serveCommand() *cobra.Command {
 				return usageError{fmt.Errorf("$PORT is %s: set it to a port number, such as PORT=8080", cmp.Or(port, "not set"))}
 			}
 			conf.Dir, conf.Log = args[0], slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
-			for i, extension := range conf.Hidden {
-				conf.Hidden[i] = strings.ToLower(strings.TrimLeft(extension, "*."))
-			}
+			conf.Hidden = webfiles.Extensions(conf.Hidden)
 			site, err := static.Open(conf)
 			if err != nil {
 				return usageError{err}
@@ -54,7 +52,7 @@ func serveCommand() *cobra.Command {
 	}
 	c.Flags().StringVar(&conf.Fallback, "fallback", "", "page in DIR that answers client-side routes, e.g. index.html")
 	c.Flags().StringSliceVar(&conf.Immutable, "immutable", []string{"_app/immutable", "_astro", "_next/static"}, "directories in DIR whose files browsers may cache for a year")
-	c.Flags().StringSliceVar(&conf.Hidden, "hide", static.PrivateExtensions(), "extensions of files that are not served")
+	c.Flags().StringSliceVar(&conf.Hidden, "hide", webfiles.PrivateExtensions(), "extensions of files that are not served")
 	c.Flags().BoolVar(&check, "check", false, "exit with an error if the first page, or all of its scripts or styles, are missing")
 	c.Flags().StringVar(&bind, "bind", "", "IP address to listen on (default: all)")
 	return c

@@ -102,7 +102,7 @@ func (s *Store) writeLayer(ctx context.Context, img *oci.Image, i int, dir strin
 	if err != nil {
 		return err
 	}
-	return syncFS(dir)
+	return fsutil.SyncFS(dir)
 }
 
 // filesForLayers returns the file store, or nil if this machine cannot mount stubs.

@@ -14,8 +14,6 @@ import (
 	"strings"
 	"sync"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/starlingdeploy/starling/artifact/oci"
 )
 
@@ -131,14 +129,6 @@ func (s *Store) prepare() error {
 // makeRoot makes a directory that is the root of a container's file system.
 func makeRoot(dir string) error {
 	return errors.Join(os.MkdirAll(dir, 0o755), os.Chmod(dir, 0o755), os.Chown(dir, IDs.First, IDs.First))
-}
-
-func syncFS(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(unix.Syncfs(int(f.Fd())), f.Close())
 }
 
 // lock waits until nobody else unpacks a layer.

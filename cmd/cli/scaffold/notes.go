@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/starlingdeploy/starling/cmd/cli/static"
 	"github.com/starlingdeploy/starling/internal/base/lazyregexp"
+	"github.com/starlingdeploy/starling/internal/webfiles"
 )
 
 // notef adds a note, on one line because it becomes a comment.
@@ -145,7 +145,7 @@ func (a *App) noteUnservedFiles(r repo) {
 		a.notef("Only files are served, and the server in %s does not run. If the site needs it, add a start script or a Procfile and run starling init --force.", servers[0])
 	}
 	dir := path.Join(a.output, a.site.dir)
-	extensions := static.PrivateExtensions()
+	extensions := webfiles.PrivateExtensions()
 	for i := range extensions {
 		extensions[i] = "." + extensions[i]
 	}

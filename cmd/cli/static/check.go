@@ -3,18 +3,11 @@ package static
 import (
 	"cmp"
 	"fmt"
-	"io"
-	"net/url"
 	"path"
 	"slices"
 	"strings"
 
-	"golang.org/x/net/html"
-)
-
-const (
-	maxCheckedBytes = 4 << 20
-	maxBaseBytes    = 512 // every resource repeats the base URL, so those of a page with a longer one are not checked
+	"github.com/starlingdeploy/starling/internal/webfiles"
 )
 
 // Check fails if a browser could not use the first page: it is missing, it loads uncompiled source, or all of its local
@@ -28,18 +21,18 @@ func (s *Site) Check() error {
 		return fmt.Errorf("%s: %w: set build.output to the directory of the built site", indexPage, err)
 	}
 	defer f.Close()
-	resources := localResources(io.LimitReader(f, maxCheckedBytes))
+	resources := webfiles.LocalResources("/", f)
 	return cmp.Or(s.checkResources(resources["script"]), s.checkResources(resources["link"]))
 }
 
-func (s *Site) checkResources(resources []resource) error {
+func (s *Site) checkResources(resources []webfiles.Resource) error {
 	var missing []string
 	for _, r := range resources {
-		if r.isModule && slices.Contains([]string{".ts", ".tsx", ".jsx"}, path.Ext(r.path)) {
-			return fmt.Errorf("the first page loads %.200q, which browsers cannot run: set build.output to the directory of the built site", r.path)
+		if r.IsModule && slices.Contains([]string{".ts", ".tsx", ".jsx"}, path.Ext(r.Path)) {
+			return fmt.Errorf("the first page loads %.200q, which browsers cannot run: set build.output to the directory of the built site", r.Path)
 		}
-		if _, ok := s.resolve(relative(r.path)); !ok {
-			missing = append(missing, r.path)
+		if _, ok := s.resolve(relative(r.Path)); !ok {
+			missing = append(missing, r.Path)
 		}
 	}
 	if len(missing) == 0 {
@@ -55,35 +48,4 @@ func (s *Site) checkResources(resources []resource) error {
 		advice = fmt.Sprintf("build the site for / instead of /%.100s/", prefix)
 	}
 	return fmt.Errorf("the first page's scripts or styles are missing, such as %.200q: %s, or remove --check", missing[0], advice)
-}
-
-type resource struct {
-	path     string
-	isModule bool
-}
-
-// localResources returns the scripts and style sheets that a page at / loads from its own host, by the name of their element.
-func localResources(page io.Reader) map[string][]resource {
-	all := map[string][]resource{}
-	base, hasBase := &url.URL{Path: "/"}, false
-	for tokens := html.NewTokenizer(page); tokens.Next() != html.ErrorToken; {
-		tag, attributes := tokens.Token(), map[string]string{}
-		for _, a := range tag.Attr {
-			attributes[a.Key] = strings.TrimSpace(a.Val)
-		}
-		target := strings.ReplaceAll(cmp.Or(attributes["src"], attributes["href"]), `\`, "/") // as browsers do
-		u, err := base.Parse(target)
-		switch {
-		case target == "" || err != nil:
-		case tag.Data == "base" && !hasBase: // browsers ignore all but the first
-			if len(target) > maxBaseBytes {
-				return nil
-			}
-			base, hasBase = u, true
-		case u.Scheme != "" || u.Host != "":
-		case tag.Data == "script", tag.Data == "link" && slices.Contains([]string{"stylesheet", "modulepreload"}, strings.ToLower(attributes["rel"])):
-			all[tag.Data] = append(all[tag.Data], resource{u.Path, attributes["type"] == "module"})
-		}
-	}
-	return all
 }

@@ -6,48 +6,17 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
+
+	"github.com/starlingdeploy/starling/internal/webfiles"
 )
-
-// wellKnown is the only public name that begins with a dot (RFC 8615).
-const wellKnown = ".well-known"
-
-// PrivateExtensions returns the default of Config.Hidden: databases, keys, the source code of servers, and backups.
-func PrivateExtensions() []string {
-	return []string{"db", "db3", "sqlite", "sqlite3", "sql", "env", "tfstate", "tfvars", "key", "pem", "p12", "pfx", "php", "py", "pyc", "rb", "bak", "old", "orig"}
-}
-
-// privateNames are SSH keys, and server-side files that often hold passwords.
-var privateNames = []string{
-	"id_rsa", "id_dsa", "id_ecdsa", "id_ed25519", "_headers", "_redirects", "netlify.toml", "wrangler.toml", "_worker.js", "_middleware.js", "_middleware.ts",
-	"credentials.json", "secrets.json", "secrets.yml", "secrets.yaml", "docker-compose.yml", "docker-compose.yaml", "compose.yml", "compose.yaml",
-}
-
-// copySuffixRE matches what compressors and editors append to the name of a copy.
-var copySuffixRE = regexp.MustCompile(`(?i)(?:\.(?:tar|gz|bz2|xz|zst|zip|save|swp|backup|tmp))+$`)
 
 // relative cleans a slash-separated path, and makes it relative to the site. The site itself is "".
 func relative(name string) string { return path.Clean("/" + name)[1:] }
 
 func isWithin(dir, name string) bool { return strings.HasPrefix(name, dir+"/") }
 
-// isPublic reports whether a relative path is free of dot files, app files, private names and hidden extensions. Any HCL file may be an app file.
-func (s *Site) isPublic(name string) bool {
-	for _, form := range []string{name, copySuffixRE.ReplaceAllString(name, "")} {
-		extension, _, _ := strings.Cut(strings.Trim(path.Ext(form), ".~"), "-") // SQLite appends -wal or -journal
-		if extension != "" && slices.Contains(s.conf.Hidden, strings.ToLower(extension)) || slices.Contains(privateNames, path.Base(form)) {
-			return false
-		}
-	}
-	for element := range strings.SplitSeq(strings.ToLower(name), "/") {
-		if strings.HasPrefix(element, ".") && element != wellKnown || strings.HasSuffix(element, ".hcl") || strings.Contains(element, "starling.hcl") {
-			return false
-		}
-	}
-	return true
-}
+func (s *Site) isPublic(name string) bool { return webfiles.IsPublic(name, s.conf.Hidden) }
 
 // openRoot opens a directory by its absolute path without symbolic links, which resolve relies on.
 func openRoot(dir string) (*os.Root, error) {

@@ -6,11 +6,13 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/starlingdeploy/starling/internal/webfiles"
 )
 
 func TestDatabasesAndServerCodeAreHidden(t *testing.T) {
 	dir := t.TempDir()
-	site, err := Open(Config{Dir: dir, Hidden: PrivateExtensions()})
+	site, err := Open(Config{Dir: dir, Hidden: webfiles.PrivateExtensions()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,7 +1,7 @@
 // Package static is the file server behind `starling serve`.
 //
-// site.go maps requests to files, files.go decides which files are public, etags.go and mediatypes.go supply response
-// headers, check.go inspects the first page, and server.go has the timeouts and the shutdown.
+// site.go maps requests to files, files.go opens those that are public, etags.go supplies entity tags,
+// check.go inspects the first page, and server.go has the timeouts and the shutdown.
 package static
 
 import (
@@ -19,6 +19,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/starlingdeploy/starling/internal/webfiles"
 )
 
 const (
@@ -102,12 +104,12 @@ func (s *Site) route(w http.ResponseWriter, r *http.Request) error {
 		w.WriteHeader(http.StatusMovedPermanently)
 		return nil
 	}
-	if s.conf.Fallback == "" || isWithin(wellKnown, name) || s.isImmutable(name) {
+	if s.conf.Fallback == "" || isWithin(webfiles.WellKnown, name) || s.isImmutable(name) {
 		return fs.ErrNotExist
 	}
 	if path.Ext(name) != "" { // an asset, unless a browser navigates to a route such as /users/jane.doe
 		w.Header().Set("Vary", "Accept")
-		if webMediaType(name) != "" || !strings.Contains(r.Header.Get("Accept"), "text/html") {
+		if webfiles.MediaType(name) != "" || !strings.Contains(r.Header.Get("Accept"), "text/html") {
 			return fs.ErrNotExist
 		}
 	}
@@ -129,7 +131,7 @@ func (s *Site) sendFile(w http.ResponseWriter, r *http.Request, name string) err
 		return err
 	}
 	w.Header().Set("ETag", etag)
-	if mediaType := webMediaType(name); mediaType != "" {
+	if mediaType := webfiles.MediaType(name); mediaType != "" {
 		w.Header().Set("Content-Type", mediaType)
 	}
 	if s.isImmutable(name) {
@@ -149,7 +151,7 @@ func (s *Site) sendNotFound(w http.ResponseWriter) error {
 		return err
 	}
 	defer f.Close()
-	w.Header().Set("Content-Type", webMediaType(notFoundPage))
+	w.Header().Set("Content-Type", webfiles.MediaType(notFoundPage))
 	w.Header().Set("Content-Length", strconv.FormatInt(info.Size(), 10))
 	w.WriteHeader(http.StatusNotFound)
 	_, _ = io.Copy(w, f) // the client detects a short body by its length

@@ -1,15 +1,10 @@
-package static
+package webfiles
 
-import (
-	"path"
-	"strings"
-)
-
-// webMediaType returns the type of a format that is common on web sites, or "". Package mime, which handles the other
+// MediaType returns the type of a format that is common on web sites, or "". Package mime, which handles the other
 // formats, depends on the host's tables, and minimal hosts have none.
-func webMediaType(name string) string {
+func MediaType(name string) string {
 	const utf8 = "; charset=utf-8"
-	switch ext := strings.ToLower(strings.TrimPrefix(path.Ext(name), ".")); ext {
+	switch ext := extensionOf(name); ext {
 	case "html", "htm":
 		return "text/html" + utf8
 	case "js", "mjs", "cjs":
