@@ -28,7 +28,7 @@ var layers = []string{
 	"worker",
 
 	"agent/applog agent/fault agent/internal agent/inuse agent/sockets",
-	"agent/appstate agent/proc",
+	"agent/appstate agent/assets agent/proc",
 	"agent/health agent/proxy agent/vault",
 	"agent/driver agent/netns agent/requests",
 	"agent/driver/container agent/driver/native agent/driver/systemd",

@@ -105,6 +105,9 @@ func (a *activation) prepare(ctx context.Context, goal *starling.Goal) error {
 	if err := a.prepareImage(ctx, goal); err != nil {
 		return err
 	}
+	if err := a.prepareAssets(ctx, goal); err != nil { // only a goal is staged, and not a missed release
+		return err
+	}
 	secrets, err := a.vault.Fetch(ctx, goal)
 	if err != nil {
 		return err
@@ -194,7 +197,7 @@ func (a *activation) replace(ctx context.Context) (driver.Instance, error) {
 	a.spec.Commit = func(ctx context.Context) error { return a.commit(ctx, a.spec.Tree) }
 	a.spec.Switched = func(c driver.Conditions) { a.serves(a.spec.Goal, c) }
 	return a.driver.Replace(ctx, a.was.svc, a.spec, driver.Handover{
-		BeforeStop: a.beforePartialStop, BeforeClientsMove: a.beforeClientsLeave, KeepsNext: a.keepsRestored,
+		BeforeStop: a.beforePartialStop, AfterTrial: a.awaitCookie, BeforeClientsMove: a.beforeClientsLeave, KeepsNext: a.keepsRestored,
 	})
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/appstate"
+	"github.com/starlingdeploy/starling/agent/assets"
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/driver/container"
 	"github.com/starlingdeploy/starling/agent/driver/native"
@@ -287,10 +288,12 @@ func (a *Agent) app(name string) *app {
 		dir: p.dir, root: a.conf.Root, node: a.node, env: a.conf.Env, keeper: a.conf.Keeper, scopes: a.conf.Systemd, ports: a.ports, users: a.users, log: p.log, upgrade: a.conf.Upgrade, images: a.images, binary: a.binary,
 		out:     applog.NewFile(p.dir.join(outputName), starling.DefaultLogMB<<20, starling.DefaultLogFiles, p.log),
 		access:  applog.NewFile(p.dir.join(accessLogName), starling.DefaultLogMB<<20, starling.DefaultLogFiles, p.log),
+		assets:  &assets.Store{Dir: p.dir.join(assetsName)},
 		systemd: systemd.Driver{Bus: systemd.Bus{Address: a.conf.SystemBus}},
 		native: native.New(native.Config{AppDir: string(p.dir), DataDir: p.dir.data(), LogFile: p.dir.join(outputName),
 			Keeper: a.conf.Keeper, KeeperEnv: a.conf.KeeperEnv, Scope: a.scopeFunc(), Private: privatePorts{a.ports}, Log: p.log,
 			CurrentLink: p.dir.join(currentName), Changed: func() { a.run.post(serviceChanged{p: p}) },
+			AssetsDir: p.dir.join(assetsName), Restores: p.ops.restoresFiles,
 			StandbyWithoutCheck: a.conf.standbyWithoutCheck, AccessLog: p.ops.writeAccessLog, Excuses: a.excusesRelease}),
 		notify:  func() { a.run.post(serviceChanged{p: p}) },
 		crashed: p.noteCrash,

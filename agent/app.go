@@ -53,13 +53,22 @@ func (p *app) step(ev appstate.Event) {
 		p.a.of(p, p.observe)
 		p.a.of(p, func() { effects = p.state.Step(time.Now(), p.events[0]) })
 		if len(effects) > 0 && p.state.Managed() {
-			p.a.of(p, func() { p.ops.native.Requests().Follow(p.state.Record().Goal) })
+			p.a.of(p, p.shareRecord)
 		}
 		for _, e := range effects {
 			p.a.of(p, func() { p.perform(e) })
 		}
 		p.a.of(p, p.returnTurn)
 	}
+}
+
+// shareRecord passes the record on to those that work outside the loop, before a step's effects start any of them.
+func (p *app) shareRecord() {
+	goal := p.state.Record().Goal
+	p.ops.native.Requests().Follow(goal)
+	p.ops.noteRollout(goal)
+	p.noteOlderFiles()
+	p.offerAssets()
 }
 
 // stepAll applies an event to every app.

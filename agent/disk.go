@@ -25,6 +25,7 @@ import (
 //	apps/<app>/current                  link to releases/<id>/files, switched by rename
 //	apps/<app>/data/                    the app's own, in STARLING_DATA_DIR; removed only if its deletion says so
 //	apps/<app>/aside/                   what the app wrote in releases that are removed, see aside.go; kept like data/
+//	apps/<app>/assets/                  the public files of its releases, see package assets
 //	apps/<app>/output.log, output.log.1, … what the release prints
 //	apps/<app>/releases/<id>/           one release; id is the artifact's first idDigits hex digits
 //	  manifest.json                     the manifest, checked against the artifact's digest
@@ -49,6 +50,7 @@ const (
 	recordName   = "state.json"
 	outputName   = "output.log"
 	dataName     = "data"
+	assetsName   = "assets"
 	manifestName = "manifest.json"
 	envelopeName = "manifest.dsse"
 	treeName     = artifact.FilesDir

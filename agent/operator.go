@@ -10,10 +10,12 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/appstate"
+	"github.com/starlingdeploy/starling/agent/assets"
 	"github.com/starlingdeploy/starling/agent/driver"
 	"github.com/starlingdeploy/starling/agent/driver/container"
 	"github.com/starlingdeploy/starling/agent/driver/native"
@@ -54,6 +56,7 @@ type operator struct {
 	native     *native.Driver
 	systemd    systemd.Driver
 	images     *container.Store
+	assets     *assets.Store
 	binary     *binaryCopy
 	vault      *vault.Vault
 	log        *slog.Logger
@@ -71,6 +74,10 @@ type operator struct {
 	users      *userBook                       // nil: apps run as the agent's user
 	agentUser  *appstate.EarlierReleases       // see appstate.Inherited.AgentUser
 	gone       func(*release, starling.Digest) // reports that a release is missing from disk; *release is nil unless it was open
+
+	// The loop sets these.
+	olderFiles atomic.Pointer[[]starling.Digest] // see noteOlderFiles
+	rollout    atomic.Pointer[rolloutStart]
 }
 
 // outcome is the result of an operation.

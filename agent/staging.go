@@ -10,20 +10,25 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// checkImage has a worker check that a goal's image can start.
+// checkImage has a worker check that a goal's image can start, and store its assets.
 func (p *app) checkImage(g *starling.Goal) {
 	ctx, cancel := context.WithCancel(p.a.run.ctx)
 	p.cancelCheck = cancel
 	p.async(func() appstate.Event {
 		defer cancel()
-		err := fault.Safely(func() error { return p.ops.preflight(ctx, g) })
+		err := fault.Safely(func() error {
+			if err := p.ops.preflight(ctx, g); err != nil {
+				return err
+			}
+			return p.ops.prepareAssets(ctx, g)
+		})
 		return appstate.ImageChecked{Problem: problemOf(err), Interrupted: ctx.Err() != nil || errors.Is(err, errGone)}
 	})
 }
 
-// preflight unpacks a goal's image, and checks that each of its processes can start.
+// preflight unpacks a goal's image, if it has one, and checks that each of its processes can start.
 func (o *operator) preflight(ctx context.Context, goal *starling.Goal) error {
-	if err := o.prepareImage(ctx, goal); err != nil {
+	if err := o.prepareImage(ctx, goal); err != nil || goal.Deploy.Container == nil {
 		return err
 	}
 	c, err := o.openImage(goal)

@@ -53,7 +53,7 @@ type (
 	}
 	// CancelDownload ends the download.
 	CancelDownload struct{}
-	// CheckImage checks that a goal's image can start.
+	// CheckImage checks that a goal's image can start, and stores its assets.
 	CheckImage struct{ Goal *starling.Goal }
 	// CancelImageCheck ends the check early. It may be repeated.
 	CancelImageCheck struct{}

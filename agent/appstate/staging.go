@@ -7,7 +7,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// A goal is staged in three steps: its provenance is verified, its artifact is downloaded, and its image is checked.
+// A goal is staged in three steps: its provenance is verified, its artifact is downloaded, and its release is prepared.
 
 // staged reports whether the goal's release is ready to start.
 func (s *State) staged() bool { return s.rec.Holds(s.rec.Goal.Artifact) && !s.needsImageCheck() }
@@ -159,21 +159,21 @@ func (DownloadEnded) apply(s *State) bool {
 	return true
 }
 
-// imageCheck tracks the check that a goal's image can start. It is repeated for each goal, because the settings or the
-// machine may have changed since the image was fetched.
+// imageCheck tracks the check that a goal's image can start, and the storing of its assets. It is repeated for each goal, because the settings or the
+// machine may have changed since the release was fetched.
 type imageCheck struct {
 	pending *starling.Goal
 	passed  starling.Generation
 	noSpace *Problem // why the check is to be repeated
 }
 
-// needsImageCheck reports whether the goal has an image that has neither passed its check, nor runs with the same commands.
+// needsImageCheck reports whether the goal has an image or assets, and is neither prepared nor running with the same settings for them.
 func (s *State) needsImageCheck() bool {
 	g := s.rec.Goal
-	if g.Deploy.Container == nil || s.image.passed == g.Generation {
+	if g.Deploy.Container == nil && len(g.Deploy.Assets) == 0 || s.image.passed == g.Generation {
 		return false
 	}
-	if !s.rec.Adoptable(g) {
+	if !s.rec.Adoptable(g) || !g.Deploy.SameAssets(&s.rec.Running.Deploy) {
 		return true
 	}
 	hooks := s.rec.Running.Deploy.Hooks
@@ -202,11 +202,11 @@ func (e ImageChecked) apply(s *State) bool {
 	case e.Problem == nil:
 		s.image.passed = generation
 	case e.Problem.diskFull():
-		s.logError("the image needs disk space; retrying", "generation", generation.String(), "error", e.Problem.Text)
+		s.logError("the release needs disk space; retrying", "generation", generation.String(), "error", e.Problem.Text)
 		s.image.noSpace = e.Problem
 		s.retryLater()
 	default:
-		s.logError("the image cannot be staged", "generation", generation.String(), "error", e.Problem.Text)
+		s.logError("the release cannot be staged", "generation", generation.String(), "error", e.Problem.Text)
 		s.failRelease(s.diagnose(s.rec.Goal, Switched{Problem: e.Problem}))
 	}
 	return true

@@ -27,6 +27,8 @@ type Driver interface {
 type Handover struct {
 	// BeforeStop precedes the stop of processes that cannot overlap. serving is set if any of them has clients.
 	BeforeStop func(ctx context.Context, serving bool) error
+	// AfterTrial may delay the switch to a release that is healthy. It may be nil.
+	AfterTrial func(ctx context.Context) error
 	// BeforeClientsMove is called before the new release gets clients.
 	BeforeClientsMove func()
 	// KeepsNext reports whether ctx has ended in a way that must not move them back. Replace then returns the new

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/proc"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // The control protocol is one JSON request and one JSON answer on each connection to a Unix socket.
@@ -53,6 +54,14 @@ type Routes struct {
 	HealthPath     string `json:"health_path,omitempty"` // of the app's own check; see isProbe
 	AccessLog      bool   `json:"access_log,omitempty"`
 	AccessLogQuery bool   `json:"access_log_query,omitempty"`
+
+	Artifact starling.Digest `json:"artifact,omitzero"` // of Release
+	// Assets lets the proxy answer from Launch.Assets for files that the app lacks.
+	Assets bool `json:"assets,omitempty"`
+	// Restored says that browsers may have copies of the release's files with later dates; see dates.go.
+	Restored bool `json:"restored,omitempty"`
+
+	since time.Time // when the proxy first got routes with this Release
 }
 
 // request has at most one field set. An empty one only asks for the Status.

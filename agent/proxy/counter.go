@@ -83,6 +83,13 @@ func (c *counter) count(r *record, o outcome) {
 	}
 }
 
+// hasServed reports whether a release has served the route of a request. The caller holds r.mu.
+func (c *counter) hasServed(r *record) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.routes.Served(r.routes.Release, r.route)
+}
+
 func (c *counter) take() *Traffic {
 	t := &Traffic{AccessLog: c.log.take(), Waiting: c.checkWaiting()}
 	c.mu.Lock()

@@ -2,7 +2,7 @@
 // It runs as a process of its own, so it keeps serving while the agent is stopped or upgraded.
 //
 // An app and its client must see the same bytes, order and errors as on a direct connection; PROTOCOL.md lists the
-// exceptions, and the differential tests check the rule. net/http rewrites messages, so this package does not use it:
+// exceptions, and the differential tests check the rule. net/http rewrites messages, so this package does not forward with it:
 // it finds where HTTP/1 messages end and forwards their bytes, and it forwards HTTP/2 frame by frame.
 // A connection to the app is never shared between clients.
 //
@@ -14,6 +14,8 @@
 //   - conn.go: a TCP connection that tells a reset from a close. tcp.go: plain TCP and upgraded connections.
 //   - http1.go: a client's HTTP/1 connection. http1exchange.go: one request and its response.
 //     http1head.go, http1fields.go, http1framing.go, http1body.go: their syntax. spool.go: buffered request bodies.
+//     http1replace.go: a response of the proxy's own in place of the app's.
+//   - assets.go: files of other releases. missing.go: whose fault a missing file is. dates.go: validation after a rollback.
 //   - http2.go: a client's HTTP/2 connection and its routing. http2peer.go: frames. http2stream.go: flow control.
 //     http2message.go: the rules for messages.
 //   - origin.go: the client's address, forwarding headers and the PROXY protocol.

@@ -122,8 +122,11 @@ func (x *exchange) prepare() error {
 		}
 		x.record.received()
 	}
-	if x.app, f = x.connect(&x.record, true); f != nil {
+	if x.app, f = x.connect(true); f != nil {
 		return f
+	}
+	if x.routes.Restored && x.request.reads() {
+		x.request.withholdDate()
 	}
 	return nil
 }
@@ -153,9 +156,10 @@ func (x *exchange) bufferBody() error {
 }
 
 // connect returns a connection to the backend whose turn it is. It returns nothing if the client has gone meanwhile.
-func (s *http1Session) connect(r *record, reuse bool) (u *upstream, f *failure) {
-	began := time.Now()
-	b, f := s.pool.use(r, func(b *backend) error {
+func (x *exchange) connect(reuse bool) (u *upstream, f *failure) {
+	s, began := x.http1Session, time.Now()
+	b, f := s.pool.use(&x.record, func(b *backend, routes *Routes) error {
+		x.routes = routes
 		s.closeIdle(s.server.appIdle)
 		if i := slices.IndexFunc(s.idle, func(u *upstream) bool { return u.backend == b }); i >= 0 {
 			u = s.idle[i]

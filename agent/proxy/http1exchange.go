@@ -27,6 +27,7 @@ type exchange struct {
 	request *request1
 	spool   *spool // nil: the body comes from the client
 	record  record
+	routes  *Routes // by which it was routed
 
 	sent     chan struct{} // closed when the request is forwarded as far as it can be
 	complete bool          // all of it was; read after sent
@@ -203,10 +204,14 @@ func (x *exchange) endRequest(how error) {
 func (x *exchange) respond(app *upstream) {
 	defer close(x.over)
 	defer x.endDirection()
-	head, app, err := x.finalHead(app)
+	app, err := x.finalHead(app)
 	last := err == nil && x.response.persistent && (x.request.last || x.server.retiring.Err() != nil)
 	if last {
-		head, x.response.persistent = withConnectionClose(head), false
+		x.response.head, x.response.persistent = withConnectionClose(x.response.head), false
+	}
+	var own *ownResponse
+	if err == nil {
+		own = x.replacement(app)
 	}
 	if x.response.tunnel {
 		x.mu.Lock()
@@ -215,6 +220,9 @@ func (x *exchange) respond(app *upstream) {
 	}
 	if close(x.headed); err != nil {
 		x.fail(app, err)
+		return
+	} else if own != nil {
+		x.respondInstead(app, own)
 		return
 	}
 	x.record.responded(x.response.status, x.response.tunnel || x.response.events)
@@ -225,7 +233,7 @@ func (x *exchange) respond(app *upstream) {
 	if rest.kind == untilClose {
 		x.resetOnClose(true)
 	}
-	err = copyBody(x.conn, app.conn, head, &rest)
+	err = copyBody(x.conn, app.conn, x.response.head, &rest)
 	if err == nil || isWriteError(err) || err == io.EOF && rest.kind == untilClose {
 		x.record.end(succeeded)
 	} else {
@@ -257,8 +265,8 @@ func (x *exchange) abort(app *upstream) {
 	app.writeUntil(time.Now().Add(lingerTimeout))
 }
 
-// finalHead forwards interim responses. It returns the head of the final one, and the connection that it came on.
-func (x *exchange) finalHead(app *upstream) ([]byte, *upstream, error) {
+// finalHead forwards interim responses. It reads the head of the final one, and returns the connection that it came on.
+func (x *exchange) finalHead(app *upstream) (*upstream, error) {
 	for first := true; ; first = false {
 		head, err := readHead(app.conn, plausibleResponse, errBadResponse)
 		if first && len(head) == 0 && app.reused && x.request.repeatable() && x.clientError() == nil {
@@ -270,19 +278,19 @@ func (x *exchange) finalHead(app *upstream) ([]byte, *upstream, error) {
 			err = errBadResponse
 		}
 		if err != nil {
-			return nil, app, err
+			return app, err
 		}
 		app.backend.unanswered.answered()
 		response, ok := parseResponse(head, x.request)
 		if !ok || !response.body.accepts(app.unread) {
-			return nil, app, errBadResponse
+			return app, errBadResponse
 		}
-		if head = response.head; !response.interim {
+		if !response.interim {
 			x.response = response
-			return head, app, nil
+			return app, nil
 		}
-		if _, err := x.Write(head); err != nil {
-			return nil, app, writeError{err}
+		if _, err := x.Write(response.head); err != nil {
+			return app, writeError{err}
 		}
 	}
 }
@@ -296,7 +304,7 @@ func (x *exchange) clientError() error {
 // repeat sends the request on a new connection, because the app has closed an idle one just as it was used.
 func (x *exchange) repeat(old *upstream) (*upstream, error) {
 	<-x.sent
-	app, f := x.connect(&x.record, false)
+	app, f := x.connect(false)
 	if f != nil {
 		return old, f
 	} else if app == nil {

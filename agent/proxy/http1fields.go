@@ -139,6 +139,17 @@ func splitHead(head []byte) (first string, fields iter.Seq[field]) {
 	}
 }
 
+// fieldOf returns the first value of a header in a valid head, or "".
+func fieldOf(head []byte, name string) string {
+	_, fields := splitHead(head)
+	for h := range fields {
+		if h.name == name {
+			return h.value
+		}
+	}
+	return ""
+}
+
 // withoutFields overwrites a valid head. The result lacks the named headers and the empty line.
 func withoutFields(head []byte, names ...string) []byte {
 	first, fields := splitHead(head)

@@ -77,9 +77,15 @@ type request1 struct {
 	head       []byte // as the app gets it
 	body       body
 	persistent bool
-	upgrade    bool // the connection may become a tunnel
-	expects    bool // the client waits for 100 Continue from the proxy
-	last       bool // the proxy must close the connection after the response
+	upgrade    bool   // the connection may become a tunnel
+	expects    bool   // the client waits for 100 Continue from the proxy
+	last       bool   // the proxy must close the connection after the response
+	date       string // see withholdDate
+}
+
+// reads reports whether the request only asks for a resource.
+func (r *request1) reads() bool {
+	return (r.method == "GET" || r.method == "HEAD") && r.body.done() && !r.upgrade
 }
 
 // repeatable reports whether the request may be sent again if an idle connection closes at that moment.
@@ -183,6 +189,8 @@ type response1 struct {
 	status     int
 	grpcStatus string
 	events     bool
+	html       bool
+	anyOrigin  bool // pages of all sites may read it
 	interim    bool
 	tunnel     bool
 	body       body
@@ -228,6 +236,8 @@ func parseResponse(head []byte, to *request1) (r response1, ok bool) {
 		if !h.nonASCII { // many clients would reject the response
 			r.head = append(r.head, f.add(h)...)
 			t.add(h.name, h.value)
+			r.html = r.html || h.name == "content-type" && strings.HasPrefix(h.value, "text/html")
+			r.anyOrigin = r.anyOrigin || h.name == "access-control-allow-origin" && h.value == "*"
 		}
 	}
 	if version == "HTTP/1.0" && f.hasCoding && !f.hasChunked && !f.badCoding { // that version has no codings

@@ -114,9 +114,11 @@ func (s *http2Session) open(f *http2.MetaHeadersFrame) {
 		return
 	}
 	s.lastID = f.StreamID
-	forwarded := s.forwarding()
-	st.record.begin(s.client, s.pool.currentRoutes(), traitsOf(f.Fields), f.StreamEnded())
-	fields := slices.DeleteFunc(f.Fields, func(h hpack.HeaderField) bool { return !forwarded.keep(h.Name, h.Value) })
+	forwarded, routes := s.forwarding(), s.pool.currentRoutes()
+	st.record.begin(s.client, routes, traitsOf(f.Fields), f.StreamEnded())
+	fields := slices.DeleteFunc(f.Fields, func(h hpack.HeaderField) bool {
+		return !forwarded.keep(h.Name, h.Value) || routes.Restored && h.Name == ifModifiedSince
+	})
 	request := frame{fields: append(fields, hpack.HeaderField{Name: forwardedFor, Value: forwarded.chain()}), end: f.StreamEnded()}
 	if request.end && request.headerBytes() <= maxFrameBytes {
 		st.request = request

@@ -50,6 +50,9 @@ func (p *pool) currentRoutes() *Routes {
 func (p *pool) route(r Routes) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if r.since = p.routes.since; r.Release != p.routes.Release {
+		r.since = time.Now()
+	}
 	removed := p.backends
 	p.routes, p.backends = &r, nil
 	for _, address := range r.Backends {
@@ -73,6 +76,7 @@ func (p *pool) route(r Routes) {
 // attempt is one request's search for a backend.
 type attempt struct {
 	record  *record // nil for a TCP connection
+	routes  *Routes // of the last acquire
 	refused []*backend
 	began   time.Time // zero until it first waits
 	changed <-chan struct{}
@@ -83,6 +87,7 @@ func (p *pool) acquire(a *attempt) (best *backend) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.next++
+	a.routes = p.routes
 	a.record.routed(p.routes)
 	for i := range p.backends {
 		b := p.backends[(p.next+i)%len(p.backends)]
@@ -109,7 +114,7 @@ func (p *pool) release(b *backend) {
 
 // use calls connect with one backend after another until it succeeds, and waits up to HoldTimeout while it does not.
 // On success the caller must release the backend.
-func (p *pool) use(r *record, connect func(*backend) error) (*backend, *failure) {
+func (p *pool) use(r *record, connect func(*backend, *Routes) error) (*backend, *failure) {
 	for a := (&attempt{record: r}); ; {
 		b := p.acquire(a)
 		if b == nil {
@@ -118,7 +123,7 @@ func (p *pool) use(r *record, connect func(*backend) error) (*backend, *failure)
 			}
 			continue
 		}
-		if connect(b) == nil {
+		if connect(b, a.routes) == nil {
 			return b, nil
 		}
 		p.release(b)

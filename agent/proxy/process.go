@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/assets"
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/internal/base/retry"
 )
@@ -24,6 +25,8 @@ import (
 const Arg = "--proxy"
 
 const (
+	assetsVariable = "STARLING_PROXY_ASSETS" // holds Launch.Assets; an earlier agent sets none
+
 	publicFD, controlFD = 3, 4
 	nobody              = 65534 // the user and group of a proxy that root starts
 
@@ -38,6 +41,7 @@ type Launch struct {
 	Env     []string
 	App     string         // shown in the process list
 	Address string         // public, as host:port
+	Assets  string         // directory of an assets.Store; empty: none
 	Log     string         // file for its standard error
 	Scope   proc.ScopeFunc // nil: it stays in this process's cgroup
 }
@@ -80,7 +84,7 @@ func (c Client) Start(l Launch, public *os.File) (pid int, err error) {
 	}
 	cmd := exec.Command(l.Program[0], append(slices.Clone(l.Program[1:]), Arg, l.App, l.Address)...)
 	cmd.Args[0] = "starling"
-	cmd.Dir, cmd.Env, cmd.Stderr, cmd.ExtraFiles = "/", append([]string{}, l.Env...), log, []*os.File{public, controlFile}
+	cmd.Dir, cmd.Env, cmd.Stderr, cmd.ExtraFiles = "/", append(slices.Clone(l.Env), assetsVariable+"="+l.Assets), log, []*os.File{public, controlFile}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return 0, err
@@ -104,6 +108,12 @@ func Main(ctx context.Context, args []string) error {
 		return fmt.Errorf("open the proxy's sockets: %w", err)
 	}
 	s := newServer(args[1], public, log) // as root it can identify its executable, whoever owns that
+	if dir := os.Getenv(assetsVariable); dir != "" {
+		var err error
+		if s.assets, err = assets.OpenReader(dir); err != nil {
+			log.Warn("only the running release answers for its assets", "error", err)
+		}
+	}
 	if os.Geteuid() == 0 {
 		if err := errors.Join(syscall.Setgroups(nil), syscall.Setgid(nobody), syscall.Setuid(nobody)); err != nil {
 			log.Warn("the proxy could not drop root privileges", "error", err) // as in a user namespace with a single user

@@ -94,6 +94,7 @@ type record struct {
 	latency    time.Duration
 	status     int // zero until the final response begins
 	grpcStatus string
+	lack       lack
 	sent       bool
 	ended      bool
 	counted    bool
@@ -162,10 +163,20 @@ func (r *record) received() {
 func (r *record) responded(status int, endless bool) {
 	r.update(func() outcome {
 		switch r.status, r.latency = status, r.waited(); {
-		case status/100 == 5:
+		case status/100 == 5, r.lack == brokenPage:
 			return failed
 		case endless:
 			return succeeded
+		}
+		return ""
+	})
+}
+
+// lacked precedes responded if the app did not have a file.
+func (r *record) lacked(l lack) {
+	r.update(func() outcome {
+		if r.lack = l; l == brokenPage && !r.counter.hasServed(r) {
+			r.lack = ownFile
 		}
 		return ""
 	})

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/starlingdeploy/starling/agent/assets"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -42,6 +43,10 @@ type server struct {
 	failures *failureLog
 	counter  *counter
 	public   *listener
+
+	assets    *assets.Reader // may be nil
+	anyOrigin atomic.Bool    // the app has let pages of all sites read one of its assets
+	pages     firstPages
 
 	retiring      context.Context // ends when it stops accepting connections
 	retire, close context.CancelFunc

@@ -13,7 +13,7 @@ func (c *client) forwardTCP(sendHeader bool) {
 	c.server.busy.Add(1)
 	defer c.server.busy.Add(-1)
 	var app *conn
-	b, f := c.pool.use(nil, func(b *backend) (err error) {
+	b, f := c.pool.use(nil, func(b *backend, _ *Routes) (err error) {
 		app, err = b.dial()
 		return err
 	})

@@ -58,6 +58,6 @@ func TestRequestsWaitAsLongAsTheRoutesSay(t *testing.T) {
 }
 
 func sendTo(p *pool) *failure {
-	_, f := p.use(nil, func(*backend) error { return nil })
+	_, f := p.use(nil, func(*backend, *Routes) error { return nil })
 	return f
 }

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/starlingdeploy/starling/internal/rollout/traffic"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -45,7 +46,11 @@ func (r *record) visit(o outcome) traffic.Request {
 		q.Result = traffic.TimedOut
 	case o == failed, o == cutOff:
 		q.Result = traffic.Failed
-	case r.status == http.StatusBadRequest, r.status == http.StatusNotFound, r.grpcStatus == grpcInvalidArgument, r.grpcStatus == grpcNotFound:
+	case r.lack == othersFile:
+		q.Result = traffic.Foreign
+	case r.status == http.StatusBadRequest && !r.probe && time.Since(r.routes.since) < traffic.SessionsReturn: // Socket.IO's status for a lost session
+		q.Result = traffic.ClientError
+	case r.lack == ownFile, r.status == http.StatusBadRequest, r.status == http.StatusNotFound, r.grpcStatus == grpcInvalidArgument, r.grpcStatus == grpcNotFound:
 		q.Result = traffic.Unrecognized
 	case r.status/100 == 4, r.grpcStatus != "" && r.grpcStatus != grpcOK:
 		q.Result = traffic.ClientError

@@ -124,21 +124,21 @@ func makeStub(fd int, size int64, redirect string) error {
 	return errors.Join(unix.Ftruncate(fd, size), unix.Fsetxattr(fd, metacopyXattr, nil, 0), unix.Fsetxattr(fd, redirectXattr, []byte(redirect), 0))
 }
 
-// ReadFile reads a regular file of an unpacked layer. If that is a stub, it reads from the FileStore in storeDir.
-func ReadFile(layer *os.Root, name, storeDir string) ([]byte, error) {
+// OpenFile opens a regular file of an unpacked layer. If that is a stub, it opens its content in the FileStore in storeDir.
+func OpenFile(layer *os.Root, name, storeDir string) (*os.File, error) {
 	f, err := layer.OpenFile(name, os.O_RDONLY|unix.O_NOATIME, 0)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = f.Close() }() // only read
 	redirect := make([]byte, len(redirectPrefix)+nameBytes)
 	n, err := unix.Fgetxattr(int(f.Fd()), redirectXattr, redirect)
 	if errors.Is(err, unix.ENODATA) || errors.Is(err, unix.ENOTSUP) {
-		return io.ReadAll(f)
-	} else if err != nil {
+		return f, nil
+	}
+	if err := errors.Join(err, f.Close()); err != nil {
 		return nil, err
 	}
-	return os.ReadFile(filepath.Join(StoreLowerDir(storeDir), string(redirect[:n])))
+	return os.Open(filepath.Join(StoreLowerDir(storeDir), string(redirect[:n])))
 }
 
 // ProbeStubs returns nil if overlayfs can read a stub on the file system of dir, which it creates and removes.

@@ -45,7 +45,7 @@ type toldPools struct {
 
 // IngressAddresses implements httpapi.AppIO. It fails rather than omit endpoints that it expects to learn soon, because an
 // ingress keeps its routes after an error.
-func (s *Service) IngressAddresses(ctx context.Context, region string) (func(starling.IngressRoute) []string, error) {
+func (s *Service) IngressAddresses(ctx context.Context, region string) (func(starling.IngressRoute) rpc.Pool, error) {
 	t, regions := s.leaderTerm(), s.replica.LiveRegions(s.replica.View())
 	switch {
 	case t == nil:
@@ -66,16 +66,16 @@ func (s *Service) IngressAddresses(ctx context.Context, region string) (func(sta
 			return err
 		})
 	}
-	addresses := func(r starling.IngressRoute) []string {
+	addresses := func(r starling.IngressRoute) rpc.Pool {
 		pools := make([]rpc.Pool, len(regions))
 		for i := range pools {
 			pools[i] = apps[i][r.App].Pools[r.Process]
 			pools[i].Unconfirmed = pools[i].Unconfirmed || silent[i]
 		}
-		return ingress.Merge(pools).Addresses
+		return ingress.Merge(pools)
 	}
-	return func(r starling.IngressRoute) []string {
-		if found := addresses(r); len(found) > 0 {
+	return func(r starling.IngressRoute) rpc.Pool {
+		if found := addresses(r); len(found.Addresses) > 0 {
 			return found
 		}
 		return addresses(s.releasedRoute(r))
@@ -190,7 +190,7 @@ func (t *Term) collectPools(ctx context.Context, r *regionPools) error {
 		}
 		list := slices.Clone(lists[i].List)
 		setListenAddresses(v, name, list)
-		pools := ingress.Pools(list)
+		pools := ingress.Pools(list, ingress.Arriving(goal, t.now()))
 		if before := r.inherited[name].Pools; lists[i].PartialIn != "" && len(before) > 0 {
 			r.inherited[name] = rpc.AppPools{Pools: ingress.Inherit(pools, before)}
 		} else {

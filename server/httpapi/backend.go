@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/blobcache"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -310,5 +311,5 @@ type AppIO interface {
 	// NoteIngressPoll records that a client has fetched the configuration of an ingress.
 	NoteIngressPoll(client string)
 	// IngressAddresses returns a function that gives the addresses of a route, in one region or in all.
-	IngressAddresses(ctx context.Context, region string) (func(starling.IngressRoute) []string, error)
+	IngressAddresses(ctx context.Context, region string) (func(starling.IngressRoute) rpc.Pool, error)
 }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -47,17 +48,23 @@ const (
 	singleUse = "starling-single-use"
 	// directGRPC names a transport that sends no pings. gRPC servers close a connection with too many, but the proxy answers them itself.
 	directGRPC = "starling-direct-grpc"
+	// rolloutCookie keeps a visitor on one machine while two releases serve, so that a page and its assets come from the same one.
+	// It only names a machine, and must work without TLS too.
+	rolloutCookie = "starling_rollout"
 )
 
 // Only gRPC goes to an app as HTTP/2, which other servers may not speak. Traefik tries the longer rule first.
-var protocols = []struct{ suffix, scheme, rule, withoutProxy string }{
-	{"", "http://", "", singleUse},
-	{"__grpc", "h2c://", " && HeaderRegexp(`Content-Type`, `^application/grpc($|[+;])`)", directGRPC},
+var protocols = []struct {
+	suffix, scheme, rule, withoutProxy string
+	servesPages                        bool
+}{
+	{"", "http://", "", singleUse, true},
+	{"__grpc", "h2c://", " && HeaderRegexp(`Content-Type`, `^application/grpc($|[+;])`)", directGRPC, false},
 }
 
 // Traefik configures routes. Each name has its own routers, so that one without a DNS record cannot block the certificates of others.
 // Entry points and TLS are left to the static configuration.
-func Traefik(claims Claims, routes []starling.IngressRoute, addresses func(starling.IngressRoute) []string) *TraefikConfig {
+func Traefik(claims Claims, routes []starling.IngressRoute, poolOf func(starling.IngressRoute) rpc.Pool) *TraefikConfig {
 	c := new(TraefikConfig)
 	c.HTTP.Routers, c.HTTP.Services = map[string]router{}, map[string]service{}
 	// Traefik repeats only requests that it has not sent. That covers a machine that has failed since the last poll.
@@ -74,12 +81,15 @@ func Traefik(claims Claims, routes []starling.IngressRoute, addresses func(starl
 			name := r.App + "_" + r.Process + "_" + strings.TrimSuffix(p.scheme, "://")
 			c.HTTP.Routers[strings.ReplaceAll(r.Host, ".", "_")+p.suffix] = router{"Host(" + strconv.Quote(r.Host) + ")" + p.rule, name, []string{shared}}
 			if _, exists := c.HTTP.Services[name]; !exists {
-				app, s := claims[r.Host], newService(p.scheme, p.withoutProxy, addresses(r))
+				app, pool := claims[r.Host], poolOf(r)
+				s := newService(p.scheme, p.withoutProxy, pool.Addresses)
 				if hasHTTPProxy(app, r.Process) {
 					s.LoadBalancer.Transport = shared
 				}
 				if app != nil && app.Deploy.Sticky {
 					s.LoadBalancer.Sticky = object{"cookie": object{"httpOnly": true, "sameSite": "none", "secure": true}} // or browsers withhold it from other sites' pages
+				} else if pool.Mixed && len(pool.Addresses) > 1 && p.servesPages {
+					s.LoadBalancer.Sticky = object{"cookie": object{"name": rolloutCookie, "httpOnly": true, "sameSite": "lax"}}
 				}
 				c.HTTP.Services[name] = s
 			}

@@ -5,6 +5,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -34,13 +35,24 @@ func Choose(list []starling.Endpoint) []starling.Endpoint {
 	return slices.DeleteFunc(list, func(e starling.Endpoint) bool { return e.Doubt == starling.DoubtSwitching && !e.GetsVisitors })
 }
 
-// Pools returns the addresses that Choose gives visitors, by process. It modifies list.
-func Pools(list []starling.Endpoint) map[string]rpc.Pool {
+// Arriving returns the deployment whose files machines are switching to, or "".
+func Arriving(g *starling.Goal, now time.Time) string {
+	if g.Stage.AtLeast(starling.StageActivate) && g.Artifact != g.Previous && now.Before(g.Deadline) {
+		return g.Deployment
+	}
+	return ""
+}
+
+// Pools returns the addresses that Choose gives visitors, by process. arriving is a result of Arriving. It modifies list.
+func Pools(list []starling.Endpoint, arriving string) map[string]rpc.Pool {
 	pools := map[string]rpc.Pool{}
 	for _, e := range Choose(list) {
 		if e.GetsVisitors {
 			address := net.JoinHostPort(cmp.Or(e.ListenAddress, e.Address), strconv.Itoa(e.Port))
-			pools[processOf(&e)] = rpc.Pool{Addresses: append(pools[processOf(&e)].Addresses, address), Unconfirmed: !sound(&e)}
+			p := pools[processOf(&e)]
+			p.Addresses, p.Unconfirmed, p.Release = append(p.Addresses, address), !sound(&e), cmp.Or(p.Release, e.Release)
+			p.Mixed = p.Mixed || e.Release != cmp.Or(arriving, p.Release)
+			pools[processOf(&e)] = p
 		}
 	}
 	return pools
@@ -66,7 +78,8 @@ func Merge(pools []rpc.Pool) rpc.Pool {
 	out := rpc.Pool{Unconfirmed: !slices.ContainsFunc(pools, func(p rpc.Pool) bool { return !p.Unconfirmed && len(p.Addresses) > 0 })}
 	for _, p := range pools {
 		if p.Unconfirmed == out.Unconfirmed {
-			out.Addresses = append(out.Addresses, p.Addresses...)
+			out.Addresses, out.Release = append(out.Addresses, p.Addresses...), cmp.Or(out.Release, p.Release)
+			out.Mixed = out.Mixed || p.Mixed || p.Release != "" && p.Release != out.Release
 		}
 	}
 	slices.Sort(out.Addresses)

@@ -20,6 +20,7 @@ type Config struct {
 	DataDir     string // the app's own data
 	CurrentLink string // leads to the running release
 	LogFile     string
+	AssetsDir   string // of the app's assets.Store; empty: none
 	// Keeper is the program that runs keepers and proxies. Nil: processes are children of the agent, and never overlap.
 	Keeper    []string
 	KeeperEnv []string
@@ -31,6 +32,8 @@ type Config struct {
 	AccessLog func(lines []byte)
 	// Excuses is as in requests.Config.
 	Excuses func(*starling.Goal) bool
+	// Restores gives proxy.Routes.Restored for a release. It may be nil.
+	Restores func(*starling.Goal) bool
 	// StandbyWithoutCheck is how long connections wait for a process without a health check to listen. Zero: one minute.
 	StandbyWithoutCheck time.Duration
 	Log                 *slog.Logger

@@ -1,6 +1,7 @@
 package native
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -107,6 +108,7 @@ func (s *proxies) open(p *driver.Part) error {
 		}
 		public := &publicPort{number: port, client: s.client(port), routes: routesOf(p, name), launch: proxy.Launch{
 			Program: s.conf.Keeper, Env: s.conf.KeeperEnv, App: filepath.Base(s.conf.AppDir), Address: address, Log: s.conf.LogFile, Scope: s.conf.Scope,
+			Assets: s.conf.AssetsDir,
 		}}
 		if err := s.ensure(public); err != nil {
 			return fmt.Errorf("start the proxy: %w", err)
@@ -125,6 +127,7 @@ func routesOf(p *driver.Part, port string) proxy.Routes {
 		Protocol: how.Protocol, ProxyProtocol: how.ProxyProtocol, HealthPath: proxy.HealthPath(p.Goal.Deploy.Health),
 		Trusted: trusted, AcceptProxyProtocol: how.AcceptProxyProtocol, BufferBytes: how.BufferBytes(),
 		AccessLog: how.AccessLog, AccessLogQuery: how.AccessLogQuery,
+		Assets: port == "" && cmp.Or(p.Process, starling.MainProcess) == starling.MainProcess,
 	}
 }
 
@@ -265,7 +268,8 @@ func (s *proxies) routesFor(public *publicPort) (_ proxy.Routes, release *starli
 		release = public.release
 	}
 	if release != nil {
-		routes.Release = release.Deployment
+		routes.Release, routes.Artifact = release.Deployment, release.Artifact
+		routes.Restored = s.conf.Restores != nil && s.conf.Restores(release)
 	}
 	return routes, release, len(backends) > 0 && len(backends[unchecked]) == 0
 }

@@ -82,6 +82,11 @@ func (r *replacement) takeOver(ctx context.Context, promoteFirst bool) (err erro
 	if err := r.awaitTrial(ctx, (*member).AwaitTrial); err != nil {
 		return err
 	}
+	if wait := r.handover.AfterTrial; wait != nil {
+		if err := wait(ctx); err != nil {
+			return err
+		}
+	}
 	if err := r.replaceStopped(ctx); err != nil {
 		return err
 	}

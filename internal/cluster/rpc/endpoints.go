@@ -41,6 +41,9 @@ type Pool struct {
 	Addresses []string `json:"addresses"` // HOST:PORT, sorted
 	// Unconfirmed says that none is known to be healthy. Such addresses are used only if no region has others.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
+	// Release is the deployment that one of them runs. Mixed says that others run another, or are about to.
+	Release string `json:"release,omitempty"`
+	Mixed   bool   `json:"mixed,omitempty"`
 }
 
 // IngressHandover is the response of RouteIngressHandover: what a leader's successor needs to answer the ingress.

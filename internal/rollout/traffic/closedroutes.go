@@ -32,7 +32,7 @@ type visitTable map[visitKey]*routeVisits
 
 // count adds a visitor's request to the table, and to c if its route is closed. previous is the previous release's table.
 func (t visitTable) count(c *counts, q Request, previous visitTable) {
-	if q.Probe || q.Result == Canceled {
+	if q.Probe || q.Result == Canceled || q.Result == Foreign {
 		return
 	}
 	key := visitKey{q.Route, q.WebSocket}

@@ -41,10 +41,11 @@ func (r *reading) accumulate(in *reading) {
 // comparison holds the tests of one set of machines.
 type comparison struct {
 	rules
-	signals    [5]signal // errors first
-	machines   int       // on the new release at switchedAt
-	switchedAt time.Time
-	warming    bool
+	signals      [5]signal // errors first
+	machines     int       // on the new release at switchedAt
+	switchedAt   time.Time
+	warming      bool
+	lostSessions bool // see mayHaveLostSessions
 
 	sum, suspected reading // since the start, and since nothing last looked wrong
 	streak         streak
@@ -77,13 +78,16 @@ func (c *comparison) observe(in *reading, warmUp time.Duration, now time.Time) {
 		in = in.withTimeoutsCanceled()
 	}
 	c.suspected.accumulate(in)
+	c.lostSessions = c.mayHaveLostSessions(warmUp, now)
 	endsOutage, sharedOutage := c.sum.endsOutage(), c.signals[0].sharedRise >= outageRate
 	for i := range c.signals {
 		switch s := &c.signals[i]; {
 		case s.subject == failedRequests && c.sum.hidErrors():
 			s.suspend()
-		case s.subject == failedRequests, s.subject == refusedRequests:
+		case s.subject == failedRequests:
 			s.observe(in, true, now)
+		case s.subject == refusedRequests:
+			s.observe(in, !c.lostSessions, now)
 		case endsOutage:
 			s.suspend()
 		case s.subject == canceledRequests:

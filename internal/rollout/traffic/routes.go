@@ -51,6 +51,7 @@ const (
 	Canceled            // the client left early
 	Unrecognized        // status 400 or 404, or its equivalent in gRPC
 	ClientError         // any other 4xx or equivalent
+	Foreign             // for a file that the release need not have, such as another release's script
 	Failed
 	TimedOut
 )
@@ -154,11 +155,18 @@ func (t routeTable) describesTraffic() bool {
 	return 2*frequent > all
 }
 
+// Served reports whether a release or an earlier one has served a route.
+func (rs *Routes) Served(release string, route Route) bool { return rs.release(release).served(route) }
+
+func (r *releaseRoutes) served(route Route) bool {
+	return r.own.served(route) || r.reference.served(route)
+}
+
 // Count adds a request to a release to c.
 func (rs *Routes) Count(c *starling.TrafficCounts, release string, q Request) {
 	r := rs.release(release)
 	r.visits.count(c, q, r.previousVisits)
-	known := r.own.served(q.Route) || r.reference.served(q.Route)
+	known := r.served(q.Route)
 	switch {
 	case !q.Probe:
 		r.countVisit(c, q, known)
@@ -183,6 +191,8 @@ func (r *releaseRoutes) countVisit(c *counts, q Request, known bool) {
 		r.stats(q.Route).countSuccess(c, q.Latency)
 	case Canceled:
 		c.Canceled++
+	case Foreign:
+		c.ClientErrors++
 	case ClientError:
 		if c.ClientErrors++; known {
 			c.Refused++

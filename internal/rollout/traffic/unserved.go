@@ -14,6 +14,15 @@ const provenAfter = 10
 // longestBurst is how long one client's bad requests are expected to last.
 const longestBurst = 30 * time.Second
 
+// SessionsReturn is how long after a switch clients may be refused because their sessions were in the previous release's memory.
+const SessionsReturn = 15 * time.Second
+
+// mayHaveLostSessions reports whether the release's refusals can still be due to the switch. Those hold a wave, but do not fail it.
+func (c *comparison) mayHaveLostSessions(warmUp time.Duration, now time.Time) bool {
+	total := c.sum.fresh.Total
+	return now.Sub(c.switchedAt) < min(warmUp, SessionsReturn) && 2*total.Unrecognized < total.Refused
+}
+
 func served(c counts) int64 { return max(0, c.Requests-c.Errors-c.Canceled-c.ClientErrors) }
 
 // Unserved returns counts whose errors include the 4xx on routes that used to work. It omits other 4xx, such as a scanner's.
@@ -57,7 +66,7 @@ func (c *comparison) servesNobody(alpha float64) finding {
 		return nothing
 	case c.sum.fresh.Total.ClientErrors == 0: // streakHarm decides
 		return suspected
-	case fresh.events < streakErrors, !c.successesCollapsed(), c.warming && c.sum.fresh.Total.TimedOut > 0:
+	case fresh.events < streakErrors, !c.successesCollapsed(), c.warming && c.sum.fresh.Total.TimedOut > 0, c.lostSessions:
 		return suspected
 	}
 	tested, rate := difference(fresh, baseline, history)

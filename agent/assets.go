@@ -1,0 +1,90 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/starlingdeploy/starling/agent/assets"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// offerAssets tells the app's store which releases' files the proxy is to serve.
+func (p *app) offerAssets() {
+	rec := p.state.Record()
+	offer := &assets.Offer{Kept: rec.Kept(), Shown: rec.Shown(), Next: rec.Next()}
+	if rec.Goal != nil {
+		offer.Goal = &rec.Goal.Deploy
+	}
+	if rec.Running != nil {
+		offer.Running = &rec.Running.Deploy
+	}
+	if !p.ops.assets.Set(offer) {
+		return
+	}
+	p.a.run.work(func() {
+		if err := p.ops.assets.Sync(); err != nil {
+			p.log.Error("cannot update the app's assets, so only the running release answers for them", "error", err)
+		}
+	})
+}
+
+// prepareAssets stores the public files of a goal's release, whose image must be unpacked. A rollback goes on without them.
+func (o *operator) prepareAssets(ctx context.Context, goal *starling.Goal) error {
+	if len(goal.Deploy.Assets) == 0 {
+		return nil
+	}
+	err := o.addAssets(ctx, goal)
+	if errors.Is(err, starling.ErrCorrupt) || errors.Is(err, starling.ErrNotFound) {
+		o.repairing.Lock()
+		_, err = o.verify(ctx, goal, false)
+		if o.repairing.Unlock(); err == nil {
+			err = o.addAssets(ctx, goal)
+		}
+	}
+	if err != nil && ctx.Err() == nil && !errors.Is(err, errGone) && goal.Priority == starling.MaxPriority {
+		o.log.Error("continuing without the release's assets", "error", err)
+		return nil
+	}
+	return err
+}
+
+func (o *operator) addAssets(ctx context.Context, goal *starling.Goal) error {
+	rel, done, err := o.open(goal.Artifact)
+	if err != nil {
+		return err
+	}
+	defer done()
+	source := assets.FromManifest(rel.manifest, rel.read)
+	if c := o.containerOf(goal); c != nil {
+		source = c.Files
+	}
+	warnings, err := o.assets.Add(ctx, goal.Artifact, &goal.Deploy, source)
+	for _, warning := range warnings {
+		o.log.Warn(warning)
+		fmt.Fprintln(o.out, "starling:", warning)
+	}
+	return err
+}
+
+// noteOlderFiles finds the releases whose files are older than those of one that was used before them.
+func (p *app) noteOlderFiles() {
+	var older []starling.Digest
+	var newest int64
+	for _, e := range slices.Backward(p.state.Record().Releases) {
+		if rel := p.releases[e.Artifact]; rel != nil && !e.Unused {
+			if newest = max(newest, rel.manifest.Time); rel.manifest.Time < newest {
+				older = append(older, e.Artifact)
+			}
+		}
+	}
+	p.ops.olderFiles.Store(&older)
+}
+
+// restoresFiles reports whether browsers may hold copies of a goal's files that have later dates. An image's files have
+// their own dates, so every rollback counts.
+func (o *operator) restoresFiles(goal *starling.Goal) bool {
+	older := o.olderFiles.Load()
+	return goal.Priority == starling.MaxPriority || older != nil && slices.Contains(*older, goal.Artifact)
+}
