@@ -123,7 +123,7 @@ func (a *App) choosePort(exposed []string, named ...string) {
 }
 
 func (a *App) keepVolumes(f *dockerfile.File) {
-	copied := destinations(f.Target)
+	copied, _ := placements(f.Target)
 	for _, in := range f.Target.Lineage() {
 		if in.Command != "VOLUME" {
 			continue
@@ -134,7 +134,7 @@ func (a *App) keepVolumes(f *dockerfile.File) {
 				a.notef("The absolute path of VOLUME %s is unknown. If it holds data, set deploy.targets to one machine.", written)
 			case starling.IsTransientPath(at):
 				a.notef("VOLUME %s is not taken for a data directory, and is not kept.", at)
-			case a.image.addVolume(at) && slices.ContainsFunc(copied, func(name string) bool { return within(name, at) }):
+			case a.image.addVolume(at) && slices.ContainsFunc(copied, func(c placement) bool { return within(path.Join("/", c.to), at) }):
 				a.notef("The Dockerfile copies files into the volume %s, which keeps the files of the first release. If they are code, remove it from container.volumes.", at)
 			}
 		}
@@ -153,9 +153,15 @@ func needsBaseVariable(f *dockerfile.File, word string) (needs bool) {
 	return needs
 }
 
-// destinations returns the paths in a stage's image to which files are copied.
-func destinations(s *dockerfile.Stage) (paths []string) {
-	dir := "/"
+// placement is a COPY or an ADD.
+type placement struct {
+	from, to string // from is the first source
+	built    bool   // from is in another stage or image
+}
+
+// placements returns what a stage copies into its image, and its last WORKDIR.
+// A path is relative if it depends on the working directory of the base image.
+func placements(s *dockerfile.Stage) (copied []placement, dir string) {
 	resolve := func(name string) string {
 		if path.IsAbs(name) {
 			return path.Clean(name)
@@ -166,10 +172,11 @@ func destinations(s *dockerfile.Stage) (paths []string) {
 		if in.Command == "WORKDIR" {
 			dir = resolve(strings.Join(in.Words, " "))
 		} else if copies(in) {
-			paths = append(paths, resolve(in.Words[len(in.Words)-1]))
+			_, built := in.Flag("from")
+			copied = append(copied, placement{path.Clean(in.Words[0]), resolve(in.Words[len(in.Words)-1]), built})
 		}
 	}
-	return paths
+	return copied, dir
 }
 
 // addVolume names a path, and reports whether it is new.
