@@ -45,7 +45,7 @@ func FromDockerfile(root fs.FS, dir, name string) (*App, error) {
 	if !r.isRegular(file) {
 		return nil, fmt.Errorf("%s is not a file in the repository", name)
 	}
-	a := &App{Kind: "Dockerfile", image: &image{file: file, volumes: map[string]string{}}}
+	a := &App{Kind: "Dockerfile", image: &image{file: file, volumes: map[string]string{}}, public: publicFolders{}}
 	text := r.readUpTo(file, dockerfile.MaxBytes+1)
 	f, err := a.parseTarget([]byte(text))
 	if err != nil {
@@ -60,6 +60,7 @@ func FromDockerfile(root fs.FS, dir, name string) (*App, error) {
 		a.notef("A container keeps only its volumes. If the app or its base image stores data, list the directories in container.volumes, and set deploy.targets to one machine.")
 	}
 	a.noteServices(r.at(a.image.context))
+	a.findImageFolders(r.at(a.image.context), f)
 	return a, nil
 }
 

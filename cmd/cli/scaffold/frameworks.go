@@ -110,10 +110,28 @@ func (a *App) detectRemix(r repo, p *packageJSON, kind, serverPackage, server st
 
 var outputOptionRE = lazyregexp.New(`\b(?:vite|parcel|eleventy)\b[^&;]* (?:--outDir|--dist-dir|--out-dir|--output|-d)[ =]([\w./-]+)`)
 
-// detectSiteBuilder handles tools that build only files. Site generators come first, because they use the bundlers.
+// siteBuilder is a tool that builds only files.
+type siteBuilder struct{ name, dir, fallback string }
+
 func (a *App) detectSiteBuilder(r repo, p *packageJSON) {
+	tool := r.siteBuilder(p)
+	if tool.name == "" {
+		return
+	}
+	if server, _ := r.find(r.servers(".js", ".mjs", ".cjs"), `\.static\(.*\b`+regexp.QuoteMeta(path.Base(tool.dir))+`\b`); server != "" {
+		a.web = "node " + shellQuote(server)
+		return
+	}
+	a.serveFiles(tool.dir, tool.fallback)
+	if a.site.builder = tool.name; tool.name == "vite" {
+		a.noteUnbundledFiles(r)
+	}
+}
+
+// siteBuilder returns the package's tool, if it has one. Site generators come first, because they use the bundlers.
+func (r repo) siteBuilder(p *packageJSON) siteBuilder {
 	_, vitepressRoot := r.find([]string{"package.json"}, `vitepress build (\w[\w/-]*)`)
-	for _, tool := range []struct{ name, dir, fallback string }{
+	for _, tool := range []siteBuilder{
 		{"@11ty/eleventy", cmp.Or(r.setting("eleventy", "output"), "_site"), ""},
 		{"@docusaurus/core", "build", ""},
 		{"gatsby", "public", ""},
@@ -128,23 +146,16 @@ func (a *App) detectSiteBuilder(r repo, p *packageJSON) {
 		{"webpack", cmp.Or(r.config("webpack", `\bpath: *[\w.]+\(__dirname, *["']([\w./-]+)["']\)`), "dist"), indexPage},
 	} {
 		if tool.name == "webpack" && r.siteDir() != "" && !p.uses("html-webpack-plugin") && !p.uses("copy-webpack-plugin") {
-			return // webpack writes no page, so the existing one loads its output
+			break // webpack writes no page, so the existing one loads its output
 		}
 		if p.uses(tool.name) {
 			if m := outputOptionRE().FindStringSubmatch(p.Scripts["build"]); m != nil {
 				tool.dir = m[1]
 			}
-			if server, _ := r.find(r.servers(".js", ".mjs", ".cjs"), `\.static\(.*\b`+regexp.QuoteMeta(path.Base(tool.dir))+`\b`); server != "" {
-				a.web = "node " + shellQuote(server)
-				return
-			}
-			a.serveFiles(tool.dir, tool.fallback)
-			if tool.name == "vite" {
-				a.noteUnbundledFiles(r)
-			}
-			return
+			return tool
 		}
 	}
+	return siteBuilder{}
 }
 
 func (r repo) angularOutput() string {
@@ -157,6 +168,9 @@ func (r repo) angularOutput() string {
 	}
 	return dir
 }
+
+// standalone is where a standalone server of Next.js is built, and where its hashed files are after the build.
+type standalone struct{ dir, static string }
 
 // completeStandalone copies the files that Next.js leaves out of the directory of its standalone server.
 func (a *App) completeStandalone(r repo, p *packageJSON) {
@@ -171,6 +185,10 @@ func (a *App) completeStandalone(r repo, p *packageJSON) {
 	}
 	server, _, _ := strings.Cut(strings.TrimSuffix(m[0], "server"), "&")
 	scripts := start + p.Scripts[p.buildScript()] + p.Scripts["postbuild"]
+	a.standalone = &standalone{m[1], path.Join(m[1], dist, "static")}
+	if strings.Contains(strings.ReplaceAll(scripts, " ./", " "), "mv "+a.standalone.static) {
+		a.standalone.static = path.Join(strings.TrimSpace(server), dist, "static")
+	}
 	for _, dir := range []string{dist + "/static", "public"} {
 		from, to := path.Join(m[1], dir), path.Join(strings.TrimSpace(server), dir)
 		if !strings.Contains(scripts, from) && (dir != "public" || r.has(from)) { // another script may still move or link it

@@ -48,6 +48,9 @@ type App struct {
 	plainTCP  bool   // the server does not speak HTTP
 	health    string // URL path; empty: a TCP check
 
+	standalone *standalone // Next.js's server, if web starts it
+	public     publicFolders
+
 	migrates      bool // the framework has database migrations
 	localDatabase bool
 	targets       string
@@ -145,7 +148,7 @@ func Detect(root fs.FS, dir string) (*App, error) {
 }
 
 func detectStack(r repo) (*App, error) {
-	a := &App{buildEnv: map[string]string{}, env: map[string]string{}, workers: map[string]string{}}
+	a := &App{buildEnv: map[string]string{}, env: map[string]string{}, workers: map[string]string{}, public: publicFolders{}}
 	if err := r.checkManifests(); err != nil {
 		return nil, err
 	}
@@ -185,6 +188,7 @@ func detectStack(r repo) (*App, error) {
 		a.noteUnservedFiles(r)
 	}
 	a.noteRequirements(r)
+	a.findPublicFolders(r)
 	a.shares = r.refersToParent()
 	if r.dir != "." {
 		a.inSubdirectory(r.at("."), r.dir)

@@ -8,6 +8,7 @@ const indexPage = "index.html"
 type site struct {
 	dir      string // in the release
 	fallback string // the page for client-side routes, if any
+	builder  string // the package of the site builder, if known
 }
 
 // siteDir returns the directory that holds a site's first page, or nothing. It prefers the one that a hosting service published.
@@ -23,7 +24,7 @@ func (r repo) siteDir() string {
 }
 
 func (a *App) serveFiles(dir, fallback string) {
-	a.Kind, a.web, a.health, a.site = "static site", "", "/", &site{dir, fallback}
+	a.Kind, a.web, a.health, a.site = "static site", "", "/", &site{dir: dir, fallback: fallback}
 	if a.onlyServesFiles() {
 		a.output, a.site.dir = dir, "."
 	}

@@ -24,6 +24,7 @@ func (a *App) deployWorkspace(root, member string) {
 	up := strings.Repeat("../", strings.Count(member, "/")+1)
 	a.output, a.env["PATH"] = up, strings.Replace(a.env["PATH"], "$PATH", up+"node_modules/.bin:$PATH", 1)
 	a.web, a.release = inDirectory(member, a.web), inDirectory(member, a.release)
+	a.publishBelow(member)
 	for name, script := range a.workers {
 		a.workers[name] = inDirectory(member, script)
 	}

@@ -29,9 +29,9 @@ func TestStandaloneServersGetTheirAssets(t *testing.T) {
 	expect(t, nodeApp(`"start": "node out/standalone/server.js"`, "next", "next.config.js", "distDir: 'out'"), "out/static/. out/standalone/out/static")
 	expect(t, nodeApp(`"start": "node web/.next/standalone/web/server.js"`, "turbo"), "web/.next/static/. web/.next/standalone/web/.next/static")
 	expect(t, nodeApp(`"start": "cd web && node .next/standalone/server.js"`, "turbo"), "!cp -R; .next/static")
-	expect(t, nodeApp(`"start": "sh run.sh"`, "next", "next.config.js", "output: 'standalone'"), "!cp -R; .next/static")
+	expect(t, nodeApp(`"start": "sh run.sh"`, "next", "next.config.js", "output: 'standalone'"), "!cp -R; copy .next/static")
 	expect(t, nodeApp(`"start": "node .next/standalone/server.js", "postbuild": "mv .next/static .next/standalone/.next"`, "next"), "!cp -R")
-	expect(t, nodeApp("", "next", "next.config.js", "output: 'standalone'"), "!.next/static")
+	expect(t, nodeApp("", "next", "next.config.js", "output: 'standalone'"), "!cp -R; !copy .next/static")
 	expect(t, nodeApp(`"start": "A=b node .output/server/index.mjs"`, "nuxt"), "!read PORT")
 }
 
@@ -49,7 +49,7 @@ func TestAssetCopiesTolerateBuildScripts(t *testing.T) {
 			t.Errorf("after %s: %v: %s", script, err, out)
 		}
 	}
-	expect(t, nodeApp(`"start": "next build && node .next/standalone/server.js"`, "next"), "!cp -R; .next/static")
+	expect(t, nodeApp(`"start": "next build && node .next/standalone/server.js"`, "next"), "!cp -R; copy .next/static")
 }
 
 func TestMembersAreDeployedWithTheirWorkspace(t *testing.T) {
