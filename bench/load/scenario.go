@@ -91,6 +91,8 @@ drained. It needs root, iproute2 and unshare, and --timeout defaults to 6m.`
 		{Name: "good_reverted", Unit: "releases", Better: trial.Lower, Help: "with --serving: good releases that failed, or that a watch rolled back"},
 		{Name: "requests", Unit: "requests", Help: "with --serving: that visitors sent"},
 		{Name: "requests_failed_without_cause", Unit: "requests", Better: trial.Lower, Help: "with --serving: that no bad release or injected fault explains"},
+		{Name: "page_loads", Unit: "pages", Help: "with --serving: that visitors received, and whose assets they requested"},
+		{Name: "pages_broken_without_cause", Unit: "pages", Better: trial.Lower, Help: "with --serving: with a missing or wrong asset that no bad release or injected fault explains"},
 		{Name: "max_unavailable_exceeded", Unit: "stops", Better: trial.Lower, Help: "with --serving: that left too many of an app's machines stopped"},
 	}
 	s.Check = func() error {

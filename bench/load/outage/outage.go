@@ -42,6 +42,10 @@ type Counts struct {
 	ByBadRelease int `json:"requests_failed_by_bad_release"`
 	ByFault      int `json:"requests_failed_by_fault"`
 	Exceeded     int `json:"max_unavailable_exceeded"` // stops beyond the cap
+
+	PageLoads          int `json:"page_loads"`                 // in which the page itself arrived
+	BrokenPages        int `json:"pages_broken"`               // by a missing or wrong asset
+	BrokenWithoutCause int `json:"pages_broken_without_cause"` // part of BrokenPages
 }
 
 // Add adds o to c.
@@ -52,6 +56,9 @@ func (c *Counts) Add(o Counts) {
 	c.ByBadRelease += o.ByBadRelease
 	c.ByFault += o.ByFault
 	c.Exceeded += o.Exceeded
+	c.PageLoads += o.PageLoads
+	c.BrokenPages += o.BrokenPages
+	c.BrokenWithoutCause += o.BrokenWithoutCause
 }
 
 // Incident is a series of failures without a cause on one machine, or a stop beyond the cap.
@@ -222,6 +229,41 @@ func (j *Judge) Request(r Request) {
 		j.ByFault++
 	default:
 		j.withoutCause(r, r.Error)
+	}
+}
+
+// Page is a page that a visitor has received.
+type Page struct {
+	release              Release
+	broken, withoutCause bool
+}
+
+// Page counts a page that a release has served. Request judges the request for it.
+func (j *Judge) Page(r Release) *Page {
+	j.PageLoads++
+	return &Page{release: r}
+}
+
+// Asset judges a request for an asset of a page. The page of a bad release explains a failure on any machine.
+func (j *Judge) Asset(p *Page, r Request) {
+	before := j.WithoutCause
+	switch {
+	case r.Error == "":
+		j.Requests++
+		return // the proxy may have answered, so this does not show that a good release runs
+	case p.release.Bad:
+		j.Requests++
+		j.ByBadRelease++
+	default:
+		j.Request(r)
+	}
+	if !p.broken {
+		p.broken = true
+		j.BrokenPages++
+	}
+	if j.WithoutCause > before && !p.withoutCause {
+		p.withoutCause = true
+		j.BrokenWithoutCause++
 	}
 }
 

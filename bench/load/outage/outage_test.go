@@ -14,6 +14,7 @@ func play(t *testing.T, limit func(int) int, script string) *Judge {
 		j.Join(now, name, region)
 		j.Listen(now, name, good)
 	}
+	var page *Page
 	for step := range strings.SplitSeq("ok a, ok b, ok c, ok x, "+script, ", ") {
 		now = now.Add(time.Second)
 		verb, m, _ := strings.Cut(step, " ")
@@ -23,6 +24,10 @@ func play(t *testing.T, limit func(int) int, script string) *Judge {
 			"refused":    func() { j.Request(Request{m, now, now, Release{}, "refused"}) },
 			"500":        func() { j.Request(Request{m, now, now, bad, "500"}) },
 			"late-500":   func() { j.Request(Request{m, now.Add(-3 * time.Second), now, bad, "500"}) },
+			"page":       func() { page = j.Page(good) },
+			"bad-page":   func() { page = j.Page(bad) },
+			"asset":      func() { j.Asset(page, Request{m, now, now, Release{}, ""}) },
+			"404":        func() { j.Asset(page, Request{m, now, now, good, "404"}) },
 			"start-bad":  func() { j.Start(now, m, bad) },
 			"listen":     func() { j.Listen(now, m, good) },
 			"listen-bad": func() { j.Listen(now, m, bad) },
@@ -64,6 +69,11 @@ func TestJudge(t *testing.T) {
 		{"faults and drains are outside the cap", one, "fault a, stop a, drain b, stop b, stop c", Counts{}},
 		{"errors are outside the cap", one, "stop a, listen-bad a, 500 a, stop b, stop a", Counts{ByBadRelease: 1}},
 		{"a recovered machine counts again", one, "fault a, stop a, repair a, listen a, ok a, stop a, stop b", Counts{Exceeded: 1}},
+		{"a page breaks once", nil, "page, asset a, page, 404 a, 404 b", Counts{WithoutCause: 2, PageLoads: 2, BrokenPages: 1, BrokenWithoutCause: 1}},
+		{"a fault explains a broken page", nil, "fault a, page, 404 a", Counts{ByFault: 1, PageLoads: 1, BrokenPages: 1}},
+		{"each asset needs a cause", nil, "fault a, page, 404 a, 404 b", Counts{ByFault: 1, WithoutCause: 1, PageLoads: 1, BrokenPages: 1, BrokenWithoutCause: 1}},
+		{"a bad page explains its assets", nil, "bad-page, 404 b, refused b", Counts{ByBadRelease: 1, WithoutCause: 1, PageLoads: 1, BrokenPages: 1}},
+		{"an asset replaces no bad release", nil, "500 a, page, asset a, 500 a", Counts{ByBadRelease: 2, PageLoads: 1}},
 	} {
 		got := play(t, c.limit, c.script).Counts
 		if got.Requests = 0; got != c.want {

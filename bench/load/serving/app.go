@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/starlingdeploy/starling/artifact"
@@ -24,6 +25,7 @@ const (
 	firstFixedPort   = 3000
 	deregisterMargin = 3 * time.Second // above the balancer's delay
 	deregisterLevel  = 8               // from which servers accept deregister_delay
+	assetsLevel      = 10              // from which servers accept assets
 	assumedCap       = "25%"           // if init writes no max_unavailable
 )
 
@@ -32,6 +34,9 @@ type app struct {
 	api     *client.Client
 	dir     string // in which releases are packed
 	program string // the file that its run command names
+	keep    int    // releases whose assets every machine must serve; 0 without the assets setting
+
+	newest atomic.Int64 // the version that was pushed last
 
 	mu    sync.Mutex
 	judge *outage.Judge
@@ -76,6 +81,9 @@ func (r *run) createApp(ctx context.Context, index int) error {
 	}
 	if delay := r.BalancerDelay + deregisterMargin; leader.Level >= deregisterLevel {
 		deploy.DeregisterDelay, r.result.DeregisterDelayS = starling.Duration(delay), delay.Seconds()
+	}
+	if !stopsFirst(index) && leader.Level >= assetsLevel {
+		deploy.Assets, a.keep = map[string]string{testapp.AssetPrefix: testapp.AssetDir}, cmp.Or(deploy.Keep, starling.DefaultKeep)
 	}
 	if _, err := a.api.ApplyApp(ctx, starling.App{Name: name, Deploy: *deploy}, nil); err != nil {
 		return fmt.Errorf("create app %s: %w", name, err)
@@ -123,7 +131,7 @@ func InitSettings(ctx context.Context, bin, dir string, index int) (*starling.De
 	return d, nil
 }
 
-// push uploads a release: a script that runs this program as the test app.
+// push uploads a release: a script that runs this program as the test app, and its assets.
 func (a *app) push(ctx context.Context, release testapp.Release) (digest starling.Digest, err error) {
 	script, err := release.Script()
 	if err != nil {
@@ -134,9 +142,10 @@ func (a *app) push(ctx context.Context, release testapp.Release) (digest starlin
 		return digest, err
 	}
 	defer root.Close()
-	if err := root.WriteFile(a.program, []byte(script), 0o755); err != nil {
+	if err := errors.Join(root.WriteFile(a.program, []byte(script), 0o755), writeAssets(root, release)); err != nil {
 		return digest, err
 	}
+	a.newest.Store(int64(release.Version))
 	manifest, err := artifact.Pack(ctx, root, func(p artifact.Piece) error { return a.api.PutChunk(ctx, p.Digest, p.Data) })
 	if err != nil {
 		return digest, err

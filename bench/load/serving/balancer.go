@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -24,6 +25,7 @@ const (
 	batchesPerSecond = 2
 	// visitorPatience also bounds the requests in progress.
 	visitorPatience = 10 * time.Second
+	maxBodyBytes    = 4096
 )
 
 // balancer sends requests to an app's endpoints in turn. It has no health checks and tries no second machine, so it hides no failure.
@@ -121,26 +123,32 @@ func (b *balancer) visit(ctx context.Context) error {
 	for batch, n := 1, 0; retry.Sleep(ctx, time.Second/batchesPerSecond) == nil; batch++ {
 		for ; n < batch*b.rate/batchesPerSecond; n++ {
 			e := b.pick(time.Now(), n)
-			requests.Go(func() {
-				r := outage.Request{Machine: e.Machine, Sent: time.Now()}
-				var err error
-				if r.Release, err = get(transport, e); err != nil {
-					r.Error = err.Error()
-				}
-				b.done(r)
-			})
+			requests.Go(func() { b.done(send(transport, e, "/page")) })
+			if b.app.keep > 0 && n%pageEvery == 0 {
+				openTab := n/pageEvery%openTabEvery == 0
+				requests.Go(func() { b.loadPage(ctx, transport, openTab) })
+			}
 		}
 	}
 	return nil
 }
 
-func get(transport *http.Transport, e starling.Endpoint) (release outage.Release, err error) {
+func send(transport *http.Transport, e starling.Endpoint, path string) outage.Request {
+	r := outage.Request{Machine: e.Machine, Sent: time.Now()}
+	var err error
+	if r.Release, err = get(transport, e, path); err != nil {
+		r.Error = path + ": " + err.Error()
+	}
+	return r
+}
+
+func get(transport *http.Transport, e starling.Endpoint, path string) (release outage.Release, err error) {
 	if e.Machine == "" {
 		return release, errors.New("the app has no endpoint")
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), visitorPatience)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+net.JoinHostPort(e.Address, strconv.Itoa(e.Port))+"/page", nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+net.JoinHostPort(e.Address, strconv.Itoa(e.Port))+path, nil)
 	if err != nil {
 		return release, err
 	}
@@ -149,7 +157,8 @@ func get(transport *http.Transport, e starling.Endpoint) (release outage.Release
 		return release, err
 	}
 	defer res.Body.Close()
-	if _, err := io.Copy(io.Discard, res.Body); err != nil {
+	body, err := io.ReadAll(io.LimitReader(res.Body, maxBodyBytes))
+	if err != nil {
 		return release, err
 	}
 	release.Bad = res.Header.Get(testapp.DefectHeader) != ""
@@ -157,5 +166,11 @@ func get(transport *http.Transport, e starling.Endpoint) (release outage.Release
 	if res.StatusCode != http.StatusOK {
 		return release, errors.New(res.Status) // the proxy's own errors have no version
 	}
-	return release, err
+	if !strings.HasPrefix(path, testapp.AssetPrefix) {
+		return release, err
+	}
+	if string(body) != testapp.AssetContent(path) {
+		return release, fmt.Errorf("wrong content %.60q", body)
+	}
+	return release, nil // an asset from the proxy has no version either
 }

@@ -91,6 +91,9 @@ func (o *operator) work(ctx context.Context) error {
 }
 
 func (o *operator) take(ctx context.Context, step step) (err error) {
+	if step.defect == testapp.LacksAssets && o.app.keep == 0 {
+		step.defect = "" // no visitor loads this app's page
+	}
 	var s *submission
 	if step.restart {
 		s, err = o.submit(ctx, kindRestart, func(key string) (*starling.Deployment, error) {

@@ -56,7 +56,7 @@ func stepOf(app, n int) step {
 		{rollback: afterEnd}, {}, {defect: testapp.Errors, rollback: afterEnd}, {rollback: duringRollout},
 		{}, {defect: testapp.Crashes}, {restart: true}, {},
 		{defect: testapp.Exits, rollback: afterEnd}, {}, {}, {},
-		{rollback: duringRollout}, {}, {}, {}, {}, {}, {}, {},
+		{rollback: duringRollout}, {}, {}, {defect: testapp.LacksAssets}, {}, {}, {}, {},
 	}
 	s := mix[(app+n)%len(mix)]
 	if s.defect == testapp.Errors && stopsFirst(app) {

@@ -100,6 +100,7 @@ func (r *result) outcome(c Config) *trial.Outcome {
 	}
 	allow(r.Good/goodPerReverted, r.GoodReverted, "good releases that were reverted")
 	allow(0, r.WithoutCause, "requests that failed without a cause")
+	allow(0, r.BrokenWithoutCause, "pages that broke without a cause")
 	allow(0, r.Exceeded, "stops beyond max_unavailable")
 	allow(0, r.BadSucceeded, "bad releases that were not reverted")
 	allow(0, r.CommandsFailed, "rollbacks and restarts that failed")
@@ -111,8 +112,8 @@ func (r *result) outcome(c Config) *trial.Outcome {
 	}
 	require(c.MinRequests, r.Requests, "requests that visitors sent", "min-requests")
 	require(c.MinShipped, r.GoodShipped, "good releases that shipped", "min-shipped")
-	out.Notes = []string{fmt.Sprintf("%d of %d good releases reverted, %d of %d requests failed without a cause, %d stops beyond max_unavailable",
-		r.GoodReverted, r.Good, r.WithoutCause, r.Requests, r.Exceeded)}
+	out.Notes = []string{fmt.Sprintf("%d of %d good releases reverted, %d of %d requests failed without a cause, %d of %d pages broke without a cause, %d stops beyond max_unavailable",
+		r.GoodReverted, r.Good, r.WithoutCause, r.Requests, r.BrokenWithoutCause, r.PageLoads, r.Exceeded)}
 	if r.Deployments < c.Deployments {
 		out.Missed = append(out.Missed, trial.Miss(fmt.Sprintf("%d deployments were not submitted within --duration", c.Deployments-r.Deployments)))
 	}

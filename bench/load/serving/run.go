@@ -1,8 +1,8 @@
 // Package serving deploys apps that have visitors to machines that keep changing.
 //
 // app.go creates the apps and their releases. Each app has an operator (operator.go), which follows the mix of plan.go, and a
-// balancer (balancer.go), with a goroutine for each request. machine.go has a goroutine for each of the apps' processes, and churn.go one for
-// each change in progress. All of them report to the app's outage.Judge, and result.go adds those up.
+// balancer (balancer.go), with a goroutine for each request and each page load (page.go). machine.go has a goroutine for each of the apps'
+// processes, and churn.go one for each change in progress. All of them report to the app's outage.Judge, and result.go adds those up.
 package serving
 
 import (

@@ -49,7 +49,7 @@ func TestDeploymentsThatFailARun(t *testing.T) {
 }
 
 func TestOutagesThatFailARun(t *testing.T) {
-	for counts, wrong := range map[outage.Counts]bool{{WithoutCause: 1}: true, {Exceeded: 1}: true, {ByFault: 1, ByBadRelease: 1}: false} {
+	for counts, wrong := range map[outage.Counts]bool{{WithoutCause: 1}: true, {BrokenWithoutCause: 1}: true, {Exceeded: 1}: true, {ByFault: 1, ByBadRelease: 1, BrokenPages: 1}: false} {
 		var r result
 		r.addApp(&outage.Judge{Counts: counts})
 		if err := r.outcome(Config{}).Broken; (err != nil) != wrong {

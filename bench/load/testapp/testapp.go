@@ -10,9 +10,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"mime"
 	"net"
 	"net/http"
 	"os"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -41,6 +44,8 @@ const (
 	Exits   Defect = "exits"   // instead of listening
 	Crashes Defect = "crashes" // soon after every start
 	Errors  Defect = "errors"  // for visitors, while its health check passes
+
+	LacksAssets Defect = "lacks assets" // that its page names
 )
 
 // Release says how a process behaves.
@@ -128,7 +133,16 @@ func (r Release) respond(w http.ResponseWriter, req *http.Request) {
 	time.Sleep(responseTime)
 	w.Header().Set(VersionHeader, strconv.Itoa(r.Version))
 	w.Header().Set(DefectHeader, string(r.Defect))
-	if r.Defect == Errors {
+	switch path := req.URL.Path; {
+	case r.Defect == Errors:
 		w.WriteHeader(http.StatusInternalServerError)
+	case path == "/":
+		assets := AssetsOf(r.Version)
+		fmt.Fprintf(w, page, assets.Style, assets.Script)
+	case slices.Contains(r.Files(), path):
+		w.Header().Set("Content-Type", mime.TypeByExtension(filepath.Ext(path)))
+		fmt.Fprint(w, AssetContent(path))
+	case strings.HasPrefix(path, AssetPrefix):
+		http.NotFound(w, req)
 	}
 }
