@@ -331,6 +331,9 @@ func (a *Agent) steerSwarm() {
 		if b := p.state.MissingBaseline(); b != nil && p.state.Managed() {
 			wanted[b.Artifact] = true
 		}
+		if g := p.state.MissingEarlier(); g != nil {
+			wanted[g.Artifact] = true
+		}
 		if g := p.state.Record().Goal; p.state.Managed() && g.Stage.AtLeast(starling.StageFetch) && !p.state.Wanted().IsZero() {
 			share(p, g)
 		}

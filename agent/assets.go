@@ -13,7 +13,10 @@ import (
 // offerAssets tells the app's store which releases' files the proxy is to serve.
 func (p *app) offerAssets() {
 	rec := p.state.Record()
-	offer := &assets.Offer{Kept: rec.Kept(), Shown: rec.Shown(), Next: rec.Next()}
+	offer := &assets.Offer{Shown: rec.Shown(), Next: rec.Next()}
+	for _, e := range rec.Releases { // also one whose download is about to end
+		offer.Kept = append(offer.Kept, e.Artifact)
+	}
 	if rec.Goal != nil {
 		offer.Goal = &rec.Goal.Deploy
 	}
@@ -30,24 +33,38 @@ func (p *app) offerAssets() {
 	})
 }
 
-// prepareAssets stores the public files of a goal's release, whose image must be unpacked. A rollback goes on without them.
+// prepareAssets stores the public files of a goal's release, whose image must be unpacked. If that fails, a rollback
+// goes on without them, and so does a running release whose files its pre-hook has changed.
 func (o *operator) prepareAssets(ctx context.Context, goal *starling.Goal) error {
 	if len(goal.Deploy.Assets) == 0 {
 		return nil
 	}
 	err := o.addAssets(ctx, goal)
-	if errors.Is(err, starling.ErrCorrupt) || errors.Is(err, starling.ErrNotFound) {
+	if isChanged(err) {
 		o.repairing.Lock()
 		_, err = o.verify(ctx, goal, false)
-		if o.repairing.Unlock(); err == nil {
-			err = o.addAssets(ctx, goal)
+		if o.repairing.Unlock(); err != nil {
+			return err
 		}
+		err = o.addAssets(ctx, goal)
 	}
-	if err != nil && ctx.Err() == nil && !errors.Is(err, errGone) && goal.Priority == starling.MaxPriority {
+	if err != nil && ctx.Err() == nil && (isChanged(err) || goal.Priority == starling.MaxPriority) {
 		o.log.Error("continuing without the release's assets", "error", err)
 		return nil
 	}
 	return err
+}
+
+func isChanged(err error) bool {
+	return errors.Is(err, starling.ErrCorrupt) || errors.Is(err, starling.ErrNotFound)
+}
+
+// prepareEarlier stores the public files of a release that was fetched only for them.
+func (o *operator) prepareEarlier(ctx context.Context, goal *starling.Goal) error {
+	if err := o.unpackImage(ctx, goal); err != nil {
+		return err
+	}
+	return o.addAssets(ctx, goal)
 }
 
 func (o *operator) addAssets(ctx context.Context, goal *starling.Goal) error {

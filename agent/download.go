@@ -70,9 +70,9 @@ type download struct {
 
 // start begins, or begins anew, with a worker that prepares the directory.
 func (d *download) start() {
-	sources, staged := d.manifestSources(), d.app.state.DownloadsStaged()
+	sources, optional := d.manifestSources(), d.app.state.DownloadsStaged() || d.app.state.DownloadsEarlier()
 	d.worker(func(ctx context.Context) event {
-		rel, local, err := prepareRelease(ctx, d, sources, staged)
+		rel, local, err := prepareRelease(ctx, d, sources, optional)
 		if err == nil {
 			var cloned int64
 			damaged := func() { d.f.run.post(offerDamaged{d: d}) }
@@ -292,7 +292,7 @@ func (d *download) seal() {
 		err := d.rel.tree.Finish(ctx)
 		if err == nil {
 			if err := d.unpack(ctx); err != nil && ctx.Err() == nil { // the activation tries again, and fails for it
-				d.log.Warn("cannot unpack the image", "error", err)
+				d.log.Warn("cannot unpack the release", "error", err)
 			}
 			d.saveStats()
 		}
@@ -379,6 +379,9 @@ func (a *Agent) startDownload(ctx context.Context, cancel context.CancelFunc, p 
 		log: p.log.With("artifact", g.Artifact.Short()), ctx: ctx, cancel: cancel, olds: p.olds(), retired: retired, startedAt: time.Now(),
 		unpack:   func(ctx context.Context) error { return p.ops.unpackImage(ctx, g) },
 		progress: p.publish, stats: a.ledger.open(&a.conf.Node, a.meter, g.Artifact),
+	}
+	if p.state.DownloadsEarlier() {
+		d.unpack = func(ctx context.Context) error { return p.ops.prepareEarlier(ctx, g) }
 	}
 	if g == p.state.Record().Goal {
 		p.stats = d.stats

@@ -63,6 +63,10 @@ func (a *Agent) steerStaging(now time.Time) {
 	for _, p := range a.apps {
 		switch d := p.download; {
 		case d == nil:
+		case p.state.DownloadsEarlier():
+			if isDiskFull(d.problem) || now.Sub(d.startedAt) >= starling.DefaultDeadline {
+				p.step(appstate.EarlierGivenUp{})
+			}
 		case p.state.DownloadsStaged():
 			if isDiskFull(d.problem) {
 				p.step(appstate.SpaceNeeded{})

@@ -1,16 +1,24 @@
 package appstate
 
-import "github.com/starlingdeploy/starling/pkg/starling"
+import (
+	"slices"
+	"time"
 
-// Shown returns the releases of which visitors may be getting pages, from this machine or another.
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// Shown returns the releases of which visitors may have pages, from this machine or another.
 func (r *Record) Shown() (shown []starling.Digest) {
 	if r.Running != nil {
 		shown = append(shown, r.Running.Artifact)
 	}
-	if g := r.Goal; g != nil && g.Stage.AtLeast(starling.StageActivate) {
-		shown = append(shown, g.Artifact)
+	if r.Goal == nil {
+		return shown
 	}
-	return shown
+	if r.Goal.Stage.AtLeast(starling.StageActivate) {
+		shown = append(shown, r.Goal.Artifact)
+	}
+	return append(shown, r.Goal.Earlier...)
 }
 
 // Next returns the release whose rollout can begin before this machine hears of it, or zero. One that needs an approval
@@ -20,4 +28,43 @@ func (r *Record) Next() starling.Digest {
 		return starling.Digest{}
 	}
 	return r.Goal.Artifact
+}
+
+// MissingEarlier returns a goal for a release that the machine fetches only for its assets, or nil. It lacks that
+// release because it has joined later, or was away. Each is tried once for a goal, and nothing waits for it.
+func (s *State) MissingEarlier() *starling.Goal {
+	if !s.Managed() || !s.WantsRelease() {
+		return nil
+	}
+	for _, artifact := range s.rec.Goal.Earlier {
+		if !s.rec.Holds(artifact) && !slices.Contains(s.attempts.earlier, artifact) {
+			g := *s.rec.Goal
+			g.Artifact, g.Priority, g.Deadline = artifact, 0, time.Time{}
+			return &g
+		}
+	}
+	return nil
+}
+
+// DownloadsEarlier reports whether the download in progress is one of MissingEarlier.
+func (s *State) DownloadsEarlier() bool { return s.download != nil && s.download.earlier }
+
+// recordEarlier lists a release that is about to be downloaded, at the place that it would have if it had run here.
+func (s *State) recordEarlier(artifact starling.Digest) {
+	s.rec.forget(artifact)
+	at := min(1+slices.Index(s.rec.Goal.Earlier, artifact), len(s.rec.Releases))
+	s.rec.Releases = slices.Insert(s.rec.Releases, at, ReleaseRecord{Artifact: artifact, UsedAt: s.now})
+	s.recordChanged()
+}
+
+// EarlierGivenUp says that the download of an earlier release lacks space, or takes too long.
+type EarlierGivenUp struct{}
+
+func (EarlierGivenUp) apply(s *State) bool {
+	if !s.DownloadsEarlier() || !s.downloading() {
+		return false
+	}
+	s.emit(Log{Warning, "cannot fetch an earlier release, so this machine does not answer for its assets", []any{"artifact", s.download.artifact.Short()}})
+	s.attempts.earlier = append(s.attempts.earlier, s.download.artifact)
+	return true
 }

@@ -15,7 +15,7 @@
 //   - stagedbuild.go: an artifact that is kept for a later deployment.
 //   - switching.go, outcome.go, adoption.go: how operations start and end, and when a running release is kept.
 //   - staging.go, retention.go: provenance, downloads and image checks; removal of releases and of deleted apps.
-//   - assets.go: the releases whose public files the machine serves.
+//   - assets.go: the releases whose public files the machine serves, and fetching those that it lacks.
 //   - lineage.go: deletions that the machine has missed.
 //   - record.go, saving.go: what survives a restart, and when it is written.
 //   - status.go, faults.go, suspension.go: reports; failures that are due to the machine; internal errors.

@@ -23,6 +23,8 @@ type attempts struct {
 	repeated blame.Finding // of the failure that is being retried
 	pause    time.Duration // before the next retry; zero: the shortest
 	retryAt  time.Time
+
+	earlier []starling.Digest // see MissingEarlier
 }
 
 // previousNeverRan reports whether the release before g, which has succeeded elsewhere, has failed here on a working disk.
@@ -106,7 +108,7 @@ func (s *State) stillBroken() bool {
 // retriedProblem returns the most informative problem of the steps that are being retried, or nil.
 func (s *State) retriedProblem() *Problem {
 	problems := []*Problem{s.saving.problem, s.noSpace, s.image.noSpace}
-	if s.downloading() && !s.DownloadsStaged() {
+	if s.downloading() && !s.DownloadsStaged() && !s.DownloadsEarlier() {
 		problems = []*Problem{s.saving.problem, s.observed.Download}
 	}
 	for _, fault := range []starling.NodeFault{starling.FaultDiskFull, starling.FaultDiskReadOnly, starling.FaultDiskError} {

@@ -1,6 +1,7 @@
 package appstate
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -74,6 +75,7 @@ func (e Verified) apply(s *State) bool {
 type download struct {
 	artifact starling.Digest
 	ending   bool
+	earlier  bool // see MissingEarlier
 }
 
 // MissingBaseline returns the missed release that must be downloaded, or nil.
@@ -86,8 +88,11 @@ func (s *State) MissingBaseline() *starling.Goal {
 	}
 }
 
-// Missing returns the goal whose artifact is to be downloaded now, or nil. A staged build comes last.
-func (s *State) Missing() *starling.Goal {
+// Missing returns the goal whose artifact is to be downloaded now, or nil.
+func (s *State) Missing() *starling.Goal { return cmp.Or(s.missingToRun(), s.MissingEarlier()) }
+
+// missingToRun returns a release that is wanted now, or else a staged build.
+func (s *State) missingToRun() *starling.Goal {
 	if g := s.missingRelease(); g != nil || !s.mayStage {
 		return g
 	}
@@ -107,11 +112,15 @@ func (s *State) steerDownload() {
 	case g == nil, s.download != nil && s.download.artifact != g.Artifact:
 		s.cancelDownload()
 	case s.download == nil && !s.removing[g.Artifact]:
-		s.download = &download{artifact: g.Artifact}
-		if s.DownloadsStaged() {
+		s.download = &download{artifact: g.Artifact, earlier: s.missingToRun() == nil}
+		if s.DownloadsEarlier() {
+			s.recordEarlier(g.Artifact)
+		} else if s.DownloadsStaged() {
 			s.recordStaged(g.Artifact)
 		}
 		s.emit(Download{Goal: g, Recycle: s.retireOne()})
+	case s.download != nil && s.missingToRun() != nil: // a rollback may ask for the release that is being fetched
+		s.download.earlier = false
 	}
 }
 
@@ -131,7 +140,9 @@ func (DownloadDeferred) apply(s *State) bool {
 
 func (e Downloaded) apply(s *State) bool {
 	artifact := s.download.artifact
-	s.download.ending = true
+	if s.download.ending = true; s.download.earlier {
+		s.attempts.earlier = append(s.attempts.earlier, artifact)
+	}
 	if e.Problem == nil {
 		s.rec.complete(artifact, s.now)
 		s.recordChanged()

@@ -39,6 +39,12 @@ func (d *DeploySpec) SameAssets(o *DeploySpec) bool {
 	return slices.Equal(d.AssetFolders(), o.AssetFolders()) && slices.Equal(d.WithdrawAssets, o.WithdrawAssets)
 }
 
+// SameServer reports whether two specs start their web process alike. Its arguments can hide files.
+func (d *DeploySpec) SameServer(o *DeploySpec) bool {
+	a, b := d.WebPart(), o.WebPart()
+	return a != nil && b != nil && slices.Equal(a.Run, b.Run) && (a.Container == nil) == (b.Container == nil)
+}
+
 // WithdrawsAsset reports whether an entry of WithdrawAssets matches a URL path, or a folder above it.
 func (d *DeploySpec) WithdrawsAsset(urlPath string) bool {
 	return slices.ContainsFunc(d.WithdrawAssets, func(pattern string) bool {

@@ -102,6 +102,8 @@ type Goal struct {
 	FollowsRelease bool `json:"follows_release,omitempty" audit:"-"`
 	// TrialSince is the generation of the first release after the newest proven one. It is zero if there is none.
 	TrialSince Generation `json:"trial_since,omitzero" audit:"-"`
+	// Earlier are the releases whose Deploy.Assets machines also serve, the newest first. With Artifact, there are at most Deploy.Keep.
+	Earlier []Digest `json:"earlier,omitempty" audit:"-"`
 	// Baseline is the newest release as a goal, for machines that have missed it. Servers add it to the feed, and never store it.
 	Baseline *Goal `json:"baseline,omitempty"`
 }

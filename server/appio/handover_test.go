@@ -61,7 +61,7 @@ func (r *routed) want(when string, ports ...int) {
 	for _, port := range ports {
 		want = append(want, fmt.Sprint("10.0.0.", port-80, ":", port))
 	}
-	if routes := addresses(starling.IngressRoute{App: "web", Process: "web"}); !slices.Equal(routes, want) || !slices.Equal(listed, want) {
+	if routes := addresses(starling.IngressRoute{App: "web", Process: "web"}).Addresses; !slices.Equal(routes, want) || !slices.Equal(listed, want) {
 		r.T.Errorf("%s: the ingress gets %v and the endpoints say %v, want %v", when, routes, listed, want)
 	}
 }

@@ -41,7 +41,7 @@ func TestIngressNeverOmitsEndpointsThatItCannotRead(t *testing.T) {
 		addresses, err := b.Server.AppIO.IngressAddresses(t.Context(), "us")
 		got := fmt.Sprint(err)
 		if err == nil {
-			got = fmt.Sprint(addresses(starling.IngressRoute{App: "web", Process: "web"}))
+			got = fmt.Sprint(addresses(starling.IngressRoute{App: "web", Process: "web"}).Addresses)
 		}
 		if !strings.Contains(got, want) {
 			t.Fatalf("got %s, want %s", got, want)

@@ -11,8 +11,8 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-func (*backend) IngressAddresses(context.Context, string) (func(starling.IngressRoute) []string, error) {
-	return func(starling.IngressRoute) []string { return []string{"10.0.0.1:80"} }, nil
+func (*backend) IngressAddresses(context.Context, string) (func(starling.IngressRoute) rpc.Pool, error) {
+	return func(starling.IngressRoute) rpc.Pool { return rpc.Pool{Addresses: []string{"10.0.0.1:80"}} }, nil
 }
 
 func (*backend) NoteIngressPoll(string) {}

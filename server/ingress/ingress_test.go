@@ -75,7 +75,7 @@ func TestMergePrefersConfirmedAddresses(t *testing.T) {
 		"{[u] true}":      {{}, unconfirmed},
 		"{[] true}":       nil,
 	} {
-		if got := fmt.Sprint(Merge(pools)); got != want {
+		if got := poolText(Merge(pools)); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
@@ -83,9 +83,9 @@ func TestMergePrefersConfirmedAddresses(t *testing.T) {
 
 func TestTraefikConfiguration(t *testing.T) {
 	routes, lookups := []starling.IngressRoute{{Host: "x.example", App: "a", Process: "web"}, {Host: "y", App: "a", Process: "web"}}, 0
-	got, err := json.Marshal(Traefik(nil, routes, func(r starling.IngressRoute) []string {
+	got, err := json.Marshal(Traefik(nil, routes, func(r starling.IngressRoute) rpc.Pool {
 		lookups++
-		return []string{r.App + ":1", r.Process + ":2"}
+		return rpc.Pool{Addresses: []string{r.App + ":1", r.Process + ":2"}}
 	}))
 	want := strings.NewReplacer("\n", "", "\t", "", "GRPC", " \\u0026\\u0026 HeaderRegexp(`Content-Type`, `^application/grpc($|[+;])`)").Replace(`{"http":{
 		"routers":{
@@ -113,7 +113,7 @@ func TestNamesStayText(t *testing.T) {
 			t.Errorf("%q: %v", host, a.Validate())
 		}
 	}
-	c := Traefik(nil, []starling.IngressRoute{{Host: `a")`}}, func(starling.IngressRoute) []string { return nil })
+	c := Traefik(nil, []starling.IngressRoute{{Host: `a")`}}, func(starling.IngressRoute) rpc.Pool { return rpc.Pool{} })
 	if rule := c.HTTP.Routers[`a")`].Rule; rule != `Host("a\")")` {
 		t.Error(rule)
 	}
@@ -126,7 +126,7 @@ func TestOnlyConnectionsToTheHTTPProxyAreKept(t *testing.T) {
 		"tcp":    {Switch: starling.SwitchProxy, Hosts: []string{"y"}},
 		"direct": {Health: check, Hosts: []string{"z"}},
 	}}}, 1, "x")
-	c := Traefik(ClaimsOf([]*starling.App{app}), app.Routes(), func(starling.IngressRoute) []string { return nil })
+	c := Traefik(ClaimsOf([]*starling.App{app}), app.Routes(), func(starling.IngressRoute) rpc.Pool { return rpc.Pool{} })
 	for name, want := range map[string]string{"a_web_http": shared, "a_tcp_http": singleUse, "a_direct_http": singleUse, "a_web_h2c": shared, "a_direct_h2c": directGRPC} {
 		if got := c.HTTP.Services[name].LoadBalancer.Transport; got != want {
 			t.Errorf("%s uses %q, want %s", name, got, want)
@@ -139,12 +139,12 @@ func TestStickySessionsNeedHosts(t *testing.T) {
 	if app.SetDefaults(); !strings.Contains(fmt.Sprint(app.Validate()), "needs hosts") {
 		t.Error(app.Validate())
 	}
-	c := Traefik(ClaimsOf([]*starling.App{apply(app, 1, "x")}), app.Routes(), func(starling.IngressRoute) []string { return nil })
+	c := Traefik(ClaimsOf([]*starling.App{apply(app, 1, "x")}), app.Routes(), func(starling.IngressRoute) rpc.Pool { return rpc.Pool{} })
 	if got := fmt.Sprint(c.HTTP.Services["a_web_http"].LoadBalancer.Sticky); got != "map[cookie:map[httpOnly:true sameSite:none secure:true]]" || app.Validate() != nil {
 		t.Error(got, app.Validate())
 	}
 	app.Deploy.Sticky = false
-	c = Traefik(ClaimsOf([]*starling.App{app}), app.Routes(), func(starling.IngressRoute) []string { return nil })
+	c = Traefik(ClaimsOf([]*starling.App{app}), app.Routes(), func(starling.IngressRoute) rpc.Pool { return rpc.Pool{} })
 	if got := c.HTTP.Services["a_web_http"].LoadBalancer.Sticky; got != nil {
 		t.Errorf("without the setting: %v", got)
 	}

@@ -43,7 +43,7 @@ func TestWhoGetsVisitors(t *testing.T) {
 		if strings.Join(got, " ") != want {
 			t.Errorf("%s: got %v, want %s", given, got, want)
 		}
-		pool := Pools(endpoints(given))["web"]
+		pool := Pools(endpoints(given), "")["web"]
 		if fmt.Sprint(pool.Addresses) != fmt.Sprint(addresses) || strings.HasPrefix(given, "healthy ") && pool.Unconfirmed {
 			t.Errorf("%s: the ingress gets %+v, and the endpoints say %v", given, pool, addresses)
 		}
@@ -51,11 +51,11 @@ func TestWhoGetsVisitors(t *testing.T) {
 }
 
 func TestEachProcessHasAPoolOfItsListenAddresses(t *testing.T) {
-	got := fmt.Sprint(Pools([]starling.Endpoint{
+	got := poolsText(Pools([]starling.Endpoint{
 		{Address: "a", Port: 1, Health: starling.EndpointHealthy},
 		{Address: "b", ListenAddress: "c", Port: 2, Process: "web", Health: starling.EndpointHealthy},
 		{Address: "a", Port: 3, Process: "api", Health: starling.EndpointHealthy, Doubt: starling.DoubtSlow},
-	}))
+	}, ""))
 	if got != "map[api:{[a:3] true} web:{[a:1 c:2] false}]" {
 		t.Error(got)
 	}
@@ -91,11 +91,58 @@ func TestAnIngressThatStopsPollingIsNamed(t *testing.T) {
 func TestOnlyUnseenAddressesAreInherited(t *testing.T) {
 	before := map[string]rpc.Pool{"web": {Addresses: []string{"heard", "silent"}}, "api": {Addresses: []string{"silent"}}, "job": {Addresses: []string{"heard"}}}
 	pools := map[string]rpc.Pool{"web": {Addresses: []string{"heard"}}, "job": {Addresses: []string{"heard"}}}
-	if before = Inherit(pools, before); fmt.Sprint(pools) != "map[api:{[silent] true} job:{[heard] false} web:{[heard] false}]" {
+	if before = Inherit(pools, before); poolsText(pools) != "map[api:{[silent] true} job:{[heard] false} web:{[heard] false}]" {
 		t.Errorf("after the election: %v", pools)
 	}
 	clear(pools)
-	if Inherit(pools, before); fmt.Sprint(pools) != "map[api:{[silent] true} web:{[silent] true}]" {
+	if Inherit(pools, before); poolsText(pools) != "map[api:{[silent] true} web:{[silent] true}]" {
 		t.Errorf("after a drain of the machine that was heard: %v", pools)
+	}
+}
+
+func poolText(p rpc.Pool) string { return fmt.Sprintf("{%v %t}", p.Addresses, p.Unconfirmed) }
+
+func poolsText(pools map[string]rpc.Pool) string {
+	texts := map[string]string{}
+	for process, p := range pools {
+		texts[process] = poolText(p)
+	}
+	return fmt.Sprint(texts)
+}
+
+func TestVisitorsStayOnOneMachineOnlyWhileReleasesDiffer(t *testing.T) {
+	now := time.Unix(1000, 0)
+	rollout := starling.Goal{Deployment: "b", Artifact: starling.Digest{2}, Previous: starling.Digest{1}, Stage: starling.StageActivate, Deadline: now.Add(time.Second)}
+	staging, ended, restart := rollout, rollout, rollout
+	staging.Stage, ended.Deadline, restart.Artifact = starling.StageFetch, now, rollout.Previous
+	for name, c := range map[string]struct {
+		goal    starling.Goal
+		regions string // the release of each machine
+		cookie  bool
+	}{
+		"before the rollout":                {staging, "aaa", false},
+		"before the first switch":           {rollout, "aaa", true},
+		"between waves":                     {rollout, "baa", true},
+		"after the last switch":             {rollout, "bbb", false},
+		"the only machine":                  {rollout, "a", false},
+		"a restart begins":                  {restart, "aaa", false},
+		"no machine could switch":           {ended, "aaa", false},
+		"a machine was left behind":         {ended, "bba", true},
+		"another region is behind":          {ended, "bb aa", true},
+		"another region has no machines":    {ended, "bb ", false},
+		"a region has yet to begin its own": {rollout, "b a", true},
+	} {
+		var pools []rpc.Pool
+		for i, releases := range strings.Split(c.regions, " ") {
+			var list []starling.Endpoint
+			for j, release := range releases {
+				list = append(list, starling.Endpoint{Address: fmt.Sprint(i, "-", j), Port: 80, Health: starling.EndpointHealthy, Release: string(release)})
+			}
+			pools = append(pools, Pools(list, Arriving(&c.goal, now))["web"])
+		}
+		services := Traefik(nil, []starling.IngressRoute{{Host: "x", App: "a", Process: "web"}}, func(starling.IngressRoute) rpc.Pool { return Merge(pools) }).HTTP.Services
+		if got := services["a_web_http"].LoadBalancer.Sticky != nil; got != c.cookie || services["a_web_h2c"].LoadBalancer.Sticky != nil {
+			t.Errorf("%s: %+v", name, services)
+		}
 	}
 }

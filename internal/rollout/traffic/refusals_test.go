@@ -84,3 +84,35 @@ func TestUsualRefusalsAreNoOutage(t *testing.T) {
 		}
 	}
 }
+
+// atFirst gives every visitor a result until some age.
+func atFirst(r Result, until time.Duration) behaviour {
+	return func(path string, age time.Duration) (Result, time.Duration) {
+		if path != probePath && age < until {
+			return r, time.Millisecond
+		}
+		return normal(path, age)
+	}
+}
+
+func TestWhatAnySwitchCausesFailsNoRelease(t *testing.T) {
+	mostly := func(r Result) behaviour { return answersEvery(5, Served, answers(r, probePath)) }
+	for name, c := range map[string]struct {
+		fresh behaviour
+		want  string
+	}{
+		"sessions are lost for a moment": {atFirst(ClientError, 10*time.Second), "^$"},
+		"sessions never return":          {atFirst(ClientError, time.Hour), "^wave 1: .*4xx"},
+		"most sessions never return":     {mostly(ClientError), "^wave 1: .*4xx"},
+		"pages answer 404 for as long":   {atFirst(Unrecognized, 10*time.Second), "^wave 1: .*4xx"},
+		"other releases' assets":         {answersEvery(2, Foreign, answersEvery(2, Foreign, normal)), "^$"},
+		"those, and its pages are 404":   {answersEvery(5, Unrecognized, answers(Foreign, probePath)), "^wave 1: .*4xx"},
+	} {
+		for _, rate := range []float64{15, 100} {
+			s := site{old: normal, fresh: c.fresh, machines: 3, rate: rate, before: []string{"/"}, after: []string{"/"}}
+			if harm, took := s.deploy(1); !regexp.MustCompile(c.want).MatchString(harm) {
+				t.Errorf("%s, %v visitors a second: %q after %s, want %q", name, rate, harm, took, c.want)
+			}
+		}
+	}
+}
