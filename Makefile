@@ -110,6 +110,14 @@ test-recipes: tools ## Integration: Deploy the apps of docs/recipes.md
 	@ls /etc/apache2/mods-available/php*.load >/dev/null 2>&1 || packaging/need.sh libapache2-mod-php
 	$(GOTEST) ./e2e -run TestRecipes -timeout 30m -recipes
 
+# Vite, Next.js and Django apps behind Traefik, with visitors in Chromium. ONLY=vite runs one app.
+.PHONY: test-assets
+test-assets: tools build ## Integration: Check in Chromium that no resource fails while releases change
+	@packaging/need.sh node:nodejs npm chromium gunicorn django-admin:python3-django /usr/lib/python3/dist-packages/whitenoise/base.py:python3-whitenoise
+	@/usr/bin/python3 -c 'import ensurepip' 2>/dev/null || packaging/need.sh python3-venv
+	@packaging/page.sh --must
+	traefik=$$(packaging/traefik.sh) && STARLING_TEST_TRAEFIK=$$traefik ONLY='$(ONLY)' node --test --test-reporter=spec e2e/assets/assets.test.mjs
+
 # Real servers under each switch method: docs/contributing/switching-results.md. It needs root. ONLY=puma-proxy runs fewer cases.
 .PHONY: test-switching
 test-switching: build ## Integration: Switch real servers by each method (root)
@@ -198,7 +206,7 @@ test-behaviour: tools build ## Check: Compare what apps and scripts see with the
 # Every stage of .ci/run at full size, and those that it omits. It needs root, 16 GB of memory, 50 GB of disk and several hours.
 test-all: ## Check: Run every stage of CI at full size, and those that it omits (root, hours)
 	FULL=1 packaging/stages.sh ci-tools lint build compat cross test test-slow-packages test-slow-e2e test-latency test-simulators test-race-packages test-race-clusters \
-		test-behaviour demo demo-installed test-switching verdicts backups test-dockerfiles test-imagediff test-imageapps test-images test-web test-clients test-recipes \
+		test-behaviour demo demo-installed test-switching verdicts backups test-dockerfiles test-imagediff test-imageapps test-images test-web test-clients test-recipes test-assets \
 		fuzz mutants model soak histories wan wan-short cell-short cell growth day-short day serving bench-update chaos test-hosts test-package test-vm
 
 prebuild: ## Prerequisites: Compile what test-slow and test-race need

@@ -1,0 +1,1 @@
+window.app = { release: '@RELEASE@', lazy: () => import('lazy') }

@@ -1,0 +1,3 @@
+import './style.css'
+
+window.app = { release: '@RELEASE@', lazy: () => import('./lazy.js') }
