@@ -207,5 +207,8 @@ func (m *machine) checkAtRest(g *starling.Goal) {
 		m.require(reported(starling.MachineFailed), "a bad release is reported")
 	case startable(g):
 		m.require(m.runs(g) && reported(starling.MachineHealthy), "a good release that is due runs")
+		for _, earlier := range g.Earlier {
+			m.require(m.files[earlier] || defect(earlier[31]) == wrongArch, "a machine has the releases whose assets it serves")
+		}
 	}
 }

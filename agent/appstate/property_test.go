@@ -76,6 +76,9 @@ func play(seed uint64, reached map[string]int) *machine {
 	spec := &m.servers.spec
 	spec.Keep = pick(m, 1, 3)
 	spec.Container, spec.Provenance = pick(m, nil, nil, new(starling.Container)), pick(m, nil, nil, new(starling.ProvenanceDemand))
+	if seed%3 == 0 {
+		spec.Assets = map[string]string{"/assets": "dist"}
+	}
 	m.servers.deploy(sound, "web")
 	weighted := slices.Concat(slices.Repeat([]action{work}, pick(m, 15, 40)), slices.Repeat([]action{proceed}, 8))
 	for _, a := range actions { // each seed omits some, so that the others reach deeper states

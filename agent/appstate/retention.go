@@ -56,6 +56,7 @@ func (e ReleaseLost) apply(s *State) bool {
 	}
 	s.logError("a release has been removed from this machine; it will be fetched again if needed", "artifact", e.Artifact.Short())
 	s.rec.release(e.Artifact).Complete = false
+	s.attempts.earlier = slices.DeleteFunc(s.attempts.earlier, func(d starling.Digest) bool { return d == e.Artifact })
 	s.removing[e.Artifact] = true
 	s.recordChanged()
 	s.emit(Remove(e))

@@ -2,6 +2,7 @@ package appstate_test
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -44,7 +45,21 @@ func (s *servers) begin(artifact starling.Digest, spec starling.DeploySpec) {
 	s.open, s.goal = true, starling.Goal{
 		App: "shop", Generation: generation, Deployment: fmt.Sprint("d", generation.Sequence), Lineage: s.goal.Lineage,
 		Artifact: artifact, Previous: s.release().Artifact, Deploy: spec, Stage: starling.StageFetch, Deadline: time.Unix(1, 0),
+		Earlier: s.earlier(artifact),
 	}
+}
+
+// earlier returns Goal.Earlier for the next goal.
+func (s *servers) earlier(next starling.Digest) []starling.Digest {
+	if s.spec.Assets == nil || s.goal.Deleted {
+		return nil
+	}
+	all := slices.Clone(s.goal.Earlier)
+	if s.goal.Cutoff > 0 && defectOf(&s.goal) != forged { // no machine stages that one, so it has no wave
+		all = slices.Insert(all, 0, s.goal.Artifact)
+	}
+	all = slices.DeleteFunc(all, func(d starling.Digest) bool { return d.IsZero() || d == next })
+	return all[:min(len(all), s.spec.Keep-1)]
 }
 
 func (s *servers) beginUrgently(artifact starling.Digest, spec starling.DeploySpec) {
@@ -87,7 +102,11 @@ func (s *servers) asRevert(generation starling.Generation) starling.Goal {
 	}
 }
 
-func (s *servers) revert() { s.open, s.goal = false, s.asRevert(s.goal.Generation.Next()) }
+func (s *servers) revert() {
+	back := s.asRevert(s.goal.Generation.Next())
+	back.Earlier = s.earlier(back.Artifact)
+	s.open, s.goal = false, back
+}
 
 func (s *servers) stop() {
 	r := s.release()
