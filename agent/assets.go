@@ -13,10 +13,7 @@ import (
 // offerAssets tells the app's store which releases' files the proxy is to serve.
 func (p *app) offerAssets() {
 	rec := p.state.Record()
-	offer := &assets.Offer{Shown: rec.Shown(), Next: rec.Next()}
-	for _, e := range rec.Releases { // also one whose download is about to end
-		offer.Kept = append(offer.Kept, e.Artifact)
-	}
+	offer := &assets.Offer{Kept: rec.Offered(), Shown: rec.Shown(), Next: rec.Next()}
 	if rec.Goal != nil {
 		offer.Goal = &rec.Goal.Deploy
 	}

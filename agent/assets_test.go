@@ -124,11 +124,13 @@ func TestTheFirstSwitchWaitsForTheIngressOnlyIfPagesCouldBreak(t *testing.T) {
 		edit           func(*starling.Goal)
 		visited, waits bool
 	}{
-		"with visitors":    {hosted, true, true},
-		"without visitors": {hosted, false, false},
-		"without hosts":    {proxied, true, false},
-		"with assets":      {func(g *starling.Goal) { hosted(g); withAssets(g) }, true, false},
-		"a rollback":       {func(g *starling.Goal) { hosted(g); g.Priority = starling.MaxPriority }, true, false},
+		"with visitors":     {hosted, true, true},
+		"without visitors":  {hosted, false, false},
+		"without hosts":     {proxied, true, false},
+		"with assets":       {func(g *starling.Goal) { hosted(g); withAssets(g) }, true, false},
+		"after an approval": {func(g *starling.Goal) { hosted(g); withAssets(g); g.Deploy.Strategy.Approval = true }, true, true},
+		"on one machine":    {func(g *starling.Goal) { hosted(g); g.Lone = true }, true, false},
+		"a rollback":        {func(g *starling.Goal) { hosted(g); g.Priority = starling.MaxPriority }, true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, m := sharing(t)

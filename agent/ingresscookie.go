@@ -31,11 +31,13 @@ func (o *operator) noteRollout(g *starling.Goal) {
 func (a *activation) awaitCookie(ctx context.Context) error {
 	goal, was, began := a.spec.Goal, a.was.goal, a.rollout.Load()
 	switch {
-	case !goal.Deploy.HasHosts(), goal.Deploy.Sticky, goal.Artifact == was.Artifact:
+	case !goal.Deploy.HasHosts(), goal.Deploy.Sticky, goal.Lone, goal.Artifact == was.Artifact:
 		return nil
 	case goal.AtOnce, goal.Priority == starling.MaxPriority, began == nil, began.generation != goal.Generation:
 		return nil
-	case a.assets.Has(goal.Artifact) && a.assets.Has(was.Artifact), !a.mayHaveVisitors(was):
+	case !a.mayHaveVisitors(was):
+		return nil
+	case a.assets.Has(goal.Artifact) && a.assets.Has(was.Artifact) && !goal.Deploy.Strategy.Approval: // see appstate.Record.Next
 		return nil
 	}
 	wait := cookieDelay - time.Since(began.at)

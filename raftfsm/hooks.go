@@ -141,7 +141,7 @@ func (t *tx) letGo(d *starling.Deployment, g *starling.Goal, all starling.Cutoff
 	}
 	g.Held = held
 	if !g.Stage.AtLeast(starling.StageActivate) {
-		g.Stage, g.Cutoff, g.Ahead = starling.StageActivate, all, ahead
+		activateGoal(d, g, all, ahead)
 	}
 }
 

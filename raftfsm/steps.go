@@ -37,9 +37,15 @@ func (t *tx) begin(d *starling.Deployment, g *row[starling.Goal], step int) erro
 		} else if d.ExactWaves {
 			ahead = mergeMax(g.Ahead, ahead)
 		}
-		g.Stage, g.Cutoff, g.Ahead = starling.StageActivate, all, ahead
+		activateGoal(d, g, all, ahead)
 	})
 	return nil
+}
+
+// activateGoal lets the machines below the cutoffs switch.
+func activateGoal(d *starling.Deployment, g *starling.Goal, all starling.Cutoff, ahead map[string]starling.Cutoff) {
+	g.Stage, g.Cutoff, g.Ahead = starling.StageActivate, all, ahead
+	g.Lone = g.Deploy.HasHosts() && d.Machines.Target == 1
 }
 
 // reach returns the cutoffs of the step under way.

@@ -7,6 +7,31 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
+// Offered returns the releases whose assets the machine keeps, the last used first. One may still be downloading.
+func (r *Record) Offered() (offered []starling.Digest) {
+	for _, e := range r.Releases {
+		if !e.Withdrawn {
+			offered = append(offered, e.Artifact)
+		}
+	}
+	return offered
+}
+
+// followEarlier applies Goal.Earlier of a new generation. Those releases outlast one that no visitor has seen. After a
+// missed goal they are the only ones whose assets are known to be public, because the list ends where settings have changed.
+func (s *State) followEarlier(g *starling.Goal) {
+	if old := s.rec.Goal; old != nil && g.Generation != old.Generation.Next() && len(g.Deploy.Assets) > 0 {
+		for i := range s.rec.Releases {
+			s.rec.Releases[i].Withdrawn = true
+		}
+	}
+	for _, earlier := range slices.Backward(g.Earlier) {
+		if s.rec.Holds(earlier) {
+			s.rec.use(earlier, s.now)
+		}
+	}
+}
+
 // Shown returns the releases of which visitors may have pages, from this machine or another.
 func (r *Record) Shown() (shown []starling.Digest) {
 	if r.Running != nil {

@@ -83,3 +83,15 @@ func TestAReleaseThatNeverServedIsRemovedFirst(t *testing.T) {
 	s.send(offer(goal(5, 5, 2, withAssets(2, 1), beforeWave)))
 	same(t, "the releases", firstBytes(s.Record().Kept()...), "[2 1]")
 }
+
+func TestAMissedGoalMayHaveWithdrawnAssets(t *testing.T) {
+	for want, g := range map[string]*starling.Goal{
+		"[5 2 1]": goal(3, 5, 2, withAssets()),
+		"[5]":     goal(4, 5, 2, withAssets()),
+		"[5 2]":   goal(4, 5, 2, withAssets(2)),
+	} {
+		s := serving(t, goal(2, 2, 1, withAssets(1)), 1)
+		s.send(offer(g))
+		same(t, "the releases whose assets are kept", firstBytes(s.Record().Offered()...), want)
+	}
+}

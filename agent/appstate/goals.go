@@ -2,7 +2,6 @@ package appstate
 
 import (
 	"maps"
-	"slices"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -93,11 +92,7 @@ func (s *State) accept(g *starling.Goal) {
 
 func (s *State) beginGeneration(g *starling.Goal) {
 	s.logInfo("new goal", "generation", g.Generation.String(), "artifact", g.Artifact.Short(), "deployment", g.Deployment)
-	for _, earlier := range slices.Backward(g.Earlier) { // so that they outlast a release that no visitor has seen
-		if s.rec.Holds(earlier) {
-			s.rec.use(earlier, s.now)
-		}
-	}
+	s.followEarlier(g)
 	if !g.Artifact.IsZero() {
 		s.rec.use(g.Artifact, s.now)
 	}

@@ -56,6 +56,8 @@ type ReleaseRecord struct {
 	Complete bool            `json:"complete"`
 	UsedAt   time.Time       `json:"used_at"`
 	Unused   bool            `json:"unused,omitempty"` // it was staged, and no goal has asked for it
+	// Withdrawn: its assets are no longer served, because the machine has missed a goal that may have withdrawn some.
+	Withdrawn bool `json:"withdrawn,omitempty"`
 }
 
 // Stood is an app's state from before the machine was drained.
@@ -146,7 +148,7 @@ func (r *Record) use(artifact starling.Digest, now time.Time) {
 		e = *old
 		r.forget(artifact)
 	}
-	e.UsedAt, e.Unused = now, false
+	e.UsedAt, e.Unused, e.Withdrawn = now, false, false
 	r.Releases = slices.Insert(r.Releases, 0, e)
 }
 

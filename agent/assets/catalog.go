@@ -78,8 +78,9 @@ func (o *Offer) update(release starling.Digest, x *index) (changed bool) {
 		x.Shown, changed = true, true
 	}
 	if o.Goal != nil {
-		p, before := policyOf(o.Goal), len(x.Files)
-		if maps.DeleteFunc(x.Files, func(url string, _ indexed) bool { return !p.allows(url) }); len(x.Files) < before {
+		p, folders, before := policyOf(o.Goal), o.folders(), len(x.Files)
+		maps.DeleteFunc(x.Files, func(url string, f indexed) bool { return !p.allows(url) || !slices.Contains(folders, f.Folder) })
+		if len(x.Files) < before {
 			x.Settings, changed = "", true
 		}
 	}
@@ -88,8 +89,8 @@ func (o *Offer) update(release starling.Digest, x *index) (changed bool) {
 
 // catalog merges updated indexes.
 func (o *Offer) catalog(indexes map[starling.Digest]*index) *catalog {
-	c, folders := &catalog{Version: formatVersion, Files: map[string]listed{}}, o.folders()
-	for _, f := range folders {
+	c := &catalog{Version: formatVersion, Files: map[string]listed{}}
+	for _, f := range o.folders() {
 		c.Prefixes = append(c.Prefixes, f.Prefix)
 	}
 	for _, release := range slices.Backward(o.Kept) {
@@ -98,9 +99,7 @@ func (o *Offer) catalog(indexes map[starling.Digest]*index) *catalog {
 			continue
 		}
 		for url, f := range x.Files {
-			if slices.Contains(folders, f.Folder) {
-				c.Files[url] = listed{f.Content, append(c.Files[url].Releases, release.Short())}
-			}
+			c.Files[url] = listed{f.Content, append(c.Files[url].Releases, release.Short())}
 		}
 	}
 	return c

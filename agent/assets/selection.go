@@ -45,7 +45,7 @@ type policy struct {
 }
 
 func policyOf(spec *starling.DeploySpec) policy {
-	p := policy{spec: spec, hidden: webfiles.PrivateExtensions()}
+	p := policy{spec: spec, hidden: append(webfiles.PrivateExtensions(), "map")} // many apps refuse their source maps, and no page needs one
 	if web := spec.WebPart(); web != nil {
 		p.hidden = append(p.hidden, hiddenBy(web.Run)...)
 	}

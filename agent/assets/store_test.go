@@ -148,7 +148,7 @@ func TestNothingElseBecomesPublic(t *testing.T) {
 	m.deploy(1, spec(inDist, "sh", "-c", "exec $STARLING_BIN serve . --hide=*.CSV,xls"), map[string]string{
 		"dist/a.js": "a", "dist/deep/b.pdf": "b", "dist/alias.js": "-> deep/../a.js", "dist/empty.css": "",
 		"server.js": "private", "dist2/c.js": "private", "dist/.env": "private", "dist/.git/x.js": "private", "dist/app.db": "private",
-		"dist/starling.hcl": "private", "dist/users.csv": "private", "dist/dump.sql.gz": "private", "dist/page.html": "private", "dist/README": "private",
+		"dist/a.js.map": "private", "dist/a.js.map.gz": "private", "dist/starling.hcl": "private", "dist/users.csv": "private", "dist/dump.sql.gz": "private", "dist/page.html": "private", "dist/README": "private",
 		"dist/out.js": "-> ../server.js", "dist/abs.js": "-> /a.js", "dist/env.js": "-> .env", "dist/db.js": "-> app.db", "dist/loop.js": "-> loop.js", "dist/up": "-> ..",
 	})
 	m.serves("a folder", map[string]string{"/assets/a.js": "a", "/assets/deep/b.pdf": "b", "/assets/alias.js": "a", "/assets/empty.css": ""})
@@ -172,7 +172,7 @@ func TestLaterSettingsWithdrawFilesOfEarlierReleases(t *testing.T) {
 	fixed.WithdrawAssets = []string{"/assets/leak*"}
 	m.deploy(3, fixed, nil)
 	m.serves("after the fix", map[string]string{"/assets/a1.js": "a"})
-	m.deploy(2, spec(inDist), nil)
+	m.deploy(2, s, nil)
 	m.serves("after a rollback to a release without the files", map[string]string{"/assets/a1.js": "a"})
 	m.deploy(1, spec(inDist), first)
 	m.serves("after a rollback to their own release", map[string]string{"/assets/a1.js": "a", "/assets/leak.js": "secret", "/assets/users.csv": "secret"})

@@ -190,12 +190,15 @@ func TestOtherSitesMayReadAssetsOnlyIfTheAppLetsThem(t *testing.T) {
 }
 
 // site has a first page behind a redirect. That names scripts, of which it serves some.
-func site(named []string, served ...string) http.HandlerFunc {
+func site(named []string, served ...string) http.HandlerFunc { return siteAt("..", named, served...) }
+
+// siteAt is site with another start of the scripts' URLs, in which HOST stands for the request's.
+func siteAt(base string, named []string, served ...string) http.HandlerFunc {
 	mux := http.NewServeMux()
 	mux.Handle("/{$}", http.RedirectHandler("/en/", http.StatusFound))
-	mux.HandleFunc("/en/", func(w http.ResponseWriter, _ *http.Request) {
+	mux.HandleFunc("/en/", func(w http.ResponseWriter, r *http.Request) {
 		for _, name := range named {
-			fmt.Fprintf(w, `<script src="../assets/%s.js"></script>`, name)
+			fmt.Fprintf(w, `<script src="%s/assets/%s.js"></script>`, strings.Replace(base, "HOST", r.Host, 1), name)
 		}
 	})
 	for _, name := range served {
@@ -219,6 +222,11 @@ func TestAMissingScriptCountsOnlyAgainstItsOwnRelease(t *testing.T) {
 		"all of its page's":                  {second: site([]string{"x-2"}), asks: "x-2", want: failed},
 		"all of its page's, from the store":  {second: site([]string{"app-2"}), asks: "app-2", want: failed},
 		"another's, while its own are gone":  {second: site([]string{"x-2"}), asks: "gone-1", want: refused},
+		"all of its page's, by full URLs":    {second: siteAt("https://HOST", []string{"x-2"}), asks: "x-2", want: failed},
+		"its page's, through a CDN":          {second: siteAt("//cdn.example", []string{"x-2"}), asks: "x-2", want: refused},
+		"another's, through a CDN":           {second: siteAt("//cdn.example", []string{"x-2"}), asks: "gone-1", want: excused},
+		"without a page, with a hash":        {second: http.NotFound, asks: "gone-1", want: excused},
+		"without a page or a hash":           {second: http.NotFound, asks: "plain", want: refused},
 		"no release has ever served scripts": {second: site([]string{"app-2"}), asks: "app-2", want: excused, noHistory: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -235,12 +243,13 @@ func TestAMissingScriptCountsOnlyAgainstItsOwnRelease(t *testing.T) {
 				})
 				return c
 			}
-			if p.run(1, site([]string{"app-1"}, "app-1")); !c.noHistory {
+			if p.run(1, site([]string{"app-1"}, "app-1", "plain")); !c.noHistory {
 				count("1", "app-1")
+				count("1", "plain")
 			}
 			p.run(2, c.second)
 			count("2", "first-9")
-			testenv.Until(t, time.Minute, "the first page is known", func() bool { return s.pages.of("2", "", []byte("GET / HTTP/1.1\r\n\r\n")).named > 0 })
+			testenv.Until(t, time.Minute, "the first page is known", func() bool { return s.pages.of("2", "", []byte("GET / HTTP/1.1\r\n\r\n")).seen })
 			if got := count("2", c.asks); fmt.Sprintf("%d refused, %d failed", got.Refused, got.Errors) != c.want || got.LoggedProbes+got.LoggedProbeErrors != 0 {
 				t.Errorf("got %+v, want %s", got, c.want)
 			}

@@ -21,6 +21,7 @@ const (
 	lookPause      = 10 * time.Second
 	lookTimeout    = 10 * time.Second
 	maxRedirects   = 3
+	maxNamedFiles  = 128
 	maxLookedFiles = 16
 )
 
@@ -36,17 +37,23 @@ const (
 
 // firstPage is what a release's first page has shown.
 type firstPage struct {
-	named   int      // local scripts and style sheets
-	missing []string // URL paths of those that answer 404
+	seen    bool     // a look has ended
+	named   []string // URL paths of its scripts and style sheets, also on other hosts, which may be a CDN in front of the app
+	local   int      // those of them that are on its own host
+	missing int      // those of them that answer 404
 }
 
 // blame decides whether a file is the release's own. inStore: some release has it among its assets; own: this one does.
 func (p firstPage) blame(name string, inStore, own bool) lack {
-	named, broken := slices.Contains(p.missing, name), 2*len(p.missing) > p.named
+	named, broken := slices.Contains(p.named, name), 2*p.missing > p.local
 	switch {
-	case named && broken && (own || !inStore):
+	case inStore && !own:
+		return othersFile
+	case named && broken:
 		return brokenPage
-	case own, !inStore && (named || broken):
+	case own, named, broken:
+		return ownFile
+	case p.seen && p.local == 0 && !webfiles.MayHaveHash(name): // nothing shows that the release serves any script
 		return ownFile
 	}
 	return othersFile
@@ -76,7 +83,7 @@ func (p *firstPages) of(release, backend string, head []byte) firstPage {
 	if p.release != release {
 		p.release, p.page, p.looks, p.lookedAt = release, firstPage{}, 0, time.Time{}
 	}
-	if p.page.named > 0 || p.looks == maxLooks || time.Since(p.lookedAt) < lookPause {
+	if len(p.page.named) > 0 || p.looks == maxLooks || time.Since(p.lookedAt) < lookPause {
 		return p.page
 	}
 	p.looks, p.lookedAt = p.looks+1, time.Now()
@@ -94,7 +101,7 @@ func (p *firstPages) of(release, backend string, head []byte) firstPage {
 		page := l.firstPage()
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if p.release == release && page.named > 0 {
+		if p.release == release {
 			p.page = page
 		}
 	}()
@@ -107,40 +114,42 @@ type look struct {
 	header        http.Header
 }
 
-func (l *look) firstPage() (page firstPage) {
+func (l *look) firstPage() firstPage {
 	ctx, cancel := context.WithTimeout(context.Background(), lookTimeout)
 	defer cancel()
-	for _, name := range l.namedFiles(ctx, "/", maxRedirects) {
-		res, err := l.get(ctx, name, "*/*")
+	page := firstPage{seen: true}
+	for _, r := range l.resources(ctx, "/", maxRedirects) {
+		if !webfiles.IsCode(r.Path) || len(page.named) == maxNamedFiles || slices.Contains(page.named, r.Path) {
+			continue
+		}
+		if page.named = append(page.named, r.Path); r.Host != "" && r.Host != l.host || page.local == maxLookedFiles {
+			continue
+		}
+		res, err := l.get(ctx, r.Path, "*/*")
 		if err != nil {
 			return firstPage{}
 		}
 		_ = res.Body.Close() // only the status matters
-		if page.named++; res.StatusCode == http.StatusNotFound {
-			page.missing = append(page.missing, name)
+		if page.local++; res.StatusCode == http.StatusNotFound {
+			page.missing++
 		}
 	}
 	return page
 }
 
-func (l *look) namedFiles(ctx context.Context, at string, redirects int) (names []string) {
+func (l *look) resources(ctx context.Context, at string, redirects int) []webfiles.Resource {
 	res, err := l.get(ctx, at, "text/html")
 	if err != nil {
 		return nil
 	}
 	defer res.Body.Close()
 	if to, err := res.Location(); err == nil && redirects > 0 && to.Host == l.host {
-		return l.namedFiles(ctx, to.Path, redirects-1)
+		return l.resources(ctx, to.Path, redirects-1)
 	} else if res.StatusCode != http.StatusOK {
 		return nil
 	}
-	resources := webfiles.LocalResources(at, res.Body)
-	for _, r := range append(resources["script"], resources["link"]...) {
-		if webfiles.IsCode(r.Path) && len(names) < maxLookedFiles && !slices.Contains(names, r.Path) {
-			names = append(names, r.Path)
-		}
-	}
-	return names
+	all := webfiles.Resources(at, res.Body)
+	return append(all["script"], all["link"]...)
 }
 
 func (l *look) get(ctx context.Context, path, accept string) (*http.Response, error) {

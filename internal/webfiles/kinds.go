@@ -4,6 +4,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"unicode"
 )
 
 func extensionOf(name string) string { return strings.ToLower(strings.TrimPrefix(path.Ext(name), ".")) }
@@ -22,4 +23,9 @@ func IsCode(name string) bool {
 func IsDisplayed(name string) bool {
 	kind, _, _ := strings.Cut(MediaType(name), "/")
 	return IsCode(name) || kind == "font" || kind == "image"
+}
+
+// MayHaveHash reports whether a bundler may have derived a URL path from the file's content, so that it differs between releases.
+func MayHaveHash(name string) bool {
+	return strings.ContainsFunc(name, func(r rune) bool { return unicode.IsDigit(r) || unicode.IsUpper(r) })
 }

@@ -18,11 +18,12 @@ const (
 // Resource is a script or style sheet.
 type Resource struct {
 	Path     string // of its URL
+	Host     string // empty if its URL names none
 	IsModule bool
 }
 
-// LocalResources returns the scripts and style sheets that the page with a URL path loads from its own host, by the name of their element.
-func LocalResources(at string, page io.Reader) map[string][]Resource {
+// Resources returns the scripts and style sheets that the page with a URL path loads, by the name of their element.
+func Resources(at string, page io.Reader) map[string][]Resource {
 	all := map[string][]Resource{}
 	base, hasBase := &url.URL{Path: at}, false
 	for tokens := html.NewTokenizer(io.LimitReader(page, maxPageBytes)); tokens.Next() != html.ErrorToken; {
@@ -39,9 +40,9 @@ func LocalResources(at string, page io.Reader) map[string][]Resource {
 				return nil
 			}
 			base, hasBase = u, true
-		case u.Scheme != "" || u.Host != "":
+		case u.Scheme != "" && u.Host == "": // such as data:
 		case tag.Data == "script", tag.Data == "link" && slices.Contains([]string{"stylesheet", "modulepreload"}, strings.ToLower(attributes["rel"])):
-			all[tag.Data] = append(all[tag.Data], Resource{u.Path, attributes["type"] == "module"})
+			all[tag.Data] = append(all[tag.Data], Resource{u.Path, u.Host, attributes["type"] == "module"})
 		}
 	}
 	return all

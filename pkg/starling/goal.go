@@ -58,7 +58,7 @@ const (
 )
 
 // Goal is what machines should run for an app. Within a generation only Stage, Cutoff,
-// Ahead, RankLimits and Revision change, which only rise, and Held, which only shrinks.
+// Ahead, RankLimits and Revision change, which only rise, Held, which only shrinks, and Lone.
 type Goal struct {
 	App        string     `json:"app"`
 	Home       string     `json:"home"`
@@ -104,6 +104,8 @@ type Goal struct {
 	TrialSince Generation `json:"trial_since,omitzero" audit:"-"`
 	// Earlier are the releases whose Deploy.Assets machines also serve, the newest first. With Artifact, there are at most Deploy.Keep.
 	Earlier []Digest `json:"earlier,omitempty" audit:"-"`
+	// Lone says that an app with hosts had one machine when the wave began, so no ingress has a choice to make.
+	Lone bool `json:"lone,omitempty" audit:"-"`
 	// Baseline is the newest release as a goal, for machines that have missed it. Servers add it to the feed, and never store it.
 	Baseline *Goal `json:"baseline,omitempty"`
 }

@@ -21,11 +21,12 @@ func (s *Site) Check() error {
 		return fmt.Errorf("%s: %w: set build.output to the directory of the built site", indexPage, err)
 	}
 	defer f.Close()
-	resources := webfiles.LocalResources("/", f)
+	resources := webfiles.Resources("/", f)
 	return cmp.Or(s.checkResources(resources["script"]), s.checkResources(resources["link"]))
 }
 
 func (s *Site) checkResources(resources []webfiles.Resource) error {
+	resources = slices.DeleteFunc(resources, func(r webfiles.Resource) bool { return r.Host != "" })
 	var missing []string
 	for _, r := range resources {
 		if r.IsModule && slices.Contains([]string{".ts", ".tsx", ".jsx"}, path.Ext(r.Path)) {
