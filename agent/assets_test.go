@@ -107,7 +107,7 @@ func TestAssetsOfImages(t *testing.T) {
 	for _, version := range []string{"v1", "v2"} {
 		m.deploy(helperImage(t, version, "ok", func(img *testimage.Image) {
 			link := func(name, target string) testimage.Entry {
-				return testimage.Entry{Header: tar.Header{Name: "app/public/" + name + ".js", Typeflag: tar.TypeSymlink, Linkname: target}}
+				return testimage.Entry{Name: "app/public/" + name + ".js", Typeflag: tar.TypeSymlink, Linkname: target}
 			}
 			img.Layers = append(img.Layers,
 				testimage.Files(map[string][]byte{"app/public/" + version + ".js": []byte("replaced"), "app/public/deleted.js": nil, "app/public/sub/low.js": []byte("low"), "app/server.js": nil}),

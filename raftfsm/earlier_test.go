@@ -32,8 +32,22 @@ func TestAGoalNamesTheReleasesOfWhichVisitorsMayHavePages(t *testing.T) {
 		"a withdrawal is removed":   {goal(3, func(g *starling.Goal) { g.Deploy.WithdrawAssets = []string{"/assets/a.js"} }), goal(4), nil},
 		"the server hid files":      {goal(3, func(g *starling.Goal) { g.Deploy.Run = []string{"./web", "--hide", "csv"} }), goal(4), nil},
 	} {
-		if got := earlierReleases(c.old, c.next); !slices.Equal(got, c.want) {
+		if got := earlierReleases(c.old, c.next, false); !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+	for name, c := range map[string]struct {
+		d    starling.Deployment
+		seen bool
+	}{
+		"its canary could not start":         {starling.Deployment{Machines: starling.Counts{Failed: 1}}, false},
+		"its canary has failed its visitors": {starling.Deployment{Machines: starling.Counts{Healthy: 1}}, true},
+		"one of two canaries has started":    {starling.Deployment{Machines: starling.Counts{Healthy: 1, Failed: 1}}, true},
+		"it is cancelled during a switch":    {starling.Deployment{}, true},
+		"it crashes in a later wave":         {starling.Deployment{Wave: 1, Machines: starling.Counts{Failed: 2}}, true},
+	} {
+		if got := earlierReleases(goal(3), goal(2), neverStarted(&c.d)); slices.Contains(got, starling.Digest{3}) != c.seen {
+			t.Errorf("%s: got %v", name, got)
 		}
 	}
 }

@@ -95,3 +95,11 @@ func TestAMissedGoalMayHaveWithdrawnAssets(t *testing.T) {
 		same(t, "the releases whose assets are kept", firstBytes(s.Record().Offered()...), want)
 	}
 }
+
+func TestARevertKeepsOnlyAssetsThatHadVisitors(t *testing.T) {
+	for want, earlier := range map[string][]byte{"[2 3 1]": {3, 1}, "[2 1]": {1}} {
+		s := serving(t, goal(2, 2, 1, withAssets(1)), 1, 3)
+		s.send(offer(goal(3, 3, 2, withAssets(2, 1))), offer(goal(4, 2, 2, withAssets(earlier...), asRevert)))
+		same(t, "the releases whose assets are kept", firstBytes(s.Record().Offered()...), want)
+	}
+}

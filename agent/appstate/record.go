@@ -56,7 +56,7 @@ type ReleaseRecord struct {
 	Complete bool            `json:"complete"`
 	UsedAt   time.Time       `json:"used_at"`
 	Unused   bool            `json:"unused,omitempty"` // it was staged, and no goal has asked for it
-	// Withdrawn: its assets are no longer served, because the machine has missed a goal that may have withdrawn some.
+	// Withdrawn: its assets are no longer served, because it had no visitors, or a goal that the machine missed may have withdrawn some.
 	Withdrawn bool `json:"withdrawn,omitempty"`
 }
 

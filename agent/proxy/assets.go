@@ -30,8 +30,13 @@ func (x *exchange) answerForAsset() http.Handler {
 		}
 		return nil
 	}
-	if asset != nil || status == http.StatusNotFound && webfiles.IsCode(name) {
-		x.record.lacked(x.blame(name, asset != nil, own))
+	switch {
+	case asset != nil && !own:
+		x.record.lacked(othersFile)
+	case own, status == http.StatusNotFound && webfiles.IsCode(name):
+		x.record.lacked(x.firstPage().blame(name, own))
+	case fallback && webfiles.IsCode(name):
+		x.record.lacked(x.firstPage().blameFallback(name))
 	}
 	if asset != nil {
 		return x.withAppHeaders(asset)

@@ -207,6 +207,10 @@ func siteAt(base string, named []string, served ...string) http.HandlerFunc {
 	return mux.ServeHTTP
 }
 
+func singlePage(w http.ResponseWriter, _ *http.Request) {
+	fmt.Fprint(w, `<!doctype html><script src="/assets/x-2.js"></script>`)
+}
+
 func TestAMissingScriptCountsOnlyAgainstItsOwnRelease(t *testing.T) {
 	const excused, refused, failed = "0 refused, 0 failed", "1 refused, 0 failed", "0 refused, 1 failed"
 	for name, c := range map[string]struct {
@@ -215,19 +219,21 @@ func TestAMissingScriptCountsOnlyAgainstItsOwnRelease(t *testing.T) {
 		want      string
 		noHistory bool
 	}{
-		"another release's, from the store":  {second: site([]string{"app-2"}, "app-2"), asks: "app-1", want: excused},
-		"another release's, without a store": {second: site([]string{"app-2"}, "app-2"), asks: "gone-1", want: excused},
-		"its own, which it does not serve":   {second: site([]string{"app-2"}, "app-2"), asks: "lazy-2", want: refused},
-		"half of its page's":                 {second: site([]string{"app-2", "x-2"}, "app-2"), asks: "x-2", want: refused},
-		"all of its page's":                  {second: site([]string{"x-2"}), asks: "x-2", want: failed},
-		"all of its page's, from the store":  {second: site([]string{"app-2"}), asks: "app-2", want: failed},
-		"another's, while its own are gone":  {second: site([]string{"x-2"}), asks: "gone-1", want: refused},
-		"all of its page's, by full URLs":    {second: siteAt("https://HOST", []string{"x-2"}), asks: "x-2", want: failed},
-		"its page's, through a CDN":          {second: siteAt("//cdn.example", []string{"x-2"}), asks: "x-2", want: refused},
-		"another's, through a CDN":           {second: siteAt("//cdn.example", []string{"x-2"}), asks: "gone-1", want: excused},
-		"without a page, with a hash":        {second: http.NotFound, asks: "gone-1", want: excused},
-		"without a page or a hash":           {second: http.NotFound, asks: "plain", want: refused},
-		"no release has ever served scripts": {second: site([]string{"app-2"}), asks: "app-2", want: excused, noHistory: true},
+		"another release's, from the store":    {second: site([]string{"app-2"}, "app-2"), asks: "app-1", want: excused},
+		"another release's, without a store":   {second: site([]string{"app-2"}, "app-2"), asks: "gone-1", want: excused},
+		"its own, which it does not serve":     {second: site([]string{"app-2"}, "app-2"), asks: "lazy-2", want: refused},
+		"half of its page's":                   {second: site([]string{"app-2", "x-2"}, "app-2"), asks: "x-2", want: refused},
+		"all of its page's":                    {second: site([]string{"x-2"}), asks: "x-2", want: failed},
+		"all of its page's, from the store":    {second: site([]string{"app-2"}), asks: "app-2", want: failed},
+		"another's, while its own are gone":    {second: site([]string{"x-2"}), asks: "gone-1", want: refused},
+		"all of its page's, by full URLs":      {second: siteAt("https://HOST", []string{"x-2"}), asks: "x-2", want: failed},
+		"its page's, through a CDN":            {second: siteAt("//cdn.example", []string{"x-2"}), asks: "x-2", want: refused},
+		"another's, through a CDN":             {second: siteAt("//cdn.example", []string{"x-2"}), asks: "gone-1", want: excused},
+		"without a page, with a hash":          {second: http.NotFound, asks: "gone-1", want: excused},
+		"without a page or a hash":             {second: http.NotFound, asks: "plain", want: refused},
+		"all of its page's, behind a fallback": {second: singlePage, asks: "x-2", want: failed},
+		"another's, behind a fallback":         {second: singlePage, asks: "gone-1", want: excused},
+		"no release has ever served scripts":   {second: site([]string{"app-2"}), asks: "app-2", want: excused, noHistory: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var s *server

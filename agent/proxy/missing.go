@@ -2,10 +2,12 @@ package proxy
 
 import (
 	"context"
+	"io"
 	"net"
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -23,6 +25,7 @@ const (
 	maxRedirects   = 3
 	maxNamedFiles  = 128
 	maxLookedFiles = 16
+	sniffedBytes   = 512
 )
 
 // lack says how traffic analysis counts a request for a file that the app did not have.
@@ -40,15 +43,13 @@ type firstPage struct {
 	seen    bool     // a look has ended
 	named   []string // URL paths of its scripts and style sheets, also on other hosts, which may be a CDN in front of the app
 	local   int      // those of them that are on its own host
-	missing int      // those of them that answer 404
+	missing []string // those of them that answer 404, or with a page
 }
 
-// blame decides whether a file is the release's own. inStore: some release has it among its assets; own: this one does.
-func (p firstPage) blame(name string, inStore, own bool) lack {
-	named, broken := slices.Contains(p.named, name), 2*p.missing > p.local
+// blame decides whether a file is the release's own. own says that it is among the release's assets.
+func (p firstPage) blame(name string, own bool) lack {
+	named, broken := slices.Contains(p.named, name), 2*len(p.missing) > p.local
 	switch {
-	case inStore && !own:
-		return othersFile
 	case named && broken:
 		return brokenPage
 	case own, named, broken:
@@ -59,12 +60,21 @@ func (p firstPage) blame(name string, inStore, own bool) lack {
 	return othersFile
 }
 
-func (x *exchange) blame(name string, inStore, own bool) lack {
-	var page firstPage
-	if (own || !inStore) && x.record.counter != nil {
-		page = x.server.pages.of(x.routes.Release, x.app.backend.address, x.request.head)
+// blameFallback is blame for a script that no release has in store, and whose response has the type of a page. Some
+// working scripts have that type too, so only the look can tell.
+func (p firstPage) blameFallback(name string) lack {
+	if p.seen && !slices.Contains(p.missing, name) {
+		return nothingLacked
 	}
-	return page.blame(name, inStore, own)
+	return p.blame(name, false)
+}
+
+// firstPage returns what is known of the running release's, if its requests are counted.
+func (x *exchange) firstPage() firstPage {
+	if x.record.counter == nil {
+		return firstPage{}
+	}
+	return x.server.pages.of(x.routes.Release, x.app.backend.address, x.request.head)
 }
 
 // firstPages holds the first page of the release that was last asked about.
@@ -129,12 +139,18 @@ func (l *look) firstPage() firstPage {
 		if err != nil {
 			return firstPage{}
 		}
-		_ = res.Body.Close() // only the status matters
-		if page.local++; res.StatusCode == http.StatusNotFound {
-			page.missing++
+		if page.local++; isMissing(res) {
+			page.missing = append(page.missing, r.Path)
 		}
+		_ = res.Body.Close() // only read
 	}
 	return page
+}
+
+// isMissing reports whether the response for a script or style sheet is 404, or a page in its place.
+func isMissing(res *http.Response) bool {
+	start, _ := io.ReadAll(io.LimitReader(res.Body, sniffedBytes)) // a part suffices
+	return res.StatusCode == http.StatusNotFound || res.StatusCode == http.StatusOK && strings.HasPrefix(http.DetectContentType(start), "text/html")
 }
 
 func (l *look) resources(ctx context.Context, at string, redirects int) []webfiles.Resource {

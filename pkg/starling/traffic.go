@@ -167,6 +167,8 @@ type TrafficCounts struct {
 	Refused      int64 `json:"refused,omitempty"`
 	// Unrecognized are the Refused with status 400 or 404, which is rarely intended.
 	Unrecognized int64 `json:"unrecognized,omitempty"`
+	// Foreign are the Requests for files that the release need not have, such as another release's scripts.
+	Foreign int64 `json:"foreign,omitempty"`
 	// ClosedRoute are the Requests to routes that the previous release served, and that this one has only refused or failed.
 	// Reopened retracts those of a route that has served a visitor since. Both are only displayed.
 	ClosedRoute int64 `json:"closed_route,omitempty"`
@@ -218,6 +220,7 @@ func (c TrafficCounts) combine(o TrafficCounts, sign int64) TrafficCounts {
 	c.ClientErrors += sign * o.ClientErrors
 	c.Refused += sign * o.Refused
 	c.Unrecognized += sign * o.Unrecognized
+	c.Foreign += sign * o.Foreign
 	c.ClosedRoute += sign * o.ClosedRoute
 	c.Reopened += sign * o.Reopened
 	c.TimedOut += sign * o.TimedOut
@@ -238,7 +241,7 @@ func (c TrafficCounts) valid() bool {
 		{c.Probes, maxTrafficCount}, {c.FailedProbes, c.Probes}, {int64(len(c.Latency)), LatencyBuckets},
 		{c.LoggedProbes, maxTrafficCount}, {c.LoggedProbeErrors, c.LoggedProbes},
 		{c.Unrecognized, c.Refused}, {c.UnrecognizedProbes, c.FailedProbes},
-		{c.ClosedRoute, c.Requests}, {c.Reopened, maxTrafficCount},
+		{c.Foreign, c.Requests - c.Errors - c.ClientErrors}, {c.ClosedRoute, c.Requests}, {c.Reopened, maxTrafficCount},
 	} {
 		if n.part < 0 || n.part > n.whole {
 			return false

@@ -229,11 +229,16 @@ func (a *App) publishBelow(dir string) {
 	}
 }
 
-func (folders publicFolders) write(line func(string, ...any)) {
+func (a *App) writeAssets(line func(string, ...any)) {
+	folders := a.public
 	if len(folders) == 0 {
+		if a.hasHTTPProxy() {
+			line(`# assets = { "/assets" = "public/assets" } # URL prefix and folder of scripts and styles, so that open pages find them after a deployment`)
+		}
 		return
 	}
 	line("\n# Pages of the previous and the next release still find these files during a deployment. The files are public.")
+	line("# A deleted file stays public for two more releases, unless withdraw_assets lists its URL.")
 	line("assets = {")
 	for _, prefix := range slices.Sorted(maps.Keys(folders)) {
 		line("%s = %s", quote(prefix), quote(folders[prefix]))

@@ -53,7 +53,7 @@ func (a *App) File(name, url, dir string) []byte {
 	} else {
 		line("# secrets = [\"DATABASE_URL\"] # set with: starling secret set %s DATABASE_URL", name)
 	}
-	a.public.write(line)
+	a.writeAssets(line)
 	a.writeProcesses(line)
 	a.writeRelease(line)
 	line("}\n}")

@@ -187,6 +187,9 @@ func describe(c starling.TrafficCounts) string {
 	if c.ClientErrors > 0 {
 		text += fmt.Sprintf(", %d answered with 4xx", c.ClientErrors)
 	}
+	if c.Foreign > 0 {
+		text += fmt.Sprintf(", %d for files that it need not have", c.Foreign)
+	}
 	if c.Canceled > 0 {
 		text += fmt.Sprintf(", %d canceled", c.Canceled)
 	}

@@ -192,7 +192,7 @@ func (r *releaseRoutes) countVisit(c *counts, q Request, known bool) {
 	case Canceled:
 		c.Canceled++
 	case Foreign:
-		c.ClientErrors++
+		c.Foreign++
 	case ClientError:
 		if c.ClientErrors++; known {
 			c.Refused++

@@ -23,11 +23,12 @@ func (c *comparison) mayHaveLostSessions(warmUp time.Duration, now time.Time) bo
 	return now.Sub(c.switchedAt) < min(warmUp, SessionsReturn) && 2*total.Unrecognized < total.Refused
 }
 
-func served(c counts) int64 { return max(0, c.Requests-c.Errors-c.Canceled-c.ClientErrors) }
+func served(c counts) int64 { return max(0, c.Requests-c.Errors-c.Canceled-c.ClientErrors-c.Foreign) }
 
-// Unserved returns counts whose errors include the 4xx on routes that used to work. It omits other 4xx, such as a scanner's.
+// Unserved returns counts whose errors include the 4xx on routes that used to work. It omits other 4xx, such as a scanner's,
+// and requests for other releases' files.
 func Unserved(c starling.TrafficCounts) starling.TrafficCounts {
-	return counts{Requests: c.Requests - c.ClientErrors + c.Refused, Errors: c.Errors + c.Refused}
+	return counts{Requests: c.Requests - c.Foreign - c.ClientErrors + c.Refused, Errors: c.Errors + c.Refused}
 }
 
 // inOutage reports whether old fails many requests that fresh serves. Their latencies then measure different requests.
