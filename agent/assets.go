@@ -30,30 +30,24 @@ func (p *app) offerAssets() {
 	})
 }
 
-// prepareAssets stores the public files of a goal's release, whose image must be unpacked. If that fails, a rollback
-// goes on without them, and so does a running release whose files its pre-hook has changed.
+// prepareAssets stores the public files of a goal's release, whose image must be unpacked. A rollback goes on without them.
+// So does a release whose files cannot be read, which its activation then repairs or reports.
 func (o *operator) prepareAssets(ctx context.Context, goal *starling.Goal) error {
 	if len(goal.Deploy.Assets) == 0 {
 		return nil
 	}
 	err := o.addAssets(ctx, goal)
-	if isChanged(err) {
-		o.repairing.Lock()
-		_, err = o.verify(ctx, goal, false)
-		if o.repairing.Unlock(); err != nil {
-			return err
-		}
-		err = o.addAssets(ctx, goal)
-	}
-	if err != nil && ctx.Err() == nil && (isChanged(err) || goal.Priority == starling.MaxPriority) {
-		o.log.Error("continuing without the release's assets", "error", err)
+	unreadable := errors.Is(err, starling.ErrCorrupt) || errors.Is(err, starling.ErrNotFound)
+	if err != nil && ctx.Err() == nil && (unreadable || goal.Priority == starling.MaxPriority) {
+		o.warnOfAssets("deploy.assets: only this release answers for its files: " + err.Error())
 		return nil
 	}
 	return err
 }
 
-func isChanged(err error) bool {
-	return errors.Is(err, starling.ErrCorrupt) || errors.Is(err, starling.ErrNotFound)
+func (o *operator) warnOfAssets(warning string) {
+	o.log.Warn(warning)
+	fmt.Fprintln(o.out, "starling:", warning)
 }
 
 // prepareEarlier stores the public files of a release that was fetched only for them.
@@ -70,14 +64,23 @@ func (o *operator) addAssets(ctx context.Context, goal *starling.Goal) error {
 		return err
 	}
 	defer done()
-	source := assets.FromManifest(rel.manifest, rel.read)
+	sel, _ := starling.StoredSelector(goal.Deploy.Targets) // parsed well: it chose this machine
+	job := repairJob{mender: o.mender, rel: rel, sel: sel}
+	source := assets.FromManifest(rel.manifest, func(i int, buf []byte) ([]byte, error) {
+		chunk, err := rel.read(rel.manifest.Chunks[i].Digest, buf)
+		if errors.Is(err, starling.ErrCorrupt) || errors.Is(err, starling.ErrNotFound) { // a running app has changed a file, which must stay so
+			if chunk, err = job.fetch(ctx, i, buf); err != nil {
+				err = fmt.Errorf("%w, and cannot be fetched again: %w", starling.ErrCorrupt, err)
+			}
+		}
+		return chunk, err
+	})
 	if c := o.containerOf(goal); c != nil {
 		source = c.Files
 	}
 	warnings, err := o.assets.Add(ctx, goal.Artifact, &goal.Deploy, source)
 	for _, warning := range warnings {
-		o.log.Warn(warning)
-		fmt.Fprintln(o.out, "starling:", warning)
+		o.warnOfAssets(warning)
 	}
 	return err
 }

@@ -100,6 +100,9 @@ func TestWhatAnAppWritesIsNeverAnAsset(t *testing.T) {
 	}
 	m.deploy(filesWithAsset("v1"), starling.MachineHealthy, withAssets)
 	m.wantAssets("after the setting was added", "v1 404", "v1", "upload")
+	if got := m.current("public/v1.js"); got != "no" {
+		t.Errorf("the running app's file has become %q", got)
+	}
 }
 
 func TestAssetsOfImages(t *testing.T) {

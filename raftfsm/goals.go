@@ -32,7 +32,7 @@ func (t *tx) replicate(d *starling.Deployment) error {
 		g.Generation = old.rec.Generation.Next()
 		g.Generation.Epoch = max(g.Generation.Epoch, d.CurrentEpoch())
 		g.Lineage, g.FollowsRelease = old.rec.Lineage, d.RollbackOf == "" && !stopsApp(d.Order) && t.settled(old.rec)
-		g.Earlier = earlierReleases(old.rec, g, false)
+		g.Earlier = earlierReleases(old.rec, g)
 	}
 	if g.Lineage.AppID = d.Spec.ID; d.Spec.ID != "" || g.Lineage.Ordinal != 0 {
 		g.Lineage.Ordinal = d.Spec.Ordinal()
@@ -115,7 +115,10 @@ func (t *tx) revert(d *starling.Deployment, old *row[starling.Goal]) starling.Ge
 			g.Deploy.Hooks, _ = rel.Deploy.Hooks.ForRollback(&d.Spec.Deploy.Hooks, false)
 		}
 	}
-	g.Former, g.TrialSince, g.Earlier = t.formerTargets(old, g), t.trialSince(g), earlierReleases(old.rec, g, neverStarted(d))
+	if len(old.rec.Deploy.Assets) > 0 && neverStarted(d) {
+		g.Unseen = old.rec.Artifact
+	}
+	g.Former, g.TrialSince, g.Earlier = t.formerTargets(old, g), t.trialSince(g), earlierReleases(old.rec, g)
 	put(t, tableGoals, old, &row[starling.Goal]{rec: g, mod: t.index})
 	return g.Generation
 }

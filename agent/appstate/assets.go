@@ -19,11 +19,10 @@ func (r *Record) Offered() (offered []starling.Digest) {
 
 // followEarlier applies Goal.Earlier of a new generation. Those releases outlast one that no visitor has seen. After a
 // missed goal they are the only ones whose assets are known to be public, because the list ends where settings have changed.
-// A revert lists the release that it takes back only if that had visitors.
 func (s *State) followEarlier(g *starling.Goal) {
 	if old := s.rec.Goal; old != nil && len(g.Deploy.Assets) > 0 {
 		for i, e := range s.rec.Releases {
-			s.rec.Releases[i].Withdrawn = e.Withdrawn || g.Generation != old.Generation.Next() || g.IsRevert() && e.Artifact == old.Artifact
+			s.rec.Releases[i].Withdrawn = e.Withdrawn || g.Generation != old.Generation.Next() || e.Artifact == g.Unseen
 		}
 	}
 	for _, earlier := range slices.Backward(g.Earlier) {

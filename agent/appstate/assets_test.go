@@ -97,9 +97,16 @@ func TestAMissedGoalMayHaveWithdrawnAssets(t *testing.T) {
 }
 
 func TestARevertKeepsOnlyAssetsThatHadVisitors(t *testing.T) {
-	for want, earlier := range map[string][]byte{"[2 3 1]": {3, 1}, "[2 1]": {1}} {
+	for want, unseen := range map[string]starling.Digest{"[2 3 1]": {}, "[2 1]": {3}} {
 		s := serving(t, goal(2, 2, 1, withAssets(1)), 1, 3)
-		s.send(offer(goal(3, 3, 2, withAssets(2, 1))), offer(goal(4, 2, 2, withAssets(earlier...), asRevert)))
+		s.send(offer(goal(3, 3, 2, withAssets(2, 1))), offer(goal(4, 2, 2, withAssets(), asRevert, func(g *starling.Goal) { g.Unseen = unseen })))
 		same(t, "the releases whose assets are kept", firstBytes(s.Record().Offered()...), want)
 	}
+}
+
+func TestDeployingTheRunningReleaseStoresItsAssetsAgain(t *testing.T) {
+	s := serving(t, goal(1, 1, 0, withAssets()))
+	s.expect(offer(goal(2, 1, 1, withAssets())), "")
+	s.expect(appstate.ImageChecked{}, "adopt")
+	s.expect(offer(goal(3, 1, 1, withAssets(), asRevert)), "adopt")
 }

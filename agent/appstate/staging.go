@@ -187,6 +187,9 @@ func (s *State) needsImageCheck() bool {
 	if !s.rec.Adoptable(g) || !g.Deploy.SameAssets(&s.rec.Running.Deploy) {
 		return true
 	}
+	if len(g.Deploy.Assets) > 0 && g.Generation != s.rec.Running.Generation && g.Priority != starling.MaxPriority {
+		return true // an earlier agent has stored none, and a failed deployment may have withdrawn some
+	}
 	hooks := s.rec.Running.Deploy.Hooks
 	return !slices.Equal(hooks.Pre, g.Deploy.Hooks.Pre) || !slices.Equal(hooks.Post, g.Deploy.Hooks.Post)
 }

@@ -11,7 +11,7 @@ import (
 
 // FromManifest lists the files of a release as they were built. It reads them from verified chunks, so nothing that
 // the app has written or linked in its directory can become public. Its files must be read one at a time.
-func FromManifest(m *starling.Manifest, readChunk func(d starling.Digest, buf []byte) ([]byte, error)) Source {
+func FromManifest(m *starling.Manifest, readChunk func(i int, buf []byte) ([]byte, error)) Source {
 	chunks := &chunkCache{chunks: m.Chunks, read: readChunk, held: -1}
 	return func(dir string) (files []File, _ error) {
 		prefix := strings.TrimPrefix(path.Clean(dir)+"/", "./")
@@ -47,7 +47,7 @@ func (p position) plus(bytes int64, chunks []starling.Chunk) position {
 // chunkCache holds the last chunk, which small files share.
 type chunkCache struct {
 	chunks []starling.Chunk
-	read   func(starling.Digest, []byte) ([]byte, error)
+	read   func(int, []byte) ([]byte, error)
 	held   int // -1: none
 	data   []byte
 }
@@ -60,7 +60,7 @@ type chunkReader struct {
 func (r *chunkReader) Read(p []byte) (n int, err error) {
 	if r.held != r.at.chunk {
 		r.held = -1
-		if r.data, err = r.read(r.chunks[r.at.chunk].Digest, r.data); err != nil {
+		if r.data, err = r.read(r.at.chunk, r.data); err != nil {
 			return 0, err
 		}
 		r.held = r.at.chunk

@@ -57,9 +57,9 @@ func (m *machine) release(files map[string]string, chunkBytes int) Source {
 	for chunk := range slices.Chunk(all, chunkBytes) {
 		manifest.Chunks, chunks[starling.DigestOf(chunk)] = append(manifest.Chunks, starling.Chunk{Digest: starling.DigestOf(chunk), Size: len(chunk)}), chunk
 	}
-	return FromManifest(manifest, func(d starling.Digest, buf []byte) ([]byte, error) {
+	return FromManifest(manifest, func(i int, buf []byte) ([]byte, error) {
 		m.read++
-		return append(buf[:0], chunks[d]...), nil
+		return append(buf[:0], chunks[manifest.Chunks[i].Digest]...), nil
 	})
 }
 

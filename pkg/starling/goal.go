@@ -104,6 +104,8 @@ type Goal struct {
 	TrialSince Generation `json:"trial_since,omitzero" audit:"-"`
 	// Earlier are the releases whose Deploy.Assets machines also serve, the newest first. With Artifact, there are at most Deploy.Keep.
 	Earlier []Digest `json:"earlier,omitempty" audit:"-"`
+	// Unseen is the release that a revert takes back, if it has assets and no visitor has seen it.
+	Unseen Digest `json:"unseen,omitzero" audit:"-"`
 	// Lone says that an app with hosts had one machine when the wave began, so no ingress has a choice to make.
 	Lone bool `json:"lone,omitempty" audit:"-"`
 	// Baseline is the newest release as a goal, for machines that have missed it. Servers add it to the feed, and never store it.
