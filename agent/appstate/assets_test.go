@@ -110,3 +110,15 @@ func TestDeployingTheRunningReleaseStoresItsAssetsAgain(t *testing.T) {
 	s.expect(appstate.ImageChecked{}, "adopt")
 	s.expect(offer(goal(3, 1, 1, withAssets(), asRevert)), "adopt")
 }
+
+func TestWithdrawnAssetsDoNotReturnWithTheNextGoal(t *testing.T) {
+	s := serving(t, goal(2, 2, 1, withAssets(1)), 1)
+	s.send(offer(goal(4, 2, 2, withAssets())), offer(goal(5, 2, 2, withAssets())))
+	same(t, "the releases whose assets are kept", firstBytes(s.Record().Offered()...), "[2]")
+}
+
+func TestOnlyAMachineThatRunsTheAppFetchesEarlierReleases(t *testing.T) {
+	s := serving(t, goal(2, 2, 2, withAssets()))
+	s.send(offer(goal(3, 2, 2, withAssets(1), asStop)))
+	same(t, "the missing release", s.Missing(), nil)
+}

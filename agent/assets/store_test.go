@@ -266,3 +266,56 @@ func TestResponses(t *testing.T) {
 		}
 	}
 }
+
+func TestEachChangeOfTheOfferTakesEffect(t *testing.T) {
+	m, s, one := newMachine(t), spec(inDist), []starling.Digest{{1}}
+	files := map[string]string{"dist/a.js": "a", "dist/b.js": "b"}
+	m.stage(1, s, files)
+	m.change(func(o *Offer) { o.Next = starling.Digest{} })
+	m.serves("before its approval", nil)
+	m.change(func(o *Offer) { o.Shown = one })
+	m.serves("in its first wave", map[string]string{"/assets/a.js": "a", "/assets/b.js": "b"})
+	m.change(func(o *Offer) {
+		o.Shown, o.Goal = nil, &starling.DeploySpec{Assets: inDist, WithdrawAssets: []string{"/assets/b.js"}}
+	})
+	m.serves("after a withdrawal", map[string]string{"/assets/a.js": "a"})
+	m.stage(1, s, files)
+	m.change(func(o *Offer) { o.Next, o.Running = starling.Digest{}, s })
+	m.change(func(o *Offer) { o.Goal = spec(nil) })
+	m.serves("while a release with the setting runs", map[string]string{"/assets/a.js": "a", "/assets/b.js": "b"})
+	m.change(func(o *Offer) { o.Running = spec(nil) })
+	if left, _ := os.ReadDir(filepath.Join(m.Dir, indexesDir)); len(left)+m.stored() > 0 || m.Set(&Offer{Kept: one}) {
+		t.Errorf("an app without assets has %v, or needs a Sync", left)
+	}
+}
+
+func TestOnlyNewSettingsListAReleaseAgain(t *testing.T) {
+	m, s := newMachine(t), spec(inDist, "starling", "serve", "txt", "--hide", "csv")
+	if got := m.stage(1, s, map[string]string{"dist/a.txt": "a", "dist/b.txt": "b"}); len(got) > 0 || m.read != 1 {
+		t.Errorf("%d chunks were read; warnings: %q", m.read, got)
+	}
+	m.stage(1, s, nil)
+	m.serves("with the same settings", map[string]string{"/assets/a.txt": "a", "/assets/b.txt": "b"})
+}
+
+func TestAStoreThatCannotBeUpdatedServesNothingUntilItCan(t *testing.T) {
+	m := newMachine(t)
+	m.deploy(1, spec(inDist), map[string]string{"dist/a.js": "a"})
+	indexes := filepath.Join(m.Dir, indexesDir)
+	if err := errors.Join(os.Rename(indexes, indexes+".away"), os.WriteFile(indexes, nil, 0o600)); err != nil || m.Sync() == nil {
+		t.Fatalf("Sync has not failed: %v", err)
+	}
+	m.serves("after the failure", nil)
+	if err := errors.Join(os.Remove(indexes), os.Rename(indexes+".away", indexes), os.WriteFile(filepath.Join(indexes, "junk"), nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	m.change(func(*Offer) {})
+	m.serves("at the next occasion", map[string]string{"/assets/a.js": "a"})
+}
+
+func TestALargeFileDoesNotFitBesideAnother(t *testing.T) {
+	files := []chosen{{url: "/a.mp4", Size: maxBytes/2 + 1}, {url: "/b.mp4", Size: maxBytes / 2}, {url: "/c.mp4", Size: maxBytes / 2}}
+	if got := withinBounds(files); len(got) != 2 || got[0].url != "/b.mp4" {
+		t.Errorf("got %v", got)
+	}
+}
