@@ -12,9 +12,9 @@ func neverStarted(d *starling.Deployment) bool {
 }
 
 // earlierReleases returns Goal.Earlier for the goal that follows old. The list ends where the public files were chosen
-// by other settings, because machines that join would choose them by those of next.
+// by other settings, because machines that join would choose them by those of next. A deleted app leaves none to its namesake.
 func earlierReleases(old, next *starling.Goal) []starling.Digest {
-	if len(next.Deploy.Assets) == 0 || !old.Deploy.SameAssets(&next.Deploy) || !old.Deploy.SameServer(&next.Deploy) {
+	if old.Deleted || len(next.Deploy.Assets) == 0 || !old.Deploy.SameAssets(&next.Deploy) || !old.Deploy.SameServer(&next.Deploy) {
 		return nil
 	}
 	var earlier []starling.Digest

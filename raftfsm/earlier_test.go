@@ -24,6 +24,7 @@ func TestAGoalNamesTheReleasesOfWhichVisitorsMayHavePages(t *testing.T) {
 		"a deployment":                  {goal(3), goal(4), []starling.Digest{{3}, {2}}},
 		"a revert or rollback":          {goal(3), goal(2), []starling.Digest{{3}, {1}}},
 		"a revert of an unseen release": {goal(3), goal(2, func(g *starling.Goal) { g.Unseen = starling.Digest{3} }), []starling.Digest{{1}}},
+		"a new app of the same name":    {goal(3, func(g *starling.Goal) { g.Deleted = true }), goal(4), nil},
 		"a restart":                     {goal(3), goal(3), []starling.Digest{{2}, {1}}},
 		"a revert before any wave":      {goal(3, func(g *starling.Goal) { g.Stage = starling.StageFetch }), goal(2), []starling.Digest{{1}}},
 		"after a goal to run none":      {goal(0), goal(4), []starling.Digest{{2}, {1}}},
