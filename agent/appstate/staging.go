@@ -170,15 +170,15 @@ func (DownloadEnded) apply(s *State) bool {
 	return true
 }
 
-// imageCheck tracks the check that a goal's image can start, and the storing of its assets. It is repeated for each goal, because the settings or the
-// machine may have changed since the release was fetched.
+// imageCheck tracks the check that a goal's image can start, and the storing of its assets. It is repeated for each goal,
+// because the settings or the machine may have changed since the release was fetched.
 type imageCheck struct {
 	pending *starling.Goal
 	passed  starling.Generation
 	noSpace *Problem // why the check is to be repeated
 }
 
-// needsImageCheck reports whether the goal has an image or assets, and is neither prepared nor running with the same settings for them.
+// needsImageCheck reports whether the goal's image has yet to be checked, or its assets to be stored.
 func (s *State) needsImageCheck() bool {
 	g := s.rec.Goal
 	if g.Deploy.Container == nil && len(g.Deploy.Assets) == 0 || s.image.passed == g.Generation {
@@ -188,7 +188,7 @@ func (s *State) needsImageCheck() bool {
 		return true
 	}
 	if len(g.Deploy.Assets) > 0 && g.Generation != s.rec.Running.Generation && g.Priority != starling.MaxPriority {
-		return true // an earlier agent has stored none, and a failed deployment may have withdrawn some
+		return true // an earlier agent may have stored none, or a failed deployment may have withdrawn some
 	}
 	hooks := s.rec.Running.Deploy.Hooks
 	return !slices.Equal(hooks.Pre, g.Deploy.Hooks.Pre) || !slices.Equal(hooks.Post, g.Deploy.Hooks.Post)

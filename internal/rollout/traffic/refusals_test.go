@@ -102,6 +102,7 @@ func TestWhatAnySwitchCausesFailsNoRelease(t *testing.T) {
 		want  string
 	}{
 		"sessions are lost for a moment": {atFirst(ClientError, 10*time.Second), "^$"},
+		"most are lost for a moment":     {answersEvery(5, Served, atFirst(ClientError, SessionsReturn-time.Second)), "^$"},
 		"sessions never return":          {atFirst(ClientError, time.Hour), "^wave 1: .*4xx"},
 		"most sessions never return":     {mostly(ClientError), "^wave 1: .*4xx"},
 		"pages answer 404 for as long":   {atFirst(Unrecognized, 10*time.Second), "^wave 1: .*4xx"},
