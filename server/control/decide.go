@@ -252,19 +252,6 @@ func (c *Deciding) finishCounts(reason string, t tally) {
 	c.end(starling.PhaseFailed, ending{reason: reason}, t)
 }
 
-// ending says why a deployment must end. The zero value means that it may go on.
-type ending struct {
-	cause  starling.Cause // may be empty
-	reason string
-}
-
-func (c *Deciding) end(phase starling.Phase, why ending, t tally) {
-	c.propose(raftfsm.TypeFinish, raftfsm.Finish{
-		ID: c.Dep.ID, Phase: phase, Cause: why.cause, Reason: starling.Clip(why.reason, starling.MaxReasonBytes),
-		Counts: t.counts, Bytes: t.bytes, Times: c.times(), Unreachable: c.unreachableRegions(),
-	})
-}
-
 // checkpoint keeps the counts for readers of history: every 15 seconds at first,
 // then ever more rarely, so that a deployment of any length costs some thirty of them.
 func (c *Deciding) checkpoint(t tally) {

@@ -155,25 +155,6 @@ func (t *tally) failed() (failed, all int) {
 	return n.Failed + n.Leaving.Failed, n.Target + n.Leaving.Target + n.Broken
 }
 
-func (t *tally) failedReason() string {
-	var b strings.Builder
-	failed, all := t.failed()
-	fmt.Fprintf(&b, "%d of %s failed in phase %s", failed, CountMachines(all), t.dep.Phase)
-	if t.tooManyFailed() {
-		b.WriteString(", " + exceededText(t.dep))
-	} else {
-		b.WriteString(", and none runs it")
-	}
-	for i, f := range t.counts.Samples {
-		sep, limit := "; ", 300
-		if i == 0 { // room for the app's error and the likely cause
-			sep, limit = ": ", max(limit, min(900, 1700-limit*(len(t.counts.Samples)-1)))
-		}
-		fmt.Fprintf(&b, "%s%s/%s: %s", sep, f.Region, f.Node, starling.Clip(f.Reason, limit))
-	}
-	return b.String()
-}
-
 // deadlineReason says in which phase the deadline passed and what was missing.
 func (c *Deciding) deadlineReason() string {
 	span := c.Dep.Spec.Deploy.Deadline

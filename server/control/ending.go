@@ -1,0 +1,41 @@
+package control
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// ending says why a deployment must end. The zero value means that it may go on.
+type ending struct {
+	cause  starling.Cause // may be empty
+	reason string
+}
+
+func (c *Deciding) end(phase starling.Phase, why ending, t tally) {
+	c.propose(raftfsm.TypeFinish, raftfsm.Finish{
+		ID: c.Dep.ID, Phase: phase, Cause: why.cause, Reason: starling.Clip(why.reason, starling.MaxReasonBytes),
+		Counts: t.counts, Bytes: t.bytes, Times: c.times(), Unreachable: c.unreachableRegions(),
+	})
+}
+
+func (t *tally) failedReason() string {
+	var b strings.Builder
+	failed, all := t.failed()
+	fmt.Fprintf(&b, "%d of %s failed in phase %s", failed, CountMachines(all), t.dep.Phase)
+	if t.tooManyFailed() {
+		b.WriteString(", " + exceededText(t.dep))
+	} else {
+		b.WriteString(", and none runs it")
+	}
+	for i, f := range t.counts.Samples {
+		sep, limit := "; ", 300
+		if i == 0 { // room for the app's error and the likely cause
+			sep, limit = ": ", max(limit, min(900, 1700-limit*(len(t.counts.Samples)-1)))
+		}
+		fmt.Fprintf(&b, "%s%s/%s: %s", sep, f.Region, f.Node, starling.Clip(f.Reason, limit))
+	}
+	return b.String()
+}
