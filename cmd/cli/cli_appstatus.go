@@ -221,7 +221,7 @@ func showDeployments(cmd *cobra.Command, a *apiFlags, ds []*starling.Deployment)
 	if a.json {
 		return printJSON(cmd.OutOrStdout(), ds)
 	}
-	return show(cmd, outputStyle(cmd).Deployments(ds))
+	return show(cmd, outputStyle(cmd).Deployments(ds)+view.Blocked(ds))
 }
 
 // queryProblems queries the cluster's problems. It reports a failed query, and continues with the others.

@@ -31,6 +31,7 @@ type follower struct {
 	screen screen
 	news   chan any // of the readers
 	last   starling.DeploymentProgress
+	heard  time.Time // when last came
 	// streams is false once the stream is refused: then the record must do.
 	streams bool
 	gap     bool // the record must tell what the stream no longer has
@@ -189,7 +190,7 @@ func (f *follower) show(p *starling.DeploymentProgress) {
 			}
 		}
 	}
-	f.last = now
+	f.last, f.heard = now, time.Now()
 	f.screen.stand(&f.last)
 }
 
@@ -205,6 +206,9 @@ func (f *follower) look(ctx context.Context) (*starling.Deployment, error) {
 		return nil, fmt.Errorf("deployment %s continues, but this command can no longer follow it: %w", f.id, err)
 	}
 	f.warn(d)
+	if f.streams && !f.gap && !d.Phase.Terminal() && d.Phase == f.last.Phase {
+		f.screen.lines(f.story.Lasting(&f.last, f.last.At.Add(time.Since(f.heard))))
+	}
 	if d.Phase.Terminal() || f.streams && !f.gap {
 		return d, nil // what happened comes by the stream, and in its order
 	}
@@ -221,7 +225,7 @@ func progressFrom(d *starling.Deployment) *starling.DeploymentProgress {
 	p := &starling.DeploymentProgress{
 		Deployment: d.ID, App: d.App, Home: d.Home, Phase: d.Phase, PhaseAt: d.PhaseAt, CreatedAt: d.CreatedAt, Deadline: d.Deadline,
 		Attempt: d.Attempt, Worker: d.Worker, Wave: d.Wave, Waves: len(d.Spec.Deploy.Strategy.Waves), Step: d.StepText(), Paused: d.Paused, Reason: d.Reason,
-		Machines: d.Machines, Bytes: d.Bytes, At: time.Now(),
+		Machines: d.Machines, Bytes: d.Bytes, Waits: d.Waits, At: time.Now(),
 	}
 	if d.Phase.Terminal() {
 		p.At = d.EndedAt

@@ -311,6 +311,8 @@ type Why struct {
 	PhaseMS    int64    `json:"phase_ms"` // since it began; 0 after the end
 	Reason     string   `json:"reason"`
 	WaitsFor   []string `json:"waits_for"` // of the present phase; empty: nothing, or not known here
+	// Waits are as in Deployment.
+	Waits []Wait `json:"waits,omitempty"`
 	// Answer says the same in whole sentences, with what can change it.
 	Answer   []string    `json:"answer,omitempty"`
 	Timings  Timings     `json:"timings"`

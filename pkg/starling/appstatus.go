@@ -77,6 +77,7 @@ type DeploymentBrief struct {
 	PhaseAt     time.Time `json:"phase_at"`
 	Paused      bool      `json:"paused,omitempty"`
 	Frozen      string    `json:"frozen,omitempty"` // describes the freeze window that blocks it
+	Waits       []Wait    `json:"waits,omitempty"`  // as in Deployment; only of an app's next one
 	Actor       string    `json:"actor,omitempty"`  // empty if the deployment's record was deleted
 	SHA         string    `json:"sha,omitempty"`
 	Ref         string    `json:"ref,omitempty"`

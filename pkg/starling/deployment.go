@@ -170,6 +170,8 @@ type Deployment struct {
 	// WaitsFor says what it is held up by just now, for people. Only the leader of its home
 	// knows; never recorded.
 	WaitsFor []string `json:"waits_for,omitempty"`
+	// Waits are the same as values, followed by a freeze that will hold a later step.
+	Waits []Wait `json:"waits,omitempty" audit:"-"`
 	// Warnings are about what is probably not meant, as misspelt targets. Only the answer to the submission
 	// has them all. Those about a container's volumes and ports are also added when one deployment is read.
 	Warnings []string `json:"warnings,omitempty"`

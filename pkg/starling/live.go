@@ -32,7 +32,9 @@ type DeploymentProgress struct {
 	// Ailments are where the app is not well though its deployment went well. When that begins after a
 	// deployment's end, its progress is told again, and once more when all is well.
 	Ailments []Ailment `json:"ailments,omitempty"`
-	// Obstacle names the workers whose full disks delay its build or a hook.
+	// Waits are as in Deployment.
+	Waits []Wait `json:"waits,omitempty"`
+	// Obstacle is the text of the Waits for workers that cannot take its build or a hook.
 	Obstacle string `json:"obstacle,omitempty"`
 	// Remarks say what activating machines are waiting for, such as a health check that has not passed.
 	Remarks []RemarkGroup `json:"remarks,omitempty"`

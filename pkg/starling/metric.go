@@ -172,9 +172,6 @@ const (
 	EventDeploymentUnjudged = "deployment.unjudged" // its metrics are ignored from now on; Detail: by whom, and why
 )
 
-// WaitMetric is the kind of PlanWait for a metric that judges the waves.
-const WaitMetric = "metric"
-
 // VerdictState is the state of a metric's evaluation for one wave.
 type VerdictState string
 

@@ -107,23 +107,11 @@ const (
 	StageRollout   = "rollout"
 )
 
-// PlanWait is something that a deployment would wait for, or does.
+// PlanWait is something that a deployment would wait for, or does. Kind is that of a Wait.
 type PlanWait struct {
 	Kind string `json:"kind"`
 	Text string `json:"text"`
 }
-
-// The kinds of PlanWait.
-const (
-	WaitDeployment = "deployment" // another of the same app goes first
-	WaitQueue      = "queue"      // builds of other apps go first
-	WaitWorker     = "worker"     // nobody is there to build it
-	WaitRegion     = "region"     // a region does not answer
-	WaitGate       = "gate"       // until enough regions hold the artifact
-	WaitApproval   = "approval"
-	WaitFreeze     = "freeze" // a freeze window
-	WaitPaused     = "paused"
-)
 
 // FieldChange is one field of a spec that differs. Old and New are JSON, empty where the
 // field is not set.

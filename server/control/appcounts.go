@@ -58,12 +58,26 @@ func (r *LeaderState) AppCountsOf(v raftfsm.View, only string, now time.Time) (m
 			t.Total = starling.TrafficCounts{}
 			count.ReleaseTraffic = append(count.ReleaseTraffic, t)
 		}
-		if d, ok := v.UnderWay(g.App); ok {
-			count.Frozen = r.Frozen(v, d, now)
-		}
 		out[g.App] = count
 	}
+	r.addWaits(v, only, out, now)
 	return out, nil
+}
+
+// addWaits adds what the first unfinished deployment of each app waits for, or that of only one.
+func (r *LeaderState) addWaits(v raftfsm.View, only string, counts map[string]rpc.AppCount, now time.Time) {
+	active, waitsOf := v.ActiveOf(only), r.Waits(v, now)
+	if only == "" {
+		active = v.Active()
+	}
+	for _, d := range active {
+		if count := counts[d.App]; count.Next == "" && !d.IsBuild() {
+			first := v.ActiveOf(d.App)[0]
+			count.Next, count.Waits = first.ID, waitsOf(first)
+			count.Frozen = starling.FindWait(count.Waits, starling.WaitFreeze).Text
+			counts[d.App] = count
+		}
+	}
 }
 
 // goalsOf returns the goal of only one app, or all goals if that is empty.

@@ -88,12 +88,14 @@ func (c *Deciding) stepBuild() {
 		}
 	}
 	c.commitPlaced()
-	switch t := c.tally(); {
-	case c.Dep.Phase == starling.PhaseStaging:
-		c.stagingBuild(t)
-	case !slices.ContainsFunc(c.Dep.Regions, func(p starling.Placing) bool { return !p.Placed }):
-		c.advanceBuild(t)
+	if c.Dep.Phase == starling.PhaseStaging {
+		if c.goal == nil {
+			c.endUnstaged(*c.sum())
+			return
+		}
+		c.found.vacant = c.vacant(c.sum())
 	}
+	c.decide(func() { c.advanceBuild(*c.sum()) })
 }
 
 // buildSkips reports whether a build goes on without a region: one that is lost, removed, or unreachable and not required.
@@ -106,21 +108,19 @@ func (c *Deciding) buildSkips(region string) bool {
 	return c.unreachable(region) && (c.Dep.SkipUnreachable || empty || !takesAll(c.Dep) && c.Dep.GateOpen())
 }
 
-// stagingBuild ends a build once every live target holds the artifact or has failed to get it.
-func (c *Deciding) stagingBuild(t tally) {
-	done := t.current && t.counts.Target+t.counts.Broken > 0 && t.counts.Staged+t.counts.Failed >= t.counts.Target
-	switch {
-	case c.goal == nil:
-		c.endUnstaged(t)
-	case c.vacant(&t):
-		c.finishCounts(c.vacantReason(), t)
-	case !done:
-		c.checkpoint(t)
-	case t.counts.Staged == 0, t.tooManyFailed():
-		c.finishCounts(stagingFailure(&t.counts), t)
-	default:
-		c.advanceBuild(t)
+// buildStaged waits until every live target holds the artifact or has failed to get it.
+func (c *Deciding) buildStaged() outcome {
+	if t := c.sum(); t.current && t.counts.Target+t.counts.Broken == 0 {
+		return c.awaitLiveTarget()
 	}
+	return c.machinesStaged()
+}
+
+func (c *Deciding) fewFailedToStage() outcome {
+	if t := c.sum(); t.counts.Staged == 0 || t.tooManyFailed() {
+		return fail(ending{reason: stagingFailure(&t.counts)})
+	}
+	return pass()
 }
 
 // endUnstaged ends a build whose staging goal is gone, because the artifact was released or another build is staged.

@@ -119,35 +119,57 @@ func (c *Deciding) catchUp() {
 		end("region " + region + " is unreachable; the hooks run when it returns")
 	case !more || busy && !pending:
 		end("another deployment of the app has started")
-	case !pending && !c.Dep.Paused:
-		c.awaitMachines(region)
+	default:
+		c.decide(func() { c.propose(raftfsm.TypeHookBegin, raftfsm.HookBegin{ID: c.Dep.ID}) })
 	}
 }
 
-// awaitMachines starts the post hook of a catch-up once the region's machines have switched.
-func (c *Deciding) awaitMachines(region string) {
-	g, _ := c.View.Goal(c.Dep.App)
+func (c *Deciding) missedHooksEnded() outcome {
+	if !raftfsm.HooksPending(c.Dep) {
+		return pass()
+	}
+	return c.asCatchUp(c.awaitHooks())
+}
+
+// regionSwitched holds the post hook of a catch-up until the region's machines have switched.
+func (c *Deciding) regionSwitched() outcome {
+	region := raftfsm.CatchUpRegion(c.Dep)
+	g, ok := c.View.Goal(c.Dep.App)
 	r := c.Obs.Reports[c.Dep.App][region]
 	r.Counts, _ = c.judgeFaults(r).Scope.Apply(r.Counts, region, r.Faults)
 	t := tally{dep: c.Dep, counts: r.Counts, known: true, all: true}
 	switch {
-	case r.Generation != g.Generation || r.Revision != g.Revision:
+	case raftfsm.HooksPending(c.Dep):
+		return pass()
+	case !ok || r.Generation != g.Generation || r.Revision != g.Revision:
 	case c.View.AheadOfRelease(g): // the counts are about a later deployment
 		if r.CaughtUp {
-			c.propose(raftfsm.TypeHookBegin, raftfsm.HookBegin{ID: c.Dep.ID})
+			return pass()
 		}
 	case t.tooManyFailed():
-		c.end(starling.PhaseFailed, ending{starling.CauseMachines, t.failedReason()}, t)
+		c.summed = &t // for the record
+		return fail(ending{starling.CauseMachines, t.failedReason()})
 	case r.Counts.Settled() && (r.Counts.Target > 0 || r.Counts.Absent == 0):
-		c.propose(raftfsm.TypeHookBegin, raftfsm.HookBegin{ID: c.Dep.ID})
+		return pass()
 	}
+	return c.asCatchUp(waitFor(wait{Kind: starling.WaitMachines, Region: region, Text: "the post hook waits for the machines of region " + region}))
 }
 
-func (c *Deciding) catchUpWaits() []string {
-	if raftfsm.HooksPending(c.Dep) {
-		return c.missingHooks()
+// asCatchUp explains the waits of a catch-up.
+func (c *Deciding) asCatchUp(o outcome) outcome {
+	for i, w := range o.waits {
+		o.waits[i].explain = func(*AnswerInput) []string {
+			return sentence("Region %s runs the hooks that it missed while it was away: %s.", raftfsm.CatchUpRegion(c.Dep), w.Text)
+		}
 	}
-	return []string{"the post hook waits for the machines of region " + raftfsm.CatchUpRegion(c.Dep)}
+	return o
+}
+
+func (c *Deciding) regionsCaughtUp() outcome {
+	if region := c.catchUpAwaited(); region != "" {
+		return waitFor(wait{Kind: starling.WaitHook, Region: region, Text: "region " + region + " has yet to finish a hook that it missed"})
+	}
+	return pass()
 }
 
 // displaced reports whether the deployment's app has another home, which will not adopt the deployment.

@@ -45,6 +45,7 @@ type Observations struct {
 	hosts         *hostBoard             // nil: none
 	brokenWorkers []starling.BrokenNode  // of this region
 	watched       []*starling.Deployment // homed here
+	cutOff        error                  // only in queries: see published
 }
 
 // Decider turns committed state and observations into decisions. It reads no clock
@@ -64,7 +65,14 @@ type Decider struct {
 
 	// Of the last Decide:
 	questions []Question
-	waits     map[string]starling.MetricVerdict // traffic verdicts that are not final, by deployment
+	published
+}
+
+// published is what queries need of a Decide. It does not change afterwards.
+type published struct {
+	timers   map[string]timers                 // by deployment
+	verdicts map[string]starling.MetricVerdict // on traffic, if they are not final, by deployment
+	cutOff   error                             // why the leader decides nothing about its apps
 }
 
 // bake is the time for which a step has been complete.
@@ -84,14 +92,14 @@ func (d *Decider) Decide(v raftfsm.View, o Observations) []Decision {
 	active := v.Active()
 	d.forget(slices.Concat(active, o.watched))
 	d.noteRollouts(active, o.Now)
-	lastWaits := d.waits
-	d.questions, d.waits = nil, nil
+	last := d.published
+	d.questions, d.published = nil, published{}
 	out := absenceDecisions(v, &o)
 	for _, dep := range active {
 		c := &Deciding{decider: d, View: v, Obs: &o, Dep: dep, goal: goalOf(v, dep)}
 		switch {
 		case !o.Now.Before(dep.Deadline):
-			c.Dep = withPresentWait(dep, &lastWaits)
+			c.Dep, c.timers = withPresentVerdict(dep, last.verdicts), timersOf(dep, last.timers)
 			c.finish(c.deadlineReason())
 		case c.displaced():
 			c.finish("region " + v.HomeOf(dep.App) + " is now the home of the app with this name, and does not know this deployment: apply the app file and deploy again")
@@ -112,8 +120,10 @@ func (d *Decider) Decide(v raftfsm.View, o Observations) []Decision {
 	// One that still needs a build waits for a worker, and those behind it wait too: an
 	// app's deployments overtake each other by priority only.
 	for _, dep := range v.Startable() {
-		if o.Now.Before(dep.Deadline) && !d.hidesRevert(v, dep) {
-			out = append(out, Decision{raftfsm.TypeStart, raftfsm.Start{ID: dep.ID}})
+		if o.Now.Before(dep.Deadline) {
+			c := &Deciding{decider: d, View: v, Obs: &o, Dep: dep}
+			c.start()
+			out = append(out, c.out...)
 		}
 	}
 	return out
@@ -161,43 +171,16 @@ type Deciding struct {
 	Dep     *starling.Deployment
 	goal    *starling.Goal
 	out     []Decision
-	verdict *blame.Exclusion     // nil until it is needed
+	timers  timers
+	found   findings
+	verdict *blame.Exclusion // this and the next two are nil until they are needed
+	summed  *tally
+	waved   *waveStatus
 	later   *starling.Deployment // in a watch: that of the goal, if it is not Dep
 }
 
 func (c *Deciding) propose(t raftfsm.Type, payload any) {
 	c.out = append(c.out, Decision{t, payload})
-}
-
-// step decides on a deployment whose deadline has not passed.
-func (c *Deciding) step() {
-	switch c.Dep.Phase {
-	case starling.PhaseBuilding:
-		c.building()
-	case starling.PhaseReplicating:
-		c.commitPlaced()
-		t := c.tally()
-		switch members, rejection := c.memberUpgrades(), c.View.Rejection(c.Dep); {
-		case rejection != "":
-			c.end(starling.PhaseCancelled, ending{starling.CauseRejected, rejection}, t)
-		case c.Dep.Paused:
-		case members.Failed != "":
-			c.finishCounts(members.Failed, t)
-		case c.vacant(&t):
-			c.finishCounts(c.vacantReason(), t)
-		case c.Dep.GateOpen() && members.Waiting == "":
-			c.advance(starling.PhaseStaging, t)
-		}
-	case starling.PhaseStaging:
-		c.commitPlaced()
-		c.staging()
-	case starling.PhaseAwaitingApproval:
-		c.commitPlaced()
-		c.checkpoint(c.tally())
-	case starling.PhaseRollingOut:
-		c.commitPlaced()
-		c.rollingOut()
-	}
 }
 
 // building takes the job back from a worker that has been silent for a lease.
@@ -246,15 +229,17 @@ func (c *Deciding) advance(to starling.Phase, t tally) {
 	c.propose(raftfsm.TypeAdvance, a)
 }
 
-func (c *Deciding) finish(reason string) { c.finishCounts(reason, c.tally()) }
-
-func (c *Deciding) finishCounts(reason string, t tally) {
-	c.end(starling.PhaseFailed, ending{reason: reason}, t)
+func (c *Deciding) finish(reason string) {
+	c.end(starling.PhaseFailed, ending{reason: reason}, *c.sum())
 }
 
 // checkpoint keeps the counts for readers of history: every 15 seconds at first,
 // then ever more rarely, so that a deployment of any length costs some thirty of them.
-func (c *Deciding) checkpoint(t tally) {
+func (c *Deciding) checkpoint() {
+	if c.Dep.Phase == starling.PhaseQueued || c.Dep.Phase == starling.PhaseReplicating || c.Dep.Order == starling.OrderCatchUp {
+		return // no machines are counted
+	}
+	t := c.sum()
 	if !t.known || (SameCounts(t.counts, c.Dep.Machines) && t.bytes == c.Dep.Bytes) {
 		return
 	}

@@ -14,13 +14,14 @@ import (
 // If it sets w.Brief, that covers only the first sentences of w.Answer, and the caller must add the others.
 func (r *LeaderState) Explain(v raftfsm.View, d *starling.Deployment, w *starling.Why, now time.Time) {
 	c := r.look(v, d, now)
-	w.WaitsFor = append(w.WaitsFor, c.waits()...)
+	waits := c.shownWaits()
+	w.Waits, w.WaitsFor = publicWaits(waits), append(w.WaitsFor, missedTexts(waits)...)
 	in := &AnswerInput{Nodes: r.nodes(), links: w.Links, line: &r.Line, failedOn: r.Workers.failedOn(d.ID), heard: r.Builds.of(d.ID, d.Lease), Regions: func(name string) (starling.RegionStatus, bool) {
 		return r.Dirs.Status(name, c.Obs.Now)
 	}}
-	w.Answer = c.answer(in)
+	w.Answer = c.answer(waits, in)
 	in.brief = true
-	if brief := c.answer(in); !slices.Equal(brief, w.Answer) {
+	if brief := c.answer(waits, in); !slices.Equal(brief, w.Answer) {
 		w.Brief = brief
 	}
 	w.Answer = append(w.Answer, r.whyCaches(d)...)
@@ -38,30 +39,43 @@ func (r *LeaderState) Explain(v raftfsm.View, d *starling.Deployment, w *starlin
 
 // look returns a Deciding for a deployment homed here. It is for status queries only, not for decisions.
 func (r *LeaderState) look(v raftfsm.View, d *starling.Deployment, now time.Time) *Deciding {
-	return &Deciding{View: v, Dep: withPresentWait(d, r.waits.Load()), goal: goalOf(v, d), Obs: &Observations{
-		Now: now, Reports: map[string]map[string]Report{reportName(d): r.HomeReports.Of(reportName(d))}, Workers: r.LiveWorkers(), Zone: r.zones.find,
-		Since: r.Since, dirs: r.Dirs, conflicts: r.Conflicts, workers: &r.Workers, brokenWorkers: r.brokenWorkers(now),
-	}}
+	return r.looker(v, now)(d)
 }
 
-// waits lists what a deployment under way waits for.
-func (c *Deciding) waits() []string {
-	out := slices.DeleteFunc(c.missing(), func(s string) bool { return s == "" })
-	if c.Dep.Paused {
-		out = append(out, "it is paused")
+// looker returns look for many deployments.
+func (r *LeaderState) looker(v raftfsm.View, now time.Time) func(*starling.Deployment) *Deciding {
+	last := r.published.Load()
+	shared := Observations{
+		Now: now, Workers: r.LiveWorkers(), Zone: r.zones.find, Since: r.Since, cutOff: last.cutOff,
+		dirs: r.Dirs, conflicts: r.Conflicts, workers: &r.Workers, brokenWorkers: r.brokenWorkers(now),
 	}
-	return out
+	return func(d *starling.Deployment) *Deciding {
+		obs := shared
+		obs.Reports = map[string]map[string]Report{reportName(d): r.HomeReports.Of(reportName(d))}
+		return &Deciding{View: v, Obs: &obs, Dep: withPresentVerdict(d, last.verdicts), goal: goalOf(v, d), timers: timersOf(d, last.timers)}
+	}
+}
+
+// Waits returns a function that lists what an unfinished deployment homed here waits for.
+func (r *LeaderState) Waits(v raftfsm.View, now time.Time) func(*starling.Deployment) []starling.Wait {
+	look := r.looker(v, now)
+	return func(d *starling.Deployment) []starling.Wait { return publicWaits(look(d).shownWaits()) }
+}
+
+// PlannedWaits lists what a deployment waits for, or would if it were submitted, and the approval and freeze that lie ahead of it.
+func (r *LeaderState) PlannedWaits(v raftfsm.View, d *starling.Deployment, now time.Time) []starling.Wait {
+	return publicWaits(r.look(v, d, now).waitsAnd((*Deciding).approved, (*Deciding).notFrozen))
 }
 
 // Live returns a copy of d with what the regions last reported.
 func (r *LeaderState) Live(v raftfsm.View, d *starling.Deployment, now time.Time) *starling.Deployment {
 	c := r.look(v, d, now)
 	out := *c.Dep
-	sum := c.tally()
+	sum, waits := c.sum(), c.shownWaits()
 	if sum.known {
 		out.Machines, out.Bytes = sum.counts, sum.bytes
 	}
-	out.WaitsFor, out.UnreachableRegions = c.waits(), c.unreachableRegions()
+	out.Waits, out.WaitsFor, out.UnreachableRegions = publicWaits(waits), missedTexts(waits), c.unreachableRegions()
 	if cache, problem := r.Caches.failure(d.Artifact); cache != "" {
 		out.WaitsFor = append(out.WaitsFor, fmt.Sprintf("cache %s lacks files: %s", cache, problem))
 	}
@@ -84,7 +98,7 @@ func (r *LeaderState) Live(v raftfsm.View, d *starling.Deployment, now time.Time
 
 // Frozen describes the freeze that blocks a deployment homed here, or returns "" if none does.
 func (r *LeaderState) Frozen(v raftfsm.View, d *starling.Deployment, now time.Time) string {
-	return r.look(v, d, now).frozen()
+	return starling.FindWait(publicWaits(r.look(v, d, now).notFrozen().waits), starling.WaitFreeze).Text
 }
 
 // windows adds the bake time and health window of the step that is ending to the deployment's totals. The health

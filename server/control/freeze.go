@@ -8,27 +8,43 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// frozen says which freeze keeps the deployment from its next step, empty if none does. A
-// rollback is never held: it is the way back. The leader decides this and not the state
-// machine, since the time zone data of two servers may differ.
-func (c *Deciding) frozen() string {
-	d := c.Dep
-	if d.IgnoreFreeze != nil || d.RollbackOf != "" || len(d.Spec.Deploy.Strategy.Freeze) == 0 {
-		return ""
+// notFrozen holds the next wave during a freeze of the app as it is now. A rollback is never held, because it is the way
+// back, nor is an order. The leader decides this and not the state machine, since the time zone data of two servers may differ.
+func (c *Deciding) notFrozen() outcome {
+	d, freezes := c.Dep, c.Dep.Spec.Deploy.Strategy.Freeze
+	if app, ok := c.View.App(d.App); ok && d.ID != "" { // a plan has the file that is about to be applied
+		freezes = app.Deploy.Strategy.Freeze
 	}
-	if d.Phase == starling.PhaseRollingOut {
-		if _, more := d.NextStep(); !more {
-			return ""
+	if len(freezes) == 0 || d.IgnoreFreeze != nil || d.RollbackOf != "" || d.Order != "" || d.IsBuild() {
+		return pass()
+	}
+	if _, more := d.NextStep(); !more && d.Phase == starling.PhaseRollingOut {
+		return pass()
+	}
+	f, until, err := starling.Frozen(freezes, c.Obs.Now, c.Obs.Zone)
+	if f == nil {
+		return pass()
+	}
+	w := wait{Kind: starling.WaitFreeze, Subject: f.Name, Until: until.UTC(), Command: "starling resume " + d.ID + " --ignore-freeze", Blocked: true}
+	if w.Text = fmt.Sprintf("frozen by %s until %s", f.Name, w.Until.Format("Mon 2006-01-02 15:04 MST")); err != nil {
+		w.Text = fmt.Sprintf("frozen by %s, because its time zone cannot be found: %v", f.Name, err)
+	}
+	w.explain = func(*AnswerInput) []string {
+		out := sentence("It is %s: run `%s` to continue.", w.Text, w.Command)
+		if until.After(d.Deadline) {
+			out = append(out, fmt.Sprintf("Otherwise it fails at its deadline, in %s.", Brief(max(0, d.Deadline.Sub(c.Obs.Now)).Truncate(time.Second))))
 		}
+		return out
 	}
-	f, until, err := starling.Frozen(d.Spec.Deploy.Strategy.Freeze, c.Obs.Now, c.Obs.Zone)
-	switch {
-	case err != nil:
-		return fmt.Sprintf("frozen by %s, because its time zone cannot be found: %v", f.Name, err)
-	case f == nil:
-		return ""
+	return waitFor(w)
+}
+
+// firstWaveNotFrozen lets a deployment reach its approval during a freeze, which then holds the approval.
+func (c *Deciding) firstWaveNotFrozen() outcome {
+	if needsApproval(c.Dep) {
+		return pass()
 	}
-	return fmt.Sprintf("frozen by %s until %s", f.Name, until.UTC().Format("Mon 2006-01-02 15:04 MST"))
+	return c.notFrozen()
 }
 
 // CheckZones refuses time zones that this server does not know.

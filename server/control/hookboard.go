@@ -72,22 +72,37 @@ func (c *Deciding) lostHooks() {
 	}
 }
 
-// missingHooks says which hooks a deployment waits for, and they for what.
-func (c *Deciding) missingHooks() []string {
-	var out []string
+// hooksEnded waits for the hooks of the step under way.
+func (c *Deciding) hooksEnded() outcome {
+	if !raftfsm.HooksAwaited(c.Dep) {
+		return pass()
+	}
+	return c.awaitHooks()
+}
+
+// awaitHooks says which hooks a deployment waits for, and they for what.
+func (c *Deciding) awaitHooks() outcome {
+	var out []wait
 	for i := range c.Dep.Hooks {
 		h := &c.Dep.Hooks[i]
+		w := wait{Kind: starling.WaitHook, Region: h.Region, Subject: h.Name(), Blocked: true}
 		switch {
 		case h.State == starling.HookRunning:
-			out = append(out, fmt.Sprintf("hook %s runs on worker %s of region %s for %s, attempt %d",
-				h.Name(), h.Worker, h.Region, Brief(c.Obs.Now.Sub(h.BeganAt).Truncate(time.Second)), h.Attempt))
-		case raftfsm.HookReady(c.Dep, h) && h.Region == c.Dep.Home && c.Obs.Workers == 0:
-			out = append(out, fmt.Sprintf("hook %s waits for a worker: region %s has none", h.Name(), h.Region))
-		case raftfsm.HookReady(c.Dep, h) && c.noHookWorker(h) != "":
-			out = append(out, fmt.Sprintf("hook %s waits, because %s", h.Name(), c.noHookWorker(h)))
-		case raftfsm.HookReady(c.Dep, h):
-			out = append(out, fmt.Sprintf("hook %s waits for a worker of region %s: %s", h.Name(), h.Region, Named(c.brokenWorkers(h.Region, nil), "none has taken it")))
+			w.Blocked, w.Text = false, fmt.Sprintf("hook %s runs on worker %s of region %s for %s, attempt %d", h.Name(), h.Worker, h.Region, c.ago(h.BeganAt), h.Attempt)
+		case !raftfsm.HookReady(c.Dep, h):
+			continue
+		case h.Region == c.Dep.Home && c.Obs.Workers == 0:
+			w.Text = fmt.Sprintf("hook %s waits for a worker: region %s has none", h.Name(), h.Region)
+		case c.noHookWorker(h) != "":
+			w.Text = fmt.Sprintf("hook %s waits, because %s", h.Name(), c.noHookWorker(h))
+		default:
+			broken := c.brokenWorkers(h.Region, nil)
+			w.Blocked, w.Text = len(broken) > 0, fmt.Sprintf("hook %s waits for a worker of region %s: %s", h.Name(), h.Region, Named(broken, "none has taken it"))
 		}
+		out = append(out, w)
 	}
-	return out
+	if len(out) == 0 {
+		return waitFor(wait{Kind: starling.WaitHook, Text: "its hooks have not run yet"})
+	}
+	return waitFor(out...)
 }

@@ -69,7 +69,7 @@ type LeaderState struct {
 	ailments    ailmentBoard
 	requests    requestBoard
 	watcher     watcher
-	waits       atomic.Pointer[map[string]starling.MetricVerdict] // a copy of Decider.waits for other goroutines
+	published   atomic.Pointer[published] // never nil
 	announcer   announcer
 	turns       turns.Book
 	Caches      *CacheBoard
@@ -153,6 +153,7 @@ func NewLeaderState(conf LeaderConfig, since time.Time) *LeaderState {
 		announcer:   announcer{last: map[string]starling.Event{}},
 		Refusals:    map[string]time.Time{},
 	}
+	r.published.Store(&published{})
 	r.WantList = newWantList(conf.Term, since, r.goals)
 	return r
 }
@@ -198,15 +199,16 @@ func (r *LeaderState) Decide(v raftfsm.View, now time.Time) []Decision {
 	out := append(r.regional(v, now), r.Election.decisions(v)...)
 	out = append(out, r.keeper.decide(v, now)...)
 	obs := r.observe(v, watchedOf(v, r.openGoals(v, now), now), now)
-	if r.Election.Supported(v, now) != nil {
+	if err := r.Election.Supported(v, now); err != nil {
 		// What ends here now might end otherwise where the apps are taken over, and nobody
 		// would see it: the deadline waits until a majority of regions can be heard.
+		r.published.Store(&published{cutOff: err})
 		return out
 	}
 	r.checkWatches(v, obs)
 	out = append(out, r.announceUnhealthy(v, now)...)
 	out = slices.Concat(out, r.unacknowledged(v, &obs), r.Decider.Decide(v, obs))
-	r.waits.Store(new(r.Decider.waits))
+	r.published.Store(new(r.Decider.published))
 	r.recordLostBuilds(v, out)
 	return out
 }

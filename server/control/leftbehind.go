@@ -50,10 +50,12 @@ func (c *Deciding) judgeFaults(reports ...Report) blame.Exclusion {
 	}, fleet)
 }
 
-// stopForBroken holds a deployment with too many broken machines, and fails it if that lasts. It reports whether it did either.
-func (c *Deciding) stopForBroken(t tally) bool {
-	patience := c.exclusion().FailAfter
-	if patience == 0 || c.Dep.Paused {
+// tooManyBroken reports whether more machines are broken than the deployment may leave behind.
+func (c *Deciding) tooManyBroken() bool { return c.exclusion().FailAfter > 0 && !c.Dep.Paused }
+
+// timeBroken returns tooManyBroken, and notes whether that has lasted.
+func (c *Deciding) timeBroken() bool {
+	if !c.tooManyBroken() {
 		delete(c.decider.overCap, c.Dep.ID)
 		return false
 	}
@@ -61,15 +63,21 @@ func (c *Deciding) stopForBroken(t tally) bool {
 	if _, ok := c.decider.overCap[c.Dep.ID]; !ok {
 		c.decider.overCap[c.Dep.ID] = c.Obs.Now
 	}
-	switch {
-	case t.tooManyFailed():
-		c.finishCounts(t.failedReason()+"; "+c.excessText()+c.hostFaultText(), t)
-	case !t.pending && c.Obs.since(c.decider.overCap[c.Dep.ID]) >= patience:
-		c.finishCounts(c.excessText()+c.hostFaultText(), t)
-	default:
-		c.checkpoint(t)
-	}
+	c.found.staysBroken = c.Obs.since(c.decider.overCap[c.Dep.ID]) >= c.exclusion().FailAfter
 	return true
+}
+
+// fewBroken holds a deployment with too many broken machines, and fails it if that lasts.
+func (c *Deciding) fewBroken() outcome {
+	switch t := c.sum(); {
+	case !c.tooManyBroken():
+		return pass()
+	case t.tooManyFailed():
+		return fail(ending{reason: t.failedReason() + "; " + c.excessText() + c.hostFaultText()})
+	case !t.pending && c.found.staysBroken:
+		return fail(ending{reason: c.excessText() + c.hostFaultText()})
+	}
+	return waitFor(wait{Kind: starling.WaitBroken, Text: c.excessText(), Blocked: true})
 }
 
 // excessText says which cap is exceeded and by which machines, or returns "".
@@ -125,10 +133,7 @@ func (c *Deciding) awaitedText(r Report) string {
 
 // whyBroken explains what the deployment does about broken machines.
 func (c *Deciding) whyBroken() (out []string) {
-	if text := c.excessText(); text != "" {
-		out = append(out, capital(text)+".")
-	}
-	if n := c.tally().counts; n.Broken > 0 {
+	if n := c.sum().counts; n.Broken > 0 {
 		var names []string
 		for _, b := range n.BrokenSamples {
 			names = append(names, fmt.Sprintf("%s (%s)", b.Node, b.Fault.Text()))
@@ -231,8 +236,8 @@ type retrial struct {
 	until time.Time // the wave does not end before
 }
 
-// inRetrial reports whether the machine that replaces a broken canary must be observed for longer.
-func (c *Deciding) inRetrial() bool {
+// retrialEnd returns until when the machine that replaces a broken canary is observed, or zero.
+func (c *Deciding) retrialEnd() time.Time {
 	r, known := c.decider.retrials[c.Dep.ID]
 	if known = known && r.wave == c.Dep.Wave; !known && c.exclusion().Retrial {
 		length := min(blame.RetrialFactor*c.Obs.since(c.Dep.WaveAt), c.Dep.Deadline.Sub(c.Obs.Now)/2)
@@ -240,7 +245,10 @@ func (c *Deciding) inRetrial() bool {
 		c.decider.retrials[c.Dep.ID] = r
 		delete(c.decider.analyses, c.Dep.ID) // the replacement gets a whole traffic analysis
 	}
-	return known && c.Obs.Now.Before(r.until)
+	if !known {
+		return time.Time{}
+	}
+	return r.until
 }
 
 func (c *Deciding) whyRetrial() []string {

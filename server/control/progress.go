@@ -78,12 +78,13 @@ func (r *LeaderState) lookAtProgress(v raftfsm.View, now time.Time) {
 	deployments := v.Active()
 	b.estimateStages(v, deployments)
 	queue := r.forecastBuilds(v, now, func(d *starling.Deployment) []starling.StageEstimate { return b.Stages[d.ID] })
-	disks := &Observations{Now: now, dirs: r.Dirs, workers: &r.Workers, brokenWorkers: r.brokenWorkers(now)}
+	waitsOf := r.Waits(v, now)
 	for _, d := range deployments {
 		active[d.ID] = true
 		p := r.progressOf(v, d, now)
 		p.EndsAt = endsAt(&p, queue.revise(d, b.Stages[d.ID]))
-		p.Ailments, p.Obstacle = ill[d.ID], (&Deciding{View: v, Dep: d, Obs: disks}).obstacle()
+		p.Ailments, p.Waits = ill[d.ID], waitsOf(d)
+		p.Obstacle = obstacleOf(p.Waits)
 		b.take(p)
 	}
 	for id, ailments := range ill {

@@ -107,12 +107,12 @@ func (d *Decider) noteRollouts(active []*starling.Deployment, now time.Time) {
 	}
 }
 
-// hidesRevert reports whether starting dep now would replace a revert that machines may not have seen.
-func (d *Decider) hidesRevert(v raftfsm.View, dep *starling.Deployment) bool {
+// revertSeenAt returns from when dep may start without replacing a revert that machines have not seen, or zero.
+func (d *Decider) revertSeenAt(v raftfsm.View, dep *starling.Deployment) time.Time {
 	stopsAtOnce := dep.Spec.Deploy.Targets == starling.StoppedTargets && len(dep.Steps()) == 1
-	if _, recent := d.rolling[dep.App]; !recent || stopsAtOnce {
-		return false
+	at, recent := d.rolling[dep.App]
+	if g, ok := v.Goal(dep.App); !recent || stopsAtOnce || !ok || !g.IsRevert() {
+		return time.Time{}
 	}
-	g, ok := v.Goal(dep.App)
-	return ok && g.IsRevert()
+	return at.Add(revertVisibleFor)
 }

@@ -2,8 +2,6 @@ package control
 
 import (
 	"cmp"
-	"fmt"
-	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/rollout/blame"
@@ -11,105 +9,132 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// staging goes on once every live target holds the artifact or has failed to get it.
-func (c *Deciding) staging() {
-	t := c.tally()
-	if c.stopForBroken(t) {
-		return
-	}
-	done := t.current && t.manned() && t.counts.Staged+t.counts.Failed >= t.counts.Target
-	to := starling.PhaseRollingOut
-	if c.Dep.Spec.Deploy.Strategy.Approval {
-		to = starling.PhaseAwaitingApproval
-	}
-	switch {
-	case c.Dep.Paused:
-		c.checkpoint(t)
-	case t.tooManyFailed():
-		c.end(starling.PhaseFailed, ending{starling.CauseMachines, t.failedReason()}, t)
-	case c.vacant(&t):
-		c.finishCounts(c.vacantReason(), t)
-	case done && c.takesAll() > 0:
-		c.finishCounts(TakesAllText(c.takesAll())+": use `starling deploy --stop-all` if that is intended", t)
-	case c.stuck(&t, done):
-		c.finishCounts(c.stuckReason(), t)
-	case done && (to == starling.PhaseAwaitingApproval || c.frozen() == ""):
-		c.advance(to, t)
-	default:
-		c.checkpoint(t)
+// timers are the ends of a deployment's timed waits. Decide sets them, and queries read a copy.
+type timers struct {
+	phase starling.Phase // for which they were set
+	wave  int
+
+	revertSeenAt time.Time
+	bakeEnds     time.Time // zero until the step has settled
+	baked        bool
+	retrialEnds  time.Time
+}
+
+// findings are the failures that take more than one look to see. Only Decide has them.
+type findings struct {
+	vacant, stuck, staysBroken bool
+	harm                       ending
+}
+
+// step decides on a deployment whose deadline has not passed: it advances the timers, and then checks the phase's conditions.
+func (c *Deciding) step() {
+	advance := func(to starling.Phase) func() { return func() { c.advance(to, *c.sum()) } }
+	switch c.Dep.Phase {
+	case starling.PhaseBuilding:
+		c.building()
+	case starling.PhaseReplicating:
+		c.commitPlaced()
+		c.found.vacant = c.vacant(c.sum())
+		c.decide(advance(starling.PhaseStaging))
+	case starling.PhaseStaging:
+		c.commitPlaced()
+		if t := c.sum(); !c.timeBroken() {
+			c.found.vacant, c.found.stuck = c.vacant(t), c.stuck(t, t.staged() && t.manned())
+		}
+		if needsApproval(c.Dep) {
+			c.decide(advance(starling.PhaseAwaitingApproval))
+		} else {
+			c.decide(advance(starling.PhaseRollingOut))
+		}
+	case starling.PhaseAwaitingApproval:
+		c.commitPlaced()
+		c.decide(nil) // an approver takes the next step
+	case starling.PhaseRollingOut:
+		c.commitPlaced()
+		c.lostHooks()
+		if !c.timeBroken() {
+			c.fillWave()
+			c.observeRollout()
+		}
+		c.decide(c.endStep)
 	}
 }
 
-// rollingOut begins the next step, or ends, once the machines that are due have settled
-// and, between steps, have stayed so for the bake time.
-func (c *Deciding) rollingOut() {
-	t := c.tally()
-	c.lostHooks()
-	if c.stopForBroken(t) {
-		return
+// start starts a queued deployment that is next in its app and has its artifact.
+func (c *Deciding) start() {
+	c.setTimers(timers{revertSeenAt: c.decider.revertSeenAt(c.View, c.Dep)})
+	c.decide(func() { c.propose(raftfsm.TypeStart, raftfsm.Start{ID: c.Dep.ID}) })
+}
+
+func (c *Deciding) setTimers(t timers) {
+	t.phase, t.wave = c.Dep.Phase, c.Dep.Wave
+	if c.timers = t; c.decider.timers == nil {
+		c.decider.timers = map[string]timers{}
 	}
-	hooks := raftfsm.HooksAwaited(c.Dep) || c.catchUpAwaited() != ""
-	wave, retrial := c.fillWave(&t), c.inRetrial()
-	settled, baked := t.settled() && t.manned() && !hooks && wave.ready(), false
-	mark, marked := c.decider.Baked[c.Dep.ID]
-	if !settled {
-		delete(c.decider.Baked, c.Dep.ID)
-	} else {
+	c.decider.timers[c.Dep.ID] = t
+}
+
+// timersOf returns the deployment's entry, unless it has taken a step since.
+func timersOf(d *starling.Deployment, all map[string]timers) timers {
+	if t := all[d.ID]; t.phase == d.Phase && t.wave == d.Wave {
+		return t
+	}
+	return timers{}
+}
+
+func (c *Deciding) awaitsHooks() bool { return raftfsm.HooksAwaited(c.Dep) || c.catchUpAwaited() != "" }
+
+// machinesDone reports whether the hooks have ended, and the machines that are due have settled.
+func (c *Deciding) machinesDone() bool {
+	return c.sum().settled() && c.sum().manned() && !c.awaitsHooks()
+}
+
+// stepSettled reports whether the step may bake and be judged.
+func (c *Deciding) stepSettled() bool { return c.machinesDone() && c.wave().ready() }
+
+// lastStep reports whether the goal selects all machines, and no step follows.
+func (c *Deciding) lastStep() bool {
+	_, more := c.Dep.NextStep()
+	return !more && (c.goal == nil || c.goal.Cutoff == starling.CutoffAll)
+}
+
+// observeRollout advances the bake, the analyses and the progress deadline.
+func (c *Deciding) observeRollout() {
+	t, settled, clock := c.sum(), c.stepSettled(), timers{retrialEnds: c.retrialEnd()}
+	if mark, marked := c.decider.Baked[c.Dep.ID]; settled {
 		if !marked || mark.wave != c.Dep.Wave {
 			mark = bake{c.Dep.Wave, c.Obs.Now}
 			c.decider.Baked[c.Dep.ID] = mark
 		}
-		baked = !retrial && c.Obs.since(mark.since) >= c.Dep.Spec.Deploy.Strategy.Bake.D()
+		left := c.Dep.Spec.Deploy.Strategy.Bake.D() - c.Obs.since(mark.since)
+		clock.bakeEnds, clock.baked = c.Obs.Now.Add(left).Round(time.Second), left <= 0 && !c.Obs.Now.Before(clock.retrialEnds)
+	} else {
+		delete(c.decider.Baked, c.Dep.ID)
 	}
-	next, more := c.Dep.NextStep()
-	last := !more && (c.goal == nil || c.goal.Cutoff == starling.CutoffAll)
-	if !more { // the regions of the steps to come are gone: the last rise is left
-		next.Index = c.Dep.Wave
+	c.setTimers(clock)
+	complete := settled && !c.awaitsStragglers()
+	over := complete && (c.lastStep() || clock.baked)
+	if c.found.harm = c.crashesInRollout(t); c.found.harm.reason == "" {
+		c.found.harm = cmp.Or(c.analyseTraffic(complete, over), c.measure(complete, over))
 	}
-	// The next group of regions waits for those of this one that still lack the artifact.
-	early := more && next.Group != c.Dep.Step().Group && t.behind > 0
-	complete := settled && !early && (!last || t.stragglers == 0)
-	over := complete && (last || baked)
-	failure := c.crashesInRollout(&t)
-	if failure == (ending{}) {
-		failure = cmp.Or(c.analyseTraffic(complete, over), c.measure(complete, over))
-	}
-	switch {
-	case c.Dep.Paused && failure != (ending{}): // a pause holds the next wave, not the revert
-		c.end(starling.PhaseFailed, failure, t)
-	case c.Dep.Paused, c.rollbackUndecided(&t):
-		c.checkpoint(t)
-	case t.tooManyFailed(), t.current && wave.allFailed():
-		c.end(starling.PhaseFailed, ending{starling.CauseMachines, t.failedReason()}, t)
-	case c.vacant(&t):
-		c.finishCounts(c.vacantReason(), t)
-	case settled && last && t.counts.Healthy == 0 && t.counts.Target > 0: // max_failed lets all of them fail
-		c.end(starling.PhaseFailed, ending{starling.CauseMachines, t.failedReason()}, t)
-	case failure != (ending{}):
-		c.end(starling.PhaseFailed, failure, t)
-	case c.stuck(&t, hooks || complete || blame.OnlyStarting(t.counts, t.stability)):
-		c.finishCounts(c.stuckReason(), t)
-	case len(c.Dep.OpenMetrics()) > 0:
-		c.checkpoint(t)
-	case settled && last && t.stragglers == 0 && raftfsm.HooksToCome(c.Dep):
-		c.propose(raftfsm.TypeHookBegin, raftfsm.HookBegin{ID: c.Dep.ID})
-	case settled && last && t.stragglers == 0:
-		c.advance(starling.PhaseSucceeded, t)
-	case settled && !last && baked && !early && c.frozen() == "":
-		c.propose(raftfsm.TypeWave, raftfsm.Wave{ID: c.Dep.ID, Wave: next.Index, Healthy: wave.counts.Healthy, Windows: c.windows(t.counts.Healthy, c.Dep.Spec.Deploy.Strategy.Bake.D())})
-	default:
-		c.checkpoint(t)
-	}
+	c.found.vacant, c.found.stuck = c.vacant(t), c.stuck(t, c.awaitsHooks() || complete || blame.OnlyStarting(t.counts, t.stability))
 }
 
-// rollbackPatience is how long a failing automatic rollback waits for the machines that are still trying it.
-const rollbackPatience = time.Minute
-
-// rollbackUndecided reports whether an automatic rollback fails on some machines, and may yet work on others. If it ended now,
-// those would return to the rejected release.
-func (c *Deciding) rollbackUndecided(t *tally) bool {
-	trying := t.counts.Failed > 0 && t.counts.Healthy == 0 && !t.settled()
-	return trying && c.Dep.IsAutomaticRollback() && c.Obs.since(c.Dep.WaveAt) < rollbackPatience
+// endStep begins the next wave. After the last, it begins the hooks that follow the machines, and then succeeds.
+func (c *Deciding) endStep() {
+	t := c.sum()
+	switch next, more := c.Dep.NextStep(); {
+	case !c.lastStep():
+		if !more { // the regions of the steps to come are gone: the last rise is left
+			next.Index = c.Dep.Wave
+		}
+		windows := c.windows(t.counts.Healthy, c.Dep.Spec.Deploy.Strategy.Bake.D())
+		c.propose(raftfsm.TypeWave, raftfsm.Wave{ID: c.Dep.ID, Wave: next.Index, Healthy: c.wave().counts.Healthy, Windows: windows})
+	case raftfsm.HooksToCome(c.Dep):
+		c.propose(raftfsm.TypeHookBegin, raftfsm.HookBegin{ID: c.Dep.ID})
+	default:
+		c.advance(starling.PhaseSucceeded, *t)
+	}
 }
 
 // progress is how far the awaited machines of a deployment ever were in a step, and since
@@ -133,7 +158,7 @@ func (p progress) further(a progress) (progress, bool) {
 }
 
 // stuck reports whether for the strategy's progress deadline no awaited machine has come
-// further. idle: none is awaited, as during a bake, a hook or a freeze; then the clock stands still.
+// further. idle: none is awaited, as during a bake, a hook or a freeze. Then, and during a pause, the clock stands still.
 func (c *Deciding) stuck(t *tally, idle bool) bool {
 	limit := c.Dep.Spec.Deploy.Strategy.ProgressDeadline.D()
 	if limit == 0 {
@@ -153,15 +178,9 @@ func (c *Deciding) stuck(t *tally, idle bool) bool {
 	} else {
 		best, more = now, true
 	}
-	if more || idle {
+	if more || idle || c.Dep.Paused {
 		best.since = c.Obs.Now
 	}
 	c.decider.advanced[c.Dep.ID] = best
 	return c.Obs.since(best.since) >= limit
-}
-
-func (c *Deciding) stuckReason() string {
-	limit := c.Dep.Spec.Deploy.Strategy.ProgressDeadline
-	return fmt.Sprintf("no machine made progress for %s (progress_deadline) in phase %s: %s",
-		Brief(limit.D()), c.Dep.Phase, strings.Join(c.missing(), "; "))
 }

@@ -33,13 +33,21 @@ type tally struct {
 	fleet            int  // with skipped: the last known number of machines in all regions
 }
 
+// sum is tally, computed once.
+func (c *Deciding) sum() *tally {
+	if c.summed == nil {
+		c.summed = new(c.tally())
+	}
+	return c.summed
+}
+
 // tally merges the reports of the regions that take part: all of them under gate
 // all_regions, else those committed as placed.
 func (c *Deciding) tally() tally {
 	t := tally{dep: c.Dep, known: false, all: true, current: c.goal != nil}
 	t.counts = starling.Counts{}
 	t.bytes = starling.Bytes{Artifact: c.Dep.Bytes.Artifact, New: c.Dep.Bytes.New}
-	everyone, group := takesAll(c.Dep) || rollingBack(c.Dep), c.Dep.Step().Group
+	everyone, group := c.countsUnplaced(), c.Dep.Step().Group
 	t.skipped = slices.ContainsFunc(c.Dep.Regions, c.skips) || len(c.Dep.SkippedRegions) > 0 && (c.Dep.Order != "" || c.Dep.RollbackOf != "")
 	if t.skipped {
 		t.fleet = c.lastKnownFleet()
@@ -82,6 +90,9 @@ func (c *Deciding) tally() tally {
 	return t
 }
 
+// countsUnplaced reports whether the machines of a region count before it holds the artifact.
+func (c *Deciding) countsUnplaced() bool { return takesAll(c.Dep) || rollingBack(c.Dep) }
+
 // lastKnownFleet returns the most machines that the deployment, or those that it restores or replaces, have counted.
 func (c *Deciding) lastKnownFleet() int {
 	n := c.Dep.Machines.Target + c.Dep.Machines.Leaving.Target + c.Dep.Machines.Broken
@@ -109,6 +120,9 @@ func (c *Deciding) awaits(region string) bool {
 // settled reports whether every awaited machine is healthy, has stopped what it is to stop, or
 // has failed.
 func (t *tally) settled() bool { return t.current && blame.Settled(t.counts, t.stability) }
+
+// staged reports whether every live target holds the artifact or has failed to get it.
+func (t *tally) staged() bool { return t.current && t.counts.Staged+t.counts.Failed >= t.counts.Target }
 
 // complete reports whether the counts include every reachable machine whose turn has come.
 func (t *tally) complete() bool { return !t.pending && !t.lagging }
@@ -153,133 +167,6 @@ func allowanceOf(d *starling.Deployment) starling.Allowance {
 func (t *tally) failed() (failed, all int) {
 	n := &t.counts
 	return n.Failed + n.Leaving.Failed, n.Target + n.Leaving.Target + n.Broken
-}
-
-// deadlineReason says in which phase the deadline passed and what was missing.
-func (c *Deciding) deadlineReason() string {
-	span := c.Dep.Spec.Deploy.Deadline
-	if span == 0 {
-		span = starling.Duration(c.Dep.Deadline.Sub(c.Dep.CreatedAt))
-	}
-	what := strings.Join(c.missing(), "; ")
-	if c.Dep.Paused {
-		what = "paused; " + what
-	}
-	return fmt.Sprintf("deadline of %s passed in phase %s: %s", Brief(span.D()), c.Dep.Phase, strings.TrimSuffix(what, "; "))
-}
-
-// missing lists what the present phase was waiting for.
-func (c *Deciding) missing() []string {
-	if c.Dep.Order == starling.OrderCatchUp {
-		return c.catchUpWaits()
-	}
-	if region := c.catchUpAwaited(); region != "" && c.Dep.Phase == starling.PhaseRollingOut {
-		return []string{"region " + region + " has yet to finish a hook that it missed"}
-	}
-	switch c.Dep.Phase {
-	case starling.PhaseQueued:
-		switch o := c.View.AheadOf(c.Dep); {
-		case o == nil:
-		case o.IsBuild():
-			return []string{fmt.Sprintf("build %s of the same app goes first", o.ID)}
-		case o.Phase != starling.PhaseQueued:
-			return []string{fmt.Sprintf("deployment %s of the same app was %s", o.ID, o.Phase)}
-		default:
-			return []string{fmt.Sprintf("deployment %s of the same app goes first", o.ID)}
-		}
-		if c.Dep.Artifact.IsZero() && c.Obs.Workers == 0 {
-			return []string{"no worker was available to build it"}
-		}
-		if why := c.noBuilder(); why != "" {
-			return []string{why}
-		}
-		if broken := c.brokenBuilders(); len(broken) > 0 {
-			return []string{"no worker could take it: " + Named(broken, "")}
-		}
-		if c.Dep.Spec.Deploy.Provenance.NamesSigners() {
-			return []string{"no worker of deploy.provenance.signers had a free slot"}
-		}
-		return []string{"no worker had a free slot"}
-	case starling.PhaseBuilding:
-		return []string{fmt.Sprintf("attempt %d was running on worker %s", c.Dep.Attempt, c.Dep.Worker)}
-	case starling.PhaseAwaitingApproval:
-		out := []string{cmp.Or(c.Dep.MissingApprovals(), "nobody approved it")}
-		if s := c.frozen(); s != "" {
-			out = append(out, s)
-		}
-		return out
-	case starling.PhaseReplicating:
-		if waiting := c.memberUpgrades().Waiting; waiting != "" && c.Dep.GateOpen() {
-			return []string{waiting}
-		}
-		return c.perRegion(c.missingChunks)
-	default:
-		if text := c.excessText(); text != "" {
-			return []string{text}
-		}
-		return slices.Concat(c.missingHooks(), c.nobody(), c.perRegion(c.missingMachines))
-	}
-}
-
-func (c *Deciding) perRegion(missing func(p starling.Placing, r Report) string) []string {
-	var out []string
-	for _, p := range c.countedRegions() {
-		r, ok := c.report(p.Name)
-		switch {
-		case !ok && c.Dep.Phase == starling.PhaseReplicating && p.Placed:
-		case !c.awaits(p.Name):
-		case !ok:
-			out = append(out, p.Name+" has not reported")
-		default:
-			s := missing(p, r)
-			if s != "" && c.Obs.Now.Sub(r.At) >= RegionSeenWithin {
-				s += fmt.Sprintf(" (last heard %s ago)", Brief(c.Obs.Now.Sub(r.At).Truncate(time.Second)))
-			}
-			if s != "" {
-				out = append(out, s)
-			}
-		}
-	}
-	out = append(out, c.missingMetrics()...)
-	if _, more := c.Dep.NextStep(); len(out) == 0 && c.Dep.Phase == starling.PhaseRollingOut && more {
-		out = append(out, cmp.Or(c.missingEvidence(), c.Dep.StepText()+" was baking"))
-	}
-	if s := c.frozen(); s != "" {
-		out = append(out, s)
-	}
-	return out
-}
-
-func (c *Deciding) missingChunks(p starling.Placing, r Report) string {
-	if p.Placed || r.Placing.Placed {
-		return ""
-	}
-	return fmt.Sprintf("%d of %d chunks placed in %s", r.Placing.ChunksDone, r.Placing.ChunksTotal, p.Name)
-}
-
-func (c *Deciding) missingMachines(p starling.Placing, r Report) string {
-	n := r.Counts
-	failed := ""
-	if n.Failed > 0 {
-		failed = fmt.Sprintf(", %d failed", n.Failed)
-	}
-	if a := r.Ailing; a != nil {
-		failed += fmt.Sprintf(", %d no longer healthy", a.Machines)
-		if len(a.Samples) > 0 {
-			failed += fmt.Sprintf(" (%s: %s)", a.Samples[0].Node, starling.Clip(strings.Join(strings.Fields(a.Samples[0].Reason), " "), 300))
-		}
-	}
-	switch {
-	case c.Dep.Phase == starling.PhaseStaging && n.Staged+n.Failed < n.Target:
-		return fmt.Sprintf("%d of %s staged in %s%s", n.Staged, CountMachines(n.Target), p.Name, failed)
-	case c.Dep.Phase == starling.PhaseRollingOut && n.Healthy+n.Failed < n.Due:
-		return fmt.Sprintf("%d of %s of wave %d healthy in %s%s", n.Healthy, CountMachines(n.Due), c.Dep.Step().Wave+1, p.Name, failed)
-	case c.Dep.Phase == starling.PhaseRollingOut && n.Leaving.Stopped+n.Leaving.Failed < n.Leaving.Due:
-		return fmt.Sprintf("stopped on %d of %s in %s that it no longer targets", n.Leaving.Stopped, CountMachines(n.Leaving.Due), p.Name)
-	case c.goal != nil && r.Revision != c.goal.Revision:
-		return fmt.Sprintf("%s has not reported on the current wave", p.Name)
-	}
-	return ""
 }
 
 func CountMachines(n int) string {

@@ -103,7 +103,7 @@ func (c *Deciding) analyseTraffic(settled, baked bool) ending {
 		c.propose(raftfsm.TypeJudge, raftfsm.Judge{ID: d.ID, Verdict: v})
 	}
 	if settled && !v.State.Final() {
-		c.decider.noteWait(d.ID, v)
+		c.decider.noteVerdict(d.ID, v)
 	}
 	if v.State == starling.VerdictFailed { // also after the wave has passed, while something else holds the deployment
 		return c.failedVerdict(v)
@@ -111,20 +111,20 @@ func (c *Deciding) analyseTraffic(settled, baked bool) ending {
 	return ending{}
 }
 
-func (d *Decider) noteWait(id string, v starling.MetricVerdict) {
-	if d.waits == nil {
-		d.waits = map[string]starling.MetricVerdict{}
+func (d *Decider) noteVerdict(id string, v starling.MetricVerdict) {
+	if d.verdicts == nil {
+		d.verdicts = map[string]starling.MetricVerdict{}
 	}
-	d.waits[id] = v
+	d.verdicts[id] = v
 }
 
-// withPresentWait returns d, or a copy whose open traffic verdict has the present figures. The log holds only the first ones.
-func withPresentWait(d *starling.Deployment, waits *map[string]starling.MetricVerdict) *starling.Deployment {
+// withPresentVerdict returns d, or a copy whose open traffic verdict has the present figures. The log holds only the first ones.
+func withPresentVerdict(d *starling.Deployment, verdicts map[string]starling.MetricVerdict) *starling.Deployment {
 	stored, begun := d.Verdict(starling.TrafficMetric)
-	if !begun || stored.State.Final() || waits == nil {
+	if !begun || stored.State.Final() {
 		return d
 	}
-	present, ok := (*waits)[d.ID]
+	present, ok := verdicts[d.ID]
 	if !ok || present.Wave != stored.Wave || present.State != stored.State {
 		return d
 	}

@@ -78,17 +78,37 @@ func regionsText(all []starling.Placing) string {
 	return Named(names, "any region")
 }
 
-// nobody returns a message if the deployment has no live target, naming some of the absent ones.
-func (c *Deciding) nobody() []string {
-	t := c.tally()
-	switch n := &t.counts; {
-	case !t.known || t.manned():
-		return nil
-	case n.Broken > 0:
-		return []string{"none of the machines that it targets works"}
-	case n.Absent == 0:
-		return []string{"its targets choose no machine"}
-	default:
-		return []string{fmt.Sprintf("none of the %s that it targets is alive: %s", CountMachines(n.Absent), n.AbsentNames())}
+func (c *Deciding) hasTargets() outcome {
+	if c.found.vacant {
+		return fail(ending{reason: c.vacantReason()})
 	}
+	return pass()
+}
+
+func (c *Deciding) keepsAMachine() outcome {
+	if t := c.sum(); t.staged() && t.manned() && c.takesAll() > 0 {
+		return fail(ending{reason: TakesAllText(c.takesAll()) + ": use `starling deploy --stop-all` if that is intended"})
+	}
+	return pass()
+}
+
+func (c *Deciding) hasLiveTarget() outcome {
+	if t := c.sum(); t.manned() || !t.known && !t.current { // the regions are awaited first
+		return pass()
+	}
+	return c.awaitLiveTarget()
+}
+
+// awaitLiveTarget names some of the absent targets.
+func (c *Deciding) awaitLiveTarget() outcome {
+	w := wait{Kind: starling.WaitMachines, Blocked: c.sum().current}
+	switch n := &c.sum().counts; {
+	case n.Broken > 0:
+		w.Text = "none of the machines that it targets works"
+	case n.Absent == 0:
+		w.Text = "its targets choose no machine"
+	default:
+		w.Text = fmt.Sprintf("none of the %s that it targets is alive: %s", CountMachines(n.Absent), n.AbsentNames())
+	}
+	return waitFor(w)
 }

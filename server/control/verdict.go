@@ -305,35 +305,34 @@ func Running(v raftfsm.View, app string) (*starling.Release, bool) {
 	return rel, ok && rel.Deploy.Targets != starling.StoppedTargets
 }
 
-// missingMetrics describes the verdicts that the step waits for.
-func (c *Deciding) missingMetrics() (out []string) {
+// metricsPassed waits for the step's verdicts.
+func (c *Deciding) metricsPassed() outcome {
+	var out []wait
 	for _, name := range c.Dep.OpenMetrics() {
+		w := wait{Kind: starling.WaitMetric, Subject: name, Text: "metric " + name + " has no verdict yet"}
 		if v, begun := c.Dep.Verdict(name); begun {
-			out = append(out, "metric "+c.Dep.VerdictText(v))
-		}
-	}
-	return out
-}
-
-// whyMetrics returns missingMetrics as sentences. For a metric without data, it adds when the deployment will fail and
-// how to override that.
-func (c *Deciding) whyMetrics() (out []string) {
-	for _, name := range c.Dep.OpenMetrics() {
-		v, begun := c.Dep.Verdict(name)
-		if !begun {
+			w.Text, w.explain = "metric "+c.Dep.VerdictText(v), func(*AnswerInput) []string { return []string{c.whyMetric(v)} }
+		} else if !c.stepSettled() { // its measurement begins afterwards
 			continue
 		}
-		text := "Metric " + c.Dep.VerdictText(v) + "."
-		if m, queried := c.Dep.Spec.Deploy.Strategy.Metrics[name]; v.State == starling.VerdictUnknown && !queried {
-			text += c.whyTrafficWaits(v)
-		} else if v.State == starling.VerdictUnknown {
-			left := m.Patience.D() - time.Duration(v.UnknownMS)*time.Millisecond
-			text += fmt.Sprintf(" If this continues, the deployment fails in %s, unless an approver runs `starling resume %s --ignore-metrics REASON`. Query: `%s`",
-				Brief(left.Round(time.Second)), c.Dep.ID, strings.Join(strings.Fields(c.question(m, v, false).New), " "))
-		}
-		out = append(out, text)
+		out = append(out, w)
 	}
-	return out
+	return waitFor(out...)
+}
+
+// whyMetric describes an open verdict. For a metric without data, it adds when the deployment will fail and how to override that.
+func (c *Deciding) whyMetric(v starling.MetricVerdict) string {
+	text := "Metric " + c.Dep.VerdictText(v) + "."
+	m, queried := c.Dep.Spec.Deploy.Strategy.Metrics[v.Metric]
+	switch {
+	case v.State != starling.VerdictUnknown:
+		return text
+	case !queried:
+		return text + c.whyTrafficWaits(v)
+	}
+	left := m.Patience.D() - time.Duration(v.UnknownMS)*time.Millisecond
+	return text + fmt.Sprintf(" If this continues, the deployment fails in %s, unless an approver runs `starling resume %s --ignore-metrics REASON`. Query: `%s`",
+		Brief(left.Round(time.Second)), c.Dep.ID, strings.Join(strings.Fields(c.question(m, v, false).New), " "))
 }
 
 // measured returns the longest measurement time among the step's metrics that have been checked.

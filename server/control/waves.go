@@ -115,11 +115,19 @@ func (w *waveStatus) discount(pools []starling.WavePool, all, working *starling.
 	}
 }
 
+// wave is waveStatus, computed once.
+func (c *Deciding) wave() *waveStatus {
+	if c.waved == nil {
+		c.waved = new(c.waveStatus())
+	}
+	return c.waved
+}
+
 // fillWave proposes the machines that the current wave lacks, at its start and after some have disappeared.
-func (c *Deciding) fillWave(t *tally) waveStatus {
-	w := c.waveStatus()
-	if w.outdated || w.addTargets+w.addLeavers == 0 || c.Dep.Paused || t.tooManyFailed() || c.metricFailed() {
-		return w
+func (c *Deciding) fillWave() {
+	w := c.wave()
+	if w.outdated || w.addTargets+w.addLeavers == 0 || c.Dep.Paused || c.sum().tooManyFailed() || c.metricFailed() {
+		return
 	}
 	cmd := raftfsm.Widen{ID: c.Dep.ID, Revision: c.goal.Revision, Cutoffs: map[string]starling.Cutoff{}, RankLimits: map[string]starling.Rank{}}
 	w.targets.widen(&cmd, w.addTargets)
@@ -127,7 +135,6 @@ func (c *Deciding) fillWave(t *tally) waveStatus {
 	if len(cmd.Cutoffs)+len(cmd.RankLimits) > 0 {
 		c.propose(raftfsm.TypeWiden, cmd)
 	}
-	return w
 }
 
 // metricFailed reports whether a metric has failed the current step.
@@ -138,17 +145,6 @@ func (c *Deciding) metricFailed() bool {
 		}
 	}
 	return false
-}
-
-// missingEvidence says why a wave whose machines have settled is not baking. It is empty if it is.
-func (c *Deciding) missingEvidence() string {
-	switch w := c.waveStatus(); {
-	case w.ready():
-		return ""
-	case w.addTargets+w.addLeavers > 0:
-		return c.Dep.StepText() + " still needs " + CountMachines(w.addTargets+w.addLeavers)
-	}
-	return c.Dep.StepText() + " has no live, healthy machine"
 }
 
 const (

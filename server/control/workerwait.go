@@ -221,18 +221,15 @@ func (c *Deciding) brokenBuilders() []string {
 	return c.brokenWorkers(c.Dep.Home, c.Dep.Spec.Deploy.Provenance)
 }
 
-// obstacle describes the broken or missing workers that delay the deployment's build or hooks, or returns "".
-func (c *Deciding) obstacle() string {
-	all := append(c.brokenBuilders(), c.noBuilder())
-	for i := range c.Dep.Hooks {
-		if h := &c.Dep.Hooks[i]; raftfsm.HookReady(c.Dep, h) {
-			all = append(all, c.brokenWorkers(h.Region, nil)...)
-			all = append(all, c.noHookWorker(h))
+// obstacleOf describes the broken or missing workers that delay a build or hooks, or returns "".
+func obstacleOf(waits []starling.Wait) string {
+	var all []string
+	for _, w := range waits {
+		if w.Blocked && (w.Kind == starling.WaitWorker || w.Kind == starling.WaitHook) {
+			all = append(all, w.Text)
 		}
 	}
-	all = slices.DeleteFunc(all, func(s string) bool { return s == "" })
-	slices.Sort(all)
-	return Named(slices.Compact(all), "")
+	return Named(all, "")
 }
 
 func (c *Deciding) workerRemedy() string {

@@ -162,29 +162,34 @@ func (s *Service) manifest(ctx context.Context, d starling.Digest) (*starling.Ma
 	return starling.DecodeManifest(b)
 }
 
-// waits lists what a deployment would wait for, or still will, in the order of its way.
+// waits lists what a deployment would wait for, or still will, in the order of its way. The leader's conditions give all but
+// the regions, which a plan surveys itself, since they report only on deployments that have reached them.
 func (s *Service) waits(v raftfsm.View, d *starling.Deployment, p *starling.Plan) []starling.PlanWait {
-	out := []starling.PlanWait{}
-	if d.Phase.Terminal() {
+	out, t := []starling.PlanWait{}, s.replica.LeaderTerm()
+	if d.Phase.Terminal() || t == nil {
 		return out
 	}
-	add := func(kind, format string, args ...any) {
-		out = append(out, starling.PlanWait{Kind: kind, Text: fmt.Sprintf(format, args...)})
-	}
-	if d.Paused {
-		add(starling.WaitPaused, "it is paused")
-	}
-	if d.Phase == starling.PhaseQueued {
-		if o, ok := v.UnderWay(d.App); ok {
-			add(starling.WaitDeployment, "deployment %s of the same app is %s", o.ID, o.Phase)
+	var later []starling.PlanWait
+	for _, w := range t.State.PlannedWaits(v, d, t.Now()) {
+		if w.Kind == starling.WaitQueue {
+			ahead := slices.DeleteFunc(slices.Clone(t.State.Line.Ahead(v, d)), func(o *starling.Deployment) bool { return o.App == d.App })
+			if len(ahead) > 0 {
+				w.Text = fmt.Sprintf("%d builds of other apps are ahead of it, for %d workers", len(ahead), t.State.LiveWorkers())
+			} else if d.ID == "" { // it has not asked for a slot yet
+				continue
+			}
 		}
-		if o, ok := v.NextForApp(d.App); ok && o.ID != d.ID && o.Priority >= d.Priority {
-			add(starling.WaitDeployment, "deployment %s of the same app is queued ahead of it", o.ID)
-		}
-		if d.Artifact.IsZero() {
-			s.workerWaits(v, d, add)
+		if w.Later {
+			later = append(later, starling.PlanWait{Kind: w.Kind, Text: w.Text})
+		} else {
+			out = append(out, starling.PlanWait{Kind: w.Kind, Text: w.Text})
 		}
 	}
+	return append(append(out, regionWaits(d, p)...), later...)
+}
+
+// regionWaits names the regions that do not answer, and those that the gate will wait for.
+func regionWaits(d *starling.Deployment, p *starling.Plan) (out []starling.PlanWait) {
 	var silent, without []string
 	for _, r := range p.Regions {
 		if slices.Contains(d.LeavingRegions, r.Name) {
@@ -198,45 +203,13 @@ func (s *Service) waits(v raftfsm.View, d *starling.Deployment, p *starling.Plan
 		}
 	}
 	if len(silent) > 0 {
-		add(starling.WaitRegion, "%s: no response within %s", strings.Join(silent, ", "), ReadinessWithin)
+		out = append(out, starling.PlanWait{Kind: starling.WaitRegion, Text: fmt.Sprintf("%s: no response within %s", strings.Join(silent, ", "), ReadinessWithin)})
 	}
-	st := &d.Spec.Deploy.Strategy
-	before := beforeGate(d.Phase)
-	if before && len(without) > 0 {
-		add(starling.WaitGate, "gate %s: %s must receive the artifact (%s)", st.Gate, strings.Join(without, ", "), gateWords(st.Gate))
-	}
-	if st.Approval && (before || d.Phase == starling.PhaseStaging || d.Phase == starling.PhaseAwaitingApproval) {
-		add(starling.WaitApproval, "%s", cmp.Or(d.MissingApprovals(), "someone with the approver role must approve it"))
-	}
-	if t := s.replica.LeaderTerm(); t != nil {
-		if why := t.State.Frozen(v, d, t.Now()); why != "" {
-			add(starling.WaitFreeze, "%s", why)
-		}
+	if gate := d.Spec.Deploy.Strategy.Gate; beforeGate(d.Phase) && len(without) > 0 {
+		text := fmt.Sprintf("gate %s: %s must receive the artifact (%s)", gate, strings.Join(without, ", "), gateWords(gate))
+		out = append(out, starling.PlanWait{Kind: starling.WaitGate, Text: text})
 	}
 	return out
-}
-
-// workerWaits tells of the queue for workers.
-func (s *Service) workerWaits(v raftfsm.View, d *starling.Deployment, add func(kind, format string, args ...any)) {
-	t := s.replica.LeaderTerm()
-	if t == nil {
-		return
-	}
-	ahead := 0
-	for _, o := range t.State.Line.Ahead(v, d) {
-		if o.App != d.App {
-			ahead++
-		}
-	}
-	none := t.State.Workers.NonePermitted(v, control.BuildJob(d))
-	switch workers := t.State.LiveWorkers(); {
-	case none != "":
-		add(starling.WaitWorker, "%s", none)
-	case workers == 0:
-		add(starling.WaitWorker, "no worker is available to build it")
-	case ahead > 0:
-		add(starling.WaitQueue, "%d builds of other apps are ahead of it, for %d workers", ahead, workers)
-	}
 }
 
 func gateWords(g starling.Gate) string {

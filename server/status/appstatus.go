@@ -103,7 +103,10 @@ func (s *Service) addDeployments(v raftfsm.View, st *starling.AppStatus, active 
 	st.GaveUp = s.gaveUp(v, st.Name, st.Condition == starling.ConditionAiling, last)
 	for _, r := range b.regions {
 		if st.Next != nil && r.Region == st.Home && !r.Silent {
-			st.Next.Frozen = r.Apps[st.Name].Frozen
+			count := r.Apps[st.Name]
+			if st.Next.Frozen = count.Frozen; count.Next == st.Next.ID {
+				st.Next.Waits = count.Waits
+			}
 		}
 	}
 }

@@ -2,6 +2,7 @@ package view
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -37,6 +38,9 @@ func Frame(p *starling.DeploymentProgress, now time.Time, columns int) []string 
 	if p.Phase != starling.PhaseQueued && p.Phase != starling.PhaseBuilding {
 		out = append(out, regionLines(p, columns)...)
 	}
+	for line := range strings.Lines(waitLines("", slices.DeleteFunc(slices.Clone(p.Waits), hasBar), starling.DeploymentStanding{})) {
+		out = append(out, strings.TrimSuffix(line, "\n"))
+	}
 	for _, r := range p.Remarks {
 		out = append(out, OneLine(r.String()))
 	}
@@ -45,6 +49,8 @@ func Frame(p *starling.DeploymentProgress, now time.Time, columns int) []string 
 	}
 	return out
 }
+
+func hasBar(w starling.Wait) bool { return w.Total > 0 && !w.Blocked }
 
 func budgetLine(p *starling.DeploymentProgress, now time.Time, columns int) string {
 	whole, used := p.Deadline.Sub(p.CreatedAt), max(0, now.Sub(p.CreatedAt))

@@ -72,6 +72,9 @@ func deploymentSection(ds []*starling.Deployment, now time.Time) section {
 		if n := &d.Machines; n.Target+n.Absent+n.Broken > 0 {
 			text += ", healthy " + healthyCell(n)
 		}
+		if blocked := blockedBy(d); blocked != "" {
+			text += "; " + blocked
+		}
 		s.items = append(s.items, summaryItem{text: text})
 	}
 	return s

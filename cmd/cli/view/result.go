@@ -49,6 +49,7 @@ func (s Style) ExplainedResult(d *starling.Deployment, y *starling.Why, now time
 			machines += "  " + line
 		}
 	}
+	reason += waitLines("  ", d.Waits, standing)
 	if d.IsBuild() {
 		return "build " + d.ID + " " + state + "\n" + buildLines(d) + imageLine(d.Image, d.ImageDigest) + failedWorkerLine(d.FailedWorker()) + reason
 	}

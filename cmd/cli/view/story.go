@@ -59,6 +59,7 @@ type Story struct {
 	logText strings.Builder
 
 	remarkLines map[string]int // by wave and cause
+	toldWaits   map[string]bool
 }
 
 // NewStory returns a story that has told nothing yet.
@@ -89,7 +90,7 @@ func (s *Story) Begin(d *starling.Deployment) []Line {
 	if what == "" && !d.Artifact.IsZero() {
 		what = d.Artifact.Short()
 	}
-	s.phase = starling.PhaseQueued
+	s.phase, s.stand = starling.PhaseQueued, d.CreatedAt
 	lines := s.once("queued", d.CreatedAt, "queued", fmt.Sprintf("%s: %s of app %s, by %s, timeout %s", d.ID, what, d.App, d.Actor, d.Deadline.Sub(d.CreatedAt)))
 	if what == "" || d.IsBuild() { // nothing is started
 		return lines
@@ -156,11 +157,8 @@ func (s *Story) Event(e *starling.Event) []Line {
 // Progress tells of machines that failed, and now and then how far the phase is.
 func (s *Story) Progress(p *starling.DeploymentProgress) []Line {
 	out := s.failures(p.At, p.Phase, p.Machines.Samples)
-	if p.Obstacle == "" {
-		delete(s.told, "obstacle")
-	} else {
-		out = append(out, s.once("obstacle", p.At, "waiting", OneLine(p.Obstacle))...)
-	}
+	quiet := p.Phase == s.phase && !p.Phase.Terminal() && p.At.Sub(s.stand) >= storyStandEvery
+	out = append(out, s.waits(p, quiet)...)
 	out = append(out, s.remarks(p)...)
 	for _, a := range p.Ailments {
 		for _, f := range a.Samples {
@@ -174,7 +172,7 @@ func (s *Story) Progress(p *starling.DeploymentProgress) []Line {
 			out = append(out, s.once("placed "+r.Name, p.At, "placed", r.Name)...)
 		}
 	}
-	if p.Phase == s.phase && !p.Phase.Terminal() && p.At.Sub(s.stand) >= storyStandEvery {
+	if quiet {
 		if text := standing(p, s.words.Terminal); text != "" {
 			out = append(out, s.line(p.At, standingMark, text))
 		}

@@ -72,6 +72,9 @@ type AppCount struct {
 	starling.AppRegion
 	AilingSince time.Time `json:"ailing_since,omitzero"`
 	Frozen      string    `json:"frozen,omitempty"` // the freeze that blocks its deployment; reported by its home region
+	// Waits are those of deployment Next. Only the app's home reports them.
+	Next  string          `json:"next,omitempty"`
+	Waits []starling.Wait `json:"waits,omitempty"`
 	// Inventory is nil if the region has no goal of the app.
 	Inventory *RegionInventory `json:"inventory,omitempty"`
 	// ReleaseTraffic has no totals. The server that asks derives AppRegion.Traffic from it.

@@ -1,0 +1,87 @@
+package view
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+// maxWaitLines bounds the waits of one deployment on a screen: with ten regions, each may have one.
+const maxWaitLines = 4
+
+func waitLabel(w starling.Wait) string {
+	if w.Later {
+		return "will wait"
+	}
+	return "waiting"
+}
+
+// waitLines says what an unfinished deployment waits for. Without a word from its leader, it shows what the record knows.
+func waitLines(indent string, waits []starling.Wait, standing starling.DeploymentStanding) string {
+	if len(waits) == 0 && standing.Hold != "" {
+		return indent + "waiting: " + OneLine(standing.Hold) + "\n"
+	}
+	var b strings.Builder
+	omitted := 0
+	for i, w := range waits {
+		if i >= maxWaitLines && !w.Blocked {
+			omitted++
+			continue
+		}
+		b.WriteString(indent + waitLabel(w) + ": " + OneLine(w.String()) + "\n")
+	}
+	if omitted > 0 {
+		fmt.Fprintf(&b, "%swaiting: and %d more\n", indent, omitted)
+	}
+	return b.String()
+}
+
+// blockedBy names what keeps a deployment from going on by itself, or returns "".
+func blockedBy(d *starling.Deployment) string {
+	if i := slices.IndexFunc(d.Waits, func(w starling.Wait) bool { return w.Blocked }); i >= 0 {
+		return OneLine(d.Waits[i].String())
+	}
+	return OneLine(d.Standing().Hold)
+}
+
+// Blocked lists the deployments that do not go on by themselves. It is empty if there are none.
+func Blocked(ds []*starling.Deployment) string {
+	var b strings.Builder
+	for _, d := range ds {
+		if text := blockedBy(d); text != "" {
+			fmt.Fprintf(&b, "  %s of %s: %s\n", d.ID, d.App, text)
+		}
+	}
+	if b.Len() == 0 {
+		return ""
+	}
+	return "\nWaiting:\n" + b.String()
+}
+
+// waits tells each wait once while it lasts: a blocked one at once, and any other if the deployment has been quiet.
+// Counts of chunks and machines have their own line.
+func (s *Story) waits(p *starling.DeploymentProgress, quiet bool) (out []Line) {
+	told := map[string]bool{}
+	for _, w := range p.Waits {
+		key := fmt.Sprint(w.Kind, " ", w.Region, " ", w.Subject, " ", w.Blocked, " ", w.Later)
+		if told[key] = s.toldWaits[key] || w.Blocked || quiet && w.Total == 0; told[key] && !s.toldWaits[key] {
+			text := OneLine(w.String())
+			if w.Until.After(p.Deadline) && !p.Deadline.IsZero() {
+				text += "; the deployment's deadline comes first"
+			}
+			out = append(out, s.line(p.At, waitLabel(w), text))
+		}
+	}
+	s.toldWaits = told
+	return out
+}
+
+// Lasting tells the waits of p that are still there at now. The leader sends progress only when it changes.
+func (s *Story) Lasting(p *starling.DeploymentProgress, now time.Time) []Line {
+	later := *p
+	later.At = now
+	return s.waits(&later, now.Sub(s.stand) >= storyStandEvery)
+}
