@@ -23,6 +23,8 @@ var commands = map[Type]struct {
 	TypeArtifactLimitRaise: {8, on((*tx).artifactLimitRaise)},
 	TypeBuildsExpire:       {8, on((*tx).buildsExpire)},
 	TypeRefResolve:         {9, on((*tx).refResolve)},
+	TypePass:               {LevelPass, on((*tx).pass)},
+	TypePassEnd:            {LevelPass, on((*tx).passEnd)},
 
 	TypeAppApply:          {1, on((*tx).appApply)},
 	TypeSubmit:            {1, on((*tx).submit)},

@@ -140,7 +140,8 @@ func (t *tx) supersede(d *starling.Deployment) error {
 	for _, part := range []byte{laneQueued, laneHeld} {
 		rows := collect(scan[starling.Deployment](t.reader, tableDeployments, byLane, newKey().str(d.App).byte(part)))
 		for _, r := range rows {
-			if r.rec.Priority > d.Priority {
+			hotfix := t.meta.Level >= LevelPass && r.rec.IgnoreFreeze != nil && d.IgnoreFreeze == nil && d.Order == ""
+			if r.rec.Priority > d.Priority || hotfix {
 				continue
 			}
 			old := *r.rec
@@ -261,6 +262,8 @@ func (t *tx) start(p *Start) (Result, error) {
 		return Result{}, fmt.Errorf("%w: deployment %s has no artifact yet: it is waiting for a worker", starling.ErrConflict, d.ID)
 	case d.Paused:
 		return Result{}, errPaused(&d)
+	case d.PassedBy != "":
+		return Result{}, fmt.Errorf("%w: deployment %s has passed %s", starling.ErrConflict, d.PassedBy, d.ID)
 	}
 	if first := t.firstInLane(d.App, laneUnderWay); first != nil {
 		return Result{}, fmt.Errorf("%w: deployment %s of app %s is under way", starling.ErrConflict, first.rec.ID, d.App)
@@ -386,7 +389,7 @@ func (t *tx) storeDeployment(old *row[starling.Deployment], d *starling.Deployme
 		t.countDeployment(now, 1)
 	}
 	had := old != nil && old.mod != 0
-	advanced := had && (old.rec.Phase != d.Phase || old.rec.Paused != d.Paused || old.rec.Artifact != d.Artifact)
+	advanced := had && (old.rec.Phase != d.Phase || old.rec.Paused != d.Paused || old.rec.Artifact != d.Artifact || old.rec.PassedBy != d.PassedBy)
 	if has := now.mod != 0; has != had || advanced {
 		t.relane(LaneOf(d))
 	}

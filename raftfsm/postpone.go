@@ -15,7 +15,7 @@ func (r reader) outlasts(d, rollback *starling.Deployment) bool {
 }
 
 // postpone returns a deployment that has its artifact to the queue. A build goes on. The caller stores d.
-func (t *tx) postpone(d, rollback *starling.Deployment) error {
+func (t *tx) postpone(d *starling.Deployment, why string) error {
 	if d.Phase == starling.PhaseQueued || d.Artifact.IsZero() {
 		return nil
 	}
@@ -28,14 +28,19 @@ func (t *tx) postpone(d, rollback *starling.Deployment) error {
 	if h := d.Hold; h != nil {
 		d.Hold = &starling.Hold{Index: h.Index, By: h.By, At: h.At}
 	}
-	return t.become(d, starling.PhaseQueued, "it follows automatic rollback "+rollback.ID)
+	return t.become(d, starling.PhaseQueued, why)
 }
+
+func followsRollback(id string) string { return "it follows automatic rollback " + id }
 
 // replicateOrPostpone takes a deployment whose build has ended. The caller stores d.
 func (t *tx) replicateOrPostpone(d *starling.Deployment) error {
+	if d.PassedBy != "" {
+		return t.postpone(d, "it follows urgent deployment "+d.PassedBy)
+	}
 	for r := range scan[starling.Deployment](t.reader, tableDeployments, byLane, newKey().str(LaneOf(d)).byte(laneUnderWay)) {
 		if r.rec.IsAutomaticRollback() {
-			return t.postpone(d, r.rec)
+			return t.postpone(d, followsRollback(r.rec.ID))
 		}
 	}
 	return t.replicate(d)

@@ -37,7 +37,7 @@ func (t *tx) preempt(d *starling.Deployment, cause starling.Cause) (*starling.De
 		}
 		old := *r.rec
 		if t.outlasts(&old, d) {
-			if err := t.postpone(&old, d); err != nil {
+			if err := t.postpone(&old, followsRollback(d.ID)); err != nil {
 				return nil, err
 			}
 			t.putDeployment(r, &old)

@@ -118,7 +118,7 @@ func (g *generator) payload(v View) (Type, any) {
 	if g.one(10) {
 		lease--
 	}
-	kind := g.below(27)
+	kind := g.below(29)
 	if len(v.Apps()) == 0 {
 		kind = 0
 	}
@@ -181,6 +181,10 @@ func (g *generator) payload(v View) (Type, any) {
 		return TypeJobComplete, JobComplete{ID: id, Lease: lease, Artifact: starling.Artifact{Digest: g.digest(), Bytes: 10}}
 	case 23:
 		return g.rare(id, lease)
+	case 27:
+		return TypePass, Pass{ID: id, Phase: d.Phase, By: g.id(v), Hold: "frozen"}
+	case 28:
+		return TypePassEnd, PassEnd{ID: id}
 	case 24, 25:
 		if app, name := g.pick("a", "a", "b", "c"), g.pick("S", "T"); g.one(4) {
 			return TypeSecretDelete, SecretDelete{App: app, Name: name}
@@ -399,6 +403,10 @@ func (w *watcher) deployments(v View, all []*starling.Deployment) {
 				w.rt.Fatalf("an end without its marks: %s", b)
 			}
 			w.fence(v, d)
+		case d.PassedBy != "":
+			if d.Phase != starling.PhaseQueued && d.Phase != starling.PhaseBuilding {
+				w.rt.Fatalf("a passed deployment goes on: %s", b)
+			}
 		case d.Home == "east" && d.Phase != starling.PhaseQueued:
 			if other := underWay[d.App]; other != "" {
 				w.rt.Fatalf("%s and %s of app %s are both under way", other, d.ID, d.App)
@@ -477,7 +485,7 @@ func (w *watcher) lanes(v View, all []*starling.Deployment) {
 	busy, next := map[string]bool{}, map[string]*row[starling.Deployment]{}
 	for _, d := range all {
 		r := v.deployment(d.ID)
-		if r.mod == 0 || d.Phase.Terminal() {
+		if r.mod == 0 || d.Phase.Terminal() || d.PassedBy != "" {
 			continue
 		}
 		if d.Phase != starling.PhaseQueued {

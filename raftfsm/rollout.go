@@ -95,7 +95,10 @@ func (t *tx) advance(p *Advance) (Result, error) {
 		return Result{}, err
 	}
 	t.putDeployment(r, &d)
-	return Result{Deployment: &d}, nil
+	if want == starling.PhaseSucceeded {
+		err = t.settlePassed(&d)
+	}
+	return Result{Deployment: &d}, err
 }
 
 // nextPhase returns the phase that d advances to, or why it cannot yet.

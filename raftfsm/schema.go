@@ -300,7 +300,7 @@ func table[T any](s map[string]*tableSchema, name string, id index[T], more map[
 const (
 	laneUnderWay = 0
 	laneQueued   = 1
-	laneHeld     = 2 // queued and paused: neither goes nor stops others
+	laneHeld     = 2 // queued and paused, or passed: neither goes nor stops others
 	laneCatchUp  = 3 // runs beside the others: a catch-up, or a build that has its artifact
 )
 
@@ -352,6 +352,8 @@ func lanePart(d *starling.Deployment) byte {
 	switch {
 	case d.Order == starling.OrderCatchUp, d.IsBuild() && !d.Artifact.IsZero():
 		return laneCatchUp
+	case d.PassedBy != "":
+		return laneHeld
 	case d.Phase != starling.PhaseQueued:
 		return laneUnderWay
 	case d.Paused:

@@ -13,6 +13,7 @@ const (
 	CauseCancelled     Cause = "cancelled"       // by a user
 	CauseAborted       Cause = "aborted"         // by a user
 	CausePreempted     Cause = "preempted"       // a rollback or a stop has cancelled it
+	CausePassed        Cause = "passed"          // it was held, and an urgent deployment has replaced the release
 	CauseUnrelatedPush Cause = "unrelated_push"  // its push changed no file in source.paths
 	CauseLatePush      Cause = "late_push"       // the push of a newer commit arrived first
 	CauseRejected      Cause = "rejected"        // its files and settings were rejected after its submission

@@ -19,7 +19,7 @@ const (
 )
 
 // next lists the legal transitions. Failed and cancelled are reachable from every
-// non-terminal phase; queued again when a worker was lost, or an automatic rollback goes first.
+// non-terminal phase; queued again when a worker was lost, or an automatic rollback or an urgent deployment goes first.
 var next = map[Phase][]Phase{
 	PhaseQueued:           {PhaseBuilding, PhaseReplicating},
 	PhaseBuilding:         {PhaseReplicating, PhaseQueued},
@@ -100,6 +100,9 @@ type Deployment struct {
 	Fence      *Fence `json:"fence,omitempty"`      // once it has failed or was cancelled
 	// SupersededBy is the newer deployment of the app for which this one was given up in the queue.
 	SupersededBy string `json:"superseded_by,omitempty"`
+
+	// PassedBy is the urgent deployment that goes before this one, or for which it was cancelled.
+	PassedBy string `json:"passed_by,omitempty" audit:"-"`
 
 	// BuildOnly is set if the record is a build.
 	BuildOnly *BuildOnly `json:"build_only,omitempty"`

@@ -28,6 +28,7 @@ const (
 	EventDeploymentPlaced   = "deployment.placed"   // Detail: the region
 	EventDeploymentPromoted = "deployment.promoted" // Detail: from which step to which
 	EventDeploymentUnfrozen = "deployment.unfrozen" // no freeze holds it from here on
+	EventDeploymentPassed   = "deployment.passed"   // for both deployments; Detail: which goes before which
 	EventDeploymentPaused   = "deployment.paused"
 	EventDeploymentResumed  = "deployment.resumed"
 	EventArtifactRegistered = "artifact.registered" // Detail: the digest

@@ -20,7 +20,7 @@ func (c *Deciding) conditions() []condition {
 	case c.Dep.Order == starling.OrderCatchUp:
 		return []condition{(*d).notPaused, (*d).missedHooksEnded, (*d).regionSwitched}
 	case phase == starling.PhaseQueued:
-		return []condition{(*d).notPaused, (*d).firstOfApp, (*d).hasWorker, (*d).revertSeen}
+		return []condition{(*d).notPaused, (*d).notPassed, (*d).firstOfApp, (*d).hasWorker, (*d).revertSeen}
 	case phase == starling.PhaseBuilding:
 		return []condition{(*d).notPaused, (*d).built}
 	case phase == starling.PhaseReplicating && c.Dep.IsBuild():
@@ -115,8 +115,10 @@ func (c *Deciding) waitsAnd(later ...condition) []wait {
 	return out
 }
 
-// shownWaits adds a freeze to waits before it holds the deployment, so that its submitter learns of it at once.
-func (c *Deciding) shownWaits() []wait { return c.waitsAnd((*Deciding).notFrozen) }
+// shownWaits adds a freeze or an urgent deployment before it holds this one, so that the submitter learns of it at once.
+func (c *Deciding) shownWaits() []wait {
+	return c.waitsAnd((*Deciding).notPassed, (*Deciding).notFrozen)
+}
 
 func publicWaits(waits []wait) (out []starling.Wait) {
 	for _, w := range waits {

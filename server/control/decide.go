@@ -94,7 +94,7 @@ func (d *Decider) Decide(v raftfsm.View, o Observations) []Decision {
 	d.noteRollouts(active, o.Now)
 	last := d.published
 	d.questions, d.published = nil, published{}
-	out := absenceDecisions(v, &o)
+	out := append(absenceDecisions(v, &o), passes(v, &o, active)...)
 	for _, dep := range active {
 		c := &Deciding{decider: d, View: v, Obs: &o, Dep: dep, goal: goalOf(v, dep)}
 		switch {

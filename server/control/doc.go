@@ -12,8 +12,10 @@
 // The parts:
 //
 //   - leader.go: LeaderState. stalls.go: deadlines wait where the leader's process stood still.
-//   - decide.go, steps.go, tally.go, vacant.go, freeze.go: when a deployment takes its next step.
-//     answer.go, explain.go: what it waits for, in words. progress.go, estimate.go, marks.go,
+//   - conditions.go: what each phase waits for or fails by. The conditions are in queuewaits.go, regionwaits.go,
+//     machinewaits.go, holds.go, freeze.go and the files of their subjects. urgent.go: who passes a held deployment.
+//   - decide.go, steps.go, tally.go, vacant.go: timers, counts and the next step. ending.go: failures.
+//     answer.go, explain.go: the waits, for queries. progress.go, estimate.go, marks.go,
 //     curve.go: how far it is, when it will have ended, and its timeline.
 //   - builds.go: builds without a deployment, from replication to staging.
 //   - waves.go: a wave's size in each zone, the machines that a region offers for it, and whether it is full.

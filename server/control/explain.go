@@ -64,7 +64,7 @@ func (r *LeaderState) Waits(v raftfsm.View, now time.Time) func(*starling.Deploy
 
 // PlannedWaits lists what a deployment waits for, or would if it were submitted, and the approval and freeze that lie ahead of it.
 func (r *LeaderState) PlannedWaits(v raftfsm.View, d *starling.Deployment, now time.Time) []starling.Wait {
-	return publicWaits(r.look(v, d, now).waitsAnd((*Deciding).approved, (*Deciding).notFrozen))
+	return publicWaits(r.look(v, d, now).waitsAnd((*Deciding).notPassed, (*Deciding).approved, (*Deciding).notFrozen))
 }
 
 // Live returns a copy of d with what the regions last reported.

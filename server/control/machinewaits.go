@@ -68,6 +68,9 @@ func (c *Deciding) awaitMachines(done bool) outcome {
 		return pass()
 	}
 	var out []wait
+	if text := c.excessText(); text != "" && !c.tooManyBroken() { // they may only be slow, so they are awaited
+		out = append(out, wait{Kind: starling.WaitBroken, Text: text, Blocked: true})
+	}
 	for _, p := range c.countedRegions() {
 		r, heard := c.report(p.Name)
 		w := c.machinesOf(p.Name, r)

@@ -21,7 +21,7 @@ func (c *Deciding) ahead() *starling.Deployment {
 
 func (c *Deciding) firstOfApp() outcome {
 	o := c.ahead()
-	if o == nil {
+	if o == nil || o.ID == c.Dep.PassedBy {
 		return pass()
 	}
 	w := wait{Kind: starling.WaitDeployment, Subject: o.ID}
@@ -37,6 +37,7 @@ func (c *Deciding) firstOfApp() outcome {
 			return sentence("It is waiting for deployment %s of the same app, which has been %s for %s: an app's deployments run one at a time.",
 				o.ID, strings.ReplaceAll(string(o.Phase), "_", " "), c.ago(o.PhaseAt))
 		}
+		w = c.behindHeld(w, o)
 	default:
 		w.Text, w.missed = fmt.Sprintf("deployment %s of the same app is queued ahead of it", o.ID), fmt.Sprintf("deployment %s of the same app goes first", o.ID)
 		w.explain = func(*AnswerInput) []string {
@@ -57,7 +58,7 @@ func (c *Deciding) hasWorker() outcome {
 		w.Text, w.explain = none, nil
 	case c.Obs.Workers == 0:
 		w.Text, w.missed = "no worker is available to build it", "no worker was available to build it"
-	case c.Dep.Paused || c.ahead() != nil: // it has not asked for a slot yet
+	case c.Dep.Paused || c.Dep.PassedBy != "" || c.ahead() != nil: // it has not asked for a slot yet
 		return pass()
 	case len(broken) > 0:
 		w.Text, w.missed = Named(broken, ""), "no worker could take it: "+Named(broken, "")

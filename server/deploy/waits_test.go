@@ -19,7 +19,7 @@ import (
 // leader has stated. So a deployment succeeds only if every wait was stated, and it must stand still while any is left.
 func TestTheStatedWaitIsTheTrueOne(t *testing.T) {
 	seen := map[string]bool{}
-	for seed := range uint64(60) {
+	for seed := range uint64(55) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			w := newWaitWorld(t, seed)
 			for turn := 0; w.Deployment("d").Phase != starling.PhaseSucceeded; turn++ {

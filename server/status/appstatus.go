@@ -125,10 +125,10 @@ func lastDeployment(v raftfsm.View, app string) *starling.Deployment {
 func currentOrNext(active []*starling.Deployment) *starling.Deployment {
 	first := active[0]
 	for _, d := range active {
-		switch {
-		case d.Phase != starling.PhaseQueued:
+		switch aside := func(d *starling.Deployment) bool { return d.Paused || d.PassedBy != "" }; {
+		case d.Phase != starling.PhaseQueued && d.PassedBy == "":
 			return d
-		case first.Paused && !d.Paused, first.Paused == d.Paused && d.Priority >= first.Priority:
+		case aside(first) && !aside(d), aside(first) == aside(d) && d.Priority >= first.Priority:
 			first = d
 		}
 	}

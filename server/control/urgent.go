@@ -1,0 +1,128 @@
+package control
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+// compareUrgency orders an app's deployments: orders and rollbacks, then hotfixes, then the others, and each class by priority.
+func compareUrgency(a, b *starling.Deployment) int {
+	class := func(d *starling.Deployment) int {
+		switch {
+		case d.Order != "" || d.RollbackOf != "":
+			return 2
+		case d.IgnoreFreeze != nil:
+			return 1
+		}
+		return 0
+	}
+	return cmp.Or(cmp.Compare(class(a), class(b)), cmp.Compare(a.Priority, b.Priority))
+}
+
+// passes lets the most urgent deployment of each app pass the held ones, and returns passed ones to the queue. active is oldest first.
+func passes(v raftfsm.View, o *Observations, active []*starling.Deployment) (out []Decision) {
+	var urgent []*starling.Deployment // one for each app
+	place := map[string]int{}
+	for _, d := range active {
+		switch i, known := place[d.App]; {
+		case v.MayEndPass(d):
+			out = append(out, Decision{raftfsm.TypePassEnd, raftfsm.PassEnd{ID: d.ID}})
+		case !mayPass(v, d):
+		case !known:
+			place[d.App], urgent = len(urgent), append(urgent, d)
+		case compareUrgency(d, urgent[i]) > 0:
+			urgent[i] = d
+		}
+	}
+	for _, d := range urgent {
+		if p, ok := nextPass(v, o, d); ok {
+			out = append(out, Decision{raftfsm.TypePass, p})
+		}
+	}
+	return out
+}
+
+func mayPass(v raftfsm.View, d *starling.Deployment) bool {
+	if d.Order == starling.OrderStart {
+		if _, runs := Running(v, d.App); runs {
+			return false // it can only fail
+		}
+	}
+	ordinary := compareUrgency(d, &starling.Deployment{}) <= 0
+	return !ordinary && d.PassedBy == "" && !d.Paused && !d.IsBuild() && d.Order != starling.OrderCatchUp
+}
+
+// nextPass finds a held deployment that is in the way of an urgent one, or that would undo it later.
+func nextPass(v raftfsm.View, o *Observations, urgent *starling.Deployment) (raftfsm.Pass, bool) {
+	queue := v.ActiveOf(urgent.App)
+	own := slices.Index(queue, urgent)
+	for i, d := range queue {
+		if i > own && !d.CreatedAt.Before(urgent.CreatedAt) || compareUrgency(urgent, d) <= 0 {
+			continue
+		}
+		if hold := (&Deciding{View: v, Obs: o, Dep: d}).hold(); yields(d, hold) {
+			return raftfsm.Pass{ID: d.ID, Phase: d.Phase, Hold: hold.Text, By: urgent.ID}, true
+		}
+	}
+	return raftfsm.Pass{}, false
+}
+
+// yields reports whether d lets an urgent deployment pass. A rollout is cancelled for that, so it yields only to a freeze:
+// whoever has paused it will decide about it.
+func yields(d *starling.Deployment, hold wait) bool {
+	return raftfsm.Passable(d) && hold.Kind != "" && (d.Phase != starling.PhaseRollingOut || hold.Kind == starling.WaitFreeze)
+}
+
+// hold returns what keeps the deployment from rolling out, however far its work comes, or the zero value.
+func (c *Deciding) hold() wait {
+	for _, check := range []condition{(*Deciding).notFrozen, (*Deciding).approved, (*Deciding).notPaused} {
+		if waits := check(c).waits; len(waits) > 0 {
+			return waits[0]
+		}
+	}
+	return wait{}
+}
+
+func (c *Deciding) notPassed() outcome {
+	by, ok := c.View.Deployment(c.Dep.PassedBy)
+	if !ok || by.Phase.Terminal() {
+		return pass()
+	}
+	return waitFor(wait{Kind: starling.WaitDeployment, Subject: by.ID, Text: "urgent deployment " + by.ID + " of the same app goes first", Blocked: true,
+		explain: func(*AnswerInput) []string {
+			if by.Order == starling.OrderRestart || by.Order == starling.OrderStart || by.CreatedAt.Before(c.Dep.CreatedAt) {
+				return sentence("Urgent deployment %s has passed it. It continues afterwards.", by.ID)
+			}
+			return sentence("Urgent deployment %s has passed it. If that succeeds, this one is cancelled, since it would undo it; otherwise it continues.", by.ID)
+		},
+	})
+}
+
+// behindHeld completes the wait for a deployment under way that does not go on by itself.
+func (c *Deciding) behindHeld(w wait, ahead *starling.Deployment) wait {
+	hold := (&Deciding{View: c.View, Obs: c.Obs, Dep: ahead}).hold()
+	if hold.Kind == "" || hold.Kind == starling.WaitApproval && ahead.Phase != starling.PhaseAwaitingApproval {
+		return w
+	}
+	passable := yields(ahead, hold)
+	if passable && compareUrgency(c.Dep, ahead) > 0 {
+		w.Text += " and held, so this one passes it"
+		return w
+	}
+	explain, remedy := w.explain, "run `starling cancel "+ahead.ID+"`"
+	switch {
+	case passable && ahead.IgnoreFreeze != nil:
+		remedy = "deploy with `--ignore-freeze` and a higher `--priority`, or " + remedy
+	case passable:
+		remedy = "deploy with `--ignore-freeze` or a higher `--priority`, or " + remedy
+	}
+	w.Blocked, w.Text = true, w.Text+", and held: "+hold.Text
+	w.explain = func(s *AnswerInput) []string {
+		return append(explain(s), fmt.Sprintf("That one is held: %s. To go first, %s.", hold.Text, remedy))
+	}
+	return w
+}

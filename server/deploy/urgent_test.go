@@ -1,0 +1,216 @@
+package deploy_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/internal/servertest"
+	"github.com/starlingdeploy/starling/server/raft/replica"
+)
+
+// heldApp runs release "first" on two machines, and has a deployment "held" that cannot roll out.
+type heldApp struct {
+	*servertest.Bench
+	term *replica.Term
+}
+
+var holds = map[string]func(*heldApp){
+	"a freeze": func(a *heldApp) { a.freeze(); a.stage("held") },
+	"an approval": func(a *heldApp) {
+		a.Reapply(func(a *starling.App) { a.Deploy.Strategy.Approval = true })
+		a.stage("held")
+	},
+	"a pause": func(a *heldApp) {
+		a.submit(raftfsm.Submit{ID: "held"})
+		a.Must(raftfsm.TypePause, raftfsm.Pause{ID: "held", Paused: true})
+	},
+}
+
+func newHeldApp(t *testing.T) *heldApp {
+	a := &heldApp{Bench: servertest.OneRegion(t, 2)}
+	a.App("web", func(a *starling.App) { a.Deploy.Strategy.Waves = []string{"100%"} })
+	a.term = a.Elect()
+	a.submit(raftfsm.Submit{ID: "first"})
+	a.RollOut(a.term, "first", "m0", "m1")
+	return a
+}
+
+func (a *heldApp) freeze() {
+	now := a.Clock.Now()
+	a.Reapply(func(app *starling.App) {
+		app.Deploy.Strategy.Freeze = []starling.Freeze{{Name: "holidays", From: now.Add(-time.Hour).Format(time.RFC3339), Until: now.Add(72 * time.Hour).Format(time.RFC3339)}}
+	})
+}
+
+func (a *heldApp) submit(s raftfsm.Submit) {
+	if s.App = "web"; s.Order == "" && s.SHA == "" {
+		s.Artifact = a.Artifact(s.ID)
+	}
+	a.Must(raftfsm.TypeSubmit, s)
+	a.wait()
+}
+
+func (a *heldApp) wait() { a.Run(a.term, 5*time.Second, time.Second, func() bool { return false }) }
+
+func (a *heldApp) stage(id string) {
+	a.submit(raftfsm.Submit{ID: id})
+	a.work(id)
+}
+
+// work lets caches and machines follow the app's goal for a while, and approves the deployment if it is urgent.
+func (a *heldApp) work(id string) *starling.Deployment {
+	a.Run(a.term, 20*time.Second, time.Second, func() bool {
+		g, _ := a.FSM.View().Goal("web")
+		a.Place(a.term, g.Artifact)
+		for _, m := range []string{"m0", "m1"} {
+			if servertest.Due(g, "us", m) {
+				a.Report(a.term, "web", starling.MachineHealthy, m)
+			} else {
+				a.Report(a.term, "web", starling.MachineStaged, m)
+			}
+		}
+		if d := a.Deployment(id); d.Phase == starling.PhaseAwaitingApproval && (d.IgnoreFreeze != nil || d.Priority > 0) {
+			a.Must(raftfsm.TypeApprove, raftfsm.Approve{ID: id})
+		}
+		return a.Deployment(id).Phase.Terminal()
+	})
+	return a.Deployment(id)
+}
+
+// release ends every hold of a deployment, and lets it run.
+func (a *heldApp) release(id string) *starling.Deployment {
+	a.Reapply(func(app *starling.App) { app.Deploy.Strategy.Freeze = nil })
+	a.Must(raftfsm.TypePause, raftfsm.Pause{ID: id})
+	if a.work(id).Phase == starling.PhaseAwaitingApproval {
+		a.Must(raftfsm.TypeApprove, raftfsm.Approve{ID: id})
+	}
+	return a.work(id)
+}
+
+func (a *heldApp) wantGoal(id string) {
+	a.T.Helper()
+	if g, _ := a.FSM.View().Goal("web"); g.Artifact != a.Deployment(id).Artifact || !g.Stage.AtLeast(starling.StageActivate) {
+		a.T.Errorf("machines are to %s the artifact of %s, want that of %s", g.Stage, g.Deployment, id)
+	}
+}
+
+func TestAHotfixPassesHeldDeploymentsAndIsNotUndone(t *testing.T) {
+	for name, hold := range holds {
+		t.Run(name, func(t *testing.T) {
+			a := newHeldApp(t)
+			hold(a)
+			a.submit(raftfsm.Submit{ID: "behind"})
+			a.submit(raftfsm.Submit{ID: "hotfix", IgnoreFreeze: true})
+			a.submit(raftfsm.Submit{ID: "later"})
+			if d, _ := a.Server.Replica.Deployment("held"); starling.FindWait(d.Waits, starling.WaitDeployment).Subject != "hotfix" {
+				t.Errorf("the passed deployment waits for %+v", d.Waits)
+			}
+			servertest.WantPhase(t, a.work("hotfix"), starling.PhaseSucceeded)
+			a.wantGoal("hotfix")
+			for _, id := range []string{"held", "behind"} {
+				servertest.WantPhase(t, a.Deployment(id), starling.PhaseCancelled)
+				if d := a.Deployment(id); d.Cause != starling.CausePassed || d.PassedBy != "hotfix" {
+					t.Errorf("%s has the cause %q, and was passed by %q", id, d.Cause, d.PassedBy)
+				}
+				servertest.Contains(t, a.Deployment(id).Reason, "hotfix", "deploy it again")
+			}
+			servertest.WantPhase(t, a.release("later"), starling.PhaseSucceeded)
+		})
+	}
+}
+
+func TestAHeldDeploymentContinuesAfterARestartOrAFailedHotfix(t *testing.T) {
+	for name, hold := range holds {
+		for _, urgent := range []raftfsm.Submit{{ID: "restart", Order: starling.OrderRestart}, {ID: "hotfix", Priority: 1}} {
+			t.Run(name+", "+urgent.ID, func(t *testing.T) {
+				a := newHeldApp(t)
+				hold(a)
+				if a.submit(urgent); urgent.Order == "" {
+					servertest.WantPhase(t, a.Deployment("hotfix"), starling.PhaseReplicating)
+					a.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: "hotfix", Phase: starling.PhaseFailed})
+				} else {
+					servertest.WantPhase(t, a.work("restart"), starling.PhaseSucceeded)
+				}
+				a.wantGoal("first")
+				if d := a.work("held"); d.Phase == starling.PhaseRollingOut || d.Phase.Terminal() {
+					t.Fatalf("it is %s, although %s holds it", d.Phase, name)
+				}
+				servertest.WantPhase(t, a.release("held"), starling.PhaseSucceeded)
+			})
+		}
+	}
+}
+
+func TestAnOrdinaryDeploymentPassesNoneAndIsToldHowTo(t *testing.T) {
+	for name, hold := range holds {
+		a := newHeldApp(t)
+		hold(a)
+		a.submit(raftfsm.Submit{ID: "next"})
+		servertest.WantPhase(t, a.work("next"), starling.PhaseQueued)
+		why, err := a.Server.Status.Why(t.Context(), "next", "", "")
+		if w := starling.FindWait(why.Waits, starling.WaitDeployment); err != nil || w.Subject != "held" || !w.Blocked {
+			t.Errorf("behind %s it waits for %+v: %v", name, why.Waits, err)
+		}
+		servertest.Contains(t, servertest.Text(t, why.Answer), "--priority", "starling cancel held")
+	}
+}
+
+func TestNothingPassesADeploymentThatIsNotHeld(t *testing.T) {
+	a := newHeldApp(t)
+	a.submit(raftfsm.Submit{ID: "plain"})
+	a.submit(raftfsm.Submit{ID: "hotfix", IgnoreFreeze: true, Priority: 5})
+	servertest.WantPhase(t, a.work("plain"), starling.PhaseSucceeded)
+	servertest.WantPhase(t, a.work("hotfix"), starling.PhaseSucceeded)
+}
+
+func TestAHotfixDoesNotWaitForTheBuildOfAFrozenDeployment(t *testing.T) {
+	a := newHeldApp(t)
+	a.freeze()
+	a.Submit("held", "web", starling.Digest{})
+	lease := a.Must(raftfsm.TypeJobLease, raftfsm.JobLease{Worker: "w1/0"}).Deployment.Lease
+	a.Must(raftfsm.TypeSubmit, raftfsm.Submit{ID: "hotfix", App: "web", Artifact: a.Artifact("hotfix"), IgnoreFreeze: true})
+	a.Look(a.term)
+	a.Look(a.term)
+	a.Must(raftfsm.TypeJobComplete, raftfsm.JobComplete{ID: "held", Lease: lease, Artifact: starling.Artifact{Digest: starling.DigestOf([]byte("built")), Bytes: 1, Files: 1, Chunks: 1}})
+	servertest.WantPhase(t, a.Deployment("held"), starling.PhaseQueued)
+	servertest.WantPhase(t, a.work("hotfix"), starling.PhaseSucceeded)
+	servertest.WantPhase(t, a.Deployment("held"), starling.PhaseCancelled)
+}
+
+func TestAHotfixEndsARolloutThatIsFrozenBetweenWaves(t *testing.T) {
+	a := newHeldApp(t)
+	a.Reapply(func(app *starling.App) {
+		app.Deploy.Strategy.Waves, app.Deploy.Strategy.Bake = []string{"1", "100%"}, starling.Duration(time.Minute)
+	})
+	a.stage("held")
+	a.Reapply(func(app *starling.App) { app.Deploy.Strategy.Bake = 0 })
+	a.freeze()
+	a.submit(raftfsm.Submit{ID: "start", Order: starling.OrderStart}) // the app is not stopped, so this can only fail
+	servertest.WantPhase(t, a.Deployment("held"), starling.PhaseRollingOut)
+	a.submit(raftfsm.Submit{ID: "hotfix", IgnoreFreeze: true})
+	servertest.WantPhase(t, a.Deployment("held"), starling.PhaseCancelled)
+	servertest.Contains(t, a.Deployment("held").Reason, "hotfix", "frozen by holidays")
+	servertest.WantPhase(t, a.work("hotfix"), starling.PhaseSucceeded)
+}
+
+func TestAPushDoesNotSupersedeAHotfix(t *testing.T) {
+	a := newHeldApp(t)
+	holds["a freeze"](a)
+	a.submit(raftfsm.Submit{ID: "hotfix", SHA: "0123456789012345678901234567890123456789", IgnoreFreeze: true})
+	a.submit(raftfsm.Submit{ID: "push", Supersede: true})
+	servertest.WantPhase(t, a.Deployment("hotfix"), starling.PhaseQueued)
+}
+
+func TestFreezesApplyAsTheyAreNow(t *testing.T) {
+	a := newHeldApp(t)
+	a.submit(raftfsm.Submit{ID: "held"})
+	a.freeze()
+	servertest.WantPhase(t, a.work("held"), starling.PhaseStaging)
+	servertest.WantPhase(t, a.release("held"), starling.PhaseSucceeded)
+
+	a.freeze()
+	a.stage("submitted-frozen")
+	servertest.WantPhase(t, a.release("submitted-frozen"), starling.PhaseSucceeded)
+}
