@@ -58,6 +58,8 @@ type Plan struct {
 	Copies *Copies `json:"copies,omitempty"` // of the artifact, or of the earlier build that cannot be reused
 
 	Switches []SwitchPlan `json:"switches,omitempty"` // how machines replace each process
+
+	Commits *CommitLog `json:"commits,omitempty" doc:"Commits that it adds to the previous release, and how many it removes. Only on request, and if both have a commit"`
 }
 
 // PlanRelease is the release that a plan's would follow; zero: there is none.

@@ -22,6 +22,8 @@ func (b *backend) Repository(ctx context.Context, _, ref string) (*starling.Repo
 	return new(starling.Repository{Ref: ref, Commits: b.Commits(ctx, nil)}.Plain()), nil
 }
 
+func (b *backend) PlannedCommits(context.Context, *starling.Plan) *starling.CommitLog { return nil }
+
 func (b *backend) Commits(context.Context, []string) []starling.Commit {
 	return []starling.Commit{{SHA: sha, Author: "Ada", Subject: "Say hello"}}
 }

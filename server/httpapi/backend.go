@@ -143,6 +143,8 @@ type Pushes interface {
 type Jobs interface {
 	// Repository has a worker list what there is to deploy; ref "": the app's branch.
 	Repository(ctx context.Context, app, ref string) (*starling.Repository, error)
+	// PlannedCommits compares a plan's commit with that of the previous release. It returns nil if either has none.
+	PlannedCommits(ctx context.Context, p *starling.Plan) *starling.CommitLog
 	// Commits returns those of the deployments' commits that a build has recorded or a worker finds.
 	Commits(ctx context.Context, deployments []string) []starling.Commit
 	// BuildLog returns what there is of the whole log, as one text, from offset on.

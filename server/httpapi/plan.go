@@ -10,7 +10,8 @@ import (
 
 type (
 	planAsk struct {
-		App string `path:"app"`
+		App     string `path:"app"`
+		Commits bool   `query:"commits" doc:"If true, also have a worker compare the commit with that of the previous release"`
 	}
 	rollbackPlanRead struct {
 		App       string `path:"app"`
@@ -18,6 +19,10 @@ type (
 		SkipHooks bool   `query:"skip_hooks" doc:"As in a rollback"`
 		AtOnce    bool   `query:"at_once" doc:"As in a rollback"`
 		Secrets   string `query:"secrets" doc:"As in a rollback"`
+	}
+	deploymentPlanRead struct {
+		ID      string `path:"id"`
+		Commits bool   `query:"commits" doc:"If true, also have a worker compare the commit with that of the previous release"`
 	}
 	planRead struct {
 		ID string `path:"id"`
@@ -77,6 +82,9 @@ func (a *api) plan(ctx context.Context, in *planAsk) (*answer[*starling.Plan], e
 	if err != nil {
 		return nil, err
 	}
+	if in.Commits {
+		p.Commits = a.Jobs.PlannedCommits(ctx, p)
+	}
 	return &answer[*starling.Plan]{a.State.Leader().Index, p}, nil
 }
 
@@ -121,10 +129,13 @@ func checkPlanRequest(app string, req *starling.PlanRequest, body []byte) error 
 	return req.Spec.Admit()
 }
 
-func (a *api) deploymentPlan(ctx context.Context, in *planRead) (*answer[*starling.Plan], error) {
+func (a *api) deploymentPlan(ctx context.Context, in *deploymentPlanRead) (*answer[*starling.Plan], error) {
 	p, err := a.Deploy.DeploymentPlan(ctx, in.ID)
 	if err != nil {
 		return nil, err
+	}
+	if in.Commits {
+		p.Commits = a.Jobs.PlannedCommits(ctx, p)
 	}
 	return &answer[*starling.Plan]{a.State.Leader().Index, p}, nil
 }

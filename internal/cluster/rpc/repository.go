@@ -18,6 +18,9 @@ type Look struct {
 
 	Compare []starling.OutOfOrder `json:"compare,omitempty"` // asks for OutOfOrder
 
+	// Replaces asks for Brings: how Ref differs from this commit. A worker of 0.7.0 ignores it.
+	Replaces string `json:"replaces,omitempty"`
+
 	Image *ImageQuery `json:"image,omitempty"` // in place of Git
 }
 
@@ -36,6 +39,8 @@ type LookResult struct {
 	Problem string              `json:"problem,omitempty"`
 
 	OutOfOrder []bool `json:"out_of_order,omitempty"` // for each pair in Look.Compare
+
+	Brings *starling.CommitLog `json:"brings,omitempty"` // see Look.Replaces
 
 	TagsDigest string `json:"tags_digest,omitempty"` // see buildinputs.Tags
 }
