@@ -38,6 +38,8 @@ type SecretStatus struct {
 	SetAt   time.Time `json:"set_at"`
 	Actor   string    `json:"actor,omitempty"`
 	Named   bool      `json:"named" doc:"Whether the app's current spec references the secret"`
+	Pending bool      `json:"pending,omitempty" doc:"The app's machines need it, but the running release has another value or none. The next deployment brings it"`
+	Missing bool      `json:"missing,omitempty" doc:"The spec references it, but it is not set, so deployments are refused. Listed only on request"`
 }
 
 var secretNameRE = lazyregexp.New(`^[A-Za-z0-9_][A-Za-z0-9_.-]{0,127}$`)
@@ -86,9 +88,16 @@ func (d *Deployment) NeedsNewWorker() bool {
 	return d.Ref != "" || d.Spec.Deploy.Provenance != nil || d.Spec.Build != nil && len(d.Spec.Build.Secrets) > 0
 }
 
+// SecretNames returns the secrets that the app's spec refers to anywhere, sorted, each once.
+func (a *App) SecretNames() []string {
+	names := slices.Concat(a.Deploy.SecretNames(), a.WorkerSecretNames())
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // NamesSecret reports whether the app's spec refers to the secret anywhere.
 func (a *App) NamesSecret(name string) bool {
-	return slices.Contains(a.Deploy.SecretNames(), name) || slices.Contains(a.WorkerSecretNames(), name)
+	return slices.Contains(a.SecretNames(), name)
 }
 
 func (d *DeploySpec) validateSecrets() error {

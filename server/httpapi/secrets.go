@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"net/http"
+	"slices"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/auth/rights"
@@ -10,7 +11,8 @@ import (
 
 type (
 	secretsRead struct {
-		App string `path:"app"`
+		App     string `path:"app"`
+		Missing bool   `query:"missing" doc:"If true, first list the secrets that the spec references, but that are not set"`
 		Blocking
 	}
 	secretValue struct {
@@ -34,10 +36,15 @@ func (a *api) registerSecrets() {
 		if err != nil {
 			return nil, err
 		}
-		if _, ok := a.State.App(in.App); !ok {
+		app, ok := a.State.App(in.App)
+		if !ok {
 			return nil, noApp(in.App)
 		}
-		return &answer[[]starling.SecretStatus]{index, list(a.Secrets.Secrets(in.App))}, nil
+		all := a.Secrets.Secrets(in.App)
+		if in.Missing {
+			all = append(missingSecrets(app, all), all...)
+		}
+		return &answer[[]starling.SecretStatus]{index, list(all)}, nil
 	})
 	register(a, route{
 		method: http.MethodPut, path: "/v1/apps/{app}/secrets/{name}", id: "set-secret",
@@ -58,6 +65,15 @@ func (a *api) registerSecrets() {
 	}, func(ctx context.Context, in *secretWrite) (*none, error) {
 		return nothing(a.Secrets.DeleteSecret(ctx, callOf(ctx).actor, in.App, in.Name))
 	})
+}
+
+func missingSecrets(app *starling.App, set []starling.SecretStatus) (missing []starling.SecretStatus) {
+	for _, name := range app.SecretNames() {
+		if !slices.ContainsFunc(set, func(s starling.SecretStatus) bool { return s.Name == name }) {
+			missing = append(missing, starling.SecretStatus{Name: name, Named: true, Missing: true})
+		}
+	}
+	return missing
 }
 
 // setSecret sets a secret. Preconditions can only test its existence, which the state machine checks.

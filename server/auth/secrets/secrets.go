@@ -27,7 +27,14 @@ func statusOfSecret(v raftfsm.View, s *starling.Secret) starling.SecretStatus {
 	app, ok := v.App(s.App)
 	return starling.SecretStatus{
 		Name: s.Name, Version: s.Version, SetAt: s.SetAt, Actor: s.Actor, Named: ok && app.NamesSecret(s.Name),
+		Pending: ok && awaitsRollout(v, app, s),
 	}
+}
+
+// awaitsRollout reports whether a running app's machines need a value that they have not received.
+func awaitsRollout(v raftfsm.View, app *starling.App, s *starling.Secret) bool {
+	rel, ok := v.Release(app.Name)
+	return ok && rel.Deploy.Targets != starling.StoppedTargets && slices.Contains(app.Deploy.SecretNames(), s.Name) && rel.Deploy.SecretVersions[s.Name] != s.Version
 }
 
 func (s *Service) SetSecret(ctx context.Context, actor, app, name string, value []byte) (*starling.SecretStatus, error) {
