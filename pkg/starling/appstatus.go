@@ -56,6 +56,8 @@ type AppStatus struct {
 	Next    *DeploymentBrief `json:"next,omitempty"`    // under way, or first in the queue
 	Behind  int              `json:"behind,omitempty"`  // deployments that wait behind Next
 	Failed  *DeploymentBrief `json:"failed,omitempty"`  // the newest deployment, if it has failed
+
+	Groups []string `json:"groups,omitempty" doc:"The values of show that select it. Set only in a filtered or paged list"`
 }
 
 // AppRegion counts an app's machines in a region, whichever release they run.

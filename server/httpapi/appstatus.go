@@ -17,7 +17,7 @@ type (
 		PageSize int    `query:"page_size" doc:"Return one page of 1 to 1000 apps, with totals. Those that need attention come first. Pages may be a second old for every 1000 apps"`
 		Offset   int    `query:"offset" doc:"Skip this many apps"`
 		Search   string `query:"search" doc:"Text to find in names, regions, commits and actors"`
-		Show     string `query:"show" doc:"One of all, unhealthy, waiting, deploying or failed"`
+		Show     string `query:"show" doc:"One of all, unhealthy, waiting, deploying, failed or attention"`
 	}
 	repositoryRead struct {
 		App string `path:"app"`

@@ -1,5 +1,4 @@
 // Package applist searches, groups and pages the status of apps, for clients that show only a part of a long list.
-// web/src/pages/apps.tsx has the same groups, for a list that fits on one page.
 package applist
 
 import (
@@ -30,8 +29,9 @@ var groups = []group{
 	{"unhealthy", unhealthy},
 	{"waiting", waiting},
 	{"deploying", func(a *starling.AppStatus) bool { return a.Next != nil && !waiting(a) }},
-	{"all", func(*starling.AppStatus) bool { return true }},
 	{"failed", func(a *starling.AppStatus) bool { return a.Failed != nil }},
+	{"attention", needsAttention}, // one absent machine puts all its apps here, so they must not hide the others
+	{"all", func(*starling.AppStatus) bool { return true }},
 }
 
 func waiting(a *starling.AppStatus) bool {
@@ -39,9 +39,15 @@ func waiting(a *starling.AppStatus) bool {
 }
 
 func unhealthy(a *starling.AppStatus) bool {
+	return a.Condition == starling.ConditionAiling || a.Condition == starling.ConditionDown || a.Condition == starling.ConditionMixed
+}
+
+// needsAttention reports whether the machines that answer are well, but some are unknown or run another release.
+func needsAttention(a *starling.AppStatus) bool {
+	if unhealthy(a) {
+		return false
+	}
 	switch a.Condition {
-	case starling.ConditionDown, starling.ConditionAiling, starling.ConditionMixed:
-		return true
 	case starling.ConditionUpdating:
 		return a.Next == nil && a.Census != nil && awaitsRepair(a.Census)
 	case starling.ConditionUnknown:
@@ -49,6 +55,17 @@ func unhealthy(a *starling.AppStatus) bool {
 	default:
 		return a.Census != nil && !a.Census.Converged
 	}
+}
+
+// ailingFirst puts an app that fails by itself before those that have lost their machines.
+func ailingFirst(a, b *starling.AppStatus) int {
+	rank := func(s *starling.AppStatus) int {
+		if s.Condition == starling.ConditionAiling {
+			return 0
+		}
+		return 1
+	}
+	return cmp.Compare(rank(a), rank(b))
 }
 
 func awaitsRepair(c *starling.AppCensus) bool {
@@ -89,7 +106,7 @@ func (q Query) Check() error {
 	case q.Offset < 0:
 		return starling.Invalidf("offset", "%d is negative", q.Offset)
 	case q.group() < 0:
-		return starling.Invalidf("show", "%.40q: use all, unhealthy, waiting, deploying or failed", q.Show)
+		return starling.Invalidf("show", "%.40q: use all, unhealthy, waiting, deploying, failed or attention", q.Show)
 	}
 	return nil
 }
@@ -120,10 +137,16 @@ func (q Query) Page(apps []starling.AppStatus) (page []starling.AppStatus, total
 			ranked[rank] = append(ranked[rank], a)
 		}
 	}
+	slices.SortStableFunc(ranked[0], ailingFirst)
 	rest := slices.Concat(ranked...)[min(q.Offset, totals[shown.name]):]
 	page = make([]starling.AppStatus, min(cmp.Or(q.Limit, len(rest)), len(rest)))
 	for i := range page {
 		page[i] = *rest[i]
+		for _, g := range groups {
+			if g.has(rest[i]) {
+				page[i].Groups = append(page[i].Groups, g.name)
+			}
+		}
 	}
 	return page, totals
 }

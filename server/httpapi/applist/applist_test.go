@@ -13,16 +13,18 @@ func TestPage(t *testing.T) {
 		{Name: "a", Failed: &starling.DeploymentBrief{}},
 		{Name: "b", Next: &starling.DeploymentBrief{Commit: &starling.Commit{Subject: "Fix Login"}}},
 		{Name: "c", Next: &starling.DeploymentBrief{Paused: true}},
+		{Name: "x", Condition: starling.ConditionDown},
 		{Name: "d", Condition: starling.ConditionAiling},
 		{Name: "e", Condition: starling.ConditionHealthy, Census: &starling.AppCensus{}},
 	}
-	const all = " map[all:5 deploying:1 failed:1 unhealthy:2 waiting:1]"
+	const all = " map[all:6 attention:1 deploying:1 failed:1 unhealthy:2 waiting:1]"
 	for q, want := range map[Query]string{
-		{Limit: 9}:                      "decba" + all,
-		{Limit: 2, Offset: 1}:           "ec" + all,
+		{Limit: 9}:                      "dxcbae" + all,
+		{Limit: 2, Offset: 1}:           "xc" + all,
 		{Limit: 2, Offset: math.MaxInt}: all,
+		{Show: "attention"}:             "e" + all,
 		{Show: "failed"}:                "a" + all,
-		{Limit: 9, Search: " LOGIN"}:    "b map[all:1 deploying:1 failed:0 unhealthy:0 waiting:0]",
+		{Limit: 9, Search: " LOGIN"}:    "b map[all:1 attention:0 deploying:1 failed:0 unhealthy:0 waiting:0]",
 	} {
 		page, totals := q.Page(apps)
 		got := ""
