@@ -334,6 +334,8 @@ type Why struct {
 	Brief []string `json:"brief,omitempty"`
 	// NodeNotes are sentences that name the worker of a failed build, and the current faults of nodes in Regions.
 	NodeNotes []string `json:"node_notes,omitempty"`
+	// Refused are the actions that fit its phase, but would fail now: because of a pause, a freeze or a running hook.
+	Refused []Action `json:"refused,omitempty"`
 }
 
 // RegionWhy is one region's part in a deployment.

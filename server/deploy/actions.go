@@ -104,6 +104,18 @@ func (s *Service) promotion(id string, o starling.ActionOptions) (raftfsm.Promot
 	return p, s.unfrozen(id)
 }
 
+// Refused lists the actions that fit d's phase, but would fail now.
+func (s *Service) Refused(d *starling.Deployment) []starling.Action {
+	held := func() bool { return d.Paused || s.unfrozen(d.ID) != nil }
+	switch {
+	case d.Phase == starling.PhaseAwaitingApproval && held():
+		return []starling.Action{starling.ActionApprove}
+	case d.Phase == starling.PhaseRollingOut && (held() || raftfsm.HooksAwaited(d)):
+		return []starling.Action{starling.ActionPromote}
+	}
+	return nil
+}
+
 // unfrozen refuses what would begin a step while a freeze holds.
 func (s *Service) unfrozen(id string) error {
 	t := s.replica.LeaderTerm()

@@ -43,6 +43,7 @@ type Fleet interface {
 
 // Deploy is what this package uses of deploy.Service.
 type Deploy interface {
+	Refused(d *starling.Deployment) []starling.Action
 	LimitWarnings() []starling.Warning
 	ReadinessOf(ctx context.Context, regions []string, q *rpc.ReadinessRequest) map[string]rpc.Readiness
 	ReleaseCopies(ctx context.Context, v raftfsm.View, app *starling.App) map[starling.Generation]*starling.Copies

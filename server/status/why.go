@@ -47,6 +47,7 @@ func (s *Service) Why(ctx context.Context, id, machine, region string) (*starlin
 	default:
 		w.Answer = s.lastKnown(d)
 	}
+	w.Refused = s.cfg.Deploy.Refused(d)
 	s.explainNodes(d, w)
 	s.explainWatch(d, w)
 	s.explainAilments(w)
