@@ -98,12 +98,13 @@ export function fleet(now) {
     const next = flying.find((d) => d.app === name)
     const ailing = name === 'fraud' ? 37 : 0
     return {
-      name, condition: ailing ? 'ailing' : next?.phase === 'rolling_out' ? 'updating' : 'healthy', ...(ailing && { ailing_since: iso(now - 260_000) }), next, release: ended[i * 9 % ended.length],
+      name, condition: ailing ? 'ailing' : next?.phase === 'rolling_out' ? 'updating' : 'healthy', ...(ailing && { ailing_since: iso(now - 260_000) }), next, groups: [ailing && 'unhealthy', next && (next.phase === 'awaiting_approval' ? 'waiting' : 'deploying')].filter(Boolean), release: ended[i * 9 % ended.length],
       regions: regions.slice(0, next ? 10 : 1 + (i % 3)).map(([region, n], r) => ({ name: region, machines: n, healthy: r ? n : n - ailing, ailing: r ? 0 : ailing })),
     }
   }
+  const rank = (a) => ['unhealthy', 'waiting', 'deploying', undefined].indexOf(a.groups[0])
   const answers = {
-    '/v1/status/apps': { apps: ['', '-cron', '-worker'].flatMap((part) => apps.map((a) => a + part)).sort().map(status), unheard: [] },
+    '/v1/status/apps': { apps: ['', '-cron', '-worker'].flatMap((part) => apps.map((a) => a + part)).sort().map(status).sort((a, b) => rank(a) - rank(b)), unheard: [] },
     '/v1/acl/self': { name: 'ada', role: 'approver', tokens: true, region: 'us-east', version: 'v1' },
     '/v1/acl/allowed': ['approve', 'pause', 'resume', 'promote', 'abort', 'cancel'].map((name) => `${name}-deployment`),
     '/v1/regions': regions.map(([name, n], i) => ({ name, local: name === 'us-east', leader: `${name}-server-${1 + (i % 3)}`, servers: Array.from({ length: i % 4 === 2 ? 5 : 3 }, (_, k) => `10.${i}.0.${k + 2}:7471`), servers_alive: i === 6 ? 4 : i % 4 === 2 ? 5 : 3, caches: 4 + (i % 3) * 2, workers: i === 2 ? 24 : 3, machines: n, seen: true })),

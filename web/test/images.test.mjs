@@ -77,5 +77,17 @@ void test('the page deploys an image by tag or digest, and names it', { timeout:
   await page.locator('tr:not(.present)', { hasText: 'shop:1.4' }).getByText('Roll back…').waitFor()
   await shoot(page, 'deploy-image')
   assert.deepEqual(await findings(page), [])
+
+  await page.keyboard.press('Escape')
+  await page.getByRole('button', { name: 'Roll back to release 1' }).click()
+  await dialog.locator('.plan').filter({ hasText: /Replacesshop@sha256.*Restoresshop:1\.4/ }).waitFor()
+
+  await ask()
+  await submit('1.6') // which the registry lacks
+  await page.locator('.deployment[data-phase=failed] .ending').filter({ hasText: '1.6' }).waitFor()
+  await page.goto(`${addr}/ui/apps/shop`)
+  await page.getByRole('button', { name: 'Roll out settings…' }).click()
+  await dialog.getByRole('button', { name: 'Roll out' }).click()
+  await succeeds(`shop@${digests[1].slice(0, 19)}`)
   stayedHome(seen, addr)
 })

@@ -37,9 +37,12 @@ test('the page shows which releases are on trial, proven and rejected', async (t
   await shoot(page, 'release-states')
   assert.deepEqual(await findings(page), [])
 
-  await row('Releases', 'Add a cart').getByRole('button', { name: 'Roll back to release 2' }).click()
+  await deploy('Add prices', '10m')
+  await api(addr, 'POST', '/v1/apps/shop/rollback', {})
+  await shows('Add prices', 'rejected')
+  await row('Releases', 'Add prices').getByRole('button', { name: 'Roll back to release 4' }).click() // a person has rejected it, and may have erred
   await page.getByRole('dialog').getByText('This release is rejected').waitFor()
-  await page.getByRole('dialog').getByText(/^release 2 was rejected: ./).waitFor()
+  await page.getByRole('dialog').getByText(/^release 4 was rejected: ./).waitFor()
   assert.deepEqual(await findings(page), [])
 
   const status = await api(addr, 'GET', '/v1/status/apps?app=shop')

@@ -79,7 +79,7 @@ export interface AppSpec {
 export interface Hooks { pre?: string[]; post?: string[] }
 
 export interface Commit { sha: string; author: string; subject: string; at: string }
-export interface CommitLog { commits?: Commit[]; omitted?: number; removed?: number }
+export interface CommitLog { commits?: Commit[]; omitted?: number; removed?: number; problem?: string }
 export interface FieldChange { field: string; old?: string; new?: string }
 
 /** What a deployment brings. */
@@ -90,7 +90,7 @@ export interface Deployment extends Brought {
   promotion?: Promotion
   id: string; app: string; home: string; sha: string; artifact: string; rollback_of?: string
   priority: number; rebuild?: boolean; actor: string; spec: AppSpec; generation: Generation
-  reverted_by?: string; rollback?: { reason?: string }
+  reverted_by?: string; rollback?: { reason?: string }; standing?: Standing
   verdicts?: MetricVerdict[]; ignore_metrics?: { by: string; reason: string }
   phase: Phase; reason: string; created_at: string; deadline: string; ended_at?: string; phase_at: string
   attempt: number; worker?: string; cache_hit: boolean; sandboxed: boolean; reverted_to?: string; unreachable_regions?: string[]
@@ -108,10 +108,11 @@ export interface Deployment extends Brought {
 export interface RegionWhy extends Placing {
   heard: boolean; silent_ms: number; bytes: Bytes; target: number; staged: number; healthy: number; failed: number
 }
+export interface Standing { hold?: string; output?: string; failure?: string; reason?: string; undo?: string }
 export interface Revert { from: string; to: string; machines: number }
 export interface Why {
   traffic?: AppTraffic; phase_ms: number; waits_for: string[]; answer?: string[]; node_notes?: string[]; regions: RegionWhy[]
-  standing?: { hold?: string; output?: string; failure?: string; reason?: string; undo?: string }
+  standing?: Standing; refused?: string[]
   reverting?: Revert; output?: { region?: string; machine?: string; text?: string; note?: string }
 }
 
@@ -124,7 +125,7 @@ export interface CellProgress {
 export interface CurvePoint { at_ms: number; progress: number[] }
 
 /** What is known of a release; newer servers tell. */
-export interface Judged { state?: 'trial' | 'proven' | 'rejected' | undefined; rejection?: string }
+export interface Judged { state?: 'trial' | 'proven' | 'rejected' | undefined; rejection?: string; rolled_back_by?: string }
 export interface Release extends Judged { app: string; home: string; generation: Generation; deployment: string; sha?: string; image?: string; artifact: string; at: string }
 
 export interface Node {

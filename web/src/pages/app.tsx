@@ -1,7 +1,7 @@
 import type { VNode } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { useAllowed } from '../allowed'
-import { terminal, type Approval, type AppSpec, type Brought, type FieldChange, type Judged, type Phase, type Release } from '../api/types'
+import { terminal, type Approval, type AppSpec, type Brought, type FieldChange, type Judged, type Release } from '../api/types'
 import { ago, count, day, digest, percent, release, span, who } from '../format'
 import { Ailing } from '../parts/ailing'
 import { Build, Builds } from '../parts/builds'
@@ -9,6 +9,7 @@ import { Life } from '../parts/life'
 import { Rejection, ReleaseState } from '../parts/releasestate'
 import { Reverting } from '../parts/reverting'
 import { RollBack } from '../parts/rollback'
+import { RollOut } from '../parts/rollout'
 import { Secrets } from '../parts/secrets'
 import { Serving, URLs } from '../parts/serving'
 import { Spec } from '../parts/spec'
@@ -22,11 +23,11 @@ import { Flight } from '../parts/flight'
 import { Output } from '../parts/output'
 import { Missing } from '../parts/missing'
 import { Empty, Panel } from '../parts/panel'
-import { PhaseBadge } from '../parts/phase'
+import { StandingBadge, StandingNote, type Listed } from '../parts/standing'
 import { AutomaticRollback, Traffic } from '../parts/traffic'
 import { WrittenFiles } from '../parts/written'
 import { Link } from '../route'
-import { ailments, list, now, touched } from '../store'
+import { ailments, deployments, list, now, touched } from '../store'
 import { useRead } from '../use'
 
 const readinessMS = 5000
@@ -47,7 +48,7 @@ function approvedBy({ approval, approved_by }: { approval?: Approval; approved_b
 
 const withoutCopy: Record<string, string> = { lost: 'files gone', rebuild: 'files gone; needs a build', unknown: 'no copy found' }
 
-function Held({ r }: { r: Readiness | undefined }) {
+function Held({ r, offered }: { r: Readiness | undefined; offered: boolean }) {
   if (!r || r.machines === undefined || r.held === undefined) return <span class="dim">–</span>
   const missing = withoutCopy[r.copies?.state ?? '']
   if (missing) return <span class="dim">{missing}</span>
@@ -55,10 +56,13 @@ function Held({ r }: { r: Readiness | undefined }) {
   return (
     <span class="machines" title={`${count(r.held)} of ${count(r.machines)} machines have it${r.basis ? `; ${r.basis}` : ''}`}>
       <span class="machines-track" aria-hidden="true"><i class="bar-healthy" style={{ width: `${share}%` }} /></span>
-      <span class="num">{share === 100 ? '100 %' : `${share.toFixed(1)} %`}{r.rollback_ms && !r.current ? <span class="dim"> rollback {span(r.rollback_ms)}</span> : null}</span>
+      <span class="num">{share === 100 ? '100 %' : `${share.toFixed(1)} %`}{r.rollback_ms && offered ? <span class="dim"> rollback {span(r.rollback_ms)}</span> : null}</span>
     </span>
   )
 }
+
+/** A release that has failed is not offered. One that a person has rolled back is, since that may have been a mistake. */
+const restorable = (r: ReadyRelease): boolean => r.readiness?.copies?.state !== 'lost' && (r.state !== 'rejected' || Boolean(r.rolled_back_by))
 
 function Releases({ app, goal }: { app: string; goal: Goal | null }) {
   const [back, setBack] = useState<ReadyRelease | null>(null)
@@ -74,13 +78,14 @@ function Releases({ app, goal }: { app: string; goal: Goal | null }) {
         <tbody>
           {value.map((r) => {
             const here = r === present
+            const offered = !here && restorable(r)
             return (
               <tr key={`${r.generation.epoch}.${r.generation.sequence}`} class={here ? 'present' : ''}>
                 <td class="num release-number" title={`artifact ${digest(r.artifact)}`}><Link to={`/deployments/${r.deployment}`}>{release(r.generation)}</Link>{here && <span class="pill good">current</span>}<div><ReleaseState state={r.state} /></div></td>
-                <td class="what"><CommitOf d={{ ...r, id: r.deployment }} stacked /><Rejection of={r} /></td>
-                <td class="held"><Held r={r.readiness} /></td>
+                <td class="what"><CommitOf d={{ ...r, id: r.deployment }} stacked /><StandingNote d={deployments.value.get(r.deployment)} /><Rejection of={r} /></td>
+                <td class="held"><Held r={r.readiness} offered={offered} /></td>
                 <td class="num dim" title={day(r.at)}>{ago(r.at, now.value)}</td>
-                <td>{!here && r.readiness?.copies?.state !== 'lost' && allowed?.includes('rollback-app') && <button type="button" class="button quiet" aria-label={`Roll back to release ${release(r.generation)}`} onClick={() => setBack(r)}>Roll back…</button>}</td>
+                <td>{offered && allowed?.includes('rollback-app') && <button type="button" class="button quiet" aria-label={`Roll back to release ${release(r.generation)}`} onClick={() => setBack(r)}>Roll back…</button>}</td>
               </tr>
             )
           })}
@@ -88,7 +93,6 @@ function Releases({ app, goal }: { app: string; goal: Goal | null }) {
       </table>
       {back && (
         <RollBack app={app} to={back.generation.sequence} close={() => setBack(null)}>
-          <CommitOf d={{ ...back, id: back.deployment }} />
           {back.readiness?.machines ? <p>{count(back.readiness.held ?? 0)} of {count(back.readiness.machines)} machines have it{back.readiness.rollback_ms ? `; the rollback would take about ${span(back.readiness.rollback_ms)}` : ''}.</p> : null}
         </RollBack>
       )}
@@ -97,8 +101,8 @@ function Releases({ app, goal }: { app: string; goal: Goal | null }) {
 }
 
 /** What a deployment changed, and from where it was submitted; newer servers tell. */
-interface Entry extends Brought, Judged {
-  phase: Phase; actor: string; created_at: string; ended_at?: string
+interface Entry extends Brought, Judged, Listed {
+  actor: string; created_at: string; ended_at?: string
   from?: { addr?: string; agent?: string }; approval?: Approval; approved_by?: string[]; changes?: FieldChange[]
 }
 
@@ -107,7 +111,7 @@ const maxHistory = 50
 
 /** The end of a watch proves a release without any event, so `watchedUntil` renews the list too. */
 function History({ app, watchedUntil }: { app: string; watchedUntil: string }) {
-  const phases = list.value.filter((d) => d.app === app).map((d) => d.id + d.phase).join()
+  const phases = list.value.filter((d) => d.app === app).map((d) => [d.id, d.phase, d.paused, d.reverted_by, d.standing?.hold]).join()
   const { value, problem } = useRead<Entry[]>(`/v1/apps/${app}/history?limit=${maxHistory + 1}`, 0, phases + watchedUntil)
   if (!value) return <Empty>{problem?.message ?? 'Loading…'}</Empty>
   if (value.length === 0) return <Empty>Not deployed yet: <code>starling deploy {app}</code></Empty>
@@ -117,8 +121,8 @@ function History({ app, watchedUntil }: { app: string; watchedUntil: string }) {
       <tbody>
         {value.slice(0, maxHistory).map((e) => (
           <tr key={e.id} data-state={e.state}>
-            <td><PhaseBadge phase={e.phase} /><div><ReleaseState state={e.state} /></div></td>
-            <td class="what"><CommitOf d={e} link stacked /><Rejection of={e} /><News log={{ ...e.commits, commits: e.commits?.commits?.filter((c) => !e.sha?.startsWith(c.sha)) ?? [] }} changes={e.changes} most={maxNews} /></td>
+            <td><StandingBadge d={e} /><div><ReleaseState state={e.state} /></div></td>
+            <td class="what"><CommitOf d={e} link stacked /><StandingNote d={e} /><Rejection of={e} /><News log={{ ...e.commits, commits: e.commits?.commits?.filter((c) => !e.sha?.startsWith(c.sha)) ?? [] }} changes={e.changes} most={maxNews} /></td>
             <td class="num">{e.ended_at && span(Date.parse(e.ended_at) - Date.parse(e.created_at))}</td>
             <td class="dim actor" title={[e.from?.addr, e.from?.agent].filter(Boolean).join(', ')}>{who(e.actor)}{e.approval && <div class="small">{approvedBy(e)}</div>}</td>
             <td class="num dim" title={day(e.created_at)}>{ago(e.created_at, now.value)}</td>
@@ -131,12 +135,15 @@ function History({ app, watchedUntil }: { app: string; watchedUntil: string }) {
 }
 
 function Running({ a }: { a: AppStatus }): VNode | null {
-  if (!a.release) return null
+  const arriving = a.next && a.next.id === a.census?.deployment ? a.next : undefined // machines switch to it
+  const newest = arriving ?? a.release
+  if (!newest) return null
+  const label = arriving ? 'Rolling out' : a.condition === 'stopped' ? 'Last release' : a.condition === 'mixed' ? 'Last successful release' : a.census?.other ? 'Newest release' : 'Running'
   return (
     <section class="panel padded" aria-label="Current release">
       <dl class="running">
-        <div><dt>{a.condition === 'stopped' ? 'Last release' : a.condition === 'mixed' ? 'Last successful release' : a.census?.other ? 'Newest release' : 'Running'}</dt><dd><CommitOf d={a.release} link stacked /></dd></div>
-        <div><dt>Since</dt><dd title={day(a.release.phase_at)}>{ago(a.release.phase_at, now.value)}{a.release.actor && <div class="sub">by {who(a.release.actor)}</div>}</dd></div>
+        <div><dt>{label}</dt><dd><CommitOf d={newest} link stacked />{arriving && a.release && <div class="replaced"><span class="sub">replaces</span> <CommitOf d={a.release} link /></div>}</dd></div>
+        <div><dt>Since</dt><dd title={day(newest.phase_at)}>{ago(newest.phase_at, now.value)}{newest.actor && <div class="sub">by {who(newest.actor)}</div>}</dd></div>
         {a.regions.length > 0 && <div><dt>Machines</dt><dd><ul>{a.regions.map((r) => <li key={r.name} class={r.ailing ? 'bad' : ''}><b>{r.name}</b> <span class="num">{machinesText([r])}</span></li>)}</ul></dd></div>}
         {a.cordoned && <div><dt>Cordoned</dt><dd class="num">{count(a.cordoned)} healthy</dd></div>}
         {a.census && a.census.wanted < a.census.total && <div><dt>Reported</dt><dd><ul>{a.census.regions.map((r) => <li key={r.name}><b>{r.name}</b> <span class="num">{censusText(r)}</span></li>)}</ul></dd></div>}
@@ -165,6 +172,7 @@ export function AppPage({ name }: { name: string }) {
         <div class="actions">
           <Deploy app={app.value} running={standing?.release?.sha} />
           <DeployImage app={app.value} />
+          {standing && (!app.value.build || app.value.environment?.promote_from) && <RollOut a={standing} label="Roll out settings…" />}
           <Build app={app.value} />
           {goal.value && <Life app={name} stopped={!goal.value.artifact || goal.value.deploy.targets === stoppedTargets} />}
         </div>
@@ -190,7 +198,7 @@ export function AppPage({ name }: { name: string }) {
         </div>
         <div class="stack">
           <Serving app={name} />
-          <Secrets app={name} />
+          <Secrets app={name} revision={app.value.revision} status={standing} />
           <Panel title="Spec" aside={<span class="dim num">revision {app.value.revision}</span>}><Spec app={app.value} /></Panel>
         </div>
       </div>

@@ -7,9 +7,9 @@ import { age, ago, count, day, who } from '../format'
 import { narrow } from '../narrow'
 import { Divergence, restText, upToDateText } from '../parts/census'
 import { CommitOf } from '../parts/commit'
-import { Condition, machinesText, statusEveryMS, Unheard, unwell, type AppStatus, type AppStatusList } from '../parts/condition'
+import { Condition, machinesText, statusEveryMS, Unheard, type AppStatus, type AppStatusList } from '../parts/condition'
 import { Empty } from '../parts/panel'
-import { PhaseBadge } from '../parts/phase'
+import { StandingBadge } from '../parts/standing'
 import { VirtualList } from '../parts/virtual'
 import { Link, navigate } from '../route'
 import { now } from '../store'
@@ -18,14 +18,8 @@ import { useRead } from '../use'
 const maxRegions = 3 // that a row names
 const pageSize = 100
 
-const held = ({ next }: AppStatus): boolean => Boolean(next && (next.phase === 'awaiting_approval' || next.paused || next.frozen))
-
-const filters: Record<string, (a: AppStatus) => boolean> = {
-  all: () => true, unhealthy: unwell, waiting: held, deploying: (a) => a.next !== undefined && !held(a), failed: (a) => a.failed !== undefined,
-}
-
-/** What needs somebody stands first. */
-const rank = (a: AppStatus): number => (unwell(a) ? 0 : held(a) ? 1 : a.next ? 2 : 3)
+/** The server sorts the apps into these groups, and lists first what needs somebody. */
+const filters = ['all', 'unhealthy', 'attention', 'waiting', 'deploying', 'failed']
 
 function Where({ a }: { a: AppStatus }): VNode {
   if (a.census && a.census.wanted < a.census.total && a.condition !== 'ailing') {
@@ -62,7 +56,7 @@ function Row({ a }: { a: AppStatus }): VNode {
         {next && (
           <Link to={`/deployments/${next.id}`}>
             <span>
-              <PhaseBadge phase={next.phase} paused={next.paused ?? false} />{next.frozen && <span class="paused" title={next.frozen}>frozen</span>}
+              <StandingBadge d={next} />
               <span class="sub num"> {(a.next ? age : ago)(next.phase_at, now.value)}{a.behind ? `, ${count(a.behind)} more queued` : ''}</span>
             </span>
             <CommitOf d={next} />
@@ -76,7 +70,7 @@ function Row({ a }: { a: AppStatus }): VNode {
 /** It stays while one looks at an app and comes back. */
 const chosen = signal({ text: '', filter: 'all', offset: 0 })
 
-/** Whether the apps need several pages. The server then searches and filters them, by the rules of server/httpapi/applist. */
+/** Whether the apps need several pages. The server then also searches and filters them. */
 const paged = signal(false)
 
 interface Shown { value: AppStatusList | null; problem: Problem | null; items: AppStatus[]; total(filter: string): number }
@@ -95,7 +89,8 @@ function useApps(): Shown {
   if (totals && (many || paged.value)) return { ...read, value, items: value.apps, total: (name) => totals[name] ?? 0 }
   const want = text.trim().toLowerCase()
   const found = (value?.apps ?? []).filter((a) => !want || [a.name, a.environment?.name, textOf(a.release), textOf(a.next), a.release?.actor, ...a.regions.map((r) => r.name)].join(' ').toLowerCase().includes(want))
-  return { ...read, value, items: found.filter(filters[filter]!).sort((a, b) => rank(a) - rank(b)), total: (name) => found.filter(filters[name]!).length }
+  const inGroup = (name: string): AppStatus[] => found.filter((a) => name === 'all' || a.groups?.includes(name))
+  return { ...read, value, items: inGroup(filter), total: (name) => inGroup(name).length }
 }
 
 function Pager({ total }: { total: number }): VNode {
@@ -120,7 +115,7 @@ export function AppsPage(): VNode {
         <h1>Apps</h1>
         <div class="panel-aside">
           <div class="tabs" role="group" aria-label="Show">
-            {Object.keys(filters).map((name) => <button key={name} type="button" aria-pressed={name === filter} onClick={() => { chosen.value = { text, filter: name, offset: 0 } }}>{name} <b class="num">{value ? count(total(name)) : '–'}</b></button>)}
+            {filters.map((name) => <button key={name} type="button" aria-pressed={name === filter} onClick={() => { chosen.value = { text, filter: name, offset: 0 } }}>{name} <b class="num">{value ? count(total(name)) : '–'}</b></button>)}
           </div>
           <input id="filter" type="search" aria-label="Filter by app, commit, user or region" placeholder="filter  /" value={text} onInput={(e) => { chosen.value = { text: e.currentTarget.value, filter, offset: 0 } }} />
         </div>

@@ -21,10 +21,11 @@ import { Matrix } from '../parts/matrix'
 import { Metrics } from '../parts/metrics'
 import { Missing } from '../parts/missing'
 import { Panel } from '../parts/panel'
-import { PhaseBadge } from '../parts/phase'
+import { byReason, Reasons, Similar } from '../parts/reasons'
 import { FailureOutput, Reverting } from '../parts/reverting'
 import { Addresses, URLs } from '../parts/serving'
 import { Sources } from '../parts/sources'
+import { outcomeOf, StandingBadge } from '../parts/standing'
 import { AutomaticRollback, DeploymentTraffic, RevertedBy } from '../parts/traffic'
 import { nextOf, Verdict } from '../parts/verdict'
 import { Waves } from '../parts/waves'
@@ -134,8 +135,7 @@ function Heading({ d }: { d: Deployment }): VNode {
 }
 
 function Ending({ d, decision }: { d: Deployment; decision?: string | undefined }): VNode {
-  const first = d.machines.samples?.[0] // until the decision has been fetched
-  const [reason, ...output] = (decision ?? (first ? d.reason.split(`: ${first.region}/${first.node}: `)[0]! : d.reason)).split('\n')
+  const [reason, ...output] = (decision ?? (d.standing?.failure ? d.standing.reason ?? '' : d.reason)).split('\n')
   const back = list.value.find((o) => o.app === d.app && o.artifact === d.reverted_to && o.phase === 'succeeded' && o.created_at < d.created_at)
   return (
     <div class="ending" role="status">
@@ -146,15 +146,12 @@ function Ending({ d, decision }: { d: Deployment; decision?: string | undefined 
   )
 }
 
-/** A reason without its times, ports and process IDs. */
-const kindOf = (reason: string): string => reason.replaceAll(/(?<!(exit status|answered) \d*)\d+/g, '')
-
 /** Why it has failed, and which machines have: those with the same reason together. */
 function Failing({ d, standing }: { d: Deployment; standing: Why['standing'] }): VNode | null {
   const all = d.machines.samples ?? []
   if (d.phase !== 'failed' && all.length === 0) return null
-  const first = all.find((s) => standing?.failure?.startsWith(`${s.region}/${s.node}: `))
-  const alike = all.filter((s) => first && kindOf(s.reason) === kindOf(first.reason))
+  const first = standing?.failure ? all[0] : undefined // which the standing describes
+  const alike = first ? byReason(all)[0]! : []
   const samples = all.filter((s) => !alike.includes(s))
   const more = d.machines.failed - all.length
   return (
@@ -163,16 +160,14 @@ function Failing({ d, standing }: { d: Deployment; standing: Why['standing'] }):
         <div class="first-failure">
           {standing?.output && <pre tabIndex={0}>{standing.output}</pre>}
           <p>{standing?.failure}</p>
-          {alike.length > 1 && <p class="dim">Failed in a similar way: {alike.filter((s) => s !== first).map((s) => `${s.region}/${s.node}`).join(', ')}</p>}
+          <Similar of={alike.slice(1)} />
         </div>
       )}
       {d.phase === 'failed' && <Ending d={d} decision={standing?.failure ? standing.reason : undefined} />}
       {first && <p class="first-failure"><span>Correct the cause and deploy again. For more output, run <code>starling logs {d.app} --node {first.node}</code>.</span></p>}
       {samples.length + more > 0 && (
         <ul class="samples">
-          {[...new Set(samples.map((s) => s.reason))].map((reason) => (
-            <li key={reason}><b class="mono"><span class="bad">✕</span> {samples.filter((s) => s.reason === reason).map((s) => `${s.region}/${s.node}`).join(', ')}</b><pre tabIndex={0}>{reason}</pre></li>
-          ))}
+          {samples.length > 0 && <li><Reasons of={samples} /></li>}
           {more > 0 && <li class="dim">and {count(more)} more</li>}
         </ul>
       )}
@@ -222,7 +217,7 @@ export function DeploymentPage({ id }: { id: string }) {
   const [logWanted, wantLog] = useState(false)
   const why = useRead<Why>(`/v1/deployments/${id}/why`, reverting ? statusEveryMS : under ? liveMS : 0, [d?.phase, d?.reverted_by].join())
   useEffect(() => setReverting(Boolean(why.value?.reverting)), [why.value])
-  useEffect(() => { document.title = d ? `${d.app}: ${words(d.phase)} – Starling` : 'Starling' }, [d?.app, d?.phase])
+  useEffect(() => { document.title = d ? `${d.app}: ${words(outcomeOf(d))} – Starling` : 'Starling' }, [d?.app, d?.phase, d?.reverted_by])
   if (!d) return <Missing name={id} problem={problem} />
   const ailing = ailments.value.filter((a) => a.deployment === id)
   const spreads = d.generation.sequence > 0
@@ -234,8 +229,8 @@ export function DeploymentPage({ id }: { id: string }) {
     <div class="page deployment" data-deployment={d.id} data-phase={d.phase}>
       <header class="title">
         <Heading d={d} />
-        <div class="title-right" aria-live="polite"><PhaseBadge phase={d.phase} paused={d.paused} large /></div>
-        <Actions d={d} />
+        <div class="title-right" aria-live="polite"><StandingBadge d={d} large /></div>
+        <Actions d={d} refused={why.value ? why.value.refused ?? [] : why.problem ? [] : undefined} />
       </header>
       {leads && failure}
       <section class="panel padded" aria-label="Progress">

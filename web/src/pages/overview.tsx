@@ -9,8 +9,8 @@ import { Feed } from '../parts/feed'
 import { Flight } from '../parts/flight'
 import { MachineBar } from '../parts/machines'
 import { Empty, Panel, Pending } from '../parts/panel'
-import { PhaseBadge } from '../parts/phase'
 import { Spark } from '../parts/spark'
+import { outcomeOf, StandingBadge } from '../parts/standing'
 import { RegionStrip } from '../parts/strip'
 import { VirtualList } from '../parts/virtual'
 import { Warnings } from '../parts/warnings'
@@ -25,8 +25,8 @@ function Numbers() {
   const dayAgo = new Date(now.value - 86_400_000).toISOString()
   const ended = list.value.filter((d) => terminal(d.phase) && (d.ended_at ?? '') > dayAgo)
   const partial = truncated.value && !list.value.some((d) => terminal(d.phase) && d.created_at <= dayAgo)
-  const good = ended.filter((d) => d.phase === 'succeeded').length
-  const bad = ended.filter((d) => d.phase === 'failed').length
+  const good = ended.filter((d) => outcomeOf(d) === 'succeeded').length
+  const bad = ended.filter((d) => outcomeOf(d) === 'failed').length
   const r = rate.value
   const waits = flying.filter((d) => d.phase === 'awaiting_approval').length
   const age = oldest ? Math.max(0, now.value - Date.parse(oldest.created_at)) : 0
@@ -51,14 +51,14 @@ function InFlight() {
   )
 }
 
-const filters = { all: () => true, active: (d: Deployment) => !terminal(d.phase), succeeded: (d: Deployment) => d.phase === 'succeeded', failed: (d: Deployment) => d.phase === 'failed', cancelled: (d: Deployment) => d.phase === 'cancelled' }
+const filters = { all: () => true, active: (d: Deployment) => !terminal(d.phase), succeeded: (d: Deployment) => outcomeOf(d) === 'succeeded', failed: (d: Deployment) => outcomeOf(d) === 'failed', cancelled: (d: Deployment) => d.phase === 'cancelled' }
 type Filter = keyof typeof filters
 
 function Row({ d }: { d: Deployment }) {
   const total = Math.max(0, (d.ended_at ? Date.parse(d.ended_at) : now.value) - Date.parse(d.created_at)) // the page's clock ticks each second
   return (
     <>
-      <span role="gridcell" class="c-phase"><PhaseBadge phase={d.phase} paused={d.paused} /></span>
+      <span role="gridcell" class="c-phase"><StandingBadge d={d} /></span>
       <span role="gridcell" class="c-app"><Link to={`/deployments/${d.id}`}>{d.app}</Link></span>
       <span role="gridcell" class="c-sha"><CommitOf d={d} /></span>
       <span role="gridcell" class="c-machines"><MachineBar d={d} /></span>
@@ -74,7 +74,7 @@ function List() {
   const [filter, setFilter] = useState<Filter>('all')
   const want = text.trim().toLowerCase()
   const all = list.value
-  const items = useMemo(() => all.filter((d) => filters[filter](d) && (want === '' || `${d.id} ${d.app} ${textOf(d)} ${d.actor} ${d.phase}`.toLowerCase().includes(want))), [all, filter, want])
+  const items = useMemo(() => all.filter((d) => filters[filter](d) && (want === '' || `${d.id} ${d.app} ${textOf(d)} ${d.actor} ${outcomeOf(d)}`.toLowerCase().includes(want))), [all, filter, want])
   return (
     <Panel
       title="Deployments"

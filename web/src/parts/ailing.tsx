@@ -4,6 +4,7 @@ import { age, count, release } from '../format'
 import { Link } from '../route'
 import { now } from '../store'
 import { Panel } from './panel'
+import { Reasons } from './reasons'
 
 const shown = 12 // apps and regions
 
@@ -16,7 +17,8 @@ export function Ailing({ of }: { of: Ailment[] }): VNode | null {
         {of.slice(0, shown).map((a) => (
           <li key={`${a.app} ${a.region} ${a.deployment}`}>
             <b><span class="bad">✕</span> <Link to={`/apps/${a.app}`}>{a.app}</Link></b> on {count(a.machines)} of {count(a.targets)} machines in {a.region} for <span class="num">{age(a.since, now.value)}</span>: <Link to={`/deployments/${a.deployment}`}>release {release(a.generation)}</Link>{a.reverting && ', which is being reverted'}
-            {(a.samples ?? []).slice(0, 1).map((s) => <pre key={s.node} tabIndex={0}><b>{s.region}/{s.node}</b> {s.reason}</pre>)}
+            <Reasons of={a.samples ?? []} />
+            {a.samples && a.machines > a.samples.length && <p class="dim">{count(a.machines - a.samples.length)} more may have other reasons: <code>starling logs {a.app}</code></p>}
             {a.rollback && <p class="dim">To restore the previous release: <code>{a.rollback}</code></p>}
           </li>
         ))}

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import type { AppTraffic, Brought, Phase, Revert } from '../api/types'
+import type { AppTraffic, Brought, Phase, Revert, Standing } from '../api/types'
 import { age, count } from '../format'
 import { now } from '../store'
 import { PhaseIcon } from './phase'
@@ -10,14 +10,14 @@ const looks = {
   updating: ['rolling_out', 'updating'], healthy: ['succeeded', 'healthy'], stopped: ['cancelled', 'stopped'], undeployed: ['queued', 'not deployed'],
 } satisfies Record<string, [Phase, string]>
 
-export interface Brief extends Brought { phase: Phase; phase_at: string; paused?: boolean; frozen?: string; actor?: string; watched_until?: string; rollback_reason?: string; suspicion?: string }
+export interface Brief extends Brought { phase: Phase; phase_at: string; paused?: boolean; frozen?: string; standing?: Standing; actor?: string; watched_until?: string; rollback_reason?: string; suspicion?: string }
 export interface AppRegion { name: string; machines: number; healthy: number; ailing?: number; absent?: number; traffic?: AppTraffic }
 export interface CensusCounts { total: number; wanted: number; other: number; unknown: number }
 interface RegionCensus extends CensusCounts { name: string; silent?: boolean; others?: { reason?: string }[] }
-export interface Census extends CensusCounts { regions: RegionCensus[]; converged: boolean; problems?: string[] }
+export interface Census extends CensusCounts { deployment?: string; regions: RegionCensus[]; converged: boolean; problems?: string[] }
 export interface AppStatus {
   name: string; environment?: { name: string }; condition: keyof typeof looks; ailing_since?: string; regions: AppRegion[]
-  release?: Brief; next?: Brief; behind?: number; failed?: Brief; census?: Census; cordoned?: number; reverting?: Revert; gave_up?: string; traffic?: AppTraffic
+  release?: Brief; next?: Brief; behind?: number; failed?: Brief; census?: Census; cordoned?: number; reverting?: Revert; gave_up?: string; traffic?: AppTraffic; groups?: string[]
 }
 export interface AppStatusList { apps: AppStatus[]; unheard: string[]; deleted?: AppStatus[]; totals?: Record<string, number> }
 
@@ -34,8 +34,6 @@ const diverged = (a: AppStatus): boolean =>
   awaitsRepair(a) || (a.census?.converged === false && ['healthy', 'stopped', 'undeployed'].includes(a.condition))
 
 const suspect = (a: AppStatus): boolean => a.condition === 'healthy' && Boolean(a.release?.suspicion ?? a.next?.suspicion)
-
-export const unwell = (a: AppStatus): boolean => ['down', 'ailing', 'mixed'].includes(a.condition) || diverged(a)
 
 function lookOf(a: AppStatus): [Phase, string] {
   if (a.reverting) return ['rolling_out', 'reverting']

@@ -2,7 +2,7 @@ import type { VNode } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { useAllowed } from '../allowed'
 import { open, post, Problem } from '../api/http'
-import type { AppSpec, Commit, CommitLog } from '../api/types'
+import type { AppSpec, Commit } from '../api/types'
 import { learn } from '../commits'
 import { ago, day } from '../format'
 import { now } from '../store'
@@ -32,13 +32,6 @@ export function useAnswer<T>(path: string, body: string, tries: number): { value
     return () => stop.abort()
   }, [path, body, question])
   return state.question === question ? state : {}
-}
-
-/** between tells what lies between the commit that runs and the chosen one, if the list has both. */
-function between(commits: Commit[], running: string | undefined, chosen: string | undefined): CommitLog | undefined {
-  const from = commits.findIndex((c) => c.sha === running)
-  const to = commits.findIndex((c) => c.sha === chosen)
-  return from < 0 || to < 0 ? undefined : { commits: commits.slice(to, from), removed: Math.max(0, to - from) }
 }
 
 export function Refused({ problem, again }: { problem: Problem; again(): void }): VNode {
@@ -81,7 +74,7 @@ function Choose({ app, running, close }: { app: string; running: string | undefi
   const commits = found.value?.commits ?? []
   // A full hash can be queued while no worker reads the repository.
   const sha = (commits.find((c) => c.sha === picked) ?? commits[0])?.sha ?? (found.problem && /^([0-9a-f]{40}|[0-9a-f]{64})$/.test(ref) ? ref : undefined)
-  const plan = useAnswer<Plan>(sha ? `/v1/apps/${app}/plan` : '', JSON.stringify({ sha }), plans)
+  const plan = useAnswer<Plan>(sha ? `/v1/apps/${app}/plan?commits=true` : '', JSON.stringify({ sha }), plans)
   const deploy = async (): Promise<void> => {
     if ((await post<Plan>(`/v1/apps/${app}/plan`, { sha })).hash !== plan.value?.hash) {
       setPlans(plans + 1)
@@ -113,7 +106,7 @@ function Choose({ app, running, close }: { app: string; running: string | undefi
           </fieldset>
         )}
         <div class="choose-plan" aria-live="polite">
-          {plan.value ? <><h3>Plan</h3><PlanFacts plan={plan.value} log={between(commits, plan.value.previous.sha, sha)} />{plan.value.previous.sha && <WrittenFiles app={app} />}</>
+          {plan.value ? <><h3>Plan</h3><PlanFacts plan={plan.value} />{plan.value.previous.sha && <WrittenFiles app={app} />}</>
             : plan.problem ? <Refused problem={plan.problem} again={() => setPlans(plans + 1)} />
               : sha ? 'Planning…' : !found.problem && (ref || !selected) && 'Reading the repository…'}
         </div>

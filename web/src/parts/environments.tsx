@@ -32,7 +32,7 @@ function Promote({ to, release, close }: { to: Environment; release: Release; cl
   const [plans, setPlans] = useState(0)
   const [key] = useState(() => crypto.getRandomValues(new Uint32Array(3)).join('-'))
   const what = { promote_from: to.follows, artifact: release.artifact, sha: release.sha }
-  const plan = useAnswer<Plan>(`/v1/apps/${to.app}/plan`, JSON.stringify(what), plans)
+  const plan = useAnswer<Plan>(`/v1/apps/${to.app}/plan?commits=true`, JSON.stringify(what), plans)
   const promote = async (): Promise<void> => {
     if ((await post<Plan>(`/v1/apps/${to.app}/plan`, what)).hash !== plan.value?.hash) {
       setPlans(plans + 1)
@@ -49,7 +49,7 @@ function Promote({ to, release, close }: { to: Environment; release: Release; cl
       <p>Artifact <span class="mono">{digest(release.artifact)}</span> is promoted unchanged from {to.follows} to {to.name}, with the settings and secrets of {to.name}.</p>
       {to.relation !== 'behind' && <p class="warn">This release {to.relation === 'ahead' ? 'is older than' : 'may lack commits from'} the current release in {to.name}.</p>}
       <div aria-live="polite">
-        {plan.value ? <PlanFacts plan={plan.value} log={to.relation === 'ahead' ? { removed: distance(to) } : to.commits} />
+        {plan.value ? <PlanFacts plan={plan.value} />
           : plan.problem ? <Refused problem={plan.problem} again={() => setPlans(plans + 1)} /> : 'Planning…'}
       </div>
     </Confirm>

@@ -5,13 +5,13 @@ import { now } from '../store'
 import { BudgetBar } from './budget'
 import { CommitOf } from './commit'
 import { MachineBar } from './machines'
-import { PhaseBadge } from './phase'
+import { StandingBadge } from './standing'
 
 /** A deployment under way, in a list. */
 export function Flight({ d }: { d: Deployment }): VNode {
   return (
     <li class="flight" data-deployment={d.id}>
-      <div class="flight-what"><Link to={`/deployments/${d.id}`} class="flight-app">{d.app}</Link><PhaseBadge phase={d.phase} paused={d.paused} /></div>
+      <div class="flight-what"><Link to={`/deployments/${d.id}`} class="flight-app">{d.app}</Link><StandingBadge d={d} /></div>
       <BudgetBar d={d} now={now.value} />
       <CommitOf d={d} />
       {d.machines.target > 0 && <MachineBar d={d} />}

@@ -11,7 +11,7 @@ interface Order { name: 'start' | 'restart' | 'stop' | 'delete'; danger?: boolea
 
 const orders: Record<Order['name'], Order> = {
   start: { name: 'start', title: (app) => `Start ${app}?`, text: <p>Its last release is started on the same machines, in waves.</p> },
-  restart: { name: 'restart', title: (app) => `Restart ${app}?`, text: <p>It is restarted on all its machines, in waves.</p> },
+  restart: { name: 'restart', title: (app) => `Restart ${app}?`, text: <p>It is restarted on all its machines, in waves. It keeps the settings and secrets of its release: to use changed ones, roll them out instead.</p> },
   stop: { name: 'stop', danger: true, title: (app) => `Stop ${app}?`, text: <p>It is stopped on <b>all</b> its machines, in waves, and stays stopped until it is started or deployed. Its data is kept.</p> },
   delete: { name: 'delete', danger: true, title: (app) => `Delete ${app}?`, text: <p>It is stopped on all machines, and then deleted with its secrets. Its data stays on the machines.</p> },
 }

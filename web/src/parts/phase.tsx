@@ -22,12 +22,12 @@ export function PhaseIcon({ phase }: { phase: Phase }) {
   )
 }
 
-export function PhaseBadge({ phase, paused = false, large = false }: { phase: Phase; paused?: boolean; large?: boolean }) {
+export function PhaseBadge({ phase, mark = '', large = false }: { phase: Phase; mark?: string; large?: boolean }) {
   return (
     <span class={`phase phase-${phase}${large ? ' phase-large' : ''}`} data-phase={phase}>
       <PhaseIcon phase={phase} />
       {words(phase)}
-      {paused && <span class="paused">paused</span>}
+      {mark && <span class="paused">{mark}</span>}
     </span>
   )
 }

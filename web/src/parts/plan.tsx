@@ -9,7 +9,7 @@ export interface Plan {
   regions: { name: string; machines: number; held: number; leaving?: number }[]; strategy: Strategy
   bytes: { artifact: number; new: number; cached: boolean; estimated: boolean }; total_ms: number
   stages?: { stage: string; ms: number; basis: string }[]
-  changes: FieldChange[]; waits_for: { kind: string; text: string }[]; warnings?: string[]
+  changes: FieldChange[]; waits_for: { kind: string; text: string }[]; warnings?: string[]; commits?: CommitLog
 }
 
 const maxCommits = 5
@@ -20,8 +20,8 @@ function machinesOf(r: Plan['regions'][number]): string {
   return `${count(r.machines)} in ${r.name}${notes && ` (${notes})`}`
 }
 
-export function PlanFacts({ plan, log, rebuild }: { plan: Plan; log: CommitLog | undefined; rebuild?: boolean }): VNode {
-  const { previous, strategy, bytes: b } = plan
+export function PlanFacts({ plan, rebuild }: { plan: Plan; rebuild?: boolean }): VNode {
+  const { previous, strategy, bytes: b, commits: log } = plan
   const waits = plan.waits_for.filter((w) => w.kind !== 'gate')
   const queue = plan.stages?.find((s) => s.basis === 'queue')
   const rebuilt = rebuild && b.cached // a plan assumes that an existing build is reused
@@ -32,6 +32,7 @@ export function PlanFacts({ plan, log, rebuild }: { plan: Plan; log: CommitLog |
       <dl class="pairs">
         <div><dt>Replaces</dt><dd>{previous.deployment ? <CommitOf d={{ ...previous, id: previous.deployment }} /> : 'nothing (first release)'}</dd></div>
         {log?.commits?.length || log?.removed ? <div><dt>Commits</dt><dd><News log={log} most={maxCommits} /></dd></div> : null}
+        {log?.problem && <div><dt>Commits</dt><dd class="warn">Cannot tell which commits this adds or removes: {log.problem}</dd></div>}
         {previous.deployment && plan.changes.length > 0 && <div><dt>Settings</dt><dd><News changes={plan.changes} most={Infinity} /></dd></div>}
         <div><dt>Machines</dt><dd>{plan.regions.map(machinesOf).join(', ')}</dd></div>
         <div><dt>Waves</dt><dd>{(strategy.waves ?? ['100%']).join(' → ')}; on failure, machines {strategy.auto_revert ? 'revert' : 'are not reverted'}</dd></div>

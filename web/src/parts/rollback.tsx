@@ -1,26 +1,42 @@
 import type { ComponentChildren, VNode } from 'preact'
 import { useRef, useState } from 'preact/hooks'
-import { post } from '../api/http'
+import { post, type Problem } from '../api/http'
 import type { Deployment, FieldChange, Generation, Judged } from '../api/types'
 import { release } from '../format'
 import { navigate } from '../route'
-import { put } from '../store'
+import { deployments, put } from '../store'
 import { useRead } from '../use'
-import { News } from './commit'
+import { CommitOf, News } from './commit'
+import { useAnswer } from './deploy'
 import { Confirm } from './dialog'
 import { ReleaseState } from './releasestate'
 
+interface PlanRelease { generation: Generation; deployment?: string; sha?: string; artifact?: string }
+
 interface RollbackPlan {
-  to: { generation: Generation }; changes: FieldChange[]; secrets: { name: string; old?: number; new?: number }[]
+  from: PlanRelease; to: PlanRelease; changes: FieldChange[]; secrets: { name: string; old?: number; new?: number }[]
   restored_state?: Judged['state']; replaced_secrets?: string[]; cancels?: string[]; max_unavailable?: string; deregister_delay?: string; warnings?: string[]
 }
 
 const version = (n: number | undefined): string => (n ? `version ${n}` : '')
 
+/** refuses reports whether the server has said that there can be no such rollback, and not only failed to answer. */
+const refuses = (problem: Problem | null | undefined): boolean => problem?.status === 404 || problem?.status === 409
+
+function Named({ r }: { r: PlanRelease }): VNode {
+  const id = r.deployment ?? ''
+  const d = deployments.value.get(id) // only it knows an image's name
+  return <CommitOf d={{ ...r, id, ...(d?.image && { image: d.image }) }} />
+}
+
 function Restored({ plan }: { plan: RollbackPlan }): VNode {
   const secrets = plan.secrets.map((s) => ({ field: s.name, old: version(s.old), new: version(s.new) }))
   return (
     <div class="plan">
+      <dl class="pairs">
+        {plan.from.deployment && <div><dt>Replaces</dt><dd><Named r={plan.from} /></dd></div>}
+        <div><dt>Restores</dt><dd><Named r={plan.to} /></dd></div>
+      </dl>
       {plan.restored_state && <p>This release is <ReleaseState state={plan.restored_state} /></p>}
       {plan.changes.length + secrets.length === 0 && <p>Settings and secrets stay the same.</p>}
       {plan.changes.length > 0 && <div><b>Settings that go back</b><News changes={plan.changes} most={Infinity} /></div>}
@@ -31,18 +47,25 @@ function Restored({ plan }: { plan: RollbackPlan }): VNode {
   )
 }
 
+/** Offers a rollback to the previous release, unless the server would refuse it. */
+export function RollBackButton({ app, ask }: { app: string; ask: () => void }): VNode | null {
+  const { value, problem } = useRead<RollbackPlan>(`/v1/apps/${app}/rollback`, 0)
+  if (!value && !problem) return <span aria-busy="true" />
+  return refuses(problem) ? null : <button type="button" class="button" data-action="rollback" onClick={ask}>Roll back…</button>
+}
+
 /** Confirms a rollback to the release with the sequence `to`, or to the previous one. It works without the preview too. */
 export function RollBack({ app, to, children, close }: { app: string; to?: number; children?: ComponentChildren; close(): void }): VNode {
   const [secrets, setSecrets] = useState('')
   const path = `/v1/apps/${app}/rollback?to=${to ?? 0}`
-  const { value: plan, problem } = useRead<RollbackPlan>(secrets === 'current' ? `${path}&secrets=current` : path, 0)
+  const { value: plan, problem } = useAnswer<RollbackPlan>(secrets === 'current' ? `${path}&secrets=current` : path, '', 0)
   const asked = useRef('') // the choice stays when the plan with current values no longer names them
   const replaced = asked.current ||= plan?.replaced_secrets?.join(', ') ?? ''
   const [atOnce, setAtOnce] = useState(false)
   const shown = to ?? plan?.to.generation.sequence // sent back, because the previous release may change meanwhile
   const limits = [plan?.max_unavailable && `max_unavailable (${plan.max_unavailable})`, plan?.deregister_delay && `deregister_delay (${plan.deregister_delay})`].filter(Boolean).join(' and ')
   return (
-    <Confirm title={`Roll ${app} back?`} confirm="Roll back" danger ready={!replaced || (secrets !== '' && (plan ?? problem) !== null)} close={close}
+    <Confirm title={`Roll ${app} back?`} confirm="Roll back" danger ready={!refuses(problem) && (!replaced || (secrets !== '' && (plan ?? problem) !== undefined))} close={close}
       act={async () => {
         const d = await post<Deployment>(`/v1/apps/${app}/rollback`, { to: shown, ...(secrets && { secrets }), ...(atOnce && { at_once: true }) })
         put([d])
@@ -51,7 +74,7 @@ export function RollBack({ app, to, children, close }: { app: string; to?: numbe
       <p>{shown ? <>Release <b class="num">{release({ sequence: shown })}</b> of <b>{app}</b> is redeployed.</> : <>The previous release of <b>{app}</b> is redeployed.</>} Machines that still have it download nothing.</p>
       {children}
       <div aria-live="polite">
-        {plan ? <Restored plan={plan} /> : problem ? <p class="warn">Cannot show which settings and secrets go back: {problem.message}</p> : <p>Comparing settings and secrets…</p>}
+        {plan ? <Restored plan={plan} /> : problem ? <p class="warn">{!refuses(problem) && 'Cannot show what goes back: '}{problem.message} {problem.hint}</p> : <p>Comparing settings and secrets…</p>}
       </div>
       {replaced && Object.entries({ current: `Keep the current values of ${replaced}.`, release: 'Restore the earlier values, which still work.' }).map(([value, text]) => (
         <label key={value} class="option"><input type="radio" name="secrets" checked={secrets === value} onChange={() => setSecrets(value)} />{text}</label>
