@@ -187,10 +187,10 @@ func (d *Directories) Status(region string, now time.Time) (starling.RegionStatu
 		}
 	}
 	s.Workers = n.directory.Workers
-	if n.directory.Machines > 0 {
+	s.Seen = !n.seen.IsZero() && now.Sub(n.seen) < RegionSeenWithin
+	if s.Seen || n.directory.Machines > 0 {
 		s.Machines = n.directory.Machines
 	}
-	s.Seen = !n.seen.IsZero() && now.Sub(n.seen) < RegionSeenWithin
 	if s.Seen {
 		s.Links = n.directory.Links
 		s.Broken, s.BrokenSamples = n.directory.Broken, n.directory.BrokenSamples

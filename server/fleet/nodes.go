@@ -90,7 +90,7 @@ func both(member, machine starling.NodeStatus) starling.NodeStatus {
 }
 
 func (s *Service) MemberStatuses() []starling.NodeStatus {
-	members := s.replica.Members.Members()
+	members := s.replica.KnownMembers()
 	out := make([]starling.NodeStatus, 0, len(members))
 	var versions map[string]string
 	if s.replica.Versions != nil {

@@ -61,6 +61,7 @@ func (s *Service) serveMirror(ctx context.Context, c *rpcapi.Caller, _ rpc.None)
 	s.addProblems(c.Term, &batch.Directory)
 	batch.Directory.Removed = removedFloors(s.replica.View())
 	batch.Directory.Servers = slices.DeleteFunc(batch.Directory.Servers, s.replica.IsRemovedServer)
+	batch.Directory.Servers = append(batch.Directory.Servers, s.replica.ForgottenServers(batch.Directory.Servers)...)
 	batch.Directory.Links = c.Term.State.Caches.Links(s.replica.Region, c.Term.Now())
 	batch.Standing = c.Term.State.Election.Standing(s.replica.View(), c.Term.Now())
 	return c.Term.Lists.Mirror(c.Region, c.Query, batch), nil

@@ -15,7 +15,7 @@ func (s *Service) RegionStatuses() []starling.RegionStatus {
 	if p, ok := s.replica.Raft.Leader(); ok {
 		own.Leader, own.Seen = p.Name, true
 	}
-	for _, n := range s.replica.Members.Members() {
+	for _, n := range s.replica.KnownMembers() {
 		if n.Has(starling.RoleServer) && !s.replica.IsRemovedServer(n) {
 			own.Servers = append(own.Servers, n.Addr)
 			if n.Alive {

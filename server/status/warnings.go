@@ -56,17 +56,21 @@ func (s *Service) reportedWarnings() []starling.Warning {
 // memberWarnings warns about servers, caches and workers that gossip reports as failed.
 func (s *Service) memberWarnings() []starling.Warning {
 	var out []starling.Warning
+	forgotten := s.replica.ForgottenServers(s.replica.Members.Members())
 	for _, n := range s.cfg.Fleet.MemberStatuses() {
 		if n.Alive || len(n.Roles) == 0 || s.cfg.Left != nil && s.cfg.Left(n.Name) {
 			continue
 		}
-		remedy := "start it"
+		remedy, removal := "start it", "server force-leave"
+		if slices.ContainsFunc(forgotten, func(f starling.Node) bool { return f.Name == n.Name }) { // force-leave finds only members of gossip
+			removal = "operator raft remove-peer"
+		}
 		if s.replica.IsRemovedServer(n.Node) { // possibly by autopilot, without anyone noticing
 			remedy = "it was removed from Raft, so the region has one server fewer"
 		}
 		out = append(out, starling.Warning{
 			Kind: starling.WarningMemberAbsent, Subject: n.Name, Text: fmt.Sprintf("%s %s is absent", n.Roles[0], n.Name),
-			Hint: remedy + "; if it is permanently gone: `starling server force-leave " + n.Name + "`",
+			Hint: remedy + "; if it is permanently gone: `starling " + removal + " " + n.Name + "`",
 		})
 	}
 	return out
