@@ -77,6 +77,11 @@ func searchedText(a *starling.AppStatus) string {
 		if words = append(words, d.SHA, d.Ref, d.Branch, d.Image, d.Actor); d.Commit != nil {
 			words = append(words, d.Commit.Subject, d.Commit.Author)
 		}
+		for _, digest := range []starling.Digest{d.ImageDigest, d.Artifact} {
+			if !digest.IsZero() {
+				words = append(words, digest.String())
+			}
+		}
 	}
 	return strings.ToLower(strings.Join(words, " "))
 }

@@ -12,7 +12,7 @@ func TestPage(t *testing.T) {
 	apps := []starling.AppStatus{
 		{Name: "a", Failed: &starling.DeploymentBrief{}},
 		{Name: "b", Next: &starling.DeploymentBrief{Commit: &starling.Commit{Subject: "Fix Login"}}},
-		{Name: "c", Next: &starling.DeploymentBrief{Paused: true}},
+		{Name: "c", Next: &starling.DeploymentBrief{Paused: true, Artifact: starling.Digest{0xca, 0xfe}}},
 		{Name: "d", Condition: starling.ConditionAiling},
 		{Name: "e", Condition: starling.ConditionHealthy, Census: &starling.AppCensus{}},
 	}
@@ -22,6 +22,7 @@ func TestPage(t *testing.T) {
 		{Limit: 2, Offset: 1}:           "ec" + all,
 		{Limit: 2, Offset: math.MaxInt}: all,
 		{Show: "failed"}:                "a" + all,
+		{Limit: 9, Search: "cafe"}:      "c map[all:1 deploying:0 failed:0 unhealthy:0 waiting:1]",
 		{Limit: 9, Search: " LOGIN"}:    "b map[all:1 deploying:1 failed:0 unhealthy:0 waiting:0]",
 	} {
 		page, totals := q.Page(apps)
