@@ -35,6 +35,7 @@ const (
 	maxWait         = time.Minute      // of a blocking query
 	defWait         = 30 * time.Second
 	keepAliveEvery  = 15 * time.Second // comment on an idle event stream
+	heartbeatEvery  = 2 * time.Second  // the same, for a watcher that asks who leads: it must notice a server that hangs
 	writeWithin     = 15 * time.Second // one write to a stream
 	catchUpWithin   = 2 * time.Second  // of this server with the events that a watcher has seen
 	leaderEvery     = time.Second      // between two looks at who leads, for a watcher that asks

@@ -22,7 +22,7 @@ type eventsRead struct {
 	App         string `query:"app" doc:"Filter by app"`
 	Deployment  string `query:"deployment" doc:"Filter by deployment"`
 	Progress    bool   `query:"progress" doc:"Also send progress events for active deployments, at most two per second for each. If deployment is set, they include progress by region"`
-	Leader      bool   `query:"leader" doc:"Also send leader events, initially and whenever this region's leader changes, in the format of /v1/status/leader"`
+	Leader      bool   `query:"leader" doc:"Also send leader events, initially and whenever this region's leader changes, in the format of /v1/status/leader. An idle stream then has a comment every 2 seconds"`
 }
 
 // position is a place in a region's order of events. An empty region means this one.
@@ -156,6 +156,7 @@ func (w *watching) follow(ctx context.Context, seen uint64) error {
 	var look <-chan time.Time // no entry of the log says that a leader is lost
 	if w.in.Leader {
 		look = time.Tick(leaderEvery)
+		quiet.Reset(heartbeatEvery)
 	}
 	for ctx.Err() == nil {
 		frames, newest, changed, behind := w.fanout.after(seen)
