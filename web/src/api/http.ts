@@ -1,4 +1,5 @@
 import { effect, signal } from '@preact/signals'
+import { keyInUse } from './once'
 import { awayFor } from './outage'
 import { patientFetch } from './patient'
 import { fresh, keep, notice, session, type Session } from './session'
@@ -17,7 +18,9 @@ export function setToken(secret: string): void {
   else sessionStorage.removeItem(tokenKey)
 }
 
-/** True once a server has asked for a token, or for a better one. */
+const secretInUse = (): string => session()?.secret ?? token.value
+
+/** True while the server asks for a token, or for a better one. */
 export const needsToken = signal(false)
 
 /** A problem document (RFC 9457), or what stands for one where no server answered. */
@@ -40,16 +43,20 @@ async function problemOf(res: Response): Promise<Problem> {
 export async function open(path: string, init: RequestInit = {}): Promise<Response> {
   await fresh(renew)
   const headers = new Headers(init.headers)
-  const secret = session()?.secret ?? token.value
-  if (secret) headers.set('Authorization', `Bearer ${secret}`)
+  const secret = secretInUse()
+  // No token has a character that a header cannot hold, so the server refuses it like any other wrong one.
+  if (secret) headers.set('Authorization', `Bearer ${secret.replace(/[^ -~]/g, '?')}`)
+  if (init.method === 'POST' && keyInUse()) headers.set('Idempotency-Key', keyInUse())
   try {
     const reads = (init.method ?? 'GET') === 'GET' && headers.get('Accept') !== 'text/event-stream'
     return await (reads ? read : send)(path, { ...init, headers })
   } catch (err) {
     if (err instanceof Problem && err.status === 401) {
       if (secret && await starting()) throw new Problem(0, 'this server has just started and is waiting for a leader', 'the page will update automatically')
-      if (secret === session()?.secret) endSession(err)
-      needsToken.value = true
+      if (secret === secretInUse()) { // else it has been replaced meanwhile
+        if (session()) endSession(err)
+        needsToken.value = true
+      }
     }
     throw err
   }

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { useAllowed } from '../allowed'
-import { open } from '../api/http'
+import { post } from '../api/http'
 import { terminal, type AppSpec, type Brought, type Deployment } from '../api/types'
 import { count, day, digest } from '../format'
 import { Link, navigate } from '../route'
@@ -15,17 +15,13 @@ import { Panel } from './panel'
 interface BuildStatus extends Brought { state: string; ready_in: string[]; held: number; machines: number; expires_at?: string }
 
 const listEveryMS = 5000
-const newKey = (): string => `page-${crypto.getRandomValues(new Uint32Array(3)).join('-')}`
 
 function ChooseBuild({ app, close }: { app: AppSpec; close(): void }): VNode {
   const repository = app.build ? undefined : app.source.image
-  // A retry keeps its key, and another choice gets a new one.
-  const [choice, choose] = useState({ text: repository ? '' : app.source.branch ?? 'HEAD', stage: false, key: newKey() })
+  const [choice, choose] = useState({ text: repository ? '' : app.source.branch ?? 'HEAD', stage: false })
   const text = choice.text.trim()
   const submit = async (): Promise<void> => {
-    const body = JSON.stringify({ app: app.name, stage: choice.stage, ...(repository ? { image: referenceOf(repository, text) } : { ref: text }) })
-    const res = await open('/v1/builds', { method: 'POST', body, headers: { 'Content-Type': 'application/json', 'Idempotency-Key': choice.key } })
-    const d: Deployment = await res.json()
+    const d = await post<Deployment>('/v1/builds', { app: app.name, stage: choice.stage, ...(repository ? { image: referenceOf(repository, text) } : { ref: text }) })
     put([d])
     navigate(`/deployments/${d.id}`)
   }
@@ -33,9 +29,9 @@ function ChooseBuild({ app, close }: { app: AppSpec; close(): void }): VNode {
     <Confirm title={`Build ${app.name}`} confirm="Build" ready={text !== ''} act={submit} close={close}>
       <p>The app’s regions keep the result for a later deployment. Nothing is deployed now.</p>
       <label class="field">{repository ? 'Tag or digest' : 'Branch, tag or commit'}
-        <input value={choice.text} spellcheck={false} autocomplete="off" onInput={(e) => choose({ ...choice, text: e.currentTarget.value, key: newKey() })} />
+        <input value={choice.text} spellcheck={false} autocomplete="off" onInput={(e) => choose({ ...choice, text: e.currentTarget.value })} />
       </label>
-      <p><label><input type="checkbox" checked={choice.stage} onChange={(e) => choose({ ...choice, stage: e.currentTarget.checked, key: newKey() })} /> Also stage it on the machines</label></p>
+      <p><label><input type="checkbox" checked={choice.stage} onChange={(e) => choose({ ...choice, stage: e.currentTarget.checked })} /> Also stage it on the machines</label></p>
     </Confirm>
   )
 }

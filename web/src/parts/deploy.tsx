@@ -6,7 +6,7 @@ import type { AppSpec, Commit, CommitLog } from '../api/types'
 import { learn } from '../commits'
 import { ago, day } from '../format'
 import { now } from '../store'
-import { newKey, submit } from '../submit'
+import { submit } from '../submit'
 import { CommitOf, refName } from './commit'
 import { Confirm } from './dialog'
 import { PlanFacts, type Plan } from './plan'
@@ -69,7 +69,6 @@ function Choose({ app, running, close }: { app: string; running: string | undefi
   const [picked, pick] = useState('')
   const [reads, setReads] = useState(0)
   const [plans, setPlans] = useState(0)
-  const [key] = useState(newKey)
   useEffect(() => {
     const timer = setTimeout(() => settle(typed), typingMS)
     return () => clearTimeout(timer)
@@ -89,7 +88,7 @@ function Choose({ app, running, close }: { app: string; running: string | undefi
     }
     learn(commits)
     const from = found.value?.ref ?? ''
-    await submit(app, { sha }, `${key}-${sha}`, from === 'HEAD' || sha?.startsWith(from) ? '' : refName(from))
+    await submit(app, { sha }, from === 'HEAD' || sha?.startsWith(from) ? '' : refName(from))
   }
   return (
     <Confirm title={`Deploy ${app}`} confirm="Deploy" ready={plan.value !== undefined} act={deploy} close={close}>

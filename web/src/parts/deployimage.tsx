@@ -2,7 +2,7 @@ import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { useAllowed } from '../allowed'
 import type { AppSpec } from '../api/types'
-import { newKey, submit } from '../submit'
+import { submit } from '../submit'
 import { Confirm } from './dialog'
 
 /** referenceOf completes a tag or a digest with the repository. A pasted reference stays as it is. */
@@ -13,16 +13,11 @@ export function referenceOf(repository: string, typed: string): string {
 
 function ChooseImage({ app, repository, close }: { app: string; repository: string; close(): void }): VNode {
   const [typed, setTyped] = useState('')
-  const [key, setKey] = useState('')
   const image = referenceOf(repository, typed.trim())
-  const edit = (text: string): void => {
-    setTyped(text)
-    setKey(newKey()) // a retry keeps its key; another image gets a new one
-  }
   return (
-    <Confirm title={`Deploy ${app}`} confirm="Deploy" ready={typed.trim() !== ''} act={() => submit(app, { image }, key)} close={close}>
+    <Confirm title={`Deploy ${app}`} confirm="Deploy" ready={typed.trim() !== ''} act={() => submit(app, { image })} close={close}>
       <p>A worker imports the image from <bdi class="mono">{repository}</bdi>.</p>
-      <label class="field">Tag or digest<input value={typed} spellcheck={false} autocomplete="off" onInput={(e) => edit(e.currentTarget.value)} /></label>
+      <label class="field">Tag or digest<input value={typed} spellcheck={false} autocomplete="off" onInput={(e) => setTyped(e.currentTarget.value)} /></label>
     </Confirm>
   )
 }

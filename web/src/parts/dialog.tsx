@@ -1,6 +1,10 @@
 import type { ComponentChildren } from 'preact'
 import { useEffect, useId, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { Problem } from '../api/http'
+import { newKey, withKey } from '../api/once'
+
+const unanswered = [0, 502, 504] // no answer, or only a proxy's
+const unknownOutcome = new Problem(0, 'The server did not answer, so this may or may not have been done.', 'You can safely try again in this dialog.')
 
 interface Props { title: string; children: ComponentChildren; confirm: string; danger?: boolean; ready?: boolean; act(): Promise<void>; close(): void }
 
@@ -12,6 +16,7 @@ export function Confirm({ title, children, confirm, danger = false, ready = true
   const box = useRef<HTMLDialogElement>(null)
   const [busy, setBusy] = useState(false)
   const [problem, setProblem] = useState<Problem | null>(null)
+  const [key] = useState(newKey)
   const id = useId()
   const no = useRef<HTMLButtonElement>(null)
   useLayoutEffect(() => {
@@ -26,10 +31,10 @@ export function Confirm({ title, children, confirm, danger = false, ready = true
     setBusy(true)
     setProblem(null)
     try {
-      await act()
+      await withKey(key, act)
       close()
     } catch (err) {
-      setProblem(err instanceof Problem ? err : new Problem(0, String(err)))
+      setProblem(err instanceof Problem && !unanswered.includes(err.status) ? err : unknownOutcome)
       setBusy(false)
     }
   }

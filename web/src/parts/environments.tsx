@@ -1,7 +1,7 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { useAllowed } from '../allowed'
-import { open, post, Problem } from '../api/http'
+import { post, Problem } from '../api/http'
 import type { Commit, CommitLog, Deployment, Phase, Promotion } from '../api/types'
 import { ago, count, day, digest } from '../format'
 import { Link, navigate } from '../route'
@@ -30,7 +30,6 @@ const distance = (e: Environment): number => (e.commits?.commits?.length ?? 0) +
 /** Asks about the release that was on the page at the click. The server refuses if the source runs another by now. */
 function Promote({ to, release, close }: { to: Environment; release: Release; close(): void }): VNode {
   const [plans, setPlans] = useState(0)
-  const [key] = useState(() => crypto.getRandomValues(new Uint32Array(3)).join('-'))
   const what = { promote_from: to.follows, artifact: release.artifact, sha: release.sha }
   const plan = useAnswer<Plan>(`/v1/apps/${to.app}/plan`, JSON.stringify(what), plans)
   const promote = async (): Promise<void> => {
@@ -38,8 +37,7 @@ function Promote({ to, release, close }: { to: Environment; release: Release; cl
       setPlans(plans + 1)
       throw new Problem(412, 'The plan has changed since it was shown.', 'Review the new plan, then promote.')
     }
-    const headers = { 'Content-Type': 'application/json', 'Idempotency-Key': `page-${key}` }
-    const d: Deployment = await (await open('/v1/deployments', { method: 'POST', body: JSON.stringify({ app: to.app, ...what }), headers })).json()
+    const d = await post<Deployment>('/v1/deployments', { app: to.app, ...what })
     put([d])
     navigate(`/deployments/${d.id}`)
   }

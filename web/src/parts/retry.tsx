@@ -2,7 +2,7 @@ import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { useAllowed } from '../allowed'
 import type { Deployment } from '../api/types'
-import { newKey, submit, type Source } from '../submit'
+import { submit, type Source } from '../submit'
 import { branchOf, CommitOf } from './commit'
 import { Refused, useAnswer } from './deploy'
 import { Confirm } from './dialog'
@@ -17,13 +17,12 @@ function sourceOf(d: Deployment): Source {
 }
 
 function Ask({ d, close }: { d: Deployment; close: () => void }): VNode {
-  const [key] = useState(newKey)
   const [tries, setTries] = useState(0)
   const source = { ...sourceOf(d), priority: d.priority }
   const plan = useAnswer<Plan>(`/v1/apps/${d.app}/plan`, JSON.stringify(source), tries)
   const submission = { ...source, ...(d.rebuild && { rebuild: d.rebuild }) }
   return (
-    <Confirm title="Retry this deployment?" confirm="Retry" ready={plan.value !== undefined} close={close} act={() => submit(d.app, submission, key, source.sha && branchOf(d))}>
+    <Confirm title="Retry this deployment?" confirm="Retry" ready={plan.value !== undefined} close={close} act={() => submit(d.app, submission, source.sha && branchOf(d))}>
       <CommitOf d={d} />
       <p>This starts a new deployment of <b>{d.app}</b>, with its current settings and secrets.{source.ref && ' It takes the newest commit of that name.'}{d.rebuild && ' It reuses no earlier build.'}</p>
       {plan.value ? <PlanFacts plan={plan.value} log={undefined} rebuild={d.rebuild} /> : plan.problem ? <Refused problem={plan.problem} again={() => setTries(tries + 1)} /> : <p>Planning…</p>}

@@ -5,8 +5,8 @@ import type { Deployment, FieldChange, Generation, Judged } from '../api/types'
 import { release } from '../format'
 import { navigate } from '../route'
 import { put } from '../store'
-import { useRead } from '../use'
 import { News } from './commit'
+import { useAnswer } from './deploy'
 import { Confirm } from './dialog'
 import { ReleaseState } from './releasestate'
 
@@ -35,14 +35,14 @@ function Restored({ plan }: { plan: RollbackPlan }): VNode {
 export function RollBack({ app, to, children, close }: { app: string; to?: number; children?: ComponentChildren; close(): void }): VNode {
   const [secrets, setSecrets] = useState('')
   const path = `/v1/apps/${app}/rollback?to=${to ?? 0}`
-  const { value: plan, problem } = useRead<RollbackPlan>(secrets === 'current' ? `${path}&secrets=current` : path, 0)
+  const { value: plan, problem } = useAnswer<RollbackPlan>(secrets === 'current' ? `${path}&secrets=current` : path, '', 0)
   const asked = useRef('') // the choice stays when the plan with current values no longer names them
   const replaced = asked.current ||= plan?.replaced_secrets?.join(', ') ?? ''
   const [atOnce, setAtOnce] = useState(false)
   const shown = to ?? plan?.to.generation.sequence // sent back, because the previous release may change meanwhile
   const limits = [plan?.max_unavailable && `max_unavailable (${plan.max_unavailable})`, plan?.deregister_delay && `deregister_delay (${plan.deregister_delay})`].filter(Boolean).join(' and ')
   return (
-    <Confirm title={`Roll ${app} back?`} confirm="Roll back" danger ready={!replaced || (secrets !== '' && (plan ?? problem) !== null)} close={close}
+    <Confirm title={`Roll ${app} back?`} confirm="Roll back" danger ready={!replaced || (secrets !== '' && (plan ?? problem) !== undefined)} close={close}
       act={async () => {
         const d = await post<Deployment>(`/v1/apps/${app}/rollback`, { to: shown, ...(secrets && { secrets }), ...(atOnce && { at_once: true }) })
         put([d])
