@@ -59,5 +59,5 @@ export function useCommit(d: Brought): Commit | undefined {
 /** textOf is what a filter finds a deployment's commit by. */
 export function textOf(d: Brought | undefined): string {
   const c = d && commitOf(d)
-  return [d?.sha, d?.ref, d?.branch, d?.image, c?.subject, c?.author].join(' ')
+  return [d?.sha, d?.ref, d?.branch, d?.image, d?.image_digest, d?.artifact, c?.subject, c?.author].join(' ')
 }

@@ -1,15 +1,14 @@
 import { useEffect } from 'preact/hooks'
 import { needsToken } from './api/http'
-import { awayFor } from './api/outage'
 import { signOut } from './api/signin'
 import { onKey } from './keys'
-import { position, retryAt, standing } from './live'
+import { position, retryAt } from './live'
 import { AppPage } from './pages/app'
 import { AppsPage } from './pages/apps'
 import { ClusterPage } from './pages/cluster'
 import { DeploymentPage } from './pages/deployment'
 import { Overview } from './pages/overview'
-import { Old } from './parts/old'
+import { freshness, Old, type Freshness } from './parts/old'
 import { SignIn } from './parts/signin'
 import { Link, path } from './route'
 import { active, gaps, now, regions, self } from './store'
@@ -22,11 +21,15 @@ function Logo() {
   )
 }
 
+const freshnessText: Record<Freshness, string> = {
+  live: 'live', connecting: 'connecting', out: 'signed out', old: 'stale: no leader', overdue: 'stale', broken: 'stale: reconnecting',
+}
+
 /** Whether what is shown is live, in shape, colour and words. */
 function LiveMark() {
-  const s = standing.value === 'live' && awayFor(path.value) ? 'old' : standing.value
+  const s = freshness()
   const waits = retryAt.value > 0 ? Math.max(0, Math.ceil((retryAt.value - now.value) / 1000)) : 0
-  const text = s === 'live' ? 'live' : s === 'old' ? 'stale: no leader' : s === 'connecting' ? 'connecting' : waits > 0 ? `reconnecting in ${waits} s` : 'reconnecting'
+  const text = freshnessText[s] + (s === 'broken' && waits > 0 ? ` in ${waits} s` : '')
   return (
     <span class={`live live-${s}`} role="status" data-standing={s} title={`last event: ${position.value || 'none yet'}`}>
       <i aria-hidden="true" />
@@ -38,10 +41,10 @@ function LiveMark() {
 
 function Who() {
   const me = self.value
-  if (!me) return null
+  if (!me || needsToken.value) return null
   return (
     <span class="who">
-      <span title={me.tokens ? `signed in as ${me.name}` : 'this server runs without tokens'}>{me.name} <span class="role">{me.role}</span></span>
+      <span class="who-name" title={me.tokens ? `signed in as ${me.name}` : 'this server runs without tokens'}>{me.name}</span> <span class="role">{me.role}</span>
       {me.tokens && <button type="button" class="button quiet" onClick={() => void signOut()}>Sign out</button>}
     </span>
   )
@@ -49,13 +52,13 @@ function Who() {
 
 function Page() {
   const p = path.value
-  if (needsToken.value && !self.value) return <SignIn />
-  const [, kind, name] = p.split('/')
-  if (kind === 'deployments' && name) return <DeploymentPage id={decodeURIComponent(name)} key={name} />
-  if (kind === 'apps' && name) return <AppPage name={decodeURIComponent(name)} key={name} />
-  if (kind === 'apps') return <AppsPage />
-  if (kind === 'cluster') return <ClusterPage />
-  if (!kind) return <Overview />
+  if (needsToken.value) return <SignIn />
+  const [, kind, name] = /^\/(\w+)\/([\w-]+)(?:\/|$)/.exec(p) ?? [] // no name needs escapes, and pages put it into paths of the API
+  if (kind === 'deployments') return <DeploymentPage id={name} key={name} />
+  if (kind === 'apps') return <AppPage name={name} key={name} />
+  if (p === '/apps') return <AppsPage />
+  if (p === '/cluster') return <ClusterPage />
+  if (p === '/') return <Overview />
   return <div class="page"><h1>Page not found: {p}</h1><p><Link to="/">Go to the overview</Link></p></div>
 }
 
@@ -72,7 +75,7 @@ export function Shell() {
       <header class="top">
         <Link to="/" class="brand"><Logo /><span>Starling</span></Link>
         <nav aria-label="Pages">
-          <Link to="/" current={p === '/'}>Overview{active.value.length > 0 && <span class="pill num">{active.value.length}</span>}</Link>
+          <Link to="/" current={p === '/'}>Overview{!needsToken.value && active.value.length > 0 && <span class="pill num">{active.value.length}</span>}</Link>
           <Link to="/apps" current={p === '/apps'}>Apps</Link>
           <Link to="/cluster" current={p === '/cluster'}>Cluster{here && <span class="pill">{here}</span>}</Link>
         </nav>

@@ -1,7 +1,8 @@
 import { computed, signal } from '@preact/signals'
 import { get, needsToken, Problem, token } from './api/http'
-import { leaderless, leaderlessOf, orphans, outage } from './api/outage'
-import { follow, position } from './live'
+import { awayFor, leaderless, leaderlessOf, orphans, outage } from './api/outage'
+import { awaitData, stopAwaiting } from './api/overdue'
+import { follow, position, standing } from './live'
 import { path } from './route'
 import { terminal, type Ailment, type AppSpec, type Change, type Deployment, type Leader, type Progress, type Region, type Self, type Warning } from './api/types'
 
@@ -11,6 +12,7 @@ export type FeedItem = { key: string; change: Change } | { key: string; gap: tru
 const maxFeed = 200 // items
 const maxSingles = 24 // deployments that are read at once
 const maxChanged = 200 // deployments that are read one by one before the list is read instead
+const maxCounted = 4096 // deployments whose last progress is kept, as many as a server keeps
 const listLimit = 1000
 const tickMS = 1000
 
@@ -45,38 +47,40 @@ export const rate = signal<Rate>({ wan: 0, cache: 0, peer: 0, local: 0 })
 export const rates = signal<{ at: number; total: number }[]>([])
 
 let stop = new AbortController()
+const counted = new Map<string, Progress>() // the last progress of each active deployment
 
 /** begin signs in with the present token, loads what there is and stays live. */
 export async function begin(): Promise<void> {
-  stop.abort()
+  forget()
+  needsToken.value = false
   stop = new AbortController()
   const mine = stop
-  forget()
   try {
     const [me, leader] = await Promise.all([get<Self>('/v1/acl/self', mine.signal), get<Leader>('/v1/status/leader', mine.signal)])
     self.value = me
     leaderless.value = leaderlessOf(leader)
   } catch (err) {
     if (mine.signal.aborted) return
-    if (err instanceof Problem && err.status === 401) {
-      self.value = null
-      return
-    } // else the stream below tries until a server answers
+    if (err instanceof Problem && err.status === 401) return // else the stream below tries until a server answers
     if (err instanceof Problem) loadProblem.value = err
   }
-  follow({ change, gap, progress, refused: () => void begin(), opened: (resumed) => { if (!resumed || !loaded.value) void reload(); else refresh.value++ } }, mine.signal)
+  follow({ change, gap, progress, refused: forget, opened: (resumed) => { if (!resumed || !loaded.value) void reload(); else refresh.value++ } }, mine.signal)
   void tick(mine.signal)
 }
 
-// forget leaves nothing of what an earlier token showed.
+// forget stops all reading, and leaves nothing of what an earlier token showed.
 function forget(): void {
-  needsToken.value = false
+  stop.abort()
+  stopAwaiting(regions)
+  stopAwaiting(deployments)
+  standing.value = 'connecting'
   position.value = ''
   self.value = null
   loaded.value = false
   loadProblem.value = null
   troublesProblem.value = null
   deployments.value = new Map()
+  counted.clear()
   leaderless.value = null
   orphans.value = new Map()
   homes = { apps: [], until: 0 }
@@ -98,13 +102,18 @@ async function tick(signal: AbortSignal): Promise<void> {
     await new Promise((r) => setTimeout(r, tickMS))
     if (document.hidden && n % 10 > 0) continue
     try {
-      if (!self.value && !needsToken.value) self.value = await get<Self>('/v1/acl/self', signal)
-      if (n % 5 === 0) {
+      if (!self.value || needsToken.value) { // a server that replays its log refuses a good token for a while
+        self.value = await get<Self>('/v1/acl/self', signal)
+        needsToken.value = false
+      }
+      if (n % 5 === 0 && !signal.aborted) {
+        awaitData(regions)
         await takeRegions(await get<Region[]>('/v1/regions', signal), signal)
         await readTroubles(signal)
+        stopAwaiting(regions)
       }
       measure()
-    } catch { /* the stream tells that the server is away */ }
+    } catch { /* the header says that the data is stale */ }
   }
 }
 
@@ -116,7 +125,7 @@ async function takeRegions(all: Region[], signal: AbortSignal): Promise<void> {
   if (leaderless.value) { // only a leader counts machines and hears other regions
     regions.value = all.map((r) => {
       const known = regions.value.find((k) => k.name === r.name)
-      return r.local ? { ...r, machines: known?.machines ?? -1 } : known ?? r
+      return r.local ? { ...r, machines: known?.machines ?? -1, broken: known?.broken ?? 0, links: known?.links ?? [] } : known ?? r
     })
     return
   }
@@ -162,12 +171,14 @@ path.subscribe((p) => {
 
 export async function reload(): Promise<void> {
   const withHistory = needsHistory
+  if (stop.signal.aborted) return
+  if (loaded.peek()) awaitData(deployments)
   try {
     const [ds, rs] = await Promise.all([get<Deployment[]>(`/v1/deployments?${withHistory ? '' : 'active=true&'}limit=${listLimit}&brief=true`, stop.signal), get<Region[]>('/v1/regions', stop.signal)])
-    const next = new Map(ds.map((d) => [d.id, d]))
+    const next = new Map(ds.map((d) => [d.id, lastKnown(withCounts(d))]))
     for (let page = ds; page.length === listLimit;) { // active deployments may be older than the newest page
       page = await get<Deployment[]>(`/v1/deployments?active=true&limit=${listLimit}&brief=true&before=${page[listLimit - 1]!.id}`, stop.signal)
-      for (const d of page) next.set(d.id, d)
+      for (const d of page) next.set(d.id, lastKnown(withCounts(d)))
     }
     const shown = deployments.value.get(path.value.replace('/deployments/', ''))
     if (shown?.build_only) next.set(shown.id, shown) // the list has no builds
@@ -176,11 +187,12 @@ export async function reload(): Promise<void> {
     deployments.value = next
     loaded.value = true
     loadProblem.value = null
+    stopAwaiting(deployments)
     refresh.value++
     await takeRegions(rs, stop.signal)
   } catch (err) {
-    if (!(err instanceof Problem) || err.status === 401) return
-    loadProblem.value = err
+    if (stop.signal.aborted) return
+    if (err instanceof Problem && err.status !== 401) loadProblem.value = err
     clearTimeout(reloading)
     reloading = setTimeout(() => void reload(), tickMS)
   }
@@ -201,10 +213,19 @@ function progress(p: Progress): void {
   if (p.ailments || ailments.value.some((a) => a.deployment === p.deployment)) {
     ailments.value = [...ailments.value.filter((a) => a.deployment !== p.deployment), ...(p.ailments ?? [])]
   }
+  counted.delete(p.deployment)
+  if (!terminal(p.phase)) counted.set(p.deployment, p)
+  if (counted.size > maxCounted) counted.delete(counted.keys().next().value!)
   const d = deployments.value.get(p.deployment)
   if (!d || terminal(d.phase)) return
   const { phase, phase_at, wave, machines, bytes, ends_at = '' } = p
   put([{ ...d, phase, phase_at, wave, machines, bytes, ends_at, paused: p.paused ?? false, reason: p.reason ?? d.reason, worker: p.worker ?? d.worker ?? '' }])
+}
+
+// withCounts adds the last progress to a record. A list has old counts, a slow read may too, and the stream repeats nothing.
+function withCounts(d: Deployment): Deployment {
+  const p = counted.get(d.id)
+  return p?.phase === d.phase ? { ...d, machines: p.machines, bytes: p.bytes, ends_at: p.ends_at ?? '' } : d
 }
 
 let pending = new Set<string>()
@@ -226,14 +247,17 @@ function change(e: Change): void {
 
 async function readMany(ids: string[]): Promise<void> {
   if (ids.length > maxChanged) return reload()
-  try {
-    for (let i = 0; i < ids.length; i += maxSingles) await readSome(ids.slice(i, i + maxSingles), stop.signal)
-  } catch { /* the next change or tick reads it */ }
+  for (let i = 0; i < ids.length; i += maxSingles) {
+    const got = await Promise.allSettled(ids.slice(i, i + maxSingles).map((id) => get<Deployment>(`/v1/deployments/${id}`, stop.signal)))
+    put(got.flatMap((r) => (r.status === 'fulfilled' ? [withCounts(r.value)] : [])))
+    if (got.some((r) => r.status === 'rejected' && !(r.reason instanceof Problem && [403, 404].includes(r.reason.status)))) return reload() // which tries until it succeeds
+  }
 }
 
-async function readSome(ids: string[], signal: AbortSignal): Promise<void> {
-  const got = await Promise.allSettled(ids.map((id) => get<Deployment>(`/v1/deployments/${id}`, signal)))
-  put(got.flatMap((r) => (r.status === 'fulfilled' ? [r.value] : [])))
+// lastKnown prefers what is shown of an active deployment to a copy that no leader has filled in: only a leader counts machines and bytes.
+function lastKnown(d: Deployment): Deployment {
+  const shown = deployments.peek().get(d.id)
+  return shown && !terminal(d.phase) && awayFor(`/deployments/${d.id}`) ? shown : d
 }
 
 /** put takes records in, newest last to come; one that had ended stays so. */
@@ -243,7 +267,7 @@ export function put(ds: Deployment[]): void {
   for (const d of ds) {
     const old = next.get(d.id)
     if (old && terminal(old.phase) && !terminal(d.phase)) continue
-    next.set(d.id, d)
+    next.set(d.id, lastKnown(d))
   }
   deployments.value = next
 }

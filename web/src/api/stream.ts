@@ -2,7 +2,8 @@ import { open } from './http'
 import { pause } from './patient'
 import { EventParser, type ServerEvent } from './sse'
 
-const silentMS = 40_000 // a stream that says nothing for so long is dead: servers speak every 15 s
+// A stream that says nothing for so long is dead: servers speak every 2 s on that of events, and every 15 s on others.
+const silentMS = { events: 8000, output: 40_000 }
 const turnMS = 250 // that a stream is read which cannot stay open
 const restMS = 1000 // at least, between two such turns
 const hiddenRestMS = 4000
@@ -30,7 +31,7 @@ export async function readStream(r: Reading, stop: AbortSignal): Promise<void> {
     const signal = AbortSignal.any([stop, over.signal])
     let yielded = false
     const giveWay = (): void => { yielded = true; over.abort() }
-    let watchdog = setTimeout(() => over.abort(), silentMS)
+    let watchdog = setTimeout(() => over.abort(), silentMS[r.kind])
     document.addEventListener('freeze', giveWay, { signal })
     try {
       const res = await open(r.path, { headers: { Accept: 'text/event-stream', ...(after && { 'Last-Event-ID': after }) }, signal })
@@ -40,7 +41,7 @@ export async function readStream(r: Reading, stop: AbortSignal): Promise<void> {
       for (let text: string | undefined = ''; text !== undefined; text = (await reader.read()).value) {
         stop.throwIfAborted()
         clearTimeout(watchdog)
-        watchdog = setTimeout(() => over.abort(), silentMS)
+        watchdog = setTimeout(() => over.abort(), silentMS[r.kind])
         const events = parser.push(text)
         after = parser.last || after
         r.take(events, after)

@@ -8,6 +8,7 @@ import { CommitOf } from '../parts/commit'
 import { Feed } from '../parts/feed'
 import { Flight } from '../parts/flight'
 import { MachineBar } from '../parts/machines'
+import { freshness } from '../parts/old'
 import { Empty, Panel, Pending } from '../parts/panel'
 import { PhaseBadge } from '../parts/phase'
 import { Spark } from '../parts/spark'
@@ -28,6 +29,7 @@ function Numbers() {
   const good = ended.filter((d) => d.phase === 'succeeded').length
   const bad = ended.filter((d) => d.phase === 'failed').length
   const r = rate.value
+  const measured = (n: number, unit = ''): string => (['old', 'broken'].includes(freshness()) ? '–' : bytes(n) + unit)
   const waits = flying.filter((d) => d.phase === 'awaiting_approval').length
   const age = oldest ? Math.max(0, now.value - Date.parse(oldest.created_at)) : 0
   const budget = oldest ? Date.parse(oldest.deadline) - Date.parse(oldest.created_at) : 1
@@ -35,7 +37,7 @@ function Numbers() {
     <ul class="numbers" aria-label="Now">
       <li><span class="label">In flight</span><b class="num">{count(flying.length)}</b><span class="dim">{waits > 0 ? `${waits} awaiting approval` : flying.filter((d) => d.phase === 'queued').length + ' queued'}</span></li>
       <li class={oldest && age > budget * 0.8 ? 'warn' : ''}><span class="label">Oldest active</span><b class="num">{oldest ? clock(age) : '–'}</b><span class="dim">{oldest ? <Link to={`/deployments/${oldest.id}`}>{oldest.app}, deadline in {clock(Math.max(0, budget - age))}</Link> : 'none in progress'}</span></li>
-      <li class="wide"><span class="label">Throughput now</span><b class="num">{bytes(r.wan + r.cache + r.peer)}/s</b><span class="dim num">peers {bytes(r.peer)} · caches {bytes(r.cache)} · WAN {bytes(r.wan)}</span><Spark values={rates.value.map((x) => x.total)} label="Throughput over the last minute" /></li>
+      <li class="wide"><span class="label">Throughput now</span><b class="num">{measured(r.wan + r.cache + r.peer, '/s')}</b><span class="dim num">peers {measured(r.peer)} · caches {measured(r.cache)} · WAN {measured(r.wan)}</span><Spark values={rates.value.map((x) => x.total)} label="Throughput over the last minute" /></li>
       <li><span class="label">Finished in 24 h</span><b class="num">{count(ended.length)}{partial && '+'}</b><span class="dim num"><span class="good">✓ {count(good)}</span> · <span class={bad ? 'bad' : ''}>✕ {count(bad)}</span></span></li>
     </ul>
   )
@@ -63,7 +65,7 @@ function Row({ d }: { d: Deployment }) {
       <span role="gridcell" class="c-sha"><CommitOf d={d} /></span>
       <span role="gridcell" class="c-machines"><MachineBar d={d} /></span>
       <span role="gridcell" class="c-took num">{total < 60_000 ? span(total) : clock(total)}</span>
-      <span role="gridcell" class="c-actor dim">{who(d.actor)}</span>
+      <span role="gridcell" class="c-actor dim" title={who(d.actor)}>{who(d.actor)}</span>
       <span role="gridcell" class="c-when num dim">{ago(d.created_at, now.value)}</span>
     </>
   )
@@ -83,7 +85,7 @@ function List() {
           <div class="tabs" role="group" aria-label="Show">
             {(Object.keys(filters) as Filter[]).map((f) => <button key={f} type="button" aria-pressed={f === filter} onClick={() => setFilter(f)}>{f}</button>)}
           </div>
-          <input id="filter" type="search" aria-label="Filter by app, commit, user or ID" placeholder="filter  /" value={text} onInput={(e) => setText(e.currentTarget.value)} />
+          <input id="filter" type="search" aria-label="Filter by app, commit, digest, user or ID" placeholder="filter  /" value={text} onInput={(e) => setText(e.currentTarget.value)} />
           <span class="num dim" role="status">{loaded.value && count(items.length)}</span>
         </>
       }

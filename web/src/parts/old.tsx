@@ -1,11 +1,24 @@
 import type { VNode } from 'preact'
-import { leaderless, outage } from '../api/outage'
+import { needsToken } from '../api/http'
+import { awayFor, leaderless, outage } from '../api/outage'
+import { overdue } from '../api/overdue'
 import { day } from '../format'
-import { standing } from '../live'
+import { standing, type Standing } from '../live'
+import { path } from '../route'
 import { loaded } from '../store'
+
+export type Freshness = Standing | 'out' | 'old' | 'overdue'
+
+/** freshness says whether what is shown is live, or else why not. */
+export function freshness(): Freshness {
+  if (needsToken.value) return 'out'
+  if (standing.value !== 'live') return standing.value
+  return awayFor(path.value) ? 'old' : overdue() ? 'overdue' : 'live'
+}
 
 /** Says that what is shown is old, and why. */
 export function Old(): VNode | null {
+  if (needsToken.value) return null
   if (standing.value === 'broken') {
     const shows = loaded.value ? 'shows the last known state, and ' : ''
     return <p class="broken" role="status">The server is not responding. This page {shows}will reconnect automatically.</p>
@@ -19,6 +32,7 @@ export function Old(): VNode | null {
       </p>
     )
   }
+  if (freshness() === 'overdue') return <p class="broken" role="status">Some requests fail or are slow, so parts of this page show the last known state. It will update automatically.</p>
   if (!outage.value) return null
   return <p class="broken" role="status" data-old={outage.value}><b>Last known state of apps whose home region is {outage.value}.</b> That region's leader is unreachable. This page will update automatically.</p>
 }

@@ -34,6 +34,7 @@ function standingOf(r: Region): { word: string; kind: string } {
   if (!r.seen) return { word: r.local ? 'no leader' : 'unreachable', kind: 'bad' }
   if (alive <= r.servers.length / 2) return { word: 'no quorum', kind: 'bad' }
   if (alive < r.servers.length) return { word: 'degraded', kind: 'warn' }
+  if (r.machines === 0) return { word: 'no live machines', kind: 'warn' }
   if (r.broken) return { word: 'broken nodes', kind: 'warn' }
   return { word: 'available', kind: 'good' }
 }
@@ -70,7 +71,7 @@ export function RegionStrip({ regions, active }: { regions: Region[]; active: De
               <h3>{r.name}{r.local && <span class="pill">here</span>}</h3>
               <p class={`region-word ${s.kind}`}>{s.word}</p>
               <p class="region-machines"><b class="num">{r.machines < 0 ? '–' : count(r.machines)}</b> live machine{r.machines === 1 ? '' : 's'}</p>
-              {(r.local || r.leader || !leaderless.value) && <dl>
+              {(r.local || r.seen || Boolean(r.servers_alive)) && <dl>
                 <div><dt>Leader</dt><dd class="mono" title={r.leader}>{r.leader ? r.leader.replace(`${r.name}-`, '') : 'none'}</dd></div>
                 <div><dt>Servers</dt><dd><Squares n={r.servers.length} alive={alive} shape="sq" /><span class="num">{alive}/{r.servers.length}</span></dd></div>
                 <div><dt>Caches</dt><dd class="num">{r.caches}</dd></div>

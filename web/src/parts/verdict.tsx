@@ -1,4 +1,5 @@
 import type { VNode } from 'preact'
+import { awayFor } from '../api/outage'
 import { terminal, type Ailment, type Deployment, type Why } from '../api/types'
 import { count, words } from '../format'
 import { parts } from './budget'
@@ -42,6 +43,7 @@ function judge(d: Deployment, why: Why | null, ailing: Ailment[]): [tone: string
   const silent = (why?.regions ?? []).filter((r) => (r.heard ? r.silent_ms : d.generation.sequence ? why!.phase_ms : 0) > silentMS).map((r) => r.name)
   if (failed > 0) return ['bad', `${machines(failed)} failed`, doing(d)]
   if (ill > 0) return ['bad', `Unhealthy on ${machines(ill)}`, doing(d)]
+  if (awayFor(`/deployments/${d.id}`)) return ['warn', 'Last known state', doing(d)]
   if (d.paused) return ['warn', 'Paused', doing(d)]
   const trouble = metricTrouble(d)
   if (trouble) return [...trouble, doing(d)]
