@@ -1,14 +1,13 @@
 // The company's identity: one server, and a real OpenID provider on loopback.
 import assert from 'node:assert/strict'
-import { execFileSync, spawn } from 'node:child_process'
+import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { once } from 'node:events'
 import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import path from 'node:path'
 import { after, before, test } from 'node:test'
 import { launch, live, open, problems, shoot } from './browser.mjs'
-import { api, freePort, root, starling, startAgent, until } from './world.mjs'
+import { api, freePort, starling, startAgent, startProvider, until } from './world.mjs'
 
 let agent, browser, provider, addr
 
@@ -40,14 +39,13 @@ server {
 
 before(async () => {
   const dir = mkdtempSync(path.join(tmpdir(), 'starling-signin-'))
-  execFileSync('go', ['build', '-trimpath', '-o', dir, './server/auth/signin/signintest/provider'], { cwd: root })
-  provider = spawn(path.join(dir, 'provider'), { stdio: ['pipe', 'pipe', 'ignore'] })
-  const issuer = String(await once(provider.stdout, 'data')).trim()
+  const started = await startProvider(dir)
+  provider = started.provider
   execFileSync(starling, ['tls', 'ca', 'create', '--cluster', 'signin'], { cwd: dir })
   execFileSync(starling, ['tls', 'cert', 'create', '--name', 's1', '--region', 'r1', '--role', 'server', '--host', '127.0.0.1'], { cwd: dir })
   const http = await freePort()
   addr = `http://127.0.0.1:${http}`
-  agent = await startAgent(dir, config(http, await freePort(), await freePort(), issuer), addr)
+  agent = await startAgent(dir, config(http, await freePort(), await freePort(), started.issuer), addr)
   const { secret } = await api(addr, 'POST', '/v1/acl/bootstrap')
   await until('rules', () => api(addr, 'PUT', '/v1/acl/rules', { rules: [{ name: 'ada', people: ['ada@example.com'], role: 'deployer' }] }, { Authorization: `Bearer ${secret}` }))
   browser = await launch()

@@ -1,5 +1,6 @@
 // A real world for the page's tests: `starling dev`, a git repository, and the API.
 import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -63,6 +64,13 @@ export async function startAgent(dir, config, addr) {
   const child = run(['agent', `--config=${file}`], dir, path.join(dir, 'agent.log'))
   await until('the agent is ready', async () => (await fetch(`${addr}/readyz`)).ok)
   return { child, stop: () => end(child, dir) }
+}
+
+/** startProvider builds a real OpenID provider into dir, and runs it on loopback. It locks each user named on its input, and exits at the end of it. */
+export async function startProvider(dir) {
+  execFileSync('go', ['build', '-trimpath', '-o', dir, './server/auth/signin/signintest/provider'], { cwd: root })
+  const provider = spawn(path.join(dir, 'provider'), { stdio: ['pipe', 'pipe', 'ignore'] })
+  return { provider, issuer: String(await once(provider.stdout, 'data')).trim() }
 }
 
 /** restart starts a process of a world again, which was killed. */
