@@ -38,7 +38,7 @@ func (o *operator) prepareAssets(ctx context.Context, goal *starling.Goal) error
 	}
 	err := o.addAssets(ctx, goal)
 	unreadable := errors.Is(err, starling.ErrCorrupt) || errors.Is(err, starling.ErrNotFound)
-	if err != nil && ctx.Err() == nil && (unreadable || goal.Priority == starling.MaxPriority) {
+	if err != nil && ctx.Err() == nil && (unreadable || goal.EffectiveKind().GoesBack()) {
 		o.warnOfAssets("deploy.assets: only this release answers for its files: " + err.Error())
 		return nil
 	}
@@ -103,5 +103,5 @@ func (p *app) noteOlderFiles() {
 // their own dates, so every rollback counts.
 func (o *operator) restoresFiles(goal *starling.Goal) bool {
 	older := o.olderFiles.Load()
-	return goal.Priority == starling.MaxPriority || older != nil && slices.Contains(*older, goal.Artifact)
+	return goal.EffectiveKind().GoesBack() || older != nil && slices.Contains(*older, goal.Artifact)
 }

@@ -33,7 +33,7 @@ func (a *activation) awaitCookie(ctx context.Context) error {
 	switch {
 	case !goal.Deploy.HasHosts(), goal.Deploy.Sticky, goal.Lone, goal.Artifact == was.Artifact:
 		return nil
-	case goal.AtOnce, goal.Priority == starling.MaxPriority, began == nil, began.generation != goal.Generation:
+	case goal.AtOnce, goal.EffectiveKind().Urgent(), began == nil, began.generation != goal.Generation:
 		return nil
 	case !a.mayHaveVisitors(was):
 		return nil

@@ -26,13 +26,9 @@ func untilRollback(life, rollbackDue context.Context) (context.Context, context.
 	return ctx, func() { stop(); cancel() }
 }
 
-// reverts reports whether a goal restores the release that the running one replaced: by a revert, or by a rollback of a
-// release with traffic analysis. Goals do not mark a watch's rollback, but unlike an urgent deployment it has no analysis.
+// reverts reports whether a revert or rollback restores the release that the running one replaced.
 func reverts(goal, running *starling.Goal) bool {
-	if goal.Priority != starling.MaxPriority || goal.Artifact != running.Previous || goal.Anew == goal.Deployment {
-		return false
-	}
-	return goal.IsRevert() || running.Deploy.Strategy.Traffic != nil && goal.Deploy.Strategy.Traffic == nil
+	return goal.EffectiveKind().GoesBack() && goal.Artifact == running.Previous
 }
 
 // previousSpec returns the spec with which the previous release is checked, or nil if that is not possible.

@@ -93,6 +93,8 @@ func TestWhichGoalsRevert(t *testing.T) {
 		"rollback":          {func(*starling.Goal) {}, true},
 		"revert":            {func(g *starling.Goal) { g.Previous, g.Deploy = good, failed.Deploy }, true},
 		"urgent deployment": {func(g *starling.Goal) { g.Deploy = failed.Deploy }, false},
+		"highest priority":  {func(g *starling.Goal) { g.Kind = starling.KindDeploy }, false},
+		"stated rollback":   {func(g *starling.Goal) { g.Kind, g.Deploy = starling.KindRollback, failed.Deploy }, true},
 		"deployment":        {func(g *starling.Goal) { g.Priority = 0 }, false},
 		"older release":     {func(g *starling.Goal) { g.Artifact = starling.DigestOf(nil) }, false},
 		"restart":           {func(g *starling.Goal) { g.Anew = g.Deployment }, false},

@@ -22,7 +22,7 @@ func (t *tx) replicate(d *starling.Deployment) error {
 	}
 	g := &starling.Goal{
 		App: d.App, Home: t.region, Generation: starling.Generation{Epoch: d.CurrentEpoch(), Sequence: max(t.meta.Floor, t.meta.Buried) + 1}, Revision: 1,
-		Deployment: d.ID, SHA: t.commitForGoal(d.SHA), Artifact: d.Artifact, Origin: t.origin(d.Artifact),
+		Kind: d.Kind(), Deployment: d.ID, SHA: t.commitForGoal(d.SHA), Artifact: d.Artifact, Origin: t.origin(d.Artifact),
 		Stage: starling.StageFetch, Deploy: d.Spec.Deploy.ForMachines(), Priority: d.Priority, Deadline: d.Deadline, AtOnce: d.AtOnce,
 	}
 	if d.Order == starling.OrderRestart {
@@ -97,7 +97,7 @@ func (t *tx) changeGoal(old *row[starling.Goal], f func(*starling.Goal)) {
 func (t *tx) revert(d *starling.Deployment, old *row[starling.Goal]) starling.Generation {
 	g := &starling.Goal{
 		App: d.App, Home: t.region, Generation: old.rec.Generation.Next(), Revision: 1,
-		Deployment: d.ID, Origin: t.region, Deploy: d.Spec.Deploy, Lineage: old.rec.Lineage,
+		Kind: starling.KindRevert, Deployment: d.ID, Origin: t.region, Deploy: d.Spec.Deploy, Lineage: old.rec.Lineage,
 		Stage: starling.StageActivate, Cutoff: starling.CutoffAll, Priority: starling.MaxPriority,
 	}
 	if rel := t.release(d.App); rel != nil {

@@ -237,7 +237,7 @@ func (r reader) outlived(app string, at time.Time) bool {
 // emptyGoal returns a goal by which no machine runs the app.
 func (r reader) emptyGoal(app string, generation starling.Generation) *starling.Goal {
 	return &starling.Goal{
-		App: app, Home: r.region, Generation: generation, Revision: 1, Origin: r.region, Priority: starling.MaxPriority,
+		App: app, Home: r.region, Generation: generation, Revision: 1, Origin: r.region, Kind: starling.KindRevert, Priority: starling.MaxPriority,
 		Deploy: starling.DeploySpec{Targets: starling.StoppedTargets}, Stage: starling.StageActivate, Cutoff: starling.CutoffAll,
 	}
 }

@@ -64,7 +64,7 @@ func (s *State) MissingEarlier() *starling.Goal {
 	for _, artifact := range s.rec.Goal.Earlier {
 		if !s.rec.Holds(artifact) && !slices.Contains(s.attempts.earlier, artifact) {
 			g := *s.rec.Goal
-			g.Artifact, g.Priority, g.Deadline = artifact, 0, time.Time{}
+			g.Artifact, g.Kind, g.Priority, g.Deadline = artifact, starling.KindDeploy, 0, time.Time{}
 			return &g
 		}
 	}

@@ -1,7 +1,5 @@
 package appstate
 
-import "github.com/starlingdeploy/starling/pkg/starling"
-
 // demand is what the newest goal, or a drain, asks of the machine now.
 type demand int
 
@@ -37,7 +35,7 @@ var interruptions = map[Reason][demands]ruling{
 }
 
 func (s *State) demand() demand {
-	urgent, due := s.rec.Goal.Priority == starling.MaxPriority, s.due()
+	urgent, due := s.rec.Goal.EffectiveKind().Urgent(), s.due()
 	switch {
 	case s.rec.Drained:
 		return drain

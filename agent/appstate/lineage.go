@@ -153,6 +153,6 @@ func deletion(offered *starling.Goal, wipe bool) *starling.Goal {
 	return &starling.Goal{
 		App: offered.App, Home: offered.Home, Generation: offered.Generation.Prev(), Revision: math.MaxUint32,
 		Deploy: starling.DeploySpec{Targets: starling.StoppedTargets}, Stage: starling.StageActivate, Cutoff: starling.CutoffAll,
-		Priority: starling.MaxPriority, Deleted: true, Wipe: wipe,
+		Kind: starling.KindRevert, Priority: starling.MaxPriority, Deleted: true, Wipe: wipe,
 	}
 }

@@ -106,7 +106,7 @@ func (r *Record) Urgent() bool {
 	if r.Goal == nil {
 		return false
 	}
-	return r.Drained || r.Goal.Stopped() || r.Goal.Priority == starling.MaxPriority
+	return r.Drained || r.Goal.Stopped() || r.Goal.EffectiveKind().Urgent()
 }
 
 func (r *Record) runs(g starling.Generation) bool {

@@ -2,14 +2,8 @@ package appstate
 
 import "github.com/starlingdeploy/starling/pkg/starling"
 
-// GoesBack reports whether a goal is a revert or a rollback. Goals do not mark a rollback, but it never follows the
-// newest release, and has no traffic analysis.
-func GoesBack(g *starling.Goal) bool {
-	if g.Priority != starling.MaxPriority || g.Anew != "" || g.Stopped() {
-		return false
-	}
-	return g.IsRevert() || !g.FollowsRelease && g.Deploy.Strategy.Traffic == nil
-}
+// GoesBack reports whether a goal is a revert or a rollback that leaves the app running.
+func GoesBack(g *starling.Goal) bool { return g.EffectiveKind().GoesBack() && !g.Stopped() }
 
 // rejectsRunning reports whether t replaces the running release because that has failed or is rolled back.
 func (s *State) rejectsRunning(t Target) bool {

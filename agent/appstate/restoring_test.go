@@ -15,6 +15,9 @@ func TestWhichGoalsGoBack(t *testing.T) {
 	}{
 		"a revert":                  {goal(3, 1, 1, asRevert, analysed), true},
 		"a rollback":                {goal(3, 1, 2, asRollback), true},
+		"stated as a deployment":    {goal(3, 1, 2, asRollback, func(g *starling.Goal) { g.Kind = starling.KindDeploy }), false},
+		"stated as a rollback":      {goal(3, 1, 2, analysed, func(g *starling.Goal) { g.Kind = starling.KindRollback }), true},
+		"of an unknown kind":        {goal(3, 1, 2, asRollback, func(g *starling.Goal) { g.Kind = "later" }), true},
 		"a lower priority":          {goal(3, 1, 2, asRollback, func(g *starling.Goal) { g.Priority-- }), false},
 		"a restart":                 {goal(3, 1, 1, asRevert, func(g *starling.Goal) { g.Anew = "d3" }), false},
 		"a stop":                    {goal(3, 1, 1, asRevert, asStop), false},
@@ -22,6 +25,15 @@ func TestWhichGoalsGoBack(t *testing.T) {
 		"one that analyses traffic": {goal(3, 3, 2, asRollback, analysed), false},
 	} {
 		same(t, name, appstate.GoesBack(c.goal), c.want)
+	}
+}
+
+func TestThePriorityMakesNoGoalUrgent(t *testing.T) {
+	for kind, want := range map[starling.DeploymentKind]bool{
+		starling.KindDeploy: false, starling.KindRestart: false, starling.KindRollback: true, starling.KindRevert: true, starling.KindStop: true,
+	} {
+		r := appstate.Record{Goal: goal(3, 3, 2, func(g *starling.Goal) { g.Kind, g.Priority = kind, starling.MaxPriority })}
+		same(t, string(kind), r.Urgent(), want)
 	}
 }
 

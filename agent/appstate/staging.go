@@ -187,7 +187,7 @@ func (s *State) needsImageCheck() bool {
 	if !s.rec.Adoptable(g) || !g.Deploy.SameAssets(&s.rec.Running.Deploy) {
 		return true
 	}
-	if len(g.Deploy.Assets) > 0 && g.Generation != s.rec.Running.Generation && g.Priority != starling.MaxPriority {
+	if len(g.Deploy.Assets) > 0 && g.Generation != s.rec.Running.Generation && !g.EffectiveKind().Urgent() {
 		return true // an earlier agent may have stored none, or a failed deployment may have withdrawn some
 	}
 	hooks := s.rec.Running.Deploy.Hooks

@@ -179,7 +179,7 @@ func warnOfWrittenFiles(cmd *cobra.Command, c *client.Client, d *starling.Deploy
 	}
 	check(writtenWaitBefore)
 	limit := writtenWaitAfter
-	if d.Priority == starling.MaxPriority {
+	if d.Kind().Urgent() {
 		limit = writtenWaitUrgent
 	}
 	return func() {

@@ -88,7 +88,7 @@ func submitted(g *starling.Goal) time.Time {
 }
 
 // isRollback reports whether submitted may be inexact: a rollback has the app's deadline, but its release's settings.
-func isRollback(g *starling.Goal) bool { return g.Priority == starling.MaxPriority }
+func isRollback(g *starling.Goal) bool { return g.EffectiveKind().GoesBack() }
 
 // older reports whether a version is known to precede another.
 func older(version, other string) bool {

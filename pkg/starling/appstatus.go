@@ -93,6 +93,7 @@ type DeploymentBrief struct {
 	// Suspicion describes a wave whose traffic pointed to harm without showing it. It is dropped some time after the deployment's end.
 	Suspicion string `json:"suspicion,omitempty"`
 
+	Kind     DeploymentKind     `json:"kind,omitempty"`
 	Branch   string             `json:"branch,omitempty"`
 	Standing DeploymentStanding `json:"standing,omitzero"`
 }
@@ -169,7 +170,7 @@ type Ailment struct {
 	Artifact   Digest          `json:"artifact,omitzero"`
 	Machines   int             `json:"machines"`          // unhealthy machines
 	Targets    int             `json:"targets"`           // machines that should run the app
-	Since      time.Time       `json:"since"`             // when the region's leader first noticed, by its clock
+	Since      time.Time       `json:"since"`             // when the region's leader first noticed, or the machines did before its election
 	Samples    []FailureSample `json:"samples,omitempty"` // some of the machines, with the reason
 	// Rollback is the command that restores the previous release. It is empty if there is none, during a busy warm-up,
 	// while a rollback or revert is in progress, or after automatic rollbacks have stopped.

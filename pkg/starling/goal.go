@@ -96,6 +96,8 @@ type Goal struct {
 	// this is for those who count them.
 	Former []string `json:"former,omitempty"`
 
+	// Kind is missing where a server of 0.7.0 has handled the goal, so no transition may read it. Read it with EffectiveKind.
+	Kind DeploymentKind `json:"kind,omitempty" audit:"-"`
 	// Lineage lets a machine detect that it has missed a deletion.
 	Lineage Lineage `json:"lineage,omitzero" audit:"-"`
 	// FollowsRelease says that machines run the app's newest release, if any, until this goal selects them.

@@ -18,11 +18,6 @@ type RollbackSummary struct {
 // IsAutomaticRollback reports whether d is a rollback that no person has asked for.
 func (d *Deployment) IsAutomaticRollback() bool { return d.Rollback != nil && d.Rollback.Reason != "" }
 
-// IsRevert reports whether a goal restores the newest release after a deployment failed or was cancelled.
-func (g *Goal) IsRevert() bool {
-	return g.Priority == MaxPriority && g.Deadline.IsZero() && g.Artifact == g.Previous
-}
-
 // Reverting describes an unfinished revert, or the unfinished rollback of a watched release.
 type Reverting struct {
 	From     string `json:"from"`     // the deployment that failed or was cancelled

@@ -20,12 +20,14 @@ type deploymentDoc struct {
 	Timeline []starling.Moment  `json:"timeline" nullable:"false"`
 	Overhead *starling.Overhead `json:"overhead,omitempty"`
 	Release  uint64             `json:"release,omitempty"` // the number of its generation
+
+	Kind starling.DeploymentKind `json:"kind" doc:"What it does: deploy, rollback, restart, stop, start, delete, build or catch_up. Later releases may add values"`
 }
 
 func document(d *starling.Deployment) deploymentDoc {
 	d = new(*d.Masked())
 	d.Timings = d.Took()
-	return deploymentDoc{d, d.SHA, d.Artifact, d.Reason, list(d.Regions), d.Timeline(), d.Overhead(), d.Generation.Number()}
+	return deploymentDoc{d, d.SHA, d.Artifact, d.Reason, list(d.Regions), d.Timeline(), d.Overhead(), d.Generation.Number(), d.Kind()}
 }
 
 type (

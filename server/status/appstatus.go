@@ -148,7 +148,7 @@ func activeByApp(v raftfsm.View, app string) map[string][]*starling.Deployment {
 func (s *Service) briefOf(v raftfsm.View, d *starling.Deployment) *starling.DeploymentBrief {
 	d = s.cfg.Deploy.WithImage(d)
 	return &starling.DeploymentBrief{
-		ID: d.ID, Phase: d.Phase, PhaseAt: d.PhaseAt, Paused: d.Paused, Actor: d.Actor, Container: d.Spec.Deploy.Container != nil,
+		ID: d.ID, Kind: d.Kind(), Phase: d.Phase, PhaseAt: d.PhaseAt, Paused: d.Paused, Actor: d.Actor, Container: d.Spec.Deploy.Container != nil,
 		SHA: d.SHA, Ref: d.Ref, Branch: d.Branch, Image: d.Image, ImageDigest: d.ImageDigest, Commit: deploy.RecordedCommit(v, d), Artifact: d.Artifact, RollbackOf: d.RollbackOf, Order: d.Order,
 		WatchedUntil: s.watchedUntil(v, d), RollbackReason: rollbackReason(d), Suspicion: s.suspicion(d), Standing: s.standingOf(d).Brief(),
 	}

@@ -83,7 +83,7 @@ func (c *specComparer) writtenSpec(d *starling.Deployment) (*starling.App, bool)
 // ordinary follows next from d to the first deployment that is neither a rollback nor an order. It returns nil if it finds none.
 func (c *specComparer) ordinary(d *starling.Deployment, next func(*starling.Deployment) string) *starling.Deployment {
 	for step := 0; d != nil && step < maxOriginSteps; step++ {
-		if d.RollbackOf == "" && d.Order == "" {
+		if d.Kind() == starling.KindDeploy {
 			return d
 		}
 		d = c.deployment(next(d))

@@ -139,7 +139,7 @@ func (d *Driver) startMember(spec *driver.Spec, part driver.Part, how startOptio
 	if c.check != nil {
 		m.setUpCheck(c.check, how.accepted)
 	} else { // a release that a rollback restores may never have listened
-		m.mustListen = m.succeedsServer() && m.mainPort() != 0 && spec.Goal.Priority != starling.MaxPriority
+		m.mustListen = m.succeedsServer() && m.mainPort() != 0 && !spec.Goal.EffectiveKind().GoesBack()
 	}
 	// The hooks run in spec.Tree. Sharing it keeps what a pre-hook leaves running, but a worker that finished would end the post-hook.
 	if part.Main && !how.accepted && (m.hasPort() || len(deploy.Hooks.Post) == 0 || len(deploy.Hooks.Pre) > 0) {
