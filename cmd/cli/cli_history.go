@@ -11,7 +11,7 @@ func historyCommand() *cobra.Command {
 	var diff, provenance bool
 	var limit int
 	var before string
-	c := apiCommand("history [APP] [FROM TO]", "Show an app's deployment history; --diff FROM TO compares two deployments", cobra.ArbitraryArgs,
+	c := apiCommand("history [APP] [FROM TO]", "Show an app's deployment history; --diff FROM TO compares two deployments or releases", cobra.ArbitraryArgs,
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			switch {
 			case diff && len(args) == 3:
@@ -49,9 +49,9 @@ func historyCommand() *cobra.Command {
 				}
 				return show(cmd, outputStyle(cmd).History(all))
 			}
-			return &exitError{exitUsage, "expected an app; with --diff, an app and two deployments; with --provenance, a deployment"}
+			return &exitError{exitUsage, "expected an app; with --diff, an app and two deployments or release numbers; with --provenance, a deployment"}
 		})
-	c.Flags().BoolVar(&diff, "diff", false, "compare the specs of two deployments and list the commits between them")
+	c.Flags().BoolVar(&diff, "diff", false, "compare two deployments or release numbers, in either order: their settings, and the commits that only one has")
 	c.Flags().BoolVar(&provenance, "provenance", false, "show who built and signed a deployment's artifact, and from which source")
 	c.Flags().IntVar(&limit, "limit", 20, "deployments, 1000 at most")
 	c.Flags().StringVar(&before, "before", "", "list the deployments before this one")

@@ -186,7 +186,8 @@ func historyScreens() map[string]*commandScreen {
 	all := responses{
 		"apps/shop/history": pastDeployments(),
 		"apps/shop/diff": starling.DeploymentDiff{
-			App: "shop", From: "d-1", To: "d-3", SHAs: [2]string{oldCommit, newCommit}, Changes: envChange, Commits: commits(), Gaps: []string{"d-2"},
+			App: "shop", From: "d-1", To: "d-3", SHAs: [2]string{oldCommit, newCommit}, Changes: envChange, Gaps: []string{"d-3"},
+			CommitDiff: starling.CommitDiff{Commits: commits(), Removed: commits()[:1], RemovedOmitted: 2},
 		},
 		"deployments/d-1/provenance": starling.Provenance{
 			Deployment: "d-1", App: "shop", SHA: newCommit, Command: []string{"make", "dist"}, Problem: "the signer's certificate has expired",

@@ -63,6 +63,11 @@ type Commit struct {
 	Subject string    `json:"subject"`
 }
 
+func (c Commit) plain() Commit {
+	c.SHA, c.Author, c.Subject = textWithin(c.SHA, CommitShortBytes), textWithin(c.Author, MaxCommitBytes), textWithin(c.Subject, MaxCommitBytes)
+	return c
+}
+
 // Plain returns l within its bounds, in text that is safe to print.
 func (l CommitLog) Plain() CommitLog {
 	l.Since, l.Problem = textWithin(l.Since, 64), textWithin(l.Problem, MaxOriginBytes)
@@ -71,7 +76,7 @@ func (l CommitLog) Plain() CommitLog {
 	l.Commits = nil
 	size := 0
 	for i, c := range all {
-		c.SHA, c.Author, c.Subject = textWithin(c.SHA, CommitShortBytes), textWithin(c.Author, MaxCommitBytes), textWithin(c.Subject, MaxCommitBytes)
+		c = c.plain()
 		size += len(c.Author) + len(c.Subject)
 		if i >= MaxCommits || size > MaxCommitsBytes {
 			l.Omitted += len(all) - i
@@ -158,6 +163,8 @@ type HistoryEntry struct {
 	Commits     *CommitLog    `json:"commits,omitempty"`
 	Promotion   *Promotion    `json:"promotion,omitempty"`
 
+	Kind DeploymentKind `json:"kind,omitempty"`
+
 	FailedWorker string `json:"failed_worker,omitempty"` // on which its build failed
 
 	Branch     string `json:"branch,omitempty"`
@@ -177,10 +184,35 @@ type DeploymentDiff struct {
 	SHAs    [2]string     `json:"shas"`
 	Images  []string      `json:"images,omitempty"` // of From and To, if either imported one
 	Changes []FieldChange `json:"changes"`
-	// Commits are those that the builds after From and up to To brought, newest first.
-	Commits []Commit `json:"commits"`
-	// Gaps are deployments in between whose commits are not all known.
-	Gaps []string `json:"gaps,omitempty"`
+	CommitDiff
+	// Gaps has To if commits may differ that are not listed. Problem says why, unless there are only too many.
+	Gaps    []string `json:"gaps,omitempty"`
+	Problem string   `json:"problem,omitempty"`
+}
+
+// MaxDiffCommits bounds each list of a CommitDiff.
+const MaxDiffCommits = 1000
+
+// CommitDiff lists the commits that only one of two commits contains, newest first.
+type CommitDiff struct {
+	Commits        []Commit `json:"commits" doc:"Commits that only the second deployment has"`
+	Omitted        int      `json:"omitted,omitempty" doc:"Number of older commits that the field commits leaves out"`
+	Removed        []Commit `json:"removed,omitempty" doc:"Commits that only the first deployment has"`
+	RemovedOmitted int      `json:"removed_omitted,omitempty" doc:"Number of older commits that the field removed leaves out"`
+}
+
+// Plain returns d within its bounds, in text that is safe to print.
+func (d CommitDiff) Plain() CommitDiff {
+	plain := func(all []Commit, omitted int) ([]Commit, int) {
+		out := make([]Commit, min(len(all), MaxDiffCommits))
+		for i := range out {
+			out[i] = all[i].plain()
+		}
+		return out, max(0, omitted) + len(all) - len(out)
+	}
+	d.Commits, d.Omitted = plain(d.Commits, d.Omitted)
+	d.Removed, d.RemovedOmitted = plain(d.Removed, d.RemovedOmitted)
+	return d
 }
 
 // ReleaseStatus is a release with what a rollback to it would take, where that was asked for.

@@ -212,7 +212,8 @@ type Status interface {
 	// History lists an app's deployments, newest first, each with what it changed.
 	History(f starling.DeploymentFilter) ([]starling.HistoryEntry, error)
 	// Diff tells what lies between two deployments of an app.
-	Diff(app, from, to string) (*starling.DeploymentDiff, error)
+	// Diff takes IDs of deployments, or release numbers.
+	Diff(ctx context.Context, app, from, to string) (*starling.DeploymentDiff, error)
 	// Provenance says where a deployment's artifact came from.
 	Provenance(ctx context.Context, id string) (*starling.Provenance, error)
 	// Releases lists an app's releases, newest first, with their present states.

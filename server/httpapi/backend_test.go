@@ -161,7 +161,7 @@ func (b *backend) History(f starling.DeploymentFilter) ([]starling.HistoryEntry,
 	return out, nil
 }
 
-func (b *backend) Diff(app, from, to string) (*starling.DeploymentDiff, error) {
+func (b *backend) Diff(_ context.Context, app, from, to string) (*starling.DeploymentDiff, error) {
 	for _, id := range []string{from, to} {
 		if d, ok := b.Deployment(id); !ok || d.App != app {
 			return nil, fmt.Errorf("deployment %s: %w", id, starling.ErrNotFound)

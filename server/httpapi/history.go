@@ -24,8 +24,8 @@ type (
 	}
 	diffRead struct {
 		App  string `path:"app"`
-		From string `query:"from" doc:"ID of the earlier deployment"`
-		To   string `query:"to" doc:"ID of the later deployment"`
+		From string `query:"from" doc:"ID or release number of the deployment to compare from"`
+		To   string `query:"to" doc:"ID or release number of the deployment to compare to, which may be the earlier one"`
 		Stale
 	}
 	provenanceRead struct {
@@ -70,14 +70,17 @@ func (a *api) history(ctx context.Context, in *historyRead) (*listPage[starling.
 func (a *api) diff(ctx context.Context, in *diffRead) (*answer[*starling.DeploymentDiff], error) {
 	for field, id := range map[string]string{"from": in.From, "to": in.To} {
 		if id == "" {
-			return nil, starling.Invalidf(field, "is missing: specify a deployment from the app's history")
+			return nil, starling.Invalidf(field, "is missing: specify a deployment or release number from the app's history")
 		}
 	}
 	if err := a.onDeployments(ctx, in.From, in.To); err != nil {
 		return nil, err
 	}
-	d, err := a.Status.Diff(in.App, in.From, in.To)
+	d, err := a.Status.Diff(ctx, in.App, in.From, in.To)
 	if err != nil {
+		return nil, err
+	}
+	if err := a.onDeployments(ctx, d.From, d.To); err != nil { // a number may name a deployment of a deleted app
 		return nil, err
 	}
 	return &answer[*starling.DeploymentDiff]{a.State.Leader().Index, d}, nil

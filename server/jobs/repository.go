@@ -3,6 +3,7 @@ package jobs
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -225,6 +226,26 @@ func (s *Service) CompareCommits(ctx context.Context, app *starling.App, pairs [
 		}
 	}
 	return found, nil
+}
+
+// DiffCommits has a worker list the commits that only one of two commits contains. It does not wait for a build slot.
+func (s *Service) DiffCommits(ctx context.Context, name, from, to string) (*starling.CommitDiff, error) {
+	t := s.replica.LeaderTerm()
+	if t == nil {
+		return nil, fmt.Errorf("%s: %w", s.replica.Name, starling.ErrNotLeader)
+	}
+	app, ok := s.replica.App(name)
+	if !ok || app.Source.Git == "" {
+		return nil, fmt.Errorf("app %s has no source.git", name)
+	}
+	r, err := s.askWorker(ctx, t, app, rpc.Look{SHAs: []string{from, to}, Diff: true})
+	if err != nil {
+		return nil, err
+	}
+	if r.Diff == nil {
+		return nil, errors.New("the worker runs an earlier release of Starling, which cannot compare commits")
+	}
+	return r.Diff, nil
 }
 
 // CurrentTags has a worker read the tags in a commit's history. It does not wait for a build slot.

@@ -43,7 +43,7 @@ func TestHistoryShowsOnlyChangesThatSomeoneMade(t *testing.T) {
 		if !slices.Equal(changedFields(page[0].Changes), step.sincePrevious) {
 			t.Errorf("history of %s: %v, want %v", step.submit.ID, page[0].Changes, step.sincePrevious)
 		}
-		diff, err := b.Server.Status.Diff("web", "d-1", step.submit.ID)
+		diff, err := b.Server.Status.Diff(t.Context(), "web", "d-1", step.submit.ID)
 		if err != nil || !slices.Equal(changedFields(diff.Changes), step.sinceOne) {
 			t.Errorf("diff to %s: %+v, %v, want %v", step.submit.ID, diff, err, step.sinceOne)
 		}

@@ -16,9 +16,6 @@ import (
 	"github.com/starlingdeploy/starling/server/raft/archive"
 )
 
-// maxDiffed bounds the deployments between the two that are compared.
-const maxDiffed = 500
-
 func (s *Service) History(f starling.DeploymentFilter) ([]starling.HistoryEntry, error) {
 	v := s.replica.View()
 	limit := f.Limit
@@ -36,7 +33,7 @@ func (s *Service) History(f starling.DeploymentFilter) ([]starling.HistoryEntry,
 		d = s.cfg.Deploy.WithImage(d)
 		trial := raftfsm.TrialOf(d, judged)
 		e := starling.HistoryEntry{
-			ID: d.ID, Actor: d.Actor, From: d.From, CreatedAt: d.CreatedAt, EndedAt: d.EndedAt, Phase: d.Phase, Reason: d.Reason,
+			ID: d.ID, Kind: d.Kind(), Actor: d.Actor, From: d.From, CreatedAt: d.CreatedAt, EndedAt: d.EndedAt, Phase: d.Phase, Reason: d.Reason,
 			SHA: d.SHA, Ref: d.Ref, Branch: d.Branch, Image: d.Image, ImageDigest: d.ImageDigest, Artifact: d.Artifact, Generation: d.Generation, Release: d.Generation.Number(), RollbackOf: d.RollbackOf, Order: d.Order, Revision: d.Spec.Revision,
 			Approval: d.Approval, ApprovedBy: d.ApprovedBy(), Commits: d.Commits, Promotion: d.Promotion, FailedWorker: d.FailedWorker(), RevertedBy: d.RevertedBy, Standing: s.standingOf(d).Brief(), Changes: []starling.FieldChange{},
 			State: trial.State, Rejection: trial.Rejection,
@@ -47,72 +44,6 @@ func (s *Service) History(f starling.DeploymentFilter) ([]starling.HistoryEntry,
 		out = append(out, e)
 	}
 	return out, nil
-}
-
-func (s *Service) Diff(app, from, to string) (*starling.DeploymentDiff, error) {
-	v := s.replica.View()
-	a, err := s.deploymentOf(v, app, from)
-	if err != nil {
-		return nil, err
-	}
-	b, err := s.deploymentOf(v, app, to)
-	if err != nil {
-		return nil, err
-	}
-	out := &starling.DeploymentDiff{
-		App: app, From: from, To: to, SHAs: [2]string{a.SHA, b.SHA},
-		Changes: s.newSpecComparer(v, a, b).changes(a, b), Commits: []starling.Commit{},
-	}
-	if a.Image != "" || b.Image != "" {
-		out.Images = []string{a.Image, b.Image}
-	}
-	if b.CreatedAt.Before(a.CreatedAt) || from == to {
-		return out, nil
-	}
-	between, err := archive.Records(v.History(starling.DeploymentFilter{App: app, Before: to, Limit: maxDiffed}))
-	if err != nil {
-		s.replica.Logger.Error("some archived deployments cannot be read", "err", err)
-	}
-	seen := map[string]bool{}
-	for _, d := range slices.Concat([]*starling.Deployment{b}, between) {
-		if d.ID == from {
-			return out, nil
-		}
-		if raftfsm.DeploymentOwner(d).Same(raftfsm.DeploymentOwner(b)) {
-			addCommits(out, d, seen)
-		}
-	}
-	out.Gaps = append(out.Gaps, from)
-	return out, nil
-}
-
-func (s *Service) deploymentOf(v raftfsm.View, app, id string) (*starling.Deployment, error) {
-	d, ok := s.replica.FindDeployment(v, id)
-	if !ok || d.App != app {
-		return nil, fmt.Errorf("deployment %.80q of app %.80q: %w", id, app, starling.ErrNotFound)
-	}
-	return s.cfg.Deploy.WithImage(d), nil
-}
-
-// addCommits adds what a deployment's build brought, each commit once: one that failed does
-// not move what the next is compared with.
-func addCommits(out *starling.DeploymentDiff, d *starling.Deployment, seen map[string]bool) {
-	l := d.Commits
-	if l == nil {
-		if d.SHA != "" && d.RollbackOf == "" && !d.Artifact.IsZero() {
-			out.Gaps = append(out.Gaps, d.ID)
-		}
-		return
-	}
-	if l.Problem != "" || l.Omitted > 0 || l.Since == "" {
-		out.Gaps = append(out.Gaps, d.ID)
-	}
-	for _, c := range l.Commits {
-		if !seen[c.SHA] {
-			seen[c.SHA] = true
-			out.Commits = append(out.Commits, c)
-		}
-	}
 }
 
 func (s *Service) Provenance(ctx context.Context, id string) (*starling.Provenance, error) {

@@ -58,15 +58,15 @@ func TestHistoryTellsWhatEachDeploymentChanged(t *testing.T) {
 	if page, err := b.Server.Status.History(starling.DeploymentFilter{App: "web", Limit: 1}); err != nil || len(page) != 1 || len(page[0].Changes) != 1 {
 		t.Errorf("a page of one: %+v, %v", page, err)
 	}
-	diff, err := b.Server.Status.Diff("web", first.ID, second.ID)
+	diff, err := b.Server.Status.Diff(t.Context(), "web", first.ID, second.ID)
 	if err != nil || len(diff.Changes) != 1 || len(diff.Commits) != 2 || len(diff.Gaps) != 0 {
 		t.Errorf("%+v, %v", diff, err)
 	}
-	back, err := b.Server.Status.Diff("web", second.ID, first.ID)
-	if err != nil || len(back.Changes) != 1 || back.Changes[0].Old != "7" || len(back.Commits) != 0 {
+	back, err := b.Server.Status.Diff(t.Context(), "web", second.ID, first.ID)
+	if err != nil || len(back.Changes) != 1 || back.Changes[0].Old != "7" || len(back.Commits) != 0 || len(back.Removed) != 2 {
 		t.Errorf("backwards: %+v, %v", back, err)
 	}
-	if _, err := b.Server.Status.Diff("api", first.ID, second.ID); !errors.Is(err, starling.ErrNotFound) {
+	if _, err := b.Server.Status.Diff(t.Context(), "api", first.ID, second.ID); !errors.Is(err, starling.ErrNotFound) {
 		t.Errorf("of another app: %v", err)
 	}
 	p, err := b.Server.Status.Provenance(t.Context(), second.ID)

@@ -27,6 +27,9 @@ type Config struct {
 	// Output is appio.Service.AppOutput, which masks secrets.
 	Output func(context.Context, starling.OutputQuery) (read func(func(starling.Output) error) error, err error)
 
+	// DiffCommits is jobs.Service.DiffCommits.
+	DiffCommits func(ctx context.Context, app, from, to string) (*starling.CommitDiff, error)
+
 	TotalsFile string
 
 	Warnings []func() []starling.Warning // of other features

@@ -104,9 +104,18 @@ func (s Style) Diff(d *starling.DeploymentDiff) string {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s: %s (%s) → %s (%s)\n", d.App, d.From, version(0), d.To, version(1))
-	b.WriteString(s.Changes(d.Changes) + commitLines(d.Commits, 0))
+	b.WriteString(s.Changes(d.Changes) + commitLines(d.Commits, d.Omitted))
+	if removed := len(d.Removed) + d.RemovedOmitted; removed > 0 {
+		fmt.Fprintf(&b, "  removes %s:\n", countOf(removed, "commit"))
+	}
+	for line := range strings.Lines(commitLines(d.Removed, d.RemovedOmitted)) {
+		b.WriteString("  - " + strings.TrimPrefix(line, "  "))
+	}
 	for _, id := range d.Gaps {
 		fmt.Fprintf(&b, "  not all commits of %s are known\n", id)
+	}
+	if d.Problem != "" {
+		fmt.Fprintf(&b, "  the commits cannot be compared: %s\n", OneLine(d.Problem))
 	}
 	return b.String()
 }

@@ -15,6 +15,7 @@ type Look struct {
 	Ref  string   `json:"ref,omitempty"`  // empty: the default branch
 	SHAs []string `json:"shas,omitempty"` // starling.MaxAskedCommits at most
 	Tags bool     `json:"tags,omitempty"` // asks for TagsDigest of the one commit in SHAs
+	Diff bool     `json:"diff,omitempty"` // asks for Diff from the first to the second commit in SHAs
 
 	Compare []starling.OutOfOrder `json:"compare,omitempty"` // asks for OutOfOrder
 
@@ -38,6 +39,8 @@ type LookResult struct {
 	OutOfOrder []bool `json:"out_of_order,omitempty"` // for each pair in Look.Compare
 
 	TagsDigest string `json:"tags_digest,omitempty"` // see buildinputs.Tags
+
+	Diff *starling.CommitDiff `json:"diff,omitempty"` // workers of 0.7.0 omit it
 }
 
 // SubjectsRequest asks for commits of an app.
