@@ -1,44 +1,33 @@
 package cli
 
 import (
-	"context"
-
 	"github.com/spf13/cobra"
 
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cli/view"
-	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func whyCommand() *cobra.Command {
 	var machine, region string
 	var chunks bool
-	c := apiCommand("why [ID|APP]", "Explain what a deployment is waiting for, why an app is unhealthy, or what was slow", exactArgs(1),
+	c := apiCommand("why [ID|APP]", "Explain what an app runs or why nothing does, what a deployment is waiting for, or what was slow", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			if machine == "" && (region != "" || chunks) {
 				return &exitError{exitUsage, "--region and --chunks require a machine: specify it with --machine"}
 			}
-			w, err := whyOf(cmd.Context(), c, args[0], machine, region)
+			e, err := explain(cmd.Context(), c, args[0], machine, region)
 			switch {
 			case err != nil:
 				return err
 			case a.json:
-				return printJSON(cmd.OutOrStdout(), w)
-			case w.Account == nil:
-				now := ""
-				if app := askedApp(cmd, c, args[0], w); app != nil {
-					if text := view.HealthySentence(w, app); text != "" {
-						return show(cmd, text)
-					}
-					now = outputStyle(cmd).AppHeadline(app)
-				}
-				defer cmd.PrintErr(view.NodeNotes(w) + view.CPUAdvice(w) + outputStyle(cmd).FailureText(w))
-				return show(cmd, now+outputStyle(cmd).Why(w))
+				return printJSON(cmd.OutOrStdout(), e)
+			case e.Why == nil || e.Account == nil:
+				return showExplained(cmd, e)
 			case chunks:
-				return show(cmd, outputStyle(cmd).Chunks(w.Account))
+				return show(cmd, outputStyle(cmd).Chunks(e.Account))
 			}
-			defer cmd.PrintErr(view.CPUAdvice(w))
-			return show(cmd, outputStyle(cmd).Account(w.Account))
+			defer cmd.PrintErr(view.CPUAdvice(e.Why))
+			return show(cmd, outputStyle(cmd).Account(e.Account))
 		})
 	c.Flags().StringVar(&machine, "machine", "", "ask this machine how the artifact came to it")
 	c.Flags().StringVar(&region, "region", "", "the machine's region, where several have one of its name")
@@ -46,16 +35,19 @@ func whyCommand() *cobra.Command {
 	return c
 }
 
-// askedApp returns the status of an app that a person has asked about. It is nil if that is not fully known.
-func askedApp(cmd *cobra.Command, c *client.Client, asked string, w *starling.Why) *starling.AppStatus {
-	if asked != w.App || !writesToTerminal(cmd.OutOrStdout()) {
-		return nil
+func showExplained(cmd *cobra.Command, e *explained) error {
+	style, summary := outputStyle(cmd), ""
+	if e.Status != nil {
+		summary = style.AppWhy(e.Status, e.Summary)
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), adviceTimeout)
-	defer cancel()
-	list, err := c.AppStatuses(ctx, w.App)
-	if err != nil || len(list.Apps) != 1 || len(list.Unheard) > 0 {
-		return nil
+	if e.Why == nil {
+		return show(cmd, summary)
 	}
-	return &list.Apps[0]
+	if style.Terminal && e.Status != nil && len(e.unheard) == 0 {
+		if text := view.HealthySentence(e.Why, e.Status); text != "" {
+			return show(cmd, text)
+		}
+	}
+	defer cmd.PrintErr(view.NodeNotes(e.Why) + view.CPUAdvice(e.Why) + style.FailureText(e.Why))
+	return show(cmd, summary+style.Why(e.Why))
 }

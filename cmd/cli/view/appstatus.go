@@ -38,7 +38,7 @@ func (s Style) AppStatus(app *starling.AppStatus, unheard []string) string {
 	unreverted := unrevertedLine(app)
 	if unreverted != "" {
 		label = "last successful release"
-	} else if app.Condition == starling.ConditionStopped {
+	} else if app.Condition == starling.ConditionStopped || app.Condition == starling.ConditionDown {
 		label = "last release"
 	} else if app.Census != nil && app.Census.Other > 0 {
 		label = "newest release"
