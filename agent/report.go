@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -61,6 +62,9 @@ func (r *reporter) put(m starling.MachineReport) {
 	if e == nil {
 		e = &reported{}
 		r.apps[m.App] = e
+	}
+	if m.Unhealthy() {
+		m.UnhealthySince = cmp.Or(e.latest.UnhealthySince, time.Now().UTC())
 	}
 	if m.State == starling.MachineFetching && e.latest.Generation != m.Generation {
 		e.began = time.Now()

@@ -81,6 +81,28 @@ func TestChangesOfStateAreReportedAtOnceAndTogether(t *testing.T) {
 	})
 }
 
+func TestAReportSaysSinceWhenTheAppIsUnhealthy(t *testing.T) {
+	withReporter(t, func(r *reporter, _ *scribe) {
+		put := func(state starling.MachineState, ailing bool) time.Time {
+			time.Sleep(time.Second)
+			m := report(state, 1)
+			m.Ailing = ailing
+			r.put(m)
+			return r.latest()[0].UnhealthySince
+		}
+		first := put(starling.MachineActivating, true)
+		if failed := put(starling.MachineFailed, false); first.IsZero() || !failed.Equal(first) {
+			t.Errorf("ailing since %v, and then failed since %v", first, failed)
+		}
+		if since := put(starling.MachineHealthy, false); !since.IsZero() {
+			t.Errorf("healthy, but unhealthy since %v", since)
+		}
+		if again := put(starling.MachineActivating, true); !again.After(first) {
+			t.Errorf("ailing again since %v", again)
+		}
+	})
+}
+
 func TestProgressIsReportedEachSecond(t *testing.T) {
 	withReporter(t, func(r *reporter, s *scribe) {
 		for i := range 100 {

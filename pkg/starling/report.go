@@ -3,6 +3,7 @@ package starling
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/starlingdeploy/starling/internal/base/namelist"
 )
@@ -64,6 +65,20 @@ type MachineReport struct {
 	Previous bool  `json:"previous,omitempty"`
 
 	Stability Stability `json:"stability,omitzero"`
+
+	// UnhealthySince is when the machine became ailing or failed, by its clock. Agents of 0.7.0 omit it.
+	UnhealthySince time.Time `json:"unhealthy_since,omitzero"`
+}
+
+// Unhealthy reports whether the app is ailing or has failed on the machine.
+func (r *MachineReport) Unhealthy() bool { return r.Ailing || r.State == MachineFailed }
+
+// Earliest returns the earlier of two times. A zero time counts as unknown.
+func Earliest(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
 }
 
 // Bounds of what a merged report names.

@@ -21,6 +21,10 @@ const (
 	MaxToldReasonBytes = 240
 )
 
+// inheritAilmentsWithin is how long a new leader takes the beginning of an ailment from the machines. It sees later ones
+// begin itself, and so does not depend on their clocks.
+const inheritAilmentsWithin = time.Minute
+
 // ailmentBoard records when each app became unhealthy in this region. The leader keeps it in memory for one term.
 type ailmentBoard struct {
 	mu    sync.Mutex
@@ -60,6 +64,9 @@ func (r *LeaderState) ailmentsOf(v raftfsm.View, only string, now time.Time) []s
 			Machines: sick.Machines, Targets: fleet.Counts.Target, Samples: sick.Samples,
 			Excused: requests == nil && releaseExcused(v, g, &fleet),
 		}
+		if now.Sub(r.Since) < inheritAilmentsWithin && fleet.UnhealthySince.Before(r.Since) {
+			a.Since = fleet.UnhealthySince
+		}
 		if d := r.Cells.reverting(v, app); d != nil { // the goal already names the previous release, which is not at fault
 			a.Deployment, a.Generation, a.Artifact = d.ID, d.Generation, d.Artifact
 		} else if rel, ok := v.Release(app); ok && switching(v, g) && onlyPreviousFails(g, fleet.Ailing, fleet.Traffic) { // as during a hotfix
@@ -85,7 +92,7 @@ func beingReplaced(v raftfsm.View, a *starling.Ailment) bool {
 	return ok && g.Deployment != a.Deployment && switching(v, g)
 }
 
-// setSince fills in when each app became unhealthy, and forgets apps that have recovered.
+// setSince fills in when each app became unhealthy, unless an earlier time is set, and forgets apps that have recovered.
 func (b *ailmentBoard) setSince(all []starling.Ailment, only string, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -95,10 +102,7 @@ func (b *ailmentBoard) setSince(all []starling.Ailment, only string, now time.Ti
 		delete(since, only)
 	}
 	for i := range all {
-		at, ok := b.since[all[i].App]
-		if !ok {
-			at = now.UTC()
-		}
+		at := starling.Earliest(all[i].Since, cmp.Or(b.since[all[i].App], now.UTC()))
 		since[all[i].App], all[i].Since = at, at
 	}
 	b.since = since

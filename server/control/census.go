@@ -72,9 +72,7 @@ func mergeApp(v raftfsm.View, a *starling.App, answers []RegionAnswer, now time.
 		if n.Machines+n.Absent > 0 {
 			st.Regions = append(st.Regions, n.AppRegion)
 		}
-		if !n.AilingSince.IsZero() && (st.AilingSince.IsZero() || n.AilingSince.Before(st.AilingSince)) {
-			st.AilingSince = n.AilingSince
-		}
+		st.AilingSince = starling.Earliest(st.AilingSince, n.AilingSince)
 	}
 	var lagging []string
 	st.Census, lagging = takeCensus(v, a.Name, answers)

@@ -121,6 +121,7 @@ func AddApps(a, b rpc.CellApp) rpc.CellApp {
 	a.Progress = a.Progress.Add(b.Progress)
 	a.Fetch = a.Fetch.Add(b.Fetch)
 	a.Ailing = a.Ailing.Add(b.Ailing)
+	a.UnhealthySince = starling.Earliest(a.UnhealthySince, b.UnhealthySince)
 	a.Stability = a.Stability.Add(b.Stability)
 	a.ProxyErrors = a.ProxyErrors.Add(b.ProxyErrors)
 	a.Users = starling.AddUsers(a.Users, b.Users)

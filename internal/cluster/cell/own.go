@@ -76,6 +76,7 @@ func sameReport(a, b *starling.MachineReport) bool {
 		a.ChunksTotal == b.ChunksTotal && a.Bytes == b.Bytes && a.Reason == b.Reason && a.Ailing == b.Ailing && a.FetchMS == b.FetchMS && a.Bound == b.Bound && a.Serves.Equal(b.Serves) &&
 		a.RunningDeployment == b.RunningDeployment && a.RunningRestart == b.RunningRestart && reflect.DeepEqual(a.Traffic, b.Traffic) &&
 		a.Fault == b.Fault && a.FaultAfterStart == b.FaultAfterStart && a.Remark == b.Remark && a.Cause == b.Cause && a.Previous == b.Previous && a.Stability == b.Stability &&
+		a.UnhealthySince.Equal(b.UnhealthySince) &&
 		a.ProxyErrors == b.ProxyErrors && a.ProxyErrorText == b.ProxyErrorText && a.Leaving == b.Leaving && a.User == b.User && a.RankLimits == b.RankLimits && slices.Equal(a.Kept, b.Kept) && slices.Equal(a.Distrusted, b.Distrusted)
 }
 

@@ -104,6 +104,7 @@ func (a *appTally) lastKnown(slots map[string]int) (last rpc.LastKnown) {
 func count(out *rpc.CellApp, due bool, region string, r *starling.MachineReport) {
 	c := &out.Counts
 	out.Stability = out.Stability.Add(r.Stability)
+	out.UnhealthySince = starling.Earliest(out.UnhealthySince, r.UnhealthySince)
 	if r.Ailing && r.State != starling.MachineFailed {
 		sample := sampleOf(region, r)
 		if r.Fault == starling.FaultPreviousRelease {

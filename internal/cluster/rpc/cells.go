@@ -243,6 +243,8 @@ type CellApp struct {
 	// Ailing are targets where the release was well and is not any more; those that are counted as
 	// failed are not among them. nil: none.
 	Ailing *starling.Ailing `json:"ailing,omitempty"`
+	// UnhealthySince is the earliest time that the ailing and failed targets report.
+	UnhealthySince time.Time `json:"unhealthy_since,omitzero"`
 	// ProxyErrors are those of the targets, whichever release they run.
 	ProxyErrors *starling.ProxyErrors `json:"proxy_errors,omitempty"`
 	// Traffic is that of the live targets. A traffic.Merger merges it; cell.AddApps does not.
