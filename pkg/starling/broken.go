@@ -50,6 +50,12 @@ type BrokenNode struct {
 	Detail string    `json:"detail,omitempty"`
 }
 
+// FullMachineHint says how a machine's apps can use less of its disk.
+const FullMachineHint = "a machine needs less space with a lower deploy.keep in its apps' files, and after `starling app clean APP`"
+
+// IsFullMachine reports whether FullMachineHint applies to the node.
+func (n BrokenNode) IsFullMachine() bool { return n.Role == RoleMachine && n.Fault == FaultDiskFull }
+
 // FirstBroken returns the first MaxListedBroken nodes by region and name. It reorders all.
 func FirstBroken(all []BrokenNode) []BrokenNode {
 	slices.SortFunc(all, func(a, b BrokenNode) int {

@@ -185,6 +185,9 @@ func BrokenWarnings(all []starling.BrokenNode, others []starling.Warning) (out [
 			w.Subject, w.Text = names[0], fmt.Sprintf("node %s is broken: %s", names[0], cause)
 			w.Hint = "repair it and it will resume work; `starling node status " + names[0] + "` has details"
 		}
+		if starling.NodeFault(fault) == starling.FaultDiskFull && slices.ContainsFunc(all, starling.BrokenNode.IsFullMachine) {
+			w.Hint += "; " + starling.FullMachineHint
+		}
 		out = append(out, w)
 	}
 	return out

@@ -87,6 +87,18 @@ func TestFullDisksAreWarnedOfOnce(t *testing.T) {
 	}
 }
 
+func TestOnlyAMachinesFullDiskNamesKeep(t *testing.T) {
+	for node, want := range map[starling.BrokenNode]bool{
+		{Role: starling.RoleMachine, Fault: starling.FaultDiskFull}:     true,
+		{Role: starling.RoleMachine, Fault: starling.FaultDiskReadOnly}: false,
+		{Role: starling.RoleWorker, Fault: starling.FaultDiskFull}:      false,
+	} {
+		if hint := control.BrokenWarnings([]starling.BrokenNode{node}, nil)[0].Hint; strings.Contains(hint, "deploy.keep") != want {
+			t.Errorf("%+v: %s", node, hint)
+		}
+	}
+}
+
 func TestWarningsOfOtherRegionsNameTheRegionAndCountTheRest(t *testing.T) {
 	var dead []starling.Node
 	for i := range control.MaxToldWarnings + 3 {

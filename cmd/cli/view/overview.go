@@ -191,7 +191,11 @@ func brokenSection(regions []starling.RegionStatus) section {
 		if total > len(samples) {
 			text += fmt.Sprintf(", in a sample of %d", len(samples))
 		}
-		s.items = append(s.items, summaryItem{text: text})
+		item := summaryItem{text: text}
+		if slices.ContainsFunc(g, starling.BrokenNode.IsFullMachine) {
+			item.hint = starling.FullMachineHint
+		}
+		s.items = append(s.items, item)
 	}
 	return s
 }
