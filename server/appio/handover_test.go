@@ -97,9 +97,12 @@ func TestANewLeaderKeepsTheEndpointsOfASilentCell(t *testing.T) {
 	r := newRouted(t)
 	r.report(0, serves("m0", 80), serves("m1", 81))
 	r.want("at first", 80, 81)
-	for range 3 {
+	for range 12 {
+		r.Clock.Advance(2 * time.Second)
+		r.report(0, serves("m0", 80), serves("m1", 81))
 		r.Server.AppIO.NoteIngressPoll("edge")
 	}
+	r.want("after the polls", 80, 81)
 	r.Server.AppIO.CopyHandover(t.Context())
 	r.term = r.Elect()
 	r.Look(r.term)

@@ -13,8 +13,10 @@ import (
 const (
 	stoppedAfter = time.Minute
 	forgetAfter  = time.Hour // if another ingress polls: the silent one has probably been replaced
-	// A client is an ingress once it has polled minPolls times, each within maxPollGap of the last. A person's request is not.
-	minPolls     = 3
+	// A client is an ingress once it has made minPolls polls, each between minPollGap and maxPollGap after the last one that
+	// counted. A person's requests are too few, and a shell loop's too close together.
+	minPolls     = 12
+	minPollGap   = 2 * time.Second
 	maxPollGap   = 30 * time.Second
 	maxIngresses = 64
 )
@@ -30,8 +32,9 @@ func (p Polls) With(client string, now time.Time) Polls {
 			out[name] = poll
 		}
 	}
-	if _, known := out[client]; known || len(out) < maxIngresses {
-		out[client] = rpc.IngressPoll{At: now, Count: min(out[client].Count+1, minPolls)}
+	last, known := out[client]
+	if tooSoon := last.Count < minPolls && now.Sub(last.At) < minPollGap; !tooSoon && (known || len(out) < maxIngresses) {
+		out[client] = rpc.IngressPoll{At: now, Count: min(last.Count+1, minPolls)}
 	}
 	return out
 }

@@ -64,8 +64,8 @@ func TestEachProcessHasAPoolOfItsListenAddresses(t *testing.T) {
 func TestAnIngressThatStopsPollingIsNamed(t *testing.T) {
 	at := func(second int64) time.Time { return time.Unix(second, 0) }
 	var polls Polls
-	for _, second := range []int64{0, 30, 60} {
-		polls = polls.With("edge", at(second)).With("person", at(second/30*31))
+	for i := range int64(minPolls) {
+		polls = polls.With("edge", at(60-30*(minPolls-1-i)))
 	}
 	for second, want := range map[int64]int{119: 0, 120: 1, 100_000: 1} {
 		if got := polls.Warnings(at(second)); len(got) != want || want > 0 && got[0].Subject != "edge" {
@@ -85,6 +85,30 @@ func TestAnIngressThatStopsPollingIsNamed(t *testing.T) {
 	}
 	if polls = polls.With("edge", at(71)); len(polls) != maxIngresses || !polls["edge"].At.Equal(at(71)) {
 		t.Errorf("%d clients, and edge has %+v", len(polls), polls["edge"])
+	}
+}
+
+func TestOnlySteadyPollsMakeAnIngress(t *testing.T) {
+	for name, c := range map[string]struct {
+		polls    int
+		gap      time.Duration
+		warnings int
+	}{
+		"three calls by hand":     {3, 5 * time.Second, 0},
+		"a shell loop":            {100, 50 * time.Millisecond, 0},
+		"an occasional call":      {100, 31 * time.Second, 0},
+		"Traefik's default":       {12, 5 * time.Second, 1},
+		"Traefik, twice a second": {60, 500 * time.Millisecond, 1},
+	} {
+		var polls Polls
+		now := time.Unix(0, 0)
+		for range c.polls {
+			now = now.Add(c.gap)
+			polls = polls.With("client", now)
+		}
+		if got := polls.Warnings(now.Add(2 * time.Minute)); len(got) != c.warnings {
+			t.Errorf("%s: %+v", name, got)
+		}
 	}
 }
 
