@@ -72,7 +72,11 @@ func (b *requestBoard) check(v raftfsm.View, g *starling.Goal, report *starling.
 	f := b.failing[g.App]
 	known, rate := f.release == release.Deployment, t.Recent.ErrorRate()
 	if !known {
-		f = failingRequests{release: release.Deployment, before: t.AllBefore()}
+		before := t.AllBefore()
+		if f.release != "" && g.EffectiveKind().GoesBack() { // failing no more often than the rejected release is not healthy
+			before = f.before
+		}
+		f = failingRequests{release: release.Deployment, before: before}
 	}
 	if requestsFail(t.Recent, f.before) || known && rate >= min(mostlyFailingRate/2, failingRate/2+f.before.ErrorRate()) {
 		f.at = now
