@@ -40,7 +40,7 @@ func TestResultsClaimOnlyWhatMachinesConfirmed(t *testing.T) {
 		{starling.Deployment{Phase: ok, Order: starling.OrderRestart}, "which restart the app", exitFailed},
 		{starling.Deployment{Phase: ok, Machines: one}, "which switch to this release", 0},
 		{starling.Deployment{Phase: ok, Spec: starling.App{Deploy: starling.DeploySpec{Targets: "region == us"}}}, "which stop the app", 0},
-		{starling.Deployment{Phase: starling.PhaseCancelled, RevertedTo: starling.DigestOf(nil)}, "the goal was set back", exitCancelled},
+		{starling.Deployment{Phase: starling.PhaseCancelled, RevertedTo: starling.DigestOf(nil), Timings: starling.Timings{RolloutMS: 1}}, "the goal was set back", exitCancelled},
 	} {
 		c.d.ID, c.d.App, c.d.UnreachableRegions = "d-1", "web", []string{"eu"}
 		serveResult(t, &c.d, &starling.AppStatusList{})

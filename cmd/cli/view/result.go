@@ -94,6 +94,8 @@ func (s Style) Revert(d *starling.Deployment, confirmed bool) string {
 	switch {
 	case s.Terminal && failedBeforeSwitch(d):
 		return "  machines keep their release; `starling logs " + d.ID + "` shows what the hook did before it failed\n"
+	case d.Phase.Terminal() && d.WaveAt.IsZero() && d.Timings.RolloutMS == 0:
+		return "  no machine had switched, so they keep the previous release: " + s.choose("", "artifact ") + d.RevertedTo.Short() + "\n"
 	case d.RollbackOf != "":
 		return "  machines keep or return to artifact " + d.RevertedTo.Short() + "\n"
 	case confirmed:

@@ -145,6 +145,14 @@ func TestResultHasDetailsOnlyIfVerbose(t *testing.T) {
 	wantLines(t, piped.Result(d, noon), "build d-1 failed in 15ms", "  image: nginx:1@"+digestA.String(), "  worker: w1", "  reason: exit 1", "no compiler")
 }
 
+func TestNothingIsRevertedBeforeARollout(t *testing.T) {
+	d := &starling.Deployment{ID: "d-1", App: "web", Phase: starling.PhaseCancelled, RevertedTo: digestA}
+	wantLines(t, piped.Revert(d, true), "  no machine had switched, so they keep the previous release: aa0000000000")
+	wantLines(t, terminal.Revert(d, false), "  no machine had switched, so they keep the previous release: artifact aa0000000000")
+	d.WaveAt = noon
+	wantLines(t, piped.Revert(d, true), "  reverted to the previous release: aa0000000000")
+}
+
 func TestRevertClaimsOnlyWhatIsKnown(t *testing.T) {
 	d := &starling.Deployment{ID: "d-1", App: "web", RevertedTo: digestA}
 	wantLines(t, piped.Revert(d, true), "  reverted to the previous release: aa0000000000")
