@@ -75,6 +75,8 @@ func (w *Worker) answerLook(ctx context.Context, q *rpc.Look) {
 		result.OutOfOrder, err = w.compareCommits(ctx, q)
 	case q.Replaces != "":
 		result.Brings, err = w.plannedCommits(ctx, q)
+	case q.Diff && len(q.SHAs) == 2:
+		result.Diff, err = w.diffCommits(ctx, q)
 	case q.Tags && len(q.SHAs) == 1:
 		var tags buildinputs.Tags
 		tags, err = w.currentTags(ctx, q)

@@ -22,12 +22,13 @@ type deploymentDoc struct {
 	Release  uint64             `json:"release,omitempty"` // the number of its generation
 
 	Standing starling.DeploymentStanding `json:"standing,omitzero"`
+	Kind     starling.DeploymentKind     `json:"kind" doc:"What it does: deploy, rollback, restart, stop, start, delete, build or catch_up. Later releases may add values"`
 }
 
 func document(d *starling.Deployment) deploymentDoc {
 	d = new(*d.Masked())
 	d.Timings = d.Took()
-	return deploymentDoc{d, d.SHA, d.Artifact, d.Reason, list(d.Regions), d.Timeline(), d.Overhead(), d.Generation.Number(), d.Standing().Brief()}
+	return deploymentDoc{d, d.SHA, d.Artifact, d.Reason, list(d.Regions), d.Timeline(), d.Overhead(), d.Generation.Number(), d.Standing().Brief(), d.Kind()}
 }
 
 type (

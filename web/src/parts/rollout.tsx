@@ -2,7 +2,7 @@ import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import { useAllowed } from '../allowed'
 import { post, Problem } from '../api/http'
-import { newKey, submit } from '../submit'
+import { submit } from '../submit'
 import { CommitOf } from './commit'
 import type { AppStatus, Brief } from './condition'
 import { Refused, useAnswer } from './deploy'
@@ -10,7 +10,6 @@ import { Confirm } from './dialog'
 import { PlanFacts, type Plan } from './plan'
 
 function Ask({ app, release, close }: { app: string; release: Brief; close: () => void }): VNode {
-  const [key] = useState(newKey)
   const [tries, setTries] = useState(0)
   const source = { artifact: release.artifact ?? '' }
   const plan = useAnswer<Plan>(`/v1/apps/${app}/plan`, JSON.stringify(source), tries)
@@ -23,7 +22,7 @@ function Ask({ app, release, close }: { app: string; release: Brief; close: () =
       setTries(tries + 1)
       throw new Problem(412, 'The plan has changed since it was shown.', 'Review the new plan, then roll out.')
     }
-    await submit(app, source, key)
+    await submit(app, source)
   }
   return (
     <Confirm title={`Roll out the current settings and secrets of ${app}?`} confirm="Roll out" ready={plan.value !== undefined} act={rollOut} close={close}>
