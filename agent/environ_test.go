@@ -50,8 +50,8 @@ func TestProgramsAreFoundByTheReleasesPath(t *testing.T) {
 	}
 	var out applog.Tail
 	err := proc.RunToEnd(t.Context(), "hook", proc.Command{Argv: []string{"greet", "you"}, Dir: "/", Env: []string{"PATH=/nowhere:" + dir}}, &out)
-	if err != nil || !strings.HasSuffix(out.Lines(), "/greet you") {
-		t.Errorf("%q, %v", out.Lines(), err)
+	if err != nil || !strings.HasSuffix(out.Excerpt().Text, "/greet you") {
+		t.Errorf("%q, %v", out.Excerpt().Text, err)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/agent/health"
 	"github.com/starlingdeploy/starling/internal/host/selftest"
@@ -71,7 +72,8 @@ func problemOf(err error) *appstate.Problem {
 	if err == nil {
 		return nil
 	}
-	p := &appstate.Problem{Text: err.Error(), Cause: health.CauseOf(err), Disk: selftest.FaultOf(err)}
+	p := &appstate.Problem{Cause: health.CauseOf(err), Disk: selftest.FaultOf(err)}
+	p.Text, p.Parts = applog.FailureOf(err).Encode()
 	for _, errno := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT} {
 		if errors.Is(err, errno) {
 			p.Errno = errno.Error()

@@ -16,11 +16,12 @@ func (p *app) observe() {
 		conditions = p.reach.conditions
 	}
 	if conditions != nil {
-		condition, remark := conditions.Status()
-		o.Health, o.Remark, o.Cause = healthOf[condition], remark, conditions.Cause()
+		condition, problem := conditions.Problem()
+		o.Health, o.Cause = healthOf[condition], conditions.Cause()
+		o.Remark, o.Parts = problem.Encode()
 	}
 	if failure, pending := p.now.registration.unregistered(); pending && (conditions == nil || o.Health == appstate.Up) {
-		o.Health, o.Remark, o.Cause = appstate.Down, failure, ""
+		o.Health, o.Remark, o.Parts, o.Cause = appstate.Down, failure, starling.ReasonParts{}, ""
 	}
 	if p.download != nil {
 		o.Download = problemOf(p.download.problem)
@@ -40,7 +41,7 @@ func (p *app) publish() {
 	}
 	m, kind := p.state.Status()
 	p.ops.native.Requests().SetStarting(p.state.Starting())
-	m.Reason = starling.Clip(p.ops.vault.Mask(m.Reason), starling.MaxReasonBytes)
+	m.Reason, m.Parts = starling.FailureOf(m.Reason, m.Parts).Masked(p.ops.vault.Mask).Clipped(starling.MaxReasonBytes).Encode()
 	switch kind {
 	case appstate.KeepReport:
 		return

@@ -93,6 +93,11 @@ func checkText(field, s string, maxBytes int) error {
 	return nil
 }
 
+func clipEnding(e starling.Ending) starling.Ending {
+	e.Decision, e.Error = clip(e.Decision, maxUnhealthyBytes), clip(e.Error, maxUnhealthyBytes)
+	return e
+}
+
 func checkCounts(c *starling.Counts) error {
 	l := c.Leaving
 	for _, n := range []int{c.Target, c.Staged, c.Due, c.Healthy, c.Failed, c.Absent, c.Joining, c.AbsentLeaving, c.Cordoned, c.Broken, l.Target, l.Due, l.Stopped, l.Failed} {

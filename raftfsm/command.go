@@ -270,9 +270,10 @@ type Finish struct {
 
 	Unreachable []string `json:"unreachable,omitempty"` // regions; recorded only
 
-	// Cause and AbortedBy are only recorded. Reason says the same.
-	Cause     starling.Cause `json:"cause,omitempty"`
-	AbortedBy string         `json:"aborted_by,omitempty"`
+	// Cause, Ending and AbortedBy are only recorded. Reason says the same.
+	Ending    starling.Ending `json:"ending,omitzero" audit:"-"`
+	Cause     starling.Cause  `json:"cause,omitempty"`
+	AbortedBy string          `json:"aborted_by,omitempty"`
 }
 
 // Approve moves awaiting_approval to rolling_out. Plan, when not zero, is the hash of the

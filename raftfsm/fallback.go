@@ -17,6 +17,8 @@ const TypeWatchFail Type = "deployment.watch_fail"
 type Revert struct {
 	Deployment string `json:"deployment"` // that began the watch
 	Reason     string `json:"reason"`
+	// Ending has the fields of Reason. It is only recorded, in the rollback.
+	Ending starling.Ending `json:"ending,omitzero" audit:"-"`
 	// Cause is only recorded, in the release.
 	Cause starling.Cause `json:"cause,omitempty" audit:"-"`
 	// Release is the generation of that release. The command fails with ErrFenced if machines are no longer to run it. It takes LevelTrial.
@@ -35,8 +37,12 @@ func (v View) FailedRollback(app string) (Revert, bool) {
 	if g, _ := v.Goal(app); !ok || g == nil || g.Generation.Epoch != rel.Generation.Epoch { // another home does not continue it
 		return Revert{}, false
 	}
-	reason := fmt.Sprintf("release %d could not be restored by %s: %s", failed.Rollback.To.Generation.Number(), failed.ID, rel.RollbackFailure)
-	return Revert{Deployment: rel.Deployment, Reason: reason, Release: rel.Generation}, true
+	prefix := fmt.Sprintf("release %d could not be restored by %s: ", failed.Rollback.To.Generation.Number(), failed.ID)
+	due := Revert{Deployment: rel.Deployment, Reason: prefix + rel.RollbackFailure, Release: rel.Generation}
+	if s := failed.Standing().Brief(); s.Failure != "" {
+		due.Ending = starling.Ending{Decision: prefix + s.Reason + ": " + s.Failure, Error: s.Output}
+	}
+	return due, true
 }
 
 // AnswerFailure returns the command that answers a Revert: a Submit for the newest earlier release that is not rejected, or a
@@ -129,7 +135,7 @@ func (t *tx) submitRevert(d *starling.Deployment, p *Submit) (err error) {
 	if err := t.submitRollback(d, p); err != nil {
 		return err
 	}
-	d.Rollback.Reason = clip(p.Revert.Reason, maxUnhealthyBytes)
+	d.Rollback.Reason, d.Rollback.Ending = clip(p.Revert.Reason, maxUnhealthyBytes), clipEnding(p.Revert.Ending)
 	t.emitFor(starling.EventDeploymentReverted, watched, fmt.Sprintf("automatic rollback %s to release %d: %s", d.ID, d.Rollback.To.Generation.Number(), d.Rollback.Reason))
 	return nil
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// failedRollbackReason prefixes the cause of a rollback's failure with what machines still run and, if a hook failed,
+// failedRollbackPrefix precedes the cause of a rollback's failure. It says what machines still run and, if a hook failed,
 // how to skip it. It is called after any revert of the goal.
-func (t *tx) failedRollbackReason(d *starling.Deployment, cause string) string {
+func (t *tx) failedRollbackPrefix(d *starling.Deployment, cause string) string {
 	text := "the rollback failed: the bad release is still running on machines that have not switched"
 	if rel := t.release(d.App); rel != nil && !d.RevertedTo.IsZero() && rel.Deployment != d.RollbackOf {
 		text = fmt.Sprintf("the rollback failed: release %d (artifact %s) is still running", rel.Generation.Number(), rel.Artifact.Short())
@@ -22,7 +22,7 @@ func (t *tx) failedRollbackReason(d *starling.Deployment, cause string) string {
 	if to := t.releaseOf(d.App, d.RollbackOf); to != nil && len(hooks) > 0 && t.causedByHook(d, cause) {
 		text += fmt.Sprintf(". Run `starling rollback %s --to %d --skip-hooks`, or list the hook in skip_on_rollback and apply the app file", d.App, to.Generation.Number())
 	}
-	return text + ". Cause: " + cause
+	return text + ". Cause: "
 }
 
 // machineHookRE matches the label that agents of every release put before a hook's error. They report failures only as text.

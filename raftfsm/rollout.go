@@ -248,7 +248,7 @@ func (t *tx) finish(p *Finish) (Result, error) {
 		return Result{}, err
 	}
 	d.UnreachableRegions = unreachableOf(&d, p.Unreachable)
-	d.Cause, d.AbortedBy = p.Cause, p.AbortedBy
+	d.Cause, d.Ending, d.AbortedBy = p.Cause, clipEnding(p.Ending), p.AbortedBy
 	if err := t.end(&d, p.Phase, p.Reason); err != nil {
 		return Result{}, err
 	}
@@ -280,7 +280,10 @@ func (t *tx) end(d *starling.Deployment, to starling.Phase, reason string) error
 		}
 	}
 	if to == starling.PhaseFailed && d.RollbackOf != "" && t.meta.Level >= levelSkipHooks {
-		reason = t.failedRollbackReason(d, reason)
+		prefix := t.failedRollbackPrefix(d, reason)
+		if reason = prefix + reason; d.Ending != (starling.Ending{}) {
+			d.Ending = clipEnding(d.Ending.Prefixed(prefix))
+		}
 	}
 	if err := t.become(d, to, reason); err != nil {
 		return err

@@ -49,7 +49,7 @@ func (v View) RevertAtLevel9(p Submit, now time.Time) (Submit, bool) {
 	if !ok || !v.mayRevertAtLevel9(d, now) {
 		return p, false
 	}
-	p.Revert = &Revert{Deployment: d.ID, Reason: p.Revert.Reason, Cause: p.Revert.Cause, AfterSubmission: v.submittedAfter(d)}
+	p.Revert = &Revert{Deployment: d.ID, Reason: p.Revert.Reason, Ending: p.Revert.Ending, Cause: p.Revert.Cause, AfterSubmission: v.submittedAfter(d)}
 	previous, err := v.replacedRelease(d)
 	return p, err == nil && previous.Generation.Sequence == p.RollbackTo
 }

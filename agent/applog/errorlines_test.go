@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/testenv"
-	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 const (
@@ -25,8 +24,8 @@ func wantErrorKept(t *testing.T, output string) {
 		for part := range slices.Chunk([]byte("starting\n"+noise+output+noise), 7) {
 			fmt.Fprintf(&tail, "%s", part)
 		}
-		reason := WithOutput(errBroken, &tail).Error()
-		if !strings.Contains(starling.Clip(reason, 300), appError) || len(tail.Summary()) > maxTailBytes {
+		reason := FailureOf(WithOutput(errBroken, &tail))
+		if !strings.Contains(reason.Clipped(300).String(), appError) || len(reason.Output) > maxTailBytes {
 			t.Errorf("the error is lost, or the reason is too long: %s", reason)
 		}
 	}
@@ -39,7 +38,7 @@ func TestErrorsOfRuntimesAreKept(t *testing.T) {
 	testenv.Integration(t)
 	for name, argv := range map[string][]string{
 		"node":   {"node", "-e", "Error.stackTraceLimit = 99; (function f(n) { if (n) f(n-1); throw new TypeError(process.env.TEST_PANIC) })(80)"},
-		"python": {"python3", "-c", "import os\ntry: {}['a']\nexcept KeyError: raise OSError(os.environ['TEST_PANIC'])"},
+		"python": {"python3", "-c", "import os\ntry: {}['a']\nexcept KeyError: raise OSError(os.environ['TEST_PANIC']) from None"},
 		"ruby":   {"ruby", "-e", "def f(n) n > 0 ? f(n-1) : raise(Errno::EPERM, ENV['TEST_PANIC']) end; f(80)"},
 		"go":     {os.Args[0], "-test.run=^TestErrorsOfRuntimesAreKept$"},
 	} {
@@ -74,12 +73,12 @@ func TestOldErrorsAreDropped(t *testing.T) {
 	var e errorLines
 	now := time.Now()
 	e.write([]byte("TypeError: old\n"), now)
-	if got := e.appendTo("end", now.Add(time.Hour)); got != "end" {
-		t.Errorf("after an hour: %q", got)
+	if got := e.excerpt(now.Add(time.Hour)); got.ErrorFirst {
+		t.Errorf("after an hour: %+v", got)
 	}
 	now = now.Add(2 * time.Minute)
-	e.write([]byte("cannot write\n"), now)
-	if got := e.appendTo("end", now); got != "end\nearlier output: cannot write" {
+	e.write([]byte("write failed\n"), now)
+	if got := e.excerpt(now).Text; got != "write failed\n"+beforeMark+"\nTypeError: old" {
 		t.Errorf("after a newer error: %q", got)
 	}
 }

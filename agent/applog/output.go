@@ -291,16 +291,15 @@ func (l *File) Close() error {
 	return err
 }
 
-// Tail is an io.Writer that keeps the last maxTailBytes, and the lines that most likely explain a failure.
+// Tail is an io.Writer that keeps the last lines, and those that most likely explain a failure.
 type Tail struct {
 	mu   sync.Mutex
-	buf  []byte
 	errs errorLines
-	from func() string // returns the lines if another process has them; nil: buf does
+	from func() Excerpt // set if another process has the output
 }
 
-// SetSource makes lines return what source does; nil: what was written here.
-func (t *Tail) SetSource(source func() string) {
+// SetSource makes Excerpt return what source does; nil: what was written here.
+func (t *Tail) SetSource(source func() Excerpt) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.from = source
@@ -311,40 +310,25 @@ func (t *Tail) Write(b []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.errs.write(b, time.Now())
-	n := len(b)
-	if len(b) > maxTailBytes {
-		b = b[len(b)-maxTailBytes:]
-	}
-	t.buf = append(t.buf, b...)
-	if over := len(t.buf) - maxTailBytes; over > 0 {
-		t.buf = append(t.buf[:0], t.buf[over:]...)
-	}
-	return n, nil
+	return len(b), nil
 }
 
 // Clear forgets what an earlier run has printed.
 func (t *Tail) Clear() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.buf, t.errs = nil, errorLines{}
+	t.errs = errorLines{}
 }
 
-// Lines returns the last maxTailLines lines, made printable.
-func (t *Tail) Lines() string {
+// Excerpt returns the lines that most likely explain a failure.
+func (t *Tail) Excerpt() Excerpt {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.from != nil {
 		return t.from()
 	}
-	return printable([]byte(logtext.LastLines(string(t.buf), maxTailLines)))
-}
-
-// Summary returns the last lines, followed by earlier ones that look like the error.
-func (t *Tail) Summary() string {
-	last := t.Lines()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.errs.appendTo(last, time.Now())
+	now := time.Now()
+	return t.errs.finished(now).excerpt(now)
 }
 
 func printable(b []byte) string {
@@ -355,12 +339,4 @@ func printable(b []byte) string {
 		}
 		return r
 	}, s)
-}
-
-// WithOutput adds what a command printed last to the reason of its failure.
-func WithOutput(err error, t *Tail) error {
-	if s := t.Summary(); s != "" {
-		return fmt.Errorf("%w; its last output:\n%s", err, s)
-	}
-	return err
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/internal/testapp"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Whatever the pieces in which output comes, files end where lines do, and together they hold every byte once.
@@ -94,11 +95,11 @@ func TestPromptIsSeen(t *testing.T) {
 	if _, err := out.Write([]byte("ready> ")); err != nil {
 		t.Fatal(err)
 	}
-	testenv.Until(t, 30*time.Second, "the prompt is seen", func() bool { return seen.Lines() == "ready>" })
+	testenv.Until(t, 30*time.Second, "the prompt is seen", func() bool { return seen.Excerpt().Text == "ready>" })
 	if _, err := out.Write([]byte("yes\n")); err != nil {
 		t.Fatal(err)
 	}
-	if got := seen.Lines(); got != "ready> yes" {
+	if got := seen.Excerpt().Text; got != "ready> yes" {
 		t.Errorf("%q", got)
 	}
 }
@@ -140,12 +141,12 @@ func TestTailKeepsTheLastLines(t *testing.T) {
 	for i := range 1000 {
 		fmt.Fprintf(&tl, "line %d\x1b\xff\n", i)
 	}
-	lines := strings.Split(tl.Lines(), "\n")
-	if len(lines) != maxTailLines || lines[len(lines)-1] != "line 999?" {
+	lines := strings.Split(tl.Excerpt().Text, "\n")
+	if len(lines) != 1+maxExcerptLines || lines[0] != starling.CutMark || lines[len(lines)-1] != "line 999?" {
 		t.Errorf("%q", lines)
 	}
-	if n, err := tl.Write([]byte(strings.Repeat("y", 10*maxTailBytes))); n != 10*maxTailBytes || err != nil || len(tl.Lines()) != maxTailBytes {
-		t.Errorf("a long line: %d, %v, kept %d", n, err, len(tl.Lines()))
+	if n, err := tl.Write([]byte(strings.Repeat("y", 10*maxTailBytes))); n != 10*maxTailBytes || err != nil || !strings.HasSuffix(tl.Excerpt().Text, "yyy") {
+		t.Errorf("a long line: %d, %v, kept %q", n, err, tl.Excerpt().Text)
 	}
 	if err := WithOutput(errBroken, &tl); !errors.Is(err, errBroken) {
 		t.Error(err)

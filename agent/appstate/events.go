@@ -87,9 +87,10 @@ type (
 // Problem describes an error.
 type Problem struct {
 	Text  string
-	Cause starling.Cause     // the code of Text, if any
-	Disk  starling.NodeFault // the fault of the disk that the error shows, if any
-	Errno string             // of a full disk; unlike Text, it names no file, so it stays the same between retries
+	Parts starling.ReasonParts // of Text
+	Cause starling.Cause       // the code of Text, if any
+	Disk  starling.NodeFault   // the fault of the disk that the error shows, if any
+	Errno string               // of a full disk; unlike Text, it names no file, so it stays the same between retries
 }
 
 func (p *Problem) text() string {
@@ -97,6 +98,13 @@ func (p *Problem) text() string {
 		return ""
 	}
 	return p.Text
+}
+
+func (p *Problem) failure() starling.Failure {
+	if p == nil {
+		return starling.Failure{}
+	}
+	return starling.FailureOf(p.Text, p.Parts)
 }
 
 func (p *Problem) disk() starling.NodeFault {
@@ -121,11 +129,14 @@ const (
 
 // Observation holds the caller's current measurements.
 type Observation struct {
-	Health   Health         // of the release that has the clients
-	Remark   string         // on Health
-	Cause    starling.Cause // the code of Remark, if any
+	Health   Health               // of the release that has the clients
+	Remark   string               // on Health
+	Parts    starling.ReasonParts // of Remark
+	Cause    starling.Cause       // the code of Remark, if any
 	Disk     starling.NodeFault
 	Download *Problem // of the last attempt, which the download retries itself
 
 	HostStopping bool // the machine is shutting down, which may stop the app first
 }
+
+func (o *Observation) failure() starling.Failure { return starling.FailureOf(o.Remark, o.Parts) }

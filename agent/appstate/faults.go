@@ -53,7 +53,7 @@ func (s *State) noteAttempt(g *starling.Goal, e Switched) {
 
 // diagnose describes a failed operation, and schedules its retry if the machine is at fault.
 func (s *State) diagnose(g *starling.Goal, e Switched) *Failure {
-	f := failureOf(g, e.Problem.Text)
+	f := failureOf(g, e.Problem.failure())
 	f.Cause = e.Problem.Cause
 	f.Artifact, f.History = g.Artifact, s.attempts.history
 	previousFails := e.Before.PreviousFails || e.After.PreviousFails || s.Unhealthy() != ""
@@ -156,10 +156,10 @@ func (s *State) flagFault(m *starling.MachineReport) {
 	case m.State == starling.MachineFailed:
 	case m.Fault != "":
 		if s.Unhealthy() == "" { // an app that leaves the machine behind does not become unhealthy by it
-			m.Ailing, m.Reason, m.Cause = false, m.Fault.Text(), ""
+			m.Ailing, m.Reason, m.Parts, m.Cause = false, m.Fault.Text(), starling.ReasonParts{}, ""
 		}
 	case problem.diskFull() && !m.Ailing: // cells forward the reasons of ailing and failed machines only
-		m.Ailing, m.Reason, m.Cause = true, "the machine's disk is full: "+problem.Errno, ""
+		m.Ailing, m.Reason, m.Parts, m.Cause = true, "the machine's disk is full: "+problem.Errno, starling.ReasonParts{}, ""
 	}
 }
 

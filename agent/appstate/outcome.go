@@ -110,6 +110,7 @@ func (s *State) relevantFailure(earlier, later *Failure) *Failure {
 	return later
 }
 
-func failureOf(g *starling.Goal, reason string) *Failure {
-	return &Failure{Generation: g.Generation, Reason: starling.Clip(reason, starling.MaxReasonBytes)}
+func failureOf(g *starling.Goal, why starling.Failure) *Failure {
+	reason, parts := why.Clipped(starling.MaxReasonBytes).Encode()
+	return &Failure{Generation: g.Generation, Reason: reason, Parts: parts}
 }

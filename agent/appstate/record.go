@@ -40,15 +40,18 @@ type Record struct {
 
 // Failure says why a generation has failed on this machine.
 type Failure struct {
-	Generation starling.Generation `json:"generation"`
-	Reason     string              `json:"reason"`
-	Cause      starling.Cause      `json:"cause,omitempty"`
+	Generation starling.Generation  `json:"generation"`
+	Reason     string               `json:"reason"`
+	Parts      starling.ReasonParts `json:"parts,omitzero"`
+	Cause      starling.Cause       `json:"cause,omitempty"`
 
 	Artifact starling.Digest `json:"artifact,omitzero"`
 	blame.Finding
 	History blame.Starts `json:"history,omitzero"`
 	Retry   bool         `json:"retry,omitempty"` // once the machine works again
 }
+
+func (f *Failure) failure() starling.Failure { return starling.FailureOf(f.Reason, f.Parts) }
 
 // ReleaseRecord is a release on disk.
 type ReleaseRecord struct {

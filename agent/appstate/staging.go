@@ -67,7 +67,7 @@ func (e Verified) apply(s *State) bool {
 	case passed:
 		s.verification.passed = g.Generation
 	default:
-		s.failRelease(failureOf(g, "this machine refuses the provenance of artifact "+g.Artifact.Short()+": "+e.Problem.Text))
+		s.failRelease(failureOf(g, e.Problem.failure().Prefixed("this machine refuses the provenance of artifact "+g.Artifact.Short()+": ")))
 	}
 	return true
 }
@@ -161,7 +161,7 @@ func (s *State) failDownload(artifact starling.Digest, problem *Problem) {
 		s.failStaging(problem.Text, time.Time{})
 	}
 	if artifact == s.Wanted() {
-		s.failRelease(failureOf(s.rec.Goal, problem.Text))
+		s.failRelease(failureOf(s.rec.Goal, problem.failure()))
 	}
 }
 

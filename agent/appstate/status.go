@@ -32,21 +32,23 @@ func (s *State) Status() (starling.MachineReport, ReportKind) {
 			m.RunningRestart = r.Generation
 		}
 	}
-	g := s.rec.Goal
+	g, why := s.rec.Goal, starling.Failure{}
 	switch kind {
 	case RefusalReport:
 		m.State = starling.MachineFailed
-		g, m.Reason = s.refusal()
+		g, why = s.refusal()
+		m.Reason, m.Parts = why.Encode()
 	case LeavingReport:
-		m.State, m.Reason = s.leavingProgress()
+		m.State, why = s.leavingProgress()
+		m.Reason, m.Parts = why.Encode()
 		m.Leaving = true
 		s.flagFault(&m)
 	case GoalReport:
-		if m.State, m.Reason = s.progress(); m.State == "" {
+		if m.State, why = s.progress(); m.State == "" {
 			return starling.MachineReport{}, KeepReport
 		}
 		m.Cause = s.progressCause()
-		s.flagUnhealthy(&m)
+		m.Reason, m.Parts = s.flagUnhealthy(&m, why).Encode()
 		s.flagFault(&m)
 		s.history.Qualify(&m)
 	}
@@ -89,40 +91,40 @@ func (s *State) suspendedReportKind() ReportKind {
 	return KeepReport // it says what still runs
 }
 
-func (s *State) refusal() (g *starling.Goal, reason string) {
+func (s *State) refusal() (g *starling.Goal, why starling.Failure) {
 	if s.suspension != nil {
-		return s.suspension.goal, s.suspension.reason
+		return s.suspension.goal, starling.Failure{Summary: s.suspension.reason}
 	}
-	return s.successor, "cannot stop the deleted app of the same name: " + s.rec.Failed.Reason
+	return s.successor, s.rec.Failed.failure().Prefixed("cannot stop the deleted app of the same name: ")
 }
 
-func (s *State) leavingProgress() (starling.MachineState, string) {
+func (s *State) leavingProgress() (starling.MachineState, starling.Failure) {
 	switch {
 	case s.Failed():
-		return starling.MachineFailed, s.rec.Failed.Reason
+		return starling.MachineFailed, s.rec.Failed.failure()
 	case s.switchingToGoal():
-		return starling.MachineActivating, s.saving.problem.text()
+		return starling.MachineActivating, s.saving.problem.failure()
 	case s.stopped(), s.Phase() == Idle && s.rec.Running == nil && s.saving.problem != nil:
-		return starling.MachineHealthy, ""
+		return starling.MachineHealthy, starling.Failure{}
 	}
-	return starling.MachineStaged, s.saving.problem.text()
+	return starling.MachineStaged, s.saving.problem.failure()
 }
 
 // progress returns the machine's state for the goal, or "" while there is nothing to report.
-func (s *State) progress() (starling.MachineState, string) {
+func (s *State) progress() (starling.MachineState, starling.Failure) {
 	switch g := s.rec.Goal; {
 	case s.Failed():
-		return starling.MachineFailed, s.rec.Failed.Reason
+		return starling.MachineFailed, s.rec.Failed.failure()
 	case s.reached():
 		return s.condition()
 	case s.switchingToGoal():
-		return starling.MachineActivating, s.saving.problem.text()
+		return starling.MachineActivating, s.saving.problem.failure()
 	case g.Artifact.IsZero(), s.staged():
-		return starling.MachineStaged, s.saving.problem.text()
+		return starling.MachineStaged, s.saving.problem.failure()
 	case !g.Stage.AtLeast(starling.StageFetch):
-		return "", ""
+		return "", starling.Failure{}
 	}
-	return starling.MachineFetching, cmp.Or(s.observed.Download, s.saving.problem).text()
+	return starling.MachineFetching, cmp.Or(s.observed.Download, s.saving.problem).failure()
 }
 
 // progressCause returns the code of the reason that progress returns.
@@ -147,18 +149,18 @@ func (s *State) unhealthyCause() starling.Cause {
 }
 
 // condition is the progress of a goal that was reached.
-func (s *State) condition() (starling.MachineState, string) {
+func (s *State) condition() (starling.MachineState, starling.Failure) {
 	switch {
 	case s.restoration.problem != nil:
-		return starling.MachineActivating, "cannot start the release; retrying: " + s.restoration.problem.Text
+		return starling.MachineActivating, s.restoration.problem.failure().Prefixed("cannot start the release; retrying: ")
 	case !s.runningSaved(), s.Phase() != Idle:
-		return starling.MachineActivating, s.saving.problem.text()
+		return starling.MachineActivating, s.saving.problem.failure()
 	case s.observed.Health == Down:
-		return starling.MachineActivating, s.observed.Remark
+		return starling.MachineActivating, s.observed.failure()
 	case s.observed.Health == Ended:
-		return starling.MachineFailed, s.observed.Remark
+		return starling.MachineFailed, s.observed.failure()
 	}
-	return starling.MachineHealthy, s.observed.Remark
+	return starling.MachineHealthy, s.observed.failure()
 }
 
 // reached reports whether the goal was applied here. Later problems are not failures of its activation.
@@ -172,27 +174,28 @@ func (s *State) reached() bool {
 	return s.rec.runs(s.rec.Goal.Generation)
 }
 
-func (s *State) flagUnhealthy(m *starling.MachineReport) {
+// flagUnhealthy notes in m that the running release is unhealthy. It returns why, with the problem of the previous release, if any.
+func (s *State) flagUnhealthy(m *starling.MachineReport, why starling.Failure) starling.Failure {
 	if s.reached() {
-		m.Ailing = m.State != starling.MachineHealthy && m.Reason != ""
-	} else if why := s.Unhealthy(); why != "" {
-		if m.Reason != "" {
-			m.Reason += "; "
-		}
-		m.Ailing, m.Reason = true, m.Reason+starling.StillRunningText+why
-		m.Previous, m.Cause = true, cmp.Or(m.Cause, s.unhealthyCause())
+		m.Ailing = m.State != starling.MachineHealthy && why != starling.Failure{}
+	} else if running := s.unhealthy(); running != (starling.Failure{}) {
+		m.Ailing, m.Previous, m.Cause = true, true, cmp.Or(m.Cause, s.unhealthyCause())
+		return why.Join("; ", running.Prefixed(starling.StillRunningText))
 	}
+	return why
 }
 
 // Unhealthy returns what is wrong with the running release; "" if nothing is, or nothing is known yet.
-func (s *State) Unhealthy() string {
+func (s *State) Unhealthy() string { return s.unhealthy().String() }
+
+func (s *State) unhealthy() starling.Failure {
 	switch {
 	case s.restoration.problem != nil:
-		return "cannot start it; retrying: " + s.restoration.problem.Text
+		return s.restoration.problem.failure().Prefixed("cannot start it; retrying: ")
 	case s.observed.Health == Up:
-		return ""
+		return starling.Failure{}
 	}
-	return s.observed.Remark
+	return s.observed.failure()
 }
 
 // NotReady is empty if a release runs and is healthy, even the previous one during a rollout. There must be a goal.
@@ -206,9 +209,9 @@ func (s *State) NotReady() string {
 		}
 		return cmp.Or(s.observed.Remark, "it is starting, and has not passed its health check yet")
 	}
-	switch state, reason := s.progress(); {
-	case reason != "":
-		return string(state) + ": " + reason
+	switch state, why := s.progress(); {
+	case why != starling.Failure{}:
+		return string(state) + ": " + why.String()
 	case state == starling.MachineStaged, state == "":
 		return "waiting for its wave"
 	default:

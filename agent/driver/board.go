@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/fault"
 	"github.com/starlingdeploy/starling/agent/health"
 	"github.com/starlingdeploy/starling/agent/proc"
@@ -32,8 +33,8 @@ type Board struct {
 
 	mu      sync.Mutex
 	now     Condition
-	reason  string
-	cause   starling.Cause // of reason
+	problem starling.Failure // or a remark
+	cause   starling.Cause   // of problem
 	setAt   time.Time
 	news    chan struct{} // capacity 1
 	Crashes crashHistory
@@ -44,9 +45,15 @@ func NewBoard(changed func()) *Board { return &Board{changed: changed, news: mak
 
 // Status returns the release's condition, with a reason or remark.
 func (b *Board) Status() (Condition, string) {
+	now, problem := b.Problem()
+	return now, problem.String()
+}
+
+// Problem is Status, with the reason as fields.
+func (b *Board) Problem() (Condition, starling.Failure) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.now, b.reason
+	return b.now, b.problem
 }
 
 // Cause returns the code of the reason that Status returns, or "".
@@ -65,15 +72,18 @@ func (b *Board) Recovers(check *health.Checker) bool {
 }
 
 // Set records a condition whose reason has no code.
-func (b *Board) Set(c Condition, reason string) { b.set(c, reason, "") }
+func (b *Board) Set(c Condition, reason string) { b.set(c, starling.Failure{Summary: reason}, "") }
+
+// SetError is Set for an error, which may have the app's output.
+func (b *Board) SetError(c Condition, err error) { b.set(c, applog.FailureOf(err), "") }
 
 // SetDown records the error that makes the release unhealthy, with its code.
-func (b *Board) SetDown(err error) { b.set(Down, err.Error(), health.CauseOf(err)) }
+func (b *Board) SetDown(err error) { b.set(Down, applog.FailureOf(err), health.CauseOf(err)) }
 
-func (b *Board) set(c Condition, reason string, cause starling.Cause) {
+func (b *Board) set(c Condition, problem starling.Failure, cause starling.Cause) {
 	b.mu.Lock()
-	same := b.now == c && b.reason == reason && b.cause == cause
-	b.now, b.reason, b.cause, b.setAt = c, reason, cause, time.Now()
+	same := b.now == c && b.problem == problem && b.cause == cause
+	b.now, b.problem, b.cause, b.setAt = c, problem, cause, time.Now()
 	b.mu.Unlock()
 	if same {
 		return
@@ -91,34 +101,25 @@ func (b *Board) Await(ctx context.Context, limit time.Duration) error {
 	defer t.Stop()
 	for {
 		b.mu.Lock()
-		now, problem := b.now, codedError{b.reason, b.cause}
+		now, problem, cause := b.now, &applog.FailureError{Failure: b.problem}, b.cause
 		b.mu.Unlock()
 		switch now {
 		case Up:
 			return nil
 		case Ended:
-			return fmt.Errorf("%w: %s", proc.ErrExited, problem.reason)
+			return fmt.Errorf("%w: %w", proc.ErrExited, problem)
 		}
 		select {
 		case <-b.news:
 		case <-t.C:
+			if cause == starling.CauseCheckTimeout {
+				problem.Err = health.ErrTimeout
+			}
 			return fmt.Errorf("not healthy within %s: %w", limit, problem)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
-}
-
-// codedError is a recorded reason as an error. It matches health.ErrTimeout if its code says so, and no other error.
-type codedError struct {
-	reason string
-	cause  starling.Cause
-}
-
-func (e codedError) Error() string { return e.reason }
-
-func (e codedError) Is(target error) bool {
-	return target == health.ErrTimeout && e.cause == starling.CauseCheckTimeout
 }
 
 // healthProbe is a driver's way to check the health of an accepted release.
@@ -149,13 +150,13 @@ func (b *Board) Tend(ctx context.Context, p healthProbe) {
 		case ctx.Err() != nil:
 			return
 		case errors.Is(err, ErrGivenUp):
-			b.Set(Ended, err.Error())
+			b.SetError(Ended, err)
 		case err != nil:
 			b.SetDown(err)
 		case rest > 0:
-			b.set(Down, "it is running again, but "+recentCrashes, starling.CauseRecovering)
+			b.set(Down, recentCrashes.Prefixed("it is running again, but "), starling.CauseRecovering)
 		default:
-			b.Set(Up, Join(recentCrashes, p.Remark()))
+			b.set(Up, recentCrashes.Join("; ", starling.Failure{Summary: p.Remark()}), "")
 			continue
 		}
 		pause := watchPause
@@ -166,13 +167,6 @@ func (b *Board) Tend(ctx context.Context, p healthProbe) {
 			return
 		}
 	}
-}
-
-func Join(a, b string) string {
-	if a != "" && b != "" {
-		return a + "; " + b
-	}
-	return a + b
 }
 
 // Fall records a crash of an accepted release, whose uptime was ran. It returns a message suffix with the number of
@@ -191,7 +185,7 @@ func (b *Board) Fall(now time.Time, ran time.Duration, how error) string {
 }
 
 // recentCrashes describes the recent crashes, if any, and returns how much longer the release must run to count as healthy.
-func (b *Board) recentCrashes(now time.Time) (text string, rest time.Duration) {
+func (b *Board) recentCrashes(now time.Time) (crashes starling.Failure, rest time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.Crashes.summary(now)

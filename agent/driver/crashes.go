@@ -3,6 +3,9 @@ package driver
 import (
 	"fmt"
 	"time"
+
+	"github.com/starlingdeploy/starling/agent/applog"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Limits of the crash history.
@@ -15,14 +18,14 @@ const (
 type crashHistory struct {
 	Steady time.Duration // uptime needed to count as healthy: the maximum after one crash, the minimum after more
 	at     []time.Time
-	ran    time.Duration // uptime before the last crash
-	last   string        // error of the last crash
+	ran    time.Duration    // uptime before the last crash
+	last   starling.Failure // of the last crash
 }
 
 func (f *crashHistory) add(now time.Time, ran time.Duration, how error) {
 	f.forget(now)
 	f.at = append(f.at[max(0, len(f.at)-MaxFalls+1):], now)
-	f.ran, f.last = ran, how.Error()
+	f.ran, f.last = ran, applog.FailureOf(how)
 }
 
 func (f *crashHistory) forget(now time.Time) {
@@ -34,11 +37,11 @@ func (f *crashHistory) forget(now time.Time) {
 // summary describes the recent crashes, and returns how much longer the release must run to count as healthy. After one
 // crash it needs twice its previous uptime, up to Steady. After more, it needs twice the longest interval between
 // crashes, from Steady up to crashWindow. So even a slow crash loop does not make the condition flap.
-func (f *crashHistory) summary(now time.Time) (text string, rest time.Duration) {
+func (f *crashHistory) summary(now time.Time) (crashes starling.Failure, rest time.Duration) {
 	f.forget(now)
 	n := len(f.at)
 	if n == 0 {
-		return "", 0
+		return starling.Failure{}, 0
 	}
 	need, times := f.Steady, fmt.Sprintf("%d times", n)
 	if n == 1 {
@@ -49,10 +52,11 @@ func (f *crashHistory) summary(now time.Time) (text string, rest time.Duration) 
 	}
 	need = min(need, crashWindow)
 	rest = max(0, need-now.Sub(f.at[n-1]))
+	text := ""
 	if rest > 0 {
 		text = fmt.Sprintf(" and will be healthy after running for %s", max(need.Round(time.Second), time.Second))
 	}
-	return fmt.Sprintf("it has crashed %s in the last 10 minutes%s; last: %s", times, text, f.last), rest
+	return f.last.Prefixed(fmt.Sprintf("it has crashed %s in the last 10 minutes%s; last: ", times, text)), rest
 }
 
 // ordinal writes 2nd, 3rd, 11th.

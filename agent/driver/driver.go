@@ -63,6 +63,8 @@ type Instance interface {
 type Conditions interface {
 	// Status returns the condition of the least healthy part, and the reason or a remark.
 	Status() (Condition, string)
+	// Problem is Status, with the reason as fields.
+	Problem() (Condition, starling.Failure)
 	// Cause returns the code of that reason, or "".
 	Cause() starling.Cause
 	// PartCondition returns the condition of one part.

@@ -19,6 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/sockets"
 )
 
@@ -38,13 +39,13 @@ func (e startError) Error() string { return string(e) }
 // keeperLink is this agent's connection to the keeper of a process.
 type keeperLink struct {
 	conn  net.Conn
-	tails chan string // replies to Tail requests; capacity 1
+	tails chan applog.Excerpt // replies to Tail requests; capacity 1
 
 	beforeBind func(sockets.Binding) []uint64 // see Command
 
-	mu   sync.Mutex // serializes Tail requests and guards left
-	left bool       // this agent has detached; the next one reconnects
-	tail string     // the release's final output; read after Process.Done is closed
+	mu   sync.Mutex     // serializes Tail requests and guards left
+	left bool           // this agent has detached; the next one reconnects
+	tail applog.Excerpt // the release's final output; read after Process.Done is closed
 }
 
 // StartKept starts c under a new keeper. program is the command that runs a keeper.
@@ -152,7 +153,7 @@ func findKeeper(socket string, beforeBind func(sockets.Binding) []uint64, log *s
 	}
 	p := &Process{
 		Pid: w.Runs.Pid, Tree: Tree{App: filepath.Dir(socket), TreeID: w.Runs.Tree, alone: w.Runs.Alone},
-		Exited: make(chan struct{}), Done: make(chan struct{}), Keeper: &keeperLink{conn: conn, tails: make(chan string, 1), beforeBind: beforeBind},
+		Exited: make(chan struct{}), Done: make(chan struct{}), Keeper: &keeperLink{conn: conn, tails: make(chan applog.Excerpt, 1), beforeBind: beforeBind},
 	}
 	go p.follow(r, log)
 	return p, w.Runs, nil
@@ -185,7 +186,7 @@ func (p *Process) follow(r lineReader, log *slog.Logger) {
 		switch {
 		case w.Tail != nil:
 			select {
-			case l.tails <- *w.Tail:
+			case l.tails <- applog.Excerpt{Text: *w.Tail, ErrorFirst: w.ErrorFirst}:
 			default: // the previous reply is still unread
 			}
 		case w.Binding != nil:
@@ -193,9 +194,12 @@ func (p *Process) follow(r lineReader, log *slog.Logger) {
 		case w.Exited:
 			exited()
 		case w.Ended != nil:
-			l.tail, p.left = w.Ended.Tail, w.Ended.Left
+			l.tail, p.left = applog.Excerpt{Text: w.Ended.Tail, ErrorFirst: w.Ended.ErrorFirst}, w.Ended.Left
 			if w.Ended.Error != "" {
 				p.Err = errors.New(w.Ended.Error)
+			}
+			if w.Ended.OutOfMemory {
+				p.Err = MemoryError{Err: p.Err}
 			}
 			if w.Ended.Unrun {
 				p.Err = startError(w.Ended.Error)
@@ -249,8 +253,8 @@ func (l *keeperLink) hasLeft() bool {
 	return l.left
 }
 
-// LastLines returns the latest output of a process that runs under a keeper.
-func (p *Process) LastLines() string {
+// Excerpt returns what explains a failure in the output of a process that runs under a keeper.
+func (p *Process) Excerpt() applog.Excerpt {
 	l := p.Keeper
 	select {
 	case <-p.Done:
@@ -264,17 +268,17 @@ func (p *Process) LastLines() string {
 	default:
 	}
 	if writeLine(l.conn, keeperRequest{Tail: true}) != nil {
-		return ""
+		return applog.Excerpt{}
 	}
 	late := time.NewTimer(messageTimeout)
 	defer late.Stop()
 	select {
-	case text := <-l.tails:
-		return text
+	case x := <-l.tails:
+		return x
 	case <-p.Done:
 		return l.tail
 	case <-late.C:
-		return ""
+		return applog.Excerpt{}
 	}
 }
 

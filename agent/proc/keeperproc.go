@@ -160,7 +160,7 @@ func (k *releaseKeeper) start() {
 func endingOf(p *Process) *keptEnding {
 	e := &keptEnding{Left: p.left}
 	if p.Err != nil {
-		e.Error = p.Err.Error()
+		e.Error, e.OutOfMemory = p.Err.Error(), RanOutOfMemory(p.Err)
 	}
 	if p.Stuck != nil {
 		e.Stuck = p.Stuck.Error()
@@ -173,7 +173,8 @@ func (k *releaseKeeper) ended(e *keptEnding) {
 	if k.over {
 		return
 	}
-	e.Tail = k.last.Summary()
+	x := k.last.Excerpt()
+	e.Tail, e.ErrorFirst = x.Text, x.ErrorFirst
 	p := k.p
 	k.p, k.ending = nil, e
 	if k.agent != nil || k.ordered {
@@ -263,8 +264,8 @@ func (k *releaseKeeper) send(w keeperMessage) {
 
 func (k *releaseKeeper) handleRequest(ask keeperRequest) {
 	if ask.Tail {
-		text := k.last.Summary()
-		k.send(keeperMessage{Tail: &text})
+		x := k.last.Excerpt()
+		k.send(keeperMessage{Tail: &x.Text, ErrorFirst: x.ErrorFirst})
 	}
 	if ask.Bind != nil {
 		k.allowBind(*ask.Bind)

@@ -82,10 +82,11 @@ type keeperRequest struct {
 
 // keeperMessage is a message from a keeper to the agent. The first on each connection has Runs.
 type keeperMessage struct {
-	Runs   *keptRun    `json:"runs,omitempty"`
-	Tail   *string     `json:"tail,omitempty"`
-	Exited bool        `json:"exited,omitempty"` // the first process has ended
-	Ended  *keptEnding `json:"ended,omitempty"`  // all processes have exited; the keeper's last message
+	Runs       *keptRun    `json:"runs,omitempty"`
+	Tail       *string     `json:"tail,omitempty"`
+	ErrorFirst bool        `json:"error_first,omitempty"` // of Tail; see applog.Excerpt
+	Exited     bool        `json:"exited,omitempty"`      // the first process has ended
+	Ended      *keptEnding `json:"ended,omitempty"`       // all processes have exited; the keeper's last message
 	// Binding is about to be bound, and waits for an answer. Only the agent that started the keeper is told.
 	Binding *sockets.Binding `json:"binding,omitempty"`
 }
@@ -118,6 +119,9 @@ type keptEnding struct {
 	Left  int    `json:"left,omitempty"`
 	Stuck string `json:"stuck,omitempty"`
 	Tail  string `json:"tail,omitempty"`
+
+	ErrorFirst  bool `json:"error_first,omitempty"` // of Tail; see applog.Excerpt
+	OutOfMemory bool `json:"out_of_memory,omitempty"`
 }
 
 // writeLine writes one line within messageTimeout.

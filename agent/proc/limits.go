@@ -164,5 +164,18 @@ func (c *Command) explainOOM(err error, killed bool) error {
 	if err == nil || c.Limits.MemoryMB == 0 || !killed {
 		return err
 	}
-	return fmt.Errorf("it ran out of memory: deploy.limits.memory_mb is %d: %w", c.Limits.MemoryMB, err)
+	return MemoryError{Err: fmt.Errorf("it ran out of memory: deploy.limits.memory_mb is %d: %w", c.Limits.MemoryMB, err)}
+}
+
+// MemoryError is about a process that was killed for exceeding its memory limit.
+type MemoryError struct{ Err error }
+
+func (e MemoryError) Error() string { return e.Err.Error() }
+
+func (e MemoryError) Unwrap() error { return e.Err }
+
+// RanOutOfMemory reports whether err wraps a MemoryError.
+func RanOutOfMemory(err error) bool {
+	_, ok := errors.AsType[MemoryError](err)
+	return ok
 }

@@ -44,13 +44,13 @@ func startWatched(t *testing.T, limitMB int64, interpreter, file, source string)
 
 func wantRunning(t *testing.T, p *Process, out *applog.Tail) {
 	t.Helper()
-	testenv.Until(t, 2*time.Minute, "the program is ready", func() bool { return p.Ended() || strings.Contains(out.Lines(), "ready") })
+	testenv.Until(t, 2*time.Minute, "the program is ready", func() bool { return p.Ended() || strings.Contains(out.Excerpt().Text, "ready") })
 	select {
 	case <-p.Done:
-		if strings.Contains(out.Lines(), "jdk.compiler") {
+		if strings.Contains(out.Excerpt().Text, "jdk.compiler") {
 			t.Skip("this Java cannot run source files: install a JDK")
 		}
-		t.Fatalf("it ended: %v\n%s", p.Err, out.Lines())
+		t.Fatalf("it ended: %v\n%s", p.Err, out.Excerpt().Text)
 	case <-time.After(2*memoryInterval + memoryInterval/2):
 	}
 }
@@ -86,10 +86,10 @@ time.sleep(600)
 	select {
 	case <-p.Done:
 	case <-time.After(testenv.Patience(t, 2*time.Minute)):
-		t.Fatalf("it still runs\n%s", out.Lines())
+		t.Fatalf("it still runs\n%s", out.Excerpt().Text)
 	}
 	if p.Err == nil || !strings.Contains(p.Err.Error(), "it ran out of memory: deploy.limits.memory_mb is 128") {
-		t.Errorf("reason: %v\n%s", p.Err, out.Lines())
+		t.Errorf("reason: %v\n%s", p.Err, out.Excerpt().Text)
 	}
 	testenv.Until(t, 30*time.Second, "the workers are gone", func() bool { return len(p.Pids()) == 0 })
 }

@@ -50,7 +50,7 @@ func TestProcessTakesItsGroupAlong(t *testing.T) {
 		}
 		var child int
 		testenv.Until(t, 30*time.Second, "the child is named", func() bool {
-			_, pid, _ := strings.Cut(out.Lines(), "child ") // a warning about GODEBUG may come first
+			_, pid, _ := strings.Cut(out.Excerpt().Text, "child ") // a warning about GODEBUG may come first
 			n, _ := fmt.Sscan(pid, &child)
 			return n == 1
 		})
@@ -90,7 +90,7 @@ func TestAppsHaveTheUsualTimers(t *testing.T) {
 		t.Fatal(err)
 	}
 	<-p.Done
-	if got := strings.TrimSpace(out.Lines()); got != "50000" {
+	if got := strings.TrimSpace(out.Excerpt().Text); got != "50000" {
 		t.Errorf("an app's timers may be late by %s ns", got)
 	}
 }

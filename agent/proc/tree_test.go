@@ -37,7 +37,7 @@ func beginAsked(t *testing.T, ask unix.Signal, script string, env ...string) (*P
 			t.Error(err)
 		}
 	})
-	testenv.Until(t, 30*time.Second, "it is ready", func() bool { return strings.Contains(out.Lines(), "ready") })
+	testenv.Until(t, 30*time.Second, "it is ready", func() bool { return strings.Contains(out.Excerpt().Text, "ready") })
 	return p, out
 }
 
@@ -139,7 +139,7 @@ func TestDrainBehindAShell(t *testing.T) {
 			if err := p.Stop(unix.SIGTERM, 20*time.Second); err != nil {
 				t.Error(err)
 			}
-			if got := out.Lines(); !strings.Contains(got, "drained 1") || strings.Contains(got, "drained 2") {
+			if got := out.Excerpt().Text; !strings.Contains(got, "drained 1") || strings.Contains(got, "drained 2") {
 				t.Errorf("output %q", got)
 			}
 		})

@@ -47,15 +47,5 @@ func (v *Vault) MaskError(err error) error {
 	if err == nil || v.Mask(err.Error()) == err.Error() {
 		return err
 	}
-	return &maskedError{err, v.Mask(err.Error())}
+	return &applog.FailureError{Failure: applog.FailureOf(err).Masked(v.Mask), Err: err}
 }
-
-// maskedError is an error whose text had a secret in it.
-type maskedError struct {
-	error
-	text string
-}
-
-func (e *maskedError) Error() string { return e.text }
-
-func (e *maskedError) Unwrap() error { return e.error }

@@ -332,6 +332,8 @@ type Why struct {
 	Output *Output `json:"output,omitempty"`
 	// Brief is Answer without the machines that were slowest to fetch, if that differs. Read it with BriefAnswer.
 	Brief []string `json:"brief,omitempty"`
+	// Terse is Answer without the app's output that a rollback's reason quotes, if that differs. Read it with TerseAnswer.
+	Terse []string `json:"terse,omitempty"`
 	// NodeNotes are sentences that name the worker of a failed build, and the current faults of nodes in Regions.
 	NodeNotes []string `json:"node_notes,omitempty"`
 }

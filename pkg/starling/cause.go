@@ -86,3 +86,14 @@ func (y *Why) BriefAnswer() []string {
 	}
 	return y.Answer
 }
+
+// TerseAnswer returns Answer without the app's output, for a deployment that has ended. Standing has that output.
+func (y *Why) TerseAnswer() []string {
+	if y.Terse != nil {
+		return y.Terse
+	}
+	return storedAnswer(y.BriefAnswer())
+}
+
+// Decision returns Reason without the app's output. Older servers send no Standing.
+func (y *Why) Decision() string { return cmp.Or(y.Standing.Reason, storedFailure(y.Reason).Summary) }

@@ -2,12 +2,13 @@ package starling
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 )
 
 // This file alone reads Starling's own sentences. It recognizes those that releases up to 0.5.0 stored, whose records
-// have no codes, and it separates a reason from the app's output. The sentences are copies, because released text never
-// changes. A new cause gets no entry here.
+// have no codes, and the reasons of releases up to 0.7.0, which have no ReasonParts or Ending. The sentences are copies,
+// because released text never changes. A new cause gets no entry here.
 
 // endPrefixes are the beginnings of deployments' reasons. The first match counts.
 var endPrefixes = []struct {
@@ -24,7 +25,7 @@ var endPrefixes = []struct {
 }
 
 func endCauseOf(reason string) Cause {
-	summary, _, _ := SplitReason(withoutRollbackPrefix(reason))
+	summary := storedFailure(withoutRollbackPrefix(reason)).Summary
 	for _, p := range endPrefixes {
 		if strings.HasPrefix(summary, p.text) {
 			return p.cause
@@ -78,11 +79,40 @@ func statesFault(reason string) bool {
 	return strings.HasPrefix(reason, "the machine appears to be broken (")
 }
 
-const outputLabel, earlierLabel = "; its last output:", "earlier output: "
+const storedOutputLabel, earlierLabel = "; its last output:", "earlier output: "
 
-// SplitReason separates a machine's reason from the output of the app. The output keeps its leading line break.
-func SplitReason(reason string) (summary, output string, hasOutput bool) {
-	return strings.Cut(reason, outputLabel)
+// storedFailure separates a machine's reason from the output of the app.
+func storedFailure(reason string) Failure {
+	summary, output, _ := strings.Cut(reason, storedOutputLabel)
+	if output = strings.TrimPrefix(strings.TrimPrefix(output, " "), "\n"); output == "" {
+		return Failure{Summary: summary}
+	}
+	return Failure{Summary: summary, Output: output}
+}
+
+// storedQuotation separates a reason from the error that FailureSample.Quote has put at its end.
+func storedQuotation(reason string) Ending {
+	f := storedFailure(reason)
+	return Ending{Decision: f.Summary, Error: strings.TrimSpace(f.Output)}
+}
+
+// storedEnding finds the fields of a deployment's reason.
+func storedEnding(d *Deployment) Ending {
+	if decision, quoted := withoutSamples(d.Reason, d.Machines.Samples); quoted {
+		return Ending{Decision: decision, Sampled: true}
+	}
+	if d.EndCause() == CauseCrashed {
+		return storedQuotation(d.Reason)
+	}
+	return Ending{Decision: d.Reason}
+}
+
+// storedAnswer removes the app's output from the sentences of an answer.
+func storedAnswer(answer []string) (terse []string) {
+	for _, sentence := range answer {
+		terse = append(terse, storedFailure(sentence).Summary)
+	}
+	return terse
 }
 
 // withoutSamples removes the failed machines that a deployment's reason quotes, for display. A clipped quotation keeps its end.
@@ -102,22 +132,46 @@ func withoutSamples(reason string, samples []FailureSample) (decision string, qu
 // errorLineRE matches the line in which most runtimes name an error.
 var errorLineRE = regexp.MustCompile(`^\s*([\w.]*(Error|Exception)\b|panic:|earlier output:)`)
 
-// Headline shortens a reason for places that have no room for a program's output: to its first line, and the likeliest error.
+// Headline shortens a text that has no fields, such as a build's error with the end of its log: to its first line, and the
+// likeliest error. For a machine's problem, use Failure.Headline.
 func Headline(reason string) string {
-	lines := strings.Split(strings.TrimSpace(reason), "\n")
-	if len(lines) == 1 {
+	first, rest, more := strings.Cut(strings.TrimSpace(reason), "\n")
+	if !more {
 		return reason
 	}
-	return strings.TrimSuffix(lines[0], outputLabel) + ": " + likeliestError(lines[1:])
+	return strings.TrimSuffix(first, storedOutputLabel) + ": " + Failure{Output: rest}.tellingLine()
 }
 
-// likeliestError returns the last line that names an error, or else the last line.
-func likeliestError(lines []string) string {
-	likeliest := lines[len(lines)-1]
-	for _, line := range lines {
+// storedErrorLine returns the last line of output that names an error, or "".
+func storedErrorLine(output string) (last string) {
+	for line := range strings.Lines(output) {
 		if errorLineRE.MatchString(line) {
-			likeliest = line
+			last = line
 		}
 	}
-	return strings.TrimPrefix(strings.TrimSpace(likeliest), earlierLabel)
+	return strings.TrimPrefix(strings.TrimSpace(last), earlierLabel)
+}
+
+var clockRE = regexp.MustCompile(`\d\d:\d\d:\d\d[.,\d]*`)
+
+// withoutRepeats keeps the last of several equal errors at the end of output, as an app prints one for each health check.
+func withoutRepeats(output string) string {
+	var lines, plain []string
+	for line := range strings.SplitSeq(output, "\n") {
+		text, quoted := strings.CutPrefix(clockRE.ReplaceAllString(line, ""), earlierLabel)
+		if !quoted || !slices.ContainsFunc(plain, func(shown string) bool { return strings.Contains(shown, text) }) {
+			lines, plain = append(lines, line), append(plain, text)
+		}
+	}
+	isEvent := func(line string) bool { return errorLineRE.MatchString(line) || clockRE.MatchString(line) } // not a stack frame
+	for n, period := len(lines), 1; period < n; period++ {
+		first := n - period // the repetitions begin here; the output may begin within one of them
+		for first > 0 && (plain[first-1] == plain[first-1+period] || first == 1 && strings.HasSuffix(plain[period], plain[0])) {
+			first--
+		}
+		if (first == 0 || first <= n-2*period) && slices.ContainsFunc(lines[first:n-period], isEvent) {
+			return strings.Join(slices.Concat(lines[:first], lines[n-period:]), "\n")
+		}
+	}
+	return strings.Join(lines, "\n")
 }

@@ -126,7 +126,8 @@ func TestReasonsWithOutput(t *testing.T) {
 		{"exit status 1; its last output:\n  NameError: x\nbye", "exit status 1", "exit status 1: NameError: x"},
 		{"exit status 1; its last output:\nbye\nearlier output: no database", "exit status 1", "exit status 1: no database"},
 	} {
-		summary, _, hasOutput := SplitReason(c.reason)
+		f := storedFailure(c.reason)
+		summary, hasOutput := f.Summary, f.Output != ""
 		if got := Headline(c.reason); summary != c.summary || hasOutput != (summary != c.reason) || got != c.headline {
 			t.Errorf("%q: summary %q, headline %q", c.reason, summary, got)
 		}

@@ -88,6 +88,8 @@ type Deployment struct {
 	// Cause is the code of Reason. Read it with EndCause. AbortedBy is set with CauseAborted.
 	Cause     Cause  `json:"cause,omitempty" audit:"-"`
 	AbortedBy string `json:"aborted_by,omitempty" audit:"-"`
+	// Ending has the fields of a Reason that quotes machines. Read it with Standing.
+	Ending Ending `json:"ending,omitzero" audit:"-"`
 
 	Attempt    int    `json:"attempt"` // builds begun
 	Worker     string `json:"worker,omitempty"`

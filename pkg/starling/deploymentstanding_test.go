@@ -56,8 +56,8 @@ func TestStandingNamesHoldsAndRollbacks(t *testing.T) {
 func TestStandingFindsTheErrorOfACrashLoop(t *testing.T) {
 	const decision, failure = "2 of 2 machines crashed or failed, too many: ", "m1: it has crashed"
 	sample := FailureSample{Node: "m1", Reason: "it has crashed" + outputLabel + "\npanic: no\n" + strings.Repeat("\tframe\n", 90)}
-	reason := decision + sample.Quote(240)
-	if got := (&FailureSample{Node: "m1", Reason: "a\nb"}).Quote(240); got != "m1: a b" {
+	reason := decision + sample.Quote(240).String()
+	if got := (&FailureSample{Node: "m1", Reason: "a\nb"}).Quote(240).String(); got != "m1: a b" {
 		t.Errorf("without output: %q", got)
 	}
 	for want, d := range map[DeploymentStanding]Deployment{

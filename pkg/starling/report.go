@@ -62,6 +62,8 @@ type MachineReport struct {
 	// Cause is the code of Reason. Previous says that Reason names a problem of the release that the goal has yet to replace.
 	Cause    Cause `json:"cause,omitempty"`
 	Previous bool  `json:"previous,omitempty"`
+	// Parts locates the fields of Reason. Read them with FailureOf.
+	Parts ReasonParts `json:"parts,omitzero"`
 
 	Stability Stability `json:"stability,omitzero"`
 }
@@ -85,6 +87,8 @@ type FailureSample struct {
 	Cause    Cause     `json:"cause,omitempty" audit:"-"`
 	Previous bool      `json:"previous,omitempty" audit:"-"`
 	Fault    NodeFault `json:"fault,omitempty" audit:"-"`
+	// Parts locates the fields of Reason. Read them with Failure.
+	Parts ReasonParts `json:"parts,omitzero" audit:"-"`
 }
 
 // MachineName names a machine, for people.

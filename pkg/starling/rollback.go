@@ -13,6 +13,16 @@ type RollbackSummary struct {
 	Cancelled []string `json:"cancelled,omitempty"`
 	// Reason is set only on an automatic rollback. It says how the watched release failed.
 	Reason string `json:"reason,omitempty"`
+	// Ending has the fields of a Reason that quotes a machine. Read it with Undoing.
+	Ending Ending `json:"ending,omitzero" audit:"-"`
+}
+
+// Undoing returns the fields of r's reason.
+func (r *RollbackSummary) Undoing() Ending {
+	if r.Ending != (Ending{}) {
+		return r.Ending
+	}
+	return storedQuotation(r.Reason)
 }
 
 // IsAutomaticRollback reports whether d is a rollback that no person has asked for.

@@ -222,7 +222,8 @@ func boundSamples(all []starling.FailureSample, region string, reasonBytes int) 
 	out := slices.Clone(all[:min(len(all), starling.MaxFailureSamples)])
 	for i := range out {
 		f := &out[i]
-		f.Region, f.Node, f.Reason = region, starling.Clip(f.Node, 63), starling.Clip(f.Reason, reasonBytes)
+		f.Region, f.Node = region, starling.Clip(f.Node, 63)
+		f.Reason, f.Parts = starling.ClipReason(f.Reason, f.Parts, reasonBytes)
 		f.Cause, f.Fault = cell.ClipCode(f.Cause), cell.ClipCode(f.Fault)
 	}
 	return out

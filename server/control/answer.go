@@ -321,7 +321,7 @@ func slowest(all []starling.SlowMachine) string {
 func failed(all []starling.FailureSample) string {
 	var names []string
 	for _, f := range all {
-		names = append(names, fmt.Sprintf("%s: %s", f.Node, starling.Clip(f.Reason, 200)))
+		names = append(names, fmt.Sprintf("%s: %s", f.Node, f.ReasonWithin(200)))
 	}
 	if len(names) == 0 {
 		return ""

@@ -137,7 +137,7 @@ func (c *Deciding) endUnstaged(t tally) {
 func stagingFailure(n *starling.Counts) string {
 	var causes []string
 	for _, f := range n.Samples {
-		causes = append(causes, fmt.Sprintf("%s/%s: %s", f.Region, f.Node, starling.Clip(f.Reason, 300)))
+		causes = append(causes, fmt.Sprintf("%s/%s: %s", f.Region, f.Node, f.ReasonWithin(300)))
 	}
 	for _, b := range n.BrokenSamples {
 		causes = append(causes, b.Node+": "+b.Fault.Text())

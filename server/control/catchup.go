@@ -137,7 +137,7 @@ func (c *Deciding) awaitMachines(region string) {
 			c.propose(raftfsm.TypeHookBegin, raftfsm.HookBegin{ID: c.Dep.ID})
 		}
 	case t.tooManyFailed():
-		c.end(starling.PhaseFailed, ending{starling.CauseMachines, t.failedReason()}, t)
+		c.end(starling.PhaseFailed, t.failedEnding(), t)
 	case r.Counts.Settled() && (r.Counts.Target > 0 || r.Counts.Absent == 0):
 		c.propose(raftfsm.TypeHookBegin, raftfsm.HookBegin{ID: c.Dep.ID})
 	}

@@ -179,7 +179,7 @@ func (c *Deciding) step() {
 		t := c.tally()
 		switch members, rejection := c.memberUpgrades(), c.View.Rejection(c.Dep); {
 		case rejection != "":
-			c.end(starling.PhaseCancelled, ending{starling.CauseRejected, rejection}, t)
+			c.end(starling.PhaseCancelled, ending{cause: starling.CauseRejected, reason: rejection}, t)
 		case c.Dep.Paused:
 		case members.Failed != "":
 			c.finishCounts(members.Failed, t)

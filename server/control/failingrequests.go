@@ -159,7 +159,7 @@ func (r *LeaderState) announceUnhealthy(v raftfsm.View, now time.Time) (out []De
 		if id == "" || last.Deployment == id && (a.Since.Before(last.At) || now.Sub(last.At) < announceAgainAfter) {
 			continue
 		}
-		reason := fmt.Sprintf("%d of %s in region %s%s", a.Machines, CountMachines(a.Targets), a.Region, firstSample(a.Samples))
+		reason := quoting("", fmt.Sprintf("%d of %s in region %s", a.Machines, CountMachines(a.Targets), a.Region), a.Samples).reason
 		previous, out = a.App, append(out, Decision{raftfsm.TypeUnhealthy, raftfsm.Unhealthy{App: a.App, Generation: a.Generation, Reason: reason}})
 	}
 	maps.DeleteFunc(r.announcer.last, func(app string, _ starling.Event) bool { return v.HomeOf(app) != r.Conf.Region })
@@ -175,14 +175,6 @@ func (a *announcer) lastOf(v raftfsm.View, app string) starling.Event {
 		}
 	}
 	return a.last[app]
-}
-
-// firstSample returns an example to append to a reason, or "".
-func firstSample(all []starling.FailureSample) string {
-	if len(all) == 0 {
-		return ""
-	}
-	return ": " + all[0].Quote(MaxToldReasonBytes)
 }
 
 // switching reports whether the deployment of a goal is rolling out.

@@ -63,7 +63,9 @@ func (c *Deciding) stopForBroken(t tally) bool {
 	}
 	switch {
 	case t.tooManyFailed():
-		c.finishCounts(t.failedReason()+"; "+c.excessText()+c.hostFaultText(), t)
+		failed, excess := t.failedEnding(), "; "+c.excessText()+c.hostFaultText()
+		failed.fields.Decision += excess
+		c.end(starling.PhaseFailed, ending{reason: failed.reason + excess, fields: failed.fields}, t)
 	case !t.pending && c.Obs.since(c.decider.overCap[c.Dep.ID]) >= patience:
 		c.finishCounts(c.excessText()+c.hostFaultText(), t)
 	default:
@@ -164,21 +166,21 @@ func (c *Deciding) evidence() (blame.Evidence, []starling.FailureSample) {
 	return e, samples
 }
 
-// failingMachines returns a reason if more machines than max_failed allows have crashed, failed or stayed unhealthy.
-func (c *Deciding) failingMachines(w *blame.Watch) string {
+// failingMachines returns an ending if more machines than max_failed allows have crashed, failed or stayed unhealthy.
+func (c *Deciding) failingMachines(w *blame.Watch) ending {
 	e, samples := c.evidence()
 	verdict, machines := e.Judge(allowanceOf(c.Dep))
 	if !w.Reverts(verdict, c.Obs.Now, c.Obs.since) {
-		return ""
+		return ending{}
 	}
 	if verdict == blame.FillsDisks {
-		return fmt.Sprintf("the disks of %d of %s have become full since the release started%s", machines, CountMachines(e.Targets), firstSample(samples))
+		return quoting(starling.CauseCrashed, fmt.Sprintf("the disks of %d of %s have become full since the release started", machines, CountMachines(e.Targets)), samples)
 	}
 	what := "crashed or failed"
 	if verdict == blame.Unhealthy {
 		what = "stayed unhealthy for " + Brief(blame.UnhealthyFor+w.Patience)
 	}
-	return fmt.Sprintf("%d of %s %s, %s%s%s", machines, CountMachines(e.Targets), what, exceededText(c.Dep), crashRatesText(e), firstSample(samples))
+	return quoting(starling.CauseCrashed, fmt.Sprintf("%d of %s %s, %s%s", machines, CountMachines(e.Targets), what, exceededText(c.Dep), crashRatesText(e)), samples)
 }
 
 // crashesInRollout ends a rollout whose crash loop would hold the wave until the deadline.
@@ -195,10 +197,7 @@ func (c *Deciding) crashesInRollout(t *tally) ending {
 	if compares { // otherwise unhealthy machines hold their wave
 		c.decider.ailing[d.ID] = w
 	}
-	if reason := c.failingMachines(w); reason != "" {
-		return ending{starling.CauseCrashed, reason}
-	}
-	return ending{}
+	return c.failingMachines(w)
 }
 
 // releaseExcused reports whether a region's unhealthy and failed machines are no reason to roll the goal's release back.

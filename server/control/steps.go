@@ -26,7 +26,7 @@ func (c *Deciding) staging() {
 	case c.Dep.Paused:
 		c.checkpoint(t)
 	case t.tooManyFailed():
-		c.end(starling.PhaseFailed, ending{starling.CauseMachines, t.failedReason()}, t)
+		c.end(starling.PhaseFailed, t.failedEnding(), t)
 	case c.vacant(&t):
 		c.finishCounts(c.vacantReason(), t)
 	case done && c.takesAll() > 0:
@@ -80,11 +80,11 @@ func (c *Deciding) rollingOut() {
 	case c.Dep.Paused, c.rollbackUndecided(&t):
 		c.checkpoint(t)
 	case t.tooManyFailed(), t.current && wave.allFailed():
-		c.end(starling.PhaseFailed, ending{starling.CauseMachines, t.failedReason()}, t)
+		c.end(starling.PhaseFailed, t.failedEnding(), t)
 	case c.vacant(&t):
 		c.finishCounts(c.vacantReason(), t)
 	case settled && last && t.counts.Healthy == 0 && t.counts.Target > 0: // max_failed lets all of them fail
-		c.end(starling.PhaseFailed, ending{starling.CauseMachines, t.failedReason()}, t)
+		c.end(starling.PhaseFailed, t.failedEnding(), t)
 	case failure != (ending{}):
 		c.end(starling.PhaseFailed, failure, t)
 	case c.stuck(&t, hooks || complete || blame.OnlyStarting(t.counts, t.stability)):

@@ -266,7 +266,7 @@ func (c *Deciding) missingMachines(p starling.Placing, r Report) string {
 	if a := r.Ailing; a != nil {
 		failed += fmt.Sprintf(", %d no longer healthy", a.Machines)
 		if len(a.Samples) > 0 {
-			failed += fmt.Sprintf(" (%s: %s)", a.Samples[0].Node, starling.Clip(strings.Join(strings.Fields(a.Samples[0].Reason), " "), 300))
+			failed += fmt.Sprintf(" (%s: %s)", a.Samples[0].Node, strings.Join(strings.Fields(a.Samples[0].ReasonWithin(300)), " "))
 		}
 	}
 	switch {

@@ -91,7 +91,7 @@ func (c *Deciding) yieldToStop() bool {
 		return false
 	}
 	reason := fmt.Sprintf("cancelled by stop %s, which does not wait for unreachable regions: %s", queue[i].ID, strings.Join(c.unreachableRegions(), ", "))
-	c.end(starling.PhaseCancelled, ending{starling.CausePreempted, reason}, c.tally())
+	c.end(starling.PhaseCancelled, ending{cause: starling.CausePreempted, reason: reason}, c.tally())
 	return true
 }
 

@@ -233,7 +233,7 @@ func (c *Deciding) measure(settled, baked bool) ending {
 }
 
 func (c *Deciding) failedVerdict(v starling.MetricVerdict) ending {
-	return ending{starling.CauseMetric, "metric " + c.Dep.VerdictText(v)}
+	return ending{cause: starling.CauseMetric, reason: "metric " + c.Dep.VerdictText(v)}
 }
 
 // nextCheckDelay returns the delay between a verdict and the next check. The window after a breach does not overlap the

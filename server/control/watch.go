@@ -112,7 +112,7 @@ func (r *LeaderState) checkWatches(v raftfsm.View, o Observations) {
 		w.end, w.previousFailed = d.WatchEnd, w.previousFailed || c.previousFailed()
 		if w.failure = cmp.Or(w.failure, c.failureDuringWatch(&w.machines)); w.failure != (ending{}) && !w.previousFailed {
 			newest, _ := v.Release(d.App)
-			due = append(due, raftfsm.Revert{Deployment: d.ID, Reason: w.failure.reason, Cause: w.failure.cause, Release: newest.Generation})
+			due = append(due, raftfsm.Revert{Deployment: d.ID, Reason: w.failure.reason, Ending: w.failure.fields, Cause: w.failure.cause, Release: newest.Generation})
 		} else {
 			w.failure = ending{}
 		}
@@ -123,15 +123,15 @@ func (r *LeaderState) checkWatches(v raftfsm.View, o Observations) {
 }
 
 func (c *Deciding) failureDuringWatch(machines *blame.Watch) ending {
-	if reason := c.failingMachines(machines); reason != "" {
-		return ending{starling.CauseCrashed, reason}
+	if failure := c.failingMachines(machines); failure != (ending{}) {
+		return failure
 	}
 	if c.Dep.Spec.Deploy.Strategy.Disables(starling.ProtectionCompare) {
 		return ending{}
 	}
 	a := c.observeTraffic()
 	if reason := cmp.Or(a.Harm(c.Dep.WatchEnd.Sub(c.Obs.Now)), c.failsLikeUnproven(a)); reason != "" {
-		return ending{starling.CauseMetric, reason}
+		return ending{cause: starling.CauseMetric, reason: reason}
 	}
 	return ending{}
 }

@@ -2,7 +2,9 @@ package deploy_test
 
 import (
 	"errors"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -63,5 +65,36 @@ func TestAnalysisFailuresHaveCauses(t *testing.T) {
 		s := secondRollout(t, unchanged)
 		s.Break("v2", fault)
 		servertest.WantCause(t, s.Await("v2", starling.PhaseFailed), cause)
+	}
+}
+
+// lockedLedger is a crash whose error only the fields identify.
+func lockedLedger() servertest.Fault {
+	f := servertest.Fault{Failed: true}
+	f.Reason, f.Parts = starling.Failure{
+		Summary: "exited", Output: "the ledger is locked\nError: later" + strings.Repeat("\n\tat a frame", 100), ErrorFirst: true,
+	}.Encode()
+	return f
+}
+
+func TestAFailureReachesTheRecordAsFields(t *testing.T) {
+	s := secondRollout(t, unchanged)
+	s.Break("v2", lockedLedger())
+	d := s.Await("v2", starling.PhaseFailed)
+	if got := d.Standing().Brief(); d.Ending.Decision != got.Reason || got.Output != "the ledger is locked" {
+		t.Errorf("%+v from %+v", got, d.Ending)
+	}
+	servertest.Contains(t, d.Reason, d.Ending.Decision, "the ledger is locked")
+}
+
+func TestAFailureReachesARollbackAsFields(t *testing.T) {
+	s := servertest.NewServing(t, nil, watchOneMinute)
+	s.Release("v0", "v1")
+	s.For(time.Minute)
+	s.Release("v2")
+	s.Faults["v2"] = onlyIn("ap", 4, lockedLedger())
+	r := awaitRevert(t, s).Rollback
+	if r.Ending.Error != "the ledger is locked" || r.Reason != r.Ending.Decision+"; its last output: the ledger is locked" {
+		t.Errorf("%+v", r)
 	}
 }

@@ -11,15 +11,16 @@ import (
 
 // Message is one event as sinks are told of it. A sink that is told twice sees the same ID.
 type Message struct {
-	ID        string         `json:"id"`
-	Type      string         `json:"type"` // deployment. and the notice
-	Timestamp time.Time      `json:"timestamp"`
-	Text      string         `json:"text"` // for people
-	Data      Data           `json:"data"`
-	git       string         // of the app's source
-	branch    string         // that has the commit; empty if unknown
-	phase     starling.Phase // of which the notice is
-	cause     starling.Cause // of Data.Reason
+	ID        string                      `json:"id"`
+	Type      string                      `json:"type"` // deployment. and the notice
+	Timestamp time.Time                   `json:"timestamp"`
+	Text      string                      `json:"text"` // for people
+	Data      Data                        `json:"data"`
+	git       string                      // of the app's source
+	branch    string                      // that has the commit; empty if unknown
+	phase     starling.Phase              // of which the notice is
+	cause     starling.Cause              // of Data.Reason
+	standing  starling.DeploymentStanding // brief
 }
 
 // Data is what a message tells of the deployment, as it stands when it is told.
@@ -135,7 +136,7 @@ func (m *Message) about(d *starling.Deployment, p starling.Phase) {
 		m.Data.RollbackReason = d.Rollback.Reason
 	}
 	if p.Terminal() {
-		m.cause = d.EndCause()
+		m.cause, m.standing = d.EndCause(), d.Standing().Brief()
 		m.Data.Reason, m.Data.RevertedTo, m.Data.UnreachableRegions = d.Reason, d.RevertedTo, d.UnreachableRegions
 		m.Data.Broken, m.Data.BrokenSamples = d.Machines.Broken, d.Machines.BrokenSamples
 	}
@@ -183,12 +184,21 @@ func (m *Message) sentence(notice starling.Notice) string {
 	}
 	text += m.leftBehind()
 	if m.Data.Reason != "" {
-		text += ": " + starling.Clip(strings.TrimSpace(m.Data.Reason), maxReasonBytes)
+		text += ": " + m.reasonText()
 	}
 	if m.Data.RollbackReason != "" {
 		text += ". It was started because " + starling.Clip(m.Data.RollbackReason, maxReasonBytes)
 	}
 	return text
+}
+
+// reasonText shortens the deployment's reason. Of a machine's output it keeps the error.
+func (m *Message) reasonText() string {
+	reason, s := strings.TrimSpace(m.Data.Reason), m.standing
+	if len(reason) <= maxReasonBytes || s.Failure == "" {
+		return starling.Clip(reason, maxReasonBytes)
+	}
+	return starling.Failure{Summary: s.Reason + ": " + s.Failure, Output: s.Output, ErrorFirst: true}.Clipped(maxReasonBytes).String()
 }
 
 // leftBehind names the first broken machines, or returns "" if there are none.

@@ -83,7 +83,7 @@ func (s *Service) failureOutput(ctx context.Context, d *starling.Deployment, cen
 	if best.rank < logtext.RankProblem { // an ordinary line explains nothing, and may be from the previous release
 		return problem
 	}
-	return &starling.Output{Region: best.from.Region, Machine: best.from.Node, Text: logtext.LastLines(strings.Join(best.lines, "\n"), maxExcerptLines) + "\n"}
+	return &starling.Output{Region: best.from.Region, Machine: best.from.Node, Text: strings.TrimSpace(strings.Join(best.lines, "\n")) + "\n"}
 }
 
 // machineOn names a machine that still runs a withdrawn deployment, if there is one.
@@ -120,11 +120,20 @@ func (e *excerpt) add(o *starling.Output) {
 		switch rank := logtext.RankOf([]byte(text)); {
 		case rank > e.rank, rank == e.rank && from == e.from:
 			e.from, e.rank, e.lines, e.open = from, rank, []string{text}, true
-		case e.open && from == e.from && len(e.lines) < maxExcerptLines && strings.TrimLeft(text, " \t") != text:
-			e.lines = append(e.lines, text)
+		case e.open && from == e.from && strings.TrimLeft(text, " \t") != text:
+			e.addFrame(text)
 		default:
 			e.open = false
 		}
+	}
+}
+
+// addFrame adds a line that belongs to the error, or a mark in its place.
+func (e *excerpt) addFrame(text string) {
+	if len(e.lines) < maxExcerptLines && !logtext.IsNoise(text) {
+		e.lines = append(e.lines, text)
+	} else if e.lines[len(e.lines)-1] != starling.CutMark {
+		e.lines = append(e.lines, starling.CutMark)
 	}
 }
 
@@ -171,14 +180,23 @@ func (s *Service) explainWatch(d *starling.Deployment, w *starling.Why) {
 		left := until.Sub(s.replica.StateTime()).Round(time.Second)
 		w.Answer = append(w.Answer, fmt.Sprintf("The release is watched for another %s, and is rolled back if it fails.", control.Brief(left)))
 	}
-	if reason := rollbackReason(d); reason != "" {
-		w.Answer = append(w.Answer, "This is an automatic rollback: "+reason+".")
+	if d.IsAutomaticRollback() {
+		addRollbackSentence(w, "This is an automatic rollback", d.Rollback)
 	}
 	if d.RevertedBy != "" {
 		text := "The release failed while it was watched, which started rollback " + d.RevertedBy
-		if back, ok := s.replica.Deployment(d.RevertedBy); ok {
-			text += ": " + rollbackReason(back)
+		if back, ok := s.replica.Deployment(d.RevertedBy); ok && back.IsAutomaticRollback() {
+			addRollbackSentence(w, text, back.Rollback)
+		} else {
+			w.Answer = append(w.Answer, text+".")
 		}
-		w.Answer = append(w.Answer, text+".")
 	}
+}
+
+// addRollbackSentence adds text and a rollback's reason to the answer. The caller must add later sentences to w.Terse.
+func addRollbackSentence(w *starling.Why, text string, r *starling.RollbackSummary) {
+	if e := r.Undoing(); e.Error != "" {
+		w.Terse = slices.Concat(w.Terse, w.Answer[len(w.Terse):], []string{text + ": " + e.Decision + "."})
+	}
+	w.Answer = append(w.Answer, text+": "+r.Reason+".")
 }

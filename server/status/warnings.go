@@ -114,7 +114,7 @@ func (s *Service) Ailments() []starling.Ailment {
 func ailmentText(a *starling.Ailment, now time.Time) string {
 	var nodes, reasons []string // machines with the same reason are named together
 	for _, f := range a.Samples {
-		reason := strings.TrimSuffix(starling.Clip(strings.Join(strings.Fields(f.Reason), " "), 300), ".")
+		reason := strings.TrimSuffix(strings.Join(strings.Fields(f.ReasonWithin(300)), " "), ".")
 		if i := slices.Index(reasons, reason); i >= 0 {
 			nodes[i] += ", " + f.Node
 			continue

@@ -55,6 +55,9 @@ func (s *Service) Why(ctx context.Context, id, machine, region string) (*starlin
 	if w.Brief != nil {
 		w.Brief = append(w.Brief, w.Answer[len(w.Brief):]...) // the later sentences are the same in both
 	}
+	if w.Terse != nil {
+		w.Terse = append(w.Terse, w.Answer[len(w.Terse):]...)
+	}
 	if machine == "" {
 		return w, nil
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/agent/sockets"
 	"github.com/starlingdeploy/starling/internal/base/lazyregexp"
@@ -53,10 +54,12 @@ func dependencyAdvice(failure error) string {
 // unsetVariableRE matches the errors of Python, Ruby, shells and dotenv libraries.
 var unsetVariableRE = regexp.MustCompile(`(?:KeyError|key not found): ["'][A-Z][A-Z0-9_]+["']|unbound variable|parameter not set|\.env: no such file|Error loading \.env`)
 
-var connectErrorRE = regexp.MustCompile(`(?is)its last output:.*(ECONNREFUSED|ENOTFOUND\b|EAI_AGAIN|connection refused|no such host)`)
+var connectErrorRE = regexp.MustCompile(`(?i)(ECONNREFUSED|ENOTFOUND\b|EAI_AGAIN|connection refused|no such host)`)
 
 // lacksService recognizes a failed connection in a process's own output.
-func lacksService(failure error) bool { return connectErrorRE.MatchString(failure.Error()) }
+func lacksService(failure error) bool {
+	return connectErrorRE.MatchString(applog.FailureOf(failure).Output)
+}
 
 var conflictRE = regexp.MustCompile(`(?i)\bf?lock|in use|already|busy|another|\bexists|EEXIST|\bpid|temporarily unavailable|timeout`)
 
@@ -65,8 +68,8 @@ var ownPIDRE = regexp.MustCompile(`(?i)worker (with |exiting \(|\()pid:`)
 
 // mayConflict reports whether a process that has exited printed nothing, or something that suggests a second copy as the cause.
 func mayConflict(failure error) bool {
-	_, output, _ := strings.Cut(failure.Error(), "its last output:")
-	return output == "" && !strings.Contains(failure.Error(), "it ran out of memory") || conflictRE.MatchString(ownPIDRE.ReplaceAllString(output, ""))
+	output := applog.FailureOf(failure).Output
+	return output == "" && !proc.RanOutOfMemory(failure) || conflictRE.MatchString(ownPIDRE.ReplaceAllString(output, ""))
 }
 
 // lacksDependency recognizes the errors of shells, Node.js, Python and Ruby for a missing program or library.
@@ -75,11 +78,14 @@ func lacksDependency(failure error) bool {
 		func(text string) bool { return strings.Contains(failure.Error(), text) })
 }
 
+// notListeningError says that a process does not listen on $PORT.
+type notListeningError struct{ error }
+
 // listenerAdvice says where a running process listens, if that is not where its check or its clients go.
 func (m *member) listenerAdvice(failure error) string {
 	host, port := m.checkTarget()
 	refused := errors.Is(failure, syscall.ECONNREFUSED)
-	if strings.Contains(failure.Error(), "listen on $PORT") {
+	if _, ok := errors.AsType[notListeningError](failure); ok {
 		host, port = netip.Addr{}, m.mainPort()
 	}
 	if port == 0 || !refused && !slices.Contains(m.listens, port) {

@@ -8,7 +8,10 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/starlingdeploy/starling/agent/applog"
+	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestADependencyThatPanicsAtStartIsNamed(t *testing.T) {
@@ -29,14 +32,14 @@ func TestADependencyThatPanicsAtStartIsNamed(t *testing.T) {
 }
 
 func TestOnlyConflictsSuggestRunningAlone(t *testing.T) {
-	if mayConflict(errors.New("it ran out of memory: deploy.limits.memory_mb is 64: signal: killed")) {
+	if mayConflict(proc.MemoryError{Err: errors.New("signal: killed")}) {
 		t.Error("each release has its own memory limit")
 	}
 	for output, want := range map[string]bool{
 		"": true, "database is locked": true, "A server is already running": true, "TypeError: block is not a function": false, "index.html does not exist": false,
 		"NameError\n[INFO] Worker exiting (pid: 6203)": false, "running as pid 12": true, "check tmp/server.pid": true,
 	} {
-		if mayConflict(errors.New("exit status 1; its last output:"+output)) != want {
+		if mayConflict(&applog.FailureError{Failure: starling.Failure{Summary: "exit status 1", Output: output}}) != want {
 			t.Errorf("%q: want %t", output, want)
 		}
 	}

@@ -55,8 +55,8 @@ func (m *member) awaitMainPort(ctx context.Context, p *proc.Process, waiting fun
 	if groups, err := awaitListener(ctx, p, []uint16{m.mainPort()}, waiting); err != nil || len(groups) > 0 {
 		return err
 	}
-	return fmt.Errorf("it did not listen on $PORT (%d) within %s, as the previous release did. If it needs longer, give it a health check. If it no longer serves, run `starling app stop` first",
-		m.mainPort(), m.driver.listenLimit())
+	return notListeningError{fmt.Errorf("it did not listen on $PORT (%d) within %s, as the previous release did. If it needs longer, give it a health check. If it no longer serves, run `starling app stop` first",
+		m.mainPort(), m.driver.listenLimit())}
 }
 
 // listenLimit is how long a process without a health check may take to listen.
@@ -109,7 +109,7 @@ func (m *member) listensOnMainPort() error {
 	if m.forwarded() {
 		port = m.part.Goal.Deploy.Container.Port
 	}
-	return fmt.Errorf("its health check passes, but it does not listen on $PORT (%d), where its clients go", port)
+	return notListeningError{fmt.Errorf("its health check passes, but it does not listen on $PORT (%d), where its clients go", port)}
 }
 
 // noteServed remembers which processes of the running release listen on $PORT, and at which public port, because their successors must too.

@@ -112,23 +112,30 @@ func (g *group) start(spec *driver.Spec, parts []driver.Part, how startOptions) 
 // Conditions implements driver.Instance.
 func (g *group) Conditions() driver.Conditions { return slices.Clone(g.members) }
 
-// Status implements driver.Conditions. Remarks of healthier members are left out.
+// Status implements driver.Conditions.
 func (ms members) Status() (driver.Condition, string) {
+	now, problem := ms.Problem()
+	return now, problem.String()
+}
+
+// Problem implements driver.Conditions. Remarks of healthier members are left out.
+func (ms members) Problem() (driver.Condition, starling.Failure) {
 	rank := func(c driver.Condition) int {
 		return slices.Index([]driver.Condition{driver.Up, driver.Down, driver.Ended}, c)
 	}
 	worst := driver.Up
-	var reasons []string
+	var all starling.Failure
 	for _, m := range ms {
-		now, text := m.Status()
+		now, problem := m.Problem()
 		if rank(now) > rank(worst) {
-			worst, reasons = now, nil
+			worst, all = now, starling.Failure{}
 		}
-		if now == worst && text != "" {
-			reasons = append(reasons, driver.PartText(m.part.Name, text))
+		if now == worst {
+			problem.Summary = driver.PartText(m.part.Name, problem.Summary)
+			all = all.Join("; ", problem)
 		}
 	}
-	return worst, strings.Join(reasons, "; ")
+	return worst, all
 }
 
 // Cause implements driver.Conditions. It is the first code among the reasons that Status joins.

@@ -200,15 +200,21 @@ func (m *member) freePorts() {
 	})
 }
 
-// Status also considers the proxies in front of the process.
+// Status is Problem, with the reason as text.
 func (m *member) Status() (driver.Condition, string) {
-	now, text := m.service.Status()
+	now, problem := m.Problem()
+	return now, problem.String()
+}
+
+// Problem also considers the proxies in front of the process.
+func (m *member) Problem() (driver.Condition, starling.Failure) {
+	now, own := m.service.Problem()
 	if now == driver.Up && m.private != nil {
 		if problem := m.driver.proxies.health.problemOf(portList(m.part.Ports)); problem != "" {
-			return driver.Down, problem
+			return driver.Down, starling.Failure{Summary: problem}
 		}
 	}
-	return now, text
+	return now, own
 }
 
 // environment returns the process's variables. Behind a proxy it first chooses private ports.

@@ -137,7 +137,7 @@ func (m *member) awaitPrivateListener(ctx context.Context, p *proc.Process) erro
 	case err != nil:
 		return err
 	case len(groups) == 0:
-		return fmt.Errorf(`it did not listen on $PORT within %s, which switch = "proxy" requires`, listenTimeout)
+		return notListeningError{fmt.Errorf(`it did not listen on $PORT within %s, which switch = "proxy" requires`, listenTimeout)}
 	case m.check == nil:
 		m.setReadiness(p, ready)
 	default:

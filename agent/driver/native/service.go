@@ -245,7 +245,7 @@ func (s *service) run(ctx context.Context, p *proc.Process, err error) error {
 			if s.ports != nil {
 				s.ports.givenUp()
 			}
-			s.Set(driver.Ended, applog.WithOutput(fmt.Errorf("%w; gave up after %d restarts", err, turns.Made), s.last).Error())
+			s.SetError(driver.Ended, applog.WithOutput(fmt.Errorf("%w; gave up after %d restarts", err, turns.Made), s.last))
 			<-ctx.Done()
 			return nil
 		}
@@ -253,7 +253,7 @@ func (s *service) run(ctx context.Context, p *proc.Process, err error) error {
 			s.ports.crashed(pause)
 		}
 		s.log.Warn("the release exited unexpectedly; it will be restarted", "error", err, "in", pause)
-		s.Set(driver.Down, applog.WithOutput(fmt.Errorf("%w%s; restarting after %s", err, often, pause), s.last).Error())
+		s.SetError(driver.Down, applog.WithOutput(fmt.Errorf("%w%s; restarting after %s", err, often, pause), s.last))
 		if s.awaitRestart(ctx, pause) != nil {
 			return nil
 		}
@@ -287,7 +287,7 @@ func (s *service) track(p *proc.Process) {
 	s.began.Store(new(time.Now()))
 	s.runs.Store(p)
 	if p.Keeper != nil {
-		s.last.SetSource(p.LastLines)
+		s.last.SetSource(p.Excerpt)
 	}
 }
 
@@ -440,8 +440,7 @@ func (s *service) AwaitTrial(ctx context.Context) error {
 	}
 }
 
-// trialFailure adds the last output and the likely cause to the reason for a failed trial. The cause goes at the end,
-// which starling.Clip keeps.
+// trialFailure adds the last output and the likely cause to the reason for a failed trial.
 func (s *service) trialFailure(err error) error {
 	err = applog.WithOutput(err, s.last)
 	if err != nil && s.ports != nil {

@@ -36,7 +36,7 @@ func TestServiceThatIsGivenUpStaysDown(t *testing.T) {
 	if now != driver.Ended || !strings.Contains(reason, "gave up after 2 restarts") || !strings.Contains(reason, "exit status 5") {
 		t.Errorf("%d: %s", now, reason)
 	}
-	if n := strings.Count(out.Lines(), "run"); n != 3 {
+	if n := strings.Count(out.Excerpt().Text, "run"); n != 3 {
 		t.Errorf("it ran %d times", n)
 	}
 	s.Stop()
@@ -53,13 +53,13 @@ func TestStopSignal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testenv.Until(t, 30*time.Second, "it is ready", func() bool { return strings.Contains(out.Lines(), "ready") })
+	testenv.Until(t, 30*time.Second, "it is ready", func() bool { return strings.Contains(out.Excerpt().Text, "ready") })
 	s.Stop()
-	if !strings.Contains(out.Lines(), "interrupted") {
-		t.Errorf("output %q", out.Lines())
+	if !strings.Contains(out.Excerpt().Text, "interrupted") {
+		t.Errorf("output %q", out.Excerpt().Text)
 	}
-	if strings.Contains(log.Lines(), "stop_timeout") {
-		t.Errorf("a clean stop was logged as a kill: %s", log.Lines())
+	if strings.Contains(log.Excerpt().Text, "stop_timeout") {
+		t.Errorf("a clean stop was logged as a kill: %s", log.Excerpt().Text)
 	}
 }
 
@@ -75,11 +75,11 @@ func TestStopTimeoutKillsTheGroup(t *testing.T) {
 		t.Fatal(err)
 	}
 	var child int
-	testenv.Until(t, 30*time.Second, "the child is named", func() bool { n, _ := fmt.Sscanf(out.Lines(), "child %d", &child); return n == 1 })
+	testenv.Until(t, 30*time.Second, "the child is named", func() bool { n, _ := fmt.Sscanf(out.Excerpt().Text, "child %d", &child); return n == 1 })
 	s.Stop()
 	testenv.Until(t, 30*time.Second, "the child is gone", func() bool { return !testapp.Alive(child) })
-	if !strings.Contains(log.Lines(), "stop_timeout=100ms") {
-		t.Errorf("the kill was not logged: %q", log.Lines())
+	if !strings.Contains(log.Excerpt().Text, "stop_timeout=100ms") {
+		t.Errorf("the kill was not logged: %q", log.Excerpt().Text)
 	}
 }
 

@@ -54,11 +54,13 @@ func (s Style) AppStatus(app *starling.AppStatus, unheard []string) string {
 			if fact := d.Standing.Summary(); s.Terminal && fact != "" {
 				b.WriteString("    " + OneLine(fact) + "\n")
 			}
-			undo := d.RollbackReason
-			if s.Terminal && d.Standing.Output != "" {
-				undo, _, _ = starling.SplitReason(undo)
+			undo := automaticRollbackLine(d.RollbackReason)
+			if s.Terminal && d.Standing.Output != "" && undo != "" {
+				undo = "  " + OneLine(d.Standing.Undo) + "\n"
+			} else if !s.Terminal && d.Standing.Output != "" && d.Phase == starling.PhaseFailed {
+				b.WriteString("    error: " + OneLine(d.Standing.Output) + "\n")
 			}
-			for line := range strings.Lines(imageLine(d.Image, d.ImageDigest) + WatchLine(d.WatchedUntil) + automaticRollbackLine(undo) + suspicionLine(d.Suspicion)) {
+			for line := range strings.Lines(imageLine(d.Image, d.ImageDigest) + WatchLine(d.WatchedUntil) + undo + suspicionLine(d.Suspicion)) {
 				b.WriteString("  " + line)
 			}
 		}

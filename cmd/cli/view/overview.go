@@ -117,7 +117,7 @@ func ailmentSection(ailments []starling.Ailment, outdatedSecrets map[string][]st
 	for _, a := range ailments {
 		p := appProblem{app: a.App, region: a.Region, cause: "no reason was reported"}
 		if len(a.Samples) > 0 {
-			p.cause = OneLine(starling.Headline(a.Samples[0].Reason))
+			p.cause = OneLine(a.Samples[0].Failure().Headline())
 		}
 		if secrets := outdatedSecrets[a.App]; len(secrets) > 0 {
 			p.hint = outdatedSecretsText(a.App, secrets)

@@ -30,8 +30,8 @@ func (s Style) Ailments(all []starling.Ailment, now time.Time) string {
 		for _, a := range all {
 			example := ""
 			if len(a.Samples) > 0 {
-				reason := OneLine(a.Samples[0].Reason)
-				example = a.Samples[0].Node + ": " + s.choose(starling.Clip(reason, 400), reason)
+				f := &a.Samples[0]
+				example = f.Node + ": " + OneLine(s.choose(f.ReasonWithin(400), f.Reason))
 			}
 			row(a.App, a.Region, fmt.Sprintf("%d/%d", a.Machines, a.Targets), max(0, now.Sub(a.Since)).Truncate(time.Second), a.Deployment, example)
 		}

@@ -41,11 +41,12 @@ func (s Style) ExplainedResult(d *starling.Deployment, y *starling.Why, now time
 	standing, rollback := withLoggedError(d.Standing(), y), rollbackLines(d, "  ")
 	if s.Terminal && standing.Failure+standing.Output != "" && d.Phase.Terminal() {
 		machines, reason = s.failure(standing)+machines, ""
-		rollback, _, _ = starling.SplitReason(strings.TrimSuffix(rollback, "\n"))
-		rollback = strings.TrimPrefix(rollback+"\n", "\n")
+		if d.Rollback != nil {
+			rollback = rollbackReleaseLines(d, "  ") + automaticRollbackLine(d.Rollback.Undoing().Decision)
+		}
 	}
 	if s.Terminal && d.Phase == starling.PhaseFailed {
-		for line := range strings.Lines(EscapeControls(failedMachinesText(d.Machines.Samples, standing.Failure))) {
+		for line := range strings.Lines(EscapeControls(failedMachinesText(d.Machines.Samples, d.Standing().Failure != ""))) {
 			machines += "  " + line
 		}
 	}

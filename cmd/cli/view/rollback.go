@@ -20,17 +20,22 @@ func RollbackSubmitted(d *starling.Deployment) string {
 	return text + Warnings(d.Warnings)
 }
 
-// rollbackLines names the releases of a rollback and the deployments that it cancelled.
+// rollbackLines is rollbackReleaseLines, with the reason of an automatic rollback. It is empty for other deployments.
 func rollbackLines(d *starling.Deployment, indent string) string {
-	r := d.Rollback
-	if r == nil {
+	if d.Rollback == nil {
 		return ""
 	}
+	return rollbackReleaseLines(d, indent) + automaticRollbackLine(d.Rollback.Reason)
+}
+
+// rollbackReleaseLines names the releases of a rollback and the deployments that it cancelled.
+func rollbackReleaseLines(d *starling.Deployment, indent string) string {
+	r := d.Rollback
 	text := fmt.Sprintf("%srollback %s of %s from %s to %s\n", indent, d.ID, d.App, releaseLabel(r.From), releaseLabel(r.To))
 	if len(r.Cancelled) > 0 {
 		text += indent + "cancelled: " + strings.Join(r.Cancelled, ", ") + "\n"
 	}
-	return text + automaticRollbackLine(r.Reason)
+	return text
 }
 
 func releaseLabel(r starling.PlanRelease) string {

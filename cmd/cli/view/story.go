@@ -165,7 +165,7 @@ func (s *Story) Progress(p *starling.DeploymentProgress) []Line {
 	for _, a := range p.Ailments {
 		for _, f := range a.Samples {
 			if machine := f.Region + "/" + f.Node; !p.Phase.Terminal() {
-				out = append(out, s.once("ailing "+machine, p.At, s.words.choose("ailing", "unhealthy"), machine+": "+s.words.reasonLine(f.Reason))...)
+				out = append(out, s.once("ailing "+machine, p.At, s.words.choose("ailing", "unhealthy"), machine+": "+s.words.sampleLine(&f))...)
 			}
 		}
 	}
@@ -202,7 +202,7 @@ func (s *Story) failures(at time.Time, phase starling.Phase, samples []starling.
 		return nil
 	}
 	for _, f := range samples {
-		out = append(out, s.once("failed "+f.Region+"/"+f.Node+" "+f.Reason, at, "failed", fmt.Sprintf("%s/%s: %s", f.Region, f.Node, s.words.reasonLine(f.Reason)))...)
+		out = append(out, s.once("failed "+f.Region+"/"+f.Node+" "+f.Reason, at, "failed", fmt.Sprintf("%s/%s: %s", f.Region, f.Node, s.words.sampleLine(&f)))...)
 	}
 	return out
 }

@@ -28,6 +28,11 @@ func (s Style) reasonLine(reason string) string {
 	return OneLine(s.choose(reason, starling.Headline(reason)))
 }
 
+// sampleLine puts a machine's problem on one line.
+func (s Style) sampleLine(f *starling.FailureSample) string {
+	return OneLine(s.choose(f.Reason, f.Failure().Headline()))
+}
+
 // indented indents a reason's further lines on a terminal, so that an app's output is not taken for Starling's.
 func (s Style) indented(reason string) string {
 	return strings.ReplaceAll(reason, "\n", s.choose("\n", "\n    "))

@@ -16,7 +16,7 @@ func (s Style) Why(y *starling.Why) string {
 	}
 	reason, answer, brief := y.Reason, y.Answer, s.Terminal && concernsRelease(y)
 	if brief {
-		reason, answer = reasonWithoutSample(y), y.BriefAnswer()
+		reason, answer = y.Decision(), y.BriefAnswer()
 	}
 	if brief || s.Terminal && y.Timings == (starling.Timings{}) {
 		took = ""
@@ -37,15 +37,15 @@ func (s Style) Why(y *starling.Why) string {
 		b.WriteString("  reason: " + s.indented(reason) + "\n")
 	}
 	b.WriteString(s.fenceLine(y.Fence))
+	if leads && y.Phase.Terminal() && len(y.Ailments) == 0 {
+		answer = y.TerseAnswer()
+	}
 	for _, sentence := range answer {
-		if leads && y.Phase.Terminal() && len(y.Ailments) == 0 {
-			sentence, _, _ = starling.SplitReason(sentence)
-		}
 		b.WriteString("  " + OneLine(sentence) + "\n")
 	}
 	switch traffic := TrafficLines(y.Traffic); {
 	case brief:
-		return b.String() + startingAdvice(y) + traffic + failedMachinesText(y.Machines.Samples, y.Standing.Failure)
+		return b.String() + startingAdvice(y) + traffic + failedMachinesText(y.Machines.Samples, y.Standing.Failure != "")
 	case s.Terminal && !reachedRegions(y):
 		return b.String() + traffic + s.namedMachines(&y.Machines)
 	default:

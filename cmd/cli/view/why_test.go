@@ -115,7 +115,6 @@ func TestWhyOfAReleaseIsBriefOnATerminal(t *testing.T) {
 	wantParts(t, piped.Why(y), "  reason: crashed; its last output: cut\n  Long.\n")
 	y.Machines.Due, y.Machines.Samples = 4, y.Machines.Samples[:1]
 	wantText(t, startingAdvice(y), "")
-	wantText(t, reasonWithoutSample(y), y.Reason)
 	y.Machines.Due, y.Phase = 5, starling.PhaseFailed
 	wantText(t, startingAdvice(y), "")
 }

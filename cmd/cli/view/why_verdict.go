@@ -29,25 +29,14 @@ func startingAdvice(y *starling.Why) string {
 	return "  A failing health check is reported at its deadline. To see the app's output now: starling logs " + y.App + "\n"
 }
 
-// reasonWithoutSample leaves out the shortened output that failedMachinesText shows in full.
-func reasonWithoutSample(y *starling.Why) string {
-	reason, _, _ := starling.SplitReason(y.Reason)
-	for _, f := range y.Machines.Samples {
-		if _, _, hasOutput := starling.SplitReason(f.Reason); hasOutput {
-			return reason
-		}
-	}
-	return y.Reason
-}
-
 // withoutMinorDigits is withoutDigits, but keeps the status of a process or response.
 func withoutMinorDigits(text string) string { return withoutDigits(text) + statusRE.FindString(text) }
 
-// failedMachinesText groups machines whose reasons differ only in times or process IDs, and does not repeat the failure that is shown.
-func failedMachinesText(samples []starling.FailureSample, shown string) string {
+// failedMachinesText groups machines whose reasons differ only in times or process IDs, and does not repeat the first if it is shown.
+func failedMachinesText(samples []starling.FailureSample, firstShown bool) string {
 	var b strings.Builder
 	for _, g := range groupBy(samples, func(f starling.FailureSample) string { return withoutMinorDigits(f.Reason) }) {
-		if machine := g[0].Region + "/" + g[0].Node + ": "; !strings.HasPrefix(shown, machine) {
+		if machine := g[0].Region + "/" + g[0].Node + ": "; !firstShown || g[0] != samples[0] {
 			fmt.Fprintf(&b, "failed: %s%s\n", machine, strings.ReplaceAll(g[0].Reason, "\n", "\n    "))
 		}
 		if others := Distinct(g[1:], func(f starling.FailureSample) string { return f.Region + "/" + f.Node }); len(others) > 0 {

@@ -179,7 +179,7 @@ func faultCode(f starling.NodeFault) int { return max(0, slices.Index(wordFaults
 
 // sampleOf returns a machine's reason with its codes.
 func sampleOf(region string, r *starling.MachineReport) starling.FailureSample {
-	return starling.FailureSample{Node: r.Node, Region: region, Reason: r.Reason, Cause: r.Cause, Previous: r.Previous}
+	return starling.FailureSample{Node: r.Node, Region: region, Reason: r.Reason, Parts: r.Parts, Cause: r.Cause, Previous: r.Previous}
 }
 
 // sampleWithFault also names the machine's fault, if any, before the error.

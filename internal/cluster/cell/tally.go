@@ -203,7 +203,8 @@ func (a *appTally) sumServing(e *entry, addr string) {
 
 // clean bounds what a machine says: nonsense must not spoil the sums.
 func clean(r *starling.MachineReport) {
-	r.Reason, r.Cause = starling.Clip(r.Reason, starling.MaxReasonBytes), ClipCode(r.Cause)
+	r.Reason, r.Parts = starling.ClipReason(r.Reason, r.Parts, starling.MaxReasonBytes)
+	r.Cause = ClipCode(r.Cause)
 	r.Remark = starling.Remark{Cause: ClipCode(r.Remark.Cause), Text: starling.Clip(r.Remark.Text, starling.MaxRemarkBytes)}
 	r.Kept = r.Kept[:min(len(r.Kept), maxKeptPerApp)]
 	var plain []starling.Distrust

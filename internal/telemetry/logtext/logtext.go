@@ -10,8 +10,8 @@ import (
 var (
 	colourRE   = regexp.MustCompile(`\x1b\[[0-9;:]*[mK]|\x1b\(B`) // grep and tput add the other two to each colour
 	npmUsageRE = regexp.MustCompile(`(?s)npm (?:error|ERR!) Usage:.*?Run "npm help.*?(?:\n|$)`)
-	// noiseRE matches empty lines, stack frames outside the app's own code, and the routine messages of package managers.
-	noiseRE = regexp.MustCompile(`^\s*$|^\s+at .*(?:\bnode:|/node_modules/)|^go: downloading |^Progress: resolved |^npm (?:notice|(?:error|ERR!)(?: *$| A complete log))`)
+	// noiseRE matches empty lines, stack frames outside the app's own code, unset properties of Node.js errors, and the routine messages of package managers.
+	noiseRE = regexp.MustCompile(`^\s*$|^\s+at .*(?:\bnode:|/node_modules/)|^\s+\w+: undefined,?$|^go: downloading |^Progress: resolved |^npm (?:notice|(?:error|ERR!)(?: *$| A complete log))`)
 )
 
 // WithoutColours removes the escape sequences that set a terminal's colours.
@@ -32,6 +32,9 @@ func Mask(secrets *strings.Replacer, text string) string {
 	}
 	return b.String()
 }
+
+// IsNoise reports whether a line never explains a failure.
+func IsNoise(line string) bool { return noiseRE.MatchString(line) }
 
 // LastLines returns up to n lines from the end of text, without those that never explain a failure.
 func LastLines(text string, n int) string {

@@ -25,8 +25,7 @@ func RankOf(line []byte) Rank {
 	if len(line) < len("error") {
 		return RankNoise
 	}
-	exception := containsAny(line, "Error: ", "Error [", "Exception: ", "panic: ", "panic serving", "fatal error: ") ||
-		line[len(line)-1] == ')' && containsAny(line, ":in ") // Ruby
+	exception := containsAny(line, "Error: ", "Error [", "Exception: ", "panic: ", "panic serving", "fatal error: ") || isRubyError(line)
 	indented := line[0] == '\t' || line[0] == ' ' && line[1] == ' '
 	switch {
 	case exception && indented:
@@ -52,6 +51,21 @@ func RankOf(line []byte) Rank {
 		return RankProblem
 	}
 	return RankOrdinary
+}
+
+// IsFrame reports whether a line is a stack frame of Node.js, Java or .NET.
+func IsFrame(line []byte) bool {
+	text := bytes.TrimLeft(line, " \t")
+	return len(text) < len(line) && bytes.HasPrefix(text, []byte("at "))
+}
+
+// NamesCause reports whether an error is the cause of the one before it, as Java, Node.js and Ruby print them. Python prints a cause first.
+func NamesCause(line []byte) bool {
+	return containsAny(line, "Caused by: ", "[cause]: ") || isRubyError(line)
+}
+
+func isRubyError(line []byte) bool {
+	return bytes.HasSuffix(line, []byte(")")) && containsAny(line, ":in ")
 }
 
 func containsAny(line []byte, words ...string) bool {

@@ -42,12 +42,13 @@ type ServingRegion struct {
 type Fault struct {
 	ErrorRate               float64
 	Crashed, Failed, Ailing bool
-	Reason                  string             // of Failed and Ailing; empty: "out of memory"
-	Cause                   starling.Cause     // the code of Reason
-	Previous                bool               // as in MachineReport
-	Stays                   bool               // the switch to the next release does not finish
-	Machine                 starling.NodeFault // the cause of Failed
-	Down                    bool               // the machine is awaited again
+	Reason                  string               // of Failed and Ailing; empty: "out of memory"
+	Cause                   starling.Cause       // the code of Reason
+	Parts                   starling.ReasonParts // of Reason
+	Previous                bool                 // as in MachineReport
+	Stays                   bool                 // the switch to the next release does not finish
+	Machine                 starling.NodeFault   // the cause of Failed
+	Down                    bool                 // the machine is awaited again
 	Stability               starling.Stability
 }
 
@@ -231,6 +232,7 @@ func (s *Serving) serve(r *ServingRegion, m *servingMachine, g *starling.Goal) s
 	report.Running, report.RunningDeployment = m.running.Artifact, m.running.Deployment
 	if report.Ailing = f.Ailing; f.Failed || f.Ailing {
 		report.Reason, report.Cause, report.Previous = cmp.Or(f.Reason, "out of memory"), f.Cause, f.Previous
+		report.Parts = f.Parts
 	}
 	if f.Failed && report.State == starling.MachineHealthy {
 		report.State, report.Fault = starling.MachineFailed, f.Machine

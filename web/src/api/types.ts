@@ -91,6 +91,7 @@ export interface Deployment extends Brought {
   id: string; app: string; home: string; sha: string; artifact: string; rollback_of?: string
   priority: number; rebuild?: boolean; actor: string; spec: AppSpec; generation: Generation
   reverted_by?: string; rollback?: { reason?: string }
+  ending?: { decision: string; sampled?: boolean } // of a reason that quotes machines
   verdicts?: MetricVerdict[]; ignore_metrics?: { by: string; reason: string }
   phase: Phase; reason: string; created_at: string; deadline: string; ended_at?: string; phase_at: string
   attempt: number; worker?: string; cache_hit: boolean; sandboxed: boolean; reverted_to?: string; unreachable_regions?: string[]

@@ -134,8 +134,7 @@ function Heading({ d }: { d: Deployment }): VNode {
 }
 
 function Ending({ d, decision }: { d: Deployment; decision?: string | undefined }): VNode {
-  const first = d.machines.samples?.[0] // until the decision has been fetched
-  const [reason, ...output] = (decision ?? (first ? d.reason.split(`: ${first.region}/${first.node}: `)[0]! : d.reason)).split('\n')
+  const [reason, ...output] = (decision ?? (d.ending?.sampled ? d.ending.decision : d.reason)).split('\n')
   const back = list.value.find((o) => o.app === d.app && o.artifact === d.reverted_to && o.phase === 'succeeded' && o.created_at < d.created_at)
   return (
     <div class="ending" role="status">
@@ -153,7 +152,7 @@ const kindOf = (reason: string): string => reason.replaceAll(/(?<!(exit status|a
 function Failing({ d, standing }: { d: Deployment; standing: Why['standing'] }): VNode | null {
   const all = d.machines.samples ?? []
   if (d.phase !== 'failed' && all.length === 0) return null
-  const first = all.find((s) => standing?.failure?.startsWith(`${s.region}/${s.node}: `))
+  const first = standing?.failure ? all[0] : undefined
   const alike = all.filter((s) => first && kindOf(s.reason) === kindOf(first.reason))
   const samples = all.filter((s) => !alike.includes(s))
   const more = d.machines.failed - all.length
