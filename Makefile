@@ -88,7 +88,8 @@ web: ## Build: Build the web page into web/dist
 
 # The page in a real Chromium against a real `starling dev`. SCREENSHOTS=docs/ui renews the pictures there.
 test-web: tools build ## Integration: Test the web page in Chromium
-	@packaging/need.sh node:nodejs npm chromium
+	@packaging/need.sh node:nodejs npm chromium python3 ruby javac:default-jdk-headless script:bsdutils
+	@ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || packaging/need.sh postgresql
 	@packaging/page.sh --must
 	node --test --test-reporter=spec --test-concurrency=$(if $(STARLING_MEASURE),1,3) web/test/*.test.mjs
 
