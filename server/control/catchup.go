@@ -148,7 +148,7 @@ func (c *Deciding) regionSwitched() outcome {
 		}
 	case t.tooManyFailed():
 		c.summed = &t // for the record
-		return fail(ending{starling.CauseMachines, t.failedReason()})
+		return fail(t.failedEnding())
 	case r.Counts.Settled() && (r.Counts.Target > 0 || r.Counts.Absent == 0):
 		return pass()
 	}

@@ -12,7 +12,7 @@ import (
 
 func (c *Deciding) fewFailed() outcome {
 	if t, wave := c.sum(), c.wave(); t.tooManyFailed() || t.current && wave.allFailed() {
-		return fail(ending{starling.CauseMachines, t.failedReason()})
+		return fail(t.failedEnding())
 	}
 	return pass()
 }
@@ -20,7 +20,7 @@ func (c *Deciding) fewFailed() outcome {
 // someHealthy fails a rollout in which max_failed has let all machines fail.
 func (c *Deciding) someHealthy() outcome {
 	if t := c.sum(); c.stepSettled() && c.lastStep() && t.counts.Healthy == 0 && t.counts.Target > 0 {
-		return fail(ending{starling.CauseMachines, t.failedReason()})
+		return fail(t.failedEnding())
 	}
 	return pass()
 }
@@ -115,7 +115,7 @@ func troubleOf(r Report) (text string) {
 	if a := r.Ailing; a != nil {
 		text += fmt.Sprintf(", %d no longer healthy", a.Machines)
 		if len(a.Samples) > 0 {
-			text += fmt.Sprintf(" (%s: %s)", a.Samples[0].Node, starling.Clip(strings.Join(strings.Fields(a.Samples[0].Reason), " "), 300))
+			text += fmt.Sprintf(" (%s: %s)", a.Samples[0].Node, strings.Join(strings.Fields(a.Samples[0].ReasonWithin(300)), " "))
 		}
 	}
 	return text
@@ -207,7 +207,7 @@ func slowest(all []starling.SlowMachine) string {
 func failed(all []starling.FailureSample) string {
 	var names []string
 	for _, f := range all {
-		names = append(names, fmt.Sprintf("%s: %s", f.Node, starling.Clip(f.Reason, 200)))
+		names = append(names, fmt.Sprintf("%s: %s", f.Node, f.ReasonWithin(200)))
 	}
 	if len(names) == 0 {
 		return ""

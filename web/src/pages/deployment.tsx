@@ -135,7 +135,7 @@ function Heading({ d }: { d: Deployment }): VNode {
 }
 
 function Ending({ d, decision }: { d: Deployment; decision?: string | undefined }): VNode {
-  const [reason, ...output] = (decision ?? (d.standing?.failure ? d.standing.reason ?? '' : d.reason)).split('\n')
+  const [reason, ...output] = (decision ?? (d.ending?.sampled ? d.ending.decision : d.reason)).split('\n')
   const back = list.value.find((o) => o.app === d.app && o.artifact === d.reverted_to && o.phase === 'succeeded' && o.created_at < d.created_at)
   return (
     <div class="ending" role="status">
