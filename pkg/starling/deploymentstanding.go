@@ -8,7 +8,7 @@ import (
 
 // DeploymentStanding says what holds a deployment, why it ended and what undid it. Its texts are for people.
 type DeploymentStanding struct {
-	Hold    string `json:"hold,omitempty" doc:"What an unfinished deployment waits for: a person, or the end of a freeze"`
+	Hold    string `json:"hold,omitempty" doc:"What an unfinished deployment waits for: a person, a repair, or the end of a freeze"`
 	Output  string `json:"output,omitempty" doc:"What the app printed on the machine that failed, its error first. […] marks lines that were left out"`
 	Failure string `json:"failure,omitempty" doc:"What that machine saw, with advice on further lines"`
 	Reason  string `json:"reason,omitempty" doc:"Why the deployment ended"`
@@ -21,14 +21,7 @@ var quotedPageRE = regexp.MustCompile(`: "\s*<(\\.|[^"\\\n])*"`)
 
 // Standing is the one account of a deployment that all screens show.
 func (d *Deployment) Standing() DeploymentStanding {
-	s := DeploymentStanding{Reason: d.Reason}
-	switch {
-	case d.Phase.Terminal():
-	case d.Paused:
-		s.Hold = "paused until you run `starling resume " + d.ID + "`"
-	case d.Phase == PhaseAwaitingApproval:
-		s.Hold = "waits for `starling approve " + d.ID + "`"
-	}
+	s := DeploymentStanding{Reason: d.Reason, Hold: d.hold()}
 	if d.RevertedBy != "" {
 		s.Undo = "failed while watched, which started rollback " + d.RevertedBy
 	} else if d.IsAutomaticRollback() {

@@ -2,6 +2,7 @@ package starling
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -52,4 +53,23 @@ func FindWait(waits []Wait, kind string) Wait {
 		return waits[i]
 	}
 	return Wait{}
+}
+
+// hold words the blocked waits. Pauses and approvals are in the record, so a server that is not the leader knows them too.
+func (d *Deployment) hold() string {
+	var all []string
+	switch {
+	case d.Phase.Terminal():
+		return ""
+	case d.Paused:
+		all = append(all, "paused until you run `starling resume "+d.ID+"`")
+	case d.Phase == PhaseAwaitingApproval:
+		all = append(all, "waits for `starling approve "+d.ID+"`")
+	}
+	for _, w := range d.Waits {
+		if w.Blocked && w.Kind != WaitPaused && w.Kind != WaitApproval {
+			all = append(all, w.Text)
+		}
+	}
+	return strings.Join(all, "; ")
 }

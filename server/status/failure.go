@@ -23,13 +23,13 @@ const (
 	maxExcerptLineBytes = 400
 )
 
-// standingOf adds a freeze, which only the home's leader evaluates.
+// standingOf adds the waits that only the home's leader knows.
 func (s *Service) standingOf(d *starling.Deployment) starling.DeploymentStanding {
-	standing := d.Standing()
-	if t := s.replica.LeaderTerm(); t != nil && !d.Phase.Terminal() && d.Home == s.replica.Region {
-		standing.Hold = strings.Trim(standing.Hold+"; "+t.State.Frozen(s.replica.View(), d, t.Now()), "; ")
+	if t := s.replica.LeaderTerm(); t != nil && !d.Phase.Terminal() && d.Home == s.replica.Region && d.Waits == nil {
+		d = new(*d)
+		d.Waits = t.State.Waits(s.replica.View(), t.Now())(d)
 	}
-	return standing
+	return d.Standing()
 }
 
 // explainFailure adds the progress of a revert and the app's error message, if d has failed or is an automatic rollback.

@@ -219,13 +219,13 @@ function progress(p: Progress): void {
   const d = deployments.value.get(p.deployment)
   if (!d || terminal(d.phase)) return
   const { phase, phase_at, wave, machines, bytes, ends_at = '' } = p
-  put([{ ...d, phase, phase_at, wave, machines, bytes, ends_at, paused: p.paused ?? false, reason: p.reason ?? d.reason, worker: p.worker ?? d.worker ?? '' }])
+  put([{ ...d, phase, phase_at, wave, machines, bytes, ends_at, waits: p.waits ?? [], paused: p.paused ?? false, reason: p.reason ?? d.reason, worker: p.worker ?? d.worker ?? '' }])
 }
 
 // withCounts adds the last progress to a record. A list has old counts, a slow read may too, and the stream repeats nothing.
 function withCounts(d: Deployment): Deployment {
   const p = counted.get(d.id)
-  return p?.phase === d.phase ? { ...d, machines: p.machines, bytes: p.bytes, ends_at: p.ends_at ?? '' } : d
+  return p?.phase === d.phase ? { ...d, machines: p.machines, bytes: p.bytes, ends_at: p.ends_at ?? '', waits: p.waits ?? [] } : d
 }
 
 let pending = new Set<string>()

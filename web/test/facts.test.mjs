@@ -183,6 +183,17 @@ void describe('while all machines answer', { concurrency: 4, timeout }, () => {
     })
   })
 
+  void test('an open page follows a freeze, and a hotfix that passes the frozen deployment', async (t) => {
+    const repo = s.repo('payroll')
+    const freeze = [{ name: 'audit', from: new Date(Date.now() - 60_000).toISOString(), until: new Date(Date.now() + 3_600_000).toISOString() }]
+    await s.apply(repo, 'payroll', { strategy: { freeze } })
+    const frozen = await s.deploy({ app: 'payroll', sha: repo.commit('Pay weekly') }, 'staging')
+    const page = await s.visit(t, `/deployments/${frozen.id}`)
+    await shows(page, 'frozen', async () => assert.match(await textOf(page.locator('main')), /frozen.*Blocked by a freeze.*frozen by audit until/s))
+    const hotfix = await s.deploy({ app: 'payroll', sha: repo.commit('Pay at all'), ignore_freeze: true })
+    await shows(page, 'passed', async () => assert.match(await textOf(page.locator('.ending')), new RegExp(`undo deployment ${hotfix.id}`)))
+  })
+
   void test('no approval is offered during a pause or a freeze', async (t) => {
     const repo = s.repo('ledger')
     await s.apply(repo, 'ledger', { strategy: { approval: true } })

@@ -110,6 +110,8 @@ export interface Deployment extends Brought {
 export interface RegionWhy extends Placing {
   heard: boolean; silent_ms: number; bytes: Bytes; target: number; staged: number; healthy: number; failed: number
 }
+/** A condition that a deployment does not meet yet, as its leader has evaluated it. */
+export interface Wait { kind: string; text: string; subject?: string; command?: string; blocked?: boolean; later?: boolean }
 export interface Standing { hold?: string; output?: string; failure?: string; reason?: string; undo?: string }
 export interface Revert { from: string; to: string; machines: number }
 export interface Why {
@@ -154,7 +156,7 @@ export interface Change {
 /** How a deployment under way stands, told beside the changes. */
 export interface Progress {
   deployment: string; app: string; phase: Phase; phase_at: string; attempt?: number; worker?: string
-  wave: number; paused?: boolean; reason?: string; machines: Counts; bytes: Bytes; ends_at?: string; at: string; ailments?: Ailment[]
+  wave: number; paused?: boolean; reason?: string; machines: Counts; bytes: Bytes; ends_at?: string; at: string; ailments?: Ailment[]; waits?: Wait[]
 }
 
 export const terminal = (p: Phase): boolean => p === 'succeeded' || p === 'failed' || p === 'cancelled'

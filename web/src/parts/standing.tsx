@@ -1,22 +1,26 @@
 import type { VNode } from 'preact'
-import { terminal, type Phase, type Standing } from '../api/types'
+import { terminal, type Phase, type Standing, type Wait } from '../api/types'
 import { PhaseBadge, PhaseIcon } from './phase'
 import { withCode } from './warnings'
 
 /** What every list knows of a deployment. */
-export interface Listed { phase: Phase; paused?: boolean; frozen?: string; reverted_by?: string; standing?: Standing }
+export interface Listed { phase: Phase; paused?: boolean; frozen?: string; reverted_by?: string; standing?: Standing; waits?: Wait[] }
 
 /** outcomeOf is the phase, except that a deployment whose release a watch has rolled back counts as failed. */
 export const outcomeOf = (d: Listed): Phase => (d.reverted_by ? 'failed' : d.phase)
 
+/** holdOf prefers the waits, which the stream keeps up to date. */
+const holdOf = (d: Listed): string | undefined => (d.waits ? d.waits.filter((w) => w.blocked).map((w) => w.text).join('; ') || undefined : d.standing?.hold ?? d.frozen)
+
 /** noteOf says what holds a deployment, or what has undone it. A record's phase can be newer than its standing. */
-const noteOf = (d: Listed): string | undefined => (terminal(d.phase) ? d.standing?.undo : d.standing?.hold ?? d.frozen ?? d.standing?.undo)
+const noteOf = (d: Listed): string | undefined => (terminal(d.phase) ? d.standing?.undo : holdOf(d) ?? d.standing?.undo)
 
 /** How a deployment stands, in a word or two. Every page shows deployments with it. */
 export function StandingBadge({ d, large = false }: { d: Listed; large?: boolean }): VNode {
   const under = !terminal(d.phase)
-  const held = under && d.phase !== 'awaiting_approval' && Boolean(d.standing?.hold)
-  const mark = !under ? '' : d.paused ? 'paused' : d.frozen ? 'frozen' : held ? 'held' : ''
+  const held = under && d.phase !== 'awaiting_approval' && holdOf(d) !== undefined
+  const frozen = d.waits ? d.waits.some((w) => w.kind === 'freeze') : Boolean(d.frozen)
+  const mark = !under ? '' : d.paused ? 'paused' : frozen ? 'frozen' : held ? 'held' : ''
   return (
     <span title={noteOf(d)}>
       {d.reverted_by

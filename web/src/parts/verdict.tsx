@@ -50,7 +50,8 @@ function judge(d: Deployment, why: Why | null, ailing: Ailment[]): [tone: string
   if (silent.length > 0) return ['warn', `No report from ${silent.join(', ')}`, doing(d)]
   if (c.target === 0 && c.absent > 0) return ['warn', 'Waiting for machines', 'all are absent']
   if (d.phase === 'awaiting_approval') return ['warn', 'Awaiting approval', doing(d)]
-  if (why?.answer?.some((s) => s.includes('--ignore-freeze'))) return ['warn', 'Blocked by a freeze', doing(d)]
+  const blocked = d.waits?.find((w) => w.blocked)
+  if (blocked) return ['warn', blocked.kind === 'freeze' ? 'Blocked by a freeze' : 'Held', doing(d)]
   return d.phase === 'queued' ? ['', 'Queued', doing(d)] : ['good', 'On track', doing(d)]
 }
 
