@@ -80,7 +80,7 @@ func phaseEvent(d time.Duration, phase starling.Phase, detail string) starling.E
 func rolloutProgress(d time.Duration) *starling.DeploymentProgress {
 	return &starling.DeploymentProgress{
 		Deployment: "d-1", App: "shop", Phase: starling.PhaseRollingOut, CreatedAt: submittedAt, Deadline: after(30 * time.Minute), At: after(d),
-		Attempt: 1, Worker: "w1", Waves: 2, Step: "wave 1 of 2", EndsAt: after(d + 45*time.Second), Obstacle: "us/m4 has not reported",
+		Attempt: 1, Worker: "w1", Waves: 2, Step: "wave 1 of 2", EndsAt: after(d + 45*time.Second), Waits: []starling.Wait{{Kind: starling.WaitWorker, Text: "us/m4 has not reported", Blocked: true}},
 		Machines: starling.Counts{Target: 6, Staged: 5, Healthy: 1, Absent: 1, AbsentSamples: []starling.MachineName{{Region: "us", Node: "m6"}}},
 		Ailments: ailments()[:1],
 		Regions: []starling.RegionProgress{
