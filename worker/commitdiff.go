@@ -11,16 +11,11 @@ import (
 
 // diffCommits answers rpc.Look.Diff.
 func (w *Worker) diffCommits(ctx context.Context, q *rpc.Look) (*starling.CommitDiff, error) {
-	if err := checkRepoURL(q.Git, w.cfg.AllowFileRepos); err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeoutCause(ctx, queryTimeout, fmt.Errorf("git took longer than %s", queryTimeout))
-	defer cancel()
-	unlock, err := w.awaitQueryTurn(ctx, q.Git)
+	ctx, end, err := w.beginQuery(ctx, q.Git)
 	if err != nil {
 		return nil, err
 	}
-	defer unlock()
+	defer end()
 	return w.mirrors.forApp(q.App).diff(ctx, q.Git, q.SHAs[0], q.SHAs[1])
 }
 

@@ -11,16 +11,11 @@ import (
 
 // compareCommits answers rpc.Look.Compare.
 func (w *Worker) compareCommits(ctx context.Context, q *rpc.Look) ([]bool, error) {
-	if err := checkRepoURL(q.Git, w.cfg.AllowFileRepos); err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithTimeoutCause(ctx, queryTimeout, fmt.Errorf("git took longer than %s", queryTimeout))
-	defer cancel()
-	unlock, err := w.awaitQueryTurn(ctx, q.Git)
+	ctx, end, err := w.beginQuery(ctx, q.Git)
 	if err != nil {
 		return nil, err
 	}
-	defer unlock()
+	defer end()
 	answers := make([]bool, len(q.Compare))
 	for i, pair := range q.Compare {
 		answers[i], err = w.mirrors.forApp(q.App).precedes(ctx, q.Git, pair.Older.Commit, pair.Newer.Commit)

@@ -95,24 +95,27 @@ func (w *Worker) answerLook(ctx context.Context, q *rpc.Look) {
 	}
 }
 
-// awaitQueryTurn keeps one slow repository from occupying every query slot.
-func (w *Worker) awaitQueryTurn(ctx context.Context, repo string) (unlock func(), _ error) {
+// beginQuery waits for the repository's turn, so that a slow one does not occupy every query slot, and limits the query's time.
+func (w *Worker) beginQuery(ctx context.Context, repo string) (_ context.Context, end func(), _ error) {
+	if err := checkRepoURL(repo, w.cfg.AllowFileRepos); err != nil {
+		return nil, nil, err
+	}
 	turn, done := context.WithTimeoutCause(ctx, queryLockTimeout, errors.New("the worker is still fetching from the repository: try again"))
 	defer done()
-	return w.mirrors.locks.lock(turn, "look at "+repo)
+	unlock, err := w.mirrors.locks.lock(turn, "look at "+repo)
+	if err != nil {
+		return nil, nil, err
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, queryTimeout, fmt.Errorf("git took longer than %s", queryTimeout))
+	return ctx, func() { cancel(); unlock() }, nil
 }
 
 func (w *Worker) look(ctx context.Context, q *rpc.Look) (found starling.Repository, err error) {
-	if err := checkRepoURL(q.Git, w.cfg.AllowFileRepos); err != nil {
-		return found, err
-	}
-	unlock, err := w.awaitQueryTurn(ctx, q.Git)
+	ctx, end, err := w.beginQuery(ctx, q.Git)
 	if err != nil {
 		return found, err
 	}
-	defer unlock()
-	ctx, cancel := context.WithTimeoutCause(ctx, queryTimeout, fmt.Errorf("git took longer than %s", queryTimeout))
-	defer cancel()
+	defer end()
 	if len(q.SHAs) == 0 {
 		return w.mirrors.forApp(q.App).browse(ctx, q.Git, q.Ref)
 	}

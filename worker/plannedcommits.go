@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -10,19 +9,14 @@ import (
 
 // plannedCommits answers rpc.Look.Replaces.
 func (w *Worker) plannedCommits(ctx context.Context, q *rpc.Look) (*starling.CommitLog, error) {
-	if err := checkRepoURL(q.Git, w.cfg.AllowFileRepos); err != nil {
-		return nil, err
-	}
 	if err := starling.CheckSHA(q.Replaces); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeoutCause(ctx, queryTimeout, fmt.Errorf("git took longer than %s", queryTimeout))
-	defer cancel()
-	unlock, err := w.awaitQueryTurn(ctx, q.Git)
+	ctx, end, err := w.beginQuery(ctx, q.Git)
 	if err != nil {
 		return nil, err
 	}
-	defer unlock()
+	defer end()
 	m := w.mirrors.forApp(q.App)
 	id, err := m.resolve(ctx, q.Git, q.Ref, newBuildLog())
 	if err != nil {
