@@ -140,8 +140,7 @@ func (t *tx) supersede(d *starling.Deployment) error {
 	for _, part := range []byte{laneQueued, laneHeld} {
 		rows := collect(scan[starling.Deployment](t.reader, tableDeployments, byLane, newKey().str(d.App).byte(part)))
 		for _, r := range rows {
-			hotfix := t.meta.Level >= LevelPass && r.rec.IgnoreFreeze != nil && d.IgnoreFreeze == nil && d.Order == ""
-			if r.rec.Priority > d.Priority || hotfix {
+			if r.rec.Priority > d.Priority {
 				continue
 			}
 			old := *r.rec

@@ -14,7 +14,7 @@ const (
 	TypePassEnd Type = "deployment.pass_end"
 )
 
-// LevelPass covers both commands, and the rule that a submission does not supersede a hotfix.
+// LevelPass covers both commands.
 const LevelPass = 10
 
 // Pass lets deployment By go before the held one, and before the older ones in the queue. A held one that is rolling out
@@ -73,8 +73,8 @@ func (t *tx) setAside(r *row[starling.Deployment], urgent *starling.Deployment, 
 			return err
 		}
 	case d.Phase != starling.PhaseQueued && d.Phase != starling.PhaseBuilding:
-		if g, err := t.goalOf(&d); err == nil { // machines stop staging it
-			t.keepAutomaticRollback(d.App)
+		// Machines stop staging it. If they do not all run the newest release, a revert would switch some, so the goal stays.
+		if g, err := t.goalOf(&d); err == nil && g.rec.FollowsRelease {
 			t.revert(new(d), g)
 		}
 		approvals := d.Approvals
@@ -93,6 +93,14 @@ func (t *tx) setAside(r *row[starling.Deployment], urgent *starling.Deployment, 
 	t.emitFor(starling.EventDeploymentPassed, &d, detail)
 	t.emitFor(starling.EventDeploymentPassed, urgent, detail)
 	return nil
+}
+
+// reclaimGoal gives d the generation of a goal that it has left behind when it was passed, so that its end takes that back.
+func (t *tx) reclaimGoal(d *starling.Deployment) {
+	g := get[starling.Goal](t.reader, tableGoals, byID, strKey(d.App))
+	if g != nil && g.mod != 0 && g.rec.Deployment == d.ID && d.Generation.IsZero() && !g.rec.Stage.AtLeast(starling.StageActivate) {
+		d.Generation = g.rec.Generation
+	}
 }
 
 // keepsRelease reports whether a deployment that was submitted before d is still wanted after it.

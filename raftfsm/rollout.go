@@ -268,6 +268,7 @@ func (t *tx) end(d *starling.Deployment, to starling.Phase, reason string) error
 	if d.IsBuild() && to == starling.PhaseCancelled {
 		t.unstage(d)
 	}
+	t.reclaimGoal(d)
 	var goal starling.Generation // that replaces d's
 	if g, err := t.goalOf(d); err == nil {
 		s := &d.Spec.Deploy.Strategy

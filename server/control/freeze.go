@@ -15,7 +15,7 @@ func (c *Deciding) notFrozen() outcome {
 	if app, ok := c.View.App(d.App); ok && d.ID != "" { // a plan has the file that is about to be applied
 		freezes = app.Deploy.Strategy.Freeze
 	}
-	if len(freezes) == 0 || d.IgnoreFreeze != nil || d.RollbackOf != "" || d.Order != "" || d.IsBuild() {
+	if len(freezes) == 0 || ignoresFreezes(d) {
 		return pass()
 	}
 	if _, more := d.NextStep(); !more && d.Phase == starling.PhaseRollingOut {
@@ -37,6 +37,10 @@ func (c *Deciding) notFrozen() outcome {
 		return out
 	}
 	return waitFor(w)
+}
+
+func ignoresFreezes(d *starling.Deployment) bool {
+	return d.IgnoreFreeze != nil || d.Kind() != starling.KindDeploy
 }
 
 // firstWaveNotFrozen lets a deployment reach its approval during a freeze, which then holds the approval.

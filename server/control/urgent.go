@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -47,13 +48,25 @@ func passes(v raftfsm.View, o *Observations, active []*starling.Deployment) (out
 }
 
 func mayPass(v raftfsm.View, d *starling.Deployment) bool {
-	if d.Order == starling.OrderStart {
-		if _, runs := Running(v, d.App); runs {
-			return false // it can only fail
-		}
-	}
 	ordinary := compareUrgency(d, &starling.Deployment{}) <= 0
-	return !ordinary && d.PassedBy == "" && !d.Paused && !d.IsBuild() && d.Order != starling.OrderCatchUp
+	return !ordinary && d.PassedBy == "" && !d.Paused && !d.IsBuild() && orderApplies(v, d)
+}
+
+// orderApplies is false for an order that would fail without the deployments before it.
+func orderApplies(v raftfsm.View, d *starling.Deployment) bool {
+	rel, runs := Running(v, d.App)
+	switch d.Order {
+	case starling.OrderCatchUp:
+		return false
+	case starling.OrderStart:
+		return !runs
+	case starling.OrderStop:
+		return runs || rel == nil
+	case starling.OrderRestart:
+		g, ok := v.Goal(d.App)
+		return runs && ok && (g.FollowsRelease || g.Artifact == rel.Artifact)
+	}
+	return true
 }
 
 // nextPass finds a held deployment that is in the way of an urgent one, or that would undo it later.
@@ -61,25 +74,28 @@ func nextPass(v raftfsm.View, o *Observations, urgent *starling.Deployment) (raf
 	queue := v.ActiveOf(urgent.App)
 	own := slices.Index(queue, urgent)
 	for i, d := range queue {
-		if i > own && !d.CreatedAt.Before(urgent.CreatedAt) || compareUrgency(urgent, d) <= 0 {
+		if i > own && !d.CreatedAt.Before(urgent.CreatedAt) {
 			continue
 		}
-		if hold := (&Deciding{View: v, Obs: o, Dep: d}).hold(); yields(d, hold) {
+		if hold := (&Deciding{View: v, Obs: o, Dep: d}).hold(); yields(d, hold, urgent) {
 			return raftfsm.Pass{ID: d.ID, Phase: d.Phase, Hold: hold.Text, By: urgent.ID}, true
 		}
 	}
 	return raftfsm.Pass{}, false
 }
 
-// yields reports whether d lets an urgent deployment pass. A rollout is cancelled for that, so it yields only to a freeze:
-// whoever has paused it will decide about it.
-func yields(d *starling.Deployment, hold wait) bool {
-	return raftfsm.Passable(d) && hold.Kind != "" && (d.Phase != starling.PhaseRollingOut || hold.Kind == starling.WaitFreeze)
+// yields reports whether d, which hold holds, lets another deployment pass. A rollout is cancelled for that, so it yields
+// only to one that its freeze does not hold too, and not while it is paused: whoever has paused it will decide about it.
+func yields(d *starling.Deployment, hold wait, to *starling.Deployment) bool {
+	if !raftfsm.Passable(d) || hold.Kind == "" || compareUrgency(to, d) <= 0 {
+		return false
+	}
+	return d.Phase != starling.PhaseRollingOut || !d.Paused && ignoresFreezes(to)
 }
 
 // hold returns what keeps the deployment from rolling out, however far its work comes, or the zero value.
 func (c *Deciding) hold() wait {
-	for _, check := range []condition{(*Deciding).notFrozen, (*Deciding).approved, (*Deciding).notPaused} {
+	for _, check := range []condition{(*Deciding).notPaused, (*Deciding).notFrozen, (*Deciding).approved} {
 		if waits := check(c).waits; len(waits) > 0 {
 			return waits[0]
 		}
@@ -102,23 +118,30 @@ func (c *Deciding) notPassed() outcome {
 	})
 }
 
+// passWithin is how long a pass may take. One that takes longer is refused, because a server of the previous release remains.
+const passWithin = 5 * time.Second
+
 // behindHeld completes the wait for a deployment under way that does not go on by itself.
 func (c *Deciding) behindHeld(w wait, ahead *starling.Deployment) wait {
 	hold := (&Deciding{View: c.View, Obs: c.Obs, Dep: ahead}).hold()
 	if hold.Kind == "" || hold.Kind == starling.WaitApproval && ahead.Phase != starling.PhaseAwaitingApproval {
 		return w
 	}
-	passable := yields(ahead, hold)
-	if passable && compareUrgency(c.Dep, ahead) > 0 {
+	passes := mayPass(c.View, c.Dep) && yields(ahead, hold, c.Dep)
+	if passes && (c.Dep.ID == "" || c.Obs.since(c.Dep.PhaseAt) < passWithin) {
 		w.Text += " and held, so this one passes it"
 		return w
 	}
 	explain, remedy := w.explain, "run `starling cancel "+ahead.ID+"`"
+	hotfix := &starling.Deployment{IgnoreFreeze: &starling.Override{}, Priority: starling.MaxPriority}
 	switch {
-	case passable && ahead.IgnoreFreeze != nil:
+	case passes || c.Dep.Order != "" || !yields(ahead, hold, hotfix):
+	case ahead.IgnoreFreeze != nil:
 		remedy = "deploy with `--ignore-freeze` and a higher `--priority`, or " + remedy
-	case passable:
-		remedy = "deploy with `--ignore-freeze` or a higher `--priority`, or " + remedy
+	case hold.Kind == starling.WaitFreeze:
+		remedy = "deploy with `--ignore-freeze`, or " + remedy
+	default:
+		remedy = "deploy with a higher `--priority`, or " + remedy
 	}
 	w.Blocked, w.Text = true, w.Text+", and held: "+hold.Text
 	w.explain = func(s *AnswerInput) []string {

@@ -149,11 +149,7 @@ func TestAnOrdinaryDeploymentPassesNoneAndIsToldHowTo(t *testing.T) {
 		hold(a)
 		a.submit(raftfsm.Submit{ID: "next"})
 		servertest.WantPhase(t, a.work("next"), starling.PhaseQueued)
-		why, err := a.Server.Status.Why(t.Context(), "next", "", "")
-		if w := starling.FindWait(why.Waits, starling.WaitDeployment); err != nil || w.Subject != "held" || !w.Blocked {
-			t.Errorf("behind %s it waits for %+v: %v", name, why.Waits, err)
-		}
-		servertest.Contains(t, servertest.Text(t, why.Answer), "--priority", "starling cancel held")
+		a.wantAdvice("next", map[bool]string{true: "with `--ignore-freeze`", false: "higher `--priority`"}[name == "a freeze"], "starling cancel held")
 	}
 }
 
@@ -179,7 +175,8 @@ func TestAHotfixDoesNotWaitForTheBuildOfAFrozenDeployment(t *testing.T) {
 	servertest.WantPhase(t, a.Deployment("held"), starling.PhaseCancelled)
 }
 
-func TestAHotfixEndsARolloutThatIsFrozenBetweenWaves(t *testing.T) {
+// betweenWaves returns an app whose deployment "held" has been frozen after its first wave.
+func betweenWaves(t *testing.T) *heldApp {
 	a := newHeldApp(t)
 	a.Reapply(func(app *starling.App) {
 		app.Deploy.Strategy.Waves, app.Deploy.Strategy.Bake = []string{"1", "100%"}, starling.Duration(time.Minute)
@@ -187,7 +184,13 @@ func TestAHotfixEndsARolloutThatIsFrozenBetweenWaves(t *testing.T) {
 	a.stage("held")
 	a.Reapply(func(app *starling.App) { app.Deploy.Strategy.Bake = 0 })
 	a.freeze()
+	return a
+}
+
+func TestAHotfixEndsARolloutThatIsFrozenBetweenWaves(t *testing.T) {
+	a := betweenWaves(t)
 	a.submit(raftfsm.Submit{ID: "start", Order: starling.OrderStart}) // the app is not stopped, so this can only fail
+	a.submit(raftfsm.Submit{ID: "frozen-too", Priority: 9})
 	servertest.WantPhase(t, a.Deployment("held"), starling.PhaseRollingOut)
 	a.submit(raftfsm.Submit{ID: "hotfix", IgnoreFreeze: true})
 	servertest.WantPhase(t, a.Deployment("held"), starling.PhaseCancelled)
@@ -195,12 +198,68 @@ func TestAHotfixEndsARolloutThatIsFrozenBetweenWaves(t *testing.T) {
 	servertest.WantPhase(t, a.work("hotfix"), starling.PhaseSucceeded)
 }
 
-func TestAPushDoesNotSupersedeAHotfix(t *testing.T) {
+func TestAPausedRolloutIsNotPassedDuringAFreeze(t *testing.T) {
+	a := betweenWaves(t)
+	a.Must(raftfsm.TypePause, raftfsm.Pause{ID: "held", Paused: true})
+	a.submit(raftfsm.Submit{ID: "restart", Order: starling.OrderRestart})
+	servertest.WantPhase(t, a.Deployment("held"), starling.PhaseRollingOut)
+	a.wantAdvice("restart", "To go first, run `starling cancel held`")
+}
+
+func (a *heldApp) wantAdvice(id string, parts ...string) {
+	a.T.Helper()
+	why, err := a.Server.Status.Why(a.T.Context(), id, "", "")
+	if w := starling.FindWait(why.Waits, starling.WaitDeployment); err != nil || w.Subject != "held" || !w.Blocked {
+		a.T.Errorf("%s waits for %+v: %v", id, why.Waits, err)
+	}
+	servertest.Contains(a.T, servertest.Text(a.T, why.Answer), parts...)
+}
+
+func TestAHotfixIsToldWhenAnOlderServerPreventsThePass(t *testing.T) {
 	a := newHeldApp(t)
 	holds["a freeze"](a)
+	a.Raft.Speaks = raftfsm.MinLevel
+	a.submit(raftfsm.Submit{ID: "hotfix", IgnoreFreeze: true})
+	a.wantAdvice("hotfix", "To go first, run `starling cancel held`")
+}
+
+// Without auto_revert, machines keep a failed release until a person decides.
+func TestAPassRevertsNoFailedRelease(t *testing.T) {
+	a := newHeldApp(t)
+	a.Reapply(func(app *starling.App) {
+		app.Deploy.Strategy.AutoRevert, app.Deploy.Strategy.Waves, app.Deploy.Strategy.Bake = false, []string{"1", "100%"}, starling.Duration(time.Hour)
+	})
+	a.stage("bad")
+	a.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: "bad", Phase: starling.PhaseFailed, Reason: "it crashed"})
+	holds["a freeze"](a)
+	a.submit(raftfsm.Submit{ID: "restart", Order: starling.OrderRestart})
+	servertest.WantPhase(t, a.Deployment("held"), starling.PhaseStaging)
+	a.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: "restart", Phase: starling.PhaseCancelled})
+
 	a.submit(raftfsm.Submit{ID: "hotfix", SHA: "0123456789012345678901234567890123456789", IgnoreFreeze: true})
-	a.submit(raftfsm.Submit{ID: "push", Supersede: true})
-	servertest.WantPhase(t, a.Deployment("hotfix"), starling.PhaseQueued)
+	if g, _ := a.FSM.View().Goal("web"); a.Deployment("held").PassedBy != "hotfix" || g.Stage.AtLeast(starling.StageActivate) {
+		t.Errorf("passed by %q, and machines are to %s the artifact of %s", a.Deployment("held").PassedBy, g.Stage, g.Deployment)
+	}
+	a.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: "held", Phase: starling.PhaseCancelled})
+	a.wantGoal("first") // as after any cancellation
+}
+
+func TestAnOrdinarySubmissionDoesNotSupersedeAHotfix(t *testing.T) {
+	a := newHeldApp(t)
+	a.Reapply(func(app *starling.App) { app.Deploy.Strategy.Queue = starling.QueueLatest })
+	a.submit(raftfsm.Submit{ID: "busy"})
+	submit := func(name string, hotfix bool) *starling.Deployment {
+		d, _, err := a.Server.Deploy.Submit(t.Context(), "ann", starling.Submission{App: "web", Artifact: a.Artifact(name), IgnoreFreeze: hotfix})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return d
+	}
+	hotfix := submit("hotfix", true)
+	submit("feature", false)
+	servertest.WantPhase(t, a.Deployment(hotfix.ID), starling.PhaseQueued)
+	submit("better hotfix", true)
+	servertest.WantPhase(t, a.Deployment(hotfix.ID), starling.PhaseCancelled)
 }
 
 func TestFreezesApplyAsTheyAreNow(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 type (
 	planAsk struct {
 		App     string `path:"app"`
-		Commits bool   `query:"commits" doc:"If true, also have a worker compare the commit with that of the previous release"`
+		Commits bool   `query:"commits" doc:"If true, also have a worker compare the commit with that of the previous release. Needs the right to deploy"`
 	}
 	rollbackPlanRead struct {
 		App       string `path:"app"`
@@ -68,7 +68,7 @@ func (a *api) plan(ctx context.Context, in *planAsk) (*answer[*starling.Plan], e
 	if err := checkPlanRequest(in.App, &req, callOf(ctx).body); err != nil {
 		return nil, err
 	}
-	if token := callOf(ctx).token; token != nil && req.Image != "" { // a worker will use the app's registry credentials
+	if token := callOf(ctx).token; token != nil && (req.Image != "" || in.Commits) { // a worker will use the app's credentials
 		if err := a.decide(token, a.subject(req.App).To(starling.ActDeploy)); err != nil {
 			return nil, err
 		}

@@ -122,3 +122,19 @@ func TestPlanningAnImageRequiresTheRightToDeploy(t *testing.T) {
 		}
 	}
 }
+
+// A plan may name any branch, and a viewer must not learn its commits.
+func TestAPlansCommitsRequireTheRightToDeploy(t *testing.T) {
+	b := newBackend("r1")
+	fixture(t, b)
+	srv := serve(t, Config{Services: servicesOf(b), ACLEnabled: true})
+	for role, want := range map[starling.ACLRole]int{starling.ACLViewer: 403, starling.ACLDeployer: 200} {
+		token, err := b.CreateToken(t.Context(), "test", starling.NewToken{Name: string(role), Role: role})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if res, text := request(t, srv, "POST", "/v1/apps/hello/plan?commits=true", `{"ref": "embargo"}`, "Authorization", "Bearer "+token.Secret); res.StatusCode != want {
+			t.Errorf("%s: got %d, want %d: %s", role, res.StatusCode, want, text)
+		}
+	}
+}

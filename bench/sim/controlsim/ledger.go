@@ -43,6 +43,7 @@ type fate struct {
 	region         *region // whose ledger this is of
 	epoch          uint64
 	moved          bool          // another region has taken it over
+	passed         bool          // an urgent deployment goes first, while its build may go on
 	open           bool          // counts as under way
 	excused        time.Duration // the last moment at which the region could not end it
 	without        int           // looks at which there was no leader for it
@@ -203,6 +204,7 @@ func (l *ledger) see(d *starling.Deployment, index uint64) {
 	switch {
 	case f.phase.Terminal() && d.Phase != f.phase:
 		l.w.fail("%s had ended as %s and is %s", d.ID, f.phase, d.Phase)
+	case d.PassedBy != "" && d.Phase == starling.PhaseQueued && f.phase != starling.PhaseRollingOut:
 	case rank(d.Phase) < rank(f.phase) && !(f.phase == starling.PhaseBuilding && again):
 		l.w.fail("%s went back from %s to %s", d.ID, f.phase, d.Phase)
 	}
@@ -215,7 +217,7 @@ func (l *ledger) see(d *starling.Deployment, index uint64) {
 	if d.Phase.Terminal() && !f.phase.Terminal() {
 		l.w.ended(f, d)
 	}
-	f.phase, f.lease, f.attempt = d.Phase, d.Lease, d.Attempt
+	f.phase, f.lease, f.attempt, f.passed = d.Phase, d.Lease, d.Attempt, d.PassedBy != ""
 	l.w.count(f)
 }
 
@@ -235,7 +237,7 @@ func rank(p starling.Phase) int {
 func (l *ledger) checkAlone(app string) {
 	var under []string
 	for _, f := range l.w.fates {
-		if f.region == l.region && f.app == app && f.phase != starling.PhaseQueued && !f.phase.Terminal() && !f.moved {
+		if f.region == l.region && f.app == app && f.phase != starling.PhaseQueued && !f.phase.Terminal() && !f.moved && !(f.passed && f.phase == starling.PhaseBuilding) {
 			under = append(under, f.id)
 		}
 	}

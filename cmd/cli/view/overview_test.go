@@ -27,7 +27,7 @@ func TestOverviewListsTheOldestDeploymentFirst(t *testing.T) {
 		{ID: "d-1", App: "d", Phase: starling.PhaseStaging, CreatedAt: noon.Add(-time.Hour), Machines: starling.Counts{Broken: 1}, Paused: true},
 	}}
 	wantLines(t, terminal.Overview(&o, noon), "4 active deployments: 2 staging, 1 queued, 1 paused",
-		"  d-1 d: paused, 1h old, healthy 0/0 (1 broken)", "  d-2 c: staging, 1m old, healthy 0/0 (1 absent)",
+		"  d-1 d: paused, 1h old, healthy 0/0 (1 broken); paused until you run `starling resume d-1`", "  d-2 c: staging, 1m old, healthy 0/0 (1 absent)",
 		"  d-3 b: staging, 1s old, healthy 0/1", "  d-4 a: queued, 0s old", overviewFooter)
 	wantText(t, problemsOf(o), "")
 }
