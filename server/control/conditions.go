@@ -36,7 +36,7 @@ func (c *Deciding) conditions() []condition {
 			(*d).hasLiveTarget, (*d).machinesStaged, (*d).firstWaveNotFrozen,
 		}
 	case phase == starling.PhaseAwaitingApproval:
-		return []condition{(*d).notPaused, (*d).approved, (*d).notFrozen}
+		return []condition{(*d).notPaused, (*d).notFrozen, (*d).approved}
 	case phase == starling.PhaseRollingOut:
 		return []condition{
 			(*d).fewBroken, (*d).harmlessWhilePaused, (*d).notPaused, (*d).rollbackDecided,

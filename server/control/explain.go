@@ -62,6 +62,18 @@ func (r *LeaderState) Waits(v raftfsm.View, now time.Time) func(*starling.Deploy
 	return func(d *starling.Deployment) []starling.Wait { return publicWaits(look(d).shownWaits()) }
 }
 
+// Listed returns a function that copies an unfinished deployment homed here, with its waits and the present counts of machines.
+func (r *LeaderState) Listed(v raftfsm.View, now time.Time) func(*starling.Deployment) *starling.Deployment {
+	look := r.looker(v, now)
+	return func(d *starling.Deployment) *starling.Deployment {
+		c, out := look(d), *d
+		if out.Waits = publicWaits(c.shownWaits()); c.sum().known {
+			out.Machines = c.sum().counts
+		}
+		return &out
+	}
+}
+
 // PlannedWaits lists what a deployment waits for, or would if it were submitted, and the approval and freeze that lie ahead of it.
 func (r *LeaderState) PlannedWaits(v raftfsm.View, d *starling.Deployment, now time.Time) []starling.Wait {
 	return publicWaits(r.look(v, d, now).waitsAnd((*Deciding).notPassed, (*Deciding).approved, (*Deciding).notFrozen))

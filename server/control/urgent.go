@@ -103,6 +103,12 @@ func (c *Deciding) hold() wait {
 	return wait{}
 }
 
+// HoldsAny reports whether one of the unfinished deployments is held, or has been passed.
+func (r *LeaderState) HoldsAny(v raftfsm.View, ds []*starling.Deployment, now time.Time) bool {
+	look := r.looker(v, now)
+	return slices.ContainsFunc(ds, func(d *starling.Deployment) bool { return d.PassedBy != "" || look(d).hold().Kind != "" })
+}
+
 func (c *Deciding) notPassed() outcome {
 	by, ok := c.View.Deployment(c.Dep.PassedBy)
 	if !ok || by.Phase.Terminal() {

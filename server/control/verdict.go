@@ -312,7 +312,7 @@ func (c *Deciding) metricsPassed() outcome {
 		w := wait{Kind: starling.WaitMetric, Subject: name, Text: "metric " + name + " has no verdict yet"}
 		if v, begun := c.Dep.Verdict(name); begun {
 			w.Text, w.explain = "metric "+c.Dep.VerdictText(v), func(*AnswerInput) []string { return []string{c.whyMetric(v)} }
-		} else if !c.stepSettled() || len(c.baked().waits) > 0 { // it begins, or is skipped, after those
+		} else if c.Dep.Paused || !c.stepSettled() || len(c.baked().waits) > 0 { // it begins, or is skipped, after those
 			continue
 		}
 		out = append(out, w)

@@ -229,8 +229,7 @@ func (s *Service) Enqueue(ctx context.Context, actor string, sub raftfsm.Submit)
 			return nil, false, err
 		}
 	}
-	sub.KeepQueue = sub.KeepQueue || !sub.IgnoreFreeze && slices.ContainsFunc(v.ActiveOf(sub.App), isQueuedHotfix)
-	sub.ID, sub.Supersede = id, sub.Order == "" && !sub.KeepQueue && supersedes(v, sub.App) // an order brings nothing in place of what waits
+	sub.ID, sub.Supersede = id, sub.Order == "" && !sub.KeepQueue && supersedes(v, sub.App) && !s.sparesQueue(v, &sub) // an order brings nothing in place of what waits
 	sub.Regions = append(s.replica.OtherRegions(v), s.replica.Region)
 	slices.Sort(sub.Regions)
 	sub.ExactWaves = !sub.Rollback && !sub.AtOnce
@@ -257,9 +256,4 @@ func (s *Service) Enqueue(ctx context.Context, actor string, sub raftfsm.Submit)
 func supersedes(v raftfsm.View, app string) bool {
 	a, ok := v.App(app)
 	return ok && a.Deploy.Strategy.Queue == starling.QueueLatest
-}
-
-// isQueuedHotfix reports whether d must not be superseded by a deployment that a freeze would hold.
-func isQueuedHotfix(d *starling.Deployment) bool {
-	return d.Phase == starling.PhaseQueued && d.IgnoreFreeze != nil && d.PassedBy == ""
 }

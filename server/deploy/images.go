@@ -102,7 +102,8 @@ func (s *Service) describing(v raftfsm.View, id string, d *starling.Deployment) 
 
 // Describe implements httpapi.Deploy.
 func (s *Service) Describe(ctx context.Context, d *starling.Deployment) *starling.Deployment {
-	return withWarnings(s.WithImage(d), s.imageWarnings(ctx, s.replica.View(), d, nil))
+	v := s.replica.View()
+	return withWarnings(s.WithImage(d), append(s.imageWarnings(ctx, v, d, nil), hotfixWarnings(v, d)...))
 }
 
 // imageWarnings compares d's spec with its image and with the previous release. Unless the image is given, it is read from d's artifact.

@@ -1,6 +1,7 @@
 package deploy_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -260,6 +261,47 @@ func TestAnOrdinarySubmissionDoesNotSupersedeAHotfix(t *testing.T) {
 	servertest.WantPhase(t, a.Deployment(hotfix.ID), starling.PhaseQueued)
 	submit("better hotfix", true)
 	servertest.WantPhase(t, a.Deployment(hotfix.ID), starling.PhaseCancelled)
+}
+
+func TestAHotfixSupersedesNoneOfThoseThatItPasses(t *testing.T) {
+	a := newHeldApp(t)
+	a.Reapply(func(app *starling.App) { app.Deploy.Strategy.Queue = starling.QueueLatest })
+	holds["a freeze"](a)
+	a.submit(raftfsm.Submit{ID: "behind"})
+	for _, name := range []string{"hotfix", "second hotfix"} {
+		if _, _, err := a.Server.Deploy.Submit(t.Context(), "ann", starling.Submission{App: "web", Artifact: a.Artifact(name), IgnoreFreeze: true}); err != nil {
+			t.Fatal(err)
+		}
+		a.wait()
+		servertest.WantPhase(t, a.Deployment("behind"), starling.PhaseQueued)
+	}
+}
+
+func TestALaterDeploymentThatLacksTheHotfixSaysSo(t *testing.T) {
+	a := newHeldApp(t)
+	build := func(id string, hotfix bool, commits *starling.CommitLog) *starling.Deployment {
+		artifact := starling.DigestOf([]byte(id))
+		a.submit(raftfsm.Submit{ID: id, SHA: fmt.Sprintf("%x", artifact[:20]), IgnoreFreeze: hotfix})
+		lease := a.Must(raftfsm.TypeJobLease, raftfsm.JobLease{Worker: "w1/0"}).Deployment.Lease
+		a.Must(raftfsm.TypeJobComplete, raftfsm.JobComplete{ID: id, Lease: lease, Commits: commits, Artifact: starling.Artifact{Digest: artifact, Bytes: 1, Files: 1, Chunks: 1}})
+		defer a.work(id)
+		return a.Server.Deploy.Describe(t.Context(), a.Deployment(id))
+	}
+	hotfix := build("hotfix", true, nil)
+	main := build("main", false, &starling.CommitLog{Since: hotfix.SHA, Removed: 1})
+	servertest.Contains(t, servertest.Text(t, main.Warnings), "replaces hotfix hotfix", "lacks 1 of its commits")
+	if other := build("branch", false, &starling.CommitLog{Since: main.SHA, Removed: 1}); len(other.Warnings) > 0 {
+		t.Errorf("after an ordinary release: %q", other.Warnings)
+	}
+}
+
+func TestAFreezeIsNamedBeforeTheApprovalThatItRefuses(t *testing.T) {
+	a := newHeldApp(t)
+	a.freeze()
+	holds["an approval"](a)
+	if d, _ := a.Server.Replica.Deployment("held"); len(d.Waits) != 2 || d.Waits[0].Kind != starling.WaitFreeze {
+		t.Errorf("it waits for %v", d.Waits)
+	}
 }
 
 func TestFreezesApplyAsTheyAreNow(t *testing.T) {

@@ -60,12 +60,15 @@ func (s Style) AppStatus(app *starling.AppStatus, unheard []string) string {
 			if s.Terminal && d.Standing.Output != "" && undo != "" {
 				undo = "  " + OneLine(d.Standing.Undo) + "\n"
 			} else if !s.Terminal && d.Standing.Output != "" && d.Phase == starling.PhaseFailed {
-				b.WriteString("    error: " + OneLine(d.Standing.Output) + "\n")
+				b.WriteString("    output: " + OneLine(d.Standing.Output) + "\n")
 			}
 			for line := range strings.Lines(imageLine(d.Image, d.ImageDigest) + WatchLine(d.WatchedUntil) + undo + suspicionLine(d.Suspicion)) {
 				b.WriteString("  " + line)
 			}
 		}
+	}
+	if app.Behind > 0 {
+		fmt.Fprintf(&b, "  behind it: %s; `starling status --app %s` lists them\n", countOf(app.Behind, "deployment"), app.Name)
 	}
 	b.WriteString(unreverted)
 	for _, r := range app.Regions {

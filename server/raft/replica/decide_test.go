@@ -273,7 +273,7 @@ func TestDeadlineReasons(t *testing.T) {
 			b.Report(term, "web", starling.MachineStaged, "m0")
 			b.Report(term, "web", starling.MachineFetching, "m1")
 			return term
-		}, "deadline of 30m passed in phase staging: too many machines are broken: 2 of 3, and at most 1 may be left behind: m1, m2 (the disk or network has stalled)"},
+		}, "deadline of 30m passed in phase staging: too many machines are broken: 2 of 3, and at most 1 may be left behind: m1, m2 (the disk or network has stalled); 1 of 3 machines staged in us"},
 		{"rolling out", func(t *testing.T, b *servertest.Bench) *replica.Term {
 			term := servertest.ToStaging(t, b, nil)
 			b.Report(term, "web", starling.MachineStaged, "m0", "m1", "m2")

@@ -58,11 +58,10 @@ func (r *Replica) Deployments(f starling.DeploymentFilter) []*starling.Deploymen
 		r.Logger.Error("some archived deployments cannot be read", "err", err)
 	}
 	if t := r.LeaderTerm(); t != nil {
-		waitsOf := t.State.Waits(r.View(), t.Now())
+		listed := t.State.Listed(r.View(), t.Now())
 		for i, d := range ds {
 			if !d.Phase.Terminal() && d.Home == r.Region {
-				ds[i] = new(*d)
-				ds[i].Waits = waitsOf(d)
+				ds[i] = listed(d)
 			}
 		}
 	}

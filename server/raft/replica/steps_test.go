@@ -314,7 +314,7 @@ func TestNewerSupersedesQueued(t *testing.T) {
 		b := servertest.OneRegion(t, 1)
 		b.App("web", func(a *starling.App) { a.Deploy.Strategy.Queue = queue })
 		b.Elect()
-		b.Must(raftfsm.TypeIgnoreFreeze, raftfsm.IgnoreFreeze{ID: b.Submit("d0", "web", starling.Digest{}).ID}) // the level in use is 2
+		b.Submit("d0", "web", starling.Digest{})
 		sub := starling.Submission{App: "web", SHA: strings.Repeat("a", 40)}
 		newer, _, err := b.Server.Deploy.Submit(t.Context(), "ann", sub)
 		if err != nil {
