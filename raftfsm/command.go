@@ -169,7 +169,10 @@ type Submit struct {
 	// CurrentSecrets gives a rollback the newest values of secrets. It takes LevelCurrentSecrets.
 	CurrentSecrets bool `json:"current_secrets,omitempty"`
 
-	Rebuild   bool `json:"-"` // as requested: the leader sets Ref or NoReuse for it
+	Rebuild bool `json:"-"` // as requested: the leader sets Ref or NoReuse for it
+	// PassQueue makes Supersede pass the queued deployments, which then end only if this one succeeds.
+	PassQueue bool `json:"pass_queue,omitempty" audit:"-"`
+
 	KeepQueue bool `json:"-"` // the leader leaves Supersede unset
 	NoReuse   bool `json:"no_reuse,omitempty"`
 

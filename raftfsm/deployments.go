@@ -108,7 +108,7 @@ func (t *tx) submit(p *Submit) (Result, error) {
 	if p.IgnoreFreeze {
 		d.IgnoreFreeze = &starling.Override{By: t.actor, At: t.now}
 	}
-	if p.Supersede && !p.Preempt {
+	if p.Supersede && !p.Preempt && !p.PassQueue {
 		if err := t.supersede(d); err != nil {
 			return Result{}, err
 		}
@@ -119,6 +119,11 @@ func (t *tx) submit(p *Submit) (Result, error) {
 		detail = "automatic rollback: " + d.Rollback.Reason
 	}
 	t.emitFor(starling.EventDeploymentQueued, d, detail)
+	if p.PassQueue {
+		if err := t.passQueue(t.deployment(d.ID)); err != nil {
+			return Result{}, err
+		}
+	}
 	if d, err = t.waiveAtSubmission(d, p.IgnoreMetrics); err != nil {
 		return Result{}, err
 	}
@@ -145,7 +150,7 @@ func (t *tx) supersede(d *starling.Deployment) error {
 			}
 			old := *r.rec
 			old.SupersededBy = d.ID
-			if err := t.become(&old, starling.PhaseCancelled, "superseded by deployment "+d.ID+", which is newer"); err != nil {
+			if err := t.end(&old, starling.PhaseCancelled, "superseded by deployment "+d.ID+", which is newer"); err != nil {
 				return err
 			}
 			t.putDeployment(r, &old)

@@ -39,6 +39,7 @@ var features = []feature{
 	{LevelLongJoinToken, isLongJoinToken},
 	{LevelTrial, func(payload any) bool { p, _ := payload.(Submit); return p.Revert != nil && !p.Revert.Release.IsZero() }},
 	{LevelTrial, func(payload any) bool { p, _ := payload.(Revert); return !p.Release.IsZero() }},
+	{LevelPass, func(payload any) bool { p, _ := payload.(Submit); return p.PassQueue }},
 	{LevelCurrentSecrets, func(payload any) bool { p, _ := payload.(Submit); return p.CurrentSecrets }},
 	{LevelReadRoutes, func(payload any) bool { p, _ := payload.(TokenCreate); return p.Token.ReadsRoutes() }},
 	{LevelReadRoutes, func(payload any) bool {

@@ -14,7 +14,7 @@ const (
 	TypePassEnd Type = "deployment.pass_end"
 )
 
-// LevelPass covers both commands.
+// LevelPass covers both commands, and Submit.PassQueue.
 const LevelPass = 10
 
 // Pass lets deployment By go before the held one, and before the older ones in the queue. A held one that is rolling out
@@ -51,14 +51,19 @@ func (t *tx) pass(p *Pass) (Result, error) {
 	if err := t.setAside(held, urgent.rec, clip(p.Hold, maxVerdictBytes)); err != nil {
 		return Result{}, err
 	}
-	for _, r := range t.unfinished(held.rec.App) {
+	return Result{Deployment: t.deployment(p.ID).rec}, t.passQueue(urgent)
+}
+
+// passQueue sets aside the deployments that were queued before an urgent one.
+func (t *tx) passQueue(urgent *row[starling.Deployment]) error {
+	for _, r := range t.unfinished(urgent.rec.App) {
 		if r.seq < urgent.seq && r.rec.Phase == starling.PhaseQueued && Passable(r.rec) {
 			if err := t.setAside(r, urgent.rec, "it is queued"); err != nil {
-				return Result{}, err
+				return err
 			}
 		}
 	}
-	return Result{Deployment: t.deployment(p.ID).rec}, nil
+	return nil
 }
 
 func (t *tx) setAside(r *row[starling.Deployment], urgent *starling.Deployment, hold string) error {

@@ -267,6 +267,7 @@ func (g *generator) submission() Submit {
 	g.next++
 	s := Submit{ID: fmt.Sprintf("d%d", g.next), App: g.pick("a", "a", "b", "c"), Priority: []int{0, 0, 0, 5}[g.below(4)], Regions: []string{"west"}}
 	s.Supersede = g.one(4)
+	s.PassQueue = s.Supersede && g.one(3)
 	if g.one(5) {
 		s.IdempotencyKey = g.pick("k1", "k2")
 	}

@@ -37,7 +37,7 @@ func (c *Deciding) firstOfApp() outcome {
 			return sentence("It is waiting for deployment %s of the same app, which has been %s for %s: an app's deployments run one at a time.",
 				o.ID, strings.ReplaceAll(string(o.Phase), "_", " "), c.ago(o.PhaseAt))
 		}
-		w = c.behindHeld(w, o)
+		return waitFor(append([]wait{w}, c.behindHeld(o)...)...)
 	default:
 		w.Text, w.missed = fmt.Sprintf("deployment %s of the same app is queued ahead of it", o.ID), fmt.Sprintf("deployment %s of the same app goes first", o.ID)
 		w.explain = func(*AnswerInput) []string {

@@ -2,7 +2,6 @@ package control
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
@@ -127,18 +126,17 @@ func (c *Deciding) notPassed() outcome {
 // passWithin is how long a pass may take. One that takes longer is refused, because a server of the previous release remains.
 const passWithin = 5 * time.Second
 
-// behindHeld completes the wait for a deployment under way that does not go on by itself.
-func (c *Deciding) behindHeld(w wait, ahead *starling.Deployment) wait {
+// behindHeld adds to the wait for a deployment under way, if that does not go on by itself.
+func (c *Deciding) behindHeld(ahead *starling.Deployment) []wait {
 	hold := (&Deciding{View: c.View, Obs: c.Obs, Dep: ahead}).hold()
 	if hold.Kind == "" || hold.Kind == starling.WaitApproval && ahead.Phase != starling.PhaseAwaitingApproval {
-		return w
+		return nil
 	}
 	passes := mayPass(c.View, c.Dep) && yields(ahead, hold, c.Dep)
 	if passes && (c.Dep.ID == "" || c.Obs.since(c.Dep.PhaseAt) < passWithin) {
-		w.Text += " and held, so this one passes it"
-		return w
+		return []wait{{Kind: starling.WaitDeployment, Subject: ahead.ID, Text: "deployment " + ahead.ID + " is held, so this one passes it"}}
 	}
-	explain, remedy := w.explain, "run `starling cancel "+ahead.ID+"`"
+	remedy := "run `starling cancel " + ahead.ID + "`"
 	hotfix := &starling.Deployment{IgnoreFreeze: &starling.Override{}, Priority: starling.MaxPriority}
 	switch {
 	case passes || c.Dep.Order != "" || !yields(ahead, hold, hotfix):
@@ -149,9 +147,9 @@ func (c *Deciding) behindHeld(w wait, ahead *starling.Deployment) wait {
 	default:
 		remedy = "deploy with a higher `--priority`, or " + remedy
 	}
-	w.Blocked, w.Text = true, w.Text+", and held: "+hold.Text
-	w.explain = func(s *AnswerInput) []string {
-		return append(explain(s), fmt.Sprintf("That one is held: %s. To go first, %s.", hold.Text, remedy))
-	}
-	return w
+	return []wait{{Kind: starling.WaitDeployment, Subject: ahead.ID, Text: "deployment " + ahead.ID + " is held: " + hold.Text, Blocked: true,
+		explain: func(*AnswerInput) []string {
+			return sentence("That one is held: %s. To go first, %s.", hold.Text, remedy)
+		},
+	}}
 }

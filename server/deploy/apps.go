@@ -12,6 +12,7 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/raft/archive"
+	"github.com/starlingdeploy/starling/server/raft/raftnode"
 )
 
 const artifactWait = 5 * time.Second // that a submission waits for its artifact to be mirrored
@@ -229,7 +230,8 @@ func (s *Service) Enqueue(ctx context.Context, actor string, sub raftfsm.Submit)
 			return nil, false, err
 		}
 	}
-	sub.ID, sub.Supersede = id, sub.Order == "" && !sub.KeepQueue && supersedes(v, sub.App) && !s.sparesQueue(v, &sub) // an order brings nothing in place of what waits
+	sub.ID, sub.Supersede = id, sub.Order == "" && !sub.KeepQueue && supersedes(v, sub.App) // an order brings nothing in place of what waits
+	s.spareQueue(v, &sub)
 	sub.Regions = append(s.replica.OtherRegions(v), s.replica.Region)
 	slices.Sort(sub.Regions)
 	sub.ExactWaves = !sub.Rollback && !sub.AtOnce
@@ -237,6 +239,10 @@ func (s *Service) Enqueue(ctx context.Context, actor string, sub raftfsm.Submit)
 		sub.CancelCause = starling.CausePreempted
 	}
 	res, err := s.replica.Propose(ctx, actor, raftfsm.TypeSubmit, sub)
+	if sub.PassQueue && errors.Is(err, raftnode.ErrServerTooOld) { // nothing can be passed yet, so the queue is superseded
+		sub.PassQueue = false
+		res, err = s.replica.Propose(ctx, actor, raftfsm.TypeSubmit, sub)
+	}
 	if err != nil {
 		return nil, false, err
 	}

@@ -8,18 +8,22 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// sparesQueue reports whether a submission must not supersede the app's queued deployments. A freeze would hold it in place of
-// a queued hotfix; or it is a hotfix, which replaces those that it passes only if it succeeds.
-func (s *Service) sparesQueue(v raftfsm.View, sub *raftfsm.Submit) bool {
-	active := v.ActiveOf(sub.App)
+// spareQueue changes a superseding submission in two cases. An ordinary one leaves a queued hotfix alone. And an urgent one that
+// passes a held deployment passes the queue too, so that the newest of them still runs if it fails.
+func (s *Service) spareQueue(v raftfsm.View, sub *raftfsm.Submit) {
+	t, active := s.replica.LeaderTerm(), v.ActiveOf(sub.App)
+	if t == nil || !sub.Supersede || sub.Rollback {
+		return
+	}
 	queuedHotfix := func(d *starling.Deployment) bool {
 		return d.Phase == starling.PhaseQueued && d.IgnoreFreeze != nil && d.PassedBy == ""
 	}
-	if !sub.IgnoreFreeze && slices.ContainsFunc(active, queuedHotfix) {
-		return true
+	passes := (sub.IgnoreFreeze || sub.Priority > 0) && t.State.HoldsAny(v, active, t.Now())
+	if !sub.IgnoreFreeze && (sub.Priority == 0 || passes) && slices.ContainsFunc(active, queuedHotfix) {
+		sub.Supersede = false
+	} else {
+		sub.PassQueue = passes
 	}
-	t := s.replica.LeaderTerm()
-	return t != nil && (sub.IgnoreFreeze || sub.Priority > 0) && t.State.HoldsAny(v, active, t.Now())
 }
 
 // hotfixWarnings says that d lacks commits of the hotfix that it replaces. That is no error, since a cherry-pick has another hash.

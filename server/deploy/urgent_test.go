@@ -2,6 +2,7 @@ package deploy_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -210,7 +211,7 @@ func TestAPausedRolloutIsNotPassedDuringAFreeze(t *testing.T) {
 func (a *heldApp) wantAdvice(id string, parts ...string) {
 	a.T.Helper()
 	why, err := a.Server.Status.Why(a.T.Context(), id, "", "")
-	if w := starling.FindWait(why.Waits, starling.WaitDeployment); err != nil || w.Subject != "held" || !w.Blocked {
+	if err != nil || !slices.ContainsFunc(why.Waits, func(w starling.Wait) bool { return w.Subject == "held" && w.Blocked }) {
 		a.T.Errorf("%s waits for %+v: %v", id, why.Waits, err)
 	}
 	servertest.Contains(a.T, servertest.Text(a.T, why.Answer), parts...)
@@ -241,7 +242,7 @@ func TestAPassRevertsNoFailedRelease(t *testing.T) {
 	if g, _ := a.FSM.View().Goal("web"); a.Deployment("held").PassedBy != "hotfix" || g.Stage.AtLeast(starling.StageActivate) {
 		t.Errorf("passed by %q, and machines are to %s the artifact of %s", a.Deployment("held").PassedBy, g.Stage, g.Deployment)
 	}
-	a.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: "held", Phase: starling.PhaseCancelled})
+	a.submit(raftfsm.Submit{ID: "newer", SHA: "1123456789012345678901234567890123456789", Supersede: true})
 	a.wantGoal("first") // as after any cancellation
 }
 
@@ -274,6 +275,25 @@ func TestAHotfixSupersedesNoneOfThoseThatItPasses(t *testing.T) {
 		}
 		a.wait()
 		servertest.WantPhase(t, a.Deployment("behind"), starling.PhaseQueued)
+	}
+}
+
+func TestAHotfixBehindAPausedRolloutIsNotUndoneByTheQueue(t *testing.T) {
+	for _, level := range []int{raftfsm.MinLevel, raftfsm.Level} {
+		a := betweenWaves(t)
+		a.Raft.Speaks = level
+		a.Reapply(func(app *starling.App) {
+			app.Deploy.Strategy.Queue, app.Deploy.Strategy.Freeze = starling.QueueLatest, nil
+		})
+		a.Must(raftfsm.TypePause, raftfsm.Pause{ID: "held", Paused: true})
+		a.submit(raftfsm.Submit{ID: "older"})
+		hotfix, _, err := a.Server.Deploy.Submit(t.Context(), "ann", starling.Submission{App: "web", Artifact: a.Artifact("hotfix"), Priority: 10})
+		if err != nil {
+			t.Fatal(err)
+		}
+		a.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: "held", Phase: starling.PhaseCancelled})
+		servertest.WantPhase(t, a.work(hotfix.ID), starling.PhaseSucceeded)
+		servertest.WantPhase(t, a.Deployment("older"), starling.PhaseCancelled)
 	}
 }
 

@@ -170,6 +170,9 @@ func (w *waitWorld) holdsDespite(other, lifted starling.Wait) bool {
 	if lifted.Kind == starling.WaitBuild { // a pause does not stop a build
 		return false
 	}
+	if lifted.Kind == starling.WaitDeployment && other.Subject == lifted.Subject {
+		return false
+	}
 	return other.Until.IsZero() || other.Until.After(w.Clock.Now()) // the same time has passed for both
 }
 

@@ -114,9 +114,10 @@ func idleReason(n *starling.NodeStatus) string {
 
 // AppWhy leads the explanation of an app's deployment.
 func (s Style) AppWhy(app *starling.AppStatus, summary []string) string {
-	text := s.AppHeadline(app)
+	var b strings.Builder
+	b.WriteString(s.AppHeadline(app))
 	for _, sentence := range summary {
-		text += "  " + OneLine(sentence) + "\n"
+		b.WriteString("  " + OneLine(sentence) + "\n")
 	}
-	return text
+	return b.String()
 }
