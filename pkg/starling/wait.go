@@ -10,6 +10,7 @@ import (
 type Wait struct {
 	Kind    string    `json:"kind" doc:"paused, deployment, queue, worker, build, region, gate, upgrade, machines, broken, approval, hook, bake, metric or freeze; later releases may add values"`
 	Text    string    `json:"text" doc:"For people"`
+	Detail  string    `json:"detail,omitempty" doc:"What awaited machines report, such as a health check that fails"`
 	Region  string    `json:"region,omitempty"`
 	Subject string    `json:"subject,omitempty" doc:"The other deployment, the worker, the hook, the metric or the freeze"`
 	Done    int       `json:"done,omitempty"`

@@ -117,7 +117,22 @@ func (c *Deciding) waitsAnd(later ...condition) []wait {
 
 // shownWaits adds a freeze or an urgent deployment before it holds this one, so that the submitter learns of it at once.
 func (c *Deciding) shownWaits() []wait {
+	if c.Dep.Home != c.View.Region() {
+		return c.copiedWaits()
+	}
 	return c.waitsAnd((*Deciding).notPassed, (*Deciding).notFrozen)
+}
+
+// copiedWaits are those that another region can tell from its copy of the records.
+func (c *Deciding) copiedWaits() []wait {
+	out := slices.Concat(c.notPaused().waits, c.notPassed().waits, c.notFrozen().waits)
+	if c.Dep.Phase == starling.PhaseAwaitingApproval {
+		return append(out, c.approved().waits...)
+	}
+	for i := range out {
+		out[i].Later = out[i].Kind == starling.WaitFreeze && c.Dep.Phase != starling.PhaseStaging && c.Dep.Phase != starling.PhaseRollingOut
+	}
+	return out
 }
 
 func publicWaits(waits []wait) (out []starling.Wait) {

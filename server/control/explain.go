@@ -56,18 +56,18 @@ func (r *LeaderState) looker(v raftfsm.View, now time.Time) func(*starling.Deplo
 	}
 }
 
-// Waits returns a function that lists what an unfinished deployment homed here waits for.
+// Waits returns a function that lists what an unfinished deployment waits for.
 func (r *LeaderState) Waits(v raftfsm.View, now time.Time) func(*starling.Deployment) []starling.Wait {
 	look := r.looker(v, now)
 	return func(d *starling.Deployment) []starling.Wait { return publicWaits(look(d).shownWaits()) }
 }
 
-// Listed returns a function that copies an unfinished deployment homed here, with its waits and the present counts of machines.
+// Listed returns a function that copies an unfinished deployment, with its waits and, at its home, the present counts of machines.
 func (r *LeaderState) Listed(v raftfsm.View, now time.Time) func(*starling.Deployment) *starling.Deployment {
 	look := r.looker(v, now)
 	return func(d *starling.Deployment) *starling.Deployment {
 		c, out := look(d), *d
-		if out.Waits = publicWaits(c.shownWaits()); c.sum().known {
+		if out.Waits = publicWaits(c.shownWaits()); d.Home == r.Conf.Region && c.sum().known {
 			out.Machines = c.sum().counts
 		}
 		return &out

@@ -83,8 +83,9 @@ func (c *Deciding) awaitMachines(done bool) outcome {
 		out = append(out, w)
 	}
 	if len(out) == 0 {
-		return waitFor(wait{Kind: starling.WaitMachines, Text: "its machines have not settled yet"})
+		out = append(out, wait{Kind: starling.WaitMachines, Text: "its machines have not settled yet"})
 	}
+	out[0].Detail = strings.Join(c.remarkLines(), "; ")
 	return waitFor(out...)
 }
 

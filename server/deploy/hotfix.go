@@ -26,19 +26,25 @@ func (s *Service) spareQueue(v raftfsm.View, sub *raftfsm.Submit) {
 	}
 }
 
-// hotfixWarnings says that d lacks commits of the hotfix that it replaces. That is no error, since a cherry-pick has another hash.
+// hotfixWarnings says that d lacks the hotfix that it replaces, or may. That is no error, since a cherry-pick has another hash.
 func hotfixWarnings(v raftfsm.View, d *starling.Deployment) []string {
-	if d.Commits == nil || d.Commits.Removed == 0 || d.Kind() != starling.KindDeploy || d.Phase.Terminal() && d.Phase != starling.PhaseSucceeded {
-		return nil
-	}
 	rel := previousRelease(v, d)
-	if rel == nil || rel.SHA != d.Commits.Since {
+	if rel == nil || rel.Artifact == d.Artifact || d.Kind() != starling.KindDeploy || d.Phase.Terminal() && d.Phase != starling.PhaseSucceeded {
 		return nil
 	}
 	hotfix, ok := v.Deployment(rel.Deployment)
 	if !ok || hotfix.Kind() != starling.KindDeploy || hotfix.IgnoreFreeze == nil && hotfix.Priority == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("it replaces hotfix %s (%.12s) and lacks %d of its commits: unless it has the same change, merge the hotfix and deploy again",
-		hotfix.ID, rel.SHA, d.Commits.Removed)}
+	const advice = "unless it has the same change, merge the hotfix and deploy again"
+	if log := d.Commits; log != nil && log.Problem == "" && log.Since == rel.SHA && rel.SHA != "" {
+		if log.Removed == 0 {
+			return nil
+		}
+		return []string{fmt.Sprintf("it replaces hotfix %s and lacks %d of its commits: %s", hotfix.ID, log.Removed, advice)}
+	}
+	if a, ok := v.Artifact(d.Artifact); ok && a.CreatedAt.Before(hotfix.CreatedAt) {
+		return []string{fmt.Sprintf("it replaces hotfix %s with files that were built before that: %s", hotfix.ID, advice)}
+	}
+	return nil
 }

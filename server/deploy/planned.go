@@ -46,6 +46,7 @@ func (s *Service) fillPlan(ctx context.Context, v raftfsm.View, d *starling.Depl
 		p.Warnings = append(p.Warnings, text+": "+clashHint)
 	}
 	p.Warnings = append(p.Warnings, sourceRollbackWarnings(v, d)...)
+	p.Warnings = append(p.Warnings, hotfixWarnings(v, d)...)
 	p.Warnings = append(p.Warnings, hookWarnings(&d.Spec.Deploy)...)
 	if text := d.DeadlineWarning(); text != "" && !d.Phase.Terminal() {
 		p.Warnings = append(p.Warnings, text)

@@ -308,6 +308,8 @@ func TestALaterDeploymentThatLacksTheHotfixSaysSo(t *testing.T) {
 		return a.Server.Deploy.Describe(t.Context(), a.Deployment(id))
 	}
 	hotfix := build("hotfix", true, nil)
+	reused := &starling.Deployment{App: "web", Phase: starling.PhaseQueued, Artifact: a.Deployment("first").Artifact}
+	servertest.Contains(t, servertest.Text(t, a.Server.Deploy.Describe(t.Context(), reused).Warnings), "replaces hotfix hotfix", "built before")
 	main := build("main", false, &starling.CommitLog{Since: hotfix.SHA, Removed: 1})
 	servertest.Contains(t, servertest.Text(t, main.Warnings), "replaces hotfix hotfix", "lacks 1 of its commits")
 	if other := build("branch", false, &starling.CommitLog{Since: main.SHA, Removed: 1}); len(other.Warnings) > 0 {
@@ -321,6 +323,20 @@ func TestAFreezeIsNamedBeforeTheApprovalThatItRefuses(t *testing.T) {
 	holds["an approval"](a)
 	if d, _ := a.Server.Replica.Deployment("held"); len(d.Waits) != 2 || d.Waits[0].Kind != starling.WaitFreeze {
 		t.Errorf("it waits for %v", d.Waits)
+	}
+}
+
+func TestAnotherRegionListsTheFreezeOfACopy(t *testing.T) {
+	a := newHeldApp(t)
+	a.freeze()
+	app, _ := a.FSM.View().App("web")
+	far := *app
+	far.Name, far.Home = "far", "eu"
+	copied := &starling.Deployment{ID: "copy", App: "far", Home: "eu", Spec: far, Phase: starling.PhaseAwaitingApproval, CreatedAt: a.Clock.Now()}
+	a.Must(raftfsm.TypeMirror, raftfsm.Mirror{Batch: starling.Mirror{Home: "eu", Index: 1, Apps: []*starling.App{&far}, Deployments: []*starling.Deployment{copied}}})
+	waits := a.Server.Replica.Deployments(starling.DeploymentFilter{App: "far"})[0].Waits
+	if len(waits) != 2 || waits[0].Subject != "holidays" || waits[1].Kind != starling.WaitApproval {
+		t.Errorf("it waits for %v", waits)
 	}
 }
 

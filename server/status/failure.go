@@ -23,9 +23,9 @@ const (
 	maxExcerptLineBytes = 400
 )
 
-// standingOf adds the waits that only the home's leader knows.
+// standingOf adds the waits that only a leader evaluates.
 func (s *Service) standingOf(d *starling.Deployment) starling.DeploymentStanding {
-	if t := s.replica.LeaderTerm(); t != nil && !d.Phase.Terminal() && d.Home == s.replica.Region && d.Waits == nil {
+	if t := s.replica.LeaderTerm(); t != nil && !d.Phase.Terminal() && d.Waits == nil {
 		d = new(*d)
 		d.Waits = t.State.Waits(s.replica.View(), t.Now())(d)
 	}

@@ -35,6 +35,7 @@ func TestRemarksAreShownAndDecideNothing(t *testing.T) {
 	var why starling.Why
 	term.State.Explain(b.FSM.View(), b.Deployment("d1"), &why, b.Clock.Now())
 	servertest.Contains(t, why.Answer[0], "and 49 more: answered 503")
+	servertest.Contains(t, why.Waits[0].Detail, "and 49 more: answered 503")
 	if p = progressWith(starling.Remark{}); len(p.Remarks) > 0 {
 		t.Errorf("withdrawn remarks remain: %+v", p.Remarks)
 	}

@@ -50,7 +50,8 @@ func Frame(p *starling.DeploymentProgress, now time.Time, columns int) []string 
 	return out
 }
 
-func hasBar(w starling.Wait) bool { return w.Total > 0 && !w.Blocked }
+// hasBar reports whether the frame shows a wait already, as a bar or in its remarks.
+func hasBar(w starling.Wait) bool { return (w.Total > 0 || w.Detail != "") && !w.Blocked }
 
 func budgetLine(p *starling.DeploymentProgress, now time.Time, columns int) string {
 	whole, used := p.Deadline.Sub(p.CreatedAt), max(0, now.Sub(p.CreatedAt))

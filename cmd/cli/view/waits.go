@@ -32,6 +32,9 @@ func waitLines(indent string, waits []starling.Wait, standing starling.Deploymen
 			continue
 		}
 		b.WriteString(indent + waitLabel(w) + ": " + OneLine(w.String()) + "\n")
+		if w.Detail != "" {
+			b.WriteString(indent + "  machine " + OneLine(w.Detail) + "\n")
+		}
 	}
 	if omitted > 0 {
 		fmt.Fprintf(&b, "%swaiting: and %d more\n", indent, omitted)

@@ -60,6 +60,13 @@ func TestEveryScreenShowsAWait(t *testing.T) {
 	}
 }
 
+func TestStatusShowsWhatAwaitedMachinesReport(t *testing.T) {
+	d := &starling.Deployment{Phase: starling.PhaseRollingOut, Waits: []starling.Wait{{Text: "0 of 1 healthy", Detail: "us/m1: the check answers 503"}}}
+	if text := piped.Result(d, time.Time{}); !strings.Contains(text, "  waiting: 0 of 1 healthy\n    machine us/m1: the check answers 503\n") {
+		t.Error(text)
+	}
+}
+
 func TestStatusShowsAPauseWithoutALeader(t *testing.T) {
 	d := &starling.Deployment{ID: "d-1", Phase: starling.PhaseRollingOut, Paused: true}
 	if text := piped.Result(d, time.Time{}); !strings.Contains(text, "starling resume d-1") {

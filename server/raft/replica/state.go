@@ -60,7 +60,7 @@ func (r *Replica) Deployments(f starling.DeploymentFilter) []*starling.Deploymen
 	if t := r.LeaderTerm(); t != nil {
 		listed := t.State.Listed(r.View(), t.Now())
 		for i, d := range ds {
-			if !d.Phase.Terminal() && d.Home == r.Region {
+			if !d.Phase.Terminal() {
 				ds[i] = listed(d)
 			}
 		}

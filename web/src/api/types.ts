@@ -111,7 +111,7 @@ export interface RegionWhy extends Placing {
   heard: boolean; silent_ms: number; bytes: Bytes; target: number; staged: number; healthy: number; failed: number
 }
 /** A condition that a deployment does not meet yet, as its leader has evaluated it. */
-export interface Wait { kind: string; text: string; subject?: string; command?: string; blocked?: boolean; later?: boolean }
+export interface Wait { kind: string; text: string; detail?: string; subject?: string; command?: string; blocked?: boolean; later?: boolean }
 export interface Standing { hold?: string; output?: string; failure?: string; reason?: string; undo?: string }
 export interface Revert { from: string; to: string; machines: number }
 export interface Why {

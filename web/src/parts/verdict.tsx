@@ -52,6 +52,7 @@ function judge(d: Deployment, why: Why | null, ailing: Ailment[]): [tone: string
   if (d.phase === 'awaiting_approval') return ['warn', 'Awaiting approval', doing(d)]
   const blocked = d.waits?.find((w) => w.blocked)
   if (blocked) return ['warn', blocked.kind === 'freeze' ? 'Blocked by a freeze' : 'Held', doing(d)]
+  if (d.waits?.some((w) => w.detail)) return ['', 'Waiting for machines', doing(d)]
   return d.phase === 'queued' ? ['', 'Queued', doing(d)] : ['good', 'On track', doing(d)]
 }
 
