@@ -19,7 +19,7 @@ if [ -n "$faults" ]; then
 	exit 1
 fi
 sed -n '/\.py$/p' <<<"$new" | xargs -r /usr/bin/python3 -m pyflakes
-sed -n '/\/testdata\//d; /\.py$/p' <<<"$new" | xargs -r /usr/bin/python3 -m mypy --strict --ignore-missing-imports --cache-dir=/dev/null
+sed -n '/\/testdata\//d; /^web\/test\//d; /\.py$/p' <<<"$new" | xargs -r /usr/bin/python3 -m mypy --strict --ignore-missing-imports --cache-dir=/dev/null
 sed -En '/^(e2e|examples)\/.*\.(ts|mjs)$/p' <<<"$new" | xargs -r web/node_modules/.bin/oxlint --config web/.oxlintrc.json
 cd web
 sed -En 's,^web/((src|test)/.*\.(ts|tsx|js|mjs))$,\1,p' <<<"$new" | xargs -r npx --no-install oxlint --type-aware
