@@ -420,7 +420,8 @@ func (w *watcher) deployments(v View, all []*starling.Deployment) {
 				w.rt.Fatalf("the goal %+v is not that of %s", g, b)
 			}
 		}
-		if (d.Phase == starling.PhaseBuilding) && (d.Lease == 0 || d.Worker == "") || d.Phase == starling.PhaseQueued && d.Lease != 0 {
+		// One that was built and postponed keeps its lease, by which a worker's retry is recognized.
+		if (d.Phase == starling.PhaseBuilding) && (d.Lease == 0 || d.Worker == "") || d.Phase == starling.PhaseQueued && d.Lease != 0 && d.Artifact.IsZero() {
 			w.rt.Fatalf("a job and its lease do not agree: %s", b)
 		}
 	}

@@ -187,7 +187,7 @@ func historyScreens() map[string]*commandScreen {
 		"apps/shop/history": pastDeployments(),
 		"apps/shop/diff": starling.DeploymentDiff{
 			App: "shop", From: "d-1", To: "d-3", SHAs: [2]string{oldCommit, newCommit}, Changes: envChange, Gaps: []string{"d-3"},
-			CommitDiff: starling.CommitDiff{Commits: commits(), Removed: commits()[:1], RemovedOmitted: 2},
+			Commits: commits(), Removed: commits()[:1], RemovedOmitted: 2,
 		},
 		"deployments/d-1/provenance": starling.Provenance{
 			Deployment: "d-1", App: "shop", SHA: newCommit, Command: []string{"make", "dist"}, Problem: "the signer's certificate has expired",

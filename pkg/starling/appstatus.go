@@ -54,6 +54,7 @@ type AppStatus struct {
 
 	Release *DeploymentBrief `json:"release,omitempty"` // the deployment of the newest release
 	Next    *DeploymentBrief `json:"next,omitempty"`    // under way, or first in the queue
+	Waits   []Wait           `json:"waits,omitempty"`   // of Next
 	Behind  int              `json:"behind,omitempty"`  // deployments that wait behind Next
 	Failed  *DeploymentBrief `json:"failed,omitempty"`  // the newest deployment, if it has failed
 
@@ -79,7 +80,6 @@ type DeploymentBrief struct {
 	PhaseAt     time.Time `json:"phase_at"`
 	Paused      bool      `json:"paused,omitempty"`
 	Frozen      string    `json:"frozen,omitempty"` // describes the freeze window that blocks it
-	Waits       []Wait    `json:"waits,omitempty"`  // as in Deployment; only of an app's next one
 	Actor       string    `json:"actor,omitempty"`  // empty if the deployment's record was deleted
 	SHA         string    `json:"sha,omitempty"`
 	Ref         string    `json:"ref,omitempty"`

@@ -184,7 +184,11 @@ type DeploymentDiff struct {
 	SHAs    [2]string     `json:"shas"`
 	Images  []string      `json:"images,omitempty"` // of From and To, if either imported one
 	Changes []FieldChange `json:"changes"`
-	CommitDiff
+
+	Commits        []Commit `json:"commits" doc:"Commits that only the second deployment has"`
+	Omitted        int      `json:"omitted,omitempty" doc:"Number of older commits that the field commits leaves out"`
+	Removed        []Commit `json:"removed,omitempty" doc:"Commits that only the first deployment has"`
+	RemovedOmitted int      `json:"removed_omitted,omitempty" doc:"Number of older commits that the field removed leaves out"`
 	// Gaps has To if commits may differ that are not listed. Problem says why, unless there are only too many.
 	Gaps    []string `json:"gaps,omitempty"`
 	Problem string   `json:"problem,omitempty"`
@@ -195,10 +199,10 @@ const MaxDiffCommits = 1000
 
 // CommitDiff lists the commits that only one of two commits contains, newest first.
 type CommitDiff struct {
-	Commits        []Commit `json:"commits" doc:"Commits that only the second deployment has"`
-	Omitted        int      `json:"omitted,omitempty" doc:"Number of older commits that the field commits leaves out"`
-	Removed        []Commit `json:"removed,omitempty" doc:"Commits that only the first deployment has"`
-	RemovedOmitted int      `json:"removed_omitted,omitempty" doc:"Number of older commits that the field removed leaves out"`
+	Commits        []Commit `json:"commits"` // as in DeploymentDiff
+	Omitted        int      `json:"omitted,omitempty"`
+	Removed        []Commit `json:"removed,omitempty"`
+	RemovedOmitted int      `json:"removed_omitted,omitempty"`
 }
 
 // Plain returns d within its bounds, in text that is safe to print.

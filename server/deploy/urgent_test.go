@@ -324,6 +324,9 @@ func TestAFreezeIsNamedBeforeTheApprovalThatItRefuses(t *testing.T) {
 	if d, _ := a.Server.Replica.Deployment("held"); len(d.Waits) != 2 || d.Waits[0].Kind != starling.WaitFreeze {
 		t.Errorf("it waits for %v", d.Waits)
 	}
+	if list, err := a.Server.Status.AppStatuses(t.Context(), "web"); err != nil || len(list.Apps[0].Waits) != 2 {
+		t.Errorf("the app's status: %+v, %v", list, err)
+	}
 }
 
 func TestAnotherRegionListsTheFreezeOfACopy(t *testing.T) {
@@ -337,6 +340,56 @@ func TestAnotherRegionListsTheFreezeOfACopy(t *testing.T) {
 	waits := a.Server.Replica.Deployments(starling.DeploymentFilter{App: "far"})[0].Waits
 	if len(waits) != 2 || waits[0].Subject != "holidays" || waits[1].Kind != starling.WaitApproval {
 		t.Errorf("it waits for %v", waits)
+	}
+}
+
+func TestAHotfixPassesOnlyThoseThatAreAheadOfItOrOlder(t *testing.T) {
+	a := newHeldApp(t)
+	a.freeze()
+	a.submit(raftfsm.Submit{ID: "older", SHA: "0123456789012345678901234567890123456789"}) // no worker takes it
+	a.submit(raftfsm.Submit{ID: "hotfix", IgnoreFreeze: true, Priority: 5})
+	a.submit(raftfsm.Submit{ID: "newer"})
+	if older, newer := a.Deployment("older").PassedBy, a.Deployment("newer").PassedBy; older != "hotfix" || newer != "" {
+		t.Errorf("the older one was passed by %q, and the newer one by %q", older, newer)
+	}
+}
+
+func TestANewerDeploymentThatAHotfixHasPassedContinues(t *testing.T) {
+	a := newHeldApp(t)
+	a.freeze()
+	a.Must(raftfsm.TypeSubmit, raftfsm.Submit{ID: "hotfix", App: "web", Artifact: a.Artifact("hotfix"), IgnoreFreeze: true})
+	a.submit(raftfsm.Submit{ID: "newer", Priority: 5})
+	servertest.WantPhase(t, a.work("hotfix"), starling.PhaseSucceeded)
+	servertest.WantPhase(t, a.release("newer"), starling.PhaseSucceeded)
+}
+
+func TestARestartOfAStoppedAppPassesNothing(t *testing.T) {
+	a := newHeldApp(t)
+	a.submit(raftfsm.Submit{ID: "stop", Order: starling.OrderStop})
+	a.Run(a.term, 20*time.Second, time.Second, func() bool {
+		a.Say(a.term, starling.MachineReport{Node: "m0", App: "web", State: starling.MachineHealthy, Leaving: true}, starling.MachineReport{Node: "m1", App: "web", State: starling.MachineHealthy, Leaving: true})
+		return a.Deployment("stop").Phase.Terminal()
+	})
+	servertest.WantPhase(t, a.Deployment("stop"), starling.PhaseSucceeded)
+	holds["a freeze"](a)
+	a.submit(raftfsm.Submit{ID: "restart", Order: starling.OrderRestart})
+	servertest.WantPhase(t, a.Deployment("restart"), starling.PhaseQueued)
+}
+
+func TestApprovalsOutlastAnUrgentRestartButNotAHotfix(t *testing.T) {
+	for _, urgent := range []raftfsm.Submit{{ID: "restart", Order: starling.OrderRestart}, {ID: "hotfix", Priority: 1}} {
+		a := newHeldApp(t)
+		a.Reapply(func(app *starling.App) {
+			app.Deploy.Strategy.Approval, app.Deploy.Strategy.Approvers = true, &starling.Approvers{Count: 2}
+		})
+		a.stage("held")
+		if _, err := a.Server.Deploy.Approve(t.Context(), "ann", "held", a.PlanOf("held").ID); err != nil {
+			t.Fatal(err)
+		}
+		a.submit(urgent)
+		if d := a.Deployment("held"); d.PassedBy != urgent.ID || (len(d.Approvals) == 1) != (urgent.ID == "restart") {
+			t.Errorf("passed by %q, it has %d approvals", d.PassedBy, len(d.Approvals))
+		}
 	}
 }
 

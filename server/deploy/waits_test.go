@@ -35,8 +35,13 @@ func TestTheStatedWaitIsTheTrueOne(t *testing.T) {
 				lifted, others := waits[i], slices.Delete(slices.Clone(waits), i, i+1)
 				t.Logf("at %s, of %v: lift %s", before, waits, lifted.Kind)
 				seen[lifted.Kind] = true
+				wave := w.Deployment("d").WaveAt
+				w.Clock.Advance(time.Millisecond)
 				w.lift(lifted)
 				w.settle()
+				if d := w.Deployment("d"); !d.WaveAt.Equal(wave) && w.Clock.Now().Before(w.frozenUntil) && d.IgnoreFreeze == nil {
+					t.Fatalf("it began %s during a freeze", w.position())
+				}
 				switch moved := w.position() != before; {
 				case moved && slices.ContainsFunc(others, func(o starling.Wait) bool { return w.holdsDespite(o, lifted) }):
 					t.Fatalf("it went on to %s, although it waits for %v", w.position(), others)
@@ -60,6 +65,8 @@ type waitWorld struct {
 	rng      *rand.Rand
 	artifact starling.Digest
 	abroad   *starling.RegionReport // the last report of region eu
+
+	frozenUntil time.Time
 }
 
 func newWaitWorld(t *testing.T, seed uint64) *waitWorld {
@@ -125,7 +132,10 @@ func (w *waitWorld) interfere() {
 func (w *waitWorld) setFreezes(all ...starling.Freeze) {
 	app, _ := w.FSM.View().App("web")
 	changed := *app
-	changed.Deploy.Strategy.Freeze = all
+	changed.Deploy.Strategy.Freeze, w.frozenUntil = all, time.Time{}
+	for _, f := range all {
+		w.frozenUntil, _ = time.Parse(time.RFC3339, f.Until)
+	}
 	w.Must(raftfsm.TypeAppApply, raftfsm.AppApply{App: changed})
 }
 

@@ -105,7 +105,7 @@ func (s *Service) addDeployments(v raftfsm.View, st *starling.AppStatus, active 
 		if st.Next != nil && r.Region == st.Home && !r.Silent {
 			count := r.Apps[st.Name]
 			if st.Next.Frozen = count.Frozen; count.Next == st.Next.ID {
-				st.Next.Waits = count.Waits
+				st.Waits = count.Waits
 			}
 		}
 	}

@@ -28,7 +28,9 @@ func (s *Service) Diff(ctx context.Context, app, from, to string) (*starling.Dep
 		out.Images = []string{a.Image, b.Image}
 	}
 	commits, err := s.commitsBetween(ctx, v, a, b)
-	if out.CommitDiff = commits.Plain(); err != nil {
+	commits = commits.Plain()
+	out.Commits, out.Omitted, out.Removed, out.RemovedOmitted = commits.Commits, commits.Omitted, commits.Removed, commits.RemovedOmitted
+	if err != nil {
 		out.Problem = starling.Clip(err.Error(), starling.MaxReasonBytes)
 	}
 	if err != nil || out.Omitted+out.RemovedOmitted > 0 {

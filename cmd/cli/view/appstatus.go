@@ -51,7 +51,7 @@ func (s Style) AppStatus(app *starling.AppStatus, unheard []string) string {
 			}
 			fmt.Fprintf(&b, "  %s: %s, %s, %s %s %s, by %s\n", []string{label, "next", "last attempt"}[i],
 				d.ID, describeVersion(d), d.Phase, when, d.PhaseAt.Local().Format(time.DateTime), OrDash(OneLine(d.Actor)))
-			if waits := waitLines("    ", d.Waits, d.Standing); waits != "" {
+			if waits := waitLines("    ", app.Waits, d.Standing); d == app.Next && waits != "" {
 				b.WriteString(waits)
 			} else if fact := d.Standing.Summary(); s.Terminal && fact != "" {
 				b.WriteString("    " + OneLine(fact) + "\n")

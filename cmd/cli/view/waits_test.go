@@ -47,7 +47,7 @@ func TestEveryScreenShowsAWait(t *testing.T) {
 	for _, s := range []Style{piped, {Terminal: true}} {
 		for name, text := range map[string]string{
 			"status ID":  s.Result(d, now),
-			"status APP": s.AppStatus(&starling.AppStatus{Next: &starling.DeploymentBrief{ID: d.ID, Waits: waits}}, nil),
+			"status APP": s.AppStatus(&starling.AppStatus{Next: &starling.DeploymentBrief{ID: d.ID}, Waits: waits}, nil),
 			"status":     Blocked([]*starling.Deployment{d}),
 			"overview":   s.Overview(&Overview{Active: []*starling.Deployment{d}}, now),
 			"deploy":     strings.Join(texts(NewStory(d, s).Progress(p)), "\n"),
