@@ -393,6 +393,18 @@ func TestApprovalsOutlastAnUrgentRestartButNotAHotfix(t *testing.T) {
 	}
 }
 
+func TestAHotfixDoesNotPassAnEquallyUrgentOne(t *testing.T) {
+	a := newHeldApp(t)
+	a.Reapply(func(app *starling.App) { app.Deploy.Strategy.Approval = true })
+	a.submit(raftfsm.Submit{ID: "held", IgnoreFreeze: true})
+	a.submit(raftfsm.Submit{ID: "second", IgnoreFreeze: true})
+	if by := a.Deployment("held").PassedBy; by != "" {
+		t.Errorf("it was passed by %s", by)
+	}
+	servertest.WantPhase(t, a.work("second"), starling.PhaseQueued)
+	a.wantAdvice("second", "`--ignore-freeze` and a higher `--priority`")
+}
+
 func TestFreezesApplyAsTheyAreNow(t *testing.T) {
 	a := newHeldApp(t)
 	a.submit(raftfsm.Submit{ID: "held"})
