@@ -16,23 +16,23 @@ func (w *Worker) diffCommits(ctx context.Context, q *rpc.Look) (*starling.Commit
 		return nil, err
 	}
 	defer end()
-	return w.mirrors.forApp(q.App).diff(ctx, q.Git, q.SHAs[0], q.SHAs[1])
+	m := w.mirrors.forApp(q.App)
+	to, err := m.resolve(ctx, q.Git, q.Ref, newBuildLog())
+	if err != nil {
+		return nil, err
+	}
+	return m.diff(ctx, q.Git, q.SHAs[0], to)
 }
 
 // diff lists the commits that only one of from and to contains.
 func (m *mirrors) diff(ctx context.Context, repo, from, to string) (*starling.CommitDiff, error) {
-	for _, sha := range []string{from, to} {
-		if err := starling.CheckSHA(sha); err != nil {
-			return nil, err
-		}
+	if err := starling.CheckSHA(from); err != nil {
+		return nil, err
 	}
 	var d starling.CommitDiff
 	err := m.use(ctx, repo, to, func(mirror string) error {
 		for _, sha := range []string{to, from} {
-			if m.has(ctx, mirror, sha) {
-				continue
-			}
-			if _, err := m.fetch(ctx, mirror, repo, sha); err != nil {
+			if _, err := m.ensure(ctx, mirror, repo, sha); err != nil {
 				return err
 			}
 		}

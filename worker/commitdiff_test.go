@@ -23,6 +23,7 @@ func TestADiffListsWhatOnlyOneCommitContains(t *testing.T) {
 	repo.git("checkout", "--quiet", "main")
 	repo.git("merge", "--quiet", "--no-ff", "-m", "merge", "hotfix")
 	merged := commit("next")
+	repo.git("tag", "--annotate", "--message", "second", "v2")
 
 	var stream strings.Builder
 	for i := range starling.MaxDiffCommits + 5 {
@@ -37,7 +38,7 @@ func TestADiffListsWhatOnlyOneCommitContains(t *testing.T) {
 	r := newRig(t, SandboxOff)
 	r.open(t)
 	diff := func(from, to string) (*starling.CommitDiff, error) {
-		return r.worker.diffCommits(t.Context(), &rpc.Look{Git: repo.dir, SHAs: []string{from, to}})
+		return r.worker.diffCommits(t.Context(), &rpc.Look{Git: repo.dir, SHAs: []string{from}, Ref: to})
 	}
 	subjects := func(all []starling.Commit) (out []string) {
 		for _, c := range all {
@@ -50,6 +51,9 @@ func TestADiffListsWhatOnlyOneCommitContains(t *testing.T) {
 		"forwards":        {first, fix, "[fix] []"},
 		"backwards":       {bad, first, "[] [bad]"},
 		"across branches": {bad, fix, "[fix] [bad]"},
+		"to a branch":     {bad, "hotfix", "[fix] [bad]"},
+		"to a tag":        {bad, "v2", "[fix merge next] []"},
+		"to itself":       {bad, bad, "[] []"},
 		"across a merge":  {bad, merged, "[fix merge next] []"},
 	} {
 		d, err := diff(c.from, c.to)

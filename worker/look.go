@@ -73,9 +73,7 @@ func (w *Worker) answerLook(ctx context.Context, q *rpc.Look) {
 		result.Image, err = w.inspectImage(ctx, q.Image)
 	case len(q.Compare) > 0:
 		result.OutOfOrder, err = w.compareCommits(ctx, q)
-	case q.Replaces != "":
-		result.Brings, err = w.plannedCommits(ctx, q)
-	case q.Diff && len(q.SHAs) == 2:
+	case q.Diff && len(q.SHAs) == 1:
 		result.Diff, err = w.diffCommits(ctx, q)
 	case q.Tags && len(q.SHAs) == 1:
 		var tags buildinputs.Tags

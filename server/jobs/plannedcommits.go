@@ -3,11 +3,9 @@ package jobs
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -30,26 +28,13 @@ func (s *Service) PlannedCommits(ctx context.Context, p *starling.Plan) *starlin
 	if d, ok := v.Deployment(p.Deployment); ok && d.Commits != nil && d.Commits.Since == since && d.Commits.Problem == "" {
 		return d.Commits
 	}
-	l, err := s.compareWithWorker(ctx, app, since, ref)
-	if err != nil {
-		l = &starling.CommitLog{Since: since, Problem: err.Error()}
-	}
-	return new(l.Plain())
-}
-
-func (s *Service) compareWithWorker(ctx context.Context, app *starling.App, since, ref string) (*starling.CommitLog, error) {
-	t := s.replica.LeaderTerm()
-	if t == nil {
-		return nil, fmt.Errorf("%s: %w", s.replica.Name, starling.ErrNotLeader)
-	}
 	ctx, cancel := context.WithTimeoutCause(ctx, plannedCommitsWithin, fmt.Errorf("no worker answered within %s", plannedCommitsWithin))
 	defer cancel()
-	r, err := s.askWorker(ctx, t, app, rpc.Look{Ref: ref, Replaces: since})
-	if err != nil {
-		return nil, err
+	l := starling.CommitLog{Since: since}
+	if d, err := s.DiffCommits(ctx, p.App, since, ref); err != nil {
+		l.Problem = err.Error()
+	} else {
+		l.Commits, l.Omitted, l.Removed = d.Commits, d.Omitted, len(d.Removed)+d.RemovedOmitted
 	}
-	if r.Brings == nil {
-		return nil, errors.New("the worker runs an older version of Starling")
-	}
-	return r.Brings, nil
+	return new(l.Plain())
 }

@@ -228,7 +228,8 @@ func (s *Service) CompareCommits(ctx context.Context, app *starling.App, pairs [
 	return found, nil
 }
 
-// DiffCommits has a worker list the commits that only one of two commits contains. It does not wait for a build slot.
+// DiffCommits has a worker list the commits that only one of two commits contains; to may also be a ref. It does not wait
+// for a build slot.
 func (s *Service) DiffCommits(ctx context.Context, name, from, to string) (*starling.CommitDiff, error) {
 	t := s.replica.LeaderTerm()
 	if t == nil {
@@ -238,7 +239,7 @@ func (s *Service) DiffCommits(ctx context.Context, name, from, to string) (*star
 	if !ok || app.Source.Git == "" {
 		return nil, fmt.Errorf("app %s has no source.git", name)
 	}
-	r, err := s.askWorker(ctx, t, app, rpc.Look{SHAs: []string{from, to}, Diff: true})
+	r, err := s.askWorker(ctx, t, app, rpc.Look{SHAs: []string{from}, Ref: to, Diff: true})
 	if err != nil {
 		return nil, err
 	}

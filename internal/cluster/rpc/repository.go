@@ -15,12 +15,9 @@ type Look struct {
 	Ref  string   `json:"ref,omitempty"`  // empty: the default branch
 	SHAs []string `json:"shas,omitempty"` // starling.MaxAskedCommits at most
 	Tags bool     `json:"tags,omitempty"` // asks for TagsDigest of the one commit in SHAs
-	Diff bool     `json:"diff,omitempty"` // asks for Diff from the first to the second commit in SHAs
+	Diff bool     `json:"diff,omitempty"` // asks for Diff from the one commit in SHAs to Ref
 
 	Compare []starling.OutOfOrder `json:"compare,omitempty"` // asks for OutOfOrder
-
-	// Replaces asks for Brings: how Ref differs from this commit. A worker of 0.7.0 ignores it.
-	Replaces string `json:"replaces,omitempty"`
 
 	Image *ImageQuery `json:"image,omitempty"` // in place of Git
 }
@@ -40,8 +37,6 @@ type LookResult struct {
 	Problem string              `json:"problem,omitempty"`
 
 	OutOfOrder []bool `json:"out_of_order,omitempty"` // for each pair in Look.Compare
-
-	Brings *starling.CommitLog `json:"brings,omitempty"` // see Look.Replaces
 
 	TagsDigest string `json:"tags_digest,omitempty"` // see buildinputs.Tags
 
