@@ -22,7 +22,7 @@ function Logo() {
 }
 
 const freshnessText: Record<Freshness, string> = {
-  live: 'live', connecting: 'connecting', out: 'signed out', old: 'stale: no leader', overdue: 'stale', broken: 'stale: reconnecting',
+  live: 'live', connecting: 'connecting', out: 'signed out', old: 'stale: no leader', overdue: 'stale', partly: 'partly stale', broken: 'stale: reconnecting',
 }
 
 /** Whether what is shown is live, in shape, colour and words. */

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs'
 import { after, before, describe, test } from 'node:test'
 import { findings } from './axe.mjs'
 import { shows, startScene, textOf } from './scene.mjs'
-import { until } from './world.mjs'
+import { api, until } from './world.mjs'
 
 let s
 before(async () => { s = await startScene(['--regions', '2', '--servers', '1', '--machines', '4']) })
@@ -244,10 +244,15 @@ void test('while machines fail', { timeout }, async (t) => {
   })
 
   await t.test('a region that does not answer is named, and its machines are not called healthy', async () => {
-    kill(s.world.servers.find((p) => p.region === 'r2').name)
+    const r2 = s.world.servers.find((p) => p.region === 'r2')
+    await api(r2.http, 'PUT', '/v1/apps/remote', repo.app('remote', {}))
+    await until('r1 knows the app of r2', () => s.call('GET', '/apps').then((all) => all.some((a) => a.name === 'remote')))
+    kill(r2.name)
     await page.goto(new URL('/ui/apps/alpha', page.url()).href)
     await page.getByText('Unreachable: r2.').waitFor()
     await page.locator('.title').getByText('needs attention').waitFor()
     await panel(page, 'Current release').getByText('0 of 2 up to date, 2 unknown').waitFor()
+    await page.locator('[data-old=r2]').waitFor()
+    assert.equal(await page.locator('[data-standing]').innerText(), 'partly stale')
   })
 })

@@ -7,13 +7,14 @@ import { standing, type Standing } from '../live'
 import { path } from '../route'
 import { loaded } from '../store'
 
-export type Freshness = Standing | 'out' | 'old' | 'overdue'
+export type Freshness = Standing | 'out' | 'old' | 'overdue' | 'partly'
 
 /** freshness says whether what is shown is live, or else why not. */
 export function freshness(): Freshness {
   if (needsToken.value) return 'out'
   if (standing.value !== 'live') return standing.value
-  return awayFor(path.value) ? 'old' : overdue() ? 'overdue' : 'live'
+  if (awayFor(path.value)) return 'old'
+  return overdue() ? 'overdue' : outage.value ? 'partly' : 'live'
 }
 
 /** Says that what is shown is old, and why. */
