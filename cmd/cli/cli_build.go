@@ -64,7 +64,7 @@ func followBuild(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.
 		return err
 	}
 	if a.json {
-		return cmp.Or(printJSON(cmd.OutOrStdout(), end), exitFor(end.Phase))
+		return cmp.Or(printDeploymentJSON(cmd.OutOrStdout(), end), exitFor(end.Phase))
 	}
 	cmd.PrintErr(outputStyle(cmd).Result(end, end.EndedAt))
 	if end.Phase != starling.PhaseSucceeded {

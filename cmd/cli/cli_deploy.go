@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"os"
 	"os/exec"
@@ -201,7 +202,7 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 		defer cmd.PrintErr(details)
 	}
 	if a.json {
-		if err := printJSON(cmd.OutOrStdout(), end); err != nil {
+		if err := printDeploymentJSON(cmd.OutOrStdout(), end); err != nil {
 			return err
 		}
 	} else if err := printResult(cmd, c, end, why); err != nil {
@@ -221,9 +222,17 @@ func follow(cmd *cobra.Command, c *client.Client, a *apiFlags, d *starling.Deplo
 	return nil
 }
 
+// printDeploymentJSON adds the kind, which is derived and therefore not a field of the record.
+func printDeploymentJSON(w io.Writer, d *starling.Deployment) error {
+	return printJSON(w, struct {
+		*starling.Deployment
+		Kind starling.DeploymentKind `json:"kind"`
+	}{d, d.Kind()})
+}
+
 func printSubmitted(cmd *cobra.Command, a *apiFlags, d *starling.Deployment) error {
 	if a.json {
-		return printJSON(cmd.OutOrStdout(), d)
+		return printDeploymentJSON(cmd.OutOrStdout(), d)
 	}
 	_, err := fmt.Fprintln(cmd.OutOrStdout(), d.ID)
 	return err
@@ -285,7 +294,7 @@ func statusCommand() *cobra.Command {
 					return err
 				}
 				if a.json {
-					return printJSON(cmd.OutOrStdout(), d)
+					return printDeploymentJSON(cmd.OutOrStdout(), d)
 				}
 				why := failureOf(cmd, c, d)
 				defer cmd.PrintErr(outputStyle(cmd).FailureText(why))
@@ -332,7 +341,7 @@ func act(cmd *cobra.Command, c *client.Client, a *apiFlags, id string, action st
 		return err
 	}
 	if a.json {
-		return printJSON(cmd.OutOrStdout(), d)
+		return printDeploymentJSON(cmd.OutOrStdout(), d)
 	}
 	return show(cmd, outputStyle(cmd).Acted(d))
 }

@@ -139,7 +139,7 @@ func approveCommand() *cobra.Command {
 				return err
 			}
 			if a.json {
-				return printJSON(cmd.OutOrStdout(), d)
+				return printDeploymentJSON(cmd.OutOrStdout(), d)
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is %s\n%s", d.ID, d.Phase, view.ApprovalLines(d))
 			return err

@@ -42,6 +42,9 @@ func TestRollbackExitCodes(t *testing.T) {
 				if exit != want || !strings.Contains(out.String(), "d-2") {
 					t.Errorf("%s: exit %d, want %d: %s", flag, exit, want, &out)
 				}
+				if flag == "--json" && !strings.Contains(out.String(), `"kind": "rollback"`) {
+					t.Errorf("the JSON lacks the kind: %s", &out)
+				}
 			}
 		})
 	}

@@ -149,7 +149,7 @@ func (s *Service) approve(ctx context.Context, actor string, approve raftfsm.App
 }
 
 func mayApprove(d *starling.Deployment, now *starling.Plan, plan starling.Digest) error {
-	stale := &starling.StaleError{Field: "plan", Hint: fmt.Sprintf("review it (GET /v1/deployments/%s/plan, starling approve %s) and approve its hash, %s", d.ID, d.ID, now.ID)}
+	stale := &starling.StaleError{Field: "plan", Hint: fmt.Sprintf("review it (GET /v1/deployments/%[1]s/plan, starling approve %[1]s) and approve its hash: starling approve %[1]s --plan %[2]s", d.ID, now.ID)}
 	switch {
 	case plan == now.ID:
 		return nil
