@@ -29,8 +29,7 @@ func medianAndMost(ds []time.Duration) (time.Duration, time.Duration) {
 // Its traffic has QUIC connections of its own; whether Raft feels it shows in elections
 // and in how long a consistent read takes, a round of Raft, beside what it takes at rest.
 func TestBulkTrafficBesideRaft(t *testing.T) {
-	testenv.Slow(t)
-	t.Parallel()
+	testenv.Slow(t) // and not parallel: the load of other clusters would cause elections too
 	c := asProcesses(t, devcluster.Size{Regions: 1, Servers: 3, Workers: 1, Machines: 3, Together: true})
 	leader, api := c.leader()
 	r := newRepo(t)

@@ -50,7 +50,7 @@ slow_tests() {
 		/testenv\.(Slow|Heavy)\(/ {
 			dir = FILENAME; sub(/\/[^\/]*$/, "", dir)
 			if (name !~ /^Test/) { print FILENAME ": " name " must leave testenv.Slow and testenv.Heavy to its top-level tests" >"/dev/stderr"; exit 1 }
-			if (name == "TestTrafficCatchesBadReleases") part = "latency" # the load of other tests would change what it compares
+			if (name ~ /^Test(TrafficCatchesBadReleases|BulkTrafficBesideRaft)$/) part = "latency" # the load of other tests would change their results
 			else if (dir == "./e2e") part = "slow-e2e"
 			else if (name == "TestRegionsWithProcesses") part = "slow-packages"
 			# These do not depend on timing, so they can use the processor time in which clusters wait.
