@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/appstate"
@@ -51,7 +52,8 @@ type Agent struct {
 	ports     *portBook
 	images    *container.Store
 	binary    *binaryCopy
-	users     *userBook // nil: apps run as this agent's user
+	copying   *semaphore.Weighted // see spare
+	users     *userBook           // nil: apps run as this agent's user
 	appRoutes *appRoutes
 	crashes   sums[string]              // by app
 	drivers   sync.Map                  // *native.Driver by app, for metrics
@@ -114,7 +116,7 @@ func New(conf Config) (*Agent, error) {
 	a := &Agent{conf: conf, log: conf.Logger, apps: map[string]*app{}, catalog: &catalog{}, ports: &portBook{log: conf.Logger},
 		meter: newMeter(conf.DownloadBytesPerSecond), runsApps: proc.UserName(os.Geteuid())}
 	a.images = &container.Store{Dir: filepath.Join(conf.DataDir, containersDir), Runtime: conf.ContainerRuntime, Keeper: conf.Keeper, Log: a.log}
-	a.binary = newBinaryCopy(conf.DataDir)
+	a.binary, a.copying = newBinaryCopy(conf.DataDir), semaphore.NewWeighted(1)
 	a.disk.test = selftest.NewDisk(filepath.Join(conf.DataDir, appsDir))
 	a.reports = newReporter(conf.Leader, a.log)
 	a.reports.load = conf.Load

@@ -30,6 +30,8 @@ type app struct {
 	remark      operationRemark
 	turn        turn
 	download    *download
+	spare       *spare
+	spareDue    bool                         // this process has fetched a release since it last began a spare
 	cancelCheck context.CancelFunc           // of the last image check
 	releases    map[starling.Digest]*release // complete ones
 	bytes       starling.Bytes               // moved for the goal
@@ -59,6 +61,7 @@ func (p *app) step(ev appstate.Event) {
 			p.a.of(p, func() { p.perform(e) })
 		}
 		p.a.of(p, p.returnTurn)
+		p.a.of(p, p.steerSpare)
 	}
 }
 
@@ -165,6 +168,9 @@ func (p *app) fetch(e appstate.Download) {
 		p.remove(e.Recycle, recycling)
 	}
 	if p.a.swarm.downloads[e.Goal.Artifact] == nil {
+		if recycling == nil {
+			recycling = p.takeSpare(ctx)
+		}
 		p.download = p.a.startDownload(ctx, cancel, p, e.Goal, recycling)
 	}
 }

@@ -34,6 +34,7 @@ import (
 //	  have                              which chunks are on disk (package artifact)
 //	  prepared                          marks the end of the pre-hook, see written.go
 //	  files/                            the tree, written in place
+//	apps/<app>/releases/*.removed/      what is being removed, and the spare, see spare.go
 //
 // Order of writes, so that power loss at any instant leaves one whole release:
 // the manifest is durable before the tree is begun; a chunk is durable before its
@@ -153,11 +154,16 @@ func removeRelease(dir string) error {
 
 // doom takes a directory out of the way under a name of its own, which it returns. One that is not there is no error.
 func doom(dir string) (string, error) {
-	doomed := fmt.Sprintf("%s.%x%s", dir, time.Now().UnixNano(), doomedSuffix)
+	doomed := doomedName(dir)
 	if err := os.Rename(dir, doomed); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return "", fmt.Errorf("remove release: %w", err)
 	}
 	return doomed, nil
+}
+
+// doomedName returns a new name beside dir for something that the agent's next start removes.
+func doomedName(dir string) string {
+	return fmt.Sprintf("%s.%x%s", dir, time.Now().UnixNano(), doomedSuffix)
 }
 
 // removeTree removes dir and everything below it.

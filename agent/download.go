@@ -388,7 +388,7 @@ func (a *Agent) startDownload(ctx context.Context, cancel context.CancelFunc, p 
 	}
 	d.complete = func() {
 		d.log.Info("artifact complete", "cache_bytes", d.bytes.CacheOut, "peer_bytes", d.bytes.Peer, "local_bytes", d.bytes.Local)
-		p.releases[d.artifact] = d.rel
+		p.releases[d.artifact], p.spareDue = d.rel, true
 		p.step(appstate.Downloaded{})
 	}
 	d.gone = func() {

@@ -19,11 +19,12 @@ const (
 	recycleFromBytes = 256 << 10
 )
 
-// retired is a release that is being removed. A download may first take files from it.
+// retired is a release or a spare that is being removed. A download may first take files from it.
 type retired struct {
-	ready chan struct{}  // closed once the fields below are set
-	tree  *artifact.Tree // nil: it cannot be recycled
-	path  string
+	ready   chan struct{}  // closed once the fields below are set
+	tree    *artifact.Tree // nil: it cannot be recycled
+	path    string
+	private bool // no process has ever used it
 
 	released context.Context // done once the download no longer needs it
 	release  context.CancelFunc
@@ -43,13 +44,17 @@ func (r *retired) offer(rel *release, dir string) (err error) {
 	if r.path, err = doom(dir); err == nil {
 		err = fsutil.SyncDir(filepath.Dir(dir))
 	}
-	if err == nil {
-		r.tree = rel.tree
-	}
-	close(r.ready)
 	if err != nil {
+		r.withhold()
 		return err
 	}
+	r.tree = rel.tree
+	return r.lend()
+}
+
+// lend lets the download take files from r.tree, and then removes r.path.
+func (r *retired) lend() error {
+	close(r.ready)
 	<-r.released.Done()
 	r.taking.Lock()
 	defer r.taking.Unlock()
@@ -83,8 +88,10 @@ func (r *retired) recycle(dir *os.Root, digest starling.Digest, m *starling.Mani
 	if small || r.tree == nil || r.released.Err() != nil {
 		return nil, errors.ErrUnsupported
 	}
-	if err := inuse.Check(filepath.Base(r.path)); err != nil {
-		return nil, err
+	if !r.private {
+		if err := inuse.Check(filepath.Base(r.path)); err != nil {
+			return nil, err
+		}
 	}
 	from, err := os.OpenRoot(r.path)
 	if err != nil {

@@ -60,7 +60,9 @@ func stagedApp(g *starling.Goal) (name string, ok bool) {
 func (a *Agent) steerStaging(now time.Time) {
 	var waiting []*app
 	slots, full := maxStagingDownloads, a.diskFault == starling.FaultDiskFull
+	short := false // a download lacks space
 	for _, p := range a.apps {
+		short = short || p.download != nil && isDiskFull(p.download.problem)
 		switch d := p.download; {
 		case d == nil:
 		case p.state.DownloadsEarlier():
@@ -77,6 +79,9 @@ func (a *Agent) steerStaging(now time.Time) {
 		if full = full || p.state.NeedsSpace(); p.state.MissingStaged() != nil {
 			waiting = append(waiting, p)
 		}
+	}
+	if full || short {
+		a.each((*app).dropSpare)
 	}
 	if full {
 		defer a.stepAll(appstate.SpaceNeeded{})

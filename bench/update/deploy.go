@@ -24,9 +24,10 @@ const (
 	pollEvery      = 100 * time.Millisecond
 	ticksPerSecond = 100 // in /proc
 
-	// Work after a deployment counts, until the agents use less than idleCPU seconds in idleFor.
-	idleFor       = 500 * time.Millisecond
-	idleCPU       = 0.025
+	// Work after a deployment counts, until the agents use less than idleCPU seconds in idleFor. That is longer than
+	// the delay before an agent makes its spare copy.
+	idleFor       = 1500 * time.Millisecond
+	idleCPU       = 0.075
 	maxIdleChecks = 20
 )
 
