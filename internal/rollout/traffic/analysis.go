@@ -19,6 +19,8 @@ type Analysis struct {
 	regions    map[string]*comparison
 	wave       wave
 
+	healthWindow time.Duration // for which a settled wave's machines have already counted requests
+
 	repeats map[string]bool   // later deployments of the same release
 	before  map[string]counts // by region: the traffic before the release, which machines forget at a repeat
 
@@ -30,7 +32,7 @@ func NewAnalysis(deployment string, spec *starling.DeploySpec) *Analysis {
 	return &Analysis{
 		deployment: deployment, settings: spec.Strategy.Traffic.WithDefaults(), regions: map[string]*comparison{},
 		cautious: spec.Strategy.MaxFailed == starling.MaxFailedAuto, awaits: spec.Strategy.AwaitVisitors,
-		repeats: map[string]bool{}, before: map[string]counts{},
+		repeats: map[string]bool{}, before: map[string]counts{}, healthWindow: spec.HealthWindow(),
 	}
 }
 

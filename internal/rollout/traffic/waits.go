@@ -52,6 +52,9 @@ func (a *Analysis) ordinaryWait(now time.Time) time.Duration {
 	case quiet:
 		return 0
 	case w.lastRequest.Equal(w.began) && !w.expectsRequests():
+		if a.healthWindow >= quietIfUnused && w.allReportQuiet() {
+			return 0
+		}
 		return min(patience, quietIfUnused)
 	case !a.settings.WaitsBriefly(), w.verdictComesWithin(patience, now):
 		return patience
@@ -74,6 +77,12 @@ func (w *wave) verdictComesWithin(limit time.Duration, now time.Time) bool {
 // failsMoreThanBefore reports whether the wave's share of errors would be harmful, however few they are.
 func (w *wave) failsMoreThanBefore() bool {
 	return newFailures(w.sum.fresh.Total).rate() > errorLimits(w.sum.history().ErrorRate()).harmful
+}
+
+// allReportQuiet reports whether every machine of the wave has sent its counts, and none has an unanswered request.
+// A new leader lacks the counts at first.
+func (w *wave) allReportQuiet() bool {
+	return w.sum.fresh.Machines >= w.Healthy && w.sum.fresh.Waiting == 0
 }
 
 // expectsRequests reports whether visitors, or the first probe of a load balancer, are worth waiting for.

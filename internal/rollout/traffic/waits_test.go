@@ -49,7 +49,7 @@ func (s quietSite) wave() (v starling.MetricVerdict, took time.Duration, waiting
 		m.Add(release, c, start.Add(took))
 		return m.Report(start.Add(took), false)
 	}
-	s.step.Regions, s.step.Healthy, s.step.Settled, s.step.Baked = []string{"eu"}, 1, true, true
+	s.step.Regions, s.step.Healthy, s.step.Settled, s.step.Baked = []string{"eu"}, max(1, s.step.Healthy), true, true
 	for took = -s.history; ; took += tick {
 		s.step.Spare = cmp.Or(s.deadline, time.Hour) - took
 		release, answers := "old", s.old
@@ -78,12 +78,19 @@ func TestHowLongAWaveWaits(t *testing.T) {
 	traffic := func(change func(*starling.TrafficAnalysis)) func(*starling.DeploySpec) {
 		return func(d *starling.DeploySpec) { change(d.Strategy.Traffic) }
 	}
+	healthWindow := func(d time.Duration) func(*starling.DeploySpec) {
+		return func(spec *starling.DeploySpec) { spec.Health = &starling.Health{HealthyAfter: starling.Duration(d)} }
+	}
 	for name, c := range map[string]struct {
 		site quietSite
 		want time.Duration
 		text string
 	}{
 		"no visitors":              {quietSite{}, 2 * s, "after 1s of at most 2s, it has 0, and a verdict needs about 400"},
+		"none in a health window":  {quietSite{change: healthWindow(2 * s)}, 0, ""},
+		"a shorter health window":  {quietSite{change: healthWindow(1900 * ms)}, 2 * s, "of at most 2s"},
+		"visitors before it":       {quietSite{every: 3 * s, silent: true, change: healthWindow(2 * s)}, 15 * s, "of at most 26s"},
+		"a machine without data":   {quietSite{step: Step{Healthy: 2}, change: healthWindow(2 * s)}, 2 * s, "of at most 2s"},
 		"the first wave":           {quietSite{every: 3 * s}, 26 * s, "after 25s of at most 26s, it has 9, and a verdict needs about 400; at this rate, 30 end the wait"},
 		"a later wave":             {quietSite{every: 3 * s, step: Step{Index: 1}}, 15 * s, "of at most 15s"},
 		"the last wave":            {quietSite{every: 3 * s, step: Step{Index: 1, Last: true}}, 4 * s, "of at most 4s"},
