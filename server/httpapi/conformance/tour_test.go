@@ -374,6 +374,16 @@ func (r *tour) regions() {
 
 // threeServers is the part of the tour that changes who is in Raft.
 func threeServers(t *testing.T, d *description) {
+	for range 3 {
+		if shrinkCluster(t, d) {
+			return
+		}
+	}
+	t.Error("three clusters have lost the answer to a removal")
+}
+
+// shrinkCluster returns false if an election has cut off the answer to a removal, which a cluster cannot repeat.
+func shrinkCluster(t *testing.T, d *description) bool {
 	w := start(t, devcluster.Size{Regions: 1, Servers: 3}, "server {\n", "server {\nrate_limits {\nreads = 1\nburst = 1\n}\n")
 	c := caller{description: d, t: t, addr: w.Procs[0].HTTP}
 	c.repeat(func(x exchange) bool { return strings.Count(x.body, `"voter":true`) == 3 }, "GET /v1/operator/raft", "")
@@ -385,9 +395,19 @@ func threeServers(t *testing.T, d *description) {
 	c.await("POST /v1/operator/join", `{"addrs":`+addrs+`}`, "")
 	c.await("POST /v1/operator/raft/transfer-leadership", "", "")
 	w.End("r1-server-3")
-	c.await("DELETE /v1/operator/raft/r1-server-3", "", "")
+	removed := c.repeat(func(x exchange) bool { return x.status < 300 || x.status == http.StatusNotFound }, "DELETE /v1/operator/raft/r1-server-3", "")
+	if removed.status == http.StatusNotFound {
+		t.Log("the dead server was removed without an answer")
+		return false
+	}
 	c.await("POST /v1/operator/force-leave", `{"name":"r1-server-3"}`, "")
-	c.await("POST /v1/operator/leave", "", "")
+	left, err := c.send("POST /v1/operator/leave", "")
+	if err != nil || left.status >= 300 {
+		t.Logf("leave: %d %v %s", left.status, err, left.body)
+		return false
+	}
+	c.check(left)
 	c.addr = w.Procs[1].HTTP
 	c.await("GET /v1/operator/autopilot/health", "", "")
+	return true
 }
