@@ -197,7 +197,7 @@ func changingPlan() *starling.Plan {
 		Strategy: record(starling.PhaseQueued).Spec.Deploy.Strategy, Bytes: starling.PlanBytes{Artifact: 80e6, New: 2e6, Basis: "like the last build"},
 		Regions: []starling.PlanRegion{{Name: "eu", Machines: 3, Absent: 1, Leaving: 1}, {Name: "us", Machines: -1}},
 		Stages:  []starling.StageEstimate{{Stage: "build", MS: 4000, Of: 5, Basis: "app"}, {Stage: "stage", MS: 900, Basis: "links"}, {Stage: "roll-out", MS: 9000, Of: 3, Basis: "all"}},
-		TotalMS: 13900, WaitsFor: []starling.PlanWait{{Text: "an approval"}}, Warnings: []string{"region us does not answer"},
+		TotalMS: 13900, WindowsMS: 6000, WaitsFor: []starling.PlanWait{{Text: "an approval"}}, Warnings: []string{"region us does not answer"},
 		Users:    map[string]int{starling.OwnUser: 2, "www": 1},
 		Switches: []starling.SwitchPlan{{Method: starling.SwitchProxy, Overlap: true, Reason: `switch = "proxy"`, Connections: "new connections are served"}},
 	}

@@ -59,6 +59,8 @@ type Plan struct {
 
 	Switches []SwitchPlan `json:"switches,omitempty"` // how machines replace each process
 
+	WindowsMS int64 `json:"windows_ms,omitempty" doc:"The part of total_ms that passes in health windows, bakes and analysis"`
+
 	Commits *CommitLog `json:"commits,omitempty" doc:"Commits that it adds to the previous release, and how many it removes. Only on request, and if both have a commit"`
 }
 

@@ -97,6 +97,14 @@ func (p *Past) Stages(d *starling.Deployment) (out []starling.StageEstimate, tot
 	return out, total
 }
 
+// Windows estimates how much of d's rollout passes in health windows, bakes and analysis.
+func (p *Past) Windows(d *starling.Deployment) int64 {
+	each, _, _ := p.Median(func(o *starling.Deployment) (int64, bool) {
+		return max(0, min(o.AppTime.WindowsMS, o.Timings.RolloutMS)-bakesMS(o)) / steps(o), o.Timings.RolloutMS > 0
+	})
+	return each*steps(d) + bakesMS(d)
+}
+
 // stageOf is the stage of an estimate that a phase belongs to; empty: none, as while it
 // waits for people.
 func stageOf(p starling.Phase) string {

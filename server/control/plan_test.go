@@ -42,6 +42,22 @@ func TestEstimatesAreMediansOfWhatSucceeded(t *testing.T) {
 	}
 }
 
+func TestWindowsAreEstimatedApartFromTheWork(t *testing.T) {
+	dep := func(windowsMS int64, bake starling.Duration, waves ...string) *starling.Deployment {
+		d := &starling.Deployment{Regions: []starling.Placing{{Name: "us"}}, Timings: starling.Timings{RolloutMS: 20_000}}
+		d.AppTime.WindowsMS, d.Spec.Deploy.Strategy = windowsMS, starling.Strategy{Waves: waves, Bake: bake}
+		return d
+	}
+	earlier := dep(7000, 1e9, "1", "100%") // two windows of 3 s and one bake
+	next := dep(0, 5e9, "1", "10%", "100%")
+	if got := (&Past{own: []*starling.Deployment{earlier}}).Windows(next); got != 19_000 {
+		t.Errorf("three windows of 3 s and two bakes of 5 s: %d ms", got)
+	}
+	if got := new(Past).Windows(next); got != 10_000 {
+		t.Errorf("two bakes, without a past: %d ms", got)
+	}
+}
+
 // The end of a deployment is what is left of its phase and what the later stages used to take.
 func TestEndIsEstimatedFromThePast(t *testing.T) {
 	began := time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC)

@@ -54,6 +54,9 @@ func (s *Service) fillPlan(ctx context.Context, v raftfsm.View, d *starling.Depl
 	s.planImage(ctx, v, d, p)
 	before := control.PastOf(v, d.App)
 	p.Stages, p.TotalMS = before.Stages(d)
+	if !d.IsBuild() {
+		p.WindowsMS = before.Windows(d)
+	}
 	if t := s.replica.LeaderTerm(); t != nil {
 		t.State.PlanWorkerWait(v, d, p, t.Now())
 	}

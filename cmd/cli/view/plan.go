@@ -54,6 +54,9 @@ func (s Style) Plan(p *starling.Plan) string {
 		}
 	})
 	w.WriteString(regions + "\n" + s.stageTable(p))
+	if p.WindowsMS > 0 {
+		fmt.Fprintf(w, "of the total, about %s are health windows, bakes and analysis, and %s are work\n", MS(p.WindowsMS), MS(p.TotalMS-p.WindowsMS))
+	}
 	if !s.Terminal || !p.Previous.Artifact.IsZero() { // before the first release, every setting is a change
 		w.WriteString(s.Changes(p.Changes))
 	}
