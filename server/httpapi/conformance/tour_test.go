@@ -401,7 +401,11 @@ func shrinkCluster(t *testing.T, d *description) bool {
 		return false
 	}
 	c.await("POST /v1/operator/force-leave", `{"name":"r1-server-3"}`, "")
-	left, err := c.send("POST /v1/operator/leave", "")
+	var left exchange
+	testenv.Until(t, patience, "the other voter is seen alive", func() bool {
+		left, err = c.send("POST /v1/operator/leave", "")
+		return err != nil || left.status != http.StatusConflict
+	})
 	if err != nil || left.status >= 300 {
 		t.Logf("leave: %d %v %s", left.status, err, left.body)
 		return false
