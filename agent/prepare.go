@@ -35,7 +35,7 @@ func prepareRelease(ctx context.Context, d *download, sources []manifestSource, 
 	}
 	defer d.retired.discard() // also after an error, since a retry may need the space
 	if staged {
-		if err := checkStagingRoom(d.app.a.conf.DataDir, m); err != nil {
+		if err := checkStagingRoom(d.app.a.conf.DataDir, m, 1); err != nil {
 			return nil, 0, err
 		}
 	}

@@ -68,7 +68,8 @@ func (s *spare) make(ctx context.Context, a *Agent, from *release) (err error) {
 		return err
 	}
 	defer a.copying.Release(1)
-	if err := errors.Join(checkStagingRoom(a.conf.DataDir, from.manifest), ctx.Err()); err != nil {
+	// It leaves room for one more, which a staged build checks for.
+	if err := errors.Join(checkStagingRoom(a.conf.DataDir, from.manifest, 2), ctx.Err()); err != nil {
 		return err
 	}
 	if err := os.Mkdir(s.path, 0o700); err != nil { // not its parents, which a deletion may have removed

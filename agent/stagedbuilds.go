@@ -96,8 +96,8 @@ func (a *Agent) steerStaging(now time.Time) {
 	}
 }
 
-// checkStagingRoom returns ENOSPC if an artifact would leave too little space in dir.
-func checkStagingRoom(dir string, m *starling.Manifest) error {
+// checkStagingRoom returns ENOSPC if so many copies of an artifact would leave too little space in dir.
+func checkStagingRoom(dir string, m *starling.Manifest, copies int64) error {
 	own, err := m.ForArch(runtime.GOARCH)
 	if err != nil {
 		return err
@@ -107,7 +107,7 @@ func checkStagingRoom(dir string, m *starling.Manifest) error {
 		return err
 	}
 	size, free := int64(st.Blocks)*st.Bsize, int64(st.Bavail)*st.Bsize
-	if needed := own.Bytes() + min(stagingFreeBytes, size*stagingFreePercent/100); free < needed {
+	if needed := copies*own.Bytes() + min(stagingFreeBytes, size*stagingFreePercent/100); free < needed {
 		return fmt.Errorf("staging needs %d bytes, and %d are free: %w", needed, free, unix.ENOSPC)
 	}
 	return nil
