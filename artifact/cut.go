@@ -47,7 +47,7 @@ var (
 )
 
 // maxSmallTreeBytes is the largest tree to which Packing.SmallChunks applies.
-const maxSmallTreeBytes = 32 << 20
+const maxSmallTreeBytes = 128 << 20
 
 // pieceBytes is how much is read at a time: little enough to be in the processor's
 // cache still when the hash rolls over it.

@@ -45,7 +45,7 @@ type Packing struct {
 	Incremental *Incremental
 	// Index avoids cutting and hashing content that was packed before; nil: all is hashed.
 	Index *ChunkIndex
-	// SmallChunks cuts a tree of up to 32 MiB into chunks of about 140 kB, which changes its digest. A machine passes on only
+	// SmallChunks cuts a tree of up to 128 MiB into chunks of about 140 kB, which changes its digest. A machine passes on only
 	// complete chunks, so most links of a swarm are idle while an artifact of few chunks spreads.
 	SmallChunks bool
 	// Verify also refuses a file that is rewritten in place while it is read; otherwise only a change of size is noticed.

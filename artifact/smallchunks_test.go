@@ -44,7 +44,7 @@ func TestSmallChunksSurviveAnInsertion(t *testing.T) {
 }
 
 func TestSmallChunksApplyOnlyToSmallTrees(t *testing.T) {
-	for size, want := range map[int]int{32 << 20: 256 << 10, 32<<20 + 1: MaxChunkBytes} {
+	for size, want := range map[int]int{128 << 20: 256 << 10, 128<<20 + 1: MaxChunkBytes} {
 		if got := packSmall(t, make([]byte, size)).Chunks[0].Size; got != want {
 			t.Errorf("%d zeros start with a chunk of %d bytes, want %d", size, got, want)
 		}

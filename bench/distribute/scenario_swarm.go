@@ -25,7 +25,7 @@ func Scenario(env rig.Env) *trial.Scenario {
 	p.IntVar(&c.CapMbit, "cap", 0, "`Mbit/s` that caches and machines are told not to exceed; 0: none")
 	p.IntVar(&c.Cores, "cores", 0, "that each machine's agent is given; 0: its default, one")
 	p.BoolVar(&c.TCP, "tcp", false, "send chunks over TLS and TCP instead of QUIC")
-	p.BoolVar(&c.SmallChunks, "small-chunks", false, "cut an artifact of up to 32 MiB as builds and pushes do")
+	p.BoolVar(&c.SmallChunks, "small-chunks", false, "cut an artifact of up to 128 MiB as builds and pushes do")
 	p.IntVar(&c.Caches, "caches", 1, "caches that hold the artifact at first")
 	p.IntVar(&c.CellSize, "cell-size", 0, "machines of a cell at most, in a region of several; then watches the idle agents, too; 0: one cell")
 	p.DurationVar(&c.Rest, "rest", 10*time.Second, "`time` that machines are given to come to rest, with --cell-size; they close what they do not use within four minutes")

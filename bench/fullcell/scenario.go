@@ -43,7 +43,7 @@ Each machine needs disk space for the artifact. A wrong result fails the run; a 
 	p := s.Params
 	p.IntVar(&c.Machines, "machines", 150, "machines, 4 to 1,500")
 	trial.BytesVar(p, &c.Bytes, "bytes", 20_000_000, "of the first deployment's artifact")
-	p.BoolVar(&c.SmallChunks, "small-chunks", false, "cut an artifact of up to 32 MiB as builds and pushes do")
+	p.BoolVar(&c.SmallChunks, "small-chunks", false, "cut an artifact of up to 128 MiB as builds and pushes do")
 	p.IntVar(&c.RateMbit, "rate", 100, "`Mbit/s` of each link; 0: unshaped")
 	p.DurationVar(&c.Latency, "latency", 500*time.Microsecond, "one-way `time` between hosts, up to 100ms; packets are delivered once a millisecond")
 	p.StringVar(&loss, "loss", "0%", "`share` of the UDP packets that are lost, up to 20%")
