@@ -37,7 +37,7 @@ func (o *operator) unpackImage(ctx context.Context, goal *starling.Goal) error {
 	return o.images.Unpack(ctx, o.dir.tree(goal.Artifact), filepath.Join(o.dir.release(goal.Artifact), verifiedName), verified)
 }
 
-// verifiedImages returns the app's images whose layers have been compared with their diffIDs.
+// verifiedImages returns the app's images whose layers have been compared with their digests.
 func (d appDir) verifiedImages() (images []*oci.Image, _ error) {
 	releases, err := os.ReadDir(d.join(releasesDir))
 	for _, r := range releases {

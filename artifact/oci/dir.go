@@ -50,13 +50,19 @@ func (s *Source) WriteDir(ctx context.Context, arch, dir string) error {
 
 // Normalize makes an imported image's files depend only on its configuration and layers, and not on which of those were cached.
 func (img *Image) Normalize() error {
-	config, err := os.ReadFile(filepath.Join(img.Dir, ConfigName))
+	name := ConfigName
+	if img.split != nil {
+		name = sourceConfigName
+	}
+	config, err := os.ReadFile(filepath.Join(img.Dir, name))
 	if err != nil {
 		return err
 	}
 	manifest, err := img.plainManifest(config, v1.MediaTypeImageManifest, v1.MediaTypeImageConfig, v1.MediaTypeImageLayer)
 	for i := range img.DiffIDs {
-		err = errors.Join(err, os.Chmod(img.layerPath(i), 0o600))
+		if img.split == nil {
+			err = errors.Join(err, os.Chmod(img.layerPath(i), 0o600))
+		}
 	}
 	return errors.Join(err, os.WriteFile(filepath.Join(img.Dir, manifestName), manifest, 0o600))
 }
@@ -66,11 +72,11 @@ func (img *Image) plainManifest(config []byte, manifestType, configType, layerTy
 	m := v1.Manifest{MediaType: manifestType, Config: v1.Descriptor{MediaType: configType, Digest: digest.FromBytes(config), Size: int64(len(config))},
 		SchemaVersion: 2}
 	for i, id := range img.DiffIDs {
-		info, err := os.Stat(img.layerPath(i))
+		size, err := img.LayerSize(i)
 		if err != nil {
 			return nil, err
 		}
-		m.Layers = append(m.Layers, v1.Descriptor{MediaType: layerType, Digest: id, Size: info.Size()})
+		m.Layers = append(m.Layers, v1.Descriptor{MediaType: layerType, Digest: id, Size: size})
 	}
 	return json.Marshal(m)
 }

@@ -66,7 +66,7 @@ func extract(layer *layerReader, dir string, ids IDRange, store *FileStore, usag
 		return nil, errors.Join(err, content.close())
 	}
 	x := &extractor{ids: ids, left: left, content: content, dirs: []int{root}}
-	err = x.run(tar.NewReader(layer), usage)
+	err = x.run(layer.entries(), usage)
 	return content.index, errors.Join(err, x.leave(0), unix.Close(root), content.close())
 }
 

@@ -145,7 +145,8 @@ func attributesOf(t *testing.T, file string) (all []string) {
 	return all
 }
 
-// comparison unpacks images with go-archive, and with the extractor: alone, with a file store, and over earlier images.
+// comparison unpacks images with go-archive, and with the extractor: alone, with a file store, and over earlier images,
+// each from tar files and from split layers.
 type comparison struct {
 	store *FileStore
 	dirs  int
@@ -180,6 +181,18 @@ func (c *comparison) view(t *testing.T, img *Image, unpack func(i int, dir strin
 
 func (c *comparison) check(t *testing.T, img *Image, ordinary bool, earlier ...*Image) {
 	want := c.view(t, img, func(i int, dir string) error { return img.unpackAny(t.Context(), i, dir, testIDs, &Usage{}) })
+	c.compare(t, img, want, ordinary, earlier)
+	var layers [][]byte
+	for i := range img.DiffIDs {
+		layer, err := os.ReadFile(img.layerPath(i))
+		noError(t, err)
+		layers = append(layers, layer)
+	}
+	noError(t, c.store.Sweep(nil)) // so that the packs are read
+	c.compare(t, importSplit(t, "", false, layers...), want, ordinary, earlier)
+}
+
+func (c *comparison) compare(t *testing.T, img *Image, want string, ordinary bool, earlier []*Image) {
 	for way, over := range append([]*Image{nil, nil}, earlier...) {
 		store := c.store
 		if way == 0 {
@@ -194,13 +207,13 @@ func (c *comparison) check(t *testing.T, img *Image, ordinary bool, earlier ...*
 				_, err = img.UnpackLayer(t.Context(), i, dir, testIDs, store, &Usage{})
 				return err
 			}
-			return img.readLayer(t.Context(), i, func(layer *layerReader) error { // no fallback
+			return img.readLayer(t.Context(), i, store != nil, func(layer *layerReader) error { // no fallback
 				_, err := extract(layer, dir, testIDs, store, &Usage{})
 				return err
 			})
 		})
 		if got != want || ordinary && got == "refused" {
-			t.Fatalf("way %d: got\n%s\nwant\n%s", way, got, want)
+			t.Fatalf("way %d, split %t: got\n%s\nwant\n%s", way, img.split != nil, got, want)
 		}
 	}
 }

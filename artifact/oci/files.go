@@ -211,13 +211,19 @@ func (img *Image) LongestPath(i int) (longest int, err error) {
 	return longest, err
 }
 
-func (img *Image) eachHeader(i int, visit func(*tar.Header) error) (err error) {
+func (img *Image) eachHeader(i int, visit func(*tar.Header) error) error {
+	if img.split != nil {
+		return join(context.Background(), img.splitDir(i), &img.split[i], trustAll, func(j *joiner) error { return visitHeaders(j, visit) })
+	}
 	f, err := os.Open(img.layerPath(i))
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, f.Close()) }()
-	r := tar.NewReader(f)
+	return errors.Join(visitHeaders(f, visit), f.Close())
+}
+
+func visitHeaders(layer io.ReadSeeker, visit func(*tar.Header) error) error {
+	r := tar.NewReader(layer)
 	for range MaxFiles {
 		h, err := r.Next()
 		if errors.Is(err, io.EOF) {

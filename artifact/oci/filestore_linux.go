@@ -2,6 +2,7 @@ package oci
 
 import (
 	"crypto/rand"
+	"crypto/sha256"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -25,7 +26,7 @@ const (
 	redirectPrefix = "/" + ContentDir + "/"
 
 	// With longer names, a stub's attributes would not fit in an ext4 inode, and would take a block. A name has 108 bits of
-	// an HMAC with a local key, so the author of an image cannot search for collisions.
+	// an HMAC of the content's SHA-256 with a local key, so the author of an image cannot search for collisions.
 	nameBytes = 18
 	keyBytes  = 32
 
@@ -64,6 +65,9 @@ func OpenFileStore(dir string) (*FileStore, error) {
 		_, _ = rand.Read(s.key)        // it cannot fail
 		err = os.WriteFile(keyFile, s.key, 0o600)
 	}
+	// Starling 0.7.0 named files by an HMAC of their content. With its key, a file that holds a digest would have that digest's name.
+	derived := sha256.Sum256(append(s.key, "digests"...))
+	s.key = derived[:]
 	return s, err
 }
 

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/opencontainers/go-digest"
 	v1 "github.com/opencontainers/image-spec/specs-go/v1"
@@ -39,7 +40,10 @@ type Image struct {
 	Dir     string
 	Arch    string
 	Config  v1.ImageConfig
-	DiffIDs []digest.Digest // valid SHA-256 digests, the lowest layer first
+	DiffIDs []digest.Digest // valid SHA-256 digests, the lowest layer first; see LayerID
+
+	split   []splitLayer           // nil: the layers are tar files
+	trusted map[digest.Digest]bool // packs; see Trust
 }
 
 // Open reads the configuration of the image in dir.
@@ -50,18 +54,26 @@ func Open(dir string) (*Image, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	return parseConfig(dir, text)
+	return parseStored(dir, text)
 }
 
+// parseConfig reads an image's own configuration.
 func parseConfig(dir string, text []byte) (*Image, error) {
-	var c struct {
-		v1.Platform
-		Config v1.ImageConfig `json:"config"`
-		RootFS v1.RootFS      `json:"rootfs"`
+	c, err := decodeConfig(text)
+	if err != nil {
+		return nil, err
 	}
+	return c.image(dir)
+}
+
+func decodeConfig(text []byte) (c configFile, _ error) {
 	if err := json.Unmarshal(text, &c); err != nil {
-		return nil, fmt.Errorf("read the image's configuration: %w", err)
+		return c, fmt.Errorf("read the image's configuration: %w", err)
 	}
+	return c, nil
+}
+
+func (c *configFile) image(dir string) (*Image, error) {
 	if c.OS != "linux" {
 		return nil, fmt.Errorf("the image is for the operating system %.20q, not linux", c.OS)
 	}
@@ -89,8 +101,29 @@ func (img *Image) layerPath(i int) string {
 	return filepath.Join(img.Dir, layersDir, fmt.Sprintf("%03d.tar", i))
 }
 
+// LayerID returns a file name that only layers with the same files share, once they are verified. A split layer is named
+// after its skeleton, because a machine does not hash its tar file. The suffix keeps a tar file from claiming that name.
+func (img *Image) LayerID(i int) string {
+	if img.split != nil {
+		return img.split[i].Skeleton.Encoded() + "-split"
+	}
+	return img.DiffIDs[i].Encoded()
+}
+
+// LayerIDs returns the LayerID of each layer, the lowest first.
+func (img *Image) LayerIDs() []string {
+	ids := make([]string, len(img.DiffIDs))
+	for i := range ids {
+		ids[i] = img.LayerID(i)
+	}
+	return ids
+}
+
 // LayerSize returns the bytes of the tar file of layer i.
 func (img *Image) LayerSize(i int) (int64, error) {
+	if img.split != nil {
+		return img.split[i].Size, nil
+	}
 	info, err := os.Stat(img.layerPath(i))
 	if err != nil {
 		return 0, err
@@ -98,15 +131,20 @@ func (img *Image) LayerSize(i int) (int64, error) {
 	return info.Size(), nil
 }
 
-// IsLayer reports whether a path in an image's artifact is that of a layer.
+// IsLayer reports whether a path in an image's artifact belongs to a layer.
 func IsLayer(name string) bool {
-	return filepath.Dir(name) == layersDir && filepath.Ext(name) == ".tar"
+	dir := filepath.Dir(name)
+	return dir == layersDir && filepath.Ext(name) == ".tar" || filepath.Dir(dir) == layersDir
 }
 
-// SharesLayer reports whether layer i of both images has the same diffID and is the same file on disk.
+// SharesLayer reports whether verifying layer i of other has verified that of img too. A tar file must be the same file on
+// disk. A split layer must list the same packs, because later images trust that list.
 func (img *Image) SharesLayer(other *Image, i int) bool {
-	if i >= len(other.DiffIDs) || img.DiffIDs[i] != other.DiffIDs[i] {
+	if i >= len(other.DiffIDs) || img.LayerID(i) != other.LayerID(i) {
 		return false
+	}
+	if img.split != nil {
+		return slices.Equal(img.split[i].Packs, other.split[i].Packs)
 	}
 	a, errA := os.Lstat(img.layerPath(i))
 	b, errB := os.Lstat(other.layerPath(i))

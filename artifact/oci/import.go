@@ -37,12 +37,15 @@ type Source struct {
 	Cache string
 	// TrustCache skips hashing the cached layers. The caller must discard the cache after a crash.
 	TrustCache bool
+	// KeepTars has ImportSplit keep tar files in Cache too, as Import does.
+	KeepTars bool
 
 	root  []byte // the manifest or index
 	fetch func(context.Context, v1.Descriptor) (io.ReadCloser, error)
 	close func() error
 	log   func(format string, args ...any) // may be nil
-	used  []string                         // names in Cache
+
+	used, usedSplit []string // names in Cache, and in its SplitCache
 
 	documents documentCache
 }
@@ -62,31 +65,44 @@ type document struct {
 
 // Import writes the image for arch to the new directory dir. An empty arch selects the only image, or else that of this computer.
 func (s *Source) Import(ctx context.Context, arch, dir string) (*Image, error) {
-	manifest, doc, err := s.choose(ctx, arch)
+	img, layers, err := s.begin(ctx, arch, dir, ConfigName)
 	if err != nil {
 		return nil, err
+	}
+	s.used = append(s.used, img.LayerIDs()...)
+	var total atomic.Int64
+	return img, eachLayer(ctx, len(layers), func(ctx context.Context, i int) error {
+		return s.importLayer(ctx, layers[i], img.DiffIDs[i], img.layerPath(i), &total)
+	})
+}
+
+// begin creates dir with the manifest and the configuration of the image for arch, and returns the layers to import.
+func (s *Source) begin(ctx context.Context, arch, dir, configName string) (*Image, []v1.Descriptor, error) {
+	manifest, doc, err := s.choose(ctx, arch)
+	if err != nil {
+		return nil, nil, err
 	}
 	config, img, err := s.configOf(ctx, doc, arch, dir)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	if err := errors.Join(os.Mkdir(dir, 0o700), os.Mkdir(filepath.Join(dir, layersDir), 0o700),
-		os.WriteFile(filepath.Join(dir, manifestName), manifest, 0o600), os.WriteFile(filepath.Join(dir, ConfigName), config, 0o600)); err != nil {
-		return nil, err
-	}
+	return img, doc.Layers, errors.Join(os.Mkdir(dir, 0o700), os.Mkdir(filepath.Join(dir, layersDir), 0o700),
+		os.WriteFile(filepath.Join(dir, manifestName), manifest, 0o600), os.WriteFile(filepath.Join(dir, configName), config, 0o600))
+}
+
+// eachLayer calls do for several layers at a time.
+func eachLayer(ctx context.Context, layers int, do func(ctx context.Context, i int) error) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallelLayers)
-	var total atomic.Int64
-	for i, layer := range doc.Layers {
-		s.used = append(s.used, img.DiffIDs[i].Encoded())
+	for i := range layers {
 		g.Go(func() error {
-			if err := s.importLayer(ctx, layer, img.DiffIDs[i], img.layerPath(i), &total); err != nil {
-				return fmt.Errorf("layer %d of %d: %w", i+1, len(doc.Layers), err)
+			if err := do(ctx, i); err != nil {
+				return fmt.Errorf("layer %d of %d: %w", i+1, layers, err)
 			}
 			return nil
 		})
 	}
-	return img, g.Wait()
+	return g.Wait()
 }
 
 // configOf reads a manifest's configuration, and checks it against the manifest and arch.
@@ -110,16 +126,20 @@ func (s *Source) configOf(ctx context.Context, doc *document, arch, dir string) 
 // PruneCache removes the cached layers and documents that no import of this source has used. It keeps the layers of others too.
 func (s *Source) PruneCache(others ...*Source) error {
 	for _, other := range others {
-		s.used = append(s.used, other.used...)
+		s.used, s.usedSplit = append(s.used, other.used...), append(s.usedSplit, other.usedSplit...)
 	}
-	return errors.Join(removeExcept(s.Cache, s.used), s.documents.prune())
+	err := removeExcept(SplitCache(s.Cache), s.usedSplit)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	return errors.Join(err, removeExcept(s.Cache, s.used), s.documents.prune())
 }
 
 func removeExcept(dir string, keep []string) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
 		if !slices.Contains(keep, e.Name()) {
-			err = errors.Join(err, os.Remove(filepath.Join(dir, e.Name())))
+			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
 		}
 	}
 	return err
@@ -204,6 +224,8 @@ func (s *Source) read(ctx context.Context, d v1.Descriptor) ([]byte, error) {
 var (
 	errMismatch = errors.New("digest mismatch")
 	errTooLarge = fmt.Errorf("the image is larger than %d GiB when uncompressed", MaxBytes>>30)
+
+	errTooManyFiles = fmt.Errorf("the image has more than %d files", MaxFiles)
 )
 
 func mismatch(want, got digest.Digest) error {

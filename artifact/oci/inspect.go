@@ -60,7 +60,7 @@ func Declarations(m *starling.Manifest, chunk func(starling.Digest) ([]byte, err
 		if err != nil {
 			return all, err
 		}
-		img, err := parseConfig("", text)
+		img, err := parseStored("", text)
 		if err != nil {
 			return all, err
 		}

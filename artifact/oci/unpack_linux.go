@@ -23,7 +23,7 @@ type Usage struct{ files, bytes int64 }
 
 func (u *Usage) add(h *tar.Header) error {
 	if u.files++; u.files > MaxFiles {
-		return fmt.Errorf("the image has more than %d files", MaxFiles)
+		return errTooManyFiles
 	}
 	if h.Size > MaxBytes-u.bytes { // sparse files count in full
 		return errTooLarge
@@ -35,8 +35,11 @@ func (u *Usage) add(h *tar.Header) error {
 // IDRange is the range of the host's user and group IDs that an image's IDs are mapped to.
 type IDRange struct{ First, Count int }
 
-// VerifyLayer compares layer i with its diffID.
+// VerifyLayer compares layer i with its digests, except for trusted packs.
 func (img *Image) VerifyLayer(ctx context.Context, i int) error {
+	if img.split != nil {
+		return img.ofLayer(i, join(ctx, img.splitDir(i), &img.split[i], img.trusts, nil))
+	}
 	return img.ofLayer(i, verifyFile(ctx, img.layerPath(i), img.DiffIDs[i]))
 }
 
@@ -45,7 +48,7 @@ func (img *Image) VerifyLayer(ctx context.Context, i int) error {
 // If store is not nil, the content of files goes there, and index lists it for [FileStore.Sweep]. After an error, dir must be discarded.
 func (img *Image) UnpackLayer(ctx context.Context, i int, dir string, ids IDRange, store *FileStore, usage *Usage) (index []byte, err error) {
 	before := *usage
-	err = img.readLayer(ctx, i, func(layer *layerReader) (err error) {
+	err = img.readLayer(ctx, i, store != nil, func(layer *layerReader) (err error) {
 		index, err = extract(layer, dir, ids, store, usage)
 		return err
 	})
@@ -114,7 +117,7 @@ func (img *Image) stream(ctx context.Context, i int, usage *Usage, filter header
 		r.CloseWithError(err)
 		unpacked <- err
 	}()
-	err := img.readLayer(ctx, i, func(layer *layerReader) error { return rewrite(w, layer, usage, filter) })
+	err := img.readLayer(ctx, i, false, func(layer *layerReader) error { return rewrite(w, layer, usage, filter) })
 	w.CloseWithError(err)
 	if unpackErr := <-unpacked; err == nil {
 		err = unpackErr
@@ -124,9 +127,19 @@ func (img *Image) stream(ctx context.Context, i int, usage *Usage, filter header
 
 // layerReader reads a layer's tar file from its start.
 type layerReader struct {
-	file   *os.File
 	in     io.Reader
 	offset int64
+
+	file   *os.File // nil if the layer is split
+	joiner *joiner  // nil otherwise
+}
+
+// entries returns a reader that skips content without reading it, where the layer allows that.
+func (l *layerReader) entries() *tar.Reader {
+	if l.joiner != nil {
+		return tar.NewReader(l.joiner)
+	}
+	return tar.NewReader(l)
 }
 
 func (l *layerReader) Read(p []byte) (int, error) {
@@ -135,8 +148,15 @@ func (l *layerReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// readLayer passes layer i to read, and then compares all of it with its diffID.
-func (img *Image) readLayer(ctx context.Context, i int, read func(*layerReader) error) error {
+// readLayer passes layer i to read, and then verifies all of it. hollow applies only to a split layer; see joiner.
+func (img *Image) readLayer(ctx context.Context, i int, hollow bool, read func(*layerReader) error) error {
+	if img.split != nil {
+		var trusted func(digest.Digest) bool
+		if hollow {
+			trusted = img.trusts
+		}
+		return join(ctx, img.splitDir(i), &img.split[i], trusted, func(j *joiner) error { return read(&layerReader{in: j, joiner: j}) })
+	}
 	f, err := os.Open(img.layerPath(i))
 	if err != nil {
 		return err

@@ -40,9 +40,9 @@ func (s *Store) Open(files, dataDir, volumesDir, secretsDir string, spec *starli
 		return c, err
 	}
 	var layers []string
-	for _, id := range slices.Backward(img.DiffIDs) {
-		if !slices.Contains(layers, id.Encoded()) { // overlayfs refuses a repeated layer
-			layers = append(layers, id.Encoded())
+	for _, id := range slices.Backward(img.LayerIDs()) {
+		if !slices.Contains(layers, id) { // overlayfs refuses a repeated layer
+			layers = append(layers, id)
 		}
 	}
 	if c.user, err = s.lookUpAccount(layers, cmp.Or(spec.User, img.Config.User)); err != nil {

@@ -17,7 +17,7 @@ import (
 
 // recordImplied stores the implied directories of layer i, unless the store has them. verified: the layer has just been verified.
 func (s *Store) recordImplied(ctx context.Context, img *oci.Image, i int, verified bool) error {
-	id := img.DiffIDs[i].Encoded()
+	id := img.LayerID(i)
 	record := filepath.Join(s.Dir, impliedDir, id)
 	if _, err := os.Stat(record); !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -35,9 +35,9 @@ func layerRoot(store, id string) (dir string, stubs bool) {
 
 // hasLongPaths reports whether an image must be unpacked in full, so that its containers run without metacopy.
 func (s *Store) hasLongPaths(img *oci.Image) bool {
-	for i, id := range img.DiffIDs {
+	for i, id := range img.LayerIDs() {
 		s.mu.Lock()
-		known := s.shortPaths[id.Encoded()]
+		known := s.shortPaths[id]
 		s.mu.Unlock()
 		if known {
 			continue
@@ -50,7 +50,7 @@ func (s *Store) hasLongPaths(img *oci.Image) bool {
 		if s.shortPaths == nil || len(s.shortPaths) >= maxScannedLayers {
 			s.shortPaths = map[string]bool{}
 		}
-		s.shortPaths[id.Encoded()] = true
+		s.shortPaths[id] = true
 		s.mu.Unlock()
 	}
 	return false
@@ -58,7 +58,7 @@ func (s *Store) hasLongPaths(img *oci.Image) bool {
 
 // unpackLayer reports false if the store has the layer already.
 func (s *Store) unpackLayer(ctx context.Context, img *oci.Image, i int, inFull bool, usage *oci.Usage) (_ bool, err error) {
-	id := img.DiffIDs[i].Encoded()
+	id := img.LayerID(i)
 	if err := s.lock(ctx, id); err != nil {
 		return false, err
 	}

@@ -27,8 +27,8 @@ func (s *Store) awaitsUnpacking(files string) bool {
 		_, err := os.Stat(filepath.Join(files, oci.ConfigName))
 		return err == nil
 	}
-	for _, id := range img.DiffIDs {
-		root, _ := layerRoot(s.Dir, id.Encoded())
+	for _, id := range img.LayerIDs() {
+		root, _ := layerRoot(s.Dir, id)
 		if _, err := os.Stat(root); err != nil {
 			return true
 		}
@@ -67,7 +67,7 @@ func (s *Store) takeSpare(dir string, size int64) error {
 		return nil
 	}
 	delete(s.spares, best)
-	// After a power cut, it must not return modified under its earlier diffID.
+	// After a power cut, it must not return modified under its earlier ID.
 	return errors.Join(os.Rename(filepath.Join(s.Dir, trashDir, best), dir), fsutil.SyncDir(filepath.Dir(dir)))
 }
 

@@ -22,10 +22,10 @@ var IDs = oci.IDRange{First: 1_900_000_000, Count: 1 << 26}
 
 // Directories of a Store.
 const (
-	layersDir  = "layers"  // layers that hold their own content, by diffID; earlier versions know only these
-	stubsDir   = "stubs"   // layers whose content is in filesDir, by diffID
+	layersDir  = "layers"  // layers that hold their own content, by oci.Image.LayerID; earlier versions know only these
+	stubsDir   = "stubs"   // layers whose content is in filesDir, by the same ID
 	filesDir   = "files"   // an oci.FileStore
-	impliedDir = "implied" // by diffID: the directories that a layer only implies, separated by NUL
+	impliedDir = "implied" // by the same ID: the directories that a layer only implies, separated by NUL
 	probeDir   = "probe"
 	scratchDir = "scratch" // what each running container writes
 	initDir    = "init"    // a copy of this program
@@ -77,7 +77,7 @@ func FindRuntime(configured string) (string, error) {
 }
 
 // Unpack makes the image in a release's files ready to run. marker is a file outside them that records its verification.
-// A layer that it shares with one of the verified images is not read.
+// A layer or a pack that it shares with one of the verified images, which must be the same app's, is not verified again.
 func (s *Store) Unpack(ctx context.Context, files, marker string, verified []*oci.Image) error {
 	img, err := oci.Open(files)
 	if err != nil {
@@ -86,6 +86,7 @@ func (s *Store) Unpack(ctx context.Context, files, marker string, verified []*oc
 	if err := errors.Join(img.CheckArch(runtime.GOARCH), s.prepare()); err != nil {
 		return err
 	}
+	img.Trust(verified)
 	_, unverified := os.Stat(marker)
 	inFull := false
 	if unverified != nil || s.awaitsUnpacking(files) {
@@ -187,8 +188,8 @@ func (s *Store) discard(inUse map[string]bool, releases func() ([]string, error)
 	}
 	for _, files := range all {
 		if img, err := oci.Open(files); err == nil { // otherwise it is no image, or still being fetched
-			for _, id := range img.DiffIDs {
-				root, _ := layerRoot(s.Dir, id.Encoded())
+			for _, id := range img.LayerIDs() {
+				root, _ := layerRoot(s.Dir, id)
 				inUse[root] = true
 			}
 		}

@@ -64,7 +64,7 @@ func (r release) unpack(ctx context.Context, s *Store, verified ...*oci.Image) e
 func (r release) check(t *testing.T, s *Store) {
 	t.Helper()
 	for _, e := range r.entries {
-		if got, err := s.readInLayers([]string{r.DiffIDs[0].Encoded()}, "/"+e.Name); err != nil || !bytes.Equal(got, e.Body) {
+		if got, err := s.readInLayers([]string{r.LayerID(0)}, "/"+e.Name); err != nil || !bytes.Equal(got, e.Body) {
 			t.Fatalf("file %s is wrong: %d bytes, %v", e.Name, len(got), err)
 		}
 	}
