@@ -24,6 +24,7 @@ var commands = map[Type]struct {
 	TypeBuildsExpire:       {8, on((*tx).buildsExpire)},
 	TypeRefResolve:         {9, on((*tx).refResolve)},
 	TypePass:               {LevelPass, on((*tx).pass)},
+	TypeSplitImages:        {LevelSplitImages, on((*tx).splitImages)},
 	TypePassEnd:            {LevelPass, on((*tx).passEnd)},
 
 	TypeAppApply:          {1, on((*tx).appApply)},

@@ -107,6 +107,7 @@ type meta struct {
 	Discards  int    `json:"discards,omitempty"`
 
 	RaisedArtifactLimit bool `json:"raised_artifact_limit,omitempty"`
+	SplitImages         bool `json:"split_images,omitempty"`
 
 	Store StoreFence `json:"store,omitzero"`
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/starlingdeploy/starling/internal/builds/buildinputs"
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/appio"
 	"github.com/starlingdeploy/starling/server/artifacts"
@@ -71,7 +72,10 @@ func (s *Server) wireParts() {
 		},
 	})
 	s.Pushes = pushes.New(r, pushes.Config{Deploy: s.Deploy})
-	s.Jobs = jobs.New(r, jobs.Config{Secrets: s.Secrets, Pushes: s.Pushes, Artifacts: s.Artifacts, Blobs: cfg.Blobs})
+	s.Jobs = jobs.New(r, jobs.Config{
+		Secrets: s.Secrets, Pushes: s.Pushes, Artifacts: s.Artifacts, Blobs: cfg.Blobs,
+		ImageForm: func(ctx context.Context, t *replica.Term) rpc.ImageForm { return s.Fleet.ImageForm(ctx, t) },
+	})
 	s.Fleet = fleet.New(r, fleet.Config{
 		Secrets: s.Secrets, Operator: s.Operator, Jobs: s.Jobs,
 		CA: cfg.CA, CellKey: cfg.CellKey, Enrolment: cfg.Enrolment, Expiries: cfg.Expiries, HostJoins: cfg.HostJoins, Keys: cfg.Keys,

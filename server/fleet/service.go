@@ -92,6 +92,7 @@ func (s *Service) Routes() []rpcapi.Handler {
 		rpcapi.Handle(rpc.RouteAdmit, s.serveAdmit),
 		rpcapi.HandleNoContent(rpc.RouteAdmitHost, s.serveAdmitHost),
 		rpcapi.Handle(rpc.RouteCells, s.serveCells),
+		rpcapi.Handle(rpc.RouteSplitImages, s.serveSplitImages),
 	}
 }
 

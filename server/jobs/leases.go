@@ -141,13 +141,14 @@ func (s *Service) serveLease(ctx context.Context, c *rpcapi.Caller, req rpc.Leas
 	wait := time.Duration(max(0, min(req.WaitMS, rpc.MaxWait.Milliseconds()))) * time.Millisecond
 	ctx, cancel := c.Term.Within(ctx)
 	defer cancel()
+	waiting := ctx
 	if wait > 0 {
 		var done context.CancelFunc
-		ctx, done = context.WithTimeout(ctx, wait)
+		waiting, done = context.WithTimeout(ctx, wait)
 		defer done()
 	}
 	worker := fmt.Sprintf("%s/%d", c.Name, req.Slot)
-	d, err := s.lease(ctx, c.Term, worker, req, wait == 0)
+	d, err := s.lease(waiting, c.Term, worker, req, wait == 0)
 	if err != nil {
 		return rpc.LeaseResponse{}, err
 	}
@@ -158,6 +159,9 @@ func (s *Service) serveLease(ctx context.Context, c *rpcapi.Caller, req rpc.Leas
 			c.Term.State.Builds.Offer(d.ID, d.Lease, now)
 		}
 		res.Job = JobOf(v, d)
+		if d.Spec.Deploy.Container != nil {
+			res.Job.ImageForm = s.cfg.ImageForm(ctx, c.Term)
+		}
 		res.Job.Now = c.Term.Now()
 		if res.Job.Pushed {
 			res.Job.Pin = s.cfg.Pushes.Pin(v, &d.Spec, d.ID)

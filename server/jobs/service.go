@@ -19,6 +19,7 @@ type Config struct {
 	Pushes    Pushes
 	Artifacts *artifacts.Store
 	Blobs     artifacts.Blobs
+	ImageForm func(context.Context, *replica.Term) rpc.ImageForm // see fleet.Service.ImageForm
 }
 
 // Secrets is what this package uses of secrets.Service.

@@ -22,10 +22,15 @@ const oldestMinor = 7
 var ErrOutdated = fmt.Errorf("%w: its release cannot work beside this one: upgrade it to 0.7.0 first", starling.ErrUnavailable)
 
 // Outdated reports whether a version is known to be older than the previous release.
-func Outdated(version string) bool {
-	var minor int
-	_, err := fmt.Sscanf(strings.TrimPrefix(version, "v"), "0.%d.", &minor)
-	return err == nil && minor < oldestMinor
+func Outdated(version string) bool { return isBelow(version, oldestMinor) }
+
+// NotAfterPrevious reports whether a version is known to be the previous release, or older.
+func NotAfterPrevious(version string) bool { return isBelow(version, oldestMinor+1) }
+
+func isBelow(version string, minor int) bool {
+	var own int
+	_, err := fmt.Sscanf(strings.TrimPrefix(version, "v"), "0.%d.", &own)
+	return err == nil && own < minor
 }
 
 // AnnouncedVersion interprets a node's TagVersion. A node omits that tag if its release predates it, or if its own tags

@@ -161,6 +161,8 @@ var (
 	RouteInventory = Route[starling.Inventory, starling.Differences]{Pattern: "POST /rpc/v1/mirror/inventory", Role: starling.RoleServer, AnyRegion: true, Leader: true}
 	// RouteAppHome returns the home of an app as the region knows it, once it has finished creating one of that name.
 	RouteAppHome = Route[None, string]{Pattern: "GET /rpc/v1/apps/{id}/home", Role: starling.RoleServer, AnyRegion: true, Leader: true}
+	// RouteSplitImages asks whether the region's nodes read images whose layers are split. A leader of 0.7.0 answers 404.
+	RouteSplitImages = Route[SplitImagesRequest, SplitImagesResponse]{Pattern: "POST /rpc/v1/images/split", Role: starling.RoleServer, AnyRegion: true, Leader: true}
 	// RouteWhereabouts returns the region's level, and what it knows of an app's move.
 	RouteWhereabouts = Route[MoveAsk, Whereabouts]{Pattern: "POST /rpc/v1/moves/whereabouts", Role: starling.RoleServer, AnyRegion: true, Leader: true}
 )
