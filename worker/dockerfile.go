@@ -182,6 +182,7 @@ func (d *dockerBuild) upload(ctx context.Context, p *packer, arch string) (err e
 	if err != nil {
 		return fmt.Errorf("read the built image: %w", err)
 	}
-	src.Cache, src.TrustCache, d.results = d.exported, !d.job.Rebuild, append(d.results, src)
+	src.Cache, src.TrustCache, src.KeepTars = d.exported, !d.job.Rebuild, true
+	d.results = append(d.results, src)
 	return errors.Join(p.addImage(ctx, src, arch, filepath.Join(d.scratch, "image-"+arch)), src.Close())
 }

@@ -117,8 +117,19 @@ func (w *Worker) importImage(ctx context.Context, job *rpc.Job, ws workspace, p 
 }
 
 // addImage imports one architecture of src into dir, and uploads it.
-func (p *packer) addImage(ctx context.Context, src *oci.Source, arch, dir string) error {
-	img, err := src.Import(ctx, arch, dir)
+func (p *packer) addImage(ctx context.Context, src *oci.Source, arch, dir string) (err error) {
+	var img *oci.Image
+	switch form := p.job.ImageForm; {
+	case form.Split && p.job.Image != "":
+		return p.addWhilePulling(ctx, src, arch, dir)
+	case form.Split:
+		img, err = src.ImportSplit(ctx, arch, dir, nil)
+	default:
+		if form.Obstacle != "" {
+			p.out.printf("storing the layers as tar files, which makes updates slower: %s", form.Obstacle)
+		}
+		img, err = src.Import(ctx, arch, dir)
+	}
 	if err == nil && p.job.Image == "" && p.job.App.BuildsDockerfile() {
 		err = img.Normalize()
 	}

@@ -181,8 +181,13 @@ func newOlder(from Artifacts, release *starling.Manifest, packing *artifact.Pack
 	if from == nil {
 		release = nil
 	}
+	return patchbase.New(release, packing, loadOlder(from, release, layers))
+}
+
+// loadOlder reads the chunks of release from layers if it can.
+func loadOlder(from Artifacts, release *starling.Manifest, layers cachedLayers) patchbase.Load {
 	inLayers := layers.locate(release)
-	return patchbase.New(release, packing, func(ctx context.Context, d starling.Digest) ([]byte, error) {
+	return func(ctx context.Context, d starling.Digest) ([]byte, error) {
 		if local, ok := inLayers[d]; ok {
 			if data, err := local.read(d); err == nil { // otherwise the caches have it
 				return data, nil
@@ -191,5 +196,5 @@ func newOlder(from Artifacts, release *starling.Manifest, packing *artifact.Pack
 		ctx, cancel := context.WithTimeout(ctx, baseReadTimeout)
 		defer cancel()
 		return from.Chunk(ctx, d, nil)
-	})
+	}
 }

@@ -2,27 +2,32 @@ package worker
 
 import (
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 
+	"github.com/starlingdeploy/starling/artifact/oci"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// cachedLayers are the layers that this worker kept from an app's previous import, by size. If that image is the running
+// cachedLayers are the files of the layers that this worker kept from an app's previous import, by size. If that image is the running
 // release, patches can be made against them without reading the release back from the caches.
 type cachedLayers map[int64]string
 
 // listLayers lists a layer cache. Call it before an import adds to the cache.
 func listLayers(dir string) (cachedLayers, error) {
-	entries, err := os.ReadDir(dir)
 	layers := cachedLayers{}
-	for _, e := range entries {
-		info, statErr := e.Info()
-		if err = errors.Join(err, statErr); statErr == nil {
-			layers[info.Size()] = filepath.Join(dir, e.Name())
+	add := func(path string, e fs.DirEntry, err error) error {
+		if err != nil || e.IsDir() {
+			return err
 		}
+		info, err := e.Info()
+		if err == nil {
+			layers[info.Size()] = path
+		}
+		return err
 	}
-	return layers, err
+	return layers, errors.Join(filepath.WalkDir(dir, add), ignoreMissing(filepath.WalkDir(oci.SplitCache(dir), add)))
 }
 
 // localChunk is where a file on this worker may have a chunk.

@@ -149,13 +149,19 @@ func (p *packer) uploader(ctx context.Context) *uploader {
 	}
 }
 
-// add cuts a tree into chunks, and uploads those that the caches lack while cutting. kept is the checkout that
-// contains the tree, or nil.
-func (p *packer) add(ctx context.Context, arch string, root *os.Root, kept *keptCheckout) error {
+// beforeFor returns the tree that runs on an architecture, or nil.
+func (p *packer) beforeFor(arch string) *starling.Manifest {
 	before := p.before()
 	if before != nil {
 		before, _ = before.ForArch(arch) // a new architecture has nothing to patch against
 	}
+	return before
+}
+
+// add cuts a tree into chunks, and uploads those that the caches lack while cutting. kept is the checkout that
+// contains the tree, or nil.
+func (p *packer) add(ctx context.Context, arch string, root *os.Root, kept *keptCheckout) error {
+	before := p.beforeFor(arch)
 	packing := artifact.Packing{Index: p.w.chunkIndex, Skip: func(name string) bool { return isLent(root, name) }}
 	packing.SmallChunks = p.job.Image == ""
 	up := p.uploader(ctx)

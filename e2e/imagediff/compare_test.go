@@ -48,10 +48,14 @@ func TestImagesRunAsUnderPodman(t *testing.T) {
 			s := generate(seed, probe)
 			want, err := underPodman(t, s)
 			must(t, err)
-			got, err := c.probe(t, fmt.Sprint("seed-", seed), s)
-			must(t, err)
-			for _, place := range slices.Sorted(maps.Keys(want)) {
-				compare(t, &s, place, got[place], want[place])
+			for _, way := range []string{"imported", "pushed"} {
+				t.Run(way, func(t *testing.T) {
+					got, err := c.probe(t, fmt.Sprint(way, "-", seed), s, way == "pushed")
+					must(t, err)
+					for _, place := range slices.Sorted(maps.Keys(want)) {
+						compare(t, &s, place, got[place], want[place])
+					}
+				})
 			}
 		})
 	}
@@ -61,7 +65,7 @@ func TestImagesRunAsUnderPodman(t *testing.T) {
 		s.reference.Layers = append(s.reference.Layers, testimage.Layer(entry(tar.TypeLink, "second-name", 0o644, "src/main")))
 		s.image = s.reference
 		_, want := underPodman(t, s)
-		_, got := c.probe(t, "link", s)
+		_, got := c.probe(t, "link", s, false)
 		for _, err := range []error{want, got} {
 			if err == nil || !strings.Contains(err.Error(), "no such file or directory") {
 				t.Errorf("both must refuse the link; got %v", err)

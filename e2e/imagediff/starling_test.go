@@ -11,9 +11,14 @@ import (
 	"testing"
 
 	"github.com/starlingdeploy/starling/internal/testenv"
+	"github.com/starlingdeploy/starling/internal/testenv/testimage"
 )
 
 const appFile = `app %q {
+  source {
+    image        = %q
+    image_secret = "LOGIN"
+  }
   deploy {
     container {
       data_dir = "/out"
@@ -35,8 +40,9 @@ const appFile = `app %q {
 
 type cluster struct{ testenv.Dev }
 
-// probe deploys a sample as a new app, and returns what the probe sees in each place.
-func (c *cluster) probe(t *testing.T, app string, s sample) (_ map[string]view, err error) {
+// probe deploys a sample as a new app, and returns what the probe sees in each place. The layers of an imported image
+// are split, and those of a pushed one are tar files.
+func (c *cluster) probe(t *testing.T, app string, s sample, pushed bool) (_ map[string]view, err error) {
 	cli := func(args ...string) (out string) {
 		if err == nil {
 			out, err = output(t, []string{"STARLING_ADDR=" + c.Address}, *binary, args...)
@@ -50,12 +56,22 @@ func (c *cluster) probe(t *testing.T, app string, s sample) (_ map[string]view, 
 	if s.private {
 		settings += "port = 8080"
 	}
-	cli("app", "apply", testenv.WriteFile(t, "app.hcl", fmt.Sprintf(appFile, app, s.noInit, settings)))
-	artifact := cli("artifact", "push", testenv.WriteFile(t, "image.tar", string(s.image.DockerSave())), "--quiet")
-	deployment := regexp.MustCompile(`d-\w{12}`).FindString(cli("deploy", app, "--artifact", artifact))
+	registry := testimage.NewRegistry(t)
+	cli("app", "apply", testenv.WriteFile(t, "app.hcl", fmt.Sprintf(appFile, app, registry.Host+"/"+app, s.noInit, settings)))
+	from := []string{"--image", registry.Host + "/" + app + ":1"}
+	if pushed {
+		from = []string{"--artifact", cli("artifact", "push", testenv.WriteFile(t, "image.tar", string(s.image.DockerSave())), "--quiet")}
+	} else {
+		registry.Push("1", s.image)
+		cli("secret", "set", app, "LOGIN", "--file", testenv.WriteFile(t, "login", testimage.Credentials))
+	}
+	deployment := regexp.MustCompile(`d-\w{12}`).FindString(cli(append([]string{"deploy", app}, from...)...))
 	views := map[string]view{workerHook: parseView(cli("logs", deployment)), run: parseView(cli("run", app, "--", "/probe"))}
 	if err != nil {
 		return nil, err
+	}
+	if _, tarFiles := os.Stat(filepath.Join(c.Dir, "r1-machine-1/data/machine/apps", app, "current/layers/000/skeleton")); pushed != (tarFiles != nil) {
+		t.Errorf("pushed: %t; the skeleton: %v", pushed, tarFiles)
 	}
 	data := filepath.Join(c.Dir, "r1-machine-1/data/machine/apps", app, "data")
 	readView(t, filepath.Join(data, release))  // it now waits for its signal
