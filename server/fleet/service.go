@@ -4,6 +4,7 @@
 //   - goals.go, feed.go: what machines are sent. cellreport.go, distrust.go: what they report, and their requests under max_unavailable.
 //   - nodes.go, nodeask.go, drill.go, upgrades.go: listings.
 //   - certificates.go, keyring.go, upgrades.go: renewals, gossip keys and self-upgrades.
+//   - imageform.go: whether all nodes read images with split layers.
 package fleet
 
 import (
