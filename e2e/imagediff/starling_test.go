@@ -58,12 +58,12 @@ func (c *cluster) probe(t *testing.T, app string, s sample, pushed bool) (_ map[
 	}
 	registry := testimage.NewRegistry(t)
 	cli("app", "apply", testenv.WriteFile(t, "app.hcl", fmt.Sprintf(appFile, app, registry.Host+"/"+app, s.noInit, settings)))
+	cli("secret", "set", app, "LOGIN", "--file", testenv.WriteFile(t, "login", testimage.Credentials))
 	from := []string{"--image", registry.Host + "/" + app + ":1"}
 	if pushed {
 		from = []string{"--artifact", cli("artifact", "push", testenv.WriteFile(t, "image.tar", string(s.image.DockerSave())), "--quiet")}
 	} else {
 		registry.Push("1", s.image)
-		cli("secret", "set", app, "LOGIN", "--file", testenv.WriteFile(t, "login", testimage.Credentials))
 	}
 	deployment := regexp.MustCompile(`d-\w{12}`).FindString(cli(append([]string{"deploy", app}, from...)...))
 	views := map[string]view{workerHook: parseView(cli("logs", deployment)), run: parseView(cli("run", app, "--", "/probe"))}
