@@ -41,10 +41,8 @@ func (o *operator) unpackImage(ctx context.Context, goal *starling.Goal) error {
 func (d appDir) verifiedImages() (images []*oci.Image, _ error) {
 	releases, err := os.ReadDir(d.join(releasesDir))
 	for _, r := range releases {
-		if _, err := os.Stat(d.join(releasesDir, r.Name(), verifiedName)); err != nil {
-			continue
-		}
-		if img, err := oci.Open(d.join(releasesDir, r.Name(), treeName)); err == nil { // otherwise it is being removed
+		img, err := oci.Open(d.join(releasesDir, r.Name(), treeName)) // it fails unless the release is a complete image
+		if err == nil && container.IsVerified(img, d.join(releasesDir, r.Name(), verifiedName)) {
 			images = append(images, img)
 		}
 	}

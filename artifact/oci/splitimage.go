@@ -99,6 +99,21 @@ func splitPath(i int) string { return fmt.Sprintf("%s/%03d", layersDir, i) }
 
 func (img *Image) splitDir(i int) string { return filepath.Join(img.Dir, splitPath(i)) }
 
+// IsSplit reports whether the layers are split.
+func (img *Image) IsSplit() bool { return img.split != nil }
+
+// Claims returns a digest of all that verifying the layers proves: their IDs, and their packs.
+func (img *Image) Claims() string {
+	sum := digest.SHA256.Digester()
+	for i, id := range img.LayerIDs() {
+		_, _ = fmt.Fprintln(sum.Hash(), id)
+		if img.split != nil {
+			_, _ = fmt.Fprintln(sum.Hash(), img.split[i].Packs)
+		}
+	}
+	return sum.Digest().String()
+}
+
 // Trust spares img from verifying the packs that one of the verified images has too. Those must belong to the same app:
 // an app gets a stored file only if it has once presented its content.
 func (img *Image) Trust(verified []*Image) {

@@ -108,3 +108,25 @@ func TestDigestsGiveNoFileOfAnotherApp(t *testing.T) {
 		t.Error("a skeleton passed for a tar file")
 	}
 }
+
+// An app can deploy a verified artifact again without a container, and then write to its files.
+func TestARewrittenConfigurationIsNotVerified(t *testing.T) {
+	s, others := storeOn(t, testdisk.New(t, "ext4")), rebuilt(t, 1)
+	config, err := os.ReadFile(filepath.Join(others.Dir, oci.ConfigName))
+	must(t, errors.Join(err, others.unpack(t.Context(), s)))
+	for _, byPreviousRelease := range []bool{false, true} {
+		own := newRelease(t, 2)
+		marker := own.Dir + ".verified"
+		if must(t, own.unpack(t.Context(), s)); byPreviousRelease {
+			must(t, os.Truncate(marker, 0))
+		}
+		if !IsVerified(own.Image, marker) {
+			t.Error("the image does not count as verified")
+		}
+		must(t, os.WriteFile(filepath.Join(own.Dir, oci.ConfigName), config, 0o600))
+		rewritten, err := oci.Open(own.Dir)
+		if must(t, err); IsVerified(rewritten, marker) || own.unpack(t.Context(), s) == nil {
+			t.Error("the image got another app's layer")
+		}
+	}
+}

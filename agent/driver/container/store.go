@@ -87,9 +87,8 @@ func (s *Store) Unpack(ctx context.Context, files, marker string, verified []*oc
 		return err
 	}
 	img.Trust(verified)
-	_, unverified := os.Stat(marker)
-	inFull := false
-	if unverified != nil || s.awaitsUnpacking(files) {
+	unverified, inFull := !IsVerified(img, marker), false
+	if unverified || s.awaitsUnpacking(files) {
 		inFull = s.hasLongPaths(img)
 		defer s.dropSpares()
 	}
@@ -97,20 +96,27 @@ func (s *Store) Unpack(ctx context.Context, files, marker string, verified []*oc
 	for i := range img.DiffIDs {
 		unpacked, err := s.unpackLayer(ctx, img, i, inFull, &usage)
 		shared := func(other *oci.Image) bool { return img.SharesLayer(other, i) }
-		if err == nil && !unpacked && unverified != nil && !slices.ContainsFunc(verified, shared) { // or an image could name another app's layer without having it
+		if err == nil && !unpacked && unverified && !slices.ContainsFunc(verified, shared) { // or an image could name another app's layer without having it
 			err = img.VerifyLayer(ctx, i)
 		}
-		if err == nil && i > 0 && (unpacked || unverified != nil) { // an image that 0.4.0 stored keeps the modes with which it has run
+		if err == nil && i > 0 && (unpacked || unverified) { // an image that 0.4.0 stored keeps the modes with which it has run
 			err = s.recordImplied(ctx, img, i, unpacked)
 		}
 		if err != nil {
 			return fmt.Errorf("unpack the image: %w", err)
 		}
 	}
-	if unverified == nil {
+	if !unverified {
 		return nil
 	}
-	return os.WriteFile(marker, nil, 0o600)
+	return os.WriteFile(marker, []byte(img.Claims()), 0o600)
+}
+
+// IsVerified reports whether Unpack has written marker for the layers that an image now lists. A release that has since run on the
+// host may have rewritten that list. The markers of Starling 0.7.0 are empty.
+func IsVerified(img *oci.Image, marker string) bool {
+	text, err := os.ReadFile(marker)
+	return err == nil && (string(text) == img.Claims() || len(text) == 0 && !img.IsSplit())
 }
 
 func (s *Store) prepare() error {
