@@ -37,14 +37,12 @@ func (o *operator) unpackImage(ctx context.Context, goal *starling.Goal) error {
 	return o.images.Unpack(ctx, o.dir.tree(goal.Artifact), filepath.Join(o.dir.release(goal.Artifact), verifiedName), verified)
 }
 
-// verifiedImages returns the app's images whose layers have been compared with their diffIDs.
+// verifiedImages returns the app's images whose layers have been compared with their digests.
 func (d appDir) verifiedImages() (images []*oci.Image, _ error) {
 	releases, err := os.ReadDir(d.join(releasesDir))
 	for _, r := range releases {
-		if _, err := os.Stat(d.join(releasesDir, r.Name(), verifiedName)); err != nil {
-			continue
-		}
-		if img, err := oci.Open(d.join(releasesDir, r.Name(), treeName)); err == nil { // otherwise it is being removed
+		img, err := oci.Open(d.join(releasesDir, r.Name(), treeName)) // it fails unless the release is a complete image
+		if err == nil && container.IsVerified(img, d.join(releasesDir, r.Name(), verifiedName)) {
 			images = append(images, img)
 		}
 	}

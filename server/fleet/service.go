@@ -4,6 +4,7 @@
 //   - goals.go, feed.go: what machines are sent. cellreport.go, distrust.go: what they report, and their requests under max_unavailable.
 //   - nodes.go, nodeask.go, drill.go, upgrades.go: listings.
 //   - certificates.go, keyring.go, upgrades.go: renewals, gossip keys and self-upgrades.
+//   - imageform.go: whether all nodes read images with split layers.
 package fleet
 
 import (
@@ -92,6 +93,7 @@ func (s *Service) Routes() []rpcapi.Handler {
 		rpcapi.Handle(rpc.RouteAdmit, s.serveAdmit),
 		rpcapi.HandleNoContent(rpc.RouteAdmitHost, s.serveAdmitHost),
 		rpcapi.Handle(rpc.RouteCells, s.serveCells),
+		rpcapi.Handle(rpc.RouteSplitImages, s.serveSplitImages),
 	}
 }
 

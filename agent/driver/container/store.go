@@ -22,10 +22,10 @@ var IDs = oci.IDRange{First: 1_900_000_000, Count: 1 << 26}
 
 // Directories of a Store.
 const (
-	layersDir  = "layers"  // layers that hold their own content, by diffID; earlier versions know only these
-	stubsDir   = "stubs"   // layers whose content is in filesDir, by diffID
+	layersDir  = "layers"  // layers that hold their own content, by oci.Image.LayerID; earlier versions know only these
+	stubsDir   = "stubs"   // layers whose content is in filesDir, by the same ID
 	filesDir   = "files"   // an oci.FileStore
-	impliedDir = "implied" // by diffID: the directories that a layer only implies, separated by NUL
+	impliedDir = "implied" // by the same ID: the directories that a layer only implies, separated by NUL
 	probeDir   = "probe"
 	scratchDir = "scratch" // what each running container writes
 	initDir    = "init"    // a copy of this program
@@ -77,7 +77,7 @@ func FindRuntime(configured string) (string, error) {
 }
 
 // Unpack makes the image in a release's files ready to run. marker is a file outside them that records its verification.
-// A layer that it shares with one of the verified images is not read.
+// A layer or a pack that it shares with one of the verified images, which must be the same app's, is not verified again.
 func (s *Store) Unpack(ctx context.Context, files, marker string, verified []*oci.Image) error {
 	img, err := oci.Open(files)
 	if err != nil {
@@ -86,9 +86,9 @@ func (s *Store) Unpack(ctx context.Context, files, marker string, verified []*oc
 	if err := errors.Join(img.CheckArch(runtime.GOARCH), s.prepare()); err != nil {
 		return err
 	}
-	_, unverified := os.Stat(marker)
-	inFull := false
-	if unverified != nil || s.awaitsUnpacking(files) {
+	img.Trust(verified)
+	unverified, inFull := !IsVerified(img, marker), false
+	if unverified || s.awaitsUnpacking(files) {
 		inFull = s.hasLongPaths(img)
 		defer s.dropSpares()
 	}
@@ -96,20 +96,27 @@ func (s *Store) Unpack(ctx context.Context, files, marker string, verified []*oc
 	for i := range img.DiffIDs {
 		unpacked, err := s.unpackLayer(ctx, img, i, inFull, &usage)
 		shared := func(other *oci.Image) bool { return img.SharesLayer(other, i) }
-		if err == nil && !unpacked && unverified != nil && !slices.ContainsFunc(verified, shared) { // or an image could name another app's layer without having it
+		if err == nil && !unpacked && unverified && !slices.ContainsFunc(verified, shared) { // or an image could name another app's layer without having it
 			err = img.VerifyLayer(ctx, i)
 		}
-		if err == nil && i > 0 && (unpacked || unverified != nil) { // an image that 0.4.0 stored keeps the modes with which it has run
+		if err == nil && i > 0 && (unpacked || unverified) { // an image that 0.4.0 stored keeps the modes with which it has run
 			err = s.recordImplied(ctx, img, i, unpacked)
 		}
 		if err != nil {
 			return fmt.Errorf("unpack the image: %w", err)
 		}
 	}
-	if unverified == nil {
+	if !unverified {
 		return nil
 	}
-	return os.WriteFile(marker, nil, 0o600)
+	return os.WriteFile(marker, []byte(img.Claims()), 0o600)
+}
+
+// IsVerified reports whether Unpack has written marker for the layers that an image now lists. A release that has since run on the
+// host may have rewritten that list. The markers of Starling 0.7.0 are empty.
+func IsVerified(img *oci.Image, marker string) bool {
+	text, err := os.ReadFile(marker)
+	return err == nil && (string(text) == img.Claims() || len(text) == 0 && !img.IsSplit())
 }
 
 func (s *Store) prepare() error {
@@ -187,8 +194,8 @@ func (s *Store) discard(inUse map[string]bool, releases func() ([]string, error)
 	}
 	for _, files := range all {
 		if img, err := oci.Open(files); err == nil { // otherwise it is no image, or still being fetched
-			for _, id := range img.DiffIDs {
-				root, _ := layerRoot(s.Dir, id.Encoded())
+			for _, id := range img.LayerIDs() {
+				root, _ := layerRoot(s.Dir, id)
 				inUse[root] = true
 			}
 		}
