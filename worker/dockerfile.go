@@ -81,7 +81,7 @@ func (d *dockerBuild) close(ctx context.Context) (err error) {
 	if len(d.results) > 0 {
 		err = d.results[0].PruneCache(slices.Concat(d.results[1:], d.kept)...)
 	}
-	return errors.Join(err, emptyDir(d.scratch), d.store.Close(ctx, maxCacheBytes(d.job.App.Build)))
+	return errors.Join(err, emptyDir(d.scratch), d.store.Close(ctx, maxCacheBytes(d.job.App.Build), oci.SplitCache(d.exported)))
 }
 
 func (d *dockerBuild) layout(arch string) string { return filepath.Join(d.scratch, "layout-"+arch) }

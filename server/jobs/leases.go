@@ -155,12 +155,12 @@ func (s *Service) serveLease(ctx context.Context, c *rpcapi.Caller, req rpc.Leas
 	var res rpc.LeaseResponse
 	if d != nil {
 		v := s.replica.View()
+		res.Job = JobOf(v, d)
+		if d.Spec.Deploy.Container != nil { // before the offer, whose time this would use up
+			res.Job.ImageForm = s.cfg.ImageForm(ctx, c.Term)
+		}
 		if now := c.Term.Now(); d.Attempt == 1 && c.Term.State.Workers.HasOther(v, c.Name, control.BuildJob(d), now) {
 			c.Term.State.Builds.Offer(d.ID, d.Lease, now)
-		}
-		res.Job = JobOf(v, d)
-		if d.Spec.Deploy.Container != nil {
-			res.Job.ImageForm = s.cfg.ImageForm(ctx, c.Term)
 		}
 		res.Job.Now = c.Term.Now()
 		if res.Job.Pushed {

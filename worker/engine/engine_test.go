@@ -87,7 +87,11 @@ func TestClosingKeepsAStoreWithinItsLimits(t *testing.T) {
 			check(t, os.WriteFile(layer, slices.Repeat([]byte{1}, large+8192), 0o600))
 			r.engine.Name, r.state.Builds, r.interrupted = BuildKit, c.builds, c.interrupted
 			r.result = func(Command) error { return errors.Join(c.pruning, os.Remove(layer)) }
-			err := r.Close(t.Context(), c.maxBytes)
+			derived := t.TempDir()
+			err := r.Close(t.Context(), c.maxBytes, derived)
+			if _, gone := os.Stat(derived); (gone != nil) != (c.sandboxes == "0h") {
+				t.Errorf("the derived files go only if the store is too large: %v", gone)
+			}
 			var sandboxes []string
 			for _, box := range r.recorded {
 				var since int64

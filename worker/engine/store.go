@@ -100,9 +100,10 @@ func (s *Store) cleanUp(ctx context.Context) (err error) {
 	return err
 }
 
-// Close reduces the store to maxBytes: first to what this job has used, and if that is too much or anything fails, to nothing.
-func (s *Store) Close(ctx context.Context, maxBytes int64) error {
-	err := s.trim(ctx, maxBytes)
+// Close reduces the store to maxBytes: first to what this job has used, without the directory derived, whose content is cheap
+// to make again. If that is too much or anything fails, it keeps nothing.
+func (s *Store) Close(ctx context.Context, maxBytes int64, derived string) error {
+	err := s.trim(ctx, maxBytes, derived)
 	if err == nil {
 		err = s.save()
 	}
@@ -112,7 +113,7 @@ func (s *Store) Close(ctx context.Context, maxBytes int64) error {
 	return nil
 }
 
-func (s *Store) trim(ctx context.Context, maxBytes int64) error {
+func (s *Store) trim(ctx context.Context, maxBytes int64, derived string) error {
 	if err := s.cleanUp(ctx); err != nil {
 		return err
 	}
@@ -125,7 +126,7 @@ func (s *Store) trim(ctx context.Context, maxBytes int64) error {
 	if size, err := s.engine.IDs.DiskUsage(ctx, s.dir); err != nil || size <= maxBytes {
 		return err
 	}
-	if err := s.engine.driver().prune(ctx, s, thisJob); err != nil {
+	if err := errors.Join(os.RemoveAll(derived), s.engine.driver().prune(ctx, s, thisJob)); err != nil {
 		return err
 	}
 	size, err := s.engine.IDs.DiskUsage(ctx, s.dir)
