@@ -155,7 +155,7 @@ test-imagediff: tools build ## Integration: Compare generated images under Starl
 	@packaging/need.sh podman runc crun slirp4netns gcc
 	$(GOTEST) ./e2e/imagediff -parallel 4 -timeout 30m -imagediff.bin $(CURDIR)/bin/starling -imagediff.seeds $(or $(SEEDS),8)
 .PHONY: test-dockerfiles
-test-dockerfiles: test-tools buildkit ## Integration: Build Dockerfiles with BuildKit and two versions of buildah, as root and as another user (root)
+test-dockerfiles: test-tools buildkit ## Integration: Build Dockerfiles with BuildKit and two versions of buildah, as root and as another user; FULL=1 runs more than a sample (root)
 	@packaging/need.sh buildah runc crun newuidmap:uidmap /usr/share/doc/busybox-static/copyright:busybox-static
 	packaging/test-dockerfiles.sh
 test-imageapps: build ## Integration: Run images like those of popular servers under load (root)
@@ -210,7 +210,7 @@ test-all: ## Check: Run every stage of CI at full size, and those that it omits 
 		test-behaviour demo demo-installed test-switching verdicts backups test-dockerfiles test-imagediff test-imageapps test-images test-web test-clients test-recipes test-assets \
 		fuzz mutants model soak histories wan wan-short cell-short cell growth day-short day serving bench-update chaos test-hosts test-package test-vm
 
-prebuild: ## Prerequisites: Compile what test-slow and test-race need
+prebuild: ## Prerequisites: Compile what test-slow and test-race-clusters need
 	go test -vet=off -count=1 -timeout 0 ./packaging/released -run TestPreviousReleaseBuilds
 	packaging/test.sh race-build
 

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Runs the tests of Dockerfile builds as root and as nobody, with BuildKit and with buildah.
 # Root uses the system's buildah, and nobody conda-forge's if micromamba is installed.
+# A sample has only BuildKit as nobody, and buildah as root.
 set -eu
 if [ "${1:-}" = --as-nobody ]; then # in a mount namespace, so the host's accounts stay as they are
 	dir=$2
@@ -17,7 +18,8 @@ umask 022
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 chmod 755 "$dir"
-if command -v micromamba >/dev/null; then
+sample=${STARLING_TEST_SAMPLE:-}
+if [ -z "$sample" ] && command -v micromamba >/dev/null; then
 	micromamba create -y -q -p "$dir/conda" -c conda-forge 'buildah>=1.41'
 fi
 cp -R bin/buildkit/bin "$dir/bin"
@@ -25,6 +27,6 @@ export PATH="$dir/bin:$PATH"
 run() { packaging/gotest.sh testname -count=1 -parallel 4 -run '^TestDockerfile' "$@"; }
 for engine in buildkit buildah; do
 	export STARLING_TEST_DOCKERFILES=$engine
-	run ./worker ./e2e
-	run -skip Generated -exec "unshare --mount '$PWD/packaging/test-dockerfiles.sh' --as-nobody '$dir'" ./worker
+	[ "$sample" ] && [ $engine = buildkit ] || run ./worker ./e2e
+	[ "$sample" ] && [ $engine = buildah ] || run -skip Generated -exec "unshare --mount '$PWD/packaging/test-dockerfiles.sh' --as-nobody '$dir'" ./worker
 done

@@ -110,8 +110,7 @@ race-clusters)
 	CGO_ENABLED=1 run testname -race -p 2 -parallel 3 -run "$raced" "${sampled[@]}"
 	;;
 race-build)
-	list=$(concurrent)
-	CGO_ENABLED=1 go list -race -test -export -f '{{""}}' $list "${sampled[@]}"
+	CGO_ENABLED=1 go list -race -test -export -f '{{""}}' "${sampled[@]}"
 	;;
 *)
 	echo "unknown part $part" >&2
