@@ -181,3 +181,16 @@ func TestOnlyAwaitVisitorsHoldsAWaveForWeakEvidence(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUnansweredRequestKeepsAQuietWaveWaiting(t *testing.T) {
+	spec, now := analysedSpec(), time.Unix(1e9, 0)
+	spec.Health = &starling.Health{HealthyAfter: starling.Duration(3 * time.Second)}
+	for waiting, want := range map[int64]starling.VerdictState{0: starling.VerdictSkipped, 1: starling.VerdictMeasuring} {
+		a := NewAnalysis("new", spec)
+		report := &starling.TrafficReport{Releases: []starling.ReleaseTraffic{{Deployment: "new", Machines: 1, Waiting: waiting}}}
+		a.Observe(map[string]*starling.TrafficReport{"eu": report}, now)
+		if v := a.Verdict(Step{Regions: []string{"eu"}, Healthy: 1, Settled: true, Baked: true}, now); v.State != want {
+			t.Errorf("%d unanswered requests: %+v, want %s", waiting, v, want)
+		}
+	}
+}
