@@ -252,6 +252,10 @@ func (s *sim) check() {
 			}
 		case now.After(d.Deadline.Add(10 * time.Second)):
 			s.rt.Fatalf("%s is %s at %s, its deadline was %s", id, d.Phase, now, d.Deadline)
+		case d.PassedBy != "": // it only finishes its build
+			if d.Phase != starling.PhaseQueued && d.Phase != starling.PhaseBuilding {
+				s.rt.Fatalf("%s is %s, although %s has passed it", id, d.Phase, d.PassedBy)
+			}
 		case d.Phase != starling.PhaseQueued:
 			if other := busy[d.App]; other != "" {
 				s.rt.Fatalf("%s and %s of app %s are both under way", other, id, d.App)
