@@ -21,7 +21,7 @@ import (
 )
 
 // SettleTime is how long a release without a health check must run to count as healthy.
-const SettleTime = time.Second
+const SettleTime = starling.SettleTime
 
 // firstCheckPause follows the first check of a release that does not answer yet. Pauses grow from there to the interval.
 const firstCheckPause = 10 * time.Millisecond

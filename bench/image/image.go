@@ -62,6 +62,7 @@ type imageStep struct {
 
 type imageTransfer struct {
 	Seconds        float64 `json:"seconds"`
+	WindowsSeconds float64 `json:"windows_seconds,omitempty"` // the part of Seconds that passed in health windows
 	MachineBytes   int64   `json:"machine_bytes"`
 	RegistryCopies float64 `json:"registry_copies"`
 }
@@ -153,7 +154,12 @@ func (r *imageRun) deployAll(ctx context.Context, steps []*imageStep) error {
 		}
 		err := r.Shape(r.rateMbit)
 		for version := 0; version < len(steps) && err == nil; version++ {
-			steps[version].Starling, err = r.measure("deploying", func() error { return deployImage(ctx, api, r.image(version)) })
+			var windows time.Duration
+			steps[version].Starling, err = r.measure("deploying", func() (err error) {
+				windows, err = deployImage(ctx, api, r.image(version))
+				return err
+			})
+			steps[version].Starling.WindowsSeconds = windows.Seconds()
 		}
 		if err != nil {
 			return err
@@ -164,15 +170,18 @@ func (r *imageRun) deployAll(ctx context.Context, steps []*imageStep) error {
 	})
 }
 
-func deployImage(ctx context.Context, api *client.Client, image string) error {
+func deployImage(ctx context.Context, api *client.Client, image string) (windows time.Duration, _ error) {
 	d, err := api.Submit(ctx, starling.Submission{App: "bench", Image: image})
 	if err == nil {
 		d, err = api.Wait(ctx, d.ID, rig.SampleEvery, nil)
 	}
-	if err == nil && d.Phase != starling.PhaseSucceeded {
-		err = fmt.Errorf("the deployment of %s is %s: %s", image, d.Phase, d.Reason)
+	if err != nil {
+		return 0, err
 	}
-	return err
+	if d.Phase != starling.PhaseSucceeded {
+		return 0, fmt.Errorf("the deployment of %s is %s: %s", image, d.Phase, d.Reason)
+	}
+	return time.Duration(d.AppTime.WindowsMS) * time.Millisecond, nil
 }
 
 func (r *imageRun) pullAll(ctx context.Context, version int) error {
@@ -348,6 +357,7 @@ func Scenario(env rig.Env) *trial.Scenario {
 		{Name: "first.starling.registry_copies", Unit: "copies", Better: trial.Lower, Help: "of the compressed image that left the registry"},
 		{Name: "first.podman.seconds", Unit: "s", Help: "until all machines have pulled"},
 		{Name: "update.starling.seconds", Unit: "s", Better: trial.Lower, Help: "after the change"},
+		{Name: "update.starling.windows_seconds", Unit: "s", Help: "of that, in health windows"},
 		{Name: "update.starling.machine_bytes", Unit: "B", Better: trial.Lower, Help: "that all machines received, headers included"},
 		{Name: "update.podman.seconds", Unit: "s", Help: "after the change"},
 		{Name: "update.podman.machine_bytes", Unit: "B", Help: "that all machines received, headers included"},

@@ -37,6 +37,9 @@ func (d *Deployment) Overhead() *Overhead {
 	return o
 }
 
+// SettleTime is how long a process without a health check must run to count as healthy.
+const SettleTime = time.Second
+
 // HealthWindow returns how long a release must stay healthy before its machine counts as healthy: the maximum over its
 // processes.
 func (d *DeploySpec) HealthWindow() time.Duration {

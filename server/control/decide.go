@@ -223,7 +223,7 @@ func (c *Deciding) fullReport(region string) (Report, bool) {
 func (c *Deciding) advance(to starling.Phase, t tally) {
 	a := raftfsm.Advance{ID: c.Dep.ID, From: c.Dep.Phase, To: to, Counts: t.counts, Bytes: t.bytes, Times: c.times()}
 	if to == starling.PhaseSucceeded {
-		a.Windows, a.Unreachable = c.windows(t.counts.Healthy, 0), c.unreachableRegions()
+		a.Windows, a.Unreachable = c.windows(t.counts, 0), c.unreachableRegions()
 		a.EmptyRegions, a.Trial = c.emptyRegions(), true
 	}
 	c.propose(raftfsm.TypeAdvance, a)

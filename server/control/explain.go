@@ -2,7 +2,6 @@ package control
 
 import (
 	"fmt"
-	"reflect"
 	"slices"
 	"time"
 
@@ -111,25 +110,4 @@ func (r *LeaderState) Live(v raftfsm.View, d *starling.Deployment, now time.Time
 // Frozen describes the freeze that blocks a deployment homed here, or returns "" if none does.
 func (r *LeaderState) Frozen(v raftfsm.View, d *starling.Deployment, now time.Time) string {
 	return starling.FindWait(publicWaits(r.look(v, d, now).notFrozen().waits), starling.WaitFreeze).Text
-}
-
-// windows adds the bake time and health window of the step that is ending to the deployment's totals. The health
-// window counts only if a machine waited for it: a wave may be empty, and machines that already run the release are
-// healthy at once.
-func (c *Deciding) windows(healthy int, bake time.Duration) starling.Windows {
-	bake = max(bake, c.measured())
-	w := c.Dep.AppTime.Windows
-	window := c.Dep.Spec.Deploy.HealthWindow()
-	if healthy > w.Healthy && c.Obs.Now.Sub(c.Dep.WaveAt) >= window+bake && !c.runsAlready() {
-		w.WindowsMS += window.Milliseconds()
-	}
-	w.WindowsMS += bake.Milliseconds()
-	w.Healthy = healthy
-	return w
-}
-
-// runsAlready reports whether the deployment redeploys the app's current release.
-func (c *Deciding) runsAlready() bool {
-	r, ok := c.View.Release(c.Dep.App)
-	return ok && c.Dep.Order == "" && r.Artifact == c.Dep.Artifact && reflect.DeepEqual(r.Deploy, c.Dep.Spec.Deploy)
 }

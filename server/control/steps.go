@@ -128,7 +128,7 @@ func (c *Deciding) endStep() {
 		if !more { // the regions of the steps to come are gone: the last rise is left
 			next.Index = c.Dep.Wave
 		}
-		windows := c.windows(t.counts.Healthy, c.Dep.Spec.Deploy.Strategy.Bake.D())
+		windows := c.windows(t.counts, c.Dep.Spec.Deploy.Strategy.Bake.D())
 		c.propose(raftfsm.TypeWave, raftfsm.Wave{ID: c.Dep.ID, Wave: next.Index, Healthy: c.wave().counts.Healthy, Windows: windows})
 	case raftfsm.HooksToCome(c.Dep):
 		c.propose(raftfsm.TypeHookBegin, raftfsm.HookBegin{ID: c.Dep.ID})

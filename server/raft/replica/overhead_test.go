@@ -49,6 +49,52 @@ func TestOnlyWindowsThatMachinesSatThroughAreNoOverhead(t *testing.T) {
 	}
 }
 
+func TestMachinesThatTakeTurnsEachSitThroughTheirWindow(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*starling.DeploySpec)
+		takes  time.Duration
+		wantMS int64
+	}{
+		"a quarter at a time, without a check": {func(*starling.DeploySpec) {}, 6 * time.Second, 4000},
+		"sooner than that allows":              {func(*starling.DeploySpec) {}, 2 * time.Second, 2000},
+		"all at once":                          {func(d *starling.DeploySpec) { d.Strategy.MaxUnavailable = "100%" }, 6 * time.Second, 1000},
+		"releases that overlap": {func(d *starling.DeploySpec) {
+			d.Health = &starling.Health{HTTP: "http://127.0.0.1:$PORT/", HealthyAfter: starling.Duration(2 * time.Second)}
+		}, 9 * time.Second, 2000},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := servertest.OneRegion(t, 20)
+			term := servertest.ToStaging(t, b, func(a *starling.App) {
+				a.Deploy.Run, a.Deploy.Strategy.Waves, a.Deploy.Strategy.MaxUnavailable = []string{"./web"}, []string{"100%"}, "25%"
+				c.change(&a.Deploy)
+				a.SetDefaults()
+			})
+			all := servertest.Names(servertest.MachineNodes("us", 20))
+			for _, id := range []string{"d1", "d2"} {
+				over := func() bool { return b.Deployment(id).Phase.Terminal() }
+				if id == "d2" {
+					second := b.Artifact("v2")
+					b.Submit(id, "web", second)
+					b.Look(term)
+					b.Place(term, second)
+					b.Run(term, 5*time.Second, time.Second/10, func() bool { return b.Deployment(id).Phase == starling.PhaseStaging })
+				}
+				b.Report(term, "web", starling.MachineStaged, all...)
+				b.Look(term)
+				b.Run(term, c.takes, time.Second, over)
+				b.Report(term, "web", starling.MachineHealthy, all...)
+				b.Run(term, 5*time.Second, time.Second/10, over)
+			}
+			if first := b.Deployment("d1").Overhead(); first == nil || first.WindowsMS > 2000 {
+				t.Errorf("a first release stops nothing, so it has one window: %+v", first)
+			}
+			if o := b.Deployment("d2").Overhead(); o == nil || o.WindowsMS != c.wantMS {
+				t.Errorf("%+v, want windows of %d ms", o, c.wantMS)
+			}
+		})
+	}
+}
+
 func TestALargeRegionIsCountedAtOnceWhenItsLastCellIsThrough(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
