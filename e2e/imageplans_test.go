@@ -51,7 +51,7 @@ func TestImageDigestsAndWarningsFollowARelease(t *testing.T) {
 
 	f.says("app apply "+file(registry.Host, ""), 0)
 	f.says("secret set shop-staging LOGIN --file "+f.write("login", testimage.Credentials), 0)
-	f.says("plan"+image+"1", 1, first, "layers: 2,", tooLong)
+	f.says("plan"+image+"1", 1, first, "layers: 2,", "the size of all its layers in the registry", tooLong)
 	f.says("plan"+image+"9", 255, "cannot inspect", "has no tag 9")
 	f.says("plan shop-staging --image "+foreign.Host+"/shop:1", 255, "accepts images from")
 	f.says("plan shop --env staging --image "+foreign.Host+"/shop:1 --file "+file(foreign.Host, ""), 1, "were not checked")

@@ -13,7 +13,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-const whyNoProvenance = "it was pushed, or built before provenance was recorded"
+const whyNoProvenance = "it was pushed or imported, or built before provenance was recorded"
 
 func artifactProvenanceCommand() *cobra.Command {
 	var dir string

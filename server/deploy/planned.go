@@ -95,10 +95,12 @@ func (s *Service) plannedBytes(ctx context.Context, v raftfsm.View, d *starling.
 		b.Estimated = true
 		b.Artifact, n, b.Basis = before.Median(func(o *starling.Deployment) (int64, bool) { return o.Bytes.Artifact, control.Built(o) })
 		b.New, _, _ = before.Median(newPerMachine)
-		switch b.Basis {
-		case "none":
+		switch {
+		case p.ImageInfo != nil && b.Basis != "app": // other apps say nothing about this image
+			b.Artifact, b.New, b.Basis = p.ImageInfo.LayerBytes, p.ImageInfo.LayerBytes, "not imported yet: the size of all its layers in the registry"
+		case b.Basis == "none":
 			b.Basis = "not built yet, and no successful deployment to estimate from"
-		case "app":
+		case b.Basis == "app":
 			b.Basis = fmt.Sprintf("not built yet: the median of the app's last %d", n)
 		default:
 			b.Basis = fmt.Sprintf("not built yet: the median of the last %d across all apps", n)
