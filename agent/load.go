@@ -9,6 +9,7 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/agent/fault"
+	"github.com/starlingdeploy/starling/artifact/oci"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -59,7 +60,10 @@ func (p *app) load() error {
 	case err != nil:
 		return err
 	}
-	unsaved := false
+	unsaved := rec.Failed != nil && strings.Contains(rec.Failed.Reason, oci.SplitMark)
+	if unsaved { // 0.7.0 has refused an image that this version reads
+		rec.Failed = nil
+	}
 	defer func() { p.state = appstate.New(*rec, *p.a.node(), unsaved) }() // also after a panic: the app keeps its port
 	if err := p.recoverSwitch(rec); err != nil {
 		p.log.Error("cannot recover the last switch", "error", err)

@@ -3,6 +3,8 @@ package e2e
 import (
 	"bytes"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -78,17 +80,39 @@ func TestImagesAreSplitOnceAllNodesReadThat(t *testing.T) {
 	wantLevel("10")
 	c.succeeds(api, deploy(split), 2)
 	c.succeeds(api, deploy(stored), 2)
+	if d := c.wait(api, c.submit(api, starling.Submission{App: "shop", Image: stored.Image})); d.Artifact != stored.Artifact {
+		t.Errorf("the running image has changed its form, and so restarts: %s %s", d.Phase, d.Reason)
+	}
 
 	c.exchange(old, machine)
 	builds(false, "version 0.7.0 runs on 1 machine")
 	if d := c.wait(api, deploy(split)); d.Phase != starling.PhaseFailed || !strings.Contains(d.Reason, "upgrade this agent: the image needs Starling 0.8.0 or later") {
 		t.Errorf("%s: %s", d.Phase, d.Reason)
 	}
+	runs := func(want starling.Digest, what string) {
+		t.Helper()
+		c.eventually(time.Minute, func() error {
+			n, err := c.apis["r2"].Node(t.Context(), machine.Name)
+			if err != nil || n.Running["shop"] != want {
+				return fmt.Errorf("%s: %+v, %w", what, n, err)
+			}
+			return nil
+		})
+	}
+	runs(stored.Artifact, "the machine of 0.7.0 has not kept its release")
+
+	c.kill(machine)
+	if d := c.wait(api, deploy(split)); d.Phase != starling.PhaseSucceeded {
+		t.Fatalf("%s: %s", d.Phase, d.Reason)
+	}
+	c.again(machine)
 	c.eventually(time.Minute, func() error {
-		n, err := c.apis["r2"].Node(t.Context(), machine.Name)
-		if err != nil || n.Running["shop"] != stored.Artifact {
-			return fmt.Errorf("the machine of 0.7.0 has not kept its release: %+v, %w", n, err)
+		record, err := os.ReadFile(filepath.Join(filepath.Dir(machine.Config), "data/machine/apps/shop/state.json"))
+		if err != nil || !bytes.Contains(record, []byte("upgrade this agent")) {
+			return fmt.Errorf("the machine of 0.7.0 has not refused the image: %w", err)
 		}
 		return nil
 	})
+	c.exchange("", machine)
+	runs(split.Artifact, "the upgraded machine has not tried the image again")
 }

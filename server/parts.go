@@ -75,6 +75,8 @@ func (s *Server) wireParts() {
 	s.Jobs = jobs.New(r, jobs.Config{
 		Secrets: s.Secrets, Pushes: s.Pushes, Artifacts: s.Artifacts, Blobs: cfg.Blobs,
 		ImageForm: func(ctx context.Context, t *replica.Term) rpc.ImageForm { return s.Fleet.ImageForm(ctx, t) },
+
+		RunningImage: s.Deploy.RunningImage,
 	})
 	s.Fleet = fleet.New(r, fleet.Config{
 		Secrets: s.Secrets, Operator: s.Operator, Jobs: s.Jobs,

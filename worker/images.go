@@ -120,9 +120,9 @@ func (w *Worker) importImage(ctx context.Context, job *rpc.Job, ws workspace, p 
 func (p *packer) addImage(ctx context.Context, src *oci.Source, arch, dir string) (err error) {
 	var img *oci.Image
 	switch form := p.job.ImageForm; {
-	case form.Split && p.job.Image != "":
+	case form.Split && p.job.Image != "" && !p.runsAsTarFiles(src, arch):
 		return p.addWhilePulling(ctx, src, arch, dir)
-	case form.Split:
+	case form.Split && p.job.Image == "":
 		img, err = src.ImportSplit(ctx, arch, dir, nil)
 	default:
 		if form.Obstacle != "" {
@@ -141,6 +141,13 @@ func (p *packer) addImage(ctx context.Context, src *oci.Source, arch, dir string
 		return err
 	}
 	return errors.Join(p.add(ctx, arch, root, nil), root.Close())
+}
+
+// runsAsTarFiles reports whether src is the running image, in that form. The other form would restart it.
+func (p *packer) runsAsTarFiles(src *oci.Source, arch string) bool {
+	isTar := func(f starling.File) bool { return oci.IsLayer(f.Path) && filepath.Ext(f.Path) == ".tar" }
+	before := p.beforeFor(arch)
+	return src.Digest() == p.job.RunningImage && before != nil && slices.ContainsFunc(before.Files, isTar)
 }
 
 // addBuiltImage uploads the image that a build left as its output.

@@ -14,8 +14,8 @@ import (
 // sourceConfigName has the image's own configuration if its layers are split, because ConfigName then describes those.
 const sourceConfigName = "image.source.json"
 
-// splitMark is the only diffID in the ConfigName of a split image. Starling 0.7.0 refuses it, and quotes it in its error.
-const splitMark digest.Digest = "upgrade this agent: the image needs Starling 0.8.0 or later"
+// SplitMark is the only diffID in the ConfigName of a split image. Starling 0.7.0 refuses it, and quotes it in its error.
+const SplitMark = "upgrade this agent: the image needs Starling 0.8.0 or later"
 
 // configFile is what Starling reads of an image's configuration.
 type configFile struct {
@@ -56,7 +56,7 @@ func parseStored(dir string, text []byte) (*Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(c.RootFS.DiffIDs) != 1 || c.RootFS.DiffIDs[0] != splitMark {
+	if len(c.RootFS.DiffIDs) != 1 || c.RootFS.DiffIDs[0] != SplitMark {
 		return c.image(dir)
 	}
 	var stored splitConfig
@@ -83,7 +83,7 @@ func parseStored(dir string, text []byte) (*Image, error) {
 
 func (img *Image) writeSplitConfig() error {
 	c := splitConfig{Layers: img.split}
-	c.OS, c.Architecture, c.Config, c.RootFS = "linux", img.Arch, img.Config, v1.RootFS{Type: "layers", DiffIDs: []digest.Digest{splitMark}}
+	c.OS, c.Architecture, c.Config, c.RootFS = "linux", img.Arch, img.Config, v1.RootFS{Type: "layers", DiffIDs: []digest.Digest{SplitMark}}
 	text, err := json.Marshal(c)
 	if err == nil && len(text) > maxDocumentBytes {
 		err = errors.New("the image's configuration and the list of its files are too large together")

@@ -164,12 +164,20 @@ func (s *Service) inspectPlanned(ctx context.Context, v raftfsm.View, d *starlin
 		return nil, fmt.Errorf("cannot inspect image %s: %w", d.Image, err)
 	}
 	d.ImageDigest = info.Digest
-	if rel, ok := v.Release(d.App); ok && slices.Equal(rel.Deploy.Architectures, d.Spec.Deploy.Architectures) {
-		if running, ok := s.replica.FindDeployment(v, rel.Deployment); ok && s.WithImage(running).ImageDigest == info.Digest {
-			d.Artifact = rel.Artifact
-		}
+	if rel, ok := v.Release(d.App); ok && s.RunningImage(v, &d.Spec) == info.Digest {
+		d.Artifact = rel.Artifact
 	}
 	return info, nil
+}
+
+// RunningImage returns the digest of the image that an app's release was imported from, for the architectures of spec, or zero.
+func (s *Service) RunningImage(v raftfsm.View, spec *starling.App) starling.Digest {
+	if rel, ok := v.Release(spec.Name); ok && slices.Equal(rel.Deploy.Architectures, spec.Deploy.Architectures) {
+		if running, ok := s.replica.FindDeployment(v, rel.Deployment); ok {
+			return s.WithImage(running).ImageDigest
+		}
+	}
+	return starling.Digest{}
 }
 
 // planImage adds the image and its warnings to a plan.

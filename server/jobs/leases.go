@@ -157,7 +157,7 @@ func (s *Service) serveLease(ctx context.Context, c *rpcapi.Caller, req rpc.Leas
 		v := s.replica.View()
 		res.Job = JobOf(v, d)
 		if d.Spec.Deploy.Container != nil { // before the offer, whose time this would use up
-			res.Job.ImageForm = s.cfg.ImageForm(ctx, c.Term)
+			res.Job.ImageForm, res.Job.RunningImage = s.cfg.ImageForm(ctx, c.Term), s.cfg.RunningImage(v, &d.Spec)
 		}
 		if now := c.Term.Now(); d.Attempt == 1 && c.Term.State.Workers.HasOther(v, c.Name, control.BuildJob(d), now) {
 			c.Term.State.Builds.Offer(d.ID, d.Lease, now)

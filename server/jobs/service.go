@@ -20,6 +20,8 @@ type Config struct {
 	Artifacts *artifacts.Store
 	Blobs     artifacts.Blobs
 	ImageForm func(context.Context, *replica.Term) rpc.ImageForm // see fleet.Service.ImageForm
+
+	RunningImage func(raftfsm.View, *starling.App) starling.Digest // see deploy.Service.RunningImage
 }
 
 // Secrets is what this package uses of secrets.Service.

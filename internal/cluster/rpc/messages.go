@@ -107,7 +107,8 @@ type Job struct {
 	BuildOnly bool `json:"build_only,omitempty"` // it may run beside a deployment of its app
 	Rebuild   bool `json:"rebuild,omitempty"`    // a Dockerfile's cached layers are not used
 
-	ImageForm ImageForm `json:"image_form,omitzero"`
+	ImageForm    ImageForm       `json:"image_form,omitzero"`
+	RunningImage starling.Digest `json:"running_image,omitzero"` // from which Running was imported
 }
 
 // Pin says that an app may not be following its branch, as after a rollback or a stop. A push is then deployed only if it
