@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
@@ -27,9 +28,12 @@ type explained struct {
 
 // explain explains the named deployment or app.
 func explain(ctx context.Context, c *client.Client, name, machine, region string) (*explained, error) {
-	w, err := c.Why(ctx, name, machine, region)
-	if !errors.Is(err, starling.ErrNotFound) || starling.CheckName("app", name) != nil {
-		return &explained{Why: w}, err
+	asDeployment := sync.OnceValues(func() (*starling.Why, error) { return c.Why(ctx, name, machine, region) })
+	mayBeID, mayBeApp := strings.HasPrefix(name, "d-"), starling.CheckName("app", name) == nil
+	if mayBeID || !mayBeApp { // a search for an unknown deployment waits for other regions
+		if w, err := asDeployment(); !errors.Is(err, starling.ErrNotFound) || !mayBeApp {
+			return &explained{Why: w}, err
+		}
 	}
 	list, appErr := c.AppStatuses(ctx, name)
 	deleted := errors.Is(appErr, starling.ErrNotFound) || appErr == nil && len(list.Apps) == 0 // or it never existed
@@ -39,10 +43,11 @@ func explain(ctx context.Context, c *client.Client, name, machine, region string
 	recent, listErr := c.Deployments(ctx, starling.DeploymentFilter{App: name, Limit: recentDeployments})
 	switch {
 	case deleted && len(recent) > 0:
-		w, err = c.Why(ctx, recent[0].ID, machine, region)
+		w, err := c.Why(ctx, recent[0].ID, machine, region)
 		return &explained{Why: w}, err
-	case deleted && (appErr == nil || strings.HasPrefix(name, "d-")):
-		return nil, err
+	case deleted && (appErr == nil || mayBeID):
+		w, err := asDeployment()
+		return &explained{Why: w}, err
 	case deleted:
 		return nil, appErr
 	case listErr != nil:
@@ -51,6 +56,7 @@ func explain(ctx context.Context, c *client.Client, name, machine, region string
 	app := &list.Apps[0]
 	var ailments []starling.Ailment
 	if app.Condition == starling.ConditionAiling {
+		var err error
 		if ailments, err = c.Ailments(ctx); err != nil {
 			return nil, err
 		}
@@ -64,7 +70,7 @@ func explain(ctx context.Context, c *client.Client, name, machine, region string
 		targeted = findTargeted(ctx, c, app)
 	}
 	out := &explained{Status: app, Summary: view.AppSummary(app, list.Unheard, targeted), unheard: list.Unheard}
-	if w, err = c.Why(ctx, id, machine, region); err == nil {
+	if w, err := c.Why(ctx, id, machine, region); err == nil {
 		out.Why = w
 	} else if !errors.Is(err, starling.ErrNotFound) || machine != "" {
 		return nil, err

@@ -114,3 +114,15 @@ func TestWhyOfAnAppSaysWhatRunsInEveryFormat(t *testing.T) {
 		})
 	}
 }
+
+// A server waits for other regions before it answers that a deployment does not exist.
+func TestWhyOfAnAppSearchesForNoDeploymentOfThatName(t *testing.T) {
+	s := &commandScreen{command: "why shop", responses: responses{
+		"status/apps": statuses(healthyApp()), "deployments": []*starling.Deployment{record(starling.PhaseSucceeded)},
+		"deployments/d-1/why": explanation(starling.PhaseSucceeded), "deployments/shop/why": &starling.Why{Deployment: "searched"},
+	}}
+	var out, errs strings.Builder
+	if code := s.run(t, &out, &errs); code != 0 || strings.Contains(out.String(), "searched") || !strings.Contains(out.String(), "d-1") {
+		t.Errorf("exit %d: %s%s", code, &out, &errs)
+	}
+}
