@@ -122,6 +122,7 @@ func (s *Store) RegisterArtifact(ctx context.Context, actor, uploader, app strin
 	if err != nil {
 		return nil, err
 	}
+	s.chunkLists.put(digest, m)
 	if t := s.replica.LeaderTerm(); t != nil {
 		t.State.Caches.NotePush(digest)
 	}

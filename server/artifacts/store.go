@@ -54,6 +54,7 @@ type Store struct {
 	replica        *replica.Replica
 	cfg            Config
 	lastBlobRegion atomic.Pointer[string] // see blobRegions
+	chunkLists     chunkLists
 }
 
 // New returns a store.

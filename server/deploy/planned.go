@@ -138,34 +138,26 @@ func (s *Service) newBytes(ctx context.Context, previous, artifact starling.Dige
 	if previous == artifact {
 		return 0, nil
 	}
-	held := map[starling.Digest]bool{}
-	old, err := s.manifest(ctx, previous)
+	old, err := s.cfg.Artifacts.ChunkList(ctx, previous)
 	if err != nil {
 		return 0, err
 	}
-	for i := range old.Chunks {
-		held[old.Chunks[i].Digest] = true
+	held := make(map[starling.Digest]bool, len(old))
+	for _, c := range old {
+		held[c.Digest] = true
 	}
-	now, err := s.manifest(ctx, artifact)
+	now, err := s.cfg.Artifacts.ChunkList(ctx, artifact)
 	if err != nil {
 		return 0, err
 	}
 	var sum int64
-	for i := range now.Chunks {
-		if c := &now.Chunks[i]; !held[c.Digest] {
+	for _, c := range now {
+		if !held[c.Digest] {
 			held[c.Digest] = true
 			sum += int64(c.Size)
 		}
 	}
 	return sum, nil
-}
-
-func (s *Service) manifest(ctx context.Context, d starling.Digest) (*starling.Manifest, error) {
-	b, err := s.cfg.Artifacts.Manifest(ctx, d)
-	if err != nil {
-		return nil, err
-	}
-	return starling.DecodeManifest(b)
 }
 
 // waits lists what a deployment would wait for, or still will, in the order of its way. The leader's conditions give all but
