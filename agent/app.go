@@ -99,7 +99,7 @@ func (p *app) perform(effect appstate.Effect) {
 			p.download.end()
 		}
 	case appstate.CheckImage:
-		p.checkImage(e.Goal)
+		p.checkImage(e)
 	case appstate.CancelImageCheck:
 		p.cancelCheck()
 	case appstate.Remove:

@@ -11,23 +11,24 @@ import (
 )
 
 // checkImage has a worker check that a goal's image can start, and store its assets.
-func (p *app) checkImage(g *starling.Goal) {
+func (p *app) checkImage(e appstate.CheckImage) {
 	ctx, cancel := context.WithCancel(p.a.run.ctx)
 	p.cancelCheck = cancel
 	p.async(func() appstate.Event {
 		defer cancel()
 		err := fault.Safely(func() error {
-			if err := p.ops.preflight(ctx, g); err != nil {
+			if err := p.ops.preflight(ctx, e.Goal, e.Serving); err != nil {
 				return err
 			}
-			return p.ops.prepareAssets(ctx, g)
+			return p.ops.prepareAssets(ctx, e.Goal)
 		})
 		return appstate.ImageChecked{Problem: problemOf(err), Interrupted: ctx.Err() != nil || errors.Is(err, errGone)}
 	})
 }
 
-// preflight unpacks a goal's image, if it has one, and checks that each of its processes can start.
-func (o *operator) preflight(ctx context.Context, goal *starling.Goal) error {
+// preflight unpacks a goal's image, if it has one, and checks that each of its processes can start. It starts no
+// trial container if the release serving, which may be nil, keeps its clients until the real one is healthy.
+func (o *operator) preflight(ctx context.Context, goal, serving *starling.Goal) error {
 	if err := o.prepareImage(ctx, goal); err != nil || goal.Deploy.Container == nil {
 		return err
 	}
@@ -35,6 +36,8 @@ func (o *operator) preflight(ctx context.Context, goal *starling.Goal) error {
 	if err != nil {
 		return err
 	}
+	old := o.containerOf(serving)
+	overlaps := old != nil && old.HostUID() == c.HostUID() && old.ExclusiveVolume()+c.ExclusiveVolume() == ""
 	// Secrets and ports are not taken before the activation, so variables are checked with placeholders.
 	secrets := map[string]string{starling.SecretsDirVariable: ""}
 	for _, name := range goal.Deploy.Secrets {
@@ -50,7 +53,11 @@ func (o *operator) preflight(ctx context.Context, goal *starling.Goal) error {
 			p.Goal.Deploy.Hooks = starling.Hooks{} // they run in the main part's environment
 		}
 		env, err := p.EnvWith(ports)
-		if err == nil && p.Copy == 1 {
+		switch {
+		case err != nil, p.Copy > 1:
+		case overlaps:
+			err = c.CheckCommand(&p.Goal.Deploy)
+		default:
 			err = c.Preflight(ctx, &p.Goal.Deploy, env["PATH"])
 		}
 		if err != nil {

@@ -100,3 +100,23 @@ func TestAnImageWaitsForDiskSpace(t *testing.T) {
 		t.Error("v2 does not run")
 	}
 }
+
+func TestAnUpdateBehindTheProxyNeedsNoTrialContainer(t *testing.T) {
+	testenv.Heavy(t)
+	m := containerMachine(t)
+	m.deploy(helperImage(t, "v1", "ok", nil), starling.MachineHealthy, inContainer, proxied)
+	broken := func(edit func(*testimage.Image)) map[string][]byte {
+		return helperImage(t, "v2", "ok", func(img *testimage.Image) {
+			img.Config.Entrypoint, img.Layers = []string{"/crlf"}, append(img.Layers, testimage.Files(map[string][]byte{"crlf": []byte("#!/bin/sh\r\n")}))
+			edit(img)
+		})
+	}
+	alike := broken(func(*testimage.Image) {})
+	m.deploy(alike, starling.MachineStaged, inContainer, proxied, onlyFetch)
+	if got := m.deploy(alike, starling.MachineFailed, inContainer, proxied).Reason; !strings.Contains(got, "line endings") || m.version() != "v1" {
+		t.Errorf("%s serves after %q", m.version(), got)
+	}
+	// These would stop the running release first.
+	m.deploy(broken(func(img *testimage.Image) { img.Config.User = "" }), starling.MachineFailed, inContainer, proxied, onlyFetch)
+	m.deploy(broken(func(img *testimage.Image) { img.Config.Volumes = map[string]struct{}{"/v": {}} }), starling.MachineFailed, inContainer, proxied, onlyFetch)
+}

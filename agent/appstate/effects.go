@@ -54,7 +54,11 @@ type (
 	// CancelDownload ends the download.
 	CancelDownload struct{}
 	// CheckImage checks that a goal's image can start, and stores its assets.
-	CheckImage struct{ Goal *starling.Goal }
+	CheckImage struct {
+		Goal *starling.Goal
+		// Serving is the running release if, by the settings, it serves until the goal's is healthy. A failed start then harms nothing.
+		Serving *starling.Goal
+	}
 	// CancelImageCheck ends the check early. It may be repeated.
 	CancelImageCheck struct{}
 	// Remove removes a release from the disk.

@@ -194,6 +194,21 @@ func (s *State) needsImageCheck() bool {
 	return !slices.Equal(hooks.Pre, g.Deploy.Hooks.Pre) || !slices.Equal(hooks.Post, g.Deploy.Hooks.Post)
 }
 
+// servingBeside returns CheckImage.Serving. It is nil also if a hook or a person would act before the start, or a check
+// would fail only at its deadline for lack of its program.
+func (s *State) servingBeside(g *starling.Goal) *starling.Goal {
+	d, running := &g.Deploy, s.rec.Running
+	if running == nil || !sameSettings(&running.Deploy, d) || d.Strategy.Approval || d.Hooks.Region != nil || d.Hooks.Deployment != nil || d.Hooks.OnMachines() {
+		return nil
+	}
+	for _, p := range d.Parts() {
+		if plan := p.Deploy.SwitchPlan(); !plan.Overlap || plan.Method != starling.SwitchProxy || p.Deploy.Health == nil || len(p.Deploy.Health.Exec) > 0 {
+			return nil
+		}
+	}
+	return running
+}
+
 func (s *State) steerImageCheck() {
 	switch g := s.rec.Goal; {
 	case s.image.pending != nil:
@@ -204,7 +219,7 @@ func (s *State) steerImageCheck() {
 		s.image.noSpace = nil
 	case s.image.noSpace == nil, !s.timerSet:
 		s.image.pending = g
-		s.emit(CheckImage{g})
+		s.emit(CheckImage{g, s.servingBeside(g)})
 	}
 }
 

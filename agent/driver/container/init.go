@@ -79,9 +79,20 @@ func startProgram(argv, env []string) (int, error) {
 	}
 	pid, err := startWithFixedPID(file, argv, env)
 	if err != nil {
-		return 0, fmt.Errorf("start %s: %w", file, err)
+		return 0, explainStart(file, err)
 	}
 	return pid, nil
+}
+
+// explainStart says why the kernel does not execute a file that exists.
+func explainStart(file string, err error) error {
+	switch {
+	case errors.Is(err, unix.ENOENT):
+		return fmt.Errorf("start %s: %w: its interpreter is missing: check its #! line and line endings, or the C library that it was built for", file, err)
+	case errors.Is(err, unix.ENOEXEC):
+		return fmt.Errorf("start %s: %w: it has no #! line, or is built for another architecture", file, err)
+	}
+	return fmt.Errorf("start %s: %w", file, err)
 }
 
 // initCommand returns how a container runs the init that installInit put into dir.

@@ -127,10 +127,6 @@ func LoadProgram(args []string) error {
 		return unix.Kill(pid, unix.SIGKILL)
 	case errors.Is(err, unix.EPERM): // the host forbids tracing
 		return nil
-	case errors.Is(err, unix.ENOENT):
-		return fmt.Errorf("the interpreter of %s is missing: check its #! line and line endings, or the C library that it was built for", file)
-	case errors.Is(err, unix.ENOEXEC):
-		return fmt.Errorf("%s has no #! line, or is built for another architecture", file)
 	}
-	return fmt.Errorf("execute %s: %w", file, err)
+	return explainStart(file, err)
 }

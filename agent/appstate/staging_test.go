@@ -1,0 +1,44 @@
+package appstate_test
+
+import (
+	"testing"
+
+	"github.com/starlingdeploy/starling/agent/appstate"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+func TestWhenTheRunningReleaseServesThroughAFailedStart(t *testing.T) {
+	proxiedImage := func(g *starling.Goal) {
+		g.Deploy.Container, g.Deploy.Switch = &starling.Container{}, starling.SwitchProxy
+		g.Deploy.Health = &starling.Health{HTTP: "http://127.0.0.1:$PORT/"}
+	}
+	servingBeside := func(both, next func(*starling.Goal)) bool {
+		s := serving(t, goal(1, 1, 0, proxiedImage, both), 2)
+		s.send(offer(goal(2, 2, 1, proxiedImage, both, next)))
+		for _, e := range s.effects {
+			if check, ok := e.(appstate.CheckImage); ok {
+				return check.Serving != nil
+			}
+		}
+		t.Fatalf("no image check among %v", s.effects)
+		return false
+	}
+	unchanged := func(*starling.Goal) {}
+	if !servingBeside(unchanged, unchanged) || servingBeside(unchanged, withEnv) {
+		t.Error("it serves only if the settings stay")
+	}
+	for name, change := range map[string]func(*starling.Goal){
+		"an approval":            func(g *starling.Goal) { g.Deploy.Strategy.Approval = true },
+		"a migration":            func(g *starling.Goal) { g.Deploy.Hooks.Deployment = &starling.OnceHooks{Pre: []string{"migrate"}} },
+		"a region's hook":        func(g *starling.Goal) { g.Deploy.Hooks.Region = &starling.OnceHooks{Pre: []string{"migrate"}} },
+		"a machine's hook":       func(g *starling.Goal) { g.Deploy.Hooks.Pre = []string{"prepare"} },
+		"a shared port":          func(g *starling.Goal) { g.Deploy.Switch = "" },
+		"one copy at a time":     func(g *starling.Goal) { g.Deploy.Alone = true },
+		"no check":               func(g *starling.Goal) { g.Deploy.Health = nil },
+		"a command as its check": func(g *starling.Goal) { g.Deploy.Health = &starling.Health{Exec: []string{"curl", "$PORT"}} },
+	} {
+		if servingBeside(change, unchanged) {
+			t.Errorf("%s needs the trial container", name)
+		}
+	}
+}
