@@ -198,7 +198,11 @@ func (s *State) needsImageCheck() bool {
 // would fail only at its deadline for lack of its program.
 func (s *State) servingBeside(g *starling.Goal) *starling.Goal {
 	d, running := &g.Deploy, s.rec.Running
-	if running == nil || !sameSettings(&running.Deploy, d) || d.Strategy.Approval || d.Hooks.Region != nil || d.Hooks.Deployment != nil || d.Hooks.OnMachines() {
+	alike := func(a, b starling.Part) bool { return a.Name() == b.Name() && sameRunning(&a.Deploy, &b.Deploy) }
+	if running == nil || !slices.EqualFunc(running.Deploy.Parts(), d.Parts(), alike) {
+		return nil
+	}
+	if d.Strategy.Approval || d.Hooks.Region != nil || d.Hooks.Deployment != nil || d.Hooks.OnMachines() {
 		return nil
 	}
 	for _, p := range d.Parts() {

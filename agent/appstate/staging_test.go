@@ -24,8 +24,9 @@ func TestWhenTheRunningReleaseServesThroughAFailedStart(t *testing.T) {
 		return false
 	}
 	unchanged := func(*starling.Goal) {}
-	if !servingBeside(unchanged, unchanged) || servingBeside(unchanged, withEnv) {
-		t.Error("it serves only if the settings stay")
+	otherCheck := func(g *starling.Goal) { g.Deploy.Health.HTTP += "healthz" }
+	if !servingBeside(unchanged, unchanged) || !servingBeside(unchanged, otherCheck) || servingBeside(unchanged, withEnv) {
+		t.Error("it serves only if the processes' settings stay")
 	}
 	for name, change := range map[string]func(*starling.Goal){
 		"an approval":            func(g *starling.Goal) { g.Deploy.Strategy.Approval = true },
