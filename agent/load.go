@@ -9,7 +9,6 @@ import (
 
 	"github.com/starlingdeploy/starling/agent/appstate"
 	"github.com/starlingdeploy/starling/agent/fault"
-	"github.com/starlingdeploy/starling/artifact/oci"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -60,7 +59,7 @@ func (p *app) load() error {
 	case err != nil:
 		return err
 	}
-	unsaved := rec.Failed != nil && strings.Contains(rec.Failed.Reason, oci.SplitMark)
+	unsaved := rec.Failed != nil && starling.RefusesSplitImage(rec.Failed.Reason)
 	if unsaved { // 0.7.0 has refused an image that this version reads
 		rec.Failed = nil
 	}

@@ -289,7 +289,7 @@ func FuzzJoin(f *testing.F) {
 
 func FuzzParseStored(f *testing.F) {
 	c := splitConfig{Layers: []splitLayer{{DiffID: digest.FromString(""), Skeleton: digest.FromString("")}}}
-	c.OS, c.RootFS.DiffIDs = "linux", []digest.Digest{SplitMark}
+	c.OS, c.RootFS.DiffIDs = "linux", []digest.Digest{splitMark}
 	text, _ := json.Marshal(c)
 	f.Add(text)
 	f.Fuzz(func(t *testing.T, text []byte) {

@@ -9,13 +9,15 @@ import (
 
 	"github.com/opencontainers/go-digest"
 	v1 "github.com/opencontainers/image-spec/specs-go/v1"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // sourceConfigName has the image's own configuration if its layers are split, because ConfigName then describes those.
 const sourceConfigName = "image.source.json"
 
-// SplitMark is the only diffID in the ConfigName of a split image. Starling 0.7.0 refuses it, and quotes it in its error.
-const SplitMark = "upgrade this agent: the image needs Starling 0.8.0 or later"
+// splitMark is the only diffID in the ConfigName of a split image.
+const splitMark digest.Digest = starling.SplitImageMark
 
 // configFile is what Starling reads of an image's configuration.
 type configFile struct {
@@ -56,7 +58,7 @@ func parseStored(dir string, text []byte) (*Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(c.RootFS.DiffIDs) != 1 || c.RootFS.DiffIDs[0] != SplitMark {
+	if len(c.RootFS.DiffIDs) != 1 || c.RootFS.DiffIDs[0] != splitMark {
 		return c.image(dir)
 	}
 	var stored splitConfig
@@ -83,7 +85,7 @@ func parseStored(dir string, text []byte) (*Image, error) {
 
 func (img *Image) writeSplitConfig() error {
 	c := splitConfig{Layers: img.split}
-	c.OS, c.Architecture, c.Config, c.RootFS = "linux", img.Arch, img.Config, v1.RootFS{Type: "layers", DiffIDs: []digest.Digest{SplitMark}}
+	c.OS, c.Architecture, c.Config, c.RootFS = "linux", img.Arch, img.Config, v1.RootFS{Type: "layers", DiffIDs: []digest.Digest{splitMark}}
 	text, err := json.Marshal(c)
 	if err == nil && len(text) > maxDocumentBytes {
 		err = errors.New("the image's configuration and the list of its files are too large together")

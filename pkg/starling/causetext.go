@@ -175,3 +175,9 @@ func withoutRepeats(output string) string {
 	}
 	return strings.Join(lines, "\n")
 }
+
+// SplitImageMark stands in an image with split layers where Starling 0.7.0 expects a digest. That version refuses it, and quotes it.
+const SplitImageMark = "upgrade this agent: the image needs Starling 0.8.0 or later"
+
+// RefusesSplitImage reports whether a stored reason is that refusal.
+func RefusesSplitImage(reason string) bool { return strings.Contains(reason, SplitImageMark) }
