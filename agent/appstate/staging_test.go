@@ -28,6 +28,14 @@ func TestWhenTheRunningReleaseServesThroughAFailedStart(t *testing.T) {
 	if !servingBeside(unchanged, unchanged) || !servingBeside(unchanged, otherCheck) || servingBeside(unchanged, withEnv) {
 		t.Error("it serves only if the processes' settings stay")
 	}
+	named := func(name string) func(*starling.Goal) {
+		return func(g *starling.Goal) {
+			g.Deploy.Processes = map[string]starling.Process{name: {Run: []string{"./web"}, Switch: starling.SwitchProxy, Health: g.Deploy.Health}}
+		}
+	}
+	if !servingBeside(named("web"), unchanged) || servingBeside(named("web"), named("site")) {
+		t.Error("it serves only if its processes keep their names")
+	}
 	for name, change := range map[string]func(*starling.Goal){
 		"an approval":            func(g *starling.Goal) { g.Deploy.Strategy.Approval = true },
 		"a migration":            func(g *starling.Goal) { g.Deploy.Hooks.Deployment = &starling.OnceHooks{Pre: []string{"migrate"}} },

@@ -57,6 +57,7 @@ func TestMachinesThatTakeTurnsEachSitThroughTheirWindow(t *testing.T) {
 	}{
 		"a quarter at a time, without a check": {func(*starling.DeploySpec) {}, 6 * time.Second, 4000},
 		"sooner than that allows":              {func(*starling.DeploySpec) {}, 2 * time.Second, 2000},
+		"a smaller last turn":                  {func(d *starling.DeploySpec) { d.Strategy.MaxUnavailable = "8" }, 6 * time.Second, 3000},
 		"all at once":                          {func(d *starling.DeploySpec) { d.Strategy.MaxUnavailable = "100%" }, 6 * time.Second, 1000},
 		"releases that overlap": {func(d *starling.DeploySpec) {
 			d.Health = &starling.Health{HTTP: "http://127.0.0.1:$PORT/", HealthyAfter: starling.Duration(2 * time.Second)}
