@@ -126,9 +126,9 @@ test-switching: build ## Integration: Switch real servers by each method (root)
 	go -C e2e/switching/testdata/programs build -o $(CURDIR)/bin/switching-programs .
 	$(GOTEST) ./e2e/switching -parallel $$((3 * $$(nproc) + 1)) -timeout 30m -switching.bin $(CURDIR)/bin -switching.only '$(ONLY)'
 
-# What CI runs of it: every server behind the proxy, one for each other method, and gRPC's interoperability cases.
+# Its short version: every server behind the proxy, one for each other method, and gRPC's interoperability cases.
 .PHONY: test-switching-short
-test-switching-short: ## Integration: Run CI's part of test-switching (root)
+test-switching-short: ## Integration: Run a sample of test-switching (root)
 	$(MAKE) test-switching ONLY='-proxy-root$$$$|^(gunicorn-(proxy-user|sockets-user|unset-root)|redis-stop-first-root)$$$$'
 
 # Traffic analysis with real servers behind HAProxy: docs/contributing/verdicts.md. VERDICTFLAGS adds or overrides flags.
@@ -176,7 +176,7 @@ demo-installed: tools build ## Integration: Run the demo's built-in app, as an i
 
 # The test tiers: docs/contributing/testing.md. TESTFLAGS=-count=1 ignores cached results.
 .PHONY: test-unit test-slow test-slow-packages test-slow-e2e test-latency test-simulators test-race test-race-packages test-race-clusters
-.PHONY: test-behaviour test-all test-tools ci-tools prebuild check-skips generate
+.PHONY: test-behaviour test-all test-tools ci-tools check-skips generate
 test-unit: ## Check: Run the unit tier, while you work
 	packaging/test.sh unit $(TESTFLAGS)
 test: tools ## Check: Run the default tier, before you commit
@@ -189,7 +189,7 @@ test-slow-e2e: test-tools ## Check: Run the slow tests of whole clusters
 		STARLING_TEST_RCLONE=$$rclone STARLING_TEST_TRAEFIK=$$traefik packaging/test.sh slow-e2e $(TESTFLAGS)
 test-latency: tools ## Check: Run the slow tests that compare latencies, on a computer that is not overloaded
 	packaging/test.sh latency $(TESTFLAGS)
-# Seeds fix their results, so those of unchanged code come from Go's cache, also in CI.
+# Seeds fix their results, so those of unchanged code come from Go's cache, also in test-all.
 test-simulators: ## Check: Run the simulations of the slow tier
 	packaging/test.sh simulators $(if $(STARLING_TEST_RESULTS),,$(TESTFLAGS))
 test-race: test-race-packages test-race-clusters ## Check: Run tests under the race detector; FULL=1 runs more than a sample
@@ -210,13 +210,9 @@ test-all: ## Check: Run every stage of CI at full size, and those that it omits 
 		test-behaviour demo demo-installed test-switching verdicts backups test-dockerfiles test-imagediff test-imageapps test-images test-web test-clients test-recipes test-assets \
 		fuzz mutants model soak histories wan wan-short cell-short cell growth day-short day serving bench-update chaos test-hosts test-package test-vm
 
-prebuild: ## Prerequisites: Compile what test-slow and test-race-clusters need
-	go test -vet=off -count=1 -timeout 0 ./packaging/released -run TestPreviousReleaseBuilds
-	packaging/test.sh race-build
-
 # The last stage of packaging/stages.sh.
 check-skips: ## Check: Find tests that no stage has run
-	@go run ./packaging/skips $$(ls -tr bin/results/*.json)
+	@go run ./packaging/skips $(if $(FULL),,-partial) $$(ls -tr bin/results/*.json)
 
 # Programs that some tests need. Without one, its tests are skipped.
 OPTIONAL := || [ "$$(id -u)" -ne 0 ]

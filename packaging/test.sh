@@ -109,9 +109,6 @@ race-clusters)
 	prepare
 	CGO_ENABLED=1 run testname -race -p 2 -parallel 3 -run "$raced" "${sampled[@]}"
 	;;
-race-build)
-	CGO_ENABLED=1 go list -race -test -export -f '{{""}}' "${sampled[@]}"
-	;;
 *)
 	echo "unknown part $part" >&2
 	exit 2

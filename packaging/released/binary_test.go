@@ -7,7 +7,6 @@ import (
 	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
-// `make prebuild` runs this, so that the upgrade tests find the program built.
 func TestPreviousReleaseBuilds(t *testing.T) {
 	testenv.Slow(t)
 	r := Previous(t)

@@ -1,17 +1,20 @@
 // Command skips fails if a test was skipped in every stage of a CI run, unless allowed.txt lists it with a reason.
 // A test that one tier leaves to another therefore needs no entry, but must really run there.
 //
-// Its arguments are files with the events of `go test -json`.
+// Its arguments are files with the events of `go test -json`. With -partial, the run has only some of the stages, and
+// a test may also be left to the make target that ends its message.
 package main
 
 import (
 	_ "embed"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -20,6 +23,8 @@ import (
 var allowedList string
 
 const module = "github.com/starlingdeploy/starling/"
+
+var namesTargetRE = regexp.MustCompile("make [a-z-]+`?$")
 
 // outcome is the result of a test. Of several runs, the highest counts.
 type outcome int
@@ -37,13 +42,15 @@ type results struct {
 }
 
 func main() {
-	if err := run(os.Stdout, allowedList, os.Args[1:]); err != nil {
+	partial := flag.Bool("partial", false, "the run has only some of the stages")
+	flag.Parse()
+	if err := run(os.Stdout, allowedList, *partial, flag.Args()); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-func run(out io.Writer, allowed string, files []string) error {
+func run(out io.Writer, allowed string, partial bool, files []string) error {
 	r := results{map[string]outcome{}, map[string]string{}}
 	for _, name := range files {
 		if err := r.read(name); err != nil {
@@ -55,7 +62,7 @@ func run(out io.Writer, allowed string, files []string) error {
 		count[o]++
 	}
 	_, err := fmt.Fprintf(out, "%d passed, %d failed, %d skipped\n", count[passed], count[failed], count[skipped])
-	return errors.Join(err, r.check(allowed))
+	return errors.Join(err, r.check(allowed, partial))
 }
 
 func (r results) read(name string) error {
@@ -84,7 +91,7 @@ func (r results) read(name string) error {
 }
 
 // check reports unlisted skips, and entries without a test. A listed test may pass, because hosts differ.
-func (r results) check(allowed string) error {
+func (r results) check(allowed string, partial bool) error {
 	var problems []error
 	listed := map[string]bool{}
 	for line := range strings.Lines(allowed) {
@@ -96,12 +103,13 @@ func (r results) check(allowed string) error {
 			return fmt.Errorf("packaging/skips/allowed.txt: %q needs a package, a test and a reason", line)
 		}
 		test := fields[0] + " " + fields[1]
-		if listed[test] = true; r.outcomes[test] == 0 {
+		if listed[test] = true; r.outcomes[test] == 0 && !partial {
 			problems = append(problems, fmt.Errorf("%s has no result: remove it from packaging/skips/allowed.txt", test))
 		}
 	}
 	for _, test := range slices.Sorted(maps.Keys(r.outcomes)) {
-		if r.outcomes[test] == skipped && !listed[test] {
+		deferred := partial && namesTargetRE.MatchString(r.messages[test])
+		if r.outcomes[test] == skipped && !listed[test] && !deferred {
 			problems = append(problems, fmt.Errorf("%s ran in no stage (%s): provide what it needs, or list it in packaging/skips/allowed.txt", test, r.messages[test]))
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"strings"
 	"testing"
 
 	"github.com/starlingdeploy/starling/internal/testenv"
@@ -36,8 +37,10 @@ func TestA(t *testing.T) { t.Run("sub", func(t *testing.T) { if why := os.Getenv
 		"no reason":            {test, []string{skips}, "needs a package, a test and a reason"},
 		"deleted test":         {"a TestGone why", []string{runs}, "a TestGone has no result"},
 		"left to a stage":      {"", []string{defers}, test + " ran in no stage"},
+		"partial, left to one": {"a TestOfAnotherStage why", []string{defers}, ""},
+		"partial, no tool":     {"", []string{skips}, test + " ran in no stage"},
 	} {
-		if err := run(io.Discard, c.allowed, c.stages); c.problem != "" {
+		if err := run(io.Discard, c.allowed, strings.HasPrefix(name, "partial"), c.stages); c.problem != "" {
 			testenv.WantError(t, err, nil, c.problem)
 		} else if err != nil {
 			t.Errorf("%s: %v", name, err)
