@@ -59,7 +59,10 @@ func orderCommand(order starling.Order, short string) *cobra.Command {
 	c := apiCommand(string(order)+app, short, exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			if order == starling.OrderStop || order == starling.OrderDelete && !o.Data {
-				showWrittenFiles(cmd, c, args[0]) // first, because machines answer only for an app that they run
+				// First, because machines answer only for an app that they run.
+				if all := findWrittenFiles(cmd.Context(), c, args[0], writtenWaitAfter); len(all) > 0 {
+					cmd.PrintErr(view.WrittenWarningBefore(order, all))
+				}
 			}
 			if err := confirmAtTerminal(cmd, yes || !o.Data, "Permanently delete the data of app "+args[0]+" on all its machines?"); err != nil {
 				return err

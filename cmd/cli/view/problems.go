@@ -89,7 +89,10 @@ func outdatedSecretsText(app string, secrets []string) string {
 }
 
 // WrittenWarning has one warning for each release.
-func WrittenWarning(all []starling.WrittenFiles) string {
+func WrittenWarning(all []starling.WrittenFiles) string { return WrittenWarningBefore("", all) }
+
+// WrittenWarningBefore is WrittenWarning for an app that is about to get an order. A deleted app cannot be cleaned.
+func WrittenWarningBefore(order starling.Order, all []starling.WrittenFiles) string {
 	var b strings.Builder
 	byRelease := map[string][]starling.WrittenFiles{}
 	for _, w := range all {
@@ -97,7 +100,7 @@ func WrittenWarning(all []starling.WrittenFiles) string {
 	}
 	for _, w := range all {
 		if same := byRelease[path.Base(w.Dir)]; same != nil {
-			b.WriteString(releaseWarning(w, same[1:]))
+			b.WriteString(releaseWarning(w, same[1:], order == starling.OrderDelete))
 			delete(byRelease, path.Base(w.Dir))
 		}
 	}
@@ -107,7 +110,7 @@ func WrittenWarning(all []starling.WrittenFiles) string {
 	return b.String() + "  Store such files in $STARLING_DATA_DIR, which is kept across releases.\n"
 }
 
-func releaseWarning(w starling.WrittenFiles, others []starling.WrittenFiles) string {
+func releaseWarning(w starling.WrittenFiles, others []starling.WrittenFiles, deleting bool) string {
 	problem := "the app has written files beside its code, which it no longer sees after a deployment, and may not see after a crash or restart"
 	if w.Volumes {
 		problem = "the app has written to a VOLUME in which its image has files, and which each release therefore starts anew"
@@ -122,8 +125,12 @@ func releaseWarning(w starling.WrittenFiles, others []starling.WrittenFiles) str
 		where += " (there are more on " + others[0].Region + "/" + others[0].Machine + AndMore(len(others)-1) + ")"
 	}
 	if w.SetAside {
-		return fmt.Sprintf("warning: removed releases had written files beside their code: %s\n  They are kept below %s on %s, until you run: starling app clean %s\n",
-			OneLine(files), OneLine(w.Dir), where, OneLine(path.Base(path.Dir(w.Dir))))
+		until := "you run: starling app clean " + OneLine(path.Base(path.Dir(w.Dir)))
+		if deleting {
+			until = "you remove that directory"
+		}
+		return fmt.Sprintf("warning: removed releases had written files beside their code: %s\n  They are kept below %s on %s, until %s\n",
+			OneLine(files), OneLine(w.Dir), where, until)
 	}
 	if slices.ContainsFunc(w.Paths, func(name string) bool { return strings.HasPrefix(name, "aside/") }) {
 		files += " (a restart or rollback has moved those in aside/, so the app no longer sees them)"

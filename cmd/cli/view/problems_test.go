@@ -91,3 +91,10 @@ func TestWrittenFilesHaveAWarningForEachRelease(t *testing.T) {
 		"warning: removed releases had written files beside their code: 1/x", "  They are kept below /apps/shop/aside on ap/m5, until you run: starling app clean shop",
 		"  Store such files in $STARLING_DATA_DIR, which is kept across releases.")
 }
+
+func TestADeletionDoesNotAdviseCleaningTheApp(t *testing.T) {
+	aside := []starling.WrittenFiles{{Region: "ap", Machine: "m5", Dir: "/apps/shop/aside", Paths: []string{"1/x"}, Count: 1, SetAside: true}}
+	wantLines(t, WrittenWarningBefore(starling.OrderDelete, aside),
+		"warning: removed releases had written files beside their code: 1/x", "  They are kept below /apps/shop/aside on ap/m5, until you remove that directory",
+		"  Store such files in $STARLING_DATA_DIR, which is kept across releases.")
+}
