@@ -22,7 +22,7 @@ func (o *operator) activate(life, ctx, rollbackDue context.Context, e appstate.A
 	out := o.changeOver(life, ctx, rollbackDue, e, was)
 	out.err = o.vault.MaskError(out.err)
 	if out.err == nil && !out.broken {
-		o.vault.Retain(goal, before)
+		o.vault.Retain(append(o.runs.Goals(), goal, before)...)
 	}
 	return out
 }
@@ -40,6 +40,7 @@ type activation struct {
 	inUse  bool           // the running release has the same files, so none may be replaced yet
 	moved  starling.Bytes // to repair the release
 
+	unchanged       appstate.Unchanged
 	rejectsPrevious bool      // see appstate.Activate
 	departure       departure // of the previous release
 	departed        bool
@@ -54,7 +55,7 @@ type activation struct {
 func (o *operator) changeOver(life, ctx, rollbackDue context.Context, e appstate.Activate, was standing) (out outcome) {
 	goal := e.Goal
 	a := &activation{operator: o, driver: o.driverOf(&goal.Deploy), was: was, inUse: was.svc != nil && was.goal.Artifact == goal.Artifact}
-	a.rejectsPrevious, a.departure = e.RejectsPrevious, o.departureOf(ctx, was, goal)
+	a.unchanged, a.rejectsPrevious, a.departure = e.Unchanged, e.RejectsPrevious, o.departureOf(ctx, was, goal)
 	if a.rejectsPrevious && len(goal.Deploy.Hooks.Register) == 0 && a.departure.register != nil {
 		a.departure.deregister = nil // only the rejected release's hook could undo it, and that may be what is broken
 	}
@@ -148,7 +149,7 @@ func (a *activation) prepare(ctx context.Context, goal *starling.Goal) error {
 
 func (a *activation) preHook(ctx context.Context) error {
 	goal := a.spec.Goal
-	if len(goal.Deploy.Hooks.Pre) == 0 {
+	if len(goal.Deploy.Hooks.Pre) == 0 || a.unchanged.OnlyScales {
 		return nil
 	}
 	rel, done, err := a.open(goal.Artifact)
@@ -183,7 +184,7 @@ func (a *activation) replace(ctx context.Context) (driver.Instance, error) {
 		return nil, fmt.Errorf("%w: its files have to be repaired", driver.ErrStopFirst)
 	case a.users.change && a.users.before != -1 && a.dir.hasData():
 		return nil, fmt.Errorf("%w: the data directory has to change owner", driver.ErrStopFirst)
-	case a.spec.Launcher != nil && a.spec.Launcher.ExclusiveVolume() != "":
+	case a.spec.Launcher != nil && a.spec.Launcher.ExclusiveVolume() != "" && !a.unchanged.OnlyScales:
 		return nil, fmt.Errorf("%w: the image has the VOLUME %q, and share_volumes is not set", driver.ErrStopFirst, a.spec.Launcher.ExclusiveVolume())
 	}
 	if a.users.before != -1 { // otherwise makeRoom has done it
@@ -192,6 +193,9 @@ func (a *activation) replace(ctx context.Context) (driver.Instance, error) {
 		}
 	}
 	a.spec.Previous, a.spec.Reverts = &a.was.goal.Deploy, reverts(a.spec.Goal, a.was.goal)
+	if !a.users.change || a.users.before == -1 {
+		a.spec.Unchanged = a.unchanged.Parts
+	}
 	a.spec.Promote = func() error { return a.dir.switchTo(a.spec.Goal.Artifact) }
 	a.spec.Demote = func() error { return a.dir.switchTo(a.was.goal.Artifact) }
 	a.spec.Commit = func(ctx context.Context) error { return a.commit(ctx, a.spec.Tree) }
@@ -203,7 +207,7 @@ func (a *activation) replace(ctx context.Context) (driver.Instance, error) {
 
 // commit runs the post-hook in a process tree, and records that the switch will not be undone.
 func (a *activation) commit(ctx context.Context, tree uint64) error {
-	if post := a.spec.Goal.Deploy.Hooks.Post; len(post) > 0 {
+	if post := a.spec.Goal.Deploy.Hooks.Post; len(post) > 0 && !a.unchanged.OnlyScales {
 		if err := a.driver.Exec(ctx, a.spec, driver.Hook{Name: "post-hook", Argv: post, Tree: tree, Running: tree != 0}); err != nil {
 			return err
 		}
@@ -233,6 +237,7 @@ func (a *activation) beforeStop(ctx context.Context) error {
 func (a *activation) stopFirst(ctx context.Context) outcome {
 	goal, was, life := a.spec.Goal, a.was, a.spec.Life
 	knownDown := a.previousIsDown()
+	a.unchanged = appstate.Unchanged{} // all processes start anew, so the post-hook is due
 	var previous *starling.DeploySpec
 	if was.goal != nil {
 		previous = &was.goal.Deploy

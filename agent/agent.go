@@ -22,6 +22,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/driver/container"
 	"github.com/starlingdeploy/starling/agent/driver/native"
 	"github.com/starlingdeploy/starling/agent/driver/systemd"
+	"github.com/starlingdeploy/starling/agent/jobrun"
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/agent/vault"
 	"github.com/starlingdeploy/starling/blobcache"
@@ -248,6 +249,7 @@ func (a *Agent) loop(ctx context.Context) {
 					d.sync()
 				}
 				p.step(appstate.Tick{})
+				p.clearSecretsAfterRuns()
 			})
 			a.of(nil, func() { a.steerStaging(now) })
 		}
@@ -307,6 +309,7 @@ func (a *Agent) app(name string) *app {
 	}
 	p.ops.vault = vault.Open(vault.Config{DataDir: a.conf.DataDir, App: name, Request: a.conf.Secrets, User: p.ops.userOf, Output: p.ops.out, Log: p.log})
 	p.ops.awaitTurn = p.awaitTurn
+	p.ops.runs = &jobrun.Store{Dir: p.dir.join(runsName), Runner: a.conf.Keeper, RunnerEnv: a.conf.KeeperEnv, Scope: a.scopeFunc(), Log: p.log}
 	a.apps[name] = p
 	a.drivers.Store(name, p.ops.native)
 	return p

@@ -40,7 +40,8 @@ type app struct {
 
 	stagedBytes starling.Bytes // moved for the staged build by downloads that have ended
 
-	reassigning int // see reassignRequests
+	reassigning int  // see reassignRequests
+	hadRuns     bool // see clearSecretsAfterRuns
 }
 
 // step applies an event and performs its effects. An event that an effect raises waits until all of them are done.

@@ -45,6 +45,9 @@ func (a *Agent) AppHandler() http.Handler {
 		rpc.RouteMachineOutput: a.appRoutes.output,
 		rpc.RouteMachineRun:    a.appRoutes.run,
 		rpc.RouteMachineClean:  a.appRoutes.clean,
+
+		rpc.RouteMachineJobRun:    a.appRoutes.jobRun,
+		rpc.RouteMachineJobOutput: a.appRoutes.jobOutput,
 	} {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			g, err := a.appRoutes.admit(r)
@@ -94,6 +97,7 @@ type appSnapshot struct {
 	reason  string // why the app is not healthy
 	masked  bool   // its log files were masked when they were written
 	changes bool   // an operation is in progress
+	drained bool
 }
 
 // snapshotRequest asks the agent's loop for an appSnapshot.
@@ -115,7 +119,7 @@ func (e snapshotRequest) apply() {
 	p.observe()
 	rec := p.state.Record()
 	g := &appSnapshot{app: p, marks: slices.Clone(rec.OutputMarks), goal: rec.Goal, running: rec.Running, reason: p.state.Unhealthy(), changes: p.op != nil}
-	g.kept = rec.Kept()
+	g.kept, g.drained = rec.Kept(), rec.Drained
 	g.masked = rec.Inherited != nil && !rec.Inherited.UnmaskedLogs
 	if g.changes && g.reason == "" {
 		g.reason = "a change is in progress"
@@ -143,7 +147,7 @@ func (d *appRoutes) look(ctx context.Context, name string) (*appSnapshot, error)
 
 func (d *appRoutes) state(w http.ResponseWriter, r *http.Request, g *appSnapshot) error {
 	s := rpc.AppState{Well: g.well, Reason: starling.Clip(g.app.ops.vault.Mask(g.reason), starling.MaxReasonBytes)}
-	s.SeparatesApps = !g.asked.Deleted.IsZero()
+	s.SeparatesApps, s.Jobs = !g.asked.Deleted.IsZero(), g.jobs()
 	if g.running != nil {
 		s.Deployment = g.running.Deployment
 	}

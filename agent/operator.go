@@ -20,6 +20,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/driver/container"
 	"github.com/starlingdeploy/starling/agent/driver/native"
 	"github.com/starlingdeploy/starling/agent/driver/systemd"
+	"github.com/starlingdeploy/starling/agent/jobrun"
 	"github.com/starlingdeploy/starling/agent/netns"
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/agent/proxy"
@@ -59,6 +60,7 @@ type operator struct {
 	assets     *assets.Store
 	binary     *binaryCopy
 	vault      *vault.Vault
+	runs       *jobrun.Store
 	log        *slog.Logger
 	notify     func()                                  // a service's status has changed
 	crashed    func(*starling.Goal)                    // an accepted release has exited unexpectedly
@@ -198,6 +200,7 @@ func (o *operator) resume(goal *starling.Goal, secrets map[string]string) (*driv
 func (o *operator) withdraw(life context.Context, was standing, stop appstate.Stop) outcome {
 	forgetErr := o.dir.forgetSwitch()
 	o.markStopped(was.goal)
+	o.endRunsFor(life, stop)
 	var byDefault time.Duration
 	if was.svc != nil && len(o.listens(was.goal)) > 0 {
 		byDefault = defaultDeregisterDelay(&was.goal.Deploy)
@@ -216,7 +219,7 @@ func (o *operator) withdraw(life context.Context, was standing, stop appstate.St
 		now, backErr := o.goBack(life, was)
 		return outcome{now: now, err: errors.Join(err, backErr)}
 	}
-	return outcome{leftovers: errors.Join(forgetErr, o.dir.removeCurrent(), o.releasePorts(stop.Temporary), o.vault.Clear())}
+	return outcome{leftovers: errors.Join(forgetErr, o.dir.removeCurrent(), o.releasePorts(stop.Temporary), o.clearSecrets())}
 }
 
 // restore adopts or restarts the recorded release after the agent has started. Processes of generation since are adopted too.
@@ -282,13 +285,15 @@ func (o *operator) adopt(ctx context.Context, running *starling.Goal, since star
 	return svc, err
 }
 
-// KeepRelease is the main function of the processes that Config.Keeper starts: keepers, proxies, and containers' launchers and inits.
+// KeepRelease is the main function of the processes that Config.Keeper starts: keepers, proxies, runners of jobs, and containers' launchers and inits.
 // args follow the arguments in Config.Keeper.
 func KeepRelease(ctx context.Context, args []string, in io.Reader) error {
 	switch {
 	case len(args) == 0:
 	case args[0] == proxy.Arg:
 		return proxy.Main(ctx, args[1:])
+	case args[0] == jobrun.Arg:
+		return jobrun.Main(ctx, in)
 	case args[0] == netns.Arg:
 		return netns.Main(args[1:])
 	case args[0] == container.Arg:
@@ -330,6 +335,8 @@ func stopApps(dir string, log *slog.Logger) error {
 			if running != nil {
 				all[i] = o.native.DrainKept(context.Background(), &running.Deploy)
 			}
+			runs := &jobrun.Store{Dir: app.join(runsName), Log: log}
+			runs.StopAll(context.Background(), "the machine was taken out of service")
 			all[i] = errors.Join(all[i], o.stopAll(running))
 		})
 	}

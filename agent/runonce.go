@@ -2,17 +2,15 @@ package agent
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net/http"
 	"os"
-	"os/exec"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -46,7 +44,12 @@ func (d *appRoutes) run(w http.ResponseWriter, r *http.Request, g *appSnapshot) 
 	if g.running == nil || g.running.Artifact.IsZero() {
 		return fmt.Errorf("app %s does not run on machine %s: %w", g.app.name, d.a.conf.Node.Name, starling.ErrConflict)
 	}
-	c, err := g.app.ops.oneOffCommand(r.Context(), g.running, ask)
+	c, err := g.app.ops.oneOffCommand(r.Context(), g.running, ask.Process, func(env proc.Env) ([]string, error) {
+		if ask.Terminal != nil {
+			env["TERM"] = cmp.Or(ask.Terminal.Type, "xterm")
+		}
+		return ask.Command, nil
+	})
 	if err != nil {
 		return err
 	}
@@ -65,8 +68,8 @@ func (d *appRoutes) run(w http.ResponseWriter, r *http.Request, g *appSnapshot) 
 
 	out := &runWriter{to: rpc.WriteLines(w), gone: gone}
 	defer out.to.End()
-	out.say(starling.RunEvent{Began: &starling.RunBegan{Region: d.a.conf.Node.Region, Machine: d.a.conf.Node.Name, Deployment: g.running.Deployment}})
-	t := &runSession{command: c, out: out, masker: g.app.ops.vault.Masker()}
+	out.say(starling.RunEvent{Began: &starling.RunBegan{Region: d.a.conf.Node.Region, Machine: d.a.conf.Node.Name, Deployment: g.running.Deployment, Terminal: ask.Terminal != nil}})
+	t := &runSession{command: c, terminal: ask.Terminal, out: out, masker: g.app.ops.vault.Masker()}
 	heard := false // ctx was live when the command ended; interrupting the read may cancel it afterwards
 	ended := t.hold(ctx, body, gone, func() {
 		heard = ctx.Err() == nil
@@ -88,8 +91,9 @@ func timeoutOf(ask *starling.RunRequest) time.Duration {
 	return ask.Timeout.D()
 }
 
-// oneOffCommand returns a command with the environment of a running release, or of one of its processes.
-func (o *operator) oneOffCommand(ctx context.Context, goal *starling.Goal, ask *starling.RunRequest) (proc.Command, error) {
+// oneOffCommand returns a command with the environment of a running release, or of one of its processes. argvIn gives its
+// arguments, and may add variables.
+func (o *operator) oneOffCommand(ctx context.Context, goal *starling.Goal, process string, argvIn func(proc.Env) ([]string, error)) (proc.Command, error) {
 	secrets, err := o.vault.Fetch(ctx, goal)
 	if err != nil {
 		return proc.Command{}, fmt.Errorf("%w: %w", starling.ErrUnavailable, err)
@@ -99,12 +103,16 @@ func (o *operator) oneOffCommand(ctx context.Context, goal *starling.Goal, ask *
 		return proc.Command{}, fmt.Errorf("%w: %w", starling.ErrConflict, err)
 	}
 	beside := driver.MainOf(parts)
-	if ask.Process != "" {
-		i := slices.IndexFunc(parts, func(p driver.Part) bool { return p.Name == ask.Process })
+	if process != "" {
+		i := slices.IndexFunc(parts, func(p driver.Part) bool { return p.Name == process })
 		if i < 0 {
-			return proc.Command{}, starling.Invalidf("process", "app %s runs no process %s", goal.App, ask.Process)
+			return proc.Command{}, starling.Invalidf("process", "app %s runs no process %s", goal.App, process)
 		}
 		beside = &parts[i]
+	}
+	argv, err := argvIn(beside.Env)
+	if err != nil {
+		return proc.Command{}, err
 	}
 	var by *proc.Entrance
 	if o.keeper != nil { // the child sets its own limits and user, because root may lack the capability to set another user's limits
@@ -112,7 +120,7 @@ func (o *operator) oneOffCommand(ctx context.Context, goal *starling.Goal, ask *
 	}
 	cmd := proc.Command{
 		Entrance: by,
-		Argv:     ask.Command, Dir: o.dir.tree(goal.Artifact), Env: beside.Env.List(), Out: io.Discard, Log: o.log,
+		Argv:     argv, Dir: o.dir.tree(goal.Artifact), Env: beside.Env.List(), Out: io.Discard, Log: o.log,
 		User: o.userOf(goal), Limits: beside.Goal.Deploy.LimitsOrNone(), Signal: unix.SIGTERM, Grace: runGrace,
 	}
 	if c := o.containerOf(goal); c != nil {
@@ -139,44 +147,42 @@ func (w *runWriter) say(e starling.RunEvent) {
 
 // runSession connects a one-off command to its client.
 type runSession struct {
-	command proc.Command
-	out     *runWriter
-	masker  *applog.Masker
+	command  proc.Command
+	terminal *starling.Terminal // nil: the command has pipes
+	out      *runWriter
+	masker   *applog.Masker
 }
 
 // hold runs the command until it ends or ctx does. stopReading ends a read of in that is under way.
 func (t *runSession) hold(ctx context.Context, in io.Reader, gone context.CancelCauseFunc, stopReading func()) *starling.RunEnded {
-	var theirs, ours [3]*os.File // standard input, output and error
-	for i := range theirs {
-		r, w, err := os.Pipe()
-		if err != nil {
-			closeFiles(theirs[:i], ours[:i])
-			return &starling.RunEnded{Status: 126, Reason: err.Error()}
-		}
-		if theirs[i], ours[i] = w, r; i == 0 {
-			theirs[i], ours[i] = r, w
-		}
+	streams, err := openStreams(t.terminal)
+	if err != nil {
+		return &starling.RunEnded{Status: 126, Reason: err.Error()}
 	}
-	defer closeFiles(ours[:])
-	t.command.Std = &proc.Stdio{In: theirs[0], Out: theirs[1], Err: theirs[2]}
+	defer closeFiles(streams.in, streams.out, streams.err)
+	std := streams.theirs
+	if t.command.Std = &std; std.Terminal {
+		t.command.Signal = unix.SIGHUP // interactive shells ignore SIGTERM
+	}
 	t.masker.Look()
 	p, err := proc.Start(t.command)
-	closeFiles(theirs[:])
+	closeFiles(std.In, std.Out, std.Err)
 	if err != nil {
-		return &starling.RunEnded{Status: startFailureStatus(err), Reason: string(t.masker.Hide([]byte(err.Error())))}
+		return &starling.RunEnded{Status: proc.StartFailureStatus(err), Reason: string(t.masker.Hide([]byte(err.Error())))}
 	}
 	fed := make(chan struct{})
 	go func() {
 		defer close(fed)
-		defer ours[0].Close()
-		if _, err := io.Copy(ours[0], in); err != nil && !errors.Is(err, unix.EPIPE) && !p.Ended() {
+		if err := streams.feed(in); err != nil && !errors.Is(err, unix.EPIPE) && !p.Ended() {
 			gone(fmt.Errorf("standard input was interrupted: %w", err))
 		}
 	}()
 	var told sync.WaitGroup
 	var masked bool
-	told.Go(func() { masked = t.tell(ours[1], func(b []byte) { t.out.say(starling.RunEvent{Stdout: b}) }) })
-	told.Go(func() { t.tell(ours[2], func(b []byte) { t.out.say(starling.RunEvent{Stderr: b}) }) })
+	told.Go(func() { masked = t.tell(streams.out, func(b []byte) { t.out.say(starling.RunEvent{Stdout: b}) }) })
+	if streams.err != nil {
+		told.Go(func() { t.tell(streams.err, func(b []byte) { t.out.say(starling.RunEvent{Stderr: b}) }) })
+	}
 	alive := time.NewTicker(rpc.StreamAliveEvery)
 	defer alive.Stop()
 	var stuck, cause error
@@ -188,30 +194,22 @@ func (t *runSession) hold(ctx context.Context, in io.Reader, gone context.Cancel
 			t.out.say(starling.RunEvent{})
 		case <-ctx.Done():
 			cause = context.Cause(ctx)
-			stuck = p.Stop(unix.SIGTERM, runGrace)
+			stuck = p.Stop(t.command.Signal, runGrace)
 			over = true
 		}
 	}
-	linger := time.AfterFunc(runLinger, func() { closeFiles(ours[1:]) }) // something that was not ended may still hold a pipe
+	linger := time.AfterFunc(runLinger, func() { closeFiles(streams.out, streams.err) }) // something that was not ended may still hold a pipe
 	told.Wait()
 	linger.Stop()
 	stopReading()
-	_ = ours[0].Close() // the command is gone
+	_ = streams.in.Close() // the command is gone
 	<-fed
 	if stuck != nil {
 		return &starling.RunEnded{Status: 128 + int(unix.SIGKILL), Reason: stuck.Error()}
 	}
-	ended := endedAs(p.Err, cause)
+	ended := proc.EndedAs(p.Err, cause)
 	ended.Masked = masked
 	return ended
-}
-
-func closeFiles(all ...[]*os.File) {
-	for _, files := range all {
-		for _, f := range files {
-			_ = f.Close() // pipes; some are closed already
-		}
-	}
 }
 
 // tell forwards the output from a pipe, with secrets masked, and reports whether it masked any.
@@ -242,34 +240,4 @@ func (t *runSession) tell(from *os.File, say func([]byte)) (masked bool) {
 			return masked
 		}
 	}
-}
-
-// startFailureStatus returns the exit status that shells use for a command that could not be started.
-func startFailureStatus(err error) int {
-	if errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
-		return 127
-	}
-	return 126
-}
-
-// endedAs describes a command's exit. cause is why it was cancelled, or nil.
-func endedAs(err, cause error) *starling.RunEnded {
-	e := &starling.RunEnded{}
-	if cause != nil {
-		e.Reason = cause.Error()
-	}
-	exit, ok := errors.AsType[*exec.ExitError](err)
-	if !ok {
-		if err != nil {
-			e.Status, e.Reason = 126, err.Error()
-		}
-		return e
-	}
-	if e.Status = exit.ExitCode(); e.Status < 0 {
-		e.Status = 128 + int(exit.Sys().(syscall.WaitStatus).Signal())
-		if cause == nil {
-			e.Reason = err.Error()
-		}
-	}
-	return e
 }

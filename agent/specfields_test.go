@@ -29,6 +29,7 @@ var specDecisions = map[string]string{
 	"neither": `App.ID App.FirstHome App.Displaced App.Stub App.LabelsAt App.Home App.Epoch App.Line App.Revision App.DeletedAt App.Deleted App.Labels SourceSpec.Branch
 		SourceSpec.Image SourceSpec.ImageSecret Container.ShareVolumes App.HostsAt DeploySpec.Hosts DeploySpec.Sticky Process.Hosts
 		DeploySpec.Targets DeploySpec.Drain DeploySpec.Alone DeploySpec.Attestation DeploySpec.Deadline DeploySpec.Keep Process.Drain Process.Alone
+		Process.Targets ScheduledJob.Schedule ScheduledJob.TimeZone ScheduledJob.Run ScheduledJob.Timeout ScheduledJob.Process
 		DeploySpec.DollarEscapes DeploySpec.Defaults DeploySpec.RecordedDefaults Hooks.Pre Hooks.Post Hooks.Timeout Hooks.SkipOnRollback
 		OnceHooks.Pre OnceHooks.Post OnceHooks.Timeout OnceHooks.NoNetwork OnceHooks.Env OnceHooks.Secrets OnceHooks.SkipOnRollback
 		Upkeep.LogsBefore Upkeep.HistoryBefore Move.To Move.Epoch

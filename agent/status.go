@@ -26,6 +26,9 @@ func (p *app) observe() {
 	if p.download != nil {
 		o.Download = problemOf(p.download.problem)
 	}
+	for _, g := range p.ops.runs.Goals() {
+		o.Runs = append(o.Runs, g.Artifact)
+	}
 	p.state.Observe(o)
 }
 

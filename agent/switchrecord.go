@@ -69,7 +69,7 @@ func (p *app) recoverSwitch(rec *appstate.Record) error {
 	}
 	if before := rec.Running; rec.Holds(s.Running.Artifact) && (before == nil || s.Running.Generation.Compare(before.Generation) > 0) {
 		p.log.Info("finishing an interrupted switch", "generation", s.Running.Generation.String())
-		rec.Running, rec.Since = s.Running, starling.Generation{}
+		rec.Running, rec.Since = s.Running, rec.SinceAfter(s.Running)
 		if s.Unfinished {
 			rec.Unfinished = s.Running.Generation
 		}

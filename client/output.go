@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/base/retry"
@@ -119,12 +120,22 @@ func (c *Client) Run(ctx context.Context, app string, ask starling.RunRequest, s
 	}
 	defer res.Body.Close()
 	defer cancel() // first: over HTTP/2, Close would wait for the end of stdin
-	close(began)
+	begin := sync.OnceFunc(func() { close(began) })
+	if ask.Terminal == nil {
+		begin()
+	}
 	go c.renewPermit(ctx, path, permit)
 	stream := readMessages(res.Body)
 	for m, ok := stream.next(); ok; m, ok = stream.next() {
 		to := stdout
 		switch m.kind {
+		case "began":
+			var where starling.RunBegan
+			if err := json.Unmarshal([]byte(m.data), &where); err != nil || ask.Terminal != nil && !where.Terminal {
+				return nil, fmt.Errorf("the command was stopped: a terminal needs servers and machines newer than 0.7.0: %w", starling.ErrConflict)
+			}
+			begin()
+			continue
 		case "ended":
 			ended := &starling.RunEnded{}
 			return ended, json.Unmarshal([]byte(m.data), ended)

@@ -23,7 +23,7 @@ const (
 func Audited(t Type) bool {
 	return !slices.Contains([]Type{
 		TypeCheckpoint, TypeJudge, TypePlaced, TypeArtifactPlaced, TypeJobLease, TypeHookLease, TypeLogStored, TypeSwept, TypeStoreAdvance, TypeSinkProgress,
-		TypeMirror, TypeRegionUpsert, TypeHistoryArchive, TypeHistoryImport, TypeAuditNote, TypeAuditAppend, TypeAuditStreamSent,
+		TypeMirror, TypeRegionUpsert, TypeHistoryArchive, TypeHistoryImport, TypeAuditNote, TypeAuditAppend, TypeAuditStreamSent, TypeSchedulesUpdate,
 	}, t)
 }
 

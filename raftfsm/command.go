@@ -173,6 +173,9 @@ type Submit struct {
 	// PassQueue makes Supersede pass the queued deployments, which then end only if this one succeeds.
 	PassQueue bool `json:"pass_queue,omitempty" audit:"-"`
 
+	// OnlyScales becomes the deployment's, if that still holds when it starts.
+	OnlyScales bool `json:"only_scales,omitempty"`
+
 	KeepQueue bool `json:"-"` // the leader leaves Supersede unset
 	NoReuse   bool `json:"no_reuse,omitempty"`
 
@@ -473,5 +476,6 @@ type Result struct {
 	Webhook    *starling.Webhook
 	Sink       *starling.Sink
 	Secret     *starling.Secret
+	JobRun     *starling.JobRun
 	Created    bool
 }

@@ -25,6 +25,8 @@ var commands = map[Type]struct {
 	TypeRefResolve:         {9, on((*tx).refResolve)},
 	TypePass:               {LevelPass, on((*tx).pass)},
 	TypeSplitImages:        {LevelSplitImages, on((*tx).splitImages)},
+	TypeSchedulesUpdate:    {LevelSchedules, on((*tx).schedulesUpdate)},
+	TypeJobStart:           {LevelSchedules, on((*tx).jobStart)},
 	TypePassEnd:            {LevelPass, on((*tx).passEnd)},
 
 	TypeAppApply:          {1, on((*tx).appApply)},

@@ -103,7 +103,7 @@ func (t *tx) submit(p *Submit) (Result, error) {
 		t.scope(d)
 	}
 	d.ExactWaves = p.ExactWaves && len(d.Spec.Deploy.Strategy.Waves) > 1 || d.Spec.Deploy.Strategy.HasCounts()
-	d.SkipUnreachable = p.SkipUnreachable
+	d.SkipUnreachable, d.OnlyScales = p.SkipUnreachable, p.OnlyScales
 	d.AtOnce = p.AtOnce && d.Spec.Deploy.DelaysStops()
 	if p.IgnoreFreeze {
 		d.IgnoreFreeze = &starling.Override{By: t.actor, At: t.now}

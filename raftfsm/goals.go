@@ -20,6 +20,7 @@ func (t *tx) replicate(d *starling.Deployment) error {
 	if t.meta.Level >= levelScope {
 		t.scope(d)
 	}
+	d.OnlyScales = d.OnlyScales && t.OnlyScales(d.App, d.Spec.Deploy) && t.release(d.App).Artifact == d.Artifact
 	g := &starling.Goal{
 		App: d.App, Home: t.region, Generation: starling.Generation{Epoch: d.CurrentEpoch(), Sequence: max(t.meta.Floor, t.meta.Buried) + 1}, Revision: 1,
 		Kind: d.Kind(), Deployment: d.ID, SHA: t.commitForGoal(d.SHA), Artifact: d.Artifact, Origin: t.origin(d.Artifact),
@@ -51,15 +52,15 @@ func (t *tx) replicate(d *starling.Deployment) error {
 func (t *tx) formerTargets(old *row[starling.Goal], next *starling.Goal) []string {
 	var out []string
 	add := func(targets string) {
-		if targets != next.Deploy.Targets && !slices.Contains(out, targets) {
+		if targets != next.Deploy.Placement() && !slices.Contains(out, targets) {
 			out = append(out, targets)
 		}
 	}
 	if old != nil && !old.rec.Artifact.IsZero() {
-		add(old.rec.Deploy.Targets)
+		add(old.rec.Deploy.Placement())
 	}
 	if rel := t.release(next.App); rel != nil {
-		add(rel.Deploy.Targets)
+		add(rel.Deploy.Placement())
 	}
 	return out
 }

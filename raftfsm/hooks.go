@@ -59,9 +59,9 @@ type HookEnd struct {
 }
 
 // hooksDue lists the runs of a deployment's hooks before or after its machines, in their order.
-// Orders have none: the release is there already.
+// Orders and changes of scale have none: the release is there already.
 func hooksDue(d *starling.Deployment, post bool) []starling.HookRun {
-	if d.Order != "" {
+	if d.Order != "" || d.OnlyScales {
 		return nil
 	}
 	var out []starling.HookRun

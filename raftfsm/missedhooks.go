@@ -15,7 +15,7 @@ func (t *tx) missedHooks(d *starling.Deployment) (missed []starling.HookRun) {
 	if t.meta.Level < levelConvergence {
 		return nil
 	}
-	if d.Order != "" {
+	if d.Order != "" || d.OnlyScales {
 		return t.missedBy(d.App)
 	}
 	regions := slices.DeleteFunc(slices.Clone(d.SkippedRegions), d.Spec.Deploy.ExcludesRegion)

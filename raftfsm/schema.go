@@ -286,6 +286,7 @@ func schema() map[string]*tableSchema {
 	secretTables(s)
 	discardTables(s)
 	signOutTables(s)
+	scheduleTables(s)
 	return s
 }
 

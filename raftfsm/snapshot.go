@@ -54,7 +54,8 @@ func stored() []string {
 	return []string{tableMeta, tableHomes, tableRegions, tableRules, tableApps, tableArtifacts, tableBuilds, tablePlaced,
 		tableAudit, tableAuditChains, tableAuditBlocks, tableAuditWaiting, tableAuditStreams,
 		tableDeployments, tableGoals, tableReleases, tableTokens, tableSignOuts, tableEvents,
-		tableTakeovers, tableBallots, tableUnseen, tableHistory, tableCells, tableJoinTokens, tableMachines, tableWebhooks, tableSinks, tableSecrets, tableDiscards, tableWorkers}
+		tableTakeovers, tableBallots, tableUnseen, tableHistory, tableCells, tableJoinTokens, tableMachines, tableWebhooks, tableSinks, tableSecrets, tableDiscards, tableWorkers,
+		tableSchedules, tableRuns}
 }
 
 // snapshot is a state on its way to disk.
@@ -346,6 +347,10 @@ func insert(x *txn, l *line) error {
 		return insertLine[starling.Sink](x, l)
 	case tableDiscards:
 		return insertLine[starling.Discard](x, l)
+	case tableSchedules:
+		return insertLine[Schedule](x, l)
+	case tableRuns:
+		return insertLine[starling.JobRun](x, l)
 	case tableSecrets:
 		return insertLine[starling.Secret](x, l)
 	}

@@ -80,10 +80,12 @@ func (m censusMetrics) collect(out chan<- prometheus.Metric, v raftfsm.View, lis
 }
 
 // integrationMetrics show failing sinks and webhooks, and ingresses that have stopped polling.
-type integrationMetrics struct{ sinks, webhooks, polls *prometheus.Desc }
+type integrationMetrics struct{ sinks, webhooks, polls, jobs *prometheus.Desc }
 
 func newIntegrationMetrics() integrationMetrics {
 	return integrationMetrics{
+		jobs: prometheus.NewDesc("starling_scheduled_job_failing",
+			"1 if the last run of an app's scheduled job failed, was missed or is lost; from the leader of the app's home only.", []string{"app", "scheduled_job"}, nil),
 		sinks: prometheus.NewDesc("starling_sink_failing_apps",
 			"Apps whose last notification failed, by sink; from the leader only.", []string{"sink"}, nil),
 		webhooks: prometheus.NewDesc("starling_webhook_failing_apps",
@@ -97,11 +99,19 @@ func (m integrationMetrics) describe(out chan<- *prometheus.Desc) {
 	out <- m.sinks
 	out <- m.webhooks
 	out <- m.polls
+	out <- m.jobs
 }
 
 func (m integrationMetrics) collect(out chan<- prometheus.Metric, s *Server) {
 	for name, age := range s.AppIO.IngressPolls().Ages(s.Replica.StateTime()) {
 		out <- prometheus.MustNewConstMetric(m.polls, prometheus.GaugeValue, age.Seconds(), name)
+	}
+	for _, run := range s.Schedules.LastRuns() {
+		failing := 0.0
+		if run.State.Bad() {
+			failing = 1
+		}
+		out <- prometheus.MustNewConstMetric(m.jobs, prometheus.GaugeValue, failing, run.App, run.Job)
 	}
 	for name, apps := range s.Sinks.FailingApps() {
 		out <- prometheus.MustNewConstMetric(m.sinks, prometheus.GaugeValue, float64(apps), name)

@@ -26,6 +26,7 @@ import (
 	"github.com/starlingdeploy/starling/server/raft/replica"
 	"github.com/starlingdeploy/starling/server/regions"
 	"github.com/starlingdeploy/starling/server/routing/rpcapi"
+	"github.com/starlingdeploy/starling/server/schedule"
 	"github.com/starlingdeploy/starling/server/status"
 )
 
@@ -85,7 +86,8 @@ func (s *Server) wireParts() {
 		Enrolled: s.metrics.enrolled, Renewed: s.metrics.renewed,
 	})
 	s.AppIO = appio.New(r, appio.Config{DialApp: cfg.DialApp, Machine: s.Fleet.MachineNode, Secrets: s.Secrets.Values})
-	s.Status = status.New(r, status.Config{Backup: s.Backup, Warnings: []func() []starling.Warning{s.Copies.Warnings, s.Pushes.Warnings, s.Sinks.Warnings, s.AppIO.Warnings}, Fleet: s.Fleet, Deploy: s.Deploy, Artifacts: s.Artifacts, Account: cfg.Account, Left: cfg.Left, SignedBy: cfg.SignedBy, TotalsFile: cfg.TotalsFile, Output: s.AppIO.AppOutput, DiffCommits: s.Jobs.DiffCommits})
+	s.Schedules = schedule.New(r, s.AppIO)
+	s.Status = status.New(r, status.Config{Backup: s.Backup, Warnings: []func() []starling.Warning{s.Copies.Warnings, s.Pushes.Warnings, s.Sinks.Warnings, s.AppIO.Warnings, s.Schedules.Warnings}, Fleet: s.Fleet, Deploy: s.Deploy, Artifacts: s.Artifacts, Account: cfg.Account, Left: cfg.Left, SignedBy: cfg.SignedBy, TotalsFile: cfg.TotalsFile, Output: s.AppIO.AppOutput, DiffCommits: s.Jobs.DiffCommits})
 	s.Regions = regions.New(r, regions.Config{Secrets: s.Secrets, Status: s.Status, Artifacts: s.Artifacts, Blobs: cfg.Blobs, Introductions: cfg.HostJoins.Privileged})
 }
 
@@ -98,7 +100,7 @@ func (s *Server) routeTable() []rpcapi.Handler {
 }
 
 func (s *Server) leaderLoops() []replica.Loop {
-	return []replica.Loop{s.Artifacts.Lead, s.Backup.Lead, s.Canary.Lead, s.Deploy.Lead, s.Fleet.Lead, s.Jobs.Lead, s.Pushes.Lead, s.Regions.Lead, s.Secrets.Lead, s.Sinks.Lead, s.trace}
+	return []replica.Loop{s.Artifacts.Lead, s.Backup.Lead, s.Canary.Lead, s.Deploy.Lead, s.Fleet.Lead, s.Jobs.Lead, s.Pushes.Lead, s.Regions.Lead, s.Schedules.Lead, s.Secrets.Lead, s.Sinks.Lead, s.trace}
 }
 
 // Services returns the services behind the HTTP API.
@@ -106,6 +108,6 @@ func (s *Server) Services() httpapi.Services {
 	return httpapi.Services{
 		State: s.Replica, Router: s.Replica.Router, Auditor: s.Replica.Trail,
 		Access: s.Access, AppIO: s.AppIO, Artifacts: s.Artifacts, Caches: s.Caches, Deploy: s.Deploy, Fleet: s.Fleet, Jobs: s.Jobs,
-		Operator: s.Operator, Pushes: s.Pushes, Regions: s.Regions, Secrets: s.Secrets, Sinks: s.Sinks, Status: s.Status,
+		Operator: s.Operator, Pushes: s.Pushes, Regions: s.Regions, Schedules: s.Schedules, Secrets: s.Secrets, Sinks: s.Sinks, Status: s.Status,
 	}
 }

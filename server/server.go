@@ -25,6 +25,7 @@ import (
 	"github.com/starlingdeploy/starling/server/raft/replica"
 	"github.com/starlingdeploy/starling/server/regions"
 	"github.com/starlingdeploy/starling/server/routing/rpcapi"
+	"github.com/starlingdeploy/starling/server/schedule"
 	"github.com/starlingdeploy/starling/server/status"
 )
 
@@ -45,6 +46,7 @@ type Server struct {
 	Operator  *operator.Service
 	Pushes    *pushes.Service
 	Regions   *regions.Service
+	Schedules *schedule.Service
 	Secrets   *secrets.Service
 	Sinks     *sinks.Service
 	Status    *status.Service

@@ -1,6 +1,7 @@
 package appstate
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -9,20 +10,58 @@ import (
 
 // Adoptable reports whether the running release is what g asks for, so that nothing need be restarted.
 func (r *Record) Adoptable(g *starling.Goal) bool {
+	return r.hasFilesOf(g) && sameSettings(&r.Running.Deploy, &g.Deploy)
+}
+
+// hasFilesOf reports whether processes of the running release could go on for g, if its settings allow that.
+func (r *Record) hasFilesOf(g *starling.Goal) bool {
 	if !hasArtifact(r.Running, g.Artifact) || g.Deploy.Upgrade || r.unfinished() {
 		return false
 	}
-	if g.Anew != "" && g.Anew != r.Running.Anew {
-		return false
+	return g.Anew == "" || g.Anew == r.Running.Anew
+}
+
+// Unchanged says what a goal has in common with the running release.
+type Unchanged struct {
+	Parts []string // that both run in the same way
+	// OnlyScales is set if the goal only adds or removes parts. The hooks have then run for all that it has.
+	OnlyScales bool
+}
+
+// unchangedIn returns nothing for a goal that is Adoptable, because activating that is meant to restart it.
+func (r *Record) unchangedIn(g *starling.Goal) (u Unchanged) {
+	if !r.hasFilesOf(g) || r.Adoptable(g) {
+		return u
 	}
-	return sameSettings(&r.Running.Deploy, &g.Deploy)
+	running, changed := r.Running.Deploy.Parts(), false
+	for _, p := range g.Deploy.Parts() {
+		switch i := slices.IndexFunc(running, func(q starling.Part) bool { return q.Name() == p.Name() }); {
+		case i < 0:
+		case samePart(running[i], p):
+			u.Parts = append(u.Parts, p.Name())
+		default:
+			changed = true
+		}
+	}
+	u.OnlyScales = len(u.Parts) > 0 && !changed
+	return u
+}
+
+// SinceAfter returns Since as it is after a switch to g.
+func (r *Record) SinceAfter(g *starling.Goal) starling.Generation {
+	if len(r.unchangedIn(g).Parts) == 0 {
+		return starling.Generation{}
+	}
+	return cmp.Or(r.Since, r.Running.Generation)
+}
+
+func samePart(a, b starling.Part) bool {
+	return a.Name() == b.Name() && sameRunning(&a.Deploy, &b.Deploy) && sameHealth(a.Deploy.Health, b.Deploy.Health)
 }
 
 // sameSettings reports whether the processes of one spec can stay for another.
 func sameSettings(x, y *starling.DeploySpec) bool {
-	return slices.EqualFunc(x.Parts(), y.Parts(), func(a, b starling.Part) bool {
-		return a.Name() == b.Name() && sameRunning(&a.Deploy, &b.Deploy) && sameHealth(a.Deploy.Health, b.Deploy.Health)
-	})
+	return slices.EqualFunc(x.Parts(), y.Parts(), samePart)
 }
 
 // sameRunning reports whether two specs run a release in the same way.

@@ -12,6 +12,7 @@
 // The others:
 //
 //   - goals.go, placement.go: which goals are accepted; targets, drains and cordons.
+//   - runs.go: what waits for scheduled jobs.
 //   - stagedbuild.go: an artifact that is kept for a later deployment.
 //   - switching.go, outcome.go, adoption.go: how operations start and end, and when a running release is kept.
 //   - staging.go, retention.go: provenance, downloads and image checks; removal of releases and of deleted apps.

@@ -14,11 +14,12 @@ type (
 	// Restore adopts or starts a release that was healthy before, and stops all others. Running may be nil.
 	Restore struct {
 		Running *starling.Goal
-		Since   starling.Generation // processes of this generation are adopted too
+		Since   starling.Generation // processes from this generation on are adopted too
 	}
 	// Activate switches to a release that is on disk. If it fails, the previous one stays or comes back.
 	Activate struct {
 		Goal          *starling.Goal
+		Unchanged     Unchanged
 		PreviousFails bool // the previous release is already known not to work here
 		// RejectsPrevious is set for a revert or rollback. If it is interrupted after clients have left the previous
 		// release, Goal's release stays, and Switched names it.

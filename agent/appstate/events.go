@@ -134,7 +134,8 @@ type Observation struct {
 	Parts    starling.ReasonParts // of Remark
 	Cause    starling.Cause       // the code of Remark, if any
 	Disk     starling.NodeFault
-	Download *Problem // of the last attempt, which the download retries itself
+	Download *Problem          // of the last attempt, which the download retries itself
+	Runs     []starling.Digest // the releases in which scheduled jobs are running
 
 	HostStopping bool // the machine is shutting down, which may stop the app first
 }

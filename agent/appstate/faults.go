@@ -82,7 +82,7 @@ func (s *State) deservesSecondTrial() bool {
 	return g.Deploy.Strategy.MaxFailed == starling.MaxFailedAuto && g.Deploy.Strategy.AutoRevert && s.attempts.pause == 0
 }
 
-func (Tick) apply(s *State) bool { return cmp.Or(s.retryGoal(), s.retryStaging()) }
+func (Tick) apply(s *State) bool { return cmp.Or(s.retryGoal(), s.retryStaging(), s.runs.seen) }
 
 // retryGoal tries the goal again if the machine was at fault, and no longer appears to be.
 func (s *State) retryGoal() bool {

@@ -79,7 +79,7 @@ func (s *State) interruptOperation() {
 	default:
 		s.emit(Cancel{
 			Cause: "superseded by a newer goal", Hurry: s.demand() == urgentDue && s.rec.Holds(s.Wanted()),
-			PreviousWanted: s.due() && s.WantsRelease() && sameRelease(s.rec.Running, s.rec.Goal),
+			PreviousWanted: s.due() && s.WantsRelease() && s.sameRelease(s.rec.Running, s.rec.Goal),
 		})
 	}
 }

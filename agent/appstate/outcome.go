@@ -65,11 +65,11 @@ func (s *State) recordResult(t Target, e Switched) {
 	case e.Interrupted:
 		s.logInfo("activation interrupted", "generation", generation, "error", e.Problem.text())
 		if !t.Stop && e.Running != nil && e.Running.Generation == t.Goal.Generation {
-			s.rec.Since, s.rec.Unfinished = starling.Generation{}, t.Goal.Generation
+			s.rec.Since, s.rec.Unfinished = s.rec.SinceAfter(t.Goal), t.Goal.Generation
 		}
 	case e.Problem == nil:
 		s.logInfo("goal reached", "generation", generation, "artifact", artifact)
-		s.rec.Since, s.rec.Unfinished = starling.Generation{}, starling.Generation{}
+		s.rec.Since, s.rec.Unfinished = s.rec.SinceAfter(t.Goal), starling.Generation{}
 	case e.Problem.diskFull() && e.Running == nil: // nothing runs, so another attempt disturbs nothing
 		s.logError("activation needs disk space; retrying", "generation", generation, "error", e.Problem.Text)
 		s.noSpace = e.Problem

@@ -1,6 +1,11 @@
 package appstate
 
-import "github.com/starlingdeploy/starling/pkg/starling"
+import (
+	"maps"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
 
 // placement says whether the app belongs on this machine.
 type placement int
@@ -65,6 +70,11 @@ func targets(g *starling.Goal, node *starling.Node) bool {
 // asksToRun reports whether a goal, which may be nil, asks this machine to run a release.
 func (s *State) asksToRun(g *starling.Goal) bool { return targets(g, &s.node) && !g.Artifact.IsZero() }
 
+// sameProcesses reports whether two goals have processes of the same names. New tags may change them within a generation.
+func sameProcesses(a, b *starling.Goal) bool {
+	return maps.EqualFunc(a.Deploy.Processes, b.Deploy.Processes, func(_, _ starling.Process) bool { return true })
+}
+
 func (e Retagged) apply(s *State) bool {
 	s.node.Tags = e.Tags
 	s.baseline.wanted = s.asksToRun(s.baseline.goal)
@@ -80,7 +90,7 @@ func (e Standing) apply(s *State) bool {
 		return false
 	}
 	s.logInfo("draining", "drained", e.Drained)
-	s.rec.Drained = e.Drained
+	s.rec.Drained, s.runs.drainedAt = e.Drained, time.Time{}
 	s.rec.endInheritedDrain()
 	if e.Drained {
 		s.rec.Stood, s.rec.Failed = &Stood{s.rec.Running, s.rec.Failed}, nil // an earlier failure must not prevent the stop

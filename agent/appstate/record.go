@@ -18,7 +18,7 @@ type Record struct {
 	Goal *starling.Goal `json:"goal,omitempty"`
 	// Running is the goal whose release was last found healthy; nil: none.
 	Running *starling.Goal `json:"running,omitempty"`
-	// Since is the generation for which what runs was started, if that was an earlier one.
+	// Since is the oldest generation for which any of its processes was started, if that was an earlier one.
 	Since starling.Generation `json:"since,omitzero"`
 	// Unfinished is the generation of Running if its revert or rollback was interrupted.
 	Unfinished starling.Generation `json:"unfinished,omitzero"`

@@ -28,7 +28,7 @@ func (s *State) noteRejection() {
 // RunsRejected reports whether the running release has failed or was rolled back, and the machine could not replace it.
 func (s *State) RunsRejected() bool {
 	r := s.rec.Running
-	return r != nil && !s.rejected.IsZero() && r.Generation == s.rejected && !sameRelease(r, s.rec.Goal)
+	return r != nil && !s.rejected.IsZero() && r.Generation == s.rejected && !s.sameRelease(r, s.rec.Goal)
 }
 
 // unfinished reports whether the running release was kept after an interruption. Its trial or post-hook may be missing,
@@ -38,7 +38,9 @@ func (r *Record) unfinished() bool {
 }
 
 // sameRelease reports whether running is what g asks for.
-func sameRelease(running, g *starling.Goal) bool { return (&Record{Running: running}).Adoptable(g) }
+func (s *State) sameRelease(running, g *starling.Goal) bool {
+	return (&Record{Running: running}).Adoptable(g.On(&s.node))
+}
 
 // forgetRejected keeps the end of a drain from starting a release that the goal, which is being replaced, has rejected.
 func (s *State) forgetRejected() {
@@ -46,7 +48,7 @@ func (s *State) forgetRejected() {
 	if g == nil || stood == nil {
 		return
 	}
-	if GoesBack(g) && Due(g, &s.node, false) && !sameRelease(stood.Running, g) {
+	if GoesBack(g) && Due(g, &s.node, false) && !s.sameRelease(stood.Running, g) {
 		stood.Running = nil
 	}
 }

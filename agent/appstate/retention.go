@@ -23,7 +23,7 @@ func (s *State) inUse(artifact starling.Digest) bool {
 	if s.operation != nil && hasArtifact(s.operation.Goal, artifact) {
 		return true
 	}
-	return s.removing[artifact] || hasArtifact(s.image.pending, artifact)
+	return slices.Contains(s.observed.Runs, artifact) || s.removing[artifact] || hasArtifact(s.image.pending, artifact)
 }
 
 func (s *State) removeSurplus() {

@@ -63,7 +63,7 @@ func withEnv(g *starling.Goal)    { g.Deploy.Env = map[string]string{"MODE": "ot
 
 // selectingTargets selects the machine if it is a target, but not if it is to stop the app.
 func selectingTargets(g *starling.Goal) {
-	g.Cutoff, g.RankLimits = 0, map[string]starling.Rank{starling.PoolKey("us", "", false): starling.CutoffAll.Limit()}
+	g.Cutoff, g.RankLimits = 0, map[string]starling.Rank{starling.PoolKey("us", "", "", false): starling.CutoffAll.Limit()}
 }
 
 func withBaseline(b *starling.Goal) func(*starling.Goal) {

@@ -184,7 +184,7 @@ func (s *State) needsImageCheck() bool {
 	if g.Deploy.Container == nil && len(g.Deploy.Assets) == 0 || s.image.passed == g.Generation {
 		return false
 	}
-	if !s.rec.Adoptable(g) || !g.Deploy.SameAssets(&s.rec.Running.Deploy) {
+	if !s.rec.Adoptable(g.On(&s.node)) || !g.Deploy.SameAssets(&s.rec.Running.Deploy) {
 		return true
 	}
 	if len(g.Deploy.Assets) > 0 && g.Generation != s.rec.Running.Generation && !g.EffectiveKind().Urgent() {
@@ -197,7 +197,7 @@ func (s *State) needsImageCheck() bool {
 // servingBeside returns CheckImage.Serving. It is nil also if a hook or a person would act before the start, or a check
 // would fail only at its deadline for lack of its program.
 func (s *State) servingBeside(g *starling.Goal) *starling.Goal {
-	d, running := &g.Deploy, s.rec.Running
+	d, running := &g.On(&s.node).Deploy, s.rec.Running
 	alike := func(a, b starling.Part) bool { return a.Name() == b.Name() && sameRunning(&a.Deploy, &b.Deploy) }
 	if running == nil || !slices.EqualFunc(running.Deploy.Parts(), d.Parts(), alike) {
 		return nil

@@ -49,6 +49,7 @@ type State struct {
 	removing     map[starling.Digest]bool
 	attempts     attempts
 	history      blame.History
+	runs         runs
 	leftovers    bool                // see Switched
 	rejected     starling.Generation // of a running release that a revert or rollback could not replace
 	timerSet     bool
@@ -95,6 +96,7 @@ func (s *State) Step(now time.Time, ev Event) []Effect {
 
 // reconcile starts all work that is due. It is idempotent.
 func (s *State) reconcile() {
+	s.runs.seen = len(s.observed.Runs) > 0
 	if s.rec.Goal == nil && s.suspension == nil { // there may be a staged build
 		s.steerDownload()
 		s.removeSurplus()

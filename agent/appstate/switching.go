@@ -22,6 +22,7 @@ func (s *State) steerProcesses() {
 }
 
 func (s *State) switchTo(t Target) {
+	t.Goal = t.Goal.On(&s.node)
 	switch {
 	case t.Reason == Undrain:
 		s.rec.Running, s.rec.Stood, s.restoration = t.Goal, nil, restoration{phase: Restoring}
@@ -41,7 +42,7 @@ func (s *State) applyGoal(t Target) {
 	switch {
 	case t.Stop:
 		s.stop(t)
-	case s.rec.runs(t.Goal.Generation), s.needsImageCheck():
+	case s.rec.runs(t.Goal.Generation) && sameProcesses(s.rec.Running, t.Goal), s.needsImageCheck():
 	case s.rec.Adoptable(t.Goal) && s.Unhealthy() == "":
 		s.logInfo("the goal's release is already running", "generation", t.Goal.Generation.String())
 		s.adopt(t.Goal)
@@ -89,10 +90,13 @@ func (s *State) restore() {
 
 func (s *State) activate(t Target) {
 	s.operation = &t
-	s.emit(Activate{Goal: t.Goal, PreviousFails: s.Unhealthy() != "" || s.previousNeverRan(t.Goal), RejectsPrevious: s.rejectsRunning(t)})
+	s.emit(Activate{Goal: t.Goal, Unchanged: s.rec.unchangedIn(t.Goal), PreviousFails: s.Unhealthy() != "" || s.previousNeverRan(t.Goal), RejectsPrevious: s.rejectsRunning(t)})
 }
 
 func (s *State) stop(t Target) {
+	if s.drainAwaitsRuns() {
+		return
+	}
 	if s.rec.Running != nil || s.leftovers && s.saved() && !s.timerSet {
 		s.operation = &t
 		if s.rec.Drained {

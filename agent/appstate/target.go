@@ -60,7 +60,7 @@ func (s *State) returnsFromDrain() bool {
 		return false
 	}
 	before := s.rec.Stood.Running
-	if b := s.baseline.goal; b != nil && (!s.baseline.wanted || !sameRelease(before, b)) { // the app was stopped, moved or reverted during the drain
+	if b := s.baseline.goal; b != nil && (!s.baseline.wanted || !s.sameRelease(before, b)) { // the app was stopped, moved or reverted during the drain
 		return false
 	}
 	stillCurrent := before != nil && before.Artifact == s.rec.Goal.Previous

@@ -26,12 +26,14 @@ type Spec struct {
 
 	// Accepted is set if the release has passed its trial before.
 	Accepted bool
-	// Since is an earlier generation whose processes Adopt also takes for this release.
+	// Since is an earlier generation, from which on Adopt also takes processes for this release.
 	Since starling.Generation
 	// SecretsErr is why Parts lack their secrets. Adopt then keeps what runs, but starts nothing.
 	SecretsErr error
 	// Previous is the spec in force for the release that Replace stops.
 	Previous *starling.DeploySpec
+	// Unchanged names the parts that Replace may leave running, because this release runs them in the same way.
+	Unchanged []string
 	// Reverts is set if the release that Replace stops has failed, and this one ran before it. It then gets the
 	// clients after its first successful check, and completes its trial while it serves them.
 	Reverts bool

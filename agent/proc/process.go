@@ -45,6 +45,8 @@ type Command struct {
 	TreeID uint64    // the process tree to join; 0: a new one
 	Log    *slog.Logger
 
+	// Apart keeps the command out of the app's trees, so that no switch or stop of a release ends it. See ApartFrom.
+	Apart bool
 	// JoinsRunningTree is set if a release runs in TreeID. RunToEnd then kills only the command's process group.
 	JoinsRunningTree bool
 
@@ -113,6 +115,9 @@ func startOnce(c Command) (*Process, error) {
 		return nil, fmt.Errorf("start %s: %w", c.Argv[0], err)
 	}
 	app := ValueOf(c.Env, EnvAppDir)
+	if c.Apart {
+		app = ApartFrom(app)
+	}
 	p := &Process{Tree: Tree{App: app, TreeID: c.TreeID}, Exited: make(chan struct{}), Done: make(chan struct{}), mainOnly: c.MainOnly}
 	if c.Launcher != nil {
 		p.launched, p.mainOnly, p.stopSignal = true, true, c.Launcher.StopSignal
@@ -180,7 +185,7 @@ func (p *Process) launch(c Command, out *os.File) (*exec.Cmd, error) {
 		err = chownPipes(who, out, c.Std)
 	}
 	if err == nil {
-		err = enterView(who, p.Tree.App)
+		err = enterView(who, ValueOf(c.Env, EnvAppDir))
 	}
 	if err == nil { // apps must not inherit this process's timer slack
 		err = unix.Prctl(unix.PR_SET_TIMERSLACK, usualTimerSlackNS, 0, 0, 0)
@@ -197,6 +202,9 @@ func (p *Process) launch(c Command, out *os.File) (*exec.Cmd, error) {
 			cmd.Stdin, cmd.Stdout, cmd.Stderr = c.Std.In, c.Std.Out, c.Std.Err
 		}
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL, Ptrace: held}
+		if c.Std != nil && c.Std.Terminal { // a session's leader also leads a group
+			cmd.SysProcAttr.Setpgid, cmd.SysProcAttr.Setsid, cmd.SysProcAttr.Setctty = false, true, true
+		}
 		if group != nil {
 			cmd.SysProcAttr.UseCgroupFD, cmd.SysProcAttr.CgroupFD = true, int(group.Fd())
 		}
@@ -455,7 +463,10 @@ func RunToEnd(ctx context.Context, what string, c Command, out io.Writer) error 
 }
 
 // Stdio holds the standard streams of an interactive command.
-type Stdio struct{ In, Out, Err *os.File }
+type Stdio struct {
+	In, Out, Err *os.File
+	Terminal     bool // In becomes its controlling terminal
+}
 
 var ErrExited = errors.New("the process has exited")
 

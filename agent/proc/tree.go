@@ -45,6 +45,9 @@ func NewTree(app string) uint64 {
 	return appMark(app)&^(1<<treeBits-1) | 1 + rand.Uint64N(1<<treeBits-2)
 }
 
+// ApartFrom returns the Tree.App of an app's commands that have Command.Apart.
+func ApartFrom(app string) string { return filepath.Join(app, "apart") }
+
 // appMark is the hard limit of an app's processes, above the soft limits of all its trees.
 func appMark(app string) uint64 {
 	h := sha256.Sum256([]byte(app))
@@ -91,7 +94,7 @@ func (k *Tree) has(id processID, mark uint64) bool {
 	switch {
 	case hard == mark:
 		return k.TreeID == soft || k.TreeID == 0 && !slices.Contains(k.Spare, soft)
-	case k.TreeID != 0:
+	case k.TreeID != 0, hard == appMark(ApartFrom(k.App)):
 		return false
 	}
 	return namesApp(id, k.App) // started by an agent that did not set limits, or where it could not

@@ -113,6 +113,8 @@ type DeploySpec struct {
 	Run     []string `json:"run,omitempty"` // supervised child; empty: only placed on disk
 	// Processes are several children in place of one, by name.
 	Processes map[string]Process `json:"process,omitempty"`
+	// Jobs run at set times, by name.
+	Jobs map[string]ScheduledJob `json:"job,omitempty"`
 	// SystemdUnit is the service that the machine's systemd runs, instead of a child. The
 	// unit is the machine's own and runs what current/ holds.
 	SystemdUnit string   `json:"systemd_unit,omitempty"`
@@ -383,7 +385,7 @@ func (d *DeploySpec) validate() error {
 	if err := d.checkMetrics(); err != nil {
 		return err
 	}
-	if err := cmp.Or(d.checkAvailability(), d.checkHosts(), d.checkAssets()); err != nil {
+	if err := cmp.Or(d.checkAvailability(), d.checkHosts(), d.checkAssets(), d.checkProcessTargets(), d.checkJobs()); err != nil {
 		return err
 	}
 	return d.checkTrial()

@@ -137,6 +137,8 @@ type Deployment struct {
 	SkippedRegions []string `json:"skipped_regions,omitempty"`
 	// SkipUnreachable says that its submitter asked not to wait for regions that do not answer.
 	SkipUnreachable bool `json:"skip_unreachable,omitempty"`
+	// OnlyScales says that it changes only counts, targets of processes or jobs, and therefore runs no hook on a worker.
+	OnlyScales bool `json:"only_scales,omitempty" audit:"-"`
 	// AtOnce says that a rollback or order overrides the app's max_unavailable and deregister_delay.
 	AtOnce bool `json:"at_once,omitempty"`
 	// HeldRegions do not follow, because a pre hook that they had missed has not succeeded.

@@ -144,12 +144,12 @@ func (g *Goal) In(region string) *Goal {
 }
 
 // GoalsIn returns goals as a region's machines get them: as they are there, with selectors that
-// machines of every level read alike.
+// machines of every level read alike. Their targets are the Placement.
 func GoalsIn(goals []*Goal, region string) []*Goal {
 	out := make([]*Goal, len(goals))
 	for i, g := range goals {
 		out[i] = g.In(region)
-		if common := CommonTargets(g.Deploy.Targets); common != g.Deploy.Targets {
+		if common := CommonTargets(g.Deploy.Placement()); common != g.Deploy.Targets {
 			told := *out[i]
 			told.Deploy.Targets = common
 			out[i] = &told

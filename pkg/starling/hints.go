@@ -8,6 +8,7 @@ import (
 var (
 	indexRE        = regexp.MustCompile(`\[\d+\]`)
 	processFieldRE = regexp.MustCompile(`^deploy\.process\.[^.]+\.(.+)$`)
+	jobFieldRE     = regexp.MustCompile(`^deploy\.job\.[^.]+\.`)
 )
 
 // HintOf says what belongs into a field of an app or a submission, by its dotted path
@@ -15,7 +16,7 @@ var (
 // is of neither. The paths are those of the JSON form; an app file spells them the same.
 func HintOf(field string) string {
 	known := hints()
-	path := indexRE.ReplaceAllString(field, "")
+	path := jobFieldRE.ReplaceAllString(indexRE.ReplaceAllString(field, ""), "deploy.job.")
 	if m := processFieldRE.FindStringSubmatch(path); m != nil { // its name is anybody's
 		if path = "deploy.process." + m[1]; known[path] == "" {
 			path = "deploy." + m[1]
@@ -104,6 +105,12 @@ func hints() map[string]string {
 		"deploy.run":                         `a program in the release and its arguments, e.g. ["./hello"]; leave it out to only install the files`,
 		"deploy.process":                     `named programs that run side by side, instead of run, e.g. process "worker" { run = ["./worker"] }`,
 		"deploy.process.run":                 `a program in the release and its arguments, e.g. ["./worker"]`,
+		"deploy.job":                         `a command that runs at set times, e.g. job "report" { schedule = "0 3 * * *" … }`,
+		"deploy.job.schedule":                `a cron expression, e.g. "0 3 * * *" for 03:00 each day, or "@hourly"`,
+		"deploy.job.time_zone":               "the time zone of the schedule, e.g. Europe/Berlin; UTC by default",
+		"deploy.job.run":                     `a program in the release and its arguments, e.g. ["./report"]`,
+		"deploy.job.timeout":                 "how long a run may take, 1h by default",
+		"deploy.job.process":                 "the name of the process whose machines, variables and limits the job uses",
 		"deploy.process.count":               "how many copies of it each machine runs, 1 by default",
 		"deploy.deadline":                    "a duration from 1s to 24h, e.g. 30m",
 		"deploy.env":                         `the release's environment variables, e.g. { LOG = "info" }; $NAME expands to another variable`,

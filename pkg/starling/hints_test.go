@@ -31,6 +31,7 @@ func TestEveryFieldHasAHint(t *testing.T) {
 	}
 	walk(reflect.TypeFor[App](), "")
 	walk(reflect.TypeFor[Submission](), "")
+	walk(reflect.TypeFor[ScheduledJob](), "deploy.job.")
 	for f := range reflect.TypeFor[Process]().Fields() {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		known["deploy.process."+name] = true

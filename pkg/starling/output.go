@@ -228,6 +228,8 @@ type RunRequest struct {
 	Process string   `json:"process,omitempty"` // the process whose settings to use; empty: those of hooks
 	Timeout Duration `json:"timeout,omitempty"` // the command is terminated after this time; 0: MaxRunTimeout
 
+	Terminal *Terminal `json:"terminal,omitempty"` // nil: the command has pipes
+
 	// AuthorizedFor is set by the server that checked the permissions. Clients do not send it.
 	AuthorizedFor *AppIdentity `json:"-"`
 }
@@ -261,7 +263,7 @@ func (r *RunRequest) Check() error {
 	if r.Timeout < 0 || r.Timeout.D() > MaxRunTimeout {
 		return Invalidf("timeout", "%s is not between 0 and %s", r.Timeout, MaxRunTimeout)
 	}
-	return nil
+	return r.Terminal.check()
 }
 
 // ReadRunRequest reads a request from the first line of a stream, in JSON. What follows is the command's standard input.
@@ -299,6 +301,7 @@ type RunBegan struct {
 	Region     string `json:"region"`
 	Machine    string `json:"machine"`
 	Deployment string `json:"deployment"` // the deployment of the release that the command uses
+	Terminal   bool   `json:"terminal,omitempty"`
 }
 
 // RunEnded says how a command has ended.

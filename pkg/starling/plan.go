@@ -270,3 +270,11 @@ type PlanRequest struct {
 	PromoteFrom string `json:"promote_from,omitempty"` // as in a Submission
 	Image       string `json:"image,omitempty"`        // as in a Submission; requires the right to deploy
 }
+
+// PendingSettings returns the applied settings that a release lacks. It omits those that only control a rollout, which rollbacks
+// also alter, and those of the ingress, which need no deployment.
+func PendingSettings(released, applied DeploySpec) []FieldChange {
+	released.Strategy, released.Hooks, released.Deadline = applied.Strategy, applied.Hooks, applied.Deadline
+	released.SecretVersions, released.Attestation = applied.SecretVersions, applied.Attestation
+	return DiffSpecs(&App{Deploy: released.WithoutHosts()}, &App{Deploy: applied.WithoutHosts()})
+}

@@ -15,6 +15,8 @@ type Process struct {
 	Run   []string          `json:"run"`
 	Count int               `json:"count,omitempty"` // copies of it on each machine; 0: one
 	Env   map[string]string `json:"env,omitempty"`   // overrides the app's variables
+	// Targets selects its machines among the app's. Empty: all of them.
+	Targets string `json:"targets,omitempty"`
 	// Port and Ports are as in DeploySpec. The second copy has the numbers after those of the first, and so on.
 	Port  int            `json:"port,omitempty"`
 	Ports map[string]int `json:"ports,omitempty"`

@@ -12,7 +12,10 @@ import (
 // Selector matches machines by name, region, zone, rack and custom tags. Its text consists of terms joined by "and":
 // `role == web and zone != b and rack in (r1, r2)`. A value needs single or double quotes if it has characters other
 // than letters, digits and "_.:/-". The empty selector matches every machine.
-type Selector struct{ terms []term }
+type Selector struct {
+	terms        []term
+	alternatives AnyOf // if there are any, one must match too; see DeploySpec.Placement
+}
 
 type term struct {
 	key    string
@@ -243,7 +246,7 @@ func (s Selector) Matches(n *Node) bool {
 			return false
 		}
 	}
-	return true
+	return len(s.alternatives) == 0 || s.alternatives.Matches(n)
 }
 
 // RequiredValues yields the key and the values of each term with == or in. The values must not be modified.
@@ -284,7 +287,14 @@ func (s Selector) String() string {
 	for i := range s.terms {
 		terms[i] = s.terms[i].String()
 	}
-	return strings.Join(terms, " and ")
+	if len(s.alternatives) == 0 {
+		return strings.Join(terms, " and ")
+	}
+	var alternatives []string
+	for _, a := range s.alternatives {
+		alternatives = append(alternatives, a.String())
+	}
+	return placementText(strings.Join(terms, " and "), alternatives)
 }
 
 func (t *term) String() string {

@@ -16,6 +16,9 @@ func StoredSelector(s string) (Selector, error) {
 	if err == nil {
 		return sel, nil
 	}
+	if placed, ok := parsePlacement(s); ok {
+		return placed, nil
+	}
 	if before, ok := RuledSelector(s); ok {
 		return before, nil
 	}
@@ -189,7 +192,7 @@ func (s Selector) Misses(c Census) []string {
 			if values[v] > 0 {
 				continue
 			}
-			one := Selector{[]term{{key: t.key, values: []string{v}}}}
+			one := Selector{terms: []term{{key: t.key, values: []string{v}}}}
 			out = append(out, Clip(fmt.Sprintf("no machine has %s %s%s", t.key, quoted(v), describeValues(one.others(t.key, values), values)), MaxReasonBytes))
 		}
 	}

@@ -24,6 +24,7 @@ const (
 	WarningSink               WarningKind = "sink"                // a sink accepts no notifications
 	WarningNotification       WarningKind = "notification"        // a sink does not accept an app's notifications
 	WarningPush               WarningKind = "push"                // a push could not be submitted for an app
+	WarningJob                WarningKind = "job"                 // the last run of an app's scheduled job has failed, was missed or is lost
 	WarningVersions           WarningKind = "versions"            // agents of one region run different versions
 	WarningHostConflict       WarningKind = "host_conflict"       // an app lists a host name that another claimed earlier
 	WarningIngress            WarningKind = "ingress"             // an ingress has stopped polling

@@ -32,11 +32,14 @@ func (c Cutoff) Limit() Rank { return Rank(c) << rankTieBits }
 // Cutoff returns the lowest cutoff that selects r.
 func (r Rank) Cutoff() Cutoff { return Cutoff(r>>rankTieBits) + 1 }
 
-// PoolKey names a set of machines in Goal.RankLimits: the targets in one zone, or all machines of
+// PoolKey names a set of machines in Goal.RankLimits: the targets in one zone with one DeploySpec.ProcessSet, or all machines of
 // a region that are to stop the app.
-func PoolKey(region, zone string, leaving bool) string {
+func PoolKey(region, zone, processes string, leaving bool) string {
 	if leaving {
 		return region
+	}
+	if processes != "" {
+		return region + "#" + processes + "/" + zone
 	}
 	return region + "/" + zone
 }
@@ -44,13 +47,15 @@ func PoolKey(region, zone string, leaving bool) string {
 // Selects reports whether the waves so far include a machine. g must be the goal as it is in the
 // machine's region. leaving says that the machine is to stop the app.
 func (g *Goal) Selects(n *Node, leaving bool) bool {
-	return g.Cutoff == CutoffAll || RankOf(n.Name, g.Deployment) < max(g.Cutoff.Limit(), g.RankLimits[PoolKey(n.Region, n.Zone, leaving)])
+	return g.Cutoff == CutoffAll || RankOf(n.Name, g.Deployment) < max(g.Cutoff.Limit(), g.RankLimits[PoolKey(n.Region, n.Zone, g.Deploy.ProcessSet(n), leaving)])
 }
 
 // WavePool describes a set of live machines from which the home fills a wave.
 type WavePool struct {
 	Zone    string `json:"zone,omitempty"`
 	Leaving bool   `json:"leaving,omitempty"`
+	// Processes is the DeploySpec.ProcessSet of its machines.
+	Processes string `json:"processes,omitempty"`
 	// ByCutoff says that the pool is the whole region, and that only the region's cutoff selects from it.
 	ByCutoff  bool `json:"by_cutoff,omitempty"`
 	Live      int  `json:"live"`

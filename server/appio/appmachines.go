@@ -45,11 +45,11 @@ type cachedMachines struct {
 	at   time.Time
 }
 
-// of returns the cached machines of a goal, or calls find. Concurrent callers wait for its result.
-func (b *machineCache) of(g *starling.Goal, now time.Time, find func() (rpc.AppMachines, error)) (rpc.AppMachines, error) {
+// of returns the cached machines of a goal's process, or calls find. Concurrent callers wait for its result.
+func (b *machineCache) of(g *starling.Goal, process string, now time.Time, find func() (rpc.AppMachines, error)) (rpc.AppMachines, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if was, ok := b.apps[g.App]; ok && was.goal == g && now.Sub(was.at) < machineCacheTTL {
+	if was, ok := b.apps[g.App+"/"+process]; ok && was.goal == g && now.Sub(was.at) < machineCacheTTL {
 		return was.AppMachines, nil
 	}
 	found, err := find()
@@ -59,13 +59,13 @@ func (b *machineCache) of(g *starling.Goal, now time.Time, find func() (rpc.AppM
 	if b.apps == nil || len(b.apps) >= maxCachedApps {
 		b.apps = map[string]cachedMachines{}
 	}
-	b.apps[g.App] = cachedMachines{found, g, now}
+	b.apps[g.App+"/"+process] = cachedMachines{found, g, now}
 	return found, nil
 }
 
-// AppMachines returns an app's target machines in this region. If machine is set, it reports only whether that
+// AppMachines returns the machines in this region that are to run an app, or one of its processes. If machine is set, it reports only whether that
 // machine exists here and is alive.
-func (t *Term) AppMachines(v raftfsm.View, app, machine string) (rpc.AppMachines, error) {
+func (t *Term) AppMachines(v raftfsm.View, app, process, machine string) (rpc.AppMachines, error) {
 	if machine != "" {
 		m, known := v.Machine(machine)
 		if !known {
@@ -86,8 +86,8 @@ func (t *Term) AppMachines(v raftfsm.View, app, machine string) (rpc.AppMachines
 	if !t.state.Cells.Known(t.now()) {
 		return rpc.AppMachines{}, t.state.ErrUninformed()
 	}
-	return t.machineLists.of(g, t.now(), func() (rpc.AppMachines, error) {
-		sel, err := starling.StoredSelector(g.Deploy.Targets)
+	return t.machineLists.of(g, process, t.now(), func() (rpc.AppMachines, error) {
+		sel, err := starling.StoredSelector(g.Deploy.ProcessPlacement(process))
 		if err != nil {
 			return rpc.AppMachines{}, fmt.Errorf("targets of app %s: %w: %w", app, starling.ErrConflict, err)
 		}
@@ -99,9 +99,9 @@ func (t *Term) AppMachines(v raftfsm.View, app, machine string) (rpc.AppMachines
 	})
 }
 
-// machinesOf queries regions for an app's target machines, or for one named machine. If none is available, the error
+// machinesOf queries regions for the machines of an app or of one of its processes, or for one named machine. If none is available, the error
 // gives the reason and a hint.
-func (s *Service) machinesOf(ctx context.Context, app, region, machine string) (found []machineRef, total int, silent []string, err error) {
+func (s *Service) machinesOf(ctx context.Context, app, process, region, machine string) (found []machineRef, total int, silent []string, err error) {
 	v := s.replica.View()
 	if _, ok := v.App(app); !ok {
 		return nil, 0, nil, errNoApp(app)
@@ -118,7 +118,7 @@ func (s *Service) machinesOf(ctx context.Context, app, region, machine string) (
 	said, errs := make([]rpc.AppMachines, len(regions)), make([]error, len(regions))
 	var wg sync.WaitGroup
 	for i, name := range regions {
-		wg.Go(func() { said[i], errs[i] = s.appMachinesIn(ctx, name, app, machine) })
+		wg.Go(func() { said[i], errs[i] = s.appMachinesIn(ctx, name, app, process, machine) })
 	}
 	wg.Wait()
 	var dead []string
@@ -152,12 +152,12 @@ func (s *Service) machinesOf(ctx context.Context, app, region, machine string) (
 	return nil, 0, nil, starling.Advise(fmt.Errorf("app %s is not running anywhere: no live machine matches its targets: %w", app, starling.ErrConflict), "starling app show %s shows its targets, and starling node status lists the machines", app)
 }
 
-func (s *Service) appMachinesIn(ctx context.Context, region, app, machine string) (rpc.AppMachines, error) {
+func (s *Service) appMachinesIn(ctx context.Context, region, app, process, machine string) (rpc.AppMachines, error) {
 	if t := s.leaderTerm(); t != nil && region == s.replica.Region {
-		return t.AppMachines(s.replica.View(), app, machine)
+		return t.AppMachines(s.replica.View(), app, process, machine)
 	}
 	client := rpc.Client{HTTP: &http.Client{Transport: s.replica.Router.ToLeader(region)}}
-	return client.AppMachines(ctx, app, machine)
+	return client.AppMachines(ctx, app, process, machine)
 }
 
 // askMachine sends a request about an app to a machine: directly in this region, otherwise through a server of the
@@ -213,7 +213,7 @@ func (s *Service) askHere(ctx context.Context, machine, pattern string, q url.Va
 // the request's context.
 func (s *Service) Handler() http.Handler {
 	mux := http.NewServeMux()
-	for _, pattern := range []string{rpc.RouteMachineApp, rpc.RouteMachineOutput, rpc.RouteMachineRun, rpc.RouteMachineClean} {
+	for _, pattern := range []string{rpc.RouteMachineApp, rpc.RouteMachineOutput, rpc.RouteMachineRun, rpc.RouteMachineClean, rpc.RouteMachineJobRun, rpc.RouteMachineJobOutput} {
 		method, path, _ := strings.Cut(pattern, " ")
 		mux.HandleFunc(method+" "+rpc.ViaServer+path, func(w http.ResponseWriter, r *http.Request) {
 			if err := s.forwardToMachine(w, r, pattern); err != nil {

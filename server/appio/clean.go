@@ -24,7 +24,7 @@ func (s *Service) Clean(ctx context.Context, name, region, machine string) (*sta
 	if err != nil {
 		return nil, err
 	}
-	machines, total, silent, err := s.machinesOf(ctx, name, region, machine)
+	machines, total, silent, err := s.machinesOf(ctx, name, "", region, machine)
 	if err != nil {
 		return nil, err
 	}

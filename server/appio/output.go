@@ -31,7 +31,7 @@ func (s *Service) AppOutput(ctx context.Context, q starling.OutputQuery) (read f
 	if err != nil {
 		return nil, err
 	}
-	found, total, silent, err := s.machinesOf(ctx, q.App, q.Region, q.Machine)
+	found, total, silent, err := s.machinesOf(ctx, q.App, q.Process, q.Region, q.Machine)
 	if err != nil {
 		return nil, err
 	}
@@ -266,7 +266,7 @@ var errNotAsked = fmt.Errorf("it has not been queried yet: %w", starling.ErrNotF
 // pollMachines periodically sends the app's current target machines to the channel.
 func (f *outputs) pollMachines(ctx context.Context, looked chan<- []machineRef) {
 	for retry.Sleep(ctx, machinePollInterval) == nil {
-		found, _, silent, err := f.s.machinesOf(ctx, f.q.App, f.q.Region, f.q.Machine)
+		found, _, silent, err := f.s.machinesOf(ctx, f.q.App, f.q.Process, f.q.Region, f.q.Machine)
 		if err != nil || len(silent) > 0 {
 			continue // keep following the current machines
 		}

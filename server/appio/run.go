@@ -2,6 +2,7 @@ package appio
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -29,7 +30,7 @@ func (s *Service) RunBeside(ctx context.Context, actor, app string, ask starling
 	if ask.AuthorizedFor != nil && !ask.AuthorizedFor.Same(target.identity) {
 		return nil, errReplaced(app)
 	}
-	found, _, _, err := s.machinesOf(ctx, app, ask.Region, ask.Machine)
+	found, _, _, err := s.machinesOf(ctx, app, cmp.Or(ask.Process, starling.MainProcess), ask.Region, ask.Machine)
 	if err != nil {
 		return nil, err
 	}

@@ -57,7 +57,7 @@ func (s *Service) Routes() []rpcapi.Handler {
 }
 
 func (s *Service) serveAppMachines(_ context.Context, c *rpcapi.Caller, _ rpc.None) (rpc.AppMachines, error) {
-	return s.termOf(c.Term).AppMachines(s.replica.View(), c.Query.Get("app"), c.Query.Get("machine"))
+	return s.termOf(c.Term).AppMachines(s.replica.View(), c.Query.Get("app"), c.Query.Get("process"), c.Query.Get("machine"))
 }
 
 func (s *Service) serveEndpoints(ctx context.Context, c *rpcapi.Caller, _ rpc.None) (rpc.Endpoints, error) {

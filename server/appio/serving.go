@@ -114,7 +114,7 @@ func (t *Term) endpoints(ctx context.Context, app string) (rpc.Endpoints, error)
 		clear(a.told)
 		g = &starling.Goal{Deploy: starling.DeploySpec{Targets: starling.StoppedTargets}}
 	}
-	sel, err := starling.StoredSelector(g.Deploy.Targets)
+	sel, err := starling.StoredSelector(g.Deploy.Placement())
 	targets := func(m *starling.Machine) bool { return err == nil && sel.Matches(new(m.Node(t.state.Conf.Region))) }
 	a.tell(v, cells, targets, ServeSilentFor+g.Deploy.DeregisterDelay.D()+g.Deploy.StartLimit(), now)
 	unheard := func(cell string) bool { return !a.heard[cell] && t.state.Cells.HasTargets(cell, sel) }

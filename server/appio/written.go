@@ -19,7 +19,7 @@ func (s *Service) WrittenFiles(ctx context.Context, name, before string) ([]star
 	if err != nil {
 		return nil, err
 	}
-	machines, _, _, err := s.machinesOf(ctx, name, "", "")
+	machines, _, _, err := s.machinesOf(ctx, name, "", "", "")
 	if err != nil {
 		return nil, err
 	}

@@ -231,7 +231,7 @@ func earlierTargetsOf(v raftfsm.View, app string) (all []earlierTargets) {
 	var until time.Time
 	seen := map[string]bool{starling.StoppedTargets: true}
 	for _, d := range v.Deployments(starling.DeploymentFilter{App: app, Limit: maxEarlierDeployments}) { // newest first
-		if text := d.Spec.Deploy.Targets; !d.WaveAt.IsZero() && !seen[text] && !until.IsZero() {
+		if text := d.Spec.Deploy.Placement(); !d.WaveAt.IsZero() && !seen[text] && !until.IsZero() {
 			seen[text] = true
 			if sel, err := starling.StoredSelector(text); err == nil { // validated at submission
 				all = append(all, earlierTargets{starling.AnyOf{sel}, until})

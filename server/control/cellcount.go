@@ -40,7 +40,7 @@ func (b *CellBoard) count(g *starling.Goal, grace time.Duration, now time.Time) 
 		}
 	}
 	t = &regionTally{generation: g.Generation, revision: g.Revision, change: change, countedAt: now, through: b.through(g)}
-	sel, err := starling.StoredSelector(g.Deploy.Targets)
+	sel, err := starling.StoredSelector(g.Deploy.Placement())
 	if err != nil { // no program ever accepted it; machines leave what runs alone
 		return rpc.CellApp{}
 	}
@@ -270,7 +270,7 @@ func (b *CellBoard) progress(g *starling.Goal, now time.Time) []starling.CellPro
 	defer b.mu.Unlock()
 	out := []starling.CellProgress{}
 	g = g.In(b.region)
-	sel, err := starling.StoredSelector(g.Deploy.Targets)
+	sel, err := starling.StoredSelector(g.Deploy.Placement())
 	if err != nil { // validated at submission
 		return out
 	}

@@ -27,11 +27,11 @@ func inventoryScopeOf(w wantedRelease) *inventoryScope {
 	if w.release == nil {
 		return s
 	}
-	targets := w.release.Deploy.Targets
+	targets := w.release.Deploy.Placement()
 	if sel, err := starling.StoredSelector(targets); err == nil { // validated at submission
 		s.targets = starling.AnyOf{sel}
 	}
-	if i := slices.Index(append([]string{w.goal.Deploy.Targets}, w.goal.Former...), targets); i >= 0 && i < rpc.MaxSelectors {
+	if i := slices.Index(append([]string{w.goal.Deploy.Placement()}, w.goal.Former...), targets); i >= 0 && i < rpc.MaxSelectors {
 		s.bit = 1 << i
 	}
 	return s

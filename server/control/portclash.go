@@ -25,7 +25,7 @@ func (r *LeaderState) portsTaken(v raftfsm.View, q *rpc.ReadinessRequest, sel st
 		if g.App == q.App || g.Artifact.IsZero() || !slices.ContainsFunc(g.Deploy.FixedPorts(), func(port int) bool { return slices.Contains(q.Ports, port) }) {
 			continue
 		}
-		targets, err := starling.StoredSelector(g.Deploy.Targets)
+		targets, err := starling.StoredSelector(g.Deploy.Placement())
 		if err != nil { // machines keep the app running, and detect the conflict themselves
 			continue
 		}

@@ -59,7 +59,7 @@ func (r *LeaderState) Readiness(v raftfsm.View, q *rpc.ReadinessRequest, now tim
 func (r *LeaderState) survey(out *rpc.Readiness, sel starling.Selector, g *starling.Goal, now time.Time) {
 	var present starling.AnyOf
 	if g != nil && !g.Artifact.IsZero() {
-		if now, err := starling.StoredSelector(g.Deploy.Targets); err == nil {
+		if now, err := starling.StoredSelector(g.Deploy.Placement()); err == nil {
 			present = starling.AnyOf{now}
 		}
 	}

@@ -102,7 +102,7 @@ func BoundWarnings(all []starling.Warning, region string) []starling.Warning {
 	var out []starling.Warning
 	told := map[starling.WarningKind]int{}
 	for _, w := range all {
-		if w.Kind == starling.WarningPush || w.Kind == starling.WarningNotification {
+		if w.Kind == starling.WarningJob || w.Kind == starling.WarningPush || w.Kind == starling.WarningNotification {
 			continue // only counted, because they may name private apps
 		}
 		if n := told[w.Kind]; n == MaxToldWarnings || n == 0 && len(told) == maxToldKinds {

@@ -57,7 +57,7 @@ func (c *Deciding) waveStatus() (w waveStatus) {
 	// Without ExactWaves nothing can fill a wave whose cutoff selects no machine.
 	unfillable := !c.Dep.ExactWaves && n.Target > n.Due && !c.belowReach()
 	w.unproven = n.Target+n.Absent+w.brokenTargets > 0 && n.Healthy <= w.suspected && !unfillable
-	w.addTargets, w.addLeavers = w.targets.shortfall(strategy, step.Wave), w.leavers.shortfall(strategy, step.Wave)
+	w.addTargets, w.addLeavers = max(w.targets.shortfall(strategy, step.Wave), w.targets.addForEachProcess(strategy, step.Wave)), w.leavers.shortfall(strategy, step.Wave)
 	if live, selected := w.targets.totals(); w.addTargets == 0 && n.Healthy == 0 && n.Settled() && n.Failed >= selected {
 		w.addTargets = min(selected, live-selected) // all have failed: double the wave, until max_failed ends it
 	}
@@ -182,6 +182,25 @@ func (pools wavePools) shortfall(s *starling.Strategy, wave int) int {
 	return max(0, size-selected)
 }
 
+// addForEachProcess makes the wave as large among the machines of each set of processes as if there were no others. Otherwise a
+// canary of one worker machine would vouch for the web servers. It returns the number of machines that it adds.
+func (pools wavePools) addForEachProcess(s *starling.Strategy, wave int) (added int) {
+	slices.SortStableFunc(pools, func(p, q regionPool) int { return cmp.Compare(p.Processes, q.Processes) })
+	for len(pools) > 0 {
+		n := slices.IndexFunc(pools, func(p regionPool) bool { return p.Processes != pools[0].Processes })
+		if n < 0 {
+			n = len(pools)
+		}
+		if same := pools[:n]; same[0].Processes != "" {
+			short := same.shortfall(s, wave)
+			same.apportion(short)
+			added += short
+		}
+		pools = pools[n:]
+	}
+	return added
+}
+
 // apportion distributes n machines by Adams's method: each goes to the pool with the lowest selected share.
 // So every region, and then every zone, gets one before any gets a second. Ranks break ties.
 func (pools wavePools) apportion(n int) {
@@ -213,13 +232,16 @@ func (pools wavePools) apportion(n int) {
 // widen records in w the limits that add n machines. Where a rank was not sampled it adds
 // fewer, and the rest follows after the next report.
 func (pools wavePools) widen(w *raftfsm.Widen, n int) {
+	for _, p := range pools {
+		n -= p.added
+	}
 	pools.apportion(n)
 	for _, p := range pools {
 		for i, at := 0, 1; i < len(p.Next) && at <= p.added; i, at = i+1, nextSample(at) {
 			if p.ByCutoff {
 				w.Cutoffs[p.region] = p.Next[i].Cutoff()
 			} else {
-				w.RankLimits[starling.PoolKey(p.region, p.Zone, p.Leaving)] = p.Next[i] + 1
+				w.RankLimits[starling.PoolKey(p.region, p.Zone, p.Processes, p.Leaving)] = p.Next[i] + 1
 			}
 		}
 	}
@@ -303,7 +325,7 @@ func (b *CellBoard) followsRankLimits(g *starling.Goal) bool {
 }
 
 func (b *CellBoard) buildPools(g *starling.Goal, byZone bool, now time.Time) []starling.WavePool {
-	sel, err := starling.StoredSelector(g.Deploy.Targets)
+	sel, err := starling.StoredSelector(g.Deploy.Placement())
 	if err != nil { // validated at submission
 		return nil
 	}
@@ -315,16 +337,16 @@ func (b *CellBoard) buildPools(g *starling.Goal, byZone bool, now time.Time) []s
 			if !seen && !now.Before(c.awaitedUntil(slot)) && !now.Before(c.lostAt[slot].Add(grace)) {
 				continue
 			}
-			leaving, zone := !c.targets(m, sel), ""
+			leaving, zone, processes := !c.targets(m, sel), "", ""
 			if leaving && !c.targets(m, former) {
 				continue
 			}
 			if byZone && !leaving {
-				zone = m.Zone
+				zone, processes = m.Zone, g.Deploy.ProcessSet(new(c.node(m)))
 			}
-			key := starling.PoolKey(b.region, zone, leaving)
+			key := starling.PoolKey(b.region, zone, processes, leaving)
 			p := pools[key]
-			p.Zone, p.Leaving, p.ByCutoff = zone, leaving, !byZone
+			p.Zone, p.Processes, p.Leaving, p.ByCutoff = zone, processes, leaving, !byZone
 			p.Live++
 			if rank := starling.RankOf(m.Name, g.Deployment); rank < g.Cutoff.Limit() || byZone && rank < g.RankLimits[key] {
 				p.Selected++
@@ -338,7 +360,7 @@ func (b *CellBoard) buildPools(g *starling.Goal, byZone bool, now time.Time) []s
 		}
 	}
 	if !byZone && len(pools) > 1 { // one cutoff cannot size both: leaving machines follow the targets
-		delete(pools, starling.PoolKey(b.region, "", true))
+		delete(pools, starling.PoolKey(b.region, "", "", true))
 	}
 	var out []starling.WavePool
 	for _, key := range slices.Sorted(maps.Keys(pools)) {
@@ -363,7 +385,7 @@ func checkPools(pools []starling.WavePool) error {
 	invalid := func(p starling.WavePool) bool {
 		countsNest := slices.IsSorted([]int{0, p.Suspected, p.Selected, p.Live, math.MaxInt32})
 		ranksFit := len(p.Next) == 0 || len(p.Next) <= maxRankSamples && slices.IsSorted(p.Next) && slices.Max(p.Next) < starling.CutoffAll.Limit()
-		return !countsNest || !ranksFit || len(p.Zone) > raftfsm.MaxMachineWordBytes
+		return !countsNest || !ranksFit || len(p.Zone) > raftfsm.MaxMachineWordBytes || len(p.Processes) > starling.MaxSelectorBytes
 	}
 	if len(pools) > maxWavePools || slices.ContainsFunc(pools, invalid) {
 		return starling.Invalidf("reports.pools", "must be at most %d pools, with consistent counts and ascending ranks", maxWavePools)

@@ -16,7 +16,7 @@ func fillFromRanks(t *testing.T, zones [][]starling.Rank, s *starling.Strategy) 
 		var pools wavePools
 		for i, ranks := range zones {
 			p := regionPool{region: fmt.Sprint("r", i/3), Zone: fmt.Sprint(i), Live: len(ranks)}
-			p.Selected, _ = slices.BinarySearch(ranks, w.RankLimits[starling.PoolKey(p.region, p.Zone, false)])
+			p.Selected, _ = slices.BinarySearch(ranks, w.RankLimits[starling.PoolKey(p.region, p.Zone, p.Processes, false)])
 			p.Next = sampleRanks(ranks[p.Selected:])
 			if err := checkPools([]starling.WavePool{p.WavePool}); err != nil {
 				t.Fatal(err)
@@ -76,6 +76,23 @@ func TestEmptyWaveBelowItsCutoffDoesNotPass(t *testing.T) {
 		c := Deciding{Dep: d, Obs: obs, goal: &starling.Goal{Stage: starling.StageActivate, Cutoff: cutoff}}
 		if w := c.waveStatus(); w.ready() != want {
 			t.Errorf("cutoff %d: ready is %v", cutoff, w.ready())
+		}
+	}
+}
+
+func TestAWaveIsAsLargeForEachProcessAsIfItWereAlone(t *testing.T) {
+	pool := func(zone, processes string, live int) regionPool {
+		p := regionPool{region: "us", Zone: zone, Processes: processes, Live: live}
+		for i := range live {
+			p.Next = append(p.Next, starling.Rank(i))
+		}
+		return p
+	}
+	for wave, want := range map[string]string{"1": "map[us#web/a:1 us#worker/a:1]", "20%": "map[us#web/a:2 us#web/b:2 us#worker/a:1]"} {
+		pools, s := wavePools{pool("a", "web", 10), pool("a", "worker", 1), pool("b", "web", 10)}, &starling.Strategy{Waves: []string{wave}}
+		w := raftfsm.Widen{RankLimits: map[string]starling.Rank{}}
+		if pools.widen(&w, max(pools.shortfall(s, 0), pools.addForEachProcess(s, 0))); fmt.Sprint(w.RankLimits) != want {
+			t.Errorf("wave %s selects %v, want %s", wave, w.RankLimits, want)
 		}
 	}
 }

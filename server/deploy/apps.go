@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/config/cron"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
@@ -82,7 +83,7 @@ func (s *Service) CheckApp(ctx context.Context, app starling.App) error {
 
 // checkSpec refuses what the state machine does not look at.
 func (s *Service) checkSpec(ctx context.Context, app *starling.App) error {
-	if err := cmp.Or(control.CheckZones(app.Deploy.Strategy.Freeze), s.checkRoom(app.Name)); err != nil {
+	if err := cmp.Or(control.CheckZones(app.Deploy.Strategy.Freeze), cron.Check(&app.Deploy), s.checkRoom(app.Name)); err != nil {
 		return err
 	}
 	if err := s.checkFamily(app); err != nil {
@@ -238,9 +239,10 @@ func (s *Service) Enqueue(ctx context.Context, actor string, sub raftfsm.Submit)
 	if sub.Preempt || sub.StopNow {
 		sub.CancelCause = starling.CausePreempted
 	}
+	sub.OnlyScales = onlyScales(v, &sub)
 	res, err := s.replica.Propose(ctx, actor, raftfsm.TypeSubmit, sub)
-	if sub.PassQueue && errors.Is(err, raftnode.ErrServerTooOld) { // nothing can be passed yet, so the queue is superseded
-		sub.PassQueue = false
+	if (sub.PassQueue || sub.OnlyScales) && errors.Is(err, raftnode.ErrServerTooOld) { // the queue is superseded, and hooks run
+		sub.PassQueue, sub.OnlyScales = false, false
 		res, err = s.replica.Propose(ctx, actor, raftfsm.TypeSubmit, sub)
 	}
 	if err != nil {

@@ -69,7 +69,7 @@ func (s *Service) Builds(ctx context.Context, app string) ([]starling.BuildStatu
 
 // countHolders adds the current counts of machines to the builds of the staged artifact.
 func (s *Service) countHolders(ctx context.Context, v raftfsm.View, app string, g *starling.Goal, builds []starling.BuildStatus) {
-	q := &rpc.ReadinessRequest{App: app, Targets: g.Deploy.Targets, Artifacts: []starling.Digest{g.Artifact}}
+	q := &rpc.ReadinessRequest{App: app, Targets: g.Deploy.Placement(), Artifacts: []starling.Digest{g.Artifact}}
 	for _, region := range s.ReadinessOf(ctx, s.targetedRegions(v, &g.Deploy), q) {
 		for i := range builds {
 			if b := &builds[i]; b.Artifact == g.Artifact {

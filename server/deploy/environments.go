@@ -63,7 +63,7 @@ func (s *Service) healthOf(ctx context.Context, v raftfsm.View, app string) map[
 		return nil
 	}
 	regions := s.targetedRegions(v, &g.Deploy)
-	return s.ReadinessOf(ctx, regions, &rpc.ReadinessRequest{App: app, Targets: g.Deploy.Targets})
+	return s.ReadinessOf(ctx, regions, &rpc.ReadinessRequest{App: app, Targets: g.Deploy.Placement()})
 }
 
 // checkFamily rejects an app in two families, two apps for one environment, and a family with too many environments.

@@ -19,7 +19,7 @@ func (s *Service) fillPlan(ctx context.Context, v raftfsm.View, d *starling.Depl
 	p.Changes = starling.DiffSpecs(s.runningSpec(v, p), &d.Spec)
 	p.Change = d.Artifact.IsZero() || d.Artifact != p.Previous.Artifact || len(p.Changes) > 0
 	names := s.surveyedRegions(v, d)
-	q := &rpc.ReadinessRequest{App: d.App, Targets: d.Spec.Deploy.Targets, Ports: d.Spec.Deploy.FixedPorts()}
+	q := &rpc.ReadinessRequest{App: d.App, Targets: d.Spec.Deploy.Placement(), Ports: d.Spec.Deploy.FixedPorts()}
 	if !d.Artifact.IsZero() {
 		q.Artifacts = []starling.Digest{d.Artifact}
 		if previous := p.Previous.Artifact; !previous.IsZero() && previous != d.Artifact {

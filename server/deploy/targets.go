@@ -79,13 +79,13 @@ func (s *Service) checkTargets(ctx context.Context, sub *starling.Submission) (w
 	if _, ok := v.Submitted(sub.App, sub.IdempotencyKey); ok && sub.IdempotencyKey != "" {
 		return nil, nil // a retry: the first attempt was checked
 	}
-	if g, ok := v.Goal(sub.App); ok && !g.Artifact.IsZero() && g.Deploy.Targets == app.Deploy.Targets {
+	if g, ok := v.Goal(sub.App); ok && !g.Artifact.IsZero() && g.Deploy.Placement() == app.Deploy.Placement() {
 		return nil, s.CheckPorts(ctx, v, sub.App)
 	}
 	planned := &starling.Deployment{App: app.Name, Home: app.Home, Spec: *app}
 	s.setRegions(v, planned)
 	regions := s.surveyedRegions(v, planned)
-	said := s.ReadinessOf(ctx, regions, &rpc.ReadinessRequest{App: sub.App, Targets: app.Deploy.Targets, Ports: app.Deploy.FixedPorts()})
+	said := s.ReadinessOf(ctx, regions, &rpc.ReadinessRequest{App: sub.App, Targets: app.Deploy.Placement(), Ports: app.Deploy.FixedPorts()})
 	if err := portConflictError(regions, said); err != nil {
 		return nil, err
 	}
@@ -163,7 +163,7 @@ func (s *Service) CheckPorts(ctx context.Context, v raftfsm.View, name string) e
 		return nil
 	}
 	regions := s.targetedRegions(v, &app.Deploy)
-	return portConflictError(regions, s.ReadinessOf(ctx, regions, &rpc.ReadinessRequest{App: name, Targets: app.Deploy.Targets, Ports: app.Deploy.FixedPorts()}))
+	return portConflictError(regions, s.ReadinessOf(ctx, regions, &rpc.ReadinessRequest{App: name, Targets: app.Deploy.Placement(), Ports: app.Deploy.FixedPorts()}))
 }
 
 // samePorts reports whether an app has no fixed ports, or the same ports and targets as its current goal.

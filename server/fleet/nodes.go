@@ -193,7 +193,7 @@ func (s *Service) setMachineStanding(ctx context.Context, actor string, c starli
 func (s *Service) lastOf(drained *starling.Machine) (apps []string) {
 	v, t := s.replica.View(), s.replica.LeaderTerm()
 	for _, g := range v.Goals() {
-		sel, err := starling.StoredSelector(g.Deploy.Targets)
+		sel, err := starling.StoredSelector(g.Deploy.Placement())
 		last := err == nil && !g.Artifact.IsZero() && sel.Matches(new(drained.Node(s.replica.Region)))
 		for m := range v.Machines("") {
 			if !last {

@@ -28,6 +28,8 @@ func operations() []operation {
 		{"GET", "/v1/apps/{app}/endpoints", viewer}, {"GET", "/v1/ingress", viewer}, {"GET", "/v1/apps/{app}/written-files", viewer},
 		{"GET", "/v1/status/apps", viewer}, {"GET", "/v1/commits", viewer}, {"GET", "/v1/apps/{app}/repository", deployer},
 		{"GET", "/v1/apps/{app}/logs", viewer}, {"POST", "/v1/apps/{app}/run", deployer}, {"POST", "/v1/apps/{app}/clean", deployer},
+		{"GET", "/v1/apps/{app}/jobs", viewer}, {"GET", "/v1/apps/{app}/jobs/{job}/runs", viewer}, {"POST", "/v1/apps/{app}/jobs/{job}/runs", deployer},
+		{"GET", "/v1/apps/{app}/jobs/{job}/runs/{run}/output", viewer}, {"GET", "/v1/apps/{app}/pending-settings", viewer},
 		{"GET", "/v1/apps/{app}/environments", viewer}, {"POST", "/v1/apps/{app}/check", deployer},
 		{"GET", "/v1/deployments", viewer}, {"POST", "/v1/deployments", deployer},
 		{"GET", "/v1/deployments/{id}", viewer}, {"GET", "/v1/deployments/{id}/logs", viewer}, {"GET", "/v1/deployments/{id}/why", viewer},

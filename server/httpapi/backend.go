@@ -31,6 +31,7 @@ type Services struct {
 	Sinks     Sinks
 	Auditor   Auditor
 	AppIO     AppIO
+	Schedules Schedules
 }
 
 // State reads this server's copy of the region's state.

@@ -590,8 +590,9 @@ type allServices interface {
 	Sinks
 	Auditor
 	AppIO
+	Schedules
 }
 
 func servicesOf(b allServices) Services {
-	return Services{b, b, b, b, b, b, b, b, b, b, b, b, b, b, b, b}
+	return Services{b, b, b, b, b, b, b, b, b, b, b, b, b, b, b, b, b}
 }

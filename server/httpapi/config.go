@@ -127,6 +127,8 @@ func New(conf Config) http.Handler {
 	a.registerKeys()
 	a.registerSecrets()
 	a.registerRunning()
+	a.registerSchedules()
+	a.registerPendingSettings()
 	a.registerOpen()
 	a.serveOpenAPI()
 	a.registerPage()

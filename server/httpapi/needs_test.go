@@ -66,7 +66,7 @@ func TestEveryRouteWithEveryRoleAndAct(t *testing.T) {
 	t.Parallel()
 	const ofRegion = " drain-node cordon-node rotate-cell list-raft-peers transfer-leadership get-server-health force-leave"
 	opens := map[string]string{
-		"read": "", "change-targets": "", "list-secrets": "list-secrets", "run": "run-beside-app", "emergency": "emergency-deployment",
+		"read": "", "change-targets": "", "list-secrets": "list-secrets", "run": "run-beside-app start-job", "emergency": "emergency-deployment",
 		"deploy":      "submit submit-build register-artifact missing-chunks put-chunk restart-app stop-app start-app get-repository rollback-app cancel-deployment abort-deployment",
 		"change-spec": "create-app put-app apply-app check-app set-secret delete-secret",
 		"approve":     "approve-deployment pause-deployment resume-deployment promote-deployment",

@@ -46,7 +46,8 @@ func (a *api) registerRunning() {
 	register(a, route{
 		method: http.MethodPost, path: "/v1/apps/{app}/run", id: "run-beside-app",
 		summary: "Run a one-off command in an app's environment. The body is one line of JSON, optionally followed by raw standard input. The response is a stream of server-sent events: began {region, machine, deployment}, " +
-			"stdout and stderr {text} or {base64}, and ended {status, reason}. The command stops when the request ends",
+			"stdout and stderr {text} or {base64}, and ended {status, reason}. The command stops when the request ends. " +
+			"With terminal {type, size {rows, columns}}, standard input is lines of JSON: {keys} in base64, or {size}",
 		role: starling.ACLDeployer, place: atApp, stream: true, duplex: true, maxBytes: maxRunInputBytes,
 		demand: needsAct(starling.ActRun, byApp(rights.App.ToRun)),
 	}, a.runBeside)
@@ -134,7 +135,11 @@ func (a *api) runBeside(ctx context.Context, in *runWrite) (*huma.StreamResponse
 			return nil, err
 		}
 	}
-	a.noteCommand(ctx, a.AppIO.MaskedCommand(ctx, in.App, ask.Command))
+	command := a.AppIO.MaskedCommand(ctx, in.App, ask.Command)
+	if ask.Terminal != nil {
+		command = "in a terminal: " + command
+	}
+	a.noteCommand(ctx, command)
 	ctx, cancel := context.WithCancel(ctx)
 	read, err := a.AppIO.RunBeside(ctx, c.actor, in.App, *ask, stdin)
 	if err != nil {

@@ -1,17 +1,12 @@
 package notify
 
-import (
-	"slices"
-
-	"github.com/starlingdeploy/starling/pkg/starling"
-)
+import "github.com/starlingdeploy/starling/pkg/starling"
 
 // ForHealth returns a sink's message about a release that became unhealthy or was reverted after its deployment had ended,
 // or nil. Sinks for failed deployments get it too. A commit's status stays as it is.
 func ForHealth(k *starling.Sink, e *starling.Event, d *starling.Deployment) *Message {
 	notice := NoticeOf(e)
-	wanted := slices.Contains(k.Notices, notice) || slices.Contains(k.Notices, starling.Notice(starling.PhaseFailed))
-	if !wanted || ofCommits(k) || len(k.Apps) > 0 && !slices.Contains(k.Apps, e.App) {
+	if !wantsProblems(k, e, notice) {
 		return nil
 	}
 	m := messageOf(e, notice)

@@ -93,10 +93,10 @@ func (s *Service) Readiness(ctx context.Context, app string) ([]starling.Release
 		return nil, fmt.Errorf("app %.80q: %w", app, starling.ErrNotFound)
 	}
 	releases := v.JudgedReleases(app, s.replica.StateTime())
-	q := &rpc.ReadinessRequest{App: app, Targets: a.Deploy.Targets}
+	q := &rpc.ReadinessRequest{App: app, Targets: a.Deploy.Placement()}
 	g, running := v.Goal(app)
 	if running {
-		q.Targets = g.Deploy.Targets
+		q.Targets = g.Deploy.Placement()
 	}
 	for _, r := range releases {
 		if !slices.Contains(q.Artifacts, r.Artifact) && len(q.Artifacts) < rpc.MaxReadinessArtifacts {

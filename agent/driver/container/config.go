@@ -7,6 +7,7 @@ import (
 
 	"github.com/moby/profiles/seccomp"
 	"github.com/opencontainers/runtime-spec/specs-go"
+	"golang.org/x/term"
 )
 
 const defaultShmMB = 64 // as under Docker
@@ -25,6 +26,7 @@ type bind struct {
 
 func (o *order) process(argv, env []string) *specs.Process {
 	p := &specs.Process{User: o.User, Args: argv, Env: env, Cwd: o.WorkDir, Capabilities: &specs.LinuxCapabilities{Bounding: capabilities}}
+	p.Terminal = term.IsTerminal(0) // the runtime connects it to a terminal of the container
 	if o.User.UID == 0 {
 		p.Capabilities.Effective, p.Capabilities.Permitted = capabilities, capabilities
 	}

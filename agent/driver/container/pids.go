@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/term"
+
 	"github.com/starlingdeploy/starling/agent/proc"
 )
 
@@ -74,13 +76,15 @@ func skipPIDsBelow(next int) error {
 	return nil
 }
 
-// startWithFixedPID starts a session leader, as a container's program is without an init.
+// startWithFixedPID starts a session leader, as a container's program is without an init. With a terminal, the program
+// stays in the init's session, which has that, and becomes its foreground job.
 func startWithFixedPID(file string, argv, env []string) (int, error) {
 	reserveThreads()
 	if err := skipPIDsBelow(programPID); err != nil {
 		return 0, err
 	}
-	return syscall.ForkExec(file, argv, &syscall.ProcAttr{Env: env, Files: []uintptr{0, 1, 2}, Sys: &syscall.SysProcAttr{Setsid: true}})
+	terminal := term.IsTerminal(0)
+	return syscall.ForkExec(file, argv, &syscall.ProcAttr{Env: env, Files: []uintptr{0, 1, 2}, Sys: &syscall.SysProcAttr{Setsid: !terminal, Foreground: terminal}})
 }
 
 // awaitProgram waits until a launcher's container runs its program, so that a health check cannot take the program's ID.

@@ -1,6 +1,7 @@
 package native
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -66,12 +67,14 @@ func (d *Driver) Adopt(ctx context.Context, spec *driver.Spec) (driver.Instance,
 	return g, nil
 }
 
-// sortKept separates the processes of the release, by part, from all others.
+// sortKept separates the processes of the release, by part, from all others. Of two for one part, the later one has replaced the other.
 func sortKept(found []proc.Kept, spec *driver.Spec) (held map[string]proc.Kept, others []proc.Kept) {
 	held = map[string]proc.Kept{}
-	for _, k := range found {
+	since := cmp.Or(spec.Since, spec.Goal.Generation)
+	laterFirst := func(a, b proc.Kept) int { return b.Release.Generation.Compare(a.Release.Generation) }
+	for _, k := range slices.SortedStableFunc(slices.Values(found), laterFirst) {
 		r := k.Release
-		if r.Artifact == spec.Goal.Artifact && (r.Generation == spec.Goal.Generation || r.Generation == spec.Since) && held[r.Part].Process == nil &&
+		if r.Artifact == spec.Goal.Artifact && r.Generation.Compare(since) >= 0 && r.Generation.Compare(spec.Goal.Generation) <= 0 && held[r.Part].Process == nil &&
 			slices.ContainsFunc(spec.Parts, func(p driver.Part) bool { return p.Name == r.Part }) {
 			held[r.Part] = k
 		} else {

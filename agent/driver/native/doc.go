@@ -3,7 +3,7 @@
 //   - driver.go: Start and Cleanup. adopt.go: after a restart of the agent, also in the middle of a switch.
 //   - group.go: all processes of a release. member.go: one process and its ports. service.go: its supervision.
 //     check.go: its health check. stop.go: draining and stopping it. causes.go: why it may have failed.
-//   - replace.go: the steps of a switch with overlap. overlap.go: which processes may overlap.
+//   - replace.go: the steps of a switch with overlap. overlap.go: which processes may overlap. unchanged.go: which keep running.
 //     conflicts.go: what a running process holds that a second copy could not share.
 //     current.go: a new process that reaches the previous release's files. revert.go: a switch away from a failed release.
 //   - proxies.go: the routes of switch = "proxy". readiness.go: which processes get clients.

@@ -43,6 +43,8 @@ type member struct {
 	listens []uint16       // the ports that it is told to listen on
 	checked uint16         // the one of listens at which the agent itself checks it, or 0
 
+	copyPorts atomic.Pointer[map[string]int] // see driver.Part; they change with the count
+
 	mustListen bool // on $PORT, although it has no health check; see succeedsServer
 
 	joins []uint16 // the ones of listens on which the previous release listened when it started
@@ -114,6 +116,7 @@ func (d *Driver) startMember(spec *driver.Spec, part driver.Part, how startOptio
 	if held.Process == nil {
 		d.Requests().Launching()
 	}
+	m.copyPorts.Store(&part.CopyPorts)
 	m.gated.Store(how.gated)
 	m.sharing.Store(how.sharing && !isProxied(&part))
 	if s := how.shared[part.Name]; s != nil {

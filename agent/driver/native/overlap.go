@@ -17,12 +17,15 @@ type overlapPlan struct {
 	drained members // the others: these stop when the new release has taken over
 }
 
-// planOverlap fails with driver.ErrStopFirst if the whole previous release has to stop first.
-func (d *Driver) planOverlap(old *group, spec *driver.Spec) (*overlapPlan, error) {
+// planOverlap fails with driver.ErrStopFirst if the whole previous release has to stop first. The plan omits the processes in kept.
+func (d *Driver) planOverlap(old *group, kept members, spec *driver.Spec) (*overlapPlan, error) {
 	plan := &overlapPlan{shared: map[string]*sharedPort{}}
 	var serving members
 	var obstacle error
 	for _, p := range spec.Parts {
+		if slices.ContainsFunc(kept, func(m *member) bool { return m.part.Name == p.Name }) {
+			continue
+		}
 		rivals := old.where(func(m *member) bool {
 			return m.part.Process == p.Process || intersect(publicPorts(&m.part), publicPorts(&p))
 		})
@@ -42,7 +45,7 @@ func (d *Driver) planOverlap(old *group, spec *driver.Spec) (*overlapPlan, error
 		}
 		plan.after, plan.stopped = append(plan.after, p), append(plan.stopped, rivals...)
 	}
-	if len(plan.beside) == 0 || slices.ContainsFunc(serving, func(m *member) bool { return slices.Contains(plan.stopped, m) }) {
+	if len(plan.beside)+len(kept) == 0 || slices.ContainsFunc(serving, func(m *member) bool { return slices.Contains(plan.stopped, m) }) {
 		return nil, fmt.Errorf("%w: %w", driver.ErrStopFirst, obstacle)
 	}
 	stopped := plan.stopped

@@ -249,8 +249,8 @@ func (s *proxies) routesFor(public *publicPort) (_ proxy.Routes, release *starli
 			if address := m.restartAddress(name); state == expected && address != "" {
 				restarting = append(restarting, address)
 			}
-			if own := m.part.CopyPorts[name]; own != 0 {
-				copies[own] = addresses[name]
+			if own := m.copyPorts.Load(); own != nil && (*own)[name] != 0 {
+				copies[(*own)[name]] = addresses[name]
 			}
 		}
 	}

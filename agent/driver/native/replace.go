@@ -20,7 +20,8 @@ type replacement struct {
 	driver    *Driver
 	spec      *driver.Spec
 	handover  driver.Handover
-	old, next *group
+	old, next *group        // both without kept
+	kept      members       // of the previous release: the unchanged processes, which keep running
 	gated     members       // of next: the processes of beside
 	replacing bool          // the processes in stopped were stopped
 	turned    bool          // next may have clients
@@ -40,14 +41,18 @@ func (d *Driver) Replace(ctx context.Context, old driver.Instance, spec *driver.
 		}
 	}
 	d.noteServed(previous.members)
-	plan, err := d.planOverlap(previous, spec)
+	kept := previous.unchangedIn(spec)
+	changed := &group{driver: d, members: previous.where(func(m *member) bool { return !slices.Contains(kept, m) })}
+	plan, err := d.planOverlap(changed, kept, spec)
 	if err != nil {
 		return nil, err
 	}
+	defer func() { previous.members = changed.with(kept) }() // undo may have restarted some
 	for promoteFirst := false; ; promoteFirst = true {
-		r := &replacement{overlapPlan: plan, driver: d, spec: spec, handover: h, old: previous, next: &group{driver: d}}
+		r := &replacement{overlapPlan: plan, driver: d, spec: spec, handover: h, old: changed, kept: kept, next: &group{driver: d}}
 		err := r.takeOver(ctx, promoteFirst)
 		if err == nil || r.turned && h.KeepsNext(ctx) && r.keepInterrupted() {
+			r.takeOverKept()
 			spec.Switched(r.next.Conditions())
 			r.finish()
 			return r.next, err
@@ -65,7 +70,7 @@ func (d *Driver) Replace(ctx context.Context, old driver.Instance, spec *driver.
 // takeOver returns nil once the switch is committed.
 func (r *replacement) takeOver(ctx context.Context, promoteFirst bool) (err error) {
 	r.setRetiring(true)
-	if previous := r.old.members[0].spec.Dir; promoteFirst {
+	if previous := r.old.with(r.kept)[0].spec.Dir; promoteFirst {
 		err = r.promote()
 	} else if previous != r.spec.Dir && r.spec.Launcher == nil {
 		r.current, err = watchCurrent(r.driver.conf.CurrentLink, previous)
@@ -228,7 +233,7 @@ func (r *replacement) replaceStopped(ctx context.Context) error {
 	}
 	r.replacing = true
 	r.driver.stopFor(r.spec.Patience, r.stopped, r.spec.Previous, &r.spec.Goal.Deploy)
-	if err := r.driver.preparePorts(r.after, r.drained, r.gated); err != nil {
+	if err := r.driver.preparePorts(r.after, r.drained, r.gated, r.kept); err != nil {
 		return err
 	}
 	if err := r.promote(); err != nil {
@@ -302,11 +307,11 @@ func (r *replacement) undo() error {
 	}
 	r.setRetiring(false)
 	if !r.replacing {
-		return errors.Join(err, r.demote(), r.driver.preparePorts(nil, r.old.members))
+		return errors.Join(err, r.demote(), r.driver.preparePorts(nil, r.old.members, r.kept))
 	}
 	r.driver.stopFor(r.spec.Patience, r.ungated(), &r.spec.Goal.Deploy, r.spec.Previous)
 	r.old.members = slices.Clone(r.drained)
-	err = errors.Join(err, r.demote(), r.driver.preparePorts(r.stopped.parts(), r.drained))
+	err = errors.Join(err, r.demote(), r.driver.preparePorts(r.stopped.parts(), r.drained, r.kept))
 	for _, m := range r.stopped {
 		err = errors.Join(err, r.old.start(m.spec, []driver.Part{m.part}, startOptions{accepted: true}))
 	}

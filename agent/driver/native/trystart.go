@@ -15,7 +15,7 @@ func (d *Driver) TryStart(ctx context.Context, running driver.Instance, spec *dr
 	if !ours {
 		return driver.ErrStopFirst
 	}
-	plan, err := d.planOverlap(old, spec)
+	plan, err := d.planOverlap(old, nil, spec)
 	if err != nil {
 		return fmt.Errorf("%w: %w", driver.ErrStopFirst, err)
 	}

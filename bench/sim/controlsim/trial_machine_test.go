@@ -2,6 +2,7 @@ package controlsim_test
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -109,7 +110,7 @@ func (m *supervisor) tick() {
 		m.tickedAt = now
 		m.app.Tick()
 	}
-	if o := m.Observe(); o != m.published || now.Sub(m.publishedAt) >= reportRefresh {
+	if o := m.Observe(); !reflect.DeepEqual(o, m.published) || now.Sub(m.publishedAt) >= reportRefresh {
 		m.published, m.publishedAt = o, now
 		m.app.Publish()
 	}

@@ -26,13 +26,14 @@ var decisions = map[string]struct {
 	"DeploySpec": {
 		warned:   "Hosts Restart StopSignal StopTimeout Env EnvFor Secrets SecretFiles Port Ports Drain Switch ListenAddress Proxy StopScope Architectures Limits",
 		refused:  "Run SystemdUnit Logs ListenFDs User Health Sticky Assets WithdrawAssets",
-		applies:  "Targets Processes Alone DeregisterDelay Defaults Container Provenance Deadline Keep Hooks Strategy",
+		applies:  "Targets Processes Jobs Alone DeregisterDelay Defaults Container Provenance Deadline Keep Hooks Strategy",
 		internal: "SecretVersions DollarEscapes RecordedDefaults Upgrade Attestation",
 	},
 	"Process": {
 		warned: "Hosts Env Port Ports StopTimeout StopScope", refused: "ListenFDs ListenAddress Proxy Switch",
-		applies: "Run Count Health Drain Alone Restart StopSignal Limits",
+		applies: "Run Count Targets Health Drain Alone Restart StopSignal Limits",
 	},
+	"ScheduledJob":     {applies: "Schedule TimeZone Run Timeout Process"},
 	"EnvFor":           {warned: "Env", applies: "Targets"},
 	"Health":           {warned: "Deadline", refused: "HTTP TCP Exec Headers RestartAfter", applies: "Interval Timeout HealthyAfter"},
 	"Restart":          {warned: "Attempts", refused: "Mode", applies: "Interval Delay MaxDelay"},

@@ -49,6 +49,8 @@ type AppState struct {
 	Deployment string `json:"deployment,omitempty"` // the deployment whose release is running; empty: none
 	Well       bool   `json:"well,omitempty"`
 	Reason     string `json:"reason,omitempty"` // why Well is false
+	// Jobs are the scheduled jobs that it can start.
+	Jobs []string `json:"jobs,omitempty"`
 	// SeparatesApps is set if the machine omits output from before the request's AppRef.Deleted.
 	SeparatesApps bool `json:"separates_apps,omitempty"`
 	// Written answers WrittenBefore. It is nil if there are no such files.
@@ -73,9 +75,12 @@ type OutputPart struct {
 	Masked bool `json:"masked,omitempty"`
 }
 
-// AppMachines queries a region's leader for the machines that run an app, or only for machine if that is not empty.
-func (c *Client) AppMachines(ctx context.Context, app, machine string) (AppMachines, error) {
+// AppMachines queries a region's leader for the machines that run an app or a process, or only for machine if that is not empty.
+func (c *Client) AppMachines(ctx context.Context, app, process, machine string) (AppMachines, error) {
 	q := url.Values{"app": {app}}
+	if process != "" {
+		q.Set("process", process)
+	}
 	if machine != "" {
 		q.Set("machine", machine)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/hcl/v2"
 
+	"github.com/starlingdeploy/starling/internal/config/cron"
 	"github.com/starlingdeploy/starling/internal/config/hclfile"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -79,6 +80,7 @@ type deployBlock struct {
 	Keep     int      `hcl:"keep,optional"`
 
 	Processes []processBlock `hcl:"process,block"`
+	Jobs      []jobBlock     `hcl:"job,block"`
 
 	Env       map[string]string `hcl:"env,optional"`
 	EnvFor    []envForBlock     `hcl:"env_for,block"`
@@ -259,7 +261,7 @@ func (b *appBlock) app() (starling.App, error) {
 	}
 	app.Complete()
 	app.Deploy.Targets = starling.CommonTargets(app.Deploy.Targets) // as servers keep it
-	err := app.Admit()
+	err := cmp.Or(app.Admit(), cron.Check(&app.Deploy))
 	return app, err
 }
 
@@ -271,7 +273,7 @@ func (b *deployBlock) spec(d *durations) starling.DeploySpec {
 	b.running(&out, d)
 	b.surroundings(&out, d)
 	out.Health = b.Health.health("deploy.health", d)
-	out.Processes = processesOf(b.Processes, d)
+	out.Processes, out.Jobs = processesOf(b.Processes, d), jobsOf(b.Jobs, d)
 	if p := b.Provenance; p != nil {
 		out.Provenance = &starling.ProvenanceDemand{Required: true, Signers: p.Signers, BuiltFor: p.BuiltFor}
 	}

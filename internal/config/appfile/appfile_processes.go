@@ -9,6 +9,7 @@ type processBlock struct {
 	Name      string            `hcl:"name,label"`
 	Run       []string          `hcl:"run,optional"`
 	Count     int               `hcl:"count,optional"`
+	Targets   string            `hcl:"targets,optional"`
 	Env       map[string]string `hcl:"env,optional"`
 	Port      int               `hcl:"port,optional"`
 	Ports     map[string]int    `hcl:"ports,optional"`
@@ -40,7 +41,7 @@ func processesOf(blocks []processBlock, d *durations) map[string]starling.Proces
 			d.errs = append(d.errs, starling.Invalidf("deploy.process", "%.40q has two blocks: rename one", b.Name))
 		}
 		out[b.Name] = starling.Process{
-			Run: b.Run, Count: b.Count, Env: b.Env, Port: b.Port, Ports: b.Ports, Hosts: b.Hosts, Alone: b.Alone, ListenFDs: b.ListenFDs, StopSignal: b.StopSignal,
+			Run: b.Run, Count: b.Count, Targets: b.Targets, Env: b.Env, Port: b.Port, Ports: b.Ports, Hosts: b.Hosts, Alone: b.Alone, ListenFDs: b.ListenFDs, StopSignal: b.StopSignal,
 			Drain:       d.read(field+".drain", b.Drain),
 			StopTimeout: d.read(field+".stop_timeout", b.StopTimeout),
 			Restart:     b.Restart.restart(field+".restart", d),

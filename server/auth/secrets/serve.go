@@ -92,7 +92,7 @@ func mayRead(v raftfsm.View, region, name string, want *rpc.SecretVersions) bool
 	}
 	node := &starling.Node{Name: m.Name, Region: region, Zone: m.Zone, Rack: m.Rack, Tags: m.Tags}
 	target := func(d *starling.DeploySpec) bool {
-		sel, err := starling.StoredSelector(d.Targets)
+		sel, err := starling.StoredSelector(d.Placement())
 		return err == nil && sel.Matches(node)
 	}
 	g, ok := v.Goal(want.App)

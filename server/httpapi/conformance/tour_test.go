@@ -193,7 +193,7 @@ func (c caller) oneWins(line, body, condition string) {
 func (r *tour) shop(strategy string) {
 	r.do(200, "PUT /v1/apps/shop", fmt.Sprintf(`{"source":{"git":%q,"branch":"main"},"build":{"command":["grep","good","version"],"output":"version"},
 		"environment":{"family":"shop","name":"staging","order":1},
-		"deploy":{"run":["sh","-c","echo serving; exec sleep 1000"],"health":{"exec":["true"],"interval":"100ms","timeout":"30s","healthy_after":"100ms"},
+		"deploy":{"run":["sh","-c","echo serving; exec sleep 1000"],"job":{"report":{"schedule":"0 0 29 2 *","run":["echo","reported"]}},"health":{"exec":["true"],"interval":"100ms","timeout":"30s","healthy_after":"100ms"},
 		"strategy":{%s}}}`, r.repo, strategy))
 }
 
@@ -299,6 +299,11 @@ func (r *tour) streams() {
 	r.repeat(func(x exchange) bool { return strings.Contains(x.body, "serving") }, "GET /v1/apps/shop/logs", "", asEvents)
 	r.do(200, "GET /v1/apps/shop/written-files", "")
 	r.do(200, "POST /v1/apps/shop/clean", "")
+	r.do(200, "GET /v1/apps/shop/pending-settings", "")
+	run := r.repeat(func(x exchange) bool { return strings.Contains(x.body, `"running"`) }, "POST /v1/apps/shop/jobs/report/runs", "").field("id")
+	r.await("GET /v1/apps/shop/jobs/report/runs", "", "succeeded")
+	r.await("GET /v1/apps/shop/jobs", "", "succeeded")
+	r.await("GET /v1/apps/shop/jobs/report/runs/"+run+"/output", "", "reported")
 	r.do(200, "POST /v1/apps/shop/run", `{"command":["sh","-c","cat; echo oh >&2"]}`+"\n\xff", asBytes)
 }
 

@@ -103,6 +103,9 @@ func (s *Service) Sinks() []starling.SinkStatus {
 // message is what a sink is to be told of an event, nil if nothing. Events of other homes'
 // deployments are told there.
 func (s *Service) message(v raftfsm.View, k *starling.Sink, e *starling.Event) *notify.Message {
+	if e.Type == starling.EventJobFailed {
+		return notify.ForJob(k, e)
+	}
 	if e.Deployment == "" || e.Region != s.replica.Region || notify.NoticeOf(e) == "" {
 		return nil
 	}
