@@ -58,14 +58,13 @@ func TestFirstAppInAMonorepo(t *testing.T) {
 	r.commit(map[string]string{"apps/blog/a": "2"})
 	deploy(true)
 	r.commit(map[string]string{"apps/shop/starling.hcl": strings.Replace(applied, `# secrets = ["DATABASE_URL"]`, `secrets = ["GREETING"]`, 1)})
-	if out := deploy(false); !strings.Contains(out, "starling.hcl differs from the applied app in deploy.secrets") {
-		t.Errorf("no warning:\n%s", out)
-	}
+	deploy(false, "--no-apply")
 	inShop("starling.hcl differs from the applied app", "plan", "shop")
 
 	inShop(`(?s)skipped EMPTY.*GREETING +\d`, "secret", "import", "shop", testenv.WriteFile(t, ".env", "export GREETING='hello there'\r\nEMPTY=\r\n"))
-	inShop("revision", "app", "apply", "starling.hcl")
-	deploy(true)
+	if out := deploy(true, "--apply"); !strings.Contains(out, "deploy.secrets") {
+		t.Errorf("the difference is not shown:\n%s", out)
+	}
 	inShop(`^11\n`, "run", "shop", "--", "sh", "-c", "echo ${#GREETING}")
 }
 

@@ -40,7 +40,6 @@ var recipeProjects = []struct {
 	{heading: "PHP", create: `cp ../recipe.apache apache.conf; echo '{}' >composer.json; mkdir public; echo 'p {}' >public/a.css
 		echo '<?php require "../vendor/autoload.php"; echo "Hello from " . $_SERVER["REQUEST_URI"] . " to " . $_SERVER["HTTP_AUTHORIZATION"];' >public/index.php`,
 		answers: map[string]string{"/cart": "Hello from /cart to Bearer ann", "/a.css": "p {}"}},
-	{heading: "A scheduled job", create: `printf '#!/bin/sh\necho sent; exit 1\n' >report; chmod +x report`, logs: "sent\nsent\n"},
 	{heading: "Secrets from an outside manager", create: `printf '#!/bin/sh\necho "length ${#DATABASE_URL}"; exec sleep 1000\n' >server; chmod +x server
 		gpg --batch --passphrase '' --quick-generate-key t@starling.example future-default; pass init t@starling.example
 		echo DATABASE_URL=postgres://db | pass insert --multiline shop/production`, logs: "length 13"},
@@ -57,7 +56,7 @@ func TestRecipes(t *testing.T) {
 			_, section, _ := strings.Cut(textOf(t, "../docs/recipes.md"), "\n## "+r.heading+"\n")
 			section, _, _ = strings.Cut(section, "\n## ")
 			const authorities = "/etc/ssl/certs/ca-certificates.crt" // Node.js ignores them by default
-			local := strings.NewReplacer("https://git.example/shop.git", n.home+"/project", "web-1", "r1-machine-1", "3600", "2",
+			local := strings.NewReplacer("https://git.example/shop.git", n.home+"/project", "web-1", "r1-machine-1",
 				"-m venv", "-m venv --system-site-packages", // Debian's packages satisfy the requirements
 				"network = true", fmt.Sprintf("network = true\nenv = { NODE_EXTRA_CA_CERTS = %q, NEXT_TELEMETRY_DISABLED = \"1\" }", authorities),
 				"deploy {", "deploy {\ndrain = \"100ms\"")

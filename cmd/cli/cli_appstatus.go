@@ -66,10 +66,8 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 		defer showWrittenFiles(cmd, c, app)
 	}
 	showWithoutVisitors(cmd, c, &s)
-	var pending view.Undeployed
-	if writesToTerminal(cmd.OutOrStdout()) {
-		pending = findUndeployed(cmd.Context(), c, &s)
-	}
+	pending := findUndeployed(cmd.Context(), c, &s)
+	err = errors.Join(err, showJobsOf(cmd, c, &s))
 	return errors.Join(err, showImageWarnings(cmd, c, s.Release), showAilments(cmd, c, func(x *starling.Ailment) bool {
 		if pending.Secrets != nil { // an earlier release would have outdated values too
 			x.Rollback = ""

@@ -33,6 +33,7 @@ func deployCommand() *cobra.Command {
 	var sub starling.Submission
 	var artifact string
 	var detach, current bool
+	var settings localSettings
 	c := apiCommand("deploy [APP]", "Deploy a commit, an image or an artifact and wait for the result", exactArgs(1),
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) error {
 			sub.App = args[0]
@@ -55,10 +56,8 @@ func deployCommand() *cobra.Command {
 					return usageError{err}
 				}
 			}
-			if mayOfferApply(cmd) {
-				if err := offerApply(cmd, c, sub.App); err != nil {
-					return err
-				}
+			if err := settings.settle(cmd, c, a, sub.App); err != nil {
+				return err
 			}
 			if sub.IdempotencyKey == "" {
 				sub.IdempotencyKey = rand.Text() // so that our own retries never deploy twice
@@ -68,16 +67,17 @@ func deployCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			local := unappliedChanges(cmd.Context(), c, sub.App)
+			var local []string
 			if !current {
-				local = append(local, uncommittedChanges(cmd.Context(), sub.SHA, sub.Ref)...)
+				local = uncommittedChanges(cmd.Context(), sub.SHA, sub.Ref)
 			}
 			if err := printWarnings(notesOf(cmd), append(d.Warnings, local...)); err != nil {
 				return err
 			}
 			return follow(cmd, c, a, d, after, detach)
 		})
-	c.Long = c.Short + ".\n\nWithout APP, it deploys the app of ./starling.hcl. On a terminal, it then offers to apply that file first if it has changed."
+	c.Long = c.Short + ".\n\nWithout APP, it deploys the app of ./starling.hcl. " + localSettingsHelp
+	settings.addFlags(c)
 	f := c.Flags()
 	f.BoolVar(&sub.AllowEmpty, "stop-all", false, "allow changed targets to stop the app on every machine that runs it")
 	f.StringVar(&sub.SHA, "sha", "", "commit to build (default: HEAD of the repository in this directory)")
@@ -121,7 +121,7 @@ const (
 )
 
 // submitWithRetry repeats a submission while no server answers. The idempotency key in the request makes that safe.
-func submitWithRetry(cmd *cobra.Command, a *apiFlags, submit func(context.Context) (*starling.Deployment, error)) (*starling.Deployment, error) {
+func submitWithRetry[T any](cmd *cobra.Command, a *apiFlags, submit func(context.Context) (*T, error)) (*T, error) {
 	ctx := cmd.Context()
 	if ctx.Err() != nil {
 		return nil, &exitError{exitInterrupted, "interrupted: nothing was submitted"}

@@ -18,6 +18,7 @@ func promoteCommand() *cobra.Command {
 	var sub starling.Submission
 	var artifact string
 	var detach, all bool
+	var settings localSettings
 	c := apiCommand("promote [APP] FROM TO | ID", "Promote a release to another environment, or start a deployment's next wave now", promoteArgs,
 		func(cmd *cobra.Command, c *client.Client, a *apiFlags, args []string) (err error) {
 			ctx := cmd.Context()
@@ -28,6 +29,9 @@ func promoteCommand() *cobra.Command {
 				return usageError{fmt.Errorf("--artifact: %w", err)}
 			}
 			if sub.App, err = appOfEnvironment(ctx, c, args[0], args[2]); err != nil {
+				return err
+			}
+			if err := settings.settle(cmd, c, a, sub.App); err != nil {
 				return err
 			}
 			sub.PromoteFrom, sub.IdempotencyKey = args[1], cmp.Or(sub.IdempotencyKey, rand.Text())
@@ -42,6 +46,8 @@ func promoteCommand() *cobra.Command {
 			}
 			return follow(cmd, c, a, d, after, detach)
 		})
+	c.Long = c.Short + ".\n\n" + localSettingsHelp
+	settings.addFlags(c)
 	f := c.Flags()
 	f.BoolVar(&all, "all", false, "for a deployment: skip all remaining waves")
 	f.BoolVar(&sub.IgnoreFreeze, "ignore-freeze", false, "continue despite freeze windows; your name is recorded")
@@ -57,7 +63,7 @@ func promoteCommand() *cobra.Command {
 
 func promoteArgs(cmd *cobra.Command, args []string) error {
 	const forms = "starling promote APP FROM TO for a release, starling promote ID for a deployment's next wave"
-	others := map[int][]string{1: {"sha", "artifact", "priority", "idempotency-key", "detach", "skip-unreachable"}, 3: {"all"}}[len(args)]
+	others := map[int][]string{1: {"sha", "artifact", "priority", "idempotency-key", "detach", "skip-unreachable", "apply", "no-apply"}, 3: {"all"}}[len(args)]
 	if others == nil {
 		return &exitError{exitUsage, fmt.Sprintf("expected 1 or 3 arguments, got %d: %s", len(args), forms)}
 	}

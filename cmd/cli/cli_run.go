@@ -20,7 +20,7 @@ const exitNotRun = 125
 func runCommand() *cobra.Command {
 	var ask starling.RunRequest
 	var timeout time.Duration
-	var stdin bool
+	var stdin, terminal bool
 	c := apiCommand("run [APP] -- COMMAND [ARGUMENT]...", "Run a one-off command in an app's environment, on one of its machines", appAndCommand,
 		func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
 			ask.Command, ask.Timeout = args[1:], starling.Duration(timeout)
@@ -32,7 +32,15 @@ func runCommand() *cobra.Command {
 				in = cmd.InOrStdin()
 			}
 			out := &binaryWatch{Writer: cmd.OutOrStdout()}
+			restore := func() {}
+			if terminal {
+				var err error
+				if ask.Terminal, in, restore, err = lendTerminal(cmd); err != nil {
+					return err
+				}
+			}
 			ended, err := c.Run(cmd.Context(), args[0], ask, in, out, cmd.ErrOrStderr())
+			restore()
 			switch {
 			case cmd.Context().Err() != nil:
 				return &exitError{exitInterrupted, ""}
@@ -54,6 +62,7 @@ func runCommand() *cobra.Command {
 	c.Long = "Runs a command in the running release's directory, as its user, with its variables, secrets and limits. Standard output and standard error " +
 		"stay separate. starling run exits with the status of the command, or 125 if no machine could run it. The command is stopped by Ctrl-C, a lost connection or a new release.\n\n" +
 		"Secrets in the output are replaced with ***. If that changes binary output, or output that is saved to a file, starling run exits with 1.\n\n" +
+		"With -t the command gets a terminal, and Ctrl-C goes to it: starling run shop -t -- python manage.py shell.\n\n" +
 		"The command does not run in a shell. For variables, pipes or globs, start one: starling run shop -- sh -c 'echo $PORT'."
 	c.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return &exitError{exitUsage, err.Error() + "; put the command and its flags after --: " + cmd.UseLine()}
@@ -63,6 +72,7 @@ func runCommand() *cobra.Command {
 	c.Flags().StringVar(&ask.Region, "region", "", "on a machine of this region")
 	c.Flags().DurationVar(&timeout, "timeout", 0, "stop it after this time (default: one day)")
 	c.Flags().BoolVarP(&stdin, "stdin", "i", false, "pass standard input on to the command")
+	c.Flags().BoolVarP(&terminal, "tty", "t", false, "give the command a terminal, for a console; implies --stdin")
 	return c
 }
 

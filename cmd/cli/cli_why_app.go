@@ -119,7 +119,7 @@ func findTargeted(ctx context.Context, c *client.Client, app *starling.AppStatus
 	if err != nil {
 		return nil
 	}
-	selector, err := starling.StoredSelector(d.Spec.Deploy.Targets)
+	selector, err := starling.StoredSelector(d.Spec.Deploy.Placement())
 	if err != nil {
 		return nil
 	}

@@ -27,7 +27,7 @@ func groupCommands(root *cobra.Command) {
 	for _, g := range []struct{ title, commands string }{
 		{"Get started", "dev init login logout"},
 		{"Deploy", "app build deploy plan promote rollback secret"},
-		{"Inspect apps", "history logs run status why"},
+		{"Inspect apps", "history job logs run status why"},
 		{"Control a deployment", "abort approve cancel pause resume"},
 		{"Artifacts and integrations", "artifact notify webhook"},
 		{"Operate a cluster", "agent cell cluster doctor node operator region server"},

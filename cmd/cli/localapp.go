@@ -6,15 +6,12 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/cmd/cli/view"
-	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -27,10 +24,10 @@ func commandName(cmd *cobra.Command) string {
 // app stop and app delete are absent on purpose: the wrong directory must not cause an outage.
 func omitsApp(cmd *cobra.Command, args []string) bool {
 	switch commandName(cmd) {
-	case "deploy", "build", "plan", "rollback", "logs", "why", "secret list", "app show", "app releases", "app builds",
+	case "deploy", "build", "plan", "rollback", "logs", "why", "job list", "secret list", "app show", "app releases", "app builds",
 		"app environments", "app endpoints", "app restart", "app start", "app quota show", "app quota set":
 		return len(args) == 0
-	case "secret set", "secret import", "secret delete", "app move":
+	case "secret set", "secret import", "secret delete", "app move", "job run", "job runs", "job logs":
 		return len(args) == 1
 	case "promote":
 		return len(args) == 2
@@ -114,69 +111,6 @@ func readAppFile(ctx context.Context, path string) (text []byte, apps []starling
 		apps, err = parseApps(ctx, path, text)
 	}
 	return text, apps, err
-}
-
-// unappliedChanges warns if the app file in this directory, or at the root of its repository, differs from what the
-// cluster has. It is advice only: a file or server that cannot be read gives no warning.
-func unappliedChanges(ctx context.Context, c *client.Client, name string) []string {
-	paths := []string{appFileName, filepath.Join(gitOutput(ctx, ".", "rev-parse", "--show-cdup"), appFileName)}
-	for _, path := range slices.Compact(paths) {
-		_, apps, err := readAppFile(ctx, path)
-		i := slices.IndexFunc(apps, func(a starling.App) bool { return a.Name == name })
-		if err != nil || i < 0 {
-			continue
-		}
-		_, changes, err := readRevision(ctx, c, &apps[i])
-		if err != nil || len(changes) == 0 {
-			return nil
-		}
-		return []string{fmt.Sprintf("%s differs from the applied app in %s%s; this deployment uses the applied settings. To change them, run: starling app apply %s",
-			path, changes[0].Field, view.AndMore(len(changes)-1), path)}
-	}
-	return nil
-}
-
-// mayOfferApply is false if the command line names the app. Released versions ask nothing then, and
-// scripts under `ssh -t` or `docker run -it` would wait for an answer forever.
-func mayOfferApply(cmd *cobra.Command) bool {
-	return cmd.Flags().NArg() == 0 && !flagIsTrue(cmd, "json") && terminalOf(cmd.InOrStdin()) != nil && writesToTerminal(cmd.ErrOrStderr())
-}
-
-// offerApply shows how this directory's app file differs from the applied app, and applies it if the user agrees.
-func offerApply(cmd *cobra.Command, c *client.Client, name string) error {
-	ctx, w := cmd.Context(), cmd.ErrOrStderr()
-	src, apps, err := readAppFile(ctx, appFileName)
-	i := slices.IndexFunc(apps, func(a starling.App) bool { return a.Name == name })
-	if i < 0 {
-		return err
-	}
-	app := apps[i]
-	revision, changes, err := readRevision(ctx, c, &app)
-	if errors.Is(err, starling.ErrUnavailable) || errors.Is(err, starling.ErrForbidden) {
-		return nil // the submission retries, and needs another permission
-	} else if err != nil {
-		return err
-	}
-	creates := *revision == 0
-	question := fmt.Sprintf("%s differs from the applied app %s:\n%sapply it before deploying?", appFileName, name, styleOf(w).Changes(changes))
-	if creates {
-		question = fmt.Sprintf("app %s does not exist yet; create it from %s?", name, appFileName)
-	} else if len(changes) == 0 {
-		return nil
-	}
-	if yes, err := askYesNo(w, cmdline.Stdin(cmd), question); ctx.Err() != nil {
-		return &exitError{exitInterrupted, "interrupted: nothing was submitted"}
-	} else if !yes {
-		return err
-	}
-	if err := checkNoOrphanedApps(ctx, c, appFileName, apps, blockOf(&app)); err != nil {
-		return err
-	}
-	applied, err := c.ApplyApp(ctx, app, revision)
-	if err != nil {
-		return fmt.Errorf("app %s: %w", name, explainMissingCredentials(&app, err))
-	}
-	return errors.Join(printApplied(w, &apiFlags{}, applied, nil), warnOfApplied(cmd, c, app, applied, changes), printZeroWarnings(cmd, appFileName, src))
 }
 
 // uncommittedChanges warns of changed and untracked files if the deployment is of the commit or branch that is checked

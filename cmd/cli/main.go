@@ -114,7 +114,7 @@ func newRoot() *cobra.Command {
 	})
 	root.AddCommand(
 		agentCommand(), clusterCommand(), doctorCommand(), devCommand(), manCommand(), versionCommand(), loginCommand(), logoutCommand(),
-		initCommand(), appCommand(), buildCommand(), deployCommand(), statusCommand(), whyCommand(), logsCommand(), runCommand(), serveCommand(), rollbackCommand(),
+		initCommand(), appCommand(), buildCommand(), deployCommand(), statusCommand(), whyCommand(), logsCommand(), runCommand(), jobCommand(), serveCommand(), rollbackCommand(),
 		actionCommand(starling.ActionCancel, "Cancel a deployment; machines return to the previous release"),
 		planCommand(), approveCommand(), historyCommand(), auditCommand(),
 		actionCommand(starling.ActionPause, "Pause a rollout at its current wave"),

@@ -90,7 +90,7 @@ func TestOutputWarnsOfUncommittedChanges(t *testing.T) {
 	const commit = "git add . && git -c user.name=a -c user.email=a@example.com -c commit.gpgSign=false commit -qm x"
 	for _, c := range []struct{ script, flag, want string }{
 		{"git init -q && echo 1 >page && " + commit, "", ""},
-		{"touch starling.hcl", "", ""},
+		{`echo 'app "other" {}' >starling.hcl`, "", ""},
 		{"echo 2 >page", "", "(page)"},
 		{"touch 'z z'", "", "(page and 1 more)"},
 		{"true", "--ref=v1", ""},

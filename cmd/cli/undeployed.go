@@ -28,7 +28,7 @@ func findUndeployed(ctx context.Context, c *client.Client, s *starling.AppStatus
 		return u
 	}
 	if app, err := c.Stale().App(ctx, s.Name); err == nil && app != nil {
-		u.Settings = runtimeChanges(d.Spec.Deploy, app.Deploy)
+		u.Settings = starling.PendingSettings(d.Spec.Deploy, app.Deploy)
 	}
 	if len(d.Spec.Deploy.SecretVersions) == 0 {
 		return u
@@ -43,13 +43,6 @@ func findUndeployed(ctx context.Context, c *client.Client, s *starling.AppStatus
 		}
 	}
 	return u
-}
-
-// runtimeChanges omits settings that only control a rollout, which rollbacks also alter, and those of the ingress, which need no deployment.
-func runtimeChanges(running, applied starling.DeploySpec) []starling.FieldChange {
-	running.Strategy, running.Hooks, running.Deadline = applied.Strategy, applied.Hooks, applied.Deadline
-	running.SecretVersions = applied.SecretVersions
-	return starling.DiffSpecs(&starling.App{Deploy: running.WithoutHosts()}, &starling.App{Deploy: applied.WithoutHosts()})
 }
 
 // outdatedSecretsByApp checks the first few unhealthy apps, since a summary has no space for more hints.

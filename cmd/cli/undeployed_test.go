@@ -43,7 +43,7 @@ func TestSummaryAdvisesNoRollbackToAnOutdatedSecret(t *testing.T) {
 
 func TestHostsNeedNoDeployment(t *testing.T) {
 	applied := starling.DeploySpec{Hosts: []string{"shop.example"}, Sticky: true}
-	if changes := runtimeChanges(starling.DeploySpec{}, applied); len(changes) > 0 {
+	if changes := starling.PendingSettings(starling.DeploySpec{}, applied); len(changes) > 0 {
 		t.Error(changes)
 	}
 }
