@@ -5,7 +5,9 @@ import { terminal, type Approval, type AppSpec, type Brought, type FieldChange, 
 import { ago, count, day, digest, percent, release, span, who } from '../format'
 import { Ailing } from '../parts/ailing'
 import { Build, Builds } from '../parts/builds'
+import { Jobs } from '../parts/jobs'
 import { Life } from '../parts/life'
+import { PendingSettings } from '../parts/pending'
 import { Rejection, ReleaseState } from '../parts/releasestate'
 import { Reverting } from '../parts/reverting'
 import { RollBack } from '../parts/rollback'
@@ -33,7 +35,7 @@ import { useRead } from '../use'
 const readinessMS = 5000
 const maxFlights = 5
 
-interface Goal { generation: { epoch: number; sequence: number }; artifact: string; deployment: string; stage: string; deploy: { targets?: string } }
+interface Goal { generation: { epoch: number; sequence: number }; artifact: string; deployment: string; stage: string; deploy: { targets?: string; job?: object } }
 
 const stoppedTargets = 'name == -stopped-' // of a goal of an app that is stopped
 
@@ -184,6 +186,7 @@ export function AppPage({ name }: { name: string }) {
       {standing && <Divergence a={standing} />}
       {[standing?.release, standing?.next, standing?.failed].map((b) => b?.rollback_reason && <AutomaticRollback key={b.id} id={b.id} reason={b.rollback_reason} />)}
       {standing && <Running a={standing} />}
+      {standing?.release && !standing.next && <PendingSettings a={standing} revision={app.value.revision} />}
       {standing?.release && standing.regions.some((r) => r.healthy > 0 || Boolean(r.ailing)) && <WrittenFiles key={standing.release.id} app={name} />}
       <Ailing of={ailments.value.filter((a) => a.app === name)} />
       {app.value.environment && <Environments app={name} family={app.value.environment.family} changes={n} />}
@@ -192,6 +195,7 @@ export function AppPage({ name }: { name: string }) {
         <div class="stack">
           {standing && <Traffic a={standing} />}
           <Releases app={name} goal={goal.value} />
+          {goal.value?.deploy.job && <Jobs app={name} />}
           <Builds app={name} changes={n} />
           {goal.value?.artifact && <Output app={name} />}
           <Panel title="History"><History app={name} watchedUntil={standing?.release?.watched_until ?? ''} /></Panel>
