@@ -15,6 +15,9 @@ import (
 
 const (
 	roundEvery = 500 * time.Millisecond
+	// While nothing is due, planning takes at most one part in restFactor of the time.
+	restFactor, maxRest = 50, 3 * time.Second
+
 	askWithin  = 15 * time.Second
 	retryAfter = 2 * time.Second // if no machine can take a run
 	// maxAsked bounds the requests to machines that run at once, and maxAskedInRound those that a round begins. That spreads
@@ -30,6 +33,9 @@ type leading struct {
 	planner due.Planner
 	asking  map[due.Job]*contact
 	changes []raftfsm.ScheduleChange // from answers, for the next round
+
+	plannedIndex     uint64
+	wake, restsUntil time.Time
 
 	answers chan func() // to be applied by the loop
 	places  chan struct{}
@@ -64,7 +70,7 @@ func (s *Service) Lead(ctx context.Context, t *replica.Term) error {
 func (l *leading) round(ctx context.Context) {
 	l.commit(ctx, l.changes)
 	l.changes = nil
-	plan := l.planner.Plan(l.replica.View(), l.term.Now())
+	plan := l.plan()
 	l.commit(ctx, plan.Changes)
 
 	known, room := l.asking, maxAskedInRound
@@ -102,6 +108,20 @@ func (l *leading) round(ctx context.Context) {
 	for _, start := range plan.Starts {
 		ask(start.Job, func(ctx context.Context, c *contact) func() { return l.place(ctx, c, &start) })
 	}
+}
+
+// plan visits every app, so it does that only when a run is due, or when the state has changed and it has rested.
+func (l *leading) plan() due.Plan {
+	v, now := l.replica.View(), l.term.Now()
+	if (l.wake.IsZero() || now.Before(l.wake)) && (v.Index() == l.plannedIndex || now.Before(l.restsUntil)) {
+		return due.Plan{}
+	}
+	plan := l.planner.Plan(v, now)
+	l.wake, l.plannedIndex, l.restsUntil = plan.Wake, v.Index(), now.Add(min(restFactor*l.term.Now().Sub(now), maxRest))
+	if len(plan.Changes) > 0 { // their commit may fail
+		l.wake = now
+	}
+	return plan
 }
 
 // ask has a worker make a request. The loop applies the function that this returns.

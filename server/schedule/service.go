@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/internal/config/cron"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -138,6 +139,7 @@ func (s *Service) StartJob(ctx context.Context, actor, name, job string) (*starl
 	case stopped:
 		return nil, starling.Advise(fmt.Errorf("app %s is stopped: %w", name, starling.ErrConflict), "start it first: starling app start %s", name)
 	}
+	s.awaitSchedule(ctx, name, job)
 	on, err := s.machines.MachineForJob(ctx, rel, job)
 	if err != nil {
 		return nil, err
@@ -146,6 +148,17 @@ func (s *Service) StartJob(ctx context.Context, actor, name, job string) (*starl
 	run := start.On(on.Region, on.Machine, on.Deployment)
 	res, err := s.replica.Propose(ctx, actor, raftfsm.TypeJobStart, raftfsm.JobStart{Run: *run})
 	return res.JobRun, err
+}
+
+// awaitSchedule gives the leader the time to put a job in force whose deployment has just ended.
+func (s *Service) awaitSchedule(ctx context.Context, app, job string) {
+	ctx, cancel := context.WithTimeout(ctx, 2*maxRest)
+	defer cancel()
+	for {
+		if schedule := s.replica.View().Schedule(app, job); schedule != nil && schedule.Key != "" || retry.Sleep(ctx, roundEvery/10) != nil {
+			return
+		}
+	}
 }
 
 // LastRuns returns the newest run that is not running of each job in force here. Only the leader has any.

@@ -41,6 +41,8 @@ func (s *Start) On(region, machine, deployment string) *starling.JobRun {
 type Plan struct {
 	Changes []raftfsm.ScheduleChange
 	Starts  []Start
+	// Wake is when the first run is or was due. Until then, only a change of the state gives another plan. Zero: never.
+	Wake time.Time
 }
 
 // Planner plans for one term of a leader. The zero value is ready to use. It is not safe for concurrent use.
@@ -120,6 +122,9 @@ func (m *memory) follow(s *raftfsm.Schedule, spec *starling.ScheduledJob) {
 
 // advance records the runs whose time has passed, or else starts the one that is due.
 func (plan *Plan) advance(v raftfsm.View, start Start, m *memory, now time.Time) {
+	if !m.next.IsZero() && (plan.Wake.IsZero() || m.next.Before(plan.Wake)) {
+		plan.Wake = m.next
+	}
 	var missed []time.Time
 	for start.Due = m.next; !start.Due.IsZero() && !start.Due.After(now); {
 		following := m.schedule.Next(start.Due)

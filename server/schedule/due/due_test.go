@@ -238,8 +238,8 @@ func TestANewHomeStartsNothingThatWasDueBefore(t *testing.T) {
 	old.release("shop", "0 * * * *")
 	old.plan()
 	old.now = noon.Add(time.Hour) // the run of 13:00 is due, and the earlier home may have started it
-	if len(old.plan()) != 1 {
-		t.Fatal("nothing is due")
+	if plan := old.planner.Plan(old.fsm.View(), old.now); len(plan.Starts) != 1 || !plan.Wake.Equal(plan.Starts[0].Due) {
+		t.Fatalf("%+v", plan)
 	}
 	old.must(raftfsm.TypeVote, raftfsm.Vote{Lost: "us", Epoch: 64, Candidate: "us", Regions: []string{"us"}})
 	old.must(raftfsm.TypeTakeover, raftfsm.Takeover{From: "us", Epoch: 64, Votes: []string{"us"}})
