@@ -149,7 +149,7 @@ func (a *activation) prepare(ctx context.Context, goal *starling.Goal) error {
 
 func (a *activation) preHook(ctx context.Context) error {
 	goal := a.spec.Goal
-	if len(goal.Deploy.Hooks.Pre) == 0 || a.unchanged.OnlyScales {
+	if len(goal.Deploy.Hooks.Pre) == 0 || a.unchanged.Main {
 		return nil
 	}
 	rel, done, err := a.open(goal.Artifact)
@@ -184,7 +184,7 @@ func (a *activation) replace(ctx context.Context) (driver.Instance, error) {
 		return nil, fmt.Errorf("%w: its files have to be repaired", driver.ErrStopFirst)
 	case a.users.change && a.users.before != -1 && a.dir.hasData():
 		return nil, fmt.Errorf("%w: the data directory has to change owner", driver.ErrStopFirst)
-	case a.spec.Launcher != nil && a.spec.Launcher.ExclusiveVolume() != "" && !a.unchanged.OnlyScales:
+	case a.spec.Launcher != nil && a.spec.Launcher.ExclusiveVolume() != "" && len(a.unchanged.Parts) == 0:
 		return nil, fmt.Errorf("%w: the image has the VOLUME %q, and share_volumes is not set", driver.ErrStopFirst, a.spec.Launcher.ExclusiveVolume())
 	}
 	if a.users.before != -1 { // otherwise makeRoom has done it
@@ -207,7 +207,7 @@ func (a *activation) replace(ctx context.Context) (driver.Instance, error) {
 
 // commit runs the post-hook in a process tree, and records that the switch will not be undone.
 func (a *activation) commit(ctx context.Context, tree uint64) error {
-	if post := a.spec.Goal.Deploy.Hooks.Post; len(post) > 0 && !a.unchanged.OnlyScales {
+	if post := a.spec.Goal.Deploy.Hooks.Post; len(post) > 0 && !a.unchanged.Main {
 		if err := a.driver.Exec(ctx, a.spec, driver.Hook{Name: "post-hook", Argv: post, Tree: tree, Running: tree != 0}); err != nil {
 			return err
 		}

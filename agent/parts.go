@@ -3,7 +3,6 @@ package agent
 import (
 	"cmp"
 	"maps"
-	"slices"
 	"strconv"
 
 	"github.com/starlingdeploy/starling/agent/driver"
@@ -55,7 +54,8 @@ func (o *operator) baseOf(goal *starling.Goal, secrets map[string]string) map[st
 
 // partsWith is partsOf with the base variables and ports given.
 func (o *operator) partsWith(goal *starling.Goal, base map[string]string, ports appPorts) (out []driver.Part, first error) {
-	for _, p := range goal.Deploy.Parts() {
+	parts := goal.Deploy.Parts()
+	for i, p := range parts {
 		own := *goal
 		own.Deploy = p.Deploy
 		own.Deploy.DollarEscapes = goal.Deploy.ExpandsArguments()                              // a part's spec does not show that it is one of several
@@ -71,10 +71,7 @@ func (o *operator) partsWith(goal *starling.Goal, base map[string]string, ports 
 			first = driver.OfPart(p.Name(), err)
 		}
 		out = append(out, driver.Part{Name: p.Name(), Process: p.Process, Copy: p.Copy, Goal: &own, Env: env, Ports: ports.of(&p), CopyPorts: ports.ofCopy(&p), EnvWith: envWith,
-			Serves: p.Serves(), Main: p.Process == starling.MainProcess && p.Copy == 1})
-	}
-	if !slices.ContainsFunc(out, func(p driver.Part) bool { return p.Main }) {
-		out[0].Main = true
+			Serves: p.Serves(), Main: i == starling.MainPart(parts)})
 	}
 	return out, first
 }

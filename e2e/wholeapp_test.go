@@ -138,21 +138,24 @@ func TestProcessesArePlacedAndScaledAlone(t *testing.T) {
 	a := newWholeApp(asProcesses(t, devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 3}))
 	machines := a.w.WithRole(starling.RoleMachine)
 	both, other := machines[0].Name, machines[1].Name
+	frontTargets := "name == " + both
 	configure := func(worker string) {
 		a.configure(fmt.Sprintf(`process "front" {
 			  run = ["./serve"]
-			  targets = "name == %s"
+			  targets = %q
+			  ports = { admin = 0 }
 			}
 			process "worker" {
 			  run = ["./serve"]
-			  targets = "name in (%[1]s, %s)"
+			  targets = "name in (%s, %s)"
 			  %s
 			}
 			hooks {
 			  pre = ["./note", "pre"]
 			  post = ["./note", "post"]
+			  deregister = ["./note", "deregister"]
 			  deployment { pre = ["true"] }
-			}`, both, other, worker))
+			}`, frontTargets, both, other, worker))
 	}
 	last := func() *starling.Deployment {
 		all, err := a.apis["r1"].Deployments(t.Context(), starling.DeploymentFilter{App: "shop", Limit: 1})
@@ -202,8 +205,22 @@ func TestProcessesArePlacedAndScaledAlone(t *testing.T) {
 	a.noted()
 
 	change(`env = { QUEUE = "mail" }`, 1)
-	a.noted(append(hooks, "worker.1@"+both, "worker.1@"+other)...)
+	a.noted("pre", "post", "worker.1@"+both, "worker.1@"+other) // hooks belong to a machine's first process
 	a.processes(3)
+
+	frontTargets = "name == nowhere"
+	configure(`env = { QUEUE = "mail" }`)
+	if _, errs, code := cli(t, "deploy", "shop", "--current"); code == 0 || !strings.Contains(errs, "process front would run nowhere") {
+		t.Errorf("targets without a machine: exit %d: %s", code, errs)
+	}
+	frontTargets = "name == " + machines[2].Name
+	configure(`env = { QUEUE = "mail" }`)
+	mustCLI(t, "deploy", "shop", "--current")
+	a.noted(append(hooks, "deregister", "worker.1@"+both, "front.1@"+machines[2].Name)...)
+	mustCLI(t, "rollback", "shop")
+	if got := last().Spec.Deploy.Processes["front"].Targets; got != frontTargets {
+		t.Errorf("a rollback has moved a process to %s", got)
+	}
 }
 
 func TestScheduledJobsOutliveChanges(t *testing.T) {

@@ -189,6 +189,9 @@ func activated(d *starling.Deployment) bool {
 // a cancelled deployment brought are dropped with it.
 func (t *tx) planPreemption(d *starling.Deployment, rel *starling.Release) {
 	d.Spec.Deploy.Targets = t.targetsBeforeStop(d.App)
+	if newest := t.release(d.App); newest != nil {
+		d.Spec.Deploy.KeepProcessTargets(&newest.Deploy)
+	}
 	d.Rollback = &starling.RollbackSummary{To: planRelease(rel)}
 	g := (View{reader: t.reader, meta: t.meta}).activatedGoal(d.App)
 	if g == nil {
@@ -208,6 +211,7 @@ func (t *tx) planPreemption(d *starling.Deployment, rel *starling.Release) {
 	}
 	if !g.Stopped() && (from == nil || from.rec.Phase == starling.PhaseFailed || from.rec.RollbackOf != "") {
 		d.Spec.Deploy.Targets = g.Deploy.Targets
+		d.Spec.Deploy.KeepProcessTargets(&g.Deploy)
 	}
 }
 

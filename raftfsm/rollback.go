@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -88,8 +89,10 @@ func (t *tx) keepTargets(d *starling.Deployment) {
 	case g == nil || g.rec.Artifact.IsZero():
 	case g.rec.Stopped():
 		d.Spec.Deploy.Targets = t.targetsBeforeStop(d.App)
+		d.Spec.Deploy.KeepProcessTargets(&g.rec.Deploy)
 	default:
 		d.Spec.Deploy.Targets = g.rec.Deploy.Targets
+		d.Spec.Deploy.KeepProcessTargets(&g.rec.Deploy)
 	}
 }
 
@@ -172,6 +175,11 @@ func (r reader) placeOf(d *starling.Deployment) starling.Generation {
 func runtimeSettings(s starling.DeploySpec) []byte {
 	s.Targets, s.Strategy, s.Deadline, s.Keep, s.DeregisterDelay = "", starling.Strategy{}, 0, 0, 0
 	s.Provenance, s.Attestation, s.DollarEscapes, s.RecordedDefaults = nil, "", false, 0
+	s.Processes = maps.Clone(s.Processes)
+	for name, p := range s.Processes {
+		p.Targets = ""
+		s.Processes[name] = p
+	}
 	for _, hook := range []**starling.OnceHooks{&s.Hooks.Region, &s.Hooks.Deployment} {
 		if *hook != nil { // servers of level 9 do not tell an empty list from none
 			h := **hook

@@ -17,5 +17,6 @@ func (r reader) OnlyScales(app string, spec starling.DeploySpec) bool {
 	}
 	released := r.withOriginalHooks(app, rel.Restores, rel.Deploy)
 	same := func(a, b starling.DeploySpec) bool { return bytes.Equal(runtimeSettings(a), runtimeSettings(b)) }
-	return !same(released, spec) && same(released.WithoutScale(), spec.WithoutScale())
+	differs := !same(released, spec) || !released.SameProcessTargets(&spec)
+	return differs && same(released.WithoutScale(), spec.WithoutScale())
 }

@@ -24,8 +24,8 @@ func (r *Record) hasFilesOf(g *starling.Goal) bool {
 // Unchanged says what a goal has in common with the running release.
 type Unchanged struct {
 	Parts []string // that both run in the same way
-	// OnlyScales is set if the goal only adds or removes parts. The hooks have then run for all that it has.
-	OnlyScales bool
+	// Main is set if they include the part in whose environment and process tree hooks run. The hooks then do not run again.
+	Main bool
 }
 
 // unchangedIn returns nothing for a goal that is Adoptable, because activating that is meant to restart it.
@@ -33,17 +33,15 @@ func (r *Record) unchangedIn(g *starling.Goal) (u Unchanged) {
 	if !r.hasFilesOf(g) || r.Adoptable(g) {
 		return u
 	}
-	running, changed := r.Running.Deploy.Parts(), false
-	for _, p := range g.Deploy.Parts() {
-		switch i := slices.IndexFunc(running, func(q starling.Part) bool { return q.Name() == p.Name() }); {
-		case i < 0:
-		case samePart(running[i], p):
-			u.Parts = append(u.Parts, p.Name())
-		default:
-			changed = true
+	running, next := r.Running.Deploy.Parts(), g.Deploy.Parts()
+	main := starling.MainPart(next)
+	for i, p := range next {
+		was := slices.IndexFunc(running, func(q starling.Part) bool { return samePart(p, q) })
+		becomesMain := i == main && was != starling.MainPart(running)
+		if was >= 0 && (!becomesMain || len(g.Deploy.Hooks.Pre) == 0) { // what that hook leaves running must end with the part
+			u.Parts, u.Main = append(u.Parts, p.Name()), u.Main || i == main
 		}
 	}
-	u.OnlyScales = len(u.Parts) > 0 && !changed
 	return u
 }
 

@@ -30,17 +30,26 @@ func (s *script) activation() (a appstate.Activate) {
 
 func TestAnActivationNamesWhatIsUnchanged(t *testing.T) {
 	restart := func(g *starling.Goal) { g.Anew = g.Deployment }
+	web := func(p starling.Process) func(*starling.Goal) {
+		p.Run = []string{"./web"}
+		return func(g *starling.Goal) { g.Deploy.Processes["web"] = p }
+	}
+	webEnv, webLeaves := web(starling.Process{Env: map[string]string{"A": "b"}}), web(starling.Process{Targets: "role == other"})
+	withHook := func(g *starling.Goal) { g.Deploy.Hooks.Pre = []string{"./prepare"} }
 	for name, c := range map[string]struct {
 		next *starling.Goal
 		want string
 	}{
-		"more copies":               {goal(2, 1, 1, withWorker(starling.Process{Count: 3})), "{[web worker worker.2] true}"},
-		"fewer copies":              {goal(2, 1, 1, withWorker(starling.Process{})), "{[web worker] true}"},
-		"a process leaves":          {goal(2, 1, 1, withWorker(starling.Process{Targets: "role == other"})), "{[web] true}"},
-		"a variable of one process": {goal(2, 1, 1, withWorker(starling.Process{Count: 2, Env: map[string]string{"A": "b"}})), "{[web] false}"},
-		"a variable of all":         {goal(2, 1, 1, withWorker(starling.Process{Count: 3}), withEnv), "{[] false}"},
-		"new files":                 {goal(2, 2, 1, withWorker(starling.Process{Count: 3})), "{[] false}"},
-		"a restart":                 {goal(2, 1, 1, withWorker(starling.Process{Count: 3}), restart), "{[] false}"},
+		"more copies":                       {goal(2, 1, 1, withWorker(starling.Process{Count: 3})), "{[web worker worker.2] true}"},
+		"fewer copies":                      {goal(2, 1, 1, withWorker(starling.Process{})), "{[web worker] true}"},
+		"a process leaves":                  {goal(2, 1, 1, withWorker(starling.Process{Targets: "role == other"})), "{[web] true}"},
+		"a variable of one process":         {goal(2, 1, 1, withWorker(starling.Process{Count: 2, Env: map[string]string{"A": "b"}})), "{[web] true}"},
+		"a variable of web":                 {goal(2, 1, 1, withWorker(starling.Process{Count: 2}), webEnv), "{[worker worker.2] false}"},
+		"web leaves":                        {goal(2, 1, 1, withWorker(starling.Process{Count: 2}), webLeaves), "{[worker worker.2] true}"},
+		"web leaves with its hook's helper": {goal(2, 1, 1, withWorker(starling.Process{Count: 2}), webLeaves, withHook), "{[worker.2] false}"},
+		"a variable of all":                 {goal(2, 1, 1, withWorker(starling.Process{Count: 3}), withEnv), "{[] false}"},
+		"new files":                         {goal(2, 2, 1, withWorker(starling.Process{Count: 3})), "{[] false}"},
+		"a restart":                         {goal(2, 1, 1, withWorker(starling.Process{Count: 3}), restart), "{[] false}"},
 	} {
 		first := goal(1, 1, 0, withWorker(starling.Process{Count: 2}))
 		s := serving(t, first, 2)
@@ -104,4 +113,13 @@ func TestAJobKeepsItsRelease(t *testing.T) {
 	s.expect(offer(goal(3, 2, 2, keepOne)), "adopt")
 	s.Observe(appstate.Observation{Health: appstate.Up})
 	s.expect(appstate.Tick{}, "remove 1")
+}
+
+func TestAJobOutlivesAMoveOfTheAppButNotItsStop(t *testing.T) {
+	s := serving(t, goal(1, 1, 0))
+	s.expect(offer(goal(2, 1, 1, func(g *starling.Goal) { g.Deploy.Targets = "role == other" })), "stop")
+	s.Observe(appstate.Observation{Runs: []starling.Digest{{1}}})
+	s.expect(appstate.Switched{}, "")
+	s.expect(appstate.Tick{}, "")
+	s.expect(offer(goal(3, 1, 1, asStop)), "stop")
 }

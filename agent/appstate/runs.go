@@ -24,3 +24,8 @@ func (s *State) drainAwaitsRuns() bool {
 	}
 	return s.now.Sub(s.runs.drainedAt) < starling.JobDrainWait
 }
+
+// endsRuns reports whether running jobs must be stopped. One may have outlived the app's processes on this machine.
+func (s *State) endsRuns() bool {
+	return len(s.observed.Runs) > 0 && (s.rec.Drained || overridesCordon(s.rec.Goal))
+}

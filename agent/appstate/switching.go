@@ -97,7 +97,7 @@ func (s *State) stop(t Target) {
 	if s.drainAwaitsRuns() {
 		return
 	}
-	if s.rec.Running != nil || s.leftovers && s.saved() && !s.timerSet {
+	if s.rec.Running != nil || s.endsRuns() || s.leftovers && s.saved() && !s.timerSet {
 		s.operation = &t
 		if s.rec.Drained {
 			s.emit(Stop{Temporary: s.asksToRun(t.Goal)})

@@ -39,8 +39,8 @@ const (
 const (
 	// outputBytes bounds each of a run's two output files.
 	outputBytes = 64 << 10
-	// forgetAfter is how long the runs of a job are kept once no release has it.
-	forgetAfter = 7 * 24 * time.Hour
+	// forgetAfter is how long the runs of a job are kept after its last one.
+	forgetAfter = 400 * 24 * time.Hour
 	stopWithin  = stopGrace + 15*time.Second
 )
 
@@ -141,8 +141,8 @@ func (s *Store) Settle(r Run, prepare func() (*Order, error)) (*starling.JobRun,
 		if err := s.start(r, order); err != nil {
 			refusal, refused = Refusal{starling.JobFailed, "it could not be started: " + err.Error()}, true
 		}
-		s.prune(order.Goal)
 	}
+	s.prune(r.Job)
 	if refused {
 		result := &starling.JobRun{State: refusal.State, Reason: refusal.Reason}
 		s.logFailure(writeResult(s.path(r, ""), result))
@@ -210,13 +210,13 @@ func (s *Store) StopAll(ctx context.Context, why string) {
 	}
 }
 
-// prune removes the runs that the servers have forgotten.
-func (s *Store) prune(goal *starling.Goal) {
+// prune removes the runs that the servers have forgotten. A job that has just run is current.
+func (s *Store) prune(current string) {
 	jobs, _ := os.ReadDir(s.Dir) // it has just been made
 	for _, job := range jobs {
 		runs, _ := os.ReadDir(filepath.Join(s.Dir, job.Name())) // by name, which is by time
 		keep := starling.MaxJobRunsKept
-		if info, err := job.Info(); err == nil && goal.Deploy.Jobs[job.Name()].Run == nil && time.Since(info.ModTime()) > forgetAfter {
+		if info, err := job.Info(); err == nil && job.Name() != current && time.Since(info.ModTime()) > forgetAfter {
 			keep = 0
 		}
 		for _, run := range runs[:max(0, len(runs)-keep)] {

@@ -86,6 +86,12 @@ func (g *Goal) On(n *Node) *Goal {
 	for _, name := range names {
 		own.Deploy.Processes[name] = g.Deploy.Processes[name]
 	}
+	serves := func(d *DeploySpec) bool {
+		return slices.ContainsFunc(d.Parts(), func(p Part) bool { return p.Serves() })
+	}
+	if serves(&g.Deploy) && !serves(&own.Deploy) { // no load balancer may list this machine
+		own.Deploy.Hooks.Register, own.Deploy.Hooks.Deregister = nil, nil
+	}
 	return &own
 }
 
@@ -95,6 +101,27 @@ func (d *DeploySpec) ProcessSet(n *Node) string {
 		return ""
 	}
 	return strings.Join(d.ProcessesOn(n), "+")
+}
+
+// KeepProcessTargets gives each process the targets that it has in another spec, if that has the process.
+func (d *DeploySpec) KeepProcessTargets(of *DeploySpec) {
+	d.Processes = maps.Clone(d.Processes)
+	for name, p := range d.Processes {
+		if other, ok := of.Processes[name]; ok {
+			p.Targets = other.Targets
+			d.Processes[name] = p
+		}
+	}
+}
+
+// SameProcessTargets reports whether the processes that both specs have also have the same targets.
+func (d *DeploySpec) SameProcessTargets(o *DeploySpec) bool {
+	for name, p := range d.Processes {
+		if other, ok := o.Processes[name]; ok && other.Targets != p.Targets {
+			return false
+		}
+	}
+	return true
 }
 
 // WithoutScale clears what decides only where, when and how often a release's programs run.

@@ -92,6 +92,11 @@ func (d *DeploySpec) Parts() []Part {
 	return out
 }
 
+// MainPart returns the index of the part in whose environment hooks run: the first copy of MainProcess, or else the first part.
+func MainPart(parts []Part) int {
+	return max(0, slices.IndexFunc(parts, func(p Part) bool { return p.Process == MainProcess }))
+}
+
 // within returns the single-process spec for one copy of p, with unset fields inherited from d.
 func (p *Process) within(d *DeploySpec, name string, copied int) DeploySpec {
 	out := *d

@@ -92,7 +92,7 @@ func (t *Term) AppMachines(v raftfsm.View, app, process, machine string) (rpc.Ap
 			return rpc.AppMachines{}, fmt.Errorf("targets of app %s: %w: %w", app, starling.ErrConflict, err)
 		}
 		names := t.state.Cells.Chosen(sel)
-		if len(names) == 0 { // the app is stopped or moving: its output is on its former targets
+		if whole, _ := starling.StoredSelector(g.Deploy.Placement()); len(names) == 0 && len(t.state.Cells.Chosen(whole)) == 0 { // the app is stopped or moving: its output is on its former targets
 			names = t.state.Cells.Chosen(g.FormerTargets())
 		}
 		return rpc.AppMachines{Total: len(names), Machines: names[:min(len(names), rpc.MaxAppMachines)]}, nil

@@ -3,6 +3,7 @@ package deploy
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -79,6 +80,9 @@ func (s *Service) checkTargets(ctx context.Context, sub *starling.Submission) (w
 	if _, ok := v.Submitted(sub.App, sub.IdempotencyKey); ok && sub.IdempotencyKey != "" {
 		return nil, nil // a retry: the first attempt was checked
 	}
+	if err := s.checkProcessTargets(ctx, v, app); err != nil && !sub.AllowEmpty {
+		return nil, err
+	}
 	if g, ok := v.Goal(sub.App); ok && !g.Artifact.IsZero() && g.Deploy.Placement() == app.Deploy.Placement() {
 		return nil, s.CheckPorts(ctx, v, sub.App)
 	}
@@ -103,6 +107,27 @@ func (s *Service) checkTargets(ctx context.Context, sub *starling.Submission) (w
 		return r.misses, nil
 	}
 	return r.warnings(), nil
+}
+
+// checkProcessTargets refuses new targets of a process that no machine matches. The other processes would hide that it runs nowhere.
+func (s *Service) checkProcessTargets(ctx context.Context, v raftfsm.View, app *starling.App) error {
+	if !app.Deploy.HasProcessTargets() {
+		return nil
+	}
+	rel, released := v.Release(app.Name)
+	regions := s.targetedRegions(v, &app.Deploy)
+	for _, name := range slices.Sorted(maps.Keys(app.Deploy.Processes)) {
+		placement := app.Deploy.ProcessPlacement(name)
+		if released && rel.Deploy.ProcessPlacement(name) == placement {
+			continue
+		}
+		r, known := targetEffectOf(app.Deploy.Processes[name].Targets, regions, s.ReadinessOf(ctx, regions, &rpc.ReadinessRequest{App: app.Name, Targets: placement}))
+		if known && r.machines+r.absent == 0 {
+			return starling.WithHint("allow_empty", "correct its targets, or confirm with starling deploy --stop-all (allow_empty in the API)",
+				"process %s would run nowhere: none of the app's machines matches its targets (`%s`)", name, r.targets)
+		}
+	}
+	return nil
 }
 
 // targetedRegions lists the regions that a spec's targets do not exclude, by name.

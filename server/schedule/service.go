@@ -144,7 +144,7 @@ func (s *Service) StartJob(ctx context.Context, actor, name, job string) (*starl
 	if err != nil {
 		return nil, err
 	}
-	start := due.Start{Job: due.Job{App: name, Name: job}, Due: s.replica.StateTime().UTC().Truncate(time.Second), Release: rel}
+	start := due.Start{App: name, Name: job, Due: s.replica.StateTime().UTC().Truncate(time.Second), Release: rel}
 	run := start.On(on.Region, on.Machine, on.Deployment)
 	res, err := s.replica.Propose(ctx, actor, raftfsm.TypeJobStart, raftfsm.JobStart{Run: *run})
 	return res.JobRun, err

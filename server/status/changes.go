@@ -77,6 +77,7 @@ func (c *specComparer) writtenSpec(d *starling.Deployment) (*starling.App, bool)
 	spec := last.Spec
 	spec.Build, spec.Deploy = origin.Spec.Build, restoredSettings(origin.Spec.Deploy, &last.Spec.Deploy)
 	spec.Deploy.Targets, spec.Deploy.SecretVersions = targets, d.Spec.Deploy.SecretVersions
+	spec.Deploy.KeepProcessTargets(&d.Spec.Deploy)
 	return &spec, true
 }
 

@@ -81,6 +81,11 @@ func (r *replacement) takeOver(ctx context.Context, promoteFirst bool) (err erro
 	if err := r.startBeside(); err != nil {
 		return err
 	}
+	if r.losesServer() {
+		if err := r.handover.BeforeStop(ctx, true); err != nil {
+			return err
+		}
+	}
 	if r.spec.Reverts {
 		return r.revert(ctx)
 	}

@@ -40,3 +40,10 @@ func (r *replacement) takeOverKept() {
 	r.next.members = r.next.with(r.kept)
 	r.driver.Reassign(r.spec.Goal)()
 }
+
+// losesServer reports whether a process that has clients leaves the machine, while others stay.
+func (r *replacement) losesServer() bool {
+	return len(r.kept) > 0 && slices.ContainsFunc(r.drained, func(m *member) bool {
+		return m.part.Serves && !slices.ContainsFunc(r.spec.Parts, func(p driver.Part) bool { return p.Process == m.part.Process })
+	})
+}

@@ -57,7 +57,7 @@ func parse(text string, zone *time.Location) (*Schedule, error) {
 	if len(fields) != 5 || len(text) > maxExpressionBytes {
 		return nil, errors.New("want five fields: minute, hour, day of the month, month and day of the week")
 	}
-	expression, err := gocron.NewParser(classic).WithMaxSearchYears(maxYears).Parse(text)
+	expression, err := gocron.MustNewParser(classic).WithMaxSearchYears(maxYears).Parse(text)
 	if err != nil {
 		return nil, err
 	}

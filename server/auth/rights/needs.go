@@ -98,7 +98,8 @@ func (a App) ToChange(next *starling.App) []Need {
 	var needs []Need
 	rest := *next
 	rest.Deploy.Targets = a.Spec.Deploy.Targets
-	if next.Deploy.Targets != a.Spec.Deploy.Targets {
+	rest.Deploy.KeepProcessTargets(&a.Spec.Deploy)
+	if next.Deploy.Targets != a.Spec.Deploy.Targets || !next.Deploy.SameProcessTargets(&a.Spec.Deploy) {
 		a.Targets = append(slices.Clone(a.Targets), next.Deploy.Targets)
 		needs = append(needs, a.To(starling.ActChangeTargets))
 	}

@@ -185,7 +185,7 @@ func TestEachMinuteHasOneRecordAndRunsNeverOverlap(t *testing.T) {
 			},
 			"a person starts it": func(t *rapid.T) {
 				rel, _ := r.fsm.View().Release("shop")
-				start := due.Start{Job: due.Job{App: "shop", Name: "tick"}, Due: r.now, Release: rel}
+				start := due.Start{App: "shop", Name: "tick", Due: r.now, Release: rel}
 				_ = r.try(raftfsm.TypeJobStart, raftfsm.JobStart{Run: *start.On("us", machine.Draw(t, "machine"), "d")})
 			},
 			"an election":  func(*rapid.T) { r.elect() },
