@@ -208,6 +208,16 @@ func TestProcessesArePlacedAndScaledAlone(t *testing.T) {
 	a.noted("pre", "post", "worker.1@"+both, "worker.1@"+other) // hooks belong to a machine's first process
 	a.processes(3)
 
+	if _, errs, code := cli(t, "node", "drain", both); code == 0 || !strings.Contains(errs, "--force") {
+		t.Errorf("a drain of a process's only machine: exit %d: %s", code, errs)
+	}
+	mustCLI(t, "node", "drain", both, "--force", "--wait", "4m")
+	if _, errs, _ := cli(t, "status", "shop"); !strings.Contains(errs, "process front of app shop runs nowhere") {
+		t.Errorf("status does not show that: %s", errs)
+	}
+	mustCLI(t, "node", "undrain", both)
+	a.noted("deregister", "pre", "post", "front.1@"+both, "worker.1@"+both)
+
 	frontTargets = "name == nowhere"
 	configure(`env = { QUEUE = "mail" }`)
 	if _, errs, code := cli(t, "deploy", "shop", "--current"); code == 0 || !strings.Contains(errs, "process front would run nowhere") {

@@ -87,7 +87,7 @@ func (s *Server) wireParts() {
 	})
 	s.AppIO = appio.New(r, appio.Config{DialApp: cfg.DialApp, Machine: s.Fleet.MachineNode, Secrets: s.Secrets.Values})
 	s.Schedules = schedule.New(r, s.AppIO)
-	s.Status = status.New(r, status.Config{Backup: s.Backup, Warnings: []func() []starling.Warning{s.Copies.Warnings, s.Pushes.Warnings, s.Sinks.Warnings, s.AppIO.Warnings, s.Schedules.Warnings}, Fleet: s.Fleet, Deploy: s.Deploy, Artifacts: s.Artifacts, Account: cfg.Account, Left: cfg.Left, SignedBy: cfg.SignedBy, TotalsFile: cfg.TotalsFile, Output: s.AppIO.AppOutput, DiffCommits: s.Jobs.DiffCommits})
+	s.Status = status.New(r, status.Config{Backup: s.Backup, Warnings: []func() []starling.Warning{s.Copies.Warnings, s.Pushes.Warnings, s.Sinks.Warnings, s.AppIO.Warnings, s.Schedules.Warnings, s.Fleet.ProcessWarnings}, Fleet: s.Fleet, Deploy: s.Deploy, Artifacts: s.Artifacts, Account: cfg.Account, Left: cfg.Left, SignedBy: cfg.SignedBy, TotalsFile: cfg.TotalsFile, Output: s.AppIO.AppOutput, DiffCommits: s.Jobs.DiffCommits})
 	s.Regions = regions.New(r, regions.Config{Secrets: s.Secrets, Status: s.Status, Artifacts: s.Artifacts, Blobs: cfg.Blobs, Introductions: cfg.HostJoins.Privileged})
 }
 

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -67,13 +68,27 @@ func showAppStatus(cmd *cobra.Command, c *client.Client, a *apiFlags, app string
 	}
 	showWithoutVisitors(cmd, c, &s)
 	pending := findUndeployed(cmd.Context(), c, &s)
-	err = errors.Join(err, showJobsOf(cmd, c, &s))
+	err = errors.Join(err, showJobsOf(cmd, c, &s), showProcessWarnings(cmd, c, app))
 	return errors.Join(err, showImageWarnings(cmd, c, s.Release), showAilments(cmd, c, func(x *starling.Ailment) bool {
 		if pending.Secrets != nil { // an earlier release would have outdated values too
 			x.Rollback = ""
 		}
 		return x.App == app
 	}), printWarnings(notesOf(cmd), pending.Warnings(app)))
+}
+
+// showProcessWarnings names the app's processes that run nowhere. It is silent if the servers do not answer in time.
+func showProcessWarnings(cmd *cobra.Command, c *client.Client, app string) error {
+	ctx, cancel := context.WithTimeout(cmd.Context(), adviceTimeout)
+	defer cancel()
+	all, _ := c.Warnings(ctx)
+	var texts []string
+	for _, w := range all {
+		if w.Kind == starling.WarningProcess && w.Subject == app {
+			texts = append(texts, w.Region+": "+w.Text)
+		}
+	}
+	return printWarnings(notesOf(cmd), texts)
 }
 
 // showImageWarnings prints the warnings of a container's release, which may be nil. It does not need the app's home.

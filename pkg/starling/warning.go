@@ -25,6 +25,7 @@ const (
 	WarningNotification       WarningKind = "notification"        // a sink does not accept an app's notifications
 	WarningPush               WarningKind = "push"                // a push could not be submitted for an app
 	WarningJob                WarningKind = "job"                 // the last run of an app's scheduled job has failed, was missed or is lost
+	WarningProcess            WarningKind = "process"             // all machines of an app's process are out of service
 	WarningVersions           WarningKind = "versions"            // agents of one region run different versions
 	WarningHostConflict       WarningKind = "host_conflict"       // an app lists a host name that another claimed earlier
 	WarningIngress            WarningKind = "ingress"             // an ingress has stopped polling

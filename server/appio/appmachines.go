@@ -149,6 +149,9 @@ func (s *Service) machinesOf(ctx context.Context, app, process, region, machine 
 	if g, ok := v.Goal(app); !ok || g.Deleted {
 		return nil, 0, nil, starling.Advise(fmt.Errorf("app %s is not running anywhere: it was never deployed: %w", app, starling.ErrConflict), "deploy it first: starling deploy %s", app)
 	}
+	if g, _ := v.Goal(app); g.Deploy.ProcessPlacement(process) != g.Deploy.Placement() {
+		return nil, 0, nil, starling.Advise(fmt.Errorf("process %s of app %s has no machine in service: %w", process, app, starling.ErrConflict), "starling node status lists the machines")
+	}
 	return nil, 0, nil, starling.Advise(fmt.Errorf("app %s is not running anywhere: no live machine matches its targets: %w", app, starling.ErrConflict), "starling app show %s shows its targets, and starling node status lists the machines", app)
 }
 

@@ -67,6 +67,20 @@ func (b *CellBoard) HasTargets(cell string, sel starling.Selector) bool {
 	return c != nil && slices.ContainsFunc(c.matching(starling.AnyOf{sel}), func(slot int) bool { return c.machines[slot].KeepsApps() })
 }
 
+// AllOutOfService reports whether a selector matches machines, and all of them are drained or absent.
+func (b *CellBoard) AllOutOfService(sel starling.Selector) (matched bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, c := range b.cells {
+		for _, slot := range c.matching(starling.AnyOf{sel}) {
+			if matched = true; c.machines[slot].KeepsApps() && c.alive.Has(slot) {
+				return false
+			}
+		}
+	}
+	return matched
+}
+
 // ServingCell summarizes a cell's reports on which machines serve an app.
 type ServingCell struct {
 	Speakers map[string]ServingSpeaker // speakers with accepted reports, by name

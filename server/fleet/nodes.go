@@ -189,12 +189,11 @@ func (s *Service) setMachineStanding(ctx context.Context, actor string, c starli
 	return &drained, nil
 }
 
-// lastOf lists the apps that target a machine, and no other of the region that may be alive.
+// lastOf lists the apps that target a machine, and for one of their processes no other of the region that may be alive.
 func (s *Service) lastOf(drained *starling.Machine) (apps []string) {
 	v, t := s.replica.View(), s.replica.LeaderTerm()
-	for _, g := range v.Goals() {
-		sel, err := starling.StoredSelector(g.Deploy.Placement())
-		last := err == nil && !g.Artifact.IsZero() && sel.Matches(new(drained.Node(s.replica.Region)))
+	isLast := func(sel starling.Selector) bool {
+		last := sel.Matches(new(drained.Node(s.replica.Region)))
 		for m := range v.Machines("") {
 			if !last {
 				break
@@ -204,7 +203,10 @@ func (s *Service) lastOf(drained *starling.Machine) (apps []string) {
 				last = !n.Alive && !n.NotKnownYet
 			}
 		}
-		if last {
+		return last
+	}
+	for _, g := range v.Goals() {
+		if !g.Artifact.IsZero() && slices.ContainsFunc(placementsOf(g), isLast) {
 			apps = append(apps, g.App)
 		}
 	}

@@ -123,7 +123,7 @@ func withSource(needs needsOf) needsOf {
 
 // warnedApp returns the app that a warning is about, or "".
 func warnedApp(w starling.Warning) string {
-	if w.Kind == starling.WarningJob || w.Kind == starling.WarningPush || w.Kind == starling.WarningNotification || w.Kind == starling.WarningFewCopies || w.Kind == starling.WarningNameConflict || w.Kind == starling.WarningHostConflict {
+	if w.Kind == starling.WarningJob || w.Kind == starling.WarningProcess || w.Kind == starling.WarningPush || w.Kind == starling.WarningNotification || w.Kind == starling.WarningFewCopies || w.Kind == starling.WarningNameConflict || w.Kind == starling.WarningHostConflict {
 		return w.Subject
 	}
 	return ""

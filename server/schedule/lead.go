@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -146,7 +147,7 @@ func (l *leading) place(ctx context.Context, c *contact, start *due.Start) func(
 	return func() {
 		if *c = (contact{}); err != nil {
 			c.notBefore = l.term.Now().Add(retryAfter)
-			l.planner.Obstructed(start, err.Error())
+			l.planner.Obstructed(start, strings.TrimSuffix(err.Error(), ": "+starling.ErrConflict.Error()))
 			return
 		}
 		l.changes = append(l.changes, raftfsm.ScheduleChange{Add: start.On(on.Region, on.Machine, on.Deployment)})

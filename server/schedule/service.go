@@ -121,7 +121,7 @@ func (s *Service) JobOutput(ctx context.Context, app, job, id string) (*starling
 	case i < 0:
 		return nil, starling.Advise(fmt.Errorf("run %.40q of job %s: %w", id, job, starling.ErrNotFound), "starling job runs %s %s lists them", app, job)
 	case runs[i].State == starling.JobMissed:
-		return &starling.JobOutput{}, nil
+		return nil, fmt.Errorf("%w: there is no output, because %s", starling.ErrConflict, runs[i].Problem())
 	}
 	return s.machines.JobOutput(ctx, runs[i])
 }

@@ -29,7 +29,7 @@ import { StandingBadge, StandingNote, type Listed } from '../parts/standing'
 import { AutomaticRollback, Traffic } from '../parts/traffic'
 import { WrittenFiles } from '../parts/written'
 import { Link } from '../route'
-import { ailments, deployments, list, now, touched } from '../store'
+import { ailments, deployments, list, now, touched, warnings } from '../store'
 import { useRead } from '../use'
 
 const readinessMS = 5000
@@ -183,6 +183,7 @@ export function AppPage({ name }: { name: string }) {
       <Unheard regions={status?.unheard ?? []} />
       {standing?.reverting && <Reverting r={standing.reverting} />}
       {standing?.gave_up && <p class="unheard" role="status"><b>Automatic rollbacks have stopped</b>: {standing.gave_up}</p>}
+      {warnings.value.filter((w) => w.kind === 'process' && w.subject === name).map((w) => <p key={w.region + w.text} class="unheard" role="status"><b>{w.region}</b>: {w.text}</p>)}
       {standing && <Divergence a={standing} />}
       {[standing?.release, standing?.next, standing?.failed].map((b) => b?.rollback_reason && <AutomaticRollback key={b.id} id={b.id} reason={b.rollback_reason} />)}
       {standing && <Running a={standing} />}
