@@ -78,6 +78,12 @@ func NewLeaseQueue() *LeaseQueue {
 	return &LeaseQueue{Busy: map[string]bool{}, Line: &JobLine{}, picked: map[string]bool{}}
 }
 
+// Follow applies the leader's present rules for choosing jobs and workers. Call it before each Take.
+func (d *LeaseQueue) Follow(r *LeaderState, v raftfsm.View, now time.Time) {
+	d.Line, d.Excludes = &r.Line, r.Workers.Exclusions(v, now)
+	d.BuildsDockerfiles, d.HasBuildKit = r.Workers.BuildsDockerfiles, r.Workers.HasBuildKit
+}
+
 func (d *LeaseQueue) excludes(a *LeaseWaiter, job WorkerJob) bool {
 	return d.Excludes != nil && d.Excludes(a.Worker, job)
 }

@@ -28,7 +28,6 @@ const exclusionCheckEvery = time.Second
 // GrantLoop grants leases to the workers in the queue until ctx ends.
 func (s *Service) GrantLoop(ctx context.Context, t *replica.Term) error {
 	queue := control.NewLeaseQueue()
-	queue.Line, queue.BuildsDockerfiles, queue.HasBuildKit = &t.State.Line, t.State.Workers.BuildsDockerfiles, t.State.Workers.HasBuildKit
 	answered := make(chan []*control.LeaseWaiter, maxGrantEntries)
 	granting := 0
 	var grants sync.WaitGroup
@@ -37,7 +36,7 @@ func (s *Service) GrantLoop(ctx context.Context, t *replica.Term) error {
 		v := s.replica.View()
 		var changed <-chan struct{}
 		var recheck <-chan time.Time
-		if queue.Excludes = t.State.Workers.Exclusions(v, t.Now()); queue.Excludes != nil {
+		if queue.Follow(t.State, v, t.Now()); queue.Excludes != nil {
 			recheck = time.After(exclusionCheckEvery)
 		}
 		if granting < maxGrantEntries {

@@ -3,6 +3,7 @@ package controlsim
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
@@ -139,6 +140,7 @@ func (s *server) serveWaiting() {
 
 // grant hands out jobs as far as there are any.
 func (s *server) grant() {
+	s.leaseQueue.Follow(s.leaderState, s.fsm.View(), s.clock())
 	batch := s.leaseQueue.Take(s.fsm.View())
 	s.answerLeases()
 	if len(batch) == 0 {
@@ -182,6 +184,8 @@ func (s *server) answerLeases() {
 
 // wait queues a worker's question.
 func (s *server) wait(l leaseWait) {
+	name, _, _ := strings.Cut(l.worker, "/")
+	s.leaderState.Workers.Asked(name, s.clock())
 	l.ask = control.NewLeaseWaiter(l.worker, l.holding, false)
 	s.leaseQueue.Add(l.ask)
 	s.leases = append(s.leases, l)
