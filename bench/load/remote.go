@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -29,6 +30,7 @@ type remote struct {
 	cfg    *config
 	client *client.Client
 	runID  string // is in every artifact, so that nothing else has the same digest
+	dir    string // has each app's newest pushed release
 
 	mu          sync.Mutex
 	created     []string
@@ -46,6 +48,10 @@ func (c *config) runRemote(ctx context.Context, tell trial.Progress) (out *trial
 	if err := r.checkPrefix(ctx); err != nil {
 		return nil, err
 	}
+	if r.dir, err = os.MkdirTemp(c.dir, "starling-load-"); err != nil {
+		return nil, err
+	}
+	defer func() { addError(out, &err, os.RemoveAll(r.dir)) }()
 	plans := planApps(c.prefix, c.apps)
 	for i := range plans {
 		plans[i].targets = c.targets
@@ -120,16 +126,7 @@ func (r *remote) submit(ctx context.Context, records []*record) error {
 		g.Go(func() error {
 			sub, files := starling.Submission{App: rec.app.name}, rec.files()
 			files["run"] = r.runID
-			err := whileUnavailable(ctx, func(ctx context.Context) error {
-				if err := ctx.Err(); err != nil {
-					return err
-				}
-				// An interrupted request could take effect after the cleanup.
-				ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
-				defer cancel()
-				return source(ctx, rec.app, files, &sub)
-			})
-			if err != nil {
+			if err := source(ctx, rec.app, files, &sub); err != nil {
 				return err
 			}
 			return rec.create(ctx, func(ctx context.Context, key string) (*starling.Deployment, error) {
@@ -141,25 +138,39 @@ func (r *remote) submit(ctx context.Context, records []*record) error {
 	return g.Wait()
 }
 
+// uninterrupted repeats a request like whileUnavailable, but lets each attempt finish, because an interrupted one could
+// take effect after the cleanup.
+func uninterrupted(ctx context.Context, request func(context.Context) error) error {
+	return whileUnavailable(ctx, func(ctx context.Context) error {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), requestTimeout)
+		defer cancel()
+		return request(ctx)
+	})
+}
+
 // changeBuild makes the build command write the release, so that the repository is only read.
 func (r *remote) changeBuild(ctx context.Context, a *appPlan, files map[string]string, sub *starling.Submission) error {
-	script := []string{"mkdir " + r.runID}
+	script := []string{"mkdir " + r.runID, r.cfg.content.Script(r.runID, r.runID+a.name)}
 	for name, content := range files {
 		script = append(script, fmt.Sprintf("printf '%s' >%s/%s", content, r.runID, name))
 	}
 	spec := a.spec()
 	spec.Source.Git, sub.Ref = r.cfg.git, r.cfg.ref
 	spec.Build = &starling.BuildSpec{Command: []string{"sh", "-ec", strings.Join(script, "; ")}, Output: r.runID}
-	_, err := r.client.ApplyApp(ctx, spec, nil)
-	return err
+	return uninterrupted(ctx, func(ctx context.Context) error {
+		_, err := r.client.ApplyApp(ctx, spec, nil)
+		return err
+	})
 }
 
 func (r *remote) pushArtifact(ctx context.Context, a *appPlan, files map[string]string, sub *starling.Submission) (err error) {
-	dir, err := os.MkdirTemp(r.cfg.dir, "starling-load-")
-	if err != nil {
+	dir := filepath.Join(r.dir, a.name) // an app pushes one release at a time
+	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
@@ -170,7 +181,18 @@ func (r *remote) pushArtifact(ctx context.Context, a *appPlan, files map[string]
 			return err
 		}
 	}
-	manifest, err := artifact.Pack(ctx, root, func(p artifact.Piece) error { return r.client.PutChunk(ctx, p.Digest, p.Data) })
+	if err := r.cfg.content.Write(root); err != nil {
+		return err
+	}
+	manifest, err := (&artifact.Packing{SmallChunks: true}).Pack(ctx, root, func(p artifact.Piece) error {
+		return whileUnavailable(ctx, func(ctx context.Context) error {
+			missing, err := r.client.MissingChunks(ctx, []starling.Digest{p.Digest})
+			if err != nil || len(missing) == 0 {
+				return err
+			}
+			return r.client.PutChunk(ctx, p.Digest, p.Data)
+		})
+	})
 	if err != nil {
 		return err
 	}
@@ -180,8 +202,10 @@ func (r *remote) pushArtifact(ctx context.Context, a *appPlan, files map[string]
 	}
 	sub.Artifact = starling.DigestOf(encoded)
 	r.addArtifact(sub.Artifact)
-	_, err = r.client.RegisterArtifact(ctx, a.name, encoded)
-	return err
+	return uninterrupted(ctx, func(ctx context.Context) error {
+		_, err := r.client.RegisterArtifact(ctx, a.name, encoded)
+		return err
+	})
 }
 
 func (r *remote) addArtifact(d starling.Digest) {

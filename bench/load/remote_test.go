@@ -33,6 +33,7 @@ func TestExistingClusterIsLeftAsItWas(t *testing.T) {
 	_, _, err = repo.commit(t.Context(), []*record{{app: &appPlan{name: "source"}}})
 	must(err)
 
+	var largest int64
 	run := func(interrupt bool, args ...string) (*trial.Outcome, error) {
 		t.Helper()
 		ctx, cancel := context.WithCancel(t.Context())
@@ -42,6 +43,13 @@ func TestExistingClusterIsLeftAsItWas(t *testing.T) {
 		out, runErr := s.Measure(ctx, func(what string, done, _ float64, _ string) {
 			if interrupt && what == "deploying" && done > 0 {
 				cancel()
+			}
+			if what == "removing apps and artifacts" {
+				artifacts, err := api.Artifacts(t.Context())
+				must(err)
+				for _, a := range artifacts {
+					largest = max(largest, a.Bytes)
+				}
 			}
 		})
 		testenv.Until(t, time.Minute, "only the other app remains", func() bool {
@@ -61,9 +69,15 @@ func TestExistingClusterIsLeftAsItWas(t *testing.T) {
 	}
 	_, err = run(true, "--git", repo.dir)
 	testenv.WantError(t, err, context.Canceled, "")
-	out, err := run(false)
+	if _, err := run(false, "--files=3"); !starling.IsInvalid(err) {
+		t.Errorf("--files without --size: %v", err)
+	}
+	out, err := run(false, "--size=2MB", "--files=20", "--change=5%")
 	must(err)
 	must(out.Broken)
+	if largest < 2e6 || largest > 2.01e6 {
+		t.Errorf("the largest artifact had %d bytes", largest)
+	}
 	if r := out.Result.(*result); r.Truth != "api" || r.Bad != 1 || r.GoodShipped+r.RollbacksShipped != 19 {
 		t.Errorf("%+v", r)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/starlingdeploy/starling/bench/load/serving"
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -33,6 +34,7 @@ type config struct {
 	log                            *slog.Logger
 
 	addr, token, caCert, targets, git, ref string
+	content                                rig.Content
 
 	size             devcluster.Size
 	slots            int
@@ -98,12 +100,12 @@ drained. It needs root, iproute2 and unshare, and --timeout defaults to 6m.`
 	s.Check = func() error {
 		if c.addr != "" || s.Params.Changed("addr") {
 			return cmp.Or(refuse(s.Params, "cannot be used with --addr", "regions", "machines", "slots", "broken", "fault-time", "keep", "starling", "serving", "serving-share"),
-				c.checkRemote(), c.checkLoad(), c.checkServing(s.Params))
+				c.checkRemote(), c.checkContent(s.Params), c.checkLoad(), c.checkServing(s.Params))
 		}
 		if s.Hosts = trial.HostsIfPossible; c.serves || s.Params.Changed("serving-share") {
 			s.Hosts = trial.HostsNeeded
 		}
-		return cmp.Or(refuse(s.Params, "needs --addr", "token", "ca-cert", "targets", "git", "ref"), c.checkLocal(), c.checkLoad(), c.checkServing(s.Params))
+		return cmp.Or(refuse(s.Params, "needs --addr", "token", "ca-cert", "targets", "git", "ref", "size", "files", "change"), c.checkLocal(), c.checkLoad(), c.checkServing(s.Params))
 	}
 	s.Limit = func() time.Duration { return 0 } // every stage is bounded, so that a slow run still has a report
 	s.Run = func(ctx context.Context, tell trial.Progress) (*trial.Outcome, error) {
@@ -130,6 +132,11 @@ func (c *config) flags(p *pflag.FlagSet) {
 	p.StringVar(&c.targets, "targets", "", "required with --addr: the machines to deploy to, such as 'pool == test'")
 	p.StringVar(&c.git, "git", "", "with --addr: build releases in a checkout of this `URL`, instead of pushing artifacts")
 	p.StringVar(&c.ref, "ref", "main", "branch or tag of --git")
+	trial.BytesVar(p, &c.content.Size, "size", 0, "with --addr: incompressible data in each release")
+	p.IntVar(&c.content.Files, "files", 1, "with --size: the number of files that hold it")
+	c.content.Change.Share = 0.1
+	p.Var(&c.content.Change, "change", "with --size: what each release changes, as a percentage or a size")
+	trial.Optional(p, "size", "files", "change")
 	p.IntVar(&c.size.Regions, "regions", 2, "regions, each with a server, two caches and two workers")
 	p.IntVar(&c.size.Machines, "machines", 12, "machines in all regions")
 	p.IntVar(&c.slots, "slots", 5, "build slots in each region")
@@ -177,6 +184,14 @@ func (c *config) checkRemote() error {
 	}
 	_, err := starling.ParseSelector(c.targets)
 	return err
+}
+
+func (c *config) checkContent(p *pflag.FlagSet) error {
+	size := c.content.Size
+	if size == 0 {
+		return refuse(p, "needs --size", "files", "change")
+	}
+	return cmp.Or(between("size", size, 1, 10<<30), between("files", int64(c.content.Files), 1, min(size, 190_000)), between("change", c.content.Change.Bytes, 0, size))
 }
 
 func parsePercent(name, text string) (float64, error) {
