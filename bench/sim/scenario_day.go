@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/bench/rig"
+	"github.com/starlingdeploy/starling/bench/sim/capacity"
 	"github.com/starlingdeploy/starling/bench/sim/daysim"
+	"github.com/starlingdeploy/starling/bench/sim/fleetmodel"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -20,27 +22,35 @@ import (
 type DayResult struct {
 	*daysim.Result
 	Loads         []*daysim.Result `json:"loads"`                    // further ones
-	WorkersNeeded int              `json:"workers_needed,omitempty"` // with which the first day reaches the target; 0: not looked for, or more than four times as many
+	WorkersNeeded int              `json:"workers_needed,omitempty"` // for the first day, by package capacity; 0: not looked for
 	BreaksFirst   string           `json:"breaks_first,omitempty"`   // when load grows; "": nothing does
 }
 
 func DayScenario(rig.Env) *trial.Scenario {
-	var c daysim.Config
+	described := daysim.Config{Fleet: fleetmodel.Default(), Load: 1}
+	var regionMachines int
 	var more []string
 	var find bool
 	s := trial.New("day", "A day of deployments, simulated: queues, workers, links, what breaks first")
 	s.About = `The state machine, the lease queue and the leader's decisions are the real ones; the clock,
-builds, links and machines are not (package sim/day says what is assumed). All but wall_s is
-the same for the same parameters and seed.`
-	s.Params.IntVar(&c.Deployments, "deployments", 5000, "submissions in the day")
-	s.Params.IntVar(&c.Workers, "workers", 50, "slots that build")
-	s.Params.IntVar(&c.Apps, "apps", 1000, "apps")
-	s.Params.IntVar(&c.Regions, "regions", 10, "regions with machines")
-	s.Params.IntVar(&c.Machines, "machines", 10_000, "machines in each region")
-	s.Params.DurationVar(&c.Span, "span", 0, "how long the day is (default 24h)")
+builds, links and machines are not. All but wall_s is the same for the same parameters and seed.
+A day takes minutes. The scenario "capacity" answers in seconds, with a simplified leader.`
+	s.Params.IntVar(&described.Deployments, "deployments", 5000, "submissions in the day")
+	s.Params.IntVar(&described.Workers, "workers", 50, "slots that build")
+	s.Params.IntVar(&described.Apps, "apps", 1000, "apps")
+	s.Params.IntVar(&described.Regions, "regions", 10, "regions with machines")
+	s.Params.IntVar(&regionMachines, "machines", 10_000, "machines in each region")
+	s.Params.DurationVar(&described.Span, "span", 0, "how long the day is (default 24h)")
 	s.Params.StringSliceVar(&more, "loads", []string{"1.5", "2", "3"}, "further days with so many times the submissions")
-	s.Params.Uint64Var(&c.Seed, "seed", 1, "of all chance")
+	s.Params.Uint64Var(&described.Seed, "seed", 1, "of all chance")
 	s.Params.BoolVar(&find, "find", false, "then find how many workers the first day needs")
+	described.Flags(s.Params)
+	completed := func() daysim.Config {
+		c := described
+		c.Machines, c.Span = regionMachines*c.Regions, cmp.Or(c.Span, 24*time.Hour)
+		c.Fleet = c.Completed()
+		return c
+	}
 	s.Limit = func() time.Duration { return time.Hour }
 	s.Metrics = []trial.Metric{
 		{Name: "in_time", Unit: "share", Better: trial.Higher, Exact: true, Help: "that came to its own end within 30 minutes"},
@@ -70,7 +80,7 @@ the same for the same parameters and seed.`
 	s.Check = func() error {
 		all, err := loads()
 		for _, load := range all {
-			one := c
+			one := completed()
 			if one.Load = load; err == nil {
 				err = one.Check()
 			}
@@ -78,6 +88,7 @@ the same for the same parameters and seed.`
 		return err
 	}
 	s.Run = func(ctx context.Context, tell trial.Progress) (*trial.Outcome, error) {
+		c := completed()
 		c.Stopped = ctx.Err
 		all, err := loads()
 		if err != nil {
@@ -91,7 +102,7 @@ the same for the same parameters and seed.`
 		res := &DayResult{Result: days[0], Loads: days[1:], BreaksFirst: daysim.BreaksFirst(days)}
 		if find {
 			tell.Tell("finding how many workers are needed", 0, 0, "")
-			if res.WorkersNeeded, err = daysim.WorkersFor(c, 4*c.Workers); err != nil {
+			if res.WorkersNeeded, err = capacity.SlotsNeeded(ctx, capacity.Describe(c.Fleet)); err != nil {
 				return nil, err
 			}
 		}

@@ -53,6 +53,8 @@ type Repeat struct {
 	Figures  []Figure        `json:"figures"`
 	Result   json.RawMessage `json:"result"`
 	Notes    []string        `json:"notes,omitempty"`
+	Verdict  string          `json:"verdict,omitempty"`
+	Text     string          `json:"-"`
 	Status   Status          `json:"status,omitempty"`
 	Missed   []string        `json:"missed,omitempty"`
 	Broken   string          `json:"broken,omitempty"`

@@ -177,7 +177,7 @@ func (p *Planned) measure(ctx context.Context, seed string, number int, tell Pro
 		return nil, err
 	}
 	r.Steps, r.Notes, r.Pictures = steps.spans(r.WallS), append(out.Notes, out.Missed...), &out.Pictures
-	r.Status, r.Missed = p.statusOf(out), out.Missed
+	r.Status, r.Missed, r.Verdict, r.Text = p.statusOf(out), out.Missed, out.Verdict, out.Text
 	if err := errors.Join(out.Broken, out.MissError); err != nil {
 		r.Broken = err.Error()
 	}

@@ -65,6 +65,8 @@ type Outcome struct {
 	Result   any // one JSON object
 	Pictures Pictures
 	Notes    []string // for people
+	// Verdict is the result in a few sentences. If it is set, Text and it are printed instead of the JSON.
+	Verdict, Text string
 	// Broken says that a promise was broken, though the result stands.
 	Broken error
 	// Missed lists the figures that are beyond their targets, see Miss. They are added to Notes.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -29,6 +30,13 @@ func WriteSummary(out io.Writer, f *File) error {
 		if i > 0 {
 			fmt.Fprintln(w)
 		}
+		if len(r.Repeats) == 1 && r.Repeats[0].Verdict != "" {
+			if len(f.Runs) > 1 {
+				fmt.Fprintf(w, "== %s\n\n", r.Title())
+			}
+			fmt.Fprintln(w, r.Repeats[0].Text+r.Repeats[0].Verdict)
+			continue
+		}
 		fmt.Fprintf(w, "%s\tmedian\tunit\tinterval\tmin\tmax\tn\n", r.Title())
 		for _, s := range r.Summary {
 			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\n", s.Name, Number(s.Median), s.Unit, s.interval(), Number(s.Min), Number(s.Max), s.N)
@@ -38,6 +46,27 @@ func WriteSummary(out io.Writer, f *File) error {
 		}
 	}
 	return w.Flush()
+}
+
+// Text returns the table for a terminal. Its title heads the first column, unless that has a name.
+func (t *Table) Text() string {
+	var b strings.Builder
+	head := slices.Clone(t.Columns)
+	if head[0] == "" {
+		head[0] = t.Title
+	} else {
+		b.WriteString(strings.ToUpper(t.Title) + "\n")
+	}
+	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, strings.ToUpper(strings.Join(head, "\t")))
+	for _, row := range t.Rows {
+		fmt.Fprintln(w, strings.Join(row, "\t"))
+	}
+	if t.Note != "" {
+		fmt.Fprintln(w, t.Note)
+	}
+	_ = w.Flush() // a strings.Builder does not fail
+	return b.String()
 }
 
 // interval writes the bounds of the median and how sure they are.

@@ -57,8 +57,13 @@ func newScenario(s *trial.Scenario, m *meter) *cobra.Command {
 				return o.conclude(cmd, m, file, failed)
 			}
 			one := file.Runs[0].Repeats[0]
-			err := errors.Join(m.notes(one.Notes), printJSON(o.summary(cmd), withStatus(one.Result, one.Status), o.json), o.write(file))
-			return o.conclude(cmd, m, file, err)
+			err := m.notes(one.Notes)
+			if one.Verdict != "" && !o.json {
+				err = errors.Join(err, trial.WriteSummary(o.summary(cmd), file))
+			} else {
+				err = errors.Join(err, printJSON(o.summary(cmd), withStatus(one.Result, one.Status), o.json))
+			}
+			return o.conclude(cmd, m, file, errors.Join(err, o.write(file)))
 		},
 	}
 	cmd.Flags().SortFlags = false

@@ -1,26 +1,29 @@
 package daysim
 
 import (
-	"maps"
 	"math"
 	"reflect"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/bench/sim/capacity"
+	"github.com/starlingdeploy/starling/bench/sim/fleetmodel"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// short is a morning of a small company: all that happens in a day happens in it.
-func short(seed uint64) Config {
-	return Config{Seed: seed, Deployments: 250, Span: 2 * time.Hour, Workers: 20, Apps: 100, Regions: 2, Machines: 1000}
+func day(seed uint64, deployments int, span time.Duration, workers, apps, regions int) Config {
+	f := fleetmodel.Default()
+	f.Seed, f.Deployments, f.Span, f.Apps, f.Regions, f.Machines = seed, deployments, span, apps, regions, 1000*regions
+	return Config{Fleet: f.Completed(), Workers: workers, Load: 1}
 }
 
+// short is a morning of a small company: all that happens in a day happens in it.
+func short(seed uint64) Config { return day(seed, 250, 2*time.Hour, 20, 100, 2) }
+
 // brief is an hour of it.
-func brief(seed uint64) Config {
-	return Config{Seed: seed, Deployments: 60, Span: time.Hour, Workers: 20, Apps: 40, Regions: 1, Machines: 500}
-}
+func brief(seed uint64) Config { return day(seed, 60, time.Hour, 20, 40, 1) }
 
 func run(t *testing.T, c Config) *Result {
 	t.Helper()
@@ -80,46 +83,44 @@ func TestWorkersBreakFirst(t *testing.T) {
 	if text := BreaksFirst(days); !strings.HasPrefix(text, "at 3 times the load: most of the late waited for a free worker") {
 		t.Errorf("%q", text)
 	}
-	enough := brief(3)
-	enough.Workers = 60
-	if n, err := WorkersFor(enough, 60); err != nil || n != 60 {
-		t.Errorf("%d workers are enough, %v", n, err)
-	}
 }
 
-func TestDayRefusesWhatIsOutOfBounds(t *testing.T) {
-	for _, c := range []Config{
-		{Workers: -1}, {Workers: MaxWorkers + 1}, {Deployments: MaxDeployments, Load: 2}, {Load: -1}, {Span: time.Second}, {Regions: 99}, {Apps: -3}, {Machines: -1},
-	} {
-		if _, err := Run(c); !starling.IsInvalid(err) {
-			t.Errorf("%+v: %v", c, err)
+// Package capacity simplifies the leader's rules. Its times must stay near those of the real leader, with and without a queue.
+func TestCapacityAgreesWithTheRealLeader(t *testing.T) {
+	testenv.Integration(t)
+	t.Parallel()
+	for _, workers := range []int{9, 30} {
+		c := day(1, 150, 2*time.Hour, workers, 100, 2)
+		c.Artifact = 2e9
+		d := capacity.Describe(c.Fleet)
+		d.Slots, d.Caches, d.Queue, d.Bake = float64(workers), regionCaches, string(starling.QueueEvery), bake
+		w := newWorld(c)
+		w.begin()
+		for _, f := range w.fates { // package capacity has neither, and a failed build shortens the queue
+			f.broken, f.priority = false, 0
+		}
+		r, err := w.play()
+		if err != nil {
+			t.Fatal(err)
+		}
+		simple := capacity.OneDay(&d).Total
+		t.Logf("with %d workers, the median is %.0f s, and %.0f s in package capacity", workers, r.Total.P50, simple.P50)
+		if math.Abs(simple.P50/r.Total.P50-1) > 0.15 {
+			t.Error("they differ by more than 15%")
 		}
 	}
 }
 
-// A link gives all to the highest priority, of that most to the nearest deadline, and all
-// bytes arrive in the time that they take.
-func TestLinkShares(t *testing.T) {
-	w := &world{conf: Config{Span: time.Hour}}
-	l := w.newLink(100)
-	ends := map[string]time.Duration{}
-	send := func(name string, bytes float64, priority int, deadline time.Duration) *transfer {
-		return l.send(bytes, priority, deadline, func() { ends[name] = w.Now.Round(time.Millisecond) })
-	}
-	send("near", 750, 0, time.Minute)
-	send("far", 500, 0, time.Hour)
-	gone := send("gone", 1e6, 0, 2*time.Hour)
-	w.At(0, func() { l.cancel(gone) })
-	w.At(5*time.Second, func() { send("urgent", 300, 1, time.Hour) })
-	for e, ok := w.Next(time.Hour); ok; e, ok = w.Next(time.Hour) {
-		e.Do()
-	}
-	// near: 5 s at 75, then 3 s nothing, then 5 s at 75; far: 10 s at 25, then all.
-	want := map[string]time.Duration{"urgent": 8 * time.Second, "near": 13 * time.Second, "far": 15500 * time.Millisecond}
-	if !maps.Equal(ends, want) {
-		t.Errorf("ended %v, want %v", ends, want)
-	}
-	if busy := l.busy.mean(w.conf.Span) * 3600; math.Abs(busy-15.5) > 0.01 {
-		t.Errorf("busy for %.3f s", busy)
+func TestDayRefusesWhatIsOutOfBounds(t *testing.T) {
+	for _, spoil := range []func(*Config){
+		func(c *Config) { c.Workers = -1 }, func(c *Config) { c.Workers = MaxWorkers + 1 }, func(c *Config) { c.Load = -1 },
+		func(c *Config) { c.Deployments, c.BusiestHour, c.Load = fleetmodel.MaxDeployments, 10_000, 2 },
+		func(c *Config) { c.Span = time.Second }, func(c *Config) { c.Regions = 99 }, func(c *Config) { c.Apps = -3 }, func(c *Config) { c.Machines = -1 },
+	} {
+		c := brief(1)
+		spoil(&c)
+		if _, err := Run(c); !starling.IsInvalid(err) {
+			t.Errorf("%+v: %v", c, err)
+		}
 	}
 }

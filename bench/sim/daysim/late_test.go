@@ -14,8 +14,11 @@ func TestQueueCauseAgreesWithTheLeadersReason(t *testing.T) {
 	t.Parallel()
 	c := brief(1)
 	c.Workers, c.Apps = 1, 10
-	w := newWorld(c.withDefaults())
+	w := newWorld(c)
 	w.begin()
+	for i := 0; i < len(w.fates); i += 5 { // only a hotfix can hold its app beyond the deadline of an earlier deployment
+		w.fates[i].priority = starling.MaxPriority
+	}
 	for w.Now < c.Span || w.ended < len(w.fates) {
 		e, ok := w.Next(c.Span + starling.DefaultDeadline + time.Hour)
 		if !ok || w.failed != nil {

@@ -54,21 +54,3 @@ func BreaksFirst(days []*Result) string {
 	}
 	return ""
 }
-
-// WorkersFor returns the least number of workers, in steps of a tenth, with which the target
-// is reached at c's load, most at most; 0: not even with those.
-func WorkersFor(c Config, most int) (int, error) {
-	c = c.withDefaults()
-	for n := c.Workers; n <= most; n += max(1, c.Workers/10) {
-		one := c
-		one.Workers = n
-		r, err := Run(one)
-		if err != nil {
-			return 0, err
-		}
-		if r.InTime >= Target {
-			return n, nil
-		}
-	}
-	return 0, nil
-}

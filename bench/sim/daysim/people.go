@@ -2,23 +2,19 @@ package daysim
 
 import (
 	"fmt"
-	"slices"
-	"time"
 
+	"github.com/starlingdeploy/starling/bench/sim/fleetmodel"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
 // fate is one deployment, and what chance has in store for it.
 type fate struct {
+	fleetmodel.Submission
 	id, app  string
-	group    int // of machines
 	priority int
-	at       time.Duration
-	build    time.Duration // that it takes
-	bytes    float64       // that move
-	broken   bool          // the build fails
-	bad      bool          // machines do not become healthy
+	broken   bool // the build fails
+	bad      bool // machines do not become healthy
 
 	phase, was starling.Phase
 	over       bool
@@ -31,19 +27,10 @@ type fate struct {
 
 // submissions draws what people will submit, and when.
 func (w *world) submissions() {
-	n := int(float64(w.conf.Deployments) * w.conf.Load)
-	bursts := w.bursts(n)
-	times := make([]time.Duration, n)
-	for i := range times {
-		times[i] = w.when(bursts)
-	}
-	slices.Sort(times)
-	for i, at := range times {
-		app := w.anApp()
+	loaded := w.conf.Times(w.conf.Load)
+	for i, s := range loaded.Submissions(1) {
 		f := &fate{
-			id: fmt.Sprintf("d-%06d", i), app: appName(app), group: app % machineGroups, at: at,
-			build:  time.Duration(w.logNormal(float64(buildMedian), buildSigma, float64(starling.DefaultBuildTimeout))),
-			bytes:  w.logNormal(artifactMedian, artifactSigma, mostArtifact) * newShare,
+			Submission: s, id: fmt.Sprintf("d-%06d", i), app: appName(s.App),
 			broken: w.rng.IntN(1000) < buildsFail, bad: w.rng.IntN(1000) < releasesBad,
 		}
 		if w.rng.IntN(1000) < hotfixes {
@@ -51,7 +38,7 @@ func (w *world) submissions() {
 		}
 		w.fates = append(w.fates, f)
 		w.byID[f.id] = f
-		w.At(at, func() { w.submit(f) })
+		w.At(f.At, func() { w.submit(f) })
 	}
 }
 

@@ -3,33 +3,15 @@ package daysim
 import (
 	"time"
 
+	"github.com/starlingdeploy/starling/bench/sim/fleetmodel"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // region is one region of machines, as its leader reports on it.
 type region struct {
-	w      *world
-	name   string
-	wan    *link
-	egress *link   // of its caches
-	groups []*link // of its machines, by group: all of a group fetch alike
-}
-
-func (w *world) newRegion(name string) *region {
-	r := &region{w: w, name: name, wan: w.newLink(wanPerRegion), egress: w.newLink(egressOfCaches)}
-	for range machineGroups {
-		r.groups = append(r.groups, w.newLink(machineLink/swarmFactor))
-	}
-	return r
-}
-
-// machines is how many of a region an app runs on.
-func (w *world) machines() int { return max(1, w.conf.Machines/machineGroups) }
-
-// cells is how many copies of an artifact leave a region's caches for one app's machines,
-// which lie spread over all cells of it.
-func (w *world) cells() float64 {
-	return float64((w.conf.Machines+cellMachines-1)/cellMachines) * copiesPerCell
+	*fleetmodel.Region
+	w    *world
+	name string
 }
 
 // part is what one region does for one deployment.
@@ -37,8 +19,7 @@ type part struct {
 	region *region
 	f      *fate
 	report starling.RegionReport
-	moving map[*transfer]*link
-	left   int // transfers until all is staged
+	cancel func() // of its transfers
 	over   bool
 }
 
@@ -51,9 +32,9 @@ func (w *world) steer(f *fate, d *starling.Deployment) {
 	f.revision = g.Revision
 	if f.parts == nil {
 		for _, r := range w.regions {
-			p := &part{region: r, f: f, moving: map[*transfer]*link{}, report: starling.RegionReport{
+			p := &part{region: r, f: f, cancel: func() {}, report: starling.RegionReport{
 				Region: r.name, App: f.app, Generation: g.Generation, Revision: g.Revision,
-				Placing: starling.Placing{Name: r.name, ChunksTotal: 1}, Counts: starling.Counts{Target: w.machines()},
+				Placing: starling.Placing{Name: r.name, ChunksTotal: 1}, Counts: starling.Counts{Target: w.conf.AppMachines / w.conf.Regions},
 			}}
 			f.parts = append(f.parts, p)
 			p.later(w.between(newsTravels/2, newsTravels*2), p.replicate)
@@ -78,44 +59,23 @@ func (p *part) later(d time.Duration, do func()) {
 // stop gives up what is under way.
 func (p *part) stop() {
 	p.over = true
-	for t, l := range p.moving {
-		l.cancel(t)
-	}
+	p.cancel()
 }
 
-// send moves bytes over a link for the deployment.
-func (p *part) send(l *link, bytes float64, done func()) {
-	var t *transfer
-	t = l.send(bytes, p.f.priority, p.f.at, func() {
-		delete(p.moving, t)
-		done()
-	})
-	p.moving[t] = l
-}
-
-// replicate brings the artifact to the region's caches.
+// replicate brings the artifact to the region's caches and machines.
 func (p *part) replicate() {
 	p.say()
-	p.send(p.region.wan, p.f.bytes, func() {
+	p.cancel = p.region.Deliver(&p.f.Submission, p.f.priority, func() {
 		p.report.Placing.Placed, p.report.Placing.ChunksDone = true, 1
 		p.say()
-		p.later(fetchBegins, p.fetch)
-	})
-}
-
-// fetch brings it to the machines.
-func (p *part) fetch() {
-	p.left = 2
-	through := func() {
-		if p.left--; p.left == 0 {
+	}, func() {
+		p.later(p.region.w.conf.Overhead, func() {
 			n := &p.report.Counts
 			n.Failed = p.odd(n.Target)
 			n.Staged = n.Target - n.Failed
 			p.say()
-		}
-	}
-	p.send(p.region.egress, p.f.bytes*p.region.w.cells(), through)
-	p.send(p.region.groups[p.f.group], p.f.bytes, through)
+		})
+	})
 }
 
 // odd draws how many of n machines fail for reasons of their own.

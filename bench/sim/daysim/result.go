@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/bench/sim/fleetmodel"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -91,7 +92,7 @@ func lateIn(f *fate) string {
 func (w *world) result() *Result {
 	c := w.conf
 	r := &Result{
-		Seed: c.Seed, Load: c.Load, Workers: c.Workers, Apps: c.Apps, Regions: c.Regions, Machines: c.Regions * c.Machines,
+		Seed: c.Seed, Load: c.Load, Workers: c.Workers, Apps: c.Apps, Regions: c.Regions, Machines: c.Machines,
 		Deployments: len(w.fates), LateIn: map[string]int{}, Phases: map[string]Spread{}, Longest: w.longest, Most: w.most,
 	}
 	phases := map[string][]float64{}
@@ -127,8 +128,8 @@ func (w *world) result() *Result {
 				hotLate++
 			}
 		}
-		hours[f.at/time.Hour]++
-		r.Peak = max(r.Peak, hours[f.at/time.Hour])
+		hours[f.At/time.Hour]++
+		r.Peak = max(r.Peak, hours[f.At/time.Hour])
 		r.Retried += max(0, f.attempts-1)
 	}
 	for name, s := range phases {
@@ -158,19 +159,19 @@ func (c *counter) Write(b []byte) (int, error) { *c += counter(len(b)); return l
 
 // use sums up workers and links.
 func (w *world) use() map[string]Use {
-	out := map[string]Use{"workers": {w.working.mean(w.conf.Span) / float64(w.conf.Workers), w.working.peak() / float64(w.conf.Workers)}}
-	add := func(name string, links ...*link) {
+	out := map[string]Use{"workers": {w.working.Mean(w.conf.Span) / float64(w.conf.Workers), w.working.Peak() / float64(w.conf.Workers)}}
+	add := func(name string, links ...*fleetmodel.Link) {
 		u := out[name]
 		for _, l := range links {
-			u.Mean += l.busy.mean(w.conf.Span) / float64(len(links)*len(w.regions))
-			u.Peak = max(u.Peak, l.busy.peak())
+			u.Mean += l.Busy.Mean(w.conf.Span) / float64(len(links)*len(w.regions))
+			u.Peak = max(u.Peak, l.Busy.Peak())
 		}
 		out[name] = u
 	}
 	for _, r := range w.regions {
-		add("links between regions", r.wan)
-		add("egress of caches", r.egress)
-		add("links of machines", r.groups...)
+		add("links between regions", r.WAN)
+		add("egress of caches", r.Caches)
+		add("links of machines", r.Machines...)
 	}
 	return out
 }

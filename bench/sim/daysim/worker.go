@@ -29,6 +29,7 @@ type ask struct {
 // seek asks for a job, and waits for it.
 func (k *worker) seek() {
 	a := &ask{k, control.NewLeaseWaiter(k.name+"/0", nil, false)}
+	k.w.leader.Workers.Asked(k.name, k.w.wall())
 	k.w.leaseQueue.Add(a.at)
 	k.w.asks = append(k.w.asks, a)
 	k.w.grant()
@@ -37,6 +38,7 @@ func (k *worker) seek() {
 // grant hands out jobs as far as there are any.
 func (w *world) grant() {
 	for {
+		w.leaseQueue.Follow(w.leader, w.fsm.View(), w.wall())
 		batch := w.leaseQueue.Take(w.fsm.View())
 		if len(batch) == 0 {
 			return
@@ -71,7 +73,7 @@ func (k *worker) build(d *starling.Deployment) {
 	w, f := k.w, k.w.byID[d.ID]
 	k.job, k.lease, k.since = f, d.Lease, w.Now
 	f.attempts++
-	took, lease := f.build, d.Lease
+	took, lease := f.Build, d.Lease
 	end := k.complete
 	switch {
 	case w.rng.IntN(1000) < workersDie:
@@ -88,7 +90,7 @@ func (k *worker) build(d *starling.Deployment) {
 
 // free ends the work on a job.
 func (k *worker) free(rest time.Duration) {
-	k.w.working.add(k.since, k.w.Now, 1)
+	k.w.working.Add(k.since, k.w.Now)
 	k.job, k.lease = nil, 0
 	k.w.After(rest, k.seek)
 }
@@ -98,13 +100,15 @@ func (k *worker) die() { k.free(workerAway) }
 
 func (k *worker) complete() {
 	w, f := k.w, k.job
-	bytes := int64(f.bytes / newShare)
-	req := rpc.CompleteRequest{Lease: k.lease, NewBytes: int64(f.bytes), Artifact: starling.Artifact{
-		Digest: starling.DigestOf([]byte(f.id)), Bytes: bytes, Files: 1, Chunks: int(bytes/chunkBytes) + 1,
+	req := rpc.CompleteRequest{Lease: k.lease, NewBytes: f.NewBytes, Artifact: starling.Artifact{
+		Digest: starling.DigestOf([]byte(f.id)), Bytes: f.Bytes, Files: 1, Chunks: int(f.Bytes/chunkBytes) + 1,
 	}}
 	done, _, err := w.leader.Complete(w.fsm.View(), k.name, f.id, req)
 	if err == nil {
 		err = w.commit(raftfsm.TypeJobComplete, done).Err
+	}
+	if err == nil {
+		w.leader.Workers.Built(k.name, f.id, w.wall())
 	}
 	if err != nil && !errors.Is(err, starling.ErrFenced) && !errors.Is(err, starling.ErrConflict) {
 		w.fail(fmt.Errorf("%s completes %s: %w", k.name, f.id, err))

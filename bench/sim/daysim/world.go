@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/starlingdeploy/starling/bench/rig/vclock"
+	"github.com/starlingdeploy/starling/bench/sim/fleetmodel"
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -51,7 +52,7 @@ type world struct {
 	failed  error
 
 	commands   map[raftfsm.Type]int
-	working    meter
+	working    fleetmodel.Meter
 	longest    int // queue
 	most       int // under way at once
 	underWay   int
@@ -63,11 +64,11 @@ func newWorld(c Config) *world {
 	w := &world{
 		conf: c, rng: rand.New(rand.NewPCG(c.Seed, 0xda7)), fsm: raftfsm.New(homeName), leaseQueue: control.NewLeaseQueue(),
 		held: map[starling.Digest]bool{}, byID: map[string]*fate{}, commands: map[raftfsm.Type]int{},
-		working: newMeter(c.Span), lookAt: -1,
+		lookAt: -1,
 	}
 	names := map[string][]string{}
 	for i := range c.Regions {
-		r := w.newRegion(fmt.Sprintf("region-%02d", i))
+		r := &region{Region: w.conf.NewRegion(&w.Queue, regionCaches), w: w, name: fmt.Sprintf("region-%02d", i)}
 		w.regions = append(w.regions, r)
 		names[r.name] = []string{r.name + ".example:7471"}
 	}
