@@ -53,6 +53,8 @@ func (n *newcomer) deployUntil(phase starling.Phase) string {
 
 const idleDeployBlock = "deploy {\nrun = [\"sleep\", \"1000\"]\ndrain = \"100ms\"\n%s\n}\n"
 
+const yearlyJob = "job \"report\" {\nschedule = \"0 0 1 1 *\"\nrun = [\"true\"]\n}"
+
 func TestHelpExamples(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -65,7 +67,7 @@ func TestHelpExamples(t *testing.T) {
 		id = n.deployUntil(phase)
 	}
 	before := map[string]func(){ // by the start of the first line that needs it
-		"app apply":   func() { n.writeApp("starling.hcl", "shop", fmt.Sprintf(idleDeployBlock, "")) },
+		"app apply":   func() { n.writeApp("starling.hcl", "shop", fmt.Sprintf(idleDeployBlock, yearlyJob)) },
 		"build":       func() { n.run("echo two >index.html; git commit -qam two; git tag v2.0", 0, "") },
 		"deploy blog": func() { n.run("starling app apply blog.hcl", 0, "") },
 		"why":         func() { id = n.deployUntil(starling.PhaseSucceeded) },
@@ -80,6 +82,12 @@ func TestHelpExamples(t *testing.T) {
 				prepare()
 				delete(before, start)
 			}
+		}
+		if strings.Contains(line, " -t ") {
+			console := n.sit("exec " + line)
+			console.await(`[$#] $`)
+			console.press("exit\n").end(0)
+			continue
 		}
 		code := 0
 		if strings.HasPrefix(line, "starling plan") {
@@ -108,15 +116,17 @@ func TestDeployOffersToApply(t *testing.T) {
 	}{
 		{"a", "deploy", "y\n", 0, "a"},
 		{"a", "deploy", "", 0, "a"},
-		{"b", "deploy shop", "", 0, "a"}, // as a script of an earlier release calls it
-		{"b", "deploy </dev/null", "", 0, "a"},
-		{"b", "deploy", "\n", 0, "a"},
+		{"b", "deploy shop", "n\n", 0, "a"},
+		{"b", "deploy </dev/null", "", exitUsage, "a"},
+		{"b", "deploy --no-apply </dev/null", "", 0, "a"},
+		{"b", "deploy", "\n", exitUsage, "a"},
 		{"b", "deploy", ctrlC, exitInterrupted, "a"},
 		{"b", "deploy", "y\n", 0, "b"},
+		{"c", "deploy --apply </dev/null", "", 0, "c"},
 	} {
 		n.writeApp("starling.hcl", "shop", fmt.Sprintf(idleDeployBlock, fmt.Sprintf("env = { MODE = %q }", step.mode)))
 		s := n.sit("exec starling " + step.line + " --detach")
-		if asked := s.await(`\[y/N\]|(?m)^d-\w{12}$`)[0] == "[y/N]"; asked != (step.keys != "") {
+		if asked := s.await(`(\? \[y)|nothing was submitted|(?m)^d-\w{12}$`)[1] != ""; asked != (step.keys != "") {
 			t.Fatalf("%+v:\n%s", step, s.text())
 		} else if asked {
 			s.press(step.keys)
