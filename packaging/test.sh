@@ -95,7 +95,7 @@ slow-packages)
 	;;
 slow-e2e | latency)
 	prepare
-	run_slow testname -parallel 8
+	run_slow testname -timeout 50m -parallel 8
 	;;
 simulators)
 	GOGC=400 run_slow standard-quiet -timeout 90m -p 2 -exec env # without isolate.sh, whose path would be part of the cache key

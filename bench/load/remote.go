@@ -181,7 +181,7 @@ func (r *remote) pushArtifact(ctx context.Context, a *appPlan, files map[string]
 			return err
 		}
 	}
-	if err := r.cfg.content.Write(root); err != nil {
+	if err := r.cfg.content.Write(ctx, root); err != nil {
 		return err
 	}
 	manifest, err := (&artifact.Packing{SmallChunks: true}).Pack(ctx, root, func(p artifact.Piece) error {

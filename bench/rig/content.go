@@ -1,6 +1,7 @@
 package rig
 
 import (
+	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"errors"
@@ -19,12 +20,15 @@ type Content struct {
 	Change trial.Portion
 }
 
-const contentPrefix = "data-"
+const (
+	contentPrefix = "data-"
+	contentBlock  = 16 << 20 // bytes between two checks for an interruption
+)
 
 func (c *Content) fileSize() int64 { return (c.Size + int64(c.Files) - 1) / int64(c.Files) }
 
 // Write makes the next release in dir. It creates missing files, and changes those of the previous release.
-func (c *Content) Write(dir *os.Root) error {
+func (c *Content) Write(ctx context.Context, dir *os.Root) error {
 	if c.Size == 0 {
 		return nil
 	}
@@ -37,11 +41,12 @@ func (c *Content) Write(dir *os.Root) error {
 		n := min(changed, c.fileSize())
 		changed -= n
 		info, err := f.Stat()
-		if err == nil {
-			if info.Size() < c.fileSize() {
-				n = c.fileSize()
-			}
-			_, err = io.CopyN(f, rand.Reader, n)
+		if err == nil && info.Size() < c.fileSize() {
+			n = c.fileSize()
+		}
+		for ; n > 0 && err == nil; n -= contentBlock {
+			_, err = io.CopyN(f, rand.Reader, min(n, contentBlock))
+			err = errors.Join(err, ctx.Err())
 		}
 		if err = errors.Join(err, f.Close()); err != nil {
 			return err

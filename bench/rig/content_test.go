@@ -19,7 +19,7 @@ func TestReleasesDifferByTheirChange(t *testing.T) {
 				return err
 			}
 			defer root.Close()
-			return c.Write(root)
+			return c.Write(t.Context(), root)
 		},
 		"built": func(dir string) error {
 			return exec.CommandContext(t.Context(), "sh", "-ec", c.Script(dir, "app")).Run()

@@ -22,7 +22,7 @@ import (
 type DayResult struct {
 	*daysim.Result
 	Loads         []*daysim.Result `json:"loads"`                    // further ones
-	WorkersNeeded int              `json:"workers_needed,omitempty"` // for the first day, by package capacity; 0: not looked for
+	WorkersNeeded int              `json:"workers_needed,omitempty"` // for the first day, by package capacity; 0: not looked for, or no number suffices
 	BreaksFirst   string           `json:"breaks_first,omitempty"`   // when load grows; "": nothing does
 }
 
@@ -102,7 +102,7 @@ A day takes minutes. The scenario "capacity" answers in seconds, with a simplifi
 		res := &DayResult{Result: days[0], Loads: days[1:], BreaksFirst: daysim.BreaksFirst(days)}
 		if find {
 			tell.Tell("finding how many workers are needed", 0, 0, "")
-			if res.WorkersNeeded, err = capacity.SlotsNeeded(ctx, capacity.Describe(c.Fleet)); err != nil {
+			if res.WorkersNeeded, err = capacity.SlotsNeeded(ctx, c.Simplified()); err != nil {
 				return nil, err
 			}
 		}

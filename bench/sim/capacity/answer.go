@@ -26,8 +26,9 @@ type Answer struct {
 	BestInTime float64 `json:"best_in_time"`
 
 	Needs       map[string]Need `json:"needs"` // by flag; empty if no amount would do
-	CacheDisk   int64           `json:"region_cache_bytes"`
-	MachineDisk int64           `json:"machine_disk_bytes"`
+	CacheDisk   float64         `json:"region_cache_bytes"`
+	CachesFit   bool            `json:"caches_fit"` // their disks hold that, less the headroom
+	MachineDisk float64         `json:"machine_disk_bytes"`
 	// GivesOut is nil if nothing does at the loads that were tried.
 	GivesOut *Limit `json:"gives_out_first"`
 	Growth   []Day  `json:"growth"`
@@ -36,7 +37,8 @@ type Answer struct {
 
 	Assumptions []Assumption `json:"assumptions"`
 
-	seconds []float64 // of all deployments, in rising order
+	reachable bool      // unlimited resources meet the target
+	seconds   []float64 // of all deployments, in rising order
 }
 
 // Day is the outcome at one load. A late deployment counts with the time of its deadline.
@@ -44,6 +46,7 @@ type Day struct {
 	Load        float64 `json:"load"`
 	Deployments int     `json:"deployments"`
 	InTime      float64 `json:"in_time"`
+	Replaced    float64 `json:"replaced"` // the share that a newer commit replaced in the queue
 	Total       Times   `json:"total_s"`
 }
 
@@ -58,10 +61,10 @@ type Need struct {
 	Assumed float64 `json:"assumed"`
 	Needed  float64 `json:"needed"`
 	// GivesOutAt is the least load at which the assumed amount misses the target, if all else is unlimited. 0: none that was tried.
-	GivesOutAt float64 `json:"gives_out_at_load"`
+	GivesOutAt float64 `json:"gives_out_at_load,omitzero"`
 }
 
-// Limit names the flag of a resource, and the least load at which the fleet misses the target.
+// Limit has the least load at which the fleet misses the target, and the flag of what is short: a resource, cache-disk or deadline.
 type Limit struct {
 	What string  `json:"what"`
 	Load float64 `json:"load"`
@@ -118,23 +121,35 @@ func newSearch(ctx context.Context, d Description) *search {
 	return &search{ctx: ctx, ideal: d, samples: map[float64]*sample{}}
 }
 
-// at returns the sample of a load. If the target is out of reach anyway, its margin is added to the unavoidable lateness.
+// at returns the sample of a load.
 func (s *search) at(load float64) *sample {
 	if s.samples[load] == nil {
-		f := s.ideal.Times(load)
-		x := &sample{submissions: f.Submissions(min(max(sampleSize/f.Deployments, 1), mostDays)), perDay: f.Deployments}
-		x.bestLate = play(&s.ideal, x.submissions, math.MaxInt).late
-		if x.mostLate = int((1-s.ideal.Target)*float64(len(x.submissions)) + 1e-6); x.bestLate > x.mostLate {
-			x.mostLate += x.bestLate
+		f, days := s.ideal.Times(load), 1
+		if f.Span >= 24*time.Hour { // a shorter span is a burst, which no other follows
+			days = min(max(sampleSize/f.Deployments, 1), mostDays)
 		}
+		x := &sample{submissions: f.Submissions(days), perDay: f.Deployments}
+		x.bestLate = play(s.ctx, &s.ideal, x.submissions, math.MaxInt).late
+		x.mostLate = int((1-s.ideal.Target)*float64(len(x.submissions)) + 1e-6)
 		s.samples[load] = x
 	}
 	return s.samples[load]
 }
 
-// suffices reports whether the resources of d meet the target at a load.
+// holds reports whether d meets the target at a load.
+func (s *search) holds(d *Description, load float64) bool {
+	x := s.at(load)
+	return play(s.ctx, d, x.submissions, x.mostLate).late <= x.mostLate
+}
+
+// suffices is like holds. But if the target is out of reach anyway, its margin is added to the unavoidable lateness.
 func (s *search) suffices(d *Description, load float64) bool {
-	return s.ctx.Err() == nil && play(d, s.at(load).submissions, s.at(load).mostLate).late <= s.at(load).mostLate
+	x := s.at(load)
+	most := x.mostLate
+	if x.bestLate > most {
+		most += x.bestLate
+	}
+	return play(s.ctx, d, x.submissions, most).late <= most
 }
 
 // need returns the least amount of a resource that suffices beside the others of d, plus the headroom.
@@ -160,54 +175,58 @@ func (s *search) triedLoads() []float64 {
 	})
 }
 
-// limit returns the least load at which d does not suffice, or 0.
-func (s *search) limit(d *Description) float64 {
+// limit returns the least load at which d fails a test, or 0.
+func (s *search) limit(d *Description, passes func(*Description, float64) bool) float64 {
 	tried := s.triedLoads()
-	if s.suffices(d, 1) { // the search must agree with the described load, whatever chance does at others
+	if passes(d, 1) { // the search must agree with the described load, whatever chance does at others
 		tried = tried[slices.Index(tried, 1):]
 	} else {
 		tried = tried[:slices.Index(tried, 1)+1]
 	}
-	if s.suffices(d, tried[len(tried)-1]) {
+	if passes(d, tried[len(tried)-1]) {
 		return 0
 	}
-	return tried[sort.Search(len(tried)-1, func(i int) bool { return !s.suffices(d, tried[i]) })]
+	return tried[sort.Search(len(tried)-1, func(i int) bool { return !passes(d, tried[i]) })]
 }
 
-// SlotsNeeded returns the build slots that a completed description needs, if nothing else runs short.
+// SlotsNeeded returns the build slots that a completed description needs with its links and caches, or 0 if no number meets the target.
 func SlotsNeeded(ctx context.Context, d Description) (int, error) {
 	s := newSearch(ctx, d)
-	return int(s.need(s.ideal, resources[len(resources)-1])), ctx.Err()
+	if d.Slots = unlimited; !s.holds(&d, 1) {
+		return 0, ctx.Err()
+	}
+	return int(s.need(d, resources[len(resources)-1])), ctx.Err()
 }
 
 // OneDay plays a single day of a completed description that gives its slots and caches.
-func OneDay(d *Description) Day {
-	day, _ := play(d, d.Submissions(1), math.MaxInt).day(1, d.Deployments)
+func OneDay(ctx context.Context, d *Description) Day {
+	day, _ := play(ctx, d, d.Submissions(1), math.MaxInt).day(1, d.Deployments)
 	return day
 }
 
-// Ask answers for a completed description.
-func Ask(ctx context.Context, d Description, tell trial.Progress) (*Answer, error) {
-	s := newSearch(ctx, d)
-	a := &Answer{Needs: map[string]Need{}, MostLoad: slices.Max(s.triedLoads())}
-	a.BestInTime = 1 - float64(s.at(1).bestLate)/float64(len(s.at(1).submissions))
-	a.CacheDisk, a.MachineDisk = disks(&d, s.at(1).submissions)
-	cachesForDisk := max(math.Ceil(float64(a.CacheDisk)/float64(d.CacheDisk)), float64(d.Replicas))
-
-	if a.BestInTime >= leastBestInTime {
-		a.size(s, &d, cachesForDisk, tell)
-		a.grow(s, &d, tell)
+// Ask answers for a completed description, and fills in the slots and caches that it leaves open.
+func Ask(ctx context.Context, d *Description, tell trial.Progress) (*Answer, error) {
+	s := newSearch(ctx, *d)
+	x := s.at(1)
+	a := &Answer{Needs: map[string]Need{}, MostLoad: slices.Max(s.triedLoads()), reachable: x.bestLate <= x.mostLate}
+	a.BestInTime = 1 - float64(x.bestLate)/float64(len(x.submissions))
+	a.CacheDisk, a.MachineDisk = disks(d, x.submissions)
+	cachesForDisk := max(math.Ceil(a.CacheDisk/float64(d.CacheDisk)), float64(d.copies()))
+	if a.reachable || a.BestInTime >= leastBestInTime {
+		a.size(s, d, cachesForDisk, tell)
+		a.grow(s, d, tell)
 	} else {
 		d.Slots, d.Caches = cmp.Or(d.Slots, unlimited), cmp.Or(d.Caches, cachesForDisk)
+		a.GivesOut = &Limit{What: "deadline", Load: 1}
 	}
-	if d.Caches*float64(d.CacheDisk) < float64(a.CacheDisk)*min(1, d.Caches/float64(d.Replicas)) {
+	a.CachesFit = d.Caches*float64(d.CacheDisk) >= a.CacheDisk/(1+d.Headroom)
+	if !a.CachesFit && (a.GivesOut == nil || a.GivesOut.Load > 1) {
 		a.GivesOut = &Limit{What: "cache-disk", Load: 1}
 	}
-	r := play(&d, s.at(1).submissions, math.MaxInt)
+	r := play(ctx, d, x.submissions, math.MaxInt)
 	a.Day, a.seconds = r.day(1, d.Deployments)
-	a.Phases = r.phases()
-	a.Holds = a.InTime >= d.Target && (a.GivesOut == nil || a.GivesOut.Load > 1)
-	a.Alone.Change, a.Alone.Whole = alone(d, false), alone(d, true)
+	a.Phases, a.Holds = r.phases(), r.late <= x.mostLate && a.CachesFit
+	a.Alone.Change, a.Alone.Whole = alone(ctx, *d, false), alone(ctx, *d, true)
 	return a, ctx.Err()
 }
 
@@ -232,51 +251,55 @@ func (a *Answer) grow(s *search, d *Description, tell trial.Progress) {
 		tell.Tell("raising the load", float64(i), float64(len(resources)), "resources")
 		need, only := a.Needs[r.flag], s.ideal
 		*r.field(&only) = need.Assumed
-		need.GivesOutAt = s.limit(&only)
+		need.GivesOutAt = s.limit(&only, s.suffices)
 		a.Needs[r.flag] = need
 	}
-	if load := s.limit(d); load > 0 {
+	if load := s.limit(d, s.holds); load > 0 {
 		a.GivesOut = &Limit{What: s.scarcest(d, load), Load: load}
 	}
 	for _, load := range []float64{.5, 1, 1.2, 1.5, 2, 3, 5} {
-		if slices.Contains(s.triedLoads(), load) && s.ctx.Err() == nil {
+		if slices.Contains(s.triedLoads(), load) {
 			tell.Tell("playing days at other loads", load, 5, "times")
-			day, _ := play(d, s.at(load).submissions, math.MaxInt).day(load, s.at(load).perDay)
+			day, _ := play(s.ctx, d, s.at(load).submissions, math.MaxInt).day(load, s.at(load).perDay)
 			a.Growth = append(a.Growth, day)
 		}
 	}
 }
 
-// scarcest returns the flag of the resource that by itself adds the most time to the deployments at a load.
+// scarcest returns the flag of the resource that by itself adds the most time to the deployments at a load, or
+// "deadline" if most of the late ones would be late anyway.
 func (s *search) scarcest(d *Description, load float64) (flag string) {
 	var worst [2]float64
 	for _, r := range resources {
 		only := s.ideal
 		*r.field(&only) = *r.field(d)
-		run := play(&only, s.at(load).submissions, math.MaxInt)
+		run := play(s.ctx, &only, s.at(load).submissions, math.MaxInt)
 		_, seconds := run.day(load, 0)
 		if harm := [2]float64{float64(run.late), seconds[len(seconds)*99/100]}; slices.Compare(harm[:], worst[:]) > 0 {
 			flag, worst = r.flag, harm
 		}
 	}
+	if x := s.at(load); x.bestLate > x.mostLate && worst[0] < float64(2*x.bestLate) {
+		return "deadline"
+	}
 	return flag
 }
 
 // disks returns the bytes that a region's caches and the fullest machine need, with the headroom.
-func disks(d *Description, submissions []fleetmodel.Submission) (caches, machine int64) {
+func disks(d *Description, submissions []fleetmodel.Submission) (caches, machine float64) {
 	var whole, changed float64
 	for _, s := range submissions {
 		whole, changed = whole+float64(s.Bytes)/float64(len(submissions)), changed+float64(s.NewBytes)/float64(len(submissions))
 	}
 	// Caches hold each chunk once, and a deployment in progress beside the kept releases. A machine's releases are full copies.
 	perApp, apps := whole+changed*float64(max(cachedReleases, d.Keep)), (d.Apps+d.Groups()-1)/d.Groups()
-	return int64(perApp * float64(d.Apps*d.Replicas) * (1 + d.Headroom)), int64((whole*float64(d.Keep) + changed) * float64(apps) * (1 + d.Headroom))
+	return math.Ceil(perApp * float64(d.Apps*d.copies()) * (1 + d.Headroom)), math.Ceil((whole*float64(d.Keep) + changed) * float64(apps) * (1 + d.Headroom))
 }
 
-// alone returns the seconds of one median deployment to every machine, however long it takes.
-func alone(d Description, whole bool) float64 {
-	d.AppMachines, d.Deadline = d.Machines, math.MaxInt64/2
-	return play(&d, []fleetmodel.Submission{d.Submission(d.Build, d.Artifact, whole)}, 0).all[0].took.Seconds()
+// alone returns the seconds of one median deployment to every machine, or those of a year if it takes longer.
+func alone(ctx context.Context, d Description, whole bool) float64 {
+	d.AppMachines, d.Deadline = d.Machines, 365*24*time.Hour
+	return cmp.Or(play(ctx, &d, []fleetmodel.Submission{d.Submission(d.Build, d.Artifact, whole)}, 0).all[0].took, d.Deadline).Seconds()
 }
 
 // day also returns the times of all deployments, in rising order.
@@ -285,7 +308,8 @@ func (r *run) day(load float64, perDay int) (Day, []float64) {
 	for i := range r.all {
 		seconds[i] = cmp.Or(r.all[i].took, r.Deadline).Seconds()
 	}
-	return Day{Load: load, Deployments: perDay, InTime: 1 - float64(r.late)/float64(len(r.all)), Total: timesOf(seconds)}, seconds
+	n := float64(len(r.all))
+	return Day{Load: load, Deployments: perDay, InTime: 1 - float64(r.late)/n, Replaced: float64(r.replaced) / n, Total: timesOf(seconds)}, seconds
 }
 
 func (r *run) phases() map[string]Times {

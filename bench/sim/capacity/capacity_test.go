@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -48,7 +49,7 @@ func TestQueueing(t *testing.T) {
 			for _, x := range c.commits {
 				submissions = append(submissions, fleetmodel.Submission{App: x.app, At: time.Duration(x.at) * time.Minute, Build: time.Duration(x.build) * time.Minute})
 			}
-			for i, got := range play(&d, submissions, math.MaxInt).all {
+			for i, got := range play(t.Context(), &d, submissions, math.MaxInt).all {
 				if got.took.Round(time.Second) != time.Duration(c.commits[i].took)*time.Minute {
 					t.Errorf("commit %d took %s, want %d min", i, got.took, c.commits[i].took)
 				}
@@ -63,7 +64,7 @@ func TestEveryDeploymentShipsOrIsLate(t *testing.T) {
 		d.Seed, d.Slots = rapid.Uint64().Draw(t, "seed"), float64(rapid.IntRange(1, 5).Draw(t, "slots"))
 		d.WANMbit, d.BusiestHour = float64(rapid.IntRange(1, 100).Draw(t, "link")), rapid.IntRange(5, 100).Draw(t, "busiest hour")
 		d.Queue = string(rapid.SampledFrom([]starling.Queue{starling.QueueLatest, starling.QueueEvery}).Draw(t, "queue"))
-		r, shipped := play(&d, d.Submissions(1), math.MaxInt), 0
+		r, shipped := play(t.Context(), &d, d.Submissions(1), math.MaxInt), 0
 		for _, x := range r.all {
 			if x.took > 0 {
 				shipped++
@@ -126,6 +127,38 @@ func TestTheScarceResourceIsNamed(t *testing.T) {
 	}
 	if a := answer(t, "--build=40m"); a.Holds || len(a.Needs) > 0 || a.BestInTime > 0.5 {
 		t.Errorf("builds beyond the deadline: %+v, needs %v", a.Day, a.Needs)
+	}
+}
+
+func TestTheVerdictHasEveryCause(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	for args, c := range map[string]struct{ want, not string }{
+		"--cache-disk=100GB --caches=2 --slots=4": {`(?s)does not hold.*need 1.3 TB of disk.*give out: build slots`, "unlimited"},
+		"--cache-disk=600GB --caches=2":           {`It holds`, "disk"},
+		"--build=10m":                             {`(?s)does not hold.*With unlimited resources`, "give"},
+		"--apps=1":                                {`(?s)It holds.*commits are not built`, "unlimited"},
+		"--deployments=50 --apps=3 --slots=50 --queue=every": {`give out: the apps`, "unlimited"},
+	} {
+		out, err := ask(t.Context(), rig.Env{}, strings.Fields(args)...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !regexp.MustCompile(c.want).MatchString(out.Verdict) || strings.Contains(out.Verdict, c.not) {
+			t.Errorf("%s:\n%s", args, out.Verdict)
+		}
+	}
+}
+
+func TestSlotsForABurst(t *testing.T) {
+	d := small(100)
+	d.Span, d.BuildSpread, d.Headroom, d.Queue, d.Popular, d.Deployments, d.Apps = time.Minute, 1, 0, string(starling.QueueEvery), 0, 70, 10_000
+	if n, err := SlotsNeeded(t.Context(), d); err != nil || n < 10 || n > 11 { // each slot builds seven in time
+		t.Errorf("%d slots, %v", n, err)
+	}
+	d.WANMbit = 0.1
+	if n, err := SlotsNeeded(t.Context(), d); err != nil || n != 0 {
+		t.Errorf("%d slots suffice behind a slow link, %v", n, err)
 	}
 }
 

@@ -38,7 +38,7 @@ func Describe(f fleetmodel.Fleet) Description {
 func (d *Description) flags(p *pflag.FlagSet) {
 	d.Fleet = fleetmodel.Default()
 	p.IntVar(&d.Machines, "machines", d.Machines, "machines in all regions together")
-	p.IntVar(&d.Regions, "regions", d.Regions, "regions of equal size, of which one builds")
+	p.IntVar(&d.Regions, "regions", d.Regions, "regions of equal size; one builds, and all pass chunks on")
 	p.IntVar(&d.Deployments, "deployments", d.Deployments, "deployments in a day")
 	p.IntVar(&d.Apps, "apps", 0, "apps; 0: one for every five deployments of a day")
 	p.Float64Var(&d.Slots, "slots", 0, "build slots of all workers; 0: as many as are needed")
@@ -74,6 +74,9 @@ func (d *Description) check() error {
 		fleetmodel.Between("wave-time", d.WaveTime, 0, 24*time.Hour), fleetmodel.Between("bake", d.Bake, 0, 24*time.Hour),
 		fleetmodel.Between("deadline", d.Deadline, time.Second, 24*time.Hour), fleetmodel.Between("target", 100*d.Target, 50, 100))
 }
+
+// copies returns how many caches of a region hold each chunk.
+func (d *Description) copies() int { return min(d.Replicas, cmp.Or(int(d.Caches), d.Replicas)) }
 
 // rollout returns the time from the end of the transfer until the last wave is healthy.
 func (d *Description) rollout() time.Duration {

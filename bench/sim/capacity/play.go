@@ -1,6 +1,7 @@
 package capacity
 
 import (
+	"context"
 	"math"
 	"time"
 
@@ -45,18 +46,19 @@ type run struct {
 	apps   []appQueue
 	ready  []*deployment // may hold some that are no longer queued
 	free   int           // slots
-	late   int
+
+	late, replaced int
 }
 
-// play runs the submissions until all have ended, or more than mostLate are late.
-func play(d *Description, submissions []fleetmodel.Submission, mostLate int) *run {
+// play runs the submissions until all have ended, more than mostLate are late, or ctx ends.
+func play(ctx context.Context, d *Description, submissions []fleetmodel.Submission, mostLate int) *run {
 	r := &run{Description: d, all: make([]deployment, len(submissions)), apps: make([]appQueue, d.Apps), free: int(math.Ceil(d.Slots))}
 	r.region = d.NewRegion(&r.Queue, d.Caches)
 	for i := range submissions {
 		r.all[i].Submission = &submissions[i]
 	}
 	r.At(submissions[0].At, func() { r.submit(0) })
-	for e, ok := r.Next(math.MaxInt64); ok && r.late <= mostLate; e, ok = r.Next(math.MaxInt64) {
+	for e, ok := r.Next(math.MaxInt64); ok && r.late <= mostLate && ctx.Err() == nil; e, ok = r.Next(math.MaxInt64) {
 		e.Do()
 	}
 	return r
@@ -69,6 +71,7 @@ func (r *run) submit(i int) {
 	d := &r.all[i]
 	app := &r.apps[d.App]
 	if len(app.waiting) > 0 && starling.Queue(r.Description.Queue) == starling.QueueLatest {
+		r.replaced++
 		old := app.waiting[0]
 		old.phase, d.carries, app.waiting = replaced, append(old.carries, old), nil
 	}

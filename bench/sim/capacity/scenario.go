@@ -52,7 +52,7 @@ A description can also be a file, such as bench/scenarios/mission.hcl: starling-
 			setUnless(given("upload-per-gb"), &d.UploadPerGB, costs.UploadPerGB)
 			setUnless(given("receive-per-gb"), &d.ReceivePerGB, costs.ReceivePerGB)
 		}
-		a, err := Ask(ctx, d, tell)
+		a, err := Ask(ctx, &d, tell)
 		if err != nil {
 			return nil, err
 		}

@@ -3,10 +3,12 @@ package capacity
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/pflag"
 
 	"github.com/starlingdeploy/starling/bench/trial"
@@ -35,30 +37,34 @@ func assumptions(d *Description) (all []Assumption) {
 	return all
 }
 
-// verdict is the answer in a few sentences.
+// verdict is the answer in a few sentences, with every cause of a miss.
 func (a *Answer) verdict(d *Description) string {
-	text := fmt.Sprintf("It holds: %s of the deployments end within %s.", share(a.InTime), span(d.Deadline.Seconds()))
-	if !a.Holds {
-		text = fmt.Sprintf("It does not hold: %s of the deployments end within %s, and the target is %s.", share(a.InTime), span(d.Deadline.Seconds()), share(d.Target))
+	lead := "It does not hold"
+	if a.Holds {
+		lead = "It holds"
 	}
-	if a.BestInTime < d.Target {
-		text += fmt.Sprintf("\nWith unlimited resources, %s would. Builds and waves take too long for --deadline, with the waits for an app's previous deployment.", share(a.BestInTime))
-	}
-	switch g := a.GivesOut; {
-	case g != nil && g.What == "cache-disk":
-		return fmt.Sprintf("It does not hold: the caches of a region need %s of disk. Raise --caches or --cache-disk.", size(a.CacheDisk))
-	case g != nil:
-		at := d.Times(g.Load)
-		for _, r := range resources {
-			if r.flag == g.What {
-				text += fmt.Sprintf("\nFirst to give out: %s (--%s), at %g times the load, or %s deployments a day and %s in the busiest hour.",
-					r.name, r.flag, g.Load, number(float64(at.Deployments)), number(float64(at.BusiestHour)))
-			}
+	lines := []string{fmt.Sprintf("%s: with %s and %s a day, %s end within %s. The target is %s.", lead,
+		count(d.Machines, "machine"), count(d.Deployments, "deployment"), share(a.InTime), span(d.Deadline.Seconds()), share(d.Target))}
+	add := func(applies bool, format string, args ...any) {
+		if applies {
+			lines = append(lines, fmt.Sprintf(format, args...))
 		}
-	case len(a.Needs) > 0:
-		text += fmt.Sprintf("\nNothing gives out up to %g times the load.", a.MostLoad)
 	}
-	return text
+	add(a.Replaced >= 0.01, "%s of the commits are not built, and ship with a newer one that replaces them in the queue.", share(a.Replaced))
+	add(!a.CachesFit, "The caches of a region need %s of disk. Raise --caches or --cache-disk.", size(a.CacheDisk))
+	add(!a.reachable, "With unlimited resources, %s would be in time. Builds, uploads (--worker-rate), waves and waits for an app's previous deployment take too long for --deadline.", share(a.BestInTime))
+	add(a.GivesOut == nil, "Nothing gives out up to %g times the load.", a.MostLoad)
+	if g := a.GivesOut; g != nil {
+		name, at := "", d.Times(g.Load)
+		if i := slices.IndexFunc(resources, func(r resource) bool { return r.flag == g.What }); i >= 0 {
+			name = fmt.Sprintf("%s (--%s)", resources[i].name, g.What)
+		} else if g.What == "deadline" && a.reachable {
+			name = "the apps, whose deployments wait for each other"
+		}
+		add(name != "", "First to give out: %s, at %g times the load, or %s a day and %s in the busiest hour.",
+			name, g.Load, count(at.Deployments, "deployment"), number(float64(at.BusiestHour)))
+	}
+	return strings.Join(lines, "\n")
 }
 
 func (a *Answer) timesTable(d *Description) trial.Table {
@@ -75,7 +81,7 @@ func (a *Answer) timesTable(d *Description) trial.Table {
 }
 
 func (a *Answer) needsTable(d *Description) trial.Table {
-	t := trial.Table{Title: "What is needed", Columns: []string{"", "needed", "assumed", "gives out at load"}}
+	t := trial.Table{Title: "What is needed", Columns: []string{"", "needed", "assumed", "alone gives out at"}}
 	for _, r := range resources {
 		if n, ok := a.Needs[r.flag]; ok && (r.flag != "wan-rate" || d.Regions > 1) {
 			amount := func(x float64) string { return strings.TrimSpace(number(x) + " " + r.unit) }
@@ -88,10 +94,14 @@ func (a *Answer) needsTable(d *Description) trial.Table {
 	}
 	cacheDisk := "–"
 	if n, ok := a.Needs["caches"]; ok {
-		cacheDisk = size(int64(n.Assumed) * d.CacheDisk)
+		cacheDisk = humanize.SIWithDigits(n.Assumed*float64(d.CacheDisk), 2, "B")
 	}
 	t.Rows = append(t.Rows, []string{"disk of a region's caches", size(a.CacheDisk), cacheDisk, "–"}, []string{"disk of a machine", size(a.MachineDisk), "–", "–"})
-	t.Note = fmt.Sprintf("Each need is the least that meets the target beside the other assumptions, plus %s. A larger amount may still be faster.", share(d.Headroom))
+	goal := "meets the target"
+	if !a.reachable {
+		goal = "makes hardly more deployments late than unlimited resources"
+	}
+	t.Note = fmt.Sprintf("A need is the least that %s, plus %s. Resources that run short together give out earlier than alone.", goal, share(d.Headroom))
 	return t
 }
 
@@ -175,4 +185,12 @@ func share(x float64) string { return number(math.Floor(x*10_000+1e-6)/100) + "%
 
 func number(x float64) string { return humanize.Commaf(x) }
 
-func size(bytes int64) string { return humanize.SIWithDigits(float64(bytes), 1, "B") }
+func count(n int, noun string) string {
+	return humanize.Comma(int64(n)) + " " + english.PluralWord(n, noun, "")
+}
+
+// size rounds a need up to two digits, so that it suffices.
+func size(bytes float64) string {
+	step := math.Pow(10, math.Floor(math.Log10(bytes))-1)
+	return humanize.SI(math.Ceil(bytes/step)*step, "B")
+}

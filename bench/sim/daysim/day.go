@@ -16,6 +16,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/starlingdeploy/starling/bench/sim/capacity"
 	"github.com/starlingdeploy/starling/bench/sim/fleetmodel"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -38,6 +39,13 @@ const (
 func (c Config) Check() error {
 	loaded := c.Times(c.Load)
 	return cmp.Or(c.Fleet.Check(), fleetmodel.Between("workers", c.Workers, 1, MaxWorkers), fleetmodel.Between("load", c.Load, 1e-9, MaxLoad), loaded.Check())
+}
+
+// Simplified describes the same day for package capacity.
+func (c Config) Simplified() capacity.Description {
+	d := capacity.Describe(c.Fleet)
+	d.Slots, d.Caches, d.Queue, d.Bake = float64(c.Workers), regionCaches, string(starling.QueueEvery), bake
+	return d
 }
 
 // Run plays one day, and on until the last deployment has ended. An error is a broken

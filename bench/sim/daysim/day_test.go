@@ -92,8 +92,6 @@ func TestCapacityAgreesWithTheRealLeader(t *testing.T) {
 	for _, workers := range []int{9, 30} {
 		c := day(1, 150, 2*time.Hour, workers, 100, 2)
 		c.Artifact = 2e9
-		d := capacity.Describe(c.Fleet)
-		d.Slots, d.Caches, d.Queue, d.Bake = float64(workers), regionCaches, string(starling.QueueEvery), bake
 		w := newWorld(c)
 		w.begin()
 		for _, f := range w.fates { // package capacity has neither, and a failed build shortens the queue
@@ -103,7 +101,7 @@ func TestCapacityAgreesWithTheRealLeader(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		simple := capacity.OneDay(&d).Total
+		simple := capacity.OneDay(t.Context(), new(c.Simplified())).Total
 		t.Logf("with %d workers, the median is %.0f s, and %.0f s in package capacity", workers, r.Total.P50, simple.P50)
 		if math.Abs(simple.P50/r.Total.P50-1) > 0.15 {
 			t.Error("they differ by more than 15%")

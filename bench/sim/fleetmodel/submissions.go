@@ -65,7 +65,7 @@ func (f *Fleet) Submission(command time.Duration, bytes int64, whole bool) Submi
 		s.NewBytes = bytes
 	}
 	upload := float64(s.NewBytes) * max(f.UploadPerGB/1e9, f.LinkFactor/(f.WorkerMbit*bytesPerMbit))
-	s.Build = command + time.Duration((float64(bytes)*f.ScanPerGB/1e9+upload)*float64(time.Second))
+	s.Build = command + time.Duration(min(float64(bytes)*f.ScanPerGB/1e9+upload, math.MaxInt32)*float64(time.Second))
 	return s
 }
 
