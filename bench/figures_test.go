@@ -13,6 +13,7 @@ import (
 	"testing"
 	"text/template"
 
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/trial"
 )
 
@@ -38,9 +39,14 @@ func TestPagesHaveTheRecordedFigures(t *testing.T) {
 	} else {
 		all = readResults(t, *resultsDir)
 	}
+	mission := record{Figures: map[string]float64{}}
+	mission.add("mission", answerFor(t, "scenarios/mission.hcl"))
 	used := record{all.Version, all.Computer, map[string]float64{}}
 	blocks, err := template.New("").Funcs(figureFormats).Funcs(template.FuncMap{"v": func(path ...string) float64 {
 		name := strings.Join(path, ".")
+		if value, ok := mission.Figures[name]; ok {
+			return value
+		}
 		value, ok := all.Figures[name]
 		if !ok {
 			t.Errorf("%s was not measured", name)
@@ -72,6 +78,19 @@ func TestPagesHaveTheRecordedFigures(t *testing.T) {
 	} else if strings.Contains(all.Version, "dirty") {
 		t.Errorf("the figures are of %s, which is no commit", all.Version)
 	}
+}
+
+// answerFor simulates a description. Its figures are not recorded, because they are the same on every computer.
+func answerFor(t *testing.T, file string) (result any) {
+	t.Helper()
+	plan, err := trial.ReadPlan(file, Scenarios(rig.Env{}))
+	must(t, err)
+	out, err := plan.Runs[0].Measure(t.Context(), nil)
+	must(t, err)
+	text, err := json.Marshal(out.Result)
+	must(t, err)
+	must(t, json.Unmarshal(text, &result))
+	return result
 }
 
 func must(t *testing.T, err error) {
@@ -139,6 +158,7 @@ var figureFormats = template.FuncMap{
 	"up":   func(x, step float64) float64 { return math.Ceil(x/step) * step },
 	"x":    rounded,
 	"s":    func(x float64) string { return rounded(x) + " s" },
+	"min":  func(x float64) string { return rounded(x/60) + " min" },
 	"pct":  func(x float64) string { return fmt.Sprintf("%.0f%%", 100*x) },
 	"n": func(x float64) string {
 		text := fmt.Sprintf("%.0f", x)
