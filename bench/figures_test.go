@@ -158,7 +158,7 @@ var figureFormats = template.FuncMap{
 	"up":   func(x, step float64) float64 { return math.Ceil(x/step) * step },
 	"x":    rounded,
 	"s":    func(x float64) string { return rounded(x) + " s" },
-	"min":  func(x float64) string { return rounded(x/60) + " min" },
+	"min":  func(x float64) string { return rounded(math.Round(x/6)/10) + " min" },
 	"pct":  func(x float64) string { return fmt.Sprintf("%.0f%%", 100*x) },
 	"n": func(x float64) string {
 		text := fmt.Sprintf("%.0f", x)
