@@ -251,6 +251,34 @@ func TestANewHomeStartsNothingThatWasDueBefore(t *testing.T) {
 	}
 }
 
+func TestOnlyASettledHomeRunsJobs(t *testing.T) {
+	r := newRegion(t, noon)
+	r.release("shop", "* * * * *")
+	home, _ := r.fsm.View().App("shop")
+	elsewhere, moving := *home, *home
+	elsewhere.Home, moving.Upkeep.Move.To = "eu", "eu"
+	for name, app := range map[string]*starling.App{"at home": home, "elsewhere": &elsewhere, "moving": &moving} {
+		if rel, _ := due.Released(r.fsm.View(), app); (rel != nil) != (app == home) {
+			t.Errorf("%s: jobs run: %v", name, rel != nil)
+		}
+	}
+}
+
+func TestASilentRunStaysOpenForItsTimeout(t *testing.T) {
+	r := newRegion(t, noon)
+	r.release("shop", "* * * * *")
+	r.plan()
+	r.now = r.now.Add(time.Minute)
+	r.commit(raftfsm.ScheduleChange{Add: r.plan()[0].On("us", "m1", "d")})
+	run := *r.runs()[0]
+	run.Timeout = starling.Duration(10 * time.Hour)
+	for after, open := range map[time.Duration]bool{10 * time.Hour: true, 11 * time.Hour: false} {
+		if next := due.Update(&run, due.Answer{}, r.now.Add(after)); (next == nil || next.Open()) != open {
+			t.Errorf("after %s: %+v", after, next)
+		}
+	}
+}
+
 func TestJobsFollowTheRelease(t *testing.T) {
 	r := newRegion(t, noon)
 	r.release("shop", "* * * * *")
