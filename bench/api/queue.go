@@ -24,7 +24,7 @@ type QueueConfig struct {
 	Duration time.Duration // of each measurement
 	Rounds   int           // of each system, in turns; the results are medians
 	Dir      string        // where both systems put their data
-	Postgres bool          // measure PostgreSQL beside
+	Compare  []string      // systems to measure beside it: "postgres"
 	Tell     trial.Progress
 }
 
@@ -83,30 +83,27 @@ type queueSample struct {
 
 // Check refuses what cannot be measured.
 func (c *QueueConfig) Check() error {
-	switch {
-	case len(c.Clients) == 0:
-		return starling.Invalidf("--clients", "is empty: name numbers of clients, like 1,16,64,512")
-	case c.Duration < 100*time.Millisecond || c.Duration > 10*time.Minute:
-		return starling.Invalidf("--duration", "%s of each measurement is not between 100ms and 10m", c.Duration)
-	case c.Rounds < 1 || c.Rounds > maxQueueRounds:
-		return starling.Invalidf("--rounds", "%d is not between 1 and %d", c.Rounds, maxQueueRounds)
-	}
-	for _, n := range c.Clients {
-		if n < 1 || n > MaxQueueClients {
-			return starling.Invalidf("--clients", "%d is not between 1 and %d", n, MaxQueueClients)
+	for _, name := range c.Compare {
+		if name != "postgres" {
+			return starling.Invalidf("--compare", "%.40q is not known, only postgres is", name)
 		}
 	}
-	return nil
+	if len(c.Clients) == 0 {
+		return starling.Invalidf("--clients", "is empty: name numbers of clients, like 1,16,64,512")
+	}
+	return cmp.Or(
+		trial.Between("--duration", c.Duration, 100*time.Millisecond, 10*time.Minute),
+		trial.Between("--rounds", c.Rounds, 1, maxQueueRounds),
+		trial.Between("--clients", slices.Min(c.Clients), 1, MaxQueueClients),
+		trial.Between("--clients", slices.Max(c.Clients), 1, MaxQueueClients),
+	)
 }
 
 // Run measures the systems in turns; while one is measured the other does not run.
 func (c QueueConfig) Run(ctx context.Context) (*QueueResult, error) {
-	if err := c.Check(); err != nil {
-		return nil, err
-	}
 	res := &QueueResult{Servers: c.Servers, Rounds: c.Rounds, Computer: trial.ThisComputer()}
 	var pg *postgres
-	if c.Postgres {
+	if len(c.Compare) > 0 {
 		var err error
 		if pg, err = findPostgres(ctx); err != nil {
 			return nil, err
@@ -157,10 +154,7 @@ const stepsPerCycle = 3
 
 // medianSample returns the sample in the middle, the lower of two, and the extremes.
 func medianSample(all []queueSample) (median queueSample, low, high float64) {
-	if len(all) == 0 {
-		return queueSample{}, 0, 0
-	}
-	all = slices.Clone(all)
-	slices.SortFunc(all, func(a, b queueSample) int { return cmp.Compare(a.cycles, b.cycles) })
-	return all[(len(all)-1)/2], all[0].cycles, all[len(all)-1].cycles
+	cycles := func(s queueSample) float64 { return s.cycles }
+	spread := rig.SpreadOf(all, cycles)
+	return rig.MedianBy(all, cycles), spread.Min, spread.Max
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/base/broadcast"
 	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/internal/devcluster"
@@ -37,7 +37,7 @@ const (
 func (c QueueConfig) round(ctx context.Context, samples map[int][]queueSample) error {
 	size := devcluster.Size{Regions: 1, Servers: c.Servers}
 	c.Tell.Tell("starting a region", 0, 0, "")
-	return rig.InWorld(ctx, c.Bin, c.Dir, size, c.Tell, func(w *devcluster.World, _ *client.Client) error {
+	return rig.Plan{Bin: c.Bin, Dir: c.Dir, Size: size, Tell: c.Tell}.Run(ctx, func(w *rig.Cluster) error {
 		for i, n := range c.Clients {
 			c.tell(rig.Ours, i, n)
 			s, err := c.sample(ctx, w, n)
@@ -71,7 +71,7 @@ type queueClients struct {
 }
 
 // sample runs n clients for a while and then counts for c.Duration.
-func (c QueueConfig) sample(ctx context.Context, w *devcluster.World, n int) (_ queueSample, err error) {
+func (c QueueConfig) sample(ctx context.Context, w *rig.Cluster, n int) (_ queueSample, err error) {
 	defer debug.SetGCPercent(debug.SetGCPercent(clientsGCPercent))
 	q := &queueClients{cycle: rig.NewLatencies(), submit: rig.NewLatencies()}
 	defer func() { err = errors.Join(err, q.close()) }()
@@ -99,7 +99,7 @@ func (c QueueConfig) sample(ctx context.Context, w *devcluster.World, n int) (_ 
 }
 
 // connect finds the leader and opens the ways to it.
-func (q *queueClients) connect(ctx context.Context, w *devcluster.World, clients int) error {
+func (q *queueClients) connect(ctx context.Context, w *rig.Cluster, clients int) error {
 	api, _, err := leaderAndFollower(ctx, w)
 	if err != nil {
 		return err
@@ -140,13 +140,7 @@ func (q *queueClients) apply(ctx context.Context, n int) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(64)
 	for i := range n {
-		g.Go(func() error {
-			app := starling.App{Name: queueApp(i), Source: starling.SourceSpec{Git: "/nowhere"},
-				Build: &starling.BuildSpec{Command: []string{"true"}}}
-			app.SetDefaults()
-			_, err := q.api.ApplyApp(ctx, app, nil)
-			return err
-		})
+		g.Go(func() error { return rig.ApplyApp(ctx, q.api, queuedApp(queueApp(i))) })
 	}
 	return g.Wait()
 }
@@ -166,25 +160,16 @@ func (q *queueClients) client(i int) *queueClient {
 	endpoint := q.workers[i/slotsPerWorker]
 	return &queueClient{
 		app: queueApp(i), place: i,
-		user: wire{dial: func(ctx context.Context) (net.Conn, error) {
-			var d net.Dialer
-			return d.DialContext(ctx, "tcp", q.http)
-		}},
-		worker: wire{dial: func(ctx context.Context) (net.Conn, error) {
-			c, err := endpoint.Dial(ctx, q.quic, transport.KindControl)
-			if err != nil {
-				return nil, err
-			}
-			return c, nil
-		}},
+		user:   wire{Dial: rig.DialTCP(q.http)},
+		worker: wire{Dial: func(ctx context.Context) (net.Conn, error) { return endpoint.Dial(ctx, q.quic, transport.KindControl) }},
 	}
 }
 
 // run is one client: cycle after cycle until over.
 func (q *queueClients) run(ctx context.Context, i int, over <-chan struct{}) error {
 	c := q.client(i)
-	defer c.user.close()
-	defer c.worker.close()
+	defer c.user.Close()
+	defer c.worker.Close()
 	cycle, submit := rig.NewLatencies(), rig.NewLatencies()
 	defer func() {
 		q.mu.Lock()
@@ -192,12 +177,7 @@ func (q *queueClients) run(ctx context.Context, i int, over <-chan struct{}) err
 		q.cycle.Merge(cycle)
 		q.submit.Merge(submit)
 	}()
-	for n, failed := 0, 0; ; n++ {
-		select {
-		case <-over:
-			return nil
-		default:
-		}
+	for n, failed := 0, 0; !broadcast.Closed(over); n++ {
 		began := time.Now()
 		submitted, err := c.cycle(ctx, n)
 		switch {
@@ -220,6 +200,7 @@ func (q *queueClients) run(ctx context.Context, i int, over <-chan struct{}) err
 			return err
 		}
 	}
+	return nil
 }
 
 // cycle submits a job, leases one, the oldest that waits, and ends it. What ends it in one
@@ -254,7 +235,7 @@ func pathOf(route, deployment string) string {
 }
 
 // measure counts for a while, once the clients have warmed up.
-func (q *queueClients) measure(ctx context.Context, w *devcluster.World, d time.Duration) (queueSample, error) {
+func (q *queueClients) measure(ctx context.Context, w *rig.Cluster, d time.Duration) (queueSample, error) {
 	var s queueSample
 	if err := retry.Sleep(ctx, queueWarmUp); err != nil {
 		return s, err
@@ -296,11 +277,11 @@ func (q *queueClients) reading(ctx context.Context, servers []int) (queueReading
 		return r, err
 	}
 	r.serverS = u.CpuS
-	var own syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &own); err != nil {
+	own, err := rig.OwnCost()
+	if err != nil {
 		return r, err
 	}
-	r.clientS = time.Duration(own.Utime.Nano() + own.Stime.Nano()).Seconds()
+	r.clientS = own.Cpu.Seconds()
 	status, err := q.api.Leader(ctx)
 	r.index = status.Index
 	return r, err

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,28 +64,16 @@ type RunawayPhase struct {
 
 // Check validates the configuration.
 func (c *RunawayConfig) Check() error {
-	switch {
-	case c.Load < 1 || c.Load > 100:
-		return starling.Invalidf("--load", "%d is not between 1 and 100", c.Load)
-	case c.Loops < 2 || c.Loops > 1024:
-		return starling.Invalidf("--loops", "%d is not between 2 and 1024", c.Loops)
-	case c.Phase < time.Second || c.Phase > 10*time.Minute:
-		return starling.Invalidf("--phase", "%s is not between 1s and 10m", c.Phase)
-	}
-	return nil
+	return cmp.Or(
+		trial.Between("--load", c.Load, 1, 100),
+		trial.Between("--loops", c.Loops, 2, 1024),
+		trial.Between("--phase", c.Phase, time.Second, 10*time.Minute),
+	)
 }
 
 // Run starts three servers that require tokens, measures, and stops them. It fails if any caller but the script is refused.
 func (c RunawayConfig) Run(ctx context.Context) (_ *RunawayResult, err error) {
-	if err := c.Check(); err != nil {
-		return nil, err
-	}
-	dir, err := os.MkdirTemp("", "starling-bench-")
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	w, err := devcluster.New(c.Bin, dir, devcluster.Size{Regions: 1, Servers: 3})
+	w, err := rig.Plan{Bin: c.Bin, Size: devcluster.Size{Regions: 1, Servers: 3}}.New()
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +138,7 @@ func (c RunawayConfig) measure(ctx context.Context, o *apiCallers, loops int, sp
 // apiCallers simulates engineers who share one IP address. Each has a token, an app and a server to call. The last one runs
 // the script.
 type apiCallers struct {
-	w       *devcluster.World
+	w       *rig.Cluster
 	http    *http.Client
 	tokens  []string
 	commits atomic.Int64
@@ -174,7 +163,7 @@ func (o *apiCallers) open(ctx context.Context) error {
 	if err := o.editFiles("acl = false", "acl = true"); err != nil {
 		return err
 	}
-	if err := o.w.Start(); err != nil {
+	if err := o.w.World.Start(); err != nil { // Cluster.Start has no token to ask whether the servers are ready
 		return err
 	}
 	var first *starling.IssuedToken
@@ -193,7 +182,7 @@ func (o *apiCallers) open(ctx context.Context) error {
 		return err
 	}
 	for i := range runawayEngineers + 1 {
-		app := starling.App{Name: fmt.Sprint("app-", i), Source: starling.SourceSpec{Git: "/nowhere"}, Build: &starling.BuildSpec{Command: []string{"true"}}}
+		app := queuedApp(fmt.Sprint("app-", i))
 		app.Deploy.Strategy.Queue = starling.QueueLatest
 		token, err := api.CreateToken(ctx, starling.NewToken{Name: fmt.Sprint("engineer-", i), Role: starling.ACLDeployer})
 		if err != nil {
@@ -289,14 +278,6 @@ func RunawayScenario(env rig.Env) *trial.Scenario {
 		s.Metrics = slices.Concat(s.Metrics, rig.Quantiles(p.name+".read_ms", "others' reads "+p.when), rig.Quantiles(p.name+".submit_ms", "others' submissions "+p.when))
 		s.Metrics = append(s.Metrics, trial.Metric{Name: p.name + ".script_per_s", Unit: "1/s", Help: "requests of the script that were served " + p.when})
 	}
-	s.Check = c.Check
-	s.Run = func(ctx context.Context, tell trial.Progress) (*trial.Outcome, error) {
-		c.Tell = tell
-		res, err := c.Run(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return &trial.Outcome{Result: res}, nil
-	}
+	trial.Bind(s, &c, &c.Tell, nil)
 	return s
 }

@@ -1,12 +1,10 @@
 package api
 
 import (
-	"context"
 	"time"
 
 	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/trial"
-	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // queueSetUp bounds what a round takes beside its measurements.
@@ -14,13 +12,12 @@ const queueSetUp = 2 * time.Minute
 
 func QueueScenario(env rig.Env) *trial.Scenario {
 	var c QueueConfig
-	var compare []string
 	s := trial.New("queue", "Job cycles per second: submit, lease, end; beside PostgreSQL")
 	s.Params.DurationVar(&c.Duration, "duration", 10*time.Second, "`time` of each measurement")
 	s.Params.IntVar(&c.Servers, "servers", 3, "servers: 1, 3 or 5, each with its own disk log, fsync on")
 	s.Params.IntSliceVar(&c.Clients, "clients", []int{1, 16, 64, 512}, "`numbers` of clients")
 	s.Params.IntVar(&c.Rounds, "rounds", 1, "rounds of each system, in turns; medians are reported")
-	s.Params.StringSliceVar(&compare, "compare", nil, "`systems` to measure beside it: postgres")
+	s.Params.StringSliceVar(&c.Compare, "compare", nil, "`systems` to measure beside it: postgres")
 	rig.Folder(s, &c.Dir, env.Temp)
 	rig.StarlingBinary(s, &c.Bin, env)
 	const each = "results[clients]."
@@ -31,27 +28,10 @@ func QueueScenario(env rig.Env) *trial.Scenario {
 		{Name: each + "raft_entries_per_s", Unit: "1/s", Help: "Raft log entries"},
 		{Name: each + "failures", Unit: "cycles", Better: trial.Lower, Help: "that a change of leader ended"},
 	}, rig.Quantiles(each+"cycle_ms", "of a cycle")...)
-	s.Check = func() error {
-		c.Postgres = false
-		for _, name := range compare {
-			if name != "postgres" {
-				return starling.Invalidf("--compare", "%.40q is not known, only postgres is", name)
-			}
-			c.Postgres = true
-		}
-		return c.Check()
-	}
 	s.Limit = func() time.Duration {
 		return time.Duration(c.Rounds) * (queueSetUp + 2*time.Duration(len(c.Clients))*(c.Duration+10*time.Second))
 	}
-	s.Run = func(ctx context.Context, tell trial.Progress) (*trial.Outcome, error) {
-		c.Tell = tell
-		res, err := c.Run(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return &trial.Outcome{Result: res, Pictures: res.pictures()}, nil
-	}
+	trial.Bind(s, &c, &c.Tell, (*QueueResult).pictures)
 	return s
 }
 
@@ -70,9 +50,7 @@ func (r *QueueResult) pictures() trial.Pictures {
 			return float64(r.Results[i].Clients), theirs
 		}))
 	}
-	out := trial.Pictures{Curves: []trial.Curves{curves}}
-	for _, l := range r.latencies {
-		out.Histograms = append(out.Histograms, rig.LatencyHistogram(l.Title, l.H))
-	}
+	out := rig.Histograms(r.latencies)
+	out.Curves = []trial.Curves{curves}
 	return out
 }

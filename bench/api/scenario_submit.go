@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"time"
 
 	"github.com/starlingdeploy/starling/bench/rig"
@@ -17,18 +16,6 @@ func SubmitScenario(env rig.Env) *trial.Scenario {
 	s.Metrics = append(rig.Quantiles("ack_ms", "from a submission to the leader's answer"),
 		rig.Quantiles("ack_follower_ms", "the same by way of a follower")...)
 	s.Metrics = append(s.Metrics, trial.Metric{Name: "idle_rss_mb.*", Unit: "MB", Better: trial.Lower, Help: "of the largest process of a role, idle"})
-	s.Check = c.Check
-	s.Run = func(ctx context.Context, tell trial.Progress) (*trial.Outcome, error) {
-		c.Tell = tell
-		res, err := c.Run(ctx)
-		if err != nil {
-			return nil, err
-		}
-		out := &trial.Outcome{Result: res}
-		for _, l := range res.latencies {
-			out.Pictures.Histograms = append(out.Pictures.Histograms, rig.LatencyHistogram(l.Title, l.H))
-		}
-		return out, nil
-	}
+	trial.Bind(s, &c, &c.Tell, func(r *SubmitResult) trial.Pictures { return rig.Histograms(r.latencies) })
 	return s
 }

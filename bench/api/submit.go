@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -42,26 +43,22 @@ const maxSubmissions = 10_000
 
 // Check refuses what cannot be measured.
 func (c *SubmitConfig) Check() error {
-	if c.Count < 1 || c.Count > maxSubmissions {
-		return starling.Invalidf("--count", "%d is not between 1 and %d", c.Count, maxSubmissions)
-	}
-	size := devcluster.Size{Regions: 1, Servers: c.Servers, Machines: 1}
-	return size.Check()
+	return cmp.Or(trial.Between("--count", c.Count, 1, maxSubmissions), c.size().Check())
+}
+
+func (c *SubmitConfig) size() devcluster.Size {
+	return devcluster.Size{Regions: 1, Servers: c.Servers, Machines: 1}
 }
 
 // Run starts a region, submits, and stops it. Each app gets one submission: the
 // measure is of the acknowledgement, not of a queue.
 func (c SubmitConfig) Run(ctx context.Context) (*SubmitResult, error) {
-	if err := c.Check(); err != nil {
-		return nil, err
-	}
 	res := &SubmitResult{Servers: c.Servers, Count: c.Count}
-	size := devcluster.Size{Regions: 1, Servers: c.Servers, Machines: 1}
 	c.Tell.Tell("starting a region", 0, 0, "")
-	err := rig.InWorld(ctx, c.Bin, "", size, c.Tell, func(w *devcluster.World, _ *client.Client) error {
+	err := rig.Plan{Bin: c.Bin, Size: c.size(), Tell: c.Tell}.Run(ctx, func(w *rig.Cluster) error {
 		var err error
 		c.Tell.Tell("idle, for its memory", 0, 0, "")
-		if res.IdleRSSMB, err = rig.IdleRSS(ctx, w, idleSettle); err != nil {
+		if res.IdleRSSMB, err = rig.IdleRSS(ctx, w.World, idleSettle); err != nil {
 			return err
 		}
 		leader, follower, err := leaderAndFollower(ctx, w)
@@ -82,10 +79,8 @@ func (c SubmitConfig) measure(ctx context.Context, api *client.Client, asked str
 	res.latencies = append(res.latencies, rig.Latencies{Title: "acknowledged by " + asked, H: h})
 	for i := range c.Count {
 		c.Tell.Tell("asking "+asked, float64(i), float64(c.Count), "submissions")
-		app := starling.App{Name: fmt.Sprintf("bench-%d-%d", len(res.latencies), i),
-			Source: starling.SourceSpec{Git: "/nowhere"}, Build: &starling.BuildSpec{Command: []string{"true"}}}
-		app.SetDefaults()
-		if _, err := api.ApplyApp(ctx, app, nil); err != nil {
+		app := queuedApp(fmt.Sprintf("bench-%d-%d", len(res.latencies), i))
+		if err := rig.ApplyApp(ctx, api, app); err != nil {
 			return rig.Quantile{}, err
 		}
 		began := time.Now()
@@ -102,8 +97,13 @@ func (c SubmitConfig) measure(ctx context.Context, api *client.Client, asked str
 	return rig.QuantileMS(h), nil
 }
 
+// queuedApp returns an app whose deployments wait for a worker.
+func queuedApp(name string) starling.App {
+	return starling.App{Name: name, Source: starling.SourceSpec{Git: "/nowhere"}, Build: &starling.BuildSpec{Command: []string{"true"}}}
+}
+
 // leaderAndFollower returns clients of the leader and of a follower, nil if there is none.
-func leaderAndFollower(ctx context.Context, w *devcluster.World) (leader, follower *client.Client, err error) {
+func leaderAndFollower(ctx context.Context, w *rig.Cluster) (leader, follower *client.Client, err error) {
 	for _, p := range w.WithRole(starling.RoleServer) {
 		c, err := p.Client()
 		if err != nil {

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -29,15 +31,23 @@ func (r *run) conclude(ctx context.Context) (*Result, error) {
 			return nil, err
 		}
 	}
-	counts, problems, all, err := r.settled(ctx)
-	if err != nil {
+	var (
+		all             []held
+		counts          Counts
+		astray          int
+		problems, where []string
+	)
+	if err := cmp.Or(settle(ctx, func() (_ bool, err error) {
+		all, err = r.everything(ctx)
+		counts, problems = r.ledger.judge(all)
+		return counts.Verdict() == nil, err
+	}), settle(ctx, func() (_ bool, err error) {
+		astray, where, err = r.astray(ctx)
+		return astray == 0, err
+	})); err != nil {
 		return nil, err
 	}
-	astray, where, err := r.agree(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if err := r.damage.compareAll(r.stage.with("", starling.RoleMachine)); err != nil {
+	if err := r.damage.compareAll(r.stage.WithRole(starling.RoleMachine)); err != nil {
 		return nil, err
 	}
 	res := &Result{
@@ -55,41 +65,36 @@ func (r *run) conclude(ctx context.Context) (*Result, error) {
 	r.machines.mu.Lock()
 	res.WentBack, res.Problems = r.machines.back, append(res.Problems, r.machines.words...)
 	r.machines.mu.Unlock()
-	r.stage.mu.Lock()
-	defer r.stage.mu.Unlock()
-	for _, n := range r.stage.fell {
-		res.FellByItself += n
+	for _, e := range r.stage.Exits() {
+		if res.FellByItself++; len(res.Falls) < maxProblems {
+			res.Falls = append(res.Falls, fmt.Sprintf("%s ended by itself: %.300s", e.Name, e.LastLine))
+		}
 	}
-	res.Falls = r.stage.words
 	return res, nil
 }
 
-// settled judges until nothing is left to say, or settleWithin has passed: mirrors of other
-// regions may lag.
-func (r *run) settled(ctx context.Context) (Counts, []string, []held, error) {
-	end := time.Now().Add(settleWithin)
-	for {
-		all, err := r.everything(ctx)
-		if err == nil {
-			counts, problems := r.ledger.judge(all)
-			if counts.Verdict() == nil || time.Now().After(end) {
-				return counts, problems, all, nil
-			}
-		} else if time.Now().After(end) {
-			return Counts{}, nil, nil, err
+// settle repeats a look until it finds everything in order, or settleWithin has passed: other regions and machines may lag.
+// It returns the error of the last look.
+func settle(ctx context.Context, look func() (inOrder bool, err error)) error {
+	errDisorder := errors.New("not in order")
+	err := rig.Eventually(ctx, time.Second, settleWithin, func() error {
+		if inOrder, err := look(); err != nil || inOrder {
+			return err
 		}
-		if err := retry.Sleep(ctx, time.Second); err != nil {
-			return Counts{}, nil, nil, err
-		}
+		return errDisorder
+	})
+	if errors.Is(err, errDisorder) {
+		return ctx.Err()
 	}
+	return err
 }
 
 // everything lists the deployments that each server holds.
 func (r *run) everything(ctx context.Context) ([]held, error) {
 	var out []held
-	for _, a := range r.stage.with("", starling.RoleServer) {
+	for _, a := range r.stage.WithRole(starling.RoleServer) {
 		h := held{server: a.Name, home: map[string]bool{}, keys: map[string][]string{}, phases: map[string]starling.Phase{}, why: map[string]string{}}
-		apps, err := a.api.Apps(ctx)
+		apps, err := r.stage.apis[a].Apps(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("apps at %s: %w", a.Name, err)
 		}
@@ -98,7 +103,7 @@ func (r *run) everything(ctx context.Context) ([]held, error) {
 		}
 		before := ""
 		for range maxPages {
-			page, err := a.api.Deployments(ctx, starling.DeploymentFilter{Before: before, Limit: pageSize})
+			page, err := r.stage.apis[a].Deployments(ctx, starling.DeploymentFilter{Before: before, Limit: pageSize})
 			if err != nil {
 				return nil, fmt.Errorf("deployments at %s: %w", a.Name, err)
 			}
@@ -134,31 +139,17 @@ func failures(all []held) []string {
 	return out
 }
 
-// agree counts machines that do not run what they should: of each app the artifact of the
-// newest release.
-func (r *run) agree(ctx context.Context) (int, []string, error) {
-	end := time.Now().Add(settleWithin)
-	for {
-		astray, where, err := r.astray(ctx)
-		if err == nil && astray == 0 || time.Now().After(end) {
-			return astray, where, err
-		}
-		if err := retry.Sleep(ctx, time.Second); err != nil {
-			return 0, nil, err
-		}
-	}
-}
-
+// astray counts machines that do not run what they should: of each app the artifact of the newest release.
 func (r *run) astray(ctx context.Context) (int, []string, error) {
 	n := 0
 	var where []string
 	for i := range r.Regions {
-		servers := r.stage.with(regionName(i), starling.RoleServer)
-		want, err := newest(ctx, servers[0].api)
+		api := r.stage.APIs[rig.RegionName(i)]
+		want, err := newest(ctx, api)
 		if err != nil {
 			return 0, nil, err
 		}
-		nodes, err := servers[0].api.Nodes(ctx)
+		nodes, err := api.Nodes(ctx)
 		if err != nil {
 			return 0, nil, err
 		}
@@ -167,7 +158,7 @@ func (r *run) astray(ctx context.Context) (int, []string, error) {
 				continue
 			}
 			for app, digest := range want {
-				if node.Running[app] != digest && !r.damagedLate(node.Name, digest) {
+				if node.Running[app] != digest && !r.damage.excuses(damagedRelease(r.stage.Named(node.Name), digest)) {
 					n++
 					where = append(where, fmt.Sprintf("machine %s runs %s of %s, and should run %s: %s", node.Name, node.Running[app].Short(), app, digest.Short(), node.Problem))
 				}
@@ -175,11 +166,6 @@ func (r *run) astray(ctx context.Context) (int, []string, error) {
 		}
 	}
 	return n, where[:min(len(where), maxProblems)], nil
-}
-
-// damagedLate reports whether a machine's release was damaged after its download, so that its start may have failed.
-func (r *run) damagedLate(machine string, d starling.Digest) bool {
-	return slices.ContainsFunc(r.stage.actors, func(a *actor) bool { return a.Name == machine && r.damage.excuses(a.damagedRelease(d)) })
 }
 
 // newest returns of each app the artifact that its machines should hold: that of its

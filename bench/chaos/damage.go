@@ -3,6 +3,7 @@ package chaos
 import (
 	"bytes"
 	"context"
+	"crypto/sha3"
 	"errors"
 	"fmt"
 	"io"
@@ -15,7 +16,10 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/bench/rig"
+	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -84,21 +88,21 @@ func newDamage() *damage {
 	return &damage{Downloads: map[string]int{}, inTime: map[string]bool{}}
 }
 
-func (a *actor) appsDir() string {
-	return filepath.Join(filepath.Dir(a.Config), "data", "machine", "apps")
-}
-
-func (a *actor) damagedRelease(d starling.Digest) string {
-	return filepath.Join(a.appsDir(), damagedApp, "releases", d.Hex()[:16])
+func damagedRelease(machine *devcluster.Proc, d starling.Digest) string {
+	return filepath.Join(machine.AppDir(damagedApp), "releases", d.Hex()[:16])
 }
 
 // damageDownloads deploys one release after the other, and damages each on every machine, until during ends.
 func (r *run) damageDownloads(during, until context.Context, random *rand.Rand) error {
 	var open sync.WaitGroup
 	defer open.Wait()
-	machines, names := r.stage.with("", starling.RoleMachine), slices.Sorted(maps.Keys(harms))
+	machines, names := r.stage.WithRole(starling.RoleMachine), slices.Sorted(maps.Keys(harms))
 	for n := 0; retry.Sleep(during, damageEvery) == nil; n++ {
-		digest, err := r.customers.pushFiles(during, regionName(0), damagedFiles(n), int64(1e9+n), random)
+		var digest starling.Digest
+		err := r.customers.again(during, rig.RegionName(0), random, func(ctx context.Context, api *client.Client) (err error) {
+			digest, err = r.stage.PushFiles(ctx, api, damagedApp, damagedFiles(n), int64(1e9+n))
+			return err
+		})
 		if err != nil {
 			return errors.Join(during.Err(), fmt.Errorf("push an artifact: %w", err))
 		}
@@ -113,7 +117,7 @@ func (r *run) damageDownloads(during, until context.Context, random *rand.Rand) 
 		var striking sync.WaitGroup
 		for i, m := range machines {
 			striking.Go(func() {
-				if release := m.damagedRelease(digest); r.damage.strike(deploying, release, names[(n*len(machines)+i)%len(names)]) {
+				if release := damagedRelease(m, digest); r.damage.strike(deploying, release, names[(n*len(machines)+i)%len(names)]) {
 					r.damage.awaitRepair(deploying, release)
 				}
 			})
@@ -121,18 +125,17 @@ func (r *run) damageDownloads(during, until context.Context, random *rand.Rand) 
 		striking.Wait()
 		<-deploying.Done()
 		for _, m := range machines {
-			r.damage.compare(filepath.Join(m.appsDir(), damagedApp), m.damagedRelease(digest))
+			r.damage.compare(m.AppDir(damagedApp), damagedRelease(m, digest))
 		}
 	}
 	return during.Err()
 }
 
 // damagedFiles returns the files of release n.
-func damagedFiles(n int) map[string][]byte {
-	files := map[string][]byte{"VERSION": fmt.Appendln(nil, n%damagedContents)}
-	for i, name := range []string{damagedFile, "b", "c"} {
-		files[name] = make([]byte, damagedFileBytes)
-		_, _ = rand.NewChaCha8([32]byte{byte(n % damagedContents), byte(i)}).Read(files[name]) // it never fails
+func damagedFiles(n int) rig.Files {
+	files := rig.Files{"VERSION": fmt.Sprintln(n % damagedContents)}
+	for _, name := range []string{damagedFile, "b", "c"} {
+		files[name] = string(sha3.SumSHAKE128(fmt.Append(nil, name, n%damagedContents), damagedFileBytes))
 	}
 	return files
 }
@@ -226,9 +229,9 @@ func (d *damage) compare(app, release string) {
 }
 
 // compareAll compares what every machine runs of every app.
-func (d *damage) compareAll(machines []*actor) error {
+func (d *damage) compareAll(machines []*devcluster.Proc) error {
 	for _, m := range machines {
-		apps, err := filepath.Glob(filepath.Join(m.appsDir(), "*"))
+		apps, err := filepath.Glob(filepath.Join(m.AppDir(""), "*"))
 		if err != nil {
 			return err
 		}

@@ -14,7 +14,11 @@ func TestEveryHarmIsNoticed(t *testing.T) {
 		app := t.TempDir()
 		release := filepath.Join(app, "releases", "1")
 		files := filepath.Join(release, artifact.FilesDir)
-		if err := errors.Join(writeFiles(files, damagedFiles(0)), os.Symlink("releases/1/files", filepath.Join(app, "current"))); err != nil {
+		err := errors.Join(os.MkdirAll(files, 0o755), os.Symlink("releases/1/files", filepath.Join(app, "current")))
+		for name, content := range damagedFiles(0) {
+			err = errors.Join(err, os.WriteFile(filepath.Join(files, name), []byte(content), 0o644))
+		}
+		if err != nil {
 			t.Fatal(err)
 		}
 		root, err := os.OpenRoot(files)

@@ -2,17 +2,15 @@ package chaos
 
 import (
 	"context"
+	"crypto/sha3"
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -37,12 +35,9 @@ const (
 // customers submit deployments and keep the account. Safe for concurrent use.
 type customers struct {
 	stage  *stage
-	board  *board
 	ledger *ledger
-	dir    string // of content to push
-	repo   string
+	repo   *rig.Repository
 
-	repoMu sync.Mutex
 	pushes atomic.Int64
 
 	errors atomic.Int64 // tries that were answered with an error of the server
@@ -56,7 +51,7 @@ func (c *customers) app(name, home string, built, runs bool) starling.App {
 		Strategy: starling.Strategy{Waves: []string{"50%", "100%"}, Bake: starling.Duration(200 * time.Millisecond), MaxFailed: "50%", AutoRevert: true},
 	}}
 	if built {
-		a.Source.Git = c.repo
+		a.Source.Git = c.repo.Dir
 		a.Build = &starling.BuildSpec{Command: []string{"sh", "-c", "sleep 0.5; mkdir out && cp VERSION out/"}, Output: "out", Timeout: starling.Duration(buildTimeout)}
 	}
 	if runs {
@@ -72,34 +67,20 @@ func (c *customers) app(name, home string, built, runs bool) starling.App {
 // again calls f with servers of a region ("": of any) in random order until one has
 // answered with success or with an error that no retry mends, or ctx ends.
 func (c *customers) again(ctx context.Context, region string, random *rand.Rand, f func(context.Context, *client.Client) error) error {
-	servers := c.stage.with(region, starling.RoleServer)
-	pause := minRetry
-	for {
-		trying, cancel := context.WithTimeout(ctx, submitWithin)
-		err := f(trying, servers[random.IntN(len(servers))].api)
-		late := trying.Err() != nil
-		cancel()
-		var answered *client.Error
-		switch {
-		case err == nil:
-			return nil
-		case ctx.Err() != nil:
-			return errors.Join(ctx.Err(), err)
-		case errors.As(err, &answered) && answered.Status < 500:
-			return err
-		case errors.As(err, &answered):
+	servers := c.stage.In(region, starling.RoleServer)
+	return rig.Retry{MinPause: minRetry, MaxPause: maxRetry, Timeout: submitWithin}.WhileUnavailable(ctx, func(trying context.Context) error {
+		err := f(trying, c.stage.apis[servers[random.IntN(len(servers))]])
+		switch answered, ok := errors.AsType[*client.Error](err); {
+		case err == nil, ctx.Err() != nil, ok && answered.Status < 500:
+		case ok:
 			c.errors.Add(1)
 			c.stage.log.Info("answered with an error", "status", answered.Status, "detail", answered.Detail)
-		case late || errors.Is(err, starling.ErrUnavailable):
+			return errors.Join(starling.ErrUnavailable, err)
+		case trying.Err() != nil || errors.Is(err, starling.ErrUnavailable):
 			c.broken.Add(1)
-		default:
-			return err
 		}
-		if retry.Sleep(ctx, pause/2+rand.N(pause/2)) != nil {
-			return errors.Join(ctx.Err(), err)
-		}
-		pause = min(2*pause, maxRetry)
-	}
+		return err
+	})
 }
 
 // submit asks for a deployment until it is acknowledged or refused. twin: two servers are
@@ -133,80 +114,17 @@ func (c *customers) submit(ctx context.Context, sub starling.Submission, twin bo
 	return ids[0]
 }
 
-// push stores new random content in a region as an artifact.
-func (c *customers) push(ctx context.Context, region string, random *rand.Rand) (starling.Digest, error) {
-	blob := make([]byte, contentBytes)
-	for i := range blob {
-		blob[i] = byte(random.Uint32())
+// order is what a submission asks for: a commit to build, or random content that is pushed to a region.
+func (c *customers) order(ctx context.Context, app, region string, built bool, random *rand.Rand) (sub starling.Submission, err error) {
+	files, repo := rig.Files{"VERSION": fmt.Sprintln(c.pushes.Add(1))}, c.repo
+	if !built {
+		files["blob"], repo = string(sha3.SumSHAKE128(fmt.Append(nil, random.Uint64()), contentBytes)), nil
 	}
-	return c.pushFiles(ctx, region, map[string][]byte{"VERSION": fmt.Appendln(nil, c.pushes.Add(1)), "blob": blob}, 0, random)
-}
-
-func writeFiles(dir string, files map[string][]byte) error {
-	err := os.MkdirAll(dir, 0o755)
-	for name, b := range files {
-		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), b, 0o644))
-	}
-	return err
-}
-
-// pushFiles stores files in a region as an artifact. seconds is its manifest's time.
-func (c *customers) pushFiles(ctx context.Context, region string, files map[string][]byte, seconds int64, random *rand.Rand) (starling.Digest, error) {
-	dir := filepath.Join(c.dir, strconv.FormatInt(c.pushes.Add(1), 10))
-	defer os.RemoveAll(dir)
-	if err := writeFiles(dir, files); err != nil {
-		return starling.Digest{}, err
-	}
-	root, err := os.OpenRoot(dir)
-	if err != nil {
-		return starling.Digest{}, err
-	}
-	defer root.Close()
-	var digest starling.Digest
-	err = c.again(ctx, region, random, func(ctx context.Context, api *client.Client) error {
-		m, err := artifact.Pack(ctx, root, func(p artifact.Piece) error { return api.PutChunk(ctx, p.Digest, p.Data) })
-		if err != nil {
-			return err
-		}
-		m.Time = seconds
-		encoded, err := m.Encode()
-		if err != nil {
-			return err
-		}
-		record, err := api.RegisterArtifact(ctx, "", encoded)
-		if err == nil {
-			digest = record.Digest
-		}
+	err = c.again(ctx, region, random, func(ctx context.Context, api *client.Client) (err error) {
+		sub, err = c.stage.Release(ctx, api, app, repo, files)
 		return err
 	})
-	return digest, err
-}
-
-// commit makes a new commit and returns its SHA.
-func (c *customers) commit(ctx context.Context) (string, error) {
-	c.repoMu.Lock()
-	defer c.repoMu.Unlock()
-	version := fmt.Appendln(nil, "built", c.pushes.Add(1))
-	if err := os.WriteFile(filepath.Join(c.repo, "VERSION"), version, 0o644); err != nil {
-		return "", err
-	}
-	if _, err := git(ctx, c.repo, "add", "VERSION"); err != nil {
-		return "", err
-	}
-	if _, err := git(ctx, c.repo, "commit", "--quiet", "--message", "next"); err != nil {
-		return "", err
-	}
-	return git(ctx, c.repo, "rev-parse", "HEAD")
-}
-
-// order is what a submission asks for: a commit to build, or an artifact pushed just now.
-func (c *customers) order(ctx context.Context, app, region string, built bool, random *rand.Rand) (starling.Submission, error) {
-	if built {
-		sha, err := c.commit(ctx)
-		return starling.Submission{App: app, SHA: sha}, err
-	}
-	digest, err := c.push(ctx, region, random)
-	return starling.Submission{App: app, Artifact: digest}, err
+	return sub, err
 }
 
 // load submits to a region's apps, one after the other, until ctx ends. What is under way
@@ -239,10 +157,10 @@ func (c *customers) load(ctx, until context.Context, region string, random *rand
 
 // cancel cancels a deployment. An answer of success binds; that of a lost answer is not known.
 func (c *customers) cancel(ctx context.Context, id string, random *rand.Rand) {
-	servers := c.stage.with("", starling.RoleServer)
+	servers := c.stage.WithRole(starling.RoleServer)
 	trying, stop := context.WithTimeout(ctx, submitWithin)
 	defer stop()
-	if _, err := servers[random.IntN(len(servers))].api.Act(trying, id, starling.ActionCancel); err == nil {
+	if _, err := c.stage.apis[servers[random.IntN(len(servers))]].Act(trying, id, starling.ActionCancel); err == nil {
 		c.ledger.cancel(id)
 	}
 }

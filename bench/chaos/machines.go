@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -46,10 +47,10 @@ func (g *generations) saw(machine, app, what string, now starling.Generation) {
 }
 
 // follow reads what machines have on disk until ctx ends.
-func (g *generations) follow(ctx context.Context, machines []*actor) error {
+func (g *generations) follow(ctx context.Context, machines []*devcluster.Proc) error {
 	for retry.Sleep(ctx, recordEvery) == nil {
 		for _, m := range machines {
-			names, err := filepath.Glob(filepath.Join(m.appsDir(), "*", "state.json"))
+			names, err := filepath.Glob(filepath.Join(m.AppDir(""), "*", "state.json"))
 			if err != nil {
 				return err
 			}

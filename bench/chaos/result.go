@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/starlingdeploy/starling/bench/rig"
 )
 
 // Result is what came of a run.
@@ -16,13 +18,13 @@ type Result struct {
 	Leaderless        int     `json:"leaderless"`          // how many there were
 	ResolutionS       float64 `json:"resolution_s"`
 
-	AckMS         Quantile `json:"ack_ms"`         // from the first try to the answer, faults or not
-	ErrorsRetried int64    `json:"errors_retried"` // tries that a server answered with 5xx
-	BrokenRetried int64    `json:"broken_retried"` // tries without an answer
-	Astray        int      `json:"astray"`         // machines that do not run what their goals say, in the end
-	WentBack      int      `json:"went_back"`      // times that a machine's own record went back to an older generation
-	FellByItself  int      `json:"fell_by_itself"` // ends of processes that nobody killed
-	Damaged       Damaged  `json:"damaged"`
+	AckMS         rig.Quantile `json:"ack_ms"`         // from the first try to the answer, faults or not
+	ErrorsRetried int64        `json:"errors_retried"` // tries that a server answered with 5xx
+	BrokenRetried int64        `json:"broken_retried"` // tries without an answer
+	Astray        int          `json:"astray"`         // machines that do not run what their goals say, in the end
+	WentBack      int          `json:"went_back"`      // times that a machine's own record went back to an older generation
+	FellByItself  int          `json:"fell_by_itself"` // ends of processes that nobody killed
+	Damaged       Damaged      `json:"damaged"`
 
 	Seed      uint64    `json:"seed"`
 	DurationS float64   `json:"duration_s"`
@@ -33,13 +35,6 @@ type Result struct {
 	Failures  []string  `json:"failures,omitempty"` // some deployments that failed, and why: none is a broken promise
 	Falls     []string  `json:"falls,omitempty"`    // the last words of processes that ended by themselves
 	Problems  []string  `json:"problems,omitempty"`
-}
-
-// Quantile is a distribution in a few figures.
-type Quantile struct {
-	P50 float64 `json:"p50"`
-	P99 float64 `json:"p99"`
-	Max float64 `json:"max"`
 }
 
 // Coverage says which cells were struck: by kind and target, at each boundary how often.
@@ -108,13 +103,13 @@ func byFault(strikes []Strike, gaps []gap) []ByFault {
 	return out
 }
 
-func quantileMS(all []time.Duration) Quantile {
+func quantileMS(all []time.Duration) rig.Quantile {
 	if len(all) == 0 {
-		return Quantile{}
+		return rig.Quantile{}
 	}
 	sorted := slices.Sorted(slices.Values(all))
 	at := func(q float64) float64 { return float64(sorted[int(q*float64(len(sorted)-1))].Microseconds()) / 1000 }
-	return Quantile{at(0.5), at(0.99), at(1)}
+	return rig.Quantile{at(0.5), at(0.99), at(1)}
 }
 
 // led returns the gaps during which there was a quorum: those that no fault of all servers overlaps.

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -88,10 +89,10 @@ func TestWriteTable(t *testing.T) {
 }
 
 func TestQuantileMS(t *testing.T) {
-	if q := quantileMS(nil); q != (Quantile{}) {
+	if q := quantileMS(nil); q != (rig.Quantile{}) {
 		t.Errorf("of none: %+v", q)
 	}
-	if q := quantileMS([]time.Duration{3e6, 1e6, 2e6}); q != (Quantile{P50: 2, P99: 2, Max: 3}) {
+	if q := quantileMS([]time.Duration{3e6, 1e6, 2e6}); q != (rig.Quantile{P50: 2, P99: 2, Max: 3}) {
 		t.Errorf("%+v", q)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -14,9 +13,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/rig/lab"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -31,7 +32,7 @@ type Config struct {
 	Machines int           // dealt to the regions in turn
 	Duration time.Duration // how long faults go on; what they leave is waited for after that
 	Seed     uint64
-	Kinds    []Kind // nil: all
+	Kinds    []Kind
 	Dir      string // where the data goes; "": where temporary files go
 	Keep     bool   // the processes' logs, also without a broken promise
 	Log      *slog.Logger
@@ -86,52 +87,41 @@ type run struct {
 // process must have come through lab.Isolate. An error says that there is no judgement;
 // what the judgement is, Result.Verdict says.
 func (c Config) Run(ctx context.Context) (res *Result, err error) {
-	if err := c.Check(); err != nil {
-		return nil, err
-	}
 	if !lab.Isolated() {
 		return nil, errors.New("chaos: not isolated")
 	}
-	if c.Kinds == nil {
-		c.Kinds = Kinds
-	}
-	dir, err := os.MkdirTemp(c.Dir, "starling-chaos-")
+	cluster, err := c.plan().New()
 	if err != nil {
 		return nil, err
 	}
-	r := &run{Config: &c, cells: Cells(c.Kinds, c.Regions), ledger: newLedger(), machines: newGenerations(), damage: newDamage(), missed: map[Cell]int{}}
-	r.board = newBoard(r.ledger)
 	defer func() {
-		aborted := err != nil && ctx.Err() == nil && r.stage != nil
-		if c.Keep || aborted || res != nil && res.Verdict() != nil {
-			c.Log.Info("the logs of all processes are kept", "dir", dir)
-			return
+		aborted := err != nil && ctx.Err() == nil
+		if cluster.Keep = c.Keep || aborted || res != nil && res.Verdict() != nil; cluster.Keep {
+			c.Log.Info("the logs of all processes are kept", "dir", cluster.Dir)
 		}
-		err = errors.Join(err, os.RemoveAll(dir))
-	}()
-	c.Tell.Tell("starting all processes", 0, 0, "")
-	if r.stage, err = newStage(&c, dir); err != nil {
-		return nil, err
-	}
-	defer func() {
-		if closing := r.stage.close(); closing != nil { // the judgement stands
+		if closing := cluster.Close(); closing != nil { // the judgement stands
 			c.Log.Warn("the end of the processes", "err", closing)
 		}
 	}()
-	if _, err := r.stage.world.Ready(ctx); err != nil {
+	r := &run{Config: &c, cells: Cells(c.Kinds, c.Regions), ledger: newLedger(), machines: newGenerations(), damage: newDamage(), missed: map[Cell]int{}}
+	r.board = newBoard(r.ledger)
+	if r.stage, err = newStage(cluster, c.Log); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(r.rehearse(), r.prepare(ctx, dir)); err != nil {
+	if err := cluster.Start(ctx); err != nil {
+		return nil, err
+	}
+	if err := errors.Join(r.rehearse(), r.prepare(ctx)); err != nil {
 		return nil, err
 	}
 	c.Tell.Tell("faults", 0, c.Duration.Seconds(), "s")
-	c.Log.Info("ready", "processes", len(r.stage.actors), "cells", len(r.cells), "seed", c.Seed)
+	c.Log.Info("ready", "processes", len(r.stage.Procs), "cells", len(r.cells), "seed", c.Seed)
 	return r.observed(ctx)
 }
 
 // rehearse leaves out the kinds that cannot be done here.
 func (r *run) rehearse() error {
-	a := r.stage.actors[0]
+	a := r.stage.Procs[0]
 	leave := func(why string, kinds ...Kind) {
 		r.cells = slices.DeleteFunc(r.cells, func(c Cell) bool { return slices.Contains(kinds, c.Kind) })
 		r.leftOut = append(r.leftOut, fmt.Sprintf("%s: %s", join(kinds), why))
@@ -142,7 +132,7 @@ func (r *run) rehearse() error {
 	} else if err := r.stage.step(a, 0); err != nil {
 		return err
 	}
-	if r.stage.syncs.Seen(a.host.Name) == 0 {
+	if r.stage.syncs.Seen(r.stage.Host(a).Name) == 0 {
 		leave("no sync of a server was seen", SlowSync, SyncError)
 	}
 	if len(r.cells) == 0 && !slices.Contains(r.Kinds, Damage) {
@@ -151,18 +141,11 @@ func (r *run) rehearse() error {
 	return nil
 }
 
-// prepare makes the repository and the apps.
-func (r *run) prepare(ctx context.Context, dir string) error {
-	r.customers = &customers{stage: r.stage, board: r.board, ledger: r.ledger, dir: filepath.Join(dir, "content"), repo: filepath.Join(dir, "app.git")}
-	if err := os.Mkdir(r.customers.repo, 0o755); err != nil {
-		return err
-	}
-	if _, err := git(ctx, r.customers.repo, "init", "--quiet", "--initial-branch=main"); err != nil {
-		return err
-	}
+// prepare makes the apps.
+func (r *run) prepare(ctx context.Context) error {
+	r.customers = &customers{stage: r.stage, ledger: r.ledger, repo: &rig.Repository{Dir: filepath.Join(r.stage.Dir, "app.git")}}
 	for i := range r.Regions {
-		region := regionName(i)
-		api := r.stage.with(region, starling.RoleServer)[0].api
+		region := rig.RegionName(i)
 		var apps []starling.App
 		for k := range appsPerLoad {
 			apps = append(apps, r.customers.app(loadApp(region, k), region, false, false))
@@ -176,15 +159,13 @@ func (r *run) prepare(ctx context.Context, dir string) error {
 			apps = append(apps, r.customers.app(damagedApp, region, false, true))
 		}
 		for _, a := range apps {
-			if _, err := api.ApplyApp(ctx, a, nil); err != nil {
+			if _, err := r.stage.APIs[region].ApplyApp(ctx, a, nil); err != nil {
 				return fmt.Errorf("app %s: %w", a.Name, err)
 			}
 		}
 	}
 	return nil
 }
-
-func regionName(i int) string { return fmt.Sprintf("r%d", i+1) }
 
 // app names an app of a lane.
 func (l lane) app(built bool, i int) string {
@@ -195,34 +176,23 @@ func (l lane) app(built bool, i int) string {
 	if built {
 		what = "built"
 	}
-	return fmt.Sprintf("%s-%s-%s-%d", who, what, regionName(l.region), i)
+	return fmt.Sprintf("%s-%s-%s-%d", who, what, rig.RegionName(l.region), i)
 }
 
 // observed runs the faults while all servers are watched, and judges.
-func (r *run) observed(ctx context.Context) (*Result, error) {
-	watching, stop := context.WithCancel(ctx)
-	g, watching := errgroup.WithContext(watching)
-	for _, a := range r.stage.with("", starling.RoleServer) {
-		g.Go(func() error { return r.board.follow(watching, a.api) })
-		g.Go(func() error { return r.board.probe(watching, a) })
-	}
-	g.Go(func() error { return r.stage.supervise(watching) })
-	g.Go(func() error { return r.machines.follow(watching, r.stage.with("", starling.RoleMachine)) })
-	var res *Result
-	g.Go(func() error {
-		defer stop()
-		if err := r.harm(watching); err != nil {
-			return err
+func (r *run) observed(ctx context.Context) (res *Result, err error) {
+	servers := r.stage.WithRole(starling.RoleServer)
+	err = rig.During(ctx, func(ctx context.Context) (err error) {
+		if err = r.harm(ctx); err == nil {
+			r.Tell.Tell("waiting for all to agree", 0, 0, "")
+			res, err = r.conclude(ctx)
 		}
-		r.Tell.Tell("waiting for all to agree", 0, 0, "")
-		var err error
-		res, err = r.conclude(watching)
 		return err
-	})
-	err := g.Wait()
-	if res != nil && errors.Is(err, context.Canceled) && ctx.Err() == nil {
-		err = nil // the watchers were stopped
-	}
+	},
+		rig.Each(servers, func(p *devcluster.Proc, ctx context.Context) error { return r.board.follow(ctx, r.stage.apis[p]) }),
+		rig.Each(servers, func(p *devcluster.Proc, ctx context.Context) error { return r.board.probe(ctx, p, r.stage.apis[p]) }),
+		func(ctx context.Context) error { return r.machines.follow(ctx, r.stage.WithRole(starling.RoleMachine)) },
+		r.stage.Supervise)
 	return res, err
 }
 
@@ -234,7 +204,7 @@ func (r *run) harm(ctx context.Context) error {
 	defer stop()
 	for i := range r.Regions {
 		random := rand.New(rand.NewPCG(r.Seed, 1000+uint64(i)))
-		g.Go(func() error { return over(r.customers.load(during, ctx, regionName(i), random), during) })
+		g.Go(func() error { return over(r.customers.load(during, ctx, rig.RegionName(i), random), during) })
 	}
 	for i, l := range lanes(r.Regions) {
 		random := rand.New(rand.NewPCG(r.Seed, 2000+uint64(i)))
@@ -270,7 +240,7 @@ func (r *run) goThrough(during, until context.Context, l lane, random *rand.Rand
 				return during.Err()
 			}
 			if err := r.one(during, until, l, c, n, &open, random); err != nil {
-				return fmt.Errorf("%s in %s: %w", c, regionName(l.region), err)
+				return fmt.Errorf("%s in %s: %w", c, rig.RegionName(l.region), err)
 			}
 			n++
 		}
@@ -283,7 +253,7 @@ func (r *run) goThrough(during, until context.Context, l lane, random *rand.Rand
 // one submits a deployment, strikes when it comes to the boundary, heals, and waits for
 // its end and for its region's health.
 func (r *run) one(during, until context.Context, l lane, c Cell, n int, open *sync.WaitGroup, random *rand.Rand) error {
-	region := regionName(l.region)
+	region := rig.RegionName(l.region)
 	built := c.Boundary == Boundary(starling.PhaseBuilding) || c.Boundary == Boundary(starling.PhaseQueued)
 	sub, err := r.customers.order(during, l.app(built, n%appsPerLane), region, built, random)
 	if err != nil {
@@ -358,11 +328,15 @@ func (r *run) blow(during context.Context, c Cell, region string, random *rand.R
 	}
 	b.began = time.Now()
 	b.AtS = b.began.Sub(r.began).Seconds()
-	failed := r.stage.strike(b)
+	fault := r.stage.fault(b)
+	failed := fault.Begin()
 	if failed == nil {
+		if b.from != nil {
+			r.stage.crown(b.from)
+		}
 		_ = retry.Sleep(during, b.hold) // cut short at the end of the run
 	}
-	err = r.stage.heal(b)
+	err = fault.End()
 	b.end = time.Now()
 	r.Tell.Tell("faults", min(b.end.Sub(r.began), r.Duration).Seconds(), r.Duration.Seconds(), "s")
 	if failed != nil {
@@ -395,8 +369,8 @@ func (r *run) indexes(ctx context.Context, region string) (low, high uint64, err
 	ctx, cancel := context.WithTimeout(ctx, probeWithin)
 	defer cancel()
 	var all []uint64
-	for _, a := range r.stage.with(region, starling.RoleServer) {
-		status, err := a.api.Leader(ctx)
+	for _, a := range r.stage.In(region, starling.RoleServer) {
+		status, err := r.stage.apis[a].Leader(ctx)
 		if err != nil {
 			return 0, 0, err
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/base/broadcast"
 	"github.com/starlingdeploy/starling/internal/base/retry"
+	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -126,12 +127,12 @@ func (b *board) ended(ctx context.Context, id string) {
 }
 
 // probe asks a server again and again whether it leads, until ctx ends.
-func (b *board) probe(ctx context.Context, a *actor) error {
+func (b *board) probe(ctx context.Context, a *devcluster.Proc, api *client.Client) error {
 	tick := time.NewTicker(probeEvery)
 	defer tick.Stop()
 	for {
 		asking, cancel := context.WithTimeout(ctx, probeWithin)
-		status, err := a.api.Leader(asking)
+		status, err := api.Leader(asking)
 		cancel()
 		if err == nil && status.Self {
 			b.leads(a.Region, a.Name, time.Now())

@@ -44,18 +44,21 @@ const (
 
 func deployBig(t *testing.T, bin string, files int, total int64) {
 	size := devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: bigMachines}
-	err := rig.InWorld(t.Context(), bin, "", size, nil, func(w *devcluster.World, api *client.Client) error {
+	err := rig.Plan{Bin: bin, Size: size}.Run(t.Context(), func(w *rig.Cluster) error {
 		began := time.Now()
-		record, err := pushPattern(t.Context(), api, files, total)
+		record, err := pushPattern(t.Context(), w.API, files, total)
 		if err != nil {
 			return err
 		}
 		t.Logf("pushed in %.0f s", time.Since(began).Seconds())
-		res := &Round{}
-		d := &distribution{cfg: SwarmConfig{Bin: bin, Machines: bigMachines, Bytes: total}, world: w, api: api, artifact: record.Digest, round: res}
-		if err := d.run(t.Context()); err != nil {
+		d, err := SwarmConfig{Machines: bigMachines, Bytes: total}.newDistribution(t.Context(), nil, w, 0)
+		if err != nil {
 			return err
 		}
+		if err := d.run(t.Context(), record.Digest); err != nil {
+			return err
+		}
+		res := d.round
 		t.Logf("deployed: last machine after %.0f s, %.2f CPU-s/GB, %.2f copies left the cache", res.LastS, res.CPUSPerGB, res.CacheCopies)
 		return checkFootprint(t, w, total)
 	})
@@ -99,17 +102,13 @@ func pushPattern(ctx context.Context, api *client.Client, files int, total int64
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
-	encoded, err := m.Encode()
-	if err != nil {
-		return nil, err
-	}
-	return api.RegisterArtifact(ctx, "", encoded)
+	return rig.Register(ctx, api, "", m)
 }
 
-func checkFootprint(t *testing.T, w *devcluster.World, total int64) error {
+func checkFootprint(t *testing.T, w *rig.Cluster, total int64) error {
 	for _, p := range w.Procs {
 		proc := fmt.Sprintf("/proc/%d", p.PID())
-		_, _, high, err := rig.ResidentMB(filepath.Join(proc, "status"))
+		used, err := rig.UsageOfProcess(p.PID())
 		if err != nil {
 			return err
 		}
@@ -121,12 +120,12 @@ func checkFootprint(t *testing.T, w *devcluster.World, total int64) error {
 		if err != nil {
 			return err
 		}
-		t.Logf("%s: at most %.0f MB resident, %.2f GB on disk, %d descriptors, %s", p.Name, high, float64(disk)/1e9, len(fds), ioOf(proc))
+		t.Logf("%s: at most %.0f MB resident, %.2f GB on disk, %d descriptors, %s", p.Name, used.RssMaxMB, float64(disk)/1e9, len(fds), ioOf(proc))
 		if p.Role != starling.RoleMachine && p.Role != starling.RoleCache {
 			continue
 		}
-		if high >= maxRSSMB {
-			t.Errorf("%s used %.0f MB of memory", p.Name, high)
+		if used.RssMaxMB >= maxRSSMB {
+			t.Errorf("%s used %.0f MB of memory", p.Name, used.RssMaxMB)
 		}
 		if disk > total+total/10 {
 			t.Errorf("%s keeps %d bytes on disk", p.Name, disk)

@@ -6,7 +6,6 @@ import (
 
 	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/trial"
-	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -32,8 +31,8 @@ type CellsResult struct {
 }
 
 // measureCells looks at a world whose deployment is over.
-func (c *SwarmConfig) measureCells(ctx context.Context, s *rig.Stand, w *devcluster.World, api *client.Client) (*CellsResult, error) {
-	cells, err := api.Cells(ctx)
+func (c *SwarmConfig) measureCells(ctx context.Context, s *rig.Stand, w *rig.Cluster) (*CellsResult, error) {
+	cells, err := w.API.Cells(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +53,7 @@ func (c *SwarmConfig) measureCells(ctx context.Context, s *rig.Stand, w *devclus
 }
 
 // watchIdle measures what the agents take while nothing is deployed.
-func (r *CellsResult) watchIdle(ctx context.Context, s *rig.Stand, w *devcluster.World, machines []*devcluster.Proc, tell trial.Progress) error {
+func (r *CellsResult) watchIdle(ctx context.Context, s *rig.Stand, w *rig.Cluster, machines []*devcluster.Proc, tell trial.Progress) error {
 	before, err := idleUsage(s, w, machines)
 	if err != nil {
 		return err
@@ -94,7 +93,7 @@ type look struct {
 	sent   []int64   // bytes, by machine; none without hosts of their own
 }
 
-func idleUsage(s *rig.Stand, w *devcluster.World, machines []*devcluster.Proc) (l look, err error) {
+func idleUsage(s *rig.Stand, w *rig.Cluster, machines []*devcluster.Proc) (l look, err error) {
 	l.at = time.Now()
 	if l.agents, err = rig.UsageOfEach(machines); err != nil {
 		return l, err

@@ -2,43 +2,11 @@ package distribute
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling/bench/rig/lab"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
-
-// cutting is a cut of the script.
-type cutting struct {
-	*injection
-	heals time.Time // zero: not cut, or healed
-}
-
-// cut has those whom an injection befalls and all others lose each other.
-func (in *injector) cut(j *injection) error {
-	for _, c := range in.cuts {
-		if c.injection == j {
-			c.heals = time.Now().Add(j.For)
-		}
-	}
-	return in.links(j.hosts, in.stand.Lab.Cut)
-}
-
-// links changes the links between some hosts and all others, in both directions.
-func (in *injector) links(inside []lab.Host, change func(from lab.Host, to ...lab.Host) error) error {
-	outside := slices.DeleteFunc(slices.Clone(in.stand.Lab.Hosts()), func(h lab.Host) bool { return slices.Contains(inside, h) })
-	var errs []error
-	for _, h := range inside {
-		errs = append(errs, change(h, outside...))
-	}
-	for _, h := range outside {
-		errs = append(errs, change(h, inside...))
-	}
-	return errors.Join(errs...)
-}
 
 // heal ends the cuts that are over.
 func (in *injector) heal(since time.Duration) error {
@@ -47,7 +15,7 @@ func (in *injector) heal(since time.Duration) error {
 			continue
 		}
 		c.heals, c.result.HealedS = time.Time{}, since.Seconds()
-		if err := in.links(c.hosts, in.stand.Lab.Mend); err != nil {
+		if err := c.partition.End(); err != nil {
 			return fmt.Errorf("%s: %w", c.Text, err)
 		}
 	}
@@ -60,7 +28,7 @@ func (d *distribution) cutOver(ctx context.Context) (bool, error) {
 	if len(d.faults.cuts) == 0 || len(d.faults.cuts) < len(d.cfg.Faults) {
 		return true, nil
 	}
-	cells, err := d.api.Cells(ctx)
+	cells, err := d.world.API.Cells(ctx)
 	if err != nil {
 		return false, err
 	}

@@ -83,7 +83,7 @@ func (d *distribution) runDelta(ctx context.Context, seed uint64) (*DeltaResult,
 	}
 	res := &DeltaResult{}
 	d.cfg.Tell.Tell("pushing the changed artifact", 0, 0, "")
-	second, err := d.cfg.pushRandom(ctx, d.api, d.world.Dir, seed, func(name string) (err error) {
+	second, err := d.cfg.pushRandom(ctx, d.world.API, d.world.Dir, seed, func(name string) (err error) {
 		res.ChangedBytes, res.Places, err = changeScattered(name, d.cfg.Delta, seed)
 		return err
 	})
@@ -94,17 +94,15 @@ func (d *distribution) runDelta(ctx context.Context, seed uint64) (*DeltaResult,
 	if err != nil {
 		return nil, err
 	}
-	next := &distribution{cfg: d.cfg, stand: d.stand, world: d.world, api: d.api, account: d.account,
-		faults: d.faults, artifact: second.Digest, round: &Round{}}
-	if err := next.run(ctx); err != nil {
+	if err := d.run(ctx, second.Digest); err != nil {
 		return nil, err
 	}
 	after, err := d.account.Usage()
 	if err != nil {
 		return nil, err
 	}
-	res.CPUS, res.LastS = after.CpuS-before.CpuS, next.round.LastS
-	return res, res.count(next)
+	res.CPUS, res.LastS = after.CpuS-before.CpuS, d.round.LastS
+	return res, res.count(d)
 }
 
 // count fills in what moved.

@@ -4,27 +4,24 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"slices"
 	"time"
 
 	"github.com/starlingdeploy/starling/bench/rig"
-	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// distribution is one deployment of one artifact to the machines of a world.
+// distribution deploys artifacts to the machines of a world, one after the other.
 type distribution struct {
-	cfg      SwarmConfig
-	stand    *rig.Stand // nil: loopback
-	world    *devcluster.World
-	api      *client.Client
-	artifact starling.Digest
-	account  *rig.Account
-	faults   *injector
-	round    *Round
-	all      time.Time // with faults: when the machines that are awaited had all
-	began    time.Time // when the machines could begin; by the leader's clock, which is this computer's
+	cfg     SwarmConfig
+	stand   *rig.Stand // nil: loopback
+	world   *rig.Cluster
+	account *rig.Account
+	faults  *injector
+
+	// Of the latest deployment.
+	round *Round
+	all   time.Time // with faults: when the machines that are awaited had all
+	began time.Time // when the machines could begin; by the leader's clock, which is this computer's
 }
 
 const (
@@ -38,25 +35,36 @@ const (
 	endWithin = 45 * time.Second
 )
 
-// benchApp is what is deployed: files that are only placed. With faults, any number of
-// machines may fail.
-func benchApp(faults bool) starling.App {
-	app := starling.App{Name: "bench"}
-	if faults {
+// benchApp is what is deployed: files that are only placed.
+const benchApp = "bench"
+
+// newDistribution creates the app, and waits until the cluster is idle. With faults, any number of machines may fail.
+func (c SwarmConfig) newDistribution(ctx context.Context, s *rig.Stand, w *rig.Cluster, seed uint64) (_ *distribution, err error) {
+	app := starling.App{Name: benchApp}
+	if len(c.Faults) > 0 {
 		app.Deploy.Strategy.MaxFailed = "100%"
 	}
-	app.SetDefaults()
-	return app
+	if err := rig.ApplyApp(ctx, w.API, app); err != nil {
+		return nil, err
+	}
+	d := &distribution{cfg: c, stand: s, world: w, account: rig.NewAccount(w.Procs)}
+	if err := c.settle(ctx, d.account); err != nil {
+		return nil, err
+	}
+	d.faults, err = newInjector(c, s, w, d.account, seed)
+	return d, err
 }
 
-func (d *distribution) run(ctx context.Context) error {
+// run deploys an artifact, and measures that in a new d.round.
+func (d *distribution) run(ctx context.Context, artifact starling.Digest) error {
+	d.round, d.all, d.began = &Round{}, time.Time{}, time.Time{}
 	if d.stand == nil {
-		return d.deploy(ctx)
+		return d.deploy(ctx, artifact)
 	}
 	if err := d.stand.Shape(d.cfg.RateMbit); err != nil {
 		return err
 	}
-	recorded, err := d.stand.Watch(ctx, d.deploy)
+	recorded, err := d.stand.Watch(ctx, func(ctx context.Context) error { return d.deploy(ctx, artifact) })
 	if err != nil {
 		return err
 	}
@@ -71,12 +79,12 @@ func (d *distribution) run(ctx context.Context) error {
 	return nil
 }
 
-func (d *distribution) deploy(ctx context.Context) error {
+func (d *distribution) deploy(ctx context.Context, artifact starling.Digest) error {
 	before, err := d.account.Usage()
 	if err != nil {
 		return err
 	}
-	submitted, err := d.api.Submit(ctx, starling.Submission{App: "bench", Artifact: d.artifact})
+	submitted, err := d.world.API.Submit(ctx, starling.Submission{App: benchApp, Artifact: artifact})
 	if err != nil {
 		return err
 	}
@@ -103,7 +111,7 @@ func (d *distribution) deploy(ctx context.Context) error {
 
 // follow waits for the deployment's success.
 func (d *distribution) follow(ctx context.Context, id string) (rig.Usage, *starling.Deployment, error) {
-	end, err := d.api.Wait(ctx, id, PollEvery, d.tell)
+	end, err := d.world.API.Wait(ctx, id, PollEvery, d.tell)
 	if err != nil {
 		return rig.Usage{}, nil, err
 	}
@@ -154,7 +162,7 @@ func (d *distribution) followFaults(ctx context.Context, id string) (after rig.U
 			continue
 		}
 		polled = time.Now()
-		if v, err = d.api.Deployment(ctx, id); err != nil {
+		if v, err = d.world.API.Deployment(ctx, id); err != nil {
 			return after, nil, err
 		}
 		d.tell(v)
@@ -233,16 +241,15 @@ func (d *distribution) judgeRestarts() error {
 		return nil
 	}
 	var perByte []float64
-	for i, p := range d.world.WithRole(starling.RoleMachine) {
+	for _, p := range d.world.WithRole(starling.RoleMachine) {
 		if d.faults.harmed[p] {
 			continue
 		}
-		n, err := d.faults.received(d.stand.MachineHosts()[i])
+		n, err := d.faults.received(d.world.Host(p))
 		if err != nil {
 			return err
 		}
 		perByte = append(perByte, float64(n)/float64(d.cfg.Bytes))
 	}
-	slices.Sort(perByte)
-	return d.faults.judgeRestarts(d.began, perByte[len(perByte)/2])
+	return d.faults.judgeRestarts(d.began, rig.Median(perByte))
 }

@@ -1,11 +1,9 @@
 package distribute
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/starlingdeploy/starling/bench/rig"
@@ -51,14 +49,13 @@ const (
 type injector struct {
 	cfg      SwarmConfig
 	stand    *rig.Stand
-	world    *devcluster.World
+	world    *rig.Cluster
 	account  *rig.Account
 	zero     []lab.Traffic // before the round
 	pending  []*injection
 	restarts []*restart
-	cuts     []*cutting
+	cuts     []*injection
 	harmed   map[*devcluster.Proc]bool // by whatever fault
-	stopped  []*devcluster.Proc
 	results  []*FaultResult
 }
 
@@ -66,23 +63,25 @@ type injector struct {
 type injection struct {
 	Fault
 	procs  []*devcluster.Proc
-	hosts  []lab.Host
 	result *FaultResult
+
+	partition rig.Fault // of a cut: between procs and all others
+	heals     time.Time // zero: not cut, or healed
 }
 
 type restart struct {
 	due    time.Time // to start again; zero: it has been
 	proc   *devcluster.Proc
-	host   lab.Host
 	hadIn  int64 // bytes that had come through its link
 	result *FaultResult
 }
 
-func newInjector(c SwarmConfig, s *rig.Stand, w *devcluster.World, a *rig.Account, seed uint64) (*injector, error) {
+func newInjector(c SwarmConfig, s *rig.Stand, w *rig.Cluster, a *rig.Account, seed uint64) (*injector, error) {
 	in := &injector{cfg: c, stand: s, world: w, account: a, harmed: map[*devcluster.Proc]bool{}}
 	if len(c.Faults) == 0 {
 		return in, nil
 	}
+	w.Lab = s.Lab // for partitions; the stand outlives the cluster
 	var err error
 	if in.zero, err = s.Lab.Counters(); err != nil {
 		return nil, err
@@ -93,18 +92,19 @@ func newInjector(c SwarmConfig, s *rig.Stand, w *devcluster.World, a *rig.Accoun
 	}
 	for i, f := range c.Faults {
 		j := &injection{Fault: f, result: &FaultResult{Fault: f.Text}}
-		role, hosts := starling.RoleMachine, s.MachineHosts()
+		role := starling.RoleMachine
 		if f.Cache {
-			role, hosts = starling.RoleCache, s.SeedHosts()
+			role = starling.RoleCache
 		}
 		for _, k := range slices.Sorted(slices.Values(chosen[i])) {
 			p := w.WithRole(role)[k]
-			j.procs, j.hosts = append(j.procs, p), append(j.hosts, hosts[k])
+			j.procs = append(j.procs, p)
 			j.result.Nodes = append(j.result.Nodes, p.Name)
 			in.harmed[p] = f.Action != Cut // those come through
 		}
 		if f.Action == Cut {
-			in.cuts = append(in.cuts, &cutting{injection: j})
+			j.partition = w.Partition(j.procs, w.Where(func(p *devcluster.Proc) bool { return !slices.Contains(j.procs, p) }))
+			in.cuts = append(in.cuts, j)
 		}
 		in.pending, in.results = append(in.pending, j), append(in.results, j.result)
 	}
@@ -147,13 +147,14 @@ func (in *injector) tick(since time.Duration) error {
 			continue
 		}
 		j.result.AtS, j.result.Delivered, j.result.Happened = since.Seconds(), delivered, true
-		for i, p := range j.procs {
-			if err := in.harm(j, p, j.hosts[i]); err != nil {
+		for _, p := range j.procs {
+			if err := in.harm(j, p, in.world.Host(p)); err != nil {
 				return fmt.Errorf("%s: %w", j.Text, err)
 			}
 		}
 		if j.Action == Cut {
-			if err := in.cut(j); err != nil {
+			j.heals = time.Now().Add(j.For)
+			if err := j.partition.Begin(); err != nil {
 				return fmt.Errorf("%s: %w", j.Text, err)
 			}
 		}
@@ -185,13 +186,12 @@ func (in *injector) harm(j *injection, p *devcluster.Proc, h lab.Host) error {
 		}
 		if j.Action == Restart {
 			had, err := in.received(h)
-			in.restarts = append(in.restarts, &restart{due: time.Now().Add(restartAfter), proc: p, host: h, hadIn: had, result: j.result})
+			in.restarts = append(in.restarts, &restart{due: time.Now().Add(restartAfter), proc: p, hadIn: had, result: j.result})
 			return err
 		}
 		return nil
 	case Stop:
-		in.stopped = append(in.stopped, p)
-		return syscall.Kill(p.PID(), syscall.SIGSTOP)
+		return rig.Freeze(p).Begin() // until the cluster is closed
 	case Slow:
 		mbit := float64(in.cfg.RateMbit) * slowShare
 		if mbit == 0 {
@@ -236,13 +236,4 @@ func (in *injector) judgeRestarts(began time.Time, perByte float64) error {
 		r.result.Restarts = append(r.result.Restarts, x)
 	}
 	return nil
-}
-
-// release ends stopped processes, which could not end by themselves.
-func (in *injector) release() error {
-	var errs []error
-	for _, p := range in.stopped {
-		errs = append(errs, p.Kill())
-	}
-	return errors.Join(errs...)
 }

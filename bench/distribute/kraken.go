@@ -63,9 +63,14 @@ func (c SwarmConfig) krakenSystem(name string, s *rig.Stand) system {
 	if out, err := exec.Command("git", "--git-dir", filepath.Join(c.Kraken, ".git"), "rev-parse", "HEAD").Output(); err == nil {
 		version = fmt.Sprintf("%.8s", out)
 	}
-	return system{name: name, version: version, run: func(ctx context.Context, seed uint64) (*Round, error) {
+	return system{name: name, version: version, run: func(ctx context.Context, seed uint64) (out *Round, err error) {
 		k := &krakenCluster{cfg: c, stand: s, settings: c.krakenSettings(name, s.Coordinator().IP, s.SeedHosts()[0].IP)}
-		return k.round(ctx, seed)
+		err = rig.WithCrew(c.Dir, func(procs *rig.Crew, dir string) (err error) {
+			k.procs, k.dir = procs, dir
+			out, err = k.round(ctx, seed)
+			return err
+		})
+		return out, err
 	}}
 }
 
@@ -132,12 +137,7 @@ type krakenCluster struct {
 	procs    *rig.Crew
 }
 
-func (k *krakenCluster) round(ctx context.Context, seed uint64) (_ *Round, err error) {
-	if k.dir, err = os.MkdirTemp(k.cfg.Dir, "starling-bench-"); err != nil {
-		return nil, err
-	}
-	k.procs = rig.NewCrew()
-	defer func() { err = errors.Join(err, k.procs.Close(), os.RemoveAll(k.dir)) }()
+func (k *krakenCluster) round(ctx context.Context, seed uint64) (*Round, error) {
 	if err := errors.Join(k.stand.Shape(0), k.start(ctx)); err != nil {
 		return nil, err
 	}
@@ -220,31 +220,17 @@ func (k *krakenCluster) publish(ctx context.Context, size int64, seed uint64) (d
 }
 
 func (k *krakenCluster) measure(ctx context.Context, digest string) (*Round, error) {
-	before, err := rig.UsageOf(k.procs.Pids())
-	if err != nil {
-		return nil, err
-	}
-	out, began := &Round{DoneS: make([]float64, k.cfg.Machines)}, time.Time{}
-	recorded, err := k.stand.Watch(ctx, func(ctx context.Context) error {
-		began = time.Now()
+	return k.cfg.measureRival(ctx, k.stand, k.procs, func(ctx context.Context, began time.Time, doneS []float64) error {
 		g, ctx := errgroup.WithContext(ctx)
 		for i, h := range k.stand.MachineHosts() {
 			g.Go(func() error {
 				_, err := krakenRequest(ctx, h, http.MethodHead, krakenBlobPath+digest, nil)
-				out.DoneS[i] = time.Since(began).Seconds()
+				doneS[i] = time.Since(began).Seconds()
 				return err
 			})
 		}
-		return g.Wait()
+		return errors.Join(g.Wait(), k.procs.Check())
 	})
-	if err = errors.Join(err, k.procs.Check()); err != nil {
-		return nil, err
-	}
-	after, err := rig.UsageOf(k.procs.Pids())
-	out.Samples, out.RSSMBMax = recorded.Since(began), after.RssMaxMB
-	out.WireCopies = k.stand.WireCopies(out.Samples, k.cfg.Bytes)
-	out.finish(k.cfg.Bytes, after.CpuS-before.CpuS)
-	return out, err
 }
 
 // verify reads the agents' disks, because a request would download a missing blob.
@@ -265,15 +251,10 @@ func (k *krakenCluster) verify(digest string) error {
 func (k *krakenCluster) await(ctx context.Context, h lab.Host, method, path string) error {
 	ctx, cancel := context.WithTimeout(ctx, krakenReadyWithin)
 	defer cancel()
-	for {
+	return k.procs.Await(ctx, func() error {
 		_, err := krakenRequest(ctx, h, method, path, nil)
-		if err == nil {
-			return nil
-		}
-		if stop := errors.Join(k.procs.Check(), retry.Sleep(ctx, lookEvery)); stop != nil {
-			return errors.Join(stop, err)
-		}
-	}
+		return err
+	})
 }
 
 // krakenRequest calls the program on a host over its loopback. body may be nil.

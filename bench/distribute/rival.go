@@ -2,10 +2,8 @@ package distribute
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,7 +13,6 @@ import (
 
 	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/rig/lab"
-	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -98,51 +95,57 @@ const content = "content"
 
 // round distributes once. Of all processes only the machines' last step, opening the
 // torrent, is measured: they have been started, and the seeds have announced themselves.
-func (r rival) round(ctx context.Context, c SwarmConfig, s *rig.Stand, seed uint64) (_ *Round, err error) {
-	dir, err := os.MkdirTemp(c.Dir, "starling-bench-")
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+func (r rival) round(ctx context.Context, c SwarmConfig, s *rig.Stand, seed uint64) (out *Round, err error) {
 	if err := s.Shape(c.RateMbit); err != nil {
 		return nil, err
 	}
-	procs := rig.NewCrew()
-	defer func() { err = errors.Join(err, procs.Close()) }()
-	machines, err := r.start(ctx, procs, c, s, dir, seed)
-	if err != nil {
-		return nil, err
-	}
+	err = rig.WithCrew(c.Dir, func(procs *rig.Crew, dir string) error {
+		machines, err := r.start(ctx, procs, c, s, dir, seed)
+		if err != nil {
+			return err
+		}
+		out, err = c.measureRival(ctx, s, procs, func(ctx context.Context, began time.Time, doneS []float64) error {
+			if err := begin(machines); err != nil {
+				return err
+			}
+			if err := waitFor(ctx, procs, machines, "done"); err != nil {
+				return err
+			}
+			for i, m := range machines {
+				at, err := m.DoneAt()
+				if err != nil {
+					return err
+				}
+				doneS[i] = at.Sub(began).Seconds()
+			}
+			return nil
+		})
+		return err
+	})
+	return out, err
+}
+
+// measureRival measures a transfer by another program's processes. transfer fills in when each machine held every byte.
+func (c SwarmConfig) measureRival(
+	ctx context.Context, s *rig.Stand, procs *rig.Crew, transfer func(ctx context.Context, began time.Time, doneS []float64) error,
+) (*Round, error) {
 	before, err := rig.UsageOf(procs.Pids())
 	if err != nil {
 		return nil, err
 	}
-	out, began, after := &Round{}, time.Time{}, rig.Usage{}
+	out, began := &Round{DoneS: make([]float64, c.Machines)}, time.Time{}
 	recorded, err := s.Watch(ctx, func(ctx context.Context) error {
 		began = time.Now()
-		if err := begin(machines); err != nil {
-			return err
-		}
-		if err := waitFor(ctx, procs, machines, "done"); err != nil {
-			return err
-		}
-		after, err = rig.UsageOf(procs.Pids())
-		return err
+		return transfer(ctx, began, out.DoneS)
 	})
 	if err != nil {
 		return nil, err
 	}
-	for _, m := range machines {
-		at, err := m.DoneAt()
-		if err != nil {
-			return nil, err
-		}
-		out.DoneS = append(out.DoneS, at.Sub(began).Seconds())
-	}
+	after, err := rig.UsageOf(procs.Pids())
 	out.Samples, out.RSSMBMax = recorded.Since(began), after.RssMaxMB
 	out.WireCopies = s.WireCopies(out.Samples, c.Bytes)
 	out.finish(c.Bytes, after.CpuS-before.CpuS)
-	return out, nil
+	return out, err
 }
 
 // start brings up tracker and seeds, and the machines as far as "ready".
@@ -226,58 +229,36 @@ func begin(members []*rig.Member) error {
 	return nil
 }
 
-// lookEvery is how often files and tracker are looked at; no figure depends on it.
-const lookEvery = 20 * time.Millisecond
-
 // waitFor waits until each of members has written a file.
 func waitFor(ctx context.Context, procs *rig.Crew, members []*rig.Member, file string) error {
-	for i := 0; i < len(members); {
-		text, err := members[i].Told(file)
-		if err == nil && text != "" {
-			i++
-			continue
-		}
-		if err := errors.Join(err, procs.Check()); err != nil {
-			return err
-		}
-		if retry.Sleep(ctx, lookEvery) != nil {
-			return fmt.Errorf("%s is not %s: %w; the end of its log:\n%s", members[i].Name, file, ctx.Err(), members[i].Tail())
+	for _, m := range members {
+		err := procs.Await(ctx, func() error {
+			if text, err := m.Told(file); err != nil || text != "" {
+				return err
+			}
+			return fmt.Errorf("%s is not %s", m.Name, file)
+		})
+		if err != nil {
+			return fmt.Errorf("%w; the end of its log:\n%s", err, m.Tail())
 		}
 	}
 	return nil
 }
 
-const (
-	scrapeMaxBytes = 64 << 10 // of the tracker's answer
-	announceWithin = 30 * time.Second
-)
+const announceWithin = 30 * time.Second
 
 // announced waits until the tracker answers and knows so many seeds.
 func announced(ctx context.Context, procs *rig.Crew, h lab.Host, at string, t *torrent, seeds int) error {
 	ctx, cancel := context.WithTimeout(ctx, announceWithin)
 	defer cancel()
-	hc := &http.Client{Transport: &http.Transport{DialContext: h.Dial, DisableKeepAlives: true}}
 	scrape := at + "/scrape?info_hash="
 	for _, b := range t.infoHash {
 		scrape += fmt.Sprintf("%%%02x", b) // a tracker may not know + as a blank
 	}
-	for {
-		if err := procs.Check(); err != nil {
+	return procs.Await(ctx, func() error {
+		if answer, err := rig.Get(ctx, h, scrape); err != nil || completeSeeds(answer) >= seeds {
 			return err
 		}
-		req, err := http.NewRequestWithContext(ctx, http.MethodGet, scrape, nil)
-		if err != nil {
-			return err
-		}
-		if resp, err := hc.Do(req); err == nil { // it may not listen yet
-			b, err := io.ReadAll(io.LimitReader(resp.Body, scrapeMaxBytes))
-			resp.Body.Close()
-			if err == nil && completeSeeds(b) >= seeds {
-				return nil
-			}
-		}
-		if retry.Sleep(ctx, lookEvery) != nil {
-			return fmt.Errorf("the tracker does not know %d seeds: %w", seeds, ctx.Err())
-		}
-	}
+		return fmt.Errorf("the tracker does not know %d seeds", seeds)
+	})
 }

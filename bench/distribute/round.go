@@ -36,16 +36,10 @@ type Round struct {
 
 // finish derives the figures of a round from the machines' times.
 func (r *Round) finish(bytes int64, cpuS float64) {
-	var done []float64
-	for _, s := range r.DoneS {
-		if s > 0 {
-			done = append(done, s)
-		}
-	}
+	done := sortedDone(r)
 	if len(done) == 0 {
 		return
 	}
-	slices.Sort(done)
 	r.LastS, r.MedianS = done[len(done)-1], done[(len(done)-1)/2]
 	r.CPUSPerGB = cpuS / (float64(bytes) * float64(len(done)) / 1e9)
 }

@@ -1,18 +1,17 @@
 package distribute
 
 import (
+	"cmp"
 	"context"
-	"path/filepath"
 	"time"
 
 	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/trial"
-	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func Scenario(env rig.Env) *trial.Scenario {
 	var c SwarmConfig
-	var faults, delta string
+	var faults string
 	var curves bool
 	s := trial.New("swarm", "One artifact to many machines, each a process on a host of its own")
 	s.About = "The hosts are network namespaces. Without root it is the loopback, and nothing is shaped."
@@ -36,7 +35,7 @@ func Scenario(env rig.Env) *trial.Scenario {
 	p.BoolVar(&c.Baseline, "baseline", false, "measure one stream of bare quic-go beside it")
 	p.IntVar(&c.Deployments, "deployments", 1, "deployments of new content in each round; every one must reach all machines")
 	p.StringVar(&faults, "faults", "", "a failure `script`, like \"kill 10% at 50%; slow 1 at 0%; kill cache at 3s; cut 50% at 30% for 30s\"")
-	p.StringVar(&delta, "delta", "0%", "then deploy another artifact with this `share` of the bytes changed")
+	trial.PercentVar(p, &c.Delta, "delta", 0, "then deploy another artifact with this `share` of the bytes changed")
 	p.BoolVar(&c.Simulate, "simulate", false, "then simulate the same, and tell how far the two are apart")
 	p.Uint64Var(&c.Seed, "seed", 1, "of all randomness")
 	p.BoolVar(&curves, "curves", false, "print what the links carried over time, too")
@@ -51,23 +50,7 @@ func Scenario(env rig.Env) *trial.Scenario {
 		if c.Faults, err = ParseFaults(faults); err != nil {
 			return err
 		}
-		if c.Delta, err = starling.ParsePercent(delta); err != nil {
-			return starling.Invalidf("--delta", "%s", err)
-		}
-		if c.Dir, err = filepath.Abs(c.Dir); err != nil {
-			return err
-		}
-		if c.Tree != "" {
-			if c.Tree, err = filepath.Abs(c.Tree); err != nil {
-				return err
-			}
-		}
-		if c.Kraken != "" {
-			if c.Kraken, err = filepath.Abs(c.Kraken); err != nil {
-				return err
-			}
-		}
-		return c.Check()
+		return cmp.Or(rig.MakeAbsolute(&c.Dir, &c.Tree, &c.Kraken), c.Check())
 	}
 	s.Run = func(ctx context.Context, tell trial.Progress) (*trial.Outcome, error) {
 		c.Tell = tell

@@ -1,7 +1,6 @@
 package distribute
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -134,9 +133,6 @@ func (c SwarmConfig) Run(ctx context.Context) (_ *SwarmResult, failed error) {
 	if err := c.measureTree(); err != nil {
 		return nil, err
 	}
-	if err := c.Check(); err != nil {
-		return nil, err
-	}
 	res := &SwarmResult{Machines: c.Machines, Bytes: c.Bytes, RateMbit: c.RateMbit, Network: "loopback", Computer: trial.ThisComputer()}
 	if res.Transport = "quic"; c.TCP {
 		res.Transport = "tcp"
@@ -255,51 +251,38 @@ func medianDelta(rounds []*Round) *DeltaResult {
 			all = append(all, r.Delta)
 		}
 	}
-	if len(all) == 0 {
-		return nil
-	}
-	slices.SortFunc(all, func(a, b *DeltaResult) int { return cmp.Compare(a.MovedRatio, b.MovedRatio) })
-	return all[(len(all)-1)/2]
+	return rig.MedianBy(all, func(d *DeltaResult) float64 { return d.MovedRatio })
 }
 
 // round runs Starling once: it starts a world, pushes random content, shapes the
 // links, deploys, and stops the world.
 func (c SwarmConfig) round(ctx context.Context, s *rig.Stand, seed uint64) (*Round, error) {
-	var hosts []devcluster.Host
-	if s != nil {
-		if err := s.Shape(0); err != nil {
-			return nil, err
-		}
-		for _, h := range s.Lab.Hosts() {
-			hosts = append(hosts, devcluster.Host{IP: h.IP, Prefix: h.Prefix(), Dial: h.Dial, OwnPIDs: true})
-		}
-	}
 	size := devcluster.Size{Regions: 1, Servers: 1, Caches: c.Caches, Machines: c.Machines, CapMbit: c.CapMbit, Cores: c.Cores, TCP: c.TCP}
 	if c.CellSize > 0 {
 		size.CellMax, size.CellQuiet = c.CellSize, benchQuiet
 	}
-	r := &Round{}
-	err := rig.InWorld(ctx, c.Bin, c.Dir, size, c.Tell, func(w *devcluster.World, api *client.Client) error {
+	plan := rig.Plan{Bin: c.Bin, Dir: c.Dir, Size: size, Tell: c.Tell, OwnPIDs: true}
+	if s != nil {
+		if err := s.Shape(0); err != nil {
+			return nil, err
+		}
+		plan.Hosts = s.Lab.Hosts()
+	}
+	var r *Round
+	err := plan.Run(ctx, func(w *rig.Cluster) error {
 		c.Tell.Tell("pushing the artifact", 0, 0, "")
-		record, err := c.push(ctx, api, w.Dir, seed)
+		record, err := c.push(ctx, w.API, w.Dir, seed)
 		if err != nil {
 			return err
 		}
-		if _, err := api.ApplyApp(ctx, benchApp(len(c.Faults) > 0), nil); err != nil {
-			return err
-		}
-		a := rig.NewAccount(w.Procs)
-		if err := c.settle(ctx, a); err != nil {
-			return err
-		}
-		faults, err := newInjector(c, s, w, a, seed)
+		d, err := c.newDistribution(ctx, s, w, seed)
 		if err != nil {
 			return err
 		}
-		d := &distribution{cfg: c, stand: s, world: w, api: api, artifact: record.Digest, account: a, faults: faults, round: r}
-		if err := errors.Join(d.run(ctx), faults.release()); err != nil {
+		if err := d.run(ctx, record.Digest); err != nil {
 			return err
 		}
+		r = d.round
 		if r.FurtherLastS, err = d.runAgain(ctx, seed); err != nil {
 			return err
 		}
@@ -307,7 +290,7 @@ func (c SwarmConfig) round(ctx context.Context, s *rig.Stand, seed uint64) (*Rou
 			return err
 		}
 		if c.CellSize > 0 {
-			if r.Cells, err = c.measureCells(ctx, s, w, api); err != nil {
+			if r.Cells, err = c.measureCells(ctx, s, w); err != nil {
 				return err
 			}
 		}
@@ -316,7 +299,7 @@ func (c SwarmConfig) round(ctx context.Context, s *rig.Stand, seed uint64) (*Rou
 		}
 		r.Delta, err = d.runDelta(ctx, seed)
 		return err
-	}, hosts...)
+	})
 	return r, err
 }
 

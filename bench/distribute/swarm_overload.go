@@ -44,18 +44,14 @@ func countSymptoms(procs []*devcluster.Proc) (*Symptoms, error) {
 func (d *distribution) runAgain(ctx context.Context, seed uint64) (lastS []float64, err error) {
 	for i := 1; i < d.cfg.Deployments; i++ {
 		d.cfg.Tell.Tell("pushing the next artifact", float64(i), float64(d.cfg.Deployments), "deployments")
-		artifact, err := d.cfg.pushRandom(ctx, d.api, d.world.Dir, seed+uint64(i)<<8, nil)
+		artifact, err := d.cfg.pushRandom(ctx, d.world.API, d.world.Dir, seed+uint64(i)<<8, nil)
 		if err != nil {
 			return nil, err
 		}
-		next := &distribution{
-			cfg: d.cfg, stand: d.stand, world: d.world, api: d.api, account: d.account,
-			faults: d.faults, artifact: artifact.Digest, round: &Round{},
-		}
-		if err := next.run(ctx); err != nil {
+		if err := d.run(ctx, artifact.Digest); err != nil {
 			return nil, fmt.Errorf("deployment %d: %w", i+1, err)
 		}
-		lastS = append(lastS, next.round.LastS)
+		lastS = append(lastS, d.round.LastS)
 	}
 	return lastS, nil
 }

@@ -48,7 +48,7 @@ func (c *SwarmConfig) measureTree() error {
 // push stores what is to be distributed as an artifact.
 func (c *SwarmConfig) push(ctx context.Context, api *client.Client, dir string, seed uint64) (*starling.Artifact, error) {
 	if c.Tree != "" {
-		return rig.PushFolder(ctx, api, c.Tree, artifact.Packing{SmallChunks: c.SmallChunks})
+		return rig.PushFolder(ctx, api, "", c.Tree, artifact.Packing{SmallChunks: c.SmallChunks})
 	}
 	return c.pushRandom(ctx, api, dir, seed, nil)
 }

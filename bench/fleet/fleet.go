@@ -1,11 +1,14 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -150,7 +153,7 @@ type fleet struct {
 	cfg     FleetConfig
 	ctx     context.Context
 	work    sync.WaitGroup // calls and cells
-	world   *devcluster.World
+	world   *rig.Cluster
 	region  string
 	servers []*devcluster.Proc
 	addrs   []string // QUIC addresses
@@ -193,9 +196,15 @@ type watch struct {
 
 // Check refuses what cannot be measured.
 func (c *FleetConfig) Check() error {
+	err := cmp.Or(
+		trial.Between("--machines", c.Machines, 1, MaxFleetMachines),
+		trial.Between("--churn", c.Churn, 0, 0.5),
+		trial.Between("--steady", c.Steady, time.Second, time.Hour),
+		trial.Between("--cell", c.CellMax, 0, starling.MaxCellMachines),
+	)
 	switch {
-	case c.Machines < 1 || c.Machines > MaxFleetMachines:
-		return starling.Invalidf("--machines", "%d is not between 1 and %d", c.Machines, MaxFleetMachines)
+	case err != nil:
+		return err
 	case c.Enrol < 0 || c.Enrol > c.Machines:
 		return starling.Invalidf("--enrol", "%d is not between 0 and the %d machines", c.Enrol, c.Machines)
 	case c.Broken > maxBrokenShare || c.Broken > 0 && c.Replace > 0:
@@ -204,17 +213,10 @@ func (c *FleetConfig) Check() error {
 		return starling.Invalidf("--apps", "want %d to %d apps, and neither --broken nor --replace", realApps+measuredDeployments, maxFleetApps)
 	case c.InFlight < 0 || c.InFlight > c.Apps:
 		return starling.Invalidf("--in-flight", "%d is not between 0 and the %d of --apps", c.InFlight, c.Apps)
-	case c.Churn < 0 || c.Churn > 0.5:
-		return starling.Invalidf("--churn", "%g is not between 0 and 0.5", c.Churn)
 	case c.Replace < 0 || c.Replace > maxReplacements || c.Replace > 0 && c.Machines > MaxFleetMachines/4:
 		return starling.Invalidf("--replace", "want 0 to %d times, and at most %d machines", maxReplacements, MaxFleetMachines/4)
-	case c.Steady < time.Second || c.Steady > time.Hour:
-		return starling.Invalidf("--steady", "%s is not between 1s and 1h", c.Steady)
-	case c.CellMax < 0 || c.CellMax > starling.MaxCellMachines:
-		return starling.Invalidf("--cell", "%d is not between 0 and %d", c.CellMax, starling.MaxCellMachines)
 	}
-	size := c.size()
-	return size.Check()
+	return c.size().Check()
 }
 
 func (c *FleetConfig) size() devcluster.Size {
@@ -227,22 +229,19 @@ func (c *FleetConfig) size() devcluster.Size {
 
 // Run starts a region and plays a fleet to it.
 func (c FleetConfig) Run(ctx context.Context) (*FleetResult, error) {
-	if err := c.Check(); err != nil {
-		return nil, err
-	}
 	res := &FleetResult{Machines: c.Machines, Servers: c.Servers, Computer: trial.ThisComputer()}
 	if c.Apps > 0 {
 		res.FleetApps = &FleetApps{Apps: c.Apps, InFlight: c.InFlight}
 	}
 	c.Tell.Tell("starting a region", 0, 0, "")
-	err := rig.InWorld(ctx, c.Bin, c.Dir, c.size(), c.Tell, func(w *devcluster.World, api *client.Client) error {
+	err := rig.Plan{Bin: c.Bin, Dir: c.Dir, Size: c.size(), Tell: c.Tell}.Run(ctx, func(w *rig.Cluster) error {
 		ctx, cancel := context.WithCancel(ctx)
 		f := &fleet{
 			cfg: c, ctx: ctx, world: w, res: res, leaving: make(chan struct{}, registerInFlight), servers: w.WithRole(starling.RoleServer),
 			cells: map[string]*fleetCell{}, homes: map[*robot]*fleetCell{}, verified: map[starling.Digest]*rpc.Feed{}, polls: map[*robotWire]string{},
 		}
 		f.region = f.servers[0].Region
-		err := f.run(ctx, api)
+		err := f.run(ctx, w.API)
 		cancel()
 		f.work.Wait()
 		return errors.Join(err, f.noted, f.close())
@@ -322,9 +321,7 @@ func (f *fleet) prepare(ctx context.Context, api *client.Client) error {
 	if f.cfg.Broken > 0 {
 		app.Deploy.Strategy.MaxFailed = ""
 	}
-	app.SetDefaults()
-	_, err = api.ApplyApp(ctx, app, nil)
-	return err
+	return rig.ApplyApp(ctx, api, app)
 }
 
 const fleetApp = "fleet"
@@ -353,6 +350,12 @@ func (f *fleet) cell(name string) *fleetCell {
 		f.work.Go(func() { c.run(f.ctx) })
 	}
 	return c
+}
+
+func (f *fleet) allCells() []*fleetCell {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Collect(maps.Values(f.cells))
 }
 
 // behind notes that a machine's turn came late, because this process plays too many.

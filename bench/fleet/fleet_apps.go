@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -218,7 +219,7 @@ func (f *fleet) withInFlight(name string, phase fleetPhase) fleetPhase {
 		if err := g.Wait(); err != nil {
 			return err
 		}
-		f.res.Concurrent = append(f.res.Concurrent, FleetConcurrent{name, len(seconds), middleOf(seconds), slices.Max(seconds)})
+		f.res.Concurrent = append(f.res.Concurrent, FleetConcurrent{name, len(seconds), rig.Median(seconds), slices.Max(seconds)})
 		return nil
 	}
 }

@@ -86,12 +86,9 @@ func (f *fleet) registerAll(ctx context.Context, from, to int) error {
 	var done atomic.Int64
 	for i := from; i < to; i++ {
 		g.Go(func() error {
-			n := f.robotNode(i)
-			t, err := f.place(registering, &n)
-			if err != nil {
+			if err := f.join(registering, f.robotNode(i)); err != nil {
 				return err
 			}
-			f.start(n, t)
 			f.cfg.Tell.Tell("registering", float64(done.Add(1)), float64(to-from), "machines")
 			return nil
 		})
@@ -195,6 +192,15 @@ func (f *fleet) place(ctx context.Context, n *starling.Node) (t *rpc.Ticket, err
 		pause = min(2*pause, comeAgainMost)
 	}
 	return nil, fmt.Errorf("%s: %d attempts in vain: %w", n.Name, maxAttempts, err)
+}
+
+// join registers a machine and starts it.
+func (f *fleet) join(ctx context.Context, n starling.Node) error {
+	t, err := f.place(ctx, &n)
+	if err == nil {
+		f.start(n, t)
+	}
+	return err
 }
 
 // start begins a machine's life in its cell.

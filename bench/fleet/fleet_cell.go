@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/appstate"
+	"github.com/starlingdeploy/starling/bench/rig/vclock"
 	"github.com/starlingdeploy/starling/internal/cluster/cell"
 	"github.com/starlingdeploy/starling/internal/cluster/goaldiff"
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
@@ -51,7 +52,8 @@ type fleetCell struct {
 	f      *fleet
 	name   string
 	in     chan func()
-	timers timers
+	began  time.Time
+	timers vclock.Queue // times count from began
 	robots map[string]*robot
 	nodes  []starling.Node // sorted by name; the present view's are others
 	words  map[string]cell.Word
@@ -66,53 +68,8 @@ type fleetCell struct {
 	changes map[[2]*rpc.Feed]changedGoals // between two feeds
 }
 
-// timer is something to do at a time.
-type timer struct {
-	at time.Time
-	do func()
-}
-
-// timers is a binary heap: container/heap would allocate for each timer, of which a goal's change
-// has a million.
-type timers []timer
-
-func (t *timers) push(x timer) {
-	h := append(*t, x)
-	*t = h
-	for i := len(h) - 1; i > 0; {
-		up := (i - 1) / 2
-		if !h[i].at.Before(h[up].at) {
-			return
-		}
-		h[i], h[up] = h[up], h[i]
-		i = up
-	}
-}
-
-func (t *timers) pop() timer {
-	h := *t
-	first, last := h[0], len(h)-1
-	h[0], h[last] = h[last], timer{}
-	h = h[:last]
-	*t = h
-	for i := 0; ; {
-		least := 2*i + 1
-		if least >= last {
-			return first
-		}
-		if right := least + 1; right < last && h[right].at.Before(h[least].at) {
-			least = right
-		}
-		if !h[least].at.Before(h[i].at) {
-			return first
-		}
-		h[i], h[least] = h[least], h[i]
-		i = least
-	}
-}
-
 func newFleetCell(f *fleet, name string) *fleetCell {
-	c := &fleetCell{f: f, name: name, in: make(chan func(), fleetQueue), robots: map[string]*robot{}, words: map[string]cell.Word{}, left: map[string]bool{}, rng: rand.New(rand.NewPCG(rand.Uint64(), 0))}
+	c := &fleetCell{f: f, name: name, began: time.Now(), in: make(chan func(), fleetQueue), robots: map[string]*robot{}, words: map[string]cell.Word{}, left: map[string]bool{}, rng: rand.New(rand.NewPCG(rand.Uint64(), 0))}
 	c.view = cell.NewView(name, nil, nil, nil)
 	return c
 }
@@ -131,16 +88,13 @@ func (c *fleetCell) run(ctx context.Context) {
 	defer wake.Stop()
 	for ctx.Err() == nil {
 		now := time.Now()
-		for len(c.timers) > 0 && !now.Before(c.timers[0].at) {
-			c.f.behind(now.Sub(c.timers[0].at))
-			c.timers.pop().do()
-		}
+		c.runTimers(now.Sub(c.began))
 		if c.stale && !now.Before(c.lookAt) {
 			c.look(now)
 		}
 		next := time.Hour
-		if len(c.timers) > 0 {
-			next = time.Until(c.timers[0].at)
+		if at, ok := c.timers.Earliest(); ok {
+			next = at - time.Since(c.began)
 		}
 		if c.stale {
 			next = min(next, time.Until(c.lookAt))
@@ -158,19 +112,24 @@ func (c *fleetCell) run(ctx context.Context) {
 	}
 }
 
+// runTimers does what is due.
+func (c *fleetCell) runTimers(now time.Duration) {
+	for e, due := c.timers.Next(now); due; e, due = c.timers.Next(now) {
+		c.timers.Now = 0 // otherwise the queue would postpone timers that are already late, and hide that
+		c.f.behind(now - e.At)
+		e.Do()
+	}
+}
+
 func (c *fleetCell) after(d time.Duration, do func()) {
-	c.timers.push(timer{time.Now().Add(d), do})
+	c.timers.At(time.Since(c.began)+d, do)
 }
 
 // look shows all members what the pool has become.
 func (c *fleetCell) look(now time.Time) {
 	c.stale, c.lookAt = false, now.Add(gossipSettles)
-	words := make(map[string]cell.Word, len(c.words))
-	for name, w := range c.words {
-		words[name] = w
-	}
 	before := c.relays
-	c.view = cell.NewView(c.name, slices.Clone(c.nodes), words, nil).WithLeft(slices.Sorted(maps.Keys(c.left)))
+	c.view = cell.NewView(c.name, slices.Clone(c.nodes), maps.Clone(c.words), nil).WithLeft(slices.Sorted(maps.Keys(c.left)))
 	c.relays = c.view.Relays()
 	for _, r := range c.robots {
 		c.step(r, cell.Viewed{View: c.view})
@@ -266,12 +225,12 @@ func (c *fleetCell) schedule(r *robot) {
 		return
 	}
 	r.tick = next
-	c.timers.push(timer{next, func() {
+	c.timers.At(next.Sub(c.began), func() {
 		if r.tick.Equal(next) {
 			r.tick = time.Time{}
 			c.step(r, cell.Tick{})
 		}
-	}})
+	})
 }
 
 func (c *fleetCell) perform(r *robot, e cell.Effect) {

@@ -68,8 +68,6 @@ func costsDuring(procs []*devcluster.Proc, do func() error) ([]processCost, time
 	return costs, time.Since(began), err
 }
 
-func middleOf(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
-
 func (f *fleet) leaderProc(ctx context.Context, api *client.Client) (*devcluster.Proc, error) {
 	status, err := api.Leader(ctx)
 	if err != nil {
@@ -124,8 +122,8 @@ func (f *fleet) measureCosts(ctx context.Context, api *client.Client) error {
 		written = append(written, (busy[i].writtenBytes-scale*idle[i].writtenBytes)/measuredDeployments)
 	}
 	out := f.res.FleetApps
-	out.BystanderCPUMS, out.SpeakerCPUMS, out.LeaderCPUMS = middleOf(cpu[:realAgents]), slices.Max(cpu[:realAgents]), cpu[realAgents]
-	out.BystanderWrittenBytes, out.BystanderRSSMB = middleOf(written[:realAgents]), middleOf(rss[:realAgents])
+	out.BystanderCPUMS, out.SpeakerCPUMS, out.LeaderCPUMS = rig.Median(cpu[:realAgents]), slices.Max(cpu[:realAgents]), cpu[realAgents]
+	out.BystanderWrittenBytes, out.BystanderRSSMB = rig.Median(written[:realAgents]), rig.Median(rss[:realAgents])
 	return f.measureStatus(ctx, leader)
 }
 
@@ -148,6 +146,6 @@ func (f *fleet) measureStatus(ctx context.Context, leader *devcluster.Proc) erro
 		}
 		cpu = append(cpu, used[0].cpuMS)
 	}
-	f.res.StatusCPUMS = middleOf(cpu)
+	f.res.StatusCPUMS = rig.Median(cpu)
 	return nil
 }

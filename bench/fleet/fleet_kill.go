@@ -3,13 +3,13 @@ package fleet
 import (
 	"context"
 	"fmt"
+	"slices"
 	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/internal/devcluster"
 )
 
@@ -41,14 +41,8 @@ func (f *fleet) killLeader(ctx context.Context, api *client.Client) error {
 	if err := leader.Signal(syscall.SIGKILL, fleetCallWithin); err != nil {
 		return err
 	}
-	var rest []*devcluster.Proc
-	for _, p := range f.servers {
-		if p != leader {
-			rest = append(rest, p)
-		}
-	}
-	f.servers = rest
-	if api, err = rest[0].Client(); err != nil {
+	f.servers = slices.DeleteFunc(slices.Clone(f.servers), func(p *devcluster.Proc) bool { return p == leader })
+	if api, err = f.servers[0].Client(); err != nil {
 		return err
 	}
 	if err := f.another(ctx, leader.Name); err != nil {
@@ -75,27 +69,20 @@ func (f *fleet) killLeader(ctx context.Context, api *client.Client) error {
 
 // half waits until half of the machines have a goal.
 func (f *fleet) half(ctx context.Context, w *watch) error {
-	ctx, cancel := context.WithTimeout(ctx, fleetWholeWithin)
-	defer cancel()
-	for w.left.Load() > int64(f.cfg.Machines/2) {
-		if err := retry.Sleep(ctx, watchEvery); err != nil {
-			return fmt.Errorf("%d of %d machines have not been told: %w", w.left.Load(), f.cfg.Machines, err)
+	return poll(ctx, watchEvery, func(context.Context) error {
+		if left := w.left.Load(); left > int64(f.cfg.Machines/2) {
+			return fmt.Errorf("%d of %d machines have not been told", left, f.cfg.Machines)
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // another waits until another server leads than the one of that name.
 func (f *fleet) another(ctx context.Context, before string) error {
-	ctx, cancel := context.WithTimeout(ctx, fleetWholeWithin)
-	defer cancel()
-	for {
-		now, err := leaderOf(ctx, f.servers[0])
-		if err == nil && now.Name != "" && now.Name != before {
-			return nil
+	return poll(ctx, askLeaderEvery, func(ctx context.Context) error {
+		if now, err := leaderOf(ctx, f.servers[0]); err != nil || now.Name != "" && now.Name != before {
+			return err
 		}
-		if err := retry.Sleep(ctx, askLeaderEvery); err != nil {
-			return fmt.Errorf("nobody leads after %s: %w", before, err)
-		}
-	}
+		return fmt.Errorf("nobody leads after %s", before)
+	})
 }

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"sync"
-	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/client"
@@ -66,25 +66,37 @@ func (u *use) cpuSince(before *use) (sum, most float64) {
 	return sum, most
 }
 
+// poll repeats a check until it passes, for fleetWholeWithin at most.
+func poll(ctx context.Context, every time.Duration, check rig.Task) error {
+	ctx, cancel := context.WithTimeout(ctx, fleetWholeWithin)
+	defer cancel()
+	if err := rig.Eventually(ctx, every, fleetWholeWithin, func() error { return check(ctx) }); err != nil {
+		return errors.Join(err, ctx.Err())
+	}
+	return nil
+}
+
+// countMachines returns how many machines the leader sees alive, and how many are enrolled.
+func countMachines(ctx context.Context, api *client.Client) (alive, enrolled int, err error) {
+	cells, err := api.Cells(ctx)
+	for _, c := range cells {
+		alive, enrolled = alive+c.Alive, enrolled+c.Machines
+	}
+	return alive, enrolled, err
+}
+
 // whole waits until the leader sees all machines alive, and returns for how long.
 func (f *fleet) whole(ctx context.Context, api *client.Client) (float64, error) {
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(ctx, fleetWholeWithin)
-	defer cancel()
-	for {
-		cells, err := api.Cells(ctx)
-		alive := 0
-		for _, c := range cells {
-			alive += c.Alive
-		}
+	err := poll(ctx, askLeaderEvery, func(ctx context.Context) error {
+		alive, _, err := countMachines(ctx, api)
 		if err == nil && alive >= f.cfg.Machines+f.cfg.size().Machines {
-			return time.Since(began).Seconds(), nil
+			return nil
 		}
 		f.cfg.Tell.Tell("until the leader sees all", float64(alive), float64(f.cfg.Machines), "machines")
-		if sleep := retry.Sleep(ctx, askLeaderEvery); sleep != nil {
-			return 0, fmt.Errorf("the leader sees %d of %d machines alive after %s: %w", alive, f.cfg.Machines, fleetWholeWithin, errors.Join(sleep, err))
-		}
-	}
+		return errors.Join(fmt.Errorf("the leader sees %d of %d machines alive", alive, f.cfg.Machines), err)
+	})
+	return time.Since(began).Seconds(), err
 }
 
 // rest measures the servers while nothing happens.
@@ -138,11 +150,11 @@ func (f *fleet) submit(ctx context.Context, api *client.Client, seed uint64) (*s
 	if err != nil {
 		return nil, err
 	}
-	return f.until(ctx, api, d.ID, func(d *starling.Deployment) bool { return d.Phase == starling.PhaseAwaitingApproval })
+	return f.until(ctx, api, d.ID, starling.PhaseAwaitingApproval)
 }
 
 // until waits for a deployment to come so far.
-func (f *fleet) until(ctx context.Context, api *client.Client, id string, ok func(*starling.Deployment) bool) (*starling.Deployment, error) {
+func (f *fleet) until(ctx context.Context, api *client.Client, id string, phase starling.Phase) (*starling.Deployment, error) {
 	ctx, cancel := context.WithTimeout(ctx, fleetWholeWithin)
 	defer cancel()
 	var last *starling.Deployment
@@ -151,7 +163,7 @@ func (f *fleet) until(ctx context.Context, api *client.Client, id string, ok fun
 		if err == nil {
 			last = d
 			f.cfg.Tell.Tell("deployment "+string(d.Phase), float64(max(d.Machines.Staged, d.Machines.Healthy)), float64(f.cfg.Machines), "machines")
-			if ok(d) {
+			if d.Phase == phase {
 				return d, nil
 			}
 			if d.Phase.Terminal() {
@@ -183,7 +195,7 @@ func (f *fleet) approve(ctx context.Context, api *client.Client, d *starling.Dep
 
 // success waits for an approved deployment to succeed, and returns how long after its approval it has.
 func (f *fleet) success(ctx context.Context, api *client.Client, d *starling.Deployment, w *watch) (time.Duration, error) {
-	if _, err := f.until(ctx, api, d.ID, func(d *starling.Deployment) bool { return d.Phase == starling.PhaseSucceeded }); err != nil {
+	if _, err := f.until(ctx, api, d.ID, starling.PhaseSucceeded); err != nil {
 		return 0, err
 	}
 	took := time.Since(w.began)
@@ -240,19 +252,25 @@ func (f *fleet) deployOnce(ctx context.Context, api *client.Client) error {
 	return f.deployInstantly(ctx, api)
 }
 
+// deployApproved deploys, approves as soon as that is possible, and waits for the success.
+func (f *fleet) deployApproved(ctx context.Context, api *client.Client, seed uint64) (*starling.Deployment, error) {
+	d, err := f.submit(ctx, api, seed)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := api.Act(ctx, d.ID, starling.ActionApprove); err != nil {
+		return nil, err
+	}
+	return f.until(ctx, api, d.ID, starling.PhaseSucceeded)
+}
+
 // deployInstantly measures a deployment that is all overhead.
 func (f *fleet) deployInstantly(ctx context.Context, api *client.Client) error {
 	const seed = 1 << 32 // of no other deployment
 	f.instant.Store(true)
 	defer f.instant.Store(false)
-	d, err := f.submit(ctx, api, seed)
+	d, err := f.deployApproved(ctx, api, seed)
 	if err != nil {
-		return err
-	}
-	if _, err := api.Act(ctx, d.ID, starling.ActionApprove); err != nil {
-		return err
-	}
-	if d, err = f.until(ctx, api, d.ID, func(d *starling.Deployment) bool { return d.Phase == starling.PhaseSucceeded }); err != nil {
 		return err
 	}
 	t := &d.Timings
@@ -268,28 +286,14 @@ func (f *fleet) churn(ctx context.Context, api *client.Client) error {
 		return err
 	}
 	over := min(churnOver, f.cfg.Steady)
-	f.mu.Lock()
-	var all []*fleetCell
-	for _, c := range f.cells {
-		all = append(all, c)
-	}
-	f.mu.Unlock()
-	var back sync.WaitGroup
-	var failed atomic.Pointer[error]
+	all := f.allCells()
+	var back errgroup.Group
 	for range n {
-		back.Add(1)
-		c := all[rand.IntN(len(all))]
-		f.work.Go(func() {
-			defer back.Done()
-			if err := f.restart(ctx, c, rand.N(over)); err != nil {
-				failed.Store(&err)
-			}
-		})
+		back.Go(func() error { return f.restart(ctx, all[rand.IntN(len(all))], rand.N(over)) })
 	}
 	f.cfg.Tell.Tell("churn", 0, 0, "")
-	back.Wait()
-	if err := failed.Load(); err != nil {
-		return *err
+	if err := back.Wait(); err != nil {
+		return err
 	}
 	out := &f.res.Churn
 	if out.WholeS, err = f.whole(ctx, api); err != nil {
@@ -329,9 +333,5 @@ func (f *fleet) restart(ctx context.Context, c *fleetCell, wait time.Duration) e
 	if err := retry.Sleep(ctx, min(churnPause, f.cfg.Steady)); err != nil {
 		return err
 	}
-	t, err := f.place(ctx, &r.node)
-	if err == nil {
-		f.start(r.node, t)
-	}
-	return err
+	return f.join(ctx, r.node)
 }

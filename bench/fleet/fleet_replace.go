@@ -4,14 +4,13 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/internal/base/broadcast"
 	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -84,22 +83,12 @@ func (f *fleet) replaceStep(ctx context.Context, first, end int) error {
 	g.SetLimit(registerInFlight)
 	g.Go(func() error { return retry.Sleep(starting, replacePause) })
 	for i := first; i < end; i++ {
-		g.Go(func() error {
-			n := f.robotNode(i + f.cfg.Machines)
-			t, err := f.place(starting, &n)
-			if err == nil {
-				f.start(n, t)
-			}
-			return err
-		})
+		g.Go(func() error { return f.join(starting, f.robotNode(i+f.cfg.Machines)) })
 	}
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	f.mu.Lock()
-	cells := slices.Collect(maps.Values(f.cells))
-	f.mu.Unlock()
-	for _, c := range cells {
+	for _, c := range f.allCells() {
 		c.post(ctx, func() {
 			for i := max(0, 2*first-end); i < end; i++ { // includes the previous step, whose machines may have been changing cells
 				c.terminate(f.robotNode(i).Name, i%killedShare != 0)
@@ -150,45 +139,25 @@ func (f *fleet) announceLeave(name string) {
 
 func (f *fleet) keepDeploying(ctx context.Context, api *client.Client, stop <-chan struct{}, succeeded *int) error {
 	const firstSeed = 1 << 33 // no other deployment uses these seeds
-	for ; ; *succeeded++ {
-		select {
-		case <-stop:
-			return nil
-		default:
-		}
-		d, err := f.submit(ctx, api, firstSeed+uint64(*succeeded))
-		if err != nil {
-			return err
-		}
-		if _, err := api.Act(ctx, d.ID, starling.ActionApprove); err != nil {
-			return err
-		}
-		if _, err := f.until(ctx, api, d.ID, func(d *starling.Deployment) bool { return d.Phase == starling.PhaseSucceeded }); err != nil {
+	for ; !broadcast.Closed(stop); *succeeded++ {
+		if _, err := f.deployApproved(ctx, api, firstSeed+uint64(*succeeded)); err != nil {
 			return err
 		}
 	}
+	return nil
 }
 
 // footprint waits until only the live machines are enrolled, rests, and measures.
 func (f *fleet) footprint(ctx context.Context, api *client.Client) (out FleetFootprint, err error) {
-	for end := time.Now().Add(fleetWholeWithin); ; {
-		cells, err := api.Cells(ctx)
-		if err != nil {
-			return out, err
+	err = poll(ctx, time.Second, func(ctx context.Context) error {
+		_, enrolled, err := countMachines(ctx, api)
+		if err != nil || enrolled == f.cfg.Machines {
+			return err
 		}
-		enrolled := 0
-		for _, c := range cells {
-			enrolled += c.Machines
-		}
-		if enrolled == f.cfg.Machines {
-			break
-		}
-		if time.Now().After(end) {
-			return out, fmt.Errorf("%d machines are enrolled, and %d are running", enrolled, f.cfg.Machines)
-		}
-		if err := retry.Sleep(ctx, time.Second); err != nil {
-			return out, err
-		}
+		return fmt.Errorf("%d machines are enrolled, and %d are running", enrolled, f.cfg.Machines)
+	})
+	if err != nil {
+		return out, err
 	}
 	if err := retry.Sleep(ctx, f.cfg.Steady); err != nil {
 		return out, err

@@ -255,13 +255,7 @@ func (f *fleet) register(ctx context.Context, n *starling.Node) (*rpc.Ticket, er
 // findLeader has machines register at the present leader, to which alone a shared connection may pass them on.
 func (f *fleet) findLeader(ctx context.Context) error {
 	for _, p := range f.servers {
-		api, err := p.Client()
-		if err != nil {
-			return err
-		}
-		asked, cancel := context.WithTimeout(ctx, fleetCallWithin)
-		status, err := api.Leader(asked)
-		cancel()
+		status, err := leaderOf(ctx, p)
 		if err != nil || status.Addr == "" {
 			continue
 		}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/trial"
-	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func Scenario(env rig.Env) *trial.Scenario {
@@ -24,7 +23,7 @@ used is its own.`
 	s.Params.Float64Var(&c.Churn, "churn", 0.1, "`share` of the machines that end and start again")
 	s.Params.IntVar(&c.Replace, "replace", 0, "`times` that all machines are replaced by new ephemeral ones, during deployments")
 	s.Params.DurationVar(&c.Steady, "steady", time.Minute, "`time` for which the steady state is measured")
-	broken := s.Params.String("broken", "0%", "`share` of the machines that are broken: half have a full disk, half never report")
+	trial.PercentVar(s.Params, &c.Broken, "broken", 0, "`share` of the machines that are broken: half have a full disk, half never report")
 	s.Params.IntVar(&c.Apps, "apps", 0, "`apps`, each on 1% of the machines; three run on five real agents, whose costs are measured")
 	s.Params.IntVar(&c.InFlight, "in-flight", 0, "with --apps: simultaneous `deployments` during the churn and the change of leader")
 	trial.Optional(s.Params, "broken", "apps", "in-flight")
@@ -58,12 +57,7 @@ used is its own.`
 		lower("status_cpu_ms", "ms", "with --apps: of the leader for one app's status"),
 		lower("unended", "deployments", "with --in-flight: that had not ended after three minutes"),
 	}, append(rig.Quantiles("enrol.ms", "from a machine's first attempt to its place"), rig.Quantiles("deployment.told_ms", "from the approval to a machine that has the goal")...)...)
-	s.Check = func() (err error) {
-		if c.Broken, err = starling.ParsePercent(*broken); err != nil {
-			return starling.Invalidf("--broken", "%s", err)
-		}
-		return c.Check()
-	}
+	s.Check = c.Check
 	s.Limit = func() time.Duration {
 		forApps := time.Duration(min(c.Apps, 1))*(2*c.Steady+2*fleetWholeWithin) + time.Duration(c.Apps)*time.Second/2
 		return forApps + 5*time.Minute + c.Steady + time.Duration(c.Enrol)*10*time.Millisecond + time.Duration(c.Machines*(1+2*c.Replace))*2*time.Millisecond + time.Duration(c.Replace)*time.Minute
@@ -74,14 +68,11 @@ used is its own.`
 		if measured := res != nil && res.FleetApps != nil && res.StatusCPUMS > 0; err != nil && !measured {
 			return nil, err
 		}
-		out := &trial.Outcome{Result: res, Broken: err, Notes: []string{
+		out := &trial.Outcome{Result: res, Broken: err, Pictures: rig.Histograms(res.histograms), Notes: []string{
 			fmt.Sprintf("%d of %d machines enrolled with a handshake of their own, the rest through shared connections; gossip and calls within cells were in memory", res.Enrol.Enrolled, res.Machines),
 		}}
 		if err == nil && res.FleetApps != nil && res.Unended > 0 {
 			out.Broken = fmt.Errorf("%d deployments had not ended after %s", res.Unended, fleetWholeWithin)
-		}
-		for _, l := range res.histograms {
-			out.Pictures.Histograms = append(out.Pictures.Histograms, rig.LatencyHistogram(l.Title, l.H))
 		}
 		return out, nil
 	}

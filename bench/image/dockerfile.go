@@ -5,8 +5,6 @@ import (
 	_ "embed" // for dockerfileScript
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -23,7 +21,6 @@ import (
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/internal/config/appfile"
-	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -122,8 +119,8 @@ func (c *dockerfileConfig) compare(ctx context.Context, shape string) (*lineComp
 		if err := r.step(ctx, r.Coordinator(), "prepare", c.files, dockerfileSteps(shape)); err != nil {
 			return err
 		}
-		return r.inCluster(ctx, func(_ *devcluster.World, api *client.Client) error {
-			r.api = api
+		return r.inCluster(ctx, func(w *rig.Cluster) error {
+			r.api = w.API
 			return errors.Join(r.alternate(ctx, c.rounds, res), r.onPodmanMachines(context.WithoutCancel(ctx), "remove"))
 		})
 	})
@@ -203,30 +200,19 @@ func (r *dockerfileRun) measureLine(ctx context.Context, firstHost int, deploy f
 }
 
 func servesLine(ctx context.Context, h lab.Host, line string) bool {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, lineURL, nil)
-	if err != nil {
-		return false
-	}
-	resp, err := (&http.Transport{DialContext: h.Dial, DisableKeepAlives: true}).RoundTrip(req)
-	if err != nil {
-		return false
-	}
-	body, err := io.ReadAll(resp.Body)
-	return errors.Join(err, resp.Body.Close()) == nil && string(body) == line+"\n"
+	body, err := rig.Get(ctx, h, lineURL)
+	return err == nil && string(body) == line+"\n"
 }
 
 func (r *dockerfileRun) withStarling(ctx context.Context, took *starling.Timings) error {
-	d, err := r.api.Submit(ctx, starling.Submission{App: "bench", Ref: "main"})
-	if err == nil {
-		d, err = r.api.Wait(ctx, d.ID, rig.SampleEvery, nil)
-	}
-	if err != nil {
+	d, err := rig.Deploy(ctx, r.api, starling.Submission{App: "bench", Ref: "main"}, rig.SampleEvery)
+	if d == nil {
 		return err
 	}
-	if d.Phase != starling.PhaseSucceeded {
+	if err != nil {
 		var log strings.Builder
-		_, err := r.api.BuildLog(ctx, d.ID, 0, false, &log)
-		return errors.Join(fmt.Errorf("the deployment is %s: %s\n%s", d.Phase, d.Reason, &log), err)
+		_, logErr := r.api.BuildLog(ctx, d.ID, 0, false, &log)
+		return errors.Join(fmt.Errorf("%w\n%s", err, &log), logErr)
 	}
 	*took = d.Timings
 	return nil
@@ -288,7 +274,7 @@ podman, runc, slirp4netns, pgrep and a static busybox.`
 		{Name: "shapes.*.starling.bytes_ratio", Unit: "times", Better: trial.Lower, Help: "Starling's bytes divided by podman's"},
 		{Name: "load_before", Unit: "tasks", Help: "the computer's load average over the minute before the run"},
 	}
-	s.Check = func() (err error) {
+	s.Check = func() error {
 		for shape := range strings.SplitSeq(c.shapes, ",") {
 			if dockerfileSteps(shape) == "" {
 				return starling.Invalidf("--shapes", "%.40q is neither rebuilt nor ordered", shape)
@@ -297,8 +283,7 @@ podman, runc, slirp4netns, pgrep and a static busybox.`
 		if c.machines < 1 || c.rounds < 1 || c.rateMbit < 0 {
 			return starling.Invalidf("--machines", "needs at least 1 machine, 1 round, and a rate that is not negative")
 		}
-		c.dir, err = filepath.Abs(c.dir)
-		return err
+		return rig.MakeAbsolute(&c.dir)
 	}
 	s.Run = func(ctx context.Context, tell trial.Progress) (_ *trial.Outcome, err error) {
 		c.tell = tell

@@ -28,8 +28,6 @@ import (
 	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/rig/lab"
 	"github.com/starlingdeploy/starling/bench/trial"
-	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -83,19 +81,25 @@ func (c *imageConfig) withRegistry(ctx context.Context, machines, versions int, 
 		return err
 	}
 	defer func() { err = errors.Join(err, r.Lab.Down()) }()
-	if r.work, err = os.MkdirTemp(c.dir, "starling-bench-"); err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(r.work)) }()
-	procs := rig.NewCrew()
-	defer func() { err = errors.Join(err, procs.Close()) }()
-	if err := r.startRegistry(ctx, procs, versions); err != nil {
-		return err
-	}
-	return f(r)
+	return rig.WithCrew(c.dir, func(procs *rig.Crew, dir string) error {
+		r.work = dir
+		if err := r.startRegistry(ctx, procs, versions); err != nil {
+			return err
+		}
+		return f(r)
+	})
 }
 
-func (c *imageConfig) run(ctx context.Context) (res *imageResult, err error) {
+// Check implements trial.Config.
+func (c *imageConfig) Check() error {
+	if c.machines < 1 || c.bytes < imageFileBytes || c.rateMbit < 0 {
+		return starling.Invalidf("--machines", "needs at least 1 machine, %d bytes, and a rate that is not negative", imageFileBytes)
+	}
+	return rig.MakeAbsolute(&c.dir)
+}
+
+// Run implements trial.Config.
+func (c *imageConfig) Run(ctx context.Context) (res *imageResult, err error) {
 	versions := 1
 	if c.update {
 		versions++
@@ -137,29 +141,28 @@ func (r *imageRun) measure(what string, do func() error) (imageTransfer, error) 
 }
 
 // inCluster calls f while Starling runs on the stand.
-func (r *imageRun) inCluster(ctx context.Context, f func(*devcluster.World, *client.Client) error) error {
-	var hosts []devcluster.Host
-	for _, h := range append([]lab.Host{r.Coordinator()}, r.Lab.Hosts()[2:1+r.Seeds+r.res.Machines]...) {
-		hosts = append(hosts, devcluster.Host{IP: h.IP, Prefix: h.Prefix(), Dial: h.Dial})
-	}
+func (r *imageRun) inCluster(ctx context.Context, f func(*rig.Cluster) error) error {
+	hosts := append([]lab.Host{r.Coordinator()}, r.Lab.Hosts()[2:1+r.Seeds+r.res.Machines]...)
 	size := devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: r.res.Machines, InsecureRegistry: r.registry}
-	return rig.InWorld(ctx, r.bin, r.dir, size, r.tell, f, hosts...)
+	return rig.Plan{Bin: r.bin, Dir: r.dir, Size: size, Tell: r.tell, Hosts: hosts}.Run(ctx, f)
 }
 
 func (r *imageRun) deployAll(ctx context.Context, steps []*imageStep) error {
-	return r.inCluster(ctx, func(w *devcluster.World, api *client.Client) error {
+	return r.inCluster(ctx, func(w *rig.Cluster) error {
 		app := starling.App{Name: "bench", Source: starling.SourceSpec{Image: r.registry + "/bench"}}
-		if _, err := api.ApplyApp(ctx, app, nil); err != nil {
+		if _, err := w.API.ApplyApp(ctx, app, nil); err != nil {
 			return err
 		}
 		err := r.Shape(r.rateMbit)
 		for version := 0; version < len(steps) && err == nil; version++ {
-			var windows time.Duration
+			var d *starling.Deployment
 			steps[version].Starling, err = r.measure("deploying", func() (err error) {
-				windows, err = deployImage(ctx, api, r.image(version))
+				d, err = rig.Deploy(ctx, w.API, starling.Submission{App: app.Name, Image: r.image(version)}, rig.SampleEvery)
 				return err
 			})
-			steps[version].Starling.WindowsSeconds = windows.Seconds()
+			if err == nil {
+				steps[version].Starling.WindowsSeconds = (time.Duration(d.AppTime.WindowsMS) * time.Millisecond).Seconds()
+			}
 		}
 		if err != nil {
 			return err
@@ -170,35 +173,15 @@ func (r *imageRun) deployAll(ctx context.Context, steps []*imageStep) error {
 	})
 }
 
-func deployImage(ctx context.Context, api *client.Client, image string) (windows time.Duration, _ error) {
-	d, err := api.Submit(ctx, starling.Submission{App: "bench", Image: image})
-	if err == nil {
-		d, err = api.Wait(ctx, d.ID, rig.SampleEvery, nil)
-	}
-	if err != nil {
-		return 0, err
-	}
-	if d.Phase != starling.PhaseSucceeded {
-		return 0, fmt.Errorf("the deployment of %s is %s: %s", image, d.Phase, d.Reason)
-	}
-	return time.Duration(d.AppTime.WindowsMS) * time.Millisecond, nil
-}
-
 func (r *imageRun) pullAll(ctx context.Context, version int) error {
 	g, ctx := errgroup.WithContext(ctx)
 	for i, h := range r.MachineHosts() {
 		dir := filepath.Join(r.work, "p"+strconv.Itoa(i))
 		g.Go(func() error {
-			cmd := h.Command("podman", "--root", dir, "--runroot", dir+"r", "--tmpdir", dir+"t", "--storage-driver=overlay", "--cgroup-manager=cgroupfs",
+			cmd := rig.CommandOn(ctx, h, "podman", "--root", dir, "--runroot", dir+"r", "--tmpdir", dir+"t", "--storage-driver=overlay", "--cgroup-manager=cgroupfs",
 				"--events-backend=none", "pull", "--quiet", "--tls-verify=false", r.image(version))
-			var out bytes.Buffer
-			cmd.Stderr = &out
-			if err := cmd.Start(); err != nil {
-				return err
-			}
-			defer context.AfterFunc(ctx, func() { _ = cmd.Process.Kill() })() // it may have exited
-			if err := cmd.Wait(); err != nil {
-				return fmt.Errorf("podman pull: %w: %s", err, &out)
+			if _, err := rig.Output(cmd); err != nil {
+				return fmt.Errorf("podman pull: %w", err)
 			}
 			return nil
 		})
@@ -222,15 +205,12 @@ func (r *imageRun) startRegistry(ctx context.Context, procs *rig.Crew, versions 
 	if _, err := procs.Start(host, filepath.Join(r.work, "registry"), "docker-registry", "serve", config); err != nil {
 		return err
 	}
-	for {
-		c, err := host.Dial(ctx, "tcp", r.registry)
-		if err == nil {
-			_ = c.Close() // nothing was sent
-			break
-		}
-		if err := errors.Join(procs.Check(), retry.Sleep(ctx, rig.SampleEvery)); err != nil {
-			return err
-		}
+	err := procs.Await(ctx, func() error {
+		_, err := rig.Get(ctx, host, "http://"+r.registry+"/v2/")
+		return err
+	})
+	if err != nil {
+		return err
 	}
 	repo, err := remote.NewRepository(r.registry + "/bench")
 	if err != nil {
@@ -363,17 +343,6 @@ func Scenario(env rig.Env) *trial.Scenario {
 		{Name: "update.podman.machine_bytes", Unit: "B", Help: "that all machines received, headers included"},
 		{Name: "agent_rss_mb_max", Unit: "MB", Better: trial.Lower, Help: "peak memory of the largest machine's agent"},
 	}
-	s.Check = func() (err error) {
-		if c.machines < 1 || c.bytes < imageFileBytes || c.rateMbit < 0 {
-			return starling.Invalidf("--machines", "needs at least 1 machine, %d bytes, and a rate that is not negative", imageFileBytes)
-		}
-		c.dir, err = filepath.Abs(c.dir)
-		return err
-	}
-	s.Run = func(ctx context.Context, tell trial.Progress) (*trial.Outcome, error) {
-		c.tell = tell
-		res, err := c.run(ctx)
-		return &trial.Outcome{Result: res}, err
-	}
+	trial.Bind(s, &c, &c.tell, nil)
 	return s
 }

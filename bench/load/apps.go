@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -61,6 +62,23 @@ func (r *record) files() map[string]string {
 		files["run.sh"] = fmt.Sprintf("test -s %s && exec sleep %d\n", goodFile, sleepBaseS+r.version)
 	}
 	return files
+}
+
+// commitFiles returns the releases of records, each in a directory of its app's name.
+func commitFiles(records []*record) (_ rig.Files, err error) {
+	all := rig.Files{}
+	for _, r := range records {
+		files := r.files()
+		if r.app.serves != nil {
+			if files["run.sh"], err = r.servingScript(); err != nil {
+				return nil, err
+			}
+		}
+		for name, content := range files {
+			all[r.app.name+"/"+name] = content
+		}
+	}
+	return all, nil
 }
 
 // createApps stops at the first error. It lets requests in progress finish, so that the caller knows what exists.

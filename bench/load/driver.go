@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/base/retry"
@@ -184,17 +185,8 @@ func (r *record) create(ctx context.Context, submit func(ctx context.Context, ke
 }
 
 // whileUnavailable repeats a request until it is answered or ctx ends.
-func whileUnavailable(ctx context.Context, request func(context.Context) error) error {
-	backoff := retry.Backoff{Min: minPoll, Max: maxPoll}
-	for {
-		attempt, cancel := context.WithTimeout(ctx, requestTimeout)
-		err := request(attempt)
-		transient := errors.Is(err, starling.ErrUnavailable) || err != nil && attempt.Err() != nil
-		cancel()
-		if !transient || backoff.Wait(ctx) != nil {
-			return err
-		}
-	}
+func whileUnavailable(ctx context.Context, request rig.Task) error {
+	return rig.Retry{MinPause: minPoll, MaxPause: maxPoll, Timeout: requestTimeout}.WhileUnavailable(ctx, request)
 }
 
 // poll calls done less and less often, until it returns true or the timeout passes.

@@ -8,24 +8,22 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/rig/faults"
-	"github.com/starlingdeploy/starling/bench/rig/lab"
 	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 const (
-	refillEvery  = 50 * time.Millisecond // space that a node frees is taken again, as by a runaway log
-	slowStopped  = 400 * time.Millisecond
-	slowRunning  = 100 * time.Millisecond
-	minAbsence   = 20 * time.Second // longer than other regions take to notice
-	restartEvery = 2 * time.Second
+	refillEvery = 50 * time.Millisecond // space that a node frees is taken again, as by a runaway log
+	slowStopped = 400 * time.Millisecond
+	slowRunning = 100 * time.Millisecond
+	minAbsence  = 20 * time.Second // longer than other regions take to notice
 )
 
 // allFaultKinds is ordered so that every run starts with a full machine, a read-only worker and a frozen cache.
@@ -34,7 +32,7 @@ func allFaultKinds() []faultKind { return []faultKind{fullDisk, readOnlyDisk, fr
 // injectFaults breaks nodes until ctx ends, and returns when all are repaired. A region leaves when leave is closed.
 func (l *local) injectFaults(ctx context.Context, leave <-chan struct{}) error {
 	c, kinds := l.cfg, allFaultKinds()
-	if l.lab == nil {
+	if l.world.Lab == nil {
 		kinds = []faultKind{frozen, slow}
 	}
 	g, ctx := errgroup.WithContext(ctx)
@@ -86,69 +84,36 @@ func (l *local) inject(ctx context.Context, f fault) error {
 }
 
 func (l *local) breakUntilDone(ctx context.Context, f fault) (err error) {
-	p, disk := l.world.Named(f.name), dataDir(l.world.Dir, f.name)
-	isServer := func(q *devcluster.Proc) bool { return q.Role == starling.RoleServer && q.Region == f.region }
+	w := l.world
+	p, servers := w.Named(f.name), w.In(f.region, starling.RoleServer)
 	switch f.kind {
 	case fullDisk:
+		full := w.FillDisk(p)
 		for ok := true; ok; ok = err == nil && retry.Sleep(ctx, refillEvery) == nil {
-			err = faults.FillDisk(disk)
+			err = full.Begin()
 		}
-		return errors.Join(err, faults.ResizeDisk(disk, diskBytes))
+		return errors.Join(err, full.End())
 	case readOnlyDisk:
-		return faults.KeepReadOnly(ctx, p.PID(), disk)
+		return faults.KeepReadOnly(ctx, p.PID(), p.DataDir())
 	case frozen:
-		return freeze(ctx, p)
+		return rig.Freeze(p).Hold(ctx)
 	case slow:
 		for err == nil && retry.Sleep(ctx, slowRunning) == nil {
 			stopped, cancel := context.WithTimeout(ctx, slowStopped)
-			err = freeze(stopped, p)
+			err = rig.Freeze(p).Hold(stopped)
 			cancel()
 		}
 		return err
 	case noRoute:
-		return l.partition(ctx, []lab.Host{l.hosts[f.name]}, l.hostsOf(isServer))
+		return w.Partition([]*devcluster.Proc{p}, servers).Hold(ctx)
 	default:
-		if l.lab == nil {
-			return freeze(ctx, l.world.Procs[slices.IndexFunc(l.world.Procs, isServer)])
+		if w.Lab == nil {
+			return rig.Freeze(servers[0]).Hold(ctx)
 		}
 		// Machines talk only within their region.
-		return l.partition(ctx, l.hostsOf(func(q *devcluster.Proc) bool { return q.Role != starling.RoleMachine && q.Region == f.region }),
-			l.hostsOf(func(q *devcluster.Proc) bool { return q.Role != starling.RoleMachine && q.Region != f.region }))
+		return w.Partition(w.Where(func(q *devcluster.Proc) bool { return q.Role != starling.RoleMachine && q.Region == f.region }),
+			w.Where(func(q *devcluster.Proc) bool { return q.Role != starling.RoleMachine && q.Region != f.region })).Hold(ctx)
 	}
-}
-
-func freeze(ctx context.Context, p *devcluster.Proc) error {
-	if err := p.Send(syscall.SIGSTOP); err != nil {
-		return err
-	}
-	<-ctx.Done()
-	return p.Send(syscall.SIGCONT)
-}
-
-func (l *local) hostsOf(selected func(*devcluster.Proc) bool) (hosts []lab.Host) {
-	for _, p := range l.world.Procs {
-		if selected(p) {
-			hosts = append(hosts, l.hosts[p.Name])
-		}
-	}
-	return hosts
-}
-
-func (l *local) partition(ctx context.Context, a, b []lab.Host) error {
-	bothWays := func(change func(lab.Host, ...lab.Host) error) (err error) {
-		for _, h := range a {
-			err = errors.Join(err, change(h, b...))
-		}
-		for _, h := range b {
-			err = errors.Join(err, change(h, a...))
-		}
-		return err
-	}
-	if err := bothWays(l.lab.Cut); err != nil {
-		return err
-	}
-	<-ctx.Done()
-	return bothWays(l.lab.Mend)
 }
 
 func (l *local) recordedFaults() []fault {
@@ -164,24 +129,4 @@ func (l *local) writeFaultLog(dir string) error {
 		text = fmt.Appendln(text, at(f.from), at(f.to), f.name, f.kind)
 	}
 	return os.WriteFile(filepath.Join(dir, "faults.log"), text, 0o644)
-}
-
-// supervise restarts agents that exit, as systemd would, and lists their names in exits.
-func (l *local) supervise(ctx context.Context, exits *[]string) error {
-	for retry.Sleep(ctx, restartEvery) == nil {
-		for _, p := range l.world.Procs {
-			select {
-			case <-p.Exited():
-				if !slices.Contains(*exits, p.Name) {
-					*exits = append(*exits, p.Name)
-					l.cfg.log.Warn("restarting an agent that exited", "name", p.Name, "log", p.Tail())
-				}
-				if err := l.world.StartOne(p); err != nil {
-					return err
-				}
-			default:
-			}
-		}
-	}
-	return nil
 }

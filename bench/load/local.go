@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,14 +13,11 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/starlingdeploy/starling/bench/load/serving"
-	"github.com/starlingdeploy/starling/bench/rig/faults"
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/rig/lab"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -36,21 +34,15 @@ const (
 type local struct {
 	cfg     *config
 	clock   clock
-	world   *devcluster.World
-	lab     *lab.Lab            // nil without root
-	hosts   map[string]lab.Host // by process name
-	nodes   []node              // that can break
+	world   *rig.Cluster // its Lab is nil without root
+	nodes   []node       // that can break
 	plans   []appPlan
-	repos   map[string]*repository    // by app name
-	clients map[string]*client.Client // by region
+	repos   map[string]*rig.Repository // by app name
 	webhook webhook
-	closers []func() error
 
 	mu     sync.Mutex
 	faults []fault
 }
-
-func dataDir(worldDir, process string) string { return filepath.Join(worldDir, process, "data") }
 
 func (c *config) runLocal(ctx context.Context, tell trial.Progress) (out *trial.Outcome, err error) {
 	for _, program := range []string{c.bin, "git"} {
@@ -58,52 +50,37 @@ func (c *config) runLocal(ctx context.Context, tell trial.Progress) (out *trial.
 			return nil, err
 		}
 	}
-	dir, err := os.MkdirTemp(c.dir, "starling-load-")
-	if err != nil {
+	l := &local{cfg: c, clock: clock(time.Now()), repos: map[string]*rig.Repository{}}
+	if l.world, err = c.plan(tell).New(); err != nil {
 		return nil, err
 	}
-	l := &local{cfg: c, clock: clock(time.Now()), hosts: map[string]lab.Host{}, repos: map[string]*repository{}, clients: map[string]*client.Client{}}
 	defer func() {
 		tell.Tell("stopping the cluster", 0, 0, "")
-		for _, closer := range slices.Backward(l.closers) {
-			addError(out, &err, closer())
+		failed := out == nil || out.Broken != nil
+		if l.world.Keep = c.keep || failed && ctx.Err() == nil; l.world.Keep {
+			addError(out, &err, l.writeFaultLog(l.world.Dir))
+			c.log.Info("the logs are kept", "dir", l.world.Dir)
 		}
-		if failed := out == nil || out.Broken != nil; c.keep || failed && ctx.Err() == nil {
-			addError(out, &err, l.writeFaultLog(dir))
-			c.log.Info("the logs are kept", "dir", dir)
-		} else {
-			addError(out, &err, os.RemoveAll(dir))
-		}
+		addError(out, &err, l.world.Close())
 	}()
-	tell.Tell("starting the cluster", 0, 0, "")
-	if err := l.createWorld(dir); err != nil {
-		return nil, err
-	}
 	if c.serves {
-		return serving.Run(ctx, c.serving, l.world, l.hosts, tell)
+		return serving.Run(ctx, c.serving, l.world, tell)
 	}
 	if err := l.start(ctx); err != nil {
 		return nil, err
 	}
 	res := &result{Truth: "machines", Seed: c.seed, Faults: map[faultKind]int{}}
-	err = alongside(ctx, func(ctx context.Context) error { return l.supervise(ctx, &res.Exits) },
-		func(ctx context.Context) error { return l.measure(ctx, tell, res) })
+	err = rig.During(ctx, func(ctx context.Context) error { return l.measure(ctx, tell, res) }, l.world.Supervise)
+	for _, e := range l.world.Exits() {
+		if !slices.Contains(res.Exits, e.Name) {
+			res.Exits = append(res.Exits, e.Name)
+			c.log.Warn("an agent has exited", "name", e.Name, "log", e.LastLine)
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
 	return res.outcome(), nil
-}
-
-// alongside runs background until main returns. An error of either ends both.
-func alongside(ctx context.Context, background, main func(context.Context) error) error {
-	g, ctx := errgroup.WithContext(ctx)
-	ctx, cancel := context.WithCancel(ctx)
-	g.Go(func() error { return background(ctx) })
-	g.Go(func() error {
-		defer cancel()
-		return main(ctx)
-	})
-	return g.Wait()
 }
 
 func (l *local) measure(ctx context.Context, tell trial.Progress, res *result) (err error) {
@@ -118,8 +95,8 @@ func (l *local) measure(ctx context.Context, tell trial.Progress, res *result) (
 	if err := d.prepare(ctx); err != nil {
 		return trial.Wrong(err)
 	}
-	return alongside(ctx, func(ctx context.Context) error { return l.visit(ctx, &res.visits) },
-		func(ctx context.Context) error { return l.deploy(ctx, d, res) })
+	return rig.During(ctx, func(ctx context.Context) error { return l.deploy(ctx, d, res) },
+		func(ctx context.Context) error { return l.visit(ctx, &res.visits) })
 }
 
 // deploy runs the baseline, and then the deployments with faults.
@@ -135,15 +112,19 @@ func (l *local) deploy(ctx context.Context, d *driver, res *result) (err error) 
 	var records []*record
 	leave := make(chan struct{})
 	leaveOnce := sync.OnceFunc(func() { close(leave) })
-	err = alongside(ctx, func(ctx context.Context) error { return l.injectFaults(ctx, leave) }, func(ctx context.Context) error {
+	var faultErr error // also of the last repairs, which During ignores
+	err = rig.During(ctx, func(ctx context.Context) error {
 		records = d.run(ctx, "deploying", planSteps(c.random(streamSteps), l.plans, c.deployments), c.interval(), func(share float64) {
 			if share >= leaveAt {
 				leaveOnce()
 			}
 		})
 		return ctx.Err()
+	}, func(ctx context.Context) error {
+		faultErr = l.injectFaults(ctx, leave)
+		return faultErr
 	})
-	if err != nil {
+	if err = cmp.Or(err, faultErr); err != nil {
 		return err
 	}
 	if err := l.checkWatches(ctx, records); err != nil {
@@ -157,35 +138,27 @@ func (l *local) deploy(ctx context.Context, d *driver, res *result) (err error) 
 	return err
 }
 
-// createWorld gives each process its own namespaces and disk, if it can.
-func (l *local) createWorld(dir string) (err error) {
-	size := l.cfg.worldSize()
-	var hosts []devcluster.Host
-	if lab.Isolated() {
-		if l.lab, err = lab.Up(size.Regions*(size.Servers+size.Caches+size.Workers) + size.Machines); err != nil {
-			return err
-		}
-		l.closers = append(l.closers, l.lab.Down)
-		for i, h := range l.lab.Hosts() {
-			hosts = append(hosts, devcluster.Host{IP: h.IP, Prefix: append(h.Prefix(), scheduling(size, i, l.cfg.serves)...), Dial: h.Dial, OwnPIDs: true})
-		}
-	} else if l.cfg.brokenShare > 0 {
-		l.cfg.log.Warn("no disk or network faults: nodes are only frozen or slow, and an absent region's server is frozen", "reason", lab.Possible())
+// plan gives each process its own namespaces and disk, if it can.
+func (c *config) plan(tell trial.Progress) rig.Plan {
+	plan := rig.Plan{Bin: c.bin, Dir: c.dir, Size: c.worldSize(), Tell: tell, OwnHosts: lab.Isolated(), OwnPIDs: true, Prefix: c.scheduling}
+	if plan.OwnHosts {
+		plan.Disks = map[starling.Role]uint64{starling.RoleServer: diskBytes, starling.RoleCache: diskBytes, starling.RoleWorker: diskBytes, starling.RoleMachine: diskBytes}
+	} else if plan.Size.AppPorts = true; c.brokenShare > 0 {
+		c.log.Warn("no disk or network faults: nodes are only frozen or slow, and an absent region's server is frozen", "reason", lab.Possible())
 	}
-	size.AppPorts = l.lab == nil
-	if l.world, err = devcluster.New(l.cfg.bin, dir, size, hosts...); err != nil {
-		return err
+	return plan
+}
+
+// scheduling returns the command prefix with which a process shares the computer. Wake-ups
+// of 150 agents would otherwise take most of two cores, and an equal share would starve the servers.
+// Machines that serve visitors keep their priority, because their delays would fail releases.
+func (c *config) scheduling(_ string, role starling.Role, _ lab.Host) []string {
+	const timerSlackNS = 1_000_000
+	nice := map[starling.Role]int{starling.RoleCache: 3, starling.RoleWorker: 3, starling.RoleMachine: 5}[role]
+	if c.serves {
+		nice = 0
 	}
-	defer func() { l.closers = append(l.closers, l.world.Close) }() // so that it closes before the disks
-	for i := range hosts {
-		name := l.world.Procs[i].Name
-		l.hosts[name] = l.lab.Hosts()[i]
-		if err := faults.MountDisk(dataDir(dir, name), diskBytes); err != nil {
-			return err
-		}
-		l.closers = append(l.closers, func() error { return faults.Unmount(dataDir(dir, name)) })
-	}
-	return nil
+	return []string{"sh", "-c", fmt.Sprintf(`echo %d >/proc/self/timerslack_ns; GOMAXPROCS=1 exec nice -n %d "$@"`, timerSlackNS, nice), "sh"}
 }
 
 // configure places the apps, and sets the machines' tags and the workers' slots.
@@ -204,10 +177,10 @@ func (l *local) configure() error {
 		p.Slots = (l.cfg.slots + i%l.cfg.size.Workers) / l.cfg.size.Workers
 	}
 	dir := filepath.Join(l.world.Dir, "git")
-	monorepo := &repository{dir: filepath.Join(dir, "monorepo")}
+	monorepo := &rig.Repository{Dir: filepath.Join(dir, "monorepo")}
 	for _, a := range l.plans {
 		if l.repos[a.name] = monorepo; !a.monorepo {
-			l.repos[a.name] = &repository{dir: filepath.Join(dir, a.name)}
+			l.repos[a.name] = &rig.Repository{Dir: filepath.Join(dir, a.name)}
 		}
 	}
 	return errors.Join(os.Mkdir(dir, 0o755), l.world.Configure())
@@ -217,24 +190,21 @@ func (l *local) start(ctx context.Context) (err error) {
 	if err := l.configure(); err != nil {
 		return err
 	}
-	if err := l.world.Start(); err != nil {
-		return err
-	}
-	if _, err := l.world.Ready(ctx); err != nil {
+	if err := l.world.Start(ctx); err != nil {
 		return err
 	}
 	for _, p := range l.world.WithRole(starling.RoleServer) {
 		transport := &http.Transport{MaxIdleConnsPerHost: l.cfg.apps}
-		if l.lab != nil {
-			transport.DialContext = l.hosts[p.Name].Dial
+		if l.world.Lab != nil {
+			transport.DialContext = l.world.Host(p).Dial
 		}
 		access := client.Config{Addr: "http://" + p.HTTP, HTTP: &http.Client{Transport: transport}}
-		if l.clients[p.Region], err = client.New(access); err != nil {
+		if l.world.APIs[p.Region], err = client.New(access); err != nil {
 			return err
 		}
-		l.closers = append(l.closers, func() error { transport.CloseIdleConnections(); return nil })
+		l.world.OnClose(func() error { transport.CloseIdleConnections(); return nil })
 		if p.Region == firstRegion {
-			hook, err := l.clients[p.Region].CreateWebhook(ctx, starling.NewWebhook{Name: "load", Kind: starling.WebhookGitHub})
+			hook, err := l.world.APIs[p.Region].CreateWebhook(ctx, starling.NewWebhook{Name: "load", Kind: starling.WebhookGitHub})
 			if err != nil {
 				return fmt.Errorf("create the webhook: %w", err)
 			}
@@ -246,7 +216,7 @@ func (l *local) start(ctx context.Context) (err error) {
 
 func (l *local) createApp(ctx context.Context, a *appPlan) error {
 	spec := a.spec()
-	spec.Source.Git = l.repos[a.name].dir
+	spec.Source.Git = l.repos[a.name].Dir
 	if a.monorepo {
 		spec.Source.Paths = &[]string{a.name}
 	}
@@ -262,39 +232,26 @@ func (l *local) api(a *appPlan) *client.Client {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if slices.ContainsFunc(l.faults, func(f fault) bool { return f.kind == absentRegion && f.region == a.home && f.to == unrepaired }) {
-		return l.clients[firstRegion]
+		return l.world.APIs[firstRegion]
 	}
-	return l.clients[a.home]
+	return l.world.APIs[a.home]
 }
 
 func (l *local) submit(ctx context.Context, records []*record) error {
 	r := records[0]
 	repo := l.repos[r.app.name]
-	parent, sha, err := repo.commit(ctx, records)
+	files, err := commitFiles(records)
+	if err != nil {
+		return err
+	}
+	parent, sha, err := repo.Commit(ctx, files)
 	if err != nil {
 		return err
 	}
 	if r.kind == stepPush {
-		return whileUnavailable(ctx, func(ctx context.Context) error { return l.webhook.push(ctx, repo.dir, parent, sha, records) })
+		return whileUnavailable(ctx, func(ctx context.Context) error { return l.webhook.push(ctx, repo.Dir, parent, sha, records) })
 	}
 	return r.create(ctx, func(ctx context.Context, key string) (*starling.Deployment, error) {
 		return l.api(r.app).Submit(ctx, starling.Submission{App: r.app.name, SHA: sha, IdempotencyKey: key})
 	})
-}
-
-// scheduling returns the command prefix with which the i-th process of a world shares the computer. Wake-ups
-// of 150 agents would otherwise take most of two cores, and an equal share would starve the servers.
-// Machines that serve visitors keep their priority, because their delays would fail releases.
-func scheduling(size devcluster.Size, i int, serves bool) []string {
-	const timerSlackNS = 1_000_000
-	nice, perRegion := 5, size.Servers+size.Caches+size.Workers
-	if serves {
-		nice = 0
-	} else if i < size.Regions*perRegion {
-		if nice = 3; i%perRegion < size.Servers {
-			nice = 0
-		}
-	}
-	script := fmt.Sprintf(`echo %d >/proc/self/timerslack_ns; GOMAXPROCS=1 exec nice -n %d "$@"`, timerSlackNS, nice)
-	return []string{"sh", "-c", script, "sh"}
 }

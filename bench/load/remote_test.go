@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/internal/testenv"
@@ -20,17 +21,15 @@ func TestExistingClusterIsLeftAsItWas(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	w, err := devcluster.New(testenv.Starling(t), t.TempDir(), devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1})
+	w, err := rig.Plan{Bin: testenv.Starling(t), Dir: t.TempDir(), Size: devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1}}.New()
 	must(err)
 	t.Cleanup(func() { must(w.Close()) })
-	must(w.Start())
-	clients, err := w.Ready(t.Context())
-	must(err)
-	api := clients[firstRegion]
+	must(w.Start(t.Context()))
+	api := w.API
 	other, err := api.ApplyApp(t.Context(), starling.App{Name: "shop-1"}, nil)
 	must(err)
-	repo := repository{dir: t.TempDir()}
-	_, _, err = repo.commit(t.Context(), []*record{{app: &appPlan{name: "source"}}})
+	repo := rig.Repository{Dir: t.TempDir()}
+	_, _, err = repo.Commit(t.Context(), nil)
 	must(err)
 
 	var largest int64
@@ -67,7 +66,7 @@ func TestExistingClusterIsLeftAsItWas(t *testing.T) {
 	if _, err := run(false, "--targets=role == none"); err == nil {
 		t.Error("targets without a machine were accepted")
 	}
-	_, err = run(true, "--git", repo.dir)
+	_, err = run(true, "--git", repo.Dir)
 	testenv.WantError(t, err, context.Canceled, "")
 	if _, err := run(false, "--files=3"); !starling.IsInvalid(err) {
 		t.Errorf("--files without --size: %v", err)

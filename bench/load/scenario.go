@@ -2,7 +2,7 @@
 //
 // plan.go, faultplan.go, judge.go and result.go are pure. scenario.go has the parameters. driver.go runs the steps, with one
 // goroutine for each step in progress and for each of its deployments, and apps.go defines what they deploy. remote.go uses
-// an existing cluster. local.go starts one, with the repositories of git.go, the faults of inject.go and the observations of truth.go.
+// an existing cluster. local.go starts one, with the push events of webhook.go, the faults of inject.go and the observations of truth.go.
 // With the flags of servingapps.go, package serving uses the local cluster instead.
 package load
 
@@ -158,16 +158,9 @@ func refuse(p *pflag.FlagSet, why string, names ...string) error {
 	return nil
 }
 
-func between[T cmp.Ordered](name string, value, least, most T) error {
-	if value >= least && value <= most {
-		return nil
-	}
-	return starling.Invalidf(name, "%v is not between %v and %v", value, least, most)
-}
-
 func (c *config) checkLoad() error {
-	return cmp.Or(between("apps", c.apps, 1, 2000), between("deployments", c.deployments, 1, 100_000), between("concurrency", c.concurrency, 1, 1000),
-		between("rate", cmp.Or(c.rate, 1), 0.001, 10_000), between("timeout", c.timeout, time.Second, 24*time.Hour), between("duration", c.duration, time.Second, 24*time.Hour),
+	return cmp.Or(trial.Between("apps", c.apps, 1, 2000), trial.Between("deployments", c.deployments, 1, 100_000), trial.Between("concurrency", c.concurrency, 1, 1000),
+		trial.Between("rate", cmp.Or(c.rate, 1), 0.001, 10_000), trial.Between("timeout", c.timeout, time.Second, 24*time.Hour), trial.Between("duration", c.duration, time.Second, 24*time.Hour),
 		starling.CheckName("prefix", c.prefix), starling.CheckName("prefix", c.prefix+"-"+strconv.Itoa(c.apps)))
 }
 
@@ -191,7 +184,7 @@ func (c *config) checkContent(p *pflag.FlagSet) error {
 	if size == 0 {
 		return refuse(p, "needs --size", "files", "change")
 	}
-	return cmp.Or(between("size", size, 1, 10<<30), between("files", int64(c.content.Files), 1, min(size, 190_000)), between("change", c.content.Change.Bytes, 0, size))
+	return cmp.Or(trial.Between("size", size, 1, 10<<30), trial.Between("files", int64(c.content.Files), 1, min(size, 190_000)), trial.Between("change", c.content.Change.Bytes, 0, size))
 }
 
 func parsePercent(name, text string) (float64, error) {
@@ -214,6 +207,6 @@ func (c *config) checkLocal() error {
 			return err
 		}
 	}
-	return cmp.Or(between("broken", percent, 0, 50), between("machines", c.size.Machines, 1, 200), between("slots", c.slots, 2, 128),
-		between("fault-time", c.faultTime, time.Second, time.Hour), c.size.Check())
+	return cmp.Or(trial.Between("broken", percent, 0, 50), trial.Between("machines", c.size.Machines, 1, 200), trial.Between("slots", c.slots, 2, 128),
+		trial.Between("fault-time", c.faultTime, time.Second, time.Hour), c.size.Check())
 }

@@ -64,7 +64,7 @@ func (l *local) visit(ctx context.Context, sum *visits) error {
 			continue
 		}
 		g.Go(func() error {
-			return serving.Visit(ctx, l.clients[a.home], a.name, visitorsPerSecond, func(failed bool) {
+			return serving.Visit(ctx, l.world.APIs[a.home], a.name, visitorsPerSecond, func(failed bool) {
 				mu.Lock()
 				defer mu.Unlock()
 				if sum.Requests++; failed {
@@ -115,7 +115,7 @@ func (c *config) checkServing(p *pflag.FlagSet) error {
 	if !c.serves {
 		percent, err := parsePercent("serving-share", c.servingPercent)
 		c.servingShare = percent / 100
-		return cmp.Or(err, between("serving-share", percent, 0, 75), refuse(p, "needs --serving", servingOnlyFlags()...))
+		return cmp.Or(err, trial.Between("serving-share", percent, 0, 75), refuse(p, "needs --serving", servingOnlyFlags()...))
 	}
 	percent, err := parsePercent("churn", c.churn)
 	if err != nil {
@@ -132,11 +132,11 @@ func (c *config) checkServing(p *pflag.FlagSet) error {
 		s.Timeout = servingTimeout
 	}
 	return cmp.Or(refuse(p, "cannot be used with --serving", "broken", "slots", "rate", "concurrency", "serving-share"),
-		between("churn", cmp.Or(percent, 1), 0.01, 50), between("machines", s.Machines, 1, 160), between("request-rate", s.RequestRate, 1, 1000),
-		between("start-time", s.StartTime, 0, 45*time.Second), between("balancer-delay", s.BalancerDelay, 0, time.Minute),
-		between("min-requests", s.MinRequests, 0, math.MaxInt32), between("min-shipped", s.MinShipped, 0, s.Deployments),
-		between("election-interval", cmp.Or(s.ElectionInterval, time.Hour), 10*time.Second, 10_000*time.Hour),
-		between("crash-interval", cmp.Or(s.CrashInterval, time.Hour), time.Second, 10_000*time.Hour))
+		trial.Between("churn", cmp.Or(percent, 1), 0.01, 50), trial.Between("machines", s.Machines, 1, 160), trial.Between("request-rate", s.RequestRate, 1, 1000),
+		trial.Between("start-time", s.StartTime, 0, 45*time.Second), trial.Between("balancer-delay", s.BalancerDelay, 0, time.Minute),
+		trial.Between("min-requests", s.MinRequests, 0, math.MaxInt32), trial.Between("min-shipped", s.MinShipped, 0, s.Deployments),
+		trial.Between("election-interval", cmp.Or(s.ElectionInterval, time.Hour), 10*time.Second, 10_000*time.Hour),
+		trial.Between("crash-interval", cmp.Or(s.CrashInterval, time.Hour), time.Second, 10_000*time.Hour))
 }
 
 // servingTimeout lets the waves wait for traffic, and a machine stay unhealthy.

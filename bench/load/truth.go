@@ -13,10 +13,11 @@ import (
 	"strings"
 
 	"github.com/starlingdeploy/starling/bench/load/testapp"
+	"github.com/starlingdeploy/starling/bench/rig"
 )
 
 // observe reads which version each machine of an app runs. A program must run exactly once, in the version of the current files.
-func observe(worldDir string, a *appPlan) (running map[string]version, err error) {
+func observe(w *rig.Cluster, a *appPlan) (running map[string]version, err error) {
 	var programs map[string][]version
 	if a.program {
 		if programs, err = runningPrograms(); err != nil {
@@ -25,7 +26,7 @@ func observe(worldDir string, a *appPlan) (running map[string]version, err error
 	}
 	running = map[string]version{}
 	for _, m := range a.machines {
-		dir := filepath.Join(dataDir(worldDir, m.name), "machine", "apps", a.name)
+		dir := w.Named(m.name).AppDir(a.name)
 		text, err := os.ReadFile(filepath.Join(dir, "current", versionFile))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
@@ -81,7 +82,7 @@ func versionOfCommand(command string) version {
 }
 
 func (l *local) mismatches(r *record) []string {
-	running, err := observe(l.world.Dir, r.app)
+	running, err := observe(l.world, r.app)
 	if err != nil {
 		return []string{err.Error()}
 	}
@@ -91,7 +92,7 @@ func (l *local) mismatches(r *record) []string {
 func (l *local) endState(_ context.Context, apps []*app) (state endState, err error) {
 	wrong := map[node]bool{}
 	for _, a := range apps {
-		running, err := observe(l.world.Dir, a.appPlan)
+		running, err := observe(l.world, a.appPlan)
 		if err != nil {
 			return state, err
 		}

@@ -2,12 +2,11 @@ package packing
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -17,7 +16,6 @@ import (
 
 	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/trial"
-	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -56,24 +54,15 @@ const (
 
 // Check validates the configuration.
 func (c *BuildConfig) Check() error {
-	if c.Rounds < 1 || c.Rounds > maxBuildRounds {
-		return starling.Invalidf("--rounds", "%d is not between 1 and %d", c.Rounds, maxBuildRounds)
-	}
-	if c.Bytes < 0 || c.Bytes > maxBuildDataBytes {
-		return starling.Invalidf("--bytes", "%d is not between 0 and %d", c.Bytes, maxBuildDataBytes)
-	}
-	return nil
+	return cmp.Or(trial.Between("--rounds", c.Rounds, 1, maxBuildRounds), trial.Between("--bytes", c.Bytes, 0, maxBuildDataBytes))
 }
 
 // Run starts a region with one worker, which loses its disk before every other build.
 func (c *BuildConfig) Run(ctx context.Context) (*BuildResult, error) {
-	if err := c.Check(); err != nil {
-		return nil, err
-	}
 	res := &BuildResult{}
 	size := devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: 1}
-	err := rig.InWorld(ctx, c.Bin, c.Dir, size, c.Tell, func(w *devcluster.World, api *client.Client) error {
-		b := &builds{BuildConfig: c, w: w, api: api, worker: w.WithRole(starling.RoleWorker)[0], repo: filepath.Join(w.Dir, "repo")}
+	err := rig.Plan{Bin: c.Bin, Dir: c.Dir, Size: size, Tell: c.Tell}.Run(ctx, func(w *rig.Cluster) error {
+		b := &builds{BuildConfig: c, w: w, worker: w.WithRole(starling.RoleWorker)[0], repo: filepath.Join(w.Dir, "repo")}
 		if err := b.makeApp(ctx); err != nil {
 			return err
 		}
@@ -85,8 +74,7 @@ func (c *BuildConfig) Run(ctx context.Context) (*BuildResult, error) {
 // builds is the state of one run.
 type builds struct {
 	*BuildConfig
-	w      *devcluster.World
-	api    *client.Client
+	w      *rig.Cluster
 	worker *devcluster.Proc
 	repo   string
 	done   int
@@ -131,14 +119,6 @@ func (b *builds) measure(ctx context.Context, res *BuildResult) (err error) {
 	return nil
 }
 
-func (b *builds) git(ctx context.Context, args ...string) (string, error) {
-	out, err := exec.CommandContext(ctx, "git", append([]string{"-C", b.repo, "-c", "user.name=Bench", "-c", "user.email=bench@starling.example"}, args...)...).CombinedOutput()
-	if err != nil {
-		return "", fmt.Errorf("git %s: %w: %s", args[0], err, out)
-	}
-	return strings.TrimSpace(string(out)), nil
-}
-
 func (b *builds) makeApp(ctx context.Context) error {
 	if err := os.CopyFS(b.repo, os.DirFS(b.Source)); err != nil {
 		return fmt.Errorf("--source %s: %w", b.Source, err)
@@ -148,25 +128,21 @@ func (b *builds) makeApp(ctx context.Context) error {
 		return err
 	}
 	if b.Bytes > 0 {
-		data, dir := make([]byte, b.Bytes), filepath.Join(b.repo, "data")
-		_, err := rand.NewChaCha8([32]byte{}).Read(data)
-		if err := errors.Join(err, os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, "catalog.bin"), data, 0o644)); err != nil {
+		dir := filepath.Join(b.repo, "data")
+		if err := errors.Join(os.MkdirAll(dir, 0o755), rig.WriteRandom(filepath.Join(dir, "catalog.bin"), b.Bytes, 0)); err != nil {
 			return err
 		}
 	}
 	// Repack, because a git host keeps its objects packed and does not recompress them for each client.
 	for _, args := range [][]string{{"init", "--initial-branch=main"}, {"add", "--all", "--force"}, {"commit", "--message=files"}, {"repack", "-ad"}} {
-		if _, err := b.git(ctx, args...); err != nil {
+		if _, err := rig.Git(ctx, b.repo, nil, args...); err != nil {
 			return err
 		}
 	}
-	app := starling.App{
+	return rig.ApplyApp(ctx, b.w.API, starling.App{
 		Name: builtApp, Source: starling.SourceSpec{Git: b.repo},
 		Build: &starling.BuildSpec{Command: []string{"sh", "-c", b.Command}, Output: b.Output, Network: b.Network},
-	}
-	app.SetDefaults()
-	_, err := b.api.ApplyApp(ctx, app, nil)
-	return err
+	})
 }
 
 // commit commits a new VERSION file.
@@ -175,11 +151,11 @@ func (b *builds) commit(ctx context.Context) (sha string, err error) {
 		return "", err
 	}
 	for _, args := range [][]string{{"add", "--force", "VERSION"}, {"commit", "--message=next"}} {
-		if _, err := b.git(ctx, args...); err != nil {
+		if _, err := rig.Git(ctx, b.repo, nil, args...); err != nil {
 			return "", err
 		}
 	}
-	return b.git(ctx, "rev-parse", "HEAD")
+	return rig.Git(ctx, b.repo, nil, "rev-parse", "HEAD")
 }
 
 // next deploys a new commit, and returns its build's time and log once the region is idle again.
@@ -189,20 +165,15 @@ func (b *builds) next(ctx context.Context) (seconds float64, log string, err err
 	if err != nil {
 		return 0, "", err
 	}
-	d, err := b.api.Submit(ctx, starling.Submission{App: builtApp, SHA: sha})
-	if err == nil {
-		d, err = b.api.Wait(ctx, d.ID, 200*time.Millisecond, func(*starling.Deployment) {})
-	}
-	switch {
-	case err != nil:
+	d, err := rig.Deploy(ctx, b.w.API, starling.Submission{App: builtApp, SHA: sha}, 200*time.Millisecond)
+	if err != nil {
 		return 0, "", err
-	case d.Phase != starling.PhaseSucceeded:
-		return 0, "", fmt.Errorf("deployment %s: %s", d.Phase, d.Reason)
-	case !d.Sandboxed:
+	}
+	if !d.Sandboxed {
 		return 0, "", errors.New("workers share build caches only if builds have a sandbox: apt-get install bubblewrap")
 	}
 	var text strings.Builder
-	if _, err := b.api.BuildLog(ctx, d.ID, 0, false, &text); err != nil {
+	if _, err := b.w.API.BuildLog(ctx, d.ID, 0, false, &text); err != nil {
 		return 0, "", err
 	}
 	b.done++
@@ -230,7 +201,7 @@ func (b *builds) replaceWorker(ctx context.Context) error {
 	if err := b.worker.Signal(syscall.SIGTERM, 20*time.Second); err != nil {
 		return err
 	}
-	data := filepath.Join(filepath.Dir(b.worker.Config), "data", "build")
+	data := filepath.Join(b.worker.DataDir(), "build")
 	if err := os.Rename(data, fmt.Sprint(data, "-", b.done)); err != nil {
 		return err
 	}
@@ -260,11 +231,6 @@ func BuildScenario(env rig.Env) *trial.Scenario {
 		{Name: "restore_s", Unit: "s", Better: trial.Lower, Help: "of new_s, to lay out the cache while the repository is fetched, median"},
 		{Name: "cache_mb", Unit: "MB", Help: "that were laid out last"},
 	}
-	s.Check = c.Check
-	s.Run = func(ctx context.Context, tell trial.Progress) (*trial.Outcome, error) {
-		c.Tell = tell
-		res, err := c.Run(ctx)
-		return &trial.Outcome{Result: res}, err
-	}
+	trial.Bind(s, &c, &c.Tell, nil)
 	return s
 }

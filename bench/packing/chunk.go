@@ -9,12 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/trial"
-	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // ChunkConfig measures cutting and hashing, without storing.
@@ -45,17 +42,11 @@ const maxChunkBenchBytes = 64 << 30
 
 // Check refuses what cannot be measured.
 func (c *ChunkConfig) Check() error {
-	if c.Bytes < 1 || c.Bytes > maxChunkBenchBytes {
-		return starling.Invalidf("--bytes", "%d is not between 1 and %d", c.Bytes, int64(maxChunkBenchBytes))
-	}
-	return nil
+	return trial.Between("--bytes", c.Bytes, 1, maxChunkBenchBytes)
 }
 
 // Run writes the content once and cuts it once.
 func (c ChunkConfig) Run(ctx context.Context) (*ChunkResult, error) {
-	if err := c.Check(); err != nil {
-		return nil, err
-	}
 	dir, err := os.MkdirTemp(c.Dir, "starling-bench-")
 	if err != nil {
 		return nil, err
@@ -102,9 +93,9 @@ func hashRate() float64 {
 
 // selfCPU returns the processor seconds of this process so far.
 func selfCPU() float64 {
-	var u unix.Rusage
-	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {
-		panic("bench: getrusage: " + err.Error()) // cannot fail with these arguments
+	own, err := rig.OwnCost()
+	if err != nil {
+		panic("bench: " + err.Error()) // getrusage cannot fail for this process
 	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano()).Seconds()
+	return own.Cpu.Seconds()
 }

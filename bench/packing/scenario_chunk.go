@@ -1,8 +1,6 @@
 package packing
 
 import (
-	"context"
-
 	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/trial"
 )
@@ -20,11 +18,6 @@ func ChunkScenario(env rig.Env) *trial.Scenario {
 		{Name: "chunks", Unit: "chunks", Exact: true, Help: "that were cut"},
 		{Name: "mean_chunk_b", Unit: "bytes", Exact: true, Help: "of a chunk, in the mean"},
 	}
-	s.Check = c.Check
-	s.Run = func(ctx context.Context, tell trial.Progress) (*trial.Outcome, error) {
-		c.Tell = tell
-		res, err := c.Run(ctx)
-		return &trial.Outcome{Result: res}, err
-	}
+	trial.Bind(s, &c, &c.Tell, nil)
 	return s
 }

@@ -78,14 +78,6 @@ type ServeResult struct {
 // Check validates the configuration.
 func (c *ServeConfig) Check() error {
 	switch {
-	case c.Clients < 2 || c.Clients > 1000:
-		return starling.Invalidf("--clients", "%d is not between 2 and 1000", c.Clients)
-	case c.Rounds < 1 || c.Rounds > 100:
-		return starling.Invalidf("--rounds", "%d is not between 1 and 100", c.Rounds)
-	case c.Round < 100*time.Millisecond || c.Round > time.Hour:
-		return starling.Invalidf("--round", "%s is not between 100ms and 1h", c.Round)
-	case c.Switches < 0 || c.Switches > 1000:
-		return starling.Invalidf("--switches", "%d is not between 0 and 1000", c.Switches)
 	case c.Content != "" && len(c.Command) == 0:
 		return starling.Invalidf("--command", "is missing: say what of the folder serves at $PORT")
 	case !slices.Contains([]starling.SwitchMethod{"", starling.SwitchProxy, starling.SwitchSockets, starling.SwitchStopFirst}, starling.SwitchMethod(c.Switch)):
@@ -94,10 +86,14 @@ func (c *ServeConfig) Check() error {
 		return starling.Invalidf("--listen-fds", "cannot be combined with --switch proxy")
 	case slices.ContainsFunc(c.Compare, func(name string) bool { return name != haproxy && name != traefik }):
 		return starling.Invalidf("--compare", "%.40q: use haproxy, traefik or both", strings.Join(c.Compare, ","))
-	case c.Idle < 0 || c.Idle > time.Hour:
-		return starling.Invalidf("--idle", "%s is not between 0s and 1h", c.Idle)
 	}
-	return nil
+	return cmp.Or(
+		trial.Between("--clients", c.Clients, 2, 1000),
+		trial.Between("--rounds", c.Rounds, 1, 100),
+		trial.Between("--round", c.Round, 100*time.Millisecond, time.Hour),
+		trial.Between("--switches", c.Switches, 0, 1000),
+		trial.Between("--idle", c.Idle, 0, time.Hour),
+	)
 }
 
 func (c *ServeConfig) proxied() bool { return starling.SwitchMethod(c.Switch) == starling.SwitchProxy }
@@ -112,9 +108,6 @@ func (c *ServeConfig) method() string {
 
 // Run starts a region with one machine, measures, and stops it.
 func (c ServeConfig) Run(ctx context.Context) (*ServeResult, error) {
-	if err := c.Check(); err != nil {
-		return nil, err
-	}
 	for _, name := range c.Compare {
 		if _, err := exec.LookPath(proxyProgram(name)); err != nil {
 			return nil, fmt.Errorf("--compare: %w", err)
@@ -122,9 +115,9 @@ func (c ServeConfig) Run(ctx context.Context) (*ServeResult, error) {
 	}
 	res := &ServeResult{Switches: c.Switches}
 	c.Tell.Tell("starting a region", 0, 0, "")
-	err := rig.InWorld(ctx, c.Bin, "", devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, c.Tell, func(w *devcluster.World, api *client.Client) error {
+	err := rig.Plan{Bin: c.Bin, Size: devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: 1}, Tell: c.Tell}.Run(ctx, func(w *rig.Cluster) error {
 		m := w.WithRole(starling.RoleMachine)[0]
-		s := &serving{ServeConfig: c, api: api, agent: m, appAt: net.JoinHostPort("127.0.0.1", strconv.Itoa(m.AppPort)), dir: filepath.Join(w.Dir, "served")}
+		s := &serving{ServeConfig: c, api: w.API, agent: m, appAt: net.JoinHostPort("127.0.0.1", strconv.Itoa(m.AppPort)), dir: filepath.Join(w.Dir, "served")}
 		return s.measure(ctx, res)
 	})
 	return res, err
@@ -248,7 +241,7 @@ func (s *serving) prepareApp(ctx context.Context) error {
 		if err := os.WriteFile(filepath.Join(s.dir, "release"), []byte(strconv.Itoa(i)), 0o644); err != nil {
 			return err
 		}
-		a, err := rig.PushFolder(ctx, s.api, s.dir, artifact.Packing{})
+		a, err := rig.PushFolder(ctx, s.api, "", s.dir, artifact.Packing{})
 		if err != nil {
 			return err
 		}
@@ -263,21 +256,12 @@ func (s *serving) prepareApp(ctx context.Context) error {
 	if s.proxied() || app.Deploy.PassesSockets() {
 		app.Deploy.ListenAddress = "127.0.0.1"
 	}
-	app.SetDefaults()
-	_, err := s.api.ApplyApp(ctx, app, nil)
-	return err
+	return rig.ApplyApp(ctx, s.api, app)
 }
 
 // switchTo deploys one of the releases.
 func (s *serving) switchTo(ctx context.Context, release int) error {
-	d, err := s.api.Submit(ctx, starling.Submission{App: servedApp, Artifact: s.releases[release]})
-	if err != nil {
-		return err
-	}
-	d, err = s.api.Wait(ctx, d.ID, 50*time.Millisecond, nil)
-	if err == nil && d.Phase != starling.PhaseSucceeded {
-		err = fmt.Errorf("deployment %s ended as %s: %s", d.ID, d.Phase, d.Reason)
-	}
+	_, err := rig.Deploy(ctx, s.api, starling.Submission{App: servedApp, Artifact: s.releases[release]}, 50*time.Millisecond)
 	return err
 }
 
@@ -319,11 +303,6 @@ func Scenario(env rig.Env) *trial.Scenario {
 			})
 		}
 	}
-	s.Check = c.Check
-	s.Run = func(ctx context.Context, tell trial.Progress) (*trial.Outcome, error) {
-		c.Tell = tell
-		res, err := c.Run(ctx)
-		return &trial.Outcome{Result: res}, err
-	}
+	trial.Bind(s, &c, &c.Tell, nil)
 	return s
 }

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/agent/proxy"
 	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/internal/base/retry"
@@ -132,16 +133,11 @@ func (s *serving) startSideServer(ctx context.Context, command func(at string) [
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
-	server, probe := &sideServer{at, cmd}, loadClient{at: at, request: requestText(s.method(), at), fresh: true}
-	for deadline := time.Now().Add(30 * time.Second); ; _ = retry.Sleep(ctx, 20*time.Millisecond) {
-		err := probe.ask()
-		if err == nil {
-			return server, nil
-		}
-		if time.Now().After(deadline) || ctx.Err() != nil {
-			return nil, errors.Join(fmt.Errorf("%s does not answer at %s: %w", words[0], at, err), server.end())
-		}
+	server := &sideServer{at, cmd}
+	if err := rig.Eventually(ctx, 20*time.Millisecond, 30*time.Second, newLoadClient(at, s.method(), true).ask); err != nil {
+		return nil, errors.Join(fmt.Errorf("%s does not answer at %s: %w", words[0], at, err), server.end())
 	}
+	return server, nil
 }
 
 func (s *sideServer) end() error {
@@ -151,7 +147,7 @@ func (s *sideServer) end() error {
 }
 
 // measureIdle reads the resident memory of the proxies after the idle time.
-func (s *serving) measureIdle(ctx context.Context, res *ServeResult, rivals []rivalProxy) (err error) {
+func (s *serving) measureIdle(ctx context.Context, res *ServeResult, rivals []rivalProxy) error {
 	if !s.proxied() && len(rivals) == 0 {
 		return nil
 	}
@@ -160,9 +156,11 @@ func (s *serving) measureIdle(ctx context.Context, res *ServeResult, rivals []ri
 		return ctx.Err()
 	}
 	for _, r := range rivals {
-		if *r.idleMB, _, _, err = rig.ResidentMB(procPath(r.server.cmd.Process.Pid, "status")); err != nil {
+		used, err := rig.UsageOfProcess(r.server.cmd.Process.Pid)
+		if err != nil {
 			return err
 		}
+		*r.idleMB = used.RssMB
 	}
 	if !s.proxied() {
 		return nil
@@ -171,18 +169,15 @@ func (s *serving) measureIdle(ctx context.Context, res *ServeResult, rivals []ri
 	if err != nil {
 		return err
 	}
-	res.ProxyIdleMB, _, _, err = rig.ResidentMB(procPath(pid, "status"))
+	used, err := rig.UsageOfProcess(pid)
+	res.ProxyIdleMB = used.RssMB
 	return err
 }
 
 // proxyPID returns the process ID of the proxy that an agent has started.
 func proxyPID(agent int) (int, error) {
-	children, err := rig.ChildrenOf(procPath(agent, ""))
-	if err != nil {
-		return 0, err
-	}
-	for _, pid := range children {
-		args, err := os.ReadFile(procPath(pid, "cmdline"))
+	for _, pid := range proc.ChildrenOf(agent) {
+		args, err := os.ReadFile(proc.File(pid, "cmdline"))
 		if err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, syscall.ESRCH) { // a keeper may just have ended
 			return 0, err
 		}
@@ -192,8 +187,6 @@ func proxyPID(agent int) (int, error) {
 	}
 	return 0, errors.New("the machine's agent has no proxy process")
 }
-
-func procPath(pid int, name string) string { return filepath.Join("/proc", strconv.Itoa(pid), name) }
 
 // pacedInterval is the time between requests while CPU time is measured.
 const pacedInterval = time.Millisecond
@@ -260,8 +253,8 @@ func (s *serving) measureCPU(ctx context.Context, res *ServeResult, rivals []riv
 func (s *serving) cpuRound(ctx context.Context, series *cpuSeries) error {
 	clients := make([]*loadClient, s.Clients)
 	for i := range clients {
-		clients[i] = &loadClient{at: series.at, request: requestText(s.method(), series.at), fresh: series.fresh}
-		defer clients[i].close()
+		clients[i] = newLoadClient(series.at, s.method(), series.fresh)
+		defer clients[i].Close()
 		if err := clients[i].ask(); err != nil { // kept connections are opened before the measurement
 			return err
 		}

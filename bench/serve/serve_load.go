@@ -1,7 +1,6 @@
 package serve
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"io"
@@ -57,17 +56,18 @@ type load struct {
 }
 
 type loadClient struct {
-	at, request     string
+	rig.Connection
+	request         []byte
 	fresh           bool // a new connection for each request
-	conn            net.Conn
-	in              *bufio.Reader
 	failed, again   int64
 	first           error
 	times           *hdrhistogram.Histogram
 	histogramFailed error
 }
 
-const loadRequestTimeout = 30 * time.Second
+func newLoadClient(at, method string, fresh bool) *loadClient {
+	return &loadClient{Dial: rig.DialTCP(at), request: []byte(requestText(method, at)), fresh: fresh}
+}
 
 // requestText returns an HTTP request. A POST has a body, so that no proxy may repeat it.
 func requestText(method, host string) string {
@@ -82,7 +82,8 @@ func startLoad(ctx context.Context, at, method string, clients int) *load {
 	l := &load{began: time.Now()}
 	ctx, l.cancel = context.WithCancel(ctx)
 	for i := range clients {
-		a := &loadClient{at: at, request: requestText(method, at), fresh: i%2 == 0, times: rig.NewLatencies()}
+		a := newLoadClient(at, method, i%2 == 0)
+		a.times = rig.NewLatencies()
 		l.clients = append(l.clients, a)
 		l.all.Go(func() {
 			for ctx.Err() == nil && a.histogramFailed == nil {
@@ -95,7 +96,7 @@ func startLoad(ctx context.Context, at, method string, clients int) *load {
 				}
 				a.histogramFailed = rig.Record(a.times, time.Since(began))
 			}
-			a.close()
+			a.Close()
 		})
 	}
 	return l
@@ -113,60 +114,22 @@ func (l *load) stop() error {
 	return nil
 }
 
-func (a *loadClient) close() {
-	if a.conn != nil {
-		_ = a.conn.Close() // all was read
-		a.conn = nil
-	}
-}
-
 // ask sends one request and reads its answer. It never sends the request again.
 func (a *loadClient) ask() error {
-	kept := a.conn != nil
-	begun, err := a.try()
-	if err != nil && kept && !begun {
+	if a.fresh {
+		defer a.Close()
+	}
+	// The end of a round must not interrupt a request, which would count as failed.
+	stale, err := a.Exchange(context.Background(), a.request, func(res *http.Response) error {
+		if _, err := io.Copy(io.Discard, res.Body); err != nil || res.StatusCode == http.StatusOK {
+			return err
+		}
+		return errors.New(res.Status)
+	})
+	if stale {
 		a.again++
 	}
 	return err
-}
-
-// try makes one request. begun reports whether any byte of the response arrived.
-func (a *loadClient) try() (begun bool, err error) {
-	defer func() {
-		if err != nil || a.fresh {
-			a.close()
-		}
-	}()
-	if a.conn == nil {
-		if a.conn, err = net.DialTimeout("tcp", a.at, loadRequestTimeout); err != nil {
-			return false, err
-		}
-		a.in = bufio.NewReader(a.conn)
-	}
-	if err = a.conn.SetDeadline(time.Now().Add(loadRequestTimeout)); err != nil {
-		return false, err
-	}
-	if _, err = io.WriteString(a.conn, a.request); err != nil {
-		return false, err
-	}
-	if _, err = a.in.Peek(1); err != nil {
-		return false, err
-	}
-	res, err := http.ReadResponse(a.in, nil)
-	if err != nil {
-		return true, err
-	}
-	defer res.Body.Close()
-	if _, err = io.Copy(io.Discard, res.Body); err != nil {
-		return true, err
-	}
-	if res.StatusCode != http.StatusOK {
-		return true, errors.New(res.Status)
-	}
-	if res.Close {
-		a.close()
-	}
-	return true, nil
 }
 
 // servedOf sums up rounds.

@@ -77,11 +77,11 @@ func TestPacedRequests(t *testing.T) {
 	}))
 	defer server.Close()
 	at := server.Listener.Addr().String()
-	clients := []*loadClient{{at: at, request: requestText(http.MethodPost, at), fresh: true}}
+	clients := []*loadClient{newLoadClient(at, http.MethodPost, true)}
 	if n, err := askPaced(t.Context(), clients, 20*pacedInterval); err != nil || n == 0 || int64(n) != arrived.Load() {
 		t.Errorf("error %v, %d requests counted, %d arrived", err, n, arrived.Load())
 	}
-	clients[0].request = requestText(http.MethodGet, at)
+	clients[0] = newLoadClient(at, http.MethodGet, true)
 	if _, err := askPaced(t.Context(), clients, time.Hour); err == nil {
 		t.Error("a failed request was not reported")
 	}
@@ -92,8 +92,8 @@ func TestRequestOnClosedConnectionFails(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { requests.Add(1) }))
 	defer server.Close()
 	at := server.Listener.Addr().String()
-	a := loadClient{at: at, request: requestText(http.MethodPost, at)}
-	defer a.close()
+	a := newLoadClient(at, http.MethodPost, false)
+	defer a.Close()
 	if err := a.ask(); err != nil {
 		t.Fatal(err)
 	}

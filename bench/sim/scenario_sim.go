@@ -1,18 +1,17 @@
 package sim
 
 import (
-	"context"
 	"runtime"
 	"time"
 
 	"github.com/starlingdeploy/starling/bench/rig"
+	"github.com/starlingdeploy/starling/bench/sim/swarmsim"
 	"github.com/starlingdeploy/starling/bench/trial"
-	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func Scenario(rig.Env) *trial.Scenario {
-	var c SimConfig
-	var slow, dying, broken, loss string
+	c := SimConfig{Faults: swarmsim.Faults{SlowFactor: 0.1}}
+	var broken float64
 	s := trial.New("sim", "One artifact to very many machines, simulated")
 	s.About = `Regions whose caches are filled from the home and from each other, cells of machines that
 are fed by their region's caches. The brains and the placement are the real ones; the clock and
@@ -30,16 +29,16 @@ the links are not. All but wall_s, cpu_s and rss_mb is the same for the same par
 	p.IntVar(&c.CacheMbit, "cache-rate", 0, "`Mbit/s` of each cache's link; 0: ten times a machine's")
 	p.IntVar(&c.WANMbit, "wan-rate", 0, "`Mbit/s` of each region's link to the others; 0: twice a machine's")
 	p.DurationVar(&c.WANLatency, "wan-latency", 80*time.Millisecond, "one way, of the farthest region; the nearest has a quarter")
-	p.StringVar(&loss, "wan-loss", "0%", "`share` of packets lost between regions")
+	trial.PercentVar(p, &c.WANLoss, "wan-loss", 0, "`share` of packets lost between regions")
 	p.IntVar(&c.UplinkMbit, "uplink", 0, "`Mbit/s` that the home can send to all regions together; 0: no limit")
 	p.Float64Var(&c.CPUPerGB, "cpu-per-gb", 0, "CPU `seconds` to receive a GB and send it on, as the swarm scenario measures; 0: no CPU limit")
 	p.IntVar(&c.Cores, "cores", 1, "cores of each machine's agent, with --cpu-per-gb")
 	p.IntVar(&c.CacheCores, "cache-cores", 8, "cores of each cache, with --cpu-per-gb")
 	p.IntVar(&c.RackSize, "rack-size", 40, "machines in a rack")
 	p.IntVar(&c.RackMbit, "rack-rate", 0, "`Mbit/s` of a rack's link; 0: no bottleneck")
-	p.StringVar(&slow, "slow", "0%", "`share` of machines with a tenth of the rate")
-	p.StringVar(&dying, "dying", "0%", "`share` of machines that die in the middle")
-	p.StringVar(&broken, "broken", "0%", "`share` of machines that stay connected: half never store or send a chunk, half stop sending in the middle")
+	trial.PercentVar(p, &c.Faults.Slow, "slow", 0, "`share` of machines with a tenth of the rate")
+	trial.PercentVar(p, &c.Faults.Vanish, "dying", 0, "`share` of machines that die in the middle")
+	trial.PercentVar(p, &broken, "broken", 0, "`share` of machines that stay connected: half never store or send a chunk, half stop sending in the middle")
 	trial.BytesVar(p, &c.ChunkBytes, "chunk", 0, "mean of the chunks; 0: 1 MiB, up to 6 where there are very many")
 	p.IntVar(&c.Sample, "sample", 0, "simulate so many cells of each region only, for a quick look; 0: all")
 	p.BoolVar(&c.SlowestRegion, "slowest-region", false, "simulate machines only in the region whose caches are filled last")
@@ -54,24 +53,6 @@ the links are not. All but wall_s, cpu_s and rss_mb is the same for the same par
 	trial.Place(p, "parallel") // changes no result
 	trial.Optional(p, "wan-loss", "uplink", "cpu-per-gb", "cores", "cache-cores", "slowest-region",
 		"startup", "waves", "unpack", "wave-health", "wave-report", "broken")
-	s.Check = func() (err error) {
-		if c.Faults.Slow, err = starling.ParsePercent(slow); err != nil {
-			return starling.Invalidf("--slow", "%s", err)
-		}
-		if c.Faults.Vanish, err = starling.ParsePercent(dying); err != nil {
-			return starling.Invalidf("--dying", "%s", err)
-		}
-		if c.WANLoss, err = starling.ParsePercent(loss); err != nil {
-			return starling.Invalidf("--wan-loss", "%s", err)
-		}
-		share, err := starling.ParsePercent(broken)
-		if err != nil {
-			return starling.Invalidf("--broken", "%s", err)
-		}
-		c.Faults.Stall, c.Faults.Freeze = share/2, share/2
-		c.Faults.SlowFactor = 0.1
-		return c.Check()
-	}
 	s.Metrics = []trial.Metric{
 		{Name: "last_s", Unit: "s", Better: trial.Lower, Exact: true, Help: "until the last sound machine holds every byte"},
 		{Name: "healthy_s", Unit: "s", Better: trial.Lower, Exact: true, Help: "until the last wave has ended, with --waves"},
@@ -88,14 +69,10 @@ the links are not. All but wall_s, cpu_s and rss_mb is the same for the same par
 		{Name: "cpu_s", Unit: "CPU s", Better: trial.Lower, Help: "that the simulation took"},
 		{Name: "rss_mb", Unit: "MB", Better: trial.Lower, Help: "memory, at most"},
 	}
-	s.Run = func(ctx context.Context, tell trial.Progress) (*trial.Outcome, error) {
-		tell.Tell("simulating", 0, 0, "")
-		c.Tell = tell
-		res, err := c.Run(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return &trial.Outcome{Result: res, Pictures: res.pictures()}, nil
+	trial.Bind(s, &c, &c.Tell, (*SimResult).pictures)
+	s.Check = func() error {
+		c.Faults.Stall, c.Faults.Freeze = broken/2, broken/2
+		return c.Check()
 	}
 	return s
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/sim/trafficsim"
 	"github.com/starlingdeploy/starling/bench/trial"
-	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TrafficScenario(rig.Env) *trial.Scenario {
@@ -24,12 +23,7 @@ are simulated; internal/rollout/traffic/README.md lists the assumptions. The sam
 	for _, c := range trafficsim.Cases() {
 		s.Metrics = append(s.Metrics, trial.Metric{Name: string(c) + ".correct", Unit: "share", Better: trial.Higher, Exact: true, Help: "of rollouts that ended as they should"})
 	}
-	s.Check = func() error {
-		if n < 1 || n > maxRollouts {
-			return starling.Invalidf("rollouts", "%d is not between 1 and %d", n, maxRollouts)
-		}
-		return nil
-	}
+	s.Check = func() error { return trial.Between("rollouts", n, 1, maxRollouts) }
 	s.Run = func(ctx context.Context, tell trial.Progress) (*trial.Outcome, error) {
 		results := map[trafficsim.Case]trafficsim.Result{}
 		out := &trial.Outcome{Result: results}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"runtime/debug"
 	"time"
@@ -101,22 +102,10 @@ const (
 )
 
 func (c *SimConfig) setDefaults() {
-	for _, d := range []struct {
-		field *int
-		value int
-	}{
-		{&c.Regions, 1}, {&c.CellSize, simDefaultCell}, {&c.Caches, simDefaultCache}, {&c.RateMbit, simDefaultMbit}, {&c.Parallelism, 1},
-	} {
-		if *d.field == 0 {
-			*d.field = d.value
-		}
-	}
-	if c.CacheMbit == 0 {
-		c.CacheMbit = 10 * c.RateMbit
-	}
-	if c.WANMbit == 0 {
-		c.WANMbit = 2 * c.RateMbit
-	}
+	c.Regions, c.Parallelism = cmp.Or(c.Regions, 1), cmp.Or(c.Parallelism, 1)
+	c.CellSize, c.Caches = cmp.Or(c.CellSize, simDefaultCell), cmp.Or(c.Caches, simDefaultCache)
+	c.RateMbit = cmp.Or(c.RateMbit, simDefaultMbit)
+	c.CacheMbit, c.WANMbit = cmp.Or(c.CacheMbit, 10*c.RateMbit), cmp.Or(c.WANMbit, 2*c.RateMbit)
 	if c.ChunkBytes == 0 {
 		c.ChunkBytes = simChunkBytes
 		for c.ChunkBytes < simMaxChunk && float64(c.Machines)*float64(c.Bytes)/float64(c.ChunkBytes) > simMaxArrivals {
@@ -128,16 +117,18 @@ func (c *SimConfig) setDefaults() {
 // Check refuses what cannot be simulated.
 func (c SimConfig) Check() error {
 	c.setDefaults()
-	most := starling.MaxChunks * int64(simChunkBytes)
+	err := cmp.Or(
+		trial.Between("regions", c.Regions, 1, swarmsim.MaxRegions),
+		trial.Between("bytes", c.Bytes, 1, starling.MaxChunks*simChunkBytes),
+		trial.Between("cpu-per-gb", c.CPUPerGB, 0, 1000),
+	)
 	switch {
-	case c.Regions < 1 || c.Regions > swarmsim.MaxRegions:
-		return starling.Invalidf("regions", "%d: want 1 to %d", c.Regions, swarmsim.MaxRegions)
+	case err != nil:
+		return err
 	case c.Machines < c.Regions || c.Machines > swarmsim.MaxMachines*c.Regions:
 		return starling.Invalidf("machines", "%d in %d regions: want 1 to %d in each", c.Machines, c.Regions, swarmsim.MaxMachines)
 	case c.CellSize < 1 || c.Caches < 1 || c.RackSize < 0 || c.Parallelism < 1:
 		return starling.Invalidf("cell-size", "machines of a cell, caches and what runs at once must be 1 or more")
-	case c.Bytes < 1 || c.Bytes > most:
-		return starling.Invalidf("bytes", "%d: want 1 to %d", c.Bytes, most)
 	case c.ChunkBytes < 16 || c.ChunkBytes > simLargest || c.Bytes/c.ChunkBytes >= starling.MaxChunks:
 		return starling.Invalidf("chunk", "%d: want 16 to %d, and no more than %d chunks", c.ChunkBytes, simLargest, starling.MaxChunks)
 	case c.RateMbit < 0 || c.CacheMbit < 0 || c.WANMbit < 0 || c.RackMbit < 0 || c.WANLatency < 0:
@@ -146,8 +137,6 @@ func (c SimConfig) Check() error {
 		return starling.Invalidf("uplink", "%d is negative", c.UplinkMbit)
 	case c.WANLoss < 0 || c.WANLoss > swarmsim.MaxLoss:
 		return starling.Invalidf("wan-loss", "%g%% is not between 0%% and %g%%", 100*c.WANLoss, 100*swarmsim.MaxLoss)
-	case !(c.CPUPerGB >= 0 && c.CPUPerGB <= 1000):
-		return starling.Invalidf("cpu-per-gb", "%g is not between 0 and 1000", c.CPUPerGB)
 	case c.Cores < 0 || c.CacheCores < 0:
 		return starling.Invalidf("cores", "must not be negative")
 	}
@@ -175,9 +164,7 @@ func (c *SimConfig) fleet() swarmsim.Fleet {
 
 // Run simulates.
 func (c SimConfig) Run(ctx context.Context) (*SimResult, error) {
-	if err := c.Check(); err != nil {
-		return nil, err
-	}
+	c.Tell.Tell("simulating", 0, 0, "")
 	c.setDefaults()
 	defer debug.SetGCPercent(debug.SetGCPercent(simGarbage))
 	f := c.fleet()

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/bench/sim/swarmsim"
+	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -17,13 +18,10 @@ type SimRollout struct {
 
 func (r SimRollout) check() error {
 	const maxWaves = 1000
-	if r.Waves < 0 || r.Waves > maxWaves {
-		return starling.Invalidf("waves", "%d is not between 0 and %d", r.Waves, maxWaves)
-	}
 	if min(r.Unpack, r.Health, r.Report) < 0 || max(r.Unpack, r.Health, r.Report) > 24*time.Hour {
 		return starling.Invalidf("waves", "--unpack, --wave-health and --wave-report must be between 0 and 24h")
 	}
-	return nil
+	return trial.Between("waves", r.Waves, 0, maxWaves)
 }
 
 // healthy returns when the home knows that the last wave has ended, or 0 without waves.

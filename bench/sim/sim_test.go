@@ -70,7 +70,7 @@ func TestSimRefusesNonsense(t *testing.T) {
 		{Machines: 1, Bytes: 1, CellSize: -1}, {Machines: 1, Bytes: 1, Caches: -1}, {Machines: 1, Bytes: 1, ChunkBytes: 8},
 		{Machines: 1, Bytes: 1 << 40, ChunkBytes: 16}, {Machines: 1, Bytes: 1, WANLatency: -1}, {Machines: 1, Bytes: 1, Sample: 2}, {Machines: 1, Bytes: 1, Sample: -1},
 	} {
-		if _, err := c.Run(t.Context()); !starling.IsInvalid(err) {
+		if err := c.Check(); !starling.IsInvalid(err) {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}

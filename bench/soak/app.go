@@ -2,6 +2,7 @@ package soak
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha3"
@@ -9,14 +10,12 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
 
-	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/trial"
-	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -38,8 +37,8 @@ const (
 // app deploys one app, and knows what the machines must have.
 type app struct {
 	index    int
-	api      *client.Client
-	root     string
+	cluster  *rig.Cluster
+	repo     *rig.Repository // nil: releases are pushed
 	machines []*devcluster.Proc
 
 	deletions         int
@@ -53,9 +52,6 @@ func (a *app) runs() bool  { return a.index == 1 || a.index == 2 }
 
 // name changes with every second deletion, so that names are both reused and abandoned.
 func (a *app) name() string { return fmt.Sprintf("app%d-%d", a.index, a.deletions/2) }
-func (a *app) dir() string {
-	return filepath.Join(a.root, fmt.Sprintf("source%d-%d", a.index, a.deletions))
-}
 
 // actionAt never deletes apps with an odd index, because a deletion frees whatever an app has accumulated.
 func (a *app) actionAt(round int) action {
@@ -78,7 +74,7 @@ func content(seed string) []byte { return sha3.SumSHAKE128([]byte(seed), content
 func (a *app) step(ctx context.Context, act action) error {
 	d, err := a.submit(ctx, act)
 	if err == nil {
-		d, err = a.api.Wait(ctx, d.ID, pollEvery, nil)
+		d, err = a.cluster.API.Wait(ctx, d.ID, pollEvery, nil)
 	}
 	if err == nil {
 		err = trial.Wrong(a.check(ctx, act, d))
@@ -87,16 +83,19 @@ func (a *app) step(ctx context.Context, act action) error {
 		return fmt.Errorf("%s of %s: %w", act, a.name(), err)
 	}
 	if a.last, a.took = act, d.EndedAt.Sub(d.CreatedAt); act == deletion {
-		err = os.RemoveAll(a.dir())
 		a.deletions++
+		if repo := a.repo; repo != nil {
+			a.repo = nil
+			return os.RemoveAll(repo.Dir)
+		}
 	}
-	return err
+	return nil
 }
 
 func (a *app) check(ctx context.Context, act action, d *starling.Deployment) error {
 	switch {
 	case act == failure && d.Phase == starling.PhaseFailed && strings.Contains(d.Reason, "exit"), act == deletion && d.Phase == starling.PhaseSucceeded:
-		return eventually(ctx, a.checkMachines) // machines revert and remove files after the end
+		return rig.Eventually(ctx, pollEvery, roundTimeout, a.checkMachines) // machines revert and remove files after the end
 	case act != failure && d.Phase == starling.PhaseSucceeded:
 		return a.checkMachines()
 	}
@@ -105,7 +104,7 @@ func (a *app) check(ctx context.Context, act action, d *starling.Deployment) err
 
 func (a *app) checkMachines() error {
 	for _, m := range a.machines {
-		got, err := os.ReadFile(filepath.Join(dataDir(m), "machine", "apps", a.name(), "current", "content"))
+		got, err := os.ReadFile(filepath.Join(m.AppDir(a.name()), "current", "content"))
 		switch {
 		case a.current == "" && errors.Is(err, fs.ErrNotExist):
 		case err != nil:
@@ -122,33 +121,25 @@ func (a *app) submit(ctx context.Context, act action) (*starling.Deployment, err
 	switch {
 	case act == rollback:
 		a.current, a.previous = a.previous, ""
-		return a.api.Rollback(ctx, a.name(), 0, seed)
+		return a.cluster.API.Rollback(ctx, a.name(), 0, seed)
 	case act == deletion:
 		a.current, a.previous = "", ""
-		return a.api.Order(ctx, a.name(), starling.OrderDelete, starling.OrderOptions{Data: true}, seed)
+		return a.cluster.API.Order(ctx, a.name(), starling.OrderDelete, starling.OrderOptions{Data: true}, seed)
 	case a.current == "", act == failure, a.last == failure:
 		if err := a.apply(ctx, act); err != nil {
 			return nil, err
 		}
 	}
-	var good []byte
+	files := rig.Files{"content": string(content(seed)), "good": ""}
 	if act == release {
-		a.current, a.previous, good = seed, a.current, []byte("yes")
+		a.current, a.previous, files["good"] = seed, a.current, "yes"
 	}
-	err := errors.Join(os.WriteFile(filepath.Join(a.dir(), "content"), content(seed), 0o644), os.WriteFile(filepath.Join(a.dir(), "good"), good, 0o644))
+	sub, err := a.cluster.Release(ctx, a.cluster.API, a.name(), a.repo, files)
 	if err != nil {
 		return nil, err
 	}
-	sub := starling.Submission{App: a.name(), IdempotencyKey: seed}
-	if a.built() {
-		sub.SHA, err = a.commit(ctx)
-	} else {
-		sub.Artifact, err = a.push(ctx)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return a.api.Submit(ctx, sub)
+	sub.IdempotencyKey = seed
+	return a.cluster.API.Submit(ctx, sub)
 }
 
 func (a *app) apply(ctx context.Context, act action) error {
@@ -157,7 +148,8 @@ func (a *app) apply(ctx context.Context, act action) error {
 		Strategy: starling.Strategy{Waves: []string{"100%"}, MaxFailed: "0", AutoRevert: true},
 	}}
 	if a.built() {
-		spec.Source.Git = a.dir()
+		a.repo = cmp.Or(a.repo, &rig.Repository{Dir: filepath.Join(a.cluster.Dir, fmt.Sprintf("source%d-%d", a.index, a.deletions))})
+		spec.Source.Git = a.repo.Dir
 		spec.Build = &starling.BuildSpec{Command: []string{"sh", "-ec", `test -s good; mkdir -p out "$XDG_CACHE_HOME"; cp content good out; cp content "$XDG_CACHE_HOME"`}, Output: "out"}
 	}
 	if act == failure { // not always, because a process costs more than the rest of a deployment
@@ -169,38 +161,6 @@ func (a *app) apply(ctx context.Context, act action) error {
 		spec.Deploy.Health = &starling.Health{Exec: []string{"true"}, Interval: starling.Duration(time.Second), HealthyAfter: starling.Duration(pollEvery)}
 	}
 	spec.SetDefaults()
-	_, err := a.api.ApplyApp(ctx, spec, nil)
-	return errors.Join(err, os.MkdirAll(a.dir(), 0o755))
-}
-
-func (a *app) commit(ctx context.Context) (string, error) {
-	cmd := exec.CommandContext(ctx, "sh", "-ec", `test -d .git || git init -q -b main; git add .
-		git -c user.name=Soak -c user.email=soak@starling.example -c maintenance.auto=false commit -qm next; git rev-parse HEAD`)
-	cmd.Dir = a.dir()
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		return "", fmt.Errorf("commit: %w: %s", err, out)
-	}
-	return strings.TrimSpace(string(out)), nil
-}
-
-func (a *app) push(ctx context.Context) (none starling.Digest, err error) {
-	root, err := os.OpenRoot(a.dir())
-	if err != nil {
-		return none, err
-	}
-	defer root.Close()
-	m, err := artifact.Pack(ctx, root, func(p artifact.Piece) error { return a.api.PutChunk(ctx, p.Digest, p.Data) })
-	if err != nil {
-		return none, err
-	}
-	encoded, err := m.Encode()
-	if err != nil {
-		return none, err
-	}
-	record, err := a.api.RegisterArtifact(ctx, a.name(), encoded)
-	if err != nil {
-		return none, err
-	}
-	return record.Digest, nil
+	_, err := a.cluster.API.ApplyApp(ctx, spec, nil)
+	return err
 }

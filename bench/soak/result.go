@@ -4,21 +4,18 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
-	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/trial"
-	"github.com/starlingdeploy/starling/internal/devcluster"
 )
 
 const (
 	windows   = 5   // equal parts of a run; the first is the warm-up
 	maxGrowth = 1.1 // of the last window over the second
-	tickMS    = 10  // unit of CPU times in /proc
 )
 
 type series struct {
@@ -52,47 +49,26 @@ func (r *result) add(name string, round int, value float64) {
 }
 
 // measure records a finished round: memory and disk per process of each role, and times per deployment.
-func (r *result) measure(round int, w *devcluster.World, apps []*app) error {
+func (r *result) measure(round int, w *rig.Cluster, apps []*app) error {
 	for _, a := range apps {
 		r.Checked[a.last]++
 		r.add("deployment_wall_ms", round, 1000*a.took.Seconds()/float64(len(apps)))
 	}
 	cpuMS := 0.
 	for _, p := range w.Procs {
-		u, err := usageOf(p)
-		if err != nil {
+		var disk unix.Statfs_t
+		u, err := rig.UsageOfProcess(p.PID())
+		if err = errors.Join(err, unix.Statfs(p.DataDir(), &disk)); err != nil {
 			return fmt.Errorf("measure %s: %w", p.Name, err)
 		}
 		peers := float64(len(w.WithRole(p.Role)))
-		r.add(string(p.Role)+"_memory_mb", round, u.memoryMB/peers)
-		r.add(string(p.Role)+"_disk_mb", round, u.diskMB/peers)
-		cpuMS += u.cpuMS
+		r.add(string(p.Role)+"_memory_mb", round, u.OwnMB*(1<<20)/1e6/peers) // mapped files count as disk
+		r.add(string(p.Role)+"_disk_mb", round, float64(disk.Blocks-disk.Bfree)*float64(disk.Bsize)/1e6/peers)
+		cpuMS += 1000 * u.CpuS
 	}
 	r.add("deployment_cpu_ms", round, (cpuMS-r.cpuMS)/float64(len(apps)))
 	r.cpuMS = cpuMS
 	return nil
-}
-
-type usage struct {
-	memoryMB float64 // resident and anonymous: mapped files count as disk
-	diskMB   float64
-	cpuMS    float64 // including children that have exited
-}
-
-func usageOf(p *devcluster.Proc) (usage, error) {
-	proc, err := procfs.NewProc(p.PID())
-	if err != nil {
-		return usage{}, err
-	}
-	stat, statErr := proc.Stat()
-	status, statusErr := proc.NewStatus()
-	var disk unix.Statfs_t
-	err = errors.Join(statErr, statusErr, os.NewSyscallError("statfs", unix.Statfs(dataDir(p), &disk)))
-	return usage{
-		memoryMB: float64(status.RssAnon) / 1e6,
-		diskMB:   float64(disk.Blocks-disk.Bfree) * float64(disk.Bsize) / 1e6,
-		cpuMS:    tickMS * (float64(stat.UTime+stat.STime) + float64(stat.CUTime+stat.CSTime)),
-	}, err
 }
 
 func (r *result) table() string {

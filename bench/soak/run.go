@@ -4,17 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-	"golang.org/x/sys/unix"
-
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/rig/lab"
 	"github.com/starlingdeploy/starling/bench/trial"
-	"github.com/starlingdeploy/starling/internal/base/retry"
-	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -24,82 +19,42 @@ const (
 	pollEvery    = 250 * time.Millisecond
 )
 
-// diskMiB is the size of a role's disk. The first thousand deployments fill that of the cache.
-func diskMiB(role starling.Role) int {
-	switch role {
-	case starling.RoleWorker:
-		return 4096 + 64 // with less than 4 GiB free it removes all mirrors, which would hide growth
-	case starling.RoleServer:
-		return 256
-	default:
-		return 64
-	}
-}
-
-func dataDir(p *devcluster.Proc) string { return filepath.Join(filepath.Dir(p.Config), "data") }
-
-func (c *config) run(ctx context.Context, tell trial.Progress) (_ *result, err error) {
+func (c *config) run(ctx context.Context, tell trial.Progress) (res *result, err error) {
 	network, err := lab.Up(1) // for its loopback
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, network.Down()) }()
-	dir, err := os.MkdirTemp(c.dir, "starling-soak-")
-	if err != nil {
-		return nil, err
+	disks := map[starling.Role]uint64{
+		starling.RoleServer: 256 << 20, starling.RoleMachine: 64 << 20,
+		starling.RoleCache:  64 << 20,          // which the first thousand deployments fill
+		starling.RoleWorker: (4096 + 64) << 20, // with less than 4 GiB free it removes all mirrors, which would hide growth
 	}
-	defer func() {
-		if err != nil {
-			err = fmt.Errorf("%w; the logs are in %s", err, dir)
-		} else if !c.keep {
-			err = os.RemoveAll(dir)
+	err = rig.Plan{Bin: c.bin, Dir: c.dir, Size: c.size, Tell: tell, Disks: disks}.Run(ctx, func(w *rig.Cluster) (err error) {
+		res, err = c.rounds(ctx, w, tell)
+		if err = errors.Join(err, trial.Wrong(w.Crashed())); err != nil {
+			err = fmt.Errorf("%w; the logs are in %s", err, w.Dir)
 		}
-	}()
-	w, err := devcluster.New(c.bin, dir, c.size)
-	if err != nil {
-		return nil, err
-	}
-	var disks []string
-	defer func() {
-		err = errors.Join(err, trial.Wrong(w.Crashed()), w.Close())
-		for _, disk := range disks {
-			err = errors.Join(err, unix.Unmount(disk, unix.MNT_DETACH))
-		}
-	}()
-	for _, p := range w.Procs {
-		if err := os.Mkdir(dataDir(p), 0o700); err != nil {
-			return nil, err
-		}
-		if err := unix.Mount("starling-soak", dataDir(p), "tmpfs", 0, fmt.Sprintf("size=%dm,mode=0755", diskMiB(p.Role))); err != nil {
-			return nil, fmt.Errorf("mount the disk of %s: %w", p.Name, err)
-		}
-		disks = append(disks, dataDir(p))
-	}
-	if err := w.Start(); err != nil {
-		return nil, err
-	}
-	return c.rounds(ctx, w, tell)
+		w.Keep = c.keep || err != nil
+		return err
+	})
+	return res, errors.Join(err, network.Down())
 }
 
 // rounds deploys all apps at once, again and again, and measures between the rounds.
-func (c *config) rounds(ctx context.Context, w *devcluster.World, tell trial.Progress) (*result, error) {
-	clients, err := w.Ready(ctx)
-	if err != nil {
-		return nil, err
-	}
+func (c *config) rounds(ctx context.Context, w *rig.Cluster, tell trial.Progress) (*result, error) {
 	if c.fill {
-		if err := fillArtifacts(ctx, w, &app{index: maxApps + 1, api: clients["r1"], root: w.Dir}, tell); err != nil {
+		if err := fillArtifacts(ctx, w, &app{index: maxApps + 1, cluster: w}, tell); err != nil {
 			return nil, fmt.Errorf("fill the table of artifacts: %w", err)
 		}
 	}
 	apps := make([]*app, c.apps)
 	for i := range apps {
-		apps[i] = &app{index: i, api: clients["r1"], root: w.Dir, machines: w.WithRole(starling.RoleMachine)}
+		apps[i] = &app{index: i, cluster: w, machines: w.WithRole(starling.RoleMachine)}
 	}
 	rounds := c.deployments / c.apps
 	res := newResult(rounds)
 	for round := range rounds {
-		if err := together(ctx, apps, func(ctx context.Context, a *app) error { return a.step(ctx, a.actionAt(round)) }); err != nil {
+		if err := together(ctx, apps, func(a *app, ctx context.Context) error { return a.step(ctx, a.actionAt(round)) }); err != nil {
 			return nil, fmt.Errorf("round %d: %w", round+1, err)
 		}
 		if err := res.measure(round, w, apps); err != nil {
@@ -110,19 +65,15 @@ func (c *config) rounds(ctx context.Context, w *devcluster.World, tell trial.Pro
 	return res, deleteAll(ctx, w, apps)
 }
 
-func together(ctx context.Context, apps []*app, f func(context.Context, *app) error) error {
+func together(ctx context.Context, apps []*app, f func(*app, context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
-	g, ctx := errgroup.WithContext(ctx)
-	for _, a := range apps {
-		g.Go(func() error { return f(ctx, a) })
-	}
-	return g.Wait()
+	return rig.Each(apps, f)(ctx)
 }
 
 // deleteAll deletes the remaining apps, and checks that workers and machines keep no files of any app.
-func deleteAll(ctx context.Context, w *devcluster.World, apps []*app) error {
-	err := together(ctx, apps, func(ctx context.Context, a *app) error {
+func deleteAll(ctx context.Context, w *rig.Cluster, apps []*app) error {
+	err := together(ctx, apps, func(a *app, ctx context.Context) error {
 		if a.current == "" {
 			return nil
 		}
@@ -131,7 +82,7 @@ func deleteAll(ctx context.Context, w *devcluster.World, apps []*app) error {
 	if err != nil {
 		return err
 	}
-	return eventually(ctx, func() error {
+	return rig.Eventually(ctx, pollEvery, roundTimeout, func() error {
 		for _, pattern := range []string{"build/mirror*/*", "build/cache/*", "build/bases/*", "build/checkouts/*", "build/saved/*", "machine/apps/*/releases/*"} {
 			left, err := filepath.Glob(filepath.Join(w.Dir, "*", "data", pattern))
 			if err != nil {
@@ -143,15 +94,4 @@ func deleteAll(ctx context.Context, w *devcluster.World, apps []*app) error {
 		}
 		return nil
 	})
-}
-
-// eventually repeats a check until it passes, for roundTimeout at most.
-func eventually(ctx context.Context, check func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
-	defer cancel()
-	for {
-		if err := check(); err == nil || retry.Sleep(ctx, pollEvery) != nil {
-			return err
-		}
-	}
 }

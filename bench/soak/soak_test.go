@@ -33,7 +33,7 @@ func TestWrongFilesAreNoticed(t *testing.T) {
 	if a.checkMachines() == nil {
 		t.Error("a machine without the release passes")
 	}
-	dir := filepath.Join(dataDir(m), "machine", "apps", a.name(), "current")
+	dir := filepath.Join(m.DataDir(), "machine", "apps", a.name(), "current")
 	if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "content"), content("v1"), 0o600)); err != nil {
 		t.Fatal(err)
 	}

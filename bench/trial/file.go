@@ -148,13 +148,9 @@ func ReadFile(name string) (*File, error) {
 
 // differences lists in which parameters two runs differ.
 func differences(a, b *Run) []string {
-	names := map[string]bool{}
-	for k := range a.Parameters {
-		names[k] = true
-	}
-	for k := range b.Parameters {
-		names[k] = true
-	}
+	names := map[string]string{}
+	maps.Copy(names, a.Parameters)
+	maps.Copy(names, b.Parameters)
 	text := func(p map[string]string, k string) string {
 		if v, ok := p[k]; ok {
 			return fmt.Sprintf("%q", v)

@@ -5,6 +5,7 @@ import (
 	"math"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -142,4 +143,18 @@ func Describe(f *pflag.Flag) (form, what string) {
 // IsDefault reports whether a flag has its default value. For the help, the default of a zero duration is "0".
 func IsDefault(f *pflag.Flag) bool {
 	return f.Value.String() == f.DefValue || f.DefValue == "0" && f.Value.String() == "0s"
+}
+
+// Between refuses a parameter that is outside of its bounds, or is not a number.
+func Between[T int | int64 | float64 | time.Duration](name string, value, least, most T) error {
+	if value >= least && value <= most {
+		return nil
+	}
+	text := func(v T) any {
+		if x, ok := any(v).(float64); ok && x == x {
+			return Number(x)
+		}
+		return v
+	}
+	return starling.Invalidf(name, "%v is not between %v and %v", text(value), text(least), text(most))
 }

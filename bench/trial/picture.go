@@ -1,6 +1,9 @@
 package trial
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // Pictures are what a run has to show beside its figures, as data; the page draws them in
 // this order.
@@ -179,10 +182,7 @@ func NewHistogram(title, unit string, values []float64) Histogram {
 	if len(values) == 0 {
 		return h
 	}
-	low, high := values[0], values[0]
-	for _, v := range values {
-		low, high = min(low, v), max(high, v)
-	}
+	low, high := slices.Min(values), slices.Max(values)
 	// Rice's rule for the number of bins: twice the cube root.
 	n := min(maxBins, max(1, int(math.Ceil(2*math.Cbrt(float64(len(values)))))))
 	if high == low {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -213,14 +214,9 @@ func textsOf(v cty.Value) (texts []string, list, ok bool) {
 
 // inOrder sorts fields by their places.
 func inOrder(fields hclsyntax.Attributes) []*hclsyntax.Attribute {
-	var out []*hclsyntax.Attribute
-	for _, a := range fields {
-		out = append(out, a)
-	}
-	slices.SortFunc(out, func(a, b *hclsyntax.Attribute) int {
+	return slices.SortedFunc(maps.Values(fields), func(a, b *hclsyntax.Attribute) int {
 		return cmp.Compare(a.NameRange.Start.Byte, b.NameRange.Start.Byte)
 	})
-	return out
 }
 
 // mistakes makes one error of all, a line each.

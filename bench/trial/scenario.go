@@ -93,6 +93,30 @@ func New(name, purpose string) *Scenario {
 	return &Scenario{Name: name, Purpose: purpose, Params: params}
 }
 
+// Config is the parameters of a scenario whose result is an R. Run is only called once Check has passed.
+type Config[R any] interface {
+	Check() error
+	Run(context.Context) (R, error)
+}
+
+// Bind sets a scenario's Check and Run to those of c, which points to its parameters. tell is where c expects the
+// Progress. pictures may be nil.
+func Bind[R any](s *Scenario, c Config[R], tell *Progress, pictures func(R) Pictures) {
+	s.Check = c.Check
+	s.Run = func(ctx context.Context, progress Progress) (*Outcome, error) {
+		*tell = progress
+		res, err := c.Run(ctx)
+		if err != nil {
+			return nil, err
+		}
+		out := &Outcome{Result: res}
+		if pictures != nil {
+			out.Pictures = pictures(res)
+		}
+		return out, nil
+	}
+}
+
 // defaultLimit is after which time a run is given up, unless its scenario knows better.
 const defaultLimit = 10 * time.Minute
 

@@ -37,13 +37,7 @@ func summarise(m Metric, values []float64) Summary {
 }
 
 // median of sorted values.
-func median(v []float64) float64 {
-	n := len(v)
-	if n%2 == 1 {
-		return v[n/2]
-	}
-	return (v[n/2-1] + v[n/2]) / 2
-}
+func median(v []float64) float64 { return (v[(len(v)-1)/2] + v[len(v)/2]) / 2 }
 
 // medianRanks returns k such that the k-th least and the k-th greatest of n values bound
 // the median, with the probability of that: the narrowest that reaches Confidence, or the

@@ -11,9 +11,9 @@ import (
 
 	"github.com/prometheus/procfs"
 
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/rig/lab"
 	"github.com/starlingdeploy/starling/bench/trial"
-	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -33,9 +33,8 @@ const (
 
 // cluster has a server, a cache, a worker and the machines, each on its own host. A pusher replaces the worker.
 type cluster struct {
-	*devcluster.World
+	*rig.Cluster
 	network *lab.Lab
-	api     *client.Client
 	src     *source
 	cfg     *config
 
@@ -57,42 +56,46 @@ func (c *config) newNetwork(hosts int) (*lab.Lab, error) {
 	return network, nil
 }
 
-func (r *cluster) newWorld(dir string) (*devcluster.World, error) {
-	var hosts []devcluster.Host
-	for _, h := range r.network.Hosts() {
-		hosts = append(hosts, devcluster.Host{IP: h.IP, Prefix: h.Prefix(), Dial: h.Dial})
-	}
-	size := devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: r.cfg.machines}
+func (r *cluster) plan(dir string) (rig.Plan, error) {
+	hosts := r.network.Hosts()
+	p := rig.Plan{Bin: r.cfg.bin, Dir: dir, Size: devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Machines: r.cfg.machines}}
 	if r.cfg.push {
-		return devcluster.New(r.cfg.bin, dir, size, hosts[:len(hosts)-1]...)
+		p.Hosts = hosts[:len(hosts)-1]
+		return p, nil
 	}
-	if err := installGitWrapper(r.gitDir); err != nil {
-		return nil, err
+	p.Size.Workers, p.Hosts = 1, hosts
+	p.Prefix = func(_ string, role starling.Role, _ lab.Host) []string {
+		if role != starling.RoleWorker {
+			return nil
+		}
+		return []string{"env", "PATH=" + r.gitDir + ":" + os.Getenv("PATH")}
 	}
-	size.Workers = 1
-	worker := &hosts[size.Servers+size.Caches]
-	worker.Prefix = append(worker.Prefix, "env", "PATH="+r.gitDir+":"+os.Getenv("PATH"))
-	return devcluster.New(r.cfg.bin, dir, size, hosts...)
+	return p, installGitWrapper(r.gitDir)
 }
 
 func (c *config) measureStarling(ctx context.Context, src *source, dir string, out costs) (err error) {
-	r := &cluster{src: src, cfg: c, gitDir: dir + "-git"}
+	r := &cluster{src: src, cfg: c, gitDir: filepath.Join(dir, "git-wrapper")}
 	if r.network, err = c.newNetwork(3 + c.machines); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, r.network.Down()) }()
-	if r.World, err = r.newWorld(dir); err != nil {
+	plan, err := r.plan(dir)
+	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, trial.Wrong(r.Crashed()), r.Close(), os.RemoveAll(dir)) }()
-	if c.push {
-		stop, proxyErr := r.proxyAPI()
-		if proxyErr != nil {
-			return proxyErr
-		}
-		defer func() { err = errors.Join(err, stop()) }()
+	if r.Cluster, err = plan.New(); err != nil {
+		return err
 	}
-	if err := r.start(ctx); err != nil {
+	defer func() { err = errors.Join(err, trial.Wrong(r.Crashed()), r.Close()) }()
+	if c.push {
+		if err := r.proxyAPI(); err != nil {
+			return err
+		}
+	}
+	if err := r.Start(ctx); err != nil {
+		return err
+	}
+	if _, err := r.API.ApplyApp(ctx, r.app(), nil); err != nil {
 		return err
 	}
 	early := cmp.Or(r.app().Deploy.Keep, starling.DefaultKeep) - 1
@@ -108,21 +111,8 @@ func (c *config) measureStarling(ctx context.Context, src *source, dir string, o
 		}
 	}
 	for _, m := range r.WithRole(starling.RoleMachine) {
-		err = errors.Join(err, src.compare(ctx, filepath.Join(filepath.Dir(m.Config), "data/machine/apps", appName, "current")))
+		err = errors.Join(err, src.compare(ctx, filepath.Join(m.AppDir(appName), "current")))
 	}
-	return err
-}
-
-func (r *cluster) start(ctx context.Context) error {
-	if err := r.Start(); err != nil {
-		return err
-	}
-	clients, err := r.Ready(ctx)
-	if err != nil {
-		return err
-	}
-	r.api = clients["r1"]
-	_, err = r.api.ApplyApp(ctx, r.app(), nil)
 	return err
 }
 
@@ -195,15 +185,9 @@ func (r *cluster) deployCommitted(ctx context.Context) (none cost, _ error) {
 
 // submit waits for a deployment, and returns how much the totals have grown.
 func (r *cluster) submit(ctx context.Context, s starling.Submission, before cost) (none cost, _ *starling.Deployment, _ error) {
-	d, err := r.api.Submit(ctx, s)
-	if err == nil {
-		d, err = r.api.Wait(ctx, d.ID, pollEvery, nil)
-	}
+	d, err := rig.Deploy(ctx, r.API, s, pollEvery)
 	if err != nil {
 		return none, nil, err
-	}
-	if d.Phase != starling.PhaseSucceeded {
-		return none, nil, trial.Wrong(fmt.Errorf("the deployment is %s: %s", d.Phase, d.Reason))
 	}
 	c, err := r.totalsWhenIdle(ctx)
 	c.subtract(before)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/starlingdeploy/starling/bench/rig"
 )
 
 func TestGitTimeCountsOverlapsOnce(t *testing.T) {
@@ -21,7 +23,7 @@ func TestGitWrapperLogsAndPassesFailuresOn(t *testing.T) {
 	if err := installGitWrapper(dir); err != nil {
 		t.Fatal(err)
 	}
-	_, err := output(exec.CommandContext(t.Context(), filepath.Join(dir, "git"), "--no-such-flag"))
+	_, err := rig.Output(exec.CommandContext(t.Context(), filepath.Join(dir, "git"), "--no-such-flag"))
 	if err == nil || !strings.Contains(err.Error(), "--no-such-flag") {
 		t.Errorf("got %v, want git's error", err)
 	}

@@ -9,21 +9,20 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"time"
 
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/rig/lab"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // proxyAPI serves the server's loopback API on its address in the lab, so that a push crosses the shaped links.
-func (r *cluster) proxyAPI() (stop func() error, _ error) {
+func (r *cluster) proxyAPI() error {
 	server := r.network.Hosts()[0]
 	listener, err := listenOn(server)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	r.pushAddr = "http://" + listener.Addr().String()
 	upstream := &http.Transport{DialContext: server.Dial, DisableCompression: true, MaxIdleConnsPerHost: 64}
@@ -33,14 +32,15 @@ func (r *cluster) proxyAPI() (stop func() error, _ error) {
 	}}
 	served := make(chan error, 1)
 	go func() { served <- proxy.Serve(listener) }()
-	return func() error {
+	r.OnClose(func() error {
 		defer upstream.CloseIdleConnections()
 		closeErr := proxy.Close()
 		if err := <-served; !errors.Is(err, http.ErrServerClosed) {
 			return errors.Join(err, closeErr)
 		}
 		return closeErr
-	}, nil
+	})
+	return nil
 }
 
 // push runs `starling artifact push` on the last host, with a cache directory that lasts as long as the cluster.
@@ -50,15 +50,15 @@ func (r *cluster) push(ctx context.Context) (digest starling.Digest, c cost, _ e
 		return digest, c, err
 	}
 	host := r.network.Hosts()[len(r.Procs)]
-	cmd := commandOn(ctx, host, r.cfg.bin, "artifact", "push", "--quiet", "--addr", r.pushAddr, "--app", appName, r.src.dir())
+	cmd := rig.CommandOn(ctx, host, r.cfg.bin, "artifact", "push", "--quiet", "--addr", r.pushAddr, "--app", appName, r.src.dir())
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + home, "XDG_CACHE_HOME=" + filepath.Join(home, "cache")}
 	began := time.Now()
-	out, err := output(cmd)
+	out, err := rig.Output(cmd)
 	if err != nil {
 		return digest, c, fmt.Errorf("push: %w", err)
 	}
 	c.Push, c.SenderCPU = time.Since(began).Seconds(), usageOf(cmd.ProcessState).CPU
-	digest, err = starling.ParseDigest(strings.TrimSpace(out))
+	digest, err = starling.ParseDigest(out)
 	return digest, c, err
 }
 
@@ -68,9 +68,4 @@ func listenOn(h lab.Host) (l *net.TCPListener, err error) {
 		return err
 	})
 	return l, err
-}
-
-func commandOn(ctx context.Context, h lab.Host, words ...string) *exec.Cmd {
-	words = append(h.Prefix(), words...)
-	return exec.CommandContext(ctx, words[0], words[1:]...)
 }

@@ -1,12 +1,12 @@
 package update
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/trial"
 )
 
@@ -73,8 +73,11 @@ func median(rounds int, measure func() (cost, error)) (m cost, err error) {
 		}
 	}
 	for i, f := range m.fields() {
-		slices.SortFunc(all, func(a, b cost) int { return cmp.Compare(*a.fields()[i], *b.fields()[i]) })
-		*f = (*all[(rounds-1)/2].fields()[i] + *all[rounds/2].fields()[i]) / 2
+		var values []float64
+		for _, c := range all {
+			values = append(values, *c.fields()[i])
+		}
+		*f = rig.Median(values)
 	}
 	return m, nil
 }

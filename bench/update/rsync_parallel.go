@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/rig/lab"
 )
 
@@ -106,10 +107,10 @@ func (f *rsyncFleet) copyTo(ctx context.Context, machine int) (c cost, _ error) 
 		return err
 	})
 	// With --times instead of --checksum, rsync would link no file that a build has rewritten.
-	cmd := commandOn(ctx, sender, "rsync", "-rlpz", "--checksum", "--link-dest=../"+f.release(1),
+	cmd := rig.CommandOn(ctx, sender, "rsync", "-rlpz", "--checksum", "--link-dest=../"+f.release(1),
 		f.src.dir()+"/", fmt.Sprintf("rsync://%s/app/%s/", listener.Addr(), f.release(0)))
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH")}
-	_, err = output(cmd)
+	_, err = rig.Output(cmd)
 	if err = errors.Join(err, listener.Close(), daemon.Wait()); err != nil {
 		return c, fmt.Errorf("rsync to %s: %w", receiver.Name, err)
 	}
@@ -127,7 +128,7 @@ func serveRsync(ctx context.Context, h lab.Host, listener *net.TCPListener, home
 	if err = errors.Join(err, conn.Close()); err != nil {
 		return cost{}, err
 	}
-	cmd := commandOn(ctx, h, "rsync", "--daemon", "--config", filepath.Join(home, "rsyncd.conf"))
+	cmd := rig.CommandOn(ctx, h, "rsync", "--daemon", "--config", filepath.Join(home, "rsyncd.conf"))
 	cmd.Stdin = socket
 	if err := errors.Join(cmd.Run(), socket.Close()); err != nil {
 		return cost{}, fmt.Errorf("daemon: %w", err)

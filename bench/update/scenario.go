@@ -5,6 +5,7 @@
 package update
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -80,7 +82,7 @@ With these, --push or --rate, rsync -z --link-dest copies from one host to all m
 	return s
 }
 
-func (c *config) check() (err error) {
+func (c *config) check() error {
 	for name := range strings.SplitSeq(c.shapes, ",") {
 		if (name == "node" || name == "node-copied") && c.nodeApp == "" {
 			return starling.Invalidf("node-app", "the shape %s needs it", name)
@@ -92,18 +94,15 @@ func (c *config) check() (err error) {
 			return starling.Invalidf("shapes", "%.40q is not one of %v", name, slices.Sorted(maps.Keys(c.allShapes())))
 		}
 	}
-	for name, n := range map[string]int{"rounds": c.rounds, "machines": c.machines, "percent": c.percent} {
-		if n < 1 || n > 100 {
-			return starling.Invalidf(name, "%d is not between 1 and 100", n)
-		}
-	}
 	if c.rateMbit < 0 {
 		return starling.Invalidf("rate", "must not be negative")
 	}
-	if c.bin, err = filepath.Abs(c.bin); err == nil {
-		c.dir, err = filepath.Abs(c.dir)
-	}
-	return err
+	return cmp.Or(
+		trial.Between("rounds", c.rounds, 1, 100),
+		trial.Between("machines", c.machines, 1, 100),
+		trial.Between("percent", c.percent, 1, 100),
+		rig.MakeAbsolute(&c.bin, &c.dir),
+	)
 }
 
 func (c *config) measure(ctx context.Context, name string, out costs, tell trial.Progress) (err error) {
@@ -118,7 +117,7 @@ func (c *config) measure(ctx context.Context, name string, out costs, tell trial
 		return err
 	}
 	tell.Tell("deploying "+name, 0, 0, "")
-	if err := c.measureStarling(ctx, src, filepath.Join(dir, "world"), out); err != nil || !c.rsync {
+	if err := c.measureStarling(ctx, src, dir, out); err != nil || !c.rsync {
 		return err
 	}
 	tell.Tell("copying "+name+" with rsync", 0, 0, "")

@@ -8,11 +8,11 @@ import (
 	"math"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
 
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/trial"
 )
 
@@ -126,7 +126,7 @@ func (s *source) edit(ctx context.Context, script string) error {
 // commit gives each commit a later time than the last, so that the times of all files change, as they do in practice.
 func (s *source) commit(ctx context.Context) (sha string, err error) {
 	sha, _, err = shell(ctx, s.dir(), `git add -f .; GIT_COMMITTER_DATE="$((1700000000 + $1)) +0000" git commit -qm next; git rev-parse HEAD; sync -f .`, strconv.Itoa(s.version))
-	return strings.TrimSpace(sha), err
+	return sha, err
 }
 
 // compare fails if a directory's files differ from the release's.
@@ -139,22 +139,10 @@ func (s *source) compare(ctx context.Context, dir string) error {
 }
 
 func shell(ctx context.Context, dir, script string, args ...string) (string, *os.ProcessState, error) {
-	cmd := exec.CommandContext(ctx, "sh", append([]string{"-ec", script, "sh"}, args...)...)
-	cmd.Dir = dir
-	out, err := output(cmd)
+	cmd := rig.Script(ctx, dir, script, args...)
+	out, err := rig.Output(cmd)
 	if err != nil {
 		return "", nil, fmt.Errorf("%.80s: %w", strings.TrimSpace(script), err)
 	}
 	return out, cmd.ProcessState, nil
-}
-
-// output runs a command, and includes its standard error in a failure.
-func output(cmd *exec.Cmd) (string, error) {
-	var stderr strings.Builder
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return "", fmt.Errorf("%w: %.1000s", err, &stderr)
-	}
-	return string(out), nil
 }

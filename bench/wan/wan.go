@@ -1,6 +1,7 @@
 package wan
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,11 +36,17 @@ type WANConfig struct {
 // Check validates the configuration.
 func (c *WANConfig) Check() error {
 	const maxMbit = 10_000
+	err := cmp.Or(
+		trial.Between("--regions", c.Regions, 2, 10),
+		trial.Between("--caches", c.Caches, 1, 10),
+		trial.Between("--rtt", c.RTT, 2*time.Millisecond, time.Second),
+		trial.Between("--queue", c.Queue, 2*time.Millisecond, time.Second),
+		trial.Between("--rate", c.RateMbit, 1, maxMbit),
+		trial.Between("--uplink", c.UplinkMbit, 0, maxMbit),
+	)
 	switch {
-	case c.Regions < 2 || c.Regions > 10:
-		return starling.Invalidf("--regions", "%d is not between 2 and 10", c.Regions)
-	case c.Caches < 1 || c.Caches > 10:
-		return starling.Invalidf("--caches", "%d is not between 1 and 10", c.Caches)
+	case err != nil:
+		return err
 	case c.Bytes < 1e6 || c.Bytes > 16e9:
 		return starling.Invalidf("--bytes", "%d is not between 1MB and 16GB", c.Bytes)
 	case c.UrgentBytes < 0 || c.UrgentBytes > c.Bytes/20:
@@ -48,22 +55,14 @@ func (c *WANConfig) Check() error {
 		return starling.Invalidf("--urgent", "needs the machines that --caches-only throttles")
 	case c.Update && (!c.Build || c.CachesOnly):
 		return starling.Invalidf("--update", "needs --build, and the machines that --caches-only throttles")
-	case c.RTT < 2*time.Millisecond || c.RTT > time.Second:
-		return starling.Invalidf("--rtt", "%s is not between 2ms and 1s", c.RTT)
-	case c.Queue < 2*time.Millisecond || c.Queue > time.Second:
-		return starling.Invalidf("--queue", "%s is not between 2ms and 1s", c.Queue)
 	case c.Cut < 0:
 		return starling.Invalidf("--cut", "%s is negative", c.Cut)
 	case c.Loss < 0 || c.Loss > 0.1:
 		return starling.Invalidf("--loss", "%g%% is not between 0%% and 10%%", 100*c.Loss)
-	case c.RateMbit < 1 || c.RateMbit > maxMbit:
-		return starling.Invalidf("--rate", "%d is not between 1 and %d", c.RateMbit, maxMbit)
-	case c.UplinkMbit < 0 || c.UplinkMbit > maxMbit:
-		return starling.Invalidf("--uplink", "%d is not between 0 and %d", c.UplinkMbit, maxMbit)
 	case c.SlowMbit < 0 || c.SlowMbit > c.RateMbit:
 		return starling.Invalidf("--slow-path", "%d is not between 0 and --rate", c.SlowMbit)
 	}
-	return nil
+	return rig.MakeAbsolute(&c.Bin, &c.Dir)
 }
 
 func (c *WANConfig) link(from, to int) lab.Link {
@@ -78,16 +77,13 @@ func (c *WANConfig) link(from, to int) lab.Link {
 type wanRun struct {
 	*WANConfig
 	net    *lab.WAN
-	world  *devcluster.World
+	world  *rig.Cluster
 	api    *client.Client // of the home
-	caches [][]cacheGauge // by region
+	caches [][]string     // by region, the URLs of their metrics
 }
 
 // Run runs the benchmark. The process must have been isolated by lab.Isolate.
 func (c *WANConfig) Run(ctx context.Context) (res *WANResult, err error) {
-	if err := c.Check(); err != nil {
-		return nil, err
-	}
 	r := &wanRun{WANConfig: c}
 	r.net, err = lab.NewWAN(lab.WANConfig{
 		Hosts: c.Regions, Link: c.link, UplinkMbit: map[int]float64{0: float64(c.UplinkMbit)}, Queue: c.Queue, Seed: c.Seed,
@@ -96,15 +92,11 @@ func (c *WANConfig) Run(ctx context.Context) (res *WANResult, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, r.net.Close()) }()
-	dir, err := os.MkdirTemp(c.Dir, "starling-bench-")
-	if err != nil {
+	if r.world, err = r.plan().New(); err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	if r.world, err = r.newWorld(dir); err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, r.world.Close(), r.copyLogs()) }()
+	r.world.OnClose(r.copyLogs)
+	defer func() { err = errors.Join(err, r.world.Close()) }()
 	if err := r.start(); err != nil {
 		return nil, err
 	}
@@ -119,28 +111,18 @@ func (c *WANConfig) Run(ctx context.Context) (res *WANResult, err error) {
 	if err != nil {
 		return nil, err
 	}
-	r.api = clients[regionName(0)]
+	r.api = clients[rig.RegionName(0)]
 	return res, r.measure(ctx, res)
 }
 
-// regionName is the name that package devcluster gives a region; 0 is the home.
-func regionName(i int) string { return fmt.Sprintf("r%d", i+1) }
-
-// newWorld puts all processes of a region on that region's host.
-func (r *wanRun) newWorld(dir string) (*devcluster.World, error) {
-	bin, errBin := filepath.Abs(r.Bin)
-	dir, errDir := filepath.Abs(dir)
-	if err := errors.Join(errBin, errDir); err != nil {
-		return nil, err
-	}
+// plan puts all processes of a region on that region's host.
+func (r *wanRun) plan() rig.Plan {
 	size := devcluster.Size{Regions: r.Regions, Servers: 1, Caches: r.Caches, Workers: 1, Machines: r.Regions}
-	var services, machines []devcluster.Host
+	var services []lab.Host
 	for _, h := range r.net.Hosts() {
-		host := devcluster.Host{IP: h.IP, Prefix: h.Prefix(), Dial: h.Dial}
-		services = append(services, slices.Repeat([]devcluster.Host{host}, size.Servers+size.Caches+size.Workers)...)
-		machines = append(machines, host)
+		services = append(services, slices.Repeat([]lab.Host{h}, size.Servers+size.Caches+size.Workers)...)
 	}
-	return devcluster.New(bin, dir, size, append(services, machines...)...)
+	return rig.Plan{Bin: r.Bin, Dir: r.Dir, Size: size, Hosts: append(services, r.net.Hosts()...)}
 }
 
 func (r *wanRun) start() error {
@@ -149,11 +131,11 @@ func (r *wanRun) start() error {
 			r.world.Forget(p)
 		}
 	}
-	r.caches = make([][]cacheGauge, r.Regions)
+	r.caches = make([][]string, r.Regions)
 	for i, p := range r.world.WithRole(starling.RoleCache) {
 		region, addr := i/r.Caches, fmt.Sprintf("127.0.0.1:%d", 9000+i)
 		p.ExtraConfig = fmt.Sprintf("metrics {\n  listen = %q\n}\n", addr)
-		r.caches[region] = append(r.caches[region], newCacheGauge(r.net.Hosts()[region], addr))
+		r.caches[region] = append(r.caches[region], "http://"+addr+"/metrics")
 	}
 	if r.CachesOnly {
 		for _, p := range r.world.WithRole(starling.RoleMachine) {
@@ -163,7 +145,7 @@ func (r *wanRun) start() error {
 	if err := r.world.Configure(); err != nil {
 		return err
 	}
-	return r.world.Start()
+	return r.world.World.Start() // Cluster.Start would wait for the leaders
 }
 
 func (r *wanRun) measure(ctx context.Context, res *WANResult) error {
@@ -215,7 +197,6 @@ func (r *wanRun) copyLogs() error {
 
 func Scenario(env rig.Env) *trial.Scenario {
 	c := WANConfig{Self: env.Self}
-	var loss string
 	s := trial.New("wan", "One deployment to distant regions, beside one TCP stream with BBR")
 	s.About = `Runs real processes, one network namespace per region, joined by emulated links with delay, loss,
 a rate and a drop-tail queue. The first region is the home. Sustained rates cover 20% to 90% of a
@@ -227,7 +208,7 @@ Needs root, iproute2 and /dev/net/tun; --build also needs git and bubblewrap.`
 	p.IntVar(&c.Regions, "regions", 2, "regions, each with one server and one machine")
 	p.IntVar(&c.Caches, "caches", 1, "caches in each region")
 	p.DurationVar(&c.RTT, "rtt", 160*time.Millisecond, "round-trip `time` between any two regions")
-	p.StringVar(&loss, "loss", "0.1%", "`share` of packets lost at random, in each direction")
+	trial.PercentVar(p, &c.Loss, "loss", 0.001, "`share` of packets lost at random, in each direction")
 	p.IntVar(&c.RateMbit, "rate", 300, "`Mbit/s` between any two regions, in each direction")
 	p.DurationVar(&c.Queue, "queue", 50*time.Millisecond, "the longest `time` that a packet waits for a link")
 	p.IntVar(&c.UplinkMbit, "uplink", 0, "`Mbit/s` that the home can send to all regions together; 0: no limit")
@@ -260,21 +241,8 @@ Needs root, iproute2 and /dev/net/tun; --build also needs git and bubblewrap.`
 		{Name: "update.healthy_s", Unit: "s", Better: trial.Lower, Help: "the same for the changed line"},
 		{Name: "urgent.ratio", Unit: "× alone", Better: trial.Lower, Help: "median time of an urgent deployment beside the transfer"},
 	}
-	s.Check = func() (err error) {
-		if c.Loss, err = starling.ParsePercent(loss); err != nil {
-			return starling.Invalidf("--loss", "%s", err)
-		}
-		return c.Check()
-	}
-	s.Run = func(ctx context.Context, tell trial.Progress) (*trial.Outcome, error) {
-		c.Tell = tell
-		res, err := c.Run(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return &trial.Outcome{Result: res, Pictures: trial.Pictures{Curves: []trial.Curves{
-			{Title: "stored by each region's caches", X: "s", Y: "MB", Lines: res.lines},
-		}}}, nil
-	}
+	trial.Bind(s, &c, &c.Tell, func(res *WANResult) trial.Pictures {
+		return trial.Pictures{Curves: []trial.Curves{{Title: "stored by each region's caches", X: "s", Y: "MB", Lines: res.lines}}}
+	})
 	return s
 }

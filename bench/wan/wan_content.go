@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
@@ -32,33 +31,16 @@ cd out; %s | head -c %d >data
 git -c user.name=Bench -c user.email=bench@starling.example commit -qm release; git rev-parse HEAD`
 )
 
-// runScript runs a shell script in a directory and returns its output.
-func runScript(ctx context.Context, dir, script string, args ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, "sh", append([]string{"-ec", script, "sh"}, args...)...)
-	cmd.Dir = dir
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		return "", fmt.Errorf("%w: %.2000s", err, out)
-	}
-	return strings.TrimSpace(string(out)), nil
-}
-
-func (r *wanRun) apply(ctx context.Context, app starling.App) error {
-	app.SetDefaults()
-	_, err := r.api.ApplyApp(ctx, app, nil)
-	return err
-}
-
 // preparePush stores random bytes in the home.
 func (r *wanRun) preparePush(ctx context.Context) (starling.Submission, error) {
 	a, err := rig.PushRandom(ctx, r.api, r.world.Dir, r.Bytes, r.Seed, artifact.Packing{}, func(name string) error {
-		_, err := runScript(ctx, filepath.Dir(name), listChecksums+" >CHECKSUMS")
+		_, err := rig.Output(rig.Script(ctx, filepath.Dir(name), listChecksums+" >CHECKSUMS"))
 		return err
 	})
 	if err != nil {
 		return starling.Submission{}, fmt.Errorf("push the artifact: %w", err)
 	}
-	return starling.Submission{App: bulkApp, Artifact: a.Digest}, r.apply(ctx, starling.App{Name: bulkApp})
+	return starling.Submission{App: bulkApp, Artifact: a.Digest}, rig.ApplyApp(ctx, r.api, starling.App{Name: bulkApp})
 }
 
 // prepareCommit makes a commit whose build yields an HTTP server, installed programs up to a quarter of the size,
@@ -82,7 +64,7 @@ func (r *wanRun) prepareCommit(ctx context.Context) (starling.Submission, error)
 		os.WriteFile(filepath.Join(repo, "server"), server, 0o755)); err != nil {
 		return s, err
 	}
-	s.SHA, err = runScript(ctx, repo, "git init -q --initial-branch=main; git config core.compression 0; "+commitVersion, "1")
+	s.SHA, err = rig.Output(rig.Script(ctx, repo, "git init -q --initial-branch=main; git config core.compression 0; "+commitVersion, "1"))
 	if err != nil {
 		return s, fmt.Errorf("make the commit: %w", err)
 	}
@@ -91,7 +73,7 @@ func (r *wanRun) prepareCommit(ctx context.Context) (starling.Submission, error)
 		random = repeatableRandom
 	}
 	script := fmt.Sprintf(wanBuildScript, random, r.Bytes-serverBytes-programBytes)
-	return s, r.apply(ctx, starling.App{
+	return s, rig.ApplyApp(ctx, r.api, starling.App{
 		Name: bulkApp, Source: starling.SourceSpec{Git: repo},
 		Build: &starling.BuildSpec{Command: []string{"sh", "-ec", script}, Output: "out"},
 		Deploy: starling.DeploySpec{
@@ -105,7 +87,7 @@ func (r *wanRun) prepareCommit(ctx context.Context) (starling.Submission, error)
 
 // measureUpdate deploys a commit that changes one line of the release.
 func (r *wanRun) measureUpdate(ctx context.Context) (*WANUpdate, error) {
-	sha, err := runScript(ctx, filepath.Join(r.world.Dir, "repo"), commitVersion, "2")
+	sha, err := rig.Output(rig.Script(ctx, filepath.Join(r.world.Dir, "repo"), commitVersion, "2"))
 	if err != nil {
 		return nil, fmt.Errorf("change a line: %w", err)
 	}
@@ -162,8 +144,8 @@ func installedPrograms(maxBytes int64) (names []byte, total int64, err error) {
 func (r *wanRun) verify(ctx context.Context) error {
 	for i, p := range r.world.WithRole(starling.RoleMachine) {
 		r.Tell.Tell("verifying files", float64(i), float64(r.Regions), "machines")
-		release := filepath.Join(filepath.Dir(p.Config), "data", "machine", "apps", bulkApp, "current")
-		if _, err := runScript(ctx, release, listChecksums+" | diff CHECKSUMS -"); err != nil {
+		release := filepath.Join(p.AppDir(bulkApp), "current")
+		if _, err := rig.Output(rig.Script(ctx, release, listChecksums+" | diff CHECKSUMS - >&2")); err != nil {
 			return fmt.Errorf("verify the files of %s: %w", p.Name, err)
 		}
 	}

@@ -101,7 +101,7 @@ func (t *wanTransfer) summarize(res *WANResult) (err error) {
 	for i := 1; i < t.Regions; i++ {
 		stored := t.stored[i]
 		if stored.growth() <= 0 {
-			return fmt.Errorf("the caches of %s report no new bytes", regionName(i))
+			return fmt.Errorf("the caches of %s report no new bytes", rig.RegionName(i))
 		}
 		region := t.region(i, built, float64(res.StoredBytes))
 		res.Regions = append(res.Regions, region)
@@ -141,7 +141,7 @@ func (t *wanTransfer) region(i int, built time.Time, copyBytes float64) WANRegio
 	}
 	in, placedS, bytes := t.inbound(i), t.stored[i].reached(1), float64(t.Bytes)
 	return WANRegion{
-		Name:       regionName(i),
+		Name:       rig.RegionName(i),
 		Goodput:    Goodput{t.stored[i].sustainedMbit(bytes), bytes / rig.BytesPerMbit / (placedS - uploadS)},
 		WireMbit:   t.wire[i].sustainedMbit(t.wire[i].growth()),
 		PlacedS:    placedS - built.Sub(t.began).Seconds(),

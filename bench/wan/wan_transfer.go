@@ -1,13 +1,11 @@
 package wan
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -112,10 +110,10 @@ func (r *wanRun) checkSucceeded(d *starling.Deployment) error {
 func (t *wanTransfer) sample(ctx context.Context) error {
 	for region := 1; region < t.Regions; region++ {
 		var stored float64
-		for _, c := range t.caches[region] {
-			n, err := c.storedBytes(ctx)
+		for _, url := range t.caches[region] {
+			n, err := storedBytes(ctx, t.net.Hosts()[region], url)
 			if err != nil {
-				return fmt.Errorf("metrics of a cache in %s: %w", regionName(region), err)
+				return fmt.Errorf("metrics of a cache in %s: %w", rig.RegionName(region), err)
 			}
 			stored += n
 		}
@@ -165,32 +163,11 @@ func (t *wanTransfer) cut(ctx context.Context) error {
 	return retry.Sleep(ctx, t.Cut)
 }
 
-// cacheGauge reads a cache's metrics.
-type cacheGauge struct {
-	client *http.Client
-	url    string
-}
-
-func newCacheGauge(h lab.Host, addr string) cacheGauge {
-	return cacheGauge{&http.Client{Transport: &http.Transport{DialContext: h.Dial, DisableCompression: true}}, "http://" + addr + "/metrics"}
-}
-
-func (c cacheGauge) storedBytes(ctx context.Context) (sum float64, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, c.url, nil)
-	if err != nil {
-		return 0, err
-	}
-	resp, err := c.client.Do(req)
-	if err != nil {
-		return 0, err
-	}
-	defer func() { err = errors.Join(err, resp.Body.Close()) }()
-	if resp.StatusCode != http.StatusOK {
-		return 0, errors.New(resp.Status)
-	}
-	lines := bufio.NewScanner(resp.Body)
-	for lines.Scan() {
-		series, value, _ := strings.Cut(lines.Text(), " ")
+// storedBytes reads a cache's metrics.
+func storedBytes(ctx context.Context, h lab.Host, url string) (sum float64, err error) {
+	metrics, err := rig.Get(ctx, h, url)
+	for line := range strings.SplitSeq(string(metrics), "\n") {
+		series, value, _ := strings.Cut(line, " ")
 		if strings.HasPrefix(series, "starling_cache_bytes{") && !strings.Contains(series, `state="free"`) {
 			n, err := strconv.ParseFloat(value, 64)
 			if err != nil {
@@ -199,7 +176,7 @@ func (c cacheGauge) storedBytes(ctx context.Context) (sum float64, err error) {
 			sum += n
 		}
 	}
-	return sum, lines.Err()
+	return sum, err
 }
 
 // maxTCPSeconds bounds the reference stream to the bytes that the link carries in this time.
@@ -292,7 +269,7 @@ type urgentRun struct {
 
 // prepareUrgent pushes the artifacts and measures on idle links, after one deployment that opens the connections.
 func (r *wanRun) prepareUrgent(ctx context.Context) (*urgentRun, error) {
-	if err := r.apply(ctx, starling.App{Name: urgentApp}); err != nil {
+	if err := rig.ApplyApp(ctx, r.api, starling.App{Name: urgentApp}); err != nil {
 		return nil, err
 	}
 	u := &urgentRun{}
@@ -317,14 +294,11 @@ func (r *wanRun) prepareUrgent(ctx context.Context) (*urgentRun, error) {
 }
 
 func (r *wanRun) deployUrgent(ctx context.Context, u *urgentRun) (seconds float64, err error) {
-	d, err := r.api.Submit(ctx, starling.Submission{App: urgentApp, Artifact: u.artifacts[0], Priority: starling.MaxPriority})
+	d, err := rig.Deploy(ctx, r.api, starling.Submission{App: urgentApp, Artifact: u.artifacts[0], Priority: starling.MaxPriority}, distribute.PollEvery)
 	if err != nil {
 		return 0, err
 	}
 	u.artifacts = u.artifacts[1:]
-	if d, err = r.api.Wait(ctx, d.ID, distribute.PollEvery, nil); err != nil {
-		return 0, err
-	}
 	return d.EndedAt.Sub(d.CreatedAt).Round(time.Millisecond).Seconds(), r.checkSucceeded(d)
 }
 

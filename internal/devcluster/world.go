@@ -96,9 +96,17 @@ func (p *Proc) Client(others ...*Proc) (*client.Client, error) {
 	return client.New(cfg)
 }
 
-// procs is how many processes that is.
-func (s Size) procs() int {
-	return s.Regions*(s.Servers+s.Caches+s.Workers) + s.Machines
+// DataDir returns the agent's data directory.
+func (p *Proc) DataDir() string { return filepath.Join(filepath.Dir(p.Config), "data") }
+
+// AppDir returns an app's directory on a machine, or that of all apps for an empty name.
+func (p *Proc) AppDir(app string) string { return filepath.Join(p.DataDir(), "machine", "apps", app) }
+
+// Roles returns the role of each process, in the order of World.Procs.
+func (s Size) Roles() []starling.Role {
+	times := func(n int, r starling.Role) []starling.Role { return slices.Repeat([]starling.Role{r}, max(n, 0)) }
+	region := slices.Concat(times(s.Servers, starling.RoleServer), times(s.Caches, starling.RoleCache), times(s.Workers, starling.RoleWorker))
+	return append(slices.Repeat(region, max(s.Regions, 0)), times(s.Machines, starling.RoleMachine)...)
 }
 
 // Host is where a process runs, with all its ports free: entered by putting Prefix
@@ -135,8 +143,8 @@ func New(bin, dir string, size Size, hosts ...Host) (*World, error) {
 	if err := size.Check(); err != nil {
 		return nil, err
 	}
-	if len(hosts) > 0 && len(hosts) != size.procs() {
-		return nil, fmt.Errorf("%d hosts for %d processes", len(hosts), size.procs())
+	if len(hosts) > 0 && len(hosts) != len(size.Roles()) {
+		return nil, fmt.Errorf("%d hosts for %d processes", len(hosts), len(size.Roles()))
 	}
 	w := &World{Dir: dir, bin: bin, size: size, keys: map[string]string{}, spawn: make(chan func())}
 	for r := range size.Regions {

@@ -16,6 +16,7 @@ import (
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/bench/load/outage"
 	"github.com/starlingdeploy/starling/bench/load/testapp"
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/config/appfile"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -68,7 +69,7 @@ func (r *run) createApp(ctx context.Context, index int) error {
 		limit = func(machines int) int { return max(1, allowed.Machines, int(allowed.Share*float64(machines))) }
 	}
 	machines := place(index, r.machines[:r.Machines], r.machines[r.Machines:])
-	a := &app{name: name, api: r.clients[machines[0].Region], dir: filepath.Join(dir, "release"), program: deploy.Run[0], judge: outage.New(name, limit)}
+	a := &app{name: name, api: r.world.APIs[machines[0].Region], dir: filepath.Join(dir, "release"), program: deploy.Run[0], judge: outage.New(name, limit)}
 	r.apps = append(r.apps, a)
 	var names []string
 	for _, m := range machines {
@@ -146,14 +147,9 @@ func (a *app) push(ctx context.Context, release testapp.Release) (digest starlin
 		return digest, err
 	}
 	a.newest.Store(int64(release.Version))
-	manifest, err := artifact.Pack(ctx, root, func(p artifact.Piece) error { return a.api.PutChunk(ctx, p.Digest, p.Data) })
+	record, err := rig.PushFolder(ctx, a.api, a.name, a.dir, artifact.Packing{})
 	if err != nil {
 		return digest, err
 	}
-	encoded, err := manifest.Encode()
-	if err != nil {
-		return digest, err
-	}
-	_, err = a.api.RegisterArtifact(ctx, a.name, encoded)
-	return starling.DigestOf(encoded), err
+	return record.Digest, nil
 }

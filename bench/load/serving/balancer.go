@@ -15,6 +15,7 @@ import (
 
 	"github.com/starlingdeploy/starling/bench/load/outage"
 	"github.com/starlingdeploy/starling/bench/load/testapp"
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -66,7 +67,7 @@ func (b *balancer) run(ctx context.Context) error {
 		return err
 	}
 	b.add(time.Now(), list.List)
-	return during(ctx, b.visit, func(ctx context.Context) error { return b.follow(ctx, list.Index) })
+	return rig.During(ctx, b.visit, func(ctx context.Context) error { return b.follow(ctx, list.Index) })
 }
 
 func (b *balancer) follow(ctx context.Context, index uint64) error {

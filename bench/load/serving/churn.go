@@ -12,7 +12,6 @@ import (
 	"github.com/starlingdeploy/starling/bench/load/outage"
 	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/internal/devcluster"
-	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 type change string
@@ -99,7 +98,7 @@ func (r *run) drain(ctx context.Context, m *machine, lasts time.Duration) error 
 	set := func(drained bool) error {
 		m.report(func(j *outage.Judge, now time.Time) { j.Drain(now, m.Name, drained) })
 		_, err := await(ctx, r.Timeout, func() (bool, error) {
-			_, err := r.clients[m.Region].DrainNode(ctx, m.Name, !drained)
+			_, err := r.world.APIs[m.Region].DrainNode(ctx, m.Name, !drained)
 			return true, err
 		})
 		return err
@@ -131,16 +130,12 @@ func (r *run) crashProcesses(ctx context.Context) error {
 	return nil
 }
 
-func (r *run) serversOf(region string) []*devcluster.Proc {
-	return slices.DeleteFunc(r.world.WithRole(starling.RoleServer), func(p *devcluster.Proc) bool { return p.Region != region })
-}
-
 // killLeaders kills a region's leader now and then, and starts it again after a reboot's time. That explains no failed request.
 func (r *run) killLeaders(ctx context.Context) error {
 	random := r.random(streamElections)
 	for r.ElectionInterval > 0 && retry.Sleep(ctx, r.ElectionInterval/2+upTo(random, r.ElectionInterval)) == nil {
 		var leader *devcluster.Proc
-		api := r.clients[r.machines[random.IntN(len(r.machines))].Region]
+		api := r.world.APIs[r.machines[random.IntN(len(r.machines))].Region]
 		if found, err := await(ctx, r.Timeout, func() (bool, error) {
 			status, err := api.Leader(ctx)
 			leader = r.world.Named(status.Name)

@@ -16,11 +16,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/starlingdeploy/starling/bench/load/outage"
-	"github.com/starlingdeploy/starling/bench/rig/lab"
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/trial"
-	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/base/retry"
-	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -54,10 +52,9 @@ func (c *Config) Joiners() int {
 
 type run struct {
 	Config
-	world    *devcluster.World
+	world    *rig.Cluster
 	tell     trial.Progress
-	clients  map[string]*client.Client // by region
-	machines []*machine                // the joiners are last
+	machines []*machine // the joiners are last
 	apps     []*app
 	planned  atomic.Int64 // deployments of the steps that have begun
 
@@ -73,11 +70,11 @@ func (r *run) record(change func(*result)) {
 	change(&r.result)
 }
 
-// Run starts w and measures it. Each process needs its own PID namespace, and a host under its name. The caller closes w.
-func Run(ctx context.Context, cfg Config, w *devcluster.World, hosts map[string]lab.Host, tell trial.Progress) (*trial.Outcome, error) {
+// Run starts w and measures it. Each process needs its own PID namespace and host. The caller closes w.
+func Run(ctx context.Context, cfg Config, w *rig.Cluster, tell trial.Progress) (*trial.Outcome, error) {
 	r := &run{Config: cfg, world: w, tell: tell, result: result{Truth: "visitors", Seed: cfg.Seed, Faults: map[change]int{}, Outcomes: map[starling.Phase]int{}}}
 	for _, p := range w.WithRole(starling.RoleMachine) {
-		r.machines = append(r.machines, &machine{Proc: p, host: hosts[p.Name], apps: map[string]*app{}})
+		r.machines = append(r.machines, &machine{Proc: p, host: w.Host(p), apps: map[string]*app{}})
 	}
 	if err := r.startCluster(ctx); err != nil {
 		return nil, err
@@ -91,7 +88,7 @@ func Run(ctx context.Context, cfg Config, w *devcluster.World, hosts map[string]
 	for _, m := range r.machines[:r.Machines] {
 		m.join()
 	}
-	if err := during(ctx, r.measure, each(r.machines, (*machine).observe)); err != nil {
+	if err := rig.During(ctx, r.measure, rig.Each(r.machines, (*machine).observe)); err != nil {
 		return nil, err
 	}
 	for _, a := range r.apps {
@@ -107,13 +104,10 @@ func (r *run) startCluster(ctx context.Context) (err error) {
 	all := r.world.Procs
 	r.world.Procs = all[:len(all)-r.Joiners()]
 	defer func() { r.world.Procs = all }()
-	if err := r.world.Start(); err != nil {
-		return err
-	}
-	r.clients, err = r.world.Ready(ctx)
-	for region := range r.clients {
-		if servers := r.serversOf(region); err == nil {
-			r.clients[region], err = servers[0].Client(servers[1:]...)
+	err = r.world.Start(ctx)
+	for region := range r.world.APIs {
+		if servers := r.world.In(region, starling.RoleServer); err == nil {
+			r.world.APIs[region], err = servers[0].Client(servers[1:]...)
 		}
 	}
 	return err
@@ -137,41 +131,9 @@ func (r *run) measure(ctx context.Context) error {
 	}
 	r.tell.Tell("deploying", 0, float64(r.Deployments), "deployments")
 	start := time.Now()
-	err := during(ctx, each(operators, (*operator).work), each(balancers, (*balancer).run), r.churn, r.crashProcesses, r.killLeaders)
+	err := rig.During(ctx, rig.Each(operators, (*operator).work), rig.Each(balancers, (*balancer).run), r.churn, r.crashProcesses, r.killLeaders)
 	r.result.WallS = time.Since(start).Round(time.Second).Seconds()
 	return err
-}
-
-type task func(context.Context) error
-
-// each returns a task that calls f for all items concurrently.
-func each[T any](items []T, f func(T, context.Context) error) task {
-	return func(ctx context.Context) error {
-		g, ctx := errgroup.WithContext(ctx)
-		for _, item := range items {
-			g.Go(func() error { return f(item, ctx) })
-		}
-		return g.Wait()
-	}
-}
-
-// during runs the background tasks until main returns. Any error before that ends all of them.
-func during(ctx context.Context, main task, background ...task) error {
-	g, ctx := errgroup.WithContext(ctx)
-	running, stop := context.WithCancel(ctx)
-	for _, t := range background {
-		g.Go(func() error {
-			if err := t(running); running.Err() == nil {
-				return err
-			}
-			return nil
-		})
-	}
-	g.Go(func() error {
-		defer stop()
-		return main(ctx)
-	})
-	return g.Wait()
 }
 
 // await polls until done returns true or an error, or the timeout passes. It tolerates an unavailable server until then.

@@ -4,14 +4,12 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"os/exec"
 	"path/filepath"
 	"time"
 
 	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/sim/fleetmodel"
 	"github.com/starlingdeploy/starling/bench/trial"
-	"github.com/starlingdeploy/starling/client"
 	"github.com/starlingdeploy/starling/internal/devcluster"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -28,17 +26,16 @@ type spent struct{ total, worker, machineCPU float64 }
 func measureCosts(ctx context.Context, env rig.Env, tell trial.Progress) (costs fleetmodel.Costs, err error) {
 	large := rig.Content{Size: measuredBytes, Files: 30}
 	size := devcluster.Size{Regions: 1, Servers: 1, Caches: 1, Workers: 1, Machines: measuredMachines}
-	err = rig.InWorld(ctx, env.Bin, env.Temp, size, tell, func(w *devcluster.World, api *client.Client) error {
-		repo := filepath.Join(filepath.Dir(filepath.Dir(w.Procs[0].Config)), "repository")
-		create := `git init -qb main "$1" && git -C "$1" -c user.name=Bench -c user.email=bench@starling.example -c commit.gpgsign=false commit -q --allow-empty -m empty`
-		if out, err := exec.CommandContext(ctx, "sh", "-c", create, "sh", repo).CombinedOutput(); err != nil {
-			return fmt.Errorf("create a repository: %w: %s", err, out)
+	err = rig.Plan{Bin: env.Bin, Dir: env.Temp, Size: size, Tell: tell}.Run(ctx, func(w *rig.Cluster) error {
+		repo := &rig.Repository{Dir: filepath.Join(w.Dir, "repository")}
+		if _, _, err := repo.Commit(ctx, nil); err != nil {
+			return err
 		}
 		var steps [4]spent // the first warms up
 		for i, content := range [len(steps)]rig.Content{{}, {}, large, large} {
 			tell.Tell("measuring this computer", float64(i), float64(len(steps)), "deployments")
 			script := fmt.Sprintf("mkdir out; echo %d >out/version; %s", i, content.Script("out", "costs"))
-			if steps[i], err = deploy(ctx, w, api, repo, script); err != nil {
+			if steps[i], err = deploy(ctx, w, repo.Dir, script); err != nil {
 				return err
 			}
 		}
@@ -55,12 +52,12 @@ func measureCosts(ctx context.Context, env rig.Env, tell trial.Progress) (costs 
 	return costs, err
 }
 
-func deploy(ctx context.Context, w *devcluster.World, api *client.Client, repo, script string) (none spent, _ error) {
+func deploy(ctx context.Context, w *rig.Cluster, repo, script string) (none spent, _ error) {
 	app := starling.App{
 		Name: "costs", Source: starling.SourceSpec{Git: repo}, Build: &starling.BuildSpec{Command: []string{"sh", "-ec", script}, Output: "out"},
 		Deploy: starling.DeploySpec{Keep: 1}, // which makes no spare copy
 	}
-	if _, err := api.ApplyApp(ctx, app, nil); err != nil {
+	if _, err := w.API.ApplyApp(ctx, app, nil); err != nil {
 		return none, err
 	}
 	machines := rig.PidsOf(w.WithRole(starling.RoleMachine))
@@ -68,15 +65,9 @@ func deploy(ctx context.Context, w *devcluster.World, api *client.Client, repo, 
 	if err != nil {
 		return none, err
 	}
-	d, err := api.Submit(ctx, starling.Submission{App: app.Name, Ref: "main"})
-	if err == nil {
-		d, err = api.Wait(ctx, d.ID, 100*time.Millisecond, nil)
-	}
+	d, err := rig.Deploy(ctx, w.API, starling.Submission{App: app.Name, Ref: "main"}, 100*time.Millisecond)
 	if err != nil {
 		return none, err
-	}
-	if d.Phase != starling.PhaseSucceeded {
-		return none, fmt.Errorf("the deployment is %s: %s", d.Phase, d.Reason)
 	}
 	after, err := rig.UsageOf(machines)
 	return spent{

@@ -68,11 +68,11 @@ func (d *Description) check() error {
 		}
 	}
 	return cmp.Or(d.Check(),
-		fleetmodel.Between("slots", d.Slots, 0, 100_000), fleetmodel.Between("caches", d.Caches, 0, 10_000),
-		fleetmodel.Between("cache-disk", d.CacheDisk, 1e6, 1e16), fleetmodel.Between("replicas", d.Replicas, 1, 10),
-		fleetmodel.Between("keep", d.Keep, 1, 100), fleetmodel.Between("waves", d.Waves, 1, 100),
-		fleetmodel.Between("wave-time", d.WaveTime, 0, 24*time.Hour), fleetmodel.Between("bake", d.Bake, 0, 24*time.Hour),
-		fleetmodel.Between("deadline", d.Deadline, time.Second, 24*time.Hour), fleetmodel.Between("target", 100*d.Target, 50, 100))
+		trial.Between("slots", d.Slots, 0, 100_000), trial.Between("caches", d.Caches, 0, 10_000),
+		trial.Between("cache-disk", d.CacheDisk, 1e6, 1e16), trial.Between("replicas", d.Replicas, 1, 10),
+		trial.Between("keep", d.Keep, 1, 100), trial.Between("waves", d.Waves, 1, 100),
+		trial.Between("wave-time", d.WaveTime, 0, 24*time.Hour), trial.Between("bake", d.Bake, 0, 24*time.Hour),
+		trial.Between("deadline", d.Deadline, time.Second, 24*time.Hour), trial.Between("target", 100*d.Target, 50, 100))
 }
 
 // copies returns how many caches of a region hold each chunk.

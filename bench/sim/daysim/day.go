@@ -4,8 +4,8 @@
 //
 // What decides is the product's own: raftfsm's state machine with real commands, the lease
 // queue, control.LeaderState with its boards and decisions, all on one virtual clock and one
-// seeded queue of events. Submissions, builds and links come from package fleetmodel, and
-// failures from model.go. Consensus is left out: a command is committed at once. Package
+// seeded queue of events. The leader's loops and workers come from package planemodel, submissions and links from
+// package fleetmodel, and failures from model.go. Consensus is left out: a command is committed at once. Package
 // controlsim lets it fail.
 //
 // The same configuration gives the same day.
@@ -18,6 +18,7 @@ import (
 
 	"github.com/starlingdeploy/starling/bench/sim/capacity"
 	"github.com/starlingdeploy/starling/bench/sim/fleetmodel"
+	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -38,7 +39,7 @@ const (
 // Check refuses what is out of bounds.
 func (c Config) Check() error {
 	loaded := c.Times(c.Load)
-	return cmp.Or(c.Fleet.Check(), fleetmodel.Between("workers", c.Workers, 1, MaxWorkers), fleetmodel.Between("load", c.Load, 1e-9, MaxLoad), loaded.Check())
+	return cmp.Or(c.Fleet.Check(), trial.Between("workers", c.Workers, 1, MaxWorkers), trial.Between("load", c.Load, 1e-9, MaxLoad), loaded.Check())
 }
 
 // Simplified describes the same day for package capacity.
@@ -62,7 +63,7 @@ func Run(c Config) (*Result, error) {
 func (w *world) play() (*Result, error) {
 	c, began := w.conf, time.Now()
 	end := c.Span + starling.DefaultDeadline + time.Hour
-	for step := 0; w.failed == nil; step++ {
+	for step := 0; w.Err == nil; step++ {
 		if step%256 == 0 && c.Stopped != nil {
 			if err := c.Stopped(); err != nil {
 				return nil, err
@@ -77,13 +78,13 @@ func (w *world) play() (*Result, error) {
 			break
 		}
 	}
-	if w.failed == nil && w.ended < len(w.fates) {
-		w.fail(fmt.Errorf("%d of %d deployments have not ended", len(w.fates)-w.ended, len(w.fates)))
+	if w.Err == nil && w.ended < len(w.fates) {
+		w.Fail("%d of %d deployments have not ended", len(w.fates)-w.ended, len(w.fates))
 	}
-	if w.failed != nil {
-		return nil, fmt.Errorf("a day with seed %d: %w", c.Seed, w.failed)
+	if w.Err != nil {
+		return nil, fmt.Errorf("a day with seed %d: %w", c.Seed, w.Err)
 	}
 	r := w.result()
 	r.WallS = time.Since(began).Seconds()
-	return r, w.failed
+	return r, w.Err
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/starlingdeploy/starling/bench/trial"
-	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // Fleet is a description. Flags explains the fields.
@@ -92,34 +91,20 @@ func (f Fleet) Completed() Fleet {
 	return f
 }
 
-// Between refuses a parameter that is outside of its bounds, or is not a number.
-func Between[T int | int64 | float64 | time.Duration](name string, value, least, most T) error {
-	if value >= least && value <= most {
-		return nil
-	}
-	text := func(v T) any {
-		if x, ok := any(v).(float64); ok && x == x {
-			return trial.Number(x)
-		}
-		return v
-	}
-	return starling.Invalidf(name, "%v is not between %v and %v", text(value), text(least), text(most))
-}
-
 // Check refuses a completed description that is out of bounds, or contradicts itself.
 func (f *Fleet) Check() error {
 	return cmp.Or(
-		Between("regions", f.Regions, 1, maxRegions), Between("machines", f.Machines, f.Regions, f.Regions*maxRegionMachines),
-		Between("deployments", f.Deployments, 1, MaxDeployments), Between("busiest-hour", f.BusiestHour, (f.Deployments+23)/24, f.Deployments),
-		Between("apps", f.Apps, 1, maxApps), Between("app-machines", f.AppMachines, f.Regions, f.Machines),
-		Between("span", f.Span, time.Minute, 72*time.Hour), Between("artifact", f.Artifact, 1000, maxArtifact),
-		Between("change", f.Change.Bytes, 0, f.Artifact), Between("build", f.Build, 0, 24*time.Hour),
-		Between("artifact-spread", f.ArtifactSpread, 1, 100), Between("build-spread", f.BuildSpread, 1, 100),
-		Between("rate", f.MachineMbit, 0.1, maxMbit), Between("wan-rate", f.WANMbit, 0.1, maxMbit),
-		Between("cache-rate", f.CacheMbit, 0.1, maxMbit), Between("worker-rate", f.WorkerMbit, 0.1, maxMbit),
-		Between("cores", f.Cores, 0.001, 1000), Between("cell-size", f.CellSize, 1, maxRegionMachines),
-		Between("cell-copies", f.CellCopies, 1, 100), Between("link-factor", f.LinkFactor, 1, 100), Between("overhead", f.Overhead, 0, time.Hour),
-		Between("scan-per-gb", f.ScanPerGB, 0, 1000), Between("upload-per-gb", f.UploadPerGB, 0, 1000), Between("receive-per-gb", f.ReceivePerGB, 0, 1000),
+		trial.Between("regions", f.Regions, 1, maxRegions), trial.Between("machines", f.Machines, f.Regions, f.Regions*maxRegionMachines),
+		trial.Between("deployments", f.Deployments, 1, MaxDeployments), trial.Between("busiest-hour", f.BusiestHour, (f.Deployments+23)/24, f.Deployments),
+		trial.Between("apps", f.Apps, 1, maxApps), trial.Between("app-machines", f.AppMachines, f.Regions, f.Machines),
+		trial.Between("span", f.Span, time.Minute, 72*time.Hour), trial.Between("artifact", f.Artifact, 1000, maxArtifact),
+		trial.Between("change", f.Change.Bytes, 0, f.Artifact), trial.Between("build", f.Build, 0, 24*time.Hour),
+		trial.Between("artifact-spread", f.ArtifactSpread, 1, 100), trial.Between("build-spread", f.BuildSpread, 1, 100),
+		trial.Between("rate", f.MachineMbit, 0.1, maxMbit), trial.Between("wan-rate", f.WANMbit, 0.1, maxMbit),
+		trial.Between("cache-rate", f.CacheMbit, 0.1, maxMbit), trial.Between("worker-rate", f.WorkerMbit, 0.1, maxMbit),
+		trial.Between("cores", f.Cores, 0.001, 1000), trial.Between("cell-size", f.CellSize, 1, maxRegionMachines),
+		trial.Between("cell-copies", f.CellCopies, 1, 100), trial.Between("link-factor", f.LinkFactor, 1, 100), trial.Between("overhead", f.Overhead, 0, time.Hour),
+		trial.Between("scan-per-gb", f.ScanPerGB, 0, 1000), trial.Between("upload-per-gb", f.UploadPerGB, 0, 1000), trial.Between("receive-per-gb", f.ReceivePerGB, 0, 1000),
 	)
 }
 

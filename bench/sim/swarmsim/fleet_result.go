@@ -51,7 +51,7 @@ type part struct {
 	done                     []time.Duration // sound machines' times
 	slowLast, placed         time.Duration
 	accused                  int
-	unfinished, machines     int
+	unfinished               int
 	fresh, toMachines, waste int64
 	upRate, takers           int64 // see world.bound
 	steps                    int64
@@ -60,7 +60,7 @@ type part struct {
 
 func (w *world) part() part {
 	p := part{
-		unfinished: w.left, machines: len(w.machines), placed: w.placed, fresh: w.jobs[0].fresh,
+		unfinished: w.left, placed: w.placed, fresh: w.jobs[0].fresh,
 		toMachines: w.served, waste: w.wasted, hash: w.hash,
 	}
 	p.upRate, p.takers = w.capacity()

@@ -21,9 +21,7 @@ type Result struct {
 	Bound        time.Duration
 	Last         time.Duration // when the last sound machine had the first artifact
 	Median       time.Duration // of the sound machines
-	LastAny      time.Duration // when the last machine that can finish had it
 	Unfinished   int           // machines, of those that can finish, without every artifact at the end
-	Sound        int           // machines that nothing is wrong with
 	OriginCopies float64       // bytes of all artifacts that left the caches for machines, in copies of them
 	Wasted       int64         // bytes sent and not needed: cancelled, twice, corrupt, lost
 	BetweenRacks int64         // bytes, including those between zones
@@ -33,30 +31,7 @@ type Result struct {
 	Accused      []Accused // machines that others distrust
 	PerMachine   []Machine
 	Jobs         []JobResult // the first artifact, then those of Config.Also
-	Samples      []Sample
 	Record       []swarm.Record
-}
-
-// Sample is how far all were at one time, in bytes since the beginning.
-type Sample struct {
-	At                    time.Duration
-	FromCaches, FromPeers int64 // that left uplinks
-	Held                  int64 // by all machines, of what they lacked at first
-}
-
-// sample notes the progress.
-func (w *world) sample() {
-	s := Sample{At: w.clock.now}
-	for i := range w.ports {
-		if i < len(w.machines) {
-			s.FromPeers += w.ports[i].sent
-			s.Held += w.machines[i].fromPeers + w.machines[i].fromCaches
-		} else {
-			s.FromCaches += w.ports[i].sent
-		}
-	}
-	w.samples = append(w.samples, s)
-	w.clock.after(w.cfg.SampleEvery, event{kind: sampling})
 }
 
 // JobResult is one artifact's part. Times are counted from the moment at which the
@@ -89,7 +64,7 @@ type Machine struct {
 func (w *world) result() Result {
 	r := Result{
 		Machines: len(w.machines), Bytes: w.jobs[0].fresh, Unfinished: w.left,
-		Wasted: w.wasted, BetweenRacks: w.betweenRacks, BetweenZones: w.betweenZones, Hash: w.hash, Record: w.record, Samples: w.samples, Bound: w.bound(),
+		Wasted: w.wasted, BetweenRacks: w.betweenRacks, BetweenZones: w.betweenZones, Hash: w.hash, Record: w.record, Bound: w.bound(),
 	}
 	for i := range w.machines {
 		m, p := &w.machines[i], &w.ports[i]
@@ -98,10 +73,6 @@ func (w *world) result() Result {
 			FromCaches: m.fromCaches, Sent: p.sent, Steps: m.steps,
 		})
 		r.Steps += m.steps
-		r.LastAny = max(r.LastAny, m.done[0])
-		if m.fault == sound {
-			r.Sound++
-		}
 		if m.accusers > 0 {
 			r.Accused = append(r.Accused, Accused{Machine: i, By: m.accusers, At: m.accusedAt})
 		}

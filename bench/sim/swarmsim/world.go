@@ -42,7 +42,6 @@ type world struct {
 	wasted  int64
 	hash    uint64
 	record  []swarm.Record
-	samples []Sample
 
 	betweenRacks, betweenZones int64
 }
@@ -82,13 +81,12 @@ const (
 	freeze
 	death
 	rise
-	gossip     // a: cell
-	waited     // a: fetch that a cache keeps, life: its generation
-	heartbeat  // a: fetch that a parent keeps, life: its generation
-	stocking   // a: port of a cache, b: chunk that comes from another region
-	cacheDeath // a: port
-	cacheRise  // a: port
-	sampling
+	gossip         // a: cell
+	waited         // a: fetch that a cache keeps, life: its generation
+	heartbeat      // a: fetch that a parent keeps, life: its generation
+	stocking       // a: port of a cache, b: chunk that comes from another region
+	cacheDeath     // a: port
+	cacheRise      // a: port
 	jobDue         // a: machine, b: job, life: the machine's
 	progressReport // life: the machine's
 )
@@ -238,9 +236,6 @@ func (w *world) start() {
 	for i := range w.pullers {
 		w.pull(i)
 	}
-	if w.cfg.SampleEvery > 0 {
-		w.clock.at(0, event{kind: sampling})
-	}
 	for i := range w.machines {
 		m := &w.machines[i]
 		m.done = make([]time.Duration, len(w.jobs))
@@ -302,8 +297,6 @@ func (w *world) happen(e event) {
 		}
 	case stocking:
 		w.stocked(e.a, e.b)
-	case sampling:
-		w.sample()
 	case heard:
 		w.hear(e)
 	case tick, progressReport, handshake, dialFail, linkGone, jobDue:

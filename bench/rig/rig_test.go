@@ -3,24 +3,15 @@ package rig
 import (
 	"math"
 	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-func TestProcFiles(t *testing.T) {
-	stat := filepath.Join(t.TempDir(), "stat")
-	line := "42 (a) b (c) S 1 2 3 4 5 6 7 8 9 10 100 50 25 25 20 0 9 0 7"
-	if err := os.WriteFile(stat, []byte(line), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if s, err := cpuSeconds(stat); err != nil || s != 2 {
-		t.Errorf("%v s, %v", s, err)
-	}
-	if now, own, high, err := ResidentMB("/proc/self/status"); err != nil || now <= 0 || own <= 0 || own > now || high < now {
-		t.Errorf("resident %v MB, at most %v MB, %v", now, high, err)
+func TestUsageOfThisProcess(t *testing.T) {
+	if u, err := UsageOf([]int{os.Getpid()}); err != nil || u.OwnMB <= 0 || u.OwnMB > u.RssMB || u.RssMaxMB < u.RssMB {
+		t.Errorf("%+v, %v", u, err)
 	}
 }
 
