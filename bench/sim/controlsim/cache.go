@@ -21,7 +21,7 @@ type cache struct {
 // poll asks what is wanted, works at it and reports; a report may be held up and come
 // after a later one.
 func (c *cache) poll() {
-	pause := c.w.between(time.Second, 3*time.Second)
+	pause := c.w.Between(time.Second, 3*time.Second)
 	if !c.w.busy() {
 		pause = 10 * time.Second
 	}
@@ -38,7 +38,7 @@ func (c *cache) poll() {
 		live := c.live()
 		for _, want := range wants.Wants {
 			if c.w.chance(c.w.plan.cachesMove) {
-				c.done[want.Artifact] = min(sharesOf, c.done[want.Artifact]+2+c.w.rng.IntN(sharesOf))
+				c.done[want.Artifact] = min(sharesOf, c.done[want.Artifact]+2+c.w.Rand.IntN(sharesOf))
 			}
 			done := c.done[want.Artifact]
 			r.Holds = append(r.Holds, rpc.CacheHold{

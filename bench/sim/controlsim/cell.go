@@ -61,7 +61,7 @@ func (m *machine) enlist() {
 	life := m.life
 	m.region.atLeader(&m.node, hopWithin, func(s *server, a reply) { s.register(p, a) }, func(_ any, err error) {
 		if err != nil && m.up && m.life == life {
-			m.later(m.w.between(time.Second, 4*time.Second), m.enlist)
+			m.later(m.w.Between(time.Second, 4*time.Second), m.enlist)
 		}
 	})
 }
@@ -71,7 +71,7 @@ func (s *server) register(p raftfsm.MachineRegister, answer reply) {
 		answer(m, nil)
 		return
 	}
-	s.commit("machine:"+p.Name, raftfsm.TypeMachineRegister, p, answer)
+	s.Commit("machine:"+p.Name, raftfsm.TypeMachineRegister, p, answer)
 }
 
 // sit takes a place in the cell that a server names, unless what it says is older than what
@@ -90,9 +90,9 @@ func (m *machine) sit(f feed) {
 // gossip looks at who of the cell is alive: those that can be heard and hear. The machine
 // notices a change a moment late, and may hold itself for the speaker meanwhile.
 func (m *machine) gossip() {
-	pause := m.w.between(500*time.Millisecond, 2*time.Second)
+	pause := m.w.Between(500*time.Millisecond, 2*time.Second)
 	if !m.w.busy() {
-		pause = m.w.between(4*time.Second, 8*time.Second)
+		pause = m.w.Between(4*time.Second, 8*time.Second)
 	}
 	m.later(pause, m.gossip)
 	if m.seat.cell == "" {
@@ -131,7 +131,7 @@ func (m *machine) speak(nodes []starling.Node) {
 		m.seat.tally, m.seat.told = t, ""
 		m.w.stats.Speakers++
 	}
-	now := epoch.Add(m.w.Now)
+	now := m.w.Wall()
 	r := rpc.CellReport{Cell: m.seat.cell, Version: m.seat.version, Relay: starling.Node{Name: plain(&m.node), Region: m.region.name, Addr: addr(&m.node)}, Gossip: addr(&m.node)}
 	var alive []starling.Node
 	for _, n := range nodes {
@@ -166,7 +166,7 @@ func (m *machine) reportToSpeaker(all []starling.MachineReport) {
 			return
 		}
 		for _, r := range all {
-			if _, err := to.seat.tally.Record(r, epoch.Add(m.w.Now)); err != nil {
+			if _, err := to.seat.tally.Record(r, m.w.Wall()); err != nil {
 				m.seat.told = ""
 			}
 		}
@@ -194,6 +194,6 @@ func (w *world) counted(d *starling.Deployment) {
 		}
 	}
 	if n := d.Machines.Target + d.Machines.Absent; n > total {
-		w.fail("%s has %d targets and %d absent ones, of %d machines", d.ID, d.Machines.Target, d.Machines.Absent, total)
+		w.Fail("%s has %d targets and %d absent ones, of %d machines", d.ID, d.Machines.Target, d.Machines.Absent, total)
 	}
 }

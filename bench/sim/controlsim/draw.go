@@ -35,9 +35,9 @@ func (w *world) draw() plan {
 	p := plan{
 		regions: w.pick(1, 1, 2, 2, 2, 3), servers: w.pick(3, 3, 3, 5), workers: w.pick(1, 2, 2, 3), caches: w.pick(1, 2),
 		machines: w.pick(0, 1, 3, 5), apps: w.pick(1, 1, 2), submissions: w.pick(2, 3, 4, 6),
-		active: w.between(90*time.Second, 5*time.Minute), deadline: w.between(30*time.Second, 3*time.Minute),
+		active: w.Between(90*time.Second, 5*time.Minute), deadline: w.Between(30*time.Second, 3*time.Minute),
 		loss: w.pick(0, 0, 10, 50, 120), strays: w.pick(0, 10, 50, 200),
-		faultFor: w.between(3*time.Second, 25*time.Second), skew: time.Duration(w.pick(0, 0, 2, 60)) * time.Second,
+		faultFor: w.Between(3*time.Second, 25*time.Second), skew: time.Duration(w.pick(0, 0, 2, 60)) * time.Second,
 		workersDie: w.pick(0, 0, 10, 30), workersHang: w.pick(0, 10, 30), buildsFail: w.pick(0, 10), cachesMove: w.pick(30, 95, 95),
 		machinesFail: w.pick(0, 0, 5, 50), cellMax: w.pick(3, 4),
 	}
@@ -50,50 +50,37 @@ func (w *world) draw() plan {
 		p.orders = true
 	case Votes:
 		p.regions, p.servers, p.machines = w.pick(3, 3, 3, 4), 3, w.pick(0, 1)
-		p.takeoverAfter = w.between(8*time.Second, 25*time.Second)
+		p.takeoverAfter = w.Between(8*time.Second, 25*time.Second)
 		p.loseEvery, p.cutEvery = often(), max(p.cutEvery, 30*time.Second)
-		p.faultFor = w.between(5*time.Second, 60*time.Second)
+		p.faultFor = w.Between(5*time.Second, 60*time.Second)
 	}
 	return p
 }
 
 func (w *world) app(name string) starling.App {
 	a := starling.App{Name: name, Source: starling.SourceSpec{Git: "https://git.example/" + name}, Build: &starling.BuildSpec{Command: []string{"make"}}}
-	a.Deploy.Deadline = starling.Duration(w.between(w.plan.deadline/3, w.plan.deadline))
+	a.Deploy.Deadline = starling.Duration(w.Between(w.plan.deadline/3, w.plan.deadline))
 	st := &a.Deploy.Strategy
-	st.Gate = []starling.Gate{starling.GateAllRegions, starling.GateAllRegions, starling.GateQuorum, starling.GateEach}[w.rng.IntN(4)]
-	st.Waves = [][]string{nil, {"30%", "100%"}}[w.rng.IntN(2)]
-	st.Bake = starling.Duration(w.between(0, 5*time.Second))
-	st.MaxFailed = []string{"0%", "50%"}[w.rng.IntN(2)]
+	st.Gate = []starling.Gate{starling.GateAllRegions, starling.GateAllRegions, starling.GateQuorum, starling.GateEach}[w.Rand.IntN(4)]
+	st.Waves = [][]string{nil, {"30%", "100%"}}[w.Rand.IntN(2)]
+	st.Bake = starling.Duration(w.Between(0, 5*time.Second))
+	st.MaxFailed = []string{"0%", "50%"}[w.Rand.IntN(2)]
 	st.Approval = w.chance(25)
 	st.AutoRevert = w.chance(50)
 	a.SetDefaults()
 	return a
 }
 
-func (w *world) pick(from ...int) int { return from[w.rng.IntN(len(from))] }
+func (w *world) pick(from ...int) int { return from[w.Rand.IntN(len(from))] }
 
-func (w *world) chance(percent int) bool { return w.rng.IntN(100) < percent }
-
-// between draws a time, from included.
-func (w *world) between(from, to time.Duration) time.Duration {
-	return from + time.Duration(w.rng.Int64N(int64(max(to-from, 1))))
-}
+func (w *world) chance(percent int) bool { return w.Rand.IntN(100) < percent }
 
 // late is how long a report is held up: mostly not.
 func (w *world) late() time.Duration {
-	if w.rng.IntN(1000) < w.net.strays {
-		return w.between(0, 15*time.Second)
+	if w.Rand.IntN(1000) < w.net.strays {
+		return w.Between(0, 15*time.Second)
 	}
 	return 0
-}
-
-// fail ends the run with the first promise that was broken.
-func (w *world) fail(format string, args ...any) {
-	if w.failed == nil {
-		w.failed = fmt.Errorf("at %s: %s", w.Now.Truncate(time.Millisecond), fmt.Sprintf(format, args...))
-		w.tell("VIOLATION %v", w.failed)
-	}
 }
 
 // tell adds a line to the story, if it is kept.
@@ -126,7 +113,7 @@ func (r *region) disorder(m *starling.Mirror) {
 		return
 	}
 	r.seen = append(r.seen, *m)
-	if old := r.seen[r.w.rng.IntN(len(r.seen))]; old.Home == m.Home && r.w.chance(30) {
+	if old := r.seen[r.w.Rand.IntN(len(r.seen))]; old.Home == m.Home && r.w.chance(30) {
 		old.Index = m.Index
 		*m = old
 	}

@@ -28,14 +28,14 @@ func (w *world) faults() {
 
 // recur begins a fault every now and then and ends each after a while.
 func (w *world) recur(every time.Duration, begin func() func()) {
-	w.After(w.between(every/4, every*7/4), func() {
+	w.After(w.Between(every/4, every*7/4), func() {
 		if w.Now >= w.plan.active {
 			return
 		}
 		w.recur(every, begin)
 		if end := begin(); end != nil {
 			w.survey()
-			w.At(min(w.Now+w.between(w.plan.faultFor/10, w.plan.faultFor*2), w.plan.active), func() {
+			w.At(min(w.Now+w.Between(w.plan.faultFor/10, w.plan.faultFor*2), w.plan.active), func() {
 				end()
 				w.survey()
 			})
@@ -43,9 +43,9 @@ func (w *world) recur(every time.Duration, begin func() func()) {
 	})
 }
 
-func (w *world) anyRegion() *region { return w.regions[w.rng.IntN(len(w.regions))] }
+func (w *world) anyRegion() *region { return w.regions[w.Rand.IntN(len(w.regions))] }
 
-func (r *region) randomServer() *server { return r.servers[r.w.rng.IntN(len(r.servers))] }
+func (r *region) randomServer() *server { return r.servers[r.w.Rand.IntN(len(r.servers))] }
 
 // crashServer kills a server, often the leader, for it is there that most is under way.
 func (w *world) crashServer() func() {
@@ -92,7 +92,7 @@ func (w *world) ambush() func() {
 	if l := r.leader(); l != nil && w.chance(50) {
 		s = l
 	}
-	s.trap = noTrap + 1 + trap(w.rng.IntN(int(traps-1)))
+	s.trap = noTrap + 1 + trap(w.Rand.IntN(int(traps-1)))
 	return func() { s.trap = noTrap }
 }
 
@@ -105,7 +105,7 @@ func (s *server) springs(t trap, there bool) bool {
 	w := s.w
 	end := w.crash(s)
 	w.survey()
-	w.After(w.between(5*time.Millisecond, 2*time.Second), func() {
+	w.After(w.Between(5*time.Millisecond, 2*time.Second), func() {
 		end()
 		w.survey()
 	})
@@ -148,7 +148,7 @@ func (w *world) cutServer() func() {
 func (w *world) cutRegion() func() {
 	r := w.anyRegion()
 	var in, out []*node
-	one := w.pick(-2, w.rng.IntN(len(w.regions)))
+	one := w.pick(-2, w.Rand.IntN(len(w.regions)))
 	for _, n := range w.nodes() {
 		if n.region == r.num {
 			in = append(in, n)
@@ -169,7 +169,7 @@ func (r *region) isServer(n *node) bool {
 }
 
 func (w *world) cut(a, b []*node) func() {
-	way := w.rng.IntN(4) // 0: only what a sends, 1: only what it hears, else both
+	way := w.Rand.IntN(4) // 0: only what a sends, 1: only what it hears, else both
 	block := func(by int) {
 		for _, x := range a {
 			for _, y := range b {
@@ -194,7 +194,7 @@ func (w *world) cut(a, b []*node) func() {
 
 func (w *world) slowDisk() func() {
 	s := w.anyRegion().randomServer()
-	by := w.between(20*time.Millisecond, 1500*time.Millisecond)
+	by := w.Between(20*time.Millisecond, 1500*time.Millisecond)
 	w.tell("the disk of %s is slow by %s", s.name, by)
 	s.slow += by
 	return func() { s.slow -= by }
@@ -203,7 +203,7 @@ func (w *world) slowDisk() func() {
 // jumpClock sets the wall clock of a server. A leader's term is not to notice.
 func (w *world) jumpClock() func() {
 	s := w.anyRegion().randomServer()
-	by := w.between(-w.plan.skew, w.plan.skew)
+	by := w.Between(-w.plan.skew, w.plan.skew)
 	w.tell("the clock of %s is set %s off", s.name, by)
 	s.offset = by
 	return nil
@@ -215,7 +215,7 @@ func (w *world) crashMachine() func() {
 	if len(r.machines) == 0 {
 		return nil
 	}
-	m := r.machines[w.rng.IntN(len(r.machines))]
+	m := r.machines[w.Rand.IntN(len(r.machines))]
 	if o := r.machine(m.seat.view.Speaker()); o != nil && w.chance(50) {
 		m = o
 	}
@@ -251,7 +251,7 @@ func (w *world) halveCell() func() {
 
 func (w *world) crashCache() func() {
 	r := w.anyRegion()
-	c := r.caches[w.rng.IntN(len(r.caches))]
+	c := r.caches[w.Rand.IntN(len(r.caches))]
 	if !c.up {
 		return nil
 	}

@@ -144,7 +144,12 @@ func (c *cluster) round() {
 		}
 		c.decide(r)
 		c.fillCache(r)
-		c.runCell(r)
+		c.runCell(r, true, func(m *machine, g *starling.Goal) {
+			if v := r.fsm.View(); g.App == appName {
+				m.follow(g)
+				m.app.OfferStaging(v.KeptBuilds(appName).StagingGoal(), v.Index())
+			}
+		})
 	}
 }
 
@@ -237,25 +242,34 @@ func (c *cluster) fillCache(r *region) {
 	c.must(r.leader.CacheReport(report, c.now))
 }
 
-// runCell hands the goal to the live machines and reports their state to the leader.
-func (c *cluster) runCell(r *region) {
+// runCell has each live machine follow the goals, and reports their state to the leader.
+// The speaker is the first machine, or the last live one if it changes.
+func (c *cluster) runCell(r *region, speakerChanges bool, follow func(*machine, *starling.Goal)) {
 	v := r.fsm.View()
 	record, _ := v.Cell(r.machines[0].record.Cell)
-	report := rpc.CellReport{Cell: record.Name, Version: record.Version, Relay: starling.Node{Name: r.machines[0].Name, Region: r.name}}
+	report := rpc.CellReport{Cell: record.Name, Version: record.Version, Relay: r.machines[0].Node}
 	var members []starling.Node
+	var cordoned []string
+	slots := map[string]int{}
 	for _, m := range r.machines {
-		members = append(members, m.Node)
+		m.record, _ = v.Machine(m.Name)
+		if members, slots[m.Name] = append(members, m.Node), m.record.Slot; m.record.Cordoned {
+			cordoned = append(cordoned, m.Name)
+		}
 		if m.Alive {
 			report.Alive.Set(m.record.Slot)
-			report.Relay.Name = m.Name
+			if speakerChanges {
+				report.Relay = m.Node
+			}
 		}
 	}
+	r.tally.SetSlots(slots)
+	r.tally.SetDraining(cordoned)
 	r.tally.SetMembers(members)
 	for _, g := range v.FeedGoals() {
 		for _, m := range r.machines {
-			if m.Alive && g.App == appName {
-				m.follow(g)
-				m.app.OfferStaging(v.KeptBuilds(appName).StagingGoal(), v.Index())
+			if m.Alive {
+				follow(m, g)
 			}
 		}
 		counts, _ := r.tally.Count(g, c.now)

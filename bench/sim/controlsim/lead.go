@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/starlingdeploy/starling/bench/sim/planemodel"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
 )
@@ -14,17 +15,18 @@ func (s *server) beginReign() {
 	if s.w.conf.Break == NoGrace {
 		began = began.Add(-time.Hour)
 	}
-	s.leaderState = control.NewLeaderState(control.LeaderConfig{Region: s.region.name, Regions: s.region.others(), Replicas: 2, CellMax: s.w.plan.cellMax,
+	state := control.NewLeaderState(control.LeaderConfig{Region: s.region.name, Regions: s.region.others(), Replicas: 2, CellMax: s.w.plan.cellMax,
 		TakeoverAfter: s.w.plan.takeoverAfter, Term: fmt.Sprintf("%s/%d/%d", s.name, s.term, s.life)}, began)
-	s.leaseQueue = control.NewLeaseQueue()
-	s.version, s.asking, s.looking = 0, false, false
-	s.lastLook = s.w.Now
+	s.leaderState, s.version = planemodel.NewLeader(&s.w.World, s, state, planemodel.Pace{Rest: 20 * time.Millisecond, Every: time.Second}), 0
+	if s.w.conf.Break == SlackDeadline {
+		s.leaderState.Lag = time.Minute
+	}
 	s.w.tell("%s leads term %d", s.name, s.term)
 	s.w.stats.Terms++
 	if s.springs(trapElected, true) {
 		return
 	}
-	s.look(0)
+	s.leaderState.Look()
 	s.federate(s.life, s.term)
 	if s.w.plan.takeoverAfter > 0 {
 		c := &campaign{s: s, life: s.life, term: s.term}
@@ -32,65 +34,16 @@ func (s *server) beginReign() {
 	}
 }
 
-// look schedules a look at the state, after a rest.
-func (s *server) look(rest time.Duration) {
-	if s.looking {
-		return
-	}
-	s.looking = true
-	life, term := s.life, s.term
-	s.w.At(max(s.w.Now+rest, s.lastLook+lookRest), func() {
-		s.looking = false
-		s.run(life, func() {
-			if s.leaderState != nil && s.term == term {
-				s.decide()
-			}
-		})
-	})
-}
+// View implements planemodel.Server.
+func (s *server) View() raftfsm.View { return s.fsm.View() }
 
-// decide is one round of the decide loop.
-func (s *server) decide() {
-	if s.asking {
-		return // a look follows when they are settled
-	}
-	s.lastLook = s.w.Now
-	if s.version != s.region.version {
-		s.version = s.region.version
-		s.leaderState.SetMembers(s.region.members())
-	}
-	now := s.clock()
-	if s.w.conf.Break == SlackDeadline {
-		now = now.Add(-time.Minute)
-	}
-	v := s.fsm.View()
-	cmds, err := s.leaderState.Commands(s.leaderState.Decide(v, now), now, "server:"+s.name)
-	if err != nil {
-		s.w.fail("%s: %v", s.name, err)
-		return
-	}
-	if len(v.Active()) > 0 {
-		life, term := s.life, s.term
-		s.w.After(lookEvery, func() {
-			if s.life == life && s.leaderState != nil && s.term == term && s.w.Now-s.lastLook >= lookEvery {
-				s.look(0)
-			}
-		})
-	}
-	if len(cmds) == 0 {
-		return
-	}
-	reign := s.leaderState
-	s.asking = true
-	s.propose(cmds[:min(len(cmds), raftfsm.MaxEntryCommands)], func(results []raftfsm.Result, err error) {
-		for i := range results {
-			if results[i].Err != nil {
-				reign.Refused(cmds[i], now)
-			}
+// Turn implements planemodel.Server. The leader first hears what gossip knows.
+func (s *server) Turn(f func()) {
+	s.run(s.life, func() {
+		if s.leaderState != nil && s.version != s.region.version {
+			s.version = s.region.version
+			s.leaderState.SetMembers(s.region.members())
 		}
-		if s.leaderState == reign {
-			s.asking = false
-			s.look(lookRest)
-		}
+		f()
 	})
 }

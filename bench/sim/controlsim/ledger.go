@@ -66,11 +66,11 @@ func (l *ledger) enter(index uint64, e entry) bool {
 	switch {
 	case index <= n:
 		if o := l.log[index-1]; o.term != e.term || !bytes.Equal(o.data, e.data) {
-			l.w.fail("region %s applied two entries at index %d, of terms %d and %d", l.region.name, index, o.term, e.term)
+			l.w.Fail("region %s applied two entries at index %d, of terms %d and %d", l.region.name, index, o.term, e.term)
 		}
 		return false
 	case index != n+1:
-		l.w.fail("region %s applied entry %d after %d", l.region.name, index, n)
+		l.w.Fail("region %s applied entry %d after %d", l.region.name, index, n)
 	}
 	l.log = append(l.log, e)
 	return true
@@ -124,10 +124,10 @@ func (l *ledger) checkGoals(s *server, v raftfsm.View) {
 			continue
 		}
 		if old != nil && !g.Supersedes(old) {
-			l.w.fail("the goal of %s at %s went from %s.%d to %s.%d", g.App, s.name, old.Generation, old.Revision, g.Generation, g.Revision)
+			l.w.Fail("the goal of %s at %s went from %s.%d to %s.%d", g.App, s.name, old.Generation, old.Revision, g.Generation, g.Revision)
 		}
 		if d, ok := v.Deployment(g.Deployment); ok && d.Home == l.region.name && d.Hold != nil && g.Generation == d.Hold.Generation && g.Revision != d.Hold.Revision {
-			l.w.fail("the goal of %s at %s went on to %s.%d, though %s is paused at %d", g.App, s.name, g.Generation, g.Revision, d.ID, d.Hold.Revision)
+			l.w.Fail("the goal of %s at %s went on to %s.%d, though %s is paused at %d", g.App, s.name, g.Generation, g.Revision, d.ID, d.Hold.Revision)
 		}
 		s.goals[g.App] = g
 		l.w.means(g)
@@ -158,18 +158,22 @@ func (l *ledger) checkCommand(c *raftfsm.Command, n *note) {
 		l.decode(c, &p)
 		f := l.fates[p.ID]
 		if f != nil && f.phase == starling.PhaseBuilding && p.Artifact.Digest != built(p.ID, f.lease) {
-			l.w.fail("%s took the result of a stale worker: the lease in force is %d", p.ID, f.lease)
+			l.w.Fail("%s took the result of a stale worker: the lease in force is %d", p.ID, f.lease)
 		}
 	case raftfsm.TypeJobRequeue:
 		var p raftfsm.JobRequeue
 		l.decode(c, &p)
 		l.w.stats.Requeues++
-		if silent := c.At.Sub(n.since); silent <= rpc.LeaseTTL {
-			l.w.fail("%s lost its worker %s after an election, without the grace of a lease", p.ID, silent)
+		grace := rpc.LeaseTTL
+		if len(l.beats[token(p.ID, p.Lease)]) == 0 { // it may never have started the build
+			grace = rpc.AcknowledgeWithin
+		}
+		if silent := c.At.Sub(n.since); silent <= grace {
+			l.w.Fail("%s lost its worker %s after an election, without the grace of a lease", p.ID, silent)
 		}
 		for _, at := range l.beats[token(p.ID, p.Lease)] {
 			if silent := n.at - at; silent >= 0 && silent < rpc.LeaseTTL-graceSlack {
-				l.w.fail("%s lost its worker, whose heartbeat was answered %s before that was decided", p.ID, silent)
+				l.w.Fail("%s lost its worker, whose heartbeat was answered %s before that was decided", p.ID, silent)
 			}
 		}
 	}
@@ -177,7 +181,7 @@ func (l *ledger) checkCommand(c *raftfsm.Command, n *note) {
 
 func (l *ledger) decode(c *raftfsm.Command, into any) {
 	if err := json.Unmarshal(c.Data, into); err != nil {
-		l.w.fail("command %s: %v", c.Type, err)
+		l.w.Fail("command %s: %v", c.Type, err)
 	}
 }
 
@@ -203,14 +207,14 @@ func (l *ledger) see(d *starling.Deployment, index uint64) {
 	again := d.Attempt > f.attempt || d.Phase == starling.PhaseQueued // a build was lost and queued again
 	switch {
 	case f.phase.Terminal() && d.Phase != f.phase:
-		l.w.fail("%s had ended as %s and is %s", d.ID, f.phase, d.Phase)
+		l.w.Fail("%s had ended as %s and is %s", d.ID, f.phase, d.Phase)
 	case d.PassedBy != "" && d.Phase == starling.PhaseQueued && f.phase != starling.PhaseRollingOut:
 	case rank(d.Phase) < rank(f.phase) && !(f.phase == starling.PhaseBuilding && again):
-		l.w.fail("%s went back from %s to %s", d.ID, f.phase, d.Phase)
+		l.w.Fail("%s went back from %s to %s", d.ID, f.phase, d.Phase)
 	}
 	if d.Lease != f.lease && d.Phase == starling.PhaseBuilding {
 		if d.Lease != index || l.tokens[token(d.ID, d.Lease)] {
-			l.w.fail("%s got lease %d at index %d", d.ID, d.Lease, index)
+			l.w.Fail("%s got lease %d at index %d", d.ID, d.Lease, index)
 		}
 		l.tokens[token(d.ID, d.Lease)] = true
 	}
@@ -242,7 +246,7 @@ func (l *ledger) checkAlone(app string) {
 		}
 	}
 	if len(under) > 1 {
-		l.w.fail("%s of app %s are under way at once", strings.Join(under, " and "), app)
+		l.w.Fail("%s of app %s are under way at once", strings.Join(under, " and "), app)
 	}
 }
 
@@ -250,7 +254,7 @@ func (l *ledger) checkAlone(app string) {
 func (l *ledger) snapshot(s *server, index uint64, b []byte) {
 	sum := sha256.Sum256(b)
 	if old, ok := l.snaps[index]; ok && old != sum {
-		l.w.fail("the state of %s at index %d differs from another server's", s.name, index)
+		l.w.Fail("the state of %s at index %d differs from another server's", s.name, index)
 	}
 	l.snaps[index] = sum
 }
@@ -263,7 +267,7 @@ func (l *ledger) overdue(f *fate) {
 		return
 	}
 	lead := r.leader()
-	if lead != nil && lead.leaderState.Election.Supported(lead.fsm.View(), lead.clock()) != nil {
+	if lead != nil && lead.leaderState.Election.Supported(lead.fsm.View(), lead.Clock()) != nil {
 		f.excused = w.Now // it may be taken over
 	}
 	well := r.wellSince >= 0 && w.Now-r.wellSince >= healsWithin
@@ -272,14 +276,14 @@ func (l *ledger) overdue(f *fate) {
 		w.After(5*time.Second, func() { l.overdue(f) })
 	case lead == nil || w.Now-lead.started < settlesIn:
 		if f.without++; f.without > int(healsWithin/time.Second) {
-			w.fail("region %s has a quorum for %s and no leader", r.name, w.Now-r.wellSince)
+			w.Fail("region %s has a quorum for %s and no leader", r.name, w.Now-r.wellSince)
 		}
 		w.After(time.Second, func() { l.overdue(f) })
 	case w.Now-f.excused < healsWithin && f.excused > 0:
 		w.After(5*time.Second, func() { l.overdue(f) })
-	case lead.clock().Sub(f.deadline) <= endsWithin:
-		w.After(f.deadline.Add(endsWithin).Sub(lead.clock())+time.Second, func() { l.overdue(f) })
+	case lead.Clock().Sub(f.deadline) <= endsWithin:
+		w.After(f.deadline.Add(endsWithin).Sub(lead.Clock())+time.Second, func() { l.overdue(f) })
 	default:
-		w.fail("%s is %s, %s after its deadline, by the clock of %s", f.id, f.phase, lead.clock().Sub(f.deadline), lead.name)
+		w.Fail("%s is %s, %s after its deadline, by the clock of %s", f.id, f.phase, lead.Clock().Sub(f.deadline), lead.name)
 	}
 }

@@ -40,9 +40,9 @@ func (m *machine) later(d time.Duration, f func()) {
 // poll hears the goals from a server of the region, another one when that is gone. It may
 // lag behind the last one.
 func (m *machine) poll() {
-	pause := m.w.between(1500*time.Millisecond, 4*time.Second)
+	pause := m.w.Between(1500*time.Millisecond, 4*time.Second)
 	if !m.w.busy() {
-		pause = m.w.between(5*time.Second, 10*time.Second)
+		pause = m.w.Between(5*time.Second, 10*time.Second)
 	}
 	m.later(pause, m.poll)
 	life := m.life
@@ -84,17 +84,17 @@ func (m *machine) accept(g *starling.Goal, told appstate.Standing) {
 }
 
 // Now implements Host.
-func (m *machine) Now() time.Time { return epoch.Add(m.w.Now) }
+func (m *machine) Now() time.Time { return m.w.Wall() }
 
 // Await implements Host.
 func (m *machine) Await(work appstate.Effect, done func()) {
 	switch work.(type) {
 	case appstate.Download:
-		m.later(m.w.between(100*time.Millisecond, 8*time.Second), done)
+		m.later(m.w.Between(100*time.Millisecond, 8*time.Second), done)
 	case appstate.Activate, appstate.Stop:
-		m.later(m.w.between(100*time.Millisecond, 2*time.Second), done)
+		m.later(m.w.Between(100*time.Millisecond, 2*time.Second), done)
 	default:
-		m.later(m.w.between(time.Millisecond, 50*time.Millisecond), done)
+		m.later(m.w.Between(time.Millisecond, 50*time.Millisecond), done)
 	}
 }
 
@@ -102,7 +102,7 @@ func (m *machine) Await(work appstate.Effect, done func()) {
 func (m *machine) Perform(work appstate.Effect) *appstate.Problem {
 	switch work.(type) {
 	case appstate.Download, appstate.Activate:
-		if m.w.rng.IntN(1000) < m.w.plan.machinesFail {
+		if m.w.Rand.IntN(1000) < m.w.plan.machinesFail {
 			return &appstate.Problem{Text: "chance"}
 		}
 	}
@@ -144,7 +144,7 @@ func (m *machine) reports() {
 	if m.w.busy() {
 		m.report()
 	}
-	m.later(m.w.between(3*time.Second, 8*time.Second), m.reports)
+	m.later(m.w.Between(3*time.Second, 8*time.Second), m.reports)
 }
 
 func (m *machine) start() {

@@ -44,7 +44,7 @@ func (w *world) send(from, to *node, twice bool, deliver func()) {
 		w.After(0, deliver)
 		return
 	}
-	if !w.net.passes(from, to) || w.rng.IntN(1000) < w.net.loss {
+	if !w.net.passes(from, to) || w.Rand.IntN(1000) < w.net.loss {
 		return
 	}
 	arrive := func() {
@@ -53,18 +53,18 @@ func (w *world) send(from, to *node, twice bool, deliver func()) {
 		}
 	}
 	w.After(w.travel(from, to), arrive)
-	if twice && w.rng.IntN(1000) < w.net.strays {
-		w.After(w.travel(from, to)+w.between(0, 5*time.Second), arrive)
+	if twice && w.Rand.IntN(1000) < w.net.strays {
+		w.After(w.travel(from, to)+w.Between(0, 5*time.Second), arrive)
 	}
 }
 
 func (w *world) travel(from, to *node) time.Duration {
-	d := w.between(time.Millisecond, 8*time.Millisecond)
+	d := w.Between(time.Millisecond, 8*time.Millisecond)
 	if from.region != to.region {
-		d += w.between(20*time.Millisecond, 90*time.Millisecond)
+		d += w.Between(20*time.Millisecond, 90*time.Millisecond)
 	}
-	if w.rng.IntN(1000) < w.net.strays {
-		d += w.between(0, 2*time.Second)
+	if w.Rand.IntN(1000) < w.net.strays {
+		d += w.Between(0, 2*time.Second)
 	}
 	return d
 }

@@ -2,7 +2,7 @@
 // machines and people, on one virtual clock and one seeded queue of events, without a
 // goroutine. State machine, snapshots, decisions and what a leader keeps in memory are
 // the product's own (raftfsm, control.LeaderState), as are the machines' decisions (appstate, run by app.go).
-// Consensus, disks and network are modelled,
+// The leader's loops and the workers come from package planemodel. Consensus, disks and network are modelled,
 // and fail as a seed has it: messages are lost, late, reordered and come twice, servers
 // crash at any instant, links break in one direction, clocks jump, regions vanish.
 //
@@ -118,7 +118,7 @@ type Result struct {
 func Run(conf Config) Result {
 	w := newWorld(conf)
 	w.run()
-	return Result{conf.Seed, w.stats, w.sum, w.failed, w.story}
+	return Result{conf.Seed, w.stats, w.sum, w.Err, w.story}
 }
 
 // Explain plays a schedule again and tells its last events.

@@ -76,9 +76,9 @@ func regionName(i int) string { return []string{"us", "eu", "ap", "sa"}[i] }
 
 // anyServer picks one of the region's servers, mostly one that is up.
 func (r *region) anyServer() *server {
-	s := r.servers[r.w.rng.IntN(len(r.servers))]
+	s := r.servers[r.w.Rand.IntN(len(r.servers))]
 	if !s.up {
-		s = r.servers[r.w.rng.IntN(len(r.servers))]
+		s = r.servers[r.w.Rand.IntN(len(r.servers))]
 	}
 	return s
 }

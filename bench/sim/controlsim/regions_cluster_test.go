@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -50,7 +49,7 @@ func (f *federation) step(elapsed time.Duration) bool {
 		f.decide(r)
 		f.fillCache(r)
 		f.runHooks(r)
-		f.runMachines(r)
+		f.runCell(r, false, func(m *machine, g *starling.Goal) { f.installed[m][g.App].follow(g) })
 	}
 	return f.active
 }
@@ -97,38 +96,6 @@ func (f *federation) try(r *region, t raftfsm.Type, payload any) bool {
 		f.logf("  %s: %s refused: %v", r.name, t, err)
 	}
 	return err == nil
-}
-
-func (f *federation) runMachines(r *region) {
-	v := r.fsm.View()
-	record, _ := v.Cell(r.machines[0].record.Cell)
-	report := rpc.CellReport{Cell: record.Name, Version: record.Version, Relay: r.machines[0].Node}
-	var members []starling.Node
-	var cordoned []string
-	slots := map[string]int{}
-	for _, m := range r.machines {
-		m.record, _ = v.Machine(m.Name)
-		if members, slots[m.Name] = append(members, m.Node), m.record.Slot; m.record.Cordoned {
-			cordoned = append(cordoned, m.Name)
-		}
-		if m.Alive {
-			report.Alive.Set(m.record.Slot)
-		}
-	}
-	r.tally.SetSlots(slots)
-	r.tally.SetDraining(cordoned)
-	r.tally.SetMembers(members)
-	for _, g := range v.FeedGoals() {
-		for _, m := range r.machines {
-			if m.Alive {
-				f.installed[m][g.App].follow(g)
-			}
-		}
-		counts, _ := r.tally.Count(g, f.now)
-		report.Apps = append(report.Apps, counts)
-	}
-	_, _, err := r.leader.CellReport(v, report, f.now)
-	f.must(err)
 }
 
 // install replaces a region's state, as a restore does.

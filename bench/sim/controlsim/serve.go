@@ -3,9 +3,9 @@ package controlsim
 import (
 	"encoding/json"
 	"fmt"
-	"strings"
 	"time"
 
+	"github.com/starlingdeploy/starling/bench/sim/planemodel"
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -21,19 +21,10 @@ const (
 
 type (
 	// reply answers a request.
-	reply = func(any, error)
+	reply = planemodel.Reply
 	// handler serves a request at a server.
 	handler = func(*server, reply)
 )
-
-// leaseWait is a worker that waits for a job.
-type leaseWait struct {
-	ask     *control.LeaseWaiter
-	worker  string
-	holding []string
-	until   time.Duration
-	reply   reply
-}
 
 // pullWait is another region that waits for news.
 type pullWait struct {
@@ -81,11 +72,11 @@ func (s *server) atHome(app, id string, serve handler, answer reply) {
 	}
 }
 
-// commit proposes one command for a caller.
-func (s *server) commit(actor string, t raftfsm.Type, payload any, answer reply) {
-	cmd, err := raftfsm.NewCommand(t, s.clock(), actor, payload)
+// Commit proposes one command for a caller.
+func (s *server) Commit(actor string, t raftfsm.Type, payload any, answer reply) {
+	cmd, err := raftfsm.NewCommand(t, s.Clock(), actor, payload)
 	if err != nil {
-		s.w.fail("%s: %v", s.name, err)
+		s.w.Fail("%s: %v", s.name, err)
 		return
 	}
 	reign := s.leaderState
@@ -93,13 +84,13 @@ func (s *server) commit(actor string, t raftfsm.Type, payload any, answer reply)
 		if !control.OfHome(t) || s.w.conf.Break == NoRegionLease {
 			return nil
 		}
-		return reign.Election.Supported(s.fsm.View(), s.clock())
+		return reign.Election.Supported(s.fsm.View(), s.Clock())
 	}
 	if err := supported(); err != nil {
 		answer(nil, err)
 		return
 	}
-	s.propose([]raftfsm.Command{cmd}, func(results []raftfsm.Result, err error) {
+	s.Propose([]raftfsm.Command{cmd}, func(results []raftfsm.Result, err error) {
 		switch {
 		case err != nil:
 			answer(nil, err)
@@ -125,12 +116,12 @@ func (s *server) submit(actor string, sub raftfsm.Submit, answer reply) {
 	s.region.ids++
 	sub.ID = fmt.Sprintf("d-%s-%d", s.region.name, s.region.ids)
 	sub.Regions = append(control.OtherRegions(s.fsm.View(), s.region.name, s.region.others()), s.region.name)
-	s.commit(actor, raftfsm.TypeSubmit, sub, answer)
+	s.Commit(actor, raftfsm.TypeSubmit, sub, answer)
 }
 
 // serveWaiting answers workers and regions that wait, where there is something to say.
 func (s *server) serveWaiting() {
-	s.grant()
+	s.leaderState.GrantLeases()
 	pulls := s.pulls
 	s.pulls = nil
 	for _, p := range pulls {
@@ -138,74 +129,15 @@ func (s *server) serveWaiting() {
 	}
 }
 
-// grant hands out jobs as far as there are any.
-func (s *server) grant() {
-	s.leaseQueue.Follow(s.leaderState, s.fsm.View(), s.clock())
-	batch := s.leaseQueue.Take(s.fsm.View())
-	s.answerLeases()
-	if len(batch) == 0 {
-		return
-	}
-	cmds, err := control.LeaseCommands(batch, s.clock())
-	if err != nil {
-		s.w.fail("%s: %v", s.name, err)
-		return
-	}
-	reign := s.leaderState
-	s.propose(cmds, func(results []raftfsm.Result, err error) {
-		if s.leaderState != reign {
-			return // those who asked hear nothing, and ask again
-		}
-		reign.Grant(batch, results, err, s.clock())
-		s.leaseQueue.Done(batch)
-		s.answerLeases()
-		s.grant()
-	})
-}
-
-// answerLeases answers workers whose lease is decided or who have waited long enough.
-func (s *server) answerLeases() {
-	waiting := s.leases
-	s.leases = nil
-	for _, l := range waiting {
-		job, again, ok, err := l.ask.Answer()
-		switch {
-		case ok && again:
-			s.wait(l)
-		case ok:
-			l.reply(job, err)
-		case s.w.Now >= l.until && l.ask.Withdraw():
-			l.reply((*starling.Deployment)(nil), nil)
-		default:
-			s.leases = append(s.leases, l)
-		}
-	}
-}
-
-// wait queues a worker's question.
-func (s *server) wait(l leaseWait) {
-	name, _, _ := strings.Cut(l.worker, "/")
-	s.leaderState.Workers.Asked(name, s.clock())
-	l.ask = control.NewLeaseWaiter(l.worker, l.holding, false)
-	s.leaseQueue.Add(l.ask)
-	s.leases = append(s.leases, l)
-}
-
 // servePull answers as soon as there is news.
 func (s *server) servePull(p pullWait) {
 	b := s.leaderState.Batch(s.fsm.View(), p.index)
 	if b.Mirror.Index > p.index || s.w.Now >= p.until {
-		b.Standing = s.leaderState.Election.Standing(s.fsm.View(), s.clock())
+		b.Standing = s.leaderState.Election.Standing(s.fsm.View(), s.Clock())
 		p.reply(b, nil)
 		return
 	}
 	s.pulls = append(s.pulls, p)
-}
-
-func (s *server) leaseFor(worker string, holding []string, answer reply) {
-	s.wait(leaseWait{worker: worker, holding: holding, until: s.w.Now + leaseWaits, reply: answer})
-	s.grant()
-	s.wakeAfter(leaseWaits)
 }
 
 func (s *server) batchFor(from string, index uint64, echo *rpc.Echo, answer reply) {
@@ -215,65 +147,29 @@ func (s *server) batchFor(from string, index uint64, echo *rpc.Echo, answer repl
 		wait = idleWaits
 	}
 	s.servePull(pullWait{index: index, until: s.w.Now + wait, reply: answer})
-	s.wakeAfter(wait)
-}
-
-// wakeAfter lets those who wait hear that there is nothing.
-func (s *server) wakeAfter(d time.Duration) {
-	life, term := s.life, s.term
-	s.w.After(d, func() {
-		s.run(life, func() {
-			if s.leaderState != nil && s.term == term {
-				s.serveWaiting()
-			}
-		})
-	})
-}
-
-func (s *server) heartbeat(worker, id string, lease uint64, answer reply) {
-	answer(nil, s.leaderState.Heartbeat(s.fsm.View(), worker, id, rpc.HeartbeatRequest{Lease: lease}, s.clock()))
-}
-
-// failJob tells that a build has failed; that the lease is in force is the state machine's to say.
-func (s *server) failJob(worker, id string, lease uint64, answer reply) {
-	s.commit("worker:"+worker, raftfsm.TypeJobFail, raftfsm.JobFail{ID: id, Lease: lease, Reason: "exit status 1"}, answer)
-}
-
-func (s *server) complete(worker, id string, req rpc.CompleteRequest, answer reply) {
-	v := s.fsm.View()
-	if d, ok := v.Deployment(id); s.w.conf.Break == StaleLease && ok && d.Lease != 0 {
-		req.Lease = d.Lease
-		s.commit("worker:"+worker, raftfsm.TypeJobComplete, raftfsm.JobComplete{ID: id, Lease: d.Lease, Artifact: req.Artifact}, answer)
-		return
-	}
-	done, _, err := s.leaderState.Complete(v, worker, id, req)
-	if err != nil {
-		answer(nil, err)
-		return
-	}
-	s.commit("worker:"+worker, raftfsm.TypeJobComplete, done, answer)
+	s.leaderState.After(wait, s.serveWaiting)
 }
 
 func (s *server) cacheReport(r rpc.CacheReport, answer reply) {
-	err := s.leaderState.CacheReport(r, s.clock())
-	s.look(lookRest)
+	err := s.leaderState.CacheReport(r, s.Clock())
+	s.leaderState.Look()
 	answer(nil, err)
 }
 
 func (s *server) cellReport(r rpc.CellReport, answer reply) {
-	res, news, err := s.leaderState.CellReport(s.fsm.View(), r, s.clock())
+	res, news, err := s.leaderState.CellReport(s.fsm.View(), r, s.Clock())
 	if len(res.Seeds) > 0 {
 		s.w.stats.Halves++
 	}
 	if news {
-		s.look(lookRest)
+		s.leaderState.Look()
 	}
 	answer(nil, err)
 }
 
 func (s *server) regionReports(r []starling.RegionReport, answer reply) {
-	err := s.leaderState.RegionReports(s.fsm.View(), r, s.clock())
-	s.look(lookRest)
+	err := s.leaderState.RegionReports(s.fsm.View(), r, s.Clock())
+	s.leaderState.Look()
 	answer(nil, err)
 }
 
@@ -324,7 +220,7 @@ func (l *link) pull() {
 			}
 			b, ok := got.(rpc.MirrorBatch)
 			if err != nil || !ok {
-				l.again(s.w.between(500*time.Millisecond, 3*time.Second), l.pull)
+				l.again(s.w.Between(500*time.Millisecond, 3*time.Second), l.pull)
 				return
 			}
 			l.learn(b)
@@ -334,10 +230,10 @@ func (l *link) pull() {
 
 func (l *link) learn(b rpc.MirrorBatch) {
 	s := l.s
-	s.leaderState.Election.Heard(s.fsm.View(), l.other.name, b.Standing, s.clock())
-	news, worth := s.leaderState.Learn(b, l.cursor, s.clock())
+	s.leaderState.Election.Heard(s.fsm.View(), l.other.name, b.Standing, s.Clock())
+	news, worth := s.leaderState.Learn(b, l.cursor, s.Clock())
 	if news {
-		s.look(lookRest)
+		s.leaderState.Look()
 	}
 	if !worth {
 		l.cursor = max(l.cursor, b.Mirror.Index)
@@ -346,11 +242,11 @@ func (l *link) learn(b rpc.MirrorBatch) {
 	}
 	reached := b.Mirror.Index
 	s.region.disorder(&b.Mirror)
-	s.commit("server:"+s.name, raftfsm.TypeMirror, raftfsm.Mirror{Batch: b.Mirror}, func(_ any, err error) {
+	s.Commit("server:"+s.name, raftfsm.TypeMirror, raftfsm.Mirror{Batch: b.Mirror}, func(_ any, err error) {
 		if l.over() {
 			return
 		}
-		if err == nil || !unavailable(err) {
+		if err == nil || !planemodel.Unavailable(err) {
 			l.cursor = max(l.cursor, reached)
 		}
 		l.again(0, l.pull)
@@ -359,7 +255,7 @@ func (l *link) learn(b rpc.MirrorBatch) {
 
 func (l *link) report() {
 	s := l.s
-	l.again(s.w.between(500*time.Millisecond, time.Second), l.report)
+	l.again(s.w.Between(500*time.Millisecond, time.Second), l.report)
 	if !s.w.busy() {
 		return
 	}
@@ -367,7 +263,7 @@ func (l *link) report() {
 		if l.over() {
 			return
 		}
-		now := s.clock()
+		now := s.Clock()
 		reports := s.leaderState.ReportsFor(s.fsm.View(), l.other.name, now)
 		if len(reports) == 0 || !control.WorthSending(reports, l.last, now.Sub(l.sent)) {
 			return
@@ -391,7 +287,7 @@ func (l *link) copied(reports []starling.RegionReport, now time.Time) []starling
 		err = json.Unmarshal(b, &out)
 	}
 	if err != nil {
-		l.s.w.fail("%s: reports: %v", l.s.name, err)
+		l.s.w.Fail("%s: reports: %v", l.s.name, err)
 	}
 	for i := range out {
 		out[i].Marks.Now = now

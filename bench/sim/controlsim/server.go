@@ -2,7 +2,6 @@ package controlsim
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -11,16 +10,14 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/starlingdeploy/starling/bench/sim/planemodel"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/control"
 )
 
 const (
 	coalesceFor   = time.Millisecond // that proposals gather before they become an entry
-	lookEvery     = time.Second      // at least this often a leader looks, if anything is under way
-	lookRest      = 20 * time.Millisecond
-	snapshotEvery = 48 // entries
+	snapshotEvery = 48               // entries
 )
 
 var (
@@ -55,16 +52,11 @@ type server struct {
 	goals     map[string]*starling.Goal // as last seen in this state, by app
 
 	// What the end of a term loses.
-	leaderState *control.LeaderState
+	leaderState *planemodel.Leader
 	term        uint64
 	since       time.Time
 	started     time.Duration
-	looking     bool // a look is scheduled
-	asking      bool // decisions are under way
-	lastLook    time.Duration
 	version     uint64 // of the members
-	leaseQueue  *control.LeaseQueue
-	leases      []leaseWait
 	pulls       []pullWait
 }
 
@@ -81,10 +73,10 @@ type flight struct {
 	all  []proposal
 }
 
-func (s *server) wall() time.Time { return epoch.Add(s.w.Now + s.offset) }
+func (s *server) wall() time.Time { return planemodel.Epoch.Add(s.w.Now + s.offset) }
 
-// clock is the steady clock of the term.
-func (s *server) clock() time.Time { return s.since.Add(s.w.Now - s.started) }
+// Clock is the steady clock of the term.
+func (s *server) Clock() time.Time { return s.since.Add(s.w.Now - s.started) }
 
 // start begins a life from what is on disk.
 func (s *server) start() {
@@ -96,7 +88,7 @@ func (s *server) start() {
 	}
 	s.disk.log = s.disk.log[:len(s.disk.log):len(s.disk.log)] // messages under way share what is behind
 	s.raft = newConsensus(s.id, len(s.region.servers), s.disk, s.w.Now, func() time.Duration {
-		return time.Duration(s.w.rng.Int64N(int64(electionMin)))
+		return time.Duration(s.w.Rand.Int64N(int64(electionMin)))
 	})
 	s.raft.votesTwice = s.w.conf.Break == DoubleVote
 	s.inFlight, s.gathered, s.snapping = map[uint64]flight{}, nil, false
@@ -113,7 +105,7 @@ func (s *server) load() {
 	s.goals = map[string]*starling.Goal{}
 	if s.raft.snap != nil {
 		if err := s.fsm.Restore(io.NopCloser(bytes.NewReader(s.raft.snap))); err != nil {
-			s.w.fail("%s cannot restore its snapshot: %v", s.name, err)
+			s.w.Fail("%s cannot restore its snapshot: %v", s.name, err)
 		}
 		s.w.stats.Restores++
 	}
@@ -139,8 +131,9 @@ func (s *server) crash() {
 func (s *server) endReign() {
 	if s.leaderState != nil {
 		s.w.tell("%s no longer leads", s.name)
+		s.leaderState.End()
 	}
-	s.leaderState, s.leaseQueue, s.leases, s.pulls = nil, nil, nil, nil
+	s.leaderState, s.pulls = nil, nil
 }
 
 // run does one turn of the server's main loop, once the disk is done with the last one.
@@ -157,7 +150,7 @@ func (s *server) run(life uint64, f func()) {
 		return
 	}
 	if s.raft.broken != nil {
-		s.w.fail("%s: %v", s.name, s.raft.broken)
+		s.w.Fail("%s: %v", s.name, s.raft.broken)
 	}
 	if !s.raft.dirty {
 		s.settle()
@@ -165,7 +158,7 @@ func (s *server) run(life uint64, f func()) {
 	}
 	state := s.raft.saved
 	s.raft.dirty, s.writing = false, &state
-	s.busyUntil = s.w.Now + s.w.between(time.Millisecond, 6*time.Millisecond) + s.slow
+	s.busyUntil = s.w.Now + s.w.Between(time.Millisecond, 6*time.Millisecond) + s.slow
 	s.w.At(s.busyUntil, func() {
 		if s.life != life {
 			return
@@ -197,7 +190,7 @@ func (s *server) settle() {
 		s.raft.restored = false
 		s.load()
 	}
-	for s.applied < s.raft.commit && s.w.failed == nil {
+	for s.applied < s.raft.commit && s.w.Err == nil {
 		if s.apply(s.applied + 1); !s.up {
 			return
 		}
@@ -212,7 +205,7 @@ func (s *server) settle() {
 
 func (s *server) tick(life uint64) {
 	s.run(life, func() { s.raft.tick(s.w.Now) })
-	s.w.After(s.w.between(tickEvery*9/10, tickEvery*11/10), func() {
+	s.w.After(s.w.Between(tickEvery*9/10, tickEvery*11/10), func() {
 		if s.life == life {
 			s.tick(life)
 		}
@@ -247,7 +240,7 @@ func (s *server) apply(index uint64) {
 	}
 	results, ok := s.fsm.Apply(&raft.Log{Index: index, Term: e.term, Data: e.data}).([]raftfsm.Result)
 	if !ok {
-		s.w.fail("%s: entry %d gave no results", s.name, index)
+		s.w.Fail("%s: entry %d gave no results", s.name, index)
 		return
 	}
 	v := s.fsm.View()
@@ -260,7 +253,7 @@ func (s *server) apply(index uint64) {
 		s.conclude(f, e, results)
 	}
 	if s.leaderState != nil {
-		s.look(lookRest)
+		s.leaderState.Look()
 		s.serveWaiting()
 	}
 }
@@ -277,8 +270,8 @@ func (s *server) conclude(f flight, e entry, results []raftfsm.Result) {
 	}
 }
 
-// propose puts commands into the log of a leader, with what else comes at the moment.
-func (s *server) propose(cmds []raftfsm.Command, done func([]raftfsm.Result, error)) {
+// Propose puts commands into the log of a leader, with what else comes at the moment.
+func (s *server) Propose(cmds []raftfsm.Command, done func([]raftfsm.Result, error)) {
 	if s.w.conf.Break == AckBeforeCommit && cmds[0].Type == raftfsm.TypeSubmit {
 		done([]raftfsm.Result{promised(cmds[0])}, nil)
 		done = func([]raftfsm.Result, error) {}
@@ -307,7 +300,7 @@ func (s *server) enter() {
 	}
 	data, err := raftfsm.Encode(cmds)
 	if err != nil {
-		s.w.fail("%s cannot encode an entry: %v", s.name, err)
+		s.w.Fail("%s cannot encode an entry: %v", s.name, err)
 		return
 	}
 	index := s.raft.propose(entry{data: data, note: &note{cmds, s.since, all[0].at}})
@@ -319,13 +312,13 @@ func (s *server) snapshot() {
 	v, index, life := s.fsm.View(), s.applied, s.life
 	var b bytes.Buffer
 	if err := v.WriteSnapshot(&b); err != nil {
-		s.w.fail("%s cannot write a snapshot: %v", s.name, err)
+		s.w.Fail("%s cannot write a snapshot: %v", s.name, err)
 		return
 	}
 	s.region.ledger.snapshot(s, index, b.Bytes())
 	s.snapping = true
 	s.springs(trapSnapshot, true)
-	s.w.After(s.w.between(10*time.Millisecond, 400*time.Millisecond), func() {
+	s.w.After(s.w.Between(10*time.Millisecond, 400*time.Millisecond), func() {
 		s.run(life, func() {
 			s.snapping = false
 			s.raft.compact(index, b.Bytes())
@@ -333,9 +326,4 @@ func (s *server) snapshot() {
 			s.w.stats.Snapshots++
 		})
 	})
-}
-
-// unavailable reports whether an error leaves open whether the request was done.
-func unavailable(err error) bool {
-	return errors.Is(err, starling.ErrUnavailable) || errors.Is(err, starling.ErrNotLeader)
 }

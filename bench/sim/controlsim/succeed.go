@@ -37,7 +37,7 @@ func (c *campaign) watch() {
 			if c.over() {
 				return
 			}
-			if vote, due := c.s.leaderState.Election.Due(c.s.fsm.View(), c.s.clock()); due {
+			if vote, due := c.s.leaderState.Election.Due(c.s.fsm.View(), c.s.Clock()); due {
 				c.running = true
 				c.begin(vote)
 			}
@@ -48,7 +48,7 @@ func (c *campaign) watch() {
 // begin asks who would vote, then votes, then asks for votes, then takes over.
 func (c *campaign) begin(vote raftfsm.Vote) {
 	s := c.s
-	if s.leaderState.Election.May(s.fsm.View(), vote, s.clock()) != nil {
+	if s.leaderState.Election.May(s.fsm.View(), vote, s.Clock()) != nil {
 		c.failed(vote)
 		return
 	}
@@ -80,7 +80,7 @@ func (c *campaign) failed(vote raftfsm.Vote) {
 	c.running = false
 	if !c.over() {
 		c.s.w.stats.Campaigns++
-		c.s.leaderState.Election.Failed(vote.Lost, c.s.clock())
+		c.s.leaderState.Election.Failed(vote.Lost, c.s.Clock())
 	}
 }
 
@@ -106,7 +106,7 @@ func (c *campaign) ask(vote raftfsm.Vote, dry bool, done func([]string)) {
 		s.w.ask(&s.node, o.anyServer(), voteWithin, func(t *server, r reply) {
 			t.atLeader(1, func(t *server, r reply) {
 				if dry && s.w.conf.Break != HastyVote {
-					r(nil, t.leaderState.Election.May(t.fsm.View(), vote, t.clock()))
+					r(nil, t.leaderState.Election.May(t.fsm.View(), vote, t.Clock()))
 					return
 				}
 				if dry {
@@ -127,15 +127,15 @@ func (c *campaign) ask(vote raftfsm.Vote, dry bool, done func([]string)) {
 
 // vote commits this region's vote before it answers.
 func (s *server) vote(vote raftfsm.Vote, answer reply) {
-	if err := s.leaderState.Election.Promise(s.fsm.View(), vote, s.clock()); err != nil && s.w.conf.Break != HastyVote {
+	if err := s.leaderState.Election.Promise(s.fsm.View(), vote, s.Clock()); err != nil && s.w.conf.Break != HastyVote {
 		answer(nil, err)
 		return
 	}
-	s.commit("server:"+s.name, raftfsm.TypeVote, vote, answer)
+	s.Commit("server:"+s.name, raftfsm.TypeVote, vote, answer)
 }
 
 func (s *server) takeOver(t raftfsm.Takeover, answer reply) {
-	s.commit("server:"+s.name, raftfsm.TypeTakeover, t, func(got any, err error) {
+	s.Commit("server:"+s.name, raftfsm.TypeTakeover, t, func(got any, err error) {
 		if err == nil {
 			s.w.stats.Takeovers++
 		}
@@ -150,7 +150,7 @@ func (u *user) order() {
 	if w.Now > w.plan.active {
 		return
 	}
-	w.After(w.between(3*time.Second, 15*time.Second), u.order)
+	w.After(w.Between(3*time.Second, 15*time.Second), u.order)
 	from, to := w.anyRegion(), w.anyRegion()
 	if from == to || !w.agreed() || from.leader() != nil && w.chance(85) {
 		return

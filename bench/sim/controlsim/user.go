@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/starlingdeploy/starling/bench/sim/planemodel"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -33,14 +34,14 @@ func (o *order) actor() string { return fmt.Sprintf("user:%d", o.n) }
 // apply makes an app known at its home, then deploys it.
 func (u *user) apply(a starling.App, home *region, tries int) {
 	u.w.ask(&u.node, home.anyServer(), 2*hopWithin, func(s *server, r reply) {
-		s.atLeader(1, func(s *server, r reply) { s.commit("user", raftfsm.TypeAppApply, raftfsm.AppApply{App: a}, r) }, r)
+		s.atLeader(1, func(s *server, r reply) { s.Commit("user", raftfsm.TypeAppApply, raftfsm.AppApply{App: a}, r) }, r)
 	}, func(_ any, err error) {
 		if err != nil && tries < mostTries {
 			u.w.After(time.Second, func() { u.apply(a, home, tries+1) })
 			return
 		}
 		for range u.w.plan.submissions {
-			u.w.After(u.w.between(0, u.w.plan.active-u.w.Now), func() { u.deploy(a.Name) })
+			u.w.After(u.w.Between(0, u.w.plan.active-u.w.Now), func() { u.deploy(a.Name) })
 		}
 	})
 }
@@ -48,12 +49,12 @@ func (u *user) apply(a starling.App, home *region, tries int) {
 // deploy submits something new, something old, or a rollback.
 func (u *user) deploy(app string) {
 	u.orders++
-	o := &order{n: u.orders, sub: raftfsm.Submit{App: app, IdempotencyKey: fmt.Sprintf("key-%d", u.orders), Priority: u.w.rng.IntN(3)}}
-	switch u.w.rng.IntN(6) {
+	o := &order{n: u.orders, sub: raftfsm.Submit{App: app, IdempotencyKey: fmt.Sprintf("key-%d", u.orders), Priority: u.w.Rand.IntN(3)}}
+	switch u.w.Rand.IntN(6) {
 	case 0:
 		o.sub.Rollback = true
 	case 1: // a commit that may have been built before
-		o.sub.SHA = fmt.Sprintf("%040x", 1+u.w.rng.IntN(3))
+		o.sub.SHA = fmt.Sprintf("%040x", 1+u.w.Rand.IntN(3))
 	default:
 		o.sub.SHA = fmt.Sprintf("%040x", 100+o.n)
 	}
@@ -63,7 +64,7 @@ func (u *user) deploy(app string) {
 
 // anywhere picks a server to send to.
 func (u *user) anywhere() *server {
-	return u.w.regions[u.w.rng.IntN(len(u.w.regions))].anyServer()
+	return u.w.regions[u.w.Rand.IntN(len(u.w.regions))].anyServer()
 }
 
 func (u *user) submit(o *order, tries int) {
@@ -74,8 +75,8 @@ func (u *user) submit(o *order, tries int) {
 		switch {
 		case err == nil:
 			w.acknowledged(o, got.(*starling.Deployment))
-		case (unavailable(err) || errors.Is(err, starling.ErrNotFound)) && tries < mostTries:
-			w.After(w.between(300*time.Millisecond, 3*time.Second), func() { u.submit(o, tries+1) })
+		case (planemodel.Unavailable(err) || errors.Is(err, starling.ErrNotFound)) && tries < mostTries:
+			w.After(w.Between(300*time.Millisecond, 3*time.Second), func() { u.submit(o, tries+1) })
 		}
 	})
 }
@@ -86,12 +87,12 @@ func (u *user) meddle() {
 	if w.Now > w.plan.active {
 		return
 	}
-	w.After(w.between(time.Second, 8*time.Second), u.meddle)
+	w.After(w.Between(time.Second, 8*time.Second), u.meddle)
 	f := w.anyFate()
 	if f == nil {
 		return
 	}
-	switch n := w.rng.IntN(20); {
+	switch n := w.Rand.IntN(20); {
 	case n < 2:
 		u.cancel(f, 0)
 	case n < 5:
@@ -103,7 +104,7 @@ func (u *user) meddle() {
 
 func (u *user) act(id string, t raftfsm.Type, payload any) {
 	u.w.ask(&u.node, u.anywhere(), 3*hopWithin, func(s *server, r reply) {
-		s.atHome("", id, func(s *server, r reply) { s.commit("user", t, payload, r) }, r)
+		s.atHome("", id, func(s *server, r reply) { s.Commit("user", t, payload, r) }, r)
 	}, func(any, error) {})
 }
 
@@ -112,7 +113,7 @@ func (u *user) cancel(f *fate, tries int) {
 	w := u.w
 	w.ask(&u.node, u.anywhere(), 3*hopWithin, func(s *server, r reply) {
 		s.atHome("", f.id, func(s *server, r reply) {
-			s.commit("user", raftfsm.TypeFinish, raftfsm.Finish{ID: f.id, Phase: starling.PhaseCancelled, Reason: "cancelled"}, r)
+			s.Commit("user", raftfsm.TypeFinish, raftfsm.Finish{ID: f.id, Phase: starling.PhaseCancelled, Reason: "cancelled"}, r)
 		}, r)
 	}, func(_ any, err error) {
 		if errors.Is(err, starling.ErrConflict) && w.cancelled(f.id) {
@@ -120,11 +121,11 @@ func (u *user) cancel(f *fate, tries int) {
 		}
 		switch {
 		case err == nil && !w.cancelled(f.id):
-			w.fail("the cancel of %s was answered, and it is %s", f.id, f.phase)
+			w.Fail("the cancel of %s was answered, and it is %s", f.id, f.phase)
 		case err == nil:
 			w.stats.Cancels++
-		case unavailable(err) && tries < mostTries:
-			w.After(w.between(300*time.Millisecond, 3*time.Second), func() { u.cancel(f, tries+1) })
+		case planemodel.Unavailable(err) && tries < mostTries:
+			w.After(w.Between(300*time.Millisecond, 3*time.Second), func() { u.cancel(f, tries+1) })
 		}
 	})
 }

@@ -1,116 +1,59 @@
 package controlsim
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
+	"github.com/starlingdeploy/starling/bench/sim/planemodel"
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
 )
 
 // worker builds, or does not.
 type worker struct {
 	node
-	w      *world
-	region *region
-	life   uint64 // counts starts
-	lease  uint64 // of the job it works on; 0: none
+	planemodel.Worker
 }
 
-// slot is how the worker is named in leases.
-func (k *worker) slot() string { return plain(&k.node) + "/0" }
+func (r *region) newWorker(i int) *worker {
+	k := &worker{node: r.newNode("w", i)}
+	k.Worker = planemodel.Worker{
+		World: &r.w.World, Name: plain(&k.node), LeaseWait: leaseWaits, BeatEvery: rpc.HeartbeatEvery,
+		Call: func(timeout time.Duration, request planemodel.Request, done reply) {
+			r.atLeader(&k.node, timeout, func(s *server, a reply) { request(s.leaderState, a) }, done)
+		},
+		Draw:    func(job *starling.Deployment) planemodel.Build { return r.w.drawBuild(k.Name, job) },
+		OnHeard: func(job *starling.Deployment) { r.ledger.heard(job.ID, job.Lease) },
+		OnAlive: func(alive bool) {
+			r.w.tell("%s is alive: %t", k.name, alive)
+			k.up = alive
+			r.version++
+		},
+	}
+	return k
+}
 
 // atLeader asks the leader of the worker's region by way of any server.
 func (r *region) atLeader(from *node, within time.Duration, serve handler, done reply) {
 	r.w.ask(from, r.anyServer(), within, func(s *server, a reply) { s.atLeader(1, serve, a) }, done)
 }
 
-// later does something unless the worker has died meanwhile.
-func (k *worker) later(d time.Duration, f func()) {
-	life := k.life
-	k.w.After(d, func() {
-		if k.up && k.life == life {
-			f()
-		}
-	})
-}
-
-func (k *worker) seek() {
-	k.lease = 0
-	life := k.life
-	k.region.atLeader(&k.node, leaseWaits+hopWithin, func(s *server, a reply) {
-		s.leaseFor(k.slot(), nil, a)
-	}, func(got any, err error) {
-		if !k.up || k.life != life {
-			return
-		}
-		d, _ := got.(*starling.Deployment)
-		if err != nil || d == nil {
-			k.later(k.w.between(200*time.Millisecond, 2*time.Second), k.seek)
-			return
-		}
-		k.build(d.ID, d.Lease)
-	})
-}
-
-// build works on a job as chance has it. A worker that goes silent comes back when its
+// drawBuild decides how an attempt goes. A worker that goes silent comes back when its
 // lease is long over, and does as if nothing had happened.
-func (k *worker) build(id string, lease uint64) {
-	w := k.w
-	k.lease = lease
+func (w *world) drawBuild(worker string, job *starling.Deployment) planemodel.Build {
 	w.stats.Builds++
-	switch mood := w.rng.IntN(100); {
+	switch mood := w.Rand.IntN(100); {
 	case mood < w.plan.workersDie:
-		k.later(w.between(time.Second, 10*time.Second), k.die)
-		k.beat(id, lease, false)
+		return planemodel.Build{Takes: w.Between(time.Second, 10*time.Second), Away: w.Between(2*time.Second, 30*time.Second)}
 	case mood < w.plan.workersDie+w.plan.workersHang:
-		w.tell("%s goes silent with %s, lease %d", k.name, id, lease)
-		k.later(w.between(5*time.Second, 40*time.Second), func() { k.complete(id, lease, 0) })
+		w.tell("%s goes silent with %s, lease %d", worker, job.ID, job.Lease)
+		return planemodel.Build{Takes: w.Between(5*time.Second, 40*time.Second), Result: w.completion(worker, job), Silent: true}
 	case mood < w.plan.workersDie+w.plan.workersHang+w.plan.buildsFail:
-		k.later(w.between(time.Second, 20*time.Second), func() { k.fail(id, lease, 0) })
-		k.beat(id, lease, false)
+		return planemodel.Build{Takes: w.Between(time.Second, 20*time.Second), Result: planemodel.Failure(worker, job)}
 	default:
-		k.later(w.between(time.Second, 30*time.Second), func() { k.complete(id, lease, 0) })
-		k.beat(id, lease, w.chance(10))
+		return planemodel.Build{Takes: w.Between(time.Second, 30*time.Second), Result: w.completion(worker, job), Stubborn: w.chance(10)}
 	}
-}
-
-// beat sends heartbeats until the lease is over; a stubborn worker builds on even then.
-func (k *worker) beat(id string, lease uint64, stubborn bool) {
-	if k.lease != lease {
-		return
-	}
-	life := k.life
-	k.region.atLeader(&k.node, rpc.HeartbeatWithin, func(s *server, a reply) {
-		s.heartbeat(plain(&k.node), id, lease, a)
-	}, func(_ any, err error) {
-		if !k.up || k.life != life || k.lease != lease {
-			return
-		}
-		if err == nil {
-			k.region.ledger.heard(id, lease)
-		}
-		over := errors.Is(err, starling.ErrFenced) || errors.Is(err, starling.ErrNotFound)
-		if over && !stubborn {
-			k.life++ // gives up the build
-			k.seek()
-		}
-	})
-	k.later(rpc.HeartbeatEvery, func() { k.beat(id, lease, stubborn) })
-}
-
-func (k *worker) die() {
-	k.w.tell("%s dies", k.name)
-	k.up = false
-	k.life++
-	k.lease = 0
-	k.region.version++
-	k.w.After(k.w.between(2*time.Second, 30*time.Second), func() {
-		k.up = true
-		k.region.version++
-		k.seek()
-	})
 }
 
 // built is what a build under a lease gives: builds are not reproducible here, so that
@@ -119,32 +62,13 @@ func built(id string, lease uint64) starling.Digest {
 	return starling.DigestOf(fmt.Appendf(nil, "%s under %d", id, lease))
 }
 
-func (k *worker) complete(id string, lease uint64, tries int) {
-	if k.lease != lease {
-		return
-	}
-	req := rpc.CompleteRequest{Lease: lease, Artifact: starling.Artifact{Digest: built(id, lease), Bytes: 1000, Files: 1, Chunks: 10}}
-	k.finish(id, lease, tries, k.complete, func(s *server, a reply) { s.complete(plain(&k.node), id, req, a) })
-}
-
-func (k *worker) fail(id string, lease uint64, tries int) {
-	if k.lease != lease {
-		return
-	}
-	k.finish(id, lease, tries, k.fail, func(s *server, a reply) { s.failJob(plain(&k.node), id, lease, a) })
-}
-
-// finish tells the leader how the build ended, again until it has heard.
-func (k *worker) finish(id string, lease uint64, tries int, again func(string, uint64, int), serve handler) {
-	life := k.life
-	k.region.atLeader(&k.node, 2*hopWithin, serve, func(_ any, err error) {
-		switch {
-		case !k.up || k.life != life || k.lease != lease:
-		case err != nil && unavailable(err) && tries < 30:
-			k.later(k.w.between(300*time.Millisecond, 2*time.Second), func() { again(id, lease, tries+1) })
-		default:
-			k.life++ // ends the heartbeats
-			k.seek()
+func (w *world) completion(worker string, job *starling.Deployment) planemodel.Request {
+	artifact := starling.Artifact{Digest: built(job.ID, job.Lease), Bytes: 1000, Files: 1, Chunks: 10}
+	return func(l *planemodel.Leader, answer reply) {
+		if d, ok := l.Server.View().Deployment(job.ID); w.conf.Break == StaleLease && ok && d.Lease != 0 {
+			l.Server.Commit("worker:"+worker, raftfsm.TypeJobComplete, raftfsm.JobComplete{ID: d.ID, Lease: d.Lease, Artifact: artifact}, answer)
+			return
 		}
-	})
+		planemodel.Completion(worker, job.ID, rpc.CompleteRequest{Lease: job.Lease, Artifact: artifact})(l, answer)
+	}
 }

@@ -8,25 +8,20 @@ import (
 	"slices"
 	"time"
 
-	"github.com/starlingdeploy/starling/bench/rig/vclock"
+	"github.com/starlingdeploy/starling/bench/sim/planemodel"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// epoch is when every world begins.
-var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-
 // world is one schedule.
 type world struct {
-	vclock.Queue
+	planemodel.World
 	conf    Config
-	rng     *rand.Rand
 	plan    plan
 	net     network
 	regions []*region
 	user    *user
 	stats   Stats
-	failed  error
 	sum     uint64   // FNV-1a over all that happens
 	story   []string // the last lines told
 
@@ -49,7 +44,7 @@ type meaning struct {
 
 func newWorld(conf Config) *world {
 	w := &world{
-		conf: conf, rng: rand.New(rand.NewPCG(conf.Seed, 0x57a)), sum: 14695981039346656037,
+		conf: conf, Rand: rand.New(rand.NewPCG(conf.Seed, 0x57a)), sum: 14695981039346656037,
 		orders: map[string][]*fate{}, homes: map[string]string{}, newest: map[string]uint64{}, ends: map[string]starling.Phase{}, meaning: map[string]meaning{},
 	}
 	w.plan = w.draw()
@@ -66,11 +61,11 @@ func (w *world) newRegion(i int) *region {
 	r.ledger = newLedger(r)
 	for k := range w.plan.servers {
 		s := &server{node: r.newNode("s", k), w: w, region: r, id: k, disk: saved{vote: nobody, first: firstEntryIndex}}
-		s.offset = w.between(-w.plan.skew, w.plan.skew)
+		s.offset = w.Between(-w.plan.skew, w.plan.skew)
 		r.servers = append(r.servers, s)
 	}
 	for k := range w.plan.workers {
-		r.workers = append(r.workers, &worker{node: r.newNode("w", k), w: w, region: r})
+		r.workers = append(r.workers, r.newWorker(k))
 	}
 	for k := range w.plan.caches {
 		r.caches = append(r.caches, &cache{node: r.newNode("c", k), w: w, region: r, done: map[starling.Digest]int{}})
@@ -89,7 +84,7 @@ func (w *world) run() {
 			s.start()
 		}
 		for _, k := range r.workers {
-			k.seek()
+			k.Seek()
 		}
 		for _, c := range r.caches {
 			c.poll()
@@ -102,7 +97,7 @@ func (w *world) run() {
 	for i := range w.plan.apps {
 		home := w.regions[i%len(w.regions)]
 		a := w.app(fmt.Sprintf("app%d", i+1))
-		w.After(w.between(3*time.Second, 8*time.Second), func() { w.user.apply(a, home, 0) })
+		w.After(w.Between(3*time.Second, 8*time.Second), func() { w.user.apply(a, home, 0) })
 	}
 	w.user.meddle()
 	if w.plan.orders {
@@ -111,7 +106,7 @@ func (w *world) run() {
 	w.faults()
 	w.At(w.plan.active, w.heal)
 	end := w.plan.active + w.plan.deadline*2 + 3*time.Minute
-	for w.failed == nil {
+	for w.Err == nil {
 		e, ok := w.Next(end)
 		if !ok {
 			break
@@ -120,16 +115,18 @@ func (w *world) run() {
 		w.hash(uint64(e.At), e.Seq)
 		e.Do()
 		if w.stats.Events > maxEvents {
-			w.fail("%d events and no end", maxEvents)
+			w.Fail("%d events and no end", maxEvents)
 		}
 		if w.Now > w.plan.active+settlesWithin && w.going == 0 && w.settled() {
 			break
 		}
 	}
-	if w.failed == nil {
+	if w.Err == nil {
 		w.final()
 	}
-	w.stats.Virtual = w.Now
+	if w.stats.Virtual = w.Now; w.Err != nil {
+		w.tell("VIOLATION %v", w.Err)
+	}
 }
 
 const maxEvents = 5_000_000 // of a schedule; most have some ten thousand
@@ -155,7 +152,7 @@ func (w *world) settled() bool {
 func (w *world) final() {
 	for _, f := range w.fates {
 		if f.open {
-			w.fail("%s of %s is still %s at the end", f.id, f.region.name, f.phase)
+			w.Fail("%s of %s is still %s at the end", f.id, f.region.name, f.phase)
 			return
 		}
 	}
@@ -163,14 +160,14 @@ func (w *world) final() {
 		for _, r := range w.regions {
 			if l := r.leader(); l != nil {
 				if _, ok := l.fsm.View().Deployment(o.id); !ok {
-					w.fail("%s was acknowledged, and %s has no record of it", o.id, r.name)
+					w.Fail("%s was acknowledged, and %s has no record of it", o.id, r.name)
 				}
 			}
 		}
 	}
 	w.finalOnce()
 	if d := w.difference(); d != "" {
-		w.fail("at the end %s", d)
+		w.Fail("at the end %s", d)
 	}
 }
 
@@ -194,7 +191,7 @@ func (w *world) finalOnce() {
 			}
 		}
 		if len(going) > 1 {
-			w.fail("submission %d was deployed twice, as %v", o.n, going)
+			w.Fail("submission %d was deployed twice, as %v", o.n, going)
 		}
 	}
 }
@@ -228,7 +225,7 @@ func (w *world) difference() string {
 func state(s *server) []byte {
 	var b bytes.Buffer
 	if err := s.fsm.View().WriteSnapshot(&b); err != nil {
-		s.w.fail("%s: %v", s.name, err)
+		s.w.Fail("%s: %v", s.name, err)
 	}
 	return b.Bytes()
 }
@@ -268,7 +265,7 @@ func (w *world) created(f *fate) {
 		return
 	}
 	if all := w.orders[f.actor]; len(all) > 0 && w.stats.Takeovers == 0 {
-		w.fail("%s and %s are one submission", all[0].id, f.id)
+		w.Fail("%s and %s are one submission", all[0].id, f.id)
 	}
 	w.orders[f.actor] = append(w.orders[f.actor], f)
 	w.stats.Deployments++
@@ -286,7 +283,7 @@ func (w *world) find(id string) *fate {
 
 // watch looks at a deployment from its deadline on: a home that may not end anything then is excused for a while.
 func (w *world) watch(f *fate) {
-	w.At(max(f.deadline.Sub(epoch), w.Now), func() { f.region.ledger.overdue(f) })
+	w.At(max(f.deadline.Sub(planemodel.Epoch), w.Now), func() { f.region.ledger.overdue(f) })
 }
 
 // count keeps the number of deployments under way.
@@ -305,7 +302,7 @@ func (w *world) count(f *fate) {
 func (w *world) ended(f *fate, d *starling.Deployment) {
 	key := token(f.id, d.CurrentEpoch())
 	if was, ok := w.ends[key]; ok && was != d.Phase {
-		w.fail("%s ended as %s and as %s", f.id, was, d.Phase)
+		w.Fail("%s ended as %s and as %s", f.id, was, d.Phase)
 	}
 	w.ends[key] = d.Phase
 	switch d.Phase {
@@ -324,7 +321,7 @@ func (w *world) acknowledged(o *order, d *starling.Deployment) {
 	w.acked = append(w.acked, o)
 	w.stats.Acknowledged++
 	if !slices.ContainsFunc(w.orders[o.actor()], func(f *fate) bool { return f.id == d.ID }) {
-		w.fail("submission %d was answered with %s, which is not committed", o.n, d.ID)
+		w.Fail("submission %d was answered with %s, which is not committed", o.n, d.ID)
 	}
 }
 
@@ -334,7 +331,7 @@ func (w *world) answers(s *server, d *starling.Deployment) {
 		return
 	}
 	if home := w.homes[token(d.App, w.newest[d.App])]; home != s.region.name {
-		w.fail("%s answered for %s, when %s was the home in epoch %d", s.name, d.ID, home, w.newest[d.App])
+		w.Fail("%s answered for %s, when %s was the home in epoch %d", s.name, d.ID, home, w.newest[d.App])
 	}
 }
 
@@ -342,7 +339,7 @@ func (w *world) answers(s *server, d *starling.Deployment) {
 func (w *world) homed(a *starling.App) {
 	key := token(a.Name, a.CurrentEpoch())
 	if home, ok := w.homes[key]; ok && home != a.Home {
-		w.fail("app %s has two homes in epoch %d: %s and %s", a.Name, a.CurrentEpoch(), home, a.Home)
+		w.Fail("app %s has two homes in epoch %d: %s and %s", a.Name, a.CurrentEpoch(), home, a.Home)
 	}
 	w.homes[key] = a.Home
 	w.newest[a.Name] = max(w.newest[a.Name], a.CurrentEpoch())
@@ -353,7 +350,7 @@ func (w *world) means(g *starling.Goal) {
 	key := g.App + " " + g.Generation.String()
 	m := meaning{g.Artifact, g.Home}
 	if old, ok := w.meaning[key]; ok && old != m {
-		w.fail("generation %s is artifact %s of %s and artifact %s of %s", key, old.artifact.Short(), old.home, m.artifact.Short(), m.home)
+		w.Fail("generation %s is artifact %s of %s and artifact %s of %s", key, old.artifact.Short(), old.home, m.artifact.Short(), m.home)
 	}
 	w.meaning[key] = m
 }
@@ -362,7 +359,7 @@ func (w *world) means(g *starling.Goal) {
 func (w *world) ran(m *machine, g *starling.Goal) {
 	key := m.name + " " + g.App
 	if last := m.ran[g.App]; g.Generation.Compare(last) < 0 {
-		w.fail("%s went back from generation %s of %s to %s", key, last, g.App, g.Generation)
+		w.Fail("%s went back from generation %s of %s to %s", key, last, g.App, g.Generation)
 	}
 	m.ran[g.App] = g.Generation
 	w.stats.Activations++
@@ -377,11 +374,11 @@ func (w *world) anyFate() *fate {
 		return nil
 	}
 	for range 4 {
-		if f := w.fates[w.rng.IntN(len(w.fates))]; !f.phase.Terminal() {
+		if f := w.fates[w.Rand.IntN(len(w.fates))]; !f.phase.Terminal() {
 			return f
 		}
 	}
-	return w.fates[w.rng.IntN(len(w.fates))]
+	return w.fates[w.Rand.IntN(len(w.fates))]
 }
 
 func (w *world) nodes() []*node {

@@ -21,8 +21,8 @@ func TestQueueCauseAgreesWithTheLeadersReason(t *testing.T) {
 	}
 	for w.Now < c.Span || w.ended < len(w.fates) {
 		e, ok := w.Next(c.Span + starling.DefaultDeadline + time.Hour)
-		if !ok || w.failed != nil {
-			t.Fatalf("the day did not finish: %v", w.failed)
+		if !ok || w.Err != nil {
+			t.Fatalf("the day did not finish: %v", w.Err)
 		}
 		e.Do()
 	}

@@ -11,7 +11,6 @@ const (
 	buildsFail = 50 // of 1,000: the command fails, somewhere in the middle
 	workersDie = 3  // of 1,000 builds: the worker is lost in it
 	workerAway = 3 * time.Minute
-	askPause   = 100 * time.Millisecond // from one job to the next question
 
 	regionCaches = 4
 	chunkBytes   = 1 << 20
@@ -39,8 +38,4 @@ func appOf(name string) starling.App {
 	a.Deploy.Run = []string{"./" + name}
 	a.SetDefaults()
 	return a
-}
-
-func (w *world) between(least, most time.Duration) time.Duration {
-	return least + time.Duration(w.rng.Int64N(int64(most-least)))
 }

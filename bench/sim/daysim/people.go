@@ -31,9 +31,9 @@ func (w *world) submissions() {
 	for i, s := range loaded.Submissions(1) {
 		f := &fate{
 			Submission: s, id: fmt.Sprintf("d-%06d", i), app: appName(s.App),
-			broken: w.rng.IntN(1000) < buildsFail, bad: w.rng.IntN(1000) < releasesBad,
+			broken: w.Rand.IntN(1000) < buildsFail, bad: w.Rand.IntN(1000) < releasesBad,
 		}
-		if w.rng.IntN(1000) < hotfixes {
+		if w.Rand.IntN(1000) < hotfixes {
 			f.priority = starling.MaxPriority
 		}
 		w.fates = append(w.fates, f)
@@ -47,8 +47,6 @@ func (w *world) submit(f *fate) {
 	for _, r := range w.regions {
 		s.Regions = append(s.Regions, r.name)
 	}
-	if r := w.commit(raftfsm.TypeSubmit, s); r.Err != nil {
-		w.fail(fmt.Errorf("submit %s: %w", f.id, r.Err))
-	}
-	w.grant()
+	w.commit(raftfsm.TypeSubmit, s)
+	w.leader.GrantLeases()
 }

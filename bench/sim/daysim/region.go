@@ -37,13 +37,13 @@ func (w *world) steer(f *fate, d *starling.Deployment) {
 				Placing: starling.Placing{Name: r.name, ChunksTotal: 1}, Counts: starling.Counts{Target: w.conf.AppMachines / w.conf.Regions},
 			}}
 			f.parts = append(f.parts, p)
-			p.later(w.between(newsTravels/2, newsTravels*2), p.replicate)
+			p.later(w.Between(newsTravels/2, newsTravels*2), p.replicate)
 		}
 		return
 	}
 	goal := *g
 	for _, p := range f.parts {
-		p.later(w.between(newsTravels/2, newsTravels*2), func() { p.take(&goal) })
+		p.later(w.Between(newsTravels/2, newsTravels*2), func() { p.take(&goal) })
 	}
 }
 
@@ -82,7 +82,7 @@ func (p *part) replicate() {
 func (p *part) odd(n int) int {
 	failed := 0
 	for range n {
-		if p.region.w.rng.IntN(10_000) < machinesFail {
+		if p.region.w.Rand.IntN(10_000) < machinesFail {
 			failed++
 		}
 	}
@@ -99,7 +99,7 @@ func (p *part) take(g *starling.Goal) {
 	}
 	p.say()
 	due := n.Due
-	p.later(p.region.w.between(activateLeast, activateMost), func() {
+	p.later(p.region.w.Between(activateLeast, activateMost), func() {
 		n := &p.report.Counts
 		switch {
 		case n.Due != due:
@@ -116,8 +116,8 @@ func (p *part) take(g *starling.Goal) {
 // say reports to the home.
 func (p *part) say() {
 	w := p.region.w
-	if err := w.leader.RegionReports(w.fsm.View(), []starling.RegionReport{p.report}, w.wall()); err != nil {
-		w.fail(err)
+	if err := w.leader.RegionReports(w.fsm.View(), []starling.RegionReport{p.report}, w.Wall()); err != nil {
+		w.Fail("%v", err)
 	}
-	w.look(lookRest)
+	w.leader.Look()
 }

@@ -145,7 +145,7 @@ func (w *world) result() *Result {
 	}
 	var size counter
 	if err := w.fsm.View().WriteSnapshot(&size); err != nil {
-		w.fail(err)
+		w.Fail("%v", err)
 	}
 	r.StateMB = float64(size) / 1e6
 	r.Writes = float64(n-c.Apps) / float64(max(1, r.Deployments))

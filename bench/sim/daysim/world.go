@@ -1,6 +1,7 @@
 package daysim
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -8,63 +9,50 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/starlingdeploy/starling/bench/rig/vclock"
 	"github.com/starlingdeploy/starling/bench/sim/fleetmodel"
+	"github.com/starlingdeploy/starling/bench/sim/planemodel"
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
 )
 
-// Rhythms of the leader. It looks where something has changed, as the server does, but
-// waits longer for company, which costs up to two seconds at each step.
 const (
-	lookRest  = 2 * time.Second
-	lookEvery = 5 * time.Second
-	beatEvery = 5 * time.Second // of all builds at once, within rpc.LeaseTTL
+	beatEvery = 5 * time.Second // within rpc.LeaseTTL
 	homeName  = "home"
 )
 
-// epoch is midnight.
-var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+// pace lets changes gather for longer than the server does, which costs up to two seconds at each step.
+var pace = planemodel.Pace{Rest: 2 * time.Second, Every: 5 * time.Second}
 
 // world is one day.
 type world struct {
-	vclock.Queue
+	planemodel.World
 	conf Config
-	rng  *rand.Rand
 
-	fsm        *raftfsm.FSM
-	index      uint64
-	leader     *control.LeaderState
-	leaseQueue *control.LeaseQueue
-	asks       []*ask
-	lookAt     time.Duration // the next look; -1: none is due
-	lastLook   time.Duration
+	fsm    *raftfsm.FSM
+	index  uint64
+	leader *planemodel.Leader
 
-	workers []*worker
 	regions []*region
 	caches  []string // of the home
 	held    map[starling.Digest]bool
 	fates   []*fate
 	byID    map[string]*fate
 	ended   int
-	failed  error
 
-	commands   map[raftfsm.Type]int
-	working    fleetmodel.Meter
-	longest    int // queue
-	most       int // under way at once
-	underWay   int
-	queued     int
-	refusedNow int
+	commands map[raftfsm.Type]int
+	working  fleetmodel.Meter
+	longest  int // queue
+	most     int // under way at once
+	underWay int
+	queued   int
 }
 
 func newWorld(c Config) *world {
 	w := &world{
-		conf: c, rng: rand.New(rand.NewPCG(c.Seed, 0xda7)), fsm: raftfsm.New(homeName), leaseQueue: control.NewLeaseQueue(),
+		conf: c, Rand: rand.New(rand.NewPCG(c.Seed, 0xda7)), fsm: raftfsm.New(homeName),
 		held: map[starling.Digest]bool{}, byID: map[string]*fate{}, commands: map[raftfsm.Type]int{},
-		lookAt: -1,
 	}
 	names := map[string][]string{}
 	for i := range c.Regions {
@@ -72,16 +60,8 @@ func newWorld(c Config) *world {
 		w.regions = append(w.regions, r)
 		names[r.name] = []string{r.name + ".example:7471"}
 	}
-	w.leader = control.NewLeaderState(control.LeaderConfig{Region: homeName, Regions: names, Replicas: 2, Term: "day"}, epoch)
+	w.leader = planemodel.NewLeader(&w.World, w, control.NewLeaderState(control.LeaderConfig{Region: homeName, Regions: names, Replicas: 2, Term: "day"}, w.Wall()), pace)
 	return w
-}
-
-func (w *world) wall() time.Time { return epoch.Add(w.Now) }
-
-func (w *world) fail(err error) {
-	if w.failed == nil {
-		w.failed = err
-	}
 }
 
 // begin sets the scene: members, apps, what people will submit.
@@ -97,17 +77,11 @@ func (w *world) begin() {
 		add(fmt.Sprintf("server-%d", i), starling.RoleServer)
 	}
 	for i := range w.conf.Workers {
-		k := &worker{w: w, name: fmt.Sprintf("worker-%04d", i)}
-		w.workers = append(w.workers, k)
-		add(k.name, starling.RoleWorker)
-		w.After(time.Duration(i)*time.Millisecond, k.seek)
+		k := w.newWorker(fmt.Sprintf("worker-%04d", i))
+		add(k.Name, starling.RoleWorker)
+		w.After(time.Duration(i)*time.Millisecond, k.Seek)
 	}
-	slices.SortFunc(members, func(a, b starling.Node) int {
-		if a.Name < b.Name {
-			return -1
-		}
-		return 1
-	})
+	slices.SortFunc(members, func(a, b starling.Node) int { return cmp.Compare(a.Name, b.Name) })
 	w.leader.SetMembers(members)
 	// With something of this level in use leaders pick jobs, as in any region with enrolled machines.
 	w.commit(raftfsm.TypeMachineRegister, raftfsm.MachineRegister{MachineFacts: raftfsm.MachineFacts{Name: "m1", Gossip: "10.0.0.1:7472"}, Max: 3})
@@ -115,82 +89,65 @@ func (w *world) begin() {
 		w.commit(raftfsm.TypeAppApply, raftfsm.AppApply{App: appOf(appName(i))})
 	}
 	w.submissions()
-	w.beat()
-	w.look(0)
 }
 
 func appName(i int) string { return fmt.Sprintf("app-%04d", i) }
 
-// commit puts one command of people or workers into the state.
-func (w *world) commit(t raftfsm.Type, payload any) raftfsm.Result {
-	c, err := raftfsm.NewCommand(t, w.wall(), "day", payload)
-	if err != nil {
-		w.fail(err)
-		return raftfsm.Result{Err: err}
-	}
-	return w.enter([]raftfsm.Command{c})[0]
+// View implements planemodel.Server.
+func (w *world) View() raftfsm.View { return w.fsm.View() }
+
+// Clock implements planemodel.Server.
+func (w *world) Clock() time.Time { return w.Wall() }
+
+// Turn implements planemodel.Server. Caches and workers hear of the leader's decisions at once.
+func (w *world) Turn(f func()) {
+	f()
+	w.reportCaches()
+	w.leader.GrantLeases()
 }
 
-// enter applies one entry.
-func (w *world) enter(cmds []raftfsm.Command) []raftfsm.Result {
-	data, err := raftfsm.Encode(cmds)
+// Commit implements planemodel.Server.
+func (w *world) Commit(actor string, t raftfsm.Type, payload any, answer planemodel.Reply) {
+	c, err := raftfsm.NewCommand(t, w.Wall(), actor, payload)
 	if err != nil {
-		w.fail(err)
-		return make([]raftfsm.Result, len(cmds))
-	}
-	w.index++
-	results := w.fsm.Apply(&raft.Log{Index: w.index, Data: data}).([]raftfsm.Result)
-	for i, r := range results {
-		w.commands[cmds[i].Type]++
-		if r.Err == nil && r.Deployment != nil {
-			w.observe(r.Deployment)
-		}
-	}
-	w.look(lookRest)
-	return results
-}
-
-// look has the leader look soon, at most once in lookRest.
-func (w *world) look(rest time.Duration) {
-	at := max(w.Now+rest, w.lastLook+lookRest)
-	if w.lookAt >= 0 && w.lookAt <= at {
+		answer(nil, err)
 		return
 	}
-	w.lookAt = at
-	w.At(at, func() {
-		if w.lookAt == at {
-			w.lookAt, w.lastLook = -1, w.Now
-			w.decide()
-			w.look(lookEvery)
+	w.Propose([]raftfsm.Command{c}, func(results []raftfsm.Result, _ error) { answer(nil, results[0].Err) })
+}
+
+// commit applies a command that must be accepted.
+func (w *world) commit(t raftfsm.Type, payload any) {
+	w.Commit("day", t, payload, func(_ any, err error) {
+		if err != nil {
+			w.Fail("%s: %v", t, err)
 		}
 	})
 }
 
-// decide is one round of the leader's loop.
-func (w *world) decide() {
-	v := w.fsm.View()
-	cmds, err := w.leader.Commands(w.leader.Decide(v, w.wall()), w.wall(), "server:leader")
+// Propose implements planemodel.Server. It applies the entry at once.
+func (w *world) Propose(cmds []raftfsm.Command, done func([]raftfsm.Result, error)) {
+	data, err := raftfsm.Encode(cmds)
 	if err != nil {
-		w.fail(err)
+		w.Fail("encode an entry: %v", err)
 		return
 	}
-	for part := range slices.Chunk(cmds, raftfsm.MaxEntryCommands) {
-		for i, r := range w.enter(part) {
-			if r.Err != nil {
-				w.leader.Refused(part[i], w.wall())
-				w.refusedNow++
-			} else if d := r.Deployment; d != nil && d.Phase == starling.PhaseFailed {
-				w.recordQueueCause(v, d)
-			}
+	before := w.View()
+	w.index++
+	results := w.fsm.Apply(&raft.Log{Index: w.index, Data: data}).([]raftfsm.Result)
+	for i, r := range results {
+		if w.commands[cmds[i].Type]++; r.Err == nil && r.Deployment != nil {
+			w.observe(r.Deployment)
+			w.recordQueueCause(before, r.Deployment)
 		}
 	}
-	w.reportCaches()
-	w.grant()
+	w.leader.Look()
+	done(results, nil)
 }
 
 // recordQueueCause records whether d was queued behind another deployment of its app in v, the state in which the leader failed it.
 func (w *world) recordQueueCause(v raftfsm.View, d *starling.Deployment) {
-	if f := w.byID[d.ID]; f != nil && f.was == starling.PhaseQueued {
+	if f := w.byID[d.ID]; f != nil && d.Phase == starling.PhaseFailed && f.was == starling.PhaseQueued {
 		_, busy := v.UnderWay(d.App)
 		next, queued := v.NextForApp(d.App)
 		f.behindApp = busy || queued && next.ID != d.ID
@@ -217,11 +174,11 @@ func (w *world) reportCaches() {
 	w.held = held
 	for _, name := range w.caches {
 		report.Name = name
-		if err := w.leader.CacheReport(report, w.wall()); err != nil {
-			w.fail(err)
+		if err := w.leader.CacheReport(report, w.Wall()); err != nil {
+			w.Fail("%v", err)
 		}
 	}
-	w.look(lookRest)
+	w.leader.Look()
 }
 
 // observe follows a deployment that a command has changed.
@@ -239,15 +196,15 @@ func (w *world) observe(d *starling.Deployment) {
 	case d.Phase.Terminal() && !f.over:
 		f.over, f.dep = true, d
 		w.ended++
-		if late := d.EndedAt.Sub(d.Deadline); late > 2*lookEvery {
-			w.fail(fmt.Errorf("deployment %s ended %s after its deadline", d.ID, late))
+		if late := d.EndedAt.Sub(d.Deadline); late > 2*pace.Every {
+			w.Fail("deployment %s ended %s after its deadline", d.ID, late)
 		}
 		for _, p := range f.parts {
 			p.stop()
 		}
 		f.parts = nil
 	case d.Phase.Terminal():
-		w.fail(fmt.Errorf("deployment %s has ended twice", d.ID))
+		w.Fail("deployment %s has ended twice", d.ID)
 	case !d.Generation.IsZero():
 		w.steer(f, d)
 	}
