@@ -64,12 +64,16 @@ func (conf config) measure(ctx context.Context, log slog.Handler, send func(mess
 		network: memnet.New(memnet.Config{BitsPerSecond: conf.bitsPerSecond(), Latency: conf.Latency, Loss: conf.Loss, Seed: conf.Seed}),
 		added:   map[starling.Role]int{}, releases: map[string][]release{},
 		truth:  truth{hosts: map[string]*host{}, failed: map[verdict]bool{}},
-		result: result{Machines: conf.Machines, Steps: map[string]*stepResult{}},
+		result: result{Machines: conf.Machines, Broken: map[defect]int{}, Steps: map[string]*stepResult{}},
 	}
 	c.ctx, c.abort = context.WithCancelCause(ctx)
 	plan := []step{{"start", (*cluster).start}, {"first", (*cluster).first}}
 	for _, name := range c.Steps {
 		plan = append(plan, steps[slices.Index(stepNames(), name)])
+	}
+	if c.Broken > 0 {
+		at := slices.IndexFunc(append(slices.Clone(c.Steps), ""), func(name string) bool { return !keepsBroken(name) })
+		plan = slices.Insert(plan, 2+at, step{"repair", (*cluster).repair})
 	}
 	for _, s := range plan {
 		if err := c.runStep(s, send); err != nil {

@@ -87,10 +87,8 @@ func (c *cluster) replace(out *stepResult) error {
 		}
 	}
 	c.powerOn(fresh)
-	for app := range c.releases {
-		if _, err := c.awaitEach(fresh, pollEvery, func(h *host) error { return c.checkFiles(h, app) }); err != nil {
-			return err
-		}
+	if _, err := c.awaitEach(fresh, pollEvery, c.checkAllFiles); err != nil {
+		return err
 	}
 	out.FetchedS = time.Since(d.CreatedAt).Seconds()
 	err = cmp.Or(c.awaitCounts(out), c.awaitSuccess(d, out))

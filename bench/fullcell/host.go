@@ -25,6 +25,7 @@ type host struct {
 	role      starling.Role
 	rack      int
 	ip        netip.Addr
+	defect    defect
 
 	network *memnet.Host // of the current boot
 	stop    context.CancelFunc
@@ -136,9 +137,7 @@ func awaitStopped(hosts []*host) {
 	}
 }
 
-func (h *host) current(app string) string {
-	return filepath.Join(h.dir, "data/machine/apps", app, "current")
-}
+func (h *host) current(app string) string { return filepath.Join(h.apps(), app, "current") }
 
 // traffic returns the bytes that hosts have sent and received since they were turned on.
 func traffic(hosts ...*host) (sent, received float64) {

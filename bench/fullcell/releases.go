@@ -6,14 +6,13 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/starlingdeploy/starling/artifact"
+	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -38,12 +37,12 @@ func (c *cluster) newRelease(name string, size int64) (r release, err error) {
 		if _, err := c.api.ApplyApp(c.ctx, app, nil); err != nil {
 			return r, err
 		}
-		random := rand.NewChaCha8(starling.DigestOf(fmt.Append(nil, name, c.Seed)))
-		if err := cmp.Or(os.MkdirAll(dir, 0o755), writeFile(filepath.Join(dir, dataFile), io.LimitReader(random, size))); err != nil {
+		seed := c.Seed + uint64(crc32.ChecksumIEEE([]byte(name)))<<32
+		if err := cmp.Or(os.MkdirAll(dir, 0o755), rig.WriteRandom(filepath.Join(dir, dataFile), size, seed)); err != nil {
 			return r, err
 		}
 	}
-	if err := writeFile(filepath.Join(dir, versionFile), strings.NewReader(fmt.Sprintln(name, time.Now().UnixNano()))); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, versionFile), fmt.Appendln(nil, name, time.Now().UnixNano()), 0o644); err != nil {
 		return r, err
 	}
 	r, err = c.push(name, dir)
@@ -53,15 +52,6 @@ func (c *cluster) newRelease(name string, size int64) (r release, err error) {
 	}
 	c.releases[name] = append(c.releases[name], r)
 	return r, err
-}
-
-func writeFile(name string, content io.Reader) error {
-	f, err := os.Create(name)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(f, content)
-	return errors.Join(err, f.Close())
 }
 
 func checksum(name string) (uint32, error) {
@@ -76,21 +66,11 @@ func checksum(name string) (uint32, error) {
 
 func (c *cluster) push(app, dir string) (release, error) {
 	r := release{sums: map[string]uint32{}}
-	root, err := os.OpenRoot(dir)
+	manifest, err := rig.Upload(c.ctx, c.api, dir, artifact.Packing{SmallChunks: c.SmallChunks})
 	if err != nil {
 		return r, err
 	}
-	defer root.Close()
-	packing := artifact.Packing{SmallChunks: c.SmallChunks}
-	manifest, err := packing.Pack(c.ctx, root, func(p artifact.Piece) error { return c.api.PutChunk(c.ctx, p.Digest, p.Data) })
-	if err != nil {
-		return r, err
-	}
-	encoded, err := manifest.Encode()
-	if err != nil {
-		return r, err
-	}
-	record, err := c.api.RegisterArtifact(c.ctx, app, encoded)
+	record, err := rig.Register(c.ctx, c.api, app, manifest)
 	if err == nil {
 		r.artifact, r.chunkSizes = record.Digest, chunkSizes(manifest)
 	}
@@ -106,6 +86,13 @@ func (c *cluster) checkFiles(h *host, app string) error {
 		}
 	}
 	return nil
+}
+
+func (c *cluster) checkAllFiles(h *host) (err error) {
+	for app := range c.releases {
+		err = cmp.Or(err, c.checkFiles(h, app))
+	}
+	return err
 }
 
 // submit deploys an app's newest release.
@@ -150,14 +137,14 @@ func (c *cluster) deploy(out *stepResult, apps ...string) (fetched []float64, _ 
 	}
 	for _, d := range deployments {
 		err = c.awaitSuccess(d, out)
-		for i := 0; i < len(c.machines) && err == nil; i++ {
-			err = c.checkFiles(c.machines[i], d.App)
+		for _, h := range c.awaited() {
+			err = cmp.Or(err, c.checkFiles(h, d.App))
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	if fetched, err = c.truth.fetchTimes(c.machines, began); err != nil {
+	if fetched, err = c.truth.fetchTimes(c.sound(), began); err != nil {
 		return nil, err
 	}
 	after, err := c.totals()

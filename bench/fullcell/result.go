@@ -20,6 +20,8 @@ type result struct {
 	FalseFailures int     `json:"false_failures"`
 	PeakMemoryMB  float64 `json:"peak_memory_mb"`
 
+	Broken map[defect]int `json:"broken,omitempty"`
+
 	ChunkSizes []int      `json:"chunk_sizes,omitempty"` // only from the child to its parent
 	Simulated  *simulated `json:"simulated,omitempty"`
 
@@ -55,7 +57,7 @@ func metrics() []trial.Metric {
 		return trial.Metric{Name: name, Unit: unit, Better: trial.Lower, Help: help}
 	}
 	return []trial.Metric{
-		lower("last_s", "s", "from the first deployment's submission until the last machine holds every byte"),
+		lower("last_s", "s", "from the first deployment's submission until the last machine without a defect holds every byte"),
 		lower("median_s", "s", "until half of the machines do"),
 		{Name: "bound_s", Unit: "s", Exact: true, Help: "the least possible time for equal chunks (Mundinger, Weber and Weiss)"},
 		{Name: "simulated.last_s", Unit: "s", Help: "the simulator's prediction of last_s"},

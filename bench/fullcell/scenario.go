@@ -1,7 +1,7 @@
 // Package fullcell runs a whole cell of production agents in one process, with servers and caches, on virtual time.
 //
 // scenario.go has the parameters, and child.go starts the process that measures. cluster.go and host.go run the agents.
-// steps.go and faults.go are what happens to them. truth.go checks them against what the benchmark itself knows.
+// steps.go, faults.go and broken.go are what happens to them. truth.go checks them against what the benchmark itself knows.
 package fullcell
 
 import (
@@ -22,7 +22,7 @@ type config struct {
 	Machines, RateMbit, Apps int
 	Bytes                    int64
 	Latency, FaultFor        time.Duration
-	Loss                     float64
+	Loss, Broken             float64
 	Steps                    []string
 	Seed                     uint64
 	Dir, Logs                string
@@ -38,12 +38,14 @@ func Scenario(self, temp string) *trial.Scenario {
 The network is in memory, computing takes no time, syncs to disk are skipped, and releases start no process.
 The cell always starts and gets a first deployment. --steps adds any of these, or all:
 ` + strings.Join(stepNames(), ", ") + `.
+With --broken, machines break as the first deployment is submitted. They are repaired after the leading steps update and rollback.
 Each machine needs disk space for the artifact. A wrong result fails the run; a missed target is reported.`
 	s.Verifies = true
 	p := s.Params
 	p.IntVar(&c.Machines, "machines", 150, "machines, 4 to 1,500")
 	trial.BytesVar(p, &c.Bytes, "bytes", 20_000_000, "of the first deployment's artifact")
-	p.BoolVar(&c.SmallChunks, "small-chunks", false, "cut an artifact of up to 128 MiB as builds and pushes do")
+	p.BoolVar(&c.SmallChunks, "small-chunks", true, "cut an artifact of up to 128 MiB as builds and pushes do")
+	trial.PercentVar(p, &c.Broken, "broken", 0, "share of the machines that have a bad disk or a slow link, hang or are dead, up to 10%")
 	p.IntVar(&c.RateMbit, "rate", 100, "`Mbit/s` of each link; 0: unshaped")
 	p.DurationVar(&c.Latency, "latency", 500*time.Microsecond, "one-way `time` between hosts, up to 100ms; packets are delivered once a millisecond")
 	p.StringVar(&loss, "loss", "0%", "`share` of the UDP packets that are lost, up to 20%")
@@ -55,7 +57,7 @@ Each machine needs disk space for the artifact. A wrong result fails the run; a 
 	p.StringVar(&c.Logs, "logs", "", "a `folder` for the agents' log and for profiles")
 	limit := p.Duration("duration", 3*time.Hour, "give up after this real `time`")
 	trial.Place(p, "dir", "logs")
-	trial.Optional(p, "small-chunks")
+	trial.Optional(p, "broken")
 	s.Metrics = metrics()
 	s.Limit = func() time.Duration { return *limit }
 	s.Check = func() (err error) {
@@ -82,6 +84,7 @@ Each machine needs disk space for the artifact. A wrong result fails the run; a 
 
 const (
 	maxLoss     = 0.2
+	maxBroken   = 0.1     // beyond that, deployments fail by design
 	maxRateMbit = 100_000 // also that of unshaped links
 	minMachines = 4       // one more than the relays
 )
@@ -96,16 +99,10 @@ func (c *config) check() error {
 		}
 	}
 	return cmp.Or(
-		between("--machines", c.Machines, minMachines, starling.MaxCellMachines), between("--bytes", c.Bytes, 1, 10_000_000_000),
-		between("--rate", c.RateMbit, 0, maxRateMbit), between("--latency", c.Latency, 0, 100*time.Millisecond),
-		between("--apps", c.Apps, 1, 100), between("--fault-for", c.FaultFor, time.Second, 2*time.Hour))
-}
-
-func between[T cmp.Ordered](flag string, value, least, most T) error {
-	if value < least || value > most {
-		return starling.Invalidf(flag, "%v is not between %v and %v", value, least, most)
-	}
-	return nil
+		trial.Between("--broken", 100*c.Broken, 0, 100*maxBroken),
+		trial.Between("--machines", c.Machines, minMachines, starling.MaxCellMachines), trial.Between("--bytes", c.Bytes, 1, 10_000_000_000),
+		trial.Between("--rate", c.RateMbit, 0, maxRateMbit), trial.Between("--latency", c.Latency, 0, 100*time.Millisecond),
+		trial.Between("--apps", c.Apps, 1, 100), trial.Between("--fault-for", c.FaultFor, time.Second, 2*time.Hour))
 }
 
 func (c *config) bitsPerSecond() int64 { return 1e6 * int64(cmp.Or(c.RateMbit, maxRateMbit)) }

@@ -29,9 +29,10 @@ func chunkSizes(m *starling.Manifest) (sizes []int) {
 	return sizes
 }
 
-// simulate replaces a result's chunk sizes by the prediction. It does nothing if the first deployment failed.
+// simulate replaces a result's chunk sizes by the prediction. There is none with broken machines, or if the first deployment failed.
 func (c *config) simulate(res *result) error {
-	if len(res.ChunkSizes) == 0 {
+	if len(res.ChunkSizes) == 0 || c.Broken > 0 {
+		res.ChunkSizes = nil
 		return nil
 	}
 	rate := int64(float64(c.bitsPerSecond()) / 8 * swarmsim.QUICPayloadShare)

@@ -50,6 +50,9 @@ func (c *cluster) first(out *stepResult) error {
 	if err != nil {
 		return err
 	}
+	if err := c.breakMachines(); err != nil {
+		return err
+	}
 	before, _ := traffic(c.cache)
 	fetched, err := c.deploy(out, largeApp)
 	if err != nil {
@@ -57,7 +60,7 @@ func (c *cluster) first(out *stepResult) error {
 	}
 	after, _ := traffic(c.cache)
 	res := &c.result
-	res.Healthy, res.LastS, res.MedianS = len(fetched), out.FetchedS, fetched[len(fetched)/2]
+	res.Healthy, res.LastS, res.MedianS = len(c.awaited()), out.FetchedS, fetched[len(fetched)/2]
 	res.Chunks, res.ChunkSizes = len(r.chunkSizes), r.chunkSizes
 	res.BoundS, res.CacheCopies = bound(c.Machines, res.Chunks, c.Bytes, c.bitsPerSecond()), (after-before)/float64(c.Bytes)
 	return nil
@@ -99,7 +102,7 @@ func (c *cluster) rollback(out *stepResult) error {
 	if err != nil {
 		return err
 	}
-	if _, err := c.awaitEach(c.machines, 10*time.Millisecond, func(h *host) error { return c.checkFiles(h, smallApp) }); err != nil {
+	if _, err := c.awaitEach(c.sound(), 10*time.Millisecond, func(h *host) error { return c.checkFiles(h, smallApp) }); err != nil {
 		return err
 	}
 	out.SwitchedS = time.Since(began).Seconds()

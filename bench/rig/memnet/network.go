@@ -59,6 +59,7 @@ type Host struct {
 	// Guarded by network.mu.
 	off       bool
 	side      int
+	onlyPort  uint16
 	up, down  link
 	sockets   map[uint16]*packetConn
 	lastPort  uint16 // that ListenUDP has chosen
@@ -98,6 +99,21 @@ func (h *Host) SetSide(side int) {
 	h.side = side
 }
 
+// Impairment is a defect of a host's connection. The zero value has none.
+type Impairment struct {
+	Slowdown int    // divides the rate of both links
+	OnlyPort uint16 // UDP passes only from and to this port of the host
+}
+
+// Impair replaces the host's impairment.
+func (h *Host) Impair(i Impairment) {
+	h.network.mu.Lock()
+	defer h.network.mu.Unlock()
+	h.onlyPort, h.up.slowdown, h.down.slowdown = i.OnlyPort, i.Slowdown, i.Slowdown
+}
+
+func (h *Host) passes(port uint16) bool { return h.onlyPort == 0 || h.onlyPort == port }
+
 // Traffic returns the host's counters.
 func (h *Host) Traffic() Traffic {
 	h.network.mu.Lock()
@@ -110,13 +126,16 @@ func (h *Host) reaches(other *Host) bool {
 }
 
 // link is one direction of a host's connection to the switch. Times count from the network's epoch.
-type link struct{ busyUntil time.Duration }
+type link struct {
+	busyUntil time.Duration
+	slowdown  int
+}
 
 func (l *link) full(at time.Duration) bool { return l.busyUntil-at > maxQueueDelay }
 
 // transmit queues bytes on a link, and returns when the last has been sent.
 func (n *Network) transmit(l *link, at time.Duration, bytes int) time.Duration {
-	l.busyUntil = max(l.busyUntil, at) + time.Duration(bytes)*8*time.Second/time.Duration(n.conf.BitsPerSecond)
+	l.busyUntil = max(l.busyUntil, at) + time.Duration(bytes*max(1, l.slowdown))*8*time.Second/time.Duration(n.conf.BitsPerSecond)
 	return l.busyUntil
 }
 

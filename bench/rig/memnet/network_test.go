@@ -27,17 +27,22 @@ func TestPacketsFollowRateLatencyAndLoss(t *testing.T) {
 		senders, side int
 		loss          float64
 		least, most   int
+		impairment    Impairment
 	}{
-		"at the link's rate": {1, 0, 0, 1000, 1000},
-		"two senders":        {2, 0, 0, 1058, 1062}, // a second and the queue
-		"loss":               {1, 0, 0.1, 870, 930},
-		"partition":          {1, 1, 0, 0, 0},
+		"at the link's rate":  {1, 0, 0, 1000, 1000, Impairment{}},
+		"two senders":         {2, 0, 0, 1058, 1062, Impairment{}}, // a second and the queue
+		"loss":                {1, 0, 0.1, 870, 930, Impairment{}},
+		"partition":           {1, 1, 0, 0, 0, Impairment{}},
+		"a tenth of the rate": {1, 0, 0, 105, 108, Impairment{Slowdown: 10}},
+		"the open port":       {1, 0, 0, 1000, 1000, Impairment{OnlyPort: 1}},
+		"another port":        {1, 0, 0, 0, 0, Impairment{OnlyPort: 2}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				n, began := New(Config{BitsPerSecond: 8e6, Latency: 10 * time.Millisecond, Loss: c.loss}), time.Now()
 				receiver := boot(n, 100)
 				receiver.SetSide(c.side)
+				receiver.Impair(c.impairment)
 				in := must(receiver.ListenUDP("10.0.0.100:1"))
 				for i := range c.senders {
 					out := must(boot(n, byte(i)).ListenUDP("0.0.0.0:1"))
@@ -54,7 +59,7 @@ func TestPacketsFollowRateLatencyAndLoss(t *testing.T) {
 					if _, _, err := in.ReadFrom(nil); err != nil {
 						break
 					}
-					if want := time.Duration(12+count) * time.Millisecond; c.loss == 0 && time.Since(began) != want {
+					if want := time.Duration(11+(count+1)*max(1, c.impairment.Slowdown)) * time.Millisecond; c.loss == 0 && time.Since(began) != want {
 						t.Errorf("packet %d arrived after %s, want %s", count, time.Since(began), want)
 					}
 				}

@@ -101,7 +101,7 @@ func (c *packetConn) WriteTo(b []byte, addr net.Addr) (int, error) {
 	}
 	h.traffic.UDPOut += int64(len(b) + udpHeaderBytes)
 	p.due = n.transmit(&h.up, now, len(b)+udpHeaderBytes) + n.conf.Latency
-	if p.to = n.hosts[dest.Addr().Unmap()]; h.reaches(p.to) && n.rng.Float64() >= n.conf.Loss {
+	if p.to = n.hosts[dest.Addr().Unmap()]; h.reaches(p.to) && h.passes(uint16(c.addr.Port)) && p.to.passes(p.port) && n.rng.Float64() >= n.conf.Loss {
 		n.schedule(p)
 	}
 	return len(b), nil
