@@ -53,22 +53,3 @@ func FuzzParseJoinToken(f *testing.F) {
 		}
 	})
 }
-
-func TestSlotsAreTakenAndFreed(t *testing.T) {
-	var s Slots
-	for want := range MaxCellMachines {
-		if got := s.Free(); got != want {
-			t.Fatalf("free: %d, want %d", got, want)
-		}
-		s.Set(want)
-	}
-	if got := s.Free(); got != -1 {
-		t.Errorf("a full cell has slot %d", got)
-	}
-	s.Clear(700)
-	s.Clear(-1)
-	s.Clear(MaxCellMachines + 100)
-	if got := s.Free(); got != 700 || s.Has(700) {
-		t.Errorf("free: %d", got)
-	}
-}

@@ -1,7 +1,5 @@
 package starling
 
-import "time"
-
 // Order is a lifecycle operation that a deployment performs on the app's current release. A deployment without an
 // order rolls out a release, which also starts a stopped app.
 type Order string
@@ -44,24 +42,4 @@ type OrderOptions struct {
 	Force  bool `json:"force,omitempty" doc:"Delete the app even if it has an unfinished deployment, which is cancelled"`
 	Data   bool `json:"data,omitempty" doc:"When deleting the app, also delete the contents of its data directory on its machines"`
 	Queue  bool `json:"queue,omitempty" doc:"When stopping the app, wait for a deployment in progress instead of cancelling it"`
-}
-
-// TagSelfUpgrade is "true" on processes whose agent file has an upgrade block.
-const TagSelfUpgrade = "self_upgrade"
-
-// MaxUpgradeTimeout is the longest that a new binary can be given to become healthy.
-const MaxUpgradeTimeout = 3 * time.Minute
-
-// MemberUpgrades is the upgrade progress of a region's servers, caches and workers. Both fields are empty when it is complete.
-type MemberUpgrades struct {
-	Waiting string `json:"waiting,omitempty"`
-	Failed  string `json:"failed,omitempty"`
-}
-
-func (a *App) checkUpgrade() error {
-	d := &a.Deploy
-	if d.Upgrade && (a.Build != nil || d.Supervised() || d.SystemdUnit != "" || d.Strategy.Approval) {
-		return Invalidf("deploy.upgrade", "an upgrade has no build, process or approval: use `starling operator upgrade`")
-	}
-	return nil
 }

@@ -327,3 +327,34 @@ func quoted(v string) string {
 	}
 	return v // a word of a list, with quotes of both kinds inside it
 }
+
+// ExcludesRegion reports whether the selector's terms on the key "region" rule out every machine
+// of a region. Other keys prove nothing: a matching machine could join any region.
+func (s Selector) ExcludesRegion(region string) bool {
+	n := Node{Region: region}
+	return slices.ContainsFunc(s.terms, func(t term) bool { return t.key == "region" && !t.matches(&n) })
+}
+
+// ExcludesRegion reports whether the targets rule out every machine of a region. Targets that
+// cannot be parsed exclude nothing.
+func (d *DeploySpec) ExcludesRegion(region string) bool {
+	sel, err := StoredSelector(d.Targets)
+	return err == nil && sel.ExcludesRegion(region)
+}
+
+// Requires reports whether every machine that the selector can match has a tag with this value.
+func (s Selector) Requires(tag, value string) bool {
+	return slices.ContainsFunc(s.terms, func(t term) bool {
+		return t.key == tag && !t.negate && !slices.ContainsFunc(t.values, func(v string) bool { return v != value })
+	})
+}
+
+// Regions returns the regions to which s is restricted, or false if it has no such restriction.
+func (s Selector) Regions() ([]string, bool) {
+	for _, t := range s.terms {
+		if t.key == "region" && !t.negate {
+			return slices.Clone(t.values), true
+		}
+	}
+	return nil, false
+}

@@ -1,31 +1,9 @@
 package starling
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 )
-
-// Upkeep is the administrative state of an app, set by operators and servers. Applying a spec does not change it.
-type Upkeep struct {
-	Quota Quota `json:"quota,omitzero"`
-	// Finished deployments created before LogsBefore have no logs any more; those created before HistoryBefore are deleted.
-	LogsBefore    time.Time `json:"logs_before,omitzero"`
-	HistoryBefore time.Time `json:"history_before,omitzero"`
-	Move          Move      `json:"move,omitzero"`
-
-	Builds *KeptBuilds `json:"builds,omitempty" audit:"-" hidden:"true"` // for servers only
-}
-
-// Move records that an app's home has handed it over to a region that has not yet accepted it. The app is read-only meanwhile.
-type Move struct {
-	To    string `json:"to"`
-	Epoch uint64 `json:"epoch"` // the app's epoch in the new home
-}
-
-// Moving reports whether the app is between two homes.
-func (a *App) Moving() bool { return a.Upkeep.Move.To != "" }
 
 // Quota limits an app's stored artifacts, logs and history. The oldest are deleted first. A zero field means no limit.
 type Quota struct {
@@ -95,53 +73,4 @@ func (d *Deployment) StoredLogs() []Digest {
 		out = append(out, d.Hooks[i].Log)
 	}
 	return slices.DeleteFunc(out, Digest.IsZero)
-}
-
-// CopiesState says whether an artifact can be deployed.
-type CopiesState string
-
-// The states of an artifact's copies.
-const (
-	CopiesAvailable CopiesState = "available" // a complete copy exists
-	CopiesRebuild   CopiesState = "rebuild"   // none exists, and its commit would be built again
-	CopiesLost      CopiesState = "lost"      // none exists, so a deployment is refused
-	CopiesUnknown   CopiesState = "unknown"   // none was found, but not every place could be checked
-)
-
-// Copies says where an artifact's files are. Each list has region names.
-type Copies struct {
-	State       CopiesState `json:"state"`
-	Caches      []string    `json:"caches,omitempty"`
-	Machines    []string    `json:"machines,omitempty"`
-	ObjectStore []string    `json:"object_store,omitempty"`
-	Unchecked   []string    `json:"unchecked,omitempty"` // where a leader, cache, machine or object store did not respond
-}
-
-// Gone reports whether it is certain that no copy exists. c may be nil.
-func (c *Copies) Gone() bool {
-	return c != nil && (c.State == CopiesLost || c.State == CopiesRebuild)
-}
-
-// String describes the copies in a few words.
-func (c *Copies) String() string {
-	switch {
-	case c == nil:
-		return "-"
-	case c.State == CopiesRebuild:
-		return "gone; will be built again"
-	case c.State == CopiesLost:
-		return "gone"
-	case c.State == CopiesUnknown:
-		return "none found; cannot check all of " + strings.Join(c.Unchecked, ", ")
-	}
-	var places []string
-	add := func(place string, regions []string) {
-		if len(regions) > 0 {
-			places = append(places, fmt.Sprintf("%s (%s)", place, strings.Join(regions, ", ")))
-		}
-	}
-	add("caches", c.Caches)
-	add("machines", c.Machines)
-	add("object store", c.ObjectStore)
-	return strings.Join(places, ", ")
 }
