@@ -61,5 +61,5 @@ type Ailment struct {
 	Privacy string `json:"privacy,omitempty"`
 }
 
-// StillRunningText precedes, in a machine's reason, a problem of the release that its goal has yet to replace.
+// StillRunningText introduces the part of a machine's reason that is about the previous release, which still runs there.
 const StillRunningText = "the release still running: "

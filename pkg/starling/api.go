@@ -178,8 +178,8 @@ type RemovedRegion struct {
 type RegionDetail struct {
 	RegionStatus
 	Apps []string `json:"apps"` // homed there
-	// Unseen is what the region had that the one which took over had not seen, oldest
-	// first. Only its own servers know.
+	// Unseen lists, oldest first, this region's records that had not reached the region which took over its apps.
+	// Only this region's own servers fill it in.
 	Unseen []*Unseen `json:"unseen"`
 }
 

@@ -5,15 +5,15 @@ import (
 	"time"
 )
 
-// AppCensus compares what an app's machines report with what was asked for. It counts each machine once: every target,
+// AppCensus compares what an app's machines report with the release that they should run. It counts each machine once: every target,
 // and every other machine that still runs the app or may do so.
 type AppCensus struct {
-	// Deployment brought the wanted release. That is the newest release until the next deployment starts to roll out.
+	// Deployment is the ID of the deployment of the wanted release. That is the newest release until the next deployment starts to roll out.
 	// It is empty if nothing should run.
 	Deployment string `json:"deployment,omitempty"`
 	CensusCounts
 	Regions []RegionCensus `json:"regions"` // by name
-	// Converged says that everything is known to run what was asked for, and is healthy. Otherwise Problems says why not.
+	// Converged says that all machines are known to run the wanted release, and are healthy. Otherwise Problems says why not.
 	Converged bool     `json:"converged"`
 	Problems  []string `json:"problems,omitempty"`
 	// ProblemDetails has one entry for each of Problems.

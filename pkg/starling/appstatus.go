@@ -40,10 +40,10 @@ type AppStatus struct {
 	Cordoned int `json:"cordoned,omitempty"`
 	// Reverting is set until the machines have returned to the previous release, whatever Condition says.
 	Reverting *Reverting `json:"reverting,omitempty"`
-	// GaveUp is set while the app is unhealthy, or its last deployment is the failed rollback.
+	// GaveUp is as in Trial. It is set only while the app is unhealthy, or its last deployment is the failed rollback.
 	GaveUp string `json:"gave_up,omitempty" doc:"Why automatic rollbacks have stopped, although the app has failed"`
 
-	// Census says what the machines run.
+	// Census counts the machines by the release that they run.
 	Census *AppCensus `json:"census,omitempty"`
 	// Traffic is the sum of the regions. It is nil without the HTTP proxy.
 	Traffic *AppTraffic `json:"traffic,omitempty"`
@@ -89,7 +89,7 @@ type DeploymentBrief struct {
 
 	WatchedUntil   time.Time `json:"watched_until,omitzero"`    // only while it is being watched
 	RollbackReason string    `json:"rollback_reason,omitempty"` // only of an automatic rollback
-	// Suspicion describes a wave whose traffic pointed to harm without showing it. It is dropped some time after the deployment's end.
+	// Suspicion describes a wave whose traffic suggested a regression, but not conclusively. It is dropped some time after the deployment's end.
 	Suspicion string `json:"suspicion,omitempty"`
 
 	Kind     DeploymentKind     `json:"kind,omitempty"`

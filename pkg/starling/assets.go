@@ -39,7 +39,7 @@ func (d *DeploySpec) SameAssets(o *DeploySpec) bool {
 	return slices.Equal(d.AssetFolders(), o.AssetFolders()) && slices.Equal(d.WithdrawAssets, o.WithdrawAssets)
 }
 
-// SameServer reports whether two specs start their web process alike. Its arguments can hide files.
+// SameServer reports whether two specs start their web process in the same way. Its arguments can decide which files it serves.
 func (d *DeploySpec) SameServer(o *DeploySpec) bool {
 	a, b := d.WebPart(), o.WebPart()
 	return a != nil && b != nil && slices.Equal(a.Run, b.Run) && (a.Container == nil) == (b.Container == nil)

@@ -64,8 +64,8 @@ func FirstBroken(all []BrokenNode) []BrokenNode {
 	return all[:min(len(all), MaxListedBroken)]
 }
 
-// FaultGroup counts the machines that one fault keeps from a goal. They remain in the Counts beside it, because only
-// the app's home decides whether they are left behind.
+// FaultGroup counts the machines that one fault keeps from a goal. The report's Counts still include them, because only
+// the app's home decides whether the rollout continues without them.
 type FaultGroup struct {
 	Fault NodeFault `json:"fault"`
 	// AfterStart says that the fault appeared once the release could start there, so the release may be its cause.

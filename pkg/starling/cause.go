@@ -13,7 +13,7 @@ const (
 	CauseCancelled     Cause = "cancelled"       // by a user
 	CauseAborted       Cause = "aborted"         // by a user
 	CausePreempted     Cause = "preempted"       // a rollback or a stop has cancelled it
-	CausePassed        Cause = "passed"          // it was held, and an urgent deployment has replaced the release
+	CausePassed        Cause = "passed"          // while it was held, an urgent deployment replaced the release
 	CauseUnrelatedPush Cause = "unrelated_push"  // its push changed no file in source.paths
 	CauseLatePush      Cause = "late_push"       // the push of a newer commit arrived first
 	CauseRejected      Cause = "rejected"        // its files and settings were rejected after its submission
@@ -25,7 +25,7 @@ const (
 // Causes of a verdict.
 const (
 	CauseLittleTraffic Cause = "little_traffic" // there were too few requests to judge
-	CauseSuspect       Cause = "suspect"        // the evidence points to harm, but does not show it
+	CauseSuspect       Cause = "suspect"        // the traffic suggests a regression, but not conclusively
 )
 
 // Causes of a machine's problem.
@@ -72,7 +72,7 @@ func (v *MetricVerdict) EffectiveCause() Cause { return cmp.Or(v.Cause, verdictC
 // EffectiveCause returns the code of s's reason, or "" if it has none.
 func (s *FailureSample) EffectiveCause() Cause { return cmp.Or(s.Cause, sampleCauseOf(s.Reason)) }
 
-// ConcernsPrevious reports whether s names a problem of the release that the machine's goal has yet to replace.
+// ConcernsPrevious reports whether s names a problem of the previous release, which the machine still runs.
 func (s *FailureSample) ConcernsPrevious() bool { return s.Previous || statesPrevious(s.Reason) }
 
 // ConcernsMachine reports whether s is about a broken machine or its missing reports, and not about the release.
@@ -88,7 +88,7 @@ func (y *Why) BriefAnswer() []string {
 	return y.Answer
 }
 
-// TerseAnswer returns Answer without the app's output, for a deployment that has ended. Standing has that output.
+// TerseAnswer returns Answer without the app's output, for a deployment that has ended. Why.Standing has that output.
 func (y *Why) TerseAnswer() []string {
 	if y.Terse != nil {
 		return y.Terse

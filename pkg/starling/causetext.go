@@ -176,8 +176,9 @@ func withoutRepeats(output string) string {
 	return strings.Join(lines, "\n")
 }
 
-// SplitImageMark stands in an image with split layers where Starling 0.7.0 expects a digest. That version refuses it, and quotes it.
+// SplitImageMark takes the place of a digest in an image with split layers. Starling 0.7.0 therefore refuses such an image, with an
+// error that quotes the mark.
 const SplitImageMark = "upgrade this agent: the image needs Starling 0.8.0 or later"
 
-// RefusesSplitImage reports whether a stored reason is that refusal.
+// RefusesSplitImage reports whether a stored reason is an error that quotes SplitImageMark.
 func RefusesSplitImage(reason string) bool { return strings.Contains(reason, SplitImageMark) }

@@ -64,7 +64,7 @@ func (e Expiry) Remedy() string {
 	}
 }
 
-// Holding identifies a process's trust bundle and certificate issuers by short fingerprints.
+// Holding identifies a Starling process's trust bundle and certificate issuers by short fingerprints.
 type Holding struct {
 	Trust     string `json:"trust,omitempty"`     // covers the whole ca.pem; empty if the process has not reported it
 	CA        string `json:"ca,omitempty"`        // the oldest CA on which one of its certificates or authorities depends

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// DeploymentStanding says what holds a deployment, why it ended and what undid it. Its texts are for people.
+// DeploymentStanding says what blocks a deployment, why it ended and which rollback undid it. Its texts are for people.
 type DeploymentStanding struct {
 	Hold    string `json:"hold,omitempty" doc:"What an unfinished deployment waits for: a person, a repair, or the end of a freeze"`
 	Output  string `json:"output,omitempty" doc:"What the app printed on the machine that failed, its error first. […] marks lines that were left out"`
@@ -19,7 +19,7 @@ type DeploymentStanding struct {
 
 var quotedPageRE = regexp.MustCompile(`: "\s*<(\\.|[^"\\\n])*"`)
 
-// Standing is the one account of a deployment that all screens show.
+// Standing returns the description of d that the API, the CLI and the page all show.
 func (d *Deployment) Standing() DeploymentStanding {
 	s := DeploymentStanding{Reason: d.Reason, Hold: d.hold()}
 	if d.RevertedBy != "" {
@@ -36,7 +36,7 @@ func (d *Deployment) Standing() DeploymentStanding {
 	return s
 }
 
-// addEnding separates what was decided from what the first failed machine saw.
+// addEnding sets Reason to the decision that ended d, and Failure and Output to the report of the first failed machine.
 func (s *DeploymentStanding) addEnding(d *Deployment) {
 	e := d.Ending
 	if e == (Ending{}) {
@@ -58,7 +58,7 @@ func (s *DeploymentStanding) addEnding(d *Deployment) {
 	}
 }
 
-// Brief has single lines, for lists. Output is the line that names an error; without one, its last line follows Failure.
+// Brief shortens each text to one line, for lists. Output is the line that names an error; without one, its last line follows Failure.
 func (s DeploymentStanding) Brief() DeploymentStanding {
 	s.Failure, _, _ = strings.Cut(s.Failure, "\n")
 	if s.errorLine == "" {
@@ -68,5 +68,5 @@ func (s DeploymentStanding) Brief() DeploymentStanding {
 	return s
 }
 
-// Summary is the most important fact.
+// Summary returns the first of Hold, Output, Failure and Reason that is set.
 func (s DeploymentStanding) Summary() string { return cmp.Or(s.Hold, s.Output, s.Failure, s.Reason) }

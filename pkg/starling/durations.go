@@ -12,9 +12,9 @@ const (
 	durationBuckets = 96 // up to about 9 hours
 )
 
-// Durations is a mergeable sketch of durations with a relative error of 10 % at most: counts in
-// buckets of equal width on a logarithmic scale (Masson, Rim and Lee: DDSketch, VLDB
-// 2019). Its length is that of the highest bucket in use.
+// Durations is a histogram of durations that can be merged, with a relative error of 10 % at most. Each element
+// is the count of one bucket. The buckets have equal width on a logarithmic scale (Masson, Rim and Lee:
+// DDSketch, VLDB 2019). The slice ends with the highest bucket in use.
 type Durations []int
 
 // Count adds a duration in milliseconds.

@@ -13,7 +13,7 @@ const outputLabel = "; its last output:"
 
 // Failure is a machine's problem. In messages and records it is a reason with its ReasonParts, so no text is sent twice.
 type Failure struct {
-	Summary string // what the machine saw
+	Summary string // the problem as the agent describes it
 	Output  string // an excerpt of what the app printed
 	Advice  string // what follows Output, with its separator: a likely cause, or further problems
 	// ErrorFirst says that the first line of Output is the app's error.
@@ -139,7 +139,7 @@ func (f Failure) tellingLine() string {
 	return cmp.Or(f.ErrorLine(), strings.TrimSpace(output[strings.LastIndexByte(output, '\n')+1:]))
 }
 
-// Headline is for places that have no room for a program's output: the summary's first line, and the app's error.
+// Headline returns the summary's first line and the app's error, for places that have no room for a program's output.
 func (f Failure) Headline() string {
 	if f.Output == "" {
 		return Headline(f.String())

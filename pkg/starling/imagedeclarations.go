@@ -79,7 +79,7 @@ func (d *ImageDeclarations) Warnings(spec *DeploySpec, previous *Container) []st
 	return out
 }
 
-// keptPaths describes the storage at each mount point. c may be nil.
+// keptPaths describes the persistent storage at each mount point. c may be nil.
 func (c *Container) keptPaths() map[string]string {
 	kept := map[string]string{}
 	if c == nil {
@@ -121,7 +121,7 @@ func hiddenDataWarnings(previous, next *Container) (out []string) {
 	return out
 }
 
-// coveredVolumeWarnings names the image's volumes whose data a new mount hides. Only a named volume at the same path continues one.
+// coveredVolumeWarnings names the image's volumes whose data a new mount hides. Only a named volume at the same path keeps that data.
 func (d *ImageDeclarations) coveredVolumeWarnings(c, previous *Container) (out []string) {
 	for _, at := range d.Volumes {
 		was, _ := storageOf(previous.keptPaths(), at)
@@ -133,7 +133,7 @@ func (d *ImageDeclarations) coveredVolumeWarnings(c, previous *Container) (out [
 	return out
 }
 
-// sharedDataWarnings covers kept data that several containers would write.
+// sharedDataWarnings warns of persistent data that several containers would write.
 func sharedDataWarnings(spec *DeploySpec) (out []string) {
 	for _, p := range spec.Parts() {
 		switch {

@@ -95,7 +95,7 @@ func (g *Goal) On(n *Node) *Goal {
 	return &own
 }
 
-// ProcessSet names the processes that a machine runs. It is empty if all machines of the app run the same ones.
+// ProcessSet returns the names of the processes that a machine runs, as one string. It is empty if all machines of the app run the same ones.
 func (d *DeploySpec) ProcessSet(n *Node) string {
 	if !d.HasProcessTargets() {
 		return ""
@@ -124,7 +124,7 @@ func (d *DeploySpec) SameProcessTargets(o *DeploySpec) bool {
 	return true
 }
 
-// WithoutScale clears what decides only where, when and how often a release's programs run.
+// WithoutScale clears the settings that decide only where, when and how often a release's programs run.
 func (d DeploySpec) WithoutScale() DeploySpec {
 	d.Jobs = nil
 	d.mapProcesses(func(p Process) Process {

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Protection names a part of the default strategy whose zero value would not say that it is off.
+// Protection names a part of the default strategy that a user can turn off. Strategy.Disabled lists these, because a zero
+// value in the strategy means the default.
 type Protection string
 
 // The values of Strategy.Disabled.
@@ -21,7 +22,7 @@ const defaultWatch = 2 * time.Minute
 // Disables reports whether the user has turned a protection off.
 func (s *Strategy) Disables(p Protection) bool { return slices.Contains(s.Disabled, p) }
 
-// DisableStated records the zero values that a file or request has stated. awaitVisitors is nil if it was left out.
+// DisableStated adds to Disabled the protections that a file or request has explicitly set to zero or false. awaitVisitors is nil if it was left out.
 func (s *Strategy) DisableStated(awaitVisitors *bool, watch bool) {
 	if awaitVisitors != nil && !*awaitVisitors {
 		s.Disabled = append(s.Disabled, ProtectionAwaitVisitors)
@@ -63,8 +64,8 @@ func (d *DeploySpec) protect(stated Strategy) {
 	s.AwaitVisitors = s.AwaitVisitors || d.ComparesRequests() && !s.Disables(ProtectionAwaitVisitors)
 }
 
-// hasFilledWatch reports whether t is what protect has filled in. With BriefWaits, the user may also have written it, so it
-// counts only where a watch is not valid.
+// hasFilledWatch reports whether t is the default watch that protect fills in. If t has BriefWaits, the user may have written
+// the same values, so it then counts as filled in only if the spec allows no watch.
 func (d *DeploySpec) hasFilledWatch(t *TrafficAnalysis) bool {
 	if t == nil || t.Watch.D() != defaultWatch || t.WarmUp == nil || t.WarmUp.D() != defaultWarmUp || t.Patience == 0 || !t.hasDefaultWait() {
 		return false

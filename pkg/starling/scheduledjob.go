@@ -71,7 +71,7 @@ const (
 	JobSucceeded JobRunState = "succeeded"
 	JobFailed    JobRunState = "failed" // it exited with an error, or was stopped
 	JobMissed    JobRunState = "missed" // it has not started, and will not
-	JobLost      JobRunState = "lost"   // its machine does not tell what became of it
+	JobLost      JobRunState = "lost"   // its machine has not reported its result
 )
 
 // Bad reports whether a run in this state needs attention.

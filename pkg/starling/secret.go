@@ -83,7 +83,8 @@ func (a *App) WorkerSecretNames() []string {
 	return slices.Compact(names)
 }
 
-// NeedsNewWorker reports whether the build has a ref, build secrets or provenance. Stored leases can exclude such builds.
+// NeedsNewWorker reports whether the build has a ref, build secrets or provenance, which old workers do not support. Lease
+// requests in the Raft log can exclude such builds.
 func (d *Deployment) NeedsNewWorker() bool {
 	return d.Ref != "" || d.Spec.Deploy.Provenance != nil || d.Spec.Build != nil && len(d.Spec.Build.Secrets) > 0
 }

@@ -5,7 +5,7 @@ import "slices"
 // Stability says what the problems of a set of machines show about a goal's release. It qualifies Counts and Ailing.
 type Stability struct {
 	// Of the machines that Counts awaits:
-	Interrupted int `json:"interrupted,omitempty"` // need not hold up a large wave
+	Interrupted int `json:"interrupted,omitempty"` // a large wave may end without them
 	Starting    int `json:"starting,omitempty"`    // of those: have just booted or returned to service
 
 	// Of the ailing machines:
@@ -27,8 +27,8 @@ type Stability struct {
 	Earlier EarlierRelease `json:"earlier,omitzero"`
 }
 
-// EarlierRelease is the evidence against the release that machines keep running until a goal's rollout reaches them.
-// Its watch needs that.
+// EarlierRelease counts the problems of the release that machines keep running until a goal's rollout reaches them.
+// The watch of that release is judged by these counts meanwhile.
 type EarlierRelease struct {
 	Unhealthy int       `json:"unhealthy,omitempty"`
 	Crashed   int       `json:"crashed,omitempty"` // this and the rates are as in Stability
@@ -63,7 +63,7 @@ func (s Stability) Add(o Stability) Stability {
 	}
 }
 
-// Checked returns s, or the zero value if so many machines cannot have reported it.
+// Checked returns s, or the zero value if a count is negative or too high for that number of machines.
 func (s Stability) Checked(machines int) Stability {
 	e := &s.Earlier
 	counts := []int{s.Interrupted, s.Starting, s.Excused, s.NotRunning, s.Inconclusive, s.Crashed, s.Filled, s.FilledDown, e.Unhealthy, e.Crashed}

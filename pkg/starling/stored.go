@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// This file reads what only stored apps and goals have.
+// This file interprets fields and values that earlier releases have left in stored apps and goals.
 
 // Defaults is a number that stored apps and app files may have. Only DefaultsStopFirst has an effect.
 type Defaults int
@@ -72,7 +72,8 @@ func (d *DeploySpec) MayBeGuarded() bool {
 	return d.Provenance != nil || d.UsesSwitchSettings() || d.UsesImageSettings() || d.usesLevel6Settings()
 }
 
-// Understood returns a machine's goal without its baseline and its guards. A guard stays if its setting was lost on the way.
+// Understood returns a machine's goal without its baseline and its guards. A guard stays if the goal lacks the setting that it
+// guards, because an older program has then dropped that setting.
 func (g Goal) Understood() Goal {
 	g.Baseline = nil
 	for _, argv := range []*[]string{&g.Deploy.Hooks.Pre, &g.Deploy.Run} {

@@ -37,8 +37,8 @@ type Claim struct {
 	Epoch uint64 `json:"epoch"`
 }
 
-// Unseen is what a region had when its apps were taken over and the region that took
-// them had not seen.
+// Unseen is a record of one region that had not reached another region when that one
+// took over its apps.
 type Unseen struct {
 	By     string    `json:"by"` // region that took over
 	Epoch  uint64    `json:"epoch"`

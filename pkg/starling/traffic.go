@@ -113,7 +113,7 @@ func (d *DeploySpec) checkTraffic() error {
 	return cmp.Or(checkPeriod(block+".patience", &t.Patience, time.Second), checkPeriod(block+".warm_up", t.WarmUp, 0), checkPeriod(block+".watch", &t.Watch, 0))
 }
 
-// Suspicion returns the last traffic verdict that points to harm without showing it, unless a later wave has passed or failed.
+// Suspicion returns the last traffic verdict with CauseSuspect, unless a later wave has passed or failed.
 func (d *Deployment) Suspicion() (MetricVerdict, bool) {
 	for _, v := range slices.Backward(d.Verdicts) {
 		if v.Cause == CauseSuspect || v.Metric == TrafficMetric && (v.State == VerdictPassed || v.State == VerdictFailed) {

@@ -7,8 +7,8 @@ type ReleaseState string
 
 // The states of a release.
 const (
-	ReleaseOnTrial  ReleaseState = "trial"    // it has not run through a whole watch
-	ReleaseProven   ReleaseState = "proven"   // it has, or it was deployed without one
+	ReleaseOnTrial  ReleaseState = "trial"    // it has not completed a watch
+	ReleaseProven   ReleaseState = "proven"   // it has completed a watch, or was deployed without one
 	ReleaseRejected ReleaseState = "rejected" // it has failed, or a person has rolled it back
 )
 
@@ -20,14 +20,14 @@ type Trial struct {
 	// WatchOf is the deployment that began the watch. Deploying the same release again continues it.
 	// It is empty if a person has chosen a rejected release, which is then not watched.
 	WatchOf string `json:"watch_of,omitempty"`
-	// LastProven is the release beyond which no automatic rollback from this one goes.
+	// LastProven is the oldest release that an automatic rollback from this one may restore.
 	LastProven Generation `json:"last_proven,omitzero"`
 
 	RejectedAt time.Time `json:"rejected_at,omitzero"`
 	Rejection  string    `json:"rejection,omitempty" doc:"Why the release was rejected"`
-	// Cause is CauseMetric if its requests have rejected it.
+	// Cause is CauseMetric if traffic analysis has rejected the release.
 	Cause Cause `json:"rejection_cause,omitempty"`
-	// RolledBackBy is the person who rejected it. It is empty if it has failed.
+	// RolledBackBy is the person who rejected the release. It is empty if the release was rejected because it failed.
 	RolledBackBy string `json:"rolled_back_by,omitempty"`
 
 	// FailedRollback is the automatic rollback that has failed, until the leader has chosen the next step.
@@ -37,8 +37,8 @@ type Trial struct {
 	GaveUp string `json:"gave_up,omitempty" doc:"Why automatic rollbacks have stopped at this release, although the app failed"`
 }
 
-// Doubts reports whether a machine's release, which may be nil, came after the newest proven one.
-// Its failure then says nothing about the machine, and its crashes excuse no other release.
+// Doubts reports whether the release that a machine runs, which may be nil, came after the newest proven one. If so, its
+// failure is no evidence that the machine is broken, and its crash rate is no baseline for another release.
 func (g *Goal) Doubts(running *Goal) bool {
 	return running != nil && !g.TrialSince.IsZero() && running.Generation.Compare(g.TrialSince) >= 0
 }

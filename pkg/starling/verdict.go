@@ -25,7 +25,7 @@ const (
 	VerdictSkipped   VerdictState = "skipped" // there was nothing to judge, or a person has overruled it
 )
 
-// Clears reports whether a wave may end.
+// Clears reports whether a verdict in this state lets its wave end.
 func (s VerdictState) Clears() bool { return s == VerdictPassed || s == VerdictSkipped }
 
 // Final reports whether the evaluation has ended.

@@ -32,7 +32,7 @@ const (
 	WaitGate       = "gate"     // until enough regions hold the artifact
 	WaitUpgrade    = "upgrade"  // of servers, caches and workers
 	WaitMachines   = "machines" // that stage, start or stop the release
-	WaitBroken     = "broken"   // too many machines are
+	WaitBroken     = "broken"   // too many machines are broken
 	WaitApproval   = "approval"
 	WaitHook       = "hook"
 	WaitBake       = "bake"
@@ -56,7 +56,7 @@ func FindWait(waits []Wait, kind string) Wait {
 	return Wait{}
 }
 
-// hold words the blocked waits. Pauses and approvals are in the record, so a server that is not the leader knows them too.
+// hold describes the waits that block d. Pauses and approvals are in the record, so a server that is not the leader knows them too.
 func (d *Deployment) hold() string {
 	var all []string
 	switch {
