@@ -2,7 +2,6 @@ package testenv
 
 import (
 	"encoding/binary"
-	"errors"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -36,23 +35,4 @@ func ClosingServer(t *testing.T) string {
 	srv := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
 	t.Cleanup(srv.Close)
 	return srv.URL
-}
-
-// WantError checks that err contains part and, unless sentinel is nil, wraps sentinel.
-func WantError(t *testing.T, err error, sentinel error, part string) {
-	t.Helper()
-	if err == nil || sentinel != nil && !errors.Is(err, sentinel) || !strings.Contains(err.Error(), part) {
-		t.Errorf("error %v, want %v with %q", err, sentinel, part)
-	}
-}
-
-// WantLines checks that out contains each line, with runs of white space in out reduced to one space.
-func WantLines(t *testing.T, out string, lines ...string) {
-	t.Helper()
-	plain := strings.Join(strings.Fields(out), " ")
-	for _, l := range lines {
-		if !strings.Contains(plain, l) {
-			t.Errorf("%q is not in\n%s", l, out)
-		}
-	}
 }

@@ -123,41 +123,6 @@ func TestPinPassesEachUsedInstructionToEdit(t *testing.T) {
 	}
 }
 
-func TestVariablesHaveDockersScopes(t *testing.T) {
-	for text, want := range map[string]string{
-		"ARG A=1\nFROM a\nUSER x$A":                        "x",
-		"ARG A=1\nFROM a\nARG A\nUSER $A":                  "1",
-		"ARG A=1\nFROM a\nARG A=2\nUSER $A":                "2",
-		"ARG A=1\nFROM a\nARG A=2\nFROM $A":                "1",
-		"FROM a\nUSER x$GIVEN":                             "x",
-		"FROM a\nARG GIVEN=1\nUSER $GIVEN":                 "given",
-		"FROM a\nARG A\nUSER ${A-unset}":                   "unset",
-		"FROM a\nARG A=\nUSER x${A-unset}":                 "x",
-		"FROM a\nARG TARGETPLATFORM\nUSER $TARGETPLATFORM": "linux/arm64",
-		"FROM a AS x\nARG A=1\nFROM x\nUSER $A":            "1",
-		"FROM a\nENV A=1\nFROM b\nUSER x$A":                "x",
-		"FROM a\nCOPY A 1 /\nUSER x$A":                     "x",
-		"FROM a\nENV A=1 B=2\nVOLUME $A $B":                "1 2",
-		"FROM a\nENV A=1\nCOPY $A /":                       "1 /",
-		"FROM a\nENV A=1\nADD $A /":                        "1 /",
-		"FROM a\nENV A=1\nWORKDIR $A":                      "1",
-		"FROM a\nENV A=1\nRUN $A":                          "$A",
-		"FROM a\nENV A=1\nCMD $A":                          "$A",
-		"# escape=`\nFROM a\nUSER a\\b`$A":                 `a\b$A`,
-		"FROM a\nUSER ${A:?}":                              "${A:?}",
-		"FROM a\nENV A=aba\nUSER ${A//a/c}":                "cbc",
-		"FROM a\nENV A=aba\nUSER ${A//a/$A}":               "${A//a/$A}",
-		"FROM a\nENV A=aba\nUSER ${A//a/'c'}":              "${A//a/'c'}",
-		"FROM a\nENV A=aba\nUSER ${A//a/\"c\"}":            `${A//a/"c"}`,
-		"FROM a\nENV A=aba\nUSER ${A//a/\\c}":              `${A//a/\c}`,
-	} {
-		f := parse(t, text, Options{Arch: "arm64", Args: map[string]string{"GIVEN": "given"}})
-		if got := strings.Join(lastOf(f).Words, " "); got != want {
-			t.Errorf("%q: got %q, want %q", text, got, want)
-		}
-	}
-}
-
 func TestAStageInheritsWithoutChangingItsParent(t *testing.T) {
 	f := parse(t, "ARG G\nFROM a AS x\nENV A=1 B=1\nARG C D=1\nFROM x\nENV B=$A$A", Options{})
 	var lineage []string
@@ -201,51 +166,6 @@ func TestLimitsOfAFile(t *testing.T) {
 	}
 }
 
-// One word could otherwise allocate without bound before the limit is checked.
-func TestVariablesAreUnsetBeyondTheLimit(t *testing.T) {
-	s := scope{vars: map[string]string{"A": "x"}, bytes: new(16<<20 - 1), weight: 1}
-	for _, want := range []string{"x", ""} {
-		if got, ok := s.Get("A"); got != want || ok != (want != "") {
-			t.Errorf("got %q, %v, want %q", got, ok, want)
-		}
-	}
-}
-
-func TestFlagsAndHeredocs(t *testing.T) {
-	in := lastOf(parse(t, "FROM a\nCOPY --link --exclude=a=b --exclude=c a b", Options{}))
-	for name, want := range map[string]string{"link": " true", "exclude": "a=b true", "ex": " false"} {
-		if value, ok := in.Flag(name); fmt.Sprint(value, " ", ok) != want {
-			t.Errorf("%s: got %q, %v", name, value, ok)
-		}
-	}
-	if in.Heredoc || in.Mounts("bind") != nil || !lastOf(parse(t, "FROM a\nRUN <<E\nE", Options{})).Heredoc {
-		t.Errorf("wrong heredocs or mounts: %+v", in)
-	}
-}
-
-func TestMounts(t *testing.T) {
-	f := parse(t, "FROM a AS x\nFROM b\nRUN --mount=target=/t,from=x --mount=type=cache,dst=/c --mount=dst=/d,from=i --mount=type=bind,destination=/e,ro true", Options{})
-	var got []string
-	for _, m := range lastOf(f).Mounts("bind") {
-		got = append(got, fmt.Sprint(m.Target(), " ", f.FromStage(m)))
-	}
-	if !slices.Equal(got, []string{"/t true", "/d false", "/e false"}) {
-		t.Error(got)
-	}
-}
-
-func TestSecretsAreNamedByIDOrTarget(t *testing.T) {
-	f := parse(t, "FROM a\nRUN --mount=type=secret,id=z,target=/y --mount=type=secret,target=/root/.npmrc x\nRUN --mount=type=secret,id=z x", Options{})
-	if got := f.SecretIDs(); !slices.Equal(got, []string{".npmrc", "z"}) {
-		t.Error(got)
-	}
-	for id, want := range map[string]string{".npmrc": "NPMRC", "aws.key-id": "AWS_KEY_ID", "A_1": "A_1"} {
-		if got := SecretName(id); got != want {
-			t.Errorf("%s: got %s, want %s", id, got, want)
-		}
-	}
-}
-
 func FuzzPin(f *testing.F) {
 	f.Add(sample)
 	f.Fuzz(func(t *testing.T, text string) {
@@ -255,4 +175,12 @@ func FuzzPin(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestASyntaxErrorHasItsLine(t *testing.T) {
+	for text, want := range map[string]string{"FROM a\nRUN <<E": "line 2: unterminated heredoc", "": "file with no instructions"} {
+		if _, err := Parse([]byte(text), Options{}); fmt.Sprint(err) != want {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
 }

@@ -1,6 +1,7 @@
 package dockerfile
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -45,6 +46,24 @@ func TestParseDecodes(t *testing.T) {
 		}
 	}
 	if _, err := Parse([]byte("FROM a\nENV A=gr\xfcn"), Options{}); !strings.HasPrefix(fmt.Sprint(err), "line 2: is not UTF-8") {
+		t.Error(err)
+	}
+}
+
+func TestOnlyASmallFileIsRead(t *testing.T) {
+	root, err := os.OpenRoot(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(root.WriteFile("largest", make([]byte, MaxBytes), 0o600), root.WriteFile("large", make([]byte, MaxBytes+1), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]string{"largest": "<nil>", "large": "not a file of at most", ".": "not a file", "missing": "no such file"} {
+		if text, err := Read(root, name); !strings.Contains(fmt.Sprint(err), want) || (err == nil) != (len(text) == MaxBytes) {
+			t.Errorf("%s: %d bytes, %v", name, len(text), err)
+		}
+	}
+	if err := root.Close(); err != nil {
 		t.Error(err)
 	}
 }

@@ -1,9 +1,7 @@
 package dockerfile
 
 import (
-	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 )
@@ -42,31 +40,5 @@ func TestUnusedArgumentsAreBounded(t *testing.T) {
 		if err != nil || len(f.Target.Instructions[2].Values) != want {
 			t.Errorf("%d arguments: %v", n, err)
 		}
-	}
-}
-
-func TestASyntaxErrorHasItsLine(t *testing.T) {
-	for text, want := range map[string]string{"FROM a\nRUN <<E": "line 2: unterminated heredoc", "": "file with no instructions"} {
-		if _, err := Parse([]byte(text), Options{}); fmt.Sprint(err) != want {
-			t.Errorf("%q: %v", text, err)
-		}
-	}
-}
-
-func TestOnlyASmallFileIsRead(t *testing.T) {
-	root, err := os.OpenRoot(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(root.WriteFile("largest", make([]byte, MaxBytes), 0o600), root.WriteFile("large", make([]byte, MaxBytes+1), 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	for name, want := range map[string]string{"largest": "<nil>", "large": "not a file of at most", ".": "not a file", "missing": "no such file"} {
-		if text, err := Read(root, name); !strings.Contains(fmt.Sprint(err), want) || (err == nil) != (len(text) == MaxBytes) {
-			t.Errorf("%s: %d bytes, %v", name, len(text), err)
-		}
-	}
-	if err := root.Close(); err != nil {
-		t.Error(err)
 	}
 }

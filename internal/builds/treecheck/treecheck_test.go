@@ -1,85 +1,56 @@
 package treecheck
 
 import (
-	"debug/elf"
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
-	"testing/fstest"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-func TestProgramsOfAnotherArchitectureAreNamed(t *testing.T) {
-	const x64, arm64 = elf.EM_X86_64, elf.EM_AARCH64
-	type programs map[string]elf.Machine
+// filesOf takes a final slash for a directory.
+func filesOf(mode uint32, names string) (files []starling.File) {
+	for name := range strings.FieldsSeq(names) {
+		f := starling.File{Path: name, Kind: starling.KindFile, Mode: mode}
+		if dir, ok := strings.CutSuffix(name, "/"); ok {
+			f.Path, f.Kind = dir, starling.KindDir
+		}
+		files = append(files, f)
+	}
+	return files
+}
+
+func TestArchiveWarningsNamePathsAndRemedies(t *testing.T) {
 	for _, c := range []struct {
-		programs programs
-		want     string
+		files []starling.File
+		want  []string // a part of each warning
 	}{
-		{programs{"bin/a": x64, "bin/b": arm64}, `the arm64 release contains amd64 code: "bin/a"`},
-		{programs{"libz.so.1": x64}, "libz.so.1"},
-		{programs{"a.cpython-311-x86_64-linux-gnu.so": x64, "b.cpython-311-aarch64-linux-gnu.so": arm64}, "a.cpython"},
-		{programs{"a-linux-x64/a.node": x64, "b-linux-arm64/b.node": arm64}, "a.node"},
-		{programs{"arm64/a.so": x64, "arm64/b.so": arm64}, "a.so"},
-		{programs{"a/prebuilds/linux-x64/a.node": x64}, "a.node"},
-		{programs{"1.so": x64, "2.so": x64, "3.so": x64, "4.so": x64, "5.so": x64, "6.so": x64}, "1 more"},
-		{programs{"p/linuxmusl-x64/a.node": x64, "p/android-arm/a.armv7.node": elf.EM_ARM, "p/linux-arm64/a.armv8.node": arm64}, ""},
-		{programs{"a/prebuilds/linux-x64/a.node": x64, "a/build/Release/a.node": arm64}, ""},
-		{programs{"bin/tool_amd64": x64, "bin/tool_arm64": arm64}, ""},
-		{programs{"bin/probe": elf.EM_BPF, "not-executable": x64}, ""},
+		{slices.Concat(filesOf(0o755, "a/ a/b._c .d MACOSX/"), filesOf(0o444, "e")), nil},
+		{filesOf(0o755, "__MACOSX/ __MACOSX/._a __MACOSX/a/ __MACOSX/a/._b"), []string{`: "__MACOSX"; leave it out with --exclude '__MACOSX'`}},
+		{filesOf(0o755, "._a a/ a/._b a/__MACOSX/ a/__MACOSX/._c"), []string{`: "a/__MACOSX";`, `: "._a", "a/._b"; leave it out with --exclude '._*'`}},
+		{slices.Concat(filesOf(0o744, "a/ a/b"), filesOf(0o711, "c/"), filesOf(0o640, "d\x1b")), []string{`cannot read "a", "c", "d\x1b"; run chmod`}},
+		{filesOf(0o600, "1 2 3 4 5 6 7"), []string{`"4", "5" and 2 more;`}},
 	} {
-		tree := fstest.MapFS{}
-		files := []starling.File{{Path: "never-opened.js", Kind: starling.KindFile, Mode: 0o755, Size: 99}}
-		for name, machine := range c.programs {
-			tree[name] = &fstest.MapFile{Data: append(fmt.Appendf(nil, "%-16s", elf.ELFMAG), byte(elf.ET_DYN), 0, byte(machine), 0)}
-			f := starling.File{Path: name, Kind: starling.KindFile, Size: headerBytes}
-			if strings.HasPrefix(name, "bin/") {
-				f.Mode = 0o755
-			}
-			files = append(files, f)
-		}
-		got := strings.Join(Warnings(tree, files, "arm64"), "\n")
-		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
-			t.Errorf("%v: got %q, want %q", c.programs, got, c.want)
-		}
-		if got := Warnings(tree, files, ""); got != nil {
-			t.Errorf("without an architecture: %q", got)
+		if got := ArchiveWarnings(c.files, nil); !slices.EqualFunc(got, c.want, strings.Contains) {
+			t.Errorf("got %q, want %q", got, c.want)
 		}
 	}
 }
 
-func TestFilter(t *testing.T) {
-	tree := fstest.MapFS{"log/a.txt": {}, "src/log": {}, "src/CVS/Root": {}, "CVS/ann.pdf": {}}
-	names := strings.Fields("log log/a.txt src/log src/CVS CVS src/.git .gitignore")
-	for text, want := range map[string]string{
-		"log": "log src/log", "log/": "log", "/log": "log", "./log": "log", "*/l?g": "src/log", "*.txt": "log/a.txt", "/*.txt": "",
+func TestModesMatterUnlessTheAppRunsAsRootOrTheAgent(t *testing.T) {
+	run := []string{"./app"}
+	for name, c := range map[string]struct {
+		deploy starling.DeploySpec
+		want   int
+	}{
+		"a user":             {starling.DeploySpec{User: "web"}, 1},
+		"possibly app_users": {starling.DeploySpec{Run: run}, 1},
+		"a unit's user":      {starling.DeploySpec{SystemdUnit: "a.service"}, 1},
+		"root":               {starling.DeploySpec{User: "root", Run: run}, 0},
+		"only hooks":         {starling.DeploySpec{}, 0},
 	} {
-		f, err := NewFilter([]string{text}, []string{".git", "CVS"})
-		if err != nil {
-			t.Fatal(err)
+		if got := ArchiveWarnings(filesOf(0o600, "a"), &starling.App{Deploy: c.deploy}); len(got) != c.want {
+			t.Errorf("%s: %q", name, got)
 		}
-		got := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !f.Skips(tree, name) })
-		if strings.Join(got, " ") != want || (f.Unused() != nil) != (want == "") {
-			t.Errorf("%s excludes %q, want %q; unused: %q", text, got, want, f.Unused())
-		}
-	}
-	for _, text := range []string{"", ".", "/", "../a", "a//b", "**/a", "!a", "[!a]", "a*[", `a\`} {
-		if _, err := NewFilter([]string{text}, nil); err == nil {
-			t.Errorf("%q was accepted", text)
-		}
-	}
-}
-
-func TestVersionControlIsLeftOutUnlessIncluded(t *testing.T) {
-	tree := fstest.MapFS{"src/CVS/Root": {}, "CVS/ann.pdf": {}}
-	f, err := NewFilter(nil, []string{"/.git"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	kept := slices.DeleteFunc(strings.Fields(".git src/.git src/CVS CVS .gitignore"), func(name string) bool { return f.Skips(tree, name) })
-	if strings.Join(kept, " ") != ".git CVS .gitignore" || f.VersionControl() != "src/.git, src/CVS" {
-		t.Errorf("kept %q, and left out %s", kept, f.VersionControl())
 	}
 }

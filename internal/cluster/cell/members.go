@@ -203,71 +203,11 @@ func (t *Tally) membership(a *appTally) uint64 {
 	return sum
 }
 
-// leaverReportTimeout is how long to wait for a report from a machine that must stop an app. Agents report within a second
-// of receiving the goal.
-const leaverReportTimeout = 20 * time.Second
-
 // aimAt records that a machine is counted for the current goal.
 func (a *appTally) aimAt(n *starling.Node, due bool) target {
 	e := a.entry(n.Name)
 	e.aimed = a.goal
 	return target{entry: e, due: due}
-}
-
-// saysLeaving reports whether a machine that the goal does not target has reported that it has the app.
-func (a *appTally) saysLeaving(node string) bool {
-	e := a.entries[node]
-	return e != nil && e.report.Leaving && e.report.Generation == a.goal.Generation
-}
-
-// countLeavers counts the machines from which the goal removes the app. As with targets, a failed machine always
-// counts as due, and one that has stopped the app counts as stopped only once its wave has started.
-func (a *appTally) countLeavers(region string, now time.Time) {
-	a.until = time.Time{}
-	c := &a.merged.Counts
-	for _, m := range a.leavers {
-		r := &m.entry.report
-		heard := r.Leaving && r.Generation == a.goal.Generation
-		silent := !heard && r.Generation.Compare(a.goal.Generation) <= 0 // a machine with a newer goal ignores this one
-		if end := a.since.Add(leaverReportTimeout); silent && !now.Before(end) {
-			c.AbsentLeaving++ // it may have missed the goal
-			continue
-		} else if silent {
-			a.until = end
-		}
-		m.leaving = true
-		a.await(m)
-		failed := heard && r.State == starling.MachineFailed
-		c.Leaving.Target++
-		if m.due || failed {
-			c.Leaving.Due++
-		}
-		switch {
-		case failed:
-			c.Leaving.Failed++
-			if len(c.Samples) < starling.MaxFailureSamples {
-				sample := sampleOf(region, r)
-				sample.Reason = "stop the app: " + r.Reason
-				c.Samples = append(c.Samples, sample)
-			}
-		case heard && m.due && r.State == starling.MachineHealthy:
-			c.Leaving.Stopped++
-		}
-	}
-}
-
-// selects reports whether the waves so far include a machine.
-func (a *appTally) selects(region string, n *starling.Node, leaving bool) bool {
-	return a.goal.Selects(&starling.Node{Name: n.Name, Region: region, Zone: n.Zone}, leaving)
-}
-
-// noteWaveSupport records in the cell's report whether the leader may select its machines by zone. It does so only
-// during a rollout with several waves.
-func (a *appTally) noteWaveSupport(zoneless bool) {
-	if len(a.goal.Deploy.Strategy.Waves) < 2 || a.goal.Cutoff == starling.CutoffAll {
-		return
-	}
-	a.merged.RankLimits, a.merged.Zoneless = true, zoneless
 }
 
 // mergeTraffic merges the request counts of the live targets, whichever generation they report on.

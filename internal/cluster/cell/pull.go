@@ -1,11 +1,8 @@
 package cell
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
-	"io"
-	"net/http"
 	"slices"
 	"time"
 
@@ -41,7 +38,8 @@ type ReportsPulled struct {
 	Err      error
 }
 
-func (PullReports) effect()  {}
+func (PullReports) effect() {}
+
 func (ReportsPulled) event() {}
 
 // await marks a machine's report as awaited, unless the machine has done all that the goal requires of it so far.
@@ -180,37 +178,4 @@ func (b *Brain) reportsPulled(ev ReportsPulled) {
 	if ev.Err == nil && len(ev.Response.Reports) <= len(ev.Sent.Apps) {
 		_, _ = b.Take(b.now, ev.Sent.From.Name, ev.Response.Seq, ev.Response.Reports) // rejected reports are pulled again
 	}
-}
-
-// Pushed is the event of a verified feed that a server has sent because the cell is silent.
-type Pushed struct{ Feed *rpc.Feed }
-
-func (Pushed) event() {}
-
-// pushed accepts the feed, announces it whether or not this member is a relay, and ends the backoff for calls to servers.
-func (b *Brain) pushed(ev Pushed) {
-	if b.accept(ev.Feed) && b.rank < 0 && b.place.Cell != "" {
-		b.do(Announce{ev.Feed.Index})
-	}
-	b.up.at = time.Time{}
-}
-
-// servePush handles a feed pushed by a server. It also accepts an empty request, which servers use as a connection test.
-func (m *Member) servePush(r *http.Request, caller starling.Identity) (any, error) {
-	var res rpc.PushResponse
-	m.mu.Lock()
-	if m.feed != nil {
-		res.Index = m.feed.Index
-	}
-	m.mu.Unlock()
-	signed, err := io.ReadAll(r.Body)
-	if signed = bytes.TrimSpace(signed); err != nil || len(signed) == 0 || string(signed) == "null" {
-		return res, err
-	}
-	feed, err := m.open(rpc.FeedLog{}, signed, nil, caller.Name)
-	if err != nil {
-		return nil, err
-	}
-	m.step(Pushed{feed})
-	return res, nil
 }

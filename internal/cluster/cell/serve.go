@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"golang.org/x/sys/unix"
 	"golang.org/x/time/rate"
 
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
@@ -173,4 +174,12 @@ func (m *Member) serveMembers(*http.Request, starling.Identity) (any, error) {
 		out = append(out, one)
 	}
 	return out, nil
+}
+
+func (m *Member) serveDisk(*http.Request, starling.Identity) (any, error) {
+	var st unix.Statfs_t
+	if err := unix.Statfs(m.conf.DataDir, &st); err != nil {
+		return nil, fmt.Errorf("read free disk space: %w", err)
+	}
+	return rpc.CellDisk{FreeBytes: int64(st.Bavail * uint64(st.Bsize))}, nil
 }

@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"encoding/json"
-	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -27,13 +26,4 @@ type Whereabouts struct {
 type OpenWebhook struct {
 	Webhook starling.Webhook `json:"webhook"`
 	Secrets json.RawMessage  `json:"secrets"`
-}
-
-// QueryFloor is the parameter of RouteIntroduce with the caller's raftfsm.View.RestoredAt.
-const QueryFloor = "floor"
-
-// RegionRemoval is raftfsm.RegionRemoval on the wire.
-type RegionRemoval struct {
-	Floor uint64    `json:"floor,omitempty"`
-	At    time.Time `json:"at"`
 }

@@ -2,7 +2,6 @@ package appfile
 
 import (
 	"reflect"
-	"slices"
 	"strings"
 	"testing"
 
@@ -40,51 +39,5 @@ func TestSavedAppFiles(t *testing.T) {
 		if _, err := Parse("f", []byte(src)); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)
 		}
-	}
-}
-
-func TestMistakesInMetrics(t *testing.T) {
-	const up = "query = \"up\"\n"
-	for _, c := range [][2]string{
-		{up, "has no threshold"},
-		{up + "max_ratio = 2", "add $machines to its labels"},
-		{"query = \"up{$machine}\"\nmax = 0", `"$machine" is not a known placeholder`},
-		{up + "min = 2\nmax = 1", "nothing would pass"},
-		{up + "max = 1\nmargin = 1", "only applies to a ratio"},
-		{up + "max = 1\nwindow = \"1h\"", "deploy.deadline is 30m"},
-		{up + "max = 1\ndelay = \"-1s\"", "delay: -1s is not between"},
-		{up + "max = 1\nsource = \"http://prometheus.example\"", "metric.m.source"},
-		{up + "max = 1\n}\nmetric \"m\" {\n" + up, "twice"},
-	} {
-		_, err := Parse("a.hcl", []byte("app \"a\" {\ndeploy {\nstrategy {\nmetric \"m\" {\n"+c[0]+"\n}\n}\n}\n}"))
-		testenv.WantError(t, err, nil, c[1])
-	}
-}
-
-func TestAppFileNamesSecrets(t *testing.T) {
-	apps, err := Parse("app.hcl", []byte(`
-app "hello" {
-  source { git = "https://git.example/hello.git" }
-  build {
-    command = ["npm", "ci"]
-    secrets = ["NPM_TOKEN"]
-  }
-  deploy {
-    secrets      = ["DB_PASSWORD"]
-    secret_files = ["tls.key"]
-    env          = { DB_URL = "postgres://app:$DB_PASSWORD@db/app" }
-    hooks {
-      deployment {
-        pre     = ["./migrate"]
-        secrets = ["MIGRATOR"]
-      }
-    }
-  }
-}`))
-	if err != nil || len(apps) != 1 {
-		t.Fatal(err)
-	}
-	if d := &apps[0].Deploy; !slices.Equal(d.SecretNames(), []string{"DB_PASSWORD", "tls.key"}) || !slices.Equal(apps[0].WorkerSecretNames(), []string{"MIGRATOR", "NPM_TOKEN"}) {
-		t.Errorf("%v, %v", d.SecretNames(), apps[0].WorkerSecretNames())
 	}
 }
