@@ -1,6 +1,8 @@
 package dockerfile
 
 import (
+	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 )
@@ -40,12 +42,25 @@ func TestVariablesHaveDockersScopes(t *testing.T) {
 	}
 }
 
-// One word could otherwise allocate without bound before the limit is checked.
+// The limit applies within a word, which could otherwise use up the memory before the file is refused.
 func TestVariablesAreUnsetBeyondTheLimit(t *testing.T) {
-	s := scope{vars: map[string]string{"A": "x"}, bytes: new(16<<20 - 1), weight: 1}
-	for _, want := range []string{"x", ""} {
-		if got, ok := s.Get("A"); got != want || ok != (want != "") {
-			t.Errorf("got %q, %v, want %q", got, ok, want)
-		}
+	const mib = 1 << 20
+	options := Options{Args: map[string]string{"BIG": strings.Repeat("x", mib)}}
+	fileExpandingTo := func(mibs int) string { return "FROM a\nARG BIG\nUSER " + strings.Repeat("$BIG", mibs) }
+
+	if got := len(lastOf(parse(t, fileExpandingTo(16), options)).Words[0]); got != 16*mib {
+		t.Errorf("a word of exactly 16 MiB has %d bytes", got)
+	}
+
+	const tooManyMiB = 400
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	_, err := Parse([]byte(fileExpandingTo(tooManyMiB)), options)
+	runtime.ReadMemStats(&after)
+	if want := "line 3: the variables expand to more than 16 MiB"; fmt.Sprint(err) != want {
+		t.Errorf("got %v, want %s", err, want)
+	}
+	if allocated := (after.TotalAlloc - before.TotalAlloc) / mib; allocated >= tooManyMiB {
+		t.Errorf("allocated %d MiB to refuse a word of %d MiB", allocated, tooManyMiB)
 	}
 }
