@@ -76,7 +76,7 @@ type Size struct {
 	HistoryKeep   int    // server.history.keep; 0: the default
 	CellMax       int    // machines of a cell before it is split; 0: the default
 	CellQuiet     string // that a cell must have been as it is before it is split or merged; empty: the default
-	// AppPorts gives each machine a part of this computer's ports for apps. Commit 2effe5a does not know the field.
+	// AppPorts gives each machine a part of this computer's ports for apps. Old binaries do not know that field of the agent file.
 	AppPorts bool
 	// UsualAddr gives the first server's API the address that the command line looks at by itself, if it is free.
 	UsualAddr bool

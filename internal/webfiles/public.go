@@ -1,4 +1,4 @@
-// Package webfiles knows the files of web sites: which may be public, their media types, and which a page loads.
+// Package webfiles classifies the files of web sites: which may be public, their media types, and which a page loads.
 // `starling serve` and the machines' proxies share it.
 package webfiles
 

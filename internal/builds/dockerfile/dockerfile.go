@@ -68,7 +68,7 @@ type Instruction struct {
 	Heredoc bool
 	// ExecForm says that the operands are a JSON array.
 	ExecForm bool
-	// Values are those of the arguments that no earlier instruction uses and this one may, as NAME[=VALUE].
+	// Values lists, as NAME[=VALUE], the build arguments that this instruction is the first to use, or may use.
 	Values   []string
 	HidesEnv bool // an ARG has the name of an earlier ENV
 

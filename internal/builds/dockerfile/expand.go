@@ -12,7 +12,7 @@ import (
 // maxExpandedBytes bounds what variables add to a file. They can refer to each other, and so grow exponentially.
 const maxExpandedBytes = 16 << 20
 
-// scope gives variables to the lexer, and counts what it returns.
+// scope gives variables to the lexer, and counts the bytes of their values. Beyond maxExpandedBytes, all are unset.
 type scope struct {
 	vars   map[string]string
 	bytes  *int

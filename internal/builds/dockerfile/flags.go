@@ -59,7 +59,7 @@ func sourceOf(flag string) string {
 // FromStage reports whether a mount shows a stage, rather than the context or an image.
 func (f *File) FromStage(m Mount) bool { return f.stage(m["from"]) != nil }
 
-// Instructions returns those of the used stages.
+// Instructions returns the instructions of the used stages.
 func (f *File) Instructions() (all []Instruction) {
 	for _, s := range f.Used {
 		all = append(all, s.Instructions...)

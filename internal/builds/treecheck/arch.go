@@ -48,7 +48,7 @@ func archWarnings(tree fs.FS, files []starling.File, arch string) (warnings []st
 	return warnings
 }
 
-// findPrograms returns a partial result with an error.
+// findPrograms lists the ELF programs of a tree. After an error, it returns those that it has found so far too.
 func findPrograms(tree fs.FS, files []starling.File) (programs []program, _ error) {
 	checked := 0
 	for _, f := range files {

@@ -19,13 +19,13 @@ const (
 	fairPageEvery = 4
 )
 
-// ledger tracks which counts the leader lacks, so that a report costs no work for the apps that are at rest.
+// ledger tracks which counts the leader lacks, so that a report costs no work for the apps whose counts cannot have changed.
 type ledger struct {
 	tracker goaldiff.Tracker
 	goals   map[string]*starling.Goal
 	active  map[string]bool   // apps whose count may differ from told, or that await a member or a time
-	told    map[string]uint64 // stamp of each app in the reports that were taken
-	telling map[string]uint64 // of the apps in the report in flight
+	told    map[string]uint64 // stamp of each app's count in the reports that the leader has acknowledged
+	telling map[string]uint64 // the same for the report in flight
 	counted []*starling.Goal  // activeGoals at the last report
 	pages   int
 	swept   uint64 // Tally.memberChanges when all apps were last examined
@@ -35,7 +35,7 @@ func newLedger() ledger {
 	return ledger{goals: map[string]*starling.Goal{}, active: map[string]bool{}, told: map[string]uint64{}}
 }
 
-// setGoals takes the present goals.
+// setGoals replaces the goals, and marks the apps whose goal has changed or was removed as active.
 func (l *ledger) setGoals(goals []*starling.Goal) {
 	changed, removed := l.tracker.Next(goals)
 	for _, app := range removed {

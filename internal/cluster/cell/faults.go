@@ -17,7 +17,7 @@ const (
 	unresponsiveAfter = 2 * time.Second // between the first and the last failed pull
 )
 
-// wordFaults are the faults that a member announces in gossip, where each is its index.
+// wordFaults are the faults that a member can announce in its gossip tag (Word). The tag holds the index, so the order is fixed.
 var wordFaults = []starling.NodeFault{
 	"", starling.FaultDiskFull, starling.FaultDiskReadOnly, starling.FaultDiskError, starling.FaultStalled, starling.FaultNoServers,
 }
@@ -38,10 +38,10 @@ func (b *Brain) ownFault() starling.NodeFault {
 	return b.selfTest
 }
 
-// cutOff reports whether the member has failed at every server since others have shown that they reach one.
+// cutOff reports whether this member's calls to all servers have failed, although other members are known to reach one.
 func (b *Brain) cutOff() bool { return b.up.failsAlone >= max(2, len(b.servers)) }
 
-// noteServerCall takes the result of a call to a server. A relay that is cut off gives up its role at once.
+// noteServerCall records the result of a call to a server. A relay that is cut off gives up its role at once.
 func (b *Brain) noteServerCall(err error) {
 	switch {
 	case err == nil:
@@ -84,7 +84,7 @@ type silence struct {
 	confirmed bool
 }
 
-// notePull takes the result of a pull, and reports whether the member has become unresponsive or recovered.
+// notePull records the result of a pull, and reports whether the member has become unresponsive or recovered.
 func (t *Tally) notePull(node string, err error, now time.Time) bool {
 	if err == nil {
 		return t.endSilence(node)
@@ -119,13 +119,13 @@ func (t *Tally) countFaults(a *appTally, now time.Time) {
 			}
 			continue
 		}
-		if own, sum := m.entry.report.Stability, &a.merged.Stability; state != "" && !m.leaving { // its fault decides whether it is awaited
+		if own, sum := m.entry.report.Stability, &a.merged.Stability; state != "" && !m.leaving { // a machine with a fault counts in its group, not as interrupted or starting
 			sum.Interrupted, sum.Starting = sum.Interrupted-own.Interrupted, sum.Starting-own.Starting
 		}
 		failed := state == starling.MachineFailed
 		group.Machines, group.Down, group.Names = 1, oneIf(failed && m.entry.report.Ailing), []string{m.entry.node}
 		switch due := oneIf(m.due || failed); {
-		case state == starling.MachineHealthy: // it is not left behind, but counts against the release
+		case state == starling.MachineHealthy: // the rollout does not skip it, but its fault counts against the release
 		case m.leaving:
 			group.Leaving = starling.Leaving{Target: 1, Due: due, Failed: oneIf(failed)}
 		default:

@@ -7,7 +7,7 @@ import (
 
 const maxDeploymentIDBytes = 64
 
-// SetSlots takes the members' slots in the roster, by which reports name dead members. Call it before SetMembers.
+// SetSlots records the members' slots in the roster. Reports identify dead members by their slots. Call it before SetMembers.
 func (t *Tally) SetSlots(slots map[string]int) { t.slots = slots }
 
 // inventory groups the members by what they run. Unlike the counts of a deployment, it covers reports on any

@@ -34,7 +34,7 @@ type involved struct {
 	selectors uint8 // see rpc.RunState
 }
 
-// SetMembers takes the present members, sorted by name, and forgets those that left. Dead
+// SetMembers records the present members, sorted by name, and forgets those that left. Dead
 // ones count as absent where a goal selects them. The slice is kept.
 func (t *Tally) SetMembers(nodes []starling.Node) {
 	left := maps.Clone(t.members)
@@ -64,7 +64,7 @@ func (t *Tally) SetMembers(nodes []starling.Node) {
 	t.nodes, t.index = nodes, nil
 }
 
-// SetDraining takes the machines that no goal targets.
+// SetDraining records the machines that are being drained, which no goal targets.
 func (t *Tally) SetDraining(names []string) {
 	if len(names) == len(t.barred) && !slices.ContainsFunc(names, func(n string) bool { return !t.barred[n] }) {
 		return
@@ -104,7 +104,7 @@ func (t *Tally) unmatch(m *memberState) {
 	delete(t.matched, m)
 }
 
-// memberChanged invalidates what depends on a member. It ignores nil.
+// memberChanged invalidates the counts that depend on a member. It ignores nil.
 func (t *Tally) memberChanged(m *memberState) {
 	if m == nil {
 		return
@@ -174,7 +174,7 @@ func (t *Tally) dropUnusedSelections() {
 	}
 }
 
-// involve finds the members that matter to an app's goal, sorted by name.
+// involve finds the members that an app's present or former targets match, or that have reported on it, sorted by name.
 func (t *Tally) involve(a *appTally) {
 	selectors := make(map[*memberState]uint8, len(a.entries))
 	for name := range a.entries {

@@ -21,8 +21,8 @@ func (v *View) children(position int) []int32 {
 	return v.tree[first:min(first+treeFanOut, len(v.tree))]
 }
 
-// offerToRelays passes on a feed that this relay has received from a server. The servers of the others may learn of a
-// commit 100 ms later.
+// offerToRelays passes on a feed that this relay has received from a server. The servers that the other relays poll
+// may learn of a Raft commit 100 ms later.
 func (b *Brain) offerToRelays() {
 	for _, name := range b.view.relays {
 		if b.rank >= 0 {
@@ -31,7 +31,8 @@ func (b *Brain) offerToRelays() {
 	}
 }
 
-// offerToChildren passes on a new feed. The relays share the roots, except for the speaker, which has enough to do.
+// offerToChildren passes on a new feed. The relays divide the roots among themselves, leaving out the speaker, which
+// is busy with reports.
 func (b *Brain) offerToChildren() {
 	v := b.view
 	for k, i := range v.children(-1) {

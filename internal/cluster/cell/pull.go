@@ -61,8 +61,8 @@ type overdueReport struct {
 	since time.Time
 }
 
-// pullInterval returns how long a report may be silent. Members post less progress to a slow speaker (progressRest),
-// which must not pull that progress instead: the work delays its own download.
+// pullInterval returns how long the speaker waits for a report before it pulls it. Members post less progress to a slow
+// speaker (progressRest). The speaker must not pull that progress instead, because the work delays its own download.
 func (e *entry) pullInterval(g *starling.Goal) time.Duration {
 	took := e.at.Sub(e.pulledAt)
 	if e.report.State != starling.MachineFetching || e.report.Generation != g.Generation || took > pullWithin {
@@ -115,7 +115,7 @@ func (b *Brain) pull() {
 		most = maxLatePulls
 	}
 	o.pullAt = b.now.Add(pullEvery)
-	quiet := map[string]bool{} // apps whose first report this machine holds back, as the others probably do
+	quiet := map[string]bool{} // apps whose first report this machine is delaying, as the other members probably are
 	for _, r := range overdue {
 		if a, own := o.tally.apps[r.app], b.own.apps[r.app]; r.node == b.node.Name && b.now.Sub(a.since) < rpc.MaxQuietFetch {
 			quiet[r.app] = own == nil || own.report.Generation != a.goal.Generation

@@ -14,7 +14,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// The timeouts are short, so that a holder gets past a dead relay and a dead server within turns.Handover.
+// The timeouts are short, so that the holder of a turn can try a dead relay and a dead server, and still renew the turn
+// within turns.Handover.
 const (
 	turnServerTimeout = 2 * time.Second
 	turnRelayTimeout  = 3 * time.Second

@@ -15,16 +15,17 @@ import (
 // undeliveredAfter is longer than gossip takes to find a dead speaker.
 const undeliveredAfter = 35 * time.Second
 
-// resignFor is how long a speaker that its members cannot reach stays out of elections. It cannot test whether they can again.
+// resignFor is how long a speaker that its members cannot reach stays out of elections. The time is fixed, because it
+// cannot test whether they reach it again.
 const resignFor = time.Hour
 
 // resignIfUnreachable makes the speaker give up its role if most members cannot post to it, or if any cannot and it is cordoned.
 func (b *Brain) resignIfUnreachable() {
 	if b.speaker == nil || !b.speaker.speaking || b.speaker.slots == nil || b.feed == nil || b.word.Muted || b.now.Sub(b.speaker.since) < undeliveredAfter {
-		return // until then, members complain about the previous speaker
+		return // before undeliveredAfter, the failures that members announce concern the previous speaker
 	}
 	if b.view.muted+1 >= min(maxMuted, b.view.alive) {
-		return // other speakers have not helped
+		return // too many members have resigned already, so another speaker is unlikely to help
 	}
 	if n := b.view.undelivered; 2*n > b.view.alive || n > 0 && slices.Contains(b.feed.Cordoned, b.node.Name) {
 		b.word.Muted, b.resignedUntil = true, b.now.Add(resignFor)
@@ -62,7 +63,7 @@ func (b *Brain) postFailed() {
 	}
 }
 
-// postTaken notes reports that the speaker has.
+// postTaken records that the speaker has received these reports.
 func (b *Brain) postTaken(reports []starling.MachineReport) {
 	b.own.failingSince, b.word.Delivery = time.Time{}, Delivered
 	for _, sent := range reports {
@@ -83,7 +84,7 @@ func (t *Tally) noteDeliveries(a *appTally) {
 	}
 }
 
-// addUndelivered counts those machines as ailing.
+// addUndelivered counts the machines whose reports do not reach the speaker as ailing, but not against the release.
 func (t *Tally) addUndelivered(a *appTally) {
 	for _, m := range slices.Concat(a.targets, a.leavers) {
 		e := m.entry
@@ -99,7 +100,7 @@ func (t *Tally) addUndelivered(a *appTally) {
 	}
 }
 
-// serving returns what the machine serves, or nil.
+// serving returns what the machine serves, or nil. It is marked as ailing if the machine has announced that in gossip.
 func (e *entry) serving() *starling.Serving {
 	if e.delivery != UndeliveredAiling || e.report.Serves == nil {
 		return e.report.Serves

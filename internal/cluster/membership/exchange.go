@@ -17,7 +17,7 @@ const (
 	exchangePauseGain = 4                      // times the last exchange's duration, so that a busy host does fewer
 	maxExchangePause  = 10 * time.Second
 	massChangeEvents  = 64 // in one round
-	quietRounds       = 2  // follow the last with so many events
+	quietRounds       = 2  // exchanges after the last round with massChangeEvents
 	minRepairChance   = 0.005
 
 	// exchangePerMember is the interval in a quiet cell. A list grows with the cell, so this costs about 330 B/s at any size.
@@ -36,7 +36,8 @@ func (p *Pool) keepInSync(ctx context.Context) {
 		if every := max(minExchangeEvery, time.Duration(size)*exchangePerMember); began.Sub(last).Seconds() >= phase*every.Seconds() {
 			rounds, last, phase = max(rounds, 1), began, 1
 		}
-		// A member refutes its failure only when it hears of it. About one of all who have misjudged it tells it in each round.
+		// A member refutes its failure only when it hears of it. The probability is such that, in each round, about one of the
+		// members that wrongly list it as failed exchanges lists with it.
 		if list := p.misjudged.Load(); list != nil && len(*list) > 0 && rand.Float64() < max(minRepairChance, float64(len(*list))/float64(size)) {
 			p.compareWithOneOf(*list)
 		} else if rounds > 0 {

@@ -79,7 +79,7 @@ func (c *packetCodec) firstMessage(b []byte) []byte {
 	return b
 }
 
-// probe has the fields of a ping, and the first of its answer.
+// probe has the fields of a ping. The answer has only the first of them.
 type probe struct {
 	SeqNo uint32
 	Node  string

@@ -18,7 +18,7 @@ import (
 type table struct {
 	mu      sync.Mutex
 	entries []*entry // sorted by name
-	latest  *entry   // with which the next entry shares equal maps
+	latest  *entry   // the last one decoded; the next one shares its maps if they are equal
 
 	versioned bool // this member announces a version, and expects one of the others
 }

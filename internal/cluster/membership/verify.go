@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Serf believes any member that declares another dead. When a partition heals, each side therefore hears that its own
+// Serf accepts any member's claim that another is dead. When a partition heals, each side therefore hears that its own
 // members have failed, and in a large cell the refutations take minutes. So a member of a cell counts as failed only
 // while it also does not answer this member's own pings.
 const (

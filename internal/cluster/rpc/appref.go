@@ -9,7 +9,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// AppRef says which of the apps that have had one name is meant. Zero fields are unknown, and match any app.
+// AppRef identifies one of the apps that have had the same name. Zero fields are unknown, and match any app.
 type AppRef struct {
 	ID         string
 	FirstHome  string              // decides if an ID is missing
@@ -23,7 +23,7 @@ func RefOf(g *starling.Goal) AppRef {
 	return AppRef{ID: g.Lineage.AppID, FirstHome: g.FirstHome(), Ordinal: g.Lineage.Ordinal, Generation: g.Generation, Deleted: g.Lineage.Deleted}
 }
 
-// Follows reports whether a generation belongs to an earlier app.
+// Follows reports whether a generation belongs to an earlier app of the same name.
 func (a AppRef) Follows(g starling.Generation) bool { return !g.IsZero() && g.Compare(a.Deleted) < 0 }
 
 // Differs reports whether two references are known to mean different apps.

@@ -12,7 +12,8 @@ type Endpoints struct {
 	Index uint64              `json:"index"` // changes whenever the list does
 	Same  bool                `json:"same,omitempty"`
 	List  []starling.Endpoint `json:"list,omitempty"` // by machine, at most starling.MaxEndpoints; empty if the caller's list is current
-	// PartialIn is the leader's term, if it has never heard from a cell with targets of the app, so the list may lack their endpoints.
+	// PartialIn is set to the leader's term if a cell with targets of the app has not reported to it yet. The list may then lack
+	// that cell's endpoints.
 	PartialIn string `json:"partial_in,omitempty"`
 	// Privacy is the region's raftfsm.View.PrivacyKey of the app.
 	Privacy string `json:"privacy,omitempty"`

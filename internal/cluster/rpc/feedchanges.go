@@ -115,7 +115,7 @@ func (l FeedLog) After(base FeedLog) *FeedChanges {
 	return c
 }
 
-// Outline is Feed for a machine, which runs few of the apps. It leaves out the goals' environment variables, which take most
+// Outline is like Feed, but for a machine, which runs few of the apps. It leaves out the goals' environment variables, which take most
 // of their memory and of the garbage collector's time. Complete restores them. Logs that are derived from each other must
 // all use the same one of Feed and Outline.
 func (l FeedLog) Outline() (*Feed, error) {
@@ -126,7 +126,7 @@ func (l FeedLog) Outline() (*Feed, error) {
 	})
 }
 
-// Complete returns the whole of a goal from Outline.
+// Complete returns a goal from Outline with its environment variables.
 func (l FeedLog) Complete(outline *starling.Goal) (whole *starling.Goal, err error) {
 	at, found := findGoal(l.goals, outline.App)
 	if !found { // an Empty log is parsed whole

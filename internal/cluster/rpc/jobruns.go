@@ -9,8 +9,8 @@ import (
 
 // A machine's routes for the runs of scheduled jobs. Both take JobRunQuery.
 const (
-	// RouteMachineJobRun answers with one starling.JobRun. It settles a run that the machine does not know: with start=true the
-	// run begins, and otherwise it is missed. So the request may be repeated.
+	// RouteMachineJobRun answers with one starling.JobRun. If the machine has no record of the run, it starts it with
+	// start=true, and otherwise records it as missed. The request may therefore be repeated.
 	RouteMachineJobRun    = "POST /app/v1/job-run"
 	RouteMachineJobOutput = "GET /app/v1/job-output" // one starling.JobOutput
 )

@@ -23,7 +23,7 @@ var (
 
 func compareDigests(a, b *starling.Digest) int { return bytes.Compare(a[:], b[:]) }
 
-// Compare puts the most urgent first, and then sorts by artifact.
+// Compare puts the most urgent want first, and then sorts by artifact.
 func (w *Want) Compare(o *Want) int {
 	return cmp.Or(cmp.Compare(o.Priority, w.Priority), compareDigests(&w.Artifact, &o.Artifact))
 }

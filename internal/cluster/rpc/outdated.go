@@ -7,8 +7,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// HeaderProtocol is on every request of releases after 0.7.0. A caller without it is of 0.7.0 or is outdated, which only the
-// version in its gossip tags tells.
+// HeaderProtocol is on every request of releases after 0.7.0. A caller without it runs 0.7.0 or an outdated release. Only
+// the version in its gossip tags distinguishes these.
 const HeaderProtocol = "X-Starling-Protocol"
 
 // protocol is the value of HeaderProtocol.

@@ -155,7 +155,7 @@ var (
 	RouteAccount = Route[None, *starling.Account]{Pattern: "GET /rpc/v1/account", Role: starling.RoleServer, AnyRegion: true}
 	// RouteReadBlob reads a blob from the region's caches. The caller verifies it.
 	RouteReadBlob = Route[BlobRequest, []byte]{Pattern: "POST /rpc/v1/blobs/read", Role: starling.RoleServer, AnyRegion: true}
-	// RouteReconcile gives an app's home the records that the caller is about to replace with the home's.
+	// RouteReconcile sends the caller's records of an app to its home, before the caller replaces them with the home's records.
 	RouteReconcile = Route[starling.AppRecords, Reconciled]{Pattern: "POST /rpc/v1/mirror/reconcile", Role: starling.RoleServer, AnyRegion: true, Leader: true}
 	// RouteInventory compares the caller's records with those of the region.
 	RouteInventory = Route[starling.Inventory, starling.Differences]{Pattern: "POST /rpc/v1/mirror/inventory", Role: starling.RoleServer, AnyRegion: true, Leader: true}

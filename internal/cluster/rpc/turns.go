@@ -8,7 +8,7 @@ const RouteCellTurn = "POST /cell/v1/turn"
 // MaxTurnRequests bounds one call of RouteTurns.
 const MaxTurnRequests = 1024
 
-// TurnState says where a machine stands with its turn, which is the permission to stop an app under max_unavailable.
+// TurnState is the state of a machine's turn, which is the permission to stop an app under max_unavailable.
 type TurnState string
 
 // The states of a turn.

@@ -80,7 +80,7 @@ func (e *environmentBlock) over(b appBlock, first bool) (*appBlock, error) {
 	b.Source = new(*cmp.Or(b.Source, &sourceBlock{}))
 	if e.Branch != nil {
 		b.Source.Branch = *e.Branch
-	} else if !first { // or one push would deploy everywhere
+	} else if !first { // otherwise one push would deploy to every environment
 		b.Source.Branch = ""
 	}
 	if e.PromoteFrom != "" && b.Build != nil { // it never builds, but its hooks have the build's limits
@@ -130,7 +130,7 @@ func (e *environmentBlock) app(family string, b *appBlock, before []starling.App
 	return app, cmp.Or(checkOwnHosts(&app, before), app.Validate())
 }
 
-// checkOwnHosts refuses an inherited name, with which staging would get the requests for production.
+// checkOwnHosts refuses an inherited host name, with which staging would get the requests for production.
 func checkOwnHosts(app *starling.App, before []starling.App) error {
 	for _, other := range before {
 		for _, r := range other.Routes() {

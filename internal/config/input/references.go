@@ -22,7 +22,7 @@ var (
 	errAmbiguousDollar = errors.New("has a $ that programs read in different ways: write ${NAME} for a reference, or put the value in single quotes")
 )
 
-// expand resolves the references and escapes of a value that had this quote, or 0. earlier has the variables of the lines above.
+// expand resolves the references and escapes of a value. quote is the character that enclosed it, or 0. earlier has the variables of the lines above.
 // It accepts only what Compose and python-dotenv read alike. Its errors contain no part of the value.
 func expand(value string, quote byte, earlier map[string]string) (_ string, err error) {
 	tokens := map[byte]*regexp.Regexp{0: unquotedRE, '"': doubleQuotedRE}[quote]

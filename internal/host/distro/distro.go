@@ -1,4 +1,4 @@
-// Package distro knows how Linux distributions differ, and writes commands that work on this host. They are for root.
+// Package distro detects the host's Linux distribution, and returns shell commands that work on it. They must be run as root.
 package distro
 
 import (
@@ -17,7 +17,7 @@ const This System = "/"
 
 func (s System) path(name string) string { return filepath.Join(string(s), name) }
 
-// read returns "" for a file that cannot be read, as most are on most distributions.
+// read returns "" for a file that cannot be read. That is normal, because most of these files exist on only some distributions.
 func (s System) read(name string) string {
 	text, _ := os.ReadFile(s.path(name))
 	return strings.TrimSpace(string(text))

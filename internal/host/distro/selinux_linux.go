@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Mislabelled returns the files that SELinux keeps from systemd, because they were moved from /tmp or a home directory.
+// Mislabelled returns the files to which SELinux denies systemd access, because they were moved from /tmp or a home directory.
 func (s System) Mislabelled(files ...string) []string {
 	if s.read("/sys/fs/selinux/enforce") != "1" {
 		return nil

@@ -33,7 +33,8 @@ func NoExec(path string) string {
 	return found
 }
 
-// AllowExec says how to undo what NoExec has found. A service has its own copy of the mounts, which only a restart renews.
+// AllowExec says how to allow programs on a mount point that NoExec has returned. A service has its own copy of the mounts,
+// which only a restart renews.
 func AllowExec(point string) string {
 	return fmt.Sprintf("run mount -o remount,exec %s, remove noexec from its line in /etc/fstab, and restart the agent; or choose another data_dir", point)
 }

@@ -19,7 +19,7 @@ const (
 
 var errNoInodes = errors.New("no free inodes")
 
-// Describe returns what a node has, and the remedy. Both are empty for an unknown shortage.
+// Describe returns the node's problem and its remedy, as text. Both are empty for an unknown shortage.
 func (s Shortage) Describe() (text, hint string) {
 	switch s {
 	case NoInodes:

@@ -10,17 +10,19 @@ const (
 	toleratedFactor = 2           // times the previous release's crash rate
 	minRate         = 1.0 / 86400 // crashes per second on one machine that any release may have
 
-	// Crashes are widespread on one machine in widespreadOneIn. That leaves a margin below a tenth for machines that come and go.
+	// Crashes count as widespread if they affect one machine in widespreadOneIn. That is half of a tenth, to allow for machines
+	// that join or leave.
 	widespreadOneIn = 20
-	// unseenCrashes are added to the previous release's if few machines have problems. A short history proves no low rate.
+	// unseenCrashes are added to the previous release's crashes if few machines have problems, because a short history without
+	// crashes does not show that its rate is low.
 	unseenCrashes = 4
 
-	// A release is worse if a tolerated one would have as many crashes with a lower probability than these.
+	// A release is worse than the previous one if the probability of its number of crashes, at the tolerated rate, is below these.
 	significance           = 1e-4
 	significanceEverywhere = 1e-2 // if it has crashed on all of the app's machines
 )
 
-// worseThanPrevious is max_failed = "auto". down machines have failed or are unhealthy.
+// worseThanPrevious implements max_failed = "auto". down is the number of machines that have failed or are unhealthy.
 func (e Evidence) worseThanPrevious(down int) bool {
 	if tenthOrMore(down, e.Tried) {
 		return true
@@ -32,7 +34,8 @@ func (e Evidence) worseThanPrevious(down int) bool {
 	if e.Crashed*widespreadOneIn >= e.Tried && chance(e.Recent, e.Previous) < limit {
 		return true
 	}
-	// Each machine counts once here, so that a crash loop on one of many reverts nothing. Trials are running time too.
+	// Each machine counts once here, so that a crash loop on one of many reverts nothing.
+	// Each tried machine counts as having run for at least minRunningTime.
 	machines := starling.CrashRate{Crashes: int64(e.Crashed + down), Seconds: max(e.Recent.Seconds, int64(e.Tried)*int64(minRunningTime.Seconds()))}
 	e.Previous.Crashes += unseenCrashes
 	return chance(machines, e.Previous) < significance

@@ -25,7 +25,7 @@ type Evidence struct {
 	Filled, FilledDown int // see starling.Stability; only after the rollout
 }
 
-// Release is what is judged.
+// Release describes the release that is being judged.
 type Release struct {
 	Auto      bool // max_failed is "auto"
 	Succeeded bool // its rollout is over
@@ -33,7 +33,8 @@ type Release struct {
 	WarmingUp bool // health checks may still time out
 }
 
-// Evidence merges the reports of regions, and returns some of the machines. Their Faults are the broken machines that are still in their Counts.
+// Evidence merges the reports of regions, and also returns samples of the machines with problems. The Faults of each report
+// must be the broken machines that its Counts still include.
 func (r Release) Evidence(reports ...starling.RegionReport) (Evidence, []starling.FailureSample) {
 	var n starling.Counts
 	var s starling.Stability
@@ -42,7 +43,7 @@ func (r Release) Evidence(reports ...starling.RegionReport) (Evidence, []starlin
 	for _, region := range reports {
 		samples = append(samples, region.Counts.Samples...)
 		if a := region.Ailing; a == nil || OnlyMachineFaults(a.Samples) || r.WarmingUp && OnlyTimeouts(a.Samples) {
-			region.Stability.Excused, region.Stability.Earlier.Unhealthy, region.Counts.Broken = 0, 0, 0 // nothing may offset another region's machines
+			region.Stability.Excused, region.Stability.Earlier.Unhealthy, region.Counts.Broken = 0, 0, 0 // or they would be subtracted from other regions' ailing machines
 		} else {
 			ailing, samples = ailing+a.Machines, append(samples, a.Samples...)
 		}
@@ -72,7 +73,7 @@ func (r Release) Evidence(reports ...starling.RegionReport) (Evidence, []starlin
 // excusedFailures returns how many of the failed machines do not count.
 func (r Release) excusedFailures(s starling.Stability, targets int) int {
 	switch {
-	case r.Succeeded: // that has shown that the release can start
+	case r.Succeeded: // the rollout has shown that the release can start
 		return s.NotRunning
 	case s.Inconclusive > Cap(targets): // the release may fail on every new machine
 		return 0
@@ -106,7 +107,7 @@ const (
 	Acceptable Verdict = iota
 	Unhealthy          // too many machines are unhealthy, but may recover
 	Failing            // too many have crashed or failed
-	FillsDisks         // too many disks have filled to blame the machines, but they may be freed
+	FillsDisks         // so many disks have filled that the release is the likely cause, but space may be freed
 )
 
 // Judge applies max_failed. It also returns the number of machines on which the verdict rests.
@@ -134,7 +135,8 @@ type Watch struct {
 	unhealthySince time.Time
 }
 
-// Reverts takes the present verdict, and reports whether the release must be reverted. since returns the time that has passed.
+// Reverts records the present verdict, and reports whether the release must be reverted. since measures the time from an
+// earlier moment until now.
 func (w *Watch) Reverts(v Verdict, now time.Time, since func(time.Time) time.Duration) bool {
 	if v == Acceptable {
 		w.unhealthySince = time.Time{}

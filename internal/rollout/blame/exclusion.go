@@ -8,16 +8,18 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// How long a cap may be exceeded before the deployment fails. Machines that only seem lost get longer to return.
+// How long a cap may be exceeded before the deployment fails. Unresponsive and stalled machines get longer than those that
+// have reported a fault, because they may return.
 const (
 	reportedPatience = 10 * time.Second
 	lostPatience     = time.Minute
 )
 
-// RetrialFactor is how much longer the replacement of a broken canary is observed than that one took to break.
+// RetrialFactor sets how long the replacement of a broken canary is observed, as a multiple of the time until the canary broke.
 const RetrialFactor = 2
 
-// Cap returns how many of an app's machines may be left behind: two plus 10%, and at most half. A fault on more is probably not their own.
+// Cap returns how many of an app's machines may be left behind: two plus 10%, and at most half. If more have a
+// fault, its cause is probably not in the machines.
 func Cap(machines int) int { return min(2+machines/10, machines/2) }
 
 // afterStartCap returns how many of the machines whose turn has come may break: 5%, and at least one.
@@ -43,8 +45,8 @@ type Scope int
 // The scopes.
 const (
 	NoneBroken   Scope = iota
-	SelfReported       // those with a fault that the machines have found themselves
-	Blocked            // those that have not failed
+	SelfReported       // groups whose machines have reported the fault themselves
+	Blocked            // groups whose machines have not failed, and keep trying
 	AllBroken
 )
 

@@ -17,7 +17,8 @@ const (
 	minRunningTime   = 30 * time.Second
 	maxRecentCrashes = 100
 
-	// A release without crashes is better than its predecessor once that would have had this many (95% confidence).
+	// A release without crashes counts as better than its predecessor once the predecessor would have had this many crashes in
+	// the same time (95% confidence).
 	missingCrashes = 3
 )
 
@@ -77,7 +78,7 @@ func (r *run) after(earlier run) run {
 	return out
 }
 
-// Observe takes the machine's state after every change, and about once a second. m.Goal must not be nil.
+// Observe must be called with the machine's state after every change, and about once a second. m.Goal must not be nil.
 func (h *History) Observe(m Machine, now time.Time) {
 	was := h.machine
 	if was.Running != nil {
@@ -109,7 +110,7 @@ func (h *History) Observe(m Machine, now time.Time) {
 	}
 }
 
-// replacesRelease reports whether the goal's targets ran a release before it. A target without one has then arrived since.
+// replacesRelease reports whether the goal's targets ran a release before it. If so, a target that has no release is new.
 func replacesRelease(g *starling.Goal) bool { return !g.Previous.IsZero() && len(g.Former) == 0 }
 
 func (h *History) switchTo(g *starling.Goal) {
@@ -176,7 +177,7 @@ func (h *History) Starting() bool {
 	return h.broken() || !h.machine.Recovering && (h.arriving() || h.restarting())
 }
 
-// Qualify adds to the machine's report on its goal what that shows about the release.
+// Qualify sets the Stability of the machine's report on its goal, which says whether its problems count against the release.
 func (h *History) Qualify(r *starling.MachineReport) {
 	m, s := &h.machine, &r.Stability
 	runs := m.Running != nil && m.Running.Generation == m.Goal.Generation

@@ -101,7 +101,7 @@ func (a *Analysis) Observe(reports map[string]*starling.TrafficReport, now time.
 }
 
 // Harm describes how the release is worse than the previous one, or returns "" if that has not been shown.
-// left is the time until its watch ends. Then, as at the end of a wave's wait, likely harm is enough.
+// left is the time until its watch ends. In the watch's last sparseWindow, as at the end of a wave's wait, likely harm is enough.
 func (a *Analysis) Harm(left time.Duration) string {
 	if reason, _ := a.harm(false); reason != "" || left > sparseWindow {
 		return reason
@@ -114,7 +114,8 @@ func (a *Analysis) Harm(left time.Duration) string {
 	return ""
 }
 
-// harm takes whether all machines of the wave have switched. Until then, a broken machine may merely have been the first.
+// harm describes the first region in which a test has shown harm, and returns its traffic. settled says that all machines of
+// the wave have switched. Until then, a release that fails every request may only have started on a broken machine.
 func (a *Analysis) harm(settled bool) (string, *reading) {
 	var release counts
 	for _, c := range a.regions {

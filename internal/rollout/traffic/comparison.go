@@ -11,13 +11,13 @@ import (
 const (
 	falseAlarmRate  = 0.01 // of a deployment, split evenly among its regions and their tests
 	testsPerRegion  = 5
-	outageRate      = 0.1  // with so many more errors on the previous release, latency shows nothing
+	outageRate      = 0.1  // a rise of the previous release's error rate from which latencies are not comparable
 	maxBaselineRate = 0.5  // of errors before the rollout: such a baseline cannot show an outage, so other regions are added
-	smallEffectRate = 0.05 // of a test: a real but tolerated difference fails the release
-	missRate        = 0.02 // of a wave: a harmful rate passes
+	smallEffectRate = 0.05 // probability, for each test, that a real but tolerated difference fails the release
+	missRate        = 0.02 // probability, for each wave, that a harmful rate passes
 )
 
-// reading is the traffic since the previous one, on the new release and on all others.
+// reading is the traffic since the previous reading: fresh on the new release, and baseline on all others.
 type reading struct {
 	fresh, baseline starling.ReleaseTraffic
 }
@@ -47,7 +47,7 @@ type comparison struct {
 	warming      bool
 	lostSessions bool // see mayHaveLostSessions
 
-	sum, suspected reading // since the start, and since nothing last looked wrong
+	sum, suspected reading // sum since the start; suspected since the tests last suspected no harm
 	streak         streak
 	balancer       balancer
 	sparse         sparse
@@ -114,7 +114,7 @@ func (c *comparison) suspect() bool {
 	return c.alarming() || c.failsManyOfFew(sparseEvidence) != nothing
 }
 
-// alarming is a suspicion that holds a wave even if its deployment then misses the deadline.
+// alarming reports whether the suspicion is strong enough to hold a wave even if its deployment then misses the deadline.
 func (c *comparison) alarming() bool {
 	if max(c.servesNobody(falseAlarmRate), c.balancer.probesFail(), c.balancer.visitorsMoved(c.switchedAt)) != nothing {
 		return true
@@ -158,7 +158,7 @@ func (c *comparison) harm(alpha float64, neverServed bool) string {
 	return c.droppedHarm()
 }
 
-// compared returns the traffic that the new release's is compared with, and what it is.
+// compared returns the traffic that the new release is compared with, and its name for messages.
 func (r *reading) compared() (counts, string) {
 	if r.baseline.Total.Requests >= max(1, r.fresh.Total.Requests/10) && r.brokenErrorRate() == 0 {
 		return r.baseline.Total, "previous release"

@@ -19,7 +19,7 @@ const (
 	minMovedVisits  = 15
 )
 
-// finding is what a test says so far.
+// finding is the result of a test so far.
 type finding int
 
 const (
@@ -64,7 +64,8 @@ func (b *balancer) observe(in *reading, now time.Time) {
 	}
 }
 
-// allCrashed reports whether the endpoint list itself may have sent all of the release's visitors away. max_failed judges crashes.
+// allCrashed reports whether the release has crashed on all its machines. Starling's endpoint list may then have diverted its
+// visitors, and max_failed judges that case.
 func (r *reading) allCrashed() bool {
 	return r.fresh.Crashed > 0 && r.fresh.Crashed >= r.fresh.Machines
 }

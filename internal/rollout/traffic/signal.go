@@ -12,7 +12,7 @@ const (
 	minTimedHistory  = 20
 )
 
-// limits separate the rates that must pass from those that must not. A rate between them may do either.
+// limits are the highest rate that must pass and the lowest that must not. A rate between them may do either.
 type limits struct{ tolerated, harmful float64 }
 
 func errorLimits(base float64) limits {
@@ -37,14 +37,14 @@ type signal struct {
 
 	opened          time.Time
 	fresh, baseline sample  // of the open block: the new release, and the previous one at the same time
-	usual           float64 // requests of the open block that fared as their route did before
+	usual           float64 // requests of the open block that were no worse than their route under the previous release
 	broken          float64 // the highest brokenRate in the open block
 	// shared is the previous release's last blocks, and sharedRise how far their rate is above its own history. They are kept while the
 	// new release's rate stays as high, to excuse an outage that outlasts the last machine with the previous release.
 	shared     sample
 	sharedRise float64
 
-	differs, exceeds evidence // the rate is above the baseline's, and by more than is tolerated
+	differs, exceeds evidence // that the rate is above the baseline's; that it is above by more than is tolerated
 	harmless         evidence
 	untestable       bool // there is no usable history to compare with
 }

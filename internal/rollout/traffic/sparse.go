@@ -17,7 +17,7 @@ const (
 	suspectShare    = 0.1 // of the requests, and suspectRatio times as many as the previous release
 	suspectRatio    = 4
 
-	plainFailures, plainShare = 3, 0.4 // are also needed without await_visitors
+	plainFailures, plainShare = 3, 0.4 // without await_visitors, the least number and share of failed requests
 )
 
 // sparse counts the requests of each sparseWindow as one trial, so that neither a burst nor one client can decide.

@@ -99,7 +99,7 @@ func (c *comparison) observeUnserved(in *reading, now time.Time) {
 	c.proven = c.proven || served(total) >= provenAfter && Unserved(total).ErrorRate() < streakErrorRate
 }
 
-// unservedToFail is how many requests fail a release that has served none, after longestWait.
+// unservedToFail is the number of unserved requests at which a release that has served none fails, after longestWait.
 const unservedToFail = 3
 
 // failsItsFewVisitors reports whether a release that has had too few requests for any test has served none of them.

@@ -21,7 +21,7 @@ type Step struct {
 	Spare time.Duration
 }
 
-// wave is the evidence since the last step that has added machines settled.
+// wave is the evidence that was collected after the current wave had settled. A step that adds no machines continues it.
 type wave struct {
 	Step
 	*comparison

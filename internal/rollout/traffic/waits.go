@@ -7,7 +7,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// A wave does not use up its patience if no machine gets a request for this long.
+// A wave ends before its patience is over if no machine gets a request for this long.
 const (
 	quietIfUnused = 2 * time.Second // there was no traffic before the rollout either
 	quietIfUsed   = 15 * time.Second
@@ -16,7 +16,8 @@ const (
 )
 
 // BriefWait is the mean wait of waves that get too few requests for a verdict; see starling.TrafficAnalysis.WaitsBriefly.
-// The last wave protects no other machines. It only measures its rate of requests, and leaves the rest of its time to the first.
+// Waiting in the last wave protects no other machines. That wave only waits long enough to measure its rate of requests, and
+// the first wave gets the rest of its time.
 const (
 	BriefWait      = 15 * time.Second
 	briefLastWait  = 4 * time.Second

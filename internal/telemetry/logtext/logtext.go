@@ -8,7 +8,7 @@ import (
 )
 
 var (
-	colourRE   = regexp.MustCompile(`\x1b\[[0-9;:]*[mK]|\x1b\(B`) // grep and tput add the other two to each colour
+	colourRE   = regexp.MustCompile(`\x1b\[[0-9;:]*[mK]|\x1b\(B`) // grep and tput follow each colour with ESC[K or ESC(B
 	npmUsageRE = regexp.MustCompile(`(?s)npm (?:error|ERR!) Usage:.*?Run "npm help.*?(?:\n|$)`)
 	// noiseRE matches empty lines, stack frames outside the app's own code, unset properties of Node.js errors, and the routine messages of package managers.
 	noiseRE = regexp.MustCompile(`^\s*$|^\s+at .*(?:\bnode:|/node_modules/)|^\s+\w+: undefined,?$|^go: downloading |^Progress: resolved |^npm (?:notice|(?:error|ERR!)(?: *$| A complete log))`)
