@@ -102,14 +102,6 @@ func (o *operator) hasClients(was standing) bool {
 	return hasServer && !onlyErrors(o.native.Requests().Report().Of(was.goal.Deployment).Recent) && !o.servesNothing(was, false)
 }
 
-// takeTurn waits until this machine may stop processes of the app. An activation needs one turn.
-func (a *activation) takeTurn(ctx context.Context) (err error) {
-	if a.awaitTurn != nil && a.balancer.endTurn == nil {
-		a.balancer.endTurn, err = a.awaitTurn(ctx, a.spec.Goal, a.was)
-	}
-	return err
-}
-
 // departOnce precedes the stop of the previous release. It fails if the activation was interrupted, and that release is to stay.
 func (a *activation) departOnce(ctx context.Context) error {
 	if a.departed {
@@ -128,12 +120,4 @@ func (a *activation) departOnce(ctx context.Context) error {
 		return cmp.Or(context.Cause(ctx), departing.Err())
 	}
 	return nil
-}
-
-// beforePartialStop implements driver.Handover.BeforeStop.
-func (a *activation) beforePartialStop(ctx context.Context, serving bool) error {
-	if err := a.takeTurn(ctx); err != nil || !serving || !a.departure.configured() {
-		return err
-	}
-	return a.departOnce(ctx)
 }

@@ -2,14 +2,9 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"sync"
-	"syscall"
 	"time"
 
-	"github.com/starlingdeploy/starling/agent/applog"
-	"github.com/starlingdeploy/starling/agent/appstate"
-	"github.com/starlingdeploy/starling/agent/health"
 	"github.com/starlingdeploy/starling/internal/host/selftest"
 	"github.com/starlingdeploy/starling/internal/rollout/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -65,23 +60,4 @@ type diskTested struct {
 func (e diskTested) apply() {
 	e.a.diskFault = e.fault
 	e.a.each((*app).publish)
-}
-
-// problemOf describes an error to package appstate, which knows no system errors. It returns nil for nil.
-func problemOf(err error) *appstate.Problem {
-	if err == nil {
-		return nil
-	}
-	p := &appstate.Problem{Cause: health.CauseOf(err), Disk: selftest.FaultOf(err)}
-	p.Text, p.Parts = applog.FailureOf(err).Encode()
-	for _, errno := range []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT} {
-		if errors.Is(err, errno) {
-			p.Errno = errno.Error()
-		}
-	}
-	return p
-}
-
-func isDiskFull(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }

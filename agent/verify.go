@@ -277,3 +277,14 @@ func (e releaseGone) apply() {
 	}
 	p.step(appstate.ReleaseLost{Artifact: e.artifact})
 }
+
+// sound reports whether all of a release is as it was built, so that it need not be repaired while it runs.
+func (o *operator) sound(ctx context.Context, goal *starling.Goal) bool {
+	rel, done, err := o.open(goal.Artifact)
+	if err != nil {
+		return false
+	}
+	defer done()
+	d, err := rel.tree.Check(ctx, false)
+	return err == nil && d == nil
+}

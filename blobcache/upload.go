@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"iter"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -173,34 +172,4 @@ func (s *Server) keep(ctx context.Context, d starling.Digest, data []byte) error
 		return s.cfg.Store.PutFrame(ctx, d, frame)
 	}
 	return s.cfg.Store.Put(ctx, d, data)
-}
-
-// StreamSource is a Source that can check some chunks block by block, so that an upload need not hold a whole chunk.
-type StreamSource interface {
-	Source
-	// Stream yields the checked blocks of a chunk, each valid until the next. It returns nil if the chunk must be read
-	// as a whole, or is kept compressed.
-	Stream(d starling.Digest) iter.Seq2[[]byte, error]
-}
-
-// sendBlocks sends a chunk of size bytes. If a block after the first cannot be read, the error ends the stream.
-func (r reply) sendBlocks(ctx context.Context, blocks iter.Seq2[[]byte, error], size int) error {
-	begun := false
-	for block, err := range blocks {
-		if !begun {
-			if err != nil {
-				return r.s.answerUnread(r.conn, r.q, err)
-			}
-			r.t.resize(size)
-			begun, err = true, r.sendHeader(ctx, 0, false, size)
-		}
-		if err != nil {
-			return err
-		}
-		if err := r.s.writeCapped(ctx, r.conn, r.peer, r.t, block); err != nil {
-			return err
-		}
-	}
-	r.s.traffic.count(r.peer, r.q, size)
-	return nil
 }

@@ -161,3 +161,6 @@ func (w *Worker) engineRunner(memoryBytes, fileBytes int64, network *egress.Netw
 		return errors.Join(t.run(ctx), options.Close())
 	}
 }
+
+// EngineProblem says why the worker cannot build Dockerfiles, or returns "".
+func (w *Worker) EngineProblem() string { return w.dockerfileSupport().Problem }

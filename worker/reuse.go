@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/starlingdeploy/starling/internal/builds/buildinputs"
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
@@ -145,106 +144,4 @@ func (s *selection) attested(ctx context.Context, app *starling.App, c *candidat
 		return app.Deploy.Provenance == nil, nil
 	}
 	return s.sameCheckoutAs(ctx, c.statement.SHA) // an untrusted worker may have matched c.SHA with this build
-}
-
-// sameTags reports whether the repository's tags allow a build to be reused.
-func (s *selection) sameTags(ctx context.Context, job *rpc.Job, c *candidate, out *buildLog) (bool, error) {
-	before := buildinputs.TagsOf(c.statement)
-	if before == buildinputs.Unread || !before.WereRead() && job.Ref == "" {
-		return true, nil
-	}
-	if err := s.fetchTags(ctx, s.mirror, s.repo); err != nil {
-		out.printf("continuing with the locally known tags: %v", err)
-	}
-	tags, err := s.tagsOf(ctx, s.mirror, s.sha)
-	if err != nil {
-		return false, err
-	}
-	requested := slices.IndexFunc(tags, func(t buildinputs.Tag) bool { return t.Name == job.Ref || t.Name == "refs/tags/"+job.Ref })
-	if !before.WereRead() { // only a request for a tag suggests that tags matter
-		return requested < 0, nil
-	}
-	unrelatedPush := job.Pushed && c.SHA != s.sha && c.Artifact == job.Running
-	if unrelatedPush && !slices.ContainsFunc(tags, func(t buildinputs.Tag) bool { return t.Exact }) {
-		return true, nil // only the push of a tagged commit may restart the app
-	}
-	if before != buildinputs.DigestTags(tags) {
-		out.printf("not reusing the build of commit %.12s: it read the repository's tags, which differ now", c.SHA)
-		return false, nil
-	}
-	return true, nil
-}
-
-// tagsOf lists a mirror's tags in the history of a commit.
-func (m *mirrors) tagsOf(ctx context.Context, mirror, sha string) (tags []buildinputs.Tag, err error) {
-	list := &records{f: func(record string) {
-		if f := strings.Fields(record); len(f) >= 2 {
-			tags = append(tags, buildinputs.Tag{Name: f[0], Object: f[1], Exact: slices.Contains(f[1:], sha)})
-		}
-	}}
-	_, err = m.git.call(ctx, gitCall{repo: mirror, output: list},
-		"for-each-ref", "--merged="+sha, "--format=%(refname) %(objectname) %(*objectname)%00", "refs/tags")
-	return tags, err
-}
-
-// currentTags asks the git host for the tags in the history of a commit.
-func (w *Worker) currentTags(ctx context.Context, q *rpc.Look) (digest buildinputs.Tags, err error) {
-	m, repo, sha := w.mirrors.forBuild(q.App), q.Git, q.SHAs[0]
-	if err := errors.Join(starling.CheckSHA(sha), checkRepoURL(repo, w.cfg.AllowFileRepos)); err != nil {
-		return digest, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, tagsWithin)
-	defer cancel()
-	err = m.use(ctx, repo, sha, func(mirror string) error {
-		if _, err := m.ensure(ctx, mirror, repo, sha); err != nil {
-			return err
-		}
-		if err := m.fetchTags(ctx, mirror, repo); err != nil {
-			return err
-		}
-		tags, err := m.tagsOf(ctx, mirror, sha)
-		digest = buildinputs.DigestTags(tags)
-		return err
-	})
-	return digest, err
-}
-
-// errUnrelatedPush ends the job of a push that must leave the app as it is. See rpc.Pin.
-var errUnrelatedPush = errors.New(buildinputs.UnrelatedPush)
-
-// checkPin returns errUnrelatedPush if deploying the selected commit would only undo an earlier decision. pin may be nil.
-func (s *selection) checkPin(ctx context.Context, pin *rpc.Pin) error {
-	if pin == nil || len(s.pathspecs) == 0 {
-		return nil
-	}
-	previous, err := s.previousHead(ctx, pin)
-	if err != nil {
-		return err
-	}
-	if unchanged, err := s.sameAs(ctx, previous); !unchanged {
-		return err
-	}
-	if current, err := s.sameAs(ctx, pin.Chosen); current || err != nil {
-		return err
-	}
-	return errUnrelatedPush
-}
-
-// previousHead returns the newest commit of the branch that the app was given before, or "".
-func (s *selection) previousHead(ctx context.Context, pin *rpc.Pin) (string, error) {
-	var said prefixBuffer
-	_, err := s.git.call(ctx, gitCall{repo: s.mirror, output: &said}, "rev-list", "--first-parent", "--skip=1", "--max-count=10000", s.sha)
-	if err != nil {
-		return "", err
-	}
-	newestManual := ""
-	for id := range strings.FieldsSeq(said.lines()) {
-		if id == pin.Pushed {
-			return cmp.Or(newestManual, id), nil
-		}
-		if newestManual == "" && slices.Contains(pin.Manual, id) {
-			newestManual = id
-		}
-	}
-	return cmp.Or(pin.Pushed, newestManual), nil // after a force push, or for the first push
 }

@@ -1,17 +1,12 @@
 package worker
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/starlingdeploy/starling/artifact"
 	"github.com/starlingdeploy/starling/internal/builds/buildinputs"
@@ -106,89 +101,4 @@ func (w *Worker) runLimited(ctx context.Context, spec *starling.BuildSpec, docke
 		return docker.failure(exit)
 	}
 	return commandFailure(exit, spec.Command[0], out, w.box.sandboxed(), spec.Network)
-}
-
-// addSecrets gives a command the secrets that its spec names.
-func addSecrets(env map[string]string, names []string, values rpc.SecretValues) error {
-	for _, name := range names {
-		value, ok := values[name]
-		if !ok {
-			return fmt.Errorf("the secret %s is not set, or the servers cannot decrypt it: set it with starling secret set", name)
-		}
-		if bytes.IndexByte(value, 0) >= 0 {
-			return fmt.Errorf("the secret %s contains a NUL byte, which is not allowed in an environment variable", name)
-		}
-		env[name] = string(value)
-	}
-	return nil
-}
-
-// envWith returns the worker's variables and those of a build or hook, which win.
-func (w *Worker) envWith(own map[string]string) map[string]string {
-	env := make(map[string]string)
-	maps.Copy(env, w.cfg.Env)
-	overlayEnv(env, own)
-	return env
-}
-
-// Builds run at a lower priority than the agent, whose heartbeats and transfers other nodes wait for. A build gets a
-// quarter of a contended CPU, and the lowest best-effort I/O priority. Without contention it runs at full speed.
-const (
-	buildNice    = 5
-	buildIOPrio  = 2<<13 | 7 // linux/ioprio.h: best effort, the lowest; "idle" could wait for ever
-	ioprioThread = 1         // IOPRIO_WHO_PROCESS, which means a thread
-	lowestNice   = 19
-)
-
-// giveWay lowers the priority of the calling thread and of the processes that it starts afterwards. Only root can undo
-// this, so the thread must not be reused.
-func giveWay() error {
-	raw, err := unix.Getpriority(unix.PRIO_PROCESS, 0) // the system call returns 20 minus the nice value
-	if err == nil {
-		err = unix.Setpriority(unix.PRIO_PROCESS, 0, min(20-raw+buildNice, lowestNice))
-	}
-	if err != nil {
-		return fmt.Errorf("lowering the CPU priority: %w", err)
-	}
-	if _, _, errno := unix.Syscall(unix.SYS_IOPRIO_SET, ioprioThread, 0, buildIOPrio); errno != 0 {
-		return fmt.Errorf("lowering the I/O priority: %w", errno)
-	}
-	return nil
-}
-
-// sessions lowers the share of sessions that builds begin. Where the kernel groups processes
-// by session (sched_autogroup_enabled) a process's own priority counts within its session
-// only, and a new session starts with a full share.
-type sessions map[int]bool // true once a session has been handled
-
-func (s sessions) lower(p proc) {
-	if s[p.session] {
-		return
-	}
-	// The write fails if autogroups are unsupported, the process has exited, or the kernel rate-limits a non-root user. In
-	// the last case the next scan retries.
-	err := os.WriteFile(fmt.Sprintf("/proc/%d/autogroup", p.pid), fmt.Append(nil, buildNice), 0)
-	s[p.session] = err == nil || errors.Is(err, os.ErrNotExist) && unix.Kill(p.pid, 0) == nil
-}
-
-// overlayEnv copies the variables of over into env. PATH may extend the value that it replaces; all else is literal.
-func overlayEnv(env, over map[string]string) {
-	inherited, inherits := env["PATH"]
-	maps.Copy(env, over)
-	if own, set := over["PATH"]; set && inherits {
-		env["PATH"] = expandPath(own, inherited)
-	}
-}
-
-// expandPath replaces the entry $PATH or ${PATH} of a search path. Repetitions are dropped, which bounds the result.
-func expandPath(path, inherited string) string {
-	var entries []string
-	for entry := range strings.SplitSeq(path, ":") {
-		if entry != "$PATH" && entry != "${PATH}" {
-			entries = append(entries, entry)
-		} else if inherited != "" {
-			entries, inherited = append(entries, inherited), ""
-		}
-	}
-	return strings.Join(entries, ":")
 }

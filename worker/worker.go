@@ -298,3 +298,11 @@ func (w *Worker) release(id string) {
 }
 
 func (w *Worker) newMark() string { return w.markPrefix + rand.Text() }
+
+// Unsandboxed says why the worker's builds run without a sandbox, or returns "".
+func (w *Worker) Unsandboxed() string {
+	if w.box.sandboxed() {
+		return ""
+	}
+	return w.box.why
+}

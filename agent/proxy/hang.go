@@ -1,46 +1,76 @@
 package proxy
 
 import (
-	"maps"
+	"errors"
+	"io"
+	"net"
+	"os"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// unansweredAfter is when a request without a response head counts as an error. The request itself continues.
-const unansweredAfter = time.Minute
+const (
+	probeAfter   = 10 * time.Second // without any response since a request
+	hungAfter    = 10 * time.Second // without a response to the probe
+	probeTimeout = 30 * time.Second // a later response than hungAfter still shows that the backend works
+)
 
-// await notes a request until it is counted, so that a release that hangs is seen even if its clients never give up.
-func (c *counter) await(r *record) {
-	if r.request.events || r.request.grpc && !r.request.deadline { // a stream may have nothing to send yet
-		return
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.open == nil {
-		c.open = map[*record]struct{}{}
-	}
-	c.open[r] = struct{}{}
+// unanswered finds a backend that passes its health check, but answers no visitor. Open requests do not prove that, because
+// they may be long polls, so the proxy sends one of its own. That request also notices the recovery, when visitors no longer come.
+type unanswered struct {
+	since   atomic.Pointer[time.Time] // of the first request after the last response; nil: none
+	probing atomic.Bool
+	failed  atomic.Pointer[time.Time] // the value of since during which a probe failed
 }
 
-// checkWaiting counts the requests that have waited for unansweredAfter, and returns the number of other slow ones by release.
-func (c *counter) checkWaiting() map[string]int64 {
-	c.mu.Lock()
-	open := slices.Collect(maps.Keys(c.open))
-	c.mu.Unlock()
-	waiting := map[string]int64{}
-	for _, r := range open {
-		r.update(func() outcome {
-			switch waited := r.waited(); {
-			case r.status != 0:
-			case waited >= unansweredAfter:
-				c.count(r, failed)
-			case waited >= starling.SlowResponse && !r.probe:
-				waiting[r.routes.Release]++
-			}
-			return ""
-		})
+func (u *unanswered) asked() {
+	if u.since.Load() == nil {
+		u.since.Store(new(time.Now()))
 	}
-	return waiting
+}
+
+func (u *unanswered) answered() { u.since.Store(nil) }
+
+func (u *unanswered) hung() bool {
+	since := u.since.Load()
+	return since != nil && since == u.failed.Load()
+}
+
+// probeSilent starts the probes that are due, and reports whether all backends have failed their last one.
+func (p *pool) probeSilent() (allHung bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.routes.Protocol != starling.ProxyHTTP {
+		return false
+	}
+	for _, b := range p.backends {
+		if since := b.unanswered.since.Load(); since != nil && time.Since(*since) >= probeAfter && !b.unanswered.probing.Swap(true) {
+			go b.probe(since, p.routes.ProxyProtocol)
+		}
+	}
+	return len(p.backends) > 0 && !slices.ContainsFunc(p.backends, func(b *backend) bool { return !b.unanswered.hung() })
+}
+
+// probe accepts any reaction, even a closed connection: the backend may speak only HTTP/2.
+func (b *backend) probe(silentSince *time.Time, proxyProtocol bool) {
+	defer b.unanswered.probing.Store(false)
+	verdict := time.AfterFunc(hungAfter, func() { b.unanswered.failed.Store(silentSince) })
+	c, err := net.DialTimeout("tcp", b.address, probeTimeout)
+	if err == nil {
+		defer c.Close()
+		request := "HEAD / HTTP/1.1\r\nHost: " + b.address + "\r\nUser-Agent: starling\r\nConnection: close\r\n\r\n"
+		if proxyProtocol {
+			request = ProxyHeader(c.LocalAddr().(*net.TCPAddr).AddrPort(), c.RemoteAddr().(*net.TCPAddr).AddrPort()) + request
+		}
+		_, writeErr := io.WriteString(c, request)
+		if err = errors.Join(writeErr, c.SetDeadline(time.Now().Add(probeTimeout))); err == nil {
+			_, err = c.Read(make([]byte, 4096))
+		}
+	}
+	if verdict.Stop(); !os.IsTimeout(err) {
+		b.unanswered.answered()
+	}
 }

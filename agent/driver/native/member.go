@@ -2,19 +2,14 @@ package native
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"maps"
-	"net"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/applog"
 	"github.com/starlingdeploy/starling/agent/driver"
-	"github.com/starlingdeploy/starling/agent/health"
 	"github.com/starlingdeploy/starling/agent/proc"
 	"github.com/starlingdeploy/starling/agent/proxy"
 	"github.com/starlingdeploy/starling/agent/sockets"
@@ -220,79 +215,6 @@ func (m *member) Problem() (driver.Condition, starling.Failure) {
 	return now, own
 }
 
-// environment returns the process's variables. Behind a proxy it first chooses private ports.
-func (m *member) environment() (proc.Env, error) {
-	if !isProxied(&m.part) {
-		return m.part.Env, nil
-	}
-	for _, port := range m.private {
-		m.driver.conf.Private.Reserve(port)
-	}
-	if m.private == nil {
-		m.private = map[string]int{}
-		for name := range m.part.Ports {
-			port, err := m.driver.conf.Private.Take()
-			if err != nil {
-				return nil, err
-			}
-			m.private[name] = port
-		}
-	}
-	m.listens = portList(m.private)
-	env, err := m.part.EnvWith(m.private)
-	if err != nil && !m.spec.Accepted { // an accepted release runs with what there is
-		return nil, err
-	}
-	return env, nil
-}
-
-func (m *member) launchKept(cmd proc.Command) (*proc.Process, error) {
-	goal := m.part.Goal
-	if goal.Deploy.PassesSockets() {
-		for _, port := range m.listens {
-			m.beforeBind(proc.PassedBinding(goal.Deploy.ListenAddress, port))
-		}
-	}
-	cmd.BeforeBind = m.beforeBind
-	return proc.StartKept(m.driver.conf.Keeper, cmd, m.keeperOrder())
-}
-
-// launchBackup starts a keeper that restarts the process after pause if the agent has gone by then.
-func (m *member) launchBackup(cmd proc.Command, pause time.Duration) (*proc.Process, error) {
-	if m.displaced.Load() || m.retiring.Load() {
-		return nil, nil
-	}
-	order := m.keeperOrder()
-	order.Backup, cmd.TreeID = pause, 0
-	return proc.StartKept(m.driver.conf.Keeper, cmd, order)
-}
-
-func (m *member) keeperOrder() proc.KeeperOrder {
-	conf, goal := &m.driver.conf, m.part.Goal
-	logs := goal.Deploy.LogsOrDefault()
-	return proc.KeeperOrder{
-		Release: proc.KeptRelease{Generation: goal.Generation, Artifact: goal.Artifact, Part: m.part.Name},
-		Restart: goal.Deploy.RestartOrDefault(), Worker: !m.hasPort(), With: conf.KeeperEnv, Scope: conf.Scope,
-		Log: conf.LogFile, LogMax: int64(logs.MaxMB) << 20, Logs: logs.Files,
-		ListenFDs: goal.Deploy.PassesSockets(), ListenAddress: goal.Deploy.ListenAddress,
-		SharePorts: m.private == nil && setsReusePort(&goal.Deploy), Ours: m.driver.standby.inodes(), Private: m.private,
-	}
-}
-
-// beforeBind keeps clients from a process that has yet to pass its check, and is about to listen at another address than the
-// previous release. The kernel prefers 0.0.0.0 to [::], and a specific address to both, whatever steers the other sockets.
-// It returns the standby sockets.
-func (m *member) beforeBind(b sockets.Binding) []uint64 {
-	standby, port := m.driver.standby, []uint16{b.At.Port()}
-	if m.gated.Load() && slices.Contains(m.joins, port[0]) || m.steersCheck() && standby.holds(port) {
-		all, err := sockets.Listeners(port[0])
-		if err == nil && !slices.ContainsFunc(all, func(l sockets.Listener) bool { return l.At == b.At && l.V6 == b.V6 }) && standby.open(b, 0) {
-			standby.expect(port)
-		}
-	}
-	return standby.inodes()
-}
-
 // retire suspends the process's checks, which might reach its successor, or resumes them.
 func (m *member) retire(retiring bool) {
 	if m.retiring.Store(retiring); m.check != nil {
@@ -303,163 +225,6 @@ func (m *member) retire(retiring bool) {
 func (m *member) running() bool {
 	p := m.runs.Load()
 	return p != nil && !p.Ended()
-}
-
-// awaitListener waits until p listens on one of the ports, and returns where. It returns nothing once keepWaiting is false.
-func awaitListener(ctx context.Context, p *proc.Process, ports []uint16, keepWaiting func() bool) ([]sockets.Group, error) {
-	for {
-		groups, err := sockets.GroupsOf(p.Pids(), ports)
-		if err != nil || len(groups) > 0 || !keepWaiting() {
-			return groups, err
-		}
-		if err := retry.Sleep(ctx, pollPause); err != nil {
-			return nil, err
-		}
-	}
-}
-
-func within(d time.Duration) func() bool {
-	deadline := time.Now().Add(d)
-	return func() bool { return time.Now().Before(deadline) }
-}
-
-// awaitListening implements portHandler.
-func (m *member) awaitListening(ctx context.Context, p *proc.Process) error {
-	if m.check != nil || m.private != nil {
-		return m.admitOnceListening(ctx, p)
-	}
-	waiting := within(m.driver.listenLimit())
-	if err := m.admitOnceListening(ctx, p); err != nil {
-		return err
-	}
-	return m.awaitMainPort(ctx, p, waiting)
-}
-
-// admitOnceListening lets clients in as soon as a process listens, if its check could end up waiting with them.
-// Otherwise they wait until a check has passed.
-func (m *member) admitOnceListening(ctx context.Context, p *proc.Process) error {
-	deploy, standby := &m.part.Goal.Deploy, m.driver.standby
-	switch {
-	case m.private != nil:
-		return m.awaitPrivateListener(ctx, p)
-	case m.gated.Load() && m.checked == 0:
-		return m.awaitAccepting(ctx)
-	case m.gated.Load(), !standby.holds(m.listens):
-		return nil
-	}
-	ports := m.listens
-	if m.checked != 0 {
-		ports = []uint16{m.checked}
-	} else if deploy.Health == nil {
-		standby.extend(ports, m.driver.listenLimit())
-	}
-	if longer := holdsLonger(m.spec.Goal); longer > 0 {
-		standby.extend(m.listens, standbyTimeout+longer)
-	}
-	groups, err := awaitListener(ctx, p, ports, func() bool { return standby.holds(ports) })
-	switch {
-	case err != nil:
-	case m.steersCheck() && standby.guards(groups):
-		standby.uncover(groups)
-	case !m.steersCheck() || !standby.coversExactly(groups):
-		m.admitClients(p)
-	}
-	return err
-}
-
-// awaitAccepting stands in for a health check that cannot be directed at the process while the previous release shares its port.
-// Listening proves nothing, because passed sockets do before the program has done anything.
-func (m *member) awaitAccepting(ctx context.Context) error {
-	if len(m.joins) == 0 {
-		return nil
-	}
-	var last error
-	timeout := listenTimeout
-	if h := m.part.Goal.Deploy.Health; h != nil {
-		timeout = h.Deadline.D()
-	}
-	for waiting := within(timeout); waiting(); {
-		for _, port := range m.joins {
-			second := starling.Duration(time.Second)
-			probe := health.Checker{
-				Spec:  starling.Health{TCP: localAddress(m.runs.Load(), port), Interval: second, Timeout: second, Deadline: second},
-				Owner: &health.PortOwnerCheck{Pids: m.pids}, Shared: m.sharing.Load, PassedSockets: true,
-			}
-			if last = probe.Await(ctx); last == nil || ctx.Err() != nil {
-				return last
-			}
-		}
-	}
-	return fmt.Errorf("it accepted no connection within %s: %w", timeout, errors.Unwrap(last))
-}
-
-// localAddress returns where this machine reaches a process on a port. Until it listens, that is the IPv4 loopback address.
-func localAddress(p *proc.Process, port uint16) string {
-	host := "127.0.0.1"
-	if p != nil {
-		groups, _ := sockets.GroupsOf(p.Pids(), []uint16{port}) // without any, the default stands
-		for _, g := range groups {
-			ip := g.At.Addr()
-			if ip.String() == "127.0.0.1" || ip.IsUnspecified() && !g.IPv6Only() {
-				host = "127.0.0.1"
-				break
-			}
-			if host = ip.String(); ip.IsUnspecified() {
-				host = "::1"
-			}
-		}
-	}
-	return net.JoinHostPort(host, strconv.Itoa(int(port)))
-}
-
-// healthy implements portHandler.
-func (m *member) healthy(p *proc.Process) {
-	if m.private != nil {
-		return // see observeCheck
-	}
-	if !m.gated.Load() {
-		m.admitClients(p)
-	}
-	bindings, _ := m.shareableListeners()
-	m.bindings.Store(&bindings)
-}
-
-// admitClients gives p the connections at the standby sockets. If p is about to stop, they keep waiting for the next release.
-func (m *member) admitClients(p *proc.Process) {
-	m.standbyMu.Lock()
-	defer m.standbyMu.Unlock()
-	if !m.retiring.Load() {
-		m.driver.standby.release(p, m.listens)
-	}
-}
-
-// shareableListeners returns the addresses at which another socket can join the process's listeners.
-func (m *member) shareableListeners() (bindings []sockets.Binding, groups []sockets.Group) {
-	all, err := sockets.GroupsOf(members{m}.pids(), m.listens)
-	if err != nil {
-		m.log.Warn("cannot list the release's listeners; connections will be refused while it is down", "error", err)
-	}
-	for _, g := range all {
-		if b, err := g.Binding(); err == nil { // else it does not share its port
-			bindings, groups = append(bindings, b), append(groups, g)
-		}
-	}
-	return bindings, groups
-}
-
-// exiting implements portHandler.
-func (m *member) exiting() {
-	if m.private != nil {
-		m.withdraw()
-		m.driver.proxies.sync()
-	}
-}
-
-// finishRequests implements portHandler.
-func (m *member) finishRequests(ctx context.Context) {
-	if m.private != nil {
-		m.drain(ctx, m.part.Goal.Deploy.DrainOrDefault())
-	}
 }
 
 // crashed implements portHandler. Connections wait once: a process that never becomes healthy again refuses them.
