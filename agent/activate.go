@@ -10,95 +10,127 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// activate is changeOver, after which only the secrets of the two releases stay in memory: the one before may still
-// be finishing what it has under way.
-func (o *operator) activate(life, ctx, rollbackDue context.Context, e appstate.Activate, was standing) outcome {
-	goal, before := e.Goal, was.goal
-	out := o.changeOver(life, ctx, rollbackDue, e, was)
-	out.err = o.vault.MaskError(out.err)
-	if out.err == nil && !out.broken {
-		o.vault.Retain(append(o.runs.Goals(), goal, before)...)
+// run switches the machine from the previous release to the goal's, which is on disk. A newer goal ends ctx.
+func (a *activation) run(ctx context.Context) outcome {
+	// Verify the release and run its pre-hook. The previous release is not touched (beforeswitch.go).
+	if err := a.prepare(ctx); err != nil {
+		return a.notStarted(ctx, err)
 	}
-	return out
+	if err := a.preHook(ctx); err != nil || ctx.Err() != nil {
+		return a.notStarted(ctx, err)
+	}
+	patience, cancel := untilRollback(a.life, a.rollbackDue)
+	defer cancel()
+	a.begin(ctx, patience)
+
+	// With overlap, the driver starts the release beside the previous one, waits until it is healthy, gives it the
+	// clients, has the post-hook run, and retires the previous one. It undoes its own steps if one fails (handover.go).
+	if a.was.svc != nil {
+		svc, err := a.replace(ctx)
+		switch {
+		case svc != nil:
+			return a.switched(svc, err)
+		case !errors.Is(err, driver.ErrStopFirst) || ctx.Err() != nil:
+			return a.previousStays(ctx, err)
+		}
+		a.log.Info("switching without overlap", "reason", a.vault.MaskError(err))
+	}
+
+	// Without overlap, the previous release is retired first, and started again if the new one fails (stopfirst.go).
+	if err := a.leaveService(ctx); err != nil {
+		return outcome{now: a.was, err: err, broken: true}
+	}
+	a.stopPrevious()
+	svc, err := a.startUntilHealthy(ctx)
+	if err != nil {
+		return a.undoStopFirst(ctx, svc, err)
+	}
+	return a.switched(svc, nil)
 }
 
 // activation is one attempt to run a goal's release.
 type activation struct {
 	*operator
-	spec   *driver.Spec
-	driver driver.Driver
-	was    standing
-	users  succession
-	inUse  bool           // the running release has the same files, so none may be replaced yet
-	moved  starling.Bytes // to repair the release
+	life        context.Context // ends when the agent exits
+	rollbackDue context.Context // see untilRollback
 
+	goal            *starling.Goal
+	driver          driver.Driver
+	was             standing
+	inUse           bool // the running release has the same files, so none may be replaced yet
 	unchanged       appstate.Unchanged
 	rejectsPrevious bool      // see appstate.Activate
 	departure       departure // of the previous release
-	departed        bool
 
-	started    bool      // see outcome
-	verifiedAt time.Time // zero while inUse
+	// The steps set these.
+	spec            *driver.Spec
+	users           succession
+	verifiedAt      time.Time      // zero while inUse
+	moved           starling.Bytes // to repair the release
+	started         bool           // see outcome
+	departed        bool
+	stoppedFirst    bool // see outcome
+	previousWasDown bool // when it was stopped
 }
 
-// changeOver brings the machine from what stands to goal, whose release is on disk. After verification and the
-// pre-hook, the release replaces the running one, or starts after that has stopped. If it fails, the previous release
-// stays or comes back. life outlives ctx, which a newer goal ends.
-func (o *operator) changeOver(life, ctx, rollbackDue context.Context, e appstate.Activate, was standing) (out outcome) {
-	goal := e.Goal
-	a := &activation{operator: o, driver: o.driverOf(&goal.Deploy), was: was, inUse: was.svc != nil && was.goal.Artifact == goal.Artifact}
-	a.unchanged, a.rejectsPrevious, a.departure = e.Unchanged, e.RejectsPrevious, o.departureOf(ctx, was, goal)
-	if a.rejectsPrevious && len(goal.Deploy.Hooks.Register) == 0 && a.departure.register != nil {
+// activate runs an activation. After a success, only the secrets of the two releases and of scheduled jobs stay in
+// memory: the previous release may still be finishing its work.
+func (o *operator) activate(life, ctx, rollbackDue context.Context, e appstate.Activate, was standing) outcome {
+	a := &activation{
+		operator: o, life: life, rollbackDue: rollbackDue,
+		goal: e.Goal, driver: o.driverOf(&e.Goal.Deploy),
+		was: was, inUse: was.svc != nil && was.goal.Artifact == e.Goal.Artifact,
+		unchanged: e.Unchanged, rejectsPrevious: e.RejectsPrevious, departure: o.departureOf(ctx, was, e.Goal),
+	}
+	if a.rejectsPrevious && len(a.goal.Deploy.Hooks.Register) == 0 && a.departure.register != nil {
 		a.departure.deregister = nil // only the rejected release's hook could undo it, and that may be what is broken
 	}
-	// The new instance keeps its spec, whose callbacks refer to a. Through a.was, each release would keep all earlier ones.
-	defer func() { a.was, a.departure, out.started = standing{}, departure{}, a.started }()
-	defer func() {
-		if was.svc != nil && !out.stoppedFirst && life.Err() == nil {
-			a.settle(a.users, out.now.goal)
-		}
-	}()
-	if err := a.prepare(ctx, goal); err != nil || ctx.Err() != nil { // nothing was touched
-		return outcome{now: was, err: errors.Join(err, ctx.Err()), broken: ctx.Err() != nil, moved: a.moved}
+	out := a.run(ctx)
+	if was.svc != nil && !a.stoppedFirst && life.Err() == nil {
+		o.settle(a.users, out.now.goal)
 	}
-	patient, cancel := untilRollback(life, rollbackDue)
-	defer cancel()
-	a.spec.Life, a.spec.Patience, a.started = life, patient, true
-	remarkOnChecks(ctx, a.spec, o.remark)
-	o.boundOutput(goal)
-	if was.svc != nil {
-		svc, err := a.replace(ctx)
-		if svc == nil && !errors.Is(err, driver.ErrStopFirst) && a.deservesSecondStart(ctx, err) {
-			svc, err = a.replace(ctx)
-		}
-		if svc != nil {
-			return outcome{now: standing{goal: goal, svc: svc}, err: err, broken: err != nil, moved: a.moved}
-		}
-		a.clientsReturn()
-		if !errors.Is(err, driver.ErrStopFirst) || ctx.Err() != nil {
-			out = outcome{now: was, err: err, broken: ctx.Err() != nil, moved: a.moved}
-			out.after.PreviousFails = a.previousCannotStart(ctx)
-			return out
-		}
-		o.log.Info("switching without overlap", "reason", o.vault.MaskError(err))
+	out.moved, out.started, out.stoppedFirst = a.moved, a.started, a.stoppedFirst
+	out.err = o.vault.MaskError(out.err)
+	if out.err == nil && !out.broken {
+		o.vault.Retain(append(o.runs.Goals(), a.goal, was.goal)...)
 	}
-	if err := a.beforeStop(ctx); err != nil {
-		return outcome{now: was, err: err, broken: true, moved: a.moved}
-	}
-	out = a.stopFirst(ctx)
-	out.moved, out.stoppedFirst = a.moved, true
 	return out
+}
+
+// begin completes the spec before the release's processes start. For patience, see driver.Spec.
+func (a *activation) begin(ctx, patience context.Context) {
+	a.spec.Life, a.spec.Patience, a.started = a.life, patience, true
+	remarkOnChecks(ctx, a.spec, a.remark)
+	a.boundOutput(a.goal)
 }
 
 // commit runs the post-hook in a process tree, and records that the switch will not be undone.
 func (a *activation) commit(ctx context.Context, tree uint64) error {
-	if post := a.spec.Goal.Deploy.Hooks.Post; len(post) > 0 && !a.unchanged.Main {
+	if post := a.goal.Deploy.Hooks.Post; len(post) > 0 && !a.unchanged.Main {
 		if err := a.driver.Exec(ctx, a.spec, driver.Hook{Name: "post-hook", Argv: post, Tree: tree, Running: tree != 0}); err != nil {
 			return err
 		}
 	}
-	if err := a.dir.recordSwitch(a.spec.Goal); err != nil { // a full disk must not keep a bad release running
+	if err := a.dir.recordSwitch(a.goal); err != nil { // a full disk must not keep a bad release running
 		a.log.Error("cannot record the switch; if the agent restarts now, it is repeated", "error", err)
 	}
 	return nil
+}
+
+// switched is the outcome when the goal's release has the clients. err is set if it keeps them although the activation
+// was interrupted: see keepsRestored.
+func (a *activation) switched(svc driver.Instance, err error) outcome {
+	return outcome{now: standing{goal: a.goal, svc: svc}, err: err, broken: err != nil}
+}
+
+// notStarted is the outcome of a failure or an interruption before the release's processes start.
+func (a *activation) notStarted(ctx context.Context, err error) outcome {
+	return outcome{now: a.was, err: errors.Join(err, ctx.Err()), broken: ctx.Err() != nil}
+}
+
+// previousStays is the outcome when the driver has undone a switch with overlap. It tests whether the machine is at fault.
+func (a *activation) previousStays(ctx context.Context, err error) outcome {
+	out := outcome{now: a.was, err: err, broken: ctx.Err() != nil}
+	out.after.PreviousFails = a.previousCannotStart(ctx)
+	return out
 }

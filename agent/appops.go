@@ -31,6 +31,14 @@ type standing struct {
 	registration *registration // nil: no register hook was due
 }
 
+// deploySpec returns the goal's spec, or nil if nothing is active.
+func (s *standing) deploySpec() *starling.DeploySpec {
+	if s.goal == nil {
+		return nil
+	}
+	return &s.goal.Deploy
+}
+
 // operator changes what an app runs. Only its methods move the link "current" and start or stop child processes. They
 // run one at a time for each app, except oneOffCommand, which changes nothing.
 type operator struct {

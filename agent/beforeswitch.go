@@ -12,8 +12,9 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// prepare does what comes before the previous release is touched.
-func (a *activation) prepare(ctx context.Context, goal *starling.Goal) error {
+// prepare gets the release's image, assets, secrets and user, and checks its variables, ports and files.
+func (a *activation) prepare(ctx context.Context) error {
+	goal := a.goal
 	if err := a.dir.forgetSwitch(); err != nil {
 		return err
 	}
@@ -52,17 +53,15 @@ func (a *activation) prepare(ctx context.Context, goal *starling.Goal) error {
 		}
 		a.verifiedAt = time.Now()
 	}
-	if !goal.Deploy.Upgrade {
-		return a.preHook(ctx)
-	}
-	if a.upgrade == nil {
-		return errors.New("this machine's agent file has no upgrade block")
-	}
-	return a.upgrade(ctx, a.dir.tree(goal.Artifact), rpc.UpgradeAttempt(goal))
+	return nil
 }
 
+// preHook runs the release's pre-hook. A self-upgrade runs the upgrade in its place.
 func (a *activation) preHook(ctx context.Context) error {
-	goal := a.spec.Goal
+	goal := a.goal
+	if goal.Deploy.Upgrade {
+		return a.upgradeAgent(ctx)
+	}
 	if len(goal.Deploy.Hooks.Pre) == 0 || a.unchanged.Main {
 		return nil
 	}
@@ -89,4 +88,11 @@ func (a *activation) preHook(ctx context.Context) error {
 		a.log.Info("the pre-hook modified release files: the changes remain until the release is activated again", "files", namelist.First(names, maxNamesLogged))
 	}
 	return err
+}
+
+func (a *activation) upgradeAgent(ctx context.Context) error {
+	if a.upgrade == nil {
+		return errors.New("this machine's agent file has no upgrade block")
+	}
+	return a.upgrade(ctx, a.dir.tree(a.goal.Artifact), rpc.UpgradeAttempt(a.goal))
 }

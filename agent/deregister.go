@@ -107,7 +107,7 @@ func (a *activation) departOnce(ctx context.Context) error {
 	if a.departed {
 		return nil
 	}
-	departing, cancel := context.WithCancel(a.spec.Life)
+	departing, cancel := context.WithCancel(a.life)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
 		if !a.keepsRestored(ctx) {

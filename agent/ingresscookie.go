@@ -29,7 +29,7 @@ func (o *operator) noteRollout(g *starling.Goal) {
 
 // awaitCookie delays a switch until the ingress keeps each visitor on one machine, if pages could break without that.
 func (a *activation) awaitCookie(ctx context.Context) error {
-	goal, was, began := a.spec.Goal, a.was.goal, a.rollout.Load()
+	goal, was, began := a.goal, a.was.goal, a.rollout.Load()
 	switch {
 	case !goal.Deploy.HasHosts(), goal.Deploy.Sticky, goal.Lone, goal.Artifact == was.Artifact:
 		return nil

@@ -51,12 +51,12 @@ func (a *activation) previousCannotStart(ctx context.Context) bool {
 		return false
 	}
 	// With the failed generation, an agent that restarts meanwhile stops the copy instead of adopting it.
-	relabel := func(g starling.Goal) *starling.Goal { g.Generation = a.spec.Goal.Generation; return &g }
+	relabel := func(g starling.Goal) *starling.Goal { g.Generation = a.goal.Generation; return &g }
 	spec.Goal = relabel(*spec.Goal)
 	for i := range spec.Parts {
 		spec.Parts[i].Goal = relabel(*spec.Parts[i].Goal)
 	}
-	spec.Tree, spec.Previous, spec.Life, spec.Patience = proc.NewTree(string(a.dir)), &a.was.goal.Deploy, a.spec.Life, a.spec.Patience
+	spec.Tree, spec.Previous, spec.Life, spec.Patience = proc.NewTree(string(a.dir)), &a.was.goal.Deploy, a.life, a.spec.Patience
 	err := a.native.TryStart(ctx, a.was.svc, spec)
 	a.log.Info("tried a second copy of the previous release, to test the machine", "error", a.vault.MaskError(err))
 	return err != nil && !errors.Is(err, driver.ErrStopFirst) && ctx.Err() == nil

@@ -39,10 +39,10 @@ var errPreviousWanted = errors.New("superseded by a newer goal")
 // beforeClientsLeave makes the next agent restore the goal's release too, if this one ends during the switch. The
 // machine then forgets the previous release, so this excludes a rollback whose failure no revert would repair.
 func (a *activation) beforeClientsLeave() {
-	if g := a.spec.Goal; !a.rejectsPrevious || !g.IsRevert() && !g.Deploy.Strategy.AutoRevert {
+	if g := a.goal; !a.rejectsPrevious || !g.IsRevert() && !g.Deploy.Strategy.AutoRevert {
 		return
 	}
-	if err := a.dir.writeSwitch(switchRecord{Running: a.spec.Goal, Unfinished: true}); err != nil { // a full disk must not keep a bad release running
+	if err := a.dir.writeSwitch(switchRecord{Running: a.goal, Unfinished: true}); err != nil { // a full disk must not keep a bad release running
 		a.log.Error("cannot record the switch; if the agent restarts now, it is undone", "error", err)
 	}
 }
@@ -62,7 +62,7 @@ func (a *activation) keepsRestored(ctx context.Context) bool {
 // deservesSecondStart reports whether a trial that ended with err is repeated at once. Good releases crash now and then,
 // also during a trial, and on a canary or in a small fleet that one failure would revert them.
 func (a *activation) deservesSecondStart(ctx context.Context, err error) bool {
-	spec := &a.spec.Goal.Deploy
+	spec := &a.goal.Deploy
 	if spec.Strategy.MaxFailed != starling.MaxFailedAuto || !errors.Is(err, proc.ErrExited) || ctx.Err() != nil {
 		return false
 	}

@@ -149,7 +149,7 @@ func (p *app) turnOverdue() bool {
 // takeTurn waits until this machine may stop processes of the app. An activation needs one turn.
 func (a *activation) takeTurn(ctx context.Context) (err error) {
 	if a.awaitTurn != nil && a.balancer.endTurn == nil {
-		a.balancer.endTurn, err = a.awaitTurn(ctx, a.spec.Goal, a.was)
+		a.balancer.endTurn, err = a.awaitTurn(ctx, a.goal, a.was)
 	}
 	return err
 }

@@ -56,7 +56,7 @@ func (o *operator) markStopped(running *starling.Goal) {
 
 // resumesStopped is false with a pre-hook, which may fail on its own earlier files.
 func (a *activation) resumesStopped() bool {
-	return a.was.goal == nil && len(a.spec.Goal.Deploy.Hooks.Pre) == 0 && isPresent(filepath.Join(a.dir.release(a.spec.Goal.Artifact), stoppedName))
+	return a.was.goal == nil && len(a.goal.Deploy.Hooks.Pre) == 0 && isPresent(filepath.Join(a.dir.release(a.goal.Artifact), stoppedName))
 }
 
 // markPrepared keeps the pre-hook's files from being reported as written: the next release's hook creates them again.
@@ -64,7 +64,7 @@ func (a *activation) markPrepared() {
 	if a.inUse || a.resumesStopped() { // the app may have written files already
 		return
 	}
-	if err := os.WriteFile(filepath.Join(a.dir.release(a.spec.Goal.Artifact), preparedName), nil, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(a.dir.release(a.goal.Artifact), preparedName), nil, 0o600); err != nil {
 		a.log.Warn("cannot record the end of the pre-hook", "error", err)
 	}
 }

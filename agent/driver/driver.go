@@ -23,17 +23,28 @@ type Driver interface {
 	Cleanup(d *starling.DeploySpec, spare ...uint64) error
 }
 
-// Handover is the agent's part in taking clients from the previous release.
-type Handover struct {
+// Handover is the agent's part in a switch with overlap. The methods are listed in the order in which Replace usually
+// calls them. After an error of any but Demote, Replace undoes the switch, unless KeepsNext forbids that.
+type Handover interface {
+	// AfterTrial may delay the switch to a release that is healthy. It is not called with Spec.Reverts.
+	AfterTrial(ctx context.Context) error
 	// BeforeStop precedes the stop of processes that cannot overlap. serving is set if any of them has clients.
-	BeforeStop func(ctx context.Context, serving bool) error
-	// AfterTrial may delay the switch to a release that is healthy. It may be nil.
-	AfterTrial func(ctx context.Context) error
+	BeforeStop(ctx context.Context, serving bool) error
+	// Promote moves the link "current" to the new release, before that gets clients.
+	Promote() error
 	// BeforeClientsMove is called before the new release gets clients.
-	BeforeClientsMove func()
-	// KeepsNext reports whether ctx has ended in a way that must not move them back. Replace then returns the new
-	// release together with the error.
-	KeepsNext func(ctx context.Context) bool
+	BeforeClientsMove()
+	// Commit is called when the new release has the clients, before the previous one is stopped.
+	// After it has succeeded, the switch is never undone.
+	Commit(ctx context.Context) error
+	// Switched announces the new release before Replace returns, because the previous one may drain for long.
+	Switched(Conditions)
+
+	// KeepsNext reports whether ctx has ended in a way that must not move the clients back. Replace then returns the
+	// new release together with the error.
+	KeepsNext(ctx context.Context) bool
+	// Demote moves the link "current" back when the switch is undone, even if Promote was not called.
+	Demote() error
 }
 
 // Instance is a running release. It is on trial until Keep, unless Spec.Accepted is set.

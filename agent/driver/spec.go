@@ -48,13 +48,6 @@ type Spec struct {
 
 	// Verify repairs the release's files. Drivers call it before they start an accepted release.
 	Verify func(context.Context) error
-	// Promote moves the link "current" to the release. Replace calls it before the release gets traffic, and Demote to move it back.
-	Promote, Demote func() error
-	// Commit is called by Replace when the release has the traffic, before the previous one is stopped.
-	// After it has succeeded, the switch is never undone.
-	Commit func(context.Context) error
-	// Switched is called by Replace after Commit, because the previous release may drain for long.
-	Switched func(Conditions)
 	// Patience bounds Replace's waits for the previous release. It outlasts an interrupted activation.
 	Patience context.Context
 	// Life ends when the agent exits.

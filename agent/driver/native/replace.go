@@ -19,14 +19,14 @@ type replacement struct {
 	*overlapPlan
 	driver    *Driver
 	spec      *driver.Spec
-	handover  driver.Handover
-	old, next *group        // both without kept
-	kept      members       // of the previous release: the unchanged processes, which keep running
-	gated     members       // of next: the processes of beside
-	replacing bool          // the processes in stopped were stopped
-	turned    bool          // next may have clients
-	promoted  bool          // the link "current" leads to next
-	current   *currentWatch // nil if the link moves before next starts
+	handover  driver.Handover // nil in TryStart
+	old, next *group          // both without kept
+	kept      members         // of the previous release: the unchanged processes, which keep running
+	gated     members         // of next: the processes of beside
+	replacing bool            // the processes in stopped were stopped
+	turned    bool            // next may have clients
+	promoted  bool            // the link "current" leads to next
+	current   *currentWatch   // nil if the link moves before next starts
 }
 
 // Replace implements driver.Driver.
@@ -53,7 +53,7 @@ func (d *Driver) Replace(ctx context.Context, old driver.Instance, spec *driver.
 		err := r.takeOver(ctx, promoteFirst)
 		if err == nil || r.turned && h.KeepsNext(ctx) && r.keepInterrupted() {
 			r.takeOverKept()
-			spec.Switched(r.next.Conditions())
+			h.Switched(r.next.Conditions())
 			r.finish()
 			return r.next, err
 		}
@@ -67,18 +67,9 @@ func (d *Driver) Replace(ctx context.Context, old driver.Instance, spec *driver.
 	}
 }
 
-// takeOver returns nil once the switch is committed.
-func (r *replacement) takeOver(ctx context.Context, promoteFirst bool) (err error) {
-	r.setRetiring(true)
-	if previous := r.old.with(r.kept)[0].spec.Dir; promoteFirst {
-		err = r.promote()
-	} else if previous != r.spec.Dir && r.spec.Launcher == nil {
-		r.current, err = watchCurrent(r.driver.conf.CurrentLink, previous)
-	}
-	if err != nil {
-		return err
-	}
-	if err := r.startBeside(); err != nil {
+// takeOver starts the new release, waits until it is healthy, and gives it the clients. It returns nil once the switch is committed.
+func (r *replacement) takeOver(ctx context.Context, promoteFirst bool) error {
+	if err := r.start(promoteFirst); err != nil {
 		return err
 	}
 	if r.losesServer() {
@@ -92,10 +83,8 @@ func (r *replacement) takeOver(ctx context.Context, promoteFirst bool) (err erro
 	if err := r.awaitTrial(ctx, (*member).AwaitTrial); err != nil {
 		return err
 	}
-	if wait := r.handover.AfterTrial; wait != nil {
-		if err := wait(ctx); err != nil {
-			return err
-		}
+	if err := r.handover.AfterTrial(ctx); err != nil {
+		return err
 	}
 	if err := r.replaceStopped(ctx); err != nil {
 		return err
@@ -106,7 +95,21 @@ func (r *replacement) takeOver(ctx context.Context, promoteFirst bool) (err erro
 	if err := r.moveClients(ctx); err != nil {
 		return err
 	}
-	return r.spec.Commit(ctx)
+	return r.handover.Commit(ctx)
+}
+
+// start starts the processes that can overlap. The link "current" moves first, or else is watched for their use of it.
+func (r *replacement) start(promoteFirst bool) (err error) {
+	r.setRetiring(true)
+	if previous := r.old.with(r.kept)[0].spec.Dir; promoteFirst {
+		err = r.promote()
+	} else if previous != r.spec.Dir && r.spec.Launcher == nil {
+		r.current, err = watchCurrent(r.driver.conf.CurrentLink, previous)
+	}
+	if err != nil {
+		return err
+	}
+	return r.startBeside()
 }
 
 // moveClients gives new connections to the gated processes.
@@ -131,12 +134,15 @@ func (r *replacement) promote() error {
 	for _, m := range r.drained {
 		m.displaced.Store(true)
 	}
-	return r.spec.Promote()
+	return r.handover.Promote()
 }
 
 func (r *replacement) demote() error {
 	defer r.drained.each(func(m *member) { m.displaced.Store(false) })
-	return r.spec.Demote()
+	if r.handover == nil { // TryStart does not move the link
+		return nil
+	}
+	return r.handover.Demote()
 }
 
 // confirm repeats a check that the previous release may have answered, now that new connections reach only m.

@@ -38,7 +38,7 @@ func (r *replacement) revert(ctx context.Context) error {
 	if err := r.next.Keep(); err != nil {
 		return err
 	}
-	return r.spec.Commit(ctx)
+	return r.handover.Commit(ctx)
 }
 
 // keepInterrupted accepts the new release, which has the clients, without the rest of its trial. It returns false if that has failed.

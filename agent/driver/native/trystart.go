@@ -19,7 +19,6 @@ func (d *Driver) TryStart(ctx context.Context, running driver.Instance, spec *dr
 	if err != nil {
 		return fmt.Errorf("%w: %w", driver.ErrStopFirst, err)
 	}
-	spec.Demote = func() error { return nil } // the link "current" does not move
 	r := &replacement{overlapPlan: plan, driver: d, spec: spec, old: old, next: &group{driver: d}}
 	r.setRetiring(true)
 	if err = r.startBeside(); err == nil {
