@@ -1,6 +1,7 @@
 package appstate_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -19,8 +20,8 @@ func TestAutoRepeatsAFailedTrialOnce(t *testing.T) {
 	}
 }
 
+// A trial is repeated after at least half of its pause and at most all of it, and not by all machines at once.
 func TestWhenAFailedTrialIsRepeated(t *testing.T) {
-	share := 1 - float64(starling.RankOf("m1", "d1"))/float64(starling.CutoffAll.Limit())/2
 	for name, c := range map[string]struct {
 		autoRevert, started bool
 		disk                starling.NodeFault
@@ -31,14 +32,27 @@ func TestWhenAFailedTrialIsRepeated(t *testing.T) {
 		"before anything ran":    {true, false, "", 0},
 		"by the machine's fault": {true, true, starling.FaultDiskError, 5 * time.Second},
 	} {
-		s := newScript(t, appstate.NewRecord(), 1)
-		s.send(offer(goal(1, 1, 0, withAuto, func(g *starling.Goal) { g.Deploy.Strategy.AutoRevert = c.autoRevert })))
-		s.send(appstate.Switched{Problem: &appstate.Problem{Text: "exited", Disk: c.disk}, Started: c.started})
-		if c.pause == 0 {
-			same(t, name, s.tickAfter(time.Hour), "")
-			continue
+		delays := map[time.Duration]bool{}
+		for i := range 20 {
+			s := newScript(t, appstate.NewRecord(), 1)
+			s.State = appstate.New(s.saved, starling.Node{Name: fmt.Sprint("m", i), Region: "us"}, false)
+			s.send(offer(goal(1, 1, 0, withAuto, func(g *starling.Goal) { g.Deploy.Strategy.AutoRevert = c.autoRevert })))
+			s.send(appstate.Switched{Problem: &appstate.Problem{Text: "exited", Disk: c.disk}, Started: c.started})
+			if c.pause == 0 {
+				same(t, name, s.tickAfter(time.Hour), "")
+				continue
+			}
+			delay, work := time.Duration(0), ""
+			for step := c.pause / 100; work == "" && delay < c.pause; delay += step {
+				work = s.tickAfter(step)
+			}
+			if work != "activate 1" || delay < c.pause/2 {
+				t.Errorf("%s: machine %d does %q after %s", name, i, work, delay)
+			}
+			delays[delay] = true
 		}
-		same(t, name+", early", s.tickAfter(time.Duration(float64(c.pause)*share)-time.Millisecond), "")
-		same(t, name, s.tickAfter(2*time.Millisecond), "activate 1")
+		if c.pause > 0 && len(delays) < 10 {
+			t.Errorf("%s: 20 machines repeat it at only %d different times", name, len(delays))
+		}
 	}
 }

@@ -14,21 +14,21 @@ import (
 // TestEarlierFaultsAreFound compiles the package with faults that it once had. TestRandomEvents must find each.
 func TestEarlierFaultsAreFound(t *testing.T) {
 	testenv.Slow(t)
-	for fixedIn, c := range map[string]struct{ file, right, wrong, property string }{
-		"66619dff": {
+	for name, c := range map[string]struct{ file, right, wrong, property string }{
+		"a due goal cancels a revert": {
 			"interrupt.go", "urgentWaits: finish, goalDue: finishIfReplacing", "urgentWaits: finish, goalDue: cancel",
 			"a revert finishes before the next deployment switches",
 		},
-		"3640ffd6": {
+		"a missed release delays a due goal": {
 			"interrupt.go", "r == finishIfReplacing {", "r == finishIfReplacing && t.Reason != MissedRelease {",
 			"a due goal does not wait on a machine that runs nothing",
 		},
-		"322fe314": {
+		"a failed restore blocks the target": {
 			"switching.go", "s.switchTo(s.target())\n\t\ts.restore()", "s.restore()",
 			"a good release that is due runs",
 		},
 	} {
-		t.Run(fixedIn, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			source, err := os.ReadFile(c.file)
 			if err != nil || strings.Count(string(source), c.right) != 1 {
 				t.Fatalf("%s must contain %q once (error: %v)", c.file, c.right, err)
