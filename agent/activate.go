@@ -38,7 +38,7 @@ func (a *activation) run(ctx context.Context) outcome {
 
 	// Without overlap, the previous release is retired first, and started again if the new one fails (stopfirst.go).
 	if err := a.leaveService(ctx); err != nil {
-		return outcome{now: a.was, err: err, broken: true}
+		return outcome{now: a.was, err: err, interrupted: true}
 	}
 	a.stopPrevious()
 	svc, err := a.startUntilHealthy(ctx)
@@ -50,13 +50,13 @@ func (a *activation) run(ctx context.Context) outcome {
 
 // activation is one attempt to run a goal's release.
 type activation struct {
-	*operator
+	*appOps
 	life        context.Context // ends when the agent exits
 	rollbackDue context.Context // see untilRollback
 
 	goal            *starling.Goal
 	driver          driver.Driver
-	was             standing
+	was             activeRelease
 	inUse           bool // the running release has the same files, so none may be replaced yet
 	unchanged       appstate.Unchanged
 	rejectsPrevious bool      // see appstate.Activate
@@ -75,9 +75,9 @@ type activation struct {
 
 // activate runs an activation. After a success, only the secrets of the two releases and of scheduled jobs stay in
 // memory: the previous release may still be finishing its work.
-func (o *operator) activate(life, ctx, rollbackDue context.Context, e appstate.Activate, was standing) outcome {
+func (o *appOps) activate(life, ctx, rollbackDue context.Context, e appstate.Activate, was activeRelease) outcome {
 	a := &activation{
-		operator: o, life: life, rollbackDue: rollbackDue,
+		appOps: o, life: life, rollbackDue: rollbackDue,
 		goal: e.Goal, driver: o.driverOf(&e.Goal.Deploy),
 		was: was, inUse: was.svc != nil && was.goal.Artifact == e.Goal.Artifact,
 		unchanged: e.Unchanged, rejectsPrevious: e.RejectsPrevious, departure: o.departureOf(ctx, was, e.Goal),
@@ -87,11 +87,11 @@ func (o *operator) activate(life, ctx, rollbackDue context.Context, e appstate.A
 	}
 	out := a.run(ctx)
 	if was.svc != nil && !a.stoppedFirst && life.Err() == nil {
-		o.settle(a.users, out.now.goal)
+		o.settleData(a.users, out.now.goal)
 	}
 	out.moved, out.started, out.stoppedFirst = a.moved, a.started, a.stoppedFirst
 	out.err = o.vault.MaskError(out.err)
-	if out.err == nil && !out.broken {
+	if out.err == nil && !out.interrupted {
 		o.vault.Retain(append(o.runs.Goals(), a.goal, was.goal)...)
 	}
 	return out
@@ -120,17 +120,17 @@ func (a *activation) commit(ctx context.Context, tree uint64) error {
 // switched is the outcome when the goal's release has the clients. err is set if it keeps them although the activation
 // was interrupted: see keepsRestored.
 func (a *activation) switched(svc driver.Instance, err error) outcome {
-	return outcome{now: standing{goal: a.goal, svc: svc}, err: err, broken: err != nil}
+	return outcome{now: activeRelease{goal: a.goal, svc: svc}, err: err, interrupted: err != nil}
 }
 
 // notStarted is the outcome of a failure or an interruption before the release's processes start.
 func (a *activation) notStarted(ctx context.Context, err error) outcome {
-	return outcome{now: a.was, err: errors.Join(err, ctx.Err()), broken: ctx.Err() != nil}
+	return outcome{now: a.was, err: errors.Join(err, ctx.Err()), interrupted: ctx.Err() != nil}
 }
 
 // previousStays is the outcome when the driver has undone a switch with overlap. It tests whether the machine is at fault.
 func (a *activation) previousStays(ctx context.Context, err error) outcome {
-	out := outcome{now: a.was, err: err, broken: ctx.Err() != nil}
+	out := outcome{now: a.was, err: err, interrupted: ctx.Err() != nil}
 	out.after.PreviousFails = a.previousCannotStart(ctx)
 	return out
 }

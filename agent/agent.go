@@ -288,7 +288,7 @@ func (a *Agent) app(name string) *app {
 		a: a, name: name, dir: appDir(filepath.Join(a.conf.DataDir, appsDir, name)), log: a.log.With("app", name),
 		state: appstate.New(rec, *a.node(), false), releases: map[starling.Digest]*release{},
 	}
-	p.ops = operator{
+	p.ops = appOps{
 		dir: p.dir, root: a.conf.Root, node: a.node, env: a.conf.Env, keeper: a.conf.Keeper, scopes: a.conf.Systemd, ports: a.ports, users: a.users, log: p.log, upgrade: a.conf.Upgrade, images: a.images, binary: a.binary,
 		out:     applog.NewFile(p.dir.join(outputName), starling.DefaultLogMB<<20, starling.DefaultLogFiles, p.log),
 		access:  applog.NewFile(p.dir.join(accessLogName), starling.DefaultLogMB<<20, starling.DefaultLogFiles, p.log),

@@ -19,12 +19,12 @@ type app struct {
 	name string
 	dir  appDir
 	log  *slog.Logger
-	ops  operator
+	ops  appOps
 
 	state  *appstate.State
 	events []appstate.Event // the one being applied, and the few that its effects have raised
 
-	now         standing // what runs; lent to op while that is under way
+	now         activeRelease // what runs; lent to op while that is under way
 	reach       reachable
 	op          *operation
 	remark      operationRemark

@@ -23,7 +23,7 @@ func (g *appSnapshot) ownOutputSince() time.Time {
 	return appstate.NextSecond(time.Now())
 }
 
-// lookFor is look for one particular app. It returns ErrNotFound if the machine has a deleted or another app of that name.
+// lookFor is like look, but for the app that ref identifies. It returns ErrNotFound if the machine has a deleted or another app of that name.
 func (d *appRoutes) lookFor(ctx context.Context, name string, ref rpc.AppRef) (*appSnapshot, error) {
 	g, err := d.look(ctx, name)
 	if err != nil {

@@ -21,10 +21,9 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// standing is what an app runs on this machine: a goal's release and, if it has a
-// run command or a unit, its instance. It belongs to the loop, or to the
-// single operation on the app that is under way.
-type standing struct {
+// activeRelease is what an app runs on this machine: a goal's release and, if it has a run command or a unit, its instance.
+// It belongs to the loop, or to the one operation on the app that is in progress.
+type activeRelease struct {
 	goal *starling.Goal  // nil: nothing
 	svc  driver.Instance // nil: placed on disk only
 
@@ -32,19 +31,19 @@ type standing struct {
 }
 
 // deploySpec returns the goal's spec, or nil if nothing is active.
-func (s *standing) deploySpec() *starling.DeploySpec {
+func (s *activeRelease) deploySpec() *starling.DeploySpec {
 	if s.goal == nil {
 		return nil
 	}
 	return &s.goal.Deploy
 }
 
-// operator changes what an app runs. Only its methods move the link "current" and start or stop child processes. They
-// run one at a time for each app, except oneOffCommand, which changes nothing.
-type operator struct {
+// appOps performs the operations that change what an app runs. Only its methods move the link "current" and start or stop
+// child processes. They run one at a time for each app, except oneOffCommand, which changes nothing.
+type appOps struct {
 	upgrade func(ctx context.Context, dir, attempt string) error // see Config.Upgrade
 	// awaitTurn waits until this machine may stop the app for a switch. done ends its turn. Nil: no wait.
-	awaitTurn func(ctx context.Context, goal *starling.Goal, was standing) (done func(), err error)
+	awaitTurn func(ctx context.Context, goal *starling.Goal, was activeRelease) (done func(), err error)
 
 	balancer balancerState
 
@@ -84,10 +83,10 @@ type operator struct {
 
 // outcome is the result of an operation.
 type outcome struct {
-	now    standing
-	err    error          // why the goal failed here; nil: it is reached
-	broken bool           // interrupted by a newer goal or the end of the agent: neither reached nor failed
-	moved  starling.Bytes // transferred to repair the release
+	now         activeRelease
+	err         error          // why the goal failed here; nil: it is reached
+	interrupted bool           // by a newer goal or the end of the agent: the goal is neither reached nor failed
+	moved       starling.Bytes // transferred to repair the release
 
 	leftovers error // why files of a stopped release remain
 
@@ -97,7 +96,7 @@ type outcome struct {
 }
 
 // driverOf selects the driver that runs a spec's releases.
-func (o *operator) driverOf(d *starling.DeploySpec) driver.Driver {
+func (o *appOps) driverOf(d *starling.DeploySpec) driver.Driver {
 	switch {
 	case d.Supervised():
 		return o.native
@@ -108,7 +107,7 @@ func (o *operator) driverOf(d *starling.DeploySpec) driver.Driver {
 }
 
 // specOf describes a goal's release to its driver. The spec is usable even with an error, such as a variable that is not set.
-func (o *operator) specOf(goal *starling.Goal, secrets map[string]string) (*driver.Spec, error) {
+func (o *appOps) specOf(goal *starling.Goal, secrets map[string]string) (*driver.Spec, error) {
 	parts, err := o.partsOf(goal, secrets)
 	spec := &driver.Spec{
 		Goal: goal, Parts: parts, Dir: o.dir.tree(goal.Artifact), User: o.userOf(goal), Literal: o.literal,
@@ -131,7 +130,7 @@ func (o *operator) specOf(goal *starling.Goal, secrets map[string]string) (*driv
 }
 
 // boundOutput applies a goal's log size limits.
-func (o *operator) boundOutput(goal *starling.Goal) {
+func (o *appOps) boundOutput(goal *starling.Goal) {
 	if goal.Deploy.Supervised() {
 		bounds := goal.Deploy.LogsOrDefault()
 		o.out.Bound(int64(bounds.MaxMB)<<20, bounds.Files)
@@ -142,7 +141,7 @@ func (o *operator) boundOutput(goal *starling.Goal) {
 }
 
 // stopAll ends all processes of the app and closes its ports.
-func (o *operator) stopAll(running *starling.Goal) error {
+func (o *appOps) stopAll(running *starling.Goal) error {
 	how := &starling.DeploySpec{}
 	if running != nil {
 		how = &running.Deploy
@@ -152,7 +151,7 @@ func (o *operator) stopAll(running *starling.Goal) error {
 }
 
 // withdraw stops the running release and removes the link "current". The stop does not depend on the disk.
-func (o *operator) withdraw(life context.Context, was standing, stop appstate.Stop) outcome {
+func (o *appOps) withdraw(life context.Context, was activeRelease, stop appstate.Stop) outcome {
 	forgetErr := o.dir.forgetSwitch()
 	o.markStopped(was.goal)
 	o.endRunsFor(life, stop)
@@ -161,11 +160,11 @@ func (o *operator) withdraw(life context.Context, was standing, stop appstate.St
 		byDefault = defaultDeregisterDelay(&was.goal.Deploy)
 	}
 	if o.depart(life, o.departureOf(life, was, stop.Goal), byDefault); life.Err() != nil { // the next agent repeats it
-		return outcome{now: was, err: life.Err(), broken: true}
+		return outcome{now: was, err: life.Err(), interrupted: true}
 	}
 	if was.svc != nil {
 		if was.svc.Drain(life, &was.goal.Deploy); life.Err() != nil { // the next agent continues
-			return outcome{now: was, err: life.Err(), broken: true}
+			return outcome{now: was, err: life.Err(), interrupted: true}
 		}
 		was.svc.Stop()
 		was.svc = nil

@@ -32,7 +32,7 @@ func (p *app) offerAssets() {
 
 // prepareAssets stores the public files of a goal's release, whose image must be unpacked. A rollback goes on without them.
 // So does a release whose files cannot be read, which its activation then repairs or reports.
-func (o *operator) prepareAssets(ctx context.Context, goal *starling.Goal) error {
+func (o *appOps) prepareAssets(ctx context.Context, goal *starling.Goal) error {
 	if len(goal.Deploy.Assets) == 0 {
 		return nil
 	}
@@ -45,20 +45,20 @@ func (o *operator) prepareAssets(ctx context.Context, goal *starling.Goal) error
 	return err
 }
 
-func (o *operator) warnOfAssets(warning string) {
+func (o *appOps) warnOfAssets(warning string) {
 	o.log.Warn(warning)
 	fmt.Fprintln(o.out, "starling:", warning)
 }
 
 // prepareEarlier stores the public files of a release that was fetched only for them.
-func (o *operator) prepareEarlier(ctx context.Context, goal *starling.Goal) error {
+func (o *appOps) prepareEarlier(ctx context.Context, goal *starling.Goal) error {
 	if err := o.unpackImage(ctx, goal); err != nil {
 		return err
 	}
 	return o.addAssets(ctx, goal)
 }
 
-func (o *operator) addAssets(ctx context.Context, goal *starling.Goal) error {
+func (o *appOps) addAssets(ctx context.Context, goal *starling.Goal) error {
 	rel, done, err := o.open(goal.Artifact)
 	if err != nil {
 		return err
@@ -101,7 +101,7 @@ func (p *app) noteOlderFiles() {
 
 // restoresFiles reports whether browsers may hold copies of a goal's files that have later dates. An image's files have
 // their own dates, so every rollback counts.
-func (o *operator) restoresFiles(goal *starling.Goal) bool {
+func (o *appOps) restoresFiles(goal *starling.Goal) bool {
 	older := o.olderFiles.Load()
 	return goal.EffectiveKind().GoesBack() || older != nil && slices.Contains(*older, goal.Artifact)
 }

@@ -32,7 +32,7 @@ func (a *activation) prepare(ctx context.Context) error {
 		return err
 	}
 	a.spec.Tree = proc.NewTree(string(a.dir)) // what the pre-hook leaves running is the new release's
-	if a.users, err = a.makeRoom(goal, a.was); err != nil {
+	if a.users, err = a.prepareUser(goal, a.was); err != nil {
 		return err
 	}
 	for _, p := range a.spec.Parts {

@@ -33,7 +33,7 @@ func newBinaryCopy(dataDir string) *binaryCopy {
 
 // usesBinary reports whether a release gets the copy. Only specs that mention the variable do, so that other machines
 // do not spend the disk space. A value in the machine's env takes precedence.
-func (o *operator) usesBinary(d *starling.DeploySpec) bool {
+func (o *appOps) usesBinary(d *starling.DeploySpec) bool {
 	if _, set := o.env[envBinary]; set || d.Container != nil {
 		return false
 	}
@@ -43,7 +43,7 @@ func (o *operator) usesBinary(d *starling.DeploySpec) bool {
 
 // provideBinary installs the copy if a release uses it. An earlier agent's copy is accepted if it cannot be replaced,
 // so that a full disk prevents no restart or rollback.
-func (o *operator) provideBinary(d *starling.DeploySpec) error {
+func (o *appOps) provideBinary(d *starling.DeploySpec) error {
 	if !o.usesBinary(d) {
 		return nil
 	}

@@ -11,8 +11,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// bringing is what it takes to bring a chunk of rel from addr, which may wait for it to
-// come there.
+// bringing holds what is needed to fetch chunks of rel from addr. If addr lacks a chunk, it may hold the request for up to wait.
 type bringing struct {
 	rel     *release
 	older   *older // nil: none
@@ -24,13 +23,13 @@ type bringing struct {
 	buffers []*[]byte // of the current chunk
 }
 
-// brought is what came of it.
+// brought is the result of fetching one chunk.
 type brought struct {
-	places []int // the chunks that are held now
+	places []int // the indexes in the manifest at which the chunk was written
 	moved  int64 // bytes that came over the network
-	reused int64 // of the chunk, from older ones
+	reused int64 // bytes of the chunk that a patch took from older chunks
 	remote bool  // an error is the other side's or the network's
-	unkept error // why others will get the chunk longer than it came
+	unkept error // why the compressed form was not kept, so that peers get a larger one
 }
 
 func (b *bringing) buffer(n int) []byte {
@@ -48,7 +47,7 @@ func (b *bringing) freeBuffers() {
 // errBaseLost says that a patch cannot be applied, because this machine's disk has lost an older chunk.
 var errBaseLost = errors.New("a base of the patch is lost")
 
-// bring fetches and writes chunks, as patches against older ones if that is less. It calls done once for each.
+// bring fetches and writes chunks, as patches against older ones where those are smaller. It calls done once for each.
 func (b *bringing) bring(ctx context.Context, chunks []*chunkFetch, done func(*chunkFetch, brought, error)) {
 	var again []*chunkFetch // only after the run: its unread answers would block another request to the same source
 	wasted := map[*chunkFetch]int64{}

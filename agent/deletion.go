@@ -50,7 +50,7 @@ func (d appDir) markData(deletion starling.Generation) error {
 }
 
 // purge removes a deleted app's files, once it has stopped and its releases are gone.
-func (o *operator) purge(g *starling.Goal) error {
+func (o *appOps) purge(g *starling.Goal) error {
 	err := errors.Join(o.out.Close(), o.releasePorts(false), o.dir.clear(g))
 	if err == nil && g.Lineage.SetAside != "" {
 		o.log.Warn("the deletion did not know this machine's app; any data is kept", "app_id", g.Lineage.SetAside, "below", filepath.Dir(o.dir.dataSinceFile()))

@@ -20,7 +20,7 @@ const causeDeregistering starling.Cause = "deregistering"
 type balancerHook func(context.Context) error
 
 // hookOf prepares a hook of a release; nil if argv is empty. The hook keeps that release's ports, even after the next one has got others.
-func (o *operator) hookOf(ctx context.Context, goal *starling.Goal, name string, argv []string) balancerHook {
+func (o *appOps) hookOf(ctx context.Context, goal *starling.Goal, name string, argv []string) balancerHook {
 	if len(argv) == 0 {
 		return nil
 	}
@@ -46,13 +46,13 @@ func (o *operator) hookOf(ctx context.Context, goal *starling.Goal, name string,
 
 // departure is how a release leaves the load balancers before a planned stop.
 type departure struct {
-	was                  standing
+	was                  activeRelease
 	deregister, register balancerHook
 	delay                time.Duration // zero: no load balancer is known, or the delay is overridden
 }
 
 // departureOf prepares the departure of what runs. next is the goal that asks for it: nil in a drain or shutdown.
-func (o *operator) departureOf(ctx context.Context, was standing, next *starling.Goal) departure {
+func (o *appOps) departureOf(ctx context.Context, was activeRelease, next *starling.Goal) departure {
 	if was.goal == nil {
 		return departure{}
 	}
@@ -74,7 +74,7 @@ func (d *departure) configured() bool { return d.deregister != nil || d.delay > 
 
 // depart leaves the endpoint list and runs the deregister hook, whose failure does not prevent the stop. It then lets the release
 // serve for the delay, or for byDefault if none is set. It returns early if ctx ends.
-func (o *operator) depart(ctx context.Context, d departure, byDefault time.Duration) {
+func (o *appOps) depart(ctx context.Context, d departure, byDefault time.Duration) {
 	wait := byDefault
 	if d.delay > 0 && !o.hasClients(d.was) { // before the hook, which may make probes fail
 		d.delay, wait = 0, 0
@@ -97,12 +97,13 @@ func (o *operator) depart(ctx context.Context, d departure, byDefault time.Durat
 }
 
 // hasClients reports whether a delay before a release's stop can help any client.
-func (o *operator) hasClients(was standing) bool {
+func (o *appOps) hasClients(was activeRelease) bool {
 	hasServer := slices.ContainsFunc(was.goal.Deploy.Parts(), func(p starling.Part) bool { return p.Serves() })
 	return hasServer && !onlyErrors(o.native.Requests().Report().Of(was.goal.Deployment).Recent) && !o.servesNothing(was, false)
 }
 
-// departOnce precedes the stop of the previous release. It fails if the activation was interrupted, and that release is to stay.
+// departOnce takes the previous release out of the load balancers before it stops, unless that was done already.
+// It fails if the activation was interrupted, and that release is to stay.
 func (a *activation) departOnce(ctx context.Context) error {
 	if a.departed {
 		return nil

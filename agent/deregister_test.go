@@ -200,7 +200,7 @@ func TestAnAppWithHostsLeavesTheIngressBeforeItStops(t *testing.T) {
 	} {
 		g := &starling.Goal{Deploy: starling.DeploySpec{Run: []string{"a"}, Hosts: []string{"a.example"}, Strategy: starling.Strategy{MaxUnavailable: "25%"}}}
 		c.change(g)
-		if got := new(operator).departureOf(t.Context(), standing{goal: g}, g).delay; got != c.want {
+		if got := new(appOps).departureOf(t.Context(), activeRelease{goal: g}, g).delay; got != c.want {
 			t.Errorf("%s: the delay is %s, want %s", name, got, c.want)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 // Where things stand below DataDir:
 //
 //	agent.lock                          held for as long as the agent runs
-//	reserve                             disk space for records, see statecopy.go
+//	reserve                             disk space for records, see reserve.go
 //	containers/                         unpacked image layers; see container.Store
 //	apps/<app>/state.json               record
 //	apps/<app>/switch.json              the last committed switch, see switchrecord.go

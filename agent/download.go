@@ -134,7 +134,7 @@ func (d *download) join() {
 	}
 	d.offered, d.deferredOffer = nil, nil
 	d.f.begin(d.rel, d.sel)
-	d.f.catalog.relayed.Notify() // of the chunks that were cloned
+	d.f.catalog.relayed.Notify() // children in the trees may be waiting for chunks that were cloned from local releases
 	if complete {
 		d.seal()
 	}

@@ -41,7 +41,7 @@ func (p *app) ranAsAgent() bool {
 	return slices.Contains(users, os.Geteuid()) && !slices.Contains(users, id)
 }
 
-// defaultUser returns starling.MachineReport.User.
+// defaultUser returns the user that the app runs as if its spec names none, for starling.MachineReport.User.
 func (p *app) defaultUser() string {
 	if p.ops.agentUser.Include(p.state.Record().Running) {
 		return proc.UserName(os.Geteuid())
@@ -50,17 +50,17 @@ func (p *app) defaultUser() string {
 }
 
 // overlapsEarlier reports whether a process of root still runs beside a release that has the app's own user.
-func (o *operator) overlapsEarlier(running *starling.Goal) bool {
+func (o *appOps) overlapsEarlier(running *starling.Goal) bool {
 	return o.agentUser != nil && appstate.GetsOwnUser(&running.Deploy) && !o.agentUser.Include(running) && slices.Contains(o.processUsers(), os.Geteuid())
 }
 
 // runsOnlyAsAgent is false if a process of the app has another user, such as a worker that has dropped its privileges.
-func (o *operator) runsOnlyAsAgent() bool {
+func (o *appOps) runsOnlyAsAgent() bool {
 	return !slices.ContainsFunc(o.processUsers(), func(uid int) bool { return uid != os.Geteuid() })
 }
 
 // processUsers returns the UID of each of the app's processes.
-func (o *operator) processUsers() (uids []int) {
+func (o *appOps) processUsers() (uids []int) {
 	pids, err := (&proc.Tree{App: string(o.dir)}).Look()
 	if err != nil {
 		o.log.Warn("cannot find the app's processes", "error", err)

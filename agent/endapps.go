@@ -41,7 +41,7 @@ func stopApps(dir string, log *slog.Logger) error {
 			if rec, err := loadRecord(app); err == nil {
 				running = rec.Running
 			}
-			o := &operator{native: native.New(native.Config{AppDir: string(app), Log: log})}
+			o := &appOps{native: native.New(native.Config{AppDir: string(app), Log: log})}
 			if running != nil {
 				all[i] = o.native.DrainKept(context.Background(), &running.Deploy)
 			}

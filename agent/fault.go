@@ -45,8 +45,8 @@ func (a *Agent) each(do func(*app)) {
 	}
 }
 
-// operated runs an operation. If that panics, it stops the app's processes and restores the previous release.
-func (p *app) operated(restoring bool, was standing, do func() outcome) (out outcome) {
+// runOperation runs an operation. If that panics, it stops the app's processes and restores the previous release.
+func (p *app) runOperation(restoring bool, was activeRelease, do func() outcome) (out outcome) {
 	bug := fault.Catch(func() { out = do() })
 	if bug == nil {
 		return out

@@ -24,8 +24,8 @@ func (a *activation) replaceOnce(ctx context.Context) (driver.Instance, error) {
 	if reason := a.obstacleToOverlap(ctx); reason != "" {
 		return nil, fmt.Errorf("%w: %s", driver.ErrStopFirst, reason)
 	}
-	if a.users.before != -1 { // otherwise makeRoom has done it
-		if err := a.end(a.users); err != nil {
+	if a.users.before != -1 { // otherwise prepareUser has done it
+		if err := a.transferData(a.users); err != nil {
 			return nil, err
 		}
 	}
@@ -40,7 +40,7 @@ func (a *activation) replaceOnce(ctx context.Context) (driver.Instance, error) {
 // The driver looks for the obstacles that processes and ports pose.
 func (a *activation) obstacleToOverlap(ctx context.Context) string {
 	switch {
-	case a.inUse && !a.sound(ctx, a.goal):
+	case a.inUse && !a.isIntact(ctx, a.goal):
 		return "its files have to be repaired"
 	case a.users.change && a.users.before != -1 && a.dir.hasData():
 		return "the data directory has to change owner"

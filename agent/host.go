@@ -93,8 +93,8 @@ func (e hostStops) apply() {
 }
 
 // departForShutdown is like depart, but may run beside an operation.
-func (o *operator) departForShutdown(ctx context.Context, goal *starling.Goal, listed bool) {
-	d := o.departureOf(ctx, standing{goal: goal}, nil)
+func (o *appOps) departForShutdown(ctx context.Context, goal *starling.Goal, listed bool) {
+	d := o.departureOf(ctx, activeRelease{goal: goal}, nil)
 	if d.deregister != nil {
 		_ = d.deregister(ctx) // it logs its failure, and the host stops anyway
 	}

@@ -28,7 +28,7 @@ func (p *app) checkImage(e appstate.CheckImage) {
 
 // preflight unpacks a goal's image, if it has one, and checks that each of its processes can start. It starts no
 // trial container if the release serving, which may be nil, keeps its clients until the real one is healthy.
-func (o *operator) preflight(ctx context.Context, goal, serving *starling.Goal) error {
+func (o *appOps) preflight(ctx context.Context, goal, serving *starling.Goal) error {
 	if err := o.prepareImage(ctx, goal); err != nil || goal.Deploy.Container == nil {
 		return err
 	}

@@ -23,7 +23,7 @@ const (
 )
 
 // unpackImage unpacks a goal's image, if it has one.
-func (o *operator) unpackImage(ctx context.Context, goal *starling.Goal) error {
+func (o *appOps) unpackImage(ctx context.Context, goal *starling.Goal) error {
 	if goal.Deploy.Container == nil {
 		return nil
 	}
@@ -67,7 +67,7 @@ func (r *release) linkLayers(dir *os.Root, digest starling.Digest, m *starling.M
 }
 
 // prepareImage makes sure that a goal's image, if it has one, can be started.
-func (o *operator) prepareImage(ctx context.Context, goal *starling.Goal) error {
+func (o *appOps) prepareImage(ctx context.Context, goal *starling.Goal) error {
 	if goal.Deploy.Container == nil {
 		return nil
 	}
@@ -89,7 +89,7 @@ func (o *operator) prepareImage(ctx context.Context, goal *starling.Goal) error 
 	return err
 }
 
-func (o *operator) openImage(goal *starling.Goal) (*container.Container, error) {
+func (o *appOps) openImage(goal *starling.Goal) (*container.Container, error) {
 	var secrets string
 	if len(goal.Deploy.SecretFiles) > 0 {
 		secrets = o.vault.FilesDir(goal)
@@ -102,7 +102,7 @@ func (o *operator) openImage(goal *starling.Goal) (*container.Container, error) 
 }
 
 // containerOf returns the container of a goal, or nil if its release runs on the host.
-func (o *operator) containerOf(goal *starling.Goal) *container.Container {
+func (o *appOps) containerOf(goal *starling.Goal) *container.Container {
 	if goal == nil || goal.Deploy.Container == nil {
 		return nil
 	}
@@ -114,7 +114,7 @@ func (o *operator) containerOf(goal *starling.Goal) *container.Container {
 }
 
 // dataOwnerOf returns the user who must be able to write a goal's data directory.
-func (o *operator) dataOwnerOf(goal *starling.Goal) string {
+func (o *appOps) dataOwnerOf(goal *starling.Goal) string {
 	if c := o.containerOf(goal); c != nil {
 		return proc.NumberedUser + strconv.Itoa(c.HostUID())
 	}

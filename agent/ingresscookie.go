@@ -21,7 +21,7 @@ type rolloutStart struct {
 	at         time.Time
 }
 
-func (o *operator) noteRollout(g *starling.Goal) {
+func (o *appOps) noteRollout(g *starling.Goal) {
 	if last := o.rollout.Load(); g != nil && g.Stage.AtLeast(starling.StageActivate) && (last == nil || last.generation != g.Generation) {
 		o.rollout.Store(&rolloutStart{g.Generation, time.Now()})
 	}
@@ -49,7 +49,7 @@ func (a *activation) awaitCookie(ctx context.Context) error {
 }
 
 // mayHaveVisitors is false only if the proxy counts the running release's requests, and there were none.
-func (o *operator) mayHaveVisitors(running *starling.Goal) bool {
+func (o *appOps) mayHaveVisitors(running *starling.Goal) bool {
 	report := o.native.Requests().Report()
 	counts := report.Of(running.Deployment)
 	return report == nil || counts.Total.Requests+counts.Before.Requests > 0

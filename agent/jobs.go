@@ -79,7 +79,7 @@ func (d *appRoutes) jobOutput(w http.ResponseWriter, r *http.Request, g *appSnap
 	return err
 }
 
-func (o *operator) jobOrder(ctx context.Context, goal *starling.Goal, run jobrun.Run, timeout time.Duration) (*jobrun.Order, error) {
+func (o *appOps) jobOrder(ctx context.Context, goal *starling.Goal, run jobrun.Run, timeout time.Duration) (*jobrun.Order, error) {
 	job := goal.Deploy.Jobs[run.Job]
 	c, err := o.oneOffCommand(ctx, goal, job.Process, func(env proc.Env) ([]string, error) {
 		env["STARLING_JOB"], env["STARLING_RUN"] = run.Job, run.ID
@@ -99,7 +99,7 @@ func (o *operator) jobOrder(ctx context.Context, goal *starling.Goal, run jobrun
 }
 
 // endRunsFor stops the running jobs, unless the app only moves to other machines.
-func (o *operator) endRunsFor(ctx context.Context, stop appstate.Stop) {
+func (o *appOps) endRunsFor(ctx context.Context, stop appstate.Stop) {
 	switch {
 	case stop.Goal == nil:
 		o.runs.StopAll(ctx, "its machine was drained, and could wait no longer")
@@ -109,7 +109,7 @@ func (o *operator) endRunsFor(ctx context.Context, stop appstate.Stop) {
 }
 
 // clearSecrets removes the secrets of a stopped app, except those of running jobs.
-func (o *operator) clearSecrets() error {
+func (o *appOps) clearSecrets() error {
 	if goals := o.runs.Goals(); len(goals) > 0 {
 		o.vault.Retain(goals...)
 		return nil

@@ -149,7 +149,7 @@ func (b *portBook) reclaim(app string, d *starling.DeploySpec) error {
 
 // releasePorts frees a stopped app's ports. One that will return keeps the machine's port. Otherwise the first app to start
 // would get it, and with it this app's clients.
-func (o *operator) releasePorts(temporary bool) error {
+func (o *appOps) releasePorts(temporary bool) error {
 	app := filepath.Base(string(o.dir))
 	if temporary && o.ports.machine != 0 && o.ports.of(app, &starling.DeploySpec{})[""] == o.ports.machine {
 		return nil

@@ -9,7 +9,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/rollout/blame"
 )
 
-// operation is a change of what runs, by one worker.
+// operation is a Restore, Activate or Stop in progress. It runs in a goroutine of its own.
 type operation struct {
 	cancel         context.CancelCauseFunc
 	signalRollback context.CancelFunc // shortens the waits of an activation
@@ -31,7 +31,7 @@ func (p *app) operate(effect appstate.Effect) {
 	life, was := p.a.run.ctx, p.now
 	ctx, cancel := context.WithCancelCause(life)
 	rollbackDue, signal := context.WithCancel(context.Background())
-	p.op, p.now = &operation{cancel, signal}, standing{}
+	p.op, p.now = &operation{cancel, signal}, activeRelease{}
 	do := func() outcome {
 		was.registration.stop()
 		switch e := effect.(type) {
@@ -48,11 +48,11 @@ func (p *app) operate(effect appstate.Effect) {
 	_, restoring := effect.(appstate.Restore)
 	p.a.run.work(func() {
 		defer cancel(nil)
-		p.a.run.post(operationDone{p: p, restoring: restoring, out: p.operated(restoring, was, do)})
+		p.a.run.post(operationDone{p: p, restoring: restoring, out: p.runOperation(restoring, was, do)})
 	})
 }
 
-// operationDone gives back what was lent to an operation.
+// operationDone returns the app's activeRelease to the loop, with the operation's result.
 type operationDone struct {
 	p         *app
 	restoring bool
@@ -79,7 +79,7 @@ func (e operationDone) answer() appstate.Event {
 		return appstate.Restored{Problem: problemOf(out.err), NotRunning: errors.Is(out.err, driver.ErrNotRunning), Abandoned: out.now.goal == nil}
 	}
 	return appstate.Switched{
-		Running: out.now.goal, Problem: problemOf(out.err), Interrupted: out.broken || errors.Is(out.err, errGone),
+		Running: out.now.goal, Problem: problemOf(out.err), Interrupted: out.interrupted || errors.Is(out.err, errGone),
 		Leftovers: problemOf(out.leftovers), Started: out.started, StoppedFirst: out.stoppedFirst, Before: out.before, After: out.after,
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // partsOf returns the parts of a goal's release. Each has its own environment, and a goal that describes it as if it
 // were the whole release. All parts are returned even with an error, such as an unset variable.
-func (o *operator) partsOf(goal *starling.Goal, secrets map[string]string) ([]driver.Part, error) {
+func (o *appOps) partsOf(goal *starling.Goal, secrets map[string]string) ([]driver.Part, error) {
 	var ports appPorts
 	var err error
 	if d := &goal.Deploy; d.Supervised() || d.Port != 0 || len(d.Ports) > 0 { // a release that Starling does not run gets ports only on request
@@ -23,7 +23,7 @@ func (o *operator) partsOf(goal *starling.Goal, secrets map[string]string) ([]dr
 }
 
 // baseOf returns the variables that all parts of a release share: the machine's, and the secrets.
-func (o *operator) baseOf(goal *starling.Goal, secrets map[string]string) map[string]string {
+func (o *appOps) baseOf(goal *starling.Goal, secrets map[string]string) map[string]string {
 	base := maps.Clone(o.env)
 	if base == nil {
 		base = map[string]string{}
@@ -53,7 +53,7 @@ func (o *operator) baseOf(goal *starling.Goal, secrets map[string]string) map[st
 }
 
 // partsWith is partsOf with the base variables and ports given.
-func (o *operator) partsWith(goal *starling.Goal, base map[string]string, ports appPorts) (out []driver.Part, first error) {
+func (o *appOps) partsWith(goal *starling.Goal, base map[string]string, ports appPorts) (out []driver.Part, first error) {
 	parts := goal.Deploy.Parts()
 	for i, p := range parts {
 		own := *goal

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// register adds an app's own user to the user database. Most programs run without that, so a failure is only logged.
-func (o *operator) register(user string) {
+// addToUserDatabase adds an app's own user to the user database. Most programs run without that, so a failure is only logged.
+func (o *appOps) addToUserDatabase(user string) {
 	id, ok := appUserID(user)
 	if !ok || o.users == nil || !o.users.accounts {
 		return

@@ -88,12 +88,12 @@ func TestAppUsersWithReadOnlyEtc(t *testing.T) {
 		t.Fatal(err)
 	}
 	var logged strings.Builder
-	o := &operator{
+	o := &appOps{
 		dir: appDir(filepath.Join(t.TempDir(), "hello")), log: slog.New(slog.NewTextHandler(&logged, nil)),
 		users: &userBook{accounts: true, apps: map[string]int{"hello": firstAppUser}},
 	}
 	g := goal(1, starling.Digest{}, running(t))
-	o.register(o.userOf(&g))
+	o.addToUserDatabase(o.userOf(&g))
 	if !strings.Contains(logged.String(), "has no passwd entry") {
 		t.Errorf("log: %s", &logged)
 	}
@@ -105,7 +105,7 @@ func TestAppUsersWithReadOnlyEtc(t *testing.T) {
 func TestUserVariables(t *testing.T) {
 	t.Parallel()
 	g := goal(1, starling.Digest{})
-	o := &operator{env: map[string]string{"USER": "from-machine"}}
+	o := &appOps{env: map[string]string{"USER": "from-machine"}}
 	env := o.baseOf(&g, nil)
 	if env["USER"] != "from-machine" || env["LOGNAME"] != proc.UserName(os.Geteuid()) {
 		t.Errorf("%v", env)

@@ -280,7 +280,7 @@ func portVariable(name string) string {
 }
 
 // checkPorts fails if a process outside the app listens on one of the spec's fixed ports.
-func (o *operator) checkPorts(d *starling.DeploySpec) error {
+func (o *appOps) checkPorts(d *starling.DeploySpec) error {
 	if !d.Supervised() {
 		return nil
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // previousSpec returns the spec with which the previous release is checked, or nil if that is not possible.
-func (o *operator) previousSpec(ctx context.Context, previous *starling.Goal) (spec *driver.Spec) {
+func (o *appOps) previousSpec(ctx context.Context, previous *starling.Goal) (spec *driver.Spec) {
 	secrets, err := o.vault.FetchWithin(ctx, previous, time.Second)
 	if err == nil {
 		spec, err = o.specOf(previous, secrets)
@@ -24,7 +24,7 @@ func (o *operator) previousSpec(ctx context.Context, previous *starling.Goal) (s
 }
 
 // unsupervisedFails runs the health check of a previous release that no driver monitors.
-func (o *operator) unsupervisedFails(ctx context.Context, was standing) bool {
+func (o *appOps) unsupervisedFails(ctx context.Context, was activeRelease) bool {
 	unsupervised := was.goal != nil && o.driverOf(&was.goal.Deploy) == driver.Files{}
 	if !unsupervised || was.goal.Deploy.Health == nil {
 		return false

@@ -61,7 +61,7 @@ func (r *retired) lend() error {
 	return removeTree(r.path)
 }
 
-// withhold replaces offer if the release must stay. r may be nil.
+// withhold is called instead of offer if the release must stay on disk. The download then gets no files. r may be nil.
 func (r *retired) withhold() {
 	if r != nil {
 		close(r.ready)

@@ -22,7 +22,7 @@ const (
 type balancerState struct {
 	registered []string     // the register hook that has succeeded since the last departure
 	owed       balancerHook // the register hook of the release that deregistered, for a successor without one
-	endTurn    func()       // see operator.awaitTurn; nil: the machine has no turn
+	endTurn    func()       // see appOps.awaitTurn; nil: the machine has no turn
 }
 
 func (b *balancerState) finishTurn() {
@@ -47,11 +47,11 @@ func (r *registration) stop() {
 	}
 }
 
-func (o *operator) registerHookOf(ctx context.Context, goal *starling.Goal) balancerHook {
+func (o *appOps) registerHookOf(ctx context.Context, goal *starling.Goal) balancerHook {
 	return o.hookOf(ctx, goal, "register hook", goal.Deploy.Hooks.Register)
 }
 
-func (o *operator) needsRegistration(now standing) bool {
+func (o *appOps) needsRegistration(now activeRelease) bool {
 	if now.goal == nil || now.svc == nil && o.driverOf(&now.goal.Deploy) != (driver.Files{}) {
 		return false
 	}
@@ -85,7 +85,7 @@ func (p *app) startRegistration() *registration {
 }
 
 // registerWhenServing runs the register hook once the release serves, and repeats it until it succeeds. It returns false if ctx ends first.
-func (o *operator) registerWhenServing(ctx context.Context, goal *starling.Goal, c driver.Conditions, failed func(error)) bool {
+func (o *appOps) registerWhenServing(ctx context.Context, goal *starling.Goal, c driver.Conditions, failed func(error)) bool {
 	for pause := (retry.Backoff{Min: registerRetryMin, Max: registerRetryMax}); awaitServing(ctx, goal, c); {
 		hook := o.registerHookOf(ctx, goal)
 		inherited := hook == nil // it gets one attempt, because its release may be broken or removed

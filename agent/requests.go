@@ -45,7 +45,7 @@ func (p *app) noteCrash(g *starling.Goal) {
 	}
 }
 
-func (o *operator) writeAccessLog(lines []byte) {
+func (o *appOps) writeAccessLog(lines []byte) {
 	_, _ = o.access.Write([]byte(o.vault.Mask(string(lines)))) // it logs its errors
 	if err := o.access.Close(); err != nil {
 		o.log.Warn("cannot close the access log", "error", err)

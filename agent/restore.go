@@ -11,14 +11,14 @@ import (
 )
 
 // goBack restores the release that ran before a failed activation.
-func (o *operator) goBack(ctx context.Context, was standing) (standing, error) {
+func (o *appOps) goBack(ctx context.Context, was activeRelease) (activeRelease, error) {
 	if was.goal == nil || !was.goal.Deploy.Supervised() {
 		o.native.ClosePorts()
 	}
 	if was.goal == nil {
-		return standing{}, o.dir.removeCurrent()
+		return activeRelease{}, o.dir.removeCurrent()
 	}
-	now := standing{goal: was.goal}
+	now := activeRelease{goal: was.goal}
 	secrets, err := o.vault.Fetch(ctx, was.goal)
 	if err != nil { // never start a program without its secrets
 		o.native.ClosePorts()
@@ -32,13 +32,13 @@ func (o *operator) goBack(ctx context.Context, was standing) (standing, error) {
 }
 
 // resume makes a release that has passed its trial current again, and returns its spec.
-func (o *operator) resume(goal *starling.Goal, secrets map[string]string) (*driver.Spec, error) {
+func (o *appOps) resume(goal *starling.Goal, secrets map[string]string) (*driver.Spec, error) {
 	err := o.dir.makeData()
 	if err == nil {
-		err = o.admit(goal)
+		err = o.grantAccess(goal)
 	}
 	if err == nil {
-		err = o.own(o.dataOwnerOf(goal), succession{})
+		err = o.giveDataTo(o.dataOwnerOf(goal), succession{})
 	}
 	if err != nil {
 		o.log.Error("the release's data directory may be missing", "error", err) // it had one when it was activated
@@ -56,7 +56,7 @@ func (o *operator) resume(goal *starling.Goal, secrets map[string]string) (*driv
 }
 
 // restore adopts or restarts the recorded release after the agent has started. Processes of generation since are adopted too.
-func (o *operator) restore(ctx context.Context, running *starling.Goal, since starling.Generation) outcome {
+func (o *appOps) restore(ctx context.Context, running *starling.Goal, since starling.Generation) outcome {
 	if running == nil {
 		return outcome{err: errors.Join(o.stopAll(nil), o.dir.removeCurrent())}
 	}
@@ -70,7 +70,7 @@ func (o *operator) restore(ctx context.Context, running *starling.Goal, since st
 	if errors.Is(err, vault.ErrRefused) && errors.Is(err, driver.ErrNotRunning) { // retried, because the server may be outdated
 		o.native.ClosePorts()
 	}
-	return outcome{now: standing{goal: running, svc: svc}, err: o.vault.MaskError(err)}
+	return outcome{now: activeRelease{goal: running, svc: svc}, err: o.vault.MaskError(err)}
 }
 
 var errUnusableImage = errors.New("the image cannot be used")
@@ -78,7 +78,7 @@ var errUnusableImage = errors.New("the image cannot be used")
 // restoreSecretsWait is short, because a restore is repeated, and blocks reports and newer goals while it lasts.
 const restoreSecretsWait = 10 * time.Second
 
-func (o *operator) adopt(ctx context.Context, running *starling.Goal, since starling.Generation) (driver.Instance, error) {
+func (o *appOps) adopt(ctx context.Context, running *starling.Goal, since starling.Generation) (driver.Instance, error) {
 	d := &running.Deploy
 	if err := o.prepareImage(ctx, running); err != nil && ctx.Err() != nil {
 		return nil, ctx.Err()
@@ -110,7 +110,7 @@ func (o *operator) adopt(ctx context.Context, running *starling.Goal, since star
 	overlaps := o.overlapsEarlier(running)
 	svc, err := start(ctx, spec)
 	if err == nil {
-		o.settle(succession{change: overlaps}, running)
+		o.settleData(succession{change: overlaps}, running)
 	}
 	if err == nil && secretsErr != nil {
 		o.log.Error("the release keeps running, but would be restarted without its secrets", "error", secretsErr)

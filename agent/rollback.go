@@ -36,8 +36,9 @@ func reverts(goal, running *starling.Goal) bool {
 // errPreviousWanted interrupts an activation because a newer goal asks for the release that it replaces.
 var errPreviousWanted = errors.New("superseded by a newer goal")
 
-// beforeClientsLeave makes the next agent restore the goal's release too, if this one ends during the switch. The
-// machine then forgets the previous release, so this excludes a rollback whose failure no revert would repair.
+// beforeClientsLeave records a revert or rollback as an unfinished switch. If this agent ends during the switch, the next one
+// then restores the goal's release, and forgets the previous one. A rollback without auto_revert is not recorded, because
+// no revert would follow if its release failed.
 func (a *activation) beforeClientsLeave() {
 	if g := a.goal; !a.rejectsPrevious || !g.IsRevert() && !g.Deploy.Strategy.AutoRevert {
 		return

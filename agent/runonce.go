@@ -71,7 +71,7 @@ func (d *appRoutes) run(w http.ResponseWriter, r *http.Request, g *appSnapshot) 
 	out.say(starling.RunEvent{Began: &starling.RunBegan{Region: d.a.conf.Node.Region, Machine: d.a.conf.Node.Name, Deployment: g.running.Deployment, Terminal: ask.Terminal != nil}})
 	t := &runSession{command: c, terminal: ask.Terminal, out: out, masker: g.app.ops.vault.Masker()}
 	heard := false // ctx was live when the command ended; interrupting the read may cancel it afterwards
-	ended := t.hold(ctx, body, gone, func() {
+	ended := t.run(ctx, body, gone, func() {
 		heard = ctx.Err() == nil
 		_ = rc.SetReadDeadline(time.Now()) // interrupts the read of the body; fails only if the connection is gone
 	})
@@ -93,7 +93,7 @@ func timeoutOf(ask *starling.RunRequest) time.Duration {
 
 // oneOffCommand returns a command with the environment of a running release, or of one of its processes. argvIn gives its
 // arguments, and may add variables.
-func (o *operator) oneOffCommand(ctx context.Context, goal *starling.Goal, process string, argvIn func(proc.Env) ([]string, error)) (proc.Command, error) {
+func (o *appOps) oneOffCommand(ctx context.Context, goal *starling.Goal, process string, argvIn func(proc.Env) ([]string, error)) (proc.Command, error) {
 	secrets, err := o.vault.Fetch(ctx, goal)
 	if err != nil {
 		return proc.Command{}, fmt.Errorf("%w: %w", starling.ErrUnavailable, err)
@@ -153,8 +153,8 @@ type runSession struct {
 	masker   *applog.Masker
 }
 
-// hold runs the command until it ends or ctx does. stopReading ends a read of in that is under way.
-func (t *runSession) hold(ctx context.Context, in io.Reader, gone context.CancelCauseFunc, stopReading func()) *starling.RunEnded {
+// run runs the command until it ends or ctx does. stopReading ends a read of in that is under way.
+func (t *runSession) run(ctx context.Context, in io.Reader, gone context.CancelCauseFunc, stopReading func()) *starling.RunEnded {
 	streams, err := openStreams(t.terminal)
 	if err != nil {
 		return &starling.RunEnded{Status: 126, Reason: err.Error()}
@@ -179,9 +179,9 @@ func (t *runSession) hold(ctx context.Context, in io.Reader, gone context.Cancel
 	}()
 	var told sync.WaitGroup
 	var masked bool
-	told.Go(func() { masked = t.tell(streams.out, func(b []byte) { t.out.say(starling.RunEvent{Stdout: b}) }) })
+	told.Go(func() { masked = t.forward(streams.out, func(b []byte) { t.out.say(starling.RunEvent{Stdout: b}) }) })
 	if streams.err != nil {
-		told.Go(func() { t.tell(streams.err, func(b []byte) { t.out.say(starling.RunEvent{Stderr: b}) }) })
+		told.Go(func() { t.forward(streams.err, func(b []byte) { t.out.say(starling.RunEvent{Stderr: b}) }) })
 	}
 	alive := time.NewTicker(rpc.StreamAliveEvery)
 	defer alive.Stop()
@@ -212,8 +212,8 @@ func (t *runSession) hold(ctx context.Context, in io.Reader, gone context.Cancel
 	return ended
 }
 
-// tell forwards the output from a pipe, with secrets masked, and reports whether it masked any.
-func (t *runSession) tell(from *os.File, say func([]byte)) (masked bool) {
+// forward copies the output from a pipe, with secrets masked, and reports whether it masked any.
+func (t *runSession) forward(from *os.File, say func([]byte)) (masked bool) {
 	buf, n := make([]byte, runPieceBytes), 0
 	for {
 		var until time.Time

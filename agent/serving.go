@@ -26,7 +26,7 @@ func defaultDeregisterDelay(spec *starling.DeploySpec) time.Duration {
 
 // reachable holds an app's endpoints on this machine.
 type reachable struct {
-	of         standing
+	of         activeRelease
 	conditions driver.Conditions // nil: it has no process
 	parts      []listening
 	now        *starling.Serving // as last reported; nil: no endpoints
@@ -89,7 +89,7 @@ func (p *app) serving() *starling.Serving {
 	return r.now
 }
 
-// doubtOf returns what speaks against visitors for a part, besides its condition.
+// doubtOf returns a reason, other than its condition, to send visitors elsewhere than to a part: it is slow, or its release was rejected.
 func (p *app) doubtOf(l *listening, does driver.Condition) starling.EndpointDoubt {
 	switch {
 	case does == driver.Down && p.reach.conditions.Cause() == starling.CauseCheckTimeout:
@@ -104,7 +104,7 @@ func (p *app) doubtOf(l *listening, does driver.Condition) starling.EndpointDoub
 }
 
 // conditions is nil for a release without a process.
-func (s *standing) conditions() driver.Conditions {
+func (s *activeRelease) conditions() driver.Conditions {
 	if s.svc == nil {
 		return nil
 	}
@@ -112,7 +112,7 @@ func (s *standing) conditions() driver.Conditions {
 }
 
 // listens returns the assigned ports of those parts of a release that serve clients.
-func (o *operator) listens(goal *starling.Goal) []listening {
+func (o *appOps) listens(goal *starling.Goal) []listening {
 	d := &goal.Deploy
 	if !d.Supervised() && d.SystemdUnit == "" && d.Port == 0 && len(d.Ports) == 0 {
 		return nil
@@ -163,7 +163,7 @@ type servingChanged struct {
 
 func (e servingChanged) apply() {
 	if e.p.op != nil {
-		e.p.reach = reachable{of: standing{goal: e.goal}, conditions: e.conditions}
+		e.p.reach = reachable{of: activeRelease{goal: e.goal}, conditions: e.conditions}
 		e.p.publish()
 	}
 }

@@ -59,7 +59,7 @@ func (p *app) beginSpare(from *release) {
 	})
 }
 
-// make waits for the copies of other apps, so that they use one core and one stream of writes at most.
+// make copies a release. It first waits for the copies of other apps, so that all use one core and one stream of writes at most.
 func (s *spare) make(ctx context.Context, a *Agent, from *release) (err error) {
 	if err := retry.Sleep(ctx, spareDelay); err != nil {
 		return err
@@ -68,7 +68,7 @@ func (s *spare) make(ctx context.Context, a *Agent, from *release) (err error) {
 		return err
 	}
 	defer a.copying.Release(1)
-	// It leaves room for one more, which a staged build checks for.
+	// The disk must have room for two copies, so that the spare does not take the space that a staged build needs.
 	if err := errors.Join(checkStagingRoom(a.conf.DataDir, from.manifest, 2), ctx.Err()); err != nil {
 		return err
 	}

@@ -59,7 +59,7 @@ func (a *activation) startUntilHealthy(ctx context.Context) (driver.Instance, er
 // start starts the release while no other runs, waits until it is healthy, and commits the switch. After an error the
 // instance that it returns, if any, still has to be stopped.
 func (a *activation) start(ctx context.Context) (svc driver.Instance, err error) {
-	if err = a.end(a.users); err == nil && time.Since(a.verifiedAt) >= verifiedFor {
+	if err = a.transferData(a.users); err == nil && time.Since(a.verifiedAt) >= verifiedFor {
 		var moved starling.Bytes
 		moved, err = a.verify(ctx, a.goal, false)
 		a.moved = a.moved.Add(moved)
@@ -89,7 +89,7 @@ func (a *activation) undoStopFirst(ctx context.Context, svc driver.Instance, err
 	}
 	back := a.was
 	if a.keepsRestored(ctx) { // it is started again as an accepted release
-		back = standing{goal: a.goal}
+		back = activeRelease{goal: a.goal}
 	} else {
 		a.clientsReturn()
 	}
@@ -99,17 +99,17 @@ func (a *activation) undoStopFirst(ctx context.Context, svc driver.Instance, err
 	if clearErr := a.driver.Cleanup(&a.goal.Deploy); clearErr != nil {
 		err = fmt.Errorf("%w; and it did not stop: %w", err, clearErr)
 	}
-	broken := ctx.Err() != nil
+	interrupted := ctx.Err() != nil
 	if a.life.Err() != nil {
-		return outcome{now: back, err: err, broken: true} // the next start puts the link back
+		return outcome{now: back, err: err, interrupted: true} // the next start puts the link back
 	}
-	a.settle(a.users, back.goal)
+	a.settleData(a.users, back.goal)
 	now, backErr := a.goBack(a.life, back)
-	if restarted := backErr == nil && now.svc != nil; restarted && !broken && !a.previousWasDown {
+	if restarted := backErr == nil && now.svc != nil; restarted && !interrupted && !a.previousWasDown {
 		backErr = now.svc.AwaitUp(a.spec.Patience) // only to report it: the release is kept up in any case
 	}
 	if backErr != nil {
 		err = fmt.Errorf("%w; and the previous release: %w", err, backErr)
 	}
-	return outcome{now: now, err: err, broken: broken, after: blame.Checks{PreviousFails: back.goal != nil && backErr != nil}}
+	return outcome{now: now, err: err, interrupted: interrupted, after: blame.Checks{PreviousFails: back.goal != nil && backErr != nil}}
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // ranAs returns the UID of the running release, or -1 if there is none.
-func (o *operator) ranAs(was standing) int {
+func (o *appOps) ranAs(was activeRelease) int {
 	if was.svc == nil {
 		return -1
 	}
@@ -26,13 +26,13 @@ type succession struct {
 	to     string
 	before int  // UID of the previous release; -1 if none is running
 	change bool // the users differ
-	root   bool // one of the two is the agent's
+	root   bool // one of the two users is the agent's
 
 	hookAsAgent bool // the pre-hook runs as the agent's user, which has not yet given the data to the app's own
 }
 
-// makeRoom prepares the user and data directory of a goal's release, and checks its resource limits.
-func (o *operator) makeRoom(goal *starling.Goal, was standing) (succession, error) {
+// prepareUser prepares the user and data directory of a goal's release, and checks its resource limits.
+func (o *appOps) prepareUser(goal *starling.Goal, was activeRelease) (succession, error) {
 	s := succession{to: o.dataOwnerOf(goal), before: o.ranAs(was)}
 	who, err := proc.LookUpUser(s.to)
 	if err != nil {
@@ -55,7 +55,7 @@ func (o *operator) makeRoom(goal *starling.Goal, was standing) (succession, erro
 	if err := o.provideBinary(&goal.Deploy); err != nil {
 		return s, err
 	}
-	if err := o.admit(goal); err != nil {
+	if err := o.grantAccess(goal); err != nil {
 		return s, err
 	}
 	if s.change && s.before != -1 && (len(goal.Deploy.Hooks.Pre) == 0 || !o.runsOnlyAsAgent()) {
@@ -63,36 +63,36 @@ func (o *operator) makeRoom(goal *starling.Goal, was standing) (succession, erro
 		s.hookAsAgent = isAppUser(uid) && isAgentUser(o.dataOwnerOf(was.goal))
 		return s, nil
 	}
-	return s, o.own(s.to, s)
+	return s, o.giveDataTo(s.to, s)
 }
 
-// end transfers the data directory to the next release's user, after the previous release has stopped.
-func (o *operator) end(s succession) error {
+// transferData gives the data directory to the next release's user, if that differs. The previous release must no longer need it.
+func (o *appOps) transferData(s succession) error {
 	if !s.change {
 		return nil
 	}
-	return o.own(s.to, s)
+	return o.giveDataTo(s.to, s)
 }
 
-// settle gives the data to the release that remains after a switch between two users. The other one may have created
+// settleData gives the data to the release that remains after a switch between two users. The other one may have created
 // files, or have received them.
-func (o *operator) settle(s succession, remains *starling.Goal) {
+func (o *appOps) settleData(s succession, remains *starling.Goal) {
 	if !s.change || remains == nil || !remains.Deploy.Supervised() {
 		return
 	}
-	if err := o.own(o.dataOwnerOf(remains), s); err != nil {
+	if err := o.giveDataTo(o.dataOwnerOf(remains), s); err != nil {
 		o.log.Error("the release may be unable to write its data", "error", err)
 	}
 }
 
-// own makes a user the owner of the data directory. Outside a switch, s is zero.
-func (o *operator) own(name string, s succession) error {
+// giveDataTo makes a user the owner of the data directory. Outside a switch, s is zero.
+func (o *appOps) giveDataTo(name string, s succession) error {
 	who, err := proc.LookUpUser(name)
 	switch {
 	case err != nil:
 		return err
 	case who == nil:
-		return o.reclaim()
+		return o.reclaimData()
 	case o.dir.managesOwners(who.Uid):
 		return nil // a container's root already has access
 	case (s.root || o.agentUser != nil) && isAppUser(int(who.Uid)) && !o.dir.dataBelongsTo(who.Uid):
@@ -101,8 +101,8 @@ func (o *operator) own(name string, s succession) error {
 	return o.dir.give(who, s.change)
 }
 
-// reclaim takes the data from the app's own user, for a release that runs as the agent's.
-func (o *operator) reclaim() error {
+// reclaimData takes the data from the app's own user, for a release that runs as the agent's.
+func (o *appOps) reclaimData() error {
 	id := -1
 	if st, err := os.Stat(o.dir.data()); err == nil {
 		id = int(ownerOf(st))
@@ -119,12 +119,13 @@ func (o *operator) reclaim() error {
 	return o.dir.giveBack(uint32(id))
 }
 
-// reclaimBeforeRestart covers an adopted process of the app's own user, whose successor has the agent's.
-func (o *operator) reclaimBeforeRestart(goal *starling.Goal) {
+// reclaimBeforeRestart gives the data back to the agent's user before a process restarts. That is needed if the machine no longer
+// gives apps their own users, and has adopted a process that ran as one.
+func (o *appOps) reclaimBeforeRestart(goal *starling.Goal) {
 	if o.users != nil || o.dataOwnerOf(goal) != "" {
 		return
 	}
-	if err := o.reclaim(); err != nil {
+	if err := o.reclaimData(); err != nil {
 		o.log.Error("the release may be unable to write its data", "error", err)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/starlingdeploy/starling/swarm"
 )
 
-// place returns this machine's place in the trees of those members that fetch new releases.
+// place returns this machine's place in the distribution trees. Members that do not fetch new releases are left out of them.
 func (d *download) place(members []swarm.Member) swarm.Place {
 	a, speaker := d.app.a, ""
 	if a.conf.Speaker != nil {
@@ -27,7 +27,7 @@ func (d *download) place(members []swarm.Member) swarm.Place {
 // relayState says how long children may wait for the chunks of a download.
 type relayState struct {
 	patience time.Duration
-	order    int // which they must have; 0: any
+	order    int // the swarm.Place.Order that a child must have; 0: any
 }
 
 // relay tells this machine's children whether to wait for an artifact's chunks.

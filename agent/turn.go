@@ -27,8 +27,8 @@ type turn struct {
 	idleSince  time.Time           // since when no operation is in progress
 }
 
-// awaitTurn returns when this machine may stop the running release. It implements operator.awaitTurn.
-func (p *app) awaitTurn(ctx context.Context, goal *starling.Goal, was standing) (done func(), err error) {
+// awaitTurn returns when this machine may stop the running release. It implements appOps.awaitTurn.
+func (p *app) awaitTurn(ctx context.Context, goal *starling.Goal, was activeRelease) (done func(), err error) {
 	if goal.Deploy.Strategy.MaxUnavailable == "" || was.goal == nil || p.a.conf.Turn == nil {
 		return func() {}, nil
 	}
@@ -51,7 +51,7 @@ func (p *app) awaitTurn(ctx context.Context, goal *starling.Goal, was standing) 
 }
 
 // holdTurn waits until t is granted, and reports whether it was. It takes the turn without a grant if waiting helps no client.
-func (p *app) holdTurn(ctx context.Context, t *turns.Turn, goal *starling.Goal, was standing) (granted bool) {
+func (p *app) holdTurn(ctx context.Context, t *turns.Turn, goal *starling.Goal, was activeRelease) (granted bool) {
 	defer p.postRemark(starling.CauseAwaitsTurn, "")
 	announce := sync.OnceFunc(func() {
 		p.postRemark(starling.CauseAwaitsTurn, "waiting for other machines to serve again (max_unavailable)")
@@ -84,7 +84,7 @@ func onlyErrors(c starling.TrafficCounts) bool {
 
 // servesNothing reports whether all of a release's servers are known to be down, or all its processes if it has no server.
 // A process whose check times out may only be busy, so it counts as down only with presumeHung.
-func (o *operator) servesNothing(was standing, presumeHung bool) bool {
+func (o *appOps) servesNothing(was activeRelease, presumeHung bool) bool {
 	if was.svc == nil { // a release of only files is served by something that its hooks may restart
 		return o.driverOf(&was.goal.Deploy) != driver.Files{}
 	}
@@ -132,8 +132,9 @@ func (p *app) stillUnavailable() bool {
 	return worst != driver.Up
 }
 
-// turnOverdue reports whether an unavailable machine must give its turn up. It halts the rollout that made it unavailable.
-// It delays others only while it may be starting and registering, or one machine could block them all.
+// turnOverdue reports whether an unavailable machine must give its turn up. While the goal that made it unavailable is current,
+// it keeps the turn, which halts that rollout. Under a later goal it keeps the turn only for as long as starting and
+// registering may take, or one machine could block all rollouts.
 func (p *app) turnOverdue() bool {
 	if p.turn.generation == p.state.Record().Goal.Generation {
 		return false

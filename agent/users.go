@@ -90,7 +90,7 @@ func (b *userBook) of(app string) int {
 
 // userOf returns the user that a release's processes run as. Releases with only hooks or a systemd unit default to the
 // agent's user, because they usually change the machine.
-func (o *operator) userOf(g *starling.Goal) string {
+func (o *appOps) userOf(g *starling.Goal) string {
 	if o.users == nil || !appstate.GetsOwnUser(&g.Deploy) || o.agentUser.Include(g) {
 		return g.Deploy.User
 	}
@@ -98,7 +98,7 @@ func (o *operator) userOf(g *starling.Goal) string {
 }
 
 // loginOf returns the name of a user that userOf has chosen, for $USER.
-func (o *operator) loginOf(user string) string {
+func (o *appOps) loginOf(user string) string {
 	if id, ok := appUserID(user); ok {
 		return loginName(filepath.Base(string(o.dir)), id)
 	}
@@ -120,8 +120,8 @@ func isAgentUser(name string) bool {
 	return err == nil && who == nil
 }
 
-// admit gives a release's user access to its files.
-func (o *operator) admit(goal *starling.Goal) error {
+// grantAccess gives a release's user access to its files.
+func (o *appOps) grantAccess(goal *starling.Goal) error {
 	name := o.userOf(goal)
 	who, err := proc.LookUpUser(name)
 	if err != nil || who == nil {
@@ -135,7 +135,7 @@ func (o *operator) admit(goal *starling.Goal) error {
 	if err := proc.CheckAccess(who, string(o.dir)); err != nil {
 		return err
 	}
-	o.register(name)
+	o.addToUserDatabase(name)
 	return nil
 }
 

@@ -147,7 +147,7 @@ func TestReleasesRunAsUsers(t *testing.T) {
 }
 
 func TestASpecMayTakeTheAgentsUser(t *testing.T) {
-	o := &operator{users: &userBook{}} // as with machine.app_users
+	o := &appOps{users: &userBook{}} // as with machine.app_users
 	named := starling.DeploySpec{Run: []string{"./app"}, User: proc.UserName(os.Geteuid())}
 	var hooked starling.DeploySpec
 	hooked.Hooks.Post = []string{"./install"}

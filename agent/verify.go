@@ -48,7 +48,7 @@ type mender struct {
 // verify checks a release against its manifest before it starts, and repairs changed, missing or corrupt files. anew is
 // set for an activation, as opposed to a restart: files that the release has added to its directory are then moved
 // aside. It returns the bytes transferred.
-func (o *operator) verify(ctx context.Context, goal *starling.Goal, anew bool) (starling.Bytes, error) {
+func (o *appOps) verify(ctx context.Context, goal *starling.Goal, anew bool) (starling.Bytes, error) {
 	rel, done, err := o.open(goal.Artifact)
 	var d *artifact.Damage
 	if err == nil {
@@ -115,7 +115,7 @@ func logRepair(log *slog.Logger, changed, extra, stayed []string) {
 }
 
 // open returns an app's release, from the catalog if it is already open. The caller calls done after use.
-func (o *operator) open(digest starling.Digest) (rel *release, done func(), err error) {
+func (o *appOps) open(digest starling.Digest) (rel *release, done func(), err error) {
 	path := o.dir.release(digest)
 	for _, r := range o.mender.catalog.all() {
 		if r.root.Name() == path {
@@ -278,8 +278,8 @@ func (e releaseGone) apply() {
 	p.step(appstate.ReleaseLost{Artifact: e.artifact})
 }
 
-// sound reports whether all of a release is as it was built, so that it need not be repaired while it runs.
-func (o *operator) sound(ctx context.Context, goal *starling.Goal) bool {
+// isIntact reports whether all of a release is as it was built, so that it need not be repaired while it runs.
+func (o *appOps) isIntact(ctx context.Context, goal *starling.Goal) bool {
 	rel, done, err := o.open(goal.Artifact)
 	if err != nil {
 		return false

@@ -45,7 +45,7 @@ func disposable(name string) bool {
 }
 
 // markStopped lets a release keep its own files when it starts again, as it does in a restart.
-func (o *operator) markStopped(running *starling.Goal) {
+func (o *appOps) markStopped(running *starling.Goal) {
 	if running == nil {
 		return
 	}
@@ -54,7 +54,8 @@ func (o *operator) markStopped(running *starling.Goal) {
 	}
 }
 
-// resumesStopped is false with a pre-hook, which may fail on its own earlier files.
+// resumesStopped reports whether the release starts again after a stop or a drain, and so keeps the files that it has written.
+// One with a pre-hook does not, because the hook may fail on the files of its earlier run.
 func (a *activation) resumesStopped() bool {
 	return a.was.goal == nil && len(a.goal.Deploy.Hooks.Pre) == 0 && isPresent(filepath.Join(a.dir.release(a.goal.Artifact), stoppedName))
 }
@@ -69,12 +70,12 @@ func (a *activation) markPrepared() {
 	}
 }
 
-// written returns what the running and the kept releases have written to their own directories. It skips the running one
-// if the deployment before has activated it.
+// written returns what the running and the kept releases have written to their own directories. before is the ID of the deployment
+// that asks, or "". A release that this deployment has newly activated is skipped.
 func (d *appRoutes) written(ctx context.Context, g *appSnapshot, before string) (all []starling.WrittenFiles, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
-	if before == "" { // a deployment does not repeat it
+	if before == "" { // files that were set aside are not reported again with each deployment
 		defer func() {
 			if aside := g.setAside(ctx); aside != nil {
 				all = append(all, *aside)
@@ -137,7 +138,7 @@ func preparedAt(dir string) (at time.Time) {
 	return at
 }
 
-// examples returns a few of the paths, fit to be sent.
+// examples returns a few of the paths, with secrets masked and clipped to maxWrittenLength.
 func (g *appSnapshot) examples(paths []string) (shown []string) {
 	for _, path := range examplePaths(paths) {
 		shown = append(shown, starling.Clip(g.app.ops.vault.Mask(path), maxWrittenLength))

@@ -12,7 +12,7 @@ import (
 // An unfinished tree knows the stamp that its own last change has left on each file. It compares that before the next
 // change, and reads a file again only if somebody else may have written to it. See DESIGN.md.
 
-// knownStamp returns the stamp with which entry i contains what is held of it. It is zero if nothing was written yet.
+// knownStamp returns the stamp that entry i had when it was last known to contain its held chunks. It is zero if nothing was written yet.
 func (t *Tree) knownStamp(i int) stamp {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -25,7 +25,7 @@ func (t *Tree) setKnown(i int, s stamp) {
 	t.known[i] = s
 }
 
-// note records the state in which the tree has left file i. Unless it is intact, it has to be read.
+// note records the stamp that the tree's own change has left on file i. Unless intact is set, it marks the file for verification instead.
 func (t *Tree) note(i int, st *unix.Stat_t, intact bool) {
 	if intact && st.Size == t.manifest.Files[i].Size {
 		t.setKnown(i, stampOf(st))
@@ -87,7 +87,7 @@ func (t *Tree) sealFile(at *openat, i int, sync bool) error {
 	return errors.Join(err, unix.Close(fd))
 }
 
-// saveKnown lets the next process continue the tree without reading it. The tree must be flushed.
+// saveKnown stores the known stamps, so that the next process can continue the tree without reading it. The tree must be flushed.
 func (t *Tree) saveKnown() error {
 	t.mu.Lock()
 	state, known := t.state(), t.known

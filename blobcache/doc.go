@@ -13,15 +13,16 @@
 // The parts:
 //
 //   - wire.go: the protocol. client.go, fetch.go, server.go: its two ends. plain.go: requests that only 0.7.0 sends.
-//   - run.go: pipelined requests, for the stripes of trees.
-//   - compress.go: chunks as zstd frames.
+//   - stripe.go: pipelined requests, for the stripes of trees. sendstream.go: sending a chunk block by block.
+//   - compress.go: chunks as zstd frames. encoded.go: uploads that a client has encoded itself.
 //   - turns.go, urgency.go: whose chunk is sent next. admission.go: when it starts. limit.go, egress.go: how fast, and a cache's
 //     part of what the region may send. busy.go: when peers are told to come back.
 //   - patch.go, patcher.go: chunks as patches of older ones (package delta). upload.go: the same on the way to a cache.
-//   - manifestclient.go, manifestserver.go: manifests, compressed or as patches.
+//   - manifestclient.go, manifestserver.go, manifestupload.go, manifestpatch.go: manifests, compressed or as patches.
 //   - destinations.go: a send queue for each region.
 //   - region.go: which caches are responsible for which chunk. drop.go: deleting from all of them.
 //   - diskstore.go, diskchunk.go, diskload.go, index.go, barrier.go: blobs on disk. memstore.go: in memory.
+//   - evict.go, resize.go: removing blobs for space. scrub.go: checking all of them.
 //   - room.go: when a cache is full. metrics.go: what Prometheus is told.
 //
 // Long-lived goroutines: Serve has one for each stream.

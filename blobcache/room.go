@@ -85,7 +85,7 @@ func (s *DiskStore) Usage() Usage {
 	return u
 }
 
-// waitsInVain reports whether a cache of this region wants to wait for a chunk for which there is no room here.
+// waitsInVain reports whether peer is a cache of this region that asks to wait for a chunk which this full cache could not store.
 func (s *Server) waitsInVain(peer starling.Identity, q request) bool {
 	if q.arg == 0 || s.cfg.Store == nil || !peer.Has(starling.RoleCache) || peer.Region != s.cfg.Region {
 		return false

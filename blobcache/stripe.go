@@ -24,8 +24,8 @@ const stripeTimeout = 10 * time.Minute
 // stripeWaitMS plus swarm.Place.Order is the wait in a request of a stripe. It marks the request as such, and carries the order.
 const stripeWaitMS = maxWaitMS - swarm.MaxOrder
 
-// FetchStripe requests chunks of a parent in a tree, which answers each when it has it. It calls each with the result
-// of FetchPatch for every one, in order. After an error, all remaining chunks get that error.
+// FetchStripe requests several chunks from a parent in a tree, which answers for each as soon as it has it. The callback each
+// gets what FetchPatch would return for every chunk, in order. After an error, all remaining chunks get that error.
 func (c *Client) FetchStripe(ctx context.Context, addr string, order int, stripe []Wanted, each func(i int, p Patch, err error)) {
 	for i := range stripe {
 		stripe[i].Wait = time.Duration(stripeWaitMS+order) * time.Millisecond

@@ -12,7 +12,7 @@ import (
 )
 
 // The blob protocol. A stream carries requests and their responses in order. Requests may be
-// pipelined: see run.go. Numbers are big endian.
+// pipelined: see stripe.go. Numbers are big endian.
 //
 //	request, 72 bytes        response, 8 bytes
 //	 0  version              0  version

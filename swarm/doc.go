@@ -5,7 +5,7 @@
 // A [Peer] is plain data with one method, Step: an event and the time go in, effects
 // come out. It reads no clock, does no I/O, takes no lock and draws no random number
 // (ties are broken by a hash seeded in [Config]); the same events give the same
-// effects. Package agent runs it on wall time and QUIC, package sim on virtual time.
+// effects. Package agent runs it on wall time and QUIC, package swarmsim on virtual time.
 //
 // How the runner serves matters as much as how the brain asks: a machine should send
 // at most [UploadSlots] chunks at once, the others waiting (the urgent before the rest,
@@ -24,7 +24,8 @@
 //   - source.go: what is known of one peer or cache: pace, depth, back-off.
 //   - have.go: what is held here and elsewhere, and telling of it.
 //   - fetch.go: filling the pipelines.
-//   - smalldownloads.go: one transfer at a time for artifacts of few chunks, and pipelining for those of small ones.
+//   - serial.go: one transfer at a time for artifacts of few chunks. smallchunks.go: pipelining for those of small ones.
+//     smalldownloads.go: shorter waits for artifacts of few bytes.
 //   - roster.go: the neighbours, cached for each list of members.
 //   - distance.go: extra requests to distant sources.
 //   - priority.go: which artifact goes first.

@@ -49,7 +49,7 @@ func (p *Peer) fetchProgress(ev FetchProgress) {
 	}
 }
 
-// blocked gives a request the time back that it has lost to another reader on this machine.
+// blocked extends a request's deadline, because this machine has not been reading its answer. The source is not to blame for that time.
 func (p *Peer) blocked(q Request) {
 	s, d := p.find(q), p.download(q.Artifact)
 	if d == nil {

@@ -17,7 +17,8 @@ func (d *download) serial() bool {
 	return d.n <= maxSerialChunks && d.mean >= minSerialChunkBytes && d.hops() > 0
 }
 
-// jitterParts divides the wait after a busy answer to give its jitter. Without a queue, the source idles for that time.
+// jitterParts returns n such that the wait after a busy answer has a jitter of up to 1/n of its length. A serial download gets less
+// jitter, because its source has no queue and idles for that time.
 func (d *download) jitterParts() uint64 {
 	if d.serial() {
 		return 16

@@ -41,7 +41,7 @@ const (
 	minStripeRate = 300_000
 )
 
-// stripe is the half of a download that one tree brings.
+// stripe is the half of a download that one tree brings: a subset of its chunks, not a connection as in package transport/stripe.
 type stripe struct {
 	Branch
 	chunks  []int // not received yet, in order
@@ -147,7 +147,7 @@ func (p *Peer) stripeOf(q Request) *stripe {
 	return nil
 }
 
-// delay is by how many bytes a stripe may be late: a chunk for each machine above this one, and some for the cache.
+// delay returns by how many bytes a stripe may lag: one chunk for each machine above this one, and three for the cache.
 func (s *stripe) delay() int64 { return int64(s.Depth+3) * s.largest }
 
 // rootRoom reports whether a root may ask the caches for another chunk. Fast caches could otherwise take the part of
@@ -179,7 +179,7 @@ func (p *Peer) atCaches(d *download) (n int) {
 	return n
 }
 
-// heard notes that so many bytes of the next chunk have arrived.
+// heard records how many bytes of the next chunk have arrived.
 func (s *stripe) heard(now time.Duration, arrived int64) {
 	if arrived != s.arrived {
 		s.arrived, s.silent, s.from = arrived, 0, min(s.from, now-ProgressEvery)

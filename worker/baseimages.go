@@ -37,8 +37,8 @@ func registryOf(prefix string) string {
 	return ref.Registry
 }
 
-// locate returns where a base image is fetched from, and with which credentials. Those of the app go only to the registry that
-// they are for, so that one is not mirrored.
+// locate returns where a base image is fetched from, and with which credentials. The app's credentials go only to
+// build.image_registry, so no mirror is used for that registry.
 func (d *dockerBuild) locate(ref starling.ImageRef) (starling.ImageRef, oci.Access, error) {
 	spec, secret := d.job.App.Build, ""
 	if mirror := d.w.cfg.RegistryMirrors[ref.Registry]; mirror != "" && ref.Registry != spec.ImageRegistry {

@@ -20,8 +20,8 @@ type cacheUsers struct {
 
 type cacheUser struct{ buildOnly bool }
 
-// claim reports whether a job may wait for its app's cache, and returns what to call when it ends. An earlier job of its
-// own kind is about to end, because the leader runs those one at a time.
+// claim reports whether a job may wait for its app's cache, and returns what to call when the job ends. It may wait for an earlier
+// job of the same kind, build or deployment: the leader runs those one at a time, so that job is about to end.
 func (u *cacheUsers) claim(job *rpc.Job) (done func(), ok bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -23,22 +23,25 @@
 //
 //   - worker.go, lease.go, job.go: slots that ask for jobs, heartbeats, and one build. hook.go: the
 //     same for hooks that run once.
-//   - outage.go: the services that a build uses, and which of their errors are waited out.
-//   - mirror.go, loose.go, ref.go, commitorder.go, commits.go: repositories, which commit a branch names, whether a
+//   - outage.go: the services that a build uses, and which of their errors are waited out. gitstall.go: a silent git host.
+//   - git.go, gitconfig.go, gitcredentials.go: running git.
+//   - mirror.go, loose.go, ref.go, commitorder.go, late.go, commits.go: repositories, which commit a branch names, whether a
 //     newer push has overtaken it, and what it brings.
-//   - reuse.go, sourcepaths.go: comparing a job's inputs with earlier builds (package buildinputs),
-//     and pushes that must leave an app as it is. tagwatch.go: whether a build reads tags. filetime.go: the time of an artifact's files.
+//   - reuse.go, sourcepaths.go: comparing a job's inputs with earlier builds (package buildinputs).
+//     unrelated.go: pushes that must leave an app as it is. tags.go: whether a build reads tags. filetime.go: the time of an artifact's files.
 //   - look.go: branches and commits, for people who choose one.
 //   - checkout.go, submodule.go, lfs.go, dotgit.go: a commit's files.
 //   - keptcheckouts.go, incremental.go: checkouts between builds, and updating one (package pristine).
-//   - run.go, sandbox.go, bwrap.go, toolchains.go, task.go, limits.go: the command. network.go: its network (package egress).
+//   - run.go, env.go, sandbox.go, bwrap.go, toolchains.go, task.go, limits.go, tmpfs.go, priority.go: the command.
+//     network.go: its network (package egress).
 //   - dockerfile.go, baseimages.go, dockerengine.go: a Dockerfile instead (package engine).
 //   - attest.go: the signed statement of a build.
-//   - output.go, relocate.go, upload.go, keptbases.go, draft.go: what it leaves, into the caches, and told to other
+//   - output.go, relocate.go, upload.go, keptbases.go, older.go, draft.go: what it leaves, into the caches, and told to other
 //     regions while it is under way.
 //   - savecache.go, restorecache.go, cachestate.go: tool caches that all workers share (package buildcache).
+//     cacheusers.go: two jobs of one app.
 //   - log.go: the log. janitor.go: old mirrors and caches.
-//   - diskreport.go, deletedapps.go: reporting a full disk, and removing the files of deleted apps.
+//   - diskreport.go, cannotstart.go: reporting a full disk or a failed start. deletedapps.go, mirrorusers.go: removing the files of deleted apps.
 //
 // Long-lived goroutines, which Run waits for: one for each slot, one for hooks, one for looks, one that saves
 // tool caches, one for disk reports, one that tests the engines, and the janitor; with each build and hook one for its heartbeats and one for its log.

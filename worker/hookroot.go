@@ -118,7 +118,7 @@ func (r *hookRoot) addSystemFiles(sources map[string]string) error {
 	return err
 }
 
-// addDirectories creates those that the hook needs. It replaces the mount points, because bubblewrap would follow a symlink there onto the host.
+// addDirectories creates the directories that the hook needs. It replaces the mount points, because bubblewrap would follow a symlink there onto the host.
 func (r *hookRoot) addDirectories(names []string) (err error) {
 	for _, name := range names {
 		dir, joinErr := securejoin.SecureJoin(r.dir, name)

@@ -41,7 +41,8 @@ func (m *mirrors) copyLoose(ctx context.Context, mirror, repo, id string) error 
 	return nil
 }
 
-// looseOf lists the objects of a commit that a mirror lacks, the newest commit first; none unless all are loose in from.
+// looseOf lists the objects of a commit that a mirror lacks, the newest commit first.
+// It returns nil unless the repository from has all of them as loose objects.
 func (m *mirrors) looseOf(ctx context.Context, mirror, from, id string) []string {
 	list := limitedBuffer{mostBytes: maxLooseObjects * (len(id) + 1)}
 	call := gitCall{repo: mirror, env: []string{"GIT_ALTERNATE_OBJECT_DIRECTORIES=" + strconv.Quote(from)}, output: &list}

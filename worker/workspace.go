@@ -16,7 +16,7 @@ type workspace struct {
 
 	images    string // the cache of pulled images
 	layers    string // the cache of a Dockerfile's builds
-	temporary bool   // the caches are not the app's, and end with the build; see slots.go
+	temporary bool   // the caches are not the app's, and end with the build; see cacheusers.go
 
 	image   *imageRoot    // nil: commands see the worker's programs
 	docker  *dockerBuild  // nil: the app has a command

@@ -45,7 +45,7 @@ func (r *Record) unchangedIn(g *starling.Goal) (u Unchanged) {
 	return u
 }
 
-// SinceAfter returns Since as it is after a switch to g.
+// SinceAfter returns the value that Record.Since has after a switch to g.
 func (r *Record) SinceAfter(g *starling.Goal) starling.Generation {
 	if len(r.unchangedIn(g).Parts) == 0 {
 		return starling.Generation{}

@@ -17,8 +17,9 @@ func (r *Record) Offered() (offered []starling.Digest) {
 	return offered
 }
 
-// followEarlier applies Goal.Earlier of a new generation. Those releases outlast one that no visitor has seen. After a
-// missed goal they are the only ones whose assets are known to be public, because the list ends where settings have changed.
+// followEarlier marks the releases in Goal.Earlier of a new generation as used, so that they are kept for longer than one that
+// no visitor has seen. If the machine has missed a goal, it withdraws the assets of all others: settings may have made
+// them private meanwhile, and Goal.Earlier ends where the settings have changed.
 func (s *State) followEarlier(g *starling.Goal) {
 	if old := s.rec.Goal; old != nil && len(g.Deploy.Assets) > 0 {
 		for i, e := range s.rec.Releases {

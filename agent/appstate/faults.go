@@ -155,7 +155,7 @@ func (s *State) flagFault(m *starling.MachineReport) {
 	switch problem := s.retriedProblem(); {
 	case m.State == starling.MachineFailed:
 	case m.Fault != "":
-		if s.Unhealthy() == "" { // an app that leaves the machine behind does not become unhealthy by it
+		if s.Unhealthy() == "" { // the fault keeps the machine from the goal, but the running release is healthy
 			m.Ailing, m.Reason, m.Parts, m.Cause = false, m.Fault.Text(), starling.ReasonParts{}, ""
 		}
 	case problem.diskFull() && !m.Ailing: // cells forward the reasons of ailing and failed machines only

@@ -42,7 +42,8 @@ func (s *State) sameRelease(running, g *starling.Goal) bool {
 	return (&Record{Running: running}).Adoptable(g.On(&s.node))
 }
 
-// forgetRejected keeps the end of a drain from starting a release that the goal, which is being replaced, has rejected.
+// forgetRejected is called before the goal is replaced. If that goal has rejected the release that ran before a drain, the
+// release is forgotten, so that the end of the drain does not start it.
 func (s *State) forgetRejected() {
 	g, stood := s.rec.Goal, s.rec.Stood
 	if g == nil || stood == nil {

@@ -194,8 +194,9 @@ func (s *State) needsImageCheck() bool {
 	return !slices.Equal(hooks.Pre, g.Deploy.Hooks.Pre) || !slices.Equal(hooks.Post, g.Deploy.Hooks.Post)
 }
 
-// servingBeside returns CheckImage.Serving. It is nil also if a hook or a person would act before the start, or a check
-// would fail only at its deadline for lack of its program.
+// servingBeside returns the running release if it keeps its clients until g's is healthy, for CheckImage.Serving.
+// It also returns nil where a failed start would be found late: if a hook or an approval comes before the start, or if
+// the health check is a command, which fails only at its deadline when its program is missing.
 func (s *State) servingBeside(g *starling.Goal) *starling.Goal {
 	d, running := &g.On(&s.node).Deploy, s.rec.Running
 	alike := func(a, b starling.Part) bool { return a.Name() == b.Name() && sameRunning(&a.Deploy, &b.Deploy) }

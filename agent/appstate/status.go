@@ -148,7 +148,7 @@ func (s *State) unhealthyCause() starling.Cause {
 	return s.observed.Cause
 }
 
-// condition is the progress of a goal that was reached.
+// condition returns the state and the reason that the machine reports once it has applied the goal.
 func (s *State) condition() (starling.MachineState, starling.Failure) {
 	switch {
 	case s.restoration.problem != nil:

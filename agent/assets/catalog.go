@@ -13,7 +13,7 @@ const formatVersion = 1
 // index lists the public files of one release.
 type index struct {
 	Version int `json:"version"`
-	// Settings identifies those by which the files were chosen. It is empty if some were withdrawn since.
+	// Settings identifies the settings by which the files were chosen. It is empty if some files were withdrawn since.
 	Settings string             `json:"settings,omitempty"`
 	Shown    bool               `json:"shown,omitempty"` // the release was in Offer.Shown once
 	Files    map[string]indexed `json:"files"`           // by URL path
@@ -48,7 +48,7 @@ type Offer struct {
 	Goal, Running *starling.DeploySpec
 }
 
-// folders returns those whose files are served. A folder that the app no longer names is no longer public in any release.
+// folders returns the folders whose files are served. A folder that the app no longer names is no longer public in any release.
 func (o *Offer) folders() (all []starling.AssetFolder) {
 	for _, spec := range []*starling.DeploySpec{o.Goal, o.Running} {
 		if spec != nil {

@@ -35,7 +35,7 @@ type counter struct {
 	visits   map[string]*starling.TrafficCounts
 	routes   traffic.Routes
 	first    time.Duration
-	open     map[*record]struct{} // see hang.go
+	open     map[*record]struct{} // see waiting.go
 }
 
 // now is cheaper than time.Now, which reads two clocks.

@@ -69,7 +69,7 @@ func (p firstPage) blameFallback(name string) lack {
 	return p.blame(name, false)
 }
 
-// firstPage returns what is known of the running release's, if its requests are counted.
+// firstPage returns what is known of the running release's first page, if its requests are counted.
 func (x *exchange) firstPage() firstPage {
 	if x.record.counter == nil {
 		return firstPage{}

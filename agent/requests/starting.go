@@ -40,7 +40,8 @@ func (t *Tracker) Launching() {
 	t.start.launched = true
 }
 
-// evidence returns the part of the counts since a time by which a release may be judged.
+// evidence returns the part of c, counted from since on, by which a release may be judged. It omits the requests during a start
+// and its backlog, and the latencies during the warm-up.
 func (s *start) evidence(c starling.TrafficCounts, since time.Time, release *starling.Goal) starling.TrafficCounts {
 	switch settings := release.Deploy.Strategy.Traffic; {
 	case settings == nil, !s.launched, !s.active && s.ended.IsZero():

@@ -44,7 +44,7 @@ func (l layerStack) merging(dir string) layerStack {
 	return l.merging(parent).below(dir)
 }
 
-// below is merging, if l holds the layers that are merged in the parent of dir.
+// below returns the same as merging. l must hold the layers that are merged in the parent of dir.
 func (l layerStack) below(dir string) (merged layerStack) {
 	for _, root := range l {
 		info, err := os.Lstat(root + dir)

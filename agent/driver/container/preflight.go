@@ -64,7 +64,7 @@ func (c *Container) Preflight(ctx context.Context, d *starling.DeploySpec, searc
 	return fmt.Errorf("the image cannot start: %w", cmp.Or(ctx.Err(), err))
 }
 
-// otherPrograms returns those of hooks and checks that the image must have, each followed by the setting that names it.
+// otherPrograms returns the programs of hooks and checks that the image must have, each followed by the setting that names it.
 func (c *Container) otherPrograms(d *starling.DeploySpec, searchPath string) (pairs []string) {
 	require := func(argv []string, setting string) {
 		if len(argv) > 0 && c.inImage(argv[0], searchPath) {

@@ -52,7 +52,7 @@ func (c *Container) ExclusiveVolume() string {
 	return ""
 }
 
-// unnamedVolumes returns their directories on the host, by resolved path in the image at root.
+// unnamedVolumes returns the host's directories of the unnamed volumes, by resolved path in the image at root.
 func (o *order) unnamedVolumes(root string) map[string]string {
 	kept := slices.AppendSeq([]string{o.DataMount}, maps.Keys(o.Volumes))
 	volumes := map[string]string{}

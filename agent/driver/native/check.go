@@ -40,8 +40,8 @@ func (m *member) setUpCheck(check *health.Checker, accepted bool) {
 	}
 }
 
-// succeedsServer reports whether clients are known to use the process's $PORT, which a program may otherwise ignore.
-// They do not come to a port that the machine has newly chosen, as for an earlier release with a port of its own.
+// succeedsServer reports whether the process must listen on $PORT, because its predecessor did at the same public port or the spec
+// fixes the port. A program may otherwise ignore $PORT: no clients come to a port that the machine has newly chosen.
 func (m *member) succeedsServer() bool {
 	previous, served := m.driver.served[m.part.Process]
 	return served && (m.part.Goal.Deploy.Port != 0 || previous == m.part.Ports[""])

@@ -2,6 +2,7 @@
 //
 //   - driver.go: Start and Cleanup. adopt.go: after a restart of the agent, also in the middle of a switch.
 //   - group.go: all processes of a release. member.go: one process and its ports. service.go: its supervision.
+//     launch.go: starting it. clients.go: when it gets clients. failing.go: reporting one that never passes its check.
 //     check.go: its health check. stop.go: draining and stopping it. causes.go: why it may have failed.
 //   - replace.go: the steps of a switch with overlap. overlap.go: which processes may overlap. unchanged.go: which keep running.
 //     conflicts.go: what a running process holds that a second copy could not share.

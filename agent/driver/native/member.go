@@ -36,13 +36,13 @@ type member struct {
 
 	private map[string]int // its ports behind the proxy, by name; nil without one
 	listens []uint16       // the ports that it is told to listen on
-	checked uint16         // the one of listens at which the agent itself checks it, or 0
+	checked uint16         // the port in listens at which the agent itself checks it, or 0
 
 	copyPorts atomic.Pointer[map[string]int] // see driver.Part; they change with the count
 
 	mustListen bool // on $PORT, although it has no health check; see succeedsServer
 
-	joins []uint16 // the ones of listens on which the previous release listened when it started
+	joins []uint16 // the ports in listens on which the previous release listened when this process started
 
 	// restoredAt is when it was started as an accepted release, as after a boot; zero if it was not.
 	restoredAt time.Time

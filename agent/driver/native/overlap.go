@@ -11,9 +11,9 @@ import (
 // overlapPlan divides a switch into parts that start beside the previous release and parts that stop it first.
 type overlapPlan struct {
 	beside  []driver.Part
-	shared  map[string]*sharedPort // by the name of a part of beside without a proxy
+	shared  map[string]*sharedPort // by part name, for the parts in beside that have no proxy
 	after   []driver.Part
-	stopped members // of the previous release: these stop before after starts
+	stopped members // of the previous release: these stop before the parts in after start
 	drained members // the others: these stop when the new release has taken over
 }
 

@@ -22,7 +22,7 @@ type replacement struct {
 	handover  driver.Handover // nil in TryStart
 	old, next *group          // both without kept
 	kept      members         // of the previous release: the unchanged processes, which keep running
-	gated     members         // of next: the processes of beside
+	gated     members         // of next: the processes that start beside the previous release, without clients
 	replacing bool            // the processes in stopped were stopped
 	turned    bool            // next may have clients
 	promoted  bool            // the link "current" leads to next

@@ -16,7 +16,7 @@ import (
 // listenerPoll is the interval at which a new process that has no port in the app file is examined for one.
 const listenerPoll = proc.MinWorkTime / 2
 
-// hasPort implements portHandler. Every process gets $PORT, so that alone shows nothing.
+// hasPort implements portHandler. It looks at the settings and at listeners, because every process gets $PORT, even a worker.
 func (m *member) hasPort() bool {
 	if m.mustListen || m.listened.Load() {
 		return true
@@ -24,7 +24,7 @@ func (m *member) hasPort() bool {
 	if m.part.Process != "" {
 		return m.part.Serves
 	}
-	// The only process of an app counts as serving whatever its settings, so they are judged under another name.
+	// Part.Serves is always true for the only process of an app, so apply it to the same settings as a named process.
 	d := &m.part.Goal.Deploy
 	named := starling.Part{Process: "worker", Deploy: *d}
 	return named.Serves() || d.PassesSockets() || d.HasHosts()
