@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"strings"
 	"sync"
 	"testing"
@@ -113,16 +114,24 @@ func TestLogsOfAFamilyKeepsItsExitCode(t *testing.T) {
 	}
 }
 
-func TestAddingEnvironmentsWarnsOfTheWebhook(t *testing.T) {
-	before := &starling.App{Name: "shop", Source: starling.SourceSpec{Git: "https://git.example/shop.git"}}
-	for order, warns := range map[int]bool{1: false, 2: true} {
-		after := *before
-		after.Environment = &starling.Environment{Family: "shop", Name: "production", Order: order}
-		if got := movedPushWarnings(&after, starling.DiffSpecs(before, &after)); (len(got) > 0) != warns {
-			t.Errorf("environment %d: %q", order, got)
+func TestOutputWarnsOfUncommittedChanges(t *testing.T) {
+	serveEndpoints(t, &starling.Deployment{ID: "d-1"}, 0)
+	t.Chdir(t.TempDir())
+	const commit = "git add . && git -c user.name=a -c user.email=a@example.com -c commit.gpgSign=false commit -qm x"
+	for _, c := range []struct{ script, flag, want string }{
+		{"git init -q && echo 1 >page && " + commit, "", ""},
+		{`echo 'app "other" {}' >starling.hcl`, "", ""},
+		{"echo 2 >page", "", "(page)"},
+		{"touch 'z z'", "", "(page and 1 more)"},
+		{"true", "--ref=v1", ""},
+		{commit, "", ""},
+	} {
+		if out, err := exec.CommandContext(t.Context(), "sh", "-c", c.script).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
 		}
-		if got := movedPushWarnings(&after, starling.DiffSpecs(&after, &after)); len(got) > 0 {
-			t.Errorf("environment %d, applied again: %q", order, got)
+		_, errs, code := cli(t, strings.Fields("deploy web --detach "+c.flag)...)
+		if code != 0 || strings.Contains(errs, "uncommitted") != (c.want != "") || !strings.Contains(errs, c.want) {
+			t.Errorf("after %q: exit %d: %q", c.script, code, errs)
 		}
 	}
 }

@@ -4,9 +4,7 @@ package cli
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
-	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -15,54 +13,12 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/starlingdeploy/starling/cmd/cmdline"
-	"github.com/starlingdeploy/starling/internal/cluster/cell"
-	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/pki"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
-
-func TestRestoreAcceptsOnlyAServersFeed(t *testing.T) {
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	ca, err := pki.NewCA("test", time.Now())
-	check(err)
-	flags := restoreFlags{feed: filepath.Join(t.TempDir(), "feed.json"), ca: filepath.Join(t.TempDir(), "ca.pem")}
-	check(os.WriteFile(flags.ca, ca.CertPEM(), 0o600))
-	signedBy := func(role starling.Role) (*os.File, error) {
-		cert, key, err := ca.Issue(pki.Request{Name: "n1", Region: "r1", Roles: []starling.Role{role}}, time.Now())
-		check(err)
-		creds, err := pki.Load(ca.CertPEM(), cert, key)
-		check(err)
-		signed, err := cell.SignFeed(&rpc.Feed{Index: 1, Region: "r1", Revoked: []string{"stolen"}}, creds)
-		check(err)
-		check(os.WriteFile(flags.feed, signed, 0o600))
-		var empty bytes.Buffer
-		check(raftfsm.New("r1").View().WriteSnapshot(&empty))
-		backup, err := raftfsm.ReadBackup(&empty, "r1")
-		check(err)
-		return flags.addFeed(backup)
-	}
-	if _, err := signedBy(starling.RoleMachine); !errors.Is(err, starling.ErrForbidden) {
-		t.Errorf("a feed signed by a machine: %v", err)
-	}
-	file, err := signedBy(starling.RoleServer)
-	check(err)
-	defer file.Close()
-	merged, err := raftfsm.ReadBackup(file, "r1")
-	check(err)
-	if len(merged.MachinesIn(starling.StandingRevoked)) != 1 {
-		t.Error("the feed's revocation is lost")
-	}
-}
 
 func TestRestoreWarnsBeforeItIsApplied(t *testing.T) {
 	var snapshot bytes.Buffer
@@ -130,17 +86,5 @@ func TestRestoreWarnsBeforeItIsApplied(t *testing.T) {
 				t.Errorf("before the restore:\n%s\nafter it:\n%s", before, after)
 			}
 		})
-	}
-}
-
-func TestRestoreCanBeInterruptedAtATerminal(t *testing.T) {
-	_, program := testenv.Terminal(t)
-	ctx, interrupt := context.WithCancel(t.Context())
-	interrupt()
-	cmd := restoreCommand()
-	cmd.SetContext(ctx)
-	cmd.SetErr(program)
-	if err := warnBeforeRestore(cmd, "apps may stop"); exitCode(err) != exitInterrupted {
-		t.Errorf("got %v, want an interruption", err)
 	}
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -41,6 +42,53 @@ func TestRunUsesOnlyTheGivenEnvironment(t *testing.T) {
 		code := Run(t.Context(), strings.Fields(line), func(name string) string { return env[name] }, Stdio{strings.NewReader(""), &out, &out})
 		if code != 0 || !strings.Contains(out.String(), want) {
 			t.Errorf("%s: exit %d, want %q in: %s", line, code, want, &out)
+		}
+	}
+}
+
+func wantParts(t *testing.T, text string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(text, part) {
+			t.Errorf("no %q in:\n%s", part, text)
+		}
+	}
+}
+
+// printedBy returns what write prints to a terminal and to a pipe.
+func printedBy(t *testing.T, write func(io.Writer) error) (shown, piped string) {
+	t.Helper()
+	t.Setenv("NO_COLOR", "1")
+	person, program := testenv.Terminal(t)
+	var pipe strings.Builder
+	for _, w := range []io.Writer{program, &pipe} {
+		if err := write(w); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := program.Close(); err != nil {
+		t.Fatal(err)
+	}
+	text, _ := io.ReadAll(person) // a terminal ends with EIO
+	return string(text), pipe.String()
+}
+
+// outputOf returns a command's standard output on a terminal and in a pipe.
+func outputOf(t *testing.T, args ...string) (shown, piped string) {
+	t.Helper()
+	return printedBy(t, func(w io.Writer) error {
+		Run(t.Context(), args, os.Getenv, Stdio{strings.NewReader(""), w, io.Discard})
+		return nil
+	})
+}
+
+// wantOnlyPiped checks that released texts stay in pipes, and are gone from terminals.
+func wantOnlyPiped(t *testing.T, shown, piped string, parts ...string) {
+	t.Helper()
+	wantParts(t, piped, parts...)
+	for _, part := range parts {
+		if strings.Contains(shown, part) {
+			t.Errorf("a terminal shows %q:\n%s", part, shown)
 		}
 	}
 }

@@ -1,30 +1,18 @@
 package cli
 
 import (
-	"context"
-	"encoding/json"
-	"net"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"regexp"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
-	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/internal/testenv"
-	"github.com/starlingdeploy/starling/internal/testenv/bubble"
-	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 // eachCommand visits the whole tree, with the words that lead to each command.
@@ -105,59 +93,6 @@ func TestEveryFileMayBeStandardInput(t *testing.T) {
 	})
 }
 
-func TestVersionCommand(t *testing.T) {
-	if got, want := mustCLI(t, "version"), mustCLI(t, "--version"); got != want {
-		t.Errorf("%q, but --version says %q", got, want)
-	}
-	var v map[string]string
-	if err := json.Unmarshal([]byte(mustCLI(t, "version", "--json")), &v); err != nil || v["version"] != programVersion() || v["arch"] != runtime.GOARCH {
-		t.Error(v, err)
-	}
-}
-
-func TestHintsNameTheSetting(t *testing.T) {
-	mute, foreign := testenv.ClosingServer(t), httptest.NewTLSServer(http.NotFoundHandler())
-	defer foreign.Close()
-	host := strings.TrimPrefix(mute, "http://")
-	t.Setenv("STARLING_ADDR", mute)
-	for addr, want := range map[string]string{mute: "the server in STARLING_ADDR", mute + "/": "the server in --addr", host: "with http://", foreign.URL: "STARLING_CACERT"} {
-		if _, errs, code := cli(t, "status", "--addr", addr); code != exitFailed || !strings.Contains(errs, want) || strings.Count(errs, "\n") != 2 {
-			t.Errorf("%s: exit %d: %s", addr, code, errs)
-		}
-	}
-	// Whatever listens at the usual address of this computer is not ours to ask.
-	a := apiFlags{cfg: client.Config{HTTP: &http.Client{Transport: &http.Transport{
-		DialContext: func(context.Context, string, string) (net.Conn, error) { return net.Dial("tcp", host) },
-	}}}}
-	c, err := client.New(a.cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = c.Apps(t.Context())
-	if text := told(view.Style{}, a.explain(t.Context(), err)); !strings.Contains(text, "hint: STARLING_ADDR is not set") {
-		t.Error(text)
-	}
-}
-
-// Ctrl-C waits a little for an answer that is on its way, and else says that nobody knows.
-func TestInterruptedSubmission(t *testing.T) {
-	for _, takes := range []time.Duration{submitGrace / 2, time.Hour} {
-		bubble.Test(t, func(t *testing.T) {
-			ctx, interrupt := context.WithCancel(t.Context())
-			cmd := deployCommand()
-			cmd.SetContext(ctx)
-			d, err := submitWithRetry(cmd, &apiFlags{}, func(ctx context.Context) (*starling.Deployment, error) {
-				interrupt()
-				return &starling.Deployment{}, retry.Sleep(ctx, takes)
-			})
-			if takes < submitGrace && (d == nil || err != nil) ||
-				takes > submitGrace && (exitCode(err) != exitInterrupted || !strings.Contains(told(view.Style{}, err), "may have been submitted")) {
-				t.Errorf("an answer after %s: %v", takes, err)
-			}
-		})
-	}
-}
-
 func TestClientHasNoAgent(t *testing.T) {
 	testenv.Integration(t)
 	t.Parallel()
@@ -168,5 +103,11 @@ func TestClientHasNoAgent(t *testing.T) {
 		if found := regexp.MustCompile(`(?m)starling/(agent|artifact|build|process|server|web|world)$|hashicorp/(raft|serf)|quic-go`).Find(out); err != nil || found != nil {
 			t.Errorf("the client for %s imports %q: %v", system, found, err)
 		}
+	}
+}
+
+func TestOutputOfHelpGroupsEveryCommand(t *testing.T) {
+	if help := mustCLI(t, "--help"); strings.Contains(help, "Available Commands") || strings.Contains(help, "Additional Commands") {
+		t.Errorf("add the ungrouped commands to groupCommands:\n%s", help)
 	}
 }

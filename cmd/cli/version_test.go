@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"encoding/json"
+	"runtime"
 	"testing"
 
 	"github.com/starlingdeploy/starling/packaging"
@@ -14,5 +16,15 @@ func TestGoInstallGivesAVersionNumber(t *testing.T) {
 		if got := moduleVersion(recorded); got != want {
 			t.Errorf("%s: %s, want %s", recorded, got, want)
 		}
+	}
+}
+
+func TestVersionCommand(t *testing.T) {
+	if got, want := mustCLI(t, "version"), mustCLI(t, "--version"); got != want {
+		t.Errorf("%q, but --version says %q", got, want)
+	}
+	var v map[string]string
+	if err := json.Unmarshal([]byte(mustCLI(t, "version", "--json")), &v); err != nil || v["version"] != programVersion() || v["arch"] != runtime.GOARCH {
+		t.Error(v, err)
 	}
 }

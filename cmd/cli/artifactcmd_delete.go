@@ -1,0 +1,24 @@
+package cli
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+func artifactDeleteCommand() *cobra.Command {
+	var force bool
+	c := apiCommand("delete DIGEST", "Delete an unused artifact from all regions and their caches", exactArgs(1),
+		func(cmd *cobra.Command, c *client.Client, _ *apiFlags, args []string) error {
+			d, err := starling.ParseDigest(args[0])
+			if err != nil || d.IsZero() {
+				return &exitError{exitUsage, fmt.Sprintf("%q is not a digest: see starling artifact list", args[0])}
+			}
+			return c.DeleteArtifact(cmd.Context(), d, force)
+		})
+	c.Flags().BoolVar(&force, "force", false, "also delete releases that a rollback could restore")
+	return c
+}

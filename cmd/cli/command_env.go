@@ -1,0 +1,41 @@
+package cli
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/starlingdeploy/starling/client"
+)
+
+// Env looks up an environment variable, as [os.Getenv] does.
+type Env func(name string) string
+
+type envKey struct{}
+
+// envOf returns the environment that was passed to Run. Outside Run it is empty.
+func envOf(ctx context.Context) Env {
+	if env, ok := ctx.Value(envKey{}).(Env); ok {
+		return env
+	}
+	return func(string) string { return "" }
+}
+
+// clientConfig reads the same variables as [client.FromEnv].
+func (env Env) clientConfig() client.Config {
+	return client.Config{
+		Addr: env("STARLING_ADDR"), Token: env("STARLING_TOKEN"), CACert: env("STARLING_CACERT"),
+		ClientCert: env("STARLING_CLIENT_CERT"), ClientKey: env("STARLING_CLIENT_KEY"),
+	}
+}
+
+// setFlagDefaults takes the defaults of --addr and --ca-cert from the environment.
+func (env Env) setFlagDefaults(c *cobra.Command) {
+	cfg := env.clientConfig()
+	for name, value := range map[string]string{"addr": cfg.Addr, "ca-cert": cfg.CACert} {
+		if f := c.Flags().Lookup(name); f != nil {
+			f.DefValue = value
+			_ = f.Value.Set(value) // cannot fail for a string flag
+		}
+	}
+}
