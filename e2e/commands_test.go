@@ -83,7 +83,7 @@ func environ(t *testing.T) []string {
 	return env
 }
 
-func lookup(env []string) commands.Env {
+func lookup(env []string) func(string) string {
 	return func(name string) (value string) {
 		for _, entry := range env {
 			if v, ok := strings.CutPrefix(entry, name+"="); ok {

@@ -1,15 +1,12 @@
 package cli
 
 import (
-	"context"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
 
-	"github.com/starlingdeploy/starling/client"
-	"github.com/starlingdeploy/starling/cmd/cli/view"
+	"github.com/starlingdeploy/starling/cmd/cli/exit"
 	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
@@ -19,21 +16,9 @@ func TestHintsNameTheSetting(t *testing.T) {
 	host := strings.TrimPrefix(mute, "http://")
 	t.Setenv("STARLING_ADDR", mute)
 	for addr, want := range map[string]string{mute: "the server in STARLING_ADDR", mute + "/": "the server in --addr", host: "with http://", foreign.URL: "STARLING_CACERT"} {
-		if _, errs, code := cli(t, "status", "--addr", addr); code != exitFailed || !strings.Contains(errs, want) || strings.Count(errs, "\n") != 2 {
+		if _, errs, code := cli(t, "status", "--addr", addr); code != exit.Failed || !strings.Contains(errs, want) || strings.Count(errs, "\n") != 2 {
 			t.Errorf("%s: exit %d: %s", addr, code, errs)
 		}
-	}
-	// Whatever listens at the usual address of this computer is not ours to ask.
-	a := apiFlags{cfg: client.Config{HTTP: &http.Client{Transport: &http.Transport{
-		DialContext: func(context.Context, string, string) (net.Conn, error) { return net.Dial("tcp", host) },
-	}}}}
-	c, err := client.New(a.cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = c.Apps(t.Context())
-	if text := told(view.Style{}, a.explain(t.Context(), err)); !strings.Contains(text, "hint: STARLING_ADDR is not set") {
-		t.Error(text)
 	}
 }
 

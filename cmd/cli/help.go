@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/cobra/doc"
+
+	"github.com/starlingdeploy/starling/cmd/cli/command"
 )
 
 // groupCommands sorts the top-level commands into the sections of `starling --help`.
@@ -62,7 +64,7 @@ func manCommand() *cobra.Command {
 		Use:    "man DIR",
 		Short:  "Write a manual page for each command",
 		Hidden: true,
-		Args:   exactArgs(1),
+		Args:   command.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := os.MkdirAll(args[0], 0o755); err != nil {
 				return err

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/starlingdeploy/starling/cmd/cli/exit"
 	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
@@ -21,7 +22,7 @@ func TestHintsArePrinted(t *testing.T) {
 	}))
 	t.Cleanup(srv.Close)
 	t.Setenv("STARLING_ADDR", srv.URL)
-	if _, errs, code := cli(t, "approve", "d-1"); code != exitFailed || errs != "starling: it is too late\nhint: look at it and decide again\n" {
+	if _, errs, code := cli(t, "approve", "d-1"); code != exit.Failed || errs != "starling: it is too late\nhint: look at it and decide again\n" {
 		t.Errorf("exit %d: %q", code, errs)
 	}
 	for text, want := range map[string][]string{

@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/starlingdeploy/starling/cmd/cli/workdir"
 )
 
 func TestInitNamesTheEditsThatItOverwrites(t *testing.T) {
@@ -15,7 +17,7 @@ func TestInitNamesTheEditsThatItOverwrites(t *testing.T) {
 	if out := mustCLI(t, "init") + mustCLI(t, "init", "--force"); strings.Contains(out, "earlier file") {
 		t.Error(out)
 	}
-	if err := exec.CommandContext(t.Context(), "sed", "-i", "s/# targets/targets/", appFileName).Run(); err != nil {
+	if err := exec.CommandContext(t.Context(), "sed", "-i", "s/# targets/targets/", workdir.AppFileName).Run(); err != nil {
 		t.Fatal(err)
 	}
 	if out := mustCLI(t, "init", "--force"); !strings.Contains(out, "other values for deploy.targets.") {

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/starlingdeploy/starling/cmd/cli/exit"
+	"github.com/starlingdeploy/starling/cmd/cli/workdir"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -38,7 +40,7 @@ func requestsOf(t *testing.T, line string) (requests, output string, code int) {
 func besideAppFile(t *testing.T, text string) {
 	t.Helper()
 	t.Chdir(t.TempDir())
-	if err := os.WriteFile(appFileName, []byte(text), 0o600); err != nil {
+	if err := os.WriteFile(workdir.AppFileName, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -93,7 +95,7 @@ func TestAppIsNotGuessed(t *testing.T) {
 		{"", "rollback", "no app"},
 	} {
 		besideAppFile(t, c.file)
-		if sent, out, code := requestsOf(t, c.line); sent != "" || code != exitUsage || !strings.Contains(out, c.want) {
+		if sent, out, code := requestsOf(t, c.line); sent != "" || code != exit.Usage || !strings.Contains(out, c.want) {
 			t.Errorf("%s: exit %d, sent %q, want %q in: %s", c.line, code, sent, c.want, out)
 		}
 	}
@@ -108,7 +110,7 @@ func TestLogsOfAFamilyKeepsItsExitCode(t *testing.T) {
 	server := httptest.NewServer(mux)
 	defer server.Close()
 	for name, want := range map[string]string{"shop": "neither an app", "blgo": "did you mean blog?"} {
-		if _, errs, code := cli(t, "logs", name, "--addr", server.URL); code != exitFailed || !strings.Contains(errs, want) {
+		if _, errs, code := cli(t, "logs", name, "--addr", server.URL); code != exit.Failed || !strings.Contains(errs, want) {
 			t.Errorf("logs %s: exit %d: %s", name, code, errs)
 		}
 	}

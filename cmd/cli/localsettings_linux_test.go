@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/starlingdeploy/starling/cmd/cli/workdir"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -18,7 +19,7 @@ const appliedShop = "app \"shop\" {\n deploy { run = [\"./web\"] }\n environment
 // changesOf runs a command against a server that has appliedShop, and lists what it changes there.
 func changesOf(t *testing.T, line string, stdio Stdio, mayApply bool) (changes string, code int) {
 	t.Helper()
-	apps, err := parseApps(t.Context(), appFileName, []byte(appliedShop))
+	apps, err := workdir.ParseApps(t.Context(), workdir.AppFileName, []byte(appliedShop))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/client"
+	"github.com/starlingdeploy/starling/cmd/cli/console"
 	"github.com/starlingdeploy/starling/cmd/cli/view"
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -63,14 +64,14 @@ func TestTextsKeepTheirEnd(t *testing.T) {
 		"a terminal":              strings.Join(view.Frame(&starling.DeploymentProgress{Deployment: "d-1", App: "web", Phase: starling.PhaseFailed, Reason: failed.Reason}, time.Now(), 80), "\n"),
 		"a table": func() string {
 			var out strings.Builder
-			if err := printTable(&out, "REASON", func(row func(...any)) { row(failed.Reason) }); err != nil {
+			if err := console.PrintTable(&out, "REASON", func(row func(...any)) { row(failed.Reason) }); err != nil {
 				t.Error(err)
 			}
 			return out.String()
 		}(),
 		"a changed field": func() string {
 			var out strings.Builder
-			if err := write(&out, view.Style{}.Changes([]starling.FieldChange{{Field: "build.command", New: long}})); err != nil {
+			if err := console.Write(&out, view.Style{}.Changes([]starling.FieldChange{{Field: "build.command", New: long}})); err != nil {
 				t.Error(err)
 			}
 			return out.String()

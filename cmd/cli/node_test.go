@@ -2,7 +2,6 @@ package cli
 
 import (
 	"encoding/json"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"strconv"
@@ -10,8 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/spf13/cobra"
-
+	"github.com/starlingdeploy/starling/cmd/cli/exit"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -44,7 +42,7 @@ func TestNodeCommandsChangeNothingInTheWrongRegion(t *testing.T) {
 	serveBusyDay(t, 0)
 	_, errs, _ := cli(t, "node", "drain", "m1")
 	wantParts(t, errs, "several regions have a node m1: r1, r2", "--region r1", "r9, which does not answer")
-	if _, errs, code := cli(t, "node", "list", "--all-regions"); code != exitFailed || !strings.Contains(errs, "lacks region r9") {
+	if _, errs, code := cli(t, "node", "list", "--all-regions"); code != exit.Failed || !strings.Contains(errs, "lacks region r9") {
 		t.Errorf("exit %d: %s", code, errs)
 	}
 	if _, errs, code := cli(t, "node", "status", "everywhere", "--json"); code != 0 || errs != "" {
@@ -59,12 +57,13 @@ func TestMessageOfANodeFitsATerminal(t *testing.T) {
 	for i := range 30 {
 		d.Running["app"+strconv.Itoa(i)] = starling.DigestOf(nil)
 	}
-	shown, piped := printedBy(t, func(w io.Writer) error {
-		cmd := &cobra.Command{}
-		cmd.SetContext(t.Context())
-		cmd.SetOut(w)
-		return showNode(cmd, &apiFlags{}, d)
-	})
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := json.NewEncoder(w).Encode(map[string]any{"/v1/nodes/m1": d}[r.URL.Path]); err != nil {
+			t.Error(err)
+		}
+	}))
+	defer srv.Close()
+	shown, piped := outputOf(t, "node", "status", "m1", "--addr", srv.URL)
 	for line := range strings.Lines(shown) {
 		if len(line) > 100 {
 			t.Errorf("%d columns: %s", len(line), line)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/starlingdeploy/starling/cmd/cli/exit"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -42,6 +43,7 @@ func planServer(t *testing.T, change bool) (addr string, asked func() (starling.
 }
 
 func TestPlanExitCodes(t *testing.T) {
+	const exitChange, exitNoPlan = 1, 255
 	t.Chdir(t.TempDir()) // no repository
 	file := filepath.Join(t.TempDir(), "app.hcl")
 	if err := os.WriteFile(file, []byte("app \"web\" {\n  deploy {\n    keep = 5\n  }\n}\n"), 0o600); err != nil {
@@ -88,10 +90,10 @@ func TestApplySendsWhatItHasRead(t *testing.T) {
 		t.Errorf("If-Match %q; %s", ifMatch, out)
 	}
 	mustCLI(t, "app", "apply", "--addr", addr, "--check-revision", "7", file)
-	if _, errs, code := cli(t, "app", "apply", "--addr", addr, "--check-revision", "6", file); code != exitFailed || !strings.Contains(errs, "hint: read the app again") {
+	if _, errs, code := cli(t, "app", "apply", "--addr", addr, "--check-revision", "6", file); code != exit.Failed || !strings.Contains(errs, "hint: read the app again") {
 		t.Errorf("exit %d: %s", code, errs)
 	}
-	if _, errs, code := cli(t, "app", "apply", "--addr", addr, "--force", file); code != exitFailed || !strings.Contains(errs, "revision 7") {
+	if _, errs, code := cli(t, "app", "apply", "--addr", addr, "--force", file); code != exit.Failed || !strings.Contains(errs, "revision 7") {
 		t.Errorf("without a condition: exit %d: %s", code, errs)
 	}
 }

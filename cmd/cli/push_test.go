@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/starlingdeploy/starling/cmd/cli/exit"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -21,7 +22,7 @@ func TestAPushIsRepeatedOnceIfACacheLostAChunk(t *testing.T) {
 		field                   string
 		refusals, registrations int64
 		code                    int
-	}{{"manifest.chunks", 0, 1, 0}, {"manifest.chunks", 1, 2, 0}, {"manifest.chunks", 2, 2, exitUsage}, {"app", 1, 1, exitUsage}} {
+	}{{"manifest.chunks", 0, 1, 0}, {"manifest.chunks", 1, 2, 0}, {"manifest.chunks", 2, 2, exit.Usage}, {"app", 1, 1, exit.Usage}} {
 		var registrations atomic.Int64
 		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Type", "application/json")

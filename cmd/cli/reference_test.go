@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/starlingdeploy/starling/cmd/cli/command"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
 )
 
@@ -25,7 +26,7 @@ Commands that call a server also take these flags:
 
 func TestCommandReference(t *testing.T) {
 	root := newRoot()
-	common := new(apiFlags).register(&cobra.Command{}).Flags()
+	common := new(command.Flags).Register(&cobra.Command{}).Flags()
 	var index, body strings.Builder
 	for _, group := range root.Groups() {
 		var links []string

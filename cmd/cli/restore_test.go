@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/starlingdeploy/starling/cmd/cli/exit"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -37,7 +38,7 @@ func TestRestoreWarnsBeforeItIsApplied(t *testing.T) {
 	}{
 		{name: "new servers", previewStatus: http.StatusOK, before: `(?s)shop.*warning: .*"unknown"`, after: `^EFFECT.*\n.*after-preview.*\n$`},
 		{name: "json", flags: []string{"--json"}, previewStatus: http.StatusOK, before: `(?s)shop.*warning: `, after: `^$`},
-		{name: "refused", previewStatus: http.StatusConflict, code: exitFailed},
+		{name: "refused", previewStatus: http.StatusConflict, code: exit.Failed},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			stderr, err := os.Create(filepath.Join(t.TempDir(), "stderr"))
@@ -74,7 +75,7 @@ func TestRestoreWarnsBeforeItIsApplied(t *testing.T) {
 			root.SetOut(io.Discard)
 			root.SetErr(stderr)
 			err = cmdline.Execute(t.Context(), root, append([]string{"operator", "snapshot", "restore", file, "--addr", server.URL}, c.flags...))
-			if restored := len(atRestore) > 0; exitCode(err) != c.code || restored != (c.before != "") {
+			if restored := len(atRestore) > 0; exit.Code(err) != c.code || restored != (c.before != "") {
 				t.Fatalf("restored %t, error %v", restored, err)
 			}
 			if c.before == "" {

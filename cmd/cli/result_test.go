@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/starlingdeploy/starling/cmd/cli/exit"
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -22,13 +23,13 @@ func TestResultsClaimOnlyWhatMachinesConfirmed(t *testing.T) {
 		want string
 		code int
 	}{
-		{starling.Deployment{Phase: ok, RollbackOf: "d-0"}, "no machine confirmed", exitFailed},
+		{starling.Deployment{Phase: ok, RollbackOf: "d-0"}, "no machine confirmed", exit.Failed},
 		{starling.Deployment{Phase: ok, RollbackOf: "d-0", Machines: one}, "roll back when they return: eu", 0},
-		{starling.Deployment{Phase: ok, Order: starling.OrderStop}, "which stop the app", exitFailed},
-		{starling.Deployment{Phase: ok, Order: starling.OrderRestart}, "which restart the app", exitFailed},
+		{starling.Deployment{Phase: ok, Order: starling.OrderStop}, "which stop the app", exit.Failed},
+		{starling.Deployment{Phase: ok, Order: starling.OrderRestart}, "which restart the app", exit.Failed},
 		{starling.Deployment{Phase: ok, Machines: one}, "which switch to this release", 0},
 		{starling.Deployment{Phase: ok, Spec: starling.App{Deploy: starling.DeploySpec{Targets: "region == us"}}}, "which stop the app", 0},
-		{starling.Deployment{Phase: starling.PhaseCancelled, RevertedTo: starling.DigestOf(nil), Timings: starling.Timings{RolloutMS: 1}}, "the goal was set back", exitCancelled},
+		{starling.Deployment{Phase: starling.PhaseCancelled, RevertedTo: starling.DigestOf(nil), Timings: starling.Timings{RolloutMS: 1}}, "the goal was set back", exit.Cancelled},
 	} {
 		c.d.ID, c.d.App, c.d.UnreachableRegions = "d-1", "web", []string{"eu"}
 		serveResult(t, &c.d, &starling.AppStatusList{})
@@ -125,9 +126,9 @@ func TestRollbackExitCodes(t *testing.T) {
 			env := map[string]string{"STARLING_ADDR": server.URL, "STARLING_TOKEN": "test"}
 			for flag, want := range map[string]int{"--json=false": c.exit, "--json": c.exit, "--detach": 0} {
 				var out strings.Builder
-				exit := Run(t.Context(), []string{"rollback", "shop", flag}, func(name string) string { return env[name] }, Stdio{strings.NewReader(""), &out, io.Discard})
-				if exit != want || !strings.Contains(out.String(), "d-2") {
-					t.Errorf("%s: exit %d, want %d: %s", flag, exit, want, &out)
+				code := Run(t.Context(), []string{"rollback", "shop", flag}, func(name string) string { return env[name] }, Stdio{strings.NewReader(""), &out, io.Discard})
+				if code != want || !strings.Contains(out.String(), "d-2") {
+					t.Errorf("%s: exit %d, want %d: %s", flag, code, want, &out)
 				}
 				if flag == "--json" && !strings.Contains(out.String(), `"kind": "rollback"`) {
 					t.Errorf("the JSON lacks the kind: %s", &out)

@@ -55,31 +55,20 @@ func wantParts(t *testing.T, text string, parts ...string) {
 	}
 }
 
-// printedBy returns what write prints to a terminal and to a pipe.
-func printedBy(t *testing.T, write func(io.Writer) error) (shown, piped string) {
+// outputOf returns a command's standard output on a terminal and in a pipe.
+func outputOf(t *testing.T, args ...string) (shown, piped string) {
 	t.Helper()
 	t.Setenv("NO_COLOR", "1")
 	person, program := testenv.Terminal(t)
 	var pipe strings.Builder
 	for _, w := range []io.Writer{program, &pipe} {
-		if err := write(w); err != nil {
-			t.Fatal(err)
-		}
+		Run(t.Context(), args, os.Getenv, Stdio{strings.NewReader(""), w, io.Discard})
 	}
 	if err := program.Close(); err != nil {
 		t.Fatal(err)
 	}
 	text, _ := io.ReadAll(person) // a terminal ends with EIO
 	return string(text), pipe.String()
-}
-
-// outputOf returns a command's standard output on a terminal and in a pipe.
-func outputOf(t *testing.T, args ...string) (shown, piped string) {
-	t.Helper()
-	return printedBy(t, func(w io.Writer) error {
-		Run(t.Context(), args, os.Getenv, Stdio{strings.NewReader(""), w, io.Discard})
-		return nil
-	})
 }
 
 // wantOnlyPiped checks that released texts stay in pipes, and are gone from terminals.

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/starlingdeploy/starling/cmd/cli/exit"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -52,12 +53,12 @@ func TestStatusCheckExitCodes(t *testing.T) {
 		code int
 	}{
 		{starling.AppStatusList{Apps: good}, "", 0},
-		{starling.AppStatusList{Apps: good}, "typo", exitFailed},
-		{starling.AppStatusList{Apps: bad}, "--json", exitFailed},
-		{starling.AppStatusList{Apps: good, Deleted: bad}, "", exitFailed},
-		{starling.AppStatusList{Apps: good, Unheard: []string{"eu"}}, "", exitFailed},
+		{starling.AppStatusList{Apps: good}, "typo", exit.Failed},
+		{starling.AppStatusList{Apps: bad}, "--json", exit.Failed},
+		{starling.AppStatusList{Apps: good, Deleted: bad}, "", exit.Failed},
+		{starling.AppStatusList{Apps: good, Unheard: []string{"eu"}}, "", exit.Failed},
 		{starling.AppStatusList{Apps: good, Deleted: bad, Unheard: []string{"eu"}}, "web", 0},
-		{starling.AppStatusList{Apps: []starling.AppStatus{{Name: "web"}}}, "", exitFailed},
+		{starling.AppStatusList{Apps: []starling.AppStatus{{Name: "web"}}}, "", exit.Failed},
 	} {
 		serveResult(t, nil, &c.list)
 		if out, errs, code := cli(t, strings.Fields("status --check "+c.args)...); code != c.code {

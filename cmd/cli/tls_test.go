@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/cmd/cli/exit"
+	"github.com/starlingdeploy/starling/cmd/cli/keyfiles"
 	"github.com/starlingdeploy/starling/pki"
 )
 
@@ -36,26 +38,26 @@ func TestAuthoritiesLastAsLongAsTheCAOrAreExtended(t *testing.T) {
 		mustCLI(t, "tls", "ca", kind, "--region", "r1", "--dir", "short", "--ttl", "365d")
 		mustCLI(t, "tls", "ca", kind, "--region", "r1", "--dir", "revoked", "--ttl", "365d")
 	}
-	mustCLI(t, "tls", "ca", "revoke", filepath.Join("revoked", enrolFile))
+	mustCLI(t, "tls", "ca", "revoke", filepath.Join("revoked", keyfiles.Enrol))
 	for want, flags := range map[string][]string{"did not sign": {"--ca-dir=other", "--dir=short"}, "is revoked": {"--dir=revoked"}, "has neither": {"--dir=other"}} {
-		if _, errs, code := cli(t, append([]string{"tls", "ca", "extend"}, flags...)...); code != exitUsage || !strings.Contains(errs, want) {
+		if _, errs, code := cli(t, append([]string{"tls", "ca", "extend"}, flags...)...); code != exit.Usage || !strings.Contains(errs, want) {
 			t.Errorf("%v: exit %d: %s", flags, code, errs)
 		}
 	}
-	if err := os.Chmod(filepath.Join("short", enrolFile), 0o640); err != nil {
+	if err := os.Chmod(filepath.Join("short", keyfiles.Enrol), 0o640); err != nil {
 		t.Fatal(err)
 	}
 	mustCLI(t, "tls", "ca", "extend", "--dir", "short")
 	for _, dir := range []string{"default", "short"} {
-		if want := end(caFile); !end(dir, enrolFile).Equal(want) || !end(dir, renewFile).Equal(want) {
-			t.Errorf("%s: until %s and %s, and the CA until %s", dir, end(dir, enrolFile), end(dir, renewFile), want)
+		if want := end(keyfiles.CA); !end(dir, keyfiles.Enrol).Equal(want) || !end(dir, keyfiles.Renew).Equal(want) {
+			t.Errorf("%s: until %s and %s, and the CA until %s", dir, end(dir, keyfiles.Enrol), end(dir, keyfiles.Renew), want)
 		}
 	}
-	if info, err := os.Stat(filepath.Join("short", enrolFile)); err != nil || info.Mode().Perm() != 0o644 {
+	if info, err := os.Stat(filepath.Join("short", keyfiles.Enrol)); err != nil || info.Mode().Perm() != 0o644 {
 		t.Errorf("an agent of another user cannot read it: %v, %v", info, err)
 	}
-	once := read("short", enrolFile)
-	if mustCLI(t, "tls", "ca", "extend", "--dir", "short"); !bytes.Equal(read("short", enrolFile), once) {
+	once := read("short", keyfiles.Enrol)
+	if mustCLI(t, "tls", "ca", "extend", "--dir", "short"); !bytes.Equal(read("short", keyfiles.Enrol), once) {
 		t.Error("a second run has changed the certificate")
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/starlingdeploy/starling/cmd/cli/exit"
+	"github.com/starlingdeploy/starling/cmd/cli/keyfiles"
 	"github.com/starlingdeploy/starling/cmd/cmdline"
 	"github.com/starlingdeploy/starling/internal/testenv"
 )
@@ -28,7 +30,7 @@ func TestNoWordIsIgnored(t *testing.T) {
 	testenv.Integration(t)
 	eachCommand(t, func(c *cobra.Command, path []string) {
 		refused := func(want string, args ...string) {
-			if out, errs, code := cli(t, args...); code != exitUsage || out != "" || !strings.Contains(errs, want) {
+			if out, errs, code := cli(t, args...); code != exit.Usage || out != "" || !strings.Contains(errs, want) {
 				t.Errorf("%q: exit %d, printed %q and %q", args, code, out, errs)
 			}
 		}
@@ -62,7 +64,7 @@ func TestEveryDurationTakesDays(t *testing.T) {
 				return
 			}
 			mustCLI(t, append(path, "--"+f.Name+"=30d", "--help")...)
-			if _, errs, code := cli(t, append(path, "--"+f.Name+"=30")...); code != exitUsage || !strings.Contains(errs, "30d") {
+			if _, errs, code := cli(t, append(path, "--"+f.Name+"=30")...); code != exit.Usage || !strings.Contains(errs, "30d") {
 				t.Errorf("%s --%s=30: exit %d: %s", path, f.Name, code, errs)
 			}
 		})
@@ -78,7 +80,7 @@ func TestEveryFileMayBeStandardInput(t *testing.T) {
 	eachCommand(t, func(c *cobra.Command, path []string) {
 		if !c.HasParent() {
 			mustCLI(t, "tls", "ca", "create")
-			t.Setenv("STARLING_CACERT", caFile)
+			t.Setenv("STARLING_CACERT", keyfiles.CA)
 		}
 		if !strings.Contains(c.Use, "FILE") || strings.HasPrefix(c.Short, "Save ") { // TestFirstTenMinutes has those that write
 			return

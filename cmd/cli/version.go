@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/starlingdeploy/starling/cmd/cli/command"
+	"github.com/starlingdeploy/starling/cmd/cli/console"
 	"github.com/starlingdeploy/starling/packaging"
 )
 
@@ -40,10 +42,10 @@ func moduleVersion(recorded string) string {
 func versionCommand() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "version", Short: "Print this program's version", Args: exactArgs(0),
+		Use: "version", Short: "Print this program's version", Args: command.ExactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if asJSON {
-				return printJSON(cmd.OutOrStdout(), map[string]string{"version": programVersion(), "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH})
+				return console.PrintJSON(cmd.OutOrStdout(), map[string]string{"version": programVersion(), "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH})
 			}
 			_, err := fmt.Fprintln(cmd.OutOrStdout(), "starling version", programVersion())
 			return err

@@ -1,7 +1,0 @@
-//go:build !linux
-
-package cli
-
-import "github.com/spf13/cobra"
-
-func snapshotCommand() *cobra.Command { return linuxCommand("snapshot") }
