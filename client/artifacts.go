@@ -109,3 +109,9 @@ func (c *Client) Chunk(ctx context.Context, d starling.Digest) ([]byte, error) {
 func (c *Client) Attestations(ctx context.Context, d starling.Digest) ([]*starling.Attestation, error) {
 	return fetch[[]*starling.Attestation](ctx, c, http.MethodGet, "/v1/artifacts/"+url.PathEscape(d.String())+"/provenance", nil, nil)
 }
+
+// DeleteArtifact deletes an artifact from all regions. It returns ErrConflict if machines need the artifact or, unless
+// force is set, if a rollback could need it.
+func (c *Client) DeleteArtifact(ctx context.Context, d starling.Digest, force bool) error {
+	return c.do(ctx, http.MethodDelete, "/v1/artifacts/"+d.String()+"?force="+strconv.FormatBool(force), nil, nil, nil)
+}

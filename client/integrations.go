@@ -69,3 +69,13 @@ func (c *Client) TrySink(ctx context.Context, name string) (*starling.SinkTrial,
 func (c *Client) DeleteSink(ctx context.Context, name string) error {
 	return c.do(ctx, http.MethodDelete, "/v1/sinks/"+url.PathEscape(name), nil, nil, nil)
 }
+
+// RotateWebhook replaces a webhook's secret. A generated secret is returned only once.
+func (c *Client) RotateWebhook(ctx context.Context, name string, r starling.SecretRotation) (*starling.RotatedSecret, error) {
+	return fetch[*starling.RotatedSecret](ctx, c, http.MethodPost, "/v1/webhooks/"+url.PathEscape(name)+"/rotate", nil, r)
+}
+
+// RotateSink replaces a sink's secret, like RotateWebhook. Pending notifications are kept.
+func (c *Client) RotateSink(ctx context.Context, name string, r starling.SecretRotation) (*starling.RotatedSecret, error) {
+	return fetch[*starling.RotatedSecret](ctx, c, http.MethodPost, "/v1/sinks/"+url.PathEscape(name)+"/rotate", nil, r)
+}

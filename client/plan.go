@@ -39,3 +39,12 @@ func (c *Client) RollbackPlan(ctx context.Context, app string, o starling.Rollba
 	}
 	return fetch[*starling.RollbackPlan](ctx, c, http.MethodGet, path, nil, nil)
 }
+
+// Emergency lets a deployment roll out without the approvals that it waits for. plan is as for Approve.
+func (c *Client) Emergency(ctx context.Context, id string, plan starling.Digest, reason string) (*starling.Deployment, error) {
+	body := struct {
+		Plan   starling.Digest `json:"plan,omitzero"`
+		Reason string          `json:"reason"`
+	}{plan, reason}
+	return fetch[*starling.Deployment](ctx, c, http.MethodPost, "/v1/deployments/"+url.PathEscape(id)+"/emergency", nil, body)
+}

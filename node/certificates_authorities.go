@@ -116,17 +116,6 @@ func (p *Process) copyAuthorities(ctx context.Context, addr string) error {
 	})
 }
 
-// joinFiles is hostFiles with the authorities in use, whose certificates may be longer than those in the tls block.
-func (p *Process) joinFiles(roles []starling.Role) (rpc.HostFiles, error) {
-	files, err := p.hostFiles(roles)
-	if len(files.EnrolKey)+len(files.RenewKey) > 0 {
-		c := p.wallet.held.Load()
-		a := c.authorityPEMs()
-		files.EnrolCert, files.EnrolKey, files.RenewCert, files.RenewKey = a.Enrolment, c.enrolKey, a.Renewal, c.renewKey
-	}
-	return files, err
-}
-
 // CheckAuthorities warns, for `starling doctor`, of a server's authorities that end before their CA.
 func (c *Config) CheckAuthorities() (found doctor.Findings) {
 	if c.Server == nil || c.Finish() != nil {

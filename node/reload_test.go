@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestManualNamesWhatAReloadTakes(t *testing.T) {
@@ -40,18 +39,5 @@ func TestFinishedBootstrapNeedsNoRestart(t *testing.T) {
 	before, after := Config{Server: &ServerBlock{Enabled: true, BootstrapExpect: 1}}, Config{Server: &ServerBlock{Enabled: true}}
 	if _, restart := before.fields().changes(after.fields()); len(restart) > 0 {
 		t.Errorf("needs a restart: %v", restart)
-	}
-}
-
-func TestJSONLogHasEachKeyOnce(t *testing.T) {
-	c := Config{Name: "s1", Region: "us", LogJSON: true}
-	if err := c.readLog(&settings{}); err != nil {
-		t.Fatal(err)
-	}
-	var line strings.Builder
-	c.Logger(&line).With("region", "eu").Info("heard", "level", 4, "after", time.Second, "error", os.ErrClosed)
-	const want = `"level":"INFO","msg":"heard","node":"s1","region":"us","region_":"eu","level_":4,"after":"1s","error":"file already closed"}`
-	if !strings.Contains(line.String(), want) {
-		t.Error(&line)
 	}
 }

@@ -59,3 +59,14 @@ func TestChangesAreColouredAndShortened(t *testing.T) {
 	wantLines(t, Style{Colour: true}.Changes([]starling.FieldChange{{Field: "f", Old: long[:200], New: long}}),
 		"  f: \x1b[31m"+long[:200]+"\x1b[0m → \x1b[32m"+starling.Clip(long, 200)+"\x1b[0m")
 }
+
+func TestAFirstPlanListsNoSettingsOnATerminal(t *testing.T) {
+	p := &starling.Plan{Changes: []starling.FieldChange{{Field: "deploy.run", New: "x"}}}
+	lists := func(s Style) bool { return strings.Contains(s.Plan(p), "deploy.run") }
+	if lists(Style{Terminal: true}) || !lists(Style{}) {
+		t.Error("only the piped plan must list them")
+	}
+	if p.Previous.Artifact = (starling.Digest{1}); !lists(Style{Terminal: true}) {
+		t.Error("a later plan must list its changes")
+	}
+}

@@ -62,3 +62,23 @@ func TestSuspectReleaseIsNotCalledHealthy(t *testing.T) {
 		}
 	}
 }
+
+func TestTrafficOfEachRelease(t *testing.T) {
+	const closed = "  warning: a route that worked before this release now refuses all its visitors (1 or more in the last minute)"
+	wantText(t, TrafficLines(nil)+TrafficLines(&starling.AppTraffic{}), "")
+	wantLines(t, TrafficLines(&starling.AppTraffic{NoData: 2, Unheard: []string{"us"}, Releases: []starling.TrafficSummary{
+		{Deployment: "d-3", Machines: 2, Requests: 200, Errors: 3, Canceled: 1, MedianMS: 0.5, P99MS: 20, ClosedRoute: 1},
+		{Deployment: "d-2", Machines: 1},
+		{Deployment: "d-1", Replaced: true, Requests: 5},
+	}}), "  traffic of d-3 on 2 machines, last minute: 200 requests, 3 failed (1.50 %), 1 canceled by clients, median 0.5 ms, p99 20.0 ms", closed,
+		"  traffic of d-2 on 1 machine, last minute: no requests", "  traffic of d-1 before the switch: 5 requests, 0 failed (0.00 %)",
+		"  traffic: no data from 2 machines", "  traffic: no data from unreachable regions: us")
+}
+
+func TestOnlyAHealthyAppIsCalledSuspect(t *testing.T) {
+	for condition, want := range map[starling.Condition]string{starling.ConditionHealthy: "suspect", starling.ConditionUpdating: "updating"} {
+		app := &starling.AppStatus{Condition: condition, Release: &starling.DeploymentBrief{Suspicion: "more errors"}}
+		wantText(t, Style{Terminal: true}.condition(app), want)
+		wantText(t, piped.condition(app), string(condition))
+	}
+}

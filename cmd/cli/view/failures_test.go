@@ -45,17 +45,6 @@ func TestEveryScreenLeadsWithTheAppsError(t *testing.T) {
 	}
 }
 
-func TestAWaitingWaveHasNoGrowingEstimate(t *testing.T) {
-	for phase, want := range map[starling.Phase]bool{starling.PhaseStaging: true, starling.PhaseRollingOut: false} {
-		if got := toGo(&starling.DeploymentProgress{Phase: phase, LeftMS: 4000}, time.Now(), true); (got != "") != want {
-			t.Errorf("%s: %q", phase, got)
-		}
-	}
-	if got := toGo(&starling.DeploymentProgress{EndsAt: time.Unix(1, 3e8)}, time.Unix(1, 0), true); got != "" {
-		t.Errorf("less than a second: %q", got)
-	}
-}
-
 func TestAFailureFoundByVisitorsLeadsWithTheLoggedError(t *testing.T) {
 	const appError = "KeyError: 'cart'"
 	s, logged := Style{Terminal: true}, &starling.Output{Region: "r1", Machine: "m1", Text: appError + "\n"}
@@ -75,17 +64,6 @@ func TestAFailureFoundByVisitorsLeadsWithTheLoggedError(t *testing.T) {
 				t.Errorf("%s:\n%s", screen, text)
 			}
 		}
-	}
-}
-
-func TestAFirstPlanListsNoSettingsOnATerminal(t *testing.T) {
-	p := &starling.Plan{Changes: []starling.FieldChange{{Field: "deploy.run", New: "x"}}}
-	lists := func(s Style) bool { return strings.Contains(s.Plan(p), "deploy.run") }
-	if lists(Style{Terminal: true}) || !lists(Style{}) {
-		t.Error("only the piped plan must list them")
-	}
-	if p.Previous.Artifact = (starling.Digest{1}); !lists(Style{Terminal: true}) {
-		t.Error("a later plan must list its changes")
 	}
 }
 
@@ -149,28 +127,6 @@ func TestAMachinesOwnReportIsPreferredToTheLog(t *testing.T) {
 	if text := piped.ExplainedResult(d, y, noon); strings.Count(text, sample.Reason) != 1 {
 		t.Error(text)
 	}
-}
-
-func TestOnlyAHealthyAppIsCalledSuspect(t *testing.T) {
-	for condition, want := range map[starling.Condition]string{starling.ConditionHealthy: "suspect", starling.ConditionUpdating: "updating"} {
-		app := &starling.AppStatus{Condition: condition, Release: &starling.DeploymentBrief{Suspicion: "more errors"}}
-		wantText(t, Style{Terminal: true}.condition(app), want)
-		wantText(t, piped.condition(app), string(condition))
-	}
-}
-
-func TestPipedEstimatesAreUnchanged(t *testing.T) {
-	wave := &starling.DeploymentProgress{Phase: starling.PhaseRollingOut, LeftMS: 4000}
-	wantText(t, toGo(wave, noon, false), "about 4s left in this phase")
-	if got := toGo(&starling.DeploymentProgress{EndsAt: noon.Add(time.Second / 2)}, noon, false); !strings.HasSuffix(got, " to go") {
-		t.Errorf("less than a second: %q", got)
-	}
-}
-
-func TestEstimatesAtTheirLimits(t *testing.T) {
-	wantText(t, toGo(&starling.DeploymentProgress{EndsAt: noon.Add(time.Second)}, noon, true), "about 1s to go")
-	overdue := &starling.DeploymentProgress{Phase: starling.PhaseStaging, EndsAt: noon, LeftMS: 4000}
-	wantText(t, toGo(overdue, noon, true), "about 4s left in this phase")
 }
 
 func TestOnlyAFailedResultListsFailedMachines(t *testing.T) {

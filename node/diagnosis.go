@@ -2,23 +2,16 @@ package node
 
 import (
 	"context"
-	"encoding/base64"
-	"errors"
 	"net"
 	"net/http"
 	"net/netip"
 	"runtime"
 	"slices"
-	"sync/atomic"
 	"time"
 
-	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
-	"github.com/starlingdeploy/starling/internal/config/input"
 	"github.com/starlingdeploy/starling/internal/host/portcheck"
-	"github.com/starlingdeploy/starling/internal/host/selftest"
 	"github.com/starlingdeploy/starling/node/doctor"
-	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 const (
@@ -26,30 +19,6 @@ const (
 	dockerfileCheckTimeout = time.Second
 	maxProbedPeers         = 8 // of each kind
 )
-
-// hostFiles returns what a joining host needs for its roles, which do not include the machine role.
-func (p *Process) hostFiles(roles []starling.Role) (files rpc.HostFiles, err error) {
-	read := func(name string) []byte {
-		if name == "" {
-			return nil
-		}
-		text, readErr := input.ReadFile(name)
-		err = errors.Join(err, readErr)
-		return text
-	}
-	if s := p.cfg.store; s != nil && (slices.Contains(roles, starling.RoleServer) || slices.Contains(roles, starling.RoleCache)) {
-		files.ObjectStore, err = s.block.export()
-	}
-	files.CA, files.Upgrade = p.Credentials().Trust().PEM(), read(p.cfg.upgradeKeyFile)
-	if len(roles) > 0 {
-		files.GossipKey = base64.StdEncoding.AppendEncode(nil, p.pool.OwnKeys()[0])
-	}
-	if s := p.cfg.server; slices.Contains(roles, starling.RoleServer) {
-		files.SealKeys = read(p.live.Load().server.sealKeyFile)
-		files.EnrolCert, files.EnrolKey, files.RenewCert, files.RenewKey = read(s.enrolCertFile), read(s.enrolKeyFile), read(s.renewCertFile), read(s.renewKeyFile)
-	}
-	return files, err
-}
 
 // network returns, for `starling doctor`, the peers that this process must reach and the result of a server's probe of it.
 func (p *Process) network(ctx context.Context) doctor.Network {
@@ -125,33 +94,4 @@ func portOf(addr string) int { return int(netip.MustParseAddrPort(addr).Port()) 
 // Network asks the agent that runs in a data directory for its part of `starling doctor`.
 func Network(ctx context.Context, dataDir string) (*doctor.Network, error) {
 	return askAgent[doctor.Network](ctx, dataDir, http.MethodGet, "/network")
-}
-
-// hostReportEvery is how often a machine reports although nothing has changed, since it cannot see its own clock drift.
-const hostReportEvery = time.Hour
-
-// hostWatch notices shortages of the host, and steps of its clock.
-type hostWatch struct {
-	shortage atomic.Pointer[selftest.Shortage]
-	changed  wakeSignal // the leader needs a report
-}
-
-func newHostWatch() *hostWatch {
-	h := &hostWatch{changed: make(wakeSignal, 1)}
-	h.shortage.Store(new(selftest.Shortage))
-	return h
-}
-
-// run tests the host until ctx ends.
-func (h *hostWatch) run(ctx context.Context, dataDir string) {
-	test, reported := selftest.NewHost(dataDir), time.Now()
-	for retry.Sleep(ctx, selftest.Interval) == nil {
-		shortage, now := selftest.ShortageOf(test.Test(ctx).Err), time.Now()
-		elapsed := now.Sub(reported)
-		step := now.Round(0).Sub(reported) - elapsed // Round removes the monotonic reading
-		if *h.shortage.Swap(&shortage) != shortage || step.Abs() > selftest.ClockTolerance/4 || elapsed > hostReportEvery {
-			reported = now
-			h.changed.notify()
-		}
-	}
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"log/slog"
+	"runtime"
 	"strconv"
 	"testing"
 
@@ -10,6 +11,13 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/raft/raftnode"
 )
+
+func TestWorkerAnnouncesItsTags(t *testing.T) {
+	s := settings{worker: &WorkerBlock{Tags: map[string]string{"toolchain": "cuda"}}}
+	if tags := s.memberTags(); tags["toolchain"] != "cuda" || tags[starling.TagArch] != runtime.GOARCH {
+		t.Errorf("tags: %v", tags)
+	}
+}
 
 // Otherwise the leader takes a restarting server for the first release, and refuses newer commands.
 func TestAServerJoinsGossipWithItsLevel(t *testing.T) {
