@@ -16,8 +16,9 @@ const (
 	whyEndedTimeout = 5 * time.Second
 )
 
-// renewPermit keeps an open request alive until ctx ends. Servers end a request when its secret expires, so each new
-// secret of the session goes to them in a read of path, which the same servers must handle, with the request's permit name.
+// renewPermit keeps an open request alive until ctx ends. Servers end a request when its secret expires, so it sends
+// each new secret of the session in a GET of path, with the name of the request's permit. The servers that have the
+// open request must be the ones that handle path.
 func (c *Client) renewPermit(ctx context.Context, path, name string) {
 	sent := ""
 	for tick := time.Tick(renewalPoll); c.source != nil; {
@@ -38,7 +39,7 @@ func (c *Client) renewPermit(ctx context.Context, path, name string) {
 	}
 }
 
-// refusal returns the error of a read of path if the caller has lost access, which explains a stream that was cut; else nil.
+// refusal finds out whether a stream was cut because the caller has lost access. It reads path, and returns that error or nil.
 func (c *Client) refusal(ctx context.Context, path string) error {
 	ctx, cancel := context.WithTimeout(ctx, whyEndedTimeout)
 	defer cancel()

@@ -76,7 +76,7 @@ func (s *settings) loadCertificates(now time.Time) (c certificates, err error) {
 	if c.identity, err = s.loadIdentity(); err != nil {
 		return c, err
 	}
-	renews := s.enrols || c.renewer != nil && !now.Before(c.renewer.Certificate().NotBefore) || s.returnsExpired() && now.After(c.node.Leaf.NotAfter)
+	renews := s.enrols || c.renewer != nil && !now.Before(c.renewer.Certificate().NotBefore) || s.renewsAfterExpiry() && now.After(c.node.Leaf.NotAfter)
 	if err := c.node.Valid(now); err != nil && !renews {
 		return c, fmt.Errorf("tls.cert: %s: %w", s.certFile, err)
 	}
@@ -114,7 +114,8 @@ func (s *settings) loadIdentity() (id identity, err error) {
 	return id, err
 }
 
-// supersedes reports whether a renewed certificate replaces the operator's. The later one does, unless only it is dated in the future.
+// supersedes reports whether a renewed certificate replaces the operator's. The one that was issued later is used,
+// unless it is not valid yet and the other is.
 func supersedes(renewed, given *x509.Certificate, now time.Time) bool {
 	if early := now.Before(given.NotBefore); early != now.Before(renewed.NotBefore) {
 		return early

@@ -21,8 +21,9 @@ import (
 // gossip, which proves that it has the gossip key, and sends its certificate on an enrolment stream. The new certificate is
 // for the same key, so it is of no use to anyone else.
 
-// returnsExpired reports whether this process is a cache or worker, but no server.
-func (s *settings) returnsExpired() bool { return s.server == nil && !s.onlyMachine }
+// renewsAfterExpiry reports whether this process may renew an expired certificate in this way: it is a cache or worker,
+// and not a server.
+func (s *settings) renewsAfterExpiry() bool { return s.server == nil && !s.onlyMachine }
 
 // isRefusal reports whether a request for a certificate would fail again, even with a correct clock.
 func isRefusal(err error) bool {
@@ -31,7 +32,7 @@ func isRefusal(err error) bool {
 
 // renewIfExpired gets a cache or worker a valid certificate before its roles start. It waits for the servers until ctx ends.
 func (p *Process) renewIfExpired(ctx context.Context) error {
-	if !p.cfg.returnsExpired() {
+	if !p.cfg.renewsAfterExpiry() {
 		return nil
 	}
 	for failures, logged := 0, ""; time.Now().After(p.Credentials().Leaf.NotAfter); failures++ {

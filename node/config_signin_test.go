@@ -33,12 +33,12 @@ func TestSignInFollowsItsSettings(t *testing.T) {
 		{Issuer: issuer.URL, ClientID: "starling", CA: ca}: nil,
 	} {
 		for field := range (&Config{Server: &ServerBlock{SignIn: block}}).fields() {
-			if strings.HasPrefix(field, signInBlock) && !slices.Contains(p.followers[0].fields, field) {
+			if strings.HasPrefix(field, signInBlock) && !slices.Contains(p.reloadHooks[0].fields, field) {
 				t.Errorf("nobody follows %s", field)
 			}
 		}
 		s, err := block.read()
-		if err := errors.Join(err, p.followers[0].take(&settings{server: &serverSettings{signIn: s}})); err != nil {
+		if err := errors.Join(err, p.reloadHooks[0].take(&settings{server: &serverSettings{signIn: s}})); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := sessions.Browser(t.Context(), "http://127.0.0.1/callback"); !errors.Is(err, want) {

@@ -7,7 +7,7 @@ import (
 	"github.com/google/renameio/v2"
 )
 
-const feedFile = "feed.json" // in data_dir: what machines were told last, signed
+const feedFile = "feed.json" // in data_dir: the latest signed feed that the machine has received
 
 // savedFeed implements cell.FeedFile.
 type savedFeed struct {

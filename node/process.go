@@ -63,7 +63,7 @@ type Process struct {
 	live          atomic.Pointer[settings] // as last reloaded, where cfg is as at the start; good for the fields of isLive only
 	configuredKey atomic.Pointer[[]byte]   // the gossip key that the agent file names; nil where pool is
 	tracer        *tracing.Tracer
-	followers     []follower       // of reloads
+	reloadHooks   []reloadHook
 	download      *blobcache.Limit // of blobs
 	place         *place           // of a machine; nil: it is none
 
@@ -174,7 +174,7 @@ func (p *Process) node(roles ...starling.Role) starling.Node {
 // listenQUIC opens the one UDP port of this process.
 func (p *Process) listenQUIC() (*transport.Endpoint, error) {
 	conf := transport.Config{
-		Bind: p.cfg.quicAddr, Advertise: p.cfg.advertise, Credentials: p.Credentials(), AwaitCredentials: p.cfg.enrols || p.cfg.returnsExpired(),
+		Bind: p.cfg.quicAddr, Advertise: p.cfg.advertise, Credentials: p.Credentials(), AwaitCredentials: p.cfg.enrols || p.cfg.renewsAfterExpiry(),
 		DisableGRO: p.cfg.disableGRO, ReceiveCoalesce: p.cfg.receiveCoalesce, MaxStreamWindowBytes: p.cfg.streamWindowBytes,
 		AdaptiveWindow: p.cfg.adaptiveWindow, TCP: p.cfg.tcp, MergeWrites: p.cfg.server == nil && !p.cfg.disableGRO,
 		Network: p.cfg.embedding.Network, Load: p.load, Logger: p.log.With("part", "transport"),

@@ -43,15 +43,15 @@ func isLive(field string) bool {
 	return slices.Contains(rateFields(), field) || strings.HasPrefix(field, signInBlock+".")
 }
 
-// follower is a callback that runs when a reload changes one of its fields.
-type follower struct {
+// reloadHook is a callback that runs when a reload changes one of its fields.
+type reloadHook struct {
 	fields []string
 	take   func(*settings) error
 }
 
 // onReload registers take to be called when one of the fields changes. Roles call it as they start.
 func (p *Process) onReload(take func(*settings) error, fields ...string) {
-	p.followers = append(p.followers, follower{fields, take})
+	p.reloadHooks = append(p.reloadHooks, reloadHook{fields, take})
 }
 
 // reloader applies changed settings, one reload at a time.
@@ -134,7 +134,7 @@ func (r *reloader) take(ctx context.Context, out *Reloaded) error {
 	}
 	r.p.live.Store(next)
 	var failed []string
-	for _, f := range r.p.followers {
+	for _, f := range r.p.reloadHooks {
 		if !slices.ContainsFunc(f.fields, func(name string) bool { return slices.Contains(live, name) }) {
 			continue
 		}

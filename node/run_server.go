@@ -105,7 +105,7 @@ func (p *Process) runServer(ctx context.Context, g *errgroup.Group) error {
 		Credentials: p.Credentials, AuditDir: filepath.Join(p.cfg.dataDir, "audit"),
 		TotalsFile: filepath.Join(p.cfg.dataDir, "region-totals.json"),
 		CellMax:    cfg.cellMax, CellQuiet: cfg.cellQuiet, CellKey: p.cellKey, DialCell: p.dialCell, DialApp: p.dialApp, FeedSigner: p.feedSigner,
-		Keys: p.pool, Tracer: p.tracer, SealKeys: p.sealKeys, Confidant: confidant{p}, NotifyLocal: cfg.notifyLocal, ClientCert: p.cfg.clientCert,
+		Keys: p.pool, Tracer: p.tracer, SealKeys: p.sealKeys, Confidant: secretsCodec{p}, NotifyLocal: cfg.notifyLocal, ClientCert: p.cfg.clientCert,
 		HostJoins: fleet.HostJoins{Privileged: cfg.hostJoins, Files: p.joinFiles, Gossip: p.pool.Addr()},
 		Backup:    backup, Enrolment: enrolment, Revoked: p.revoke, Metrics: p.metrics, Logger: p.log.With("part", "control"),
 	})

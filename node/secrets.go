@@ -13,11 +13,11 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// confidant verifies machines' secrets requests and encrypts a server's responses. It implements secrets.Codec.
-type confidant struct{ p *Process }
+// secretsCodec verifies machines' secrets requests and encrypts a server's responses. It implements secrets.Codec.
+type secretsCodec struct{ p *Process }
 
 // OpenAsk implements secrets.Codec.
-func (c confidant) OpenAsk(ask rpc.SignedText) (starling.Identity, rpc.SecretsAsk, error) {
+func (c secretsCodec) OpenAsk(ask rpc.SignedText) (starling.Identity, rpc.SecretsAsk, error) {
 	if err := c.p.removals.CheckConfirmed(); err != nil { // a removed server's state does not show that its host was revoked
 		return starling.Identity{}, rpc.SecretsAsk{}, err
 	}
@@ -25,7 +25,7 @@ func (c confidant) OpenAsk(ask rpc.SignedText) (starling.Identity, rpc.SecretsAs
 }
 
 // Tell implements secrets.Codec.
-func (c confidant) Tell(machine string, want *rpc.SecretsAsk, values rpc.SecretValues) (rpc.SignedText, error) {
+func (c secretsCodec) Tell(machine string, want *rpc.SecretsAsk, values rpc.SecretValues) (rpc.SignedText, error) {
 	return cell.TellSecrets(machine, want, values, c.p.endpoint.Credentials())
 }
 

@@ -26,8 +26,8 @@ type choice struct {
 	At       time.Time `json:"at"`
 }
 
-// Keeps reports whether a machine keeps its binary instead of a goal's. It does if that one is older, unless an operator
-// asked for it after choosing the running one.
+// Keeps reports whether a machine keeps its binary instead of a goal's. It does if the goal's binary is older, unless
+// an operator asked for that after choosing the running one.
 func (i Installer) Keeps(staged Staged, g *starling.Goal, now time.Time) (bool, error) {
 	if !older(staged.Version, i.Program.Version) {
 		return false, nil

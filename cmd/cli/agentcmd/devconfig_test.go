@@ -13,7 +13,7 @@ import (
 )
 
 // A data directory in use, a busy port, and a certificate for somebody else are
-// refused with the way out.
+// refused with a hint.
 func TestAgentRefusesToStart(t *testing.T) {
 	testenv.Integration(t)
 	dir := t.TempDir()

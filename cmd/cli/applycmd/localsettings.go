@@ -32,7 +32,8 @@ const LocalSettingsHelp = "If the app file in this directory, or at the root of 
 // answerWithin keeps a script that has a terminal, as under `ssh -t`, from waiting forever.
 const answerWithin = 5 * time.Minute
 
-// LocalSettings keeps a deployment from using other settings than those of the app file at hand by accident.
+// LocalSettings holds the flags --apply and --no-apply. It keeps a deployment from accidentally using settings that
+// differ from the local app file.
 type LocalSettings struct{ apply, noApply bool }
 
 // AddFlags adds --apply and --no-apply to c.
@@ -41,7 +42,7 @@ func (s *LocalSettings) AddFlags(c *cobra.Command) {
 	c.Flags().BoolVar(&s.noApply, "no-apply", false, "use the applied settings, even if "+workdir.AppFileName+" differs")
 }
 
-// appFile is a parsed file that has a certain app.
+// appFile is a parsed app file, with the one app that the command is about.
 type appFile struct {
 	path string
 	text []byte

@@ -26,7 +26,7 @@ import (
 
 const exampleName = "example"
 
-// The example's app file: exampleSource if it is built, and the program that serves it.
+// The example's app file. Its placeholders take exampleSource, if it is built, and the program that serves it.
 const (
 	exampleFile = `# After a change of this file: starling app apply starling.hcl
 app "example" {

@@ -64,8 +64,8 @@ func FailureOf(cmd *cobra.Command, c *client.Client, d *starling.Deployment) *st
 // closedRouteWithin is short, because the query waits for unreachable regions.
 const closedRouteWithin = time.Second
 
-// closedRouteWarning covers deployments without traffic analysis, whose verdicts would say the same. It is advice, so a
-// failed query omits it.
+// closedRouteWarning warns if a release refuses all visitors of a route. It is only for deployments without traffic
+// analysis, whose verdicts would report that. It is advice, so a failed query omits it.
 func closedRouteWarning(cmd *cobra.Command, c *client.Client, d *starling.Deployment) string {
 	if analysed := d.Spec.Deploy.ComparesRequests() && d.IgnoreMetrics == nil; analysed || !d.Spec.Deploy.HasHTTPProxy() || d.Order != "" {
 		return ""

@@ -23,7 +23,7 @@ const (
 // warnOfWrittenFiles warns once of each release before d that has written files beside its code. finish asks again, because
 // the app can write its first files during the deployment. It is advice only: a failed query gives no warning.
 func warnOfWrittenFiles(cmd *cobra.Command, c *client.Client, d *starling.Deployment) (finish func()) {
-	if d.App == UpgradeApp || d.Order != "" && d.Order != starling.OrderRestart { // for stop and delete, see orderCommand
+	if d.App == UpgradeApp || d.Order != "" && d.Order != starling.OrderRestart { // for stop and delete, package appcmd warns before the order
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(cmd.Context())

@@ -20,7 +20,8 @@ import (
 // sizePoll is how often the terminal's size is read. Windows has no signal for a change.
 const sizePoll = 200 * time.Millisecond
 
-// lendTerminal puts this terminal into raw mode until restore is called. input has its keys and sizes, as a command's terminal takes them.
+// lendTerminal puts this terminal into raw mode until restore is called. input yields the typed keys and the changes of
+// size, as JSON lines of starling.TerminalInput.
 func lendTerminal(cmd *cobra.Command) (_ *starling.Terminal, input io.Reader, restore func(), _ error) {
 	keyboard := console.TerminalOf(cmd.InOrStdin())
 	if keyboard == nil {

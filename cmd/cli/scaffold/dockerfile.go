@@ -66,7 +66,7 @@ func FromDockerfile(root fs.FS, dir, name string) (*App, error) {
 
 func within(name, dir string) bool { return strings.HasPrefix(name+"/", dir+"/") }
 
-// some lists the first of the names.
+// some lists at most maxNamedFiles of the names.
 func some(names []string) string { return namelist.First(names, maxNamedFiles) }
 
 var (

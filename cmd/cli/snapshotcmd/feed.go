@@ -52,6 +52,7 @@ func AddFeed(backup raftfsm.Backup, feedFile, caFile string) (*os.File, error) {
 // trustVerifier is a cell.Verifier that needs only the CA file.
 type trustVerifier struct{ trust *pki.Trust }
 
+// VerifyText implements cell.Verifier.
 func (v trustVerifier) VerifyText(context string, text, signature []byte, chain [][]byte, at time.Time) (starling.Identity, error) {
 	if len(chain) > 0 { // the signer's certificate may have expired since the region was lost
 		if leaf, err := x509.ParseCertificate(chain[0]); err == nil && at.After(leaf.NotAfter) {

@@ -9,7 +9,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// A server reports both of these states in the same way.
+// The causes of a silent region. A server reports both in the same way, so the text names both.
 const (
 	silentCauses = "unreachable, or waiting for machines to report after an election or restore"
 	silentAdvice = silentCauses + "; if this lasts, check `starling region list`"
@@ -45,7 +45,7 @@ func (s Style) FailedCheck(list *starling.AppStatusList) string {
 	return strings.Join(s.divergence(list), "\n")
 }
 
-// Divergence is the same as a part of status.
+// Divergence lists the silent regions and the apps that have not converged, as a part of status.
 func (s Style) Divergence(list *starling.AppStatusList) string {
 	return strings.Join(append([]string{""}, s.divergence(list)...), "\n")
 }

@@ -61,7 +61,7 @@ func (s Style) ExplainedResult(d *starling.Deployment, y *starling.Why, now time
 		unreachableLine(d) + verdictLines(d) + s.choose("", lowTrafficAdvice(d)) + hookLines(d) + s.choose("", failedWorkerLine(d.FailedWorker())) + reason + fence
 }
 
-// failure has the app's output, then what the machine saw, then what was decided.
+// failure prints the app's output, then the machine's failure, then the reason for which the deployment ended.
 func (s Style) failure(f starling.DeploymentStanding) (text string) {
 	if f.Output != "" {
 		text = "\n    " + s.paint(bold, s.indented(EscapeControls(f.Output))) + "\n\n"
@@ -190,7 +190,7 @@ func actionOnReturn(d *starling.Deployment, region string) string {
 	return "switch to this release"
 }
 
-// Acted says where a deployment stands after an action, and what can no longer move it.
+// Acted gives a deployment's phase after an action. Verbose output adds its fence or its hold.
 func (s Style) Acted(d *starling.Deployment) string {
 	text := fmt.Sprintf("%s is %s\n", d.ID, d.Phase)
 	switch {
@@ -215,7 +215,7 @@ func (s Style) Acted(d *starling.Deployment) string {
 	return text
 }
 
-// holdText says where a paused deployment stands still.
+// holdText gives the log index and the revision at which a paused deployment is held.
 func holdText(h *starling.Hold) string {
 	s := fmt.Sprintf("held at log index %d", h.Index)
 	if !h.Generation.IsZero() {
@@ -224,7 +224,7 @@ func holdText(h *starling.Hold) string {
 	return s
 }
 
-// fenceText says what can no longer move a deployment that has ended badly.
+// fenceText describes the fence of a failed or cancelled deployment: its log index, the revoked lease and the withdrawn release.
 func fenceText(f *starling.Fence) string {
 	s := fmt.Sprintf("fenced at log index %d", f.Index)
 	if f.Lease != 0 {

@@ -15,7 +15,7 @@ type Style struct {
 	Rows, Columns int  // 0: unknown
 }
 
-// choose selects the text of a message that was reworded after its release.
+// choose returns plain on a terminal. A pipe gets released, the wording of an earlier release, which scripts may match.
 func (s Style) choose(released, plain string) string {
 	if s.Terminal {
 		return plain

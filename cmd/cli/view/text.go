@@ -20,7 +20,7 @@ func OneLine(s string) string {
 	return printable(strings.ReplaceAll(strings.Join(lines, "; "), ":; ", ": "))
 }
 
-// printable drops what would move the cursor or change colours: others wrote it.
+// printable drops the control characters of a text from another program, which could move the cursor or change colours.
 func printable(s string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
@@ -33,7 +33,7 @@ func printable(s string) string {
 	}, logtext.WithoutColours(s))
 }
 
-// roughly rounds an estimate to what it is worth.
+// roughly rounds an estimated duration: to seconds below 10 s, to 5 s below two minutes, and otherwise to minutes.
 func roughly(MS int64) string {
 	d := time.Duration(MS) * time.Millisecond
 	switch {
@@ -74,8 +74,8 @@ func HumanBytes(n int64) string {
 // MS formats a number of milliseconds.
 func MS(n int64) string { return (time.Duration(n) * time.Millisecond).String() }
 
-// commitOf names what a deployment builds or has built: the commit, or what was asked for while
-// that is not known.
+// commitOf names what a deployment builds or has built: the commit or, until that is known, the requested
+// ref or image.
 func commitOf(d *starling.Deployment) string {
 	if d.SHA == "" {
 		return cmp.Or(d.Ref, d.Image)
@@ -126,7 +126,7 @@ func AndMore(n int) string {
 	return fmt.Sprintf(" and %d more", n)
 }
 
-// fit makes a line of so many characters at most; of a reason the end stays.
+// fit shortens s to at most columns characters. It keeps the end, where a reason has the error.
 func fit(s string, columns int) string {
 	if utf8.RuneCountInString(s) <= columns {
 		return s
@@ -134,7 +134,7 @@ func fit(s string, columns int) string {
 	return starling.Clip(s, columns)
 }
 
-// cutTo cuts a name to so many characters.
+// cutTo shortens a name to at most columns characters, and keeps its beginning.
 func cutTo(s string, columns int) string {
 	if utf8.RuneCountInString(s) <= columns {
 		return s

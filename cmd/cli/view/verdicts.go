@@ -43,7 +43,8 @@ func isSuspect(app *starling.AppStatus) bool {
 	return app.Release != nil && app.Release.Suspicion != "" || app.Next != nil && app.Next.Suspicion != ""
 }
 
-// untestedWavesLine warns of waves that continued although their traffic showed neither harm nor its absence, unless that is left to the watch.
+// untestedWavesLine warns of waves that continued although their traffic showed neither harm nor its absence.
+// It is empty if the strategy waits only briefly, and relies on the watch period.
 func untestedWavesLine(d *starling.Deployment) string {
 	waves := slices.DeleteFunc(slices.Clone(d.Verdicts), func(v starling.MetricVerdict) bool { return v.Metric != starling.TrafficMetric })
 	skipped := 0

@@ -19,7 +19,7 @@ func waitLabel(w starling.Wait) string {
 	return "waiting"
 }
 
-// waitLines says what an unfinished deployment waits for. Without a word from its leader, it shows what the record knows.
+// waitLines says what an unfinished deployment waits for. If the leader has sent no waits, it shows the hold in the record.
 func waitLines(indent string, waits []starling.Wait, standing starling.DeploymentStanding) string {
 	if len(waits) == 0 && standing.Hold != "" {
 		return indent + "waiting: " + OneLine(standing.Hold) + "\n"
@@ -64,7 +64,8 @@ func Blocked(ds []*starling.Deployment) string {
 	return "\nWaiting:\n" + b.String()
 }
 
-// waits tells each wait once while it lasts: a blocked one at once, and any other if the deployment has been quiet.
+// waits returns one line for each new wait: at once if it is blocked, and otherwise if quiet, which means that no line
+// was printed for a while.
 // Counts of chunks and machines have their own line.
 func (s *Story) waits(p *starling.DeploymentProgress, quiet bool) (out []Line) {
 	told := map[string]bool{}
@@ -82,7 +83,8 @@ func (s *Story) waits(p *starling.DeploymentProgress, quiet bool) (out []Line) {
 	return out
 }
 
-// Lasting tells the waits of p that are still there at now. The leader sends progress only when it changes.
+// Lasting returns the lines for waits of p that have lasted until now. It is needed because the leader sends progress
+// only when that changes.
 func (s *Story) Lasting(p *starling.DeploymentProgress, now time.Time) []Line {
 	later := *p
 	later.At = now

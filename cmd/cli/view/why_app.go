@@ -112,7 +112,7 @@ func idleReason(n *starling.NodeStatus) string {
 	return "have not reported on it yet"
 }
 
-// AppWhy leads the explanation of an app's deployment.
+// AppWhy has an app's headline and summary, which precede the explanation of its deployment.
 func (s Style) AppWhy(app *starling.AppStatus, summary []string) string {
 	var b strings.Builder
 	b.WriteString(s.AppHeadline(app))

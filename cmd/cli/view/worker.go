@@ -14,7 +14,8 @@ func WorkerJobs(deployments []string) string {
 	return "the worker is busy with " + strings.Join(deployments, ", ")
 }
 
-// FailedWorkerNote is for standard error, where Result is piped and so keeps its released lines.
+// FailedWorkerNote names the worker of a failed build on standard error, because the lines of a piped Result must not
+// change. It is empty on a terminal.
 func (s Style) FailedWorkerNote(d *starling.Deployment) string {
 	if s.Terminal || d.FailedWorker() == "" {
 		return ""
@@ -22,7 +23,7 @@ func (s Style) FailedWorkerNote(d *starling.Deployment) string {
 	return "the build failed on worker " + d.FailedWorker() + "\n"
 }
 
-// NodeNotes is for standard error, so that piped Why keeps its released lines.
+// NodeNotes has the notes about nodes. They go to standard error, because the lines of a piped Why must not change.
 func NodeNotes(w *starling.Why) string {
 	var b strings.Builder
 	for _, note := range w.NodeNotes {
