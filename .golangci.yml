@@ -1,4 +1,4 @@
-# All sources must pass govet, staticcheck and unused. Only new ones must pass the rest: packaging/lint.sh says which are new.
+# All sources must pass govet, staticcheck and unused. Only new ones must pass the rest: checks/lint.sh says which are new.
 version: "2"
 run:
   build-tags: [hashicorpmetrics]

@@ -11,7 +11,7 @@ export GOFLAGS
 export CGO_ENABLED ?= 0
 # Tests that repeat one scenario for many seeds run a sample, except with FULL=1.
 export STARLING_TEST_SAMPLE := $(if $(FULL),,1)
-GOTEST   := packaging/gotest.sh standard-verbose -count=1
+GOTEST   := checks/gotest.sh standard-verbose -count=1
 VERSION  ?= $(shell packaging/version.sh)
 # The last release.
 SINCE    ?= $(shell cut -d ' ' -f 1 packaging/previous)
@@ -21,7 +21,7 @@ LDFLAGS  := -X main.version=$(VERSION)
 
 build: ## Build: Build the programs into bin/ (the default)
 ifndef BUILT # by an earlier stage of CI: other stages are running the programs
-	@packaging/page.sh
+	@web/build.sh
 	go build -trimpath -ldflags "$(LDFLAGS)" -o bin/ ./cmd/...
 endif
 
@@ -49,7 +49,7 @@ cross: ## Build: Check that the program compiles for the other systems of a rele
 # The hosts have this computer's release of Debian. Here and in test-hosts, DEBIAN=trixie chooses Debian 13.
 DEBIAN_ROOT ?= bin/_debian$(DEBIAN:%=-%)
 test-package: ## Integration: Follow the installation guide on fresh Debian hosts (root)
-	@packaging/need.sh git debootstrap systemd-nspawn:systemd-container ip:iproute2
+	@tools/need.sh git debootstrap systemd-nspawn:systemd-container ip:iproute2
 	packaging/debian-root.sh $(DEBIAN_ROOT) $(DEBIAN)
 	STARLING_DEBIAN_ROOT=$(abspath $(DEBIAN_ROOT)) $(GOTEST) ./packaging -timeout 30m -skip TestCampaign
 
@@ -57,7 +57,7 @@ test-package: ## Integration: Follow the installation guide on fresh Debian host
 HOST_FAULTS ?= 0
 .PHONY: test-hosts test-hosts-short
 test-hosts: build ## Faults: Inject faults into hosts with systemd, and restore a backup (root)
-	@packaging/need.sh debootstrap systemd-nspawn:systemd-container ip:iproute2 dnsmasq:dnsmasq-base
+	@tools/need.sh debootstrap systemd-nspawn:systemd-container ip:iproute2 dnsmasq:dnsmasq-base
 	packaging/debian-root.sh $(DEBIAN_ROOT) $(DEBIAN)
 	STARLING_DEBIAN_ROOT=$(abspath $(DEBIAN_ROOT)) $(GOTEST) ./packaging -timeout 0 -run TestCampaign \
 		-campaign.bin $(CURDIR)/bin/starling -campaign.seed $(SEED) -campaign.faults $(HOST_FAULTS) -campaign.only '$(ONLY)'
@@ -68,8 +68,8 @@ test-hosts-short: ## Faults: Run seven kinds of fault from test-hosts (root)
 IMAGES ?= bin/_images
 .PHONY: test-images
 test-images: tools ## Integration: Deploy images from buildah and Docker under load (root)
-	@packaging/need.sh debootstrap buildah skopeo umoci runc psql:postgresql-client
-	@for p in docker-registry:docker-registry docker:docker.io dockerd:docker.io containerd:containerd containerd-shim-runc-v2:containerd; do packaging/need.sh --unpack $$p || exit; done
+	@tools/need.sh debootstrap buildah skopeo umoci runc psql:postgresql-client
+	@for p in docker-registry:docker-registry docker:docker.io dockerd:docker.io containerd:containerd containerd-shim-runc-v2:containerd; do tools/need.sh --unpack $$p || exit; done
 	packaging/debian-root.sh $(DEBIAN_ROOT) $(DEBIAN)
 	PATH=$(CURDIR)/bin:$$PATH e2e/testdata/images/make.sh $(DEBIAN_ROOT) $(IMAGES)
 	PATH=$(CURDIR)/bin:$$PATH STARLING_TEST_IMAGES=$(abspath $(IMAGES)) $(GOTEST) ./e2e -run TestRealImages -timeout 30m
@@ -78,19 +78,19 @@ test-images: tools ## Integration: Deploy images from buildah and Docker under l
 VM_ARCH ?= arm64
 .PHONY: test-vm
 test-vm: ## Integration: Test containers and limits on an emulated machine with cgroups v2
-	@packaging/need.sh mmdebstrap cpio qemu-system-aarch64:qemu-system-arm qemu-system-x86_64:qemu-system-x86
-	packaging/vm.sh $(VM_ARCH) 'TestContainer|TestReleasesHaveLimits|TestDriverConformance'
+	@tools/need.sh mmdebstrap cpio qemu-system-aarch64:qemu-system-arm qemu-system-x86_64:qemu-system-x86
+	checks/vm.sh $(VM_ARCH) 'TestContainer|TestReleasesHaveLimits|TestDriverConformance'
 
 # The web page, which servers show under /ui; `make build` makes it too where npm is. Commit web/dist with its sources.
 web: ## Build: Build the web page into web/dist
-	@packaging/need.sh npm
-	@packaging/page.sh --must
+	@tools/need.sh npm
+	@web/build.sh --must
 
 # The page in a real Chromium against a real `starling dev`. SCREENSHOTS=docs/ui renews the pictures there.
 test-web: tools build ## Integration: Test the web page in Chromium
-	@packaging/need.sh node:nodejs npm chromium python3 ruby javac:default-jdk-headless script:bsdutils
-	@ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || packaging/need.sh postgresql
-	@packaging/page.sh --must
+	@tools/need.sh node:nodejs npm chromium python3 ruby javac:default-jdk-headless script:bsdutils
+	@ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || tools/need.sh postgresql
+	@web/build.sh --must
 	node --test --test-reporter=spec --test-concurrency=$(if $(STARLING_MEASURE),1,3) web/test/*.test.mjs
 
 .PHONY: bench-web
@@ -100,29 +100,29 @@ bench-web: ## Benchmarks: Run test-web with the page's speed targets, on an idle
 # Clients for TypeScript and Python, generated as examples/clients/README.md says, against a real `starling dev`.
 .PHONY: test-clients
 test-clients: tools build ## Integration: Test the generated TypeScript and Python clients
-	@packaging/need.sh node:nodejs npm curl java:default-jre-headless
-	@/usr/bin/python3 -c 'import urllib3, six, certifi, dateutil' 2>/dev/null || packaging/need.sh python3-urllib3 python3-six python3-certifi python3-dateutil
+	@tools/need.sh node:nodejs npm curl java:default-jre-headless
+	@/usr/bin/python3 -c 'import urllib3, six, certifi, dateutil' 2>/dev/null || tools/need.sh python3-urllib3 python3-six python3-certifi python3-dateutil
 	node --test --test-reporter=spec examples/clients/clients.test.mjs
 
 .PHONY: test-recipes
 test-recipes: tools ## Integration: Deploy the apps of docs/recipes.md
-	@packaging/need.sh node:nodejs npm gunicorn django-admin:python3-django /usr/lib/python3/dist-packages/whitenoise/base.py:python3-whitenoise composer pass
-	@/usr/bin/python3 -c 'import ensurepip' 2>/dev/null || packaging/need.sh python3-venv
-	@ls /etc/apache2/mods-available/php*.load >/dev/null 2>&1 || packaging/need.sh libapache2-mod-php
+	@tools/need.sh node:nodejs npm gunicorn django-admin:python3-django /usr/lib/python3/dist-packages/whitenoise/base.py:python3-whitenoise composer pass
+	@/usr/bin/python3 -c 'import ensurepip' 2>/dev/null || tools/need.sh python3-venv
+	@ls /etc/apache2/mods-available/php*.load >/dev/null 2>&1 || tools/need.sh libapache2-mod-php
 	$(GOTEST) ./e2e -run TestRecipes -timeout 30m -recipes
 
 # Vite, Next.js and Django apps behind Traefik, with visitors in Chromium. ONLY=vite runs one app.
 .PHONY: test-assets
 test-assets: tools build ## Integration: Check in Chromium that no resource fails while releases change
-	@packaging/need.sh node:nodejs npm chromium gunicorn django-admin:python3-django /usr/lib/python3/dist-packages/whitenoise/base.py:python3-whitenoise
-	@/usr/bin/python3 -c 'import ensurepip' 2>/dev/null || packaging/need.sh python3-venv
-	@packaging/page.sh --must
-	traefik=$$(packaging/traefik.sh) && STARLING_TEST_TRAEFIK=$$traefik ONLY='$(ONLY)' node --test --test-reporter=spec e2e/assets/assets.test.mjs
+	@tools/need.sh node:nodejs npm chromium gunicorn django-admin:python3-django /usr/lib/python3/dist-packages/whitenoise/base.py:python3-whitenoise
+	@/usr/bin/python3 -c 'import ensurepip' 2>/dev/null || tools/need.sh python3-venv
+	@web/build.sh --must
+	traefik=$$(tools/traefik.sh) && STARLING_TEST_TRAEFIK=$$traefik ONLY='$(ONLY)' node --test --test-reporter=spec e2e/assets/assets.test.mjs
 
 # Real servers under each switch method: docs/contributing/switching-results.md. It needs root. ONLY=puma-proxy runs fewer cases.
 .PHONY: test-switching
 test-switching: build ## Integration: Switch real servers by each method (root)
-	@packaging/need.sh gunicorn puma /usr/sbin/nginx:nginx-light node:nodejs redis-server setpriv:util-linux
+	@tools/need.sh gunicorn puma /usr/sbin/nginx:nginx-light node:nodejs redis-server setpriv:util-linux
 	go -C e2e/switching/testdata/programs build -o $(CURDIR)/bin/switching-programs .
 	$(GOTEST) ./e2e/switching -parallel $$((3 * $$(nproc) + 1)) -timeout 30m -switching.bin $(CURDIR)/bin -switching.only '$(ONLY)'
 
@@ -134,7 +134,7 @@ test-switching-short: ## Integration: Run a sample of test-switching (root)
 # Traffic analysis with real servers behind HAProxy: docs/contributing/verdicts.md. VERDICTFLAGS adds or overrides flags.
 .PHONY: verdicts verdicts-short
 verdicts: tools build ## Integration: Test traffic analysis with real servers behind HAProxy
-	@packaging/need.sh gunicorn node:nodejs haproxy
+	@tools/need.sh gunicorn node:nodejs haproxy
 	go -C e2e/switching/testdata/programs build -o $(CURDIR)/bin/switching-programs .
 	$(GOTEST) ./e2e/verdicts -parallel $$((10 * $$(nproc))) -timeout 0 -binary $(CURDIR)/bin/starling -seed $(SEED) -only '$(ONLY)' $(VERDICTFLAGS)
 verdicts-short: ## Integration: Run the verdicts that do not depend on the host's speed
@@ -143,8 +143,8 @@ verdicts-short: ## Integration: Run the verdicts that do not depend on the host'
 # Restores from MinIO after random changes, faults and the loss of all hosts: docs/contributing/testing.md. It needs root.
 .PHONY: backups backups-short
 backups: build ## Faults: Restore from MinIO after random changes and faults (root)
-	@packaging/need.sh ip:iproute2 unshare:util-linux mount
-	minio=$$(packaging/minio.sh) && $(GOTEST) ./e2e/backups -parallel 8 -timeout 0 \
+	@tools/need.sh ip:iproute2 unshare:util-linux mount
+	minio=$$(tools/minio.sh) && $(GOTEST) ./e2e/backups -parallel 8 -timeout 0 \
 		-binary $(CURDIR)/bin/starling -minio "$$minio" -seed $(SEED) -seeds $(or $(SEEDS),48) -steps $(or $(STEPS),10)
 backups-short: ## Faults: Run four short seeds of backups (root)
 	$(MAKE) backups SEED=1 SEEDS=4 STEPS=4
@@ -152,14 +152,14 @@ backups-short: ## Faults: Run four short seeds of backups (root)
 # Generated images under Starling and podman, and images like those of popular servers under load: docs/contributing/testing.md. Both need root.
 .PHONY: test-imagediff test-imageapps
 test-imagediff: tools build ## Integration: Compare generated images under Starling and podman (root)
-	@packaging/need.sh podman runc crun slirp4netns gcc
+	@tools/need.sh podman runc crun slirp4netns gcc
 	$(GOTEST) ./e2e/imagediff -parallel 4 -timeout 30m -imagediff.bin $(CURDIR)/bin/starling -imagediff.seeds $(or $(SEEDS),8)
 .PHONY: test-dockerfiles
 test-dockerfiles: test-tools buildkit ## Integration: Build Dockerfiles with BuildKit and two versions of buildah, as root and as another user; FULL=1 runs more than a sample (root)
-	@packaging/need.sh buildah runc crun newuidmap:uidmap /usr/share/doc/busybox-static/copyright:busybox-static
-	packaging/test-dockerfiles.sh
+	@tools/need.sh buildah runc crun newuidmap:uidmap /usr/share/doc/busybox-static/copyright:busybox-static
+	checks/test-dockerfiles.sh
 test-imageapps: build ## Integration: Run images like those of popular servers under load (root)
-	@packaging/need.sh runc slirp4netns
+	@tools/need.sh runc slirp4netns
 	$(GOTEST) ./e2e/imageapps -parallel 7 -timeout 30m -imageapps.bin $(CURDIR)/bin/starling -imageapps.only '$(ONLY)'
 
 # The Go API, flags and OpenAPI document against those of the previous release: docs/contributing/testing.md.
@@ -178,48 +178,48 @@ demo-installed: tools build ## Integration: Run the demo's built-in app, as an i
 .PHONY: test-unit test-slow test-slow-packages test-slow-e2e test-latency test-simulators test-race test-race-packages test-race-clusters
 .PHONY: test-behaviour test-all test-tools ci-tools check-skips generate
 test-unit: ## Check: Run the unit tier, while you work
-	packaging/test.sh unit $(TESTFLAGS)
+	checks/test.sh unit $(TESTFLAGS)
 test: tools ## Check: Run the default tier, before you commit
-	packaging/test.sh default $(TESTFLAGS)
+	checks/test.sh default $(TESTFLAGS)
 test-slow: test-slow-packages test-slow-e2e test-latency test-simulators ## Check: Run the slow tier
 test-slow-packages: test-tools h2spec ## Check: Run the slow tests of packages, including those of containers
-	rclone=$$(packaging/rclone.sh) && STARLING_TEST_RCLONE=$$rclone STARLING_TEST_H2SPEC=$(CURDIR)/bin/h2spec packaging/test.sh slow-packages $(TESTFLAGS)
+	rclone=$$(tools/rclone.sh) && STARLING_TEST_RCLONE=$$rclone STARLING_TEST_H2SPEC=$(CURDIR)/bin/h2spec checks/test.sh slow-packages $(TESTFLAGS)
 test-slow-e2e: test-tools ## Check: Run the slow tests of whole clusters
-	rclone=$$(packaging/rclone.sh) && traefik=$$(packaging/traefik.sh) && \
-		STARLING_TEST_RCLONE=$$rclone STARLING_TEST_TRAEFIK=$$traefik packaging/test.sh slow-e2e $(TESTFLAGS)
+	rclone=$$(tools/rclone.sh) && traefik=$$(tools/traefik.sh) && \
+		STARLING_TEST_RCLONE=$$rclone STARLING_TEST_TRAEFIK=$$traefik checks/test.sh slow-e2e $(TESTFLAGS)
 test-latency: tools ## Check: Run the slow tests that compare latencies, on a computer that is not overloaded
-	packaging/test.sh latency $(TESTFLAGS)
+	checks/test.sh latency $(TESTFLAGS)
 # Seeds fix their results, so those of unchanged code come from Go's cache, also in test-all.
 test-simulators: ## Check: Run the simulations of the slow tier
-	packaging/test.sh simulators $(if $(STARLING_TEST_RESULTS),,$(TESTFLAGS))
+	checks/test.sh simulators $(if $(STARLING_TEST_RESULTS),,$(TESTFLAGS))
 test-race: test-race-packages test-race-clusters ## Check: Run tests under the race detector; FULL=1 runs more than a sample
 test-race-packages: test-tools ## Check: Run the tests of concurrent packages under the race detector
-	@packaging/need.sh gcc /usr/include/stdlib.h:libc6-dev
-	packaging/test.sh race-packages $(TESTFLAGS)
+	@tools/need.sh gcc /usr/include/stdlib.h:libc6-dev
+	checks/test.sh race-packages $(TESTFLAGS)
 test-race-clusters: test-tools ## Check: Run whole clusters under the race detector
-	@packaging/need.sh gcc /usr/include/stdlib.h:libc6-dev
-	packaging/test.sh race-clusters $(TESTFLAGS)
+	@tools/need.sh gcc /usr/include/stdlib.h:libc6-dev
+	checks/test.sh race-clusters $(TESTFLAGS)
 
 test-behaviour: tools build ## Check: Compare what apps and scripts see with the previous release (root)
-	@packaging/need.sh runc ip:iproute2 curl jq python3 /usr/share/doc/busybox-static/copyright:busybox-static
+	@tools/need.sh runc ip:iproute2 curl jq python3 /usr/share/doc/busybox-static/copyright:busybox-static
 	STARLING_TEST_BINARY=$(CURDIR)/bin/starling $(GOTEST) ./packaging/behaviour -timeout 30m -behaviour.run
 
 # Every stage of .ci/run at full size, and those that it omits. It needs root, 16 GB of memory, 50 GB of disk and several hours.
 test-all: ## Check: Run every stage of CI at full size, and those that it omits (root, hours)
-	FULL=1 packaging/stages.sh ci-tools lint build compat cross test test-slow-packages test-slow-e2e test-latency test-simulators test-race-packages test-race-clusters \
+	FULL=1 checks/stages.sh ci-tools lint build compat cross test test-slow-packages test-slow-e2e test-latency test-simulators test-race-packages test-race-clusters \
 		test-behaviour demo demo-installed test-switching verdicts backups test-dockerfiles test-imagediff test-imageapps test-images test-web test-clients test-recipes test-assets \
 		fuzz mutants model soak histories wan wan-short cell-short cell growth day-short day serving bench-update chaos test-hosts test-package test-vm
 
-# The last stage of packaging/stages.sh.
+# The last stage of checks/stages.sh.
 check-skips: ## Check: Find tests that no stage has run
-	@go run ./packaging/skips $(if $(FULL),,-partial) $$(ls -tr bin/results/*.json)
+	@go run ./checks/skips $(if $(FULL),,-partial) $$(ls -tr bin/results/*.json)
 
 # Programs that some tests need. Without one, its tests are skipped.
 OPTIONAL := || [ "$$(id -u)" -ne 0 ]
 test-tools: tools ## Prerequisites: Install the programs that some tests need
-	@packaging/need.sh dbus-daemon zsh /usr/share/bash-completion/bash_completion:bash-completion runc crun slirp4netns ip:iproute2 \
+	@tools/need.sh dbus-daemon zsh /usr/share/bash-completion/bash_completion:bash-completion runc crun slirp4netns ip:iproute2 \
 		/sbin/mkfs.ext4:e2fsprogs /sbin/mkfs.xfs:xfsprogs openssl git-lfs ssh:openssh-client curl jq node:nodejs npm $(OPTIONAL)
-	@for p in promtool:prometheus prometheus:prometheus caddy:caddy; do packaging/need.sh --unpack $$p $(OPTIONAL) || exit; done
+	@for p in promtool:prometheus prometheus:prometheus caddy:caddy; do tools/need.sh --unpack $$p $(OPTIONAL) || exit; done
 
 # It has its own module, so that its dependencies do not change those of the linters.
 .PHONY: buildkit
@@ -234,10 +234,10 @@ h2spec: ## Prerequisites: Build the HTTP/2 conformance suite
 
 # Toolchains and servers that only a few tests need. CI installs them, so that those tests are not skipped.
 ci-tools: test-tools ## Prerequisites: Install test-tools, and the toolchains and servers that a few tests need
-	@packaging/need.sh gcc /usr/include/stdlib.h:libc6-dev ruby cargo php:php-cli javac:default-jdk-headless mvn:maven haproxy pebble
-	@python3 -c 'import ensurepip' 2>/dev/null || packaging/need.sh python3-venv
-	@ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || packaging/need.sh postgresql
-	@packaging/need.sh /usr/bin/gunicorn:gunicorn /usr/lib/python3/dist-packages/psycopg2/__init__.py:python3-psycopg2
+	@tools/need.sh gcc /usr/include/stdlib.h:libc6-dev ruby cargo php:php-cli javac:default-jdk-headless mvn:maven haproxy pebble
+	@python3 -c 'import ensurepip' 2>/dev/null || tools/need.sh python3-venv
+	@ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || tools/need.sh postgresql
+	@tools/need.sh /usr/bin/gunicorn:gunicorn /usr/lib/python3/dist-packages/psycopg2/__init__.py:python3-psycopg2
 
 generate: ## Build: Update docs/commands.md from the commands' help
 	go test ./cmd/cli -run TestCommandReference -count=1 -update
@@ -255,29 +255,29 @@ histories: ## Faults: Record and check histories under faults; HISTORY=10m sets 
 
 # It needs root, an idle computer, 60 GB of disk and over an hour. KRAKEN names a built checkout of Kraken: docs/contributing/benchmarks.md.
 bench: tools build buildkit ## Benchmarks: Measure, and write the figures of README.md and docs/performance.md (root)
-	@packaging/need.sh ip:iproute2 jq openssl rsync npm javac:default-jdk-headless haproxy /usr/sbin/nginx:nginx-light buildah podman runc slirp4netns \
+	@tools/need.sh ip:iproute2 jq openssl rsync npm javac:default-jdk-headless haproxy /usr/sbin/nginx:nginx-light buildah podman runc slirp4netns \
 		/usr/share/doc/busybox-static/copyright:busybox-static
-	@packaging/need.sh --unpack docker-registry:docker-registry
+	@tools/need.sh --unpack docker-registry:docker-registry
 	KRAKEN=$(KRAKEN) bench/figures/measure.sh bin/figures
 	go test ./bench -run TestPagesHaveTheRecordedFigures -count=1 -figures $(CURDIR)/bin/figures
 
 # An empty cache refills 2 GB from an S3 server, against `rclone copy`: docs/backup.md.
 .PHONY: bench-refill
 bench-refill: ## Benchmarks: Refill an empty cache from S3, beside rclone
-	rclone=$$(packaging/rclone.sh) && STARLING_TEST_RCLONE=$$rclone go test ./e2e -v -count=1 -timeout 30m -run TestRefillSpeed -refill.bytes 2000000000
+	rclone=$$(tools/rclone.sh) && STARLING_TEST_RCLONE=$$rclone go test ./e2e -v -count=1 -timeout 30m -run TestRefillSpeed -refill.bytes 2000000000
 
 # One changed line in large releases, beside rsync: docs/contributing/benchmarks.md. It needs root, and 50 GB of disk.
 .PHONY: bench-update bench-update-short
 # The Go app keeps its debug information, as in a plain go build.
 UPDATE_APPS = --go-app cmd/starling --node-app bin/_node
 bench-update: tools build ## Benchmarks: Deploy one changed line in large releases, beside rsync (root)
-	@packaging/need.sh ip:iproute2 rsync npm javac:default-jdk-headless
+	@tools/need.sh ip:iproute2 rsync npm javac:default-jdk-headless
 	npm install --prefix bin/_node --silent --ignore-scripts express@4 ejs@3 pg@8 sequelize@6 date-fns@3 typescript@5
 	bin/starling-bench update --shapes tree,file,node,go,large --node-app bin/_node
 	GOFLAGS=-tags=hashicorpmetrics bin/starling-bench update --shapes go-relinked,jar,node-copied,large-copied $(UPDATE_APPS)
 	GOFLAGS=-tags=hashicorpmetrics bin/starling-bench update --shapes go-relinked,jar,node-copied $(UPDATE_APPS) --push --machines 16 --rate 100
 bench-update-short: tools build ## Benchmarks: Run a small scenario of bench-update (root)
-	@packaging/need.sh ip:iproute2 rsync
+	@tools/need.sh ip:iproute2 rsync
 	bin/starling-bench run bench/scenarios/update.hcl
 
 # Processes, disks, links and clocks fail while deployments go on: docs/contributing/testing.md. It needs root.
@@ -329,34 +329,34 @@ growth-short: tools build ## Benchmarks: Run a small scenario of growth, and che
 # Replication over emulated long links: docs/contributing/benchmarks.md. It needs root. The short run fails on wrong results, not on timing.
 .PHONY: wan wan-short
 wan: build ## Benchmarks: Measure replication over emulated long links (root)
-	@packaging/need.sh ip:iproute2
+	@tools/need.sh ip:iproute2
 	bin/starling-bench run bench/scenarios/wan.hcl
 wan-short: tools build ## Benchmarks: Check the results of a small replication, but not its timing (root)
-	@packaging/need.sh ip:iproute2 openssl
+	@tools/need.sh ip:iproute2 openssl
 	bin/starling-bench wan --build --update --regions 3 --bytes 60MB --rtt 20ms --loss 0.01% --rate 100 --cut 2s --tcp=false --duration 5m --json
 
 .PHONY: lint-page lint-code
 lint: lint-page lint-code ## Check: Run lint-page and lint-code
 lint-page: ## Check: Check the web page's types, and that web/dist matches its sources
-	@packaging/need.sh npm /usr/bin/pyflakes3:pyflakes3 /usr/bin/mypy:mypy
-	@packaging/page.sh --check
+	@tools/need.sh npm /usr/bin/pyflakes3:pyflakes3 /usr/bin/mypy:mypy
+	@web/build.sh --check
 # It runs after lint-page, which installs its tools.
 lint-code: ## Check: Run vet, staticcheck, and the stricter linters on new files
 	go -C tools build -ldflags='-s -w' -o ../bin/ github.com/golangci/golangci-lint/v2/cmd/golangci-lint
-	GOGC=300 packaging/lint.sh
+	GOGC=300 checks/lint.sh
 
 # A short run of every fuzz target; FUZZTIME=10m for a long one.
 FUZZTIME ?= 5000x
 fuzz: ## Faults: Run every fuzz target; FUZZTIME=5000x sets the number of runs
-	packaging/fuzz.sh $(FUZZTIME)
+	checks/fuzz.sh $(FUZZTIME)
 .PHONY: fuzz-changed
 fuzz-changed: ## Faults: Run the fuzz targets of the packages whose source differs from the last release
-	FUZZ_SINCE=$(SINCE) packaging/fuzz.sh $(FUZZTIME)
+	FUZZ_SINCE=$(SINCE) checks/fuzz.sh $(FUZZTIME)
 
 # Mutation testing: docs/contributing/testing.md. ONLY names files or folders, and MUTANTFLAGS adds flags.
 .PHONY: mutants
 mutants: tools ## Check: Find wrong rules that no test notices, in the lines changed since the last release
-	go run ./packaging/mutants -since $(SINCE) $(MUTANTFLAGS) $(or $(ONLY),':!bench' ':!e2e' ':!packaging' ':!internal/test*')
+	go run ./checks/mutants -since $(SINCE) $(MUTANTFLAGS) $(or $(ONLY),':!bench' ':!e2e' ':!packaging' ':!internal/test*')
 
 # All that can become of three regions and a lost one, within bounds, and many schedules of their elections.
 # Then many more seeds of a machine's decisions than make test plays.
@@ -374,7 +374,7 @@ soak: ## Faults: Simulate the control plane with new seeds; SECONDS=60 sets the 
 
 # git and bubblewrap are what builds need; installs them on Debian, or says how.
 tools: ## Prerequisites: Install git and bubblewrap, which builds need
-	@packaging/need.sh git bwrap:bubblewrap
+	@tools/need.sh git bwrap:bubblewrap
 
 clean: ## Build: Remove bin/ and .starling/
 	rm -rf bin .starling

@@ -19,7 +19,7 @@ const module = "github.com/starlingdeploy/starling"
 var layers = []string{
 	"internal/base internal/testenv",
 	"pkg/starling",
-	". raftfsm swarm delta web packaging internal/config internal/rollout internal/webfiles",
+	". raftfsm swarm delta web checks packaging internal/config internal/rollout internal/webfiles",
 	"pki webhook internal/host",
 	"artifact client transport internal/telemetry",
 	"objectstore internal/builds internal/cluster internal/devcluster",

@@ -5,7 +5,7 @@ set -eu
 out=$(realpath -m "$1")
 cd "$(dirname "$0")/../.."
 mkdir -p "$out"
-traefik=$(packaging/traefik.sh)
+traefik=$(tools/traefik.sh)
 PATH=$PWD/bin:$PWD/bin/buildkit/bin:$PATH${traefik:+:$(dirname "$traefik")}
 version=$(starling-bench --version | awk '{ print $NF }')
 

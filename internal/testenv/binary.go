@@ -35,7 +35,7 @@ func findRoot() (string, error) {
 	return "", errors.New("no go.mod in or above " + startDir)
 }
 
-// Starling returns the path of the starling program. packaging/test.sh builds it once for all packages and names it in
+// Starling returns the path of the starling program. checks/test.sh builds it once for all packages and names it in
 // STARLING_TEST_BINARY. Otherwise the first call builds it into bin/test.
 func Starling(t testing.TB) string {
 	t.Helper()

@@ -15,7 +15,7 @@ func Integration(t testing.TB) {
 }
 
 // Slow moves a test to `make test-slow`: it runs only if -run selects it.
-// Call it in the body of the top-level test, where packaging/test.sh finds it.
+// Call it in the body of the top-level test, where checks/test.sh finds it.
 func Slow(t testing.TB) {
 	t.Helper()
 	if !selectedByName() {

@@ -1,4 +1,4 @@
-package packaging
+package checks
 
 import (
 	"errors"
@@ -34,11 +34,11 @@ func runStages(t *testing.T, stages ...string) (summary, dir string, err error) 
 	dir = filepath.Dir(testenv.WriteFile(t, "Makefile", stagesMakefile))
 	for _, name := range []string{"stages.sh", "isolate.sh"} {
 		script, err := os.ReadFile(name)
-		if err = errors.Join(err, os.MkdirAll(dir+"/packaging", 0o700), os.WriteFile(dir+"/packaging/"+name, script, 0o700)); err != nil {
+		if err = errors.Join(err, os.MkdirAll(dir+"/checks", 0o700), os.WriteFile(dir+"/checks/"+name, script, 0o700)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	out, err := exec.CommandContext(t.Context(), filepath.Join(dir, "packaging", "stages.sh"), stages...).CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), filepath.Join(dir, "checks", "stages.sh"), stages...).CombinedOutput()
 	_, summary, _ = strings.Cut(string(out), "\nSTAGE ")
 	return summary, dir, err
 }

@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/starlingdeploy/starling/packaging/mutants/probe"
+	"github.com/starlingdeploy/starling/checks/mutants/probe"
 )
 
 // Limits are in processor time where they can be, so that results do not depend on the host's load.

@@ -1,4 +1,4 @@
-// Package probe is what instrumented code calls: packaging/mutants replaces each mutated expression by one of these functions.
+// Package probe is what instrumented code calls: checks/mutants replaces each mutated expression by one of these functions.
 // A function gives the expression's original value, unless its id is the active mutant.
 package probe
 

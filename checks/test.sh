@@ -15,7 +15,7 @@ raced+='|WholeWay|Kills|OperatorAndEngineer|CellsSplitAndMergeInMidDeployment|Ro
 # These have nothing concurrent to test, or only drive other processes.
 sequential=(. ./pkg/starling ./swarm ./agent/appstate ./delta ./server/{control,auth/rights} ./cmd/cli/{scaffold,operatorenv}
 	./internal/{rollout/blame,telemetry/logtext} ./internal/config/{appfile,hclfile,input,units} ./bench/sim/{controlsim,trafficsim}
-	./e2e/{backups,imageapps,imagediff,stored,switching,verdicts} ./packaging ./packaging/{behaviour,compat,mutants,released,skips,units})
+	./e2e/{backups,imageapps,imagediff,stored,switching,verdicts} ./checks ./checks/{mutants,skips} ./packaging ./packaging/{behaviour,compat,released,units})
 
 # The race detector's sample omits the benchmarks, and these models and seed loops, which run on one goroutine.
 models='^Test(IncrementalPackEqualsFullPack|ChangedTreesAreMended|LinkedTreesEqualFreshOnes|PageCacheIsLeftToOthers|UnpackLayerEqualsGoArchive'
@@ -72,7 +72,7 @@ prepare() {
 	go build -buildvcs=false -ldflags='-s -w' -o "$STARLING_TEST_AGENT_HELPER" ./agent/testdata/helper
 }
 
-run() { packaging/gotest.sh "$1" "${flags[@]}" "${@:2}"; }
+run() { checks/gotest.sh "$1" "${flags[@]}" "${@:2}"; }
 
 run_slow() {
 	tests=$(slow_tests "$part")

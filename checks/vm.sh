@@ -31,7 +31,7 @@ export CGO_ENABLED=0 GOARCH=$arch
 go test -c -vet=off -ldflags='-s -w' -o "$root/agent.test" ./agent
 go build -buildvcs=false -ldflags='-s -w' -o "$root/agent-helper" ./agent/testdata/helper
 printf '%s' "$pattern" >"$root/pattern"
-install packaging/vm-init.sh "$root/init"
+install checks/vm-init.sh "$root/init"
 (cd "$root" && find . | cpio --quiet -o -H newc) >"$dir/initrd"
 
 timeout 40m "${qemu[@]}" -smp 2 -m 6G -nographic -nic none -no-reboot -kernel "$dir/kernel" -initrd "$dir/initrd" \

@@ -100,17 +100,17 @@ func (r results) check(allowed string, partial bool) error {
 			continue
 		}
 		if len(fields) < 3 {
-			return fmt.Errorf("packaging/skips/allowed.txt: %q needs a package, a test and a reason", line)
+			return fmt.Errorf("checks/skips/allowed.txt: %q needs a package, a test and a reason", line)
 		}
 		test := fields[0] + " " + fields[1]
 		if listed[test] = true; r.outcomes[test] == 0 && !partial {
-			problems = append(problems, fmt.Errorf("%s has no result: remove it from packaging/skips/allowed.txt", test))
+			problems = append(problems, fmt.Errorf("%s has no result: remove it from checks/skips/allowed.txt", test))
 		}
 	}
 	for _, test := range slices.Sorted(maps.Keys(r.outcomes)) {
 		deferred := partial && namesTargetRE.MatchString(r.messages[test])
 		if r.outcomes[test] == skipped && !listed[test] && !deferred {
-			problems = append(problems, fmt.Errorf("%s ran in no stage (%s): provide what it needs, or list it in packaging/skips/allowed.txt", test, r.messages[test]))
+			problems = append(problems, fmt.Errorf("%s ran in no stage (%s): provide what it needs, or list it in checks/skips/allowed.txt", test, r.messages[test]))
 		}
 	}
 	return errors.Join(problems...)

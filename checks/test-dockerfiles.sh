@@ -24,9 +24,9 @@ if [ -z "$sample" ] && command -v micromamba >/dev/null; then
 fi
 cp -R bin/buildkit/bin "$dir/bin"
 export PATH="$dir/bin:$PATH"
-run() { packaging/gotest.sh testname -count=1 -parallel 4 -run '^TestDockerfile' "$@"; }
+run() { checks/gotest.sh testname -count=1 -parallel 4 -run '^TestDockerfile' "$@"; }
 for engine in buildkit buildah; do
 	export STARLING_TEST_DOCKERFILES=$engine
 	[ "$sample" ] && [ $engine = buildkit ] || run ./worker ./e2e
-	[ "$sample" ] && [ $engine = buildah ] || run -skip Generated -exec "unshare --mount '$PWD/packaging/test-dockerfiles.sh' --as-nobody '$dir'" ./worker
+	[ "$sample" ] && [ $engine = buildah ] || run -skip Generated -exec "unshare --mount '$PWD/checks/test-dockerfiles.sh' --as-nobody '$dir'" ./worker
 done

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
 # lint.sh: runs vet and staticcheck on all sources, and stricter linters on those that are new since the first release, tests too.
-# packaging/first-release-files lists the older files. Update the list when you move or split one.
+# checks/first-release-files lists the older files. Update the list when you move or split one.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-if ! xargs ls <packaging/first-release-files >/dev/null; then
-	echo "Rename or remove these files in packaging/first-release-files." >&2
+if ! xargs ls <checks/first-release-files >/dev/null; then
+	echo "Rename or remove these files in checks/first-release-files." >&2
 	exit 1
 fi
-new=$(find . \( -path ./bin -o -name '.?*' -o -name node_modules \) -prune -o -type f -printf '%P\n' | grep -vxFf packaging/first-release-files | sort)
+new=$(find . \( -path ./bin -o -name '.?*' -o -name node_modules \) -prune -o -type f -printf '%P\n' | grep -vxFf checks/first-release-files | sort)
 if [ -e .git ]; then # without generated files
 	new=$(git ls-files --cached --others --exclude-standard | grep -xFf <(echo "$new"))
 fi

@@ -1,9 +1,9 @@
 #!/bin/sh
-# page.sh [--must | --check]: builds the web page into web/dist, from where the Go build embeds it. Without npm, or where the
+# build.sh [--must | --check]: builds the web page into web/dist, from where the Go build embeds it. Without npm, or where the
 # packages cannot be had, it says so and leaves the committed page, unless it must. --check also fails
 # unless git has the same bytes.
 set -eu
-cd "$(dirname "$0")/../web"
+cd "$(dirname "$0")"
 without() {
 	echo "$1: servers get the web page as it is in web/dist" >&2
 	[ -z "$must" ] || exit 1

@@ -15,7 +15,7 @@ import (
 
 const (
 	module      = "github.com/starlingdeploy/starling"
-	probeImport = `; import _probe "` + module + `/packaging/mutants/probe"`
+	probeImport = `; import _probe "` + module + `/checks/mutants/probe"`
 )
 
 // operators holds the probe and the mutated form of each operator, method and built-in function that has one.

@@ -32,7 +32,7 @@ stage() (
 	[ "$(lane_of "$1")" != idle ] || niceness=19
 	echo "== make ${words[*]}: started at $(clock $began)"
 	[ ! -e "$results/built" ] || words+=(BUILT=1)
-	{ time in_session $niceness packaging/isolate.sh make --no-print-directory "${words[@]}" </dev/null >"$log" 2>&1; } 2>"$log.cpu" || result=FAILED
+	{ time in_session $niceness checks/isolate.sh make --no-print-directory "${words[@]}" </dev/null >"$log" 2>&1; } 2>"$log.cpu" || result=FAILED
 	[ "${words[0]} $result" != 'build ok' ] || touch "$results/built"
 	if grep -aqE '^(ℹ|#) skipped [1-9]' "$log"; then result='FAILED: Node skipped a test'; fi
 	read -r user system <"$log.cpu"
