@@ -1,7 +1,5 @@
 # All sources must pass govet, staticcheck and unused. Only new ones must pass the rest: checks/lint.sh says which are new.
 version: "2"
-run:
-  build-tags: [hashicorpmetrics]
 linters:
   default: none
   enable:

@@ -29,7 +29,7 @@ command -v nfpm >/dev/null || GOBIN=$stage/tools go install $nfpm
 PATH=$PATH:$stage/tools
 
 build() { # OS ARCH
-	[ -e "$stage/$1-$2" ] || GOOS=$1 GOARCH=$2 go build -trimpath -buildvcs=false -tags hashicorpmetrics \
+	[ -e "$stage/$1-$2" ] || GOOS=$1 GOARCH=$2 go build -trimpath -buildvcs=false \
 		-ldflags "-s -w -X main.version=v$version" -o "$stage/$1-$2" ./cmd/starling
 }
 

@@ -35,7 +35,7 @@ measure dockerfile dockerfile
 measure image image
 measure tree update --shapes tree
 npm install --prefix bin/_node --silent --ignore-scripts express@4 ejs@3 pg@8 sequelize@6 date-fns@3 typescript@5
-(export GOFLAGS=-tags=hashicorpmetrics # the Go app keeps its debug information
+(unset GOFLAGS # the Go app keeps its debug information
 	measure push update --shapes go-relinked,jar,node-copied --go-app cmd/starling --node-app bin/_node --push --machines 16 --rate 100)
 measure serve serve --switch proxy --compare "haproxy${traefik:+,traefik}" --drain 30s --rounds 5 --round 1s
 measure build build

@@ -10,5 +10,5 @@
 // Any server does the handshake and signs (Server.EnrolHandler), its leader only admits
 // (raftfsm/machines.go), and package transport bounds how many enrol at a time. To see a storm of them:
 //
-//	STARLING_STORM=20000 STARLING_STORM_OVER=60s go test -tags hashicorpmetrics ./internal/cluster/enrol -run Storm -v
+//	STARLING_STORM=20000 STARLING_STORM_OVER=60s go test ./internal/cluster/enrol -run Storm -v
 package enrol

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/go-metrics"
+	metrics "github.com/hashicorp/go-metrics/compat"
 )
 
 var costMembers = flag.Int("members", 0, "measure what a quiet cell of so many members in one process costs; 0: skip")

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/go-metrics"
+	metrics "github.com/hashicorp/go-metrics/compat"
 
 	"github.com/starlingdeploy/starling/bench/rig/memnet"
 	"github.com/starlingdeploy/starling/internal/testenv/bubble"
