@@ -48,5 +48,5 @@ fuzz-changed: ## Run the fuzz targets of the packages whose source differs from 
 # Then many more seeds of a machine's decisions than make test plays.
 model: ## Explore takeovers, elections and a machine's decisions in depth
 	STARLING_MODEL_STATES=1000000 go test ./raftfsm -run TestTakeoverModel -v -count=1 -timeout 0
-	STARLING_SEEDS=500 go test ./server/control -run TestSuccession -v -count=1 -timeout 0
+	STARLING_SEEDS=500 go test ./server/control/election -run TestSuccession -v -count=1 -timeout 0
 	go test ./agent/appstate -run TestRandomEvents -v -count=1 -timeout 0 -seeds 100000

@@ -13,7 +13,8 @@ raced='^Test(ReadersBesideTheLog|UnderRaft|FleetIsItsSeeds|WorkersBreakFirst|Eve
 raced+='|WholeWay|Kills|OperatorAndEngineer|CellsSplitAndMergeInMidDeployment|RollOutIsSteered|Takeover|ReloadOnEveryRole)$'
 
 # These have nothing concurrent to test, or only drive other processes.
-sequential=(. ./pkg/starling ./swarm ./agent/appstate ./delta ./server/{control,auth/rights} ./cmd/cli/{scaffold,operatorenv}
+sequential=(. ./pkg/starling ./swarm ./agent/appstate ./delta ./server/auth/rights ./cmd/cli/{scaffold,operatorenv}
+	./server/control{,/bounds,/cells,/election,/internal/stalls,/joblog,/neighbours,/placement,/workers}
 	./internal/{rollout/blame,telemetry/logtext} ./internal/config/{appfile,hclfile,input,units} ./bench/sim/{controlsim,trafficsim}
 	./e2e/{backups,imageapps,imagediff,stored,switching,verdicts} ./checks ./checks/{mutants,skips} ./packaging ./packaging/{behaviour,compat,released,units})
 
@@ -54,7 +55,7 @@ slow_tests() {
 			else if (dir == "./e2e") part = "slow-e2e"
 			else if (name == "TestRegionsWithProcesses") part = "slow-packages"
 			# These do not depend on timing, so they can use the processor time in which clusters wait.
-			else if (dir ~ /^\.\/(bench\/sim\/[a-z]+|raftfsm|server\/(backup|control|deploy)|agent\/appstate|internal\/rollout\/traffic)$/) part = "simulators"
+			else if (dir ~ /^\.\/(bench\/sim\/[a-z]+|raftfsm|server\/(backup|control(\/[a-z]+)?|deploy)|agent\/appstate|internal\/rollout\/traffic)$/) part = "simulators"
 			else part = "slow-packages"
 			if (part == wanted) print dir, name
 		}'

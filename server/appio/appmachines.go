@@ -16,7 +16,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/cells"
 	"github.com/starlingdeploy/starling/server/routing/route"
 )
 
@@ -72,9 +72,9 @@ func (t *Term) AppMachines(v raftfsm.View, app, process, machine string) (rpc.Ap
 			return rpc.AppMachines{}, nil
 		}
 		switch t.state.Cells.PresenceOf(m, t.now()) {
-		case control.Present:
+		case cells.Present:
 			return rpc.AppMachines{Total: 1, Machines: []string{machine}}, nil
-		case control.Down:
+		case cells.Down:
 			return rpc.AppMachines{Dead: []string{machine}}, nil
 		}
 		return rpc.AppMachines{}, t.state.ErrUninformed()

@@ -14,7 +14,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/cells"
 	"github.com/starlingdeploy/starling/server/routing/route"
 )
 
@@ -97,11 +97,11 @@ func (t *Term) endpoints(ctx context.Context, app string) (rpc.Endpoints, error)
 	if !t.state.Cells.Known(begun) {
 		return rpc.Endpoints{}, t.state.ErrUninformed()
 	}
-	cells := t.state.Cells.Serving(app)
+	byCell := t.state.Cells.Serving(app)
 	v := t.s.replica.View()
-	t.askServing(ctx, v, app, a, cells)
+	t.askServing(ctx, v, app, a, byCell)
 	if a.refreshedAt.IsZero() && begun.Sub(a.since) < rpc.CellSilentAfter {
-		for name, c := range cells {
+		for name, c := range byCell {
 			if len(c.Speakers) > 0 && !a.heard[name] {
 				return rpc.Endpoints{}, t.state.ErrUninformed()
 			}
@@ -116,9 +116,9 @@ func (t *Term) endpoints(ctx context.Context, app string) (rpc.Endpoints, error)
 	}
 	sel, err := starling.StoredSelector(g.Deploy.Placement())
 	targets := func(m *starling.Machine) bool { return err == nil && sel.Matches(new(m.Node(t.state.Conf.Region))) }
-	a.tell(v, cells, targets, ServeSilentFor+g.Deploy.DeregisterDelay.D()+g.Deploy.StartLimit(), now)
+	a.tell(v, byCell, targets, ServeSilentFor+g.Deploy.DeregisterDelay.D()+g.Deploy.StartLimit(), now)
 	unheard := func(cell string) bool { return !a.heard[cell] && t.state.Cells.HasTargets(cell, sel) }
-	if a.out.PartialIn = ""; err == nil && slices.ContainsFunc(slices.Collect(maps.Keys(cells)), unheard) {
+	if a.out.PartialIn = ""; err == nil && slices.ContainsFunc(slices.Collect(maps.Keys(byCell)), unheard) {
 		a.out.PartialIn = t.state.Conf.Term
 	}
 	a.refreshedAt, a.rest = now, min(max(4*now.Sub(begun), minRefreshInterval), ServeLookMax)
@@ -126,15 +126,15 @@ func (t *Term) endpoints(ctx context.Context, app string) (rpc.Endpoints, error)
 }
 
 // askServing queries the cells whose cached endpoints are missing or stale.
-func (t *Term) askServing(ctx context.Context, v raftfsm.View, app string, a *appServing, cells map[string]control.ServingCell) {
+func (t *Term) askServing(ctx context.Context, v raftfsm.View, app string, a *appServing, byCell map[string]cells.ServingCell) {
 	type question struct {
 		cell    string
-		speaker control.ServingSpeaker
+		speaker cells.ServingSpeaker
 	}
 	var open []question
 	told := map[string]servingVersion{}
 	goal, deployed := v.Goal(app)
-	for name, c := range cells {
+	for name, c := range byCell {
 		for _, speaker := range c.Speakers {
 			if speaker.Omitted && deployed && !goal.Deleted {
 				open = append(open, question{name, speaker})
@@ -203,14 +203,14 @@ func (a *appServing) take(v raftfsm.View, cell string, said *rpc.CellServing, ot
 
 // tell rebuilds the endpoint list, and advances its index if it has changed. A live target that has stopped serving stays in it
 // for switchLimit, because it lets connections wait for its next release.
-func (a *appServing) tell(v raftfsm.View, cells map[string]control.ServingCell, targets func(*starling.Machine) bool, switchLimit time.Duration, now time.Time) {
+func (a *appServing) tell(v raftfsm.View, byCell map[string]cells.ServingCell, targets func(*starling.Machine) bool, switchLimit time.Duration, now time.Time) {
 	list := []starling.Endpoint{}
 	var sum uint64
 	for _, name := range slices.Sorted(maps.Keys(a.machines)) {
 		s := a.machines[name]
 		m, ok := v.Machine(name)
 		if ok {
-			s.see(cells[m.Cell], m.Slot, now)
+			s.see(byCell[m.Cell], m.Slot, now)
 		}
 		switching := ok && m.KeepsApps() && !s.silent && now.Sub(s.left) < switchLimit && targets(m)
 		if !ok || long(s.unheard, now) || long(s.unseen, now) || !s.left.IsZero() && !switching {
@@ -256,7 +256,7 @@ func (s *servingMachine) endpoints(now time.Time) []starling.Endpoint {
 }
 
 // see records whether a machine's cell reports it alive. A machine does not count as gone while its cell has no speaker.
-func (s *servingMachine) see(c control.ServingCell, slot int, now time.Time) {
+func (s *servingMachine) see(c cells.ServingCell, slot int, now time.Time) {
 	s.silent = !c.Alive.Has(slot) || len(c.Speakers) == 0
 	if s.silent {
 		s.stale = cmp.Or(s.stale, now.UTC())

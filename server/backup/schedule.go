@@ -43,7 +43,7 @@ type scheduler struct {
 	*environment
 	current func() state
 	secret  func() ([]byte, error)   // encrypts snapshots
-	failing func() []starling.Digest // see control.CacheBoard.FailedRefills; may be nil
+	failing func() []starling.Digest // see placement.CacheBoard.FailedRefills; may be nil
 
 	w                                        *writer // nil: to be opened
 	open, discover, save, transfer, cleaning job

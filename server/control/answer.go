@@ -9,6 +9,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/base/namelist"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/control/workers"
 )
 
 // maxNamedInAnswer bounds the deployments, workers or machines that one sentence names.
@@ -21,7 +22,7 @@ type AnswerInput struct {
 	Regions func(name string) (starling.RegionStatus, bool) // of others
 	links   []starling.RegionLink                           // into its regions
 
-	line     *JobLine
+	line     *workers.JobLine
 	failedOn []string // workers that have lost or failed its build
 
 	brief bool // omit the machines that were slowest to fetch

@@ -41,27 +41,18 @@ func (r *LeaderState) buildReport(v raftfsm.View, d *starling.Deployment, now ti
 	artifact, _ := v.Artifact(d.Artifact)
 	report := starling.RegionReport{
 		Region: r.Conf.Region, App: reportName(d),
-		Placing: placingOf(r.Conf.Region, v.Placed(d.Artifact), r.Caches.holding(d.Artifact), artifact),
+		Placing: r.Caches.Placing(r.Conf.Region, v.Placed(d.Artifact), d.Artifact, artifact),
 	}
 	if g := stagingGoalOf(v, d); g != nil && r.Cells.Known(now) {
-		fleet := r.Cells.countForDeployment(g, now)
+		fleet := r.Cells.CountForDeployment(g, now)
 		report.Revision, report.Counts, report.Bytes = g.Revision, fleet.Counts, fleet.Bytes
 		report.Progress, report.Fetch, report.Awaited = fleet.Progress, fleet.Fetch, fleet.Awaited
 		addFaults(&report, fleet.Faults, true) // staging pauses for deployments, so a lack of progress is no fault
 	}
 	if Built(d) && !d.CacheHit || !report.Placing.Placed { // otherwise an earlier job may have moved these bytes
-		report.Bytes.WAN = r.Caches.fetchedFromRegions(d.Artifact)
+		report.Bytes.WAN = r.Caches.FetchedFromRegions(d.Artifact)
 	}
 	return report, true
-}
-
-func (b *CacheBoard) fetchedFromRegions(artifact starling.Digest) (bytes int64) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for _, holds := range b.holds {
-		bytes += holds[artifact].WANBytes
-	}
-	return bytes
 }
 
 // buildReportsFor lists this region's reports on the unfinished builds of a home.
@@ -147,46 +138,4 @@ func stagingFailure(n *starling.Counts) string {
 
 func (c *Deciding) advanceBuild(t tally) {
 	c.propose(raftfsm.TypeAdvance, raftfsm.Advance{ID: c.Dep.ID, From: c.Dep.Phase, To: raftfsm.NextBuildPhase(c.Dep), Counts: t.counts, Bytes: t.bytes})
-}
-
-// RegionsHolding lists the regions whose caches hold an artifact, by their last reports.
-func (r *LeaderState) RegionsHolding(v raftfsm.View, artifact starling.Digest) []string {
-	regions := []string{}
-	if v.Placed(artifact) {
-		regions = append(regions, r.Conf.Region)
-	}
-	r.Dirs.mu.Lock()
-	defer r.Dirs.mu.Unlock()
-	for name, n := range r.Dirs.regions {
-		if n.holds(artifact) && !v.Lost(name) {
-			regions = append(regions, name)
-		}
-	}
-	slices.Sort(regions)
-	return regions
-}
-
-// takeBuilds updates the claims of the apps whose kept builds may have changed.
-func (c *Claims) takeBuilds(v raftfsm.View) {
-	before := c.builds
-	c.builds = make(map[string]*starling.App, len(before))
-	for _, app := range v.AppsWithBuilds() {
-		if c.builds[app.Name] = app; before[app.Name] != app {
-			c.set(starling.StagingName(app.Name), buildClaims(v, app))
-		}
-		delete(before, app.Name)
-	}
-	for app := range before {
-		c.set(starling.StagingName(app), appClaims{})
-	}
-}
-
-func buildClaims(v raftfsm.View, app *starling.App) (a appClaims) {
-	self := v.Region()
-	for _, b := range app.Upkeep.Builds.All {
-		if origin := originOf(v, b.Artifact); origin == self || app.Home == self || !app.Deploy.ExcludesRegion(self) {
-			a.all = append(a.all, claim{artifact: b.Artifact, origin: origin, priority: wantKeptBuild})
-		}
-	}
-	return a
 }

@@ -47,7 +47,7 @@ func (r *LeaderState) caughtUp(v raftfsm.View, g *starling.Goal, now time.Time) 
 		return false
 	}
 	rel, _ := v.Release(g.App)
-	count := rpc.AppCount{Inventory: r.Cells.inventory(v, g, now)}
+	count := rpc.AppCount{Inventory: r.Cells.Inventory(v, g, wantedOf(v, g).release, now)}
 	c := wantedRelease{g, rel}.regionCensus(v, &RegionAnswer{Region: r.Conf.Region}, &count)
 	return c.Wanted > 0 && !slices.ContainsFunc(slices.Concat(c.Others, c.Unknowns), func(m starling.MachineGroup) bool {
 		return m.Reason != starling.CensusCordoned && m.Reason != starling.CensusAbsent && m.Reason != starling.CensusBroken

@@ -10,6 +10,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control/cells"
 )
 
 // RegionAnswer is the last result of a region's AppCounts that a server has.
@@ -148,7 +149,7 @@ func (w wantedRelease) classify(v raftfsm.View, r *starling.RegionCensus, inv *r
 	out := starling.MachineGroup{Machines: g.Machines, Reason: g.Reason, Example: g.Example}
 	targeted := g.Selectors != 0 && w.release != nil
 	switch {
-	case meansUnknown(out.Reason):
+	case cells.MeansUnknown(out.Reason):
 		if out.Since = inv.UnreportedSince; out.Reason == starling.CensusAbsent {
 			out.Since = inv.AbsentSince
 		}
@@ -271,4 +272,64 @@ func describeRunning(g *starling.MachineGroup) string {
 		return "artifact " + g.Artifact.Short()
 	}
 	return g.Deployment + " (artifact " + g.Artifact.Short() + ")"
+}
+
+// ConditionOf derives an app's condition from its machine counts. allHeard says that every region has reported.
+func ConditionOf(v raftfsm.View, a *starling.AppStatus, allHeard bool) starling.Condition {
+	g, ok := v.Goal(a.Name)
+	if !ok || g.Artifact.IsZero() {
+		return starling.ConditionUndeployed
+	}
+	var machines, healthy, ailing int
+	for _, r := range a.Regions {
+		machines, healthy, ailing = machines+r.Machines, healthy+r.Healthy, ailing+r.Ailing
+	}
+	if machines == 0 { // cordoned machines are no targets, but they still serve
+		machines, healthy = a.Cordoned, a.Cordoned
+	}
+	live := withoutAbsent(machines, a.Census)
+	rel, released := v.Release(a.Name)
+	switching := g.Stage.AtLeast(starling.StageActivate)
+	d, recorded := v.Deployment(g.Deployment)
+	underWay := recorded && !d.Phase.Terminal()
+	stopped := g.Stopped() || !switching && released && rel.Deploy.Targets == starling.StoppedTargets
+	switch {
+	case ailing > 0:
+		return starling.ConditionAiling
+	case !switching && !released:
+		return starling.ConditionUndeployed
+	case g.Stopped() && underWay, stopped && mustSwitch(a.Census):
+		return starling.ConditionUpdating
+	case stopped:
+		return starling.ConditionStopped
+	case machines == 0 && !allHeard:
+		return starling.ConditionUnknown
+	case machines == 0:
+		return starling.ConditionDown
+	case switching && recorded && d.Phase == starling.PhaseFailed && (!released || rel.Deployment != d.ID): // a restore may fail one that has succeeded
+		return starling.ConditionMixed
+	case switching && (underWay || healthy < live), mustSwitch(a.Census):
+		return starling.ConditionUpdating
+	case live == 0:
+		return starling.ConditionUnknown
+	}
+	return starling.ConditionHealthy
+}
+
+// withoutAbsent limits a count of targets to the machines that the census does not call absent. When a whole cell stops
+// reporting, its machines remain targets for SpeakWithin.
+func withoutAbsent(targets int, c *starling.AppCensus) int {
+	if c == nil {
+		return targets
+	}
+	present := c.Total
+	for _, r := range c.Regions {
+		for _, g := range r.Unknowns {
+			if g.Reason == starling.CensusAbsent {
+				present -= g.Machines
+				targets = min(targets, present)
+			}
+		}
+	}
+	return targets
 }

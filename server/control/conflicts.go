@@ -3,6 +3,8 @@ package control
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 
@@ -64,7 +66,7 @@ func (b *ConflictBoard) followsRival(region string, d *starling.Deployment) bool
 func (b *ConflictBoard) Warnings(v raftfsm.View, addr string) (out []starling.Warning) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for _, other := range SortedKeys(b.open) {
+	for _, other := range slices.Sorted(maps.Keys(b.open)) {
 		for _, c := range b.open[other] {
 			if a, ok := v.App(c.app); !ok || a.Home != v.Region() || a.CurrentEpoch() != c.epoch || v.RegionRemoved(other) {
 				continue

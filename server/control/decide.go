@@ -9,6 +9,9 @@ import (
 	"github.com/starlingdeploy/starling/internal/rollout/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control/internal/stalls"
+	"github.com/starlingdeploy/starling/server/control/neighbours"
+	"github.com/starlingdeploy/starling/server/control/workers"
 )
 
 const CheckpointEvery = 15 * time.Second
@@ -17,6 +20,14 @@ const CheckpointEvery = 15 * time.Second
 type Decision struct {
 	Type    raftfsm.Type
 	Payload any
+}
+
+// decisionsOf returns one decision of a type for each payload.
+func decisionsOf[T any](t raftfsm.Type, payloads []T) (out []Decision) {
+	for _, p := range payloads {
+		out = append(out, Decision{t, p})
+	}
+	return out
 }
 
 // Report is a region's last word on an app, and when it came.
@@ -37,11 +48,11 @@ type Observations struct {
 	Workers   int                                  // live workers of this region
 	Zone      func(string) (*time.Location, error) // finds a time zone
 
-	stalls    []stall        // of this leader
-	dirs      *Directories   // which regions are reachable; nil: none
-	conflicts *ConflictBoard // nil: none
+	stalls    []stalls.Period         // of this leader
+	dirs      *neighbours.Directories // which regions are reachable; nil: none
+	conflicts *ConflictBoard          // nil: none
 
-	workers       *WorkerBoard           // nil: none
+	workers       *workers.Board         // nil: none
 	hosts         *hostBoard             // nil: none
 	brokenWorkers []starling.BrokenNode  // of this region
 	watched       []*starling.Deployment // homed here

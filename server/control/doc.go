@@ -9,36 +9,35 @@
 //
 // LeaderState.Decide takes the committed state and the time, and returns commands to propose.
 //
-// The parts:
+// LeaderState joins the packages below this one, which are as pure: workers, joblog, cells, placement (the caches),
+// neighbours (the other regions) and election. Package bounds limits what they take from reports.
 //
-//   - leader.go: LeaderState. stalls.go: deadlines wait where the leader's process stood still.
-//   - conditions.go: what each phase waits for or fails by. The conditions are in queuewaits.go, regionwaits.go,
-//     machinewaits.go, holds.go, freeze.go and the files of their subjects. urgent.go: who passes a held deployment.
+// The files of this package:
+//
+//   - leader.go: LeaderState. informed.go: what a new leader does not know yet. stalls.go: deadlines wait where the
+//     leader's process stood still. tablecache.go, opengoals.go: what each round reads of the state.
+//   - conditions.go: what each phase waits for or fails by. The conditions are in queuewaits.go, workerwait.go, hookwaits.go,
+//     regionwaits.go, machinewaits.go, holds.go, freeze.go and the files of their subjects. urgent.go: who passes a held deployment.
 //   - decide.go, steps.go, tally.go, vacant.go: timers, counts and the next step. ending.go: failures.
-//     answer.go, explain.go: the waits, for queries. progress.go, estimate.go, marks.go,
+//     answer.go, explain.go, remarks.go: the waits, for queries. progress.go, estimate.go, marks.go, windows.go,
 //     curve.go: how far it is, when it will have ended, and its timeline.
+//   - leases.go: the leases of builds. buildforecast.go: how long a queued build will wait for a worker.
 //   - builds.go: builds without a deployment, from replication to staging.
-//   - waves.go: a wave's size in each zone, the machines that a region offers for it, and whether it is full.
+//   - waves.go: whether a wave is full. wavepools.go: which machines fill it. turns.go: max_unavailable.
 //   - verdict.go: when Prometheus is asked about a wave, and what its answer means.
 //   - traffic.go: a wave's traffic verdict. watch.go: when a release is reverted after its deployment.
 //     unproven.go: failing requests where no proven release serves for a comparison.
-//     failingrequests.go: when it is reported as unhealthy instead.
-//   - leasequeue.go, jobline.go, workerchoice.go: which worker gets which job. jobs.go, hookboard.go, joblog.go:
-//     heartbeats and logs of builds and hooks.
-//   - claims.go, wants.go, drafts.go, caches.go: what caches are to hold, and do.
-//   - cellreport.go, cellboard.go, cellcount.go: the region's machines, as their cells report
-//     them. cells.go: when a cell is split or merged.
-//   - presence.go: which machines are alive and serve, and what a new leader does not know yet.
-//   - cellroster.go: reports counted by an older roster, and the grace period of suspected machines.
-//   - cellfaults.go: nodes that are alive but broken. leftbehind.go: deployments without them.
-//   - regional.go, homereports.go, directory.go: what regions tell each other.
-//   - workerchoice.go: cordons, build.workers and earlier failures. hostfaults.go: shortages and wrong clocks of nodes.
-//   - workerwait.go: how long a queued build will wait for a worker.
-//   - links.go: round trip, loss and throughput between regions. replication.go: transfer times estimated from them.
+//     failingrequests.go, announcer.go: when it is reported as unhealthy instead.
+//   - brokennodes.go: nodes that are alive but broken. leftbehind.go: deployments without them.
+//     hostfaults.go: shortages and wrong clocks of nodes.
+//   - regionreports.go, homereports.go: reports to an app's home. mirror.go: the batches that regions exchange.
+//   - replication.go: transfer times between regions. copies.go: who holds an artifact.
 //   - unreachable.go: regions that are away, empty or excluded. catchup.go: their return. conflicts.go: names with two homes.
-//   - inventory.go, census.go: what machines run, compared with what was asked for.
-//   - reverting.go: machines that have yet to leave a failed release.
-//   - proof.go: whether a release may be promoted, and which environment is ahead of which.
-//   - ailments.go, warnings.go: apps, caches and machines that are not well.
-//   - election.go: which region may act as a home, and when another is to take over.
+//   - regional.go, inheriteddefaults.go: the region's own record. cellkeeper.go: when a cell is split or merged.
+//     certificates.go: renewals. upgrades.go: the order of restarts in a self-upgrade.
+//   - appcounts.go, census.go, wantedrelease.go: what machines run, compared with what was asked for.
+//     reverting.go: machines that have yet to leave a failed release. appref.go: telling apps of one name apart.
+//   - readiness.go, portclash.go: what a plan needs to know of machines.
+//   - proof.go: whether a release may be promoted. ancestry.go: which environment is ahead of which.
+//   - ailments.go, warnings.go: apps and machines that are not well.
 package control

@@ -6,6 +6,7 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control/bounds"
 )
 
 // ending says why a deployment must end. The zero value means that it may go on.
@@ -26,7 +27,7 @@ func (c *Deciding) end(phase starling.Phase, why ending, t tally) {
 func quoting(cause starling.Cause, decision string, samples []starling.FailureSample) ending {
 	fields := starling.Ending{Decision: decision}
 	if len(samples) > 0 {
-		fields = samples[0].Quote(MaxToldReasonBytes).Prefixed(decision + ": ")
+		fields = samples[0].Quote(bounds.MaxToldReasonBytes).Prefixed(decision + ": ")
 	}
 	return ending{cause: cause, reason: fields.String(), fields: fields}
 }

@@ -15,7 +15,7 @@ func (r *LeaderState) Explain(v raftfsm.View, d *starling.Deployment, w *starlin
 	c := r.look(v, d, now)
 	waits := c.shownWaits()
 	w.Waits, w.WaitsFor = publicWaits(waits), append(w.WaitsFor, missedTexts(waits)...)
-	in := &AnswerInput{Nodes: r.nodes(), links: w.Links, line: &r.Line, failedOn: r.Workers.failedOn(d.ID), heard: r.Builds.of(d.ID, d.Lease), Regions: func(name string) (starling.RegionStatus, bool) {
+	in := &AnswerInput{Nodes: r.nodes(), links: w.Links, line: &r.Line, failedOn: r.Workers.FailedOn(d.ID), heard: r.Builds.LastBeat(d.ID, d.Lease), Regions: func(name string) (starling.RegionStatus, bool) {
 		return r.Dirs.Status(name, c.Obs.Now)
 	}}
 	w.Answer = c.answer(waits, in)
@@ -24,7 +24,7 @@ func (r *LeaderState) Explain(v raftfsm.View, d *starling.Deployment, w *starlin
 		w.Brief = brief
 	}
 	w.Answer = append(w.Answer, r.whyCaches(d)...)
-	if cache, problem := r.Caches.failure(d.Artifact); cache != "" {
+	if cache, problem := r.Caches.Failure(d.Artifact); cache != "" {
 		w.Answer = append(w.Answer, fmt.Sprintf("Cache %s lacks files of the artifact: %s.", cache, problem))
 	}
 	for i := range w.Regions {
@@ -87,12 +87,12 @@ func (r *LeaderState) Live(v raftfsm.View, d *starling.Deployment, now time.Time
 		out.Machines, out.Bytes = sum.counts, sum.bytes
 	}
 	out.Waits, out.WaitsFor, out.UnreachableRegions = publicWaits(waits), missedTexts(waits), c.unreachableRegions()
-	if cache, problem := r.Caches.failure(d.Artifact); cache != "" {
+	if cache, problem := r.Caches.Failure(d.Artifact); cache != "" {
 		out.WaitsFor = append(out.WaitsFor, fmt.Sprintf("cache %s lacks files: %s", cache, problem))
 	}
 	out.Times = c.times()
 	if d.Phase == starling.PhaseBuilding {
-		out.Times = withUpload(out.Times, d, r.Drafts.uploadAt(d))
+		out.Times = withUpload(out.Times, d, r.Drafts.UploadAt(d))
 	}
 	out.Regions = slices.Clone(d.Regions)
 	for i := range out.Regions {

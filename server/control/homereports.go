@@ -2,12 +2,13 @@ package control
 
 import (
 	"maps"
-	"math"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
 )
 
 // homeBoard holds what regions report on the deployments homed here. It lives in
@@ -74,46 +75,15 @@ func (b *homeBoard) keep(active []*starling.Deployment, watched ...*starling.Dep
 	return out
 }
 
-// CheckReport bounds what another region says.
-func CheckReport(r *starling.RegionReport) error {
-	p, b := &r.Placing, &r.Bytes
-	if p.ChunksDone < 0 || p.ChunksTotal < 0 {
-		return starling.Invalidf("reports", "%d of %d chunks: a count is negative", p.ChunksDone, p.ChunksTotal)
-	}
-	if !b.Within(math.MaxInt64) || r.Marks.EarlyBytes < 0 {
-		return starling.Invalidf("reports.bytes", "%+v, %d early: a count is negative", *b, r.Marks.EarlyBytes)
-	}
-	if !sound(r.Progress) || !sound(r.Fetch) {
-		return starling.Invalidf("reports", "invalid progress or duration count")
-	}
-	if err := checkPools(r.Pools); err != nil {
-		return err
-	}
-	if err := checkFaults(r.Faults, r.Awaited); err != nil {
-		return err
-	}
-	r.Upgrades.Waiting, r.Upgrades.Failed = starling.Clip(r.Upgrades.Waiting, starling.MaxReasonBytes), starling.Clip(r.Upgrades.Failed, starling.MaxReasonBytes)
-	r.Remarks = boundRemarks(r.Remarks, r.Region)
-	r.Traffic, r.Stability = r.Traffic.Checked(math.MaxInt32), r.Stability.Checked(math.MaxInt32)
-	if a := r.Ailing; a != nil {
-		r.Ailing = &starling.Ailing{Machines: max(0, a.Machines), Samples: boundSamples(a.Samples, r.Region, starling.MaxReasonBytes)}
-	}
-	return checkCounts(&r.Counts, r.Region)
-}
-
-// checkCounts bounds what a region, or a part of it, counts.
-func checkCounts(c *starling.Counts, region string) error {
-	for _, n := range []int{c.Target, c.Staged, c.Due, c.Healthy, c.Failed, c.Absent, c.Leaving.Target, c.Leaving.Due, c.Leaving.Stopped, c.Leaving.Failed, c.Joining, c.AbsentLeaving, c.Cordoned} {
-		if n < 0 || n > math.MaxInt32 {
-			return starling.Invalidf("reports", "%d is not a valid machine count", n)
-		}
-	}
-	c.Samples = boundSamples(c.Samples, region, starling.MaxReasonBytes)
-	c.Broken, c.BrokenSamples = 0, nil // only the home leaves machines behind
-	checkNamed(c, region)
-	return nil
-}
-
 func TakesPart(d *starling.Deployment, region string) bool {
 	return slices.ContainsFunc(d.Regions, func(p starling.Placing) bool { return p.Name == region })
+}
+
+// OfHome tells commands that only the home of an app may give.
+func OfHome(t raftfsm.Type) bool {
+	switch noun, _, _ := strings.Cut(string(t), "."); noun {
+	case "app", "deployment", "job":
+		return true
+	}
+	return false
 }

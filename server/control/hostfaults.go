@@ -12,6 +12,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/host/selftest"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control/cells"
 )
 
 // hostBoard holds what nodes of all roles report about their hosts. No decision reads it.
@@ -78,7 +79,7 @@ func (b *hostBoard) faults() HostFaults {
 func (r *LeaderState) HostFaults(v raftfsm.View, now time.Time) HostFaults {
 	all, members := r.hosts.faults(), r.nodes()
 	maps.DeleteFunc(all, func(name string, _ hostFault) bool {
-		if m, ok := v.Machine(name); ok && r.Cells.PresenceOf(m, now) == Present {
+		if m, ok := v.Machine(name); ok && r.Cells.PresenceOf(m, now) == cells.Present {
 			return false
 		}
 		return !slices.ContainsFunc(members, func(n starling.Node) bool { return n.Name == name && n.Alive })

@@ -12,6 +12,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/rollout/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control/bounds"
 )
 
 // exclusion returns the verdict on the broken machines of all regions.
@@ -150,7 +151,7 @@ func (c *Deciding) evidence() (blame.Evidence, []starling.FailureSample) {
 	var reports []starling.RegionReport
 	proxiedCrashes := 0
 	for _, p := range c.Dep.Regions {
-		if r, ok := c.report(p.Name); ok && c.Obs.since(r.At) < RegionSeenWithin {
+		if r, ok := c.report(p.Name); ok && c.Obs.since(r.At) < bounds.RegionSeenWithin {
 			reports = append(reports, r.RegionReport)
 			for _, t := range r.Traffic.All() {
 				if t.Crashed > 0 && c.runsRelease(t.Deployment) {

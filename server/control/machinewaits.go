@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/control/bounds"
 )
 
 // The conditions of machines that stage a release or switch to it.
@@ -132,7 +133,7 @@ func (c *Deciding) whyMachines(s *AnswerInput, region, text string) string {
 		text += fmt.Sprintf(", %d more are absent and not waited for", n)
 	}
 	text = capital(text)
-	if silent := c.Obs.Now.Sub(r.At); silent >= RegionSeenWithin {
+	if silent := c.Obs.Now.Sub(r.At); silent >= bounds.RegionSeenWithin {
 		text += c.Ails(s, region, r, true)
 	}
 	text += "." + c.awaitedText(r)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/cluster/goaldiff"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/control/placement"
 )
 
 // markBoard remembers when this region passed the milestones of each goal, for the
@@ -78,7 +79,7 @@ func (b *markBoard) heldSince(app string) (at time.Time) {
 // of the regions; none if nothing is known.
 func (c *Deciding) times() []starling.RegionTimes {
 	var out []starling.RegionTimes
-	for _, name := range slices.Sorted(slices.Values(fetchersOf(c.Dep))) {
+	for _, name := range slices.Sorted(slices.Values(placement.Fetchers(c.Dep))) {
 		t := starling.RegionTimes{Region: name}
 		if i := slices.IndexFunc(c.Dep.Times, func(t starling.RegionTimes) bool { return t.Region == name }); i >= 0 {
 			t = c.Dep.Times[i]

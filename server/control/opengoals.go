@@ -8,7 +8,6 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/base/sorteddiff"
 	"github.com/starlingdeploy/starling/internal/cluster/goaldiff"
-	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -54,16 +53,4 @@ func isOpen(v raftfsm.View, g *starling.Goal, now time.Time) bool {
 	}
 	rel, released := v.Release(g.App) // the record has been archived, or has yet to be copied
 	return (!released || rel.Deployment != g.Deployment) && (g.Deadline.IsZero() || now.Before(g.Deadline.Add(unrecordedFor)))
-}
-
-// inheritedDefaults returns the defaults of the release from which the region was upgraded, or 0 if that is 0.3.0
-// or later. own is the region's record, which stores the first result permanently.
-func (r *LeaderState) inheritedDefaults(own raftfsm.Region) starling.Defaults {
-	switch {
-	case own.Defaults != 0 || !r.Conf.UpgradedFromLevel4:
-		return own.Defaults
-	case slices.ContainsFunc(own.Nodes, func(n starling.Node) bool { return n.Tags[rpc.TagCertificates] != "" }): // 0.1.0 wrote no tags
-		return 2 // as 0.7.0 records it, so that the decision is not made again
-	}
-	return starling.DefaultsStopFirst
 }

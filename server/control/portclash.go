@@ -48,7 +48,7 @@ func (r *LeaderState) portsTaken(v raftfsm.View, q *rpc.ReadinessRequest, sel st
 			}
 		}
 	}
-	r.Cells.each(now, look)
+	r.Cells.EachMachine(now, look)
 	var out []rpc.PortTaken
 	for _, c := range rivals {
 		if c.Machine != "" {

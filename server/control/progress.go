@@ -2,6 +2,7 @@ package control
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control/bounds"
 )
 
 // Rhythms and bounds of progress.
@@ -169,8 +171,21 @@ func (c *Deciding) regionProgress(p starling.Placing) starling.RegionProgress {
 	n := r.Counts
 	out.Heard, out.Bytes, out.Progress = true, r.Bytes, r.Progress
 	out.Target, out.Staged, out.Due, out.Healthy, out.Failed, out.Absent = n.Target, n.Staged, n.Due, n.Healthy, n.Failed, n.Absent
-	if silent := c.Obs.Now.Sub(r.At); silent >= RegionSeenWithin {
+	if silent := c.Obs.Now.Sub(r.At); silent >= bounds.RegionSeenWithin {
 		out.SilentMS = silent.Truncate(time.Second).Milliseconds()
 	}
 	return out
+}
+
+// DeploymentCells is how the cells of this region stand with the goal of a deployment.
+func (r *LeaderState) DeploymentCells(v raftfsm.View, id string, now time.Time) ([]starling.CellProgress, error) {
+	d, ok := v.Deployment(id)
+	if !ok {
+		return nil, fmt.Errorf("deployment %.80q: %w", id, starling.ErrNotFound)
+	}
+	g := goalOf(v, d)
+	if g == nil {
+		return []starling.CellProgress{}, nil // not yet, or not any more
+	}
+	return r.Cells.Progress(g, now), nil
 }

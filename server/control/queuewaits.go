@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/control/workers"
 )
 
 // The conditions of a deployment that is queued or being built.
@@ -135,7 +136,7 @@ func (c *Deciding) whyNoWorker(s *AnswerInput) []string {
 		out = append(out, fmt.Sprintf("It cannot be built: region %s has no live worker (an agent with the worker role, `--worker`).", c.Dep.Home))
 	} else if p := c.Dep.Spec.Deploy.Provenance; p.NamesSigners() {
 		out = append(out, fmt.Sprintf("Only the app's signers may build it, and none has a free slot in region %s: %s.", c.Dep.Home, Named(p.Signers, "")))
-	} else if needsDockerfileWorker(c.Dep) && !c.Dep.Spec.SelectsWorkers() {
+	} else if workers.NeedsDockerfileWorker(c.Dep) && !c.Dep.Spec.SelectsWorkers() {
 		out = append(out, fmt.Sprintf("No worker that can build Dockerfiles has a free slot in region %s.", c.Dep.Home))
 	} else if c.Dep.Spec.SelectsWorkers() {
 		out = append(out, fmt.Sprintf("No worker that matches build.workers (%s) has a free slot in region %s.", c.Dep.Spec.Build.Workers, c.Dep.Home))
@@ -167,7 +168,7 @@ func before(o, d *starling.Deployment) string {
 		return fmt.Sprintf("priority %d is higher than %d", o.Priority, d.Priority)
 	}
 	if o.CreatedAt.After(d.CreatedAt) {
-		if repositoryOf(o) != repositoryOf(d) {
+		if workers.RepositoryOf(o) != workers.RepositoryOf(d) {
 			return "repositories take turns"
 		}
 		return "due earlier"

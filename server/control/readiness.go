@@ -79,37 +79,6 @@ func (r *LeaderState) survey(out *rpc.Readiness, sel starling.Selector, g *starl
 			out.Running++
 		}
 	}
-	r.Cells.each(now, look)
+	r.Cells.EachMachine(now, look)
 	sel.Bound(out.Census)
-}
-
-// each calls f with the machines in cells that take part. It does not hold the lock meanwhile, because every submission
-// surveys all machines, and deployments in flight need the lock. f must not keep the node.
-func (b *CellBoard) each(now time.Time, f func(*starling.Node)) {
-	type roster struct {
-		machines []*starling.Machine // never modified in place
-		present  starling.Slots
-	}
-	rosters := map[*cellState]roster{}
-	b.mu.Lock()
-	for _, c := range b.cells {
-		r := roster{c.machines, slices.Clone(c.alive)}
-		for slot := range c.irregular() {
-			if now.Before(c.awaitedUntil(slot)) {
-				r.present.Set(slot)
-			}
-		}
-		rosters[c] = r
-	}
-	b.mu.Unlock()
-	var n starling.Node
-	for c, r := range rosters {
-		for slot, m := range r.machines {
-			if m != nil && m.Standing == starling.StandingActive {
-				n = c.node(m)
-				n.Alive = r.present.Has(slot)
-				f(&n)
-			}
-		}
-	}
 }

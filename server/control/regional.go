@@ -8,9 +8,9 @@ import (
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control/bounds"
+	"github.com/starlingdeploy/starling/server/control/neighbours"
 )
-
-const MaxRegions = 64
 
 // regional decides on what is this region's own, wherever the apps are homed: which
 // artifacts its caches hold, and where the regions' servers are.
@@ -18,7 +18,14 @@ func (r *LeaderState) regional(v raftfsm.View, now time.Time) []Decision {
 	if now.Before(r.Conf.Settled) {
 		return nil
 	}
-	return append(r.placings(v), r.regionUpserts(v)...)
+	placings := r.placer.Next(v, r.Placed, r.WantList, r.Caches, r.Conf.Replicas)
+	return append(decisionsOf(raftfsm.TypeArtifactPlaced, placings), r.regionUpserts(v)...)
+}
+
+// takeoverSteps continues the takeovers that this region has begun.
+func (r *LeaderState) takeoverSteps(v raftfsm.View) []Decision {
+	takeovers, returned := r.Election.NextSteps(v)
+	return append(decisionsOf(raftfsm.TypeTakeover, takeovers), decisionsOf(raftfsm.TypeReturned, returned)...)
 }
 
 // regionUpserts commits where each region's servers are, so that every server of
@@ -37,7 +44,7 @@ func (r *LeaderState) regionUpserts(v raftfsm.View) []Decision {
 			keyID = r.Conf.GossipKeyID()
 		}
 		if ok {
-			sameMembers := (len(servers) == 0 || slices.Equal(have.Servers, servers)) && sameNodes(have.Nodes, nodes)
+			sameMembers := (len(servers) == 0 || slices.Equal(have.Servers, servers)) && neighbours.SameNodes(have.Nodes, nodes)
 			defaultsRecorded := have.Defaults == defaults && (defaults == 0 || !v.LacksDefaults())
 			if sameMembers && defaultsRecorded && have.GossipKeyID == keyID {
 				return
@@ -69,7 +76,7 @@ func (r *LeaderState) ownRecord() (servers []string, nodes []starling.Node) {
 func boundServers(addrs []string) []string {
 	slices.Sort(addrs)
 	addrs = slices.Compact(addrs)
-	return addrs[:min(len(addrs), MaxServersPerRegion)]
+	return addrs[:min(len(addrs), bounds.MaxServersPerRegion)]
 }
 
 // toldNodes lists a region's servers and caches for its machines, each once, by name,
@@ -110,33 +117,5 @@ func OtherRegions(v raftfsm.View, self string, configured map[string][]string) [
 	}
 	slices.Sort(out)
 	out = slices.DeleteFunc(slices.Compact(out), func(n string) bool { return n == self || slices.Contains(removed, n) })
-	return out[:min(len(out), MaxRegions)]
-}
-
-// ReportOn is this region's word on the goal of an app; false while there is no goal
-// or nothing that can be trusted to say, and until Decide has seen it.
-func (r *LeaderState) ReportOn(v raftfsm.View, app string, now time.Time) (starling.RegionReport, bool) {
-	g, ok := v.Goal(app)
-	if !ok || g.Artifact.IsZero() || now.Before(r.Conf.Settled) || !r.Cells.Known(now) {
-		return starling.RegionReport{}, false
-	}
-	ahead, since, ok := r.Caches.fetchedAhead(g)
-	if !ok { // the goal is newer than the last look
-		return starling.RegionReport{}, false
-	}
-	g = g.In(r.Conf.Region)
-	placed := v.Placed(g.Artifact)
-	artifact, _ := v.Artifact(g.Artifact)
-	fleet := r.Cells.countForDeployment(g, now)
-	fleet.Bytes.WAN = r.Caches.wanBytes(g)
-	report := starling.RegionReport{
-		Region: r.Conf.Region, App: app, Generation: g.Generation, Revision: g.Revision,
-		Placing: placingOf(r.Conf.Region, placed, r.Caches.holding(g.Artifact), artifact),
-		Counts:  fleet.Counts, Bytes: fleet.Bytes, Progress: fleet.Progress, Fetch: fleet.Fetch, Ailing: fleet.Ailing,
-		Upgrades: r.memberUpgrades(g, now), CaughtUp: r.caughtUp(v, g, now), Traffic: fleet.Traffic, Stability: fleet.Stability, Remarks: fleet.Remarks,
-	}
-	report.Pools = r.Cells.wavePools(g, &fleet.Counts, now)
-	report.Marks = r.marks.note(&report, ahead, since, now)
-	r.reportFaults(&report, &fleet, artifact, now)
-	return report, true
+	return out[:min(len(out), bounds.MaxRegions)]
 }

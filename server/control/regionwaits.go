@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/control/bounds"
 )
 
 // The conditions of the way to the regions' caches.
@@ -91,7 +92,7 @@ func (c *Deciding) regionWait(region string, w wait) wait {
 	switch r, heard := c.report(region); {
 	case !heard:
 		w.Kind, w.Text = starling.WaitRegion, region+" has not reported"
-	case c.Obs.Now.Sub(r.At) >= RegionSeenWithin:
+	case c.Obs.Now.Sub(r.At) >= bounds.RegionSeenWithin:
 		w.Kind, w.Text = starling.WaitRegion, fmt.Sprintf("%s (last heard %s ago)", w.Text, Brief(c.Obs.Now.Sub(r.At).Truncate(time.Second)))
 	}
 	return w
@@ -140,6 +141,27 @@ func (c *Deciding) Ails(s *AnswerInput, region string, r Report, heard bool) str
 		}
 	} else {
 		out += "; this leader has not heard from it yet"
+	}
+	return out
+}
+
+// whyCaches names the caches of the regions that lack a deployment's artifact and have no working cache.
+func (r *LeaderState) whyCaches(d *starling.Deployment) (out []string) {
+	var broken []starling.BrokenNode
+	if d.Phase == starling.PhaseBuilding {
+		broken = r.Caches.Blocking(r.Conf.Region)
+	}
+	for _, p := range d.Regions {
+		switch {
+		case p.Placed || d.Artifact.IsZero():
+		case p.Name == r.Conf.Region:
+			broken = append(broken, r.Caches.Blocking(p.Name)...)
+		default:
+			broken = append(broken, r.Dirs.BlockingCaches(p.Name)...)
+		}
+	}
+	for _, n := range broken {
+		out = append(out, fmt.Sprintf("Cache %.63s of region %.63s is broken: %.63s.", n.Node, n.Region, n.Fault.Text()))
 	}
 	return out
 }

@@ -177,3 +177,16 @@ func (c *Deciding) whyTransfer(links []starling.RegionLink, region string, progr
 	}
 	return text + "."
 }
+
+// LinksInto returns the links into the given regions, except into those that do not answer.
+func (r *LeaderState) LinksInto(regions []starling.Placing, now time.Time) []starling.RegionLink {
+	var out []starling.RegionLink
+	for _, p := range regions {
+		if p.Name == r.Conf.Region {
+			out = append(out, r.Caches.Links(p.Name, now)...)
+		} else if st, ok := r.Dirs.Status(p.Name, now); ok {
+			out = append(out, st.Links...)
+		}
+	}
+	return out
+}

@@ -71,20 +71,10 @@ func reportedGroups(app string, answers []RegionAnswer) (out []rpc.RunGroup) {
 }
 
 // reverting returns the withdrawn deployment that machines of this region have yet to leave, or nil.
-func (b *CellBoard) reverting(v raftfsm.View, app string) *starling.Deployment {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for _, name := range SortedKeys(b.cells) {
-		for _, e := range b.cells[name].accepted {
-			part := e.app(app)
-			if part == nil || part.Inventory == nil {
-				continue
-			}
-			for _, g := range part.Inventory.Groups {
-				if d := returningFrom(v, app, &g.RunState); d != nil {
-					return d
-				}
-			}
+func (r *LeaderState) reverting(v raftfsm.View, app string) *starling.Deployment {
+	for _, g := range r.Cells.RunGroups(app) {
+		if d := returningFrom(v, app, &g.RunState); d != nil {
+			return d
 		}
 	}
 	return nil

@@ -7,28 +7,14 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control/internal/teststate"
 )
-
-// Of two requests that came one after the other the first may be noted last.
-func TestHeartbeatsNotedOutOfOrder(t *testing.T) {
-	b, at := newHeartbeats(), time.Unix(1000, 0)
-	b.Beat("d1", 7, at.Add(time.Second))
-	b.Beat("d1", 7, at)
-	b.Beat("d1", 6, at.Add(time.Minute))
-	if got := b.of("d1", 7); !got.Equal(at.Add(time.Second)) {
-		t.Errorf("heard at %s", got)
-	}
-	b.Beat("d1", 8, at)
-	if got := b.of("d1", 8); !got.Equal(at) {
-		t.Errorf("the next lease was heard at %s", got)
-	}
-}
 
 // A region whose leader has stalled votes for nobody until it has listened for as long as any.
 func TestAStalledLeaderTakesNobodyOver(t *testing.T) {
 	const after = 12 * time.Second
 	at := time.Unix(1_700_000_000, 0)
-	v := viewOfThreeRegions(t, at)
+	v := teststate.ThreeRegions(t, at)
 	r := NewLeaderState(LeaderConfig{Region: "a", Replicas: 1, TakeoverAfter: after, Term: "s1/1"}, at)
 	r.Stalls.Watch(at)
 	hear := func() {
@@ -60,22 +46,5 @@ func TestAStalledLeaderTakesNobodyOver(t *testing.T) {
 	}
 	if err := r.Election.May(v, request, at); err != nil {
 		t.Errorf("it never votes: %v", err)
-	}
-}
-
-func TestStallsAreBounded(t *testing.T) {
-	at := time.Unix(1_700_000_000, 0)
-	r := NewLeaderState(LeaderConfig{Region: "a", Replicas: 1, Term: "s1/1"}, at)
-	heard := at
-	r.Stalls.Watch(at)
-	for range 10 * maxStalls {
-		at = at.Add(2 * time.Second)
-		r.Ran(at)
-		at = at.Add(time.Second / 2)
-		r.Ran(at)
-	}
-	o := Observations{Now: at, stalls: r.Stalls.all()}
-	if len(o.stalls) > maxStalls || o.since(heard) != 10*maxStalls*time.Second/2 {
-		t.Errorf("%d stalls, heard %s ago", len(o.stalls), o.since(heard))
 	}
 }

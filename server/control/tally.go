@@ -9,6 +9,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/rollout/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/server/control/bounds"
 )
 
 // tally is the merged word of the regions on one deployment.
@@ -59,7 +60,7 @@ func (c *Deciding) tally() tally {
 			t.bytes = t.bytes.Add(r.Bytes)
 		}
 		if !everyone && !p.Placed {
-			if ok && c.Obs.since(r.At) < RegionSeenWithin {
+			if ok && c.Obs.since(r.At) < bounds.RegionSeenWithin {
 				t.stragglers++
 				t.chunks += r.Placing.ChunksDone
 				if c.Dep.Spec.Deploy.Strategy.GroupOf(p.Name) <= group {
@@ -79,7 +80,7 @@ func (c *Deciding) tally() tally {
 		}
 		t.counts, t.stability = t.counts.Add(r.Counts), t.stability.Add(r.Stability)
 		if c.goal != nil && r.Revision != c.goal.Revision && c.awaits(p.Name) {
-			t.current, t.lagging = false, t.lagging || c.Obs.since(r.At) < RegionSeenWithin
+			t.current, t.lagging = false, t.lagging || c.Obs.since(r.At) < bounds.RegionSeenWithin
 		}
 	}
 	if !t.known && !t.skipped { // nothing better than the last checkpoint

@@ -8,6 +8,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/rollout/traffic"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control/bounds"
 )
 
 // A traffic verdict that is not final is replaced by another such verdict at most this often, so that the log does not grow with traffic.
@@ -15,22 +16,6 @@ const (
 	trafficVerdictRest = 5 * time.Second
 	maxTrafficVerdicts = 6 // in one wave
 )
-
-// mergeTraffic merges the request counts of all cells. The caller holds b.mu.
-func (b *CellBoard) mergeTraffic(g *starling.Goal, now time.Time) *starling.TrafficReport {
-	reports := map[string]*starling.TrafficReport{}
-	for _, c := range b.cells {
-		for _, e := range c.accepted {
-			if a := e.app(g.App); a != nil && a.Traffic != nil {
-				reports[e.Relay.Name] = a.Traffic
-			}
-		}
-	}
-	if b.traffic[g.App] == nil {
-		b.traffic[g.App] = new(traffic.Merger)
-	}
-	return b.traffic[g.App].Merge(reports, g.Deployment, now)
-}
 
 // analysis is a deployment's traffic analysis, and what it last said about a wave.
 type analysis struct {
@@ -52,7 +37,7 @@ func (c *Deciding) observeTraffic() *analysis {
 	reports := map[string]*starling.TrafficReport{}
 	for _, p := range c.Dep.Regions {
 		reports[p.Name] = nil
-		if r, ok := c.report(p.Name); ok && c.Obs.since(r.At) < RegionSeenWithin {
+		if r, ok := c.report(p.Name); ok && c.Obs.since(r.At) < bounds.RegionSeenWithin {
 			reports[p.Name] = r.Traffic
 		}
 		for _, t := range reports[p.Name].All() {

@@ -16,9 +16,9 @@ func (r *LeaderState) Turns(v raftfsm.View, requests []rpc.TurnRequest, now time
 	if r.Conf.NoMachines {
 		since = time.Time{}
 	}
-	for _, s := range r.Stalls.all() {
-		if s.took >= turns.Handover/3 { // a successor may have granted turns, and this leader may not know of it yet
-			since = s.until
+	for _, s := range r.Stalls.All() {
+		if s.Took >= turns.Handover/3 { // a successor may have granted turns, and this leader may not know of it yet
+			since = s.Until
 		}
 	}
 	answers, limits := make([]rpc.TurnAnswer, len(requests)), map[string]int{}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control/bounds"
+	"github.com/starlingdeploy/starling/server/control/placement"
 )
 
 // skipsUnreachable reports whether a deployment goes on and ends without unreachable regions.
@@ -22,10 +24,10 @@ func rollingBack(d *starling.Deployment) bool {
 // unreachable reports whether another region has sent neither a report nor a mirror batch for
 // RegionSeenWithin. A new leader first gives every region that long.
 func (c *Deciding) unreachable(region string) bool {
-	if region == c.Dep.Home || c.Obs.dirs == nil || c.Obs.since(c.Obs.Since) < RegionSeenWithin {
+	if region == c.Dep.Home || c.Obs.dirs == nil || c.Obs.since(c.Obs.Since) < bounds.RegionSeenWithin {
 		return false
 	}
-	if r, ok := c.report(region); ok && c.Obs.since(r.At) < RegionSeenWithin {
+	if r, ok := c.report(region); ok && c.Obs.since(r.At) < bounds.RegionSeenWithin {
 		return false
 	}
 	st, _ := c.Obs.dirs.Status(region, c.Obs.Now)
@@ -104,7 +106,7 @@ func (c *Deciding) mayGoWithout(p starling.Placing) bool {
 		return (c.skipRequested() || c.isEmpty(p.Name)) && c.hasReachableTargets()
 	}
 	// Its caches may be broken.
-	late := !p.Placed && c.Obs.since(c.Dep.PhaseAt) >= RegionSeenWithin
+	late := !p.Placed && c.Obs.since(c.Dep.PhaseAt) >= bounds.RegionSeenWithin
 	return late && c.reportsEmpty(p.Name) && c.occupiedRegionsPlaced()
 }
 
@@ -172,41 +174,6 @@ func (c *Deciding) whyUnreachable() []string {
 	return []string{"To continue without " + Named(held, "") + ", deploy again with `--skip-unreachable`. A skipped region catches up when it returns."}
 }
 
-// fetchersOf lists the regions whose caches hold the artifact of a deployment. The home is always
-// one: it runs the deployment's hooks, reads the manifest, and supplies regions that are added later.
-func fetchersOf(d *starling.Deployment) []string {
-	out := []string{d.Home}
-	for _, p := range d.Regions {
-		if p.Name != d.Home {
-			out = append(out, p.Name)
-		}
-	}
-	return out
-}
-
-// needsArtifact reports whether a region fetches the artifact and the drafts of a deployment. It does
-// if the deployment lists it, whatever the targets say.
-func needsArtifact(d *starling.Deployment, region string) bool {
-	spec := &d.Spec.Deploy
-	return region == d.Home || TakesPart(d, region) || spec.Targets != starling.StoppedTargets && !spec.ExcludesRegion(region)
-}
-
-// keepsReleases reports whether a region holds an app's goal and the releases kept for rollback, which are given
-// newest first. A stopped app's releases stay in the regions where it would restart.
-func keepsReleases(g *starling.Goal, releases []*starling.Release, region string) bool {
-	spec := &g.Deploy
-	for _, r := range releases {
-		if spec.Targets != starling.StoppedTargets {
-			break
-		}
-		spec = &r.Deploy
-	}
-	if spec.Targets == starling.StoppedTargets { // there is no release to start
-		return region == g.Home
-	}
-	return region == g.Home || !spec.ExcludesRegion(region)
-}
-
 // countedRegions lists the regions whose machines count: those that take part and are not skipped, and the leaving ones
 // while they answer. A leaving region needs no artifact, so it is returned as placed.
 func (c *Deciding) countedRegions() []starling.Placing {
@@ -225,9 +192,9 @@ func (c *Deciding) countedRegions() []starling.Placing {
 // answers reports whether a region has reported recently, or its first report can still be expected.
 func (c *Deciding) answers(region string) bool {
 	if r, ok := c.report(region); ok {
-		return c.Obs.since(r.At) < RegionSeenWithin
+		return c.Obs.since(r.At) < bounds.RegionSeenWithin
 	}
-	if c.Obs.since(c.Obs.Since) < RegionSeenWithin { // a new leader does not have every region's report yet
+	if c.Obs.since(c.Obs.Since) < bounds.RegionSeenWithin { // a new leader does not have every region's report yet
 		return true
 	}
 	return c.expectsReport(region)
@@ -240,14 +207,14 @@ func (c *Deciding) expectsReport(region string) bool {
 		st, _ := c.Obs.dirs.Status(region, c.Obs.Now)
 		reachable = st.Seen
 	}
-	return reachable && c.Obs.since(c.Dep.PhaseAt) < RegionSeenWithin
+	return reachable && c.Obs.since(c.Dep.PhaseAt) < bounds.RegionSeenWithin
 }
 
 // HomesOfExcludingApps lists the homes of the apps whose releases this region does not hold.
 func HomesOfExcludingApps(v raftfsm.View) []string {
 	var out []string
 	for _, g := range v.Goals() {
-		if !g.Artifact.IsZero() && !slices.Contains(out, g.Home) && !keepsReleases(g, v.Releases(g.App), v.Region()) {
+		if !g.Artifact.IsZero() && !slices.Contains(out, g.Home) && !placement.KeepsReleases(g, v.Releases(g.App), v.Region()) {
 			out = append(out, g.Home)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control/placement"
 )
 
 // upgradeReportFor is how long a member's report counts as a sign of life. Members report every second during an upgrade.
@@ -32,7 +33,7 @@ type upgradeReport struct {
 // upgradeGoal returns the goal of the upgrade that members take part in, or nil. Members go first, so that is
 // while the deployment replicates.
 func upgradeGoal(v raftfsm.View) (_ *starling.Goal, paused bool) {
-	for _, d := range underWay(v) {
+	for _, d := range placement.UnderWay(v) {
 		if d.IsBuild() || !d.Spec.Deploy.Upgrade || d.Phase != starling.PhaseReplicating {
 			continue
 		}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control/bounds"
+	"github.com/starlingdeploy/starling/server/control/cells"
 )
 
 // fillFromRanks widens a wave until it is full, and returns its size and the log entries that took.
@@ -17,8 +19,8 @@ func fillFromRanks(t *testing.T, zones [][]starling.Rank, s *starling.Strategy) 
 		for i, ranks := range zones {
 			p := regionPool{region: fmt.Sprint("r", i/3), Zone: fmt.Sprint(i), Live: len(ranks)}
 			p.Selected, _ = slices.BinarySearch(ranks, w.RankLimits[starling.PoolKey(p.region, p.Zone, p.Processes, false)])
-			p.Next = sampleRanks(ranks[p.Selected:])
-			if err := checkPools([]starling.WavePool{p.WavePool}); err != nil {
+			p.Next = cells.SampleRanks(ranks[p.Selected:])
+			if err := bounds.CheckPools([]starling.WavePool{p.WavePool}); err != nil {
 				t.Fatal(err)
 			}
 			pools = append(pools, p)
@@ -61,7 +63,7 @@ func TestInvalidWavePoolsAreRefused(t *testing.T) {
 		{Live: -1}, {Live: 1, Selected: 2}, {Live: 1, Suspected: 1},
 		{Live: 2, Next: []starling.Rank{2, 1}}, {Live: 1, Next: []starling.Rank{starling.CutoffAll.Limit()}},
 	} {
-		if CheckReport(&starling.RegionReport{Pools: []starling.WavePool{p}}) == nil {
+		if bounds.CheckReport(&starling.RegionReport{Pools: []starling.WavePool{p}}) == nil {
 			t.Errorf("accepted %+v", p)
 		}
 	}

@@ -11,7 +11,8 @@ import (
 	"github.com/starlingdeploy/starling/internal/testenv/bubble"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/neighbours"
+	"github.com/starlingdeploy/starling/server/control/placement"
 	"github.com/starlingdeploy/starling/server/deploy"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
@@ -236,14 +237,14 @@ func TestDraftsGoOnlyToTargetedRegions(t *testing.T) {
 	d.Spec.Deploy.Targets = "region in (eu, sa)"
 	draft := rpc.BuildDraft{Deployment: "d1", Lease: 7, Head: starling.Digest{1}, Pages: 1}
 	for self, want := range map[string]string{"eu": "[us sa]", "ap": "[]"} {
-		b, dirs := servertest.NewBench(t, self, nil), control.NewDirectories()
+		b, dirs := servertest.NewBench(t, self, nil), neighbours.NewDirectories()
 		b.Must(raftfsm.TypeMirror, raftfsm.Mirror{Batch: starling.Mirror{Home: "us", Index: 1, Deployments: []*starling.Deployment{d}}})
 		for region, drafts := range map[string][]rpc.BuildDraft{"ap": nil, "eu": nil, "sa": nil, "us": {draft}} {
 			caches := []starling.Node{servertest.Node(region, "c1", starling.RoleCache)}
 			dirs.Learn(rpc.MirrorBatch{Directory: rpc.Directory{Region: region, Caches: caches}, Drafts: drafts}, b.Clock.Now())
 		}
 		var got []string
-		for _, w := range dirs.DraftsOf(b.FSM.View()) {
+		for _, w := range placement.WantedDrafts(b.FSM.View(), dirs) {
 			for _, s := range w.Sources {
 				got = append(got, s.Region)
 			}

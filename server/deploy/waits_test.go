@@ -10,7 +10,7 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/bounds"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
 	"github.com/starlingdeploy/starling/server/raft/replica"
 )
@@ -249,7 +249,7 @@ func (w *waitWorld) thaw(freeze starling.Wait) {
 func (w *waitWorld) waitUntil(end time.Time) {
 	before := w.position()
 	for w.Clock.Now().Before(end.Add(-time.Second)) {
-		w.Clock.Advance(min(control.RegionSeenWithin/2, end.Add(-time.Second).Sub(w.Clock.Now())))
+		w.Clock.Advance(min(bounds.RegionSeenWithin/2, end.Add(-time.Second).Sub(w.Clock.Now())))
 		w.settle()
 	}
 	if w.position() != before {

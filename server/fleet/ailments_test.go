@@ -12,6 +12,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/bounds"
 	"github.com/starlingdeploy/starling/server/fleet"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
@@ -98,17 +99,17 @@ func TestAilmentsOfOtherRegions(t *testing.T) {
 	b := servertest.NewBench(t, "us", nil)
 	term := b.Elect()
 	var many []starling.Ailment
-	for i := range 2 * control.MaxToldAilments {
+	for i := range 2 * bounds.MaxToldAilments {
 		many = append(many, starling.Ailment{App: fmt.Sprintf("app%03d", i), Region: "spoofed", Machines: 1, Targets: 2,
 			Samples: make([]starling.FailureSample, 100)})
 	}
 	many[0].Samples[0].Reason = strings.Repeat("x", 10000)
 	term.State.Dirs.Learn(rpc.MirrorBatch{Directory: rpc.Directory{Region: "eu", Ailments: many}}, b.Clock.Now())
 	all := b.Server.Status.Ailments()
-	if len(all) != control.MaxToldAilments || all[0].Region != "eu" || len(all[0].Samples) != control.MaxToldSamples || len(all[0].Samples[0].Reason) > control.MaxToldReasonBytes {
+	if len(all) != bounds.MaxToldAilments || all[0].Region != "eu" || len(all[0].Samples) != bounds.MaxToldSamples || len(all[0].Samples[0].Reason) > bounds.MaxToldReasonBytes {
 		t.Errorf("%d, the first %+v", len(all), all[0])
 	}
-	b.Clock.Advance(control.RegionSeenWithin)
+	b.Clock.Advance(bounds.RegionSeenWithin)
 	if all := b.Server.Status.Ailments(); len(all) != 0 {
 		t.Errorf("of a silent region: %d", len(all))
 	}
@@ -156,7 +157,7 @@ func TestAilmentsInWhatADeploymentWaitsFor(t *testing.T) {
 		t.Errorf("told to the app's home: %+v", r)
 	}
 	r.Ailing = &starling.Ailing{Machines: -1, Samples: make([]starling.FailureSample, 1000)}
-	if err := control.CheckReport(&r); err != nil || r.Ailing.Machines != 0 || len(r.Ailing.Samples) != starling.MaxFailureSamples {
+	if err := bounds.CheckReport(&r); err != nil || r.Ailing.Machines != 0 || len(r.Ailing.Samples) != starling.MaxFailureSamples {
 		t.Errorf("taken from another region: %+v, %v", r.Ailing, err)
 	}
 }

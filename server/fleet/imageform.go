@@ -13,6 +13,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/cells"
 	"github.com/starlingdeploy/starling/server/raft/replica"
 	"github.com/starlingdeploy/starling/server/routing/route"
 	"github.com/starlingdeploy/starling/server/routing/rpcapi"
@@ -114,7 +115,7 @@ func (s *Service) findOldNode(t *replica.Term, strict bool) string {
 	}
 	now := t.Now()
 	for m := range s.replica.View().Machines("") {
-		if m.Standing != starling.StandingRevoked && t.State.Cells.PresenceOf(m, now) != control.Present {
+		if m.Standing != starling.StandingRevoked && t.State.Cells.PresenceOf(m, now) != cells.Present {
 			return fmt.Sprintf("machine %s is absent, and may run 0.7.0", m.Name)
 		}
 	}

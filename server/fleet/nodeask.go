@@ -10,6 +10,7 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/appio"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/cells"
 	"github.com/starlingdeploy/starling/server/raft/replica"
 	"github.com/starlingdeploy/starling/server/routing/route"
 )
@@ -21,25 +22,25 @@ const maxCellsAsked = 4
 // fill adds what cells last heard of their machines to a page of nodes. A cell that does not
 // answer in time adds nothing.
 func (s *Service) fill(ctx context.Context, t *replica.Term, page []starling.NodeStatus) {
-	cells := map[string]map[string]rpc.CellMember{}
+	byCell := map[string]map[string]rpc.CellMember{}
 	for i := range page {
-		if cells[page[i].Cell] == nil && page[i].Cell != "" {
-			cells[page[i].Cell] = map[string]rpc.CellMember{}
+		if byCell[page[i].Cell] == nil && page[i].Cell != "" {
+			byCell[page[i].Cell] = map[string]rpc.CellMember{}
 		}
 	}
-	if len(cells) > maxCellsAsked || s.replica.ToCells == nil {
+	if len(byCell) > maxCellsAsked || s.replica.ToCells == nil {
 		s.fillProblems(t, page)
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, appio.AskWithin)
 	defer cancel()
 	var wg sync.WaitGroup
-	for cell, members := range cells {
+	for cell, members := range byCell {
 		wg.Go(func() { s.askAll(ctx, t, cell, members) })
 	}
 	wg.Wait()
 	for i := range page {
-		if m, ok := cells[page[i].Cell][page[i].Name]; ok {
+		if m, ok := byCell[page[i].Cell][page[i].Name]; ok {
 			hideFormerText(s.replica.View(), m.Reports)
 			tellOf(&page[i], &m)
 		}
@@ -49,7 +50,7 @@ func (s *Service) fill(ctx context.Context, t *replica.Term, page []starling.Nod
 // fillProblems adds what cells have named of their machines by themselves: a few of each cell that are
 // not well.
 func (s *Service) fillProblems(t *replica.Term, page []starling.NodeStatus) {
-	problems := t.State.Cells.Problems(s.replica.View())
+	problems := t.State.MachineProblems(s.replica.View())
 	for i := range page {
 		if page[i].Problem == "" {
 			page[i].Problem = problems[page[i].Name]
@@ -116,6 +117,6 @@ func addReport(s *starling.NodeStatus, r *starling.MachineReport) {
 		s.Running[r.App] = r.Running
 	}
 	if (r.State == starling.MachineFailed || r.Ailing) && (s.Problem == "" || r.App+": " < s.Problem) {
-		s.Problem = control.ProblemText(r.App, r.Reason)
+		s.Problem = cells.ProblemText(r.App, r.Reason)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/cells"
 	"github.com/starlingdeploy/starling/server/raft/replica"
 )
 
@@ -108,11 +108,11 @@ func (s *Service) MemberStatuses() []starling.NodeStatus {
 func (s *Service) machineStatus(t *replica.Term, m *starling.Machine) starling.NodeStatus {
 	n := starling.NodeStatus{Node: m.Node(s.replica.Region), Cell: m.Cell, Standing: m.Standing, Cordoned: m.Cordoned}
 	n.Roles = []starling.Role{starling.RoleMachine}
-	presence := control.NotKnownYet // to a follower
+	presence := cells.NotKnownYet // to a follower
 	if t != nil {
 		presence = t.State.Cells.PresenceOf(m, t.Now())
 	}
-	n.Alive, n.NotKnownYet = presence == control.Present, presence == control.NotKnownYet
+	n.Alive, n.NotKnownYet = presence == cells.Present, presence == cells.NotKnownYet
 	return n
 }
 

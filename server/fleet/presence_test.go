@@ -8,7 +8,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/cells"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
 
@@ -38,11 +38,11 @@ func TestAMachineIsNotDownBeforeItsCellCouldReport(t *testing.T) {
 	f.Say(0, starling.MachineStaged, 0, 1, 2)
 	f.Clock.Advance(rpc.CellSilentAfter + time.Millisecond)
 	want("while the cell replaces its speaker", "???")
-	f.Clock.Advance(control.SpeakWithin - rpc.CellSilentAfter)
+	f.Clock.Advance(cells.SpeakWithin - rpc.CellSilentAfter)
 	want("when it stays silent", "---")
 	f.Term = f.Elect()
 	f.Look(f.Term)
-	f.Clock.Advance(control.SpeakWithin)
+	f.Clock.Advance(cells.SpeakWithin)
 	want("when it never reports to the next leader", "---")
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/cells"
 	"github.com/starlingdeploy/starling/server/raft/replica"
 	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
@@ -71,7 +71,7 @@ func (s *Service) register(ctx context.Context, t *replica.Term, facts raftfsm.M
 // ceases to see it there, or sees it at the new address.
 func (s *Service) onlyOne(ctx context.Context, t *replica.Term, facts *raftfsm.MachineFacts, addr string) error {
 	m, ok := s.replica.View().Machine(facts.Name)
-	if !ok || m.Gossip == facts.Gossip || m.Gossip == "" || t.State.Cells.PresenceOf(m, t.Now()) != control.Present {
+	if !ok || m.Gossip == facts.Gossip || m.Gossip == "" || t.State.Cells.PresenceOf(m, t.Now()) != cells.Present {
 		return nil
 	}
 	select {
@@ -85,7 +85,7 @@ func (s *Service) onlyOne(ctx context.Context, t *replica.Term, facts *raftfsm.M
 		if err := retry.Sleep(ctx, replica.DecideEvery); err != nil {
 			return fmt.Errorf("machine %s is connecting from a different address: %w: %w", m.Name, starling.ErrUnavailable, err)
 		}
-		if t.State.Cells.PresenceOf(m, t.Now()) != control.Present {
+		if t.State.Cells.PresenceOf(m, t.Now()) != cells.Present {
 			return nil
 		}
 		originalSpoke = originalSpoke || t.State.Cells.SpeaksFromRecordedAddress(m, began.Add(time.Second))

@@ -10,7 +10,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/bounds"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
 	"github.com/starlingdeploy/starling/server/raft/replica"
 )
@@ -195,7 +195,7 @@ func TestRepositoriesShareSlots(t *testing.T) {
 
 func TestWhyNamesIdleWorkersElsewhere(t *testing.T) {
 	b, term, _ := withWorkers(t, 1)
-	term.State.Dirs.Learn(rpc.MirrorBatch{Directory: rpc.Directory{Region: "absent", IdleWorkers: 9}}, term.Now().Add(-control.RegionSeenWithin))
+	term.State.Dirs.Learn(rpc.MirrorBatch{Directory: rpc.Directory{Region: "absent", IdleWorkers: 9}}, term.Now().Add(-bounds.RegionSeenWithin))
 	for region, idle := range map[string]int{"ap": 1, "eu": 2, "sa": 0} {
 		term.State.Dirs.Learn(rpc.MirrorBatch{Directory: rpc.Directory{Region: region, IdleWorkers: idle}}, term.Now())
 	}

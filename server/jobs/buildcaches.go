@@ -13,7 +13,7 @@ func (s *Service) serveBuildCache(_ context.Context, c *rpcapi.Caller, saved rpc
 	if saved.Deployment != c.ID {
 		return starling.Invalidf("deployment", "does not match the deployment in the URL")
 	}
-	return c.Term.State.SavedCache(s.replica.View(), c.Name, saved)
+	return c.Term.State.BuildCaches.Record(s.replica.View(), c.Name, saved)
 }
 
 // recordBuildCaches records all build caches that a worker reports. It ignores those that the current replicated
@@ -24,7 +24,7 @@ func (s *Service) recordBuildCaches(c *rpcapi.Caller, caches []rpc.BuildCache) {
 		if saved.Index.IsZero() {
 			continue
 		}
-		if err := c.Term.State.SavedCache(v, c.Name, saved); err != nil {
+		if err := c.Term.State.BuildCaches.Record(v, c.Name, saved); err != nil {
 			s.replica.Logger.Debug("a saved build cache does not count", "worker", c.Name, "err", err)
 		}
 	}

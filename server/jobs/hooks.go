@@ -11,7 +11,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/workers"
 	"github.com/starlingdeploy/starling/server/raft/replica"
 	"github.com/starlingdeploy/starling/server/routing/route"
 	"github.com/starlingdeploy/starling/server/routing/rpcapi"
@@ -63,17 +63,17 @@ func (s *Service) serveHookLease(ctx context.Context, c *rpcapi.Caller, req rpc.
 func (s *Service) takeHook(ctx context.Context, c *rpcapi.Caller, v raftfsm.View) (job *rpc.HookJob, asked bool) {
 	for _, waiting := range v.HooksWaiting(s.replica.Region, c.Name+hookSlot) {
 		d, hook := waiting.Deployment, waiting.Run.Name()
-		key := control.HookKey(d.ID, hook)
-		if c.Term.State.Workers.Excludes(v, c.Name, control.WorkerJob{Key: key}, c.Term.Now()) {
+		key := workers.HookKey(d.ID, hook)
+		if c.Term.State.Workers.Excludes(v, c.Name, workers.Job{Key: key}, c.Term.Now()) {
 			asked = true
 			continue
 		}
-		if !v.Placed(d.Artifact) || !c.Term.State.Hooks.Claim(key) {
+		if !v.Placed(d.Artifact) || !c.Term.State.Hooks.BeginGrant(key) {
 			continue
 		}
 		asked = true
 		job, err := s.askForHook(ctx, c, d, rpc.HookGrantRequest{Hook: hook, Worker: c.Name, Acknowledges: true})
-		c.Term.State.Hooks.Release(key)
+		c.Term.State.Hooks.EndGrant(key)
 		if err == nil {
 			return job, true
 		}
@@ -127,9 +127,9 @@ func (s *Service) grantHook(ctx context.Context, t *replica.Term, id, region str
 	if h == nil {
 		return nil, fmt.Errorf("hook %s of deployment %s: %w", hook, id, starling.ErrNotFound)
 	}
-	t.State.Hooks.Beat(control.HookKey(id, hook), h.Lease, t.Now())
+	t.State.Hooks.Beat(workers.HookKey(id, hook), h.Lease, t.Now())
 	if h.Attempt == 1 {
-		t.State.Hooks.Offer(control.HookKey(id, hook), h.Lease, t.Now())
+		t.State.Hooks.Offer(workers.HookKey(id, hook), h.Lease, t.Now())
 	}
 	spec, secrets := hookSpec(d.Spec, h)
 	job := &rpc.HookJob{Deployment: d.ID, App: spec, SHA: d.SHA, Artifact: d.Artifact, RollbackOf: s.rollbackOf(d), Run: *h, Deadline: d.Deadline, Now: t.Now()}
@@ -163,7 +163,7 @@ func (s *Service) elsewhere(c *rpcapi.Caller, id string, call *rpc.HookCall) (ho
 // leasedHook returns a hook that runs, for a deployment homed here, under the lease that
 // its worker names, or ErrFenced if that is over.
 func (s *Service) leasedHook(c *rpcapi.Caller, id string, call rpc.HookCall) (*starling.HookRun, error) {
-	if c.Term.State.Hooks.Revoked(control.HookKey(id, call.Hook), call.Lease) {
+	if c.Term.State.Hooks.Revoked(workers.HookKey(id, call.Hook), call.Lease) {
 		return nil, fmt.Errorf("lease %d on hook %s of deployment %s was acknowledged too late: %w", call.Lease, call.Hook, id, starling.ErrFenced)
 	}
 	d, ok := s.replica.View().Deployment(id)
@@ -191,7 +191,7 @@ func (s *Service) serveHookHeartbeat(ctx context.Context, c *rpcapi.Caller, req 
 	if home != "" {
 		_, err = route.Call(ctx, s.replica.Router, home, rpc.RouteHookHeartbeat.WithID(id), req)
 	} else if _, err = s.leasedHook(c, id, req); err == nil {
-		c.Term.State.Hooks.Beat(control.HookKey(id, req.Hook), req.Lease, c.Term.Now())
+		c.Term.State.Hooks.Beat(workers.HookKey(id, req.Hook), req.Lease, c.Term.Now())
 		_, err = s.leasedHook(c, id, req) // success lets the command start, and the lease may have been revoked just before the beat
 	}
 	return err
@@ -213,7 +213,7 @@ func (s *Service) serveHookLog(ctx context.Context, c *rpcapi.Caller, req rpc.Ho
 	if err != nil {
 		return rpc.LogResponse{}, err
 	}
-	now, key := c.Term.Now(), control.HookKey(id, req.Hook)
+	now, key := c.Term.Now(), workers.HookKey(id, req.Hook)
 	c.Term.State.Hooks.Beat(key, req.Lease, now)
 	return rpc.LogResponse{Next: c.Term.State.Logs.Append(id, starling.HookSection(req.Hook, h.Attempt), req.Lease, req.Offset, req.Data, now)}, nil
 }
@@ -243,7 +243,7 @@ func (s *Service) judgeHookRetry(c *rpcapi.Caller, req *rpc.HookEndRequest) {
 	if d, ok := s.replica.View().Deployment(c.ID); !ok || d.Hook(req.Hook) == nil {
 		return
 	}
-	if !c.Term.State.Workers.Failed(s.replica.View(), c.Name, control.WorkerJob{Key: control.HookKey(c.ID, req.Hook)}, *req.Retry, c.Term.Now()) {
+	if !c.Term.State.Workers.Failed(s.replica.View(), c.Name, workers.Job{Key: workers.HookKey(c.ID, req.Hook)}, *req.Retry, c.Term.Now()) {
 		req.Retry = nil
 	}
 }

@@ -9,13 +9,13 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/workers"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
 
 // build has one worker build all that is queued, a job at a time, with a minute for each,
 // and returns the jobs in their order. Between two jobs it calls meanwhile.
-func build(b *servertest.Bench, queue *control.LeaseQueue, most int, meanwhile func(done int)) (order []string) {
+func build(b *servertest.Bench, queue *workers.LeaseQueue, most int, meanwhile func(done int)) (order []string) {
 	b.T.Helper()
 	for len(order) < most {
 		meanwhile(len(order))
@@ -49,7 +49,7 @@ func TestNoAppsQueueStarvesAnother(t *testing.T) {
 	b.App("calm", nil)
 	for _, after := range []int{0, 17, 40} { // each time another leader, who knows nothing of before
 		id := fmt.Sprintf("calm-%d", after)
-		order := build(b, control.NewLeaseQueue(), after+2*apps, func(done int) {
+		order := build(b, workers.NewLeaseQueue(), after+2*apps, func(done int) {
 			if done == after {
 				b.Submit(id, "calm", starling.Digest{})
 			}
@@ -64,7 +64,7 @@ func TestNoAppsQueueStarvesAnother(t *testing.T) {
 func TestNothingIsPickedWithoutNeed(t *testing.T) {
 	b := servertest.OneRegion(t, 0)
 	queueJobs(b, 0, 3)
-	queue := control.NewLeaseQueue()
+	queue := workers.NewLeaseQueue()
 	for i := range 3 {
 		queue.Add(askOf(fmt.Sprintf("w1/%d", i)))
 	}
@@ -96,7 +96,7 @@ func TestJobsGoByPriorityAndDueTime(t *testing.T) {
 	}
 	b.Must(raftfsm.TypeSubmit, raftfsm.Submit{ID: "hotfix", App: "hotfix", SHA: strings.Repeat("a", 40), Priority: 100})
 	b.Submit("more", "more", starling.Digest{})
-	queue := control.NewLeaseQueue()
+	queue := workers.NewLeaseQueue()
 	var order []string
 	for i := range 4 { // in one entry each, none of them committed yet
 		queue.Add(askOf(fmt.Sprintf("w%d/0", i)))
@@ -111,9 +111,9 @@ func TestJobsGoByPriorityAndDueTime(t *testing.T) {
 
 func TestJobLineForgetsIdleApps(t *testing.T) {
 	b := servertest.OneRegion(t, 0)
-	l := control.JobLine{Heads: map[string]control.JobHead{}}
-	for i := range control.MaxIdleHeads + 10 {
-		l.Heads[fmt.Sprintf("gone-%d", i)] = control.JobHead{}
+	l := workers.JobLine{Heads: map[string]workers.JobHead{}}
+	for i := range workers.MaxIdleHeads + 10 {
+		l.Heads[fmt.Sprintf("gone-%d", i)] = workers.JobHead{}
 	}
 	queueJobs(b, 0, 2)
 	if l.Order(b.FSM.View(), nil); len(l.Heads) != 2 {

@@ -12,7 +12,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/artifacts"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/workers"
 	"github.com/starlingdeploy/starling/server/deploy"
 	"github.com/starlingdeploy/starling/server/pushes"
 	"github.com/starlingdeploy/starling/server/raft/replica"
@@ -27,8 +27,8 @@ const exclusionCheckEvery = time.Second
 
 // GrantLoop grants leases to the workers in the queue until ctx ends.
 func (s *Service) GrantLoop(ctx context.Context, t *replica.Term) error {
-	queue := control.NewLeaseQueue()
-	answered := make(chan []*control.LeaseWaiter, maxGrantEntries)
+	queue := workers.NewLeaseQueue()
+	answered := make(chan []*workers.LeaseWaiter, maxGrantEntries)
 	granting := 0
 	var grants sync.WaitGroup
 	defer grants.Wait()
@@ -36,7 +36,7 @@ func (s *Service) GrantLoop(ctx context.Context, t *replica.Term) error {
 		v := s.replica.View()
 		var changed <-chan struct{}
 		var recheck <-chan time.Time
-		if queue.Follow(t.State, v, t.Now()); queue.Excludes != nil {
+		if queue.Follow(&t.State.Workers, &t.State.Line, v, t.Now()); queue.Excludes != nil {
 			recheck = time.After(exclusionCheckEvery)
 		}
 		if granting < maxGrantEntries {
@@ -71,13 +71,13 @@ func (s *Service) GrantLoop(ctx context.Context, t *replica.Term) error {
 }
 
 // grant proposes leases in one entry and gives everybody their answer.
-func (s *Service) grant(ctx context.Context, t *replica.Term, batch []*control.LeaseWaiter) {
+func (s *Service) grant(ctx context.Context, t *replica.Term, batch []*workers.LeaseWaiter) {
 	results, err := s.proposeLeases(ctx, t, batch)
 	t.State.Grant(batch, results, err, t.Now())
 }
 
-func (s *Service) proposeLeases(ctx context.Context, t *replica.Term, batch []*control.LeaseWaiter) ([]raftfsm.Result, error) {
-	cmds, err := control.LeaseCommands(batch, t.Now())
+func (s *Service) proposeLeases(ctx context.Context, t *replica.Term, batch []*workers.LeaseWaiter) ([]raftfsm.Result, error) {
+	cmds, err := workers.LeaseCommands(batch, t.Now())
 	if err != nil {
 		return nil, err
 	}
@@ -101,9 +101,9 @@ func (s *Service) proposeLeases(ctx context.Context, t *replica.Term, batch []*c
 // worker's slot; nil: there was none. A lease that is under way is seen through even if
 // the wait ends.
 func (s *Service) lease(wait context.Context, t *replica.Term, worker string, req rpc.LeaseRequest, once bool) (*starling.Deployment, error) {
-	warm := control.WarmthOf(req.Caches)
+	warm := workers.WarmthOf(req.Caches)
 	for {
-		a := control.NewLeaseWaiter(worker, req.Holding, once)
+		a := workers.NewLeaseWaiter(worker, req.Holding, once)
 		a.Warm = warm
 		select {
 		case stateOf(t).asks <- a:
@@ -158,14 +158,14 @@ func (s *Service) serveLease(ctx context.Context, c *rpcapi.Caller, req rpc.Leas
 		if d.Spec.Deploy.Container != nil { // before the offer, whose time this would use up
 			res.Job.ImageForm, res.Job.RunningImage = s.cfg.ImageForm(ctx, c.Term), s.cfg.RunningImage(v, &d.Spec)
 		}
-		if now := c.Term.Now(); d.Attempt == 1 && c.Term.State.Workers.HasOther(v, c.Name, control.BuildJob(d), now) {
+		if now := c.Term.Now(); d.Attempt == 1 && c.Term.State.Workers.HasOther(v, c.Name, workers.BuildJob(d), now) {
 			c.Term.State.Builds.Offer(d.ID, d.Lease, now)
 		}
 		res.Job.Now = c.Term.Now()
 		if res.Job.Pushed {
 			res.Job.Pin = s.cfg.Pushes.Pin(v, &d.Spec, d.ID)
 		}
-		res.Job.Cache = c.Term.State.CacheFor(&d.Spec)
+		res.Job.Cache = c.Term.State.BuildCaches.Newest(&d.Spec)
 		res.Job.Secrets = s.cfg.Secrets.Newest(d.App, d.Spec.JobSecretNames())
 		if res.Job.App.Source.Git, err = s.cfg.Secrets.SourceURL(&d.Spec); err != nil { // the build then fails at the git host
 			s.replica.Logger.Error("cannot unseal the source's credentials for a worker", "app", d.App, "err", err)
@@ -258,7 +258,7 @@ func (s *Service) serveFail(ctx context.Context, c *rpcapi.Caller, req rpc.FailR
 	if req.Unrelated {
 		return s.cfg.Pushes.CancelUnrelated(ctx, d)
 	}
-	retry := req.Retry != nil && c.Term.State.Workers.Failed(s.replica.View(), c.Name, control.BuildJob(d), *req.Retry, c.Term.Now())
+	retry := req.Retry != nil && c.Term.State.Workers.Failed(s.replica.View(), c.Name, workers.BuildJob(d), *req.Retry, c.Term.Now())
 	if retry && d.Attempt < starling.MaxBuildAttempts {
 		_, err = s.replica.Propose(ctx, "worker:"+c.Name, raftfsm.TypeJobRequeue, raftfsm.JobRequeue{ID: d.ID, Lease: req.Lease, Reason: retryReason(c.Name, req.Reason)})
 		return err

@@ -12,7 +12,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/workers"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
 	"github.com/starlingdeploy/starling/server/jobs"
 )
@@ -26,11 +26,11 @@ func queueJobs(b *servertest.Bench, from, n int) {
 	}
 }
 
-func askOf(worker string, holding ...string) *control.LeaseWaiter {
-	return &control.LeaseWaiter{Worker: worker, Holding: holding, Answered: make(chan control.LeaseAnswer, 1)}
+func askOf(worker string, holding ...string) *workers.LeaseWaiter {
+	return &workers.LeaseWaiter{Worker: worker, Holding: holding, Answered: make(chan workers.LeaseAnswer, 1)}
 }
 
-func workersOf(batch []*control.LeaseWaiter) (out []string) {
+func workersOf(batch []*workers.LeaseWaiter) (out []string) {
 	for _, a := range batch {
 		out = append(out, a.Worker)
 	}
@@ -38,9 +38,9 @@ func workersOf(batch []*control.LeaseWaiter) (out []string) {
 }
 
 // granted commits a batch's questions, in one entry, without telling the queue.
-func granted(b *servertest.Bench, batch []*control.LeaseWaiter) []raftfsm.Result {
+func granted(b *servertest.Bench, batch []*workers.LeaseWaiter) []raftfsm.Result {
 	b.T.Helper()
-	cmds, err := control.LeaseCommands(batch, b.Clock.Now())
+	cmds, err := workers.LeaseCommands(batch, b.Clock.Now())
 	if err != nil {
 		b.T.Fatal(err)
 	}
@@ -54,7 +54,7 @@ func granted(b *servertest.Bench, batch []*control.LeaseWaiter) []raftfsm.Result
 func TestLeaseQueueAsksForNoMoreThanThereAre(t *testing.T) {
 	b := servertest.OneRegion(t, 0)
 	queueJobs(b, 0, 3)
-	queue := control.NewLeaseQueue()
+	queue := workers.NewLeaseQueue()
 	for i := range 10 {
 		queue.Add(askOf(fmt.Sprintf("w1/%d", i)))
 	}
@@ -87,8 +87,8 @@ func TestLeaseQueueAsksForNoMoreThanThereAre(t *testing.T) {
 func TestLeaseQueueSeesToLostJobs(t *testing.T) {
 	b := servertest.OneRegion(t, 0)
 	queueJobs(b, 0, 1)
-	granted(b, []*control.LeaseWaiter{askOf("w1/0")})
-	queue := control.NewLeaseQueue()
+	granted(b, []*workers.LeaseWaiter{askOf("w1/0")})
+	queue := workers.NewLeaseQueue()
 	queue.Add(askOf("w1/1"))
 	queue.Add(askOf("w1/0", "d0"))
 	if batch := queue.Take(b.FSM.View()); len(batch) > 0 {
@@ -114,10 +114,10 @@ func TestLeaseQueueSeesToLostJobs(t *testing.T) {
 func TestLeaseQueueLeavesOutThoseWhoHaveGone(t *testing.T) {
 	b := servertest.OneRegion(t, 0)
 	queueJobs(b, 0, 1)
-	queue := control.NewLeaseQueue()
+	queue := workers.NewLeaseQueue()
 	gone, old, fresh, once := askOf("w1/0"), askOf("w1/1"), askOf("w1/1"), askOf("w1/2")
 	once.Once = true
-	for _, a := range []*control.LeaseWaiter{gone, old, fresh, once} {
+	for _, a := range []*workers.LeaseWaiter{gone, old, fresh, once} {
 		queue.Add(a)
 	}
 	if got := <-old.Answered; got.Job != nil || got.Err != nil || got.Again {

@@ -7,7 +7,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/joblog"
 	"github.com/starlingdeploy/starling/server/raft/replica"
 )
 
@@ -29,7 +29,7 @@ func (s *Service) keepLogs(ctx context.Context, t *replica.Term) error {
 			if !ok || d.Home != s.replica.Region {
 				continue
 			}
-			for _, p := range t.State.Unstored(d) {
+			for _, p := range t.State.Logs.Unstored(d) {
 				if err := s.storeLog(ctx, t, d.ID, &p); err != nil && ctx.Err() == nil {
 					s.replica.Logger.Warn("cannot store a deployment's log", "deployment", d.ID, "section", p.Name, "err", err)
 				}
@@ -38,7 +38,7 @@ func (s *Service) keepLogs(ctx context.Context, t *replica.Term) error {
 	}
 }
 
-func (s *Service) storeLog(ctx context.Context, t *replica.Term, id string, p *control.LogPiece) error {
+func (s *Service) storeLog(ctx context.Context, t *replica.Term, id string, p *joblog.Piece) error {
 	ctx, cancel := context.WithTimeout(ctx, storeLogWithin)
 	defer cancel()
 	log := starling.DigestOf(p.Live)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/joblog"
 	"github.com/starlingdeploy/starling/server/jobs/logtimes"
 )
 
@@ -25,7 +25,7 @@ func logEnds(d *starling.Deployment) bool {
 }
 
 // text returns what there is of a piece, from the caches where memory lacks any of it.
-func (s *Service) text(ctx context.Context, p *control.LogPiece) ([]byte, error) {
+func (s *Service) text(ctx context.Context, p *joblog.Piece) ([]byte, error) {
 	if p.Stored.IsZero() || p.Whole && len(p.Live) > 0 {
 		return p.Live, nil
 	}
@@ -38,7 +38,7 @@ func (s *Service) text(ctx context.Context, p *control.LogPiece) ([]byte, error)
 
 // pieces returns a deployment, the sections of its log, and what is closed when there may
 // be more.
-func (s *Service) pieces(id string) (v raftfsm.View, d *starling.Deployment, all []control.LogPiece, more <-chan struct{}, err error) {
+func (s *Service) pieces(id string) (v raftfsm.View, d *starling.Deployment, all []joblog.Piece, more <-chan struct{}, err error) {
 	v = s.replica.View()
 	d, ok := s.replica.FindDeployment(v, id)
 	if !ok {
@@ -47,11 +47,11 @@ func (s *Service) pieces(id string) (v raftfsm.View, d *starling.Deployment, all
 	if v.LogDeleted(d) {
 		return v, nil, nil, nil, fmt.Errorf("%w: the log of deployment %s was deleted to meet the quota of app %s", starling.ErrNotFound, id, d.App)
 	}
-	var live []control.LiveCopy
+	var live []joblog.LiveCopy
 	if t := s.replica.LeaderTerm(); t != nil && d.Home == s.replica.Region {
 		live, more = t.State.Logs.Read(id)
 	}
-	return v, d, control.PiecesOf(d, live), more, nil
+	return v, d, joblog.PiecesOf(d, live), more, nil
 }
 
 // Log implements httpapi.Jobs: the sections of a log are read each for itself, so that
@@ -93,7 +93,7 @@ func (s *Service) Log(ctx context.Context, id string, at starling.LogPlace) (sta
 }
 
 // chunkAfter returns what there is of a piece after some of its bytes, or why there is not.
-func (s *Service) chunkAfter(ctx context.Context, p *control.LogPiece, seen int64, room int) (starling.LogChunk, error) {
+func (s *Service) chunkAfter(ctx context.Context, p *joblog.Piece, seen int64, room int) (starling.LogChunk, error) {
 	c := starling.LogChunk{Section: p.Name, Offset: seen}
 	if p.Stored.IsZero() && p.Ended && len(p.Live) == 0 {
 		if seen == 0 {
@@ -129,7 +129,7 @@ func (s *Service) BuildLog(ctx context.Context, id string, offset int64) (starli
 
 // TimedLog implements httpapi.Jobs.
 func (s *Service) TimedLog(ctx context.Context, id string, offset int64) (starling.LogPart, error) {
-	return s.readText(ctx, id, offset, func(ctx context.Context, p *control.LogPiece) ([]byte, error) {
+	return s.readText(ctx, id, offset, func(ctx context.Context, p *joblog.Piece) ([]byte, error) {
 		text, err := s.text(ctx, p)
 		if err != nil {
 			return nil, err
@@ -139,7 +139,7 @@ func (s *Service) TimedLog(ctx context.Context, id string, offset int64) (starli
 }
 
 // pieceReader returns the text of a piece.
-type pieceReader func(context.Context, *control.LogPiece) ([]byte, error)
+type pieceReader func(context.Context, *joblog.Piece) ([]byte, error)
 
 func (s *Service) readText(ctx context.Context, id string, offset int64, read pieceReader) (starling.LogPart, error) {
 	if offset < 0 {
@@ -172,7 +172,7 @@ func (s *Service) readText(ctx context.Context, id string, offset int64, read pi
 // partOf returns the text of all pieces from an offset on, maxLogPartBytes at most. A piece
 // follows the one before it once that has ended, so that an offset means the same to every
 // reader, whenever it reads.
-func partOf(ctx context.Context, pieces []control.LogPiece, offset int64, read pieceReader) (starling.LogPart, error) {
+func partOf(ctx context.Context, pieces []joblog.Piece, offset int64, read pieceReader) (starling.LogPart, error) {
 	part := starling.LogPart{Next: offset}
 	var before int64
 	for i := range pieces {

@@ -13,7 +13,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/builds/buildinputs"
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/workers"
 	"github.com/starlingdeploy/starling/server/raft/replica"
 	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
@@ -68,7 +68,7 @@ func (s *Service) builtApp(name string) (*starling.App, error) {
 
 // checkPermitted fails at once if no worker may take an app's query.
 func (s *Service) checkPermitted(t *replica.Term, app *starling.App) error {
-	if why := t.State.Workers.NonePermitted(s.replica.View(), control.QueryJob(app)); why != "" {
+	if why := t.State.Workers.NonePermitted(s.replica.View(), workers.QueryJob(app)); why != "" {
 		return fmt.Errorf("%w: the lookup needs a worker, but %s", starling.ErrConflict, why)
 	}
 	return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/artifacts"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/workers"
 	"github.com/starlingdeploy/starling/server/raft/replica"
 	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
@@ -77,7 +77,7 @@ func (s *Service) Lead(ctx context.Context, t *replica.Term) error {
 
 // termState is what this package keeps for one term.
 type termState struct {
-	asks        chan *control.LeaseWaiter // of workers that want a job
+	asks        chan *workers.LeaseWaiter // of workers that want a job
 	unsandboxed unsandboxed
 	queries     repositoryQueries
 	commits     commitCache
@@ -85,6 +85,6 @@ type termState struct {
 
 func stateOf(t *replica.Term) *termState {
 	return replica.Local(t, func() *termState {
-		return &termState{asks: make(chan *control.LeaseWaiter, maxGrantEntries*raftfsm.MaxEntryCommands)}
+		return &termState{asks: make(chan *workers.LeaseWaiter, maxGrantEntries*raftfsm.MaxEntryCommands)}
 	})
 }

@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/workers"
 	"github.com/starlingdeploy/starling/server/raft/replica"
 )
 
@@ -22,7 +22,7 @@ func (u *unsandboxed) record(worker, why string) {
 	switch {
 	case why == "":
 		delete(u.why, worker)
-	case len(u.why) < control.MaxLeaseAsks || u.why[worker] != "":
+	case len(u.why) < workers.MaxLeaseAsks || u.why[worker] != "":
 		if u.why == nil {
 			u.why = map[string]string{}
 		}

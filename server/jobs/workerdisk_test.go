@@ -105,7 +105,7 @@ func TestWorkerDiskAfterADeletion(t *testing.T) {
 	if err := errors.Join(servertest.Complete(t, b, worker, job, job.SHA), worker.SavedCache(t.Context(), saved)); err != nil {
 		t.Fatal(err)
 	}
-	if b.Look(term); term.State.CacheFor(app) != saved {
+	if b.Look(term); term.State.BuildCaches.Newest(app) != saved {
 		t.Error("the build cache of an existing app was dropped")
 	}
 	b.Clock.Advance(time.Minute)
@@ -113,7 +113,7 @@ func TestWorkerDiskAfterADeletion(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.Run(term, time.Minute, time.Second, func() bool { return false })
-	if got := term.State.CacheFor(app); got != (rpc.BuildCache{}) {
+	if got := term.State.BuildCaches.Newest(app); got != (rpc.BuildCache{}) {
 		t.Errorf("the leader still has %+v", got)
 	}
 	if err := worker.SavedCache(t.Context(), saved); !errors.Is(err, starling.ErrNotFound) {

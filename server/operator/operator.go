@@ -11,7 +11,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/bounds"
 )
 
 const (
@@ -57,8 +57,8 @@ func (s *Service) TransferLeadership(ctx context.Context, actor, to string) erro
 }
 
 func (s *Service) JoinServers(_ context.Context, addrs []string) (int, error) {
-	if len(addrs) == 0 || len(addrs) > control.MaxServersPerRegion {
-		return 0, starling.Invalidf("addrs", "requires 1 to %d addresses", control.MaxServersPerRegion)
+	if len(addrs) == 0 || len(addrs) > bounds.MaxServersPerRegion {
+		return 0, starling.Invalidf("addrs", "requires 1 to %d addresses", bounds.MaxServersPerRegion)
 	}
 	n, err := s.replica.Members.Join(addrs)
 	if err != nil {

@@ -16,7 +16,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/neighbours"
+	"github.com/starlingdeploy/starling/server/control/placement"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
 
@@ -143,7 +144,7 @@ func farCache(head rpc.Draft, crossed chan<- struct{}, staged <-chan struct{}) f
 // that they are under way.
 func TestDraftsOfOtherRegions(t *testing.T) {
 	b := servertest.NewBench(t, "eu", nil)
-	dirs := control.NewDirectories()
+	dirs := neighbours.NewDirectories()
 	at := b.Clock.Now()
 	caches := []starling.Node{servertest.Node("us", "c1", starling.RoleCache)}
 	offer := func(drafts ...rpc.BuildDraft) uint64 {
@@ -164,10 +165,10 @@ func TestDraftsOfOtherRegions(t *testing.T) {
 	}
 	want := func(pages int) {
 		t.Helper()
-		got := dirs.DraftsOf(b.FSM.View())
+		got := placement.WantedDrafts(b.FSM.View(), dirs)
 		switch {
 		case pages == 0 && len(got) == 0:
-		case len(got) != 1 || got[0].Pages != pages || got[0].Priority != control.WantDraft+3 || got[0].Source.Region != "us" || len(got[0].Source.Caches) != 1:
+		case len(got) != 1 || got[0].Pages != pages || got[0].Priority != placement.WantDraft+3 || got[0].Source.Region != "us" || len(got[0].Source.Caches) != 1:
 			t.Errorf("%+v, want a draft of %d pages", got, pages)
 		}
 	}
@@ -190,7 +191,7 @@ func TestDraftsOfOtherRegions(t *testing.T) {
 	}
 	offer() // the region has a new leader, say
 	want(2)
-	at = at.Add(control.DraftKeptFor + time.Second)
+	at = at.Add(neighbours.DraftKeptFor + time.Second)
 	offer()
 	want(0) // it never heard of it again
 	offer(newer)

@@ -8,14 +8,14 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/bounds"
 	"github.com/starlingdeploy/starling/server/raft/replica"
 	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
 
 // duplicateAfter is how long unknown servers must have introduced themselves as a region that keeps responding. A
 // region that has moved counts as responding for half of that.
-const duplicateAfter = 2 * control.RegionSeenWithin
+const duplicateAfter = 2 * bounds.RegionSeenWithin
 
 // duplicates detects a second set of servers for a live region, as after a restore that was run twice. This region
 // would otherwise follow them during the first short outage of the real ones.
@@ -29,7 +29,7 @@ func (d *duplicates) confirmed(region string, now time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	at := d.seen[region]
-	if now.Sub(at.last).Abs() > control.RegionSeenWithin {
+	if now.Sub(at.last).Abs() > bounds.RegionSeenWithin {
 		at.first = now
 	}
 	at.last = now

@@ -14,6 +14,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/bounds"
 	"github.com/starlingdeploy/starling/server/raft/raftnode"
 	"github.com/starlingdeploy/starling/server/raft/replica"
 	"github.com/starlingdeploy/starling/server/routing/route"
@@ -197,7 +198,7 @@ func (s *Service) measureLoop(ctx context.Context, t *replica.Term, region strin
 	for {
 		pause := pullRetryMax
 		if s.measure(ctx, t, region, client) {
-			pause = control.RegionSeenWithin
+			pause = bounds.RegionSeenWithin
 		}
 		if err := retry.Sleep(ctx, pause); err != nil {
 			return err

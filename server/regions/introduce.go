@@ -13,7 +13,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/bounds"
 	"github.com/starlingdeploy/starling/server/raft/replica"
 	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
@@ -64,7 +64,7 @@ func (s *Service) serveIntroduce(ctx context.Context, c *rpcapi.Caller, servers 
 		return nil
 	case isKnown && status.Seen:
 		return checkDuplicate(c, servers, addrs)
-	case !isKnown && (!s.cfg.Introductions || len(known) >= control.MaxRegions):
+	case !isKnown && (!s.cfg.Introductions || len(known) >= bounds.MaxRegions):
 		return fmt.Errorf("%w: add region %s to `regions` in the agent files of region %s", starling.ErrForbidden, c.Region, s.replica.Region)
 	}
 	c.Term.State.Dirs.Forget(c.Region)

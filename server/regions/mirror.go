@@ -12,6 +12,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/bounds"
 	"github.com/starlingdeploy/starling/server/raft/replica"
 	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
@@ -119,9 +120,9 @@ func (s *Service) addProblems(t *replica.Term, dir *rpc.Directory) {
 	defer w.mu.Unlock()
 	if now := t.Now(); now.Sub(w.at) >= warningsMaxAge {
 		all := s.cfg.Status.LocalWarnings()
-		w.at, w.list = now, control.BoundWarnings(all, s.replica.Region)
+		w.at, w.list = now, bounds.Warnings(all, s.replica.Region)
 		w.omittedWarnings, w.omittedAilments = len(all)-len(w.list), 0
-		if len(dir.Ailments) == control.MaxToldAilments {
+		if len(dir.Ailments) == bounds.MaxToldAilments {
 			w.omittedAilments = len(t.State.OwnAilments(s.replica.View(), now)) - len(dir.Ailments)
 		}
 		w.broken, w.brokenSamples = control.SampleBroken(t.State.BrokenNodes(now), s.replica.Region)

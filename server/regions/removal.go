@@ -13,7 +13,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/bounds"
 	"github.com/starlingdeploy/starling/server/raft/removal"
 	"github.com/starlingdeploy/starling/server/raft/replica"
 	"github.com/starlingdeploy/starling/server/routing/route"
@@ -38,10 +38,10 @@ func (s *Service) RemoveRegion(ctx context.Context, actor, region string) (*star
 
 func (s *Service) removeRegion(ctx context.Context, t *replica.Term, actor, region string) error {
 	if st, _ := t.State.Dirs.Status(region, t.Now()); st.Seen {
-		return fmt.Errorf("%w: region %s responded within the last %s: stop its servers first", starling.ErrConflict, region, control.RegionSeenWithin)
+		return fmt.Errorf("%w: region %s responded within the last %s: stop its servers first", starling.ErrConflict, region, bounds.RegionSeenWithin)
 	}
-	if t.Now().Sub(t.State.Since) < control.RegionSeenWithin {
-		return fmt.Errorf("%w: this region's leader is new: try again in %s", starling.ErrUnavailable, control.RegionSeenWithin)
+	if t.Now().Sub(t.State.Since) < bounds.RegionSeenWithin {
+		return fmt.Errorf("%w: this region's leader is new: try again in %s", starling.ErrUnavailable, bounds.RegionSeenWithin)
 	}
 	if _, err := s.replica.Propose(ctx, actor, raftfsm.TypeRegionRemove, raftfsm.RegionRemove{Name: region}); err != nil {
 		return err

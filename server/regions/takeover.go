@@ -13,7 +13,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/bounds"
 	"github.com/starlingdeploy/starling/server/raft/replica"
 	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
@@ -34,7 +34,7 @@ func echoOf(query url.Values) (*rpc.Echo, error) {
 		return nil, nil
 	}
 	var e rpc.Echo
-	if len(text) > maxEchoBytes || json.Unmarshal([]byte(text), &e) != nil || len(e.Floors) > control.MaxRegions {
+	if len(text) > maxEchoBytes || json.Unmarshal([]byte(text), &e) != nil || len(e.Floors) > bounds.MaxRegions {
 		return nil, starling.Invalidf("echo", "must be a valid echo of at most %d bytes", maxEchoBytes)
 	}
 	return &e, nil
@@ -216,11 +216,11 @@ func (s *Service) sound(ctx context.Context, t *replica.Term, v raftfsm.View, vo
 		return fmt.Errorf("%w: it was already taken over at epoch %d", starling.ErrConflict, tk.Epoch)
 	}
 	if st, _ := t.State.Dirs.Status(vote.Lost, t.Now()); st.Seen {
-		return fmt.Errorf("%w: it responded within the last %s", starling.ErrConflict, control.RegionSeenWithin)
+		return fmt.Errorf("%w: it responded within the last %s", starling.ErrConflict, bounds.RegionSeenWithin)
 	}
-	if young := t.Now().Sub(t.State.Since); young < control.RegionSeenWithin {
+	if young := t.Now().Sub(t.State.Since); young < bounds.RegionSeenWithin {
 		return fmt.Errorf("%w: this region's leader was elected only %s ago: try again in %s",
-			starling.ErrUnavailable, young.Round(time.Second), (control.RegionSeenWithin - young).Round(time.Second))
+			starling.ErrUnavailable, young.Round(time.Second), (bounds.RegionSeenWithin - young).Round(time.Second))
 	}
 	_, refusals := s.ask(ctx, t, vote, true)
 	for _, err := range refusals {

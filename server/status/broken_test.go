@@ -11,6 +11,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/bounds"
+	"github.com/starlingdeploy/starling/server/control/neighbours"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
 
@@ -54,7 +56,7 @@ func TestBrokenMachinesAreShownEverywhere(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	remote := control.NewDirectories()
+	remote := neighbours.NewDirectories()
 	remote.Learn(batch, b.Clock.Now())
 	if got, _ := remote.Status("us", b.Clock.Now()); got.Broken != 26 || len(got.BrokenSamples) != starling.MaxListedBroken {
 		t.Errorf("another region sees %+v", got)
@@ -101,7 +103,7 @@ func TestOnlyAMachinesFullDiskNamesKeep(t *testing.T) {
 
 func TestWarningsOfOtherRegionsNameTheRegionAndCountTheRest(t *testing.T) {
 	var dead []starling.Node
-	for i := range control.MaxToldWarnings + 3 {
+	for i := range bounds.MaxToldWarnings + 3 {
 		dead = append(dead, servertest.Node("eu", fmt.Sprintf("w%02d", i), starling.RoleWorker))
 		dead[i].Alive = false
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/cells"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
 	"github.com/starlingdeploy/starling/server/raft/replica"
 	"github.com/starlingdeploy/starling/server/status"
@@ -161,7 +162,7 @@ func TestSilentMachinesAreNotUpdating(t *testing.T) {
 	b.Members.Alive("m0", false)
 	b.Members.Alive("m1", false)
 	var seen []starling.Condition
-	b.Run(b.term, 2*control.SpeakWithin, time.Second, func() bool {
+	b.Run(b.term, 2*cells.SpeakWithin, time.Second, func() bool {
 		seen = append(seen, b.merge(b.answers()).Apps[0].Condition)
 		if c := b.merge(append(b.answers(), other)).Apps[0].Condition; c != starling.ConditionHealthy {
 			t.Fatalf("with healthy machines in another region: %s", c)

@@ -48,7 +48,7 @@ func (s *Service) reportedWarnings() []starling.Warning {
 	if t == nil {
 		return nil
 	}
-	out := slices.Concat(t.State.Caches.Warnings(), t.State.Cells.Warnings(t.Now()), t.State.Cells.UnreachableWarnings(t.Now()), t.State.WorkerWarnings(t.Now()))
+	out := slices.Concat(t.State.Caches.Warnings(), t.State.AbsentWarnings(t.Now()), t.State.UnreachableWarnings(t.Now()), t.State.WorkerWarnings(t.Now()))
 	out = append(out, t.State.HostFaults(s.replica.View(), t.Now()).Warnings()...)
 	return append(out, control.BrokenWarnings(t.State.BrokenNodes(t.Now()), out)...)
 }

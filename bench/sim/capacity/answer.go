@@ -96,7 +96,7 @@ const (
 	sampleSize, mostDays = 10_000, 365
 	// If fewer are in time even with unlimited resources, needs have no meaning.
 	leastBestInTime = 0.9
-	cachedReleases  = 5 // of each app, as in server/control
+	cachedReleases  = 5 // of each app, as in server/control/placement
 )
 
 // search runs the simulations of one answer.

@@ -7,6 +7,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/workers"
 )
 
 // Reply answers a request.
@@ -43,13 +44,13 @@ type Leader struct {
 	looking  bool // a look is scheduled
 	deciding bool // decisions are being committed
 	lastLook time.Duration
-	queue    *control.LeaseQueue
+	queue    *workers.LeaseQueue
 	asks     []ask
 }
 
 // ask is a worker's open request for a job.
 type ask struct {
-	waiter *control.LeaseWaiter
+	waiter *workers.LeaseWaiter
 	worker string
 	until  time.Duration // zero: no limit
 	reply  Reply
@@ -57,7 +58,7 @@ type ask struct {
 
 // NewLeader begins a term. The first look is up to the caller.
 func NewLeader(w *World, s Server, state *control.LeaderState, pace Pace) *Leader {
-	return &Leader{LeaderState: state, Server: s, w: w, pace: pace, lastLook: w.Now, queue: control.NewLeaseQueue()}
+	return &Leader{LeaderState: state, Server: s, w: w, pace: pace, lastLook: w.Now, queue: workers.NewLeaseQueue()}
 }
 
 // End ends the term. Those who wait hear nothing, and ask again.
@@ -130,7 +131,7 @@ func (l *Leader) lease(worker string, wait time.Duration, answer Reply) {
 
 func (l *Leader) enqueue(a ask) {
 	l.Workers.Asked(a.worker, l.Server.Clock())
-	a.waiter = control.NewLeaseWaiter(a.worker+"/0", nil, false)
+	a.waiter = workers.NewLeaseWaiter(a.worker+"/0", nil, false)
 	l.queue.Add(a.waiter)
 	l.asks = append(l.asks, a)
 }
@@ -138,12 +139,12 @@ func (l *Leader) enqueue(a ask) {
 // GrantLeases hands out jobs as far as there are any. Call it when the state has changed.
 func (l *Leader) GrantLeases() {
 	v := l.Server.View()
-	l.queue.Follow(l.LeaderState, v, l.Server.Clock())
+	l.queue.Follow(&l.Workers, &l.Line, v, l.Server.Clock())
 	batch := l.queue.Take(v)
 	if l.answerAsks(); len(batch) == 0 {
 		return
 	}
-	cmds, err := control.LeaseCommands(batch, l.Server.Clock())
+	cmds, err := workers.LeaseCommands(batch, l.Server.Clock())
 	if err != nil {
 		l.w.Fail("the leader's leases: %v", err)
 		return
@@ -167,7 +168,7 @@ func (l *Leader) answerAsks() {
 		case ok && again:
 			l.enqueue(a)
 		case ok:
-			if job != nil && job.Attempt == 1 && l.Workers.HasOther(l.Server.View(), a.worker, control.BuildJob(job), now) {
+			if job != nil && job.Attempt == 1 && l.Workers.HasOther(l.Server.View(), a.worker, workers.BuildJob(job), now) {
 				l.Builds.Offer(job.ID, job.Lease, now)
 			}
 			a.reply(job, err)

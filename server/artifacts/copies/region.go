@@ -11,7 +11,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/cells"
 	"github.com/starlingdeploy/starling/server/raft/replica"
 	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
@@ -119,7 +119,7 @@ func (s *Service) caches() (addrs, absent []string) {
 }
 
 // sample returns the addresses of a few holders, chosen at random so that retries reach others.
-func (s *Service) sample(ctx context.Context, h control.Holders) (addrs []string, errs error) {
+func (s *Service) sample(ctx context.Context, h cells.Holders) (addrs []string, errs error) {
 	var names []string
 	for _, group := range [][]string{h.Likely, h.Possible} {
 		for _, i := range rand.Perm(len(group)) {

@@ -3,8 +3,10 @@ package replica_test
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -51,7 +53,7 @@ func newCrowd(t *testing.T, machines, workers int) *crowd {
 // step is two seconds of everybody's work, and a look.
 func (c *crowd) step() {
 	now := c.Clock.Now()
-	for _, w := range control.SortedKeys(c.workers) {
+	for _, w := range slices.Sorted(maps.Keys(c.workers)) {
 		client, job := servertest.ClientOf(c.Server, servertest.Node("us", w, starling.RoleWorker)), c.workers[w]
 		switch {
 		case job == nil:

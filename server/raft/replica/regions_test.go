@@ -11,6 +11,8 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/bounds"
+	"github.com/starlingdeploy/starling/server/control/placement"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
 	"github.com/starlingdeploy/starling/server/raft/replica"
 )
@@ -100,7 +102,7 @@ func TestEachSucceedsWithoutAnUnreachableRegionOnly(t *testing.T) {
 		b.Clock.Advance(time.Second)
 	}
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseRollingOut)
-	b.Clock.Advance(control.RegionSeenWithin) // eu has fallen silent
+	b.Clock.Advance(bounds.RegionSeenWithin) // eu has fallen silent
 	b.Look(term)
 	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseSucceeded)
 }
@@ -325,7 +327,7 @@ func TestWants(t *testing.T) {
 	b.Submit("d1", "web", art)
 	b.Look(term)
 	w := b.Server.Caches.AwaitWants(t.Context(), term, second.Index, 0)
-	if len(w.Wants) != 1 || w.Wants[0].Artifact != art || w.Wants[0].Priority < control.WantUnderWay || len(w.Wants[0].Sources) != 0 {
+	if len(w.Wants) != 1 || w.Wants[0].Artifact != art || w.Wants[0].Priority < placement.WantUnderWay || len(w.Wants[0].Sources) != 0 {
 		t.Fatalf("wants: %+v", w)
 	}
 	if base := w.Wants[0].Base; !base.IsZero() {

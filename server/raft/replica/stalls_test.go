@@ -16,6 +16,7 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/cells"
 	"github.com/starlingdeploy/starling/server/fleet"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
 	"github.com/starlingdeploy/starling/server/raft/replica"
@@ -189,7 +190,7 @@ func TestAStalledLeaderGivesUpNoCell(t *testing.T) {
 	f.Place(f.Term, f.Goal().Artifact)
 	f.Say(0, starling.MachineFetching, 0, 1, 2, 3)
 	f.Look(f.Term)
-	stall(f.Bench, f.Term, 2*control.SpeakWithin)
+	stall(f.Bench, f.Term, 2*cells.SpeakWithin)
 	f.Look(f.Term)
 	f.Want("after the stall", starling.Counts{Target: 4})
 	if d := f.Deployment("d1"); d.Phase.Terminal() {

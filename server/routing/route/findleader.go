@@ -18,7 +18,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/neighbours"
 	"github.com/starlingdeploy/starling/server/routing/forward"
 )
 
@@ -209,7 +209,7 @@ func (s *Router) LeaderOf(ctx context.Context, region string) (string, error) {
 		answered bool
 	)
 	for {
-		var dirs *control.Directories
+		var dirs *neighbours.Directories
 		if state, _ := s.cfg.Leading(); state != nil {
 			dirs = state.Dirs
 		}
@@ -267,7 +267,7 @@ func AskLeader[T any](ctx context.Context, s *Router, region string, f func(cont
 }
 
 // ServersOf lists the QUIC addresses by which a region may be reached, the surest first.
-func (s *Router) ServersOf(region string, dirs *control.Directories) []string {
+func (s *Router) ServersOf(region string, dirs *neighbours.Directories) []string {
 	var out []string
 	add := func(addrs []string) {
 		for _, a := range addrs {

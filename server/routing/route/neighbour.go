@@ -12,7 +12,7 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/neighbours"
 )
 
 // SilentWithin is how long a server of another region may say nothing; more than mirrorAnswerWithin in package server.
@@ -24,7 +24,7 @@ const SilentWithin = 3 * time.Second
 type regionTransport struct {
 	s      *Router
 	region string
-	dirs   *control.Directories // nil: none
+	dirs   *neighbours.Directories // nil: none
 
 	mu    sync.Mutex
 	first string // with which the next call begins: the one that answered last

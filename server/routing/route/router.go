@@ -10,6 +10,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/neighbours"
 	"github.com/starlingdeploy/starling/server/raft/raftnode"
 )
 
@@ -81,7 +82,7 @@ func (s *Router) ToLeader(region string) http.RoundTripper { return toLeader{s, 
 func (s *Router) ToLocalLeader(addr string) http.RoundTripper { return toLocalLeader{s, addr} }
 
 // ToRegion returns a transport to any responsive server of another region, for idempotent calls. dirs may be nil.
-func (s *Router) ToRegion(region string, dirs *control.Directories) http.RoundTripper {
+func (s *Router) ToRegion(region string, dirs *neighbours.Directories) http.RoundTripper {
 	return &regionTransport{s: s, region: region, dirs: dirs}
 }
 

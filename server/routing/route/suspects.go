@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/starlingdeploy/starling/server/control"
+	"github.com/starlingdeploy/starling/server/control/bounds"
 )
 
 // SuspectFor is how long a silent server is asked after the others.
@@ -21,7 +21,7 @@ type suspects struct {
 }
 
 // maxSuspects bounds the list; beyond it nobody new is suspected.
-const maxSuspects = control.MaxRegions * control.MaxServersPerRegion
+const maxSuspects = bounds.MaxRegions * bounds.MaxServersPerRegion
 
 func (l *suspects) add(addr string, now time.Time) {
 	l.mu.Lock()

@@ -1,0 +1,110 @@
+package cells
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control/internal/teststate"
+)
+
+// ephemeralCell has machines m0 to m5 in slots 0 to 5, which are removed after five minutes.
+type ephemeralCell struct {
+	*teststate.Region
+	t     *testing.T
+	board *Board
+}
+
+func newEphemeralCell(t *testing.T) *ephemeralCell {
+	c := &ephemeralCell{Region: teststate.New(t), t: t}
+	for i := range 6 {
+		name := fmt.Sprint("m", i)
+		if err := c.Apply(raftfsm.TypeMachineEnrol, raftfsm.MachineEnrol{
+			Name: name, Gossip: name + ":1", Key: starling.DigestOf([]byte(name)), Max: 100,
+			Grant: &starling.JoinToken{ID: "oidc:test", RemoveAfter: starling.Duration(5 * time.Minute)},
+		}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.board = NewBoard("east", c.Now)
+	c.expect("", time.Minute, 0b111111, 0)
+	return c
+}
+
+// expect lets m0 report for a time, unless nobody is alive, and compares the machines that have expired by then.
+func (c *ephemeralCell) expect(want string, d time.Duration, alive, left byte) {
+	c.t.Helper()
+	v := c.FSM.View()
+	cell, got := v.Cells()[0], ""
+	for end := c.Now.Add(d); c.Now.Before(end); c.Now = c.Now.Add(2 * time.Second) {
+		c.board.Refresh(v, nil, c.Now)
+		report := rpc.CellReport{Cell: cell.Name, Version: cell.Version, Relay: starling.Node{Name: "m0"}, Alive: starling.Slots{alive}, Left: starling.Slots{left}}
+		if alive != 0 {
+			if _, err := c.board.Record(v, report, c.Now); err != nil {
+				c.t.Fatal(err)
+			}
+		}
+		got = ""
+		for _, m := range c.board.Expired(c.Now) {
+			got += m.Name
+		}
+	}
+	if absent, _ := c.board.Absent(c.Now); got != want || len(absent) > 0 {
+		c.t.Errorf("expired: %q, want %q; warned of: %v", got, want, absent)
+	}
+}
+
+func (c *ephemeralCell) gone(name string, addressReused bool) bool {
+	m, _ := c.FSM.View().Machine(name)
+	return c.board.Gone(m, addressReused, c.Now)
+}
+
+func TestEphemeralMachinesExpire(t *testing.T) {
+	c := newEphemeralCell(t)
+	c.expect("", leaveGrace-5*time.Second, 0b001111, 0b100000)
+	c.expect("m5", 4*time.Minute, 0b001111, 0b100000)
+	if c.gone("m3", true) || !c.gone("m4", false) {
+		t.Error("only the name of a dead machine is free")
+	}
+	c.expect("m4m5", time.Minute, 0b001111, 0b100000)
+	c.expect("", time.Minute, 0b111111, 0)
+	c.expect("", 4*time.Minute, 0b101111, 0) // its absence starts again
+	c.expect("m1m2m3m4m5", time.Minute, 0b000001, 0b111110)
+}
+
+func TestAPartitionRemovesNoEphemeralMachines(t *testing.T) {
+	for alive, lost := range map[byte]string{0: "m0m1m2m3m4m5", 0b000011: "m2m3m4m5"} {
+		c := newEphemeralCell(t)
+		c.expect("", 12*time.Hour, alive, 0)
+		if c.gone("m5", false) || !c.gone("m5", true) {
+			t.Error("during a partition, a name is free only if its address is reused")
+		}
+		c.expect("", 4*time.Minute, 0b011111, 0) // m5 is late to return
+		c.expect("", time.Minute, 0b111111, 0)
+		c.expect(lost, partitionHold+time.Minute, alive, 0)
+	}
+}
+
+func TestACellThatShutsDownAsAWholeIsRemoved(t *testing.T) {
+	c := newEphemeralCell(t)
+	for m := range c.FSM.View().Machines("m0") {
+		c.board.Leaving(m, c.Now)
+	}
+	c.expect("m1m2m3m4m5", time.Minute, 0, 0)
+}
+
+func TestAnUnreachableMachineIsNotAbsent(t *testing.T) {
+	c := newEphemeralCell(t)
+	for range 10 {
+		c.board.Registered("m5", true, c.Now)
+		c.expect("", time.Minute, 0b011111, 0)
+	}
+	if got := c.board.Unreachable(c.Now); !slices.Equal(got, []string{"m5"}) || c.gone("m5", true) {
+		t.Errorf("unreachable: %v", got)
+	}
+	c.expect("m5", 8*time.Minute, 0b011111, 0)
+}

@@ -1,0 +1,96 @@
+package workers
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control/internal/teststate"
+)
+
+func submitDockerfile(f *teststate.Region, id, app, repository string) {
+	spec := starling.App{Name: app, Source: starling.SourceSpec{Git: "https://example.org/" + repository}, Build: &starling.BuildSpec{Dockerfile: "Dockerfile"}}
+	if err := f.Apply(raftfsm.TypeAppApply, raftfsm.AppApply{App: spec}); err != nil {
+		f.T.Fatalf("%v", err)
+	}
+	f.Submit(id, app)
+}
+
+// dockerfileQueue returns a queue in which every worker but "unable" builds Dockerfiles.
+func dockerfileQueue(slots ...*LeaseWaiter) *LeaseQueue {
+	queue := NewLeaseQueue()
+	queue.BuildsDockerfiles = func(worker string) bool { return worker != "unable" }
+	queue.HasBuildKit = func(worker string) bool { return worker == "buildkit" }
+	for _, a := range slots {
+		queue.Add(a)
+	}
+	return queue
+}
+
+func TestDockerfilePrefersTheWorkerWithItsLayers(t *testing.T) {
+	f := teststate.New(t)
+	submitDockerfile(f, "d1", "web", "web")
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(f.Apply(raftfsm.TypeJobLease, raftfsm.JobLease{Worker: "last/0", Deployment: "d1", Images: true}))
+	d, _ := f.FSM.View().Deployment("d1")
+	must(f.Apply(raftfsm.TypeJobComplete, raftfsm.JobComplete{ID: d.ID, Lease: d.Lease, Artifact: starling.Artifact{Digest: starling.DigestOf(nil)}}))
+	must(f.Apply(raftfsm.TypeFinish, raftfsm.Finish{ID: d.ID, Phase: starling.PhaseCancelled}))
+	f.Submit("d2", "web")
+	full := Warmth{}
+	for i := range rpc.MaxBuildCaches {
+		full[fmt.Sprint("app", i)] = 1
+	}
+	for name, c := range map[string]struct {
+		last *LeaseWaiter
+		want string
+	}{
+		"reported":              {warm("last/1", Warmth{"web": d.Lease}), "last/1"},
+		"evicted":               {warm("last/1", nil), "earlier/0"},
+		"asked while it built":  {NewLeaseWaiter("last/1", []string{"d1"}, false), "last/1"},
+		"too many apps to list": {warm("last/1", full), "last/1"},
+	} {
+		queue := dockerfileQueue(warm("unable/0", Warmth{"web": 99}), warm("cold/0", nil), warm("earlier/0", Warmth{"web": 1}), c.last)
+		if got := queue.Take(f.FSM.View())[0].Worker; got != c.want {
+			t.Errorf("%s: went to %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestDockerfilePrefersBuildKitToCachedLayers(t *testing.T) {
+	f := teststate.New(t)
+	submitDockerfile(f, "d1", "web", "web")
+	if got := dockerfileQueue(warm("buildah/0", Warmth{"web": 9}), warm("buildkit/0", nil), warm("other/0", nil)).Take(f.FSM.View())[0].Worker; got != "buildkit/0" {
+		t.Errorf("went to %s", got)
+	}
+}
+
+func TestWaitingDockerfileDoesNotUseItsRepositorysTurn(t *testing.T) {
+	f := teststate.New(t)
+	submitDockerfile(f, "d1", "image", "shop")
+	f.Submit("d2", "shop")
+	f.Submit("d3", "tools")
+	if got := dockerfileQueue(warm("unable/0", nil)).Take(f.FSM.View())[0].Pick; got != "d2" {
+		t.Errorf("picked %s, want d2", got)
+	}
+}
+
+func BenchmarkWaitingDockerfiles(b *testing.B) {
+	f, queue := teststate.New(b), dockerfileQueue()
+	for i := range 5000 {
+		name := fmt.Sprint("a", i)
+		submitDockerfile(f, name, name, name)
+	}
+	for i := range 100 {
+		queue.Add(warm(fmt.Sprint("unable/", i), nil))
+	}
+	for b.Loop() {
+		queue.Take(f.FSM.View())
+	}
+}
