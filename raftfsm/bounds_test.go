@@ -1,7 +1,6 @@
 package raftfsm
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -13,65 +12,6 @@ import (
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
-
-// driver applies commands and stops the test when one is refused.
-type driver struct {
-	t     testing.TB
-	fsm   *FSM
-	index uint64
-	clock time.Time
-	// storedLevel replaces the level of its commands, as if they came from a stored log; 0: today's.
-	storedLevel int
-}
-
-func newDriver(t testing.TB) *driver { return &driver{t: t, fsm: New("east"), clock: epoch} }
-
-func (d *driver) try(cmds ...Command) []Result {
-	d.t.Helper()
-	b, err := Encode(cmds)
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	d.index++
-	return d.fsm.Apply(&raft.Log{Index: d.index, Data: b}).([]Result)
-}
-
-func (d *driver) must(cmds ...Command) []Result {
-	d.t.Helper()
-	results := d.try(cmds...)
-	for i, r := range results {
-		if r.Err != nil {
-			d.t.Fatalf("%s %s: %v", cmds[i].Type, cmds[i].Data, r.Err)
-		}
-	}
-	return results
-}
-
-func (d *driver) cmd(kind Type, payload any) Command {
-	d.t.Helper()
-	d.clock = d.clock.Add(time.Millisecond)
-	c, err := NewCommand(kind, d.clock, "ann", payload)
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	c.Level = cmp.Or(d.storedLevel, c.Level)
-	return c
-}
-
-// history fills the state with n ended deployments of one app.
-func (d *driver) history(n int) {
-	d.must(d.cmd(TypeAppApply, AppApply{App: starling.App{Name: "old", Source: starling.SourceSpec{Git: "g"},
-		Build: &starling.BuildSpec{Command: []string{"make"}}}}))
-	for i := 0; i < n; {
-		var cmds []Command
-		for ; i < n && len(cmds) < MaxEntryCommands; i++ {
-			id := fmt.Sprintf("old%d", i)
-			cmds = append(cmds, d.cmd(TypeSubmit, Submit{ID: id, App: "old", SHA: fmt.Sprintf("%040x", i), IdempotencyKey: id}),
-				d.cmd(TypeFinish, Finish{ID: id, Phase: starling.PhaseCancelled, Reason: "history"}))
-		}
-		d.must(cmds...)
-	}
-}
 
 // What a state keeps in the tests that fill it.
 const (

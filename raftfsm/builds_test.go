@@ -1,7 +1,6 @@
 package raftfsm
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -107,27 +106,6 @@ func TestBuildsAreNoDeploymentsToReaders(t *testing.T) {
 			t.Errorf("a build has the event %s", e.Type)
 		}
 	}
-}
-
-func TestConditionalSubmissionNoticesAnother(t *testing.T) {
-	east, _, _ := released(t, 1)
-	sub := Submit{ID: "first", App: "web", Artifact: east.pushFor("web", "A"), IfNewest: new(east.fsm.View().NewestDeployment("web"))}
-	east.must(east.cmd(TypeSubmit, sub))
-	sub.ID = "second"
-	if err := east.attempt(TypeSubmit, sub); !errors.Is(err, ErrNotNewest) {
-		t.Errorf("got %v", err)
-	}
-}
-
-func TestNewestDeploymentIsOfTheAppAndNoBuild(t *testing.T) {
-	d := withWeb(t)
-	d.do(TypeAppApply, AppApply{App: buildable("other")})
-	d.do(TypeSubmit, Submit{ID: "d1", App: "web", SHA: commitNumber(1), IfNewest: new("")})
-	wantError(t, "no longer the first", d.attempt(TypeSubmit, Submit{ID: "d2", App: "web", SHA: commitNumber(2), IfNewest: new("")}), starling.ErrUnavailable)
-	d.do(TypeSubmit, Submit{ID: "d2", App: "web", SHA: commitNumber(2), IfNewest: new("d1")})
-	d.do(TypeSubmit, Submit{ID: "o1", App: "other", SHA: commitNumber(3)})
-	d.queueBuild("b1", 4)
-	wantEqual(t, "newest", d.fsm.View().NewestDeployment("web"), "d2")
 }
 
 func (d *driver) queueBuild(id string, commit int) {

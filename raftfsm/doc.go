@@ -19,29 +19,32 @@
 //     one entry. view.go: what readers see. snapshot.go: the state as bytes. fsm.go: the adapter
 //     to hashicorp/raft.
 //   - deployments.go, jobs.go, rollout.go, steps.go, hooks.go: a deployment from its submission to its end.
-//     sources.go: the ref, image or promoted release that it deploys. rollback.go, orders.go (stop, start, restart, delete): those
-//     that build nothing. preempt.go: how a rollback replaces unfinished deployments.
-//   - builds.go: builds without a deployment, and staging their artifacts.
+//     sources.go: the ref, image or promoted release that it deploys. rollback.go, orders.go (stop, start, restart), deletion.go: those
+//     that build nothing. preempt.go: how a rollback replaces unfinished deployments. pass.go: how an urgent one passes held ones.
+//   - builds.go: builds without a deployment. keptbuilds.go: keeping and staging their artifacts. schedules.go: scheduled jobs.
 //   - goals.go: what machines are to run, and the releases that they may return to. baseline.go: the release for machines that have missed it.
-//   - waves.go: the size of a wave, its approvals, and what metrics say of it.
+//   - waves.go: the size of a wave. approvals.go: who lets a deployment roll out. verdicts.go: what metrics say of a wave.
 //   - trial.go, releasestate.go: whether a release is on trial, proven or rejected. watch.go, watch_level9.go: which one is watched.
 //     fallback.go: automatic rollbacks. postpone.go: the deployments that wait for one. unhealthy.go: the event of a failing release.
-//   - rules.go: who may do what, which apps are private, and sessions that were ended.
-//   - secrets.go, secretcopies.go: sealed values, and those of other regions.
+//   - rules.go: who may do what, and which apps are private. signouts.go: sessions that were ended.
+//   - secrets.go, secretcopies.go: sealed values, and those of other regions. secretrotation.go: those of webhooks and sinks.
 //   - roster.go, machines.go, cells.go, jointokens.go: who the region's machines are, and in
-//     which cell. enrolment.go: hosts that join, and machines that are ephemeral, removed or missing from a snapshot.
+//     which cell. hostjoin.go: servers, caches and workers that join. removals.go: machines that were removed or replaced.
+//     lostenrolment.go: those that a snapshot lacks.
 //   - mirror.go: copies of what is homed in other regions. takeover.go, fence.go, votes.go: how a
 //     home moves, for the new one, the others and those who vote; takeover_model_test.go tries
-//     all that can happen. move.go: one app gets another home, or a region is removed.
-//   - skip.go: which regions take part in a deployment. missedhooks.go: the hooks that a skipped region runs on return.
-//   - inventory.go, repair.go: finding and repairing differences between regions.
-//     reconcile.go: which app keeps a name that has two homes, and what a home keeps of the records that it overwrites.
-//   - claims.go: the apps that artifacts and other records belong to.
+//     all that can happen. move.go: one app gets another home. regionremoval.go: a region is removed.
+//   - scope.go: which regions take part in a deployment. skip.go: going on without one. missedhooks.go: the hooks that a
+//     skipped region has missed. catchup.go: running them on its return.
+//   - inventory.go, repair.go: finding and repairing differences between regions. newercopies.go: copies that are better than
+//     their home's records. reconcile.go: what a home keeps of the records that it overwrites. rivals.go: names with two homes.
+//   - claims.go, owners.go: the apps that artifacts and other records belong to.
 //   - audit.go: the audit trail. auditentry.go: what a command leaves in it. auditblock.go: its chains, and their retention.
 //   - history.go, keys.go: the archive of ended deployments and their idempotency keys.
-//   - quotas.go, discards.go: what is kept of an app, and what was deleted.
+//   - quotas.go, discards.go: what is kept of an app, and what was deleted. artifactlimit.go: how many artifacts a region keeps.
 //   - restore.go: the state with which a restored region goes on. restoremerge.go: what it keeps
-//     of the present. restorechanges.go: the list of its effects, and what it takes from machines. refound.go: a restore onto new servers.
+//     of the present. restorechanges.go: the list of its effects. restorefeed.go: what it takes from machines.
+//     refound.go: a restore onto new servers. undone.go: the deployments that it has removed.
 //
 // What a command does to the state reads as a story in testdata/*.txt.
 package raftfsm

@@ -167,3 +167,11 @@ func setOrdinal(g *starling.Goal, a *starling.App) {
 		g.Lineage.Ordinal = a.Ordinal()
 	}
 }
+
+// emptyGoal returns a goal by which no machine runs the app.
+func (r reader) emptyGoal(app string, generation starling.Generation) *starling.Goal {
+	return &starling.Goal{
+		App: app, Home: r.region, Generation: generation, Revision: 1, Origin: r.region, Kind: starling.KindRevert, Priority: starling.MaxPriority,
+		Deploy: starling.DeploySpec{Targets: starling.StoppedTargets}, Stage: starling.StageActivate, Cutoff: starling.CutoffAll,
+	}
+}

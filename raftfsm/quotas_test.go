@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -112,5 +113,70 @@ func TestQuotaIsNamedForAMissingArtifact(t *testing.T) {
 		if named := ok && strings.Contains(advised.Hint, "quota"); named != (q.Artifacts > 0) || !errors.Is(err, starling.ErrNotFound) {
 			t.Errorf("%+v: %v, hint %t", q, err, named)
 		}
+	}
+}
+
+// A quota deletes what it has shown, in steps, in the archive too, and other regions follow.
+func TestQuotaKeepsTheRollbackTarget(t *testing.T) {
+	for _, order := range []starling.Order{"", starling.OrderRestart, starling.OrderStop} {
+		east, _, _ := released(t, 3)
+		want := east.fsm.View().Releases("web")[1].Artifact
+		if order == "" {
+			east.release("web", "bad", starling.PhaseFailed)
+		} else {
+			east.must(east.cmd(TypeSubmit, Submit{ID: "order", App: "web", Order: order}))
+			east.must(east.cmd(TypeStart, Start{ID: "order"}))
+		}
+		_, next, _ := east.fsm.View().Retention(east.web(), starling.Quota{Artifacts: 1}, east.clock)
+		if len(next.Artifacts) != 1 || next.Artifacts[0] == want {
+			t.Errorf("after %q it deletes %v; a rollback needs %s", order, next.Artifacts, want)
+		}
+	}
+}
+
+func TestQuotaDeletesWhatItShows(t *testing.T) {
+	testenv.Integration(t)
+	const n = MaxPruned + 30
+	east, west, north := released(t, n)
+	east.must(east.cmd(TypeHistoryArchive, HistoryArchive{Home: "east", IDs: []string{"r0", "r1"}, Data: []byte("gone")}))
+	east.must(east.cmd(TypeHistoryArchive, HistoryArchive{Home: "east", IDs: []string{"r2", fmt.Sprint("r", n-3)}, Data: []byte("stays")}))
+	q := starling.Quota{Artifacts: 1, Logs: 2, History: 4}
+	shown, _, _ := east.fsm.View().Retention(east.web(), q, east.clock)
+	if want := (starling.Room{Artifacts: MaxReleasesPerApp - 2, Logs: n - 2, History: n - 4}); shown.Excess != want {
+		t.Fatalf("it would delete %+v, want %+v", shown.Excess, want)
+	}
+	east.must(east.cmd(TypeQuotaSet, QuotaSet{App: "web", Quota: q}))
+	east.must(east.cmd(TypeAppApply, AppApply{App: starling.App{Name: "web", Upkeep: starling.Upkeep{Quota: starling.Quota{History: 999}}}}))
+	if err := east.attempt(TypePrune, Prune{App: "web", HistoryBefore: east.clock}); !errors.Is(err, starling.ErrConflict) {
+		t.Errorf("a step of another quota: %v", err)
+	}
+	for range 2 {
+		_, next, _ := east.fsm.View().Retention(east.web(), q, east.clock)
+		east.must(east.cmd(TypePrune, next))
+	}
+	exchange(east, west, north)
+	for _, d := range []*driver{east, west} {
+		d.checkState()
+		v := d.fsm.View()
+		left, _, _ := v.Retention(d.web(), q, east.clock)
+		if left.Excess != (starling.Room{}) || left.Used != (starling.Room{Artifacts: 2, Logs: 2, History: 4}) || len(v.Releases("web")) != 2 ||
+			len(v.Unswept()) != len(shown.Artifacts) {
+			t.Errorf("%s has %+v, and %d to sweep", v.Region(), left, len(v.Unswept()))
+		}
+	}
+	v := east.fsm.View()
+	if v.meta.Archived != int64(len("stays")) || v.HistoryOf("east").Archived != 1 {
+		t.Errorf("the archive has %d bytes, %+v", v.meta.Archived, v.HistoryOf("east"))
+	}
+	if aged, _, _ := v.Retention(east.web(), starling.Quota{MaxAge: starling.Duration(time.Hour)}, east.clock.Add(2*time.Hour)); aged.Excess != (starling.Room{Logs: 2, History: 3}) {
+		t.Errorf("by age go %+v: what is in force must stay", aged.Excess)
+	}
+
+	again := shown.Artifacts[0].Digest
+	east.clock = east.clock.Add(time.Second)
+	east.must(east.cmd(TypeArtifactRegister, ArtifactRegister{starling.Artifact{Digest: again}}))
+	exchange(east, west)
+	if _, ok := west.fsm.View().Artifact(again); !ok || len(west.fsm.View().Unswept()) != len(shown.Artifacts)-1 {
+		t.Error("an artifact that is stored again still counts as deleted")
 	}
 }

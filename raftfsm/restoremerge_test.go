@@ -136,46 +136,6 @@ func TestRestoreKeepsMachinesAndRevocations(t *testing.T) {
 	}
 }
 
-func withFeed(t *testing.T, snapshot []byte, goals []*starling.Goal) []byte {
-	t.Helper()
-	b, err := readBackup(t, snapshot).WithFeed(starling.GoalsIn(goals, "east"), nil, nil)
-	var merged bytes.Buffer
-	if err == nil {
-		err = b.WriteSnapshot(&merged)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return merged.Bytes()
-}
-
-func TestSecondRestoreAppliesUndrains(t *testing.T) {
-	d := newDriver(t)
-	d.register("m", "a", "r1", 10)
-	d.must(d.cmd(TypeMachineStanding, MachineStanding{Name: "m", Standing: starling.StandingDraining}))
-	snapshot := snapshotOf(t, d.fsm)
-	first := d.restoreListing(t, snapshot, New("east").View())
-	if m, _ := d.restoreListing(t, withFeed(t, snapshot, nil), first).Machine("m"); m.Standing != starling.StandingActive {
-		t.Errorf("the machine is %s", m.Standing)
-	}
-}
-
-func TestRestorePrefersLiveAppsToStubs(t *testing.T) {
-	d, fresh := newDriver(t), newDriver(t)
-	d.applyTargets("other", "")
-	snapshot := snapshotOf(t, d.fsm)
-	d.applyTargets("a", "")
-	d.release("a", "a1", starling.PhaseSucceeded)
-	snapshot = withFeed(t, snapshot, d.fsm.View().Goals())
-	for _, live := range []*driver{d, fresh} {
-		live.applyTargets("a", "role == web")
-		a, _ := live.restoreListing(t, snapshot, live.fsm.View(), "kept app a").App("a")
-		if g := goalOf(t, live, "a"); a.Deploy.Targets == "" || !runs(g) {
-			t.Errorf("app %+v, goal %+v", a, g)
-		}
-	}
-}
-
 func TestRestoreKeepsAppsTakenOver(t *testing.T) {
 	d, west := newDriver(t), newDriver(t)
 	west.fsm = New("west")

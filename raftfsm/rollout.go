@@ -143,67 +143,6 @@ func placedText(regions []starling.Placing) string {
 	return fmt.Sprintf("%d of %d regions hold the artifact", placedCount(regions), len(regions))
 }
 
-func (t *tx) approve(p *Approve) (Result, error) {
-	r, err := t.running(p.ID)
-	if err != nil {
-		return Result{}, err
-	}
-	d := *r.rec
-	switch {
-	case d.Phase != starling.PhaseAwaitingApproval:
-		return Result{}, fmt.Errorf("%w: deployment %s is %s: there is nothing to approve", starling.ErrConflict, d.ID, d.Phase)
-	case d.Paused:
-		return Result{}, errPaused(&d)
-	}
-	detail := ""
-	if !p.Plan.IsZero() || d.Spec.Deploy.Strategy.Approvers != nil && p.Emergency == "" {
-		if err := t.samePlan(p, &d); err != nil {
-			return Result{}, err
-		}
-		detail = "approved by plan " + p.Plan.String()
-	}
-	if p.Emergency = clip(p.Emergency, starling.MaxReasonBytes); p.Emergency != "" {
-		detail = "EMERGENCY by " + t.actor + ": " + p.Emergency
-	}
-	if !t.countApproval(&d, p) {
-		t.putDeployment(r, &d)
-		return Result{Deployment: &d}, nil
-	}
-	g, err := t.goalOf(&d)
-	if err != nil {
-		return Result{}, err
-	}
-	if err := t.firstWave(&d, g); err != nil {
-		return Result{}, err
-	}
-	d.Approval = &starling.Approval{By: t.actor, At: t.now, Plan: p.Plan, Emergency: p.Emergency}
-	if err := t.become(&d, starling.PhaseRollingOut, detail); err != nil {
-		return Result{}, err
-	}
-	t.putDeployment(r, &d)
-	return Result{Deployment: &d}, nil
-}
-
-// samePlan refuses an approval if what its plan was made of has changed since. All else that
-// a plan's hash covers is in the deployment's record, and does not change.
-func (t *tx) samePlan(p *Approve, d *starling.Deployment) error {
-	stale := &starling.StaleError{Field: "plan", Hint: "read the deployment's plan again and approve its hash"}
-	var previous starling.Generation
-	if rel := t.release(d.App); rel != nil {
-		previous = rel.Generation
-	}
-	app := get[starling.App](t.reader, tableApps, byID, strKey(d.App))
-	switch {
-	case app == nil || app.rec.Revision != p.Revision:
-		stale.Detail = fmt.Sprintf("the plan of deployment %s has changed: the spec of app %s was changed", d.ID, d.App)
-	case previous != p.Previous:
-		stale.Detail = fmt.Sprintf("the plan of deployment %s has changed: release %d of app %s is now current", d.ID, previous.Number(), d.App)
-	default:
-		return nil
-	}
-	return stale
-}
-
 func (t *tx) checkpoint(p *Checkpoint) (Result, error) {
 	r, err := t.running(p.ID)
 	if err != nil {

@@ -97,3 +97,6 @@ func (t *tx) revokeToken(p *TokenRevoke, copyToo bool) (Result, error) {
 	t.emit(starling.Event{Type: starling.EventTokenRevoked, Detail: k.ID})
 	return Result{Token: &k}, nil
 }
+
+// TypeTokenRevokeCopy is TypeTokenRevoke, also for this region's copy of another region's token. That region may have lost it.
+const TypeTokenRevokeCopy Type = "token.revoke_copy"

@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/deploy/commitorder"
-	"github.com/starlingdeploy/starling/server/raft/replica"
 )
 
 // maxOrderChecks bounds how often a submission is compared again because another one has arrived meanwhile.
@@ -102,50 +100,4 @@ func (s *Service) checkOvertaken(ctx context.Context, v raftfsm.View, sub *starl
 			"to go back on purpose, cancel that deployment first, or use starling rollback")
 	}
 	return nil
-}
-
-// resolveRefs returns a job that looks up the refs of deployments that wait for a build slot. One whose commit is built needs none.
-func (s *Service) resolveRefs() func(context.Context, *replica.Term) error {
-	var looked map[string]bool // by deployment; false: it was waiting at the last call
-	return func(ctx context.Context, t *replica.Term) (err error) {
-		before := maps.Clone(looked)
-		looked = map[string]bool{}
-		for _, d := range s.replica.View().Buildable() {
-			if d.Ref == "" || d.SHA != "" || d.IsBuild() {
-				continue
-			}
-			done, waited := before[d.ID]
-			if looked[d.ID] = waited; waited && !done {
-				err = errors.Join(err, s.resolveRef(ctx, t, d))
-			}
-		}
-		return err
-	}
-}
-
-// resolveRef makes the checks of a submission of the commit. After any doubt, the deployment goes to a worker.
-func (s *Service) resolveRef(ctx context.Context, t *replica.Term, d *starling.Deployment) error {
-	v := s.replica.View()
-	app, ok := v.App(d.App)
-	if !ok || app.Revision != d.Spec.Revision || len(ReusableBuilds(v, d)) == 0 {
-		return nil
-	}
-	found, err := s.cfg.Repository(ctx, d.App, d.Ref)
-	if err != nil || len(found.Commits) == 0 {
-		return err
-	}
-	sub := raftfsm.Submit{App: d.App, SHA: found.Commits[0].SHA}
-	if _, built := reusable(v, app, sub.SHA); !built {
-		return nil
-	}
-	aboutTags, tagsErr := s.forceBuild(ctx, v, app, &sub)
-	aboutFiles, filesErr := s.checkFiles(ctx, v, app, &sub)
-	if err := errors.Join(tagsErr, filesErr, s.cfg.Artifacts.FindAttestation(ctx, v, &sub)); err != nil || sub.Ref != "" || len(aboutTags)+len(aboutFiles) > 0 {
-		return err
-	}
-	_, err = s.replica.Propose(ctx, t.Actor(), raftfsm.TypeRefResolve, raftfsm.RefResolve{ID: d.ID, SHA: sub.SHA, Attested: sub.Attested, Attestation: sub.Attestation})
-	if errors.Is(err, starling.ErrConflict) { // a worker takes it, or has done so
-		return nil
-	}
-	return err
 }

@@ -1,11 +1,11 @@
 // Package deploy accepts apps and deployments, and the actions that people take on them. Package control advances them.
 //
-//   - apps.go: applying and submitting. creation.go: new apps. actions.go, rollback.go: later actions. reused.go: idempotency keys.
-//   - targets.go, defaults.go, rebuild.go, lostfiles.go: checks and choices at submission.
-//   - plan.go, planned.go: plans and approvals. readiness.go: queries to regions.
-//   - environments.go, promotion.go: app families. quotas.go: retention.
-//   - images.go: the origin of a deployment's image, and warnings about it. rollback.go: manual and automatic rollbacks.
-//   - builds.go: builds without a deployment. commitorder.go: commits that are submitted out of order, and refs that are built already.
+//   - apps.go: applying and submitting. creation.go: new apps. actions.go, rollback.go: later actions. idempotency.go: reused keys.
+//   - targets.go, ports.go, rebuild.go, tags.go, lostfiles.go: checks and choices at submission.
+//   - plan.go, planned.go: plans and approvals. readiness.go: queries to regions. replication.go: transfer times in a plan.
+//   - environments.go, promotion.go: app families. quotas.go: retention. limits.go: the cluster's limits on apps and artifacts.
+//   - images.go: the origin of a deployment's image, and warnings about it. fallback.go: automatic rollbacks.
+//   - builds.go: builds without a deployment. commitorder.go: commits that are submitted out of order. refs.go: refs that are built already.
 package deploy
 
 import (

@@ -2,7 +2,6 @@ package fleet
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -88,40 +87,4 @@ func checkEphemeral(v raftfsm.View, id starling.Identity, receipt *starling.Mach
 		return fmt.Errorf("%w: ephemeral machine %s was removed: delete data_dir and enrol it again", starling.ErrConflict, id.Name)
 	}
 	return nil
-}
-
-// markUnreachable notes the problem of machines that their peers cannot reach.
-func (s *Service) markUnreachable(t *replica.Term, nodes []starling.NodeStatus) {
-	names := t.State.Cells.Unreachable(t.Now())
-	for i := range nodes {
-		if _, ok := slices.BinarySearch(names, nodes[i].Name); ok {
-			nodes[i].Problem = "it is running, but its peers cannot reach it (NAT or a firewall)"
-		}
-	}
-}
-
-// removeReplaced frees a revoked machine's name for its successor, and records that its key stays refused.
-func (s *Service) removeReplaced(ctx context.Context, name string) error {
-	actor := "machine:" + name
-	_, err := s.replica.Propose(ctx, actor, raftfsm.TypeMachineRemove, raftfsm.MachineRemove{Name: name, Force: true, Replaced: true})
-	return err
-}
-
-// checkNotReplaced refuses a machine whose name a later enrolment has taken. It keeps a replaced host from returning by
-// accident. The request needs no verification here, because it can only exclude its sender.
-func checkNotReplaced(v raftfsm.View, req *rpc.RegisterRequest) error {
-	if v.Replaced(req.Name, req.CertKey) || enrolledEarlier(v, req) {
-		return fmt.Errorf("machine %s was replaced by another host: erase this one, or join it under another name: %w", req.Name, starling.ErrConflict)
-	}
-	return nil
-}
-
-// enrolledEarlier reports whether the request's receipt is older than the enrolment of its name with another key.
-func enrolledEarlier(v raftfsm.View, req *rpc.RegisterRequest) bool {
-	m, ok := v.Machine(req.Name)
-	if !ok || m.Key.IsZero() || m.Key == req.CertKey || req.Receipt == nil {
-		return false
-	}
-	var r receipt // lostEnrolment reports an invalid one
-	return json.Unmarshal(req.Receipt.Payload, &r) == nil && r.Machine != nil && r.Machine.Key == req.CertKey && r.Machine.EnrolledAt.Before(m.EnrolledAt)
 }

@@ -2,7 +2,6 @@ package fleet_test
 
 import (
 	"context"
-	"crypto/ed25519"
 	"encoding/json"
 	"errors"
 	"net"
@@ -11,13 +10,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server"
-	"github.com/starlingdeploy/starling/server/control"
-	"github.com/starlingdeploy/starling/server/fleet"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
 )
 
@@ -114,67 +110,6 @@ func TestDrainRevokeRemove(t *testing.T) {
 	}
 	if want := []string{"ann: m0 is draining", "ann: m0 is revoked", "ann: m0", "ann: m1"}; !slices.Equal(said, want) {
 		t.Errorf("events %v", said)
-	}
-}
-
-func TestJoinTokensAreShownOnce(t *testing.T) {
-	b := servertest.NewBench(t, "us", func(c *server.Config) {
-		c.CA = func() starling.Digest { return starling.DigestOf([]byte("ca")) }
-		c.Enrolment = &fleet.Enrolment{CA: func() []byte { return []byte("ca") }, Sign: func(string, ed25519.PublicKey, time.Duration, time.Time) ([]byte, error) {
-			return nil, errors.New("nobody enrols in this test")
-		}}
-	})
-	b.Look(b.Elect())
-	s, ctx := b.Server, t.Context()
-	k, err := s.Fleet.CreateJoinToken(ctx, "ann", starling.NewJoinToken{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	text, err := starling.ParseJoinToken(k.Text)
-	if err != nil || text.CA != starling.DigestOf([]byte("ca")) || text.Hash() != k.Hash || k.MaxUses != 1 || k.ExpiresAt.Sub(b.Clock.Now()) != 24*time.Hour {
-		t.Errorf("%+v, %v", k, err)
-	}
-	other, err := s.Fleet.CreateJoinToken(ctx, "ann", starling.NewJoinToken{Uses: 7, TTL: starling.Duration(time.Hour)})
-	if err != nil || other.ID == k.ID || other.Hash == k.Hash || other.MaxUses != 7 {
-		t.Errorf("%+v, %v", other, err)
-	}
-	for what, n := range map[string]starling.NewJoinToken{
-		"uses": {Uses: -1}, "too many": {Uses: starling.MaxMachinesPerRegion + 1}, "ttl": {TTL: -1},
-		"long": {TTL: starling.Duration(3661 * 24 * time.Hour)}, "a tag": {Tags: map[string]string{"name": "m1"}},
-	} {
-		if _, err := s.Fleet.CreateJoinToken(ctx, "ann", n); !starling.IsInvalid(err) {
-			t.Errorf("%s: %v", what, err)
-		}
-	}
-	if err := s.Fleet.RevokeJoinToken(ctx, "ann", k.ID); err != nil || !s.Fleet.JoinTokens()[0].Revoked && !s.Fleet.JoinTokens()[1].Revoked {
-		t.Errorf("%v", err)
-	}
-
-	without := servertest.NewBench(t, "us", servertest.WithCells(4))
-	without.Look(without.Elect())
-	if _, err := without.Server.Fleet.CreateJoinToken(ctx, "ann", starling.NewJoinToken{}); !errors.Is(err, starling.ErrConflict) || !strings.Contains(err.Error(), "starling tls ca enrol") {
-		t.Errorf("without an enrolment authority: %v", err)
-	}
-}
-
-// A leader splits and merges: the decisions reach the state.
-func TestALeaderSplitsFullCells(t *testing.T) {
-	b := servertest.NewBench(t, "us", servertest.WithCells(4))
-	term := b.Elect()
-	b.Look(term)
-	for _, name := range []string{"a", "b", "c", "d"} {
-		if _, err := b.Register(name, nil); err != nil {
-			t.Fatal(err)
-		}
-	}
-	b.Look(term)
-	if n := len(b.Server.Fleet.Cells()); n != 1 {
-		t.Fatalf("%d cells", n)
-	}
-	b.Clock.Advance(control.CellQuiet + time.Second)
-	b.Look(term)
-	if cells := b.Server.Fleet.Cells(); len(cells) != 2 || cells[0].Machines != 2 || cells[1].Machines != 2 {
-		t.Errorf("%+v", cells)
 	}
 }
 

@@ -1,8 +1,10 @@
 // Package fleet admits hosts and machines, publishes their goals, and receives the reports of their cells.
 //
-//   - enrol.go, hosts.go, register.go, receipt.go, ephemeral.go: joining and leaving.
-//   - goals.go, feed.go: what machines are sent. cellreport.go, distrust.go: what they report, and their requests under max_unavailable.
-//   - nodes.go, nodeask.go, drill.go, upgrades.go: listings.
+//   - enrol.go, hosts.go, jointokens.go, register.go, receipt.go: joining. ephemeral.go, replaced.go: leaving.
+//   - goals.go, feed.go, signedfeed.go: what machines are sent. foreigngoals.go, feedpace.go: how often.
+//     silentcells.go: cells that have lost the servers' addresses.
+//   - cellreport.go, distrust.go: what machines report, and their requests under max_unavailable.
+//   - nodes.go, cells.go, nodeask.go, drill.go, faults.go, freedisk.go, versions.go: listings. workers.go: draining workers.
 //   - certificates.go, keyring.go, upgrades.go: renewals, gossip keys and self-upgrades.
 //   - imageform.go: whether all nodes read images with split layers.
 package fleet

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
-	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
 
@@ -33,15 +32,4 @@ func (s *Service) serveStatus(_ context.Context, c *rpcapi.Caller, _ rpc.None) (
 		st.LastContactMS = -1
 	}
 	return st, nil
-}
-
-func (s *Service) serveAuditNotes(ctx context.Context, c *rpcapi.Caller, notes raftfsm.AuditNotes) error {
-	if _, err := s.replica.Propose(ctx, "server:"+c.Name, raftfsm.TypeAuditNote, notes); err != nil {
-		return err
-	}
-	return nil
-}
-
-func (s *Service) serveAuditBlocks(_ context.Context, _ *rpcapi.Caller, have map[string]uint64) ([]raftfsm.AuditBlock, error) {
-	return s.replica.Trail.BlocksAfter(have)
 }

@@ -1,7 +1,7 @@
 // Package regions copies records between regions, and changes the home region of apps.
 //
 //   - federation.go: pulling from and reporting to other regions. mirror.go: answering them. repair.go: comparing inventories.
-//     repair.go: showing a home the records that its own would overwrite.
+//     reconcile.go: showing a home the records that its own would overwrite.
 //   - introduce.go, duplicates.go, removal.go: new, moved, duplicated and removed regions.
 //   - takeover.go: the apps of a lost region. moveout.go, movein.go: a planned move of one app.
 package regions

@@ -17,3 +17,17 @@ func TestAnExcerptMarksTheFramesThatItLeavesOut(t *testing.T) {
 		t.Errorf("%q", e.lines)
 	}
 }
+
+func TestExcerptFindsTheErrorBeforeTheFailure(t *testing.T) {
+	e := excerpt{until: time.Date(2026, 1, 1, 0, 0, 5, 0, time.UTC)}
+	e.add(&starling.Output{Machine: "m0", Text: "2026-01-01T00:00:01Z listening\n- Error: of an unknown time\n"})
+	e.add(&starling.Output{Machine: "m1", Text: `2026-01-01T00:00:02Z TypeError: no price
+2026-01-01T00:00:02Z     at total (cart.js:3)
+2026-01-01T00:00:03Z GET /cart 500
+2026-01-01T00:00:03Z     took 3 ms
+2026-01-01T00:00:09Z Error: of a later release
+`})
+	if want := []string{"TypeError: no price", "    at total (cart.js:3)"}; e.from.Node != "m1" || !slices.Equal(e.lines, want) {
+		t.Errorf("%s: %q", e.from.Node, e.lines)
+	}
+}

@@ -1,7 +1,6 @@
 package status
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,8 +9,6 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/telemetry/logtext"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/control"
 )
 
 // Bounds of the search for a failed release's error message.
@@ -98,105 +95,24 @@ func machineOn(census *starling.AppCensus, id string) starling.MachineName {
 	return starling.MachineName{}
 }
 
-// excerpt keeps the line that most likely explains a failure, with the stack frames that follow it. Among lines of equal
-// rank, it prefers the first machine, and that machine's last line.
-type excerpt struct {
-	until time.Time
-	from  starling.MachineName
-	rank  logtext.Rank
-	lines []string
-	open  bool // the previous line was kept
-}
-
-// add takes output whose lines start with their time.
-func (e *excerpt) add(o *starling.Output) {
-	from := starling.MachineName{Region: o.Region, Node: o.Machine}
-	for line := range strings.Lines(logtext.WithoutColours(o.Text)) {
-		stamp, text, _ := strings.Cut(strings.TrimRight(line, " \r\n"), " ")
-		if at, err := time.Parse(time.RFC3339, stamp); err != nil || at.After(e.until) {
-			continue // it may be from another release
-		}
-		text = starling.Clip(text, maxExcerptLineBytes)
-		switch rank := logtext.RankOf([]byte(text)); {
-		case rank > e.rank, rank == e.rank && from == e.from:
-			e.from, e.rank, e.lines, e.open = from, rank, []string{text}, true
-		case e.open && from == e.from && strings.TrimLeft(text, " \t") != text:
-			e.addFrame(text)
-		default:
-			e.open = false
+// explainNodes names the worker of a failed build. If d is in progress, has failed or has left machines behind, it also
+// adds the current shortages and wrong clocks in its regions.
+func (s *Service) explainNodes(d *starling.Deployment, w *starling.Why) {
+	if worker := d.FailedWorker(); worker != "" {
+		w.NodeNotes = append(w.NodeNotes, "The build ran on worker "+worker+".")
+	}
+	t := s.replica.LeaderTerm()
+	if t == nil || d.Phase.Terminal() && d.Phase != starling.PhaseFailed && d.Machines.Broken == 0 {
+		return
+	}
+	local := t.State.HostFaults(s.replica.View(), t.Now()).Warnings()
+	for i := range local {
+		local[i].Region = s.replica.Region
+	}
+	for _, warning := range append(local, t.State.Dirs.Warnings(t.Now())...) {
+		takesPart := warning.Region == d.Home || slices.ContainsFunc(d.Regions, func(p starling.Placing) bool { return p.Name == warning.Region })
+		if warning.Kind == starling.WarningHostFault && takesPart {
+			w.NodeNotes = append(w.NodeNotes, fmt.Sprintf("In region %s, %s.", warning.Region, warning.Text))
 		}
 	}
-}
-
-// addFrame adds a line that belongs to the error, or a mark in its place.
-func (e *excerpt) addFrame(text string) {
-	if len(e.lines) < maxExcerptLines && !logtext.IsNoise(text) {
-		e.lines = append(e.lines, text)
-	} else if e.lines[len(e.lines)-1] != starling.CutMark {
-		e.lines = append(e.lines, starling.CutMark)
-	}
-}
-
-// suspectFor is how long after its deployment a release that is not watched stays under suspicion.
-const suspectFor = 10 * time.Minute
-
-// watchedUntil returns the end of the watch of d's release, or zero unless it is being watched.
-func (s *Service) watchedUntil(v raftfsm.View, d *starling.Deployment) time.Time {
-	g, _ := v.Goal(d.App)
-	watched, ok := v.Watched(g, s.replica.StateTime())
-	if !ok || d.Phase != starling.PhaseSucceeded || d.Generation.Compare(watched.Generation) < 0 {
-		return time.Time{}
-	}
-	if v.JudgedReleases(d.App, s.replica.StateTime())[0].State == starling.ReleaseProven { // no rollback would follow
-		return time.Time{}
-	}
-	return watched.WatchEnd
-}
-
-// suspicion describes the wave that makes d's release suspect, or returns "".
-func (s *Service) suspicion(d *starling.Deployment) string {
-	now := s.replica.StateTime()
-	recent := d.Phase == starling.PhaseSucceeded && (now.Before(d.WatchEnd) || now.Sub(d.EndedAt) < suspectFor)
-	if _, ok := d.Suspicion(); ok && !d.Phase.Terminal() {
-		present, _ := s.replica.Deployment(d.ID) // the leader has newer figures than the log
-		d = cmp.Or(present, d)
-	}
-	if v, ok := d.Suspicion(); ok && (recent || !d.Phase.Terminal()) {
-		return d.VerdictText(v)
-	}
-	return ""
-}
-
-func rollbackReason(d *starling.Deployment) string {
-	if d.Rollback == nil {
-		return ""
-	}
-	return d.Rollback.Reason
-}
-
-// explainWatch adds a deployment's watch period, or the automatic rollback that it has caused or is.
-func (s *Service) explainWatch(d *starling.Deployment, w *starling.Why) {
-	if until := s.watchedUntil(s.replica.View(), d); !until.IsZero() {
-		left := until.Sub(s.replica.StateTime()).Round(time.Second)
-		w.Answer = append(w.Answer, fmt.Sprintf("The release is watched for another %s, and is rolled back if it fails.", control.Brief(left)))
-	}
-	if d.IsAutomaticRollback() {
-		addRollbackSentence(w, "This is an automatic rollback", d.Rollback)
-	}
-	if d.RevertedBy != "" {
-		text := "The release failed while it was watched, which started rollback " + d.RevertedBy
-		if back, ok := s.replica.Deployment(d.RevertedBy); ok && back.IsAutomaticRollback() {
-			addRollbackSentence(w, text, back.Rollback)
-		} else {
-			w.Answer = append(w.Answer, text+".")
-		}
-	}
-}
-
-// addRollbackSentence adds text and a rollback's reason to the answer. The caller must add later sentences to w.Terse.
-func addRollbackSentence(w *starling.Why, text string, r *starling.RollbackSummary) {
-	if e := r.Undoing(); e.Error != "" {
-		w.Terse = slices.Concat(w.Terse, w.Answer[len(w.Terse):], []string{text + ": " + e.Decision + "."})
-	}
-	w.Answer = append(w.Answer, text+": "+r.Reason+".")
 }

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
-	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/server/control"
@@ -97,59 +95,4 @@ func (s *Service) conflictWarnings() (out []starling.Warning) {
 		}
 	}
 	return out
-}
-
-func (s *Service) Ailments() []starling.Ailment {
-	t := s.replica.LeaderTerm()
-	if t == nil {
-		return nil
-	}
-	v := s.replica.View()
-	all := t.State.AllAilments(v, t.Now())
-	for i, a := range all {
-		if a.Rollback != "" && s.gaveUp(v, a.App, true, nil) != "" { // the cause is not in the release
-			all[i].Rollback = ""
-		}
-	}
-	return all
-}
-
-// ailmentText describes in one sentence why an app is unhealthy.
-func ailmentText(a *starling.Ailment, now time.Time) string {
-	var nodes, reasons []string // machines with the same reason are named together
-	for _, f := range a.Samples {
-		reason := strings.TrimSuffix(strings.Join(strings.Fields(f.ReasonWithin(300)), " "), ".")
-		if i := slices.Index(reasons, reason); i >= 0 {
-			nodes[i] += ", " + f.Node
-			continue
-		}
-		nodes, reasons = append(nodes, f.Node), append(reasons, reason)
-	}
-	for i := range nodes {
-		nodes[i] += ": " + reasons[i]
-	}
-	return fmt.Sprintf("App %s is unhealthy on %d of %s in %s for %s: %s.", a.App, a.Machines, control.CountMachines(a.Targets), a.Region,
-		control.Brief(max(0, now.Sub(a.Since)).Truncate(time.Second)), cmp.Or(strings.Join(nodes, "; "), "no machine details reported"))
-}
-
-// explainNodes names the worker of a failed build. If d is in progress, has failed or has left machines behind, it also
-// adds the current shortages and wrong clocks in its regions.
-func (s *Service) explainNodes(d *starling.Deployment, w *starling.Why) {
-	if worker := d.FailedWorker(); worker != "" {
-		w.NodeNotes = append(w.NodeNotes, "The build ran on worker "+worker+".")
-	}
-	t := s.replica.LeaderTerm()
-	if t == nil || d.Phase.Terminal() && d.Phase != starling.PhaseFailed && d.Machines.Broken == 0 {
-		return
-	}
-	local := t.State.HostFaults(s.replica.View(), t.Now()).Warnings()
-	for i := range local {
-		local[i].Region = s.replica.Region
-	}
-	for _, warning := range append(local, t.State.Dirs.Warnings(t.Now())...) {
-		takesPart := warning.Region == d.Home || slices.ContainsFunc(d.Regions, func(p starling.Placing) bool { return p.Name == warning.Region })
-		if warning.Kind == starling.WarningHostFault && takesPart {
-			w.NodeNotes = append(w.NodeNotes, fmt.Sprintf("In region %s, %s.", warning.Region, warning.Text))
-		}
-	}
 }

@@ -6,8 +6,10 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
+	"github.com/starlingdeploy/starling/internal/testenv"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
+	"github.com/starlingdeploy/starling/server/control"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
 	"github.com/starlingdeploy/starling/server/raft/replica"
 )
@@ -307,4 +309,99 @@ func TestDeadlineReasons(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSilentWorkerLosesItsJob(t *testing.T) {
+	b := servertest.OneRegion(t, 0)
+	b.App("web", nil)
+	b.Submit("d1", "web", starling.Digest{})
+	term := b.Elect()
+	w1 := servertest.ClientOf(b.Server, servertest.Node("us", "w1", starling.RoleWorker))
+	job, err := w1.Lease(t.Context(), rpc.LeaseRequest{})
+	if err != nil || job == nil {
+		t.Fatalf("lease: %v, %v", job, err)
+	}
+	for range 30 {
+		b.Clock.Advance(rpc.HeartbeatEvery)
+		if err := w1.Heartbeat(t.Context(), "d1", rpc.HeartbeatRequest{Lease: job.Lease}); err != nil {
+			t.Fatal(err)
+		}
+		b.Look(term)
+	}
+	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseBuilding)
+
+	// A new leader has heard nobody: it grants a whole lease first.
+	b.Clock.Advance(rpc.LeaseTTL)
+	term = b.Elect()
+	b.Look(term)
+	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseBuilding)
+	b.Clock.Advance(rpc.LeaseTTL)
+	b.Look(term)
+	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseBuilding)
+	b.Clock.Advance(time.Millisecond)
+	b.Look(term)
+	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseQueued)
+
+	for attempt := 2; attempt <= starling.MaxBuildAttempts; attempt++ {
+		if job, err = w1.Lease(t.Context(), rpc.LeaseRequest{}); err != nil || job == nil || job.Attempt != attempt {
+			t.Fatalf("lease: %+v, %v", job, err)
+		}
+		b.Clock.Advance(rpc.LeaseTTL + time.Millisecond)
+		b.Look(term)
+	}
+	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseFailed)
+}
+
+func TestRefusedDecisionsAreNotRepeatedAtOnce(t *testing.T) {
+	b := servertest.OneRegion(t, 0)
+	term := b.Elect()
+	bad := []control.Decision{{Type: raftfsm.TypeStart, Payload: raftfsm.Start{ID: "nothing"}}}
+	for range 10 {
+		if err := term.ProposeAll(t.Context(), bad); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if n := b.Raft.Written(raftfsm.TypeStart); n != 1 {
+		t.Fatalf("proposed %d times, want 1", n)
+	}
+	b.Clock.Advance(control.RefusedRetryAfter)
+	if err := term.ProposeAll(t.Context(), bad); err != nil {
+		t.Fatal(err)
+	}
+	if n := b.Raft.Written(raftfsm.TypeStart); n != 2 {
+		t.Fatalf("proposed %d times, want 2", n)
+	}
+}
+
+// A deployment of the longest kind, with machines that trickle in, stays within about
+// fifty Raft writes.
+func TestRaftWritesPerDeployment(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	b := servertest.OneRegion(t, 400)
+	term := servertest.ToStaging(t, b, func(a *starling.App) { a.Deploy.Strategy.Waves = []string{"1%", "10%", "50%", "100%"} })
+	all := servertest.Names(servertest.MachineNodes("us", 400))
+	i := 0
+	b.Run(term, 15*time.Minute, 2*time.Second, func() bool {
+		if i < len(all) {
+			b.Report(term, "web", starling.MachineStaged, all[i])
+			i++
+		}
+		return b.Deployment("d1").Phase == starling.PhaseRollingOut
+	})
+	i = 0
+	ended := b.Run(term, 14*time.Minute+50*time.Second, 2*time.Second, func() bool {
+		if i < len(all) {
+			b.Report(term, "web", starling.MachineHealthy, all[i])
+			i++
+		}
+		return b.Deployment("d1").Phase.Terminal()
+	})
+	servertest.WantPhase(t, b.Deployment("d1"), starling.PhaseSucceeded)
+	b.Raft.Mu.Lock()
+	defer b.Raft.Mu.Unlock()
+	if own := int(b.Raft.Index) - b.Raft.Writes[raftfsm.TypeMachineRegister]; !ended || own > 50 {
+		t.Errorf("%d writes: %v", b.Raft.Index, b.Raft.Writes)
+	}
+	t.Logf("%d writes: %v", b.Raft.Index, b.Raft.Writes)
 }

@@ -3,7 +3,8 @@
 //
 //   - state.go: reads. confirm.go: linearizable reads. propose.go: writes.
 //   - leader.go: terms and the decide loop. term.go, clock.go: one term. history.go: archiving.
-//   - peers.go: leaders and regions. levels.go: what other regions support. settings.go: reloaded settings.
+//   - peers.go: leaders and regions. members.go: forgotten and removed servers.
+//     levels.go: what other regions support. settings.go: reloaded settings.
 package replica
 
 import (

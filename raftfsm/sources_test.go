@@ -1,6 +1,7 @@
 package raftfsm
 
 import (
+	"reflect"
 	"strings"
 	"testing"
 
@@ -88,4 +89,15 @@ func buildable(name string) starling.App {
 	a := starling.App{Name: name, Source: starling.SourceSpec{Git: "https://git.example/" + name}, Build: &starling.BuildSpec{Command: []string{"make"}}}
 	a.SetDefaults()
 	return a
+}
+
+func TestPromotionKeepsItsCommits(t *testing.T) {
+	east, _, _ := released(t, 1)
+	commits := &starling.CommitLog{Commits: []starling.Commit{{SHA: strings.Repeat("a", 40), Subject: "Add a cart"}}}
+	carried := &Carried{SHA: commits.Commits[0].SHA, Commits: commits, Promotion: &starling.Promotion{Environment: "staging"}}
+	release, _ := east.fsm.View().Release("web")
+	east.must(east.cmd(TypeSubmit, Submit{ID: "promoted", App: "web", Artifact: release.Artifact, Regions: []string{"east"}, Carried: carried}))
+	if d, _ := east.fsm.View().Deployment("promoted"); !reflect.DeepEqual(d.Commits, commits) {
+		t.Errorf("commits: %+v", d.Commits)
+	}
 }

@@ -100,37 +100,6 @@ func (t *tx) rememberNames(names ...string) {
 	t.meta.FormerNames = all[max(0, len(all)-maxFormerNames):]
 }
 
-// lostEnrolmentWithin is how long after a restore a machine may have its enrolment recorded again.
-const lostEnrolmentWithin = 7 * 24 * time.Hour
-
-// period is a span of time.
-type period struct {
-	From time.Time `json:"from"`
-	To   time.Time `json:"to"`
-}
-
-// beganAfter reports whether this state's history starts after a time, as that of new servers does.
-func (v View) beganAfter(at time.Time) bool {
-	first := get[starling.Event](v.reader, tableEvents, byID, nil)
-	return v.meta.Dropped == position{} && (first == nil || first.rec.At.After(at))
-}
-
-// LostEnrolment reports whether m enrolled at a time of which this state has no record: before its servers started
-// empty, or between a snapshot and its restore. An ephemeral machine may also have been removed while it was cut off.
-// Any other machine that the roster lacks was removed on purpose.
-func (v View) LostEnrolment(m *starling.Machine, now time.Time) bool {
-	if have, ok := v.Machine(m.Name); ok && (have.Standing == starling.StandingRevoked || !have.Key.IsZero() && !reenrolled(m, have)) {
-		return false
-	}
-	return !v.removed(m) && (m.Ephemeral() || v.enrolledUnseen(m, now))
-}
-
-func (v View) enrolledUnseen(m *starling.Machine, now time.Time) bool {
-	gap := v.meta.Gap
-	return v.beganAfter(m.EnrolledAt) ||
-		!m.EnrolledAt.Before(gap.From) && m.EnrolledAt.Before(gap.To) && now.Sub(gap.To) < lostEnrolmentWithin
-}
-
 // maxRemovals bounds meta.Removed.
 const maxRemovals = 1000
 
@@ -191,66 +160,4 @@ func (t *tx) repeatReplacements(all []starling.ReplacedMachine) {
 		t.rememberRemovals(removal{Name: r.Name, At: r.At, ReplacedKey: r.Key})
 		t.meta.Level = max(t.meta.Level, MinLevel)
 	}
-}
-
-// TypeHostJoin admits a server, cache or worker.
-const TypeHostJoin Type = "host.join"
-
-const maxSealedRegionBytes = 16 << 10
-
-// HostJoin consumes one use of a join token for a host. A retry by the same host consumes none. Result: JoinToken.
-type HostJoin struct {
-	Token string              `json:"token"`
-	Hash  starling.Digest     `json:"hash"`
-	Host  starling.JoinedHost `json:"host"`
-}
-
-// ProvenToken returns a join token if it is valid and hash matches its secret.
-func (v View) ProvenToken(id string, hash starling.Digest, now time.Time) (*starling.JoinToken, error) {
-	k, err := proven(v.reader, id, hash, now)
-	if err != nil {
-		return nil, err
-	}
-	return k.rec, nil
-}
-
-func (t *tx) hostJoin(p *HostJoin) (Result, error) {
-	old, err := proven(t.reader, p.Token, p.Hash, t.now)
-	if err != nil {
-		return Result{}, err
-	}
-	k := *old.rec
-	switch {
-	case !k.Privileged():
-		return Result{}, fmt.Errorf("%w: join token %s is for machines only", starling.ErrForbidden, k.ID)
-	case slices.Contains(k.Hosts, p.Host):
-		return Result{JoinToken: old.rec}, nil
-	case slices.ContainsFunc(k.Hosts, func(h starling.JoinedHost) bool { return h.Name == p.Host.Name }):
-		return Result{}, fmt.Errorf("%w: another host has joined as %s: choose another --name", starling.ErrConflict, p.Host.Name)
-	case len(k.Hosts) >= k.MaxUses:
-		return Result{}, fmt.Errorf("%w: join token %s is used up: create another with `starling cluster token`", starling.ErrForbidden, k.ID)
-	}
-	if err := starling.CheckName("name", p.Host.Name); err != nil {
-		return Result{}, err
-	}
-	k.Hosts = append(slices.Clone(k.Hosts), p.Host)
-	put(t, tableJoinTokens, old, &row[starling.JoinToken]{rec: &k})
-	return Result{JoinToken: &k}, nil
-}
-
-func (t *tx) checkHostToken(k *starling.JoinToken) error {
-	for i, role := range k.Roles {
-		if !slices.Contains(starling.Roles[:], role) || slices.Contains(k.Roles[:i], role) {
-			return starling.Invalidf("roles", "%.40q: use server, cache, worker and machine, each once", role)
-		}
-	}
-	switch {
-	case len(k.Sealed) > maxSealedRegionBytes, len(k.Sealed) > 0 && len(k.Roles) > 0:
-		return starling.Invalidf("sealed", "is only for tokens without roles, and is limited to %d bytes", maxSealedRegionBytes)
-	case k.Privileged() && k.ExpiresAt.Sub(t.now) > starling.MaxHostTokenTTL:
-		return starling.Invalidf("ttl", "a token for servers, caches or workers can be valid for at most %s", starling.MaxHostTokenTTL)
-	case k.Privileged() && (k.MaxUses > starling.MaxHostTokenUses || k.RemoveAfter != 0):
-		return starling.Invalidf("uses", "a token for servers, caches or workers is limited to %d hosts, which cannot be ephemeral", starling.MaxHostTokenUses)
-	}
-	return nil
 }
