@@ -6,17 +6,17 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// complete reports whether a goal's roll-out has reached all machines, apart from those of held regions.
-func complete(g *starling.Goal) bool {
+// reachedAll reports whether a goal's roll-out has reached all machines, apart from those of held regions.
+func reachedAll(g *starling.Goal) bool {
 	return g.Stage.AtLeast(starling.StageActivate) && g.Cutoff == starling.CutoffAll
 }
 
 // settled reports whether a goal tells all machines to run the app's newest release, or nothing if there is none.
 func (r reader) settled(g *starling.Goal) bool {
 	if rel := r.release(g.App); rel != nil {
-		return complete(g) && (g.Deployment == rel.Deployment || g.Anew != "")
+		return reachedAll(g) && (g.Deployment == rel.Deployment || g.Anew != "")
 	}
-	return complete(g) && g.Artifact.IsZero()
+	return reachedAll(g) && g.Artifact.IsZero()
 }
 
 // FeedGoals returns the goals as this region's machines get them.
@@ -54,7 +54,7 @@ func (v View) feedGoal(g *starling.Goal) *starling.Goal {
 }
 
 func (v View) mayHaveBaseline(g *starling.Goal) bool {
-	return g.FollowsRelease && !g.Deploy.Upgrade && (!complete(g) || g.Holds(v.region))
+	return g.FollowsRelease && !g.Deploy.Upgrade && (!reachedAll(g) || g.Holds(v.region))
 }
 
 func (v View) forMachines(goals ...*starling.Goal) []*starling.Goal {

@@ -37,14 +37,14 @@ func (t *tx) jobLease(p *JobLease) (Result, error) {
 // toBuild returns the picked deployment if it may be leased now, or else the first that may
 // be; "" if there is none.
 func (t *tx) toBuild(p *JobLease) string {
-	if r := t.deployment(p.Deployment); r != nil && !t.beyond(p, p.Deployment) {
+	if r := t.deployment(p.Deployment); r != nil && !t.cannotBuild(p, p.Deployment) {
 		l := get[lane](t.reader, tableLanes, byID, strKey(LaneOf(r.rec)))
 		if l != nil && l.rec.next == p.Deployment && l.rec.build && !t.leased[p.Deployment] {
 			return p.Deployment
 		}
 	}
 	for l := range scan[lane](t.reader, tableLanes, byBuild, nil) {
-		if !t.leased[l.rec.next] && !t.beyond(p, l.rec.next) { // else its token would be the same again
+		if !t.leased[l.rec.next] && !t.cannotBuild(p, l.rec.next) { // else its token would be the same again
 			return l.rec.next
 		}
 	}
@@ -126,7 +126,7 @@ func (t *tx) jobComplete(p *JobComplete) (Result, error) {
 	d := *r.rec
 	if d.Image != "" {
 		d.ImageDigest = p.ImageDigest
-	} else if err := found(&d, p.SHA); err != nil {
+	} else if err := recordCommit(&d, p.SHA); err != nil {
 		return Result{}, err
 	}
 	if why := t.overQuota(d.App, &a); why != "" {

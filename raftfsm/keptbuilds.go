@@ -32,7 +32,8 @@ func expiryKey(r *row[starling.App]) []byte {
 	return newKey().byte(place(r.mod)).time(kept[0].ExpiresAt)
 }
 
-// keepBuild adds a build that its regions hold to the app's kept builds. It is staged unless a later submission is.
+// keepBuild adds a build to the app's kept builds, once its regions hold the artifact. It becomes the staged build,
+// unless a later submission is staged already.
 func (t *tx) keepBuild(d *starling.Deployment) error {
 	app, err := t.app(d.App)
 	if err != nil {
@@ -158,7 +159,7 @@ func (v View) MachineGoals() []*starling.Goal {
 	goals := v.Goals()
 	apps := len(goals)
 	for _, a := range v.AppsWithBuilds() {
-		if g := a.Upkeep.Builds.Staging; g != nil && g.App == starling.StagingName(a.Name) { // a copy must not name another app
+		if g := a.Upkeep.Builds.Staging; g != nil && g.App == starling.StagingName(a.Name) { // a copy from another region must not set the goal of another app
 			goals = append(goals, g)
 		}
 	}

@@ -113,7 +113,8 @@ func (t *tx) setMissedHooks(app string, missed []starling.HookRun) {
 	}
 }
 
-// settleMissedHook records that a hook has succeeded. That of a later deployment counts too: an older migration must not follow it.
+// settleMissedHook records that a missed hook has succeeded. The same hook of a later deployment counts too, because an
+// older migration must not run after a newer one.
 func (t *tx) settleMissedHook(d *starling.Deployment, done *starling.HookRun) {
 	missed := slices.DeleteFunc(slices.Clone(t.missedBy(d.App)), func(h starling.HookRun) bool { return h.Name() == done.Name() })
 	for i := range missed {

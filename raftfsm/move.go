@@ -100,7 +100,7 @@ func (t *tx) appArrive(p *AppArrive) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	t.adoptApp(&starling.Takeover{From: t.region, To: t.region, Epoch: p.Epoch}, a, nil) // into this region's own line
+	t.adoptApp(&starling.Takeover{From: t.region, To: t.region, Epoch: p.Epoch}, a, nil) // as if this region had taken the app over from itself
 	for i := range p.Secrets {
 		if _, err := t.reseal(&p.Secrets[i]); err != nil {
 			return Result{}, err

@@ -11,7 +11,7 @@ import (
 // Indexes of deployments for finding owners.
 const (
 	byUse      = "use"      // by artifact, finished ones too
-	byDeletion = "deletion" // those that have deleted their app, by app
+	byDeletion = "deletion" // deployments that have deleted their app, by app
 )
 
 func useKey(r *row[starling.Deployment]) []byte {

@@ -100,7 +100,7 @@ func (t *tx) setAside(r *row[starling.Deployment], urgent *starling.Deployment, 
 	return nil
 }
 
-// reclaimGoal gives d the generation of a goal that it has left behind when it was passed, so that its end takes that back.
+// reclaimGoal gives d the generation of the goal that stayed in force when d was passed, so that the goal is reverted when d ends.
 func (t *tx) reclaimGoal(d *starling.Deployment) {
 	g := get[starling.Goal](t.reader, tableGoals, byID, strKey(d.App))
 	if g != nil && g.mod != 0 && g.rec.Deployment == d.ID && d.Generation.IsZero() && !g.rec.Stage.AtLeast(starling.StageActivate) {

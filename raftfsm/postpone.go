@@ -33,7 +33,8 @@ func (t *tx) postpone(d *starling.Deployment, why string) error {
 
 func followsRollback(id string) string { return "it follows automatic rollback " + id }
 
-// replicateOrPostpone takes a deployment whose build has ended. The caller stores d.
+// replicateOrPostpone starts replicating a deployment whose build has ended, or queues it behind an urgent
+// deployment or an automatic rollback. The caller stores d.
 func (t *tx) replicateOrPostpone(d *starling.Deployment) error {
 	if d.PassedBy != "" {
 		return t.postpone(d, "it follows urgent deployment "+d.PassedBy)

@@ -166,8 +166,8 @@ func (v View) activatedGoal(app string) *starling.Goal {
 	return nil
 }
 
-// activated reports whether a deployment began its first wave and got past the worker hooks
-// before the machines of at least one region.
+// activated reports whether machines of at least one region could switch to a deployment: its first wave has begun,
+// and no pre hook on a worker holds that region.
 func activated(d *starling.Deployment) bool {
 	if d.Phase == starling.PhaseSucceeded {
 		return true

@@ -27,7 +27,7 @@ func (v View) JudgedReleases(app string, now time.Time) []*starling.Release {
 }
 
 // TrialOf returns the trial of the release that a deployment has brought or tried. It is zero if that is not known.
-// judged is the result of JudgedReleases.
+// checkMetricsPassed is the result of JudgedReleases.
 func TrialOf(d *starling.Deployment, judged []*starling.Release) starling.Trial {
 	if i := slices.IndexFunc(judged, func(r *starling.Release) bool { return r.Deployment == d.ID }); i >= 0 {
 		return judged[i].Trial

@@ -7,7 +7,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// feedChanges is what WithFeed changed in a backup. The restore weighs it against the live state.
+// feedChanges is what ApplyFeed changed in a backup. The restore weighs it against the live state.
 type feedChanges struct {
 	Applied   bool     `json:"applied,omitempty"` // set even if the feed changed nothing
 	Goals     []string `json:"goals,omitempty"`   // apps whose goal is the feed's
@@ -17,10 +17,10 @@ type feedChanges struct {
 	Running map[string]string `json:"running,omitempty"`
 }
 
-// WithFeed returns a backup plus what a later feed of its region proves: which machines were revoked, replaced or undrained, and
+// ApplyFeed returns a backup plus what a later feed of its region proves: which machines were revoked, replaced or undrained, and
 // the goals of apps that the backup would hide or stop. A feed has no sources, build settings or secret values.
 // The caller has verified the feed, and must not use b again.
-func (b Backup) WithFeed(goals []*starling.Goal, revoked, draining []string, replaced ...starling.ReplacedMachine) (Backup, error) {
+func (b Backup) ApplyFeed(goals []*starling.Goal, revoked, draining []string, replaced ...starling.ReplacedMachine) (Backup, error) {
 	t := begin(b.txn.db, b.region, defaultLimits(), b.meta.Index)
 	defer t.txn.abort()
 	t.at, t.now = t.meta.Clock, t.meta.Clock
@@ -68,7 +68,7 @@ func (b Backup) WithFeed(goals []*starling.Goal, revoked, draining []string, rep
 // afterFailure returns what a feed's goal becomes when the restore fails its deployment: the baseline, by the rules of failActive.
 // It returns g if the deployment has no baseline or is left as it is.
 func afterFailure(g *starling.Goal) *starling.Goal {
-	if g.Baseline == nil || g.Baseline.Artifact.IsZero() || complete(g) {
+	if g.Baseline == nil || g.Baseline.Artifact.IsZero() || reachedAll(g) {
 		return g
 	}
 	reverts := g.Deploy.Strategy.AutoRevert && runs(g.Baseline) && covers(g.Baseline.Deploy.Targets, g.Deploy.Targets)
@@ -83,7 +83,7 @@ func afterFailure(g *starling.Goal) *starling.Goal {
 // completes reports whether a feed's goal has reached all machines with a deployment that the backup has left halfway.
 func (t *tx) completes(g *starling.Goal) bool {
 	then, ok := find(get[starling.Goal](t.reader, tableGoals, byID, strKey(g.App)))
-	return ok && then.Deployment == g.Deployment && !complete(then) && complete(g)
+	return ok && then.Deployment == g.Deployment && !reachedAll(then) && reachedAll(g)
 }
 
 // ofLaterApp reports whether a feed's goal belongs to another app than the backup has under that name.

@@ -67,7 +67,7 @@ func TestRestoreEndsTheDeploymentsOfAFeed(t *testing.T) {
 				if ok || !g.Artifact.IsZero() || activatedStop(g) {
 					t.Errorf("the app has never run, and has the release %+v and the goal %+v", rel, g)
 				}
-			case !ok || rel.Deployment != c.want || g.Deployment != c.want || !runs(g) || complete(g) == c.mixed:
+			case !ok || rel.Deployment != c.want || g.Deployment != c.want || !runs(g) || reachedAll(g) == c.mixed:
 				t.Errorf("want %s; the release is %+v, and the goal %+v", c.want, rel, g)
 			}
 			order := Submit{ID: "order", App: "a", Order: starling.OrderRestart}
@@ -84,7 +84,7 @@ func TestRestoreEndsTheDeploymentsOfAFeed(t *testing.T) {
 
 func withFeed(t *testing.T, snapshot []byte, goals []*starling.Goal) []byte {
 	t.Helper()
-	b, err := readBackup(t, snapshot).WithFeed(starling.GoalsIn(goals, "east"), nil, nil)
+	b, err := readBackup(t, snapshot).ApplyFeed(starling.GoalsIn(goals, "east"), nil, nil)
 	var merged bytes.Buffer
 	if err == nil {
 		err = b.WriteSnapshot(&merged)

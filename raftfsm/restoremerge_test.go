@@ -64,7 +64,7 @@ func TestRestoreStopsNoApp(t *testing.T) {
 			if how == "in place" {
 				d.restoreListing(t, snapshot, live, "kept app late", "kept app wider", "reverted release same", "lost deployment s2")
 			} else {
-				b, err := readBackup(t, snapshot).WithFeed(starling.GoalsIn(live.Goals(), "east"), []string{"stolen"}, nil)
+				b, err := readBackup(t, snapshot).ApplyFeed(starling.GoalsIn(live.Goals(), "east"), []string{"stolen"}, nil)
 				var merged bytes.Buffer
 				if err == nil {
 					err = b.WriteSnapshot(&merged)

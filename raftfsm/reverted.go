@@ -50,7 +50,7 @@ func (v View) unrevertedBefore(app string, g *starling.Goal, currentSecrets bool
 	}
 	start, how := v.placeOfGoal(app, g)
 	now, place := settings(start, how), start
-	var rejected *starling.Release // the newest
+	var rejected *starling.Release // the newest that was skipped
 	for row := range scanBack[starling.Release](v.reader, tableReleases, byID, strKey(app)) {
 		rel := row.rec
 		if rel.Generation.Compare(start) >= 0 {

@@ -124,7 +124,7 @@ func (t *tx) nextPhase(d *starling.Deployment, g *starling.Goal) (starling.Phase
 		if HooksPending(d) || HooksToCome(d) {
 			return "", fmt.Errorf("%w: deployment %s: not all of its hooks have ended", starling.ErrConflict, d.ID)
 		}
-		return starling.PhaseSucceeded, judged(d)
+		return starling.PhaseSucceeded, checkMetricsPassed(d)
 	}
 	return "", fmt.Errorf("%w: deployment %s is %s: only a worker or a start command can advance it", starling.ErrConflict, d.ID, d.Phase)
 }

@@ -94,7 +94,7 @@ type meta struct {
 	Undone []undone `json:"undone,omitempty"`
 	// Replaced lists the last apps that gave way to another region's app of the same name.
 	Replaced []starling.Owner `json:"replaced,omitempty"`
-	// Feed is set only in a backup, between WithFeed and its restore.
+	// Feed is set only in a backup, between ApplyFeed and its restore.
 	Feed feedChanges `json:"feed,omitzero"`
 	// Buried is the highest sequence of deleted apps of which nothing is kept: machines may remember it. Their epochs are not kept: a
 	// machine that was away for all of it may take a new app for an older one if another region had taken that over.

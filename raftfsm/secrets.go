@@ -98,7 +98,7 @@ func (t *tx) giveSecrets(d *starling.Deployment) error {
 			return fmt.Errorf("%w: the release of deployment %s ran with a value of secret %s that is gone: deploy its artifact anew", starling.ErrConflict, cmp.Or(d.RollbackOf, d.Repeats), name)
 		}
 	}
-	if d.Order != "" { // it runs no hooks
+	if d.Order != "" { // an order runs no hooks
 		return nil
 	}
 	hooks := starling.App{Name: d.App, Deploy: starling.DeploySpec{Hooks: d.Spec.Deploy.Hooks}}

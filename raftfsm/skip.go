@@ -131,7 +131,7 @@ func (t *tx) regionRejoin(p *RegionRejoin) (Result, error) {
 	}
 	d.SkippedRegions = slices.DeleteFunc(slices.Clone(d.SkippedRegions), func(name string) bool { return name == p.Region })
 	switch {
-	case len(ownRegions(&d, []string{p.Region})) > 0: // as the only one that remained
+	case len(ownRegions(&d, []string{p.Region})) > 0: // it was never removed, because it was the deployment's last region
 	case d.Spec.Deploy.ExcludesRegion(p.Region):
 		d.LeavingRegions = slices.Sorted(slices.Values(append(slices.Clip(d.LeavingRegions), p.Region)))
 	default:

@@ -47,10 +47,10 @@ func (t *tx) submitRef(d *starling.Deployment, sha, ref string) error {
 	return nil
 }
 
-// beyond reports whether a worker cannot build a deployment, because it is out of service, a stored lease says that it is unable to, or it is not one of the
-// app's signers. Only the leader knows the tags and tools of workers, so a job with build.workers or a Dockerfile is
+// cannotBuild reports whether a deployment must not be leased to a worker: the worker is out of service, is not one of the
+// app's signers, or is unable to build it according to a stored lease. Only the leader knows the tags and tools of workers, so a job with build.workers or a Dockerfile is
 // leased only where it was picked.
-func (t *tx) beyond(p *JobLease, id string) bool {
+func (t *tx) cannotBuild(p *JobLease, id string) bool {
 	d := t.deployment(id).rec
 	if t.drainingWorker(p.Worker) != nil || (d.Spec.SelectsWorkers() || d.Spec.BuildsDockerfile()) && p.Deployment != id {
 		return true
@@ -58,8 +58,8 @@ func (t *tx) beyond(p *JobLease, id string) bool {
 	return p.NoRefs && d.NeedsNewWorker() || !p.Images && d.Spec.UsesImageSettings() || !d.MayBeBuiltBy(p.Worker)
 }
 
-// found records in d the commit that its worker resolved.
-func found(d *starling.Deployment, sha string) error {
+// recordCommit records in d the commit that its worker resolved.
+func recordCommit(d *starling.Deployment, sha string) error {
 	switch {
 	case sha != "":
 		if err := starling.CheckSHA(sha); err != nil {

@@ -89,7 +89,7 @@ func (t *tx) wave(p *Wave) (Result, error) {
 	if p.Wave != want || !more && g.rec.Cutoff == starling.CutoffAll {
 		return Result{}, fmt.Errorf("%w: deployment %s is in %s: wave %d is not the next wave", starling.ErrConflict, d.ID, d.StepText(), p.Wave+1)
 	}
-	if err := judged(&d); err != nil {
+	if err := checkMetricsPassed(&d); err != nil {
 		return Result{}, err
 	}
 	if p.Windows != (starling.Windows{}) {

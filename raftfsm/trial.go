@@ -62,15 +62,15 @@ func (t *tx) resumeTrial(d *starling.Deployment, restored *starling.Release) sta
 		trial.State = starling.ReleaseProven
 	}
 	switch {
-	case trial.State == starling.ReleaseRejected: // a person knows of its failure
+	case trial.State == starling.ReleaseRejected: // whoever has chosen it knows that it has failed
 		trial.State = starling.ReleaseOnTrial
-	case trial.State == starling.ReleaseOnTrial, d.IsAutomaticRollback(): // people are told if a proven one fails too
+	case trial.State == starling.ReleaseOnTrial, d.IsAutomaticRollback(): // a proven release is watched too, so that its failure is reported
 		trial.WatchOf, trial.WatchEnd = d.ID, t.now.Add(watchLength(t.trafficSettings(d.App)))
 	}
 	return trial
 }
 
-// suspendWatch stops the watch when d begins to replace the release. One that is still on trial stays so.
+// suspendWatch stops the watch when d begins to replace the release. A release that is on trial remains on trial.
 func (t *tx) suspendWatch(d *starling.Deployment) {
 	if rel := t.release(d.App); rel != nil && d.Order != starling.OrderRestart && (withdraws(d) || !t.sameAs(rel)(releaseFrom(d))) {
 		t.setTrial(rel, func(trial *starling.Trial) { trial.WatchEnd = time.Time{} })
@@ -86,7 +86,7 @@ func (t *tx) renewWatch(app string) {
 	})
 }
 
-// reject records that a release has failed. That does not change one that is proven, or already rejected.
+// reject records that a release has failed. It leaves a release unchanged that is proven, or already rejected.
 func (t *tx) reject(rel *starling.Release, cause starling.Cause, reason string) {
 	t.setTrial(rel, func(trial *starling.Trial) {
 		if trial.WatchEnd, trial.FailedRollback, trial.RollbackFailure = (time.Time{}), "", ""; trial.State == starling.ReleaseOnTrial {

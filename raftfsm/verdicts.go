@@ -79,8 +79,8 @@ func (t *tx) overrule(d *starling.Deployment, how string) {
 	}
 }
 
-// judged refuses to end a step whose metrics have not passed.
-func judged(d *starling.Deployment) error {
+// checkMetricsPassed refuses to end a step whose metrics have not passed.
+func checkMetricsPassed(d *starling.Deployment) error {
 	if open := d.OpenMetrics(); len(open) > 0 {
 		return fmt.Errorf("%w: deployment %s: %s has not passed metric %s", starling.ErrConflict, d.ID, d.StepText(), strings.Join(open, ", "))
 	}

@@ -64,7 +64,7 @@ func traceDeployment(tracer *tracing.Tracer, d *starling.Deployment) {
 	}
 	failure := ""
 	if d.Phase == starling.PhaseFailed {
-		first, _, _ := strings.Cut(d.Reason, "\n") // the rest is from a log
+		first, _, _ := strings.Cut(d.Reason, "\n") // the other lines quote a log
 		failure = cmp.Or(first, string(d.Phase))
 	}
 	root.EndAt(d.EndedAt, failure,

@@ -286,7 +286,7 @@ func (f *outputs) followOne(ctx context.Context, o *outputSource) {
 			pause.Reset()
 			silent = false
 			var slow bool
-			if slow, o.err = f.pass(ctx, o); slow {
+			if slow, o.err = f.forward(ctx, o); slow {
 				o.lines, o.err = f.open(ctx, o, 0)
 				continue
 			}
@@ -305,9 +305,9 @@ func (f *outputs) followOne(ctx context.Context, o *outputSource) {
 	}
 }
 
-// pass forwards a machine's output until the stream ends. If the reader falls behind, it closes the stream to free
+// forward forwards a machine's output until the stream ends. If the reader falls behind, it closes the stream to free
 // the connection, waits for the reader, and returns slow. The remaining output stays on the machine.
-func (f *outputs) pass(ctx context.Context, o *outputSource) (slow bool, err error) {
+func (f *outputs) forward(ctx context.Context, o *outputSource) (slow bool, err error) {
 	defer o.lines.Close()
 	for {
 		var p rpc.OutputPart

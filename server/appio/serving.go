@@ -35,7 +35,7 @@ type servingCache struct {
 
 // appServing tracks the machines that serve one app in this region.
 type appServing struct {
-	usedAt time.Time // guarded by the board
+	usedAt time.Time // guarded by the servingCache
 
 	mu          sync.Mutex                // held while querying cells, so concurrent callers share the result
 	told        map[string]servingVersion // last applied, by speaker
@@ -116,7 +116,7 @@ func (t *Term) endpoints(ctx context.Context, app string) (rpc.Endpoints, error)
 	}
 	sel, err := starling.StoredSelector(g.Deploy.Placement())
 	targets := func(m *starling.Machine) bool { return err == nil && sel.Matches(new(m.Node(t.state.Conf.Region))) }
-	a.tell(v, byCell, targets, ServeSilentFor+g.Deploy.DeregisterDelay.D()+g.Deploy.StartLimit(), now)
+	a.rebuild(v, byCell, targets, ServeSilentFor+g.Deploy.DeregisterDelay.D()+g.Deploy.StartLimit(), now)
 	unheard := func(cell string) bool { return !a.heard[cell] && t.state.Cells.HasTargets(cell, sel) }
 	if a.out.PartialIn = ""; err == nil && slices.ContainsFunc(slices.Collect(maps.Keys(byCell)), unheard) {
 		a.out.PartialIn = t.state.Conf.Term
@@ -201,9 +201,9 @@ func (a *appServing) take(v raftfsm.View, cell string, said *rpc.CellServing, ot
 	}
 }
 
-// tell rebuilds the endpoint list, and advances its index if it has changed. A live target that has stopped serving stays in it
+// rebuild rebuilds the endpoint list, and advances its index if it has changed. A live target that has stopped serving stays in it
 // for switchLimit, because it lets connections wait for its next release.
-func (a *appServing) tell(v raftfsm.View, byCell map[string]cells.ServingCell, targets func(*starling.Machine) bool, switchLimit time.Duration, now time.Time) {
+func (a *appServing) rebuild(v raftfsm.View, byCell map[string]cells.ServingCell, targets func(*starling.Machine) bool, switchLimit time.Duration, now time.Time) {
 	list := []starling.Endpoint{}
 	var sum uint64
 	for _, name := range slices.Sorted(maps.Keys(a.machines)) {
@@ -233,7 +233,7 @@ func (a *appServing) tell(v raftfsm.View, byCell map[string]cells.ServingCell, t
 	}
 }
 
-// endpoints adds what the leader knows to what the machine has reported.
+// endpoints returns the machine's reported endpoints, completed with what the leader knows of the machine.
 func (s *servingMachine) endpoints(now time.Time) []starling.Endpoint {
 	all, before := s.Endpoints(), s.ailing
 	s.ailing = map[string]time.Time{}

@@ -22,7 +22,7 @@ func (b *readBudget) spend(now time.Time, bytes, bytesPerDay int) time.Duration 
 }
 
 // auditStep looks for objects that something else has deleted, such as a lifecycle rule. It lists all of a small directory,
-// and of a larger one the newest snapshot and the next range of digests. One missing object has everything listed again.
+// and of a larger one the newest snapshot and the next range of digests. If an object is missing, everything is listed again.
 func (s *scheduler) auditStep(ctx context.Context) (time.Duration, error) {
 	began := s.now()
 	prefixes, expected := s.w.auditRange(s.auditRound)

@@ -59,8 +59,8 @@ func (v *inventory) addIndex(index layout.Ref, refs []layout.Ref) {
 	}
 }
 
-// markDamaged has the artifacts that use an object uploaded again. The object becomes garbage only once they are, since
-// the read may have been at fault.
+// markDamaged causes the artifacts that use an object to be uploaded again. The object becomes garbage only after that,
+// because the fault may have been in the read.
 func (v *inventory) markDamaged(r layout.Ref) {
 	handle := unique.Make(r)
 	maps.DeleteFunc(v.complete, func(_ starling.Digest, index layout.Ref) bool {

@@ -27,7 +27,7 @@ func (s *Service) tryMetrics(ctx context.Context, app *starling.App, names []str
 	for i, name := range names {
 		m := app.Deploy.Strategy.Metrics[name]
 		wg.Go(func() {
-			out[i] = s.readMetric(ctx, &control.Question{Metric: m, New: m.PromQL(control.OfApp(app.Name))})
+			out[i] = s.readMetric(ctx, &control.Question{Metric: m, New: m.PromQL(control.AppMatcher(app.Name))})
 		})
 	}
 	wg.Wait()
@@ -50,7 +50,7 @@ func (s *Service) CheckMetrics(ctx context.Context, app starling.App) error {
 			return starling.WithHint(field+".source", "use a configured source, or ask an operator to add this one to every server", "%v", err)
 		}
 		if errors.Is(r.Err, promquery.ErrQuery) {
-			return starling.WithHint(field+".query", "try it in Prometheus, with "+control.OfApp(app.Name)+" for $machines", "%v", r.Err)
+			return starling.WithHint(field+".query", "try it in Prometheus, with "+control.AppMatcher(app.Name)+" for $machines", "%v", r.Err)
 		}
 	}
 	return nil
@@ -81,7 +81,7 @@ func (s *Service) PlanMetrics(ctx context.Context, v raftfsm.View, d *starling.D
 		case r.Err != nil:
 			p.Warnings = append(p.Warnings, fmt.Sprintf("metric %s: Prometheus: %v", applied[i], r.Err))
 		case runs && !slices.ContainsFunc(r.New, func(s starling.Sample) bool { return !math.IsNaN(s.Value) }):
-			p.Warnings = append(p.Warnings, fmt.Sprintf("metric %s has no data for the running release: check that there is traffic and that series with %s exist", applied[i], control.OfApp(d.App)))
+			p.Warnings = append(p.Warnings, fmt.Sprintf("metric %s has no data for the running release: check that there is traffic and that series with %s exist", applied[i], control.AppMatcher(d.App)))
 		}
 	}
 }

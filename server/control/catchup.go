@@ -15,7 +15,7 @@ func absenceDecisions(v raftfsm.View, o *Observations) (out []Decision) {
 	for _, rel := range v.ReleasesWithMissedHooks() {
 		for i, h := range rel.MissedHooks {
 			first := i == 0 || rel.MissedHooks[i-1].Region != h.Region
-			if first && present(v, o, h.Region) && v.MayCatchUp(rel.App, h.Region) {
+			if first && responds(v, o, h.Region) && v.MayCatchUp(rel.App, h.Region) {
 				out = append(out, Decision{raftfsm.TypeCatchUpBegin, raftfsm.CatchUpBegin{App: rel.App, Region: h.Region}})
 			}
 		}
@@ -23,8 +23,8 @@ func absenceDecisions(v raftfsm.View, o *Observations) (out []Decision) {
 	return out
 }
 
-// present reports whether a region has recently responded.
-func present(v raftfsm.View, o *Observations, region string) bool {
+// responds reports whether a region has recently responded.
+func responds(v raftfsm.View, o *Observations, region string) bool {
 	if region == v.Region() || o.dirs == nil {
 		return region == v.Region()
 	}

@@ -12,8 +12,8 @@ import (
 // To add one, write a method of Deciding that returns pass, waitFor or fail, and put it into a list below.
 type condition func(*Deciding) outcome
 
-// conditions lists those of the deployment's phase. The leader acts on the first that does not pass, so a failure that
-// stands after a wait is postponed by it. Screens show all waits, in this order.
+// conditions lists those of the deployment's phase. The leader acts on the first that does not pass, so a wait postpones
+// the failures that follow it in the list. Screens show all waits, in this order.
 func (c *Deciding) conditions() []condition {
 	type d = Deciding
 	switch phase := c.Dep.Phase; {
@@ -123,7 +123,7 @@ func (c *Deciding) shownWaits() []wait {
 	return c.waitsAnd((*Deciding).notPassed, (*Deciding).notFrozen)
 }
 
-// copiedWaits are those that another region can tell from its copy of the records.
+// copiedWaits lists the waits that a region other than the home can derive from its copy of the records.
 func (c *Deciding) copiedWaits() []wait {
 	out := slices.Concat(c.notPaused().waits, c.notPassed().waits, c.notFrozen().waits)
 	if c.Dep.Phase == starling.PhaseAwaitingApproval {

@@ -12,7 +12,7 @@ import (
 // Explain fills in w with the home leader's view of a deployment in progress. It reads w.Links.
 // If it sets w.Brief, that covers only the first sentences of w.Answer, and the caller must add the others.
 func (r *LeaderState) Explain(v raftfsm.View, d *starling.Deployment, w *starling.Why, now time.Time) {
-	c := r.look(v, d, now)
+	c := r.forQuery(v, d, now)
 	waits := c.shownWaits()
 	w.Waits, w.WaitsFor = publicWaits(waits), append(w.WaitsFor, missedTexts(waits)...)
 	in := &AnswerInput{Nodes: r.nodes(), links: w.Links, line: &r.Line, failedOn: r.Workers.FailedOn(d.ID), heard: r.Builds.LastBeat(d.ID, d.Lease), Regions: func(name string) (starling.RegionStatus, bool) {
@@ -36,13 +36,13 @@ func (r *LeaderState) Explain(v raftfsm.View, d *starling.Deployment, w *starlin
 	}
 }
 
-// look returns a Deciding for a deployment homed here. It is for status queries only, not for decisions.
-func (r *LeaderState) look(v raftfsm.View, d *starling.Deployment, now time.Time) *Deciding {
-	return r.looker(v, now)(d)
+// forQuery returns a Deciding for a deployment homed here. It is for status queries only, not for decisions.
+func (r *LeaderState) forQuery(v raftfsm.View, d *starling.Deployment, now time.Time) *Deciding {
+	return r.forQueries(v, now)(d)
 }
 
-// looker returns look for many deployments.
-func (r *LeaderState) looker(v raftfsm.View, now time.Time) func(*starling.Deployment) *Deciding {
+// forQueries returns a function like forQuery, for many deployments.
+func (r *LeaderState) forQueries(v raftfsm.View, now time.Time) func(*starling.Deployment) *Deciding {
 	last := r.published.Load()
 	shared := Observations{
 		Now: now, Workers: r.LiveWorkers(), Zone: r.zones.find, Since: r.Since, cutOff: last.cutOff,
@@ -57,15 +57,15 @@ func (r *LeaderState) looker(v raftfsm.View, now time.Time) func(*starling.Deplo
 
 // Waits returns a function that lists what an unfinished deployment waits for.
 func (r *LeaderState) Waits(v raftfsm.View, now time.Time) func(*starling.Deployment) []starling.Wait {
-	look := r.looker(v, now)
-	return func(d *starling.Deployment) []starling.Wait { return publicWaits(look(d).shownWaits()) }
+	deciding := r.forQueries(v, now)
+	return func(d *starling.Deployment) []starling.Wait { return publicWaits(deciding(d).shownWaits()) }
 }
 
 // Listed returns a function that copies an unfinished deployment, with its waits and, at its home, the present counts of machines.
 func (r *LeaderState) Listed(v raftfsm.View, now time.Time) func(*starling.Deployment) *starling.Deployment {
-	look := r.looker(v, now)
+	deciding := r.forQueries(v, now)
 	return func(d *starling.Deployment) *starling.Deployment {
-		c, out := look(d), *d
+		c, out := deciding(d), *d
 		if out.Waits = publicWaits(c.shownWaits()); d.Home == r.Conf.Region && c.sum().known {
 			out.Machines = c.sum().counts
 		}
@@ -75,12 +75,12 @@ func (r *LeaderState) Listed(v raftfsm.View, now time.Time) func(*starling.Deplo
 
 // PlannedWaits lists what a deployment waits for, or would if it were submitted, and the approval and freeze that lie ahead of it.
 func (r *LeaderState) PlannedWaits(v raftfsm.View, d *starling.Deployment, now time.Time) []starling.Wait {
-	return publicWaits(r.look(v, d, now).waitsAnd((*Deciding).notPassed, (*Deciding).approved, (*Deciding).notFrozen))
+	return publicWaits(r.forQuery(v, d, now).waitsAnd((*Deciding).notPassed, (*Deciding).approved, (*Deciding).notFrozen))
 }
 
 // Live returns a copy of d with what the regions last reported.
 func (r *LeaderState) Live(v raftfsm.View, d *starling.Deployment, now time.Time) *starling.Deployment {
-	c := r.look(v, d, now)
+	c := r.forQuery(v, d, now)
 	out := *c.Dep
 	sum, waits := c.sum(), c.shownWaits()
 	if sum.known {
@@ -109,5 +109,5 @@ func (r *LeaderState) Live(v raftfsm.View, d *starling.Deployment, now time.Time
 
 // Frozen describes the freeze that blocks a deployment homed here, or returns "" if none does.
 func (r *LeaderState) Frozen(v raftfsm.View, d *starling.Deployment, now time.Time) string {
-	return starling.FindWait(publicWaits(r.look(v, d, now).notFrozen().waits), starling.WaitFreeze).Text
+	return starling.FindWait(publicWaits(r.forQuery(v, d, now).notFrozen().waits), starling.WaitFreeze).Text
 }

@@ -50,7 +50,7 @@ func (b *hostBoard) forget(node string) {
 	delete(b.hosts, node)
 }
 
-// faults returns the hosts that have one. If most clocks disagree with the leader's, their median counts as correct.
+// faults returns the hosts that have a shortage or a wrong clock. If most clocks disagree with the leader's, their median counts as correct.
 func (b *hostBoard) faults() HostFaults {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -87,7 +87,7 @@ func (r *LeaderState) HostFaults(v raftfsm.View, now time.Time) HostFaults {
 	return all
 }
 
-// hostFaultText continues a failure's reason with the shortages and wrong clocks of the home's broken machines.
+// hostFaultText returns the text to append to a failure's reason: the shortages and wrong clocks of the home's broken machines.
 func (c *Deciding) hostFaultText() string {
 	report, ok := c.fullReport(c.Dep.Home)
 	if !ok || c.Obs.hosts == nil {

@@ -54,7 +54,7 @@ func (c *Deciding) judgeFaults(reports ...Report) blame.Exclusion {
 // tooManyBroken reports whether more machines are broken than the deployment may leave behind.
 func (c *Deciding) tooManyBroken() bool { return c.exclusion().FailAfter > 0 && !c.Dep.Paused }
 
-// timeBroken returns tooManyBroken, and notes whether that has lasted.
+// timeBroken returns tooManyBroken, and notes whether too many machines have been broken for long enough to fail the deployment.
 func (c *Deciding) timeBroken() bool {
 	if !c.tooManyBroken() {
 		delete(c.decider.overCap, c.Dep.ID)

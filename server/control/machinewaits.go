@@ -29,7 +29,7 @@ func (c *Deciding) someHealthy() outcome {
 // harmless fails a release that crashes, or whose traffic or metrics show harm.
 func (c *Deciding) harmless() outcome { return failIf(c.found.harm) }
 
-// harmlessWhilePaused stands before the pause, which holds the next wave but not the revert.
+// harmlessWhilePaused precedes the pause in the list, because a pause delays the next wave but not a revert.
 func (c *Deciding) harmlessWhilePaused() outcome {
 	if c.Dep.Paused {
 		return c.harmless()
@@ -63,7 +63,7 @@ func (c *Deciding) machinesStaged() outcome { return c.awaitMachines(c.sum().sta
 
 func (c *Deciding) machinesSettled() outcome { return c.awaitMachines(c.sum().settled()) }
 
-// awaitMachines passes if done, and else waits for the regions whose machines are not.
+// awaitMachines passes if done is true. Otherwise it waits for each region whose machines have not finished.
 func (c *Deciding) awaitMachines(done bool) outcome {
 	if done {
 		return pass()
@@ -109,7 +109,7 @@ func (c *Deciding) machinesOf(region string, r Report) wait {
 	return w
 }
 
-// troubleOf continues a count of machines with those that have failed or are no longer healthy.
+// troubleOf returns the text to append to a count of machines, about those that have failed or are no longer healthy.
 func troubleOf(r Report) (text string) {
 	if r.Counts.Failed > 0 {
 		text = fmt.Sprintf(", %d failed", r.Counts.Failed)
@@ -123,18 +123,18 @@ func troubleOf(r Report) (text string) {
 	return text
 }
 
-// whyMachines continues the count of a region's machines with those that are awaited, slow or failed.
+// whyMachines returns the text to append to a region's count of machines, about those that are awaited, slow or failed.
 func (c *Deciding) whyMachines(s *AnswerInput, region, text string) string {
 	r, heard := c.report(region)
 	if !heard {
-		return fmt.Sprintf("Region %s has not reported on its machines%s.", region, c.Ails(s, region, r, false))
+		return fmt.Sprintf("Region %s has not reported on its machines%s.", region, c.RegionProblems(s, region, r, false))
 	}
 	if n := r.Counts.Absent; n > 0 {
 		text += fmt.Sprintf(", %d more are absent and not waited for", n)
 	}
 	text = capital(text)
 	if silent := c.Obs.Now.Sub(r.At); silent >= bounds.RegionSeenWithin {
-		text += c.Ails(s, region, r, true)
+		text += c.RegionProblems(s, region, r, true)
 	}
 	text += "." + c.awaitedText(r)
 	if !s.brief {

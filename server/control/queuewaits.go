@@ -42,7 +42,7 @@ func (c *Deciding) firstOfApp() outcome {
 	default:
 		w.Text, w.missed = fmt.Sprintf("deployment %s of the same app is queued ahead of it", o.ID), fmt.Sprintf("deployment %s of the same app goes first", o.ID)
 		w.explain = func(*AnswerInput) []string {
-			return sentence("Deployment %s of the same app runs first: %s.", o.ID, before(o, c.Dep))
+			return sentence("Deployment %s of the same app runs first: %s.", o.ID, whyAhead(o, c.Dep))
 		}
 	}
 	return waitFor(w)
@@ -122,7 +122,7 @@ func (c *Deciding) whyNoWorker(s *AnswerInput) []string {
 			turn = i + 1
 			break
 		}
-		ahead = append(ahead, fmt.Sprintf("%s of app %s (%s)", o.ID, o.App, before(o, c.Dep)))
+		ahead = append(ahead, fmt.Sprintf("%s of app %s (%s)", o.ID, o.App, whyAhead(o, c.Dep)))
 	}
 	var out []string
 	broken := c.brokenBuilders()
@@ -162,8 +162,8 @@ func (c *Deciding) whyNoWorker(s *AnswerInput) []string {
 	return append(out, c.whyIdleElsewhere()...)
 }
 
-// before says why one deployment goes before another.
-func before(o, d *starling.Deployment) string {
+// whyAhead says why one deployment goes before another.
+func whyAhead(o, d *starling.Deployment) string {
 	if o.Priority > d.Priority {
 		return fmt.Sprintf("priority %d is higher than %d", o.Priority, d.Priority)
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/starlingdeploy/starling/server/control/bounds"
 )
 
-// The conditions of the way to the regions' caches.
+// The conditions of a deployment whose artifact is being replicated to the regions' caches.
 
 func (c *Deciding) notRejected() outcome {
 	if rejection := c.View.Rejection(c.Dep); rejection != "" {
@@ -76,7 +76,7 @@ func (c *Deciding) awaitCaches(chosen func(region string) bool) outcome {
 			if heard {
 				text = fmt.Sprintf("Region %s holds %d of %d chunks after %s", p.Name, done, total, c.ago(c.Dep.PhaseAt))
 			}
-			return []string{text + c.Ails(s, p.Name, r, heard) + "." + c.whyTransfer(s.links, p.Name, r.Placing)}
+			return []string{text + c.RegionProblems(s, p.Name, r, heard) + "." + c.whyTransfer(s.links, p.Name, r.Placing)}
 		}
 		out = append(out, w)
 	}
@@ -117,8 +117,8 @@ func (c *Deciding) whyGate() []string {
 	return out
 }
 
-// Ails says what is wrong with a region, as far as it is known here: no cache, silence.
-func (c *Deciding) Ails(s *AnswerInput, region string, r Report, heard bool) string {
+// RegionProblems describes what this leader knows to be wrong with a region, such as silence or a lack of caches.
+func (c *Deciding) RegionProblems(s *AnswerInput, region string, r Report, heard bool) string {
 	var out string
 	if region == c.Dep.Home {
 		caches := 0

@@ -132,7 +132,7 @@ func (c *Deciding) spareTime() time.Duration {
 	return spare
 }
 
-// whyTrafficWaits continues the text of an unknown traffic verdict.
+// whyTrafficWaits returns the sentence to append to a traffic verdict that is still unknown, or "".
 func (c *Deciding) whyTrafficWaits(v starling.MetricVerdict) string {
 	switch {
 	case c.Dep.Spec.Deploy.Strategy.Traffic.LowTraffic == starling.LowTrafficWait:

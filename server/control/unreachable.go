@@ -39,7 +39,7 @@ func (c *Deciding) unreachableRegions() []string {
 	out := slices.DeleteFunc(slices.Clone(c.Dep.SkippedRegions), c.reportsEmpty)
 	for _, p := range c.Dep.AffectedRegions() {
 		_, reported := c.report(p.Name)
-		unconfirmed := !reported && !p.Placed && c.Dep.Phase == starling.PhaseRollingOut && c.Obs.dirs != nil && !present(c.View, c.Obs, p.Name)
+		unconfirmed := !reported && !p.Placed && c.Dep.Phase == starling.PhaseRollingOut && c.Obs.dirs != nil && !responds(c.View, c.Obs, p.Name)
 		if c.unreachable(p.Name) || unconfirmed { // a new leader may finish before it calls a region unreachable
 			out = append(out, p.Name)
 		}
@@ -73,7 +73,7 @@ func (c *Deciding) skipAbsentRegions() {
 // rejoinRegions adds the skipped regions that have returned, and reports whether there are any.
 func (c *Deciding) rejoinRegions() (returned bool) {
 	for _, region := range c.Dep.SkippedRegions {
-		if c.View.MayRejoin(c.Dep, region) && present(c.View, c.Obs, region) && !c.reportsEmpty(region) {
+		if c.View.MayRejoin(c.Dep, region) && responds(c.View, c.Obs, region) && !c.reportsEmpty(region) {
 			c.propose(raftfsm.TypeRegionRejoin, raftfsm.RegionRejoin{ID: c.Dep.ID, Region: region})
 			returned = true
 		}

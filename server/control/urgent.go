@@ -83,8 +83,8 @@ func nextPass(v raftfsm.View, o *Observations, urgent *starling.Deployment) (raf
 	return raftfsm.Pass{}, false
 }
 
-// yields reports whether d, which hold holds, lets another deployment pass. A rollout is cancelled for that, so it yields
-// only to one that its freeze does not hold too, and not while it is paused: whoever has paused it will decide about it.
+// yields reports whether the held deployment d lets another one pass. Passing cancels a rollout. A rollout therefore yields
+// only to a deployment that the same freeze does not hold, and never while it is paused: whoever paused it decides about it.
 func yields(d *starling.Deployment, hold wait, to *starling.Deployment) bool {
 	if !raftfsm.Passable(d) || hold.Kind == "" || compareUrgency(to, d) <= 0 {
 		return false
@@ -92,7 +92,7 @@ func yields(d *starling.Deployment, hold wait, to *starling.Deployment) bool {
 	return d.Phase != starling.PhaseRollingOut || !d.Paused && ignoresFreezes(to)
 }
 
-// hold returns what keeps the deployment from rolling out, however far its work comes, or the zero value.
+// hold returns the wait that keeps the deployment from rolling out even once its artifact is ready, or the zero value.
 func (c *Deciding) hold() wait {
 	for _, check := range []condition{(*Deciding).notPaused, (*Deciding).notFrozen, (*Deciding).approved} {
 		if waits := check(c).waits; len(waits) > 0 {
@@ -104,8 +104,8 @@ func (c *Deciding) hold() wait {
 
 // HoldsAny reports whether one of the unfinished deployments is held, or has been passed.
 func (r *LeaderState) HoldsAny(v raftfsm.View, ds []*starling.Deployment, now time.Time) bool {
-	look := r.looker(v, now)
-	return slices.ContainsFunc(ds, func(d *starling.Deployment) bool { return d.PassedBy != "" || look(d).hold().Kind != "" })
+	deciding := r.forQueries(v, now)
+	return slices.ContainsFunc(ds, func(d *starling.Deployment) bool { return d.PassedBy != "" || deciding(d).hold().Kind != "" })
 }
 
 func (c *Deciding) notPassed() outcome {
@@ -126,7 +126,7 @@ func (c *Deciding) notPassed() outcome {
 // passWithin is how long a pass may take. One that takes longer is refused, because a server of the previous release remains.
 const passWithin = 5 * time.Second
 
-// behindHeld adds to the wait for a deployment under way, if that does not go on by itself.
+// behindHeld extends the wait for an earlier deployment of the app, if that one is held.
 func (c *Deciding) behindHeld(ahead *starling.Deployment) []wait {
 	hold := (&Deciding{View: c.View, Obs: c.Obs, Dep: ahead}).hold()
 	if hold.Kind == "" || hold.Kind == starling.WaitApproval && ahead.Phase != starling.PhaseAwaitingApproval {

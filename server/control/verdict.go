@@ -268,7 +268,7 @@ func (c *Deciding) switched() (regions []string, others bool) {
 func (c *Deciding) question(m starling.Metric, last starling.MetricVerdict, baked bool) Question {
 	d := c.Dep
 	regions, others := c.switched()
-	here := fmt.Sprintf("%s,%s=~%q", OfApp(d.App), labelRegion, strings.Join(d.Step().Regions, "|"))
+	here := fmt.Sprintf("%s,%s=~%q", AppMatcher(d.App), labelRegion, strings.Join(d.Step().Regions, "|"))
 	q := Question{
 		Deployment: d.ID, Metric: m, Last: last, regions: regions, baked: baked,
 		New: m.PromQL(fmt.Sprintf("%s,%s=%q", here, labelRelease, d.ID)),
@@ -296,8 +296,8 @@ func (c *Deciding) question(m starling.Metric, last starling.MetricVerdict, bake
 	return q
 }
 
-// OfApp is the label matcher of all machines of an app.
-func OfApp(app string) string { return fmt.Sprintf("%s=%q", labelApp, app) }
+// AppMatcher is the label matcher of all machines of an app.
+func AppMatcher(app string) string { return fmt.Sprintf("%s=%q", labelApp, app) }
 
 // Running returns the release that an app has, unless it is stopped.
 func Running(v raftfsm.View, app string) (*starling.Release, bool) {

@@ -177,8 +177,8 @@ func (c *Deciding) previousFailed() bool {
 
 func outage(c starling.TrafficCounts) bool { return mostlyFails(c) || traffic.RefusesNearlyAll(c) }
 
-// withProvenBaseline removes the earlier traffic of a release that it has rejected, and an outage of any that is not proven.
-// It would excuse a fault that the watched release has in common with them.
+// withProvenBaseline removes earlier traffic from the baseline if it had errors, and its release was rejected for
+// them, or failed most requests and is not proven. That traffic would excuse a fault that the two releases share.
 func withProvenBaseline(v raftfsm.View, report *starling.TrafficReport, now time.Time) *starling.TrafficReport {
 	for i, t := range report.All() {
 		before := t.AllBefore()

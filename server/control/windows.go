@@ -20,15 +20,15 @@ func (c *Deciding) windows(counts starling.Counts, bake time.Duration) starling.
 	}
 	if switched := counts.Healthy - w.Healthy; switched > 0 && window > 0 && !c.runsAlready() {
 		passed := int(max(0, c.Obs.Now.Sub(c.Dep.WaveAt)-bake) / window)
-		w.WindowsMS += int64(min(passed, c.turns(switched, counts.Target))) * window.Milliseconds()
+		w.WindowsMS += int64(min(passed, c.switchGroups(switched, counts.Target))) * window.Milliseconds()
 	}
 	w.WindowsMS += bake.Milliseconds()
 	w.Healthy = counts.Healthy
 	return w
 }
 
-// turns returns in how many successive groups max_unavailable lets so many of an app's machines switch.
-func (c *Deciding) turns(switched, machines int) int {
+// switchGroups returns in how many successive groups max_unavailable lets so many of an app's machines switch.
+func (c *Deciding) switchGroups(switched, machines int) int {
 	spec := &c.Dep.Spec.Deploy
 	_, replaces := c.View.Release(c.Dep.App)
 	limit, limited := spec.Strategy.UnavailableLimit(machines)

@@ -55,7 +55,7 @@ func (s *Service) askForward(ctx context.Context, actor string, sub raftfsm.Subm
 func (s *Service) checkForward(ctx context.Context, v raftfsm.View, sub *raftfsm.Submit) error {
 	app, known := v.App(sub.App)
 	if _, retried := v.Submitted(sub.App, sub.IdempotencyKey); !known || retried && sub.IdempotencyKey != "" {
-		return nil // the state machine answers
+		return nil // the state machine refuses an unknown app, and answers a retry with its first deployment
 	}
 	d := &starling.Deployment{SHA: sub.SHA, Ref: sub.Ref}
 	if a, ok := v.Artifact(sub.Artifact); ok {
@@ -95,7 +95,7 @@ func (s *Service) checkOvertaken(ctx context.Context, v raftfsm.View, sub *starl
 	}
 	ctx, cancel := context.WithTimeout(ctx, overtakenTimeout)
 	defer cancel()
-	if found, _ := s.cfg.CompareCommits(ctx, app, pairs); len(found) > 0 { // see above for errors
+	if found, _ := s.cfg.CompareCommits(ctx, app, pairs); len(found) > 0 { // after an error, the submission goes ahead
 		return starling.Advise(fmt.Errorf("%w: %s; nothing was submitted", starling.ErrConflict, found[0]),
 			"to go back on purpose, cancel that deployment first, or use starling rollback")
 	}

@@ -8,8 +8,9 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-// spareQueue changes a superseding submission in two cases. An ordinary one leaves a queued hotfix alone. And an urgent one that
-// passes a held deployment passes the queue too, so that the newest of them still runs if it fails.
+// spareQueue keeps a submission from superseding queued deployments in two cases. An ordinary submission supersedes no
+// hotfix. An urgent one that passes a held deployment also passes the queued ones, so that the newest of them
+// still runs if it fails.
 func (s *Service) spareQueue(v raftfsm.View, sub *raftfsm.Submit) {
 	t, active := s.replica.LeaderTerm(), v.ActiveOf(sub.App)
 	if t == nil || !sub.Supersede || sub.Rollback {
@@ -26,7 +27,8 @@ func (s *Service) spareQueue(v raftfsm.View, sub *raftfsm.Submit) {
 	}
 }
 
-// hotfixWarnings says that d lacks the hotfix that it replaces, or may. That is no error, since a cherry-pick has another hash.
+// hotfixWarnings warns if d replaces a hotfix whose commit it lacks, or may lack. That is not an error, because a
+// cherry-picked fix has another hash.
 func hotfixWarnings(v raftfsm.View, d *starling.Deployment) []string {
 	rel := previousRelease(v, d)
 	if rel == nil || rel.Artifact == d.Artifact || d.Kind() != starling.KindDeploy || d.Phase.Terminal() && d.Phase != starling.PhaseSucceeded {

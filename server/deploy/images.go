@@ -80,7 +80,8 @@ func repeatedBy(v raftfsm.View, d *starling.Deployment) string {
 	return ""
 }
 
-// describing returns the deployment with an ID if it is retained and d's readers may learn of it, and otherwise nil.
+// describing returns the deployment with an ID, for use in the description of d. It returns nil if that deployment is not
+// retained, or is hidden from those who may read d.
 func (s *Service) describing(v raftfsm.View, id string, d *starling.Deployment) *starling.Deployment {
 	if id == "" {
 		return nil

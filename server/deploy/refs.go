@@ -10,7 +10,8 @@ import (
 	"github.com/starlingdeploy/starling/server/raft/replica"
 )
 
-// resolveRefs returns a job that looks up the refs of deployments that wait for a build slot. One whose commit is built needs none.
+// resolveRefs returns a job that looks up the refs of deployments that wait for a build slot. A deployment whose commit
+// turns out to be built needs no slot.
 func (s *Service) resolveRefs() func(context.Context, *replica.Term) error {
 	var looked map[string]bool // by deployment; false: it was waiting at the last call
 	return func(ctx context.Context, t *replica.Term) (err error) {
@@ -29,7 +30,8 @@ func (s *Service) resolveRefs() func(context.Context, *replica.Term) error {
 	}
 }
 
-// resolveRef makes the checks of a submission of the commit. After any doubt, the deployment goes to a worker.
+// resolveRef gives a deployment the existing build of its ref's commit, after the checks that a submission of that commit
+// would get. If any check is inconclusive, the deployment goes to a worker.
 func (s *Service) resolveRef(ctx context.Context, t *replica.Term, d *starling.Deployment) error {
 	v := s.replica.View()
 	app, ok := v.App(d.App)

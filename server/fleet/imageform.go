@@ -42,7 +42,8 @@ func (s *Service) ImageForm(ctx context.Context, t *replica.Term) rpc.ImageForm 
 	return rpc.ImageForm{Split: obstacle == "", Obstacle: starling.Clip(obstacle, starling.MaxReasonBytes)}
 }
 
-// askRegions returns the regions that have yet to adopt split images, or an obstacle. Once adopted, silence is none.
+// askRegions returns the regions that have yet to adopt split images, or what prevents them. After the
+// adoption, a region that does not answer prevents nothing.
 func (s *Service) askRegions(ctx context.Context, regions []string, q rpc.SplitImagesRequest, adopted bool) (pending []string, obstacle string) {
 	ctx, cancel := context.WithTimeout(ctx, imageFormWithin)
 	defer cancel()
@@ -84,7 +85,8 @@ func (s *Service) adoptSplitImages(ctx context.Context, t *replica.Term) error {
 	return err
 }
 
-// splitImages answers for this region. Machines run images, and workers run hooks in them.
+// splitImages answers whether this region's nodes read split images. That concerns machines, which run images, and
+// workers, which run hooks in them.
 func (s *Service) splitImages(t *replica.Term) rpc.SplitImagesResponse {
 	adopted := s.replica.View().SplitsImages()
 	return rpc.SplitImagesResponse{Adopted: adopted, Obstacle: s.findOldNode(t, !adopted)}

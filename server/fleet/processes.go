@@ -32,7 +32,7 @@ func (s *Service) ProcessWarnings() (out []starling.Warning) {
 	return out
 }
 
-// placementsOf returns the selectors of which each must match a machine for all of an app to run.
+// placementsOf returns an app's selectors. All its processes run only if each selector matches a machine.
 func placementsOf(g *starling.Goal) (all starling.AnyOf) {
 	names := []string{""}
 	if g.Deploy.HasProcessTargets() {

@@ -10,9 +10,9 @@ import (
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 )
 
-// machineFeed holds what the region's machines are told, signed once for all. Every
-// server has one, so that goals come through while there is no leader. Its index is the
-// state's, so all that it tells must be in the state, the region's servers and caches too.
+// machineFeed holds the feed of the region's machines, which is signed once for all of them. Every server has one, so
+// that machines get goals while there is no leader. The feed's index is that of the state, so all its content must come
+// from the state, including the region's servers and caches.
 type machineFeed struct {
 	mu      sync.Mutex
 	latest  *signedFeed      // nil: nothing yet
@@ -51,7 +51,7 @@ func (f *machineFeed) publish(edition rpc.Edition, log rpc.FeedLog, by cell.Sign
 }
 
 // newer returns the feed, or its changes, if it is newer than the one that a relay has, and a channel that
-// is closed when that may be otherwise.
+// is closed at the next change.
 func (f *machineFeed) newer(have rpc.FeedCursor) (r rpc.FeedResponse, changed <-chan struct{}, err error) {
 	f.mu.Lock()
 	s, changed := f.latest, f.changed.Next()

@@ -6,8 +6,8 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// complete fills what a request has left out of an app. sent is the JSON from which app was decoded.
-func complete(app *starling.App, sent []byte) {
+// fillDefaults fills what a request has left out of an app. sent is the JSON from which app was decoded.
+func fillDefaults(app *starling.App, sent []byte) {
 	var stated struct {
 		Deploy struct {
 			Strategy struct {

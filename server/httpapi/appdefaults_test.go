@@ -16,7 +16,7 @@ func TestAFailedReleaseIsRevertedUnlessTheRequestSaysOtherwise(t *testing.T) {
 		if err := decode([]byte(body), &app); err != nil {
 			t.Fatal(err)
 		}
-		if complete(&app, specIn([]byte(`{"spec":`+body+`}`))); app.Deploy.Strategy.AutoRevert != want {
+		if fillDefaults(&app, specIn([]byte(`{"spec":`+body+`}`))); app.Deploy.Strategy.AutoRevert != want {
 			t.Errorf("%s: auto_revert is %t", body, !want)
 		}
 	}
@@ -31,7 +31,7 @@ func TestStatedZerosTurnProtectionsOff(t *testing.T) {
 		if err := decode(body, &app); err != nil {
 			t.Fatal(err)
 		}
-		complete(&app, body)
+		fillDefaults(&app, body)
 		if got := fmt.Sprint(app.Deploy.Strategy.AwaitVisitors, app.Deploy.Strategy.Traffic.Watch); got != want {
 			t.Errorf("%s: got %s, want %s", strategy, got, want)
 		}

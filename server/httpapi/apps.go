@@ -265,7 +265,7 @@ func (a *api) readApp(body []byte, name string) (app starling.App, err error) {
 		return app, err
 	}
 	app.Revision = 0 // the state machine's to give
-	complete(&app, body)
+	fillDefaults(&app, body)
 	err = app.Admit()
 	return app, err
 }
@@ -283,7 +283,7 @@ func (a *api) apply(ctx context.Context, name, ifRevision string) (*tagged[starl
 	if err != nil {
 		return nil, err
 	}
-	applied, err := a.applyJudged(ctx, app, conditions)
+	applied, err := a.applyAuthorized(ctx, app, conditions)
 	if err != nil {
 		return nil, err
 	}

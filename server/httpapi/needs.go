@@ -109,8 +109,8 @@ var errConcurrentChange = &starling.BusyError{What: "too many concurrent changes
 
 const maxAuthorizeAttempts = 100 // authorization attempts per request
 
-// judged wraps h with authorization, and retries both after a concurrent change.
-func judged[I, O any](a *api, r route, h func(context.Context, *I) (*O, error)) func(context.Context, *I) (*O, error) {
+// withAuthorization wraps h with authorization, and retries both after a concurrent change.
+func withAuthorization[I, O any](a *api, r route, h func(context.Context, *I) (*O, error)) func(context.Context, *I) (*O, error) {
 	return func(ctx context.Context, in *I) (*O, error) {
 		for range maxAuthorizeAttempts {
 			c := callOf(ctx)
@@ -130,8 +130,8 @@ func judged[I, O any](a *api, r route, h func(context.Context, *I) (*O, error)) 
 	}
 }
 
-// applyJudged applies a spec only to the revision against which it was authorized.
-func (a *api) applyJudged(ctx context.Context, app starling.App, want conditions) (*starling.App, error) {
+// applyAuthorized applies a spec only to the revision against which it was authorized.
+func (a *api) applyAuthorized(ctx context.Context, app starling.App, want conditions) (*starling.App, error) {
 	c := callOf(ctx)
 	pinned, err := a.pin(ctx, want, func() version {
 		if now, ok := a.State.App(app.Name); ok {
@@ -237,7 +237,7 @@ func (a *api) toApply(c *call, _ starling.Act) ([]rights.Need, error) {
 	if err := a.unmask(&next); err != nil {
 		return nil, err
 	}
-	complete(&next, c.body)
+	fillDefaults(&next, c.body)
 	if c.judged = &old.Spec.Revision; old.Spec.Home == "" {
 		return append(rights.App{Spec: &next}.ToCreate(), a.toJoinFamily(c, &next)...), nil
 	}

@@ -125,7 +125,7 @@ func checkPlanRequest(app string, req *starling.PlanRequest, body []byte) error 
 	if req.Spec.Name != app {
 		return starling.Invalidf("spec.name", "is %.80q, but the path says %.80q", req.Spec.Name, app)
 	}
-	complete(req.Spec, specIn(body))
+	fillDefaults(req.Spec, specIn(body))
 	return req.Spec.Admit()
 }
 

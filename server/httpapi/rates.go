@@ -86,8 +86,8 @@ func (b *bucket) inTurn() chan struct{} {
 	return b.turn
 }
 
-// pass admits a request after a delay. The request must call leave when it ends.
-type pass struct {
+// admission lets a request proceed after a delay. The request must call leave when it ends.
+type admission struct {
 	delay time.Duration
 	leave func()
 	turn  chan struct{} // semaphore to acquire first, or nil
@@ -128,7 +128,7 @@ func (l *Limiter) usageOf(who counted) *usage {
 
 // enter admits or rejects a request. Rejected requests are not counted, so a caller cannot consume more of its
 // address's limit than its own rate.
-func (l *Limiter) enter(who counted, addr string, change bool) (pass, *excess) {
+func (l *Limiter) enter(who counted, addr string, change bool) (admission, *excess) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now, r := time.Now(), l.rates
@@ -150,7 +150,7 @@ func (l *Limiter) enter(who counted, addr string, change bool) (pass, *excess) {
 		own.level++
 		shared.level++
 		u.open++
-		return pass{delay: own.pace(now, ownRate), turn: own.inTurn(), leave: func() {
+		return admission{delay: own.pace(now, ownRate), turn: own.inTurn(), leave: func() {
 			l.mu.Lock()
 			defer l.mu.Unlock()
 			u.open--
@@ -158,7 +158,7 @@ func (l *Limiter) enter(who counted, addr string, change bool) (pass, *excess) {
 	}
 	e := &excess{detail: detail, wait: max(ownWait, sharedWait, time.Second), again: now.Before(own.retryAt), first: now.Sub(own.retryAt) > time.Minute}
 	own.retryAt = now.Add(e.wait)
-	return pass{}, e
+	return admission{}, e
 }
 
 // addressBurst scales a caller's burst by the ratio of the two rates, so that one caller cannot exhaust its address's burst.

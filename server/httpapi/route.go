@@ -89,7 +89,7 @@ func register[I, O any](a *api, r route, h func(context.Context, *I) (*O, error)
 		panic(err) // a programming error, like a malformed pattern in a ServeMux
 	}
 	r.params = paramsOf(reflect.TypeFor[I]())
-	a.routes, h = append(a.routes, r), judged(a, r, conditioned(a, r, h))
+	a.routes, h = append(a.routes, r), withAuthorization(a, r, conditioned(a, r, h))
 	op := huma.Operation{
 		Method: r.method, Path: r.path, OperationID: r.id, Summary: r.summary,
 		DefaultStatus: r.status,

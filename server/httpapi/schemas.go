@@ -182,7 +182,7 @@ func (r schemas) explainApp() {
 		Hooks:    starling.Hooks{Deployment: &starling.OnceHooks{}},
 		Strategy: starling.Strategy{Approvers: &starling.Approvers{}, Metrics: map[string]starling.Metric{"any": {}}, Traffic: &starling.TrafficAnalysis{}},
 	}}
-	complete(&app, nil)
+	fillDefaults(&app, nil)
 	r.explain(r.ofRequest(app), reflect.ValueOf(app), "")
 }
 

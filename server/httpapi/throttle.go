@@ -63,7 +63,7 @@ func (a *api) throttle(r route, w http.ResponseWriter, req *http.Request) (leave
 
 // awaitTurn serializes the requests of a burst, except long-lived ones. It waits at most Patience, the timeout for
 // finding a leader.
-func (a *api) awaitTurn(r route, req *http.Request, p pass) (leave func()) {
+func (a *api) awaitTurn(r route, req *http.Request, p admission) (leave func()) {
 	if p.turn == nil || r.stream || r.path == "/v1/events" || asked(req, "follow") || asked(req, "index") {
 		return p.leave
 	}

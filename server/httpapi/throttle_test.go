@@ -148,7 +148,7 @@ func TestRatesAreWaitedForByTheClient(t *testing.T) {
 
 func TestRatesBoundStreamsAndMemory(t *testing.T) {
 	l, script := NewLimiter(DefaultRates()), counted{"token", "script"}
-	var last pass
+	var last admission
 	for i := range DefaultRates().Open {
 		if last, _ = l.enter(script, "", false); last.leave == nil {
 			t.Fatalf("stream %d is refused", i)

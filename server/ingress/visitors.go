@@ -13,22 +13,24 @@ import (
 
 func processOf(e *starling.Endpoint) string { return cmp.Or(e.Process, starling.MainProcess) }
 
-// sound reports whether an endpoint passes its check, answers requests, and runs a release that was not rejected.
-func sound(e *starling.Endpoint) bool { return e.Health == starling.EndpointHealthy && e.Doubt == "" }
+// fitForVisitors reports whether an endpoint passes its check, answers requests, and runs a release that was not rejected.
+func fitForVisitors(e *starling.Endpoint) bool {
+	return e.Health == starling.EndpointHealthy && e.Doubt == ""
+}
 
-// Choose decides which of an app's endpoints get visitors. Those are the sound ones or, if a process has none, the silent and
+// Choose decides which of an app's endpoints get visitors. Those are the fit ones or, if a process has none, the silent and
 // doubted ones: a machine that is slow or switching serves more visitors than no machine. It modifies list.
 func Choose(list []starling.Endpoint) []starling.Endpoint {
 	served := map[string]bool{} // by process
 	for i := range list {
-		if e := &list[i]; sound(e) && e.StaleSince.IsZero() {
+		if e := &list[i]; fitForVisitors(e) && e.StaleSince.IsZero() {
 			served[processOf(e)] = true
 		}
 	}
 	for i := range list {
 		e := &list[i]
 		lastResort := e.Doubt != "" || e.Health == starling.EndpointSilent
-		if e.GetsVisitors = sound(e) || lastResort && !served[processOf(e)]; !e.GetsVisitors && e.Health == starling.EndpointHealthy {
+		if e.GetsVisitors = fitForVisitors(e) || lastResort && !served[processOf(e)]; !e.GetsVisitors && e.Health == starling.EndpointHealthy {
 			e.Health = starling.EndpointAiling
 		}
 	}
@@ -50,7 +52,7 @@ func Pools(list []starling.Endpoint, arriving string) map[string]rpc.Pool {
 		if e.GetsVisitors {
 			address := net.JoinHostPort(cmp.Or(e.ListenAddress, e.Address), strconv.Itoa(e.Port))
 			p := pools[processOf(&e)]
-			p.Addresses, p.Unconfirmed, p.Release = append(p.Addresses, address), !sound(&e), cmp.Or(p.Release, e.Release)
+			p.Addresses, p.Unconfirmed, p.Release = append(p.Addresses, address), !fitForVisitors(&e), cmp.Or(p.Release, e.Release)
 			p.Mixed = p.Mixed || e.Release != cmp.Or(arriving, p.Release)
 			pools[processOf(&e)] = p
 		}

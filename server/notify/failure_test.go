@@ -14,7 +14,7 @@ func TestALongReasonKeepsTheError(t *testing.T) {
 	}.Encode()
 	const decision = "1 of 1 machine failed in phase rolling_out, more than the 0% allowed"
 	var m Message
-	m.about(&starling.Deployment{
+	m.setDeployment(&starling.Deployment{
 		App: "web", Phase: starling.PhaseFailed, Reason: decision + ": eu/m1: " + sample.Reason,
 		Ending: starling.Ending{Decision: decision, Sampled: true}, Machines: starling.Counts{Samples: []starling.FailureSample{sample}},
 	}, starling.PhaseFailed)

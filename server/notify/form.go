@@ -27,7 +27,7 @@ const maxStatusBytes = 140
 
 // Check refuses a target whose template gives no JSON or no URL.
 func (t *Target) Check() error {
-	url, body, _, err := t.form(&Message{Text: `a "text"`, Data: Data{App: "app", Deployment: "d-1", SHA: strings.Repeat("0", 40)}, git: "https://git.example/owner/repo.git"})
+	url, body, _, err := t.form(&Message{Text: `a "text"`, Data: Details{App: "app", Deployment: "d-1", SHA: strings.Repeat("0", 40)}, git: "https://git.example/owner/repo.git"})
 	if err != nil {
 		return err
 	}

@@ -50,7 +50,7 @@ func (h *host) tell(repo string, p starling.Phase) *Refusal {
 	d := deployment()
 	d.Spec.Source.Git = "https://git.example/acme/" + repo
 	m := &Message{Text: strings.Repeat("💥 größer ", 30)}
-	m.about(d, p)
+	m.setDeployment(d, p)
 	err := h.poster.Post(h.t.Context(), &h.target, m, now)
 	r, ok := errors.AsType[*Refusal](err)
 	if err != nil && !ok {
@@ -174,7 +174,7 @@ func TestGitLab(t *testing.T) {
 
 // Slack finds mentions in angle brackets anywhere, and plain ones in every mrkdwn object that is not verbatim.
 func TestMentionsStayText(t *testing.T) {
-	m := &Message{Text: "@channel <!here> <@U1> " + strings.Repeat("&", 2*maxReasonBytes), Data: Data{By: "@everyone <!channel>"}}
+	m := &Message{Text: "@channel <!here> <@U1> " + strings.Repeat("&", 2*maxReasonBytes), Data: Details{By: "@everyone <!channel>"}}
 	_, body, _, err := (&Target{Kind: starling.SinkSlack}).form(m)
 	if s := string(body); err != nil || strings.Count(s, `"mrkdwn"`) != strings.Count(s, `"verbatim":true`) || strings.Contains(s, `\u003c`) || strings.Count(s, "@channel") != 2 {
 		t.Errorf("%s, %v", body, err)

@@ -10,7 +10,7 @@ func ForHealth(k *starling.Sink, e *starling.Event, d *starling.Deployment) *Mes
 		return nil
 	}
 	m := messageOf(e, notice)
-	m.about(d, d.Phase)
+	m.setDeployment(d, d.Phase)
 	m.Data.Reason, m.Data.RevertedBy = e.Detail, d.RevertedBy
 	m.phase = starling.PhaseFailed // selects Slack's icon
 	what := " became unhealthy: "

@@ -15,7 +15,7 @@ type Message struct {
 	Type      string                      `json:"type"` // deployment. and the notice
 	Timestamp time.Time                   `json:"timestamp"`
 	Text      string                      `json:"text"` // for people
-	Data      Data                        `json:"data"`
+	Data      Details                     `json:"data"`
 	git       string                      // of the app's source
 	branch    string                      // that has the commit; empty if unknown
 	phase     starling.Phase              // of which the notice is
@@ -23,8 +23,8 @@ type Message struct {
 	standing  starling.DeploymentStanding // brief
 }
 
-// Data is what a message tells of the deployment, as it stands when it is told.
-type Data struct {
+// Details describes a message's deployment at the time of delivery, which may be later than the event.
+type Details struct {
 	Region     string          `json:"region"` // the app's home
 	App        string          `json:"app"`
 	Deployment string          `json:"deployment"`
@@ -81,7 +81,7 @@ func For(k *starling.Sink, e *starling.Event, d *starling.Deployment) *Message {
 		return nil // a prebuilt artifact is no commit's
 	}
 	m := messageOf(e, notice)
-	m.about(d, e.Phase)
+	m.setDeployment(d, e.Phase)
 	m.Text = m.sentence(notice)
 	return m
 }
@@ -90,7 +90,7 @@ func messageOf(e *starling.Event, notice starling.Notice) *Message {
 	return &Message{
 		ID:   fmt.Sprintf("evt_%s_%d_%d", e.Region, e.Index, e.N),
 		Type: "deployment." + string(notice), Timestamp: e.At,
-		Data: Data{Region: e.Region, Actor: e.Actor},
+		Data: Details{Region: e.Region, Actor: e.Actor},
 	}
 }
 
@@ -98,10 +98,10 @@ func messageOf(e *starling.Event, notice starling.Notice) *Message {
 // the sink may be told of, so that a commit is given its true status; where there is none, it
 // is about nothing, which for a sink that is told of commits is an ErrConflict.
 func Trial(k *starling.Sink, region string, ds []*starling.Deployment, now time.Time) (*Message, error) {
-	m := &Message{ID: fmt.Sprintf("test_%s_%d", region, now.UnixNano()), Type: "test", Timestamp: now.UTC(), Data: Data{Region: region}}
+	m := &Message{ID: fmt.Sprintf("test_%s_%d", region, now.UnixNano()), Type: "test", Timestamp: now.UTC(), Data: Details{Region: region}}
 	for _, d := range ds {
 		if d.Home == region && (len(k.Apps) == 0 || slices.Contains(k.Apps, d.App)) && (d.SHA != "" || !ofCommits(k)) {
-			m.about(d, d.Phase)
+			m.setDeployment(d, d.Phase)
 			notice := starling.Notice(d.Phase)
 			if d.Phase == starling.PhaseQueued {
 				notice = starling.NoticeSubmitted
@@ -124,8 +124,8 @@ func ofCommits(k *starling.Sink) bool {
 	return k.Kind == starling.SinkGitHub || k.Kind == starling.SinkGitLab
 }
 
-// about fills in a deployment, of which a phase is told.
-func (m *Message) about(d *starling.Deployment, p starling.Phase) {
+// setDeployment fills in the details of d, for a message about its phase p, which d may have left since.
+func (m *Message) setDeployment(d *starling.Deployment, p starling.Phase) {
 	m.Data.App, m.Data.Deployment, m.Data.Phase, m.Data.SHA, m.Data.Artifact = d.App, d.ID, p, d.SHA, d.Artifact
 	m.Data.By, m.Data.RollbackOf = d.Actor, d.RollbackOf
 	m.git, m.branch, m.phase = d.Spec.Source.Git, branchOf(d), p

@@ -29,7 +29,7 @@ func TestGitLabStatusesStayInOnePipeline(t *testing.T) {
 		d.Actor, d.Spec.Source.Branch = tc.actor, "main"
 		for _, phase := range []starling.Phase{"queued", "succeeded", "succeeded"} {
 			var m Message
-			m.about(d, phase)
+			m.setDeployment(d, phase)
 			if err := h.poster.Post(t.Context(), &h.target, &m, now); err != nil {
 				t.Fatal(err)
 			}

@@ -111,7 +111,7 @@ func TestDeploymentInAnOutdatedEpochFailsAndDoesNotBlockRecovery(t *testing.T) {
 func TestFeedSuppliesTheGoalOfALaterEpoch(t *testing.T) {
 	inRestoreWorld(t, func(t *testing.T, w restoreWorld) {
 		snapshot, last := w.saveAndMove()
-		b, err := w.backup(snapshot).WithFeed([]*starling.Goal{last}, nil, nil)
+		b, err := w.backup(snapshot).ApplyFeed([]*starling.Goal{last}, nil, nil)
 		w.must(err)
 		var fed bytes.Buffer
 		w.must(b.WriteSnapshot(&fed))

@@ -23,7 +23,7 @@ func TestRestoreListsSecretsThatAFeedLacks(t *testing.T) {
 	}
 	g := &starling.Goal{App: "web", Home: "us", Artifact: starling.Digest{1}, Stage: starling.StageActivate, Generation: starling.Generation{Epoch: 1, Sequence: 1}}
 	g.Deploy.SecretVersions = map[string]uint64{"KEY": 7}
-	if backup, err = backup.WithFeed([]*starling.Goal{g}, nil, nil); err != nil {
+	if backup, err = backup.ApplyFeed([]*starling.Goal{g}, nil, nil); err != nil {
 		t.Fatal(err)
 	}
 	risks, err := secrets.Unreadable(backup.View, b.Server.Replica.Sealer)

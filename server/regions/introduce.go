@@ -69,7 +69,7 @@ func (s *Service) serveIntroduce(ctx context.Context, c *rpcapi.Caller, servers 
 	}
 	c.Term.State.Dirs.Forget(c.Region)
 	upsert := raftfsm.RegionUpsert{Region: raftfsm.Region{Name: c.Region, Servers: servers}, Introduced: slices.Contains(s.replica.View().RemovedRegions(), c.Region)}
-	if _, err := s.replica.Propose(ctx, c.String(), raftfsm.TypeRegionUpsert, upsert); errors.Is(err, starling.ErrConflict) { // which would stop the caller
+	if _, err := s.replica.Propose(ctx, c.String(), raftfsm.TypeRegionUpsert, upsert); errors.Is(err, starling.ErrConflict) { // the caller would stop after ErrConflict
 		return fmt.Errorf("%w: %v", starling.ErrUnavailable, err)
 	} else if err != nil {
 		return err

@@ -17,7 +17,7 @@ import (
 	"github.com/starlingdeploy/starling/server/routing/rpcapi"
 )
 
-const draftNewsEvery = 250 * time.Millisecond // that grown drafts end another region's wait
+const draftNewsEvery = 250 * time.Millisecond // how long a region's long poll continues after a draft has grown
 
 // serveMirror answers as soon as there is something new, and otherwise soon enough
 // for the directory and the placed list to be fresh.
@@ -40,7 +40,7 @@ func (s *Service) serveMirror(ctx context.Context, c *rpcapi.Caller, _ rpc.None)
 	over := time.After(min(wait, mirrorAnswerWithin))
 	for waiting := true; waiting; {
 		v := s.replica.View()
-		if batch = c.Term.State.Batch(v, index); outdated { // it gets no records, but must hear this region, or it would take it over
+		if batch = c.Term.State.Batch(v, index); outdated { // an outdated region gets no records, but needs an answer, or it would take this one over
 			batch.Mirror = starling.Mirror{Home: batch.Mirror.Home, Index: index}
 		}
 		if !control.EmptyMirror(&batch.Mirror) || !slices.Equal(batch.Placed, had) {
@@ -50,7 +50,7 @@ func (s *Service) serveMirror(ctx context.Context, c *rpcapi.Caller, _ rpc.None)
 		case <-s.replica.FSM.Changed(v.Index()):
 			waiting = retry.Sleep(ctx, c.Term.State.Dirs.BatchDelay(c.Region)) == nil
 		case <-grown:
-			grown, over = nil, time.After(min(wait, draftNewsEvery)) // what else grows meanwhile comes along
+			grown, over = nil, time.After(min(wait, draftNewsEvery)) // other drafts that grow meanwhile join this batch
 		case <-over:
 			waiting = false
 		case <-ctx.Done():
@@ -102,7 +102,7 @@ func (s *Service) adoptRules(ctx context.Context, t *replica.Term, region string
 	return err
 }
 
-// warningCache is what other regions hear of this one's.
+// warningCache holds the warnings that this region sends to the others.
 type warningCache struct {
 	mu   sync.Mutex
 	at   time.Time
@@ -131,5 +131,5 @@ func (s *Service) addProblems(t *replica.Term, dir *rpc.Directory) {
 	dir.Broken, dir.BrokenSamples = w.broken, w.brokenSamples
 }
 
-// warningsMaxAge is how often warnings are made anew for other regions, which ask at every commit.
+// warningsMaxAge is how long those warnings are cached, because other regions ask after every commit.
 const warningsMaxAge = time.Second

@@ -20,7 +20,7 @@ import (
 const (
 	compareEvery    = 30 * time.Second
 	compareEveryMin = 250 * time.Millisecond
-	// suspectFor is how long a region is compared with after every batch, once something suggests a difference.
+	// suspectFor is how long inventories are compared after every batch, once a batch has suggested a difference.
 	suspectFor = 3 * time.Second
 )
 

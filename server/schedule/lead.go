@@ -125,7 +125,7 @@ func (l *leading) plan() due.Plan {
 	return plan
 }
 
-// ask has a worker make a request. The loop applies the function that this returns.
+// ask runs a request in the background. The loop then calls the function that the request returns.
 func (l *leading) ask(ctx context.Context, c *contact, request func(context.Context, *contact) func()) {
 	c.busy = true
 	l.workers.Go(func() {

@@ -107,11 +107,11 @@ func TestAnswersOnWhatAilsARegion(t *testing.T) {
 	c := &control.Deciding{View: b.FSM.View(), Obs: &control.Observations{Now: now}, Dep: d}
 	s := &control.AnswerInput{Nodes: []starling.Node{servertest.Node("us", "s1", starling.RoleServer)}, Regions: func(r string) (starling.RegionStatus, bool) { st, ok := seen[r]; return st, ok }}
 	for region, want := range map[string]string{"us": "no live cache", "eu": "no live cache", "ap": "lost quorum", "sa": "not heard from it"} {
-		if got := c.Ails(s, region, control.Report{At: now.Add(-12 * time.Second)}, region == "ap"); !strings.Contains(got, want) {
+		if got := c.RegionProblems(s, region, control.Report{At: now.Add(-12 * time.Second)}, region == "ap"); !strings.Contains(got, want) {
 			t.Errorf("%s: %q, want %q", region, got, want)
 		}
 	}
-	if got := c.Ails(s, "ap", control.Report{At: now.Add(-12 * time.Second)}, true); !strings.Contains(got, "silent for 12s") {
+	if got := c.RegionProblems(s, "ap", control.Report{At: now.Add(-12 * time.Second)}, true); !strings.Contains(got, "silent for 12s") {
 		t.Errorf("ap: %q", got)
 	}
 	var many []string

@@ -106,7 +106,7 @@ func TestRestoreWithAFeedKeepsAReplacedHostOut(t *testing.T) {
 	backup, err := raftfsm.ReadBackup(bytes.NewReader(s.snapshot(r.fsm.View())), r.name)
 	s.must(err)
 	s.must(s.propose(r, raftfsm.TypeMachineRemove, raftfsm.MachineRemove{Name: "h2", Replaced: true}).Err)
-	backup, err = backup.WithFeed(nil, nil, nil, r.fsm.View().LastReplaced()...)
+	backup, err = backup.ApplyFeed(nil, nil, nil, r.fsm.View().LastReplaced()...)
 	s.must(err)
 	restored, _, err := backup.Refound(s.now, "user", 0)
 	s.must(err)

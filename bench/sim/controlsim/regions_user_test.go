@@ -356,7 +356,7 @@ func (s *regionScenario) refound(string) bool {
 	s.must(err)
 	if s.coin() && !slices.ContainsFunc(appNames, func(name string) bool { return s.apps[name].open != nil }) {
 		s.logf("  with a feed")
-		backup, err = backup.WithFeed(r.fsm.View().FeedGoals(), nil, nil)
+		backup, err = backup.ApplyFeed(r.fsm.View().FeedGoals(), nil, nil)
 		s.must(err)
 	}
 	seen := r.fsm.View().Index()

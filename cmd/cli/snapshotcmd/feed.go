@@ -42,7 +42,7 @@ func AddFeed(backup raftfsm.Backup, feedFile, caFile string) (*os.File, error) {
 		return nil, err
 	}
 	if feed.Index > info.Index { // an older one adds nothing
-		if backup, err = backup.WithFeed(feed.Goals, feed.Revoked, slices.Concat(feed.Draining, feed.Cordoned), feed.Replaced...); err != nil {
+		if backup, err = backup.ApplyFeed(feed.Goals, feed.Revoked, slices.Concat(feed.Draining, feed.Cordoned), feed.Replaced...); err != nil {
 			return nil, err
 		}
 	}

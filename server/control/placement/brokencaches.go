@@ -20,12 +20,12 @@ const (
 type cacheHealth struct {
 	reviewedAt time.Time
 	lastReport time.Time // of any cache
-	standing   map[string]cacheStanding
+	times      map[string]cacheTimes
 	pending    map[starling.Digest]*pendingArtifact
 	excluded   []string // sorted; never all live caches; not modified in place
 }
 
-type cacheStanding struct {
+type cacheTimes struct {
 	liveSince time.Time
 	lateUntil time.Time
 	lateAgain bool // it was late soon after its last exclusion had ended
@@ -42,18 +42,18 @@ func (b *CacheBoard) review(wanted func(starling.Digest) bool, now time.Time) (u
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.reviewedAt = now
-	maps.DeleteFunc(b.standing, func(name string, _ cacheStanding) bool { return !slices.Contains(b.live, name) })
+	maps.DeleteFunc(b.times, func(name string, _ cacheTimes) bool { return !slices.Contains(b.live, name) })
 	maps.DeleteFunc(b.pending, func(d starling.Digest, _ *pendingArtifact) bool { return !wanted(d) })
 	var faulty, faultyOrLate []string
 	for _, name := range b.live {
-		s, ok := b.standing[name]
+		s, ok := b.times[name]
 		if !ok {
 			s.liveSince = now
 		}
 		if now.After(s.lateUntil) && b.late(name, now) {
 			s.lateUntil, s.lateAgain = now.Add(cacheLateFor), now.Sub(s.lateUntil) < cacheLateFor
 		}
-		b.standing[name] = s
+		b.times[name] = s
 		fault := b.fault(name, b.lastReport)
 		if fault != "" {
 			faulty = append(faulty, name)
@@ -95,7 +95,7 @@ func (b *CacheBoard) late(name string, now time.Time) bool {
 
 func (b *CacheBoard) fault(name string, now time.Time) starling.NodeFault {
 	w := b.words[name]
-	s, reviewed := b.standing[name]
+	s, reviewed := b.times[name]
 	switch {
 	case reviewed && min(now.Sub(w.at), now.Sub(s.liveSince)) >= cacheSilentAfter:
 		return starling.FaultUnresponsive
@@ -181,7 +181,7 @@ func (b *CacheBoard) Blocking(region string) []starling.BrokenNode {
 func (b *CacheBoard) brokenAt(region string, now time.Time) (all []starling.BrokenNode) {
 	for _, name := range b.live {
 		fault := b.fault(name, now)
-		if s := b.standing[name]; fault == "" && s.lateAgain && now.Before(s.lateUntil) {
+		if s := b.times[name]; fault == "" && s.lateAgain && now.Before(s.lateUntil) {
 			fault = starling.FaultStalled
 		}
 		if fault != "" {

@@ -80,7 +80,7 @@ func NewCacheBoard() *CacheBoard {
 		aheadAt:  map[string]time.Time{},
 		baseline: map[string]*wanBaseline{},
 
-		cacheHealth: cacheHealth{standing: map[string]cacheStanding{}, pending: map[starling.Digest]*pendingArtifact{}},
+		cacheHealth: cacheHealth{times: map[string]cacheTimes{}, pending: map[starling.Digest]*pendingArtifact{}},
 	}
 }
 

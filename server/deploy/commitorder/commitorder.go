@@ -16,14 +16,14 @@ func commitOf(d *starling.Deployment) starling.DeployedCommit {
 	return starling.DeployedCommit{Deployment: d.ID, Commit: cmp.Or(d.SHA, d.Ref)}
 }
 
-// standing reports whether a deployment has succeeded, or still may.
-func standing(d *starling.Deployment) bool {
+// succeededOrMay reports whether a deployment has succeeded, or still may.
+func succeededOrMay(d *starling.Deployment) bool {
 	return d.Order == "" && (d.Phase == starling.PhaseSucceeded || !d.Phase.Terminal())
 }
 
 // mayGoBack reports whether d could go back by accident. A rollback is meant to.
 func mayGoBack(d *starling.Deployment) bool {
-	return standing(d) && d.RollbackOf == "" && commitOf(d).Commit != ""
+	return succeededOrMay(d) && d.RollbackOf == "" && commitOf(d).Commit != ""
 }
 
 // Replaced pairs d with the commits that it replaces: those of the deployments that it follows or has superseded, and
@@ -64,11 +64,11 @@ func Overtaking(d *starling.Deployment, history []*starling.Deployment) []starli
 
 // Replacing pairs d with the deployment that has superseded it or follows it, if there is one.
 func Replacing(d *starling.Deployment, history []*starling.Deployment) []starling.OutOfOrder {
-	if !standing(d) && d.SupersededBy == "" {
+	if !succeededOrMay(d) && d.SupersededBy == "" {
 		return nil
 	}
 	for _, next := range slices.Backward(history[:max(0, indexOf(history, d))]) {
-		if !standing(next) {
+		if !succeededOrMay(next) {
 			continue
 		}
 		if pair := (starling.OutOfOrder{Older: commitOf(next), Newer: commitOf(d)}); mayGoBack(next) && undecided(pair, next) {

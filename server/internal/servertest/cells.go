@@ -25,7 +25,7 @@ type CellFleet struct {
 	Tickets []rpc.Ticket
 }
 
-// NewCellFleet has machines m0, m1, … in cells of so many; the first term knows them all.
+// NewCellFleet returns a fleet of the machines m0, m1, … in cells of a given size. The first term knows them all.
 func NewCellFleet(t *testing.T, cellMax, machines int) *CellFleet {
 	t.Helper()
 	f := &CellFleet{Bench: NewBench(t, "us", WithCells(cellMax), USCache)}
@@ -47,7 +47,7 @@ func (f *CellFleet) SlotsOf(machines ...int) []int {
 	return out
 }
 
-// Say lets a machine speak for some of its cell, all of which are in one state.
+// Say sends a cell's report from one of its machines. The report covers some members, which are all in one state.
 func (f *CellFleet) Say(relay int, state starling.MachineState, machines ...int) rpc.CellReportResponse {
 	f.T.Helper()
 	g := f.Goal()
@@ -102,7 +102,7 @@ func (f *CellFleet) Want(what string, want starling.Counts) {
 	}
 }
 
-// SpeakAs posts a report in the name of a certificate.
+// SpeakAs posts a cell's report with a given caller's identity.
 func (f *CellFleet) SpeakAs(name string, r rpc.CellReport) error {
 	_, err := ClientOf(f.Server, Node("us", name, starling.RoleMachine)).ReportCell(context.Background(), r)
 	return err
@@ -116,7 +116,7 @@ type blankSigner struct{}
 func (blankSigner) SignText(string, []byte) []byte { return []byte{0} }
 func (blankSigner) Chain() [][]byte                { return nil }
 
-// WithCells makes a server that has cells of so many machines at most.
+// WithCells configures a server whose cells have at most the given number of machines.
 func WithCells(most int) func(*server.Config) {
 	return func(c *server.Config) {
 		c.CellMax, c.FeedSigner = most, unsigned
@@ -124,7 +124,7 @@ func WithCells(most int) func(*server.Config) {
 	}
 }
 
-// Fed keeps the feed of a bench until the test ends.
+// Fed publishes the bench's feed until the test ends.
 func (b *Bench) Fed() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -132,7 +132,7 @@ func (b *Bench) Fed() {
 	b.T.Cleanup(func() { cancel(); wg.Wait() })
 }
 
-// Register makes a machine known, or known again, in the name of its certificate.
+// Register registers a machine with its own identity. It may be repeated.
 func (b *Bench) Register(name string, change func(*rpc.RegisterRequest)) (rpc.Ticket, error) {
 	req := rpc.RegisterRequest{Name: name, Zone: "a", Rack: "r1", Tags: map[string]string{"role": "web"}, Gossip: name + ":7473"}
 	if change != nil {
@@ -165,7 +165,7 @@ func FeedOf(t *testing.T, r rpc.FeedResponse) rpc.Feed {
 	return feed
 }
 
-// CellReport lets a machine speak for its cell: which slots it sees, and what it says of apps.
+// CellReport sends a cell's report from a machine, with the slots that are alive and the state of apps.
 func (b *Bench) CellReport(term *replica.Term, relay, cell string, alive []int, apps ...rpc.CellApp) rpc.CellReportResponse {
 	b.T.Helper()
 	c, _ := b.FSM.View().Cell(cell)
@@ -180,7 +180,7 @@ func (b *Bench) CellReport(term *replica.Term, relay, cell string, alive []int, 
 	return res
 }
 
-// Ailing lets a machine speak for its cell, of which some are not well.
+// Ailing sends a cell's report in which some machines are unhealthy.
 func (f *CellFleet) Ailing(relay int, machines []int, ill map[int]string) {
 	f.T.Helper()
 	g := f.Goal()

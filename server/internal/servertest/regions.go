@@ -9,8 +9,8 @@ import (
 	"github.com/starlingdeploy/starling/server/raft/replica"
 )
 
-// Reached builds d1 up to a phase and returns the leader's term, the lease that its worker
-// had, and what that leader would decide next, with everything there that it waits for.
+// Reached advances the deployment d1 to a phase. It returns the leader's term, the lease of the build, and the leader's
+// next decisions once all that d1 waits for has been reported.
 func Reached(b *Bench, phase starling.Phase) (t *replica.Term, lease uint64, next []control.Decision) {
 	b.T.Helper()
 	b.App("web", func(a *starling.App) { a.Deploy.Strategy.Waves = []string{"50%", "100%"} })
@@ -46,7 +46,7 @@ func Reached(b *Bench, phase starling.Phase) (t *replica.Term, lease uint64, nex
 	return nil, 0, nil
 }
 
-// Abroad is what other regions say of the goal in force.
+// Abroad records reports of other regions on the current goal, without failures.
 func Abroad(b *Bench, t *replica.Term, regions ...string) {
 	if g, ok := b.FSM.View().Goal("web"); ok {
 		for _, region := range regions {
@@ -55,7 +55,7 @@ func Abroad(b *Bench, t *replica.Term, regions ...string) {
 	}
 }
 
-// Foreign is a region's report on a goal, all well.
+// Foreign returns a region's report on a goal, without failures.
 func Foreign(g *starling.Goal, region string, staged int) starling.RegionReport {
 	return starling.RegionReport{
 		Region: region, App: "web", Generation: g.Generation, Revision: g.Revision,
@@ -64,7 +64,7 @@ func Foreign(g *starling.Goal, region string, staged int) starling.RegionReport 
 	}
 }
 
-// EveryCommand puts into the log whatever names the deployment.
+// EveryCommand proposes each kind of command that can name the deployment.
 func EveryCommand(t *testing.T, b *Bench, lease uint64) {
 	t.Helper()
 	type cmd struct {

@@ -60,7 +60,7 @@ func (b *Bench) Past(n int) (ids []string, records map[string]string) {
 	return ids, records
 }
 
-// Tidy archives and drops until there is nothing to do, and returns how many steps it took.
+// Tidy archives and drops deployments until none is due, and returns the number of commands.
 func (b *Bench) Tidy(t *replica.Term) int {
 	b.T.Helper()
 	for steps := 0; ; steps++ {
@@ -74,7 +74,7 @@ func (b *Bench) Tidy(t *replica.Term) int {
 	}
 }
 
-// NotifyBench is a bench whose terms tell sinks, in a hurry.
+// NotifyBench returns a bench that delivers notifications at short intervals.
 func NotifyBench(t *testing.T) *Bench {
 	b := NewBench(t, "us", func(c *server.Config) {
 		c.NotifyLocal, c.SealKeys = true, SealedWith("k")
@@ -125,7 +125,7 @@ func (b *Bench) PlanOf(id string) *starling.Plan {
 	return p
 }
 
-// Reapply changes the app's spec, to the same if change is nil.
+// Reapply applies the app's spec again, after change, which may be nil.
 func (b *Bench) Reapply(change func(*starling.App)) {
 	b.T.Helper()
 	app, _ := b.Server.Replica.App("web")
@@ -163,7 +163,7 @@ func (b *Bench) SetWebSecret(name, value string) {
 	b.Clock.Advance(time.Millisecond)
 }
 
-// SealedWith is for servers whose keys are made of these letters, whatever the region.
+// SealedWith returns one seal key for each letter, which are the same in every region.
 func SealedWith(letters ...string) seal.Keys {
 	var keys [][]byte
 	for _, c := range letters {

@@ -32,12 +32,12 @@ type Speaker struct {
 
 func (s *Speaker) Is(state starling.MachineState) { s.state.Store(&state) }
 
-// Alike has all members in one state with every goal.
+// Alike reports all members in the same state for every goal.
 func (s *Speaker) Alike(_ string, g *starling.Goal) starling.MachineReport {
 	return starling.MachineReport{State: *s.state.Load()}
 }
 
-// TellServers answers a server that asks after a member.
+// TellServers answers servers' queries about members.
 func (s *Speaker) TellServers(w http.ResponseWriter, r *http.Request) {
 	id, ok := starling.IdentityFrom(r.Context())
 	if !ok || !id.Has(starling.RoleServer) {
@@ -47,7 +47,7 @@ func (s *Speaker) TellServers(w http.ResponseWriter, r *http.Request) {
 	_ = rpc.WriteJSON(w, r, rpc.CellMember{Node: Node(s.Node.Region, r.URL.Query().Get("name"), starling.RoleMachine)}) // never fails
 }
 
-// Speak hears what is new and tells how the cell stands.
+// Speak reads the feed, and sends the cell's report.
 func (s *Speaker) Speak(ctx context.Context, _ starling.Node, c *rpc.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second) // a server may hang
 	defer cancel()

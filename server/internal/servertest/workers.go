@@ -40,7 +40,7 @@ func TakeHook(t *testing.T, w *rpc.Client, want string) *rpc.HookJob {
 	return job
 }
 
-// HookRunner runs hooks as a worker does, each once told to go on.
+// HookRunner runs hooks as a worker does. Each waits until the test lets it continue.
 type HookRunner struct {
 	Pass chan struct{}
 
@@ -86,7 +86,7 @@ func (h *HookRunner) Done() []string {
 	return slices.Clone(h.ran)
 }
 
-// Complete ends a build well, of which the worker says that it is of a commit.
+// Complete ends a build successfully, with an artifact that names the given commit.
 func Complete(t testing.TB, b *Bench, w *rpc.Client, job *rpc.Job, commit string) error {
 	t.Helper()
 	built := starling.Artifact{Digest: b.Blobs.Built("out of " + commit), SHA: commit, Bytes: 5, Files: 1, Chunks: 1}

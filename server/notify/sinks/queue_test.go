@@ -11,7 +11,7 @@ import (
 func queueOf(apps int) *queue {
 	q := &queue{pace: New(nil).Pace, failing: map[string]failure{}}
 	for i := range apps {
-		q.entries = append(q.entries, &entry{Message: &notify.Message{Data: notify.Data{App: strconv.Itoa(i)}}})
+		q.entries = append(q.entries, &entry{Message: &notify.Message{Data: notify.Details{App: strconv.Itoa(i)}}})
 	}
 	return q
 }

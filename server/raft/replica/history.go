@@ -9,14 +9,13 @@ import (
 )
 
 const (
-	historyEvery      = time.Second // that the leader looks for something to archive
-	historyRetryAfter = time.Minute // once that is refused
+	historyEvery      = time.Second // between two searches for deployments to archive
+	historyRetryAfter = time.Minute // after an error
 )
 
-// keepHistory moves what has ended long ago into the archive, and drops what retention
-// lets go.
+// keepHistory archives the deployments that ended long ago, and drops the archived ones that exceed the retention.
 func (t *Term) keepHistory(ctx context.Context) error {
-	told := "" // the last reason, not to be told again every minute
+	told := "" // the last error, which is logged only once
 	for {
 		pause := historyEvery
 		for {
@@ -38,7 +37,7 @@ func (t *Term) keepHistory(ctx context.Context) error {
 	}
 }
 
-// ArchiveNext makes one step and reports whether there was one to make.
+// ArchiveNext commits one command that archives or drops deployments. It returns false if none was due.
 func (t *Term) ArchiveNext(ctx context.Context) (bool, error) {
 	typ, payload, err := t.r.configuredHistory().Next(t.r.View(), t.r.Region, t.Now())
 	if err != nil || payload == nil {

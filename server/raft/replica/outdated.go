@@ -22,7 +22,7 @@ const (
 )
 
 // verdicts remembers which machines and regions are outdated. Neither 0.7.0 nor an older release states its version in a
-// request, so the server asks back.
+// request, so the server asks the caller for it.
 type verdicts struct {
 	mu     sync.Mutex
 	byName map[string]verdict

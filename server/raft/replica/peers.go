@@ -70,8 +70,7 @@ func (r *Replica) OtherRegions(v raftfsm.View) []string {
 	return control.OtherRegions(v, r.Region, r.ConfiguredRegions())
 }
 
-// LiveRegions lists the regions that would take part in a deployment now, this one among
-// them, by name.
+// LiveRegions lists the regions that would take part in a deployment now, including this one, sorted by name.
 func (r *Replica) LiveRegions(v raftfsm.View) []string {
 	out := slices.DeleteFunc(append(r.OtherRegions(v), r.Region), v.Lost)
 	slices.Sort(out)

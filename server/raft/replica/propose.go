@@ -15,8 +15,8 @@ import (
 
 const proposeWithin = 10 * time.Second // one proposal, queueing included
 
-// Propose commits one command of a person or a peer and returns its result.
-// ErrNotLeader: it is for the caller to look for the leader.
+// Propose commits one command for a person or a peer, and returns its result. It does not forward: after ErrNotLeader,
+// the caller must find the leader.
 func (r *Replica) Propose(ctx context.Context, actor string, t raftfsm.Type, payload any) (raftfsm.Result, error) {
 	lead := r.LeaderTerm()
 	if lead == nil {
@@ -33,7 +33,7 @@ func (r *Replica) Propose(ctx context.Context, actor string, t raftfsm.Type, pay
 	if err != nil {
 		return raftfsm.Result{}, fmt.Errorf("%s: %w", t, err)
 	}
-	// Committing may have taken long: only now it is certain that nobody else was the home.
+	// The commit may have been slow, so check again that no other region can have become the home meanwhile.
 	if err := lead.State.Election.Supported(r.View(), lead.Now()); err != nil && control.OfHome(t) {
 		return raftfsm.Result{}, fmt.Errorf("%s: the outcome is unknown: %w", t, err)
 	}
@@ -60,7 +60,7 @@ func (r *Replica) Commit(ctx context.Context, cmds ...raftfsm.Command) ([]raftfs
 	return results, nil
 }
 
-// supported waits, as for a leader, until a majority of the regions lets this one act. A
+// supported waits until a majority of the regions lets this one act as a home. It waits, rather than fails, because a
 // new leader has yet to hear from them.
 func (r *Replica) supported(ctx context.Context, t *Term, kind raftfsm.Type) error {
 	if !control.OfHome(kind) {

@@ -17,7 +17,7 @@ type Raft interface {
 	Restorer
 }
 
-// Restorer puts another state in place of the cluster's.
+// Restorer replaces the region's state.
 type Restorer interface {
 	Restore(ctx context.Context, index uint64, write func(io.Writer) error) error
 }
@@ -28,7 +28,7 @@ type Proposer interface {
 	Barrier(ctx context.Context) error
 }
 
-// Leading tells who leads.
+// Leading reports which server is the leader.
 type Leading interface {
 	Leader() (raftnode.Peer, bool)
 	Term() uint64

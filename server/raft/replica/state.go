@@ -20,8 +20,8 @@ func (r *Replica) Goal(app string) (*starling.Goal, bool) { return r.View().Goal
 
 func (r *Replica) Releases(app string) []*starling.Release { return r.View().Releases(app) }
 
-// Deployment implements httpapi.State. At the leader of the home, machines,
-// regions and bytes are those of the moment.
+// Deployment implements httpapi.State. The home's leader adds the latest reports on machines, regions and bytes, which
+// are not in the log.
 func (r *Replica) Deployment(id string) (*starling.Deployment, bool) {
 	v := r.View()
 	d, ok := r.FindDeployment(v, id)

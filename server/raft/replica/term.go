@@ -92,8 +92,8 @@ func (r *Replica) SetTerm(t *Term) {
 	r.termChanged.Notify()
 }
 
-// StateTime is the time by which the state judges what is proposed now: a leader's clock does
-// not follow the wall clock's jumps.
+// StateTime returns the time that a command would carry if it were proposed now. It may differ from the wall clock,
+// because a leader's clock ignores jumps.
 func (r *Replica) StateTime() time.Time {
 	if t := r.LeaderTerm(); t != nil {
 		return t.Now()
@@ -101,7 +101,7 @@ func (r *Replica) StateTime() time.Time {
 	return r.Now()
 }
 
-// Unsettled is how much longer the membership is not yet trusted to be complete.
+// Unsettled returns how much longer the membership may be incomplete after this server's start.
 func (r *Replica) Unsettled() time.Duration {
 	return max(0, r.Settle-max(0, r.Now().Sub(*r.started.Load())))
 }
@@ -146,10 +146,10 @@ const (
 	repeatRetryMax = 30 * time.Second
 )
 
-// Actor names this server in the records of what it decided.
+// Actor names this server in the commands that it proposes.
 func (t *Term) Actor() string { return "server:" + t.r.Name }
 
-// Poke asks the decide loop for another look, without waiting.
+// Poke requests another round of the decide loop, without waiting for it.
 func (t *Term) Poke() {
 	select {
 	case t.kick <- struct{}{}:
