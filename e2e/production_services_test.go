@@ -77,7 +77,7 @@ func (h *privateGitHost) setWebhook(t *testing.T, printed, ca string) {
 // announce sends a push event, and returns the ID of its deployment.
 func (h *privateGitHost) announce(t *testing.T, before, after string) string {
 	t.Helper()
-	const event = `{"ref": "refs/heads/main", "before": %q, "after": %q, "repository": {"clone_url": "https://%s/shop.git"}}`
+	const event = `{"ref": "refs/heads/main", "before": %q, "after": %q, "repository": {"default_branch": "main", "clone_url": "https://%s/shop.git"}}`
 	body, mac := fmt.Sprintf(event, before, after, h.address), hmac.New(sha256.New, []byte(h.hookSecret))
 	mac.Write([]byte(body))
 	out, err := exec.CommandContext(t.Context(), "curl", "-sS", "--noproxy", "*", "--cacert", h.hookCA, h.hookURL, "-d", body,

@@ -126,7 +126,8 @@ func newProductionGuide(t *testing.T) *productionGuide {
 	setenv(t, "PATH", filepath.Dir(testenv.Starling(t))+":"+os.Getenv("PATH"))
 	g.ok(os.CopyFS(g.dir, os.DirFS("../examples/production")))
 	// Waves get no visitors here, and latency depends on the other tests.
-	g.shell(`sed -i 's/patience = .*/patience = "2s"\nwarm_up = "5m"/' starling.hcl`)
+	g.shell(`sed -i -e 's/^ *http = .*/&\ntimeout = "10s"\nhealthy_after = "1s"/' \
+		-e 's/^    hooks {/strategy {\ntraffic {\npatience = "2s"\nwarm_up = "5m"\n}\n}\n&/' starling.hcl`)
 	g.shell(fmt.Sprintf(`sed -i s/git.example/%s/ starling.hcl; git init -b main; git add .; git commit -m 'Add the shop'
 		git init --bare -b main %[2]q; git remote add origin %[2]q; git push -u origin main`, g.git.address, g.git.dir))
 

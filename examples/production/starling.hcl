@@ -2,8 +2,7 @@
 app "shop" {
   source {
     # *** stands for the token that `starling app apply --git-credentials` has stored.
-    git    = "https://***@git.example/shop.git"
-    branch = "main"
+    git = "https://***@git.example/shop.git"
   }
 
   build {
@@ -11,7 +10,6 @@ app "shop" {
   }
 
   deploy {
-    targets = "role == web"
     secrets = ["DATABASE_URL"]
 
     process "web" {
@@ -19,9 +17,7 @@ app "shop" {
       hosts  = ["shop.example"]
       switch = "proxy"
       health {
-        http          = "http://127.0.0.1:$PORT/healthz"
-        timeout       = "10s"
-        healthy_after = "1s"
+        http = "http://127.0.0.1:$PORT/healthz"
       }
     }
 
@@ -32,17 +28,6 @@ app "shop" {
     hooks {
       deployment {
         pre = ["/usr/bin/python3", "migrate.py"]
-      }
-    }
-
-    strategy {
-      waves             = ["1", "100%"]
-      progress_deadline = "5m"
-
-      # Revert on failing requests or crashes, also for a while after the deployment.
-      traffic {
-        patience = "1m" # how long a wave may collect requests
-        watch    = "2m"
       }
     }
   }
