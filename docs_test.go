@@ -139,7 +139,7 @@ func TestManualNamesNoCommitsTestsOrLevels(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	internal := `\bTest[A-Z]\w+|_test\.go|` + released.Previous(t).Commit
+	internal := `\bTest[A-Z]\w+|_test\.go|\bcommit [0-9a-f]{8}\b|` + released.Previous(t).Commit
 	for _, page := range append(pages, "docs/ui/README.md", "README.md") {
 		text, err := os.ReadFile(page)
 		if err != nil {
@@ -147,7 +147,7 @@ func TestManualNamesNoCommitsTestsOrLevels(t *testing.T) {
 		}
 		pattern := internal
 		if page != "docs/upgrade.md" {
-			pattern += `|\blevel \d|compatibility level`
+			pattern += `|\blevel \d|compatibility level| 0\.\d+\.\d+[ ,]`
 		}
 		if found := regexp.MustCompile(pattern).FindAll(text, -1); found != nil {
 			t.Errorf("%s names %q", page, found)

@@ -60,7 +60,7 @@ func TestManualNeverLockedOut(t *testing.T) {
 		return words[1]
 	}
 
-	m := readManualOf(t, "rights.md", "The last operator token")
+	m := readManualOf(t, "access.md", "The last operator token")
 	first := use(mustCLI(t, "acl", "bootstrap"))
 	last := use(mustCLI(t, "acl", "token", "create", "--role", "operator", "--name", "ann"))
 	m.run("starling acl token revoke ID", "ID", first)

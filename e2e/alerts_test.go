@@ -53,10 +53,10 @@ func TestAlertsFireInTheirFaults(t *testing.T) {
 	t.Run("nodes-broken", checkBrokenNodesAlert)
 	tried["BackupUnhealthy"], tried["BackupStopped"] = true, true
 	t.Run("backup", checkBackupAlerts)
-	page := textOf(t, "../docs/monitor.md")
+	page := textOf(t, "../docs/operate.md")
 	for _, m := range regexp.MustCompile(`alert: Starling(\w+)`).FindAllStringSubmatch(textOf(t, monitoringDir+"alerts.yml"), -1) {
 		if !tried[m[1]] || !strings.Contains(page, "`Starling"+m[1]+"`") {
-			t.Errorf("%s needs a fault in recordedFaults, and a line in docs/monitor.md", m[0])
+			t.Errorf("%s needs a fault in recordedFaults, and a line in docs/operate.md", m[0])
 		}
 	}
 }

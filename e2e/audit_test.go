@@ -131,9 +131,9 @@ func TestManualAuditTrail(t *testing.T) {
 	if b, err := os.ReadFile(snapshot); err != nil || strings.Contains(string(b), `"version":4`) || strings.Contains(string(b), "audit") {
 		t.Errorf("%v: %s", err, b)
 	}
-	begin := readManualOf(t, "audit.md", "Begin")
+	begin := readManualOf(t, "access.md", "Enable the trail")
 	begin.run("starling audit enable")
-	readManualOf(t, "audit.md", "Retention").run("starling audit enable --max-age 17520h --max-bytes 1GB")
+	readManualOf(t, "access.md", "Retention of the trail").run("starling audit enable --max-age 17520h --max-bytes 1GB")
 
 	var hook, logs trailReceiver
 	srv := httptest.NewServer(&hook)
@@ -147,7 +147,7 @@ func TestManualAuditTrail(t *testing.T) {
 		"ca.pem", home + "/ca.pem", "/var/lib/starling", home + "/data", "tls://logs.example:6514", "tcp://" + l.Addr().String(), "https://siem.example", srv.URL,
 		"trail.jsonl", dir + "/trail", "now.jsonl", dir + "/now", "received.jsonl", dir + "/received",
 	}
-	streams := readManualOf(t, "audit.md", "Streams")
+	streams := readManualOf(t, "access.md", "Streams")
 	streams.run("starling audit stream create disk --kind file")
 	streams.run("starling audit stream create logs --kind syslog --url tls://logs.example:6514", names...)
 	signing := lastWord(streams.run("starling audit stream create siem --kind webhook --url https://siem.example/starling", names...))
@@ -164,7 +164,7 @@ func TestManualAuditTrail(t *testing.T) {
 	testenv.WantError(t, ann.RevokeToken(t.Context(), root), starling.ErrForbidden, "") // with a secret where an ID belongs
 	c.recorded(api, id, `"addr":"127.0.0.1"`, `"before":{"deploy":{"targets":"role == web"}`, `"after":{"deploy":{"targets":"role == db"}`)
 	c.recorded(api, id, `"refused"`, `"status":403`, `"server":"`+follower.Name)
-	read := readManualOf(t, "audit.md", "Read")
+	read := readManualOf(t, "access.md", "Read the trail")
 	c.passes("app.secret_set", func() (string, string, int) { return read.try("starling audit list --app hello --since 24h --json") })
 	c.passes("revoke-token", func() (string, string, int) { return read.try("starling audit list --who ann --refused") })
 
@@ -190,7 +190,7 @@ func TestManualAuditTrail(t *testing.T) {
 	}
 	streams.run("starling audit stream delete logs")
 
-	verify := readManualOf(t, "audit.md", "Verify")
+	verify := readManualOf(t, "access.md", "Verify the trail")
 	verify.run("starling audit verify --ca ca.pem", names...)
 	verify.run("starling audit export trail.jsonl", names...)
 	t.Log(mustCLI(t, "audit", "list"))

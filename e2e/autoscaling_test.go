@@ -129,14 +129,14 @@ func TestManualEphemeralMachines(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	g := newScalingGroup(t)
-	token := g.joinToken(readManualOf(t, "autoscaling.md", "Ephemeral machines").run(
+	token := g.joinToken(readManualOf(t, "machines.md", "Ephemeral machines").run(
 		"starling node token create --ephemeral --remove-after 10m --uses 500 --ttl 3650d --tag role=web", "10m", "10s"))
 	g.launch("base", t.TempDir(), 2, token)
 	g.await("base", "is alive", isAlive)
 	g.deployVersion("v1")
 
 	first := g.launch("web-1", t.TempDir(), 3, token)
-	ready := readManualOf(t, "autoscaling.md", "Boot scripts").run("starling node wait-ready --timeout 5m", "5m", "5m --config "+first.dir+"/agent.hcl")
+	ready := readManualOf(t, "machines.md", "Boot scripts").run("starling node wait-ready --timeout 5m", "5m", "5m --config "+first.dir+"/agent.hcl")
 	if !strings.Contains(ready, "ready: web") || textOf(t, first.dir+"/data/machine/apps/web/current/version") != "v1\n" {
 		t.Errorf("wait-ready returned early: %s", ready)
 	}
@@ -170,7 +170,7 @@ func TestManualEphemeralMachines(t *testing.T) {
 
 	g.terminate(second)
 	g.await("web-1", "is dead", func(d *starling.NodeDetail) bool { return !d.Alive })
-	remove := readManualOf(t, "autoscaling.md", "Remove many machines")
+	remove := readManualOf(t, "machines.md", "Remove many machines")
 	for _, command := range []string{"starling node remove --selector 'role == web' --dry-run", "starling node remove --selector 'role == web'"} {
 		if out := remove.run(command, "'role == web'", "role==web"); strings.Contains(out, "base") {
 			t.Errorf("a live machine is removed: %s", out)
@@ -196,8 +196,8 @@ func TestEnrolmentByIdentityToken(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(cloud.Close)
-	blocks := regexp.MustCompile("(?s)```hcl\n(.*?)```").FindAllStringSubmatch(textOf(t, "../docs/autoscaling.md"), -1)
-	g := newScalingGroup(t, "server {\n", "server {\n"+strings.Replace(blocks[0][1], "https://accounts.google.com", cloud.URL, 1))
+	block := blockOf(t, "machines.md", "Enrol without a shared secret", "hcl")
+	g := newScalingGroup(t, "server {\n", "server {\n"+strings.Replace(block, "https://accounts.google.com", cloud.URL, 1))
 	identity := func(source, project, name string) string {
 		token, err := cloud.GitHub(map[string]any{"google": map[string]any{"compute_engine": map[string]any{"project_id": project, "instance_name": name}}})
 		g.ok(err)

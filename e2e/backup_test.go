@@ -258,7 +258,7 @@ func TestLostRegionIsRemovedAndFoundedAgain(t *testing.T) {
 	mustCLI(t, "acl", "token", "revoke", ci.ID, "--copy")
 	refuses(t, "token")(cliWith(t, asCI, "app", "list"))
 	s.shows("", "region", "takeover", "eu")
-	readManualOf(t, "regions.md", "Remove a region").run("starling region remove us-east", "us-east", "eu")
+	readManualOf(t, "operate.md", "Remove a region").run("starling region remove us-east", "us-east", "eu")
 	removals := s.roots["h2"] + "/var/lib/starling/raft/removed.json"
 	unaware := textOf(t, removals)
 	s.staysOut(s.etc("h2", "agent.hcl"))

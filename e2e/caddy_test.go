@@ -93,10 +93,11 @@ func postThroughCaddy(transport *http.Transport, url, want string) (string, erro
 func TestTLSGuideLosesNoRequestInADeployment(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
+	const section = "Caddy on one machine"
 	port, dir := testenv.FreePort(t), t.TempDir()
-	caddy := startCaddy(t, guideBlock(t, "tls.md", "caddyfile", port))
-	url, want, _ := strings.Cut(strings.TrimPrefix(guideBlock(t, "tls.md", "console", port), "$ curl "), "\n")
-	apps, err := appfile.Parse("starling.hcl", []byte("app \"shop\" {\n"+guideBlock(t, "tls.md", "hcl", port)+"}\n"))
+	caddy := startCaddy(t, guideBlock(t, "tls.md", section, "caddyfile", port))
+	url, want, _ := strings.Cut(strings.TrimPrefix(guideBlock(t, "tls.md", section, "console", port), "$ curl "), "\n")
+	apps, err := appfile.Parse("starling.hcl", []byte("app \"shop\" {\n"+guideBlock(t, "tls.md", section, "hcl", port)+"}\n"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -289,7 +289,7 @@ func (n *newcomer) interrupts() {
 
 // completes presses Tab in shells that are set up as the manual says. id is the one deployment under way.
 func (n *newcomer) completes(id string) {
-	page, err := os.ReadFile("../docs/command-line.md")
+	page, err := os.ReadFile("../docs/api.md")
 	if err != nil {
 		n.t.Fatal(err)
 	}

@@ -105,12 +105,9 @@ func (f *familyRig) started(app, want string) {
 	}
 }
 
-// documented returns the file of docs/environments.md, with staging in r1 and production in r2.
+// documented returns the file with environments of docs/deploy.md, with staging in r1 and production in r2.
 func (f *familyRig) documented() string {
-	b, err := os.ReadFile("../docs/environments.md")
-	f.must(err)
-	_, text, _ := strings.Cut(string(b), "```hcl\n")
-	text, _, _ = strings.Cut(text, "```")
+	text := blockOf(f.t, "deploy.md", "Environments", "hcl")
 	return strings.NewReplacer(`"shop"`, `"`+f.name+`"`, "https://git.example/shop.git", f.repo.dir, "stage == staging", "region == r1", "stage == production", "region == r2",
 		`{ exec = ["./check"] }`, "{\nexec = [\"./check\"]\ninterval = \"50ms\"\nhealthy_after = \"100ms\"\ntimeout = \"20s\"\n}").Replace(text)
 }
@@ -145,7 +142,7 @@ func TestEnvironments(t *testing.T) {
 func promotedAsDocumented(f *familyRig) {
 	t, ctx := f.t, f.t.Context()
 	text := strings.Replace(f.documented(), "promote_from", "home = \"r2\"\npromote_from", 1)
-	m, v1 := readManualOf(t, "environments.md", "From staging to production"), f.commit("v1")
+	m, v1 := readManualOf(t, "deploy.md", "From staging to production"), f.commit("v1")
 	with := []string{
 		"shop.hcl", f.write("shop.hcl", text) + " " + f.at, "shop", "shop " + f.at, "COMMIT", v1, "staging production", "staging production --detach --idempotency-key=first",
 		"staging.url", f.write("s", "db-test"), "production.url", f.write("p", "db-live"), "--current", "--current --detach",
@@ -191,7 +188,7 @@ func promotedAsDocumented(f *familyRig) {
 	carries(f.approved(f.says("promote shop staging production --detach --sha "+readme, 0)))
 
 	// New settings come without a build.
-	m = readManualOf(t, "environments.md", "Changing the file")
+	m = readManualOf(t, "deploy.md", "Changing the file")
 	file := f.write("shop.hcl", strings.Replace(text, "EUR", "CHF", 1))
 	if out, errs, code := m.try("starling plan shop --file shop.hcl", with...); code != exitChange || strings.Count(out, `"EUR" → "CHF"`) != 2 {
 		t.Errorf("plan: exit %d: %s%s", code, out, errs)

@@ -11,33 +11,53 @@ import (
 	"github.com/starlingdeploy/starling/internal/testenv"
 )
 
-// guideRuns lists the pages whose console blocks run on one cluster, in order. A page's prepare line runs before them.
-// With settings, the app first gets the page's first deploy or strategy block.
+// guideRuns lists the sections whose console blocks run on one cluster, in order. A prepare line runs before them.
+// With settings, the app first gets the section's first deploy or strategy block. No section means a page's introduction.
 var guideRuns = []struct {
-	page, prepare string
-	settings      bool
+	page, section, prepare string
+	settings               bool
 }{
 	{page: "first-app.md", prepare: "git remote add origin https://git.example/shop.git"},
 	{page: "deploy.md", prepare: "echo cart >>index.html; git commit -qam 'Add a cart'"},
 	{page: "rollback.md"},
-	{page: "command-line.md"},
+	{page: "api.md", section: "The command line"},
 	{page: "apps.md"},
 	{page: "provenance.md"},
 	{page: "switching.md", settings: true},
-	{page: "proxy.md", settings: true},
+	{page: "switching.md", section: "Access log", settings: true},
 	{page: "traffic-analysis.md", settings: true},
 	{page: "secrets.md", settings: true, prepare: "echo key | starling secret set tls.key"},
-	{page: "migrations.md", settings: true, prepare: "echo postgres://db/shop | starling secret set DATABASE_URL"},
-	{page: "machines.md"},
-	{page: "workers.md"},
-	{page: "many-apps.md"},
-	{page: "builds.md", prepare: "echo coupons >>index.html; git commit -qam 'Add coupons'; git tag v2.0"},
-	{page: "artifacts.md", prepare: "tar -czf shop.tar.gz index.html healthz server"},
-	{page: "api.md"},
+	{page: "rollback.md", section: "Database migrations", settings: true, prepare: "echo postgres://db/shop | starling secret set DATABASE_URL"},
+	{page: "machines.md", section: "Drain a machine"},
+	{page: "machines.md", section: "Drain a worker"},
+	{page: "api.md", section: "Reading lists"},
+	{page: "builds.md", section: "Build now, deploy later", prepare: "echo coupons >>index.html; git commit -qam 'Add coupons'; git tag v2.0"},
+	{page: "builds.md", section: "Push files built elsewhere", prepare: "tar -czf shop.tar.gz index.html healthz server"},
+	{page: "api.md", section: "Deploy over HTTP"},
+	{page: "api.md", section: "Errors"},
 	{page: "integrations.md"},
-	{page: "regions.md"},
-	{page: "load-balancers.md", settings: true},
+	{page: "operate.md", section: "Several regions"},
+	{page: "switching.md", section: "Load balancers", settings: true},
 	{page: "backup.md"},
+}
+
+var consoleRE = regexp.MustCompile("(?s)```console(\n.*?)\n```")
+
+func TestGuideRunsOmitNoExampleOfTheirPages(t *testing.T) {
+	t.Parallel()
+	run := map[string]int{}
+	for _, guide := range guideRuns {
+		blocks := len(consoleRE.FindAllString(sectionOf(t, guide.page, guide.section), -1))
+		if blocks == 0 {
+			t.Errorf("%s, %q, has no example", guide.page, guide.section)
+		}
+		run[guide.page] += blocks
+	}
+	for page, blocks := range run {
+		if all := len(consoleRE.FindAllString(textOf(t, "../docs/"+page), -1)); blocks != all {
+			t.Errorf("%s has %d examples, and guideRuns has %d of them", page, all, blocks)
+		}
+	}
 }
 
 // guideDefaults are the settings of the guides' app, unless a guide has its own.
@@ -45,9 +65,9 @@ var guideDefaults = []string{
 	`run = ["./server"]`, `switch = "proxy"`, `listen_address = "127.0.0.1"`, "health {\nhttp = \"http://127.0.0.1:$PORT/healthz\"\nhealthy_after = \"100ms\"\n}",
 }
 
-// guideSettings completes the first deploy or strategy block of a page. It drops a fixed port, which two machines cannot share here.
-func guideSettings(page string) string {
-	block := regexp.MustCompile(`(?ms)^    (deploy|strategy) \{\n.*?^    \}`).FindString(page)
+// guideSettings completes the first deploy or strategy block of a text. It drops a fixed port, which two machines cannot share here.
+func guideSettings(text string) string {
+	block := regexp.MustCompile(`(?ms)^    (deploy|strategy) \{\n.*?^    \}`).FindString(text)
 	if inner, ok := strings.CutPrefix(block, "    deploy {"); ok {
 		block = strings.TrimSuffix(inner, "}")
 	}
@@ -62,17 +82,13 @@ func TestGuidesShowRealOutput(t *testing.T) {
 	n.env = append(n.env, "PASSWORD=a password")
 	n.writeApp("starling.hcl", "shop", guideSettings(""))
 	for _, guide := range guideRuns {
-		page := textOf(t, "../docs/"+guide.page)
+		text := sectionOf(t, guide.page, guide.section)
 		n.run(guide.prepare, 0, "")
 		if guide.settings {
-			n.writeApp("starling.hcl", "shop", guideSettings(page))
+			n.writeApp("starling.hcl", "shop", guideSettings(text))
 			n.run("starling app apply; echo more >>index.html; git commit -qam 'Add a line'", 0, "")
 		}
-		blocks := regexp.MustCompile("(?s)```console(\n.*?)\n```").FindAllStringSubmatch(page, -1)
-		if len(blocks) == 0 {
-			t.Errorf("%s has no example", guide.page)
-		}
-		for _, block := range blocks {
+		for _, block := range consoleRE.FindAllStringSubmatch(text, -1) {
 			for _, step := range strings.Split(strings.ReplaceAll(block[1], "\\\n", ""), "\n$ ")[1:] {
 				command, output, _ := strings.Cut(step, "\n")
 				n.prints(guide.page, command, output)

@@ -72,7 +72,7 @@ func TestManualContainerImages(t *testing.T) {
 			t.Fatalf("the app runs %q, want %s", got, want)
 		}
 	}
-	example := string(regexp.MustCompile("(?s)```hcl(.*?)```").FindStringSubmatch(textOf(t, "../docs/containers.md"))[1])
+	example := blockOf(t, "containers.md", "Deploy an image", "hcl")
 	appFile := func(deploy string) string {
 		return testenv.WriteFile(t, "starling.hcl", strings.NewReplacer("registry.example", registry.Host, "deploy {", "deploy {\n"+deploy,
 			`http = "http://127.0.0.1:$PORT/healthz"`, "exec = [\"cat\", \"version\"]\nhealthy_after = \"100ms\"\ninterval = \"500ms\"\ntimeout = \"30s\"").Replace(example))

@@ -24,7 +24,7 @@ import (
 	"github.com/starlingdeploy/starling/server/auth/signin/signintest"
 )
 
-// company is two regions of one server. Only the first knows the issuers, by the block of docs/sign-in.md; the second is the app's home.
+// company is two regions of one server. Only the first knows the issuers, by the block of docs/access.md; the second is the app's home.
 type company struct {
 	*cluster
 	provider    *signintest.Provider
@@ -54,16 +54,14 @@ func (c *company) edit(p *devcluster.Proc, pairs ...string) {
 func planCompany(t *testing.T) *company {
 	c := &company{cluster: planInProcess(t, devcluster.Size{Regions: 2, Servers: 1}), file: filepath.Join(t.TempDir(), "starling", "credentials.json")}
 	c.near, c.far = c.w.Procs[0], c.w.Procs[1]
-	page, err := os.ReadFile("../docs/sign-in.md")
-	c.ok(err)
+	var err error
 	c.provider, err = signintest.NewProvider()
 	c.ok(err)
 	t.Cleanup(c.provider.Close)
 	c.ci, err = signintest.NewCI()
 	c.ok(err)
 	t.Cleanup(c.ci.Close)
-	_, block, _ := strings.Cut(string(page), "```hcl\n")
-	block, _, _ = strings.Cut(block, "```")
+	block := blockOf(t, "access.md", "Set up sign-in", "hcl")
 	block = strings.NewReplacer("https://login.example.com", c.provider.URL, `"starling"`, `"`+signintest.SecretClient+`"`,
 		"audience ", fmt.Sprintf("issuer = %q\naudience ", c.ci.URL)).Replace(block)
 	c.ok(os.WriteFile(filepath.Join(filepath.Dir(c.near.Config), "client-secret"), []byte(signintest.ClientSecret+"\n"), 0o600))
@@ -157,7 +155,7 @@ func TestManualSignIn(t *testing.T) {
 	c.run(c.near)
 	c.run(c.far)
 	c.bootstrap()
-	people, revoke := readManualOf(t, "sign-in.md", "People"), readManualOf(t, "sign-in.md", "Revoke")
+	people, revoke := readManualOf(t, "access.md", "Sign in"), readManualOf(t, "access.md", "Revoke a session")
 	people.commands["starling login"], people.commands["starling login --device"] = true, true // by c.login
 
 	c.login("ada", "starling login")

@@ -1,7 +1,8 @@
 package e2e
 
 import (
-	"os"
+	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -20,21 +21,38 @@ func readManual(t *testing.T, section string) *manual {
 	return readManualOf(t, "operate.md", section)
 }
 
+// sectionOf returns the text below a heading of a file in docs, with its subsections.
+// The section "" is the text before the first heading below the title.
+func sectionOf(t *testing.T, file, section string) string {
+	t.Helper()
+	text, deepest := textOf(t, "../docs/"+file), ""
+	if section != "" {
+		found := regexp.MustCompile(`(?m)^(##+) `+regexp.QuoteMeta(section)+`$`).FindAllStringSubmatchIndex(text, -1)
+		if len(found) != 1 {
+			t.Fatalf("docs/%s has %d sections %q", file, len(found), section)
+		}
+		text, deepest = text[found[0][1]:], strconv.Itoa(found[0][3]-found[0][2])
+	}
+	return regexp.MustCompile(`(?m)^#{2,`+deepest+`} `).Split(text, 2)[0]
+}
+
+// blockOf returns a section's first code block in a language.
+func blockOf(t *testing.T, file, section, language string) string {
+	t.Helper()
+	_, rest, ok := strings.Cut(sectionOf(t, file, section), "```"+language+"\n")
+	if !ok {
+		t.Fatalf("docs/%s, %q, has no %s block", file, section, language)
+	}
+	block, _, _ := strings.Cut(rest, "```")
+	return block
+}
+
 // readManualOf finds a section of a file in docs. Every command line in it must have been executed when the
 // test ends, so that the text cannot promise what does not work.
 func readManualOf(t *testing.T, file, section string) *manual {
 	t.Helper()
-	b, err := os.ReadFile("../docs/" + file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, text, ok := strings.Cut(string(b), "\n## "+section+"\n")
-	if !ok {
-		t.Fatalf("docs/%s has no section %q", file, section)
-	}
-	text, _, _ = strings.Cut(text, "\n## ")
 	m := &manual{t: t, file: file, section: section, commands: map[string]bool{}}
-	for line := range strings.Lines(text) {
+	for line := range strings.Lines(sectionOf(t, file, section)) {
 		if command := strings.TrimSpace(line); strings.HasPrefix(line, "    ") && strings.HasPrefix(command, "starling ") {
 			m.commands[command] = false
 		}

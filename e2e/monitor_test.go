@@ -30,7 +30,7 @@ func TestTroublesAreSeen(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	needSmallDisks(t)
-	m := readManualOf(t, "monitor.md", "What is wrong now")
+	m := readManualOf(t, "operate.md", "What is wrong now")
 	c := newMonitored(t, devcluster.Size{Regions: 2, Servers: 3, Caches: 1, Workers: 1, Machines: 3})
 	c.onSmallDisk("r2-cache-1")
 	c.start()
@@ -150,7 +150,7 @@ func newMonitored(t *testing.T, size devcluster.Size) *monitored {
 		}
 	})
 	c := &monitored{cluster: &cluster{t: t, w: w}, program: program, poison: filepath.Join(w.Dir, "poison"), seen: map[string]float64{}}
-	block := regexp.MustCompile(`(?s)    metrics \{.*?\}\n`).FindString(textOf(t, "../docs/monitor.md"))
+	block := regexp.MustCompile(`(?s)    metrics \{.*?\}\n`).FindString(textOf(t, "../docs/operate.md"))
 	for _, p := range w.Procs {
 		if p.Role != starling.RoleServer {
 			c.write(p.Config, textOf(t, p.Config)+strings.Replace(block, "10.0.0.5:7474", p.HTTP, 1))

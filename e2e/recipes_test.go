@@ -53,8 +53,7 @@ func TestRecipes(t *testing.T) {
 		t.Run(r.heading, func(t *testing.T) {
 			t.Parallel()
 			n := newEngineer(t)
-			_, section, _ := strings.Cut(textOf(t, "../docs/recipes.md"), "\n## "+r.heading+"\n")
-			section, _, _ = strings.Cut(section, "\n## ")
+			section := sectionOf(t, "recipes.md", r.heading)
 			const authorities = "/etc/ssl/certs/ca-certificates.crt" // Node.js ignores them by default
 			local := strings.NewReplacer("https://git.example/shop.git", n.home+"/project", "web-1", "r1-machine-1",
 				"-m venv", "-m venv --system-site-packages", // Debian's packages satisfy the requirements
@@ -91,7 +90,7 @@ func TestCloudInitJoinsAMachine(t *testing.T) {
 	s := newSite(t)
 	s.setUp("h1", "cluster", "init", "--role=server,cache")
 	s.operate("h1")
-	create := regexp.MustCompile(`starling (cluster token .*)`).FindStringSubmatch(textOf(t, "../docs/recipes.md"))[1]
+	create := regexp.MustCompile(`starling (cluster token .*)`).FindStringSubmatch(sectionOf(t, "machines.md", "Autoscaling"))[1]
 	token := regexp.MustCompile(`cluster join (\S+)`).FindStringSubmatch(mustCLI(t, strings.Fields(create)...))[1]
 	join := regexp.MustCompile(`starling (cluster join .*) <\S+`).FindStringSubmatch(textOf(t, "../examples/cloud-init/machine.yaml"))[1]
 	s.roots["h2"] = t.TempDir()

@@ -21,7 +21,7 @@ import (
 	"github.com/starlingdeploy/starling/server/auth/signin/signintest"
 )
 
-// shopTeam is the rules and the app of docs/rights.md. Rules are applied in r1, the app is at home in r2, and eu is r1.
+// shopTeam is the rules and the app of docs/access.md. Rules are applied in r1, the app is at home in r2, and eu is r1.
 type shopTeam struct {
 	*company
 	secrets map[string]string
@@ -123,13 +123,10 @@ func TestManualRights(t *testing.T) {
 	t.Parallel()
 	s := newShopTeam(t)
 	auditor := s.audited()
-	page, err := os.ReadFile("../docs/rights.md")
-	s.ok(err)
-	blocks := strings.Split(strings.ReplaceAll(string(page), "```hcl", "```"), "```")
-	rules := s.write(blocks[1])
-	s.app = blocks[5] // blocks[3] is the output of the dry run
+	rules := s.write(blockOf(t, "access.md", "Rules", "hcl"))
+	s.app = blockOf(t, "access.md", "Approvals", "hcl")
 
-	m := readManualOf(t, "rights.md", "Rules")
+	m := readManualOf(t, "access.md", "Rules")
 	s.as("root")
 	s.says(m.run("starling acl rules apply rules.hcl --dry-run", "rules.hcl", rules), "+ shop: group shop", "revision 0")
 	s.says(m.run("starling acl rules apply rules.hcl", "rules.hcl", rules), "applied: revision 1")
@@ -141,7 +138,7 @@ func TestManualRights(t *testing.T) {
 	refuses(t, "would no longer be an operator")(cli(t, "acl", "rules", "apply", s.write(""), "--allow-empty"))
 	mustCLI(t, "app", "apply", s.write(s.app), "--addr", "http://"+s.far.HTTP)
 
-	words := strings.Fields(readManualOf(t, "rights.md", "Tokens for machines").run("starling acl token create --name ci --role deployer --act deploy --app 'shop-*' --ttl 87600h", "'", ""))
+	words := strings.Fields(readManualOf(t, "access.md", "Tokens").run("starling acl token create --name ci --role deployer --act deploy --app 'shop-*' --ttl 87600h", "'", ""))
 	s.secrets["ci"] = words[len(words)-1]
 	refuses(t, "grant.apps")(cli(t, "acl", "token", "create", "--name=x", "--role=deployer", "--app="))
 	mustCLI(t, "acl", "token", "create", "--name=plain", "--role=viewer")
@@ -157,7 +154,7 @@ func TestManualRights(t *testing.T) {
 	}
 	d := s.bring("ann", "v1")
 
-	m = readManualOf(t, "rights.md", "Who may")
+	m = readManualOf(t, "access.md", "Who has a permission")
 	refuses(t, "needs operator")(cli(t, "acl", "check", "deploy", "--token-id", words[1]))
 	refuses(t, "someone else")(cli(t, "acl", "check", "approve", "--deployment", s.mirrored(d.ID)))
 	s.as("olga")
@@ -185,7 +182,7 @@ func (s *shopTeam) mirrored(id string) string {
 
 func (s *shopTeam) approve(d *starling.Deployment) {
 	t, plan := s.t, s.awaiting(d.ID)
-	m := readManualOf(t, "rights.md", "Approvals")
+	m := readManualOf(t, "access.md", "Approvals")
 	approve := func(name string) (string, string, int) {
 		s.as(name)
 		return m.try("starling approve ID --plan HASH", "ID", d.ID, "HASH", plan)
@@ -231,7 +228,7 @@ func (s *shopTeam) emergency() {
 	mustCLI(t, "notify", "create", "chat", "--kind", "slack", "--url", sink.URL, "--addr", "http://"+s.far.HTTP)
 	d := s.bring("ci", "v2")
 	s.awaiting(d.ID)
-	m := readManualOf(t, "rights.md", "An emergency")
+	m := readManualOf(t, "access.md", "An emergency")
 	s.as("bob")
 	refuses(t, "needs emergency")(m.try("starling approve ID --emergency INC-4711", "ID", d.ID))
 	api := s.as("olga")

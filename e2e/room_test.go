@@ -100,7 +100,7 @@ func (r *roomy) chunks(artifact starling.Digest) (out []starling.Digest) {
 
 func (r *roomy) deleteArtifact() {
 	t, old := r.t, r.past[0].Artifact
-	m := readManualOf(t, "retention.md", "Delete an artifact")
+	m := readManualOf(t, "rollback.md", "Delete an artifact")
 	refuses(t, "app hello runs it")(m.try("starling artifact delete DIGEST --force", "DIGEST", r.past[3].Artifact.String()))
 	refuses(t, "need it as a fallback")(m.try("starling artifact delete DIGEST --force", "DIGEST", r.past[2].Artifact.String()))
 	refuses(t, "is release 1 of app hello")(m.try("starling artifact delete DIGEST", "DIGEST", old.String()))
@@ -120,7 +120,7 @@ func (r *roomy) deleteArtifact() {
 
 func (r *roomy) keepQuota() {
 	t := r.t
-	m := readManualOf(t, "retention.md", "Quotas")
+	m := readManualOf(t, "rollback.md", "Quotas")
 	const set = "starling app quota set hello --artifacts 2 --logs 1 --history 2"
 	shown := m.run(set + " --dry-run")
 	t.Log(shown)
@@ -159,7 +159,7 @@ func (r *roomy) keepQuota() {
 // move interrupts a move, and then does without the old home.
 func (r *roomy) move() {
 	t, old, heir := r.t, r.w.Named("r1-server-1"), r.w.Named("r2-server-1")
-	m := readManualOf(t, "retention.md", "Move an app")
+	m := readManualOf(t, "operate.md", "Move an app")
 	hook, err := r.r1.CreateWebhook(t.Context(), starling.NewWebhook{Name: "push", Kind: "generic", Apps: []string{"hello"}})
 	if err != nil {
 		t.Fatal(err)

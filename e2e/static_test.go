@@ -17,15 +17,10 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// guideBlock returns a page's first code block in a language, with port in place of 8080.
-func guideBlock(t *testing.T, page, language string, port int) string {
+// guideBlock returns a section's first code block in a language, with port in place of 8080.
+func guideBlock(t *testing.T, page, section, language string, port int) string {
 	t.Helper()
-	_, rest, ok := strings.Cut(textOf(t, "../docs/"+page), "```"+language+"\n")
-	if !ok {
-		t.Fatalf("docs/%s has no %s block", page, language)
-	}
-	block, _, _ := strings.Cut(rest, "```")
-	return strings.ReplaceAll(block, "8080", strconv.Itoa(port))
+	return strings.ReplaceAll(blockOf(t, page, section, language), "8080", strconv.Itoa(port))
 }
 
 // deployWithPage writes an index page into dir, deploys dir to the only machine, and returns the deployment's ID.
@@ -60,7 +55,7 @@ func TestStaticSiteRunsWithoutAccessToTheAgentsBinary(t *testing.T) {
 		t.Fatal(err)
 	}
 	port := testenv.FreePort(t)
-	apps, err := appfile.Parse("starling.hcl", []byte(guideBlock(t, "static-sites.md", "hcl", port)))
+	apps, err := appfile.Parse("starling.hcl", []byte(guideBlock(t, "assets.md", "Static sites", "hcl", port)))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -70,10 +69,8 @@ func TestManualTeams(t *testing.T) {
 	c.bootstrap()
 	root, ctx := c.audited(), t.Context()
 	setenv(t, "STARLING_TOKEN", c.token)
-	page, err := os.ReadFile("../docs/rights.md")
-	c.ok(err)
-	rules := regexp.MustCompile("(?s)## Several teams.*?```hcl(.*?)```").FindSubmatch(page)[1]
-	mustCLI(t, "acl", "rules", "apply", testenv.WriteFile(t, "rules.hcl", string(rules)))
+	rules := blockOf(t, "access.md", "Several teams", "hcl")
+	mustCLI(t, "acl", "rules", "apply", testenv.WriteFile(t, "rules.hcl", rules))
 	token := func(name string, flags ...string) string {
 		words := strings.Fields(mustCLI(t, append([]string{"acl", "token", "create", "--name", name}, flags...)...))
 		return words[len(words)-1]
@@ -87,7 +84,7 @@ func TestManualTeams(t *testing.T) {
 		a.Labels, a.Deploy.Env, a.Source.Branch = map[string]string{"team": "payments"}, map[string]string{"CANARY": canary}, "main"
 		a.Deploy.Strategy.Approval, a.Deploy.Strategy.Approvers = true, &starling.Approvers{Count: 1, ExcludePusher: true, Stop: true}
 	}))
-	_, err = root.SetSecret(ctx, "payments", "KEY", []byte("hush-hush"))
+	_, err := root.SetSecret(ctx, "payments", "KEY", []byte("hush-hush"))
 	c.ok(err)
 	approve := func(id, secret string) error {
 		c.eventually(2*time.Minute, func() error {

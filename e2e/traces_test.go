@@ -70,8 +70,8 @@ func (o *otlpReceiver) trace(id string, after time.Time) (lines []string) {
 func TestDeploymentIsOneTrace(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	doc := readManualOf(t, "monitor.md", "Traces")
-	page, err := os.ReadFile("../docs/monitor.md")
+	doc := readManualOf(t, "operate.md", "Traces")
+	page, err := os.ReadFile("../docs/operate.md")
 	if err != nil {
 		t.Fatal(err)
 	}

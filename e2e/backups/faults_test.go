@@ -52,7 +52,7 @@ func (c *campaign) expireObjects() {
 	c.logf("%d objects in %s expired", len(keys), kind)
 }
 
-// changeSealKey follows docs/secrets.md.
+// changeSealKey follows docs/certificates.md.
 func (c *campaign) changeSealKey() {
 	c.logf("change the seal key")
 	old, next := strings.TrimSpace(c.read(c.hosts[0].etc("seal.key")))+"\n", c.cli("operator", "gossip", "keyring", "generate")

@@ -1,5 +1,5 @@
 #cloud-config
-# Joins a Debian or Ubuntu host as a machine: see docs/recipes.md. Replace TOKEN, the package's URL and SHA256.
+# Joins a Debian or Ubuntu host as a machine: see "Autoscaling" in docs/machines.md. Replace TOKEN, the package's URL and SHA256.
 packages: [curl]
 write_files:
   - path: /run/starling-token

@@ -1,4 +1,4 @@
-# Traefik's static configuration for all apps: docs/tls.md. Replace starling.example, the token and the email address.
+# Traefik's static configuration for all apps: see "Set up Traefik" in docs/production.md. Replace starling.example, the token and the email address.
 global:
   checkNewVersion: false
   sendAnonymousUsage: false

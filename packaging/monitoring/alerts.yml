@@ -1,4 +1,4 @@
-# Alerts for Prometheus; see docs/monitor.md. Each is tested on a recording of its fault.
+# Alerts for Prometheus; see docs/operate.md. Each is tested on a recording of its fault.
 groups:
   - name: starling
     rules:

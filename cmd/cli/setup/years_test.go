@@ -29,7 +29,7 @@ func TestNineYearsWithoutTheOfflineFolder(t *testing.T) {
 		web, seldom, revoked, removed := c.join("web", starling.RoleMachine), c.join("seldom", starling.RoleMachine), c.join("revoked", starling.RoleMachine), c.join("removed", starling.RoleMachine)
 		cache, retired := c.join("cache", starling.RoleCache), c.join("retired", starling.RoleCache)
 		c.deploy(web, seldom, revoked, removed)
-		inImage, _, err := NewToken(t.Context(), c.api, starling.NewJoinToken{ // as in docs/autoscaling.md
+		inImage, _, err := NewToken(t.Context(), c.api, starling.NewJoinToken{ // as in docs/machines.md
 			Roles: []starling.Role{starling.RoleMachine}, TTL: starling.Duration(3650 * day), RemoveAfter: starling.Duration(starling.DefaultRemoveAfter),
 		})
 		c.check(err)

@@ -1,5 +1,5 @@
 // Package metric has the Prometheus helpers that all roles share: values computed at scrape time (metric.go), and HTTP
-// request metrics by route (http.go). docs/monitor.md lists every metric.
+// request metrics by route (http.go). packaging/monitoring/METRICS.md lists every metric.
 package metric
 
 import (
