@@ -109,7 +109,7 @@ func quantileMS(all []time.Duration) rig.Quantile {
 	}
 	sorted := slices.Sorted(slices.Values(all))
 	at := func(q float64) float64 { return float64(sorted[int(q*float64(len(sorted)-1))].Microseconds()) / 1000 }
-	return rig.Quantile{at(0.5), at(0.99), at(1)}
+	return rig.Quantile{P50: at(0.5), P99: at(0.99), Max: at(1)}
 }
 
 // led returns the gaps during which there was a quorum: those that no fault of all servers overlaps.

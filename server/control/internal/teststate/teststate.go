@@ -60,7 +60,7 @@ func (r *Region) must(kind raftfsm.Type, payload any) {
 // Register adds a machine to a cell of at most cellMax machines.
 func (r *Region) Register(name, zone, rack string, cellMax int) {
 	r.must(raftfsm.TypeMachineRegister, raftfsm.MachineRegister{
-		MachineFacts: raftfsm.MachineFacts{Name: name, Zone: zone, Rack: rack, Gossip: "h:1"}, Max: cellMax,
+		Name: name, Zone: zone, Rack: rack, Gossip: "h:1", Max: cellMax,
 	})
 }
 
