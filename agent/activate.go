@@ -12,7 +12,7 @@ import (
 
 // run switches the machine from the previous release to the goal's, which is on disk. A newer goal ends ctx.
 func (a *activation) run(ctx context.Context) outcome {
-	// Verify the release and run its pre-hook. The previous release is not touched (beforeswitch.go).
+	// Verify the release and run its pre-hook. The previous release is not touched (beforestart.go).
 	if err := a.prepare(ctx); err != nil {
 		return a.notStarted(ctx, err)
 	}

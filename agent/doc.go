@@ -9,7 +9,7 @@
 //   - goals.go, app.go, operation.go: the shell around package appstate, which decides what an app runs.
 //     imagecheck.go, provenance.go: checks before a release counts as staged. deletion.go: the files of deleted apps.
 //   - stagedbuilds.go: when builds are downloaded ahead of their deployment.
-//   - activate.go: a switch, from top to bottom. Its steps are in beforeswitch.go, handover.go (with overlap) and stopfirst.go
+//   - activate.go: a switch, from top to bottom. Its steps are in beforestart.go, handover.go (with overlap) and stopfirst.go
 //     (without). switchrecord.go: its commit. rollback.go: reverts and second starts. previous.go: tests of the previous release.
 //     deregister.go, register.go: leaving and joining load balancers. turn.go: waiting under max_unavailable.
 //   - appops.go: selects a release's driver (package driver), and stops it. restore.go: starts an accepted release again.
