@@ -142,7 +142,8 @@ func (v View) MayEndPass(d *starling.Deployment) bool {
 	return d.PassedBy != "" && v.mayEndPass(v.deployment(d.ID))
 }
 
-// mayEndPass waits for a newer deployment that has started meanwhile, since r would undo that too.
+// mayEndPass reports whether a passed deployment may stop waiting. The one that passed it must have ended, and no newer one
+// may be under way, because the passed one would undo that too.
 func (r reader) mayEndPass(passed *row[starling.Deployment]) bool {
 	if by := r.deployment(passed.rec.PassedBy); by != nil && !by.rec.Phase.Terminal() {
 		return false

@@ -8,7 +8,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-// The pause before a goal is tried again that has failed because of the machine. It doubles with each attempt.
+// The pause before retrying a goal that has failed because of the machine. It doubles with each attempt.
 const (
 	repairPauseMin = 5 * time.Second
 	repairPauseMax = 10 * time.Minute

@@ -15,7 +15,7 @@ import (
 	"github.com/starlingdeploy/starling/internal/host/fsutil"
 )
 
-// Arg, after the keeper's arguments, makes the program call Main with the rest.
+// Arg follows the keeper's arguments, and makes the starling binary call Main with the arguments after it.
 const Arg = "--network"
 
 const (

@@ -17,7 +17,7 @@ import (
 	"github.com/starlingdeploy/starling/agent/proc"
 )
 
-// Arg, after the keeper's arguments, makes the program call Main with the rest.
+// Arg follows the keeper's arguments, and makes the starling binary call Main with the arguments after it.
 const Arg = "--container"
 
 // order is the launcher's first argument. It holds no secrets.

@@ -174,7 +174,8 @@ func (m *member) awaitRestored(ctx context.Context) {
 	}
 }
 
-// mayStart precedes each start of an accepted process.
+// mayStart runs before each start of an accepted process. It waits while the link "current" leads to the next release,
+// and then verifies the files.
 func (m *member) mayStart(ctx context.Context) error {
 	for m.displaced.Load() {
 		if err := retry.Sleep(ctx, pollPause); err != nil {

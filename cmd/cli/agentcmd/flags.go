@@ -149,7 +149,7 @@ func (f *Flags) joins(cmd *cobra.Command, c *node.Config) bool {
 	return cmd.Flags().Changed("join-token") && len(c.Roles()) == 0
 }
 
-// LoadFiles reads agent files as one configuration, which is not finished yet.
+// LoadFiles merges agent files into one configuration. It does not call Config.Finish.
 func LoadFiles(ctx context.Context, files []string) (*node.Config, error) {
 	return fileio.UntilInterrupted(ctx, func() (*node.Config, error) { return node.Load(files) })
 }

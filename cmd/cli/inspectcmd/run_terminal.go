@@ -54,7 +54,7 @@ func sizeOf(screen *os.File) starling.TerminalSize {
 	return starling.TerminalSize{Rows: uint16(rows), Columns: uint16(columns)}
 }
 
-// terminalLines encodes what is written to it as keys.
+// terminalLines sends keystrokes and size changes as JSON lines of starling.TerminalInput.
 type terminalLines struct {
 	mu sync.Mutex
 	to *json.Encoder

@@ -26,7 +26,7 @@ func (h *Starts) Started(before Checks) {
 	h.PreviousWorked = h.PreviousWorked || !before.PreviousFails
 }
 
-// IgnoresBroken reports whether a machine that fails its self-test gives no evidence against an app's releases.
+// IgnoresBroken reports whether an app disregards failures on machines that fail their self-test.
 func IgnoresBroken(spec *starling.DeploySpec) bool {
 	return spec.Strategy.MaxFailed == starling.MaxFailedAuto
 }
