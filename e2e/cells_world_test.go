@@ -195,7 +195,8 @@ func TestGossipKeyRotatesInMidDeployment(t *testing.T) {
 	old := ring(away)
 	c.eventually(30*time.Second, func() error {
 		for _, p := range m[:3] {
-			if got := ring(p); got == old || strings.Count(got, ",") > 0 || got != ring(m[0]) {
+			// Serf rewrites the file in place, so it is empty for a moment at each step.
+			if got := ring(p); got == "" || got == old || strings.Count(got, ",") > 0 || got != ring(m[0]) {
 				return errors.New(p.Name + " has not the new key alone")
 			}
 		}
