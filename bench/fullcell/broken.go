@@ -33,7 +33,8 @@ func keepsBroken(step string) bool { return step == "update" || step == "rollbac
 
 // breakMachines gives a random share of the machines the defects in turn. Nothing waits until they are noticed.
 func (c *cluster) breakMachines() (err error) {
-	for n, i := range c.rng.Perm(len(c.machines))[:int(math.Ceil(c.Broken*float64(len(c.machines))))] {
+	count := int(math.Round(c.Broken * float64(len(c.machines))))
+	for n, i := range c.rng.Perm(len(c.machines))[:count] {
 		h := c.machines[i]
 		h.defect = defects[n%len(defects)]
 		c.result.Broken[h.defect]++

@@ -60,7 +60,8 @@ func (c *cluster) first(out *stepResult) error {
 	}
 	after, _ := traffic(c.cache)
 	res := &c.result
-	res.Healthy, res.LastS, res.MedianS = len(c.awaited()), out.FetchedS, fetched[len(fetched)/2]
+	res.Healthy = len(c.machinesWhere(func(h *host) bool { return c.checkFiles(h, largeApp) == nil }))
+	res.LastS, res.MedianS = out.FetchedS, fetched[len(fetched)/2]
 	res.Chunks, res.ChunkSizes = len(r.chunkSizes), r.chunkSizes
 	res.BoundS, res.CacheCopies = bound(c.Machines, res.Chunks, c.Bytes, c.bitsPerSecond()), (after-before)/float64(c.Bytes)
 	return nil

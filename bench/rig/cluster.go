@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"strconv"
@@ -43,6 +44,7 @@ type Cluster struct {
 	Keep bool                      // Close leaves the folder, with the logs
 
 	plan    Plan
+	dir     string
 	hosts   map[*devcluster.Proc]lab.Host
 	closers []func() error
 
@@ -64,12 +66,7 @@ func (p Plan) New() (_ *Cluster, err error) {
 	if err != nil {
 		return nil, err
 	}
-	c.OnClose(func() error {
-		if c.Keep {
-			return nil
-		}
-		return os.RemoveAll(dir)
-	})
+	c.dir = dir
 	roles := p.Size.Roles()
 	if p.OwnHosts {
 		if c.Lab, err = lab.Up(len(roles)); err != nil {
@@ -133,7 +130,7 @@ func (c *Cluster) Start(ctx context.Context) (err error) {
 // OnClose adds to what Close does after the processes have ended, in reverse order.
 func (c *Cluster) OnClose(f func() error) { c.closers = append(c.closers, f) }
 
-// Close ends the processes, including frozen ones, and removes everything.
+// Close ends the processes, including frozen ones, and removes everything. If that fails, it leaves the folder.
 func (c *Cluster) Close() (err error) {
 	if c.World != nil {
 		for _, p := range c.Procs {
@@ -144,7 +141,12 @@ func (c *Cluster) Close() (err error) {
 	for _, f := range slices.Backward(c.closers) {
 		err = errors.Join(err, f())
 	}
-	return err
+	if err != nil {
+		return fmt.Errorf("%w; the logs are in %s", err, c.dir)
+	} else if c.Keep {
+		return nil
+	}
+	return os.RemoveAll(c.dir)
 }
 
 // Host returns where a process runs.

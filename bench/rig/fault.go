@@ -58,7 +58,11 @@ func (c *Cluster) Crash(p *devcluster.Proc) Fault {
 			return change()
 		}
 	}
-	return Fault{set(true, p.Kill), set(false, func() error { return c.StartOne(p) })}
+	kill := func() error {
+		c.noteExit(p)
+		return p.Kill()
+	}
+	return Fault{set(true, kill), set(false, func() error { return c.StartOne(p) })}
 }
 
 // FillDisk leaves no free space on a disk of Plan.Disks.
@@ -101,14 +105,24 @@ const restartEvery = time.Second
 func (c *Cluster) Supervise(ctx context.Context) (err error) {
 	for err == nil && retry.Sleep(ctx, restartEvery) == nil {
 		c.mu.Lock()
-		for _, p := range c.Where(func(p *devcluster.Proc) bool { return !c.crashed[p] && broadcast.Closed(p.Exited()) }) {
-			log := strings.TrimSpace(p.Tail())
-			c.exits = append(c.exits, Exit{p.Name, log[strings.LastIndexByte(log, '\n')+1:]})
-			err = errors.Join(err, c.StartOne(p))
+		for _, p := range c.Procs {
+			if !c.crashed[p] && c.noteExit(p) {
+				err = errors.Join(err, c.StartOne(p))
+			}
 		}
 		c.mu.Unlock()
 	}
 	return err
+}
+
+// noteExit records that a process has exited, and reports whether it has. It needs c.mu.
+func (c *Cluster) noteExit(p *devcluster.Proc) bool {
+	exited := broadcast.Closed(p.Exited())
+	if exited {
+		log := strings.TrimSpace(p.Tail())
+		c.exits = append(c.exits, Exit{p.Name, log[strings.LastIndexByte(log, '\n')+1:]})
+	}
+	return exited
 }
 
 // Exits returns what Supervise has seen.

@@ -37,7 +37,7 @@ func (r *Repository) Commit(ctx context.Context, files Files) (parent, sha strin
 		fmt.Fprintf(&in, "M 644 inline %s\ndata %d\n%s\n", name, len(content), content)
 	}
 	in.WriteString("\nget-mark :1\n")
-	if sha, err = Git(ctx, r.Dir, &in, "fast-import", "--quiet"); err != nil {
+	if sha, err = Git(ctx, ".", &in, "--git-dir="+r.Dir, "fast-import", "--quiet"); err != nil {
 		return "", "", err
 	}
 	parent, r.head = r.head, sha
@@ -52,7 +52,7 @@ func Git(ctx context.Context, dir string, stdin io.Reader, args ...string) (stri
 	cmd.Stdin, cmd.Stderr = stdin, &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return "", fmt.Errorf("git %s: %w: %s", args[0], err, &stderr)
+		return "", fmt.Errorf("git %s: %w: %s", strings.Join(args, " "), err, &stderr)
 	}
 	return strings.TrimSpace(string(out)), nil
 }

@@ -24,20 +24,24 @@ func (c *config) run(ctx context.Context, tell trial.Progress) (res *result, err
 	if err != nil {
 		return nil, err
 	}
+	defer func() { err = errors.Join(err, network.Down()) }()
 	disks := map[starling.Role]uint64{
 		starling.RoleServer: 256 << 20, starling.RoleMachine: 64 << 20,
 		starling.RoleCache:  64 << 20,          // which the first thousand deployments fill
 		starling.RoleWorker: (4096 + 64) << 20, // with less than 4 GiB free it removes all mirrors, which would hide growth
 	}
-	err = rig.Plan{Bin: c.bin, Dir: c.dir, Size: c.size, Tell: tell, Disks: disks}.Run(ctx, func(w *rig.Cluster) (err error) {
+	w, err := rig.Plan{Bin: c.bin, Dir: c.dir, Size: c.size, Tell: tell, Disks: disks}.New()
+	if err != nil {
+		return nil, err
+	}
+	if err = w.Start(ctx); err == nil {
 		res, err = c.rounds(ctx, w, tell)
-		if err = errors.Join(err, trial.Wrong(w.Crashed())); err != nil {
-			err = fmt.Errorf("%w; the logs are in %s", err, w.Dir)
-		}
-		w.Keep = c.keep || err != nil
-		return err
-	})
-	return res, errors.Join(err, network.Down())
+	}
+	if err = errors.Join(err, trial.Wrong(w.Crashed())); err != nil {
+		err = fmt.Errorf("%w; the logs are in %s", err, w.Dir)
+	}
+	w.Keep = c.keep || err != nil
+	return res, errors.Join(err, w.Close())
 }
 
 // rounds deploys all apps at once, again and again, and measures between the rounds.

@@ -19,6 +19,7 @@ import (
 	"github.com/starlingdeploy/starling/bench/distribute"
 	"github.com/starlingdeploy/starling/bench/rig"
 	"github.com/starlingdeploy/starling/bench/rig/lab"
+	"github.com/starlingdeploy/starling/bench/trial"
 	"github.com/starlingdeploy/starling/internal/base/retry"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
@@ -102,7 +103,7 @@ func (t *wanTransfer) follow(ctx context.Context) error {
 
 func (r *wanRun) checkSucceeded(d *starling.Deployment) error {
 	if d.Phase != starling.PhaseSucceeded || d.Machines.Healthy != r.Regions {
-		return fmt.Errorf("app %s ended as %s with %d of %d machines healthy: %s", d.App, d.Phase, d.Machines.Healthy, r.Regions, d.Reason)
+		return trial.Wrong(fmt.Errorf("app %s ended as %s with %d of %d machines healthy: %s", d.App, d.Phase, d.Machines.Healthy, r.Regions, d.Reason))
 	}
 	return nil
 }

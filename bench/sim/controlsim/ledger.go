@@ -165,7 +165,8 @@ func (l *ledger) checkCommand(c *raftfsm.Command, n *note) {
 		l.decode(c, &p)
 		l.w.stats.Requeues++
 		grace := rpc.LeaseTTL
-		if len(l.beats[token(p.ID, p.Lease)]) == 0 { // it may never have started the build
+		// A lease is the index of its entry. Only the leader that has offered one knows that its build has not started.
+		if len(l.beats[token(p.ID, p.Lease)]) == 0 && l.log[p.Lease-1].term == l.log[len(l.log)-1].term {
 			grace = rpc.AcknowledgeWithin
 		}
 		if silent := c.At.Sub(n.since); silent <= grace {

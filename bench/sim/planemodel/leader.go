@@ -103,18 +103,26 @@ func (l *Leader) decide() {
 			}
 		})
 	}
-	if len(cmds) == 0 {
-		return
+	if len(cmds) > 0 {
+		l.deciding = true
+		l.commit(cmds, now)
 	}
-	l.deciding = true
-	l.Server.Propose(cmds[:min(len(cmds), raftfsm.MaxEntryCommands)], func(results []raftfsm.Result, _ error) {
+}
+
+// commit proposes decisions in as many entries as they need.
+func (l *Leader) commit(cmds []raftfsm.Command, now time.Time) {
+	n := min(len(cmds), raftfsm.MaxEntryCommands)
+	l.Server.Propose(cmds[:n], func(results []raftfsm.Result, err error) {
 		for i, r := range results {
 			if r.Err != nil {
 				l.Refused(cmds[i], now)
 			}
 		}
-		l.deciding = false
-		l.Look()
+		if l.deciding = n < len(cmds) && err == nil && !l.ended; l.deciding {
+			l.commit(cmds[n:], now)
+		} else {
+			l.Look()
+		}
 	})
 }
 
