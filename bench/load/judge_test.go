@@ -2,6 +2,7 @@ package load
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -115,5 +116,13 @@ func TestOverdueDeploymentShipsButMissesTheTarget(t *testing.T) {
 	res := result{summary: summarize([]*record{r}, 1, nil)}
 	if out := res.outcome(); res.GoodShipped != 1 || out.Broken != nil || len(out.Missed) != 1 {
 		t.Errorf("%d shipped: %v, %v", res.GoodShipped, out.Broken, out.Missed)
+	}
+}
+
+func TestTheReportSaysWhichCommitsItsPercentileOmits(t *testing.T) {
+	commits := func() []*record { return []*record{testRecord(stepCommit, 1, starling.PhaseSucceeded)} }
+	r := result{summary: summarize(commits(), 1, []fault{absence("r2")}), Baseline: new(summarize(commits(), 1, nil))}
+	if notes := strings.Join(r.outcome().Notes, "\n"); !strings.Contains(notes, "that omits 1 that may have waited for an absent region; their p95 is 2.0 s") {
+		t.Error(notes)
 	}
 }

@@ -226,8 +226,11 @@ func (r *result) outcome() *trial.Outcome {
 		}
 		if with, without := r.Latency["good"].P95, b.Latency["good"].P95; without > 0 {
 			r.P95Ratio = math.Round(100*with/without) / 100
-			out.Notes = append(out.Notes, fmt.Sprintf("p95 is %.1f s with faults, and %.1f s in a baseline of %d deployments with the same mix, rate and concurrency",
-				with, without, b.Good+b.Bad+b.Rollbacks))
+			out.Notes = append(out.Notes, fmt.Sprintf("p95 is %.1f s for %d good commits with faults, and %.1f s in a baseline of %d deployments with the same mix, rate and concurrency",
+				with, r.Latency["good"].N, without, b.Good+b.Bad+b.Rollbacks))
+		}
+		if delayed := r.Latency[string(absentRegion)]; delayed.N > 0 {
+			out.Notes = append(out.Notes, fmt.Sprintf("that omits %d that may have waited for an absent region; their p95 is %.1f s", delayed.N, delayed.P95))
 		}
 	}
 	if r.P95Ratio > maxP95Ratio {
