@@ -35,7 +35,7 @@ test-unit: ## Run the unit tier, while you work
 test: tools ## Run the default tier, before you commit
 	checks/test.sh default $(TESTFLAGS)
 
-# Every stage of .ci/run at full size, and those that it omits. It needs root, 16 GB of memory, 50 GB of disk and several hours.
+# Every stage of .ci/run at full size, and those that it omits. It needs root, 24 GB of memory, 50 GB of disk and several hours.
 test-all: ## Run every stage of CI at full size, and those that it omits (root, hours)
 	FULL=1 checks/stages.sh ci-tools lint build compat cross test test-slow-packages test-slow-e2e test-latency test-simulators test-race-packages test-race-clusters \
 		test-behaviour demo demo-installed test-switching verdicts backups test-dockerfiles test-imagediff test-imageapps test-images test-web test-clients test-recipes test-assets \
