@@ -185,6 +185,25 @@ func TestArtifactPermissionsConvergeAcrossRegions(t *testing.T) {
 	})
 }
 
+func TestArtifactWithoutAnAppIsOnlyForItsPusher(t *testing.T) {
+	b := newTeams(t, "us")
+	b.app("cart", "shop")
+	b.app("ledger", "pay")
+	pusher, err := b.Server.Access.Authenticate(b.tokens["pay"])
+	b.check(err)
+	digest := starling.DigestOf([]byte("content"))
+	b.Must(raftfsm.TypeArtifactRegister, raftfsm.ArtifactRegister{Artifact: starling.Artifact{
+		Digest: digest, Claims: &starling.Claims{Uploaders: []starling.Uploader{{Caller: pusher.ID}}},
+	}})
+	b.readers("/v1/artifacts", digest.String(), "pay")
+	b.readers("/v1/artifacts/"+digest.String(), digest.String(), "pay")
+
+	code, body := b.ask("shop", http.MethodPost, "/v1/deployments", fmt.Sprintf(`{"app":"cart","artifact":%q}`, digest))
+	if code != http.StatusForbidden || !strings.Contains(body, "pushed without --app") {
+		t.Errorf("another team deploys it: %d %.300s", code, body)
+	}
+}
+
 func TestPusherIsExcludedWhereverTheCodeGoes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		b := newTeams(t, "us")

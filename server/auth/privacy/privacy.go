@@ -2,7 +2,7 @@
 //
 // Every record has the permissions of the app that produced it: the current ones while that app exists, and its last
 // ones after its deletion. A later app of the same name changes nothing. An artifact may belong to several apps, and
-// permission on one of them suffices.
+// permission on one of them suffices. One that belongs to none is for those who pushed it.
 package privacy
 
 import (
@@ -96,6 +96,9 @@ func (r *Reader) ArtifactNeed(d starling.Digest) (lacks *rights.Need, ok bool) {
 	if recorded && r.uploaded(a) {
 		return nil, true
 	}
+	if recorded { // until it has an owner, it may be meant for any private app
+		lacks = &rights.Need{Role: starling.ACLDeployer, For: "on all apps, to use an artifact that someone else has pushed without --app"}
+	}
 	for _, o := range r.view.OwnersOf(d) {
 		app := r.resolve(o)
 		if r.inspects(app) {
@@ -104,7 +107,7 @@ func (r *Reader) ArtifactNeed(d starling.Digest) (lacks *rights.Need, ok bool) {
 		lacks = new(app.To(starling.ActInspect))
 		lacks.For = "to use its artifact"
 	}
-	return lacks, recorded && lacks == nil
+	return lacks, false
 }
 
 func (r *Reader) uploaded(a *starling.Artifact) bool {
