@@ -53,11 +53,13 @@ func (s *Service) applyApp(ctx context.Context, actor string, app starling.App, 
 	return s.store(ctx, actor, apply)
 }
 
-// checkRegionLevels refuses a spec that a region of the previous release would drop. It does not ask again once this region
-// uses the level, so that apps can be changed while a region is unreachable.
+// checkRegionLevels refuses a spec that a region of the previous release would drop. It does not ask again once a stored app
+// needs the level, so that apps can be changed while a region is unreachable. This region's level in use is no such evidence:
+// an automatic rollback raises it without asking the others.
 func (s *Service) checkRegionLevels(ctx context.Context, app *starling.App) error {
 	level := raftfsm.AppLevel(app)
-	if level <= max(raftfsm.MinLevel, s.replica.View().Level()) {
+	needsLevel := func(stored *starling.App) bool { return raftfsm.AppLevel(stored) >= level }
+	if level <= raftfsm.MinLevel || slices.ContainsFunc(s.replica.View().Apps(), needsLevel) {
 		return nil
 	}
 	if err := s.replica.AllRegionsAt(ctx, level, app.Name); err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/subtle"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -60,7 +61,8 @@ func (s *Service) CreateToken(ctx context.Context, actor string, n starling.NewT
 	if err != nil {
 		return nil, err
 	}
-	if t.ReadsRoutes() && s.replica.View().Level() < raftfsm.LevelReadRoutes { // a region of the previous release would drop it
+	// A region of the previous release would drop it. Only the first such token asks, so that it can be replaced while a region is unreachable.
+	if t.ReadsRoutes() && !slices.ContainsFunc(s.Tokens(), (*starling.Token).ReadsRoutes) {
 		if err := s.replica.AllRegionsAt(ctx, raftfsm.LevelReadRoutes, "any"); err != nil {
 			return nil, fmt.Errorf("%w: a token can have %s %v", starling.ErrConflict, starling.ActReadRoutes, err)
 		}
