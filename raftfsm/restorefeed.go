@@ -108,7 +108,7 @@ func (t *tx) adoptGoal(g *starling.Goal) error {
 	app.Deploy.SecretVersions, app.Deploy.Attestation = nil, ""
 	app.SetDefaults()
 	app.ClaimHosts(nil, t.now)
-	t.meta.Level = max(t.meta.Level, MinLevel)
+	t.meta.Level = max(t.meta.Level, AppLevel(app))
 	if old := get[starling.App](t.reader, tableApps, byID, strKey(g.App)); old == nil || old.rec.Deleted || t.ofLaterApp(g) {
 		t.forgetReleases(g.App)
 		t.forgetSecrets(g.App)

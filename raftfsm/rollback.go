@@ -180,13 +180,7 @@ func runtimeSettings(s starling.DeploySpec) []byte {
 		p.Targets = ""
 		s.Processes[name] = p
 	}
-	for _, hook := range []**starling.OnceHooks{&s.Hooks.Region, &s.Hooks.Deployment} {
-		if *hook != nil { // servers of level 9 do not tell an empty list from none
-			h := **hook
-			h.Secrets, h.SkipOnRollback = append([]string(nil), h.Secrets...), append([]string(nil), h.SkipOnRollback...)
-			*hook = &h
-		}
-	}
+	s.Hooks = s.Hooks.WithoutEmptyLists()
 	b, err := json.Marshal(s.WithoutHosts())
 	if err != nil { // impossible: the spec was decoded from JSON
 		return nil

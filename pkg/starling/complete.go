@@ -29,3 +29,16 @@ func (o *OnceHooks) complete(secrets []string) {
 		o.SkipOnRollback = []string{"pre"}
 	}
 }
+
+// WithoutEmptyLists returns the hooks as servers of level 9 store them, which do not tell an empty list from none.
+// Specs must be compared in this form, or servers would disagree.
+func (h Hooks) WithoutEmptyLists() Hooks {
+	for _, hook := range []**OnceHooks{&h.Region, &h.Deployment} {
+		if *hook != nil {
+			o := **hook
+			o.Secrets, o.SkipOnRollback = append([]string(nil), o.Secrets...), append([]string(nil), o.SkipOnRollback...)
+			*hook = &o
+		}
+	}
+	return h
+}

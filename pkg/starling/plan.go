@@ -182,6 +182,7 @@ func (a *App) spec() []byte {
 func (a *App) SpecDigest() Digest {
 	s := *a
 	s.Deploy.SecretVersions = nil // a deployment's own
+	s.Deploy.Hooks = s.Deploy.Hooks.WithoutEmptyLists()
 	return DigestOf(s.spec())
 }
 
