@@ -76,12 +76,18 @@ var hunkRE = regexp.MustCompile(`(?m)^\+\+\+ b/(.*)$|^@@ \S+ \+(\d+)(?:,(\d+))? 
 
 // changedLines returns the added and changed lines of the source files that git tracks.
 func changedLines(since string, paths []string) (map[string]map[int]bool, error) {
-	diff, err := output("git", append([]string{"diff", "--no-ext-diff", "--no-color", "--src-prefix=a/", "--dst-prefix=b/", "-M", "-U0", "--diff-filter=d", since, "--"}, paths...)...)
+	list, err := output("git", append([]string{"ls-files", "--"}, paths...)...)
+	if err != nil {
+		return nil, err
+	}
+	selected := strings.Split(list, "\n")
+	// With paths, git would take a file that moved there for a new one.
+	diff, err := output("git", "diff", "--no-ext-diff", "--no-color", "--src-prefix=a/", "--dst-prefix=b/", "-M", "-l0", "-U0", "--diff-filter=d", since, "--", "*.go")
 	changes, file := map[string]map[int]bool{}, ""
 	for _, m := range hunkRE.FindAllStringSubmatch(diff, -1) {
 		if m[1] != "" {
 			file = m[1]
-		} else if strings.HasSuffix(file, ".go") && !strings.HasSuffix(file, "_test.go") && !strings.Contains(file, "testdata/") {
+		} else if slices.Contains(selected, file) && !strings.HasSuffix(file, "_test.go") && !strings.Contains(file, "testdata/") {
 			first, _ := strconv.Atoi(m[2]) // digits
 			count, omitted := strconv.Atoi(m[3])
 			if omitted != nil {

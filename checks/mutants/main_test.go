@@ -60,3 +60,17 @@ func TestOnlyChangedSourceLinesAreMutated(t *testing.T) {
 		t.Errorf("%v, %v", changes, err)
 	}
 }
+
+func TestAFileThatMovedIntoTheSelectedFolderKeepsItsUnchangedLines(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const script = `git init -q; mkdir from to; seq 99 >from/a.go; echo 1 >other.go; git add .
+		git -c user.name=Test -c user.email=test@starling.example commit -qm one
+		git mv from/a.go to; sed -i '1s/$/x/' to/a.go other.go`
+	if out, err := exec.Command("sh", "-ec", script).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	changes, err := changedLines("HEAD", []string{"to"})
+	if err != nil || len(changes) != 1 || !maps.Equal(changes["to/a.go"], map[int]bool{1: true}) {
+		t.Errorf("%v, %v", changes, err)
+	}
+}
