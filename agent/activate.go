@@ -37,6 +37,9 @@ func (a *activation) run(ctx context.Context) outcome {
 	}
 
 	// Without overlap, the previous release is retired first, and started again if the new one fails (stopfirst.go).
+	if err := a.includeUnchanged(ctx); err != nil {
+		return a.notStarted(ctx, err)
+	}
 	if err := a.leaveService(ctx); err != nil {
 		return outcome{now: a.was, err: err, interrupted: true}
 	}

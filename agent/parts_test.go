@@ -197,3 +197,31 @@ func TestCopiesOfAProcess(t *testing.T) {
 	}
 	testenv.Until(t, 30*time.Second, "all that ran before runs again", func() bool { return m.serves("v2") && testapp.Alive(m.worker(2)) })
 }
+
+func TestHooksRunWhenARepairRestartsAnUnchangedProcess(t *testing.T) {
+	t.Parallel()
+	r := newRegion(t)
+	r.startCache()
+	m := r.machine("m1", kept(t))
+	v1 := r.push(versionFiles("v1", "ok"))
+	deploy := func(seq uint64, workers int) {
+		r.leader.setGoal(goal(seq, v1, shop(m, func(_, worker *starling.Process) { worker.Count = workers }), func(g *starling.Goal) {
+			g.Deploy.Hooks.Pre = []string{"/bin/sh", "-c", "echo pre >> $STARLING_DATA_DIR/hooks"}
+			g.Deploy.Hooks.Post = []string{"/bin/sh", "-c", "echo post >> $STARLING_DATA_DIR/hooks"}
+		}))
+		m.await(seq, starling.MachineHealthy)
+	}
+	deploy(1, 1)
+	deploy(2, 2)
+	web := m.pid()
+	if err := os.WriteFile(m.app(currentName, "version"), []byte("changed"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	deploy(3, 3)
+	if m.pid() == web || !m.serves("v1") {
+		t.Error("web was not restarted from repaired files")
+	}
+	if got, want := testapp.ReadFileOr(m.app("data", "hooks"), ""), "pre\npost\npre\npost\n"; got != want {
+		t.Errorf("hooks: %q, want %q", got, want)
+	}
+}

@@ -14,6 +14,15 @@ import (
 // verifiedFor is how long the check of a release holds. A start that has waited longer, as for its turn, repeats it.
 const verifiedFor = time.Second
 
+// includeUnchanged makes the hooks due, because all processes start anew. It runs the pre-hook if that was skipped.
+func (a *activation) includeUnchanged(ctx context.Context) error {
+	skipped := a.unchanged.Main
+	if a.unchanged = (appstate.Unchanged{}); !skipped {
+		return nil
+	}
+	return a.preHook(ctx)
+}
+
 // leaveService waits for the machine's turn, and takes the previous release out of the load balancers.
 // After an error that release still runs.
 func (a *activation) leaveService(ctx context.Context) error {
@@ -33,7 +42,6 @@ func (a *activation) leaveService(ctx context.Context) error {
 // stopPrevious drains and stops the previous release, if there is one, and ends the processes that it has left behind.
 func (a *activation) stopPrevious() {
 	a.stoppedFirst, a.previousWasDown = true, a.previousIsDown()
-	a.unchanged = appstate.Unchanged{} // all processes start anew, so the post-hook is due
 	previous := a.was.deploySpec()
 	if a.was.svc != nil {
 		a.was.svc.StopFor(a.spec.Patience, previous, &a.goal.Deploy)
