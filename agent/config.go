@@ -90,6 +90,8 @@ type Config struct {
 
 	// AppUsers gives each app that has a run command and names no user one of its own, without rights, if the agent is root.
 	AppUsers bool
+	// AppUsersExplicit says that the agent file sets AppUsers, so an earlier agent may have had it too.
+	AppUsersExplicit bool
 	// UserAccounts adds those users to the host's /etc/passwd and /etc/group.
 	UserAccounts bool
 

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"os"
 	"slices"
 
@@ -18,7 +19,7 @@ func (p *app) inheritUser(rec *appstate.Record) (changed bool) {
 	in, own := rec.Inherited, p.ops.users != nil
 	if changed = in.OwnUsers != own; changed {
 		in.OwnUsers, in.AgentUser = own, nil
-		if earlier := rec.Earlier(); own && earlier != nil && len(earlier.Artifacts) > 0 && p.ranAsAgent() {
+		if earlier := rec.Earlier(); own && earlier != nil && len(earlier.Artifacts) > 0 && p.ranAsAgent(rec) {
 			in.AgentUser = earlier
 		}
 	}
@@ -29,13 +30,14 @@ func (p *app) inheritUser(rec *appstate.Record) (changed bool) {
 }
 
 // ranAsAgent reports whether an earlier agent ran the app as this agent's user. Those of 0.7.0 did not record it.
-func (p *app) ranAsAgent() bool {
+func (p *app) ranAsAgent(rec *appstate.Record) bool {
 	if st, err := os.Stat(string(p.dir)); err != nil || int(ownerOf(st)) != os.Geteuid() {
 		return false // that agent was not root
 	}
 	id, allocated := p.ops.users.find(p.name)
-	if !allocated {
-		return true
+	if !allocated { // an agent that gave apps their own users allocated none for an app that chose one, or had no process
+		last := cmp.Or(rec.Running, rec.Goal)
+		return !p.a.conf.AppUsersExplicit || last != nil && appstate.GetsOwnUser(&last.Deploy)
 	}
 	users := p.ops.processUsers()
 	return slices.Contains(users, os.Geteuid()) && !slices.Contains(users, id)

@@ -161,6 +161,21 @@ func TestOwnUsersOfAnEarlierAgentStay(t *testing.T) {
 	}
 }
 
+func TestNamedUserOfAnEarlierAgentWithOwnUsersDoesNotBecomeRoot(t *testing.T) {
+	t.Parallel()
+	m := newRootMachine(t, func(c *Config) { c.AppUsers, c.AppUsersExplicit = true, true })
+	nobody := func(g *starling.Goal) { g.Deploy.User = "nobody" }
+	v0 := m.release("v0", "")
+	m.deploy(v0, starling.MachineHealthy, nobody)
+	m.deploy(m.release("v1", ""), starling.MachineHealthy, nobody)
+	m.stop()
+	text := testapp.ReadFileOr(m.app(recordName), "")
+	m.must(os.WriteFile(m.app(recordName), []byte(strings.Replace(text, `"own_users":true`, "", 1)), 0o600)) // as 0.7.0 wrote it
+	m.restart(false)
+	m.deploy(v0, starling.MachineHealthy)
+	m.expect("v0", false)
+}
+
 func TestDataOfRootFollowsTheRelease(t *testing.T) {
 	t.Parallel()
 	m := newRootMachine(t)

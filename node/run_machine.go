@@ -36,6 +36,7 @@ func (p *Process) runMachine(ctx context.Context, g *errgroup.Group) error {
 	a, err := agent.New(agent.Config{
 		Node: place.node, DataDir: filepath.Join(p.cfg.dataDir, "machine"), Root: p.cfg.dataDir, Env: p.cfg.machine.Env, Ports: p.cfg.machine.Ports,
 		AppUsers:         p.cfg.machine.AppUsers == nil || *p.cfg.machine.AppUsers,
+		AppUsersExplicit: p.cfg.machine.AppUsers != nil,
 		ContainerRuntime: p.cfg.machine.ContainerRuntime,
 		UserAccounts:     true, Systemd: agent.UnderSystemd(),
 		Keeper:    []string{"/proc/self/exe", KeeperCommand}, // this very program, whatever has taken its place on disk
