@@ -104,7 +104,7 @@ func runsAs(p *starling.Plan) string {
 	case p.User != "":
 		return "user " + p.User
 	case len(p.Users) == 0:
-		return "the app's user on each machine: the agent's user, unless machine.app_users assigns a dedicated one"
+		return "the app's own user, or the agent's where that is not root or sets machine.app_users = false"
 	}
 	var out []string
 	for _, user := range slices.Sorted(maps.Keys(p.Users)) {
