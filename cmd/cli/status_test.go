@@ -44,6 +44,22 @@ func TestListsAreCompleteOrSayThatTheyContinue(t *testing.T) {
 	}
 }
 
+func TestPipedStatusHasOneLineForAHeldDeployment(t *testing.T) {
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/v1/deployments" {
+			http.NotFound(w, r)
+			return
+		}
+		_ = json.NewEncoder(w).Encode([]starling.Deployment{{ID: "d-1", App: "shop", Phase: starling.PhaseAwaitingApproval}})
+	}))
+	defer srv.Close()
+	out, errs, _ := cli(t, "status", "--app", "shop", "--addr", srv.URL)
+	if _, rows, _ := strings.Cut(out, "\n"); strings.Count(rows, "\n") != 1 || !strings.HasPrefix(rows, "d-1 ") {
+		t.Errorf("standard output is not just the table:\n%s", out)
+	}
+	wantParts(t, errs, "starling approve d-1")
+}
+
 func TestStatusCheckExitCodes(t *testing.T) {
 	good := []starling.AppStatus{{Name: "web", Census: &starling.AppCensus{Converged: true}}}
 	bad := []starling.AppStatus{{Name: "old", Census: &starling.AppCensus{}}}

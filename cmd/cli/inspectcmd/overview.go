@@ -62,7 +62,8 @@ func showDeployments(cmd *cobra.Command, a *command.Flags, ds []*starling.Deploy
 	if a.JSON {
 		return console.PrintJSON(cmd.OutOrStdout(), ds)
 	}
-	return console.Show(cmd, console.Style(cmd).Deployments(ds)+view.Blocked(ds))
+	defer cmd.PrintErr(view.Blocked(ds)) // scripts read the table from standard output
+	return console.Show(cmd, console.Style(cmd).Deployments(ds))
 }
 
 // queryProblems queries the cluster's problems. It reports a failed query, and continues with the others.
