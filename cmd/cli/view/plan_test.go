@@ -46,9 +46,9 @@ func TestPlanNamesItsVersionAndUser(t *testing.T) {
 		wantText(t, plannedVersion(&p), want)
 	}
 	for want, p := range map[string]starling.Plan{
-		"the container's user, which has no privileges on the host":                                          {Container: true, User: "www"},
+		"the container's user, which has no privileges on the host":                                   {Container: true, User: "www"},
 		"the app's own user, or the agent's where that is not root or sets machine.app_users = false": {},
-		"a dedicated unprivileged user (machines: 2), user root (machines: 1)":                               {Users: map[string]int{"root": 1, starling.OwnUser: 2}},
+		"a dedicated unprivileged user (machines: 2), user root (machines: 1)":                        {Users: map[string]int{"root": 1, starling.OwnUser: 2}},
 	} {
 		wantText(t, runsAs(&p), want)
 	}
