@@ -122,3 +122,39 @@ func TestOnlyAMachineThatRunsTheAppFetchesEarlierReleases(t *testing.T) {
 	s.send(offer(goal(3, 2, 2, withAssets(1), asStop)))
 	same(t, "the missing release", s.Missing(), nil)
 }
+
+func TestANewMachinePublishesOnlyTheAssetsOfItsGoal(t *testing.T) {
+	for want, r := range map[string]appstate.Record{"[] next [0]": {}, "[1] next [1]": {Goal: goal(1, 1, 0, withAssets())}} {
+		same(t, "the public releases", firstBytes(r.Shown()...)+" next "+firstBytes(r.Next()), want)
+	}
+}
+
+func TestNothingIsWithdrawnByAFirstGoalOrOneWithoutAssets(t *testing.T) {
+	s := newScript(t, appstate.NewRecord(), 1)
+	s.send(offer(goal(4, 5, 1, withAssets())))
+	same(t, "after the first goal", firstBytes(s.Record().Offered()...), "[5 1]")
+
+	s = serving(t, goal(1, 1, 0))
+	s.send(offer(goal(4, 5, 1)))
+	same(t, "after a goal without assets", firstBytes(s.Record().Offered()...), "[5 1]")
+}
+
+func TestALostEarlierReleaseIsFetchedAgainButNotOneThatWasGivenUp(t *testing.T) {
+	s := serving(t, goal(8, 9, 9, withAssets()))
+	s.expect(offer(goal(9, 9, 9, withAssets(8, 7))), "download 8")
+	s.expect(appstate.EarlierGivenUp{}, "canceldownload")
+	s.logs(appstate.Warning, starling.Digest{8}.Short())
+	s.ignores(appstate.EarlierGivenUp{})
+	s.expect(appstate.DownloadEnded{}, "download 7, remove 8")
+	s.send(appstate.Removed{Artifact: starling.Digest{8}}, appstate.Downloaded{}, appstate.DownloadEnded{})
+
+	s.expect(appstate.ReleaseLost{Artifact: starling.Digest{7}}, "remove 7")
+	s.expect(appstate.Removed{Artifact: starling.Digest{7}}, "download 7")
+	same(t, "the releases whose assets are kept", firstBytes(s.Record().Offered()...), "[9 7]")
+}
+
+func TestASuspendedAppFetchesNoEarlierRelease(t *testing.T) {
+	s := serving(t, goal(9, 9, 9, withAssets(8)))
+	s.send(appstate.Panicked{Reason: "a bug"})
+	same(t, "the missing release", s.MissingEarlier(), nil)
+}

@@ -17,9 +17,10 @@ func TestEarlierReleasesOfAnAppThatDoesNotRun(t *testing.T) {
 		rec  Record
 		want bool
 	}{
-		"drained":   {Record{Goal: ran, Stood: &Stood{Running: ran}, Releases: releases}, true},
-		"stopped":   {Record{Goal: &stopped, Releases: releases}, true},
-		"never ran": {Record{Goal: ran, Releases: releases}, false},
+		"drained":                  {Record{Goal: ran, Stood: &Stood{Running: ran}, Releases: releases}, true},
+		"started as a drain began": {Record{Goal: ran, Running: ran, Stood: &Stood{}, Releases: releases}, true},
+		"stopped":                  {Record{Goal: &stopped, Releases: releases}, true},
+		"never ran":                {Record{Goal: ran, Releases: releases}, false},
 	} {
 		e := c.rec.Earlier()
 		if e.Include(ran) != c.want || e.Include(&rotated) != c.want || e.Include(&staged) {

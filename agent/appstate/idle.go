@@ -14,5 +14,5 @@ func (s *State) IdleRelease() starling.Digest {
 // HasRoomForCopy reports whether the app runs, and Deploy.Keep allows one more release on disk.
 func (s *State) HasRoomForCopy() bool {
 	g := s.rec.Goal
-	return g != nil && !s.Wanted().IsZero() && g.Deploy.Container == nil && len(s.rec.Kept()) < g.Deploy.Keep
+	return !s.Wanted().IsZero() && g.Deploy.Container == nil && len(s.rec.Kept()) < g.Deploy.Keep
 }

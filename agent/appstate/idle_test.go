@@ -25,9 +25,21 @@ func TestAnAppIsIdleOnceItsGoalHasReachedTheLastWave(t *testing.T) {
 	}
 }
 
+func TestAnAppIsNotIdleUnlessItsGoalRunsWithNothingToFetch(t *testing.T) {
+	first := goal(1, 1, 0)
+	for name, events := range map[string][]appstate.Event{
+		"stopped":                     {offer(goal(2, 1, 1, asStop)), appstate.Switched{}},
+		"failed":                      {offer(goal(2, 2, 1)), appstate.Switched{Running: first, Problem: errExited}},
+		"fetching an earlier release": {offer(goal(2, 1, 1, withAssets(8))), appstate.ImageChecked{}},
+	} {
+		s := serving(t, first, 2)
+		s.send(events...)
+		same(t, name, s.IdleRelease(), starling.Digest{})
+	}
+}
+
 func TestACopyNeedsRoomWithinKeep(t *testing.T) {
 	keepTwo := func(g *starling.Goal) { g.Deploy.Keep = 2 }
-	image := func(g *starling.Goal) { g.Deploy.Container = &starling.Container{} }
 	stopped := serving(t, goal(1, 1, 0))
 	stopped.send(offer(goal(2, 1, 1, asStop)))
 	for name, c := range map[string]struct {
@@ -36,7 +48,7 @@ func TestACopyNeedsRoomWithinKeep(t *testing.T) {
 	}{
 		"one of two releases": {serving(t, goal(1, 1, 0, keepTwo)), true},
 		"two of two":          {serving(t, goal(2, 2, 1, keepTwo), 1), false},
-		"an image":            {serving(t, goal(1, 1, 0, image)), false},
+		"an image":            {serving(t, goal(1, 1, 0, asImage)), false},
 		"a stopped app":       {stopped, false},
 		"no goal":             {newScript(t, appstate.Record{}), false},
 	} {

@@ -37,7 +37,7 @@ func TestDeletionRemovesOnlyTheDataThatWasDeleted(t *testing.T) {
 		"an older server dropped the ID":       {offered: goal(7, none), last: goal(2, starling.Lineage{AppID: "b"})},
 		"gets an outdated goal of the app":     {offered: goal(2, starling.Lineage{AppID: "a"}), last: goal(7, starling.Lineage{AppID: "b"})},
 	} {
-		if g := Deletion(c.offered, c.last, c.dataSince); (g != nil) != c.deletes || g != nil && g.Wipe != c.wipes {
+		if g := Deletion(c.offered, c.last, c.dataSince); (g != nil) != c.deletes || g != nil && (!g.Deleted || g.Wipe != c.wipes) {
 			t.Errorf("%s: got %+v", name, g)
 		}
 	}

@@ -41,6 +41,7 @@ func TestAnActivationNamesWhatIsUnchanged(t *testing.T) {
 		want string
 	}{
 		"more copies":                       {goal(2, 1, 1, withWorker(starling.Process{Count: 3})), "{[web worker worker.2] true}"},
+		"more copies, with a hook":          {goal(2, 1, 1, withWorker(starling.Process{Count: 3}), withHook), "{[web worker worker.2] true}"},
 		"fewer copies":                      {goal(2, 1, 1, withWorker(starling.Process{})), "{[web worker] true}"},
 		"a process leaves":                  {goal(2, 1, 1, withWorker(starling.Process{Targets: "role == other"})), "{[web] true}"},
 		"a variable of one process":         {goal(2, 1, 1, withWorker(starling.Process{Count: 2, Env: map[string]string{"A": "b"}})), "{[web] true}"},
@@ -90,6 +91,7 @@ func TestADrainWaitsForAJobWithinABound(t *testing.T) {
 		s := serving(t, goal(1, 1, 0))
 		s.Observe(appstate.Observation{Health: appstate.Up, Runs: []starling.Digest{{1}}})
 		s.expect(appstate.Standing{Drained: true}, "")
+		s.logs(appstate.Info, "scheduled job")
 		s.now = s.now.Add(starling.JobDrainWait - 1)
 		s.expect(appstate.Tick{}, "")
 		return s
@@ -107,7 +109,6 @@ func TestADrainWaitsForAJobWithinABound(t *testing.T) {
 }
 
 func TestAJobKeepsItsRelease(t *testing.T) {
-	keepOne := func(g *starling.Goal) { g.Deploy.Keep = 1 }
 	s := serving(t, goal(2, 2, 0), 1)
 	s.Observe(appstate.Observation{Health: appstate.Up, Runs: []starling.Digest{{1}}})
 	s.expect(offer(goal(3, 2, 2, keepOne)), "adopt")
@@ -115,11 +116,18 @@ func TestAJobKeepsItsRelease(t *testing.T) {
 	s.expect(appstate.Tick{}, "remove 1")
 }
 
-func TestAJobOutlivesAMoveOfTheAppButNotItsStop(t *testing.T) {
-	s := serving(t, goal(1, 1, 0))
-	s.expect(offer(goal(2, 1, 1, func(g *starling.Goal) { g.Deploy.Targets = "role == other" })), "stop")
-	s.Observe(appstate.Observation{Runs: []starling.Digest{{1}}})
-	s.expect(appstate.Switched{}, "")
-	s.expect(appstate.Tick{}, "")
-	s.expect(offer(goal(3, 1, 1, asStop)), "stop")
+func TestAJobOutlivesAMoveOfTheAppButNotItsStopOrADrain(t *testing.T) {
+	moved := func() *script {
+		s := serving(t, goal(1, 1, 0))
+		s.Observe(appstate.Observation{Runs: []starling.Digest{{1}}})
+		s.expect(offer(goal(2, 1, 1, elsewhere)), "stop")
+		s.expect(appstate.Switched{}, "")
+		s.expect(appstate.Tick{}, "")
+		return s
+	}
+	moved().expect(offer(goal(3, 1, 1, asStop)), "stop")
+
+	s := moved()
+	s.expect(appstate.Standing{Drained: true}, "")
+	same(t, "after the drain's wait", s.tickAfter(starling.JobDrainWait), "stop")
 }

@@ -32,3 +32,21 @@ func TestSurplusReleases(t *testing.T) {
 		t.Errorf("kept %d", len(rec.Kept()))
 	}
 }
+
+func TestWhichRecordsAreSavedUrgently(t *testing.T) {
+	deployment := &starling.Goal{Kind: starling.KindDeploy}
+	for name, c := range map[string]struct {
+		rec  Record
+		want bool
+	}{
+		"no goal":                     {Record{}, false},
+		"a deployment":                {Record{Goal: deployment}, false},
+		"a drain":                     {Record{Goal: deployment, Drained: true}, true},
+		"a rollback":                  {Record{Goal: &starling.Goal{Kind: starling.KindRollback}}, true},
+		"any goal that stops the app": {Record{Goal: &starling.Goal{Deploy: starling.DeploySpec{Targets: starling.StoppedTargets}}}, true},
+	} {
+		if got := c.rec.Urgent(); got != c.want {
+			t.Errorf("%s: %t", name, got)
+		}
+	}
+}

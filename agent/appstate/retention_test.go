@@ -27,3 +27,10 @@ func TestWhichReleasesAreRemoved(t *testing.T) {
 		same(t, name, s.send(appstate.Reconcile{}), c.want)
 	}
 }
+
+func TestAReleaseStaysUntilItsImageCheckHasEnded(t *testing.T) {
+	s := serving(t, goal(1, 1, 0), 2)
+	s.send(offer(goal(2, 2, 1, asImage)))
+	s.expect(offer(goal(3, 1, 1, keepOne)), "adopt")
+	s.expect(appstate.ImageChecked{Interrupted: true}, "remove 2")
+}

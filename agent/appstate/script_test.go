@@ -59,6 +59,9 @@ func asStop(g *starling.Goal)     { g.Deploy.Targets = starling.StoppedTargets }
 func asDeletion(g *starling.Goal) { g.Deploy.Targets, g.Deleted = starling.StoppedTargets, true }
 func beforeWave(g *starling.Goal) { g.Stage, g.Cutoff = starling.StageFetch, 0 }
 func withAuto(g *starling.Goal)   { g.Deploy.Strategy.MaxFailed = starling.MaxFailedAuto }
+func elsewhere(g *starling.Goal)  { g.Deploy.Targets = "name == m2" }
+func keepOne(g *starling.Goal)    { g.Deploy.Keep = 1 }
+func asImage(g *starling.Goal)    { g.Deploy.Container = &starling.Container{} }
 func withEnv(g *starling.Goal)    { g.Deploy.Env = map[string]string{"MODE": "other"} }
 
 // selectingTargets selects the machine if it is a target, but not if it is to stop the app.
@@ -127,6 +130,17 @@ func (s *script) ignores(ev appstate.Event) {
 	if s.send(ev); len(s.effects) > 0 {
 		s.t.Errorf("%T has the effects %+v", ev, s.effects)
 	}
+}
+
+// logs checks that the last event has logged a text, in a message or its arguments.
+func (s *script) logs(level appstate.Level, text string) {
+	s.t.Helper()
+	for _, effect := range s.effects {
+		if e, ok := effect.(appstate.Log); ok && e.Level == level && strings.Contains(fmt.Sprint(e.Message, e.Args), text) {
+			return
+		}
+	}
+	s.t.Errorf("%q is not logged at level %d: %+v", text, level, s.effects)
 }
 
 func (s *script) tickAfter(d time.Duration) string {

@@ -51,3 +51,20 @@ func TestWhenTheRunningReleaseServesThroughAFailedStart(t *testing.T) {
 		}
 	}
 }
+
+func TestTheRunningReleaseIsCheckedAgainOnlyForItsAssets(t *testing.T) {
+	serving(t, goal(1, 1, 0, asImage)).expect(offer(goal(2, 1, 1, asImage)), "adopt")
+
+	s := serving(t, goal(1, 1, 0))
+	s.expect(offer(goal(2, 1, 1, withAssets(), asRevert)), "")
+	s.expect(appstate.ImageChecked{}, "adopt")
+}
+
+func TestAFailedImageCheckIsLoggedAndEndsTheGoalUnlessTheDiskIsFull(t *testing.T) {
+	for problem, want := range map[*appstate.Problem]starling.MachineState{errExited: starling.MachineFailed, errDiskFull: starling.MachineFetching} {
+		s := serving(t, goal(1, 1, 0), 2)
+		s.send(offer(goal(2, 2, 1, asImage)), appstate.ImageChecked{Problem: problem})
+		s.logs(appstate.Error, problem.Text)
+		same(t, problem.Text, s.report().State, want)
+	}
+}

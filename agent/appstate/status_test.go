@@ -43,6 +43,23 @@ func TestCauseIsTheCodeOfTheReason(t *testing.T) {
 			events: []appstate.Event{offer(second)}, observed: timingOut,
 			want: report{fetching, "the release still running: timed out", starling.CauseCheckTimeout, true, true},
 		},
+		"a remark on a healthy release": {
+			observed: appstate.Observation{Health: appstate.Up, Remark: "slow"}, want: report{state: starling.MachineHealthy, reason: "slow"},
+		},
+		"a download is retried": {
+			events:   []appstate.Event{offer(second)},
+			observed: appstate.Observation{Health: appstate.Up, Download: &appstate.Problem{Text: "no peers"}}, want: report{state: fetching, reason: "no peers"},
+		},
+		"suspended": {events: []appstate.Event{appstate.Panicked{Reason: "a bug"}}, want: report{state: failed, reason: "a bug"}},
+		"cannot be stopped": {
+			events: []appstate.Event{offer(goal(2, 1, 1, asStop)), appstate.Switched{Running: first, Problem: &appstate.Problem{Text: "denied"}}},
+			want:   report{state: failed, reason: "denied"},
+		},
+		"unhealthy, and left behind with a full disk": {
+			events:   []appstate.Event{offer(second)},
+			observed: appstate.Observation{Health: appstate.Down, Remark: "timed out", Cause: starling.CauseCheckTimeout, Download: errDiskFull},
+			want:     report{fetching, "write chunk: no space; the release still running: timed out", starling.CauseCheckTimeout, true, true},
+		},
 		"failed": {events: failedTrial, want: report{failed, "exited", starling.CauseCrashed, false, false}},
 		"failed, and the previous release is unhealthy": {
 			events: failedTrial, observed: timingOut,
@@ -89,4 +106,31 @@ func TestAnOlderWriteDoesNotMakeASwitchHealthy(t *testing.T) {
 	same(t, "after the write of the revision", s.report().State, starling.MachineActivating)
 	s.Step(s.now, appstate.Saved{})
 	same(t, "after the write of the switch", s.report().State, starling.MachineHealthy)
+}
+
+func TestALeavingMachineIsHealthyOnceItsStopIsSaved(t *testing.T) {
+	s := serving(t, goal(1, 1, 0))
+	s.expect(offer(goal(2, 1, 1, asStop)), "stop")
+	same(t, "during the stop", s.report().State, starling.MachineActivating)
+	s.Step(s.now, appstate.Switched{})
+	same(t, "before it is saved", s.report().State, starling.MachineStaged)
+	s.Step(s.now, appstate.Saved{})
+	same(t, "afterwards", s.report().State, starling.MachineHealthy)
+}
+
+func TestAnUnwritableDiskDoesNotCompleteAStopBeforeItsWave(t *testing.T) {
+	s := serving(t, goal(1, 1, 0))
+	s.disk = errReadOnly
+	s.expect(offer(goal(2, 1, 1, asStop, beforeWave)), "")
+	same(t, "the state", s.report().State, starling.MachineStaged)
+}
+
+func TestWhyANewMachineIsNotReady(t *testing.T) {
+	s := newScript(t, appstate.NewRecord())
+	s.send(offer(goal(1, 1, 0, beforeWave)))
+	same(t, "during the download", s.NotReady(), "fetching")
+	s.Observe(appstate.Observation{Download: &appstate.Problem{Text: "no peers"}})
+	same(t, "while that is retried", s.NotReady(), "fetching: no peers")
+	s.send(appstate.Downloaded{})
+	same(t, "afterwards", s.NotReady(), "waiting for its wave")
 }

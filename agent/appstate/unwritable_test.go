@@ -10,7 +10,6 @@ import (
 var errReadOnly = &appstate.Problem{Text: "read-only file system", Disk: starling.FaultDiskReadOnly}
 
 func TestEveryStopWorksOnADiskThatCannotBeWritten(t *testing.T) {
-	elsewhere := func(g *starling.Goal) { g.Deploy.Targets = "name == m2" }
 	for name, demand := range map[string]appstate.Event{
 		"drain": appstate.Standing{Drained: true}, "stop": offer(goal(2, 1, 1, asStop)),
 		"deletion": offer(goal(2, 1, 1, asDeletion)), "other targets": offer(goal(2, 1, 1, elsewhere)),
@@ -39,6 +38,7 @@ func TestTheFilesOfAStopFollowWhenTheDiskWorks(t *testing.T) {
 	s.disk = errReadOnly
 	s.expect(appstate.Standing{Drained: true}, "stop")
 	s.expect(appstate.Switched{Leftovers: errReadOnly}, "")
+	s.logs(appstate.Error, "cannot be removed")
 	s.expect(appstate.TimerFired{}, "")
 	s.disk = nil
 	s.expect(appstate.TimerFired{}, "stop")
@@ -49,7 +49,7 @@ func TestTheFilesOfAStopFollowWhenTheDiskWorks(t *testing.T) {
 }
 
 func TestAReleaseIsRejectedOnceTheMachineCannotGoBack(t *testing.T) {
-	bad, rollback := goal(2, 2, 1), goal(3, 1, 2, asRollback)
+	bad, rollback, repair := goal(2, 2, 1), goal(3, 1, 2, asRollback), goal(4, 1, 1)
 	for name, c := range map[string]struct {
 		disk   *appstate.Problem
 		events []appstate.Event
@@ -61,7 +61,12 @@ func TestAReleaseIsRejectedOnceTheMachineCannotGoBack(t *testing.T) {
 		"a read-only disk":        {errReadOnly, []appstate.Event{offer(rollback)}, true},
 		"the rollback fails here": {nil, []appstate.Event{offer(rollback), appstate.Switched{Running: bad, Problem: errExited}}, true},
 		"after a newer goal":      {errReadOnly, []appstate.Event{offer(rollback), offer(goal(4, 1, 1, withEnv, beforeWave))}, true},
-		"it is wanted again":      {errReadOnly, []appstate.Event{offer(rollback), offer(goal(4, 2, 1))}, false},
+		"it moves elsewhere":      {errReadOnly, []appstate.Event{offer(goal(3, 1, 2, asRollback, elsewhere))}, false},
+		"it has stopped":          {errReadOnly, []appstate.Event{offer(rollback), appstate.Standing{Drained: true}, appstate.Switched{}}, false},
+		"it has been replaced": {nil, []appstate.Event{
+			offer(rollback), appstate.Switched{Running: bad, Problem: errExited}, offer(repair), appstate.Switched{Running: repair}, offer(goal(5, 5, 1)),
+		}, false},
+		"it is wanted again": {errReadOnly, []appstate.Event{offer(rollback), offer(goal(4, 2, 1))}, false},
 	} {
 		s := serving(t, bad, 1)
 		s.disk = c.disk
