@@ -15,6 +15,7 @@ func TestClosedRoutes(t *testing.T) {
 		'4': {Route: chat, Result: ClientError},
 		'5': {Route: chat, Result: Failed},
 		'c': {Route: chat, Result: Canceled},
+		'f': {Route: chat, Result: Foreign},
 		'p': {Route: chat, Result: Failed, Probe: true},
 		'W': {Route: chat, WebSocket: true, Upgraded: true},
 		'w': {Route: chat, WebSocket: true},
@@ -36,7 +37,7 @@ func TestClosedRoutes(t *testing.T) {
 		{"serves some", many("."), "." + many("4"), 1, 0},
 		{"serves after a while", many("."), many("4") + ".", 1, 0},
 		{"too few", many("."), "4444", 1, 0},
-		{"no visitor is refused", many("."), many("cp"), 1, 0},
+		{"no visitor is refused", many("."), many("cfp"), 1, 0},
 		{"one machine of a large fleet", many("."), many("4"), 10_000, 0},
 	} {
 		var routes Routes

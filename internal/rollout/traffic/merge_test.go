@@ -95,3 +95,11 @@ func TestOneMachinesErrorsLeaveTheOthersUnaffected(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestOnlySingleMachinesAreCountedAsUnaffected(t *testing.T) {
+	cell := &starling.TrafficReport{Releases: []starling.ReleaseTraffic{{Deployment: "d1", Machines: 3, Unaffected: 3, Crashed: 1, RateBefore: 5}}}
+	got := new(Merger).Merge(map[string]*starling.TrafficReport{"a": cell, "b": cell}, "d1", time.Unix(1, 0)).Of("d1")
+	if got.Unaffected != 6 || got.Crashed != 2 || got.RateBefore != 10 {
+		t.Errorf("%+v", got)
+	}
+}

@@ -61,7 +61,7 @@ func (r *reading) hidErrors() bool {
 func (c *comparison) servesNobody(alpha float64) finding {
 	fresh, baseline, history := errorsOf(Unserved(c.sum.fresh.Total)), errorsOf(Unserved(c.sum.baseline.Total)), errorsOf(Unserved(c.sum.history()))
 	switch {
-	case c.proven, fresh.rate() < streakErrorRate, fresh.events < 1:
+	case c.proven, fresh.rate() < streakErrorRate:
 		return nothing
 	case max(baseline.rate(), history.rate()) >= maxBaselineRate:
 		return nothing

@@ -37,10 +37,11 @@ func (s quietSite) wave() (v starling.MetricVerdict, took time.Duration, waiting
 	start := time.Unix(1e9, 0)
 	a, merger, canary, other := NewAnalysis("new", spec), new(Merger), NewMeter(start.Add(-s.history)), NewMeter(start.Add(-s.history))
 	visits := map[*Meter]int{}
+	visited := func() bool { return s.every > 0 && (!s.silent || took < 0) && (took-tick)%s.every == 0 }
 	serve := func(m *Meter, release, answers string) *starling.TrafficReport {
 		m.Run(release)
 		var c counts
-		if s.every > 0 && (!s.silent || took < 0) && (took-tick)%s.every == 0 {
+		if visited() {
 			if c = answered(1, time.Millisecond); answers != "" && answers[visits[m]%len(answers)] == 'x' {
 				c = counts{Requests: 1, Errors: 1}
 			}
@@ -51,6 +52,9 @@ func (s quietSite) wave() (v starling.MetricVerdict, took time.Duration, waiting
 	}
 	s.step.Regions, s.step.Healthy, s.step.Settled, s.step.Baked = []string{"eu"}, max(1, s.step.Healthy), true, true
 	for took = -s.history; ; took += tick {
+		if !visited() && took%time.Second != 0 && (took-tick)%time.Second != 0 {
+			continue // waits last whole seconds from the switch or from a visit
+		}
 		s.step.Spare = cmp.Or(s.deadline, time.Hour) - took
 		release, answers := "old", s.old
 		if took >= 0 {
