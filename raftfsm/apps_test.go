@@ -29,3 +29,18 @@ func TestHostNamesKeepTheTimeOfTheirFirstClaim(t *testing.T) {
 	stub, _ := backup.App("web")
 	wantEqual(t, "an app restored from a feed", stub.HostsAt, map[string]time.Time{"a.example": backup.meta.Clock})
 }
+
+func TestWavesCountMachinesFromLevel5(t *testing.T) {
+	app := starling.App{Name: "web", Deploy: starling.DeploySpec{Strategy: starling.Strategy{Waves: []string{"1", "100%"}}}}
+	for level, refused := range map[int]bool{4: true, 5: false} {
+		d := newDriver(t)
+		d.storedLevel = level
+		wantEqual(t, "refused", starling.IsInvalid(d.attempt(TypeAppApply, AppApply{App: app})), refused)
+	}
+}
+
+func TestAnAppWithEarlierDefaultsMayHaveAWatchWithoutTheProxy(t *testing.T) {
+	app := starling.App{Name: "jobs", Deploy: starling.DeploySpec{Run: []string{"./jobs"}, RecordedDefaults: 4}}
+	app.Deploy.Strategy.Traffic, app.Deploy.Strategy.AutoRevert = &starling.TrafficAnalysis{Watch: starling.Duration(time.Minute)}, true
+	wantError(t, "apply", newDriver(t).attempt(TypeAppApply, AppApply{App: app}), nil)
+}

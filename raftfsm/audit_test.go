@@ -44,3 +44,32 @@ func TestAuditNeedsNothingOfACommand(t *testing.T) {
 		t.Errorf("entries are silent about %v", silent)
 	}
 }
+
+func TestAKeptAuditTrailRaisesARestoredStateToLevel4(t *testing.T) {
+	for stored, want := range map[int]int{2: 4, 9: 9} {
+		live := newDriver(t)
+		live.do(TypeAuditEnable, struct{}{})
+		v, err := newStoredWayBack(t, stored).fsm.View().WithTrailOf(live.fsm.View(), starling.AuditEntry{At: epoch, Action: "region.restore"})
+		wantError(t, "restore", err, nil)
+		wantEqual(t, "level", v.Level(), want)
+	}
+}
+
+// A replay must give the entries that were stored before these fields existed.
+func TestAuditEntriesOmitEvictionAndDollarEscapes(t *testing.T) {
+	d := newDriver(t)
+	d.do(TypeAuditEnable, struct{}{})
+	d.registerWithKey("m", "key")
+	for _, c := range []Command{
+		d.cmd(TypeMachineStanding, MachineStanding{Name: "m", Standing: starling.StandingDraining, Evict: true}),
+		d.cmd(TypeAppApply, AppApply{App: starling.App{Name: "web", Deploy: starling.DeploySpec{DollarEscapes: true}}}),
+	} {
+		c.By = &starling.AuditCaller{Person: "ann"}
+		d.must(c)
+	}
+	b, err := json.Marshal(slices.Collect(d.fsm.View().AuditWaiting()))
+	wantError(t, "entries", err, nil)
+	for word, want := range map[string]bool{"draining": true, "web": true, "evicted": false, "dollar_escapes": false} {
+		wantEqual(t, "they contain "+word, strings.Contains(string(b), word), want)
+	}
+}

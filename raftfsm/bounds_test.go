@@ -323,3 +323,21 @@ func BenchmarkSnapshot(b *testing.B) {
 	}
 	b.ReportMetric(float64(size)/1e6, "MB")
 }
+
+func TestAnIDHasLettersDigitsDashesAndUnderscores(t *testing.T) {
+	const allowed = "-0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz"
+	var accepted []byte
+	for c := range 256 {
+		if checkID("id", string([]byte{byte(c)})) == nil {
+			accepted = append(accepted, byte(c))
+		}
+	}
+	wantEqual(t, "accepted", string(accepted), allowed)
+}
+
+func TestTheEndingOfADeploymentIsBounded(t *testing.T) {
+	d, long := withWeb(t), strings.Repeat("x", 1025)
+	d.release("web", "d", starling.PhaseQueued)
+	d.do(TypeFinish, Finish{ID: "d", Phase: starling.PhaseFailed, Ending: starling.Ending{Decision: long, Error: long}})
+	wantEqual(t, "ending", d.job("d").Ending, starling.Ending{Decision: long[:1024], Error: long[:1024]})
+}

@@ -38,3 +38,29 @@ func TestOnlyWhatThePreviousReleaseRefusesRaisesTheLevel(t *testing.T) {
 		}
 	}
 }
+
+func TestWhichPayloadsNeedLevel10(t *testing.T) {
+	app := func(spec starling.DeploySpec) AppApply { return AppApply{App: starling.App{Name: "web", Deploy: spec}} }
+	release := starling.Generation{Epoch: 1, Sequence: 1}
+	routes := starling.Token{Grant: &starling.Grant{Acts: []starling.Act{starling.ActReadRoutes}}}
+	for name, c := range map[string]struct {
+		payload any
+		level   int
+	}{
+		"assets":                           {app(starling.DeploySpec{Assets: map[string]string{"/static": "public"}}), 10},
+		"a disabled protection":            {app(starling.DeploySpec{Strategy: starling.Strategy{Disabled: make([]starling.Protection, 1)}}), 10},
+		"a scheduled job":                  {app(starling.DeploySpec{Jobs: map[string]starling.ScheduledJob{"nightly": {}}}), 10},
+		"targets of a process":             {app(starling.DeploySpec{Processes: map[string]starling.Process{"web": {Targets: "role == web"}}}), 10},
+		"a deployment that only scales":    {Submit{OnlyScales: true}, 10},
+		"one that passes the queue":        {Submit{PassQueue: true}, 10},
+		"a rollback with current secrets":  {Submit{CurrentSecrets: true}, 10},
+		"an automatic rollback":            {Submit{Revert: &Revert{}}, MinLevel},
+		"one that names its release":       {Submit{Revert: &Revert{Release: release}}, 10},
+		"a failed watch that does so":      {Revert{Release: release}, 10},
+		"a token that reads routes":        {TokenCreate{Token: routes}, 10},
+		"its copy":                         {Mirror{Batch: starling.Mirror{Tokens: []*starling.Token{&routes}}}, 10},
+		"a join token without a beginning": {JoinTokenCreate{Token: starling.JoinToken{ExpiresAt: epoch}}, MinLevel},
+	} {
+		wantEqual(t, name, newDriver(t).cmd(TypeSubmit, c.payload).Level, c.level)
+	}
+}

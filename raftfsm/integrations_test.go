@@ -81,3 +81,14 @@ func TestWebhooksAndSinks(t *testing.T) {
 		}
 	}
 }
+
+func TestAWebhookKeepsItsFirst256FailedPushes(t *testing.T) {
+	d := newDriver(t)
+	d.do(TypeWebhookCreate, WebhookCreate{starling.Webhook{Name: "push", Kind: starling.WebhookGitHub, Apps: []string{"a"}, Sealed: []byte("sealed")}})
+	for told, kept := range map[int]int{0: 0, 3: 3, 257: 256} {
+		failed := make([]starling.FailedPush, told)
+		d.do(TypeSinkProgress, SinkProgress{FailedPushes: map[string][]starling.FailedPush{"push": failed, "deleted": failed}})
+		hook, _ := d.fsm.View().Webhook("push")
+		wantEqual(t, fmt.Sprint(told, " failures"), len(hook.Failed), kept)
+	}
+}

@@ -22,3 +22,13 @@ func TestOnlyAJoinTokenOfOverAYearRaisesTheLevel(t *testing.T) {
 		}
 	}
 }
+
+func TestAJoinTokenExpiresInTheFutureWithin3660Days(t *testing.T) {
+	const longest = 3660 * 24 * time.Hour
+	for life, refused := range map[time.Duration]bool{0: true, 1: false, longest: false, longest + 1: true} {
+		d := newDriver(t)
+		now := d.clock.Add(time.Millisecond) // of the next command
+		token := starling.JoinToken{ID: "jt", Hash: digestOf("secret"), MaxUses: 1, CreatedAt: now, ExpiresAt: now.Add(life)}
+		wantEqual(t, life.String()+" is refused", starling.IsInvalid(d.attempt(TypeJoinTokenCreate, JoinTokenCreate{Token: token})), refused)
+	}
+}

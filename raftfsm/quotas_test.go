@@ -180,3 +180,13 @@ func TestQuotaDeletesWhatItShows(t *testing.T) {
 		t.Error("an artifact that is stored again still counts as deleted")
 	}
 }
+
+func TestQuotaDeletesArtifactsOnlyBeyondItsSizeOrAge(t *testing.T) {
+	d := withWeb(t)
+	for _, content := range []string{"A", "B", "C"} { // a millisecond apart
+		d.do(TypeArtifactRegister, ArtifactRegister{starling.Artifact{Digest: digestOf(content), App: "web", Bytes: 100}})
+	}
+	for name, q := range map[string]starling.Quota{"size": {ArtifactBytes: 200}, "age": {MaxAge: starling.Duration(time.Millisecond)}} {
+		wantEqual(t, name, d.excess(q), []starling.Digest{digestOf("A")})
+	}
+}

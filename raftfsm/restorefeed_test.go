@@ -121,3 +121,82 @@ func TestRestorePrefersLiveAppsToStubs(t *testing.T) {
 		}
 	}
 }
+
+func TestWhichGoalsOfAFeedARestoreAdopts(t *testing.T) {
+	fed := starling.Generation{Epoch: 1, Sequence: 50}
+	finished := func(d *driver) { d.applyTargets("web", ""); d.release("web", "d", starling.PhaseSucceeded) }
+	halfway := func(d *driver) {
+		d.do(TypeAppApply, AppApply{App: starling.App{Name: "web", Deploy: starling.DeploySpec{Strategy: starling.Strategy{Waves: []string{"50%", "100%"}}}}})
+		d.release("web", "d", starling.PhaseRollingOut)
+	}
+	unknown := func(d *driver) { d.applyTargets("other", "") }
+	foreign := func(d *driver) {
+		d.mirrorNext("west", starling.Mirror{Apps: []*starling.App{mirroredApp(starling.App{})}})
+	}
+	unchanged := func(*starling.Goal) {}
+	for name, c := range map[string]struct {
+		backup  func(*driver)
+		change  func(*starling.Goal) // of deployment d, on all machines
+		adopted bool
+	}{
+		"an unknown app":              {unknown, unchanged, true},
+		"an unknown, stopped app":     {unknown, func(g *starling.Goal) { g.Deploy.Targets = starling.StoppedTargets }, false},
+		"another region's goal":       {unknown, func(g *starling.Goal) { g.Home = "west" }, false},
+		"another region's app":        {foreign, unchanged, false},
+		"the same release":            {finished, unchanged, false},
+		"a later app":                 {finished, func(g *starling.Goal) { g.Lineage = starling.Lineage{AppID: "later", Deleted: fed} }, true},
+		"a later epoch":               {finished, func(g *starling.Goal) { g.Generation.Epoch = 2 }, true},
+		"the end of a roll-out":       {halfway, unchanged, true},
+		"a later wave of it":          {halfway, func(g *starling.Goal) { g.Cutoff-- }, false},
+		"the end of a later roll-out": {halfway, func(g *starling.Goal) { g.Deployment = "later" }, false},
+	} {
+		d, g := newDriver(t), mirroredGoal("east", fed)
+		c.backup(d)
+		c.change(g)
+		b, err := readBackup(t, snapshotOf(t, d.fsm)).ApplyFeed([]*starling.Goal{g}, nil, nil)
+		wantError(t, name, err, nil)
+		got, ok := b.Goal("web")
+		wantEqual(t, name, ok && got.Generation == g.Generation, c.adopted)
+	}
+}
+
+func TestWhatAnUnfinishedGoalOfAFeedBecomes(t *testing.T) {
+	type outcome struct {
+		deployment string
+		sequence   uint64
+		stage      starling.Stage
+	}
+	baseline := mirroredGoal("east", starling.Generation{Epoch: 1, Sequence: 40})
+	baseline.Deployment, baseline.Deploy.Targets = "earlier", "role == web"
+	for name, c := range map[string]struct {
+		stage    starling.Stage
+		baseline *starling.Goal
+		want     outcome
+	}{
+		"on all machines, it stays":      {starling.StageActivate, baseline, outcome{"d", 50, starling.StageActivate}},
+		"staged, it is reverted":         {starling.StageFetch, baseline, outcome{"earlier", 51, starling.StageActivate}},
+		"staged first, it runs nothing":  {starling.StageFetch, nil, outcome{"", 51, starling.StageFetch}},
+		"likewise with an empty release": {starling.StageFetch, &starling.Goal{App: "web", Home: "east"}, outcome{"", 51, starling.StageFetch}},
+	} {
+		d, g := newDriver(t), mirroredGoal("east", starling.Generation{Epoch: 1, Sequence: 50})
+		g.Stage, g.Baseline, g.Deploy.Targets, g.Deploy.Strategy.AutoRevert = c.stage, c.baseline, "role == web", true
+		d.applyTargets("other", "")
+		b, err := readBackup(t, snapshotOf(t, d.fsm)).ApplyFeed([]*starling.Goal{g}, nil, nil)
+		got, ok := b.Goal("web")
+		if err != nil || !ok {
+			t.Fatalf("%s: no goal: %v", name, err)
+		}
+		wantEqual(t, name, outcome{got.Deployment, got.Generation.Sequence, got.Stage}, c.want)
+		wantEqual(t, name+": targets", got.Deploy.Targets, "role == web")
+	}
+}
+
+func TestAnAdoptedGoalRaisesTheLevelToWhatItNeeds(t *testing.T) {
+	for stored, want := range map[int]int{FirstLevel: MinLevel, Level: Level} {
+		d := newDriver(t)
+		d.storedLevel = stored
+		d.applyTargets("other", "")
+		feed := []*starling.Goal{mirroredGoal("east", starling.Generation{Epoch: 1, Sequence: 1})}
+		wantEqual(t, "level", readBackup(t, withFeed(t, snapshotOf(t, d.fsm), feed)).Level(), want)
+	}
+}

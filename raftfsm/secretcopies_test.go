@@ -76,3 +76,25 @@ func TestSecretsMoveWithTheirApp(t *testing.T) {
 		t.Errorf("what west had not seen is not told: %+v", east.fsm.View().Unseen())
 	}
 }
+
+func TestOnlyValidSecretsOfAnAppsHomeAreCopied(t *testing.T) {
+	for name, c := range map[string]struct {
+		app    starling.App
+		change func(*starling.Secret)
+		stored bool
+	}{
+		"the largest value":  {change: func(s *starling.Secret) { s.Sealed = make([]byte, MaxSealedSecretBytes) }, stored: true},
+		"a larger value":     {change: func(s *starling.Secret) { s.Sealed = make([]byte, MaxSealedSecretBytes+1) }},
+		"no version":         {change: func(s *starling.Secret) { s.Version = 0 }},
+		"an invalid name":    {change: func(s *starling.Secret) { s.Name = "no name" }},
+		"an unknown app":     {change: func(s *starling.Secret) { s.App = "api" }},
+		"a deleted app":      {app: starling.App{Deleted: true}, change: func(*starling.Secret) {}},
+		"another home's app": {app: starling.App{Home: "north"}, change: func(*starling.Secret) {}},
+	} {
+		d, app := newDriver(t), mirroredApp(c.app)
+		d.mirrorNext(app.Home, starling.Mirror{Apps: []*starling.App{app}})
+		s := &starling.Secret{App: "web", Name: "KEY", Version: 1, Sealed: []byte("sealed")}
+		c.change(s)
+		wantEqual(t, name, len(d.mirrorNext("west", starling.Mirror{Secrets: []*starling.Secret{s}}).AllSecrets()) == 1, c.stored)
+	}
+}

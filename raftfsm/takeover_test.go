@@ -217,3 +217,53 @@ func cpuTime(t failer, do func()) time.Duration {
 	do()
 	return now() - begin
 }
+
+// takeOverWest gives east the records of west, and makes it their home.
+func (d *driver) takeOverWest(records starling.Mirror) View {
+	d.t.Helper()
+	d.do(TypeTakeover, Takeover{From: "west", Epoch: d.mirrorNext("west", records).NextEpoch("west")})
+	return d.fsm.View()
+}
+
+func TestATakeoverRecordsWhichAppItMovesFromLevel6(t *testing.T) {
+	type outcome struct {
+		firstHome string
+		ordinal   int64          // in the goal of an app without an ID
+		emptyGoal bool           // of an app that had none
+		catchUp   starling.Phase // of one that was under way
+	}
+	for level, want := range map[int]outcome{
+		5: {catchUp: starling.PhaseRollingOut},
+		6: {firstHome: "west", ordinal: 1, emptyGoal: true, catchUp: starling.PhaseCancelled},
+	} {
+		d, undeployed := newDriver(t), mirroredApp(starling.App{})
+		d.storedLevel, undeployed.Name = level, "undeployed"
+		v := d.takeOverWest(starling.Mirror{
+			Apps:        []*starling.App{mirroredApp(starling.App{}), undeployed},
+			Goals:       []*starling.Goal{mirroredGoal("west", starling.Generation{Epoch: 1, Sequence: 1})},
+			Deployments: []*starling.Deployment{{ID: "c", App: "web", Home: "west", Order: starling.OrderCatchUp, Phase: starling.PhaseRollingOut}},
+		})
+		_, emptyGoal := v.Goal("undeployed")
+		wantEqual(t, fmt.Sprint("level ", level), outcome{d.web().FirstHome, goalOf(t, d, "web").Lineage.Ordinal, emptyGoal, d.job("c").Phase}, want)
+	}
+}
+
+func TestARestoredRegionContinuesTheReleaseNumbersOfAnAppThatItTakesOver(t *testing.T) {
+	for name, c := range map[string]struct {
+		level          int
+		sequence, want uint64
+	}{
+		"from level 4":           {4, 7, 2*IndexStep + 8},
+		"in a log of level 3":    {3, 7, 2*IndexStep + 1},
+		"above its own restores": {4, 5*IndexStep + 7, 5*IndexStep + 8},
+	} {
+		d := newDriver(t)
+		d.storedLevel = c.level
+		d.restoreInPlace() // its log continues at 2*IndexStep
+		d.takeOverWest(starling.Mirror{
+			Apps:  []*starling.App{mirroredApp(starling.App{})},
+			Goals: []*starling.Goal{mirroredGoal("west", starling.Generation{Epoch: 1, Sequence: c.sequence})},
+		})
+		wantEqual(t, name, goalOf(t, d, "web").Generation.Sequence, c.want)
+	}
+}
