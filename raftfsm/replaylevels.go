@@ -23,4 +23,5 @@ const (
 	levelAvailability = 8 // rollbacks keep max_unavailable, and pass over reverted releases
 
 	levelRolledBack = 10 // the rollback command in events passes over releases that a person has rolled back
+	levelRefCommits = 10 // a resolved ref takes the commits of its kept build
 )

@@ -32,7 +32,9 @@ func (t *tx) refResolve(p *RefResolve) (Result, error) {
 	if err := attest(&d, &d.Spec, &Submit{Attested: p.Attested, Attestation: p.Attestation}); err != nil || d.Artifact.IsZero() {
 		return Result{}, fmt.Errorf("%w: commit %.12s has no usable build", starling.ErrConflict, p.SHA)
 	}
-	d.Commits = t.commitsOfKept(&d.Spec, &d)
+	if app, ok := (View{reader: t.reader}).App(d.App); ok && t.meta.Level >= levelRefCommits { // d.Spec lacks the kept builds
+		d.Commits = t.commitsOfKept(app, &d)
+	}
 	t.putDeployment(r, &d)
 	return Result{Deployment: &d}, nil
 }

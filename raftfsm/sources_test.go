@@ -131,6 +131,16 @@ func TestAQueuedRefTakesTheBuildOfItsCommit(t *testing.T) {
 	wantEqual(t, "attestation", got.Spec.Deploy.Attestation, "signed")
 }
 
+func TestAResolvedRefTakesTheCommitsOfItsBuildFromLevel10(t *testing.T) {
+	for level, want := range map[int]*starling.CommitLog{9: nil, 10: {Omitted: 7}} {
+		d := withBuiltCommit(t)
+		d.storedLevel = level
+		d.do(TypeSubmit, Submit{ID: "d", App: "web", Ref: "main"})
+		d.do(TypeRefResolve, RefResolve{ID: "d", SHA: commitNumber(1)})
+		wantEqual(t, "commits", d.job("d").Commits, want)
+	}
+}
+
 func TestOnlyADeploymentThatWaitsForItsRefIsResolved(t *testing.T) {
 	for name, c := range map[string]struct {
 		submit Submit
