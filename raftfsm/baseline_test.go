@@ -109,3 +109,16 @@ func TestGoalsWithoutDefaultsGetThoseOfTheirApp(t *testing.T) {
 		t.Errorf("%+v became %+v", goals, got)
 	}
 }
+
+func TestGoalFollowsAReleaseOnlyIfAllMachinesWereToRunIt(t *testing.T) {
+	for story, want := range map[string]bool{
+		"v1":         true,
+		"v1 restart": true,
+		"v1!":        true, // they run nothing
+		"v1?":        false,
+		"v1 v2?":     false,
+		"v1 waves no-revert restart:canary abort": false,
+	} {
+		wantEqual(t, story, goalOf(t, playUnfinished(t, story+" v3:fetching").driver, "web").FollowsRelease, want)
+	}
+}

@@ -2,15 +2,16 @@ package raftfsm
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
 func TestSubmissionKeepsItsOptions(t *testing.T) {
-	for _, want := range [][2]bool{{true, false}, {false, true}} {
-		d := withWeb(t).do(TypeSubmit, Submit{ID: "d1", App: "web", SHA: commitNumber(1), AllowEmpty: want[0], NoReuse: want[1]}).Deployment
-		wantEqual(t, "allow empty and rebuild", [2]bool{d.AllowEmpty, d.Rebuild}, want)
+	for _, want := range [][3]bool{{true, false, false}, {false, true, false}, {false, false, true}} {
+		d := withWeb(t).do(TypeSubmit, Submit{ID: "d1", App: "web", SHA: commitNumber(1), AllowEmpty: want[0], NoReuse: want[1], SkipUnreachable: want[2]}).Deployment
+		wantEqual(t, "allow empty, rebuild and skip unreachable", [3]bool{d.AllowEmpty, d.Rebuild, d.SkipUnreachable}, want)
 	}
 }
 
@@ -93,4 +94,27 @@ func TestNewestDeploymentIsOfTheAppAndNoBuild(t *testing.T) {
 	d.do(TypeSubmit, Submit{ID: "o1", App: "other", SHA: commitNumber(3)})
 	d.queueBuild("b1", 4)
 	wantEqual(t, "newest", d.fsm.View().NewestDeployment("web"), "d2")
+}
+
+func TestBuildOfALostRegionIsReusedOnlyIfItsFilesAreHere(t *testing.T) {
+	for _, c := range []struct {
+		level        int
+		placed, want bool
+	}{{level: 5}, {level: 5, placed: true, want: true}, {level: 4, want: true}} {
+		w := playAtLevel(t, c.level, "v1:building")
+		artifact := starling.Artifact{Digest: digestOf("built")}
+		w.do(TypeJobComplete, JobComplete{ID: "d1", Lease: w.job("d1").Lease, Artifact: artifact})
+		if w.play(t, "takeover"); c.placed {
+			w.do(TypeArtifactPlaced, ArtifactPlaced{Artifact: artifact.Digest})
+		}
+		wantEqual(t, fmt.Sprintf("%+v", c), w.do(TypeSubmit, Submit{ID: "again", App: "web", SHA: w.job("d1").SHA}).Deployment.CacheHit, c.want)
+	}
+}
+
+func TestRollbackStartsWithTheCurrentTargetsFromLevel3(t *testing.T) {
+	for level, want := range map[int]string{2: "v1 name == m1", 3: "v1 name == m2"} {
+		w := playAtLevel(t, level, "on=m1 v1 on=m2 v2")
+		w.do(TypeSubmit, Submit{ID: "back", App: "web", Rollback: true})
+		wantEqual(t, fmt.Sprint("level ", level), w.play(t, "roll-out").runs(), want)
+	}
 }

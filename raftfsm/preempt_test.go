@@ -2,58 +2,13 @@ package raftfsm
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
-
-// leave extends step: "v3:queued", ":paused", ":fetching", ":hook" and ":canary" leave a deployment
-// unfinished, "now" is a preempting rollback, and "done", "cancel" and "abort" end the one in progress.
-// "watch-fails" begins the automatic rollback of the running release.
-func (w *wayBack) leave(word string) error {
-	current, _ := w.fsm.View().UnderWay("web")
-	name, state, unfinished := strings.Cut(word, ":")
-	switch {
-	case word == "now":
-		_, err := w.submit(Submit{Rollback: true, Stepwise: true, Preempt: true})
-		return err
-	case word == "skip-hooks":
-		_, err := w.submit(Submit{Rollback: true, Stepwise: true, Preempt: true, SkipHooks: true})
-		return err
-	case word == "watch-fails":
-		_, err := w.submit(Submit{Rollback: true, Stepwise: true, Preempt: true, Revert: &Revert{Deployment: w.fsm.View().ActivatedDeployment("web"), Reason: "errors"}})
-		return err
-	case word == "capped":
-		w.apply(func(d *starling.DeploySpec) { d.Strategy.MaxUnavailable = "2" })
-		return nil
-	case word == "done":
-		w.succeed(current.ID)
-		return nil
-	case word == "cancel":
-		return w.attempt(TypeFinish, Finish{ID: current.ID, Phase: starling.PhaseCancelled})
-	case word == "abort":
-		return w.attempt(TypeFinish, Finish{ID: current.ID, Phase: starling.PhaseFailed})
-	case word == "no-revert":
-		w.apply(func(d *starling.DeploySpec) { d.Strategy.AutoRevert = false })
-		return nil
-	case !unfinished:
-		return w.step(word)
-	case state == "hook":
-		w.apply(func(d *starling.DeploySpec) { d.Hooks.Region = &starling.OnceHooks{Pre: []string{"migrate"}} })
-	}
-	id, err := w.submit(Submit{Artifact: starling.DigestOf([]byte(name))})
-	switch state {
-	case "paused":
-		w.must(w.cmd(TypePause, Pause{ID: id, Paused: true}))
-	case "fetching":
-		w.must(w.cmd(TypeStart, Start{ID: id}))
-	case "canary", "hook":
-		w.rollOut(id)
-	}
-	return err
-}
 
 func playUnfinished(t *testing.T, story string) *wayBack {
 	return newWayBack(t).play(t, story)
@@ -144,5 +99,16 @@ func TestTakeoverIsNotReadAsARevert(t *testing.T) {
 		if got := west.play(t, "v4:fetching now").runs(); got != want {
 			t.Errorf("%s: rolled back to %s, want %s", story, got, want)
 		}
+	}
+}
+
+func TestActivatedDeploymentIsNoneThatATakeoverHasDiscarded(t *testing.T) {
+	wantEqual(t, "a restart", playUnfinished(t, "v1 restart v2:fetching").fsm.View().ActivatedDeployment("web"), "d2")
+	for level, want := range map[int]string{5: "d2", 6: "d1"} {
+		west := playAtLevel(t, level, "v1")
+		east := &wayBack{driver: west.driver, n: 1}
+		west.play(t, "takeover").follow("east", east.play(t, "v2").fsm.View())
+		west.n = east.n
+		wantEqual(t, fmt.Sprint("level ", level), west.play(t, "v3:fetching").fsm.View().ActivatedDeployment("web"), want)
 	}
 }

@@ -123,7 +123,7 @@ func TestRevertReturnsToAPreemptedAutomaticRollback(t *testing.T) {
 func TestRevertIgnoresAnAutomaticRollbackThatSwitchedNoMachine(t *testing.T) {
 	w := playWatched(t, "v1")
 	w.apply(func(d *starling.DeploySpec) { d.Hooks.Deployment = &starling.OnceHooks{Pre: []string{"migrate"}} })
-	w.play(t, "v2:canary").endPreHook("d2", false)
+	w.play(t, "v2:canary").endNextHook("d2", false)
 	w.apply(func(d *starling.DeploySpec) { d.Hooks.Deployment = nil })
 	wantEqual(t, "running", w.play(t, "done v3 watch-fails now cancel").runs(), "v3 serve")
 }
@@ -174,4 +174,43 @@ func TestEventsOfLevel9KeepTheirRollbackCommand(t *testing.T) {
 func TestQuotaKeepsTheReleaseBeforeOneThatWasRolledBack(t *testing.T) {
 	v := newWayBack(t).play(t, "v3 v1 v2 back v1").fsm.View()
 	wantEqual(t, "kept", v.rollbackArtifacts("web")[digestOf("v3")], true)
+}
+
+func TestRollbackSkipsReleasesByTheirState(t *testing.T) {
+	for story, want := range map[string]string{
+		"v1 v2 v3":                                         "--to 2",
+		"v1 v2 v3 v2:canary crash":                         "--to 1",
+		"v1 v2 fails abort v3:canary":                      "--to 1",
+		"v1 v2 give-up v3":                                 "--to 2", // nothing could replace it
+		"v3 v1 v2 v4 back back v1":                         "--to 1",
+		"no-traffic no-revert v1:canary done v2 now abort": "--to 1", // the failed rollback is repeated
+	} {
+		wantEqual(t, story, playTrials(t, story).fsm.View().RollbackCommand("web"), "starling rollback web "+want)
+	}
+}
+
+func TestRefusedRollbackSaysWhyItSkipsARelease(t *testing.T) {
+	for story, want := range map[string]string{
+		"v1 v2 now done v1":     "release 2 was rolled back; to restore it anyway: starling rollback web --to 2",
+		"v1 v2 fails done v1":   "release 2 failed while it was watched; to restore it anyway: starling rollback web --to 2",
+		"v1 v2 v3 to=1 done v1": "release 3 was rolled back; to restore it anyway: starling rollback web --to 3",
+	} {
+		v := playTrials(t, story).fsm.View()
+		err := v.SkipReverted(&Submit{App: "web", Rollback: true}, v.Deployment)
+		if advised, ok := errors.AsType[*starling.Advised](err); !ok || advised.Hint != want {
+			t.Errorf("%s: %v, want %q", story, err, want)
+		}
+	}
+}
+
+func TestRollbackWithCurrentSecretsSkipsAChangeOfSecrets(t *testing.T) {
+	for current, want := range map[bool]struct{ release, secretsOf string }{false: {"d2", "d2"}, true: {"d1", "d3"}} {
+		w, s := playAtLevel(t, Level, "secret v1 v2 secret v2"), Submit{ID: "back", App: "web", Rollback: true, Preempt: true, CurrentSecrets: current}
+		v := w.fsm.View()
+		wantEqual(t, "advice", v.RollbackCommand("web"), "starling rollback web --to 2")
+		wantError(t, "choice", v.SkipReverted(&s, v.Deployment), nil)
+		d := w.do(TypeSubmit, s).Deployment
+		wantEqual(t, "restored", d.RollbackOf, want.release)
+		wantEqual(t, "secrets", d.Spec.Deploy.SecretVersions, w.job(want.secretsOf).Spec.Deploy.SecretVersions)
+	}
 }

@@ -12,6 +12,10 @@ import (
 type wayBack struct {
 	*driver
 	n int
+	// trials makes successes record the states of releases, which 0.7.0 did not.
+	trials bool
+	// regions take part in every deployment, besides the home.
+	regions []string
 }
 
 func newWayBack(t *testing.T) *wayBack { return newStoredWayBack(t, 0) }
@@ -35,22 +39,33 @@ func (w *wayBack) apply(change func(*starling.DeploySpec)) {
 
 func (w *wayBack) submit(s Submit) (id string, err error) {
 	w.n++
-	s.App, s.ID = "web", fmt.Sprint("d", w.n)
+	s.App, s.ID, s.Regions = "web", fmt.Sprint("d", w.n), append(s.Regions, w.regions...)
 	return s.ID, w.try(w.cmd(TypeSubmit, s))[0].Err
 }
 
+func (w *wayBack) toStaging(id string) {
+	if w.job(id).Phase == starling.PhaseQueued {
+		w.do(TypeStart, Start{ID: id})
+	}
+	for _, p := range w.job(id).Regions {
+		w.do(TypePlaced, Placed{ID: id, Placing: starling.Placing{Name: p.Name, Placed: true}})
+	}
+	w.do(TypeAdvance, Advance{ID: id, From: starling.PhaseReplicating, To: starling.PhaseStaging})
+}
+
 func (w *wayBack) rollOut(id string) {
-	w.must(w.cmd(TypeStart, Start{ID: id}))
-	w.must(w.cmd(TypePlaced, Placed{ID: id, Placing: starling.Placing{Name: "east", Placed: true}}))
-	w.must(w.cmd(TypeAdvance, Advance{ID: id, From: starling.PhaseReplicating, To: starling.PhaseStaging}))
+	w.toStaging(id)
 	w.must(w.cmd(TypeAdvance, Advance{ID: id, From: starling.PhaseStaging, To: starling.PhaseRollingOut}))
 }
 
 func (w *wayBack) succeed(id string) {
+	for HooksPending(w.job(id)) || HooksToCome(w.job(id)) {
+		w.endNextHook(id, false)
+	}
 	for _, metric := range w.job(id).OpenMetrics() {
 		w.do(TypeJudge, Judge{ID: id, Verdict: starling.MetricVerdict{Metric: metric, Wave: w.job(id).Wave, State: starling.VerdictPassed}})
 	}
-	w.must(w.cmd(TypeAdvance, Advance{ID: id, From: starling.PhaseRollingOut, To: starling.PhaseSucceeded}))
+	w.must(w.cmd(TypeAdvance, Advance{ID: id, From: starling.PhaseRollingOut, To: starling.PhaseSucceeded, Trial: w.trials}))
 }
 
 func (w *wayBack) fail(id string) {
@@ -60,12 +75,19 @@ func (w *wayBack) fail(id string) {
 // runs names what machines are to run: the artifact, how, and where.
 func (w *wayBack) runs() string {
 	g, _ := w.fsm.View().Goal("web")
-	for v := range strings.FieldsSeq("v1 v2 v3 v4") {
-		if starling.DigestOf([]byte(v)) == g.Artifact {
-			return strings.Join(append(append([]string{v}, g.Deploy.Run...), strings.Fields(g.Deploy.Targets)...), " ")
-		}
+	if v := storyArtifact(g.Artifact); v != "" {
+		return strings.Join(append(append([]string{v}, g.Deploy.Run...), strings.Fields(g.Deploy.Targets)...), " ")
 	}
 	return "nothing"
+}
+
+func storyArtifact(d starling.Digest) string {
+	for v := range strings.FieldsSeq("v1 v2 v3 v4") {
+		if digestOf(v) == d {
+			return v
+		}
+	}
+	return ""
 }
 
 // step plays one word: "v2" deploys it, "v2!" fails and is taken back, "v2?" fails and is left as it is;
@@ -135,6 +157,49 @@ func TestRollbackGoesBackStepByStep(t *testing.T) {
 		}
 		if err != nil && !strings.HasSuffix(err.Error(), want) || err == nil && w.runs() != want {
 			t.Errorf("%s: %q, %v; want %q", story, w.runs(), err, want)
+		}
+	}
+}
+
+func TestRollbackKeepsTheTargetsOfProcesses(t *testing.T) {
+	for _, then := range []string{"v2 back", "v2 stop back", "v2 now", "v2? now"} {
+		w := playUnfinished(t, "worker-on=m1 v1 worker-on=m2 "+then)
+		wantEqual(t, then, w.runs()+" "+goalOf(t, w.driver, "web").Deploy.Processes["worker"].Targets, "v1 name == m2")
+		wantEqual(t, then+": the first deployment", w.job("d1").Spec.Deploy.Processes["worker"].Targets, "name == m1")
+	}
+	wantError(t, "only those targets differ", playUnfinished(t, "worker-on=m1 v1 worker-on=m2 v1").leave("back"), starling.ErrConflict)
+}
+
+func TestEmptyListsOfHooksMakeNoOtherRelease(t *testing.T) {
+	w := playUnfinished(t, "pre-hook v1")
+	w.apply(func(d *starling.DeploySpec) {
+		d.Hooks.Deployment = &starling.OnceHooks{Pre: []string{"migrate"}, Secrets: []string{}, SkipOnRollback: []string{}}
+	})
+	wantError(t, "rollback", w.play(t, "v1").leave("back"), starling.ErrConflict)
+}
+
+func TestRollbackGoesFurtherBackAfterTheLastOneIsArchived(t *testing.T) {
+	wantEqual(t, "machines run", playUnfinished(t, "v1 v2 v3 back archive=d4 back").runs(), "v1")
+}
+
+func TestStoredRollbacksFollowTheRulesOfTheirLevel(t *testing.T) {
+	for _, c := range []struct {
+		story         string
+		level         int
+		before, since string
+	}{
+		{"machine-hook v1 v2 v2 v3 skip-hooks done back", 5, "v2 with a hook", "v1 with a hook"},
+		{"machine-hook v1 v2 skip-hooks done v3 back", 5, "v1", "v1 with a hook"},
+		{"machine-hook v1 v2:canary skip-hooks cancel", 5, "v1 with a hook", "v1"},
+		{"watched v1 v2 v3 watch-fails now cancel", 8, "v3 serve", "v2 serve"},
+	} {
+		for level, want := range map[int]string{c.level - 1: c.before, c.level: c.since} {
+			w := playAtLevel(t, level, c.story)
+			got := w.runs()
+			if len(goalOf(t, w.driver, "web").Deploy.Hooks.Pre) > 0 {
+				got += " with a hook"
+			}
+			wantEqual(t, fmt.Sprint(c.story, " at level ", level), got, want)
 		}
 	}
 }

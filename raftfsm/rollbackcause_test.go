@@ -1,6 +1,7 @@
 package raftfsm
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -19,20 +20,21 @@ func rollingBack(t *testing.T, level int, hooks starling.Hooks) (*wayBack, *star
 		if s.Rollback {
 			break
 		}
-		if hooks.Once() {
-			w.endPreHook(s.ID, false)
-		}
 		w.succeed(s.ID)
 	}
 	d, _ := w.fsm.View().Deployment("back")
 	return w, d
 }
 
-func (w *wayBack) endPreHook(id string, failed bool) {
-	const hook = "pre.deployment"
-	w.must(w.cmd(TypeHookLease, HookLease{ID: id, Hook: hook, Worker: "w1", Region: "east"}))
-	d, _ := w.fsm.View().Deployment(id)
-	w.must(w.cmd(TypeHookEnd, HookEnd{ID: id, Hook: hook, Lease: d.Hook(hook).Lease, Failed: failed}))
+// endNextHook runs the first hook of a deployment that has not ended.
+func (w *wayBack) endNextHook(id string, failed bool) {
+	if !HooksPending(w.job(id)) {
+		w.do(TypeHookBegin, HookBegin{ID: id})
+	}
+	hooks := w.job(id).Hooks
+	h := hooks[slices.IndexFunc(hooks, func(h starling.HookRun) bool { return !h.Ended() })]
+	lease := w.do(TypeHookLease, HookLease{ID: id, Hook: h.Name(), Worker: "w1", Region: h.Region}).Index
+	w.do(TypeHookEnd, HookEnd{ID: id, Hook: h.Name(), Lease: lease, Failed: failed})
 }
 
 func (w *wayBack) wantSkipAdvice(id string, want bool) {
@@ -64,7 +66,7 @@ func TestSkipAdviceFollowsWorkerHookState(t *testing.T) {
 	for state, want := range map[string]bool{"failed": true, "overdue": true, "waiting": false, "done": false} {
 		w, d := rollingBack(t, 6, starling.Hooks{Deployment: &starling.OnceHooks{Pre: []string{"migrate"}}})
 		if state == "failed" || state == "done" {
-			w.endPreHook(d.ID, state == "failed")
+			w.endNextHook(d.ID, state == "failed")
 		}
 		if state != "waiting" {
 			w.clock = d.Deadline
@@ -74,4 +76,10 @@ func TestSkipAdviceFollowsWorkerHookState(t *testing.T) {
 		}
 		w.wantSkipAdvice(d.ID, want)
 	}
+}
+
+func TestStoredFailureWithoutTheWordHookGetsNoSkipAdvice(t *testing.T) {
+	w, d := rollingBack(t, 5, starling.Hooks{Pre: []string{"migrate"}})
+	w.fail(d.ID)
+	w.wantSkipAdvice(d.ID, false)
 }

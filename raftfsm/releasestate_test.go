@@ -1,0 +1,25 @@
+package raftfsm
+
+import (
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+)
+
+func TestTrialOfADeployment(t *testing.T) {
+	w := playTrials(t, "v1 v2 v3:canary crash v4:canary abort restart:canary crash")
+	judged := w.fsm.View().JudgedReleases("web", w.clock)
+	for id, want := range map[string]starling.ReleaseState{"d1": "proven", "d2": "trial", "d3": "rejected", "d4": "", "d5": ""} {
+		wantEqual(t, id, TrialOf(w.job(id), judged).State, want)
+	}
+}
+
+func TestReleaseIsProvenTheMomentItsWatchEnds(t *testing.T) {
+	w := playTrials(t, "v1 v2")
+	succeeded := w.clock
+	w.clock = succeeded.Add(time.Minute - 1)
+	wantEqual(t, "just before", w.releaseStates()+", watching "+w.watched(), "v1:proven v2:trial, watching d2")
+	w.clock = succeeded.Add(time.Minute)
+	wantEqual(t, "at the end", w.releaseStates()+", watching "+w.watched(), "v1:proven v2:proven, watching ")
+}
