@@ -3,6 +3,7 @@ package placement
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -64,5 +65,100 @@ func TestPlacementWithBrokenCaches(t *testing.T) {
 				t.Errorf("after the repair: excluded %v, broken %v", excluded, b.Broken("us"))
 			}
 		})
+	}
+}
+
+// health runs a round, and returns the excluded caches and the fault of the first broken one.
+func (l *leader) health() (excluded string, fault starling.NodeFault) {
+	l.round()
+	if broken := l.caches.Broken("east"); len(broken) > 0 {
+		fault = broken[0].Fault
+	}
+	return strings.Join(l.wants.Current().Excluded, " "), fault
+}
+
+func TestALateCacheIsExcludedForThirtySeconds(t *testing.T) {
+	l := newLeader(t, "a", "b")
+	l.setGoals(goalOf("web", 1))
+	for _, step := range []struct {
+		second         int
+		excluded       string
+		fault, reports starling.NodeFault
+	}{
+		{second: 0}, {second: 1}, {second: 2, excluded: "b"}, {second: 31, excluded: "b"}, {second: 32},
+		{second: 61, excluded: "b", fault: starling.FaultStalled}, // again within 30 s
+		{second: 62, excluded: "b", fault: starling.FaultDiskError, reports: starling.FaultDiskError},
+		{second: 90, excluded: "b", fault: starling.FaultStalled}, {second: 91},
+		{second: 121, excluded: "b"},
+	} {
+		l.report(step.second, begun, rpc.CacheReport{Fault: step.reports})
+		if excluded, fault := l.health(); excluded != step.excluded || fault != step.fault {
+			t.Errorf("%+v: excluded %q, fault %q", step, excluded, fault)
+		}
+	}
+}
+
+func TestARestartedCacheIsNotLateForWhatIsNoLongerWanted(t *testing.T) {
+	l := newLeader(t, "a", "b")
+	l.setGoals(goalOf("web", 1))
+	for second := range 3 {
+		l.report(second, begun, unlisted)
+		l.round()
+	}
+	l.setGoals(goalOf("web", 2))
+	l.allLiveBut("b")
+	if excluded, _ := l.health(); excluded != "b" {
+		t.Errorf("while it is dead, excluded %q", excluded)
+	}
+	l.allLiveBut()
+	if excluded, _ := l.health(); excluded != "" {
+		t.Errorf("after its return, excluded %q", excluded)
+	}
+}
+
+func TestALateCacheIsKeptIfTheOtherIsBroken(t *testing.T) {
+	l := newLeader(t, "a", "b")
+	l.setGoals(goalOf("web", 1))
+	for second := range 3 {
+		l.report(second, rpc.CacheReport{Holds: begun.Holds, Fault: starling.FaultDiskError}, unlisted)
+		if excluded, _ := l.health(); excluded != "a" {
+			t.Errorf("second %d: excluded %q", second, excluded)
+		}
+	}
+}
+
+func TestANewCacheIsUnresponsiveAfterTwelveSeconds(t *testing.T) {
+	l := newLeader(t, "a")
+	l.names = append(l.names, "new")
+	l.allLiveBut()
+	if l.report(0, unlisted); len(l.caches.Broken("east")) > 0 {
+		t.Error("it is broken at once")
+	}
+	for second, want := range []starling.NodeFault{11: "", 12: starling.FaultUnresponsive} {
+		l.report(second, unlisted)
+		if _, fault := l.health(); fault != want {
+			t.Errorf("second %d: fault %q", second, fault)
+		}
+	}
+}
+
+func TestShortagesOfACache(t *testing.T) {
+	for _, c := range []struct {
+		short          rpc.Shortage
+		reports, fault starling.NodeFault
+		warning        string
+	}{
+		{warning: "cache a is almost full of"},
+		{short: rpc.Shortage{Full: true}, warning: "cache a is full of"},
+		{short: rpc.Shortage{Disk: true}, warning: "disk of cache a is almost full"},
+		{short: rpc.Shortage{Full: true, Disk: true}, warning: "disk of cache a is full", fault: starling.FaultDiskFull},
+		{short: rpc.Shortage{Full: true, Disk: true}, reports: starling.FaultDiskError, warning: "is full", fault: starling.FaultDiskError},
+	} {
+		l := newLeader(t, "a", "b")
+		l.report(0, rpc.CacheReport{Short: &c.short, Fault: c.reports}, unlisted)
+		warnings := l.caches.Warnings()
+		if _, fault := l.health(); fault != c.fault || len(warnings) != 1 || !strings.Contains(warnings[0].Text, c.warning) {
+			t.Errorf("%+v: fault %q, warnings %+v", c, fault, warnings)
+		}
 	}
 }

@@ -61,3 +61,22 @@ func TestACacheMayHoldEveryReleaseOfTenThousandApps(t *testing.T) {
 		t.Errorf("the last artifact is not placed: %v", err)
 	}
 }
+
+func TestAHoldNamesAtMost256Caches(t *testing.T) {
+	b := newLeader(t, "a").caches
+	for n, refused := range map[int]bool{256: false, 257: true} {
+		for _, h := range []rpc.CacheHold{{Caches: make([]string, n)}, {Substitutes: make([]string, n)}} {
+			if err := b.Record(rpc.CacheReport{Name: "a", Holds: []rpc.CacheHold{h}}, time.Unix(1, 0)); starling.IsInvalid(err) != refused {
+				t.Errorf("%d caches and %d substitutes: %v", len(h.Caches), len(h.Substitutes), err)
+			}
+		}
+	}
+}
+
+func TestBytesFromOtherRegionsAreSummed(t *testing.T) {
+	l := newLeader(t, "a", "b")
+	l.report(0, holds(rpc.CacheHold{WANBytes: 30}), holds(rpc.CacheHold{WANBytes: 12}))
+	if n := l.caches.FetchedFromRegions(starling.Digest{1}); n != 42 {
+		t.Errorf("%d bytes", n)
+	}
+}

@@ -77,3 +77,12 @@ func TestDraftBoard(t *testing.T) {
 		t.Error("a build that is over is offered")
 	}
 }
+
+func TestADraftHasItsDeploymentsPriority(t *testing.T) {
+	l := newLeader(t)
+	l.deploy(0, starling.Deployment{Phase: starling.PhaseBuilding, Lease: 5, Priority: 7})
+	l.learn("west", rpc.BuildDraft{Deployment: "d1", Lease: 5, Draft: rpc.Draft{Head: starling.Digest{1}, Pages: 1}})
+	if got := WantedDrafts(l.FSM.View(), l.dirs); len(got) != 1 || got[0].Priority != 807 || got[0].Source.Region != "west" {
+		t.Errorf("drafts: %+v", got)
+	}
+}

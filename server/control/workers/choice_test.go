@@ -2,6 +2,7 @@ package workers
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 
@@ -71,6 +72,92 @@ func TestRepeatedBuildPrefersAnotherIdleWorker(t *testing.T) {
 			if err := f.Apply(raftfsm.TypeJobFail, raftfsm.JobFail{ID: step.ID, Lease: d.Lease, Reason: "exit 1"}); err != nil {
 				t.Fatal(err)
 			}
+		}
+	}
+}
+
+func TestARestrictedBuildPassesTheSlotThatHasWaitedLongest(t *testing.T) {
+	for name, c := range map[string]struct {
+		restrict func(*region)
+		excluded bool // by the board
+	}{
+		"cordoned":         {func(r *region) { r.cordon("a") }, true},
+		"broken":           {func(r *region) { r.board.Tested("a", diskFull, r.Now) }, true},
+		"not selected":     {func(r *region) { r.web.Build.Workers = "name == b" }, true},
+		"without engine":   {func(r *region) { r.useDockerfile(noEngine, buildah) }, true},
+		"without BuildKit": {func(r *region) { r.useDockerfile(buildah, buildKit) }, false},
+		"no signer":        {func(r *region) { r.demandSigner("b") }, false},
+	} {
+		r := newRegion(t)
+		c.restrict(r)
+		job, queue := r.submit(), queueOf(askOf("a/0"), askOf("b/0"))
+		queue.Follow(&r.board, &JobLine{}, r.FSM.View(), r.Now)
+		if got := take(r.Region, queue); !maps.Equal(got, picks{"b/0": "d1"}) || len(queue.Waiting) != 1 || queue.Waiting[0].Worker != "a/0" {
+			t.Errorf("%s: took %v, %d wait", name, got, len(queue.Waiting))
+		}
+		if got := queue.Excludes != nil && queue.Excludes("a/0", job); got != c.excluded {
+			t.Errorf("%s: excluded: %t", name, got)
+		}
+	}
+}
+
+func TestOrdinaryBuildsAreLeasedInTheOrderOfTheState(t *testing.T) {
+	r, queue := newRegion(t), queueOf(askOf("a/0"), askOf("b/0"))
+	r.submit()
+	queue.Follow(&r.board, &JobLine{}, r.FSM.View(), r.Now)
+	if got := take(r.Region, queue); !maps.Equal(got, picks{"a/0": ""}) || queue.Excludes != nil {
+		t.Errorf("took %v; exclusions: %t", got, queue.Excludes != nil)
+	}
+}
+
+func TestLeasesInFlightAreNotMatchedAgain(t *testing.T) {
+	r, queue := newRegion(t), queueOf(askOf("a/0"))
+	r.Submit("d1", "web")
+	r.cordon("c")
+	queue.Follow(&r.board, &JobLine{}, r.FSM.View(), r.Now)
+	take(r.Region, queue)
+	r.Submit("d2", "api")
+	gone := askOf("a/1")
+	for _, a := range []*LeaseWaiter{askOf("a/0"), askOf("b/0"), gone, askOf("b/1")} {
+		queue.Add(a)
+	}
+	gone.Withdraw()
+	r.Submit("d3", "shop")
+	if got := take(r.Region, queue); !maps.Equal(got, picks{"b/0": "d2", "b/1": "d3"}) || queue.Excludes == nil {
+		t.Errorf("took %v", got)
+	}
+}
+
+func TestALeaseOfAnyJobLeavesOneFewerToMatch(t *testing.T) {
+	r, queue := newRegion(t), queueOf(askOf("a/0"))
+	r.Submit("d1", "web")
+	take(r.Region, queue)
+	r.Submit("d2", "api")
+	r.cordon("c")
+	queue.Follow(&r.board, &JobLine{}, r.FSM.View(), r.Now)
+	first := askOf("b/0")
+	queue.Add(first)
+	queue.Add(askOf("b/1"))
+	if got := take(r.Region, queue); len(got) != 1 || first.Withdraw() {
+		t.Errorf("took %v; want only the first slot, which can no longer withdraw", got)
+	}
+}
+
+func TestWhyNoWorkerMayRunABuild(t *testing.T) {
+	for want, restrict := range map[string]func(*region){
+		"":                              func(r *region) { r.cordon("a") },
+		"cordoned or draining (a, b)":   func(r *region) { r.cordon("a"); r.cordon("b") },
+		"build.workers":                 func(r *region) { r.web.Build.Workers = "name == c" },
+		"Dockerfiles (a, b: no engine)": func(r *region) { r.useDockerfile(noEngine, noEngine) },
+	} {
+		r := newRegion(t)
+		restrict(r)
+		job := r.submit()
+		if got := r.board.NonePermitted(r.FSM.View(), job); !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("got %q, want %q", got, want)
+		}
+		if got := (*Board)(nil).NonePermitted(r.FSM.View(), job); got != "" {
+			t.Errorf("without a board: %q", got)
 		}
 	}
 }

@@ -20,12 +20,9 @@ func submitDockerfile(f *teststate.Region, id, app, repository string) {
 
 // dockerfileQueue returns a queue in which every worker but "unable" builds Dockerfiles.
 func dockerfileQueue(slots ...*LeaseWaiter) *LeaseQueue {
-	queue := NewLeaseQueue()
+	queue := queueOf(slots...)
 	queue.BuildsDockerfiles = func(worker string) bool { return worker != "unable" }
 	queue.HasBuildKit = func(worker string) bool { return worker == "buildkit" }
-	for _, a := range slots {
-		queue.Add(a)
-	}
 	return queue
 }
 
@@ -92,5 +89,37 @@ func BenchmarkWaitingDockerfiles(b *testing.B) {
 	}
 	for b.Loop() {
 		queue.Take(f.FSM.View())
+	}
+}
+
+func TestBuildKitIsNotAssumed(t *testing.T) {
+	if r := newRegion(t); r.board.HasBuildKit("a") || r.board.HasBuildKit("unknown") {
+		t.Error("a worker has BuildKit without a report")
+	}
+}
+
+func TestOnlyBuildsOfADockerfileLeaveLayers(t *testing.T) {
+	for name, c := range map[string]struct {
+		dockerfile, finished bool
+		want                 string
+	}{
+		"a finished Dockerfile":  {true, true, "last/1"},
+		"a cancelled Dockerfile": {true, false, "other/0"},
+		"a finished command":     {false, true, "other/0"},
+	} {
+		r := newRegion(t)
+		if c.dockerfile {
+			r.useDockerfile()
+		}
+		r.submit()
+		r.Must(raftfsm.TypeJobLease, raftfsm.JobLease{Worker: "last/0", Deployment: "d1", Images: true})
+		if d, _ := r.FSM.View().Deployment("d1"); c.finished {
+			r.Must(raftfsm.TypeJobComplete, raftfsm.JobComplete{ID: d.ID, Lease: d.Lease, Artifact: starling.Artifact{Digest: starling.Digest{1}}})
+		}
+		r.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: "d1", Phase: starling.PhaseCancelled})
+		submitDockerfile(r.Region, "d2", "web", "web")
+		if got := take(r.Region, dockerfileQueue(askOf("other/0", "d1"), askOf("last/1", "d1"))); got[c.want] != "d2" {
+			t.Errorf("after %s: took %v, want %s", name, got, c.want)
+		}
 	}
 }

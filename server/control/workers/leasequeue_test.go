@@ -1,9 +1,12 @@
 package workers
 
 import (
+	"encoding/json"
 	"fmt"
+	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
@@ -79,4 +82,55 @@ func warm(worker string, warmth Warmth) *LeaseWaiter {
 	a := NewLeaseWaiter(worker, nil, false)
 	a.Warm = warmth
 	return a
+}
+
+func queueOf(slots ...*LeaseWaiter) *LeaseQueue {
+	queue := NewLeaseQueue()
+	for _, a := range slots {
+		queue.Add(a)
+	}
+	return queue
+}
+
+// picks maps slots to the jobs that they are to lease.
+type picks = map[string]string
+
+// take returns the next batch, whose leases stay in flight.
+func take(f *teststate.Region, queue *LeaseQueue) picks {
+	got := picks{}
+	for _, a := range queue.Take(f.FSM.View()) {
+		got[a.Worker] = a.Pick
+	}
+	return got
+}
+
+func TestASlotThatHasLostItsJobGetsALease(t *testing.T) {
+	f := teststate.New(t)
+	f.Submit("d1", "web")
+	f.Must(raftfsm.TypeJobLease, raftfsm.JobLease{Worker: "a/0"})
+	if holding, lost := take(f, queueOf(askOf("a/0", "d1"))), take(f, queueOf(askOf("a/0"))); len(holding) > 0 || len(lost) != 1 {
+		t.Errorf("while it holds the job: %v; without it: %v", holding, lost)
+	}
+}
+
+func TestLeaseCommands(t *testing.T) {
+	cmds, err := LeaseCommands([]*LeaseWaiter{{Worker: "a/0", Holding: []string{"d1"}, Pick: "d2"}}, time.Unix(1, 0))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got raftfsm.JobLease
+	want := raftfsm.JobLease{Worker: "a/0", Holding: []string{"d1"}, Deployment: "d2", Images: true}
+	if err := json.Unmarshal(cmds[0].Data, &got); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
+
+func TestOnlyUsableSlotsAreIdle(t *testing.T) {
+	r, gone := newRegion(t), askOf("b/2")
+	r.cordon("a")
+	queue := queueOf(askOf("a/0"), askOf("b/0"), askOf("b/1"), gone)
+	gone.Withdraw()
+	if queue.Follow(&r.board, &JobLine{}, r.FSM.View(), r.Now); queue.IdleSlots() != 2 {
+		t.Errorf("%d slots are idle, want 2", queue.IdleSlots())
+	}
 }

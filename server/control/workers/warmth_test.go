@@ -2,6 +2,7 @@ package workers
 
 import (
 	"fmt"
+	"maps"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -78,4 +79,24 @@ func keys(m map[string]bool) (out []string) {
 		}
 	}
 	return out
+}
+
+func TestWarmSlotsAreSharedAmongJobs(t *testing.T) {
+	for name, c := range map[string]struct {
+		slots []*LeaseWaiter
+		want  picks
+	}{
+		"a cold job takes no warm slot": {[]*LeaseWaiter{warm("a/0", Warmth{"api": 1}), warm("b/0", nil)}, picks{"a/0": "api", "b/0": ""}},
+		"the first of equals, and then the next": {
+			[]*LeaseWaiter{warm("cold/0", nil), warm("a/0", Warmth{"web": 9, "api": 9}), warm("b/0", Warmth{"web": 9, "api": 1})},
+			picks{"a/0": "web", "b/0": "api"},
+		},
+	} {
+		f := teststate.New(t)
+		f.Submit("web", "web")
+		f.Submit("api", "api")
+		if got := take(f, queueOf(c.slots...)); !maps.Equal(got, c.want) {
+			t.Errorf("%s: took %v, want %v", name, got, c.want)
+		}
+	}
 }
