@@ -84,3 +84,31 @@ func TestPausesAfterLocalErrorsDoubleUpToABound(t *testing.T) {
 		now, want = now+want, min(2*want, maxPause)
 	}
 }
+
+func TestAPausedDownloadWakesAfterHalfASecond(t *testing.T) {
+	r := newRig(t, Config{})
+	r.begin(blobA, 1, "a")
+	r.hasAll("a", blobA, 1)
+	r.pass(100 * time.Millisecond)
+	r.fail(from("a"), ReasonLocal)
+	if r.sleepUntil(anyReq); r.now != 600*time.Millisecond || len(r.open) != 1 {
+		t.Errorf("%d requests after %s", len(r.open), r.now)
+	}
+}
+
+func TestABlockedReaderExtendsADeadlineToTwoMinutesAtMost(t *testing.T) {
+	for blockedFor, want := range map[time.Duration]time.Duration{time.Second: 4 * time.Second, time.Hour: 2 * time.Minute} {
+		r := newRig(t, Config{})
+		r.begin(blobA, 1, "a")
+		r.hasAll("a", blobA, 1)
+		r.step(Pending{Artifact: blobB, From: "a", Blocked: true}) // of a download that has ended
+		for len(r.open) > 0 && r.now < 3*time.Minute {
+			if r.pass(500 * time.Millisecond); r.now <= blockedFor {
+				r.step(Pending{Artifact: blobA, From: "a", Blocked: true})
+			}
+		}
+		if r.now != want {
+			t.Errorf("blocked for %s: cancelled after %s, want %s", blockedFor, r.now, want)
+		}
+	}
+}

@@ -52,10 +52,7 @@ func (p *Peer) fetchProgress(ev FetchProgress) {
 // blocked extends a request's deadline, because this machine has not been reading its answer. The source is not to blame for that time.
 func (p *Peer) blocked(q Request) {
 	s, d := p.find(q), p.download(q.Artifact)
-	if d == nil {
-		return
-	}
-	if p.stripeOf(q) != nil && p.now > d.blockedAt { // once for both stripes
+	if p.stripeOf(q) != nil { // time in which both stripes are blocked counts once
 		d.blocked, d.blockedAt = min(d.blocked+min(p.now-d.blockedAt, ProgressEvery), maxBlocked), p.now
 	}
 	if s == nil {

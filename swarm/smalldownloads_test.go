@@ -37,3 +37,41 @@ func TestWaitingRequestMovesToTheOtherCache(t *testing.T) {
 		t.Errorf("after waiting in vain at %s: %+v", first.From, next)
 	}
 }
+
+func TestOnlyCachesOfSmallDownloadsTimeOutAfterASecond(t *testing.T) {
+	for name, c := range map[string]struct {
+		bytes          int
+		peer, timesOut bool
+	}{
+		"small, from a cache": {bytes: kib, timesOut: true},
+		"small, from a peer":  {bytes: kib, peer: true},
+		"large, from a cache": {bytes: 1024 * kib},
+	} {
+		r := newRig(t, Config{})
+		r.step(Origins{Names: []string{"c1", "c2"}})
+		r.step(Begin{Artifact: blobA, Chunks: equalChunks(20, c.bytes)})
+		if c.peer {
+			r.step(PeerUp{Peer: "a"})
+			r.hasAll("a", blobA, 20)
+		} else {
+			r.step(Members{Artifact: blobA, Members: []Member{{Name: "self"}}})
+		}
+		if _, cancelled := find[CancelFetch](r.pass(time.Second)); cancelled != c.timesOut {
+			t.Errorf("%s: timed out: %t", name, cancelled)
+		}
+	}
+}
+
+func TestALargeDownloadReturnsToACacheThatHasFailed(t *testing.T) {
+	r := newRig(t, Config{})
+	r.step(Origins{Names: []string{"c1", "c2"}})
+	r.step(Begin{Artifact: blobA, Chunks: equalChunks(100, 1024*kib)})
+	r.step(Members{Artifact: blobA, Members: []Member{{Name: "self"}}})
+	c1 := func(q Request) bool { return q.From == "c1" }
+	for r.count(c1) > 0 {
+		r.fail(c1, ReasonGone)
+	}
+	if r.sleepUntil(c1); r.count(c1) == 0 || r.now > time.Second {
+		t.Errorf("%d requests after %s", r.count(c1), r.now)
+	}
+}

@@ -1,6 +1,7 @@
 package swarm
 
 import (
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -186,7 +187,7 @@ func TestRepeatedChunkIsRequestedIfAnyCopyIsMissing(t *testing.T) {
 }
 
 func TestRootAsksTheCachesInOrder(t *testing.T) {
-	r := onTrees(t, func(_ *rig, b *Begin) { b.Place.Branches[0] = Branch{} })
+	r := onTrees(t, asRoot)
 	for want := 0; want < stripeChunks; want += 2 {
 		if r.count(cacheReq) != min(maxCacheChunks, (stripeChunks-want)/2) || r.count(func(q Request) bool { return q.Origin && q.Chunk == want }) != 1 {
 			t.Fatalf("chunk %d is next, and %d requests are at the cache", want, r.count(cacheReq))
@@ -202,8 +203,8 @@ func TestRootAsksTheCachesInOrder(t *testing.T) {
 
 func TestEndCancelsTheStripes(t *testing.T) {
 	r := onTrees(t, nil)
-	if r.step(End{Artifact: blobA}); len(r.open) > 0 {
-		t.Errorf("%d requests are open", len(r.open))
+	if r.step(End{Artifact: blobA}); len(r.open) > 0 || r.left() {
+		t.Errorf("%d requests are open; joined the swarm: %t", len(r.open), r.left())
 	}
 }
 
@@ -316,6 +317,202 @@ func TestRootWaitsInTheQueueOfItsOnlyCache(t *testing.T) {
 		}
 		if r.left() != wantLeft {
 			t.Errorf("the other parent lives: %t; left the trees: %t", parentAlive, r.left())
+		}
+	}
+}
+
+func asRoot(_ *rig, b *Begin) { b.Place.Branches[0] = Branch{} }
+
+// holdStripe gives the machine all chunks of one stripe.
+func holdStripe(b *Begin, tree int) {
+	b.Have = NewBitmap(stripeChunks)
+	for c := tree; c < stripeChunks; c += 2 {
+		b.Have.Set(c)
+	}
+}
+
+func TestWhatDoesNotPreventTheTrees(t *testing.T) {
+	others := func(n byte, place Place) func(*rig, *Begin) {
+		return func(r *rig, _ *Begin) {
+			for i := range n {
+				r.step(Begin{Artifact: [32]byte{i}, Chunks: equalChunks(1, kib), Place: place})
+			}
+		}
+	}
+	for name, edit := range map[string]func(*rig, *Begin){
+		"three others on the trees": others(3, Place{Branches: [2]Branch{{Parent: "x"}}, Order: 1}),
+		"four others in the swarm":  others(4, Place{}),
+		"a link to the parent":      func(r *rig, _ *Begin) { r.step(PeerUp{Peer: "a"}) },
+		"a less urgent download":    func(r *rig, _ *Begin) { r.step(Begin{Artifact: blobB, Chunks: equalChunks(1, kib), Priority: -1}) },
+		"a finished urgent one": func(r *rig, _ *Begin) {
+			r.step(Begin{Artifact: blobB, Chunks: equalChunks(1, kib), Have: Bitmap{1}, Priority: 1})
+		},
+	} {
+		if r := onTrees(t, edit); r.left() || r.count(from("a")) != stripeChunks/2 {
+			t.Errorf("%s: left the trees: %t, the parent is asked for %d chunks", name, r.left(), r.count(from("a")))
+		}
+	}
+}
+
+func TestADownloadWithRequestsStaysInTheSwarm(t *testing.T) {
+	if r := onTrees(t, func(r *rig, _ *Begin) { r.begin(blobA, stripeChunks) }); r.count(from("a")) > 0 {
+		t.Errorf("the parent is asked for %d chunks", r.count(from("a")))
+	}
+}
+
+func TestBecomingASeedCancelsTheStripes(t *testing.T) {
+	r := onTrees(t, nil)
+	if r.step(Begin{Artifact: blobA, Chunks: equalChunks(stripeChunks, stripeChunk), Seed: true}); len(r.open) > 0 {
+		t.Errorf("%d requests are open", len(r.open))
+	}
+}
+
+func TestAParentThatLacksAChunkStaysTrusted(t *testing.T) {
+	_, effects := onTrees(t, nil).fail(from("a"), ReasonMissing)
+	if got, ok := find[Distrust](effects); ok {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestStripesAreBalancedByBytes(t *testing.T) {
+	r := onTrees(t, func(_ *rig, b *Begin) {
+		b.Chunks = b.Chunks[:5]
+		b.Chunks[1].Size *= 4
+	})
+	if a, b := r.count(from("a")), r.count(from("b")); a != 4 || b != 1 {
+		t.Errorf("the parents are asked for %d and %d chunks", a, b)
+	}
+}
+
+func TestRootIsIndependentOfTheSwarm(t *testing.T) {
+	r := onTrees(t, func(r *rig, b *Begin) {
+		r.begin(blobB, 100, numbered(3)...) // whose neighbours have not answered
+		asRoot(r, b)
+	})
+	rootReq := func(q Request) bool { return q.Origin && q.Artifact == blobA }
+	r.step(Members{Artifact: blobA, Members: rackedMembers(20)})
+	r.pass(10 * time.Millisecond)
+	if r.got(rootReq); r.count(rootReq) != 2 {
+		t.Errorf("%d requests are at the cache", r.count(rootReq))
+	}
+	if r.fail(rootReq, ReasonBusy); r.left() {
+		t.Error("a busy cache ends the trees")
+	}
+	for _, e := range r.seen {
+		if run, ok := e.(FetchRun); ok && len(run.Requests) == 0 {
+			t.Error("a run has no requests")
+		} else if a, ok := e.(Announce); ok && a.Artifact == blobA {
+			t.Errorf("%+v would end the neighbour's trees", a)
+		}
+	}
+}
+
+func TestRootKeepsTwoRequestsUnlessItIsFarAhead(t *testing.T) {
+	for name, c := range map[string]struct {
+		got, want int
+		otherHeld bool
+	}{
+		"two chunks ahead":         {got: 2, want: 2},
+		"three chunks ahead":       {got: 3, want: 1},
+		"the other stripe is held": {got: 3, want: 2, otherHeld: true},
+	} {
+		r := onTrees(t, func(r *rig, b *Begin) {
+			if asRoot(r, b); c.otherHeld {
+				holdStripe(b, 1)
+			}
+		})
+		for range c.got {
+			r.got(cacheReq)
+		}
+		if r.count(cacheReq) != c.want {
+			t.Errorf("%s: %d requests, want %d", name, r.count(cacheReq), c.want)
+		}
+	}
+}
+
+func TestRootAsksDistantCachesForMore(t *testing.T) {
+	r, most := onTrees(t, func(r *rig, b *Begin) { r.step(Origins{Names: []string{"c1", "c2"}}); asRoot(r, b) }), 0
+	for range 10 {
+		for _, q := range slices.Collect(maps.Keys(r.open)) {
+			if q.Origin {
+				r.step(Answered{Request: q, After: 100 * time.Millisecond})
+			}
+		}
+		r.pass(100 * time.Millisecond)
+		r.got(from("b"))
+		r.got(cacheReq)
+		most = max(most, r.count(cacheReq))
+	}
+	if most <= 2 {
+		t.Errorf("%d requests at most", most)
+	}
+}
+
+func TestRootWithoutACacheLeavesAfterASecond(t *testing.T) {
+	r := onTrees(t, func(r *rig, b *Begin) { r.step(Origins{}); asRoot(r, b) })
+	if r.flow(0, -1); r.now != time.Second {
+		t.Errorf("left after %s", r.now)
+	}
+}
+
+func TestACompleteStripeDoesNotLag(t *testing.T) {
+	r := onTrees(t, func(_ *rig, b *Begin) { holdStripe(b, 0) })
+	if r.flow(0, 50*time.Millisecond); r.left() {
+		t.Errorf("left after %s", r.now)
+	}
+}
+
+func TestWhenAStripeIsSilentOrLags(t *testing.T) {
+	const ms = time.Millisecond
+	type action func(r *rig, last Request)
+	heartbeat := func(r *rig, q Request) { r.step(Pending{Request: q}) }
+	blocked := func(r *rig, q Request) { r.step(Pending{Request: q, Blocked: true}) }
+	bytes := func(n, total int64) action {
+		return func(r *rig, q Request) { r.step(FetchProgress{Request: q, Bytes: n, Total: total}) }
+	}
+	chunksOfA := func(n int, partial int64) action {
+		return func(r *rig, q Request) {
+			if q.From == "a" {
+				for range n {
+					r.got(from("a"))
+				}
+				bytes(partial, stripeChunk)(r, q)
+			}
+		}
+	}
+	// Both parents act every 100 ms in the period from since to until, and send heartbeats otherwise.
+	for name, c := range map[string]struct {
+		act                action
+		since, until, left time.Duration
+		smallTail          bool
+	}{
+		"heartbeats alone":                       {act: heartbeat, left: 3600 * ms},
+		"the largest chunk sets the delay":       {act: heartbeat, smallTail: true, left: 3600 * ms},
+		"blocked once":                           {act: blocked, since: 2000 * ms, until: 2000 * ms, left: 3800 * ms},
+		"both blocked for the same second":       {act: blocked, until: 1000 * ms, left: 4600 * ms},
+		"reports without bytes are silence":      {act: bytes(0, 0), until: time.Hour, left: 1000 * ms},
+		"so are repeated reports":                {act: bytes(500, 0), until: time.Hour, left: 1000 * ms},
+		"a part of a compressed chunk counts":    {act: bytes(5000, 7000), until: 100 * ms, left: 3000 * ms},
+		"the other stripe's part counts":         {act: chunksOfA(10, 139_000), until: 100 * ms, left: 2600 * ms},
+		"its rate counts from its first byte":    {act: chunksOfA(40, 0), since: 900 * ms, until: 900 * ms, left: 1600 * ms},
+		"the rates fall while both stripes wait": {act: func(r *rig, q Request) { r.got(from(q.From)) }, until: 1000 * ms, left: 7800 * ms},
+	} {
+		r := onTrees(t, func(_ *rig, b *Begin) {
+			if c.smallTail {
+				b.Chunks[stripeChunks-2].Size, b.Chunks[stripeChunks-1].Size = kib, kib
+			}
+		})
+		for r.pass(100 * ms); !r.left() && r.now < 20*time.Second; r.pass(100 * ms) {
+			for i, parent := range []string{"a", "b"} {
+				act := action(heartbeat)
+				if c.since <= r.now && r.now <= c.until {
+					act = c.act
+				}
+				act(r, Request{Artifact: blobA, From: parent, Chunk: stripeChunks - 2 + i})
+			}
+		}
+		if r.now != c.left {
+			t.Errorf("%s: left after %s, want %s", name, r.now, c.left)
 		}
 	}
 }

@@ -88,3 +88,18 @@ func TestPairsAndStrangersHaveNoPlace(t *testing.T) {
 		t.Errorf("one of two: %+v; no member: %+v", paired, stranger)
 	}
 }
+
+func TestTreesOfFourMachines(t *testing.T) {
+	var root Branch
+	places := placesOf([]Member{{Name: "a"}, {Name: "b"}, {Name: "c"}, {Name: "d"}}, "")
+	for name, want := range map[string][2]Branch{
+		"a": {{Parent: "b", Depth: 1}, root},
+		"b": {root, {Parent: "c", Depth: 2}},
+		"c": {{Parent: "b", Depth: 1}, {Parent: "a", Depth: 1}},
+		"d": {{Parent: "c", Depth: 2}, {Parent: "a", Depth: 1}},
+	} {
+		if got := places[name].Branches; got != want {
+			t.Errorf("%s has %+v, want %+v", name, got, want)
+		}
+	}
+}
