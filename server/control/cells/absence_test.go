@@ -8,29 +8,16 @@ import (
 
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
-	"github.com/starlingdeploy/starling/raftfsm"
-	"github.com/starlingdeploy/starling/server/control/internal/teststate"
 )
 
 // ephemeralCell has machines m0 to m5 in slots 0 to 5, which are removed after five minutes.
-type ephemeralCell struct {
-	*teststate.Region
-	t     *testing.T
-	board *Board
-}
+type ephemeralCell struct{ *leader }
 
 func newEphemeralCell(t *testing.T) *ephemeralCell {
-	c := &ephemeralCell{Region: teststate.New(t), t: t}
+	c := &ephemeralCell{newLeader(t)}
 	for i := range 6 {
-		name := fmt.Sprint("m", i)
-		if err := c.Apply(raftfsm.TypeMachineEnrol, raftfsm.MachineEnrol{
-			Name: name, Gossip: name + ":1", Key: starling.DigestOf([]byte(name)), Max: 100,
-			Grant: &starling.JoinToken{ID: "oidc:test", RemoveAfter: starling.Duration(5 * time.Minute)},
-		}); err != nil {
-			t.Fatal(err)
-		}
+		c.enrol(fmt.Sprint("m", i), starling.JoinToken{RemoveAfter: starling.Duration(5 * time.Minute)})
 	}
-	c.board = NewBoard("east", c.Now)
 	c.expect("", time.Minute, 0b111111, 0)
 	return c
 }
@@ -40,7 +27,10 @@ func (c *ephemeralCell) expect(want string, d time.Duration, alive, left byte) {
 	c.t.Helper()
 	v := c.FSM.View()
 	cell, got := v.Cells()[0], ""
-	for end := c.Now.Add(d); c.Now.Before(end); c.Now = c.Now.Add(2 * time.Second) {
+	for start, end := c.Now, c.Now.Add(d); c.Now.Before(end); c.Now = c.Now.Add(2 * time.Second) {
+		if c.Now.Sub(start) > 10*time.Minute && end.Sub(c.Now) > 10*time.Minute { // the middle of a long wait needs few samples
+			c.Now = c.Now.Add(4 * time.Minute)
+		}
 		c.board.Refresh(v, nil, c.Now)
 		report := rpc.CellReport{Cell: cell.Name, Version: cell.Version, Relay: starling.Node{Name: "m0"}, Alive: starling.Slots{alive}, Left: starling.Slots{left}}
 		if alive != 0 {
@@ -59,8 +49,7 @@ func (c *ephemeralCell) expect(want string, d time.Duration, alive, left byte) {
 }
 
 func (c *ephemeralCell) gone(name string, addressReused bool) bool {
-	m, _ := c.FSM.View().Machine(name)
-	return c.board.Gone(m, addressReused, c.Now)
+	return c.board.Gone(c.machine(name), addressReused, c.Now)
 }
 
 func TestEphemeralMachinesExpire(t *testing.T) {
@@ -106,5 +95,32 @@ func TestAnUnreachableMachineIsNotAbsent(t *testing.T) {
 	if got := c.board.Unreachable(c.Now); !slices.Equal(got, []string{"m5"}) || c.gone("m5", true) {
 		t.Errorf("unreachable: %v", got)
 	}
+	equal(t, "two minutes after it last said so", c.board.Unreachable(c.Now.Add(time.Minute)), nil)
 	c.expect("m5", 8*time.Minute, 0b011111, 0)
+}
+
+func TestAStallOfTheLeaderIsNoPartOfAnAbsence(t *testing.T) {
+	c := newEphemeralCell(t)
+	c.expect("", 3*time.Minute, 0b011111, 0)
+	c.Now = c.Now.Add(time.Hour)
+	c.board.Stalled(c.Now, time.Hour)
+	c.expect("", time.Minute, 0b011111, 0)
+	c.expect("m5", 2*time.Minute, 0b011111, 0)
+}
+
+func TestActiveMachinesAreAbsentOnceAllCellsHadTimeToReport(t *testing.T) {
+	l := newMixedRegion(t)
+	if names, known := l.board.Absent(l.Now.Add(10 * time.Second)); known || names != nil {
+		t.Errorf("after 10 s: %v, known: %t", names, known)
+	}
+	if names, known := l.board.Absent(l.Now.Add(11 * time.Second)); !known || !slices.Equal(names, []string{"a2", "b0"}) {
+		t.Errorf("after 11 s: %v, known: %t", names, known)
+	}
+}
+
+func TestOnlyMachinesOfCellsThatReportAreUnseen(t *testing.T) {
+	l := newMixedRegion(t)
+	if got := l.board.Unseen(); !slices.Equal(got, []*starling.Machine{l.machine("a2"), l.machine("a6")}) {
+		t.Errorf("unseen: %+v", got)
+	}
 }

@@ -2,6 +2,7 @@ package election
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -56,6 +57,55 @@ func TestNoRegionIsTakenOverWithoutTakeoverAfter(t *testing.T) {
 		_, due := e.Due(v, at)
 		if err := e.Promise(v, vote, at); due != want || (err == nil) != want {
 			t.Errorf("takeover_after %s: campaigns: %t, votes: %v", after, due, err)
+		}
+	}
+}
+
+func TestAStallOfTheLeaderIsNoSilenceOfOthers(t *testing.T) {
+	start := time.Unix(1_700_000_000, 0)
+	v, last := teststate.ThreeRegions(t, start), start.Add(time.Hour)
+	vote := raftfsm.Vote{Lost: "b", Candidate: "a", Regions: v.KnownRegions(), Epoch: v.NextEpoch("b")}
+	forC := raftfsm.Vote{Lost: "b", Candidate: "c", Regions: v.KnownRegions(), Epoch: vote.Epoch + 2}
+	vote.Epoch += raftfsm.MaxRegions
+	began, claimed, promised := New("a", "s1/1", time.Minute, last), New("a", "s1/1", time.Minute, start), New("a", "s1/1", time.Minute, start)
+	claimed.Heard(v, "b", nil, last)
+	if err := promised.Promise(v, forC, last); err != nil {
+		t.Fatal(err)
+	}
+	for event, e := range map[string]*Election{"the term's start": began, "a claim": claimed, "a vote for another region": promised} {
+		resumed := last.Add(time.Hour)
+		e.Stalled(resumed, time.Hour)
+		if early, due := e.May(v, vote, resumed.Add(59*time.Second)), e.May(v, vote, resumed.Add(time.Minute)); early == nil || due != nil {
+			t.Errorf("a stall just after %s: 59 s later: %v; 60 s later: %v", event, early, due)
+		}
+	}
+}
+
+func TestAStallDoesNotMakeARegionThatAnsweredLookLost(t *testing.T) {
+	start := time.Unix(1_700_000_000, 0)
+	v, e, at := teststate.ThreeRegions(t, start), New("a", "s1/1", time.Minute, start), start.Add(time.Hour)
+	e.Heard(v, "b", &rpc.Standing{}, at) // it answers, but claims nothing
+	e.Heard(v, "c", nil, at)
+	at = at.Add(time.Hour)
+	e.Stalled(at, time.Hour)
+	if vote, due := e.Due(v, at); due {
+		t.Errorf("campaigns at once: %+v", vote)
+	}
+	if vote, due := e.Due(v, at.Add(30*time.Second)); !due || vote.Lost != "b" {
+		t.Errorf("after half of takeover_after: %+v, due: %t", vote, due)
+	}
+}
+
+func TestOnlyTheFirst64ClaimsOfAnAnswerCount(t *testing.T) {
+	start := time.Unix(1_700_000_000, 0)
+	v, at := teststate.ThreeRegions(t, start), start.Add(time.Hour)
+	vote := raftfsm.Vote{Lost: "b", Candidate: "a", Regions: v.KnownRegions(), Epoch: v.NextEpoch("b")}
+	for position, counts := range map[int]bool{64: true, 65: false} {
+		e := New("a", "s1/1", time.Minute, start)
+		claims := append(slices.Repeat([]starling.Claim{{Line: "c", Epoch: 1}}, position-1), starling.Claim{Line: "b", Epoch: 1})
+		e.Heard(v, "b", &rpc.Standing{Claims: claims}, at)
+		if err := e.May(v, vote, at); (err != nil) != counts {
+			t.Errorf("a vote against claim %d: %v", position, err)
 		}
 	}
 }

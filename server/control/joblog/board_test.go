@@ -3,6 +3,7 @@ package joblog
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -41,5 +42,17 @@ func TestLogBounds(t *testing.T) {
 	}
 	if _, ok := b.logs["d1"]; ok {
 		t.Error("the oldest log is still there")
+	}
+}
+
+func TestEveryRunButOneInProgressHasEnded(t *testing.T) {
+	for phase, want := range map[starling.Phase][]bool{starling.PhaseBuilding: {true, false}, starling.PhaseReplicating: {true, true}} {
+		var ended []bool
+		for _, p := range PiecesOf(&starling.Deployment{Phase: phase, Attempt: 2}, nil) {
+			ended = append(ended, p.Ended)
+		}
+		if !slices.Equal(ended, want) {
+			t.Errorf("%s: the two builds have ended: %v, want %v", phase, ended, want)
+		}
 	}
 }
