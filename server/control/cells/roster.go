@@ -140,9 +140,12 @@ func suspectGrace(g *starling.Goal) time.Duration {
 // noteSuspects starts the grace period of machines that the accepted reports no longer show, and ends that of machines
 // that are back or have shut down. A new leader learns from the speaker who disappeared just before its term.
 func (c *cellState) noteSuspects(wasAlive starling.Slots, now time.Time) {
-	var suspected, left starling.Slots
+	var left starling.Slots
 	for _, e := range c.accepted {
-		suspected, left = suspected.Union(e.Suspected), left.Union(e.Left)
+		left = left.Union(e.Left)
+	}
+	suspected := func(slot int) bool {
+		return slices.ContainsFunc(c.accepted, func(e *cellEntry) bool { return e.Suspected.Has(slot) && c.sameMachine(e, slot) })
 	}
 	if len(c.accepted) == 0 {
 		now = c.heardAt.Add(rpc.CellSilentAfter) // when the last report expired
@@ -151,7 +154,7 @@ func (c *cellState) noteSuspects(wasAlive starling.Slots, now time.Time) {
 		switch {
 		case m == nil || c.alive.Has(slot) || left.Has(slot):
 			delete(c.lostAt, slot)
-		case wasAlive.Has(slot) || suspected.Has(slot) && c.lostAt[slot].IsZero():
+		case wasAlive.Has(slot) || suspected(slot) && c.lostAt[slot].IsZero():
 			c.lostAt[slot] = now
 		}
 	}
