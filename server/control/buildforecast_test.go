@@ -2,6 +2,7 @@ package control
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -96,6 +97,64 @@ func TestWorkerWaitIsSentAgainOnlyAfterALargeChange(t *testing.T) {
 		b.take(starling.DeploymentProgress{Phase: starling.PhaseQueued, At: now, EndsAt: now.Add(step.left)})
 		if b.version != step.sent {
 			t.Errorf("with %s left: %d updates, want %d", step.left, b.version, step.sent)
+		}
+	}
+}
+
+func TestAPlanAddsTheWaitForTheFirstFreeSlot(t *testing.T) {
+	w := newWorld(t, 1)
+	for app, takes := range map[string]time.Duration{"slow": 100 * time.Second, "fast": 40 * time.Second} {
+		for range 3 {
+			id := w.lease(w.submit(raftfsm.Submit{App: app})).ID
+			w.skip(takes)
+			w.finishBuild(id)
+			w.reach(id, starling.PhaseSucceeded)
+		}
+	}
+	wantWait := func(when string, artifact starling.Digest, ms int64) {
+		t.Helper()
+		plan := starling.Plan{Stages: []starling.StageEstimate{{Stage: starling.StageQueued, MS: 500}}, TotalMS: 9500}
+		w.leader.PlanWorkerWait(w.view(), &starling.Deployment{App: "web", Phase: starling.PhaseQueued, Artifact: artifact}, &plan, w.Now)
+		if plan.Stages[0].MS != ms || plan.TotalMS != 9000+ms {
+			t.Errorf("%s: %+v of %d ms, want %d ms", when, plan.Stages[0], plan.TotalMS, ms)
+		}
+	}
+	var none starling.Digest
+	wantWait("no slot is known", none, 500)
+	w.lease(w.submit(raftfsm.Submit{App: "slow"}))
+	wantWait("behind a slow build", none, 100_000)
+	w.lease(w.submit(raftfsm.Submit{App: "fast"}))
+	wantWait("behind a slow and a fast one", none, 40_000)
+	wantWait("it needs no build", starling.Digest{1}, 500)
+	w.skip(40 * time.Second)
+	wantWait("a build that is due keeps a tenth of its time", none, 4000)
+	w.leader.IdleSlots.Store(1)
+	wantWait("a slot is free", none, 500)
+}
+
+func TestOnlyJobsThatWaitForASlotGetAForecast(t *testing.T) {
+	w := newWorld(t, 0)
+	w.lease(w.submit(raftfsm.Submit{App: "web"}))
+	behind, waiting := w.submit(raftfsm.Submit{App: "web"}), w.submit(raftfsm.Submit{App: "api"})
+	stages := []starling.StageEstimate{{Stage: starling.StageQueued}, {Stage: starling.StageBuild, MS: 1000}}
+	forecast := w.leader.forecastBuilds(w.view(), w.Now, func(*starling.Deployment) []starling.StageEstimate { return stages })
+	if got := forecast.revise(w.deployment(behind), stages); !slices.Equal(got, stages) {
+		t.Errorf("behind a deployment of its app: %+v", got)
+	}
+	if got := forecast.revise(w.deployment(waiting), nil); got != nil {
+		t.Errorf("before its stages are estimated: %+v", got)
+	}
+}
+
+func TestOnlyAQueuedEndThatMovesByOverFiveSecondsIsNews(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	for _, c := range []struct {
+		phase starling.Phase
+		shift time.Duration
+		news  bool
+	}{{starling.PhaseQueued, 5 * time.Second, false}, {starling.PhaseQueued, 6 * time.Second, true}, {starling.PhaseBuilding, 6 * time.Second, false}} {
+		if got := queuedEndMoved(&starling.DeploymentProgress{Phase: c.phase, At: now, EndsAt: now.Add(c.shift)}, now); got != c.news {
+			t.Errorf("%s, by %s: %t", c.phase, c.shift, got)
 		}
 	}
 }

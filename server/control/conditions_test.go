@@ -1,6 +1,7 @@
 package control
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
@@ -57,5 +58,37 @@ func TestEveryKindOfJobSucceedsIfNothingHoldsIt(t *testing.T) {
 				t.Errorf("it took %s", d.EndedAt.Sub(d.CreatedAt))
 			}
 		})
+	}
+}
+
+func TestAnotherRegionShowsTheHoldsOfItsCopy(t *testing.T) {
+	for _, c := range []struct {
+		phase starling.Phase
+		want  string
+	}{
+		{starling.PhaseReplicating, "paused, freeze later"},
+		{starling.PhaseStaging, "paused, freeze"},
+		{starling.PhaseAwaitingApproval, "paused, freeze, approval"},
+		{starling.PhaseRollingOut, "paused, freeze"},
+	} {
+		w := newWorld(t, 2)
+		west := w.addRegion("west", 0)
+		w.app("web", withStrategy(starling.Strategy{Approval: c.phase == starling.PhaseAwaitingApproval, Waves: []string{"1", "100%"}}))
+		w.allMachines(keepsActivating)
+		id := w.reach(w.deploy("web"), c.phase).ID
+		w.pauseDeployment(id)
+		w.app("web", frozenUntil("04:00"))
+		w.settle()
+		copied, _ := west.view().Deployment(id)
+		var kinds []string
+		for _, wait := range west.leader.Waits(west.view(), w.Now)(copied) {
+			if wait.Later {
+				wait.Kind += " later"
+			}
+			kinds = append(kinds, wait.Kind)
+		}
+		if got := strings.Join(kinds, ", "); got != c.want {
+			t.Errorf("%s: %s, want %s", c.phase, got, c.want)
+		}
 	}
 }

@@ -99,3 +99,17 @@ func TestARollbackEstimateCoversTheHealthWindow(t *testing.T) {
 		}
 	}
 }
+
+func TestWindowsOfThePastAreBoundedByItsRollouts(t *testing.T) {
+	for name, c := range map[string]struct{ windowsMS, rolloutMS, want int64 }{
+		"longer than the rollout": {9000, 5000, 2000},
+		"shorter than the bake":   {0, 5000, 0},
+	} {
+		earlier := &starling.Deployment{Regions: []starling.Placing{{Name: "us"}}, Timings: starling.Timings{RolloutMS: c.rolloutMS}}
+		earlier.AppTime.WindowsMS, earlier.Spec.Deploy.Strategy = c.windowsMS, starling.Strategy{Waves: []string{"1", "100%"}, Bake: starling.Duration(time.Second)}
+		noRollout := &starling.Deployment{}
+		if got := (&Past{own: []*starling.Deployment{earlier, noRollout}}).Windows(&starling.Deployment{}); got != c.want {
+			t.Errorf("%s: %d ms for one wave, want %d", name, got, c.want)
+		}
+	}
+}

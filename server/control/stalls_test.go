@@ -48,3 +48,17 @@ func TestAStalledLeaderTakesNobodyOver(t *testing.T) {
 		t.Errorf("it never votes: %v", err)
 	}
 }
+
+func TestAStallOfTheLeaderIsNobodysSilence(t *testing.T) {
+	w := newWorld(t, 1)
+	w.addRegion("west", 0)
+	w.breakWorker(w.testRegion, "w1", "")
+	w.leader.Stalls.Watch(w.Now)
+	w.skip(time.Minute)
+	w.leader.Ran(w.Now)
+	west, _ := w.leader.Dirs.Status("west", w.Now)
+	relays, broken := w.leader.Cells.RelaysOf(w.view().Cells()[0].Name, w.Now), w.leader.Workers.Broken("east", w.Now)
+	if !west.Seen || len(relays) != 1 || len(broken) > 0 {
+		t.Errorf("west is seen: %t; relays %v; broken workers %v", west.Seen, relays, broken)
+	}
+}

@@ -2,6 +2,7 @@ package control
 
 import (
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -36,4 +37,45 @@ func TestFailedShareOfARollbackIncludesSkippedRegions(t *testing.T) {
 			t.Errorf("%d of 100 failed: too many is %v", failed, !want)
 		}
 	}
+}
+
+func TestARegionWithoutTheArtifactIsAwaitedUntilItIsSilentForTenSeconds(t *testing.T) {
+	w := newWorld(t, 1)
+	west := w.addRegion("west", 1)
+	w.app("web", withStrategy(starling.Strategy{Gate: starling.GateEach}))
+	west.onCache = holdsOneChunk
+	west.allMachines(keepsFetching)
+	id := w.deploy("web")
+	w.settle()
+	west.cutOff = true
+	w.advance(9 * time.Second)
+	w.wantPhase(id, starling.PhaseRollingOut)
+	w.wantWaits(id, starling.WaitGate)
+	w.advance(time.Second)
+	if d := w.wantPhase(id, starling.PhaseSucceeded); d.Machines.Target != 1 || !slices.Equal(d.UnreachableRegions, []string{"west"}) {
+		t.Errorf("%+v, unreachable: %v", d.Machines, d.UnreachableRegions)
+	}
+}
+
+func TestAShareIsJudgedOnceEveryReachableRegionHasReportedOnTheWave(t *testing.T) {
+	w := newWorld(t, 2)
+	west := w.addRegion("west", 2)
+	w.addRegion("zenith", 2).allMachines(keepsActivating)
+	w.app("web", withStrategy(starling.Strategy{MaxFailed: starling.MaxFailedAuto}))
+	w.allMachines(failsToActivate)
+	id := w.reach(w.deploy("web"), starling.PhaseRollingOut).ID
+	west.cutOff = true
+	w.advance(9 * time.Second)
+	w.wantPhase(id, starling.PhaseRollingOut)
+	w.advance(time.Second)
+	w.wantPhase(id, starling.PhaseFailed)
+}
+
+func TestAMachineThatMayFailToStageDoesNotHoldTheRollout(t *testing.T) {
+	w := newWorld(t, 2)
+	w.app("web", withStrategy(starling.Strategy{MaxFailed: "1"}))
+	w.machines[0].onReport = func(_ *starling.Goal, r *starling.MachineReport) { r.State = starling.MachineFailed }
+	id := w.deploy("web")
+	w.settle()
+	w.wantPhase(id, starling.PhaseSucceeded)
 }

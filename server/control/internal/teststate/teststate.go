@@ -43,19 +43,21 @@ func ThreeRegions(t Failer, at time.Time) raftfsm.View {
 // Commit applies a command as the next log entry.
 func (r *Region) Commit(c raftfsm.Command) raftfsm.Result {
 	b, err := raftfsm.Encode([]raftfsm.Command{c})
-	if err != nil {
-		r.T.Fatalf("%v", err)
-	}
+	r.check(c.Type, err)
 	r.index++
 	return r.FSM.Apply(&raft.Log{Index: r.index, Data: b}).([]raftfsm.Result)[0]
 }
 
 func (r *Region) propose(kind raftfsm.Type, payload any) raftfsm.Result {
 	c, err := raftfsm.NewCommand(kind, r.Now, "test", payload)
-	if err != nil {
-		r.T.Fatalf("%v", err)
-	}
+	r.check(kind, err)
 	return r.Commit(c)
+}
+
+func (r *Region) check(kind raftfsm.Type, err error) {
+	if err != nil {
+		r.T.Fatalf("%s: %v", kind, err)
+	}
 }
 
 // Apply commits one command, and returns the state machine's refusal, if any.
@@ -64,9 +66,7 @@ func (r *Region) Apply(kind raftfsm.Type, payload any) error { return r.propose(
 // Must commits one command, and fails the test if it is refused.
 func (r *Region) Must(kind raftfsm.Type, payload any) raftfsm.Result {
 	result := r.propose(kind, payload)
-	if result.Err != nil {
-		r.T.Fatalf("%s %+v: %v", kind, payload, result.Err)
-	}
+	r.check(kind, result.Err)
 	return result
 }
 

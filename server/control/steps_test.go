@@ -1,0 +1,137 @@
+package control
+
+import (
+	"testing"
+	"time"
+
+	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
+)
+
+var bakesForAMinute = starling.Strategy{Waves: []string{"1", "2", "100%"}, Bake: starling.Duration(time.Minute)}
+
+func (w *world) wantBakeOfWave(id string, wave int, left time.Duration) {
+	w.t.Helper()
+	if wait, d := w.wantWaits(id, starling.WaitBake)[0], w.deployment(id); d.Wave != wave || wait.Until.Sub(w.Now) != left {
+		w.t.Fatalf("wave %d bakes for another %s, want wave %d and %s", d.Wave, wait.Until.Sub(w.Now), wave, left)
+	}
+}
+
+func TestEachWaveButTheLastBakesFromWhenItIsHealthy(t *testing.T) {
+	w := newWorld(t, 3)
+	strategy := bakesForAMinute
+	strategy.ProgressDeadline = starling.Duration(45 * time.Second) // a bake is no lack of progress
+	w.app("web", withStrategy(strategy))
+	w.allMachines(keepsActivating)
+	id := w.deploy("web")
+	w.advance(10 * time.Second)
+	w.allMachines(nil)
+	w.advance(20 * time.Second)
+	w.wantBakeOfWave(id, 0, 40*time.Second)
+
+	w.allMachines(keepsActivating)
+	w.settle()
+	w.allMachines(nil)
+	w.advance(59 * time.Second)
+	w.wantBakeOfWave(id, 0, time.Second)
+	w.advance(time.Second)
+	w.wantBakeOfWave(id, 1, time.Minute)
+	w.advance(time.Minute)
+	w.wantPhase(id, starling.PhaseSucceeded)
+}
+
+func TestDeploymentsBakeIndependently(t *testing.T) {
+	w := newWorld(t, 3)
+	w.app("web", withStrategy(bakesForAMinute))
+	w.app("api", withStrategy(bakesForAMinute))
+	web := w.deploy("web")
+	w.advance(20 * time.Second)
+	api := w.deploy("api")
+	w.settle()
+	w.wantBakeOfWave(web, 0, 40*time.Second)
+	w.wantBakeOfWave(api, 0, time.Minute)
+}
+
+func TestTheProgressDeadlineCountsFromTheLastProgress(t *testing.T) {
+	for phase, slow := range map[starling.Phase]behaviour{starling.PhaseStaging: keepsFetching, starling.PhaseRollingOut: keepsActivating} {
+		t.Run(string(phase), func(t *testing.T) {
+			w := newWorld(t, 2)
+			w.app("web", withStrategy(starling.Strategy{ProgressDeadline: starling.Duration(3 * time.Second)}))
+			w.allMachines(slow)
+			id := w.deploy("web")
+			w.advance(2 * time.Second)
+			w.machines[0].onReport = nil
+			w.advance(2 * time.Second)
+			w.pauseDeployment(id)
+			w.advance(2 * time.Second)
+			w.Must(raftfsm.TypePause, raftfsm.Pause{ID: id})
+			w.advance(2 * time.Second)
+			w.wantPhase(id, phase)
+			w.advance(time.Second)
+			wantText(t, w.wantPhase(id, starling.PhaseFailed).Reason, "no machine made progress for 3s", "1 of 2 machines")
+		})
+	}
+}
+
+func TestAFreezeIsNoLackOfProgress(t *testing.T) {
+	w := newWorld(t, 1)
+	w.app("web", withStrategy(starling.Strategy{ProgressDeadline: starling.Duration(time.Minute)}), frozenUntil("03:10"))
+	id := w.deploy("web")
+	w.advance(10 * time.Minute)
+	w.wantPhase(id, starling.PhaseSucceeded)
+}
+
+func TestMetricsAreMeasuredOnceAWaveIsHealthyAndPassOnceItHasBaked(t *testing.T) {
+	w := newWorld(t, 2)
+	w.app("web", withStrategy(starling.Strategy{Waves: []string{"1", "100%"}, Bake: starling.Duration(3 * time.Minute), Metrics: map[string]starling.Metric{
+		"errors": {Source: "main", Query: "errors{$machines}", Max: new(1.0), Window: starling.Duration(time.Minute), Delay: new(starling.Duration(0))},
+	}}))
+	w.allMachines(keepsActivating)
+	id := w.deploy("web")
+	after := func(d time.Duration, value float64, want starling.VerdictState) {
+		t.Helper()
+		w.advance(d)
+		for _, q := range w.leader.Questions() {
+			w.Must(raftfsm.TypeJudge, raftfsm.Judge{ID: id, Verdict: q.Judge(&Reading{New: []starling.Sample{{Value: value}}}, w.Now)})
+		}
+		if v, _ := w.deployment(id).Verdict("errors"); v.State != want {
+			t.Fatalf("%+v, want %q", v, want)
+		}
+	}
+	after(time.Second, 0, "")
+	w.allMachines(nil)
+	after(0, 0, starling.VerdictMeasuring)
+	after(time.Minute, 0, starling.VerdictGood)
+	after(2*time.Minute, 0, starling.VerdictPassed)
+	after(0, 0, starling.VerdictMeasuring)
+	after(time.Minute, 0, starling.VerdictPassed) // the last wave has no bake
+	w.settle()
+	w.wantPhase(id, starling.PhaseSucceeded)
+}
+
+func TestARegionThatTheGateDidNotAwaitJoinsInAnyPhase(t *testing.T) {
+	for phase, slow := range map[starling.Phase]behaviour{starling.PhaseStaging: keepsFetching, starling.PhaseAwaitingApproval: nil, starling.PhaseRollingOut: keepsActivating} {
+		w := newWorld(t, 1)
+		west := w.addRegion("west", 1)
+		w.app("web", withStrategy(starling.Strategy{Gate: starling.GateEach, Approval: slow == nil}))
+		west.onCache, w.machines[0].onReport = holdsOneChunk, slow
+		id := w.reach(w.deploy("web"), phase).ID
+		west.onCache = nil
+		w.settle()
+		if regions := w.wantPhase(id, phase).Regions; !regions[1].Placed {
+			t.Errorf("%s: %+v", phase, regions)
+		}
+	}
+}
+
+func TestAFailedMetricEndsTheRollout(t *testing.T) {
+	w := newWorld(t, 1)
+	w.app("web", withStrategy(starling.Strategy{Metrics: map[string]starling.Metric{"errors": {Source: "main", Query: "errors{$machines}", Max: new(1.0), Failures: 1}}}))
+	id := w.deploy("web")
+	w.advance(10 * time.Minute)
+	for _, q := range w.leader.Questions() {
+		w.Must(raftfsm.TypeJudge, raftfsm.Judge{ID: id, Verdict: q.Judge(&Reading{New: []starling.Sample{{Value: 2}}}, w.Now)})
+	}
+	w.round()
+	wantText(t, w.wantPhase(id, starling.PhaseFailed).Reason, "metric errors", "2 is above 1")
+}
