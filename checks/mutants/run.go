@@ -36,7 +36,7 @@ type suite struct {
 
 type test struct {
 	name string
-	cpu  time.Duration
+	cpu  time.Duration // without the program's start, which a batch of tests pays once
 }
 
 // try runs the tests of the package in dir against the mutants that are not found yet.
@@ -60,7 +60,7 @@ func try(dir, overlay string, short bool, mutants []*mutant) error {
 
 // trace runs each test alone and without a mutant. It returns the tests in which each mutant would change a value.
 func (s suite) trace() (map[int][]test, error) {
-	list, _, err := s.run(cpuPerTest, "", "-test.list", "^(Test|Fuzz|Example)")
+	list, startup, err := s.run(cpuPerTest, "", "-test.list", "^(Test|Fuzz|Example)")
 	if err != nil {
 		return nil, fmt.Errorf("list the tests of %s: %w\n%s", s.dir, err, list)
 	}
@@ -81,7 +81,7 @@ func (s suite) trace() (map[int][]test, error) {
 		defer mu.Unlock()
 		for text := range strings.FieldsSeq(string(ids)) {
 			id, parseErr := strconv.Atoi(text)
-			reaching[id], err = append(reaching[id], test{name, cpu}), errors.Join(err, parseErr)
+			reaching[id], err = append(reaching[id], test{name, max(cpu-startup, time.Millisecond)}), errors.Join(err, parseErr)
 		}
 		return errors.Join(err, os.Remove(file))
 	})
