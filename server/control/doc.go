@@ -29,7 +29,7 @@
 //     unproven.go: failing requests where no proven release serves for a comparison.
 //     failingrequests.go, announcer.go: when it is reported as unhealthy instead.
 //   - brokennodes.go: nodes that are alive but broken. leftbehind.go: deployments without them.
-//     hostfaults.go: shortages and wrong clocks of nodes.
+//     failingmachines.go: when crashed and failed machines end a release. hostfaults.go: shortages and wrong clocks of nodes.
 //   - regionreports.go, homereports.go: reports to an app's home. mirror.go: the batches that regions exchange.
 //   - replication.go: transfer times between regions. copies.go: who holds an artifact.
 //   - unreachable.go: regions that are away, empty or excluded. catchup.go: their return. conflicts.go: names with two homes.
