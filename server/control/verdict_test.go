@@ -2,11 +2,13 @@ package control
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"testing"
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
 )
 
 func TestVerdicts(t *testing.T) {
@@ -53,5 +55,181 @@ func TestVerdicts(t *testing.T) {
 		if v := q.Judge(&c.r, now); string(v.State)+": "+v.Reason != c.want {
 			t.Errorf("%s: %s\nwant %s", v.State, v.Reason, c.want)
 		}
+	}
+}
+
+// withErrorMetric is a change for app. The metric may double, and is first checked 90 seconds after a wave has settled.
+func withErrorMetric(change func(*starling.Metric)) func(*starling.App) {
+	m := starling.Metric{Query: "errors{$machines}", MaxRatio: new(2.0), Window: starling.Duration(time.Minute), Failures: 2}
+	if change != nil {
+		change(&m)
+	}
+	return func(a *starling.App) { a.Deploy.Strategy.Metrics = map[string]starling.Metric{"errors": m} }
+}
+
+// withCanaryBake is a change for app: a wave of one machine, and then all.
+func withCanaryBake(bake time.Duration) func(*starling.App) {
+	return func(a *starling.App) {
+		a.Deploy.Strategy.Waves, a.Deploy.Strategy.Bake = []string{"1", "100%"}, starling.Duration(bake)
+	}
+}
+
+// rollOutWeb applies the app web, and lets a deployment of it roll out as far as it can without any time passing.
+func (w *world) rollOutWeb(changes ...func(*starling.App)) string {
+	w.t.Helper()
+	w.app("web", changes...)
+	id := w.deploy("web")
+	w.reach(id, starling.PhaseRollingOut)
+	w.settle()
+	return id
+}
+
+// questionAfter returns the check that becomes due after exactly d.
+func (w *world) questionAfter(d time.Duration) Question {
+	w.t.Helper()
+	w.advance(d - time.Millisecond)
+	early := w.leader.Questions()
+	w.advance(time.Millisecond)
+	due := w.leader.Questions()
+	if again := w.leader.Questions(); len(early) != 0 || len(due) != 1 || len(again) != 0 {
+		w.t.Fatalf("%d checks before %s, %d then, and %d when asked again", len(early), d, len(due), len(again))
+	}
+	return due[0]
+}
+
+// answerQuestion commits the verdict on values of the new release. The old one has 1.
+func (w *world) answerQuestion(q Question, values ...float64) {
+	r := Reading{Old: [][]starling.Sample{{{Value: 1}}}}
+	for _, v := range values {
+		r.New = append(r.New, starling.Sample{Value: v})
+	}
+	w.Must(raftfsm.TypeJudge, raftfsm.Judge{ID: q.Deployment, Verdict: q.Judge(&r, w.Now)})
+}
+
+func TestTheNextCheckDependsOnTheLastVerdict(t *testing.T) {
+	for name, c := range map[string]struct {
+		window, bake time.Duration
+		values       []float64
+		next         time.Duration
+		final        bool
+	}{
+		"no data":                    {window: time.Minute, next: 10 * time.Second, final: true},
+		"no data in a short window":  {window: 5 * time.Second, next: 5 * time.Second, final: true},
+		"a breach":                   {window: time.Minute, values: []float64{3}, next: time.Minute, final: true},
+		"good during the bake":       {window: time.Minute, bake: 10 * time.Minute, values: []float64{1}, next: time.Minute},
+		"good before the bake's end": {window: time.Minute, bake: 110 * time.Second, values: []float64{1}, next: 20 * time.Second, final: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 2)
+			w.release("web")
+			id := w.rollOutWeb(withCanaryBake(c.bake), withErrorMetric(func(m *starling.Metric) { m.Window = starling.Duration(c.window) }))
+			w.answerQuestion(w.questionAfter(c.window+30*time.Second), c.values...)
+			w.answerQuestion(w.questionAfter(c.next), 1)
+			if w.settle(); (w.deployment(id).Wave == 1) != c.final {
+				t.Errorf("after a good result: %s", w.why(id))
+			}
+		})
+	}
+}
+
+func TestAMetricHoldsItsWaveAndThenFailsIt(t *testing.T) {
+	w := newWorld(t, 2)
+	w.release("web")
+	w.allMachines(keepsActivating)
+	id := w.rollOutWeb(withErrorMetric(nil))
+	w.wantWaits(id, starling.WaitMachines)
+	w.allMachines(nil)
+	w.Must(raftfsm.TypePause, raftfsm.Pause{ID: id, Paused: true})
+	w.settle()
+	w.wantWaits(id, starling.WaitPaused)
+	w.Must(raftfsm.TypePause, raftfsm.Pause{ID: id})
+	wantText(t, w.wantWaits(id, starling.WaitMetric)[0].Text, "errors has no verdict yet")
+	w.settle()
+	wantText(t, w.why(id), "measuring: the first query runs after 1m30s", "!If this continues")
+	w.answerQuestion(w.questionAfter(90 * time.Second))
+	w.answerQuestion(w.questionAfter(10 * time.Second))
+	wantText(t, w.why(id), "no data for the new release", "fails in 4m50s", `starling_release="d2"`)
+	w.answerQuestion(w.questionAfter(10*time.Second), 3)
+	w.answerQuestion(w.questionAfter(time.Minute), 3)
+	w.settle()
+	wantText(t, w.wantPhase(id, starling.PhaseFailed).Reason, "metric errors", "3 is above 2")
+}
+
+func TestAMetricIsSkippedAfterTheBakeOfAWaveWithoutMachines(t *testing.T) {
+	w := newWorld(t, 0)
+	w.addRegion("west", 2)
+	id := w.rollOutWeb(withErrorMetric(nil), withCanaryBake(time.Minute), withEastFirst)
+	w.wantWaits(id, starling.WaitBake)
+	if w.advance(59 * time.Second); len(w.deployment(id).Verdicts) != 0 {
+		t.Errorf("during the bake: %+v", w.deployment(id).Verdicts)
+	}
+	w.advance(time.Second)
+	if v := w.deployment(id).Verdicts; len(v) != 1 || v[0].State != starling.VerdictSkipped {
+		t.Errorf("after the bake: %+v", v)
+	}
+}
+
+func withEastFirst(a *starling.App) { a.Deploy.Strategy.Regions = [][]string{{"east"}, {"west"}} }
+
+func TestWhatAMetricIsComparedWith(t *testing.T) {
+	const here = `errors{starling_app="web",starling_region=~"east",starling_release`
+	release := func(w *world) { w.release("web") }
+	endAfter := func(w *world, id string, phase starling.Phase) {
+		w.allMachines(keepsActivating)
+		w.reach(id, phase)
+		w.advance(20 * time.Second)
+		w.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: id, Phase: starling.PhaseFailed, Reason: "test"})
+		w.allMachines(nil)
+		w.advance(10 * time.Second)
+	}
+	fails := func(w *world) { endAfter(w, w.deploy("web"), starling.PhaseRollingOut) }
+	type history = []func(*world)
+	for name, c := range map[string]struct {
+		before history
+		change func(*starling.App)
+		not    string // the deployments that the old release's query excludes
+		ago    string // when it is queried
+	}{
+		"no earlier release": {ago: "[]"},
+		"a stopped app": {ago: "[]", before: history{release, func(w *world) {
+			w.reach(w.submit(raftfsm.Submit{App: "web", Order: starling.OrderStop}), starling.PhaseSucceeded)
+		}}},
+		"an absolute bound":           {before: history{release}, change: withErrorMetric(func(m *starling.Metric) { m.MaxRatio, m.Max = nil, new(1.0) }), ago: "[]"},
+		"all machines have switched":  {before: history{release}, not: "d2", ago: "[1m30s]"},
+		"some machines have not":      {before: history{release}, change: withCanaryBake(0), not: "d2", ago: "[now 1m30s]"},
+		"after a failed rollout":      {before: history{release, fails}, not: "d3|d2", ago: "[1m30s 2m0s]"},
+		"a release since the failure": {before: history{release, fails, release}, not: "d4", ago: "[1m30s]"},
+		"a failure before the rollout": {not: "d3", ago: "[1m30s]", before: history{release, func(w *world) {
+			w.app("web", withStrategy(starling.Strategy{Approval: true}))
+			endAfter(w, w.deploy("web"), starling.PhaseAwaitingApproval)
+		}}},
+		"a failed restart": {not: "d3", ago: "[1m30s]", before: history{release, func(w *world) {
+			endAfter(w, w.submit(raftfsm.Submit{App: "web", Order: starling.OrderRestart}), starling.PhaseRollingOut)
+		}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, 2)
+			for _, event := range c.before {
+				event(w)
+			}
+			changes := []func(*starling.App){withErrorMetric(nil)}
+			if c.change != nil {
+				changes = append(changes, c.change)
+			}
+			id := w.rollOutWeb(changes...)
+			q, old := w.questionAfter(90*time.Second), ""
+			if c.not != "" {
+				old = here + `!~"` + c.not + `"}`
+			}
+			var ago []any
+			for _, at := range q.OldAt {
+				if ago = append(ago, w.Now.Sub(at)); at.IsZero() {
+					ago[len(ago)-1] = "now"
+				}
+			}
+			if q.New != here+`="`+id+`"}` || q.Old != old || fmt.Sprint(ago) != c.ago {
+				t.Errorf("%s is compared with %s at %v", q.New, q.Old, ago)
+			}
+		})
 	}
 }
