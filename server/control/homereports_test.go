@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
 )
 
 // A region's clock may differ, and its leader may change: the home's times stand.
@@ -56,5 +57,22 @@ func TestHomeBoardNeverGoesBack(t *testing.T) {
 	b.keep(nil)
 	if len(b.Reports) != 0 {
 		t.Error("an app without a deployment is remembered")
+	}
+}
+
+func TestOnlyTheHomeCommandsAppsDeploymentsAndJobs(t *testing.T) {
+	for command, want := range map[raftfsm.Type]bool{
+		raftfsm.TypeAppApply: true, raftfsm.TypeSubmit: true, raftfsm.TypeJobLease: true, raftfsm.TypeRegionUpsert: false, raftfsm.TypeArtifactPlaced: false,
+	} {
+		if got := OfHome(command); got != want {
+			t.Errorf("%s: %v", command, got)
+		}
+	}
+}
+
+func TestOnlyTheRegionsOfADeploymentTakePart(t *testing.T) {
+	d := &starling.Deployment{Regions: []starling.Placing{{Name: "east"}}, LeavingRegions: []string{"west"}}
+	if east, west := TakesPart(d, "east"), TakesPart(d, "west"); !east || west {
+		t.Errorf("east: %v, west: %v", east, west)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
@@ -49,5 +50,16 @@ func TestReplicationEstimate(t *testing.T) {
 				t.Error("the deployment was modified")
 			}
 		})
+	}
+}
+
+func TestLinksIntoRegionsComeFromOwnCachesAndOthersDirectories(t *testing.T) {
+	w := newWorld(t, 0)
+	w.onCache = func(r *rpc.CacheReport) { r.Links = []rpc.CacheLink{{From: "west", BytesPerSecond: 100}} }
+	w.settle()
+	want := []starling.RegionLink{{From: "west", To: "east", BytesPerSecond: 100}, {From: "east", To: "west", BytesPerSecond: 200}}
+	w.leader.Learn(rpc.MirrorBatch{Directory: rpc.Directory{Region: "west", Links: want[1:]}}, 0, w.Now)
+	if got := w.leader.LinksInto([]starling.Placing{{Name: "east"}, {Name: "unknown"}, {Name: "west"}}, w.Now); !slices.Equal(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

@@ -131,7 +131,7 @@ func (c *Deciding) isEmpty(region string) bool {
 	if !released || slices.Contains(rel.EmptyRegions, region) {
 		return true
 	}
-	return rel.Deploy.Targets != starling.StoppedTargets && rel.Deploy.ExcludesRegion(region)
+	return rel.Deploy.ExcludesRegion(region)
 }
 
 // emptyRegions returns the value of Release.EmptyRegions.
