@@ -22,8 +22,8 @@ func TestFleet(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Logf("%+v", res)
-	// An attempt waits for its answer for 20 s: on a computer that stands still for longer it has none.
-	if e := res.Enrol; e.Enrolled != 60 || e.Registered != machines-60 || e.MS.P50 <= 0 || e.Unanswered > 0 && e.EnrolledS < 20 {
+	// An attempt waits for its handshake for 5 s: on a computer that stands still for longer it has none.
+	if e := res.Enrol; e.Enrolled != 60 || e.Registered != machines-60 || e.MS.P50 <= 0 || e.Unanswered > 0 && e.EnrolledS < 5 {
 		t.Errorf("arrival %+v", e)
 	}
 	// Each cell has three relays.
