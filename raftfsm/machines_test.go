@@ -19,7 +19,7 @@ func TestAMachineRegistersAgainOnlyAfterAChange(t *testing.T) {
 		"tags":    {func(p *MachineRegister) { p.Tags = map[string]string{"role": "web"} }, false},
 	} {
 		d := newDriver(t)
-		p := MachineRegister{MachineFacts: MachineFacts{Name: "m", Zone: "a", Rack: "r1", Gossip: "h:1"}, Max: 10}
+		p := MachineRegister{Name: "m", Zone: "a", Rack: "r1", Gossip: "h:1", Max: 10}
 		d.do(TypeMachineRegister, p)
 		c.change(&p)
 		_, registered := d.fsm.View().Registered(&p)

@@ -53,7 +53,7 @@ func TestRemovedMachinesAreRememberedByName(t *testing.T) {
 // registerWithKey registers a machine whose key is the digest of a word.
 func (d *driver) registerWithKey(name, key string) {
 	d.t.Helper()
-	d.do(TypeMachineRegister, MachineRegister{MachineFacts: MachineFacts{Name: name}, Key: digestOf(key), Max: 10})
+	d.do(TypeMachineRegister, MachineRegister{Name: name, Key: digestOf(key), Max: 10})
 }
 
 // acceptsReceipt reports whether an ephemeral machine that the roster lacks may return with an enrolment of that time.
@@ -111,7 +111,7 @@ func TestOnlyEphemeralMachinesReturnTheirUseOfAToken(t *testing.T) {
 	} {
 		d := newDriver(t)
 		token := starling.JoinToken{ID: "jt", Hash: digestOf("secret"), MaxUses: 5, ExpiresAt: epoch.Add(time.Hour), RemoveAfter: starling.Duration(c.removeAfter)}
-		enrol := MachineEnrol{MachineFacts: MachineFacts{Name: "m"}, Key: digestOf("key"), Token: "jt", Hash: token.Hash, Max: 10}
+		enrol := MachineEnrol{Name: "m", Key: digestOf("key"), Token: "jt", Hash: token.Hash, Max: 10}
 		if c.granted {
 			enrol.Grant = &token
 			d.do(TypeMachineEnrol, enrol)
@@ -175,7 +175,7 @@ func TestWhichRemovalsMustBeRemembered(t *testing.T) {
 	d.do(TypeMachineStanding, MachineStanding{Name: "revoked", Standing: starling.StandingRevoked, Unknown: true})
 	for name, removeAfter := range map[string]time.Duration{"from-a-receipt": 0, "ephemeral": time.Hour} {
 		receipt := &starling.Machine{EnrolledAt: epoch.Add(-time.Hour), RemoveAfter: starling.Duration(removeAfter)}
-		d.do(TypeMachineRegister, MachineRegister{MachineFacts: MachineFacts{Name: name}, Lost: receipt, Max: 10})
+		d.do(TypeMachineRegister, MachineRegister{Name: name, Lost: receipt, Max: 10})
 	}
 	for name, want := range map[string]bool{"revoked": true, "from-a-receipt": true, "ephemeral": false, "ordinary": false, "unknown": false} {
 		wantEqual(t, name, d.fsm.View().MustRememberRemoval(name, d.clock), want)

@@ -12,7 +12,7 @@ import (
 )
 
 func draft(lease uint64, pages int) rpc.BuildDraft {
-	return rpc.BuildDraft{Deployment: "d1", Lease: lease, Draft: rpc.Draft{Head: starling.Digest{1}, Pages: pages}}
+	return rpc.BuildDraft{Deployment: "d1", Lease: lease, Head: starling.Digest{1}, Pages: pages}
 }
 
 // tellDrafts passes on a batch of the region "eu", and reports whether it has changed anything.
@@ -56,7 +56,7 @@ func TestDraftsOfOtherRegionsAreBounded(t *testing.T) {
 	}{
 		"at the limits":   {[]rpc.BuildDraft{named(strings.Repeat("x", 64)), draft(1, 4096)}, 2},
 		"beyond them":     {[]rpc.BuildDraft{named(strings.Repeat("x", 65)), draft(1, 4097)}, 0},
-		"no page or head": {[]rpc.BuildDraft{draft(1, 0), {Deployment: "d2", Draft: rpc.Draft{Pages: 1}}}, 0},
+		"no page or head": {[]rpc.BuildDraft{draft(1, 0), {Deployment: "d2", Pages: 1}}, 0},
 		"too many":        {many, 256},
 	} {
 		d := NewDirectories()

@@ -17,7 +17,7 @@ func (l *leader) release(spec starling.DeploySpec, lastProven byte) {
 		g := goalOf("web", n)
 		m.Releases = append(m.Releases, &starling.Release{
 			App: g.App, Home: g.Home, Origin: g.Origin, Artifact: g.Artifact, Generation: g.Generation, Deploy: spec,
-			Trial: starling.Trial{State: starling.ReleaseOnTrial, LastProven: goalOf("web", lastProven).Generation},
+			State: starling.ReleaseOnTrial, LastProven: goalOf("web", lastProven).Generation,
 		})
 	}
 	l.mirror(m)
