@@ -71,3 +71,18 @@ func TestAStoppedAppIsNotAnnounced(t *testing.T) {
 		t.Error("its ailment counts")
 	}
 }
+
+func TestOnlyAilmentsOfTheSettledGoalAtItsHomeConcernTheRelease(t *testing.T) {
+	w := newWorld(t, 1)
+	d := w.reach(w.deploy("web"), starling.PhaseRollingOut)
+	concerns := func(app string, g starling.Generation) bool {
+		return w.leader.concernsOwnRelease(w.view(), &starling.Ailment{App: app, Generation: g})
+	}
+	wantEqual(t, "during the rollout", concerns("web", d.Generation), false)
+	w.reach(d.ID, starling.PhaseSucceeded)
+	wantEqual(t, "after it", concerns("web", d.Generation), true)
+	wantEqual(t, "another generation", concerns("web", starling.Generation{}), false)
+	wantEqual(t, "an unknown app", concerns("api", d.Generation), false)
+	w.leader.Conf.Region = "west"
+	wantEqual(t, "in another region", concerns("web", d.Generation), false)
+}

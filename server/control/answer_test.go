@@ -80,3 +80,10 @@ func TestWhyShowsNoNegativeDuration(t *testing.T) {
 	w.skip(40 * time.Minute)
 	wantText(t, w.why(id), "fails at its deadline, in 0s")
 }
+
+func TestAWaitNamesItsCommandIfItHasOne(t *testing.T) {
+	for command, want := range map[string]string{"": "It is held.", "starling resume d1": "It is held: run `starling resume d1` to continue."} {
+		w := wait{Text: "it is held", Command: command}
+		wantEqual(t, command, w.sentences(nil)[0], want)
+	}
+}

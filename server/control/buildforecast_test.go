@@ -158,3 +158,9 @@ func TestOnlyAQueuedEndThatMovesByOverFiveSecondsIsNews(t *testing.T) {
 		}
 	}
 }
+
+func TestALateBuildIsComparedOnlyWithLongerOnes(t *testing.T) {
+	past := Past{own: []*starling.Deployment{{Timings: starling.Timings{BuildMS: 1000}}}}
+	wantEqual(t, "as long as the longest", past.lateBuildTime(time.Second), 2*time.Second)
+	wantEqual(t, "it needs a worker", needsWorker(&starling.Deployment{Phase: starling.PhaseBuilding}), false)
+}

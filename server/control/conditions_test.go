@@ -92,3 +92,13 @@ func TestAnotherRegionShowsTheHoldsOfItsCopy(t *testing.T) {
 		}
 	}
 }
+
+func TestEndedDeploymentsAndCatchUpsAwaitNoTargets(t *testing.T) {
+	l := newLook(t, starling.Counts{})
+	l.Dep.Order = starling.OrderCatchUp
+	wantText(t, said(waitFor(l.now().waits()...)), "!targets")
+	l.Dep.Order, l.Dep.Phase = "", starling.PhaseFailed
+	wantEqual(t, "conditions of a deployment", len(l.conditions()), 0)
+	l.Dep.BuildOnly = &starling.BuildOnly{}
+	wantEqual(t, "conditions of a build", len(l.conditions()), 0)
+}

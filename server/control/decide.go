@@ -142,9 +142,6 @@ func (d *Decider) Decide(v raftfsm.View, o Observations) []Decision {
 
 // forget drops what is remembered of deployments that have ended and are not watched, or have returned to the queue.
 func (d *Decider) forget(active []*starling.Deployment) {
-	if len(d.Baked)+len(d.advanced)+len(d.Kept)+len(d.empty)+len(d.overCap)+len(d.analyses)+len(d.retrials)+len(d.ailing) == 0 {
-		return
-	}
 	ids := make(map[string]bool, len(active))
 	for _, dep := range active {
 		ids[dep.ID] = dep.Phase != starling.PhaseQueued

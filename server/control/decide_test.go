@@ -67,3 +67,15 @@ func TestTheDeciderRemembersNothingOfAnEndedDeployment(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestOnlyPhasesThatCountMachinesHaveCheckpoints(t *testing.T) {
+	l := newLook(t, switchedOf(0, 1))
+	l.Dep.Phase = starling.PhaseAwaitingApproval
+	wantEqual(t, "awaiting approval", l.proposes(time.Minute, raftfsm.TypeCheckpoint), true)
+	for _, d := range []starling.Deployment{{Phase: starling.PhaseQueued}, {Phase: starling.PhaseRollingOut, Order: starling.OrderCatchUp}} {
+		l.Dep.Phase, l.Dep.Order = d.Phase, d.Order
+		c := l.after(time.Minute)
+		c.checkpoint()
+		wantEqual(t, string(d.Phase), len(c.out), 0)
+	}
+}

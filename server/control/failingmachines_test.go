@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/rollout/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -127,4 +128,37 @@ func TestAWatchToleratesTimeoutsDuringTheWarmUp(t *testing.T) {
 	w.wantDueRevert()
 	w.serve(1)
 	w.wantDueRevert("stayed unhealthy for 10s")
+}
+
+func TestWhatCountsAsEvidenceAgainstARelease(t *testing.T) {
+	l := newLook(t, switchedOf(2, 2), withMaxFailed("auto")).reports(func(r *Report) { r.Stability.Filled, r.Stability.Earlier.Crashed = 1, 1 })
+	evidence := func() blame.Evidence { e, _ := l.now().evidence(); return e }
+	wantEqual(t, "in a rollout", evidence(), blame.Evidence{Targets: 2, Tried: 2})
+	l.Dep.Phase = starling.PhaseSucceeded
+	wantEqual(t, "full disks in a watch", evidence().Filled, 1)
+	l.reports(ofAnotherGeneration).Dep.Machines = starling.Counts{Target: 3, Leaving: starling.Leaving{Target: 1}}
+	wantEqual(t, "only a checkpoint", evidence(), blame.Evidence{Targets: 4})
+	wantText(t, crashRatesText(blame.Evidence{Recent: starling.CrashRate{Crashes: 1}, Previous: starling.CrashRate{Seconds: 1}}), "86400, previously 0")
+}
+
+func TestWhichRolloutsCountCrashes(t *testing.T) {
+	auto, analysed := withMaxFailed("auto"), withTrafficAnalysis(starling.TrafficAnalysis{})
+	crashing := func(app func(*starling.App)) *look {
+		return newLook(t, switchedOf(2, 2), app).reports(func(r *Report) {
+			r.Stability.Crashed, r.Stability.Recent = 2, starling.CrashRate{Crashes: 20, Seconds: 120}
+			r.Traffic = &starling.TrafficReport{Releases: []starling.ReleaseTraffic{{Deployment: "d1", Machines: 2, Crashed: 2}}}
+		})
+	}
+	ends := func(l *look) bool { return l.crashesInRollout(l.sum()).reason != "" }
+	wantEqual(t, "a fixed limit", ends(crashing(withMaxFailed("0"))), false)
+	l := crashing(analysed)
+	l.Dep.Regions = append(l.Dep.Regions, starling.Placing{Name: "west", Placed: true})
+	wantEqual(t, "an analysis, before west has reported", ends(l), true)
+	l = crashing(auto)
+	l.Dep.RollbackOf, l.Dep.Rollback = "d0", &starling.RollbackSummary{Reason: "crashes"}
+	wantEqual(t, "an automatic rollback", ends(l), true)
+
+	l = newLook(t, switchedOf(0, 2), analysed).reports(func(r *Report) { r.Ailing = &starling.Ailing{Machines: 2} })
+	l.now().step()
+	wantEqual(t, "unhealthy with a fixed limit", l.proposes(2*time.Minute, raftfsm.TypeFinish), false)
 }

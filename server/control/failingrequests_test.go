@@ -42,3 +42,8 @@ func TestARollbackIsComparedWithTheTrafficBeforeTheFailure(t *testing.T) {
 		wantText(t, w.onlyAilment().Samples[0].Reason, want)
 	}
 }
+
+func TestFailingRequestsCountAtLeastOneMachine(t *testing.T) {
+	report := &starling.TrafficReport{Releases: []starling.ReleaseTraffic{{Machines: 2, Unaffected: 2, Recent: failingOf100(100)}}}
+	wantEqual(t, "machines", failingInRollout(report, "east").Machines, 1)
+}

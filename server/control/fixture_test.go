@@ -480,3 +480,73 @@ func wantText(t *testing.T, text string, parts ...string) {
 		}
 	}
 }
+
+// look is what the leader sees of one deployment, without a history. Use it for a rule about single reports.
+type look struct{ Deciding }
+
+// newLook has a rollout d1 of web in east, whose goal selects all machines. East has just reported the counts.
+func newLook(t *testing.T, counts starling.Counts, changes ...func(*starling.App)) *look {
+	t.Helper()
+	east := teststate.Named(t, "east")
+	a := starling.App{Name: "web", Deploy: starling.DeploySpec{Run: []string{"web"}}}
+	for _, change := range changes {
+		change(&a)
+	}
+	a.SetDefaults()
+	d := &starling.Deployment{
+		ID: "d1", App: "web", Home: "east", Phase: starling.PhaseRollingOut, ExactWaves: true, Regions: []starling.Placing{{Name: "east", Placed: true}},
+		CreatedAt: east.Now, PhaseAt: east.Now, WaveAt: east.Now, Deadline: east.Now.Add(time.Hour),
+	}
+	d.Spec.Deploy = a.Deploy
+	return &look{Deciding{
+		decider: NewDecider(), View: east.FSM.View(), Dep: d, goal: &starling.Goal{App: "web", Deployment: "d1", Stage: starling.StageActivate, Cutoff: starling.CutoffAll},
+		Obs: &Observations{Now: east.Now, Reports: map[string]map[string]Report{"web": {"east": {Counts: counts, At: east.Now}}}},
+	}}
+}
+
+// switchedOf returns the counts of machines that are all due, of which some are healthy.
+func switchedOf(healthy, machines int) starling.Counts {
+	return starling.Counts{Target: machines, Staged: machines, Due: machines, Healthy: healthy}
+}
+
+// reports changes east's report.
+func (l *look) reports(change func(*Report)) *look {
+	r := l.Obs.Reports["web"]["east"]
+	change(&r)
+	l.Obs.Reports["web"]["east"] = r
+	return l
+}
+
+func ofAnotherGeneration(r *Report) { r.Generation.Epoch++ }
+
+// after moves the clock, lets east repeat its report, and returns a new Deciding with the same decider.
+func (l *look) after(d time.Duration) *Deciding {
+	l.Obs.Now = l.Obs.Now.Add(d)
+	l.reports(func(r *Report) { r.At = r.At.Add(d) })
+	return new(l.Deciding)
+}
+
+func (l *look) now() *Deciding { return l.after(0) }
+
+// proposes reports whether a step after some time proposes a command of the type.
+func (l *look) proposes(d time.Duration, want raftfsm.Type) bool {
+	c := l.after(d)
+	c.step()
+	return slices.ContainsFunc(c.out, func(d Decision) bool { return d.Type == want })
+}
+
+// said returns the texts of a condition's waits, or the reason of its failure.
+func said(o outcome) string {
+	var texts []string
+	for _, w := range o.waits {
+		texts = append(texts, w.Text)
+	}
+	return strings.Join(texts, "; ") + o.why.reason
+}
+
+func wantEqual[T comparable](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Errorf("%s: %+v, want %+v", what, got, want)
+	}
+}

@@ -71,3 +71,9 @@ func TestAPlanShowsAnApprovalThatLiesAhead(t *testing.T) {
 		t.Error("it lies ahead of a rollout")
 	}
 }
+
+func TestAPauseWithoutARecordNamesNobody(t *testing.T) {
+	l := newLook(t, starling.Counts{})
+	l.Dep.Paused = true
+	wantText(t, l.notPaused().waits[0].sentences(nil)[0], "It was paused: nothing starts")
+}

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/rollout/blame"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -75,4 +76,38 @@ func TestTheReplacementOfABrokenCanaryIsObservedTwiceAsLong(t *testing.T) {
 
 func withStrategyOfThreeWaves(a *starling.App) {
 	a.Deploy.Strategy.Waves, a.Deploy.Strategy.Bake = []string{"1", "2", "100%"}, starling.Duration(time.Second)
+}
+
+func TestARetrialBelongsToOneWaveOfARunningDeployment(t *testing.T) {
+	l := newLook(t, switchedOf(1, 1), withCanaryBake(0), withTrafficAnalysis(starling.TrafficAnalysis{}))
+	l.now().observeTraffic()
+	c := l.after(time.Minute)
+	c.verdict = &blame.Exclusion{Struck: true, Retrial: true}
+	end := l.Obs.Now.Add(2 * time.Minute)
+	wantEqual(t, "its end", c.retrialEnd(), end)
+	wantEqual(t, "analyses that continue", len(l.decider.analyses), 0)
+	l.now().step()
+	wantEqual(t, "baked during it", l.decider.timers["d1"].baked, false)
+	l.decider.forget([]*starling.Deployment{l.Dep})
+	wantEqual(t, "later", l.now().retrialEnd(), end)
+	l.Dep.Wave = 1
+	wantEqual(t, "in the next wave", l.now().retrialEnd(), time.Time{})
+	l.Dep.Wave, l.Dep.Phase = 0, starling.PhaseQueued
+	l.decider.forget([]*starling.Deployment{l.Dep})
+	wantEqual(t, "back in the queue", l.now().retrialEnd(), time.Time{})
+	wantEqual(t, "explained in the queue", len(c.whyRetrial()), 0)
+	l.Dep.Phase, l.Dep.Spec.Deploy.Strategy.Waves = starling.PhaseRollingOut, []string{"100%"}
+	wantEqual(t, "explained in the only wave", len(c.whyRetrial()), 0)
+	_, heard := l.reports(ofAnotherGeneration).workingReport("east")
+	wantEqual(t, "an old report counts", heard, false)
+}
+
+func TestADeploymentWhoseOnlyMachineIsBrokenNamesItAndFails(t *testing.T) {
+	w := newWorld(t, 1)
+	w.allMachines(cannotStoreTheRelease)
+	id := w.deploy("web")
+	w.settle()
+	wantText(t, w.why(id), "machines are broken: 1 of 1", "east-1 (the disk is full)")
+	w.advance(10 * time.Second)
+	wantText(t, w.wantPhase(id, starling.PhaseFailed).Reason, "machines are broken: 1 of 1", "east-1 (the disk is full)")
 }

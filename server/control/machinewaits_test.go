@@ -139,3 +139,33 @@ func TestAFailingRollbackEndsAtOnceIfItsResultIsKnown(t *testing.T) {
 		})
 	}
 }
+
+func TestMachinesAreAwaitedOnlyForTheWorkOfThePhase(t *testing.T) {
+	l := newLook(t, starling.Counts{Target: 2, Due: 1, Leaving: starling.Leaving{Due: 1}}).reports(func(r *Report) { r.Ailing = &starling.Ailing{Machines: 1} })
+	wantEqual(t, "rolling out", said(l.now().machinesSettled()), "0 of 1 machine of wave 1 healthy in east, 1 no longer healthy")
+	l.Dep.Regions[0].Placed = false
+	wantText(t, said(l.now().machinesSettled()), "healthy in east")
+	l.reports(func(r *Report) { r.Counts.Staged = 2 })
+	l.Dep.Phase, l.goal = starling.PhaseStaging, nil
+	wantEqual(t, "staged, without a goal", said(l.now().machinesStaged()), "its machines have not settled yet")
+	clear(l.Obs.Reports["web"])
+	wantText(t, said(l.machinesStaged()), "east")
+}
+
+func TestARollbackWaitsOnlyIfSomeMachinesHaveFailedAndOthersTry(t *testing.T) {
+	for failed, waits := range map[int]bool{0: false, 1: true, 2: false} {
+		l := newLook(t, starling.Counts{Target: 2, Due: 2, Failed: failed})
+		l.Dep.Rollback = &starling.RollbackSummary{Reason: "crashes"}
+		wantEqual(t, CountMachines(failed), said(l.rollbackDecided()) != "", waits)
+	}
+}
+
+func TestWhyASettledWaveIsNotProven(t *testing.T) {
+	for want, wave := range map[string]waveStatus{"still needs 2 machines": {addTargets: 2}, "has not reported": {outdated: true}, "no live, healthy machine": {unproven: true}} {
+		l := newLook(t, switchedOf(1, 1), withCanaryBake(time.Minute))
+		l.waved = &wave
+		wantText(t, said(l.waveProven()), want)
+		wantEqual(t, "its bake", said(l.baked()), "")
+	}
+	wantEqual(t, "a bake of 0", said(newLook(t, switchedOf(1, 1), withCanaryBake(0)).baked()), "")
+}

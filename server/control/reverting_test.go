@@ -50,3 +50,24 @@ func TestNothingWaitsAfterASuccessOrAFailureToStage(t *testing.T) {
 	w.settle()
 	w.wantPhase(id, starling.PhaseSucceeded)
 }
+
+func TestARolloutIsRememberedForThreeSecondsOrUntilTheNextStart(t *testing.T) {
+	l := newLook(t, starling.Counts{})
+	for name, c := range map[string]struct {
+		next  starling.Deployment
+		after time.Duration
+		want  int
+	}{
+		"under three seconds": {after: 3*time.Second - 1, want: 1},
+		"three seconds":       {after: 3 * time.Second},
+		"the next has begun":  {next: starling.Deployment{Generation: starling.Generation{Epoch: 1}}},
+	} {
+		c.next.App = "web"
+		l.decider.noteRollouts([]*starling.Deployment{l.Dep}, l.Obs.Now)
+		wantEqual(t, "an app without a goal waits", !l.decider.revertSeenAt(l.View, l.Dep).IsZero(), false)
+		l.decider.noteRollouts([]*starling.Deployment{&c.next}, l.Obs.Now.Add(c.after))
+		wantEqual(t, name, len(l.decider.rolling), c.want)
+	}
+	l.timers.revertSeenAt = l.Obs.Now.Add(time.Second)
+	wantText(t, said(l.now().revertSeen()), "told of the revert")
+}

@@ -135,3 +135,62 @@ func TestAFailedMetricEndsTheRollout(t *testing.T) {
 	w.round()
 	wantText(t, w.wantPhase(id, starling.PhaseFailed).Reason, "metric errors", "2 is above 1")
 }
+
+func TestTimersHoldForOnePhaseAndWave(t *testing.T) {
+	l := newLook(t, switchedOf(1, 1), withCanaryBake(0))
+	l.now().step()
+	baked := func() bool { return timersOf(l.Dep, l.decider.timers).baked }
+	wantEqual(t, "in the same step", baked(), true)
+	l.Dep.Wave = 1
+	wantEqual(t, "in the next wave", baked(), false)
+	l.Dep.Wave, l.Dep.Phase = 0, starling.PhaseQueued
+	wantEqual(t, "in another phase", baked(), false)
+}
+
+func TestTheLastStepHasNoSuccessorAndSelectsAllMachines(t *testing.T) {
+	l := newLook(t, switchedOf(1, 1), withCanaryBake(0))
+	wantEqual(t, "the first of two waves", l.now().lastStep(), false)
+	l.Dep.Wave = 1
+	c := l.now()
+	c.endStep()
+	wantEqual(t, "a success begins a trial", c.out[0].Payload.(raftfsm.Advance).Trial, true)
+	l.goal.Cutoff /= 2
+	c = l.now()
+	c.endStep()
+	wantEqual(t, "the wave that selects the rest", c.out[0].Payload.(raftfsm.Wave).Wave, 1)
+	l.goal = nil
+	wantEqual(t, "without a goal", l.now().lastStep(), true)
+	wantEqual(t, "done without a machine", newLook(t, starling.Counts{}).machinesDone(), false)
+}
+
+func TestEachPhaseRecordsPlacedRegionsAndMissingTargets(t *testing.T) {
+	for _, phase := range []starling.Phase{starling.PhaseReplicating, starling.PhaseStaging, starling.PhaseAwaitingApproval, starling.PhaseRollingOut} {
+		l := newLook(t, starling.Counts{}).reports(func(r *Report) { r.Placing.Placed = true })
+		l.Dep.Phase, l.Dep.Regions[0].Placed = phase, false
+		wantEqual(t, string(phase)+" places", l.proposes(0, raftfsm.TypePlaced), true)
+		wantEqual(t, string(phase)+" fails", l.proposes(10*time.Second, raftfsm.TypeFinish), phase != starling.PhaseAwaitingApproval)
+	}
+}
+
+func TestBakesAndStartingMachinesAreNoLackOfProgress(t *testing.T) {
+	for name, c := range map[string]struct {
+		healthy, starting int
+		fails             bool
+	}{"baking": {healthy: 1}, "starting": {starting: 1}, "neither": {fails: true}} {
+		l := newLook(t, switchedOf(c.healthy, 1), withCanaryBake(time.Hour)).reports(func(r *Report) { r.Stability.Starting = c.starting })
+		l.Dep.Spec.Deploy.Strategy.ProgressDeadline = starling.Duration(time.Minute)
+		l.now().step()
+		wantEqual(t, name, l.proposes(time.Minute, raftfsm.TypeFinish), c.fails)
+	}
+}
+
+func TestAnalysesBeginOnceAllMachinesAndRegionsAreDone(t *testing.T) {
+	for name, analysis := range map[string]func(*starling.App){"metric": withErrorMetric(nil), "traffic": withTrafficAnalysis(starling.TrafficAnalysis{})} {
+		wantEqual(t, name+", one of two", newLook(t, switchedOf(1, 2), analysis).proposes(0, raftfsm.TypeJudge), false)
+		l := newLook(t, switchedOf(2, 2), analysis)
+		wantEqual(t, name+", both", l.proposes(0, raftfsm.TypeJudge), true)
+		l.Dep.Spec.Deploy.Strategy.Gate, l.Dep.Regions = starling.GateEach, append(l.Dep.Regions, starling.Placing{Name: "west"})
+		l.Obs.Reports["web"]["west"] = Report{At: l.Obs.Now}
+		wantEqual(t, name+", west lacks the artifact", l.proposes(0, raftfsm.TypeJudge), false)
+	}
+}

@@ -79,3 +79,12 @@ func TestAMachineThatMayFailToStageDoesNotHoldTheRollout(t *testing.T) {
 	w.settle()
 	w.wantPhase(id, starling.PhaseSucceeded)
 }
+
+func TestMachinesCountBeforeTheirRegionHoldsTheArtifactUnlessTheGatePassesIt(t *testing.T) {
+	l := newLook(t, switchedOf(0, 2))
+	l.Dep.Regions[0].Placed = false
+	wantEqual(t, "all regions", l.tally().counts.Target, 2)
+	l.Dep.Spec.Deploy.Strategy.Gate = starling.GateEach
+	wantEqual(t, "each", l.tally().counts.Target, 0)
+	wantEqual(t, "stragglers after an old report", l.reports(ofAnotherGeneration).tally().stragglers, 0)
+}

@@ -67,7 +67,7 @@ func (c *Deciding) analyseTraffic(settled, baked bool) ending {
 			step.Healthy += r.Counts.Healthy
 		}
 	}
-	last, begun := d.Verdict(starling.TrafficMetric)
+	last, _ := d.Verdict(starling.TrafficMetric)
 	a := c.observeTraffic()
 	a.promoted = a.promoted || a.wave != d.Wave && !a.cleared
 	a.wave, a.cleared = d.Wave, last.State.Clears()
@@ -81,7 +81,7 @@ func (c *Deciding) analyseTraffic(settled, baked bool) ending {
 		return ending{}
 	}
 	v.Metric, v.Wave, v.Looks = last.Metric, last.Wave, last.Looks+1
-	mayRecord := !begun || c.Obs.Now.Sub(last.At) >= trafficVerdictRest && last.Looks < maxTrafficVerdicts
+	mayRecord := c.Obs.Now.Sub(last.At) >= trafficVerdictRest && last.Looks < maxTrafficVerdicts
 	changed := settled && mayRecord && (v.State != last.State || v.Cause != last.Cause)
 	news := !last.State.Final() && (v.State.Final() || changed) || last.State.Clears() && v.State == starling.VerdictFailed
 	if news && !d.Paused {
@@ -106,11 +106,8 @@ func (d *Decider) noteVerdict(id string, v starling.MetricVerdict) {
 // withPresentVerdict returns d, or a copy whose open traffic verdict has the present figures. The log holds only the first ones.
 func withPresentVerdict(d *starling.Deployment, verdicts map[string]starling.MetricVerdict) *starling.Deployment {
 	stored, begun := d.Verdict(starling.TrafficMetric)
-	if !begun || stored.State.Final() {
-		return d
-	}
-	present, ok := verdicts[d.ID]
-	if !ok || present.Wave != stored.Wave || present.State != stored.State {
+	present := verdicts[d.ID] // never a final one
+	if !begun || present.Wave != stored.Wave || present.State != stored.State {
 		return d
 	}
 	d = new(*d)

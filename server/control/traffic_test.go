@@ -161,3 +161,72 @@ func TestTrafficFailsAWaveThatItHasPassed(t *testing.T) {
 	w.serve(20)
 	w.wantTrafficVerdict(id, starling.VerdictFailed, 3)
 }
+
+// failEveryRequest analyses ten seconds in which all requests fail, and returns the last look and its result.
+func (l *look) failEveryRequest() (c *Deciding, result ending) {
+	seen := starling.ReleaseTraffic{Deployment: l.Dep.ID, Machines: 1, Recent: failingOf100(100), Before: failingOf100(0)}
+	for range 10 {
+		seen.Total = seen.Total.Add(seen.Recent)
+		l.reports(func(r *Report) {
+			r.Traffic = &starling.TrafficReport{Stream: 1, Releases: []starling.ReleaseTraffic{seen}}
+		})
+		c = l.after(time.Second)
+		result = c.analyseTraffic(true, false)
+	}
+	return c, result
+}
+
+func TestOnlyRecentReportsOnTheDeploymentAreAnalysed(t *testing.T) {
+	for name, c := range map[string]struct {
+		report func(*Report)
+		fails  bool
+	}{
+		"under 10 seconds old": {func(r *Report) { r.At = r.At.Add(1 - 10*time.Second) }, true},
+		"10 seconds old":       {func(r *Report) { r.At = r.At.Add(-10 * time.Second) }, false},
+		"another generation":   {ofAnotherGeneration, false},
+	} {
+		l := newLook(t, switchedOf(1, 1), withTrafficAnalysis(starling.TrafficAnalysis{})).reports(c.report)
+		l.Dep.Verdicts = []starling.MetricVerdict{{Metric: starling.TrafficMetric, State: starling.VerdictFailed}}
+		last, result := l.failEveryRequest()
+		wantEqual(t, name, result.reason != "", c.fails)
+		wantEqual(t, name+", verdicts after a failed one", len(last.out), 0)
+		wantEqual(t, name+", a failure shown as open", l.decider.verdicts["d1"].State == starling.VerdictFailed, false)
+	}
+}
+
+func TestWhenAnOpenTrafficVerdictIsLogged(t *testing.T) {
+	type verdict = starling.MetricVerdict
+	for name, c := range map[string]struct {
+		last              verdict
+		paused, unsettled bool
+		logged            int
+	}{
+		"the sixth":        {last: verdict{State: starling.VerdictUnknown, Looks: 5}, logged: 1},
+		"the seventh":      {last: verdict{State: starling.VerdictUnknown, Looks: 6}},
+		"another cause":    {last: verdict{State: starling.VerdictMeasuring, Cause: starling.CauseSuspect}, logged: 1},
+		"after a pass":     {last: verdict{State: starling.VerdictPassed}},
+		"during a pause":   {last: verdict{State: starling.VerdictUnknown}, paused: true},
+		"machines are due": {last: verdict{State: starling.VerdictUnknown}, unsettled: true},
+	} {
+		l := newLook(t, switchedOf(1, 1), withTrafficAnalysis(starling.TrafficAnalysis{}))
+		c.last.Metric = starling.TrafficMetric
+		l.Dep.Verdicts, l.Dep.Paused = []verdict{c.last}, c.paused
+		l.analyseTraffic(!c.unsettled, false)
+		wantEqual(t, name, len(l.out), c.logged)
+		wantEqual(t, name+", shown", len(l.decider.verdicts) > 0, !c.unsettled)
+	}
+}
+
+func TestQueriesShowThePresentFiguresOfTheLoggedVerdict(t *testing.T) {
+	d := NewDecider()
+	for id, wave := range map[string]int{"d1": 0, "d2": 0, "of another wave": 1} {
+		d.noteVerdict(id, starling.MetricVerdict{Wave: wave, State: starling.VerdictMeasuring, Reason: "present"})
+	}
+	logged := []starling.MetricVerdict{{Metric: starling.TrafficMetric, State: starling.VerdictMeasuring, Reason: "logged"}}
+	for id, want := range map[string]string{"d1": "present", "d2": "present", "of another wave": "logged", "unknown": "logged"} {
+		wantEqual(t, id, withPresentVerdict(&starling.Deployment{ID: id, Verdicts: logged}, d.verdicts).Verdicts[0].Reason, want)
+	}
+	wantEqual(t, "none is logged", len(withPresentVerdict(&starling.Deployment{}, nil).Verdicts), 0)
+	l := newLook(t, switchedOf(1, 1), withTrafficAnalysis(starling.TrafficAnalysis{}))
+	wantText(t, l.whyTrafficWaits(starling.MetricVerdict{Cause: starling.CauseSuspect}), "!continues after its bake")
+}

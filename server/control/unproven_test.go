@@ -57,3 +57,24 @@ func TestAnUnprovenReleaseDoesNotExcuseFailingRequests(t *testing.T) {
 		})
 	}
 }
+
+func TestFailingRequestsAreAStreakOnlyInPresentReportsDuringATrial(t *testing.T) {
+	for name, c := range map[string]struct{ trial, old, fails bool }{"a trial": {trial: true, fails: true}, "no trial": {}, "an old report": {trial: true, old: true}} {
+		l := newLook(t, switchedOf(1, 1))
+		if c.trial {
+			l.goal.TrialSince = starling.Generation{Epoch: 1}
+		}
+		if c.old {
+			l.reports(ofAnotherGeneration)
+		}
+		var a analysis
+		seen := []starling.ReleaseTraffic{{Deployment: "d1", Recent: starling.TrafficCounts{Requests: 100, Errors: 100, TimedOut: 100}}}
+		l.reports(func(r *Report) { r.Traffic = &starling.TrafficReport{Releases: seen} })
+		for period := range 3 {
+			seen[0].Total = seen[0].Total.Add(seen[0].Recent)
+			wantEqual(t, name, l.after(5*time.Second).failsLikeUnproven(&a) != "", c.fails && period == 2)
+		}
+		l.goal = nil
+		wantEqual(t, "without a goal", l.failsLikeUnproven(&a), "")
+	}
+}

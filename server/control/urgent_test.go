@@ -183,3 +183,37 @@ func TestAnApprovalThatIsNotDueYetIsNotReportedAsAHold(t *testing.T) {
 	w.reach(w.deploy("web"), starling.PhaseStaging)
 	w.wantWaits(w.deploy("web"), starling.WaitDeployment)
 }
+
+func TestWhichDeploymentsMayPass(t *testing.T) {
+	type deployment = starling.Deployment
+	v := newLook(t, starling.Counts{}).View
+	for name, c := range map[string]struct {
+		d    deployment
+		want bool
+	}{
+		"an ordinary one":               {deployment{}, false},
+		"a rollback":                    {deployment{RollbackOf: "d1"}, true},
+		"one that has been passed":      {deployment{Priority: 1, PassedBy: "d1"}, false},
+		"a catch-up":                    {deployment{Order: starling.OrderCatchUp}, false},
+		"a stop before a first release": {deployment{Order: starling.OrderStop}, true},
+	} {
+		wantEqual(t, name, mayPass(v, &c.d), c.want)
+	}
+	paused := wait{Kind: starling.WaitPaused}
+	wantEqual(t, "a rollback yields", yields(&deployment{RollbackOf: "d1"}, paused, &deployment{Order: starling.OrderStop, Priority: 1}), false)
+}
+
+func TestARollbackGoesBeforeAPausedHotfixInTheQueueAndCancelsIt(t *testing.T) {
+	for preempts, cause := range map[bool]starling.Cause{true: starling.CausePreempted, false: starling.CausePassed} {
+		w := newWorld(t, 1)
+		w.release("web")
+		w.release("web")
+		hotfix := w.deploy("web", asHotfix)
+		w.pauseDeployment(hotfix)
+		w.skip(time.Second) // only older deployments are passed
+		rollback := w.submit(raftfsm.Submit{App: "web", Rollback: true, Preempt: preempts, Stepwise: preempts})
+		wantEqual(t, "cancelled at once", w.deployment(hotfix).Phase.Terminal(), preempts)
+		w.reach(rollback, starling.PhaseSucceeded)
+		wantEqual(t, "the cause", w.wantPhase(hotfix, starling.PhaseCancelled).EndCause(), cause)
+	}
+}

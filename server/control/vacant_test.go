@@ -85,3 +85,15 @@ func TestARegionThatHasNotReportedIsAwaitedBeforeItsTargets(t *testing.T) {
 	w.elect(w.testRegion)
 	w.wantWaits(id, starling.WaitRegion)
 }
+
+func TestWhyNoTargetIsLive(t *testing.T) {
+	l := newLook(t, starling.Counts{Broken: 1})
+	wantEqual(t, "a broken one", said(l.now().hasLiveTarget()), "none of the machines that it targets works")
+	l.goal.Revision++
+	wantEqual(t, "blocked by an old report", l.now().hasLiveTarget().waits[0].Blocked, false)
+	l.reports(ofAnotherGeneration)
+	wantEqual(t, "no report", said(l.now().hasLiveTarget()), "")
+	l.Dep.Spec.Deploy.Strategy.Gate, l.Dep.Regions[0].Placed = starling.GateEach, false
+	wantText(t, said(l.now().hasLiveTarget()), "choose no machine")
+	wantEqual(t, "only leavers", said(newLook(t, starling.Counts{Leaving: starling.Leaving{Target: 1}}).keepsAMachine()), "")
+}

@@ -233,3 +233,36 @@ func TestWhatAMetricIsComparedWith(t *testing.T) {
 		})
 	}
 }
+
+func TestTheOldReleaseRunsWhileAnyRegionHasMachinesThatAreNotDue(t *testing.T) {
+	l := newLook(t, switchedOf(1, 1))
+	l.Dep.Regions = append(l.Dep.Regions, starling.Placing{Name: "west"})
+	l.Obs.Reports["web"]["west"] = l.Obs.Reports["web"]["east"]
+	wantEqual(t, "all are due", fmt.Sprint(l.switched()), "[east west] false")
+	l.reports(func(r *Report) { r.Counts.Target = 2 })
+	wantEqual(t, "east has another", fmt.Sprint(l.switched()), "[east west] true")
+	wantEqual(t, "an old report", fmt.Sprint(l.reports(ofAnotherGeneration).switched()), "[west] false")
+}
+
+func TestTheMeasuredTimeIsThatOfTheLongestAnalysis(t *testing.T) {
+	l := newLook(t, switchedOf(1, 1), withErrorMetric(nil), withTrafficAnalysis(starling.TrafficAnalysis{}))
+	judged := func(after time.Duration) starling.MetricVerdict {
+		return starling.MetricVerdict{Metric: starling.TrafficMetric, At: l.Obs.Now.Add(after)}
+	}
+	l.Dep.Verdicts = []starling.MetricVerdict{judged(time.Minute)}
+	wantEqual(t, "not settled", l.measured(), 0)
+	l.now().observeRollout()
+	wantEqual(t, "traffic", l.measured(), time.Minute)
+	l.Dep.Verdicts = []starling.MetricVerdict{judged(-time.Minute)}
+	wantEqual(t, "judged before an election", l.measured(), 0)
+	l.Dep.Verdicts = []starling.MetricVerdict{judged(time.Hour), {Metric: "errors", Looks: 1}}
+	wantEqual(t, "traffic took longer", l.measured(), time.Hour)
+	l.Dep.Spec.Deploy.Strategy.Traffic = nil
+	wantEqual(t, "only the metric", l.measured(), 90*time.Second)
+}
+
+func TestPrometheusIsNotAskedAboutTraffic(t *testing.T) {
+	l := newLook(t, switchedOf(1, 1), withTrafficAnalysis(starling.TrafficAnalysis{}))
+	l.measure(true, true)
+	wantEqual(t, "verdicts", len(l.out), 0)
+}

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
 	"github.com/starlingdeploy/starling/raftfsm"
 )
@@ -186,4 +187,30 @@ func TestAWatchIgnoresAnOutageOfAnUnprovenRelease(t *testing.T) {
 	w.before, w.previous, w.crashed = failingOf100(100), "d2", "d3"
 	w.serve(1)
 	w.wantDueRevert("crashed")
+}
+
+func TestOnlyLaterRepetitionsRunAWatchedRelease(t *testing.T) {
+	w := newWorld(t, 0)
+	same := func(s *raftfsm.Submit) { s.Artifact = testArtifact("d1").Digest }
+	first, twin := w.deploy("web"), w.deploy("web", same)
+	w.skip(time.Second)
+	again, other := w.deploy("web", same), w.deploy("web")
+	c := &Deciding{View: w.view(), Dep: new(*w.deployment(first))}
+	wantEqual(t, "without a watch", c.runsRelease(again), false)
+	c.Dep.WatchEnd = w.Now
+	for id, want := range map[string]bool{twin: false, again: true, other: false, "unknown": false} {
+		wantEqual(t, id, c.runsRelease(id), want)
+	}
+}
+
+func TestNothingIsDueOrSwitchingForAGoalWithoutRecords(t *testing.T) {
+	l := newLook(t, starling.Counts{}, withTenMinuteWatch)
+	wantEqual(t, "failed rollbacks", len(failedRollbacks(l.View, []*starling.Goal{l.goal})), 0)
+	wantEqual(t, "switching", switching(l.View, l.goal), false)
+	wantEqual(t, "excused", releaseExcused(l.View, l.goal, &rpc.CellApp{}), true)
+}
+
+func TestAReleaseWarmsUpUntilItsDeploymentHasEnded(t *testing.T) {
+	l := newLook(t, starling.Counts{}, withTenMinuteWatch)
+	wantEqual(t, "warming up", warmingUp(&l.Dep.Spec.Deploy, time.Time{}, l.Obs.Now), true)
 }

@@ -69,3 +69,9 @@ func TestACanaryWaveHasAMachineForEachProcess(t *testing.T) {
 		t.Errorf("%+v", n)
 	}
 }
+
+func TestOnlyPoolsOfProcessesAreFilledOneByOne(t *testing.T) {
+	strategy := &starling.Strategy{Waves: []string{"1", "100%"}}
+	pools := wavePools{{Live: 2}, {Processes: "web", Live: 2}, {Processes: "worker", Live: 2}, {Processes: "cron", Live: 3, Selected: 2}}
+	wantEqual(t, "added", pools.addForEachProcess(strategy, 0), 2)
+}

@@ -52,3 +52,17 @@ func TestBrokenMachinesAreDiscountedFromAWave(t *testing.T) {
 		t.Errorf("live and selected targets and leavers: %s", got)
 	}
 }
+
+func TestAFailedWaveIsNotFilled(t *testing.T) {
+	for name, c := range map[string]struct {
+		failed  int
+		verdict starling.VerdictState
+		widens  int
+	}{"nothing has failed": {widens: 1}, "a machine": {failed: 1}, "a metric": {verdict: starling.VerdictFailed}} {
+		l := newLook(t, starling.Counts{Target: 4, Due: 1, Failed: c.failed}, withErrorMetric(nil), withMaxFailed("0"))
+		l.Dep.Spec.Deploy.Strategy.Waves, l.goal.Cutoff = []string{"2", "100%"}, starling.CutoffAll/4
+		l.Dep.Verdicts = []starling.MetricVerdict{{Metric: "errors", State: c.verdict}}
+		l.fillWave()
+		wantEqual(t, name, len(l.out), c.widens)
+	}
+}

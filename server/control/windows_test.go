@@ -78,3 +78,23 @@ func TestBakesAndMeasurementsCountAsWindows(t *testing.T) {
 		t.Errorf("traffic analysis: %d ms", got)
 	}
 }
+
+func TestAWindowCountsOnlyForMachinesThatSwitchedInTheStep(t *testing.T) {
+	check := &starling.Health{HTTP: "http://127.0.0.1/", HealthyAfter: starling.Duration(time.Second / 2)}
+	for name, c := range map[string]struct {
+		health        *starling.Health
+		healthyBefore int
+		bake, want    time.Duration
+	}{
+		"no check":                {want: time.Second},
+		"a check":                 {health: check, want: time.Second / 2},
+		"none has switched":       {healthyBefore: 2},
+		"the bake fills the step": {bake: time.Hour, want: time.Hour},
+	} {
+		l := newLook(t, starling.Counts{}, func(a *starling.App) {
+			a.Deploy.Health, a.Deploy.Port, a.Deploy.Alone, a.Deploy.Strategy.MaxUnavailable = c.health, 80, true, "1"
+		})
+		l.Dep.AppTime.Healthy, l.Dep.Spec.Deploy.Strategy.MinHealthyTime = c.healthyBefore, 0
+		wantEqual(t, name, l.after(time.Minute).windows(switchedOf(2, 2), c.bake).WindowsMS, c.want.Milliseconds())
+	}
+}

@@ -34,3 +34,9 @@ func TestWhySuggestsTheRegionWithMostIdleWorkers(t *testing.T) {
 	wantText(t, w.why(plain), "idle workers: 3 in west, 1 in north.", "starling app move web west")
 	wantText(t, w.why(signed), "!idle workers")
 }
+
+func TestOnlyWorkersAndHooksAreObstacles(t *testing.T) {
+	waits := []starling.Wait{{Kind: starling.WaitPaused, Text: "paused", Blocked: true}, {Kind: starling.WaitWorker, Text: "no worker", Blocked: true}}
+	wantEqual(t, "obstacle", obstacleOf(waits), "no worker")
+	wantEqual(t, "broken workers of an unknown region", len(newLook(t, starling.Counts{}).brokenWorkers("west", nil)), 0)
+}
