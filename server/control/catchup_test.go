@@ -101,11 +101,11 @@ func TestACatchUpIgnoresReportsOnEarlierGoals(t *testing.T) {
 		{Generation: w.deployment("d1").Generation, Revision: g.Revision, Counts: switched},
 		{Generation: g.Generation, Revision: g.Revision - 1, Counts: switched},
 	} {
-		w.reportAs("west", r)
+		w.reportAsWest(r)
 		w.settle()
 		w.wantWaits(id, starling.WaitMachines)
 	}
-	w.reportAs("west", starling.RegionReport{Counts: switched})
+	w.reportAsWest(starling.RegionReport{Counts: switched})
 	w.runHooksToTheEnd(id)
 }
 

@@ -105,11 +105,9 @@ func (w *world) addRegion(name string, machines int) *testRegion {
 	return r
 }
 
-func (r *testRegion) addMachine(n starling.Node) *testMachine {
+func (r *testRegion) addMachine(n starling.Node) {
 	r.Must(raftfsm.TypeMachineRegister, raftfsm.MachineRegister{Name: n.Name, Zone: n.Zone, Rack: n.Rack, Tags: n.Tags, Gossip: n.Addr, Max: starling.MaxCellMachines})
-	m := &testMachine{Node: n, runs: map[string]starling.MachineReport{}}
-	r.machines = append(r.machines, m)
-	return m
+	r.machines = append(r.machines, &testMachine{Node: n, runs: map[string]starling.MachineReport{}})
 }
 
 // allMachines sets the behaviour of the region's machines. With nil they follow their goals.

@@ -69,7 +69,7 @@ func TestWhyAHookHasNoWorker(t *testing.T) {
 		"a drained one at home": {func(w *world) {
 			w.Must(raftfsm.TypeWorkerStanding, raftfsm.WorkerStanding{Name: "w1", Standing: starling.StandingDraining})
 		}, "cordoned or draining", free},
-		"a broken one at home":         {func(w *world) { w.breakWorker(w.testRegion, "w1", starling.FaultDiskFull) }, "w1 is too full", free},
+		"a broken one at home":         {func(w *world) { w.breakWorker(starling.FaultDiskFull) }, "w1 is too full", free},
 		"a full one in the other":      {warn("west", starling.WarningWorkerFull), free, "a disk is full"},
 		"another warning there":        {warn("west", "other"), free, free},
 		"a full one in a third region": {warn("north", starling.WarningWorkerFull), free, free},

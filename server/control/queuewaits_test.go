@@ -12,7 +12,7 @@ import (
 
 func TestWhyABuildHasNoWorker(t *testing.T) {
 	addWorker := func(w *world) { w.members = append(w.members, teststate.Node("east", "w2", starling.RoleWorker)) }
-	fullDisk := func(w *world) { w.breakWorker(w.testRegion, "w1", starling.FaultDiskFull) }
+	fullDisk := func(w *world) { w.breakWorker(starling.FaultDiskFull) }
 	signers := func(names ...string) func(*world) {
 		return func(w *world) {
 			w.app("web", func(a *starling.App) {
@@ -47,7 +47,7 @@ func TestWhyABuildHasNoWorker(t *testing.T) {
 		"one of two is drained":               {steps{addWorker, drain}, queued, "no worker has a free slot", []string{"draining workers take no builds: w1"}},
 		"the only one is broken":              {steps{fullDisk}, blocked, "disk of worker w1 is too full", []string{"free up space there, or add a worker", "!free slot"}},
 		"one of two is broken":                {steps{addWorker, fullDisk}, blocked, "disk of worker w1 is too full", []string{"2 live in region east"}},
-		"one cannot build":                    {steps{func(w *world) { w.breakWorker(w.testRegion, "w1", starling.FaultCannotBuild) }}, blocked, "on worker w1", []string{"repair it"}},
+		"one cannot build":                    {steps{func(w *world) { w.breakWorker(starling.FaultCannotBuild) }}, blocked, "on worker w1", []string{"repair it"}},
 		"the signers are busy":                {steps{signers("east/w1")}, queued, "no worker of deploy.provenance.signers", []string{"Only the app's signers", "east/w1"}},
 		"a broken one is no signer":           {steps{addWorker, signers("east/w2"), fullDisk}, queued, "no worker of deploy.provenance.signers", []string{"!too full"}},
 		"the selected ones are busy":          {steps{selects("role == web")}, queued, "free slot", []string{"No worker that matches build.workers (role == web)"}},

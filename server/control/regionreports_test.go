@@ -57,12 +57,12 @@ func TestRegionsReportWhileTheHomeNeedsIt(t *testing.T) {
 		reported bool
 	}{
 		"during a deployment":       {func(w *world) { w.app("web", held); w.deploy("web") }, true},
-		"not if that excludes them": {func(w *world) { w.app("web", held, onlyInRegion("east")); w.deploy("web") }, false},
-		"while the app leaves them": {func(w *world) { w.release("web"); w.app("web", held, onlyInRegion("east")); w.deploy("web") }, true},
+		"not if that excludes them": {func(w *world) { w.app("web", held, onlyInEast); w.deploy("web") }, false},
+		"while the app leaves them": {func(w *world) { w.release("web"); w.app("web", held, onlyInEast); w.deploy("web") }, true},
 		"not after a deployment":    {func(w *world) { w.release("web") }, false},
 		"during a watch":            {func(w *world) { w.release("web"); w.app("web", watched, hasProxy); w.release("web") }, true},
 		"not if the watch excludes them": {func(w *world) {
-			w.app("web", watched, hasProxy, onlyInRegion("east"))
+			w.app("web", watched, hasProxy, onlyInEast)
 			w.release("web")
 			w.release("web")
 		}, false},
@@ -77,7 +77,7 @@ func TestRegionsReportWhileTheHomeNeedsIt(t *testing.T) {
 			if got := west.leader.ReportsFor(west.view(), "north", w.Now); len(got) > 0 {
 				t.Errorf("west sends %+v to another home", got)
 			}
-			w.reportAs("west", starling.RegionReport{})
+			w.reportAsWest(starling.RegionReport{})
 			if _, kept := w.leader.HomeReports.Of("web")["west"]; kept != c.reported {
 				t.Errorf("the home keeps a report: %v", kept)
 			}

@@ -65,9 +65,9 @@ func TestTheGateWaitsForTheRegionsThatLackTheArtifact(t *testing.T) {
 		Kind: starling.WaitRegion, Region: "west", Done: 1, Total: 4, Blocked: true, Text: "1 of 4 chunks placed in west (last heard 10s ago)",
 	})
 	w.elect(w.testRegion)
-	w.reportAs("west", starling.RegionReport{Generation: starling.Generation{Epoch: 1}, Placing: starling.Placing{Placed: true}})
+	w.reportAsWest(starling.RegionReport{Generation: starling.Generation{Epoch: 1}, Placing: starling.Placing{Placed: true}})
 	want("with a report on an earlier goal", starling.Wait{Kind: starling.WaitRegion, Region: "west", Text: "west has not reported"})
-	w.reportAs("west", starling.RegionReport{Placing: starling.Placing{Placed: true}})
+	w.reportAsWest(starling.RegionReport{Placing: starling.Placing{Placed: true}})
 	want("until the report is committed", starling.Wait{Kind: starling.WaitGate, Text: "the regions' reports of the artifact are being recorded"})
 }
 
@@ -113,7 +113,7 @@ func TestWhyStatesTheGate(t *testing.T) {
 		"all":      {withRegionGate(starling.GateAllRegions), []string{"Gate: all regions must", "!does not count"}},
 		"quorum":   {withRegionGate(starling.GateQuorum), []string{"Gate: a majority of regions must"}},
 		"each":     {withRegionGate(starling.GateEach), []string{"Gate: one region must"}},
-		"excluded": {onlyInRegion("east"), []string{"It does not count west"}},
+		"excluded": {onlyInEast, []string{"It does not count west"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, west := eastAndWest(t, 1, 1)

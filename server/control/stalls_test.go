@@ -52,7 +52,7 @@ func TestAStalledLeaderTakesNobodyOver(t *testing.T) {
 func TestAStallOfTheLeaderIsNobodysSilence(t *testing.T) {
 	w := newWorld(t, 1)
 	w.addRegion("west", 0)
-	w.breakWorker(w.testRegion, "w1", "")
+	w.breakWorker("")
 	w.leader.Stalls.Watch(w.Now)
 	w.skip(time.Minute)
 	w.leader.Ran(w.Now)

@@ -28,10 +28,10 @@ func (w *world) loseContact(r *testRegion) {
 // withholdReports makes a region send its mirror batches, but no reports.
 func (r *testRegion) withholdReports() { r.leader.Conf.Settled = r.Now.Add(24 * time.Hour) }
 
-// reportAs gives the home a report of a region. It is about the present goal of web unless it names a generation.
-func (w *world) reportAs(region string, r starling.RegionReport) {
+// reportAsWest gives the home a report of the region west. It is about the present goal of web unless it names a generation.
+func (w *world) reportAsWest(r starling.RegionReport) {
 	w.t.Helper()
-	r.Region, r.App = region, "web"
+	r.Region, r.App = "west", "web"
 	if g, ok := w.view().Goal("web"); ok && r.Generation.IsZero() {
 		r.Generation, r.Revision = g.Generation, g.Revision
 	}
@@ -46,9 +46,7 @@ func (w *world) orderWeb(o starling.Order) string {
 	return w.submit(raftfsm.Submit{App: "web", Order: o})
 }
 
-func onlyInRegion(name string) func(*starling.App) {
-	return func(a *starling.App) { a.Deploy.Targets = "region == " + name }
-}
+func onlyInEast(a *starling.App) { a.Deploy.Targets = "region == east" }
 
 func withRegionGate(g starling.Gate) func(*starling.App) {
 	return func(a *starling.App) { a.Deploy.Strategy.Gate = g }
@@ -79,7 +77,7 @@ func TestWhichDeploymentsSkipAnUnreachableRegion(t *testing.T) {
 		"an app's first":                          {before: func(*world) {}, submit: deploy, skipped: true},
 		"if the last release had no target there": {empty: "west", before: released, submit: deploy, skipped: true},
 		"if the last release excluded the region": {
-			before: func(w *world) { w.app("web", onlyInRegion("east")); w.release("web"); w.app("web") }, submit: deploy, skipped: true,
+			before: func(w *world) { w.app("web", onlyInEast); w.release("web"); w.app("web") }, submit: deploy, skipped: true,
 		},
 		"if a queued one asks for it": {
 			before: released, submit: func(w *world) string { id := deploy(w); w.settle(); deploySkipping(w); return id }, skipped: true,
@@ -115,7 +113,7 @@ func TestARegionIsUnreachableAfterTenSecondsOfSilence(t *testing.T) {
 	for name, lastSign := range map[string]func(*world, *testRegion){
 		"since its last mirror batch": func(w *world, west *testRegion) { w.exchange(west, w.testRegion) },
 		"since its last report": func(w *world, _ *testRegion) {
-			w.reportAs("west", starling.RegionReport{Counts: starling.Counts{Target: 1}})
+			w.reportAsWest(starling.RegionReport{Counts: starling.Counts{Target: 1}})
 		},
 		"since the election": func(w *world, _ *testRegion) { w.elect(w.testRegion) },
 	} {
@@ -237,7 +235,7 @@ func TestALateRegionIsSkippedOnlyIfItIsEmptyAndOthersCanProceed(t *testing.T) {
 			}
 			id := w.deploy("web")
 			w.advance(10 * time.Second)
-			w.reportAs("west", starling.RegionReport{Counts: c.west})
+			w.reportAsWest(starling.RegionReport{Counts: c.west})
 			w.settle()
 			wantRegionNames(t, "skipped", w.deployment(id).SkippedRegions, c.skipped...)
 		})
@@ -292,7 +290,7 @@ func TestANewLeaderNamesRegionsThatARolloutHasNotReached(t *testing.T) {
 		"it is silent":                {gate: starling.GateEach, want: []string{"west"}},
 		"it holds the artifact":       {gate: starling.GateEach, placed: true},
 		"the rollout has not started": {gate: starling.GateAllRegions},
-		"it has reported":             {gate: starling.GateEach, after: func(w *world, _ *testRegion) { w.reportAs("west", starling.RegionReport{}) }},
+		"it has reported":             {gate: starling.GateEach, after: func(w *world, _ *testRegion) { w.reportAsWest(starling.RegionReport{}) }},
 		"it has sent a mirror batch":  {gate: starling.GateEach, after: func(w *world, west *testRegion) { w.exchange(west, w.testRegion) }},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -323,7 +321,7 @@ func TestALeavingRegionIsAwaitedForTenSeconds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w, west := eastAndWest(t, 1, 1)
 			w.release("web")
-			w.app("web", onlyInRegion("east"))
+			w.app("web", onlyInEast)
 			c.before(w, west)
 			id := w.deploy("web")
 			w.settle()
@@ -356,7 +354,7 @@ func TestAnUnreachableLeavingRegionIsNotAwaited(t *testing.T) {
 	w, west := eastAndWest(t, 1, 1)
 	w.release("web")
 	w.loseContact(west)
-	w.app("web", onlyInRegion("east"))
+	w.app("web", onlyInEast)
 	id := w.deploy("web")
 	w.settle()
 	wantRegionNames(t, "unreachable", w.wantPhase(id, starling.PhaseSucceeded).UnreachableRegions, "west")
@@ -404,14 +402,14 @@ func TestWhySuggestsSkippingOnlyWhereItHelps(t *testing.T) {
 func TestHomesOfExcludingAppsAreListedOnce(t *testing.T) {
 	w, west := eastAndWest(t, 1, 1)
 	w.release("everywhere")
-	w.app("cancelled", onlyInRegion("east"))
+	w.app("cancelled", onlyInEast)
 	id := w.deploy("cancelled")
 	w.reach(id, starling.PhaseStaging)
 	w.Must(raftfsm.TypeFinish, raftfsm.Finish{ID: id, Phase: starling.PhaseCancelled})
 	w.settle()
 	wantRegionNames(t, "without a release that excludes it", HomesOfExcludingApps(west.view()))
 	for _, app := range []string{"api", "web"} {
-		w.app(app, onlyInRegion("east"))
+		w.app(app, onlyInEast)
 		w.release(app)
 	}
 	w.settle()

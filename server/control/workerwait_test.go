@@ -8,14 +8,15 @@ import (
 	"github.com/starlingdeploy/starling/raftfsm"
 )
 
-func (w *world) breakWorker(r *testRegion, name string, fault starling.NodeFault) {
-	r.leader.Workers.Tested(name, rpc.WorkerFault{Fault: fault, Detail: "self-test"}, w.Now)
+// breakWorker lets the self-test of worker w1 find a fault.
+func (w *world) breakWorker(fault starling.NodeFault) {
+	w.leader.Workers.Tested("w1", rpc.WorkerFault{Fault: fault, Detail: "self-test"}, w.Now)
 }
 
 func TestOnlyWorkersWithAFullDiskAreWarnedOf(t *testing.T) {
 	for fault, want := range map[starling.NodeFault]int{"": 0, starling.FaultCannotBuild: 0, starling.FaultDiskFull: 1} {
 		w := newWorld(t, 0)
-		w.breakWorker(w.testRegion, "w1", fault)
+		w.breakWorker(fault)
 		if got := w.leader.WorkerWarnings(w.Now); len(got) != want {
 			t.Errorf("fault %q: %+v", fault, got)
 		}
