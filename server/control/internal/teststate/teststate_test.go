@@ -1,7 +1,9 @@
 package teststate
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -40,4 +42,18 @@ func TestRegionsAndNodes(t *testing.T) {
 	if !Node("a", "m1").Alive {
 		t.Error("a node is not alive")
 	}
+}
+
+// stopper ends the caller with its message, as Fatalf ends a test.
+type stopper struct{}
+
+func (stopper) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
+
+func TestAPayloadThatCannotBeEncodedFailsTheTestWithItsCause(t *testing.T) {
+	defer func() {
+		if message := fmt.Sprint(recover()); !strings.Contains(message, "chan int") {
+			t.Errorf("the test ends with %q", message)
+		}
+	}()
+	t.Log(New(stopper{}).Apply(raftfsm.TypeStart, make(chan int)))
 }
