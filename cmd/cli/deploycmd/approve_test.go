@@ -29,7 +29,7 @@ func TestPlanReadsWell(t *testing.T) {
 	for want, as := range map[string]starling.Plan{
 		"runs as: user web": {User: "web", Users: map[string]int{"root": 2}},
 		"runs as: a dedicated unprivileged user (machines: 1), user root (machines: 2)": {Users: map[string]int{"root": 2, starling.OwnUser: 1}},
-		"runs as: the app's user on each machine":                                       {},
+		"runs as: the app's own user":                                       {},
 	} {
 		testenv.WantLines(t, view.Style{}.Plan(&as), want)
 	}
