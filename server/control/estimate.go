@@ -151,10 +151,18 @@ func Built(d *starling.Deployment) bool { return d.Attempt > 0 }
 // steps counts the steps of a roll-out, one at least.
 func steps(d *starling.Deployment) int64 { return int64(max(1, len(d.Steps()))) }
 
-// bakesMS is how long a deployment bakes and is measured in all.
+// bakesMS is how long a deployment bakes and is measured in all. While its machines are not counted, every wave may add some.
 func bakesMS(d *starling.Deployment) int64 {
-	s := &d.Spec.Deploy.Strategy
-	return (steps(d)-1)*max(s.Bake.D(), s.MetricsTake()).Milliseconds() + s.MetricsTake().Milliseconds()
+	s, machines, all := &d.Spec.Deploy.Strategy, d.Machines.Target, d.Steps()
+	total := s.MetricsTake()
+	for _, step := range all[:max(0, len(all)-1)] {
+		bake := s.Bake.D()
+		if machines > 0 && s.WaveSize(step.Wave, machines) == s.WaveSize(step.Wave-1, machines) {
+			bake = 0
+		}
+		total += max(bake, s.MetricsTake())
+	}
+	return total.Milliseconds()
 }
 
 // waveMS is how long the machines of one step took to activate and become healthy.

@@ -56,6 +56,12 @@ func TestWindowsAreEstimatedApartFromTheWork(t *testing.T) {
 	if got := new(Past).Windows(next); got != 10_000 {
 		t.Errorf("two bakes, without a past: %d ms", got)
 	}
+	for machines, want := range map[int]int64{1: 5000, 10: 5000, 11: 10_000} {
+		next.Machines.Target = machines
+		if got := new(Past).Windows(next); got != want {
+			t.Errorf("the bakes of %d machines: %d ms, want %d", machines, got, want)
+		}
+	}
 }
 
 // The end of a deployment is what is left of its phase and what the later stages used to take.

@@ -159,7 +159,7 @@ func (c *Deciding) waveProven() outcome {
 
 // baked waits between two steps, from the moment at which the first has settled.
 func (c *Deciding) baked() outcome {
-	bake, step := c.Dep.Spec.Deploy.Strategy.Bake.D(), c.Dep.StepText()
+	bake, step := c.bakeTime(), c.Dep.StepText()
 	switch t := c.timers; {
 	case !c.stepSettled() || c.lastStep():
 		return pass()

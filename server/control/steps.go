@@ -98,6 +98,14 @@ func (c *Deciding) lastStep() bool {
 	return !more && (c.goal == nil || c.goal.Cutoff == starling.CutoffAll)
 }
 
+// bakeTime is how long the step bakes. In a small fleet a wave may add no machine, and then has baked already.
+func (c *Deciding) bakeTime() time.Duration {
+	if repeatsWave(c.Dep, &c.wave().counts) {
+		return 0
+	}
+	return c.Dep.Spec.Deploy.Strategy.Bake.D()
+}
+
 // observeRollout advances the bake, the analyses and the progress deadline.
 func (c *Deciding) observeRollout() {
 	t, settled, clock := c.sum(), c.stepSettled(), timers{retrialEnds: c.retrialEnd()}
@@ -106,7 +114,7 @@ func (c *Deciding) observeRollout() {
 			mark = bake{c.Dep.Wave, c.Obs.Now}
 			c.decider.Baked[c.Dep.ID] = mark
 		}
-		left := c.Dep.Spec.Deploy.Strategy.Bake.D() - c.Obs.since(mark.since)
+		left := c.bakeTime() - c.Obs.since(mark.since)
 		clock.bakeEnds, clock.baked = c.Obs.Now.Add(left).Round(time.Second), left <= 0 && !c.Obs.Now.Before(clock.retrialEnds)
 	} else {
 		delete(c.decider.Baked, c.Dep.ID)
@@ -128,7 +136,7 @@ func (c *Deciding) endStep() {
 		if !more { // the regions of the steps to come are gone: the last rise is left
 			next.Index = c.Dep.Wave
 		}
-		windows := c.windows(t.counts, c.Dep.Spec.Deploy.Strategy.Bake.D())
+		windows := c.windows(t.counts, c.bakeTime())
 		c.propose(raftfsm.TypeWave, raftfsm.Wave{ID: c.Dep.ID, Wave: next.Index, Healthy: c.wave().counts.Healthy, Windows: windows})
 	case raftfsm.HooksToCome(c.Dep):
 		c.propose(raftfsm.TypeHookBegin, raftfsm.HookBegin{ID: c.Dep.ID})

@@ -40,6 +40,51 @@ func TestEachWaveButTheLastBakesFromWhenItIsHealthy(t *testing.T) {
 	w.wantPhase(id, starling.PhaseSucceeded)
 }
 
+func TestAWaveThatAddsNoMachineDoesNotBakeAgain(t *testing.T) {
+	for machines, bakes := range map[int]int{1: 1, 3: 1, 10: 1, 11: 2} {
+		w := newWorld(t, machines)
+		w.app("web", withStrategy(starling.Strategy{Waves: []string{"1", "10%", "100%"}, Bake: starling.Duration(time.Minute)}))
+		id := w.deploy("web")
+		w.settle()
+		for wave := range bakes {
+			w.wantBakeOfWave(id, wave, time.Minute)
+			w.advance(time.Minute)
+		}
+		wantEqual(t, "time in bakes", w.wantPhase(id, starling.PhaseSucceeded).AppTime.WindowsMS/60_000, int64(bakes))
+	}
+}
+
+func TestTheMachinesOfAPromotedWaveBakeInTheNext(t *testing.T) {
+	w := newWorld(t, 3)
+	w.app("web", withStrategy(starling.Strategy{Waves: []string{"1", "10%", "20%", "100%"}, Bake: starling.Duration(time.Minute)}))
+	id := w.deploy("web")
+	w.settle()
+	w.Must(raftfsm.TypePromote, raftfsm.Promote{ID: id})
+	w.settle()
+	w.wantBakeOfWave(id, 1, time.Minute)
+	w.advance(time.Minute)
+	w.wantPhase(id, starling.PhaseSucceeded)
+}
+
+func TestWhichWavesRepeatThePreviousOne(t *testing.T) {
+	for name, c := range map[string]struct {
+		wave    int // of three in each of two groups
+		passed  starling.PassedWave
+		counts  starling.Counts
+		repeats bool
+	}{
+		"the same machine":               {1, starling.PassedWave{Wave: 0, Healthy: 1}, starling.Counts{Due: 1, Healthy: 1}, true},
+		"an added machine that failed":   {1, starling.PassedWave{Wave: 0, Healthy: 1}, starling.Counts{Due: 2, Healthy: 1, Failed: 1}, false},
+		"a machine that leaves the app":  {1, starling.PassedWave{Wave: 0, Healthy: 1}, starling.Counts{Due: 1, Healthy: 1, Leaving: starling.Leaving{Due: 1}}, false},
+		"after a promoted wave":          {2, starling.PassedWave{Wave: 0, Healthy: 1}, starling.Counts{Due: 1, Healthy: 1}, false},
+		"the first machine of the group": {3, starling.PassedWave{Wave: 2, Healthy: 5}, starling.Counts{Due: 1, Healthy: 1}, false},
+	} {
+		d := &starling.Deployment{Wave: c.wave, PassedWaves: []starling.PassedWave{c.passed}, Regions: []starling.Placing{{Name: "east"}, {Name: "west"}}}
+		d.Spec.Deploy.Strategy = starling.Strategy{Waves: []string{"1", "10%", "100%"}, Regions: [][]string{{"east"}, {"west"}}}
+		wantEqual(t, name, repeatsWave(d, &c.counts), c.repeats)
+	}
+}
+
 func TestDeploymentsBakeIndependently(t *testing.T) {
 	w := newWorld(t, 3)
 	w.app("web", withStrategy(bakesForAMinute))

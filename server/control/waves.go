@@ -25,6 +25,13 @@ func (w *waveStatus) ready() bool {
 	return !w.outdated && !w.unproven && w.addTargets+w.addLeavers == 0
 }
 
+// repeatsWave reports whether d's step, whose counts are n, has only the machines that were healthy when the previous one passed.
+func repeatsWave(d *starling.Deployment, n *starling.Counts) bool {
+	return d.Step().Wave > 0 && n.Leaving.Due == 0 && slices.ContainsFunc(d.PassedWaves, func(p starling.PassedWave) bool {
+		return p.Wave == d.Wave-1 && n.Due <= p.Healthy
+	})
+}
+
 // allFailed reports whether no machine is left that could prove the release.
 func (w *waveStatus) allFailed() bool {
 	return w.unproven && !w.outdated && w.counts.Target > 0 && w.counts.Failed >= w.counts.Target

@@ -27,11 +27,12 @@ func (s *Service) fillPlan(ctx context.Context, v raftfsm.View, d *starling.Depl
 			q.Artifacts = append(q.Artifacts, previous)
 		}
 	}
-	said := s.ReadinessOf(ctx, names, q)
+	said, machines := s.ReadinessOf(ctx, names, q), 0
 	for i := range p.Regions {
 		r := &p.Regions[i]
 		if a, ok := said[r.Name]; ok {
 			r.Machines, r.Absent, r.Held = a.Machines, a.Absent, a.Held[d.Artifact.String()]
+			machines += a.Machines
 			r.Placed = r.Placed || slices.Contains(a.Placed, d.Artifact) && MayBeCached(p.Copies, r.Name)
 			p.Users = starling.AddUsers(p.Users, a.Users)
 			if !d.Phase.Terminal() {
@@ -54,9 +55,11 @@ func (s *Service) fillPlan(ctx context.Context, v raftfsm.View, d *starling.Depl
 	}
 	s.planImage(ctx, v, d, p)
 	before := control.PastOf(v, d.App)
-	p.Stages, p.TotalMS = before.Stages(d)
+	counted := *d
+	counted.Machines.Target = machines
+	p.Stages, p.TotalMS = before.Stages(&counted)
 	if !d.IsBuild() {
-		p.WindowsMS = before.Windows(d)
+		p.WindowsMS = before.Windows(&counted)
 	}
 	if t := s.replica.LeaderTerm(); t != nil {
 		t.State.PlanWorkerWait(v, d, p, t.Now())

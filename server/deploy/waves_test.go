@@ -113,7 +113,9 @@ func TestWaveSizesAcrossRegions(t *testing.T) {
 				t.Errorf("%d machines share the zones %v", c.first, zones)
 			}
 			f.pass(18)
-			f.want(1, c.second)
+			if c.second > c.first { // otherwise the wave does not bake
+				f.want(1, c.second)
+			}
 			f.pass(18)
 			d := f.Deployment("d1")
 			servertest.WantPhase(t, d, starling.PhaseSucceeded)
