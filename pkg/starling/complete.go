@@ -5,6 +5,9 @@ import "slices"
 // Complete fills what the user left out of a spec that is about to be applied. Unlike SetDefaults, it never runs on a
 // stored spec or a log entry, so what it fills may differ between releases.
 func (a *App) Complete() {
+	if a.Deploy.Defaults > DefaultsStopFirst { // these all mean the same, but nodes of 0.7.0 agree only with the latest
+		a.Deploy.Defaults = max(a.Deploy.Defaults, LatestDefaults)
+	}
 	stated := a.Deploy.Strategy
 	if a.SetDefaults(); !a.Deploy.Upgrade {
 		a.Deploy.protect(stated)

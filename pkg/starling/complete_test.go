@@ -58,6 +58,17 @@ func TestTheDefaultStrategy(t *testing.T) {
 	}
 }
 
+func TestThePreviousReleaseCanStoreAnAppWhoseFileSetsOlderDefaults(t *testing.T) {
+	for stated, want := range map[Defaults]Defaults{0: 0, 1: 1, 2: 5, 3: 5, 4: 5, 5: 5, 6: 6} {
+		app := App{Name: "jobs", Deploy: DeploySpec{Run: []string{"./jobs"}, Defaults: stated, Strategy: Strategy{AutoRevert: true}}}
+		app.Complete()
+		app.Deploy.RecordDefaults(nil)
+		if d := &app.Deploy; d.Defaults != want || d.HasWatchThatLevel9Refuses() != (stated == DefaultsStopFirst) {
+			t.Errorf("defaults = %d gives %d, want %d; level 9 refuses it: %t", stated, d.Defaults, want, d.HasWatchThatLevel9Refuses())
+		}
+	}
+}
+
 func TestOnlyKnownHTTPServersGetARequestByDefault(t *testing.T) {
 	for deploy, want := range map[string]bool{
 		`"keep":3`: false, `"switch":"proxy"`: false, `"switch":"proxy","proxy":{"protocol":"http"}`: true, `"strategy":{"auto_revert":true,"traffic":{"watch":"2m"}}`: true,
