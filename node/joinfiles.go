@@ -28,10 +28,21 @@ func (p *Process) hostFiles(roles []starling.Role) (files rpc.HostFiles, err err
 		files.GossipKey = base64.StdEncoding.AppendEncode(nil, p.pool.OwnKeys()[0])
 	}
 	if s := p.cfg.server; slices.Contains(roles, starling.RoleServer) {
-		files.SealKeys = read(p.live.Load().server.sealKeyFile)
+		files.SealKeys, files.Names = read(p.live.Load().server.sealKeyFile), p.regionNames()
 		files.EnrolCert, files.EnrolKey, files.RenewCert, files.RenewKey = read(s.enrolCertFile), read(s.enrolKeyFile), read(s.renewCertFile), read(s.renewKeyFile)
 	}
 	return files, err
+}
+
+// regionNames returns the DNS names in the API's certificate, except those that mean only this host.
+func (p *Process) regionNames() []string {
+	cert, id := p.wallet.held.Load().http, p.Credentials().Identity
+	if cert == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(cert.Leaf.DNSNames), func(name string) bool {
+		return name == "localhost" || name == id.Name || starling.MemberName(name, starling.Roles[:]) == id.Name
+	})
 }
 
 // joinFiles is hostFiles with the authorities in use, whose certificates may be longer than those in the tls block.

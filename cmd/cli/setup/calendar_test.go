@@ -41,6 +41,8 @@ const (
 // calendar is a cluster of whole agents on virtual time, with the files that `cluster init` and `cluster join` write.
 // Months pass only while all agents are stopped, because each of their heartbeats costs real time.
 type calendar struct {
+	firstNames []string // the first host's --host
+
 	t       *testing.T
 	network *memnet.Network
 	hosts   []*calendarHost
@@ -103,6 +105,7 @@ func (c *calendar) newHost(name string, roles ...starling.Role) (*calendarHost, 
 // found sets up the first host, and moves its offline folder to the returned path. change may alter its files.
 func (c *calendar) found(change func(*plan)) (h *calendarHost, offline string) {
 	h, p := c.newHost("first", starling.RoleServer, starling.RoleCache)
+	h.DNSNames = c.firstNames
 	c.check(h.foundCluster(p, "acme", "main"))
 	change(p)
 	c.check(h.install(c.t.Context(), p))

@@ -71,6 +71,9 @@ func (h *Host) found(p *plan, r newRegion) error {
 	earlier := p.offline
 	p.offline = p.regionKeyFiles()
 	maps.Copy(p.offline, earlier)
+	if len(h.DNSNames) > 0 {
+		p.offline[namesFile(p.Region)] = lines(h.DNSNames)
+	}
 	p.servers = []string{hostPort(p.Address, quicPort)}
 	renewer, err := p.renewer()
 	if err != nil {
@@ -111,8 +114,11 @@ func (h *Host) issueHTTP(p *plan) error {
 	if err != nil {
 		return err
 	}
+	if len(h.DNSNames) > 0 {
+		p.Names = h.DNSNames
+	}
 	req := pki.Request{Name: starling.MemberName(h.Name, p.Roles)}
-	for _, host := range append([]string{p.Address, h.Name, "localhost", "127.0.0.1", "::1"}, h.DNSNames...) {
+	for _, host := range append([]string{p.Address, h.Name, "localhost", "127.0.0.1", "::1"}, p.Names...) {
 		if ip := net.ParseIP(host); ip != nil {
 			req.IPs = append(req.IPs, ip)
 		} else {

@@ -25,6 +25,9 @@ import (
 func gossipKeysFile(region string) string { return region + ".gossip.key" }
 func sealKeysFile(region string) string   { return region + ".seal.key" }
 
+// namesFile, in the offline folder, has the values of --host with which a region was founded.
+func namesFile(region string) string { return region + ".names" }
+
 // savedKeysFile, beside a server's agent file, has the digests of the keys that are known to be in the offline folder,
 // for Check, and their IDs, for the agent.
 const savedKeysFile = savedkeys.File

@@ -175,10 +175,11 @@ func (r *Restore) readKeys(name string) (region newRegion, risks []starling.Rest
 	seal, sealErr := readKeys(filepath.Join(r.Dir, sealKeysFile(name)))
 	ca, caErr := input.ReadFile(filepath.Join(r.Dir, caFile))
 	public, publicErr := upgradePublicKey(r.Dir)
-	if err := errors.Join(regionErr, gossipErr, sealErr, caErr, publicErr); err != nil {
+	names, namesErr := readWords(filepath.Join(r.Dir, namesFile(name)))
+	if err := errors.Join(regionErr, gossipErr, sealErr, caErr, publicErr, namesErr); err != nil {
 		return region, nil, nil, err
 	}
-	region.Files.CA, region.Files.Upgrade = ca, public
+	region.Files.CA, region.Files.Upgrade, region.Files.Names = ca, public, names
 	if len(gossip) == 0 {
 		risks = append(risks, starling.RestoreChange{
 			Effect: starling.RestoreUnknown, Kind: "key", Name: gossipKeysFile(name), Detail: "the file is missing: surviving caches and workers cannot rejoin, and machines may be orphaned",

@@ -23,7 +23,7 @@ const tokenCheckTimeout = 5 * time.Second
 var nameLine = regexp.MustCompile(`(?m)^name +?= "(.*)"$`)
 
 func errOtherCluster(r *record) error {
-	return fmt.Errorf("%w: this host already belongs to region %s of a cluster; to start again, remove it as the operator's guide describes", starling.ErrConflict, r.Region)
+	return fmt.Errorf("%w: this host already belongs to region %s of a cluster; to start again, remove it as docs/install.md describes", starling.ErrConflict, r.Region)
 }
 
 // resume continues with a host that is set up.
@@ -60,7 +60,7 @@ func (h *Host) checkSameFlags(r *record) error {
 	maps.Copy(have, r.Flags)
 	for _, flag := range h.Given {
 		if was, known := have[flag]; known && was != h.Flags[flag] {
-			return fmt.Errorf("%w: this host was set up with --%s=%s, and nothing was changed: edit its files in %s, or remove it as the operator's guide describes",
+			return fmt.Errorf("%w: this host was set up with --%s=%s, and nothing was changed: edit its files in %s, or remove it as docs/install.md describes",
 				starling.ErrConflict, flag, was, h.etc(""))
 		}
 	}
@@ -82,7 +82,7 @@ func (h *Host) checkSameToken(ctx context.Context, r *record, t Token) error {
 	})
 	sameRoles := slices.Equal(slices.Sorted(slices.Values(seen.Roles)), slices.Sorted(slices.Values(r.Roles)))
 	if err == nil && (!sameRoles || seen.Region != "" && seen.Region != r.Region) {
-		return fmt.Errorf("%w: this host is %v in region %s, but the token is for %v in %s; to change it, remove it as the operator's guide describes",
+		return fmt.Errorf("%w: this host is %v in region %s, but the token is for %v in %s; to change it, remove it as docs/install.md describes",
 			starling.ErrConflict, r.Roles, r.Region, seen.Roles, seen.Region)
 	}
 	if err == nil && r.has(starling.RoleMachine) && h.enrolled(r) != nil { // the earlier token may have expired

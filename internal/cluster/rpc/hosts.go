@@ -58,6 +58,8 @@ type HostFiles struct {
 	EnrolKey  []byte `json:"enrol_key,omitempty"`
 	RenewCert []byte `json:"renew_cert,omitempty"`
 	RenewKey  []byte `json:"renew_key,omitempty"`
+	// Names are those by which clients reach the region's servers. They go into the HTTPS certificate of a host without --host.
+	Names []string `json:"names,omitempty"`
 }
 
 // StoreFiles hold an object_store block and the contents of the files that it names.
