@@ -26,8 +26,18 @@ func (v View) JudgedReleases(app string, now time.Time) []*starling.Release {
 	return out
 }
 
+// RolledBack reports whether a deployment's release is rejected, and a release that is not has succeeded since.
+func (v View) RolledBack(app, deployment string, now time.Time) bool {
+	i := slices.IndexFunc(v.Releases(app), func(r *starling.Release) bool { return r.Deployment == deployment })
+	if i <= 0 {
+		return false
+	}
+	judged := v.JudgedReleases(app, now)
+	return judged[i].State == starling.ReleaseRejected && judged[0].State != starling.ReleaseRejected
+}
+
 // TrialOf returns the trial of the release that a deployment has brought or tried. It is zero if that is not known.
-// checkMetricsPassed is the result of JudgedReleases.
+// judged is the result of JudgedReleases.
 func TrialOf(d *starling.Deployment, judged []*starling.Release) starling.Trial {
 	if i := slices.IndexFunc(judged, func(r *starling.Release) bool { return r.Deployment == d.ID }); i >= 0 {
 		return judged[i].Trial

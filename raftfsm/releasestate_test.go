@@ -23,3 +23,18 @@ func TestReleaseIsProvenTheMomentItsWatchEnds(t *testing.T) {
 	w.clock = succeeded.Add(time.Minute)
 	wantEqual(t, "at the end", w.releaseStates()+", watching "+w.watched(), "v1:proven v2:proven, watching ")
 }
+
+func TestAReleaseCountsAsRolledBackOnceABetterOneHasSucceeded(t *testing.T) {
+	for story, want := range map[string]bool{
+		"v1 v2":                    false,
+		"v1 v2 v3":                 false,
+		"v1 v2 now":                false,
+		"v1 v2 now done":           true,
+		"v1 v2 now done v3":        true,
+		"v1 v2 now done v2":        false, // it has a new trial
+		"v1 v2 now done to=2 done": false,
+	} {
+		w := playTrials(t, story)
+		wantEqual(t, story, w.fsm.View().RolledBack("web", "d2", w.clock), want)
+	}
+}

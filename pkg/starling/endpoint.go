@@ -178,7 +178,7 @@ type EndpointDoubt string
 // Values of EndpointDoubt.
 const (
 	DoubtSlow      EndpointDoubt = "slow"      // its requests or checks time out, so it is overloaded or hung
-	DoubtRejected  EndpointDoubt = "rejected"  // its release has failed or was rolled back, and the machine could not switch
+	DoubtRejected  EndpointDoubt = "rejected"  // its release has failed or was rolled back, and the machine has not switched back
 	DoubtSwitching EndpointDoubt = "switching" // it stops one release to start another
 	DoubtCrashed   EndpointDoubt = "crashed"   // it has just become ailing, and may be restarting
 )

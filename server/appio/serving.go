@@ -116,7 +116,7 @@ func (t *Term) endpoints(ctx context.Context, app string) (rpc.Endpoints, error)
 	}
 	sel, err := starling.StoredSelector(g.Deploy.Placement())
 	targets := func(m *starling.Machine) bool { return err == nil && sel.Matches(new(m.Node(t.state.Conf.Region))) }
-	a.rebuild(v, byCell, targets, ServeSilentFor+g.Deploy.DeregisterDelay.D()+g.Deploy.StartLimit(), now)
+	a.rebuild(v, app, byCell, targets, ServeSilentFor+g.Deploy.DeregisterDelay.D()+g.Deploy.StartLimit(), now)
 	unheard := func(cell string) bool { return !a.heard[cell] && t.state.Cells.HasTargets(cell, sel) }
 	if a.out.PartialIn = ""; err == nil && slices.ContainsFunc(slices.Collect(maps.Keys(byCell)), unheard) {
 		a.out.PartialIn = t.state.Conf.Term
@@ -203,9 +203,10 @@ func (a *appServing) take(v raftfsm.View, cell string, said *rpc.CellServing, ot
 
 // rebuild rebuilds the endpoint list, and advances its index if it has changed. A live target that has stopped serving stays in it
 // for switchLimit, because it lets connections wait for its next release.
-func (a *appServing) rebuild(v raftfsm.View, byCell map[string]cells.ServingCell, targets func(*starling.Machine) bool, switchLimit time.Duration, now time.Time) {
+func (a *appServing) rebuild(v raftfsm.View, app string, byCell map[string]cells.ServingCell, targets func(*starling.Machine) bool, switchLimit time.Duration, now time.Time) {
 	list := []starling.Endpoint{}
 	var sum uint64
+	rolledBack := map[string]bool{} // by deployment
 	for _, name := range slices.Sorted(maps.Keys(a.machines)) {
 		s := a.machines[name]
 		m, ok := v.Machine(name)
@@ -221,8 +222,14 @@ func (a *appServing) rebuild(v raftfsm.View, byCell map[string]cells.ServingCell
 			continue // a draining machine leaves the list before it stops any process
 		}
 		state := name + " " + s.Host + " " + m.Zone
+		if _, known := rolledBack[s.Deployment]; !known {
+			rolledBack[s.Deployment] = v.RolledBack(app, s.Deployment, now)
+		}
 		for _, e := range s.endpoints(now) {
 			e.Region, e.Zone = v.Region(), m.Zone
+			if rolledBack[s.Deployment] && e.Health == starling.EndpointHealthy { // a machine that returns starts what it ran last
+				e.Doubt = starling.DoubtRejected
+			}
 			list, state = append(list, e), state+" "+string(e.Health)+string(e.Doubt)
 		}
 		sum = 31*sum + s.Sum(state)

@@ -4,15 +4,18 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/starlingdeploy/starling/internal/cluster/rpc"
 	"github.com/starlingdeploy/starling/pkg/starling"
+	"github.com/starlingdeploy/starling/raftfsm"
 	"github.com/starlingdeploy/starling/server"
 	"github.com/starlingdeploy/starling/server/appio"
 	"github.com/starlingdeploy/starling/server/internal/servertest"
@@ -50,8 +53,9 @@ func serves(name string, port int) rpc.CellServer {
 	return rpc.CellServer{Name: name, Host: "10.0.0." + name[1:], Deployment: "d1", Ports: map[string]int{"": port}}
 }
 
-func TestEndpointsFollowTheirMachines(t *testing.T) {
-	relay := &cellServing{}
+// benchWith returns a server whose cells all answer through relay.
+func benchWith(t *testing.T, relay *cellServing) *servertest.Bench {
+	t.Helper()
 	at := httptest.NewServer(relay)
 	t.Cleanup(at.Close)
 	with := servertest.WithCells(4)
@@ -63,6 +67,12 @@ func TestEndpointsFollowTheirMachines(t *testing.T) {
 		}
 	}, servertest.Node("us", "c1", starling.RoleCache))
 	t.Cleanup(func() { b.Server.Replica.ToCells.CloseIdleConnections() })
+	return b
+}
+
+func TestEndpointsFollowTheirMachines(t *testing.T) {
+	relay := &cellServing{}
+	b := benchWith(t, relay)
 	term := servertest.ToStaging(t, b, nil)
 	tickets := b.Enlist(3)
 	b.Look(term)
@@ -166,4 +176,62 @@ func TestEndpointsFollowTheirMachines(t *testing.T) {
 	if _, err := b.Server.AppIO.Endpoints(t.Context(), "web", "", 0, 0); !errors.Is(err, starling.ErrUnavailable) {
 		t.Errorf("nothing was told before: %v", err)
 	}
+}
+
+func TestAMachineThatMissedARollbackGetsVisitorsOnlyAsALastResort(t *testing.T) {
+	relay := &cellServing{}
+	b := benchWith(t, relay)
+	term := servertest.ToStaging(t, b, nil)
+	tickets := b.Enlist(2)
+	slots := []int{tickets[0].Slot, tickets[1].Slot}
+	var reports uint64
+	report := func(app rpc.CellApp) {
+		g, _ := b.FSM.View().Goal("web")
+		app.App, app.Generation, app.Revision = "web", g.Generation, g.Revision
+		b.CellReport(term, "m0", tickets[0].Cell, slots, app)
+	}
+	succeed := func(id string) {
+		b.Run(term, time.Minute, time.Second, func() bool {
+			b.Place(term, b.Deployment(id).Artifact)
+			report(rpc.CellApp{Counts: starling.Counts{Target: 2, Due: 2, Staged: 2, Healthy: 2}})
+			return b.Deployment(id).Phase.Terminal()
+		})
+		servertest.WantPhase(t, b.Deployment(id), starling.PhaseSucceeded)
+	}
+	visited := func(releases ...string) (machines []string) {
+		var servers []rpc.CellServer
+		for i, release := range releases {
+			servers = append(servers, serves(fmt.Sprint("m", i), 8080))
+			servers[i].Deployment = release
+		}
+		reports++
+		relay.say(reports, slots, servers...)
+		b.Clock.Advance(appio.ServeLookMax)
+		report(rpc.CellApp{Serving: reports})
+		out, err := b.Server.AppIO.Endpoints(t.Context(), "web", "", 0, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, e := range out.List {
+			if e.GetsVisitors {
+				machines = append(machines, e.Machine)
+			}
+		}
+		return machines
+	}
+	want := func(when string, got []string, machines ...string) {
+		t.Helper()
+		if !slices.Equal(got, machines) {
+			t.Errorf("%s: %v get visitors, want %v", when, got, machines)
+		}
+	}
+	succeed("d1")
+	b.Submit("d2", "web", b.Artifact("v2"))
+	succeed("d2")
+	want("after a missed deployment", visited("d2", "d1"), "m0", "m1")
+	b.Must(raftfsm.TypeSubmit, raftfsm.Submit{ID: "d3", App: "web", Rollback: true, Stepwise: true, Preempt: true})
+	want("during the rollback, whose first machine must not get all visitors", visited("d3", "d2"), "m0", "m1")
+	succeed("d3")
+	want("after the rollback", visited("d3", "d2"), "m0")
+	want("without a better machine", visited("d2", "d2"), "m0", "m1")
 }

@@ -45,7 +45,7 @@ func URLs(routes []starling.IngressRoute) string {
 // Doubts names the machines that are slow or run a rejected release, and says whether they get visitors.
 func Doubts(list []starling.Endpoint) (text string) {
 	reasons := map[starling.EndpointDoubt]string{
-		starling.DoubtSlow: "it does not answer in time", starling.DoubtRejected: "it could not switch back from a release that was rejected",
+		starling.DoubtSlow: "it does not answer in time", starling.DoubtRejected: "it has not switched back from a release that was rejected",
 	}
 	list = slices.DeleteFunc(slices.Clone(list), func(e starling.Endpoint) bool { return reasons[e.Doubt] == "" })
 	for _, e := range list[:min(len(list), maxShownAddresses)] {

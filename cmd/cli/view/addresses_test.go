@@ -55,7 +55,7 @@ func TestDoubtsSayWhoGetsNoVisitors(t *testing.T) {
 		{Machine: "m1", GetsVisitors: true}, {Machine: "m2", Doubt: starling.DoubtCrashed},
 		{Machine: "m3", Doubt: starling.DoubtRejected}, {Machine: "m4", Process: "api", Doubt: starling.DoubtSlow, GetsVisitors: true},
 	})
-	want := "warning: m3 gets no visitors, because it could not switch back from a release that was rejected\n" +
+	want := "warning: m3 gets no visitors, because it has not switched back from a release that was rejected\n" +
 		"warning: m4 api gets visitors only for lack of a better machine: it does not answer in time\n"
 	if got != want {
 		t.Error(got)
