@@ -16,7 +16,7 @@ func (c *Checker) checkFirstAnswer(ctx context.Context) error {
 	defer cancel()
 	deadline, _ := ctx.Deadline()
 	err := c.ask(c.Spec.TCP, func(address string, dial dialFunc) (netip.AddrPort, error) {
-		return c.checkHTTP(ctx, "http://"+address+"/", dial)
+		return c.checkHTTP(ctx, "http://"+address+"/", c.PageHost, dial)
 	})
 	if timedOut := err != nil && !time.Now().Before(deadline); timedOut && time.Since(c.awaitedAt) < (c.Spec.Deadline-c.Spec.HealthyAfter).D()/2 {
 		return errNoAnswerYet

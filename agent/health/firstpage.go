@@ -15,7 +15,7 @@ func (c *Checker) checkFirstPage(ctx context.Context) error {
 	defer cancel()
 	deadline, _ := ctx.Deadline() // a dial can time out just before ctx does
 	err := c.ask(c.Spec.TCP, func(address string, dial dialFunc) (netip.AddrPort, error) {
-		return c.checkHTTP(ctx, "http://"+address+"/", dial)
+		return c.checkHTTP(ctx, "http://"+address+"/", c.PageHost, dial)
 	})
 	switch answer, answered := errors.AsType[*statusError](err); {
 	case answered && isServerError(answer.status):

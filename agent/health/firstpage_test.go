@@ -10,6 +10,23 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
+func TestFirstPageIsRequestedByTheVisitorsHostName(t *testing.T) {
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Host != "shop.example" { // as Django does
+			w.WriteHeader(http.StatusBadRequest)
+			return
+		}
+		w.WriteHeader(http.StatusInternalServerError)
+	}))
+	defer srv.Close()
+	for host, passes := range map[string]bool{"": true, "shop.example": false} {
+		c := Checker{Spec: starling.Health{TCP: srv.Listener.Addr().String(), Timeout: starling.Duration(time.Minute)}, FirstPage: true, PageHost: host}
+		if err := c.Once(t.Context()); (err == nil) != passes {
+			t.Errorf("host %q: %v", host, err)
+		}
+	}
+}
+
 func TestFirstPageFailsOnlyWhileItIsAServerError(t *testing.T) {
 	const closes, hangs = -1, -2
 	var status atomic.Int64

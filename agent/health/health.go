@@ -61,7 +61,9 @@ type Checker struct {
 	Also func() error
 	// FirstPage adds a request for / to a TCP check, until the server has answered it or Await has returned.
 	FirstPage bool
-	pageErr   error // of the last answer to that request
+	// PageHost is the host name in that request, because frameworks refuse names that are not the site's. It may be empty.
+	PageHost string
+	pageErr  error // of the last answer to that request
 	// FirstAnswer makes a TCP check wait, during Await, until the server answers a request for / in any way.
 	FirstAnswer bool
 	awaitedAt   time.Time
@@ -265,7 +267,7 @@ func (c *Checker) probe(ctx context.Context) error {
 	defer cancel()
 	switch {
 	case c.Spec.HTTP != "":
-		return c.ask(c.Spec.HTTP, func(url string, dial dialFunc) (netip.AddrPort, error) { return c.checkHTTP(ctx, url, dial) })
+		return c.ask(c.Spec.HTTP, func(url string, dial dialFunc) (netip.AddrPort, error) { return c.checkHTTP(ctx, url, "", dial) })
 	case c.Spec.TCP != "":
 		return c.ask(c.Spec.TCP, func(addr string, dial dialFunc) (netip.AddrPort, error) { return c.checkTCP(ctx, addr, dial) })
 	case len(c.Spec.Exec) == 0:
@@ -379,11 +381,12 @@ func peerOf(conn net.Conn) netip.AddrPort {
 
 // checkHTTP wants a 2xx answer; a redirect is none, wherever it leads. Each check opens a
 // connection of its own: an old one may lead to a process that is ending.
-func (c *Checker) checkHTTP(ctx context.Context, url string, dial dialFunc) (peer netip.AddrPort, err error) {
+func (c *Checker) checkHTTP(ctx context.Context, url, host string, dial dialFunc) (peer netip.AddrPort, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return peer, err
 	}
+	req.Host = host // empty: that of the URL
 	for name, value := range c.Spec.Headers {
 		if value, err = c.Env.Expand(value); err != nil {
 			return peer, fmt.Errorf("header %s: %w", name, err)

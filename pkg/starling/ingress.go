@@ -1,6 +1,7 @@
 package starling
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -24,6 +25,16 @@ type IngressRoute struct {
 
 // HasHosts reports whether the spec or one of its processes lists host names.
 func (d *DeploySpec) HasHosts() bool { return len(d.routes("")) > 0 }
+
+// HostOf returns the first host name of a process, or "". The process of an app without process blocks has the name "".
+func (d *DeploySpec) HostOf(process string) string {
+	for _, r := range d.routes("") {
+		if r.Process == cmp.Or(process, MainProcess) {
+			return r.Host
+		}
+	}
+	return ""
+}
 
 // Routes returns the routes that the app asks for. Another app may have claimed a name earlier.
 func (a *App) Routes() []IngressRoute { return a.Deploy.routes(a.Name) }

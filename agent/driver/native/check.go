@@ -23,6 +23,7 @@ func (m *member) setUpCheck(check *health.Checker, accepted bool) {
 	check.FirstPass = func() { m.healthy(m.runs.Load()) }
 	check.FirstPage = deploy.RequestsFirstPage() && m.checked != 0 && m.checked == m.mainPort() && !accepted && !m.spec.Goal.IsRevert()
 	check.FirstAnswer = awaitsFirstAnswer(deploy) && m.checked != 0 && m.checked == m.mainPort() && !accepted
+	check.PageHost = m.spec.Goal.Deploy.HostOf(m.part.Process)
 	check.PassedSockets = deploy.PassesSockets()
 	check.Shared = func() bool { return m.checked != 0 && (m.sharing.Load() || d.standby.holds([]uint16{m.checked})) }
 	if m.spec.Launcher != nil {

@@ -78,7 +78,7 @@ func helperServe() {
 	var sick atomic.Bool
 	sick.Store(mode == "sick" || ReadFileOr("sick", "absent") == "")
 	if mode == "broken-page" {
-		mux.HandleFunc("/{$}", func(w http.ResponseWriter, _ *http.Request) {
+		mux.HandleFunc(ReadFileOr("site", "")+"/{$}", func(w http.ResponseWriter, _ *http.Request) {
 			http.Error(w, "no template", http.StatusInternalServerError)
 		})
 	}

@@ -66,7 +66,7 @@ func firstPageWarning(ctx context.Context, d *starling.Deployment, endpoints []s
 			continue
 		}
 		url := "http://" + net.JoinHostPort(endpoints[i].Address, strconv.Itoa(endpoints[i].Port)) + "/"
-		status := pageStatus(ctx, url, nil)
+		status := pageStatus(ctx, url, d.Spec.Deploy.HostOf(part.Process), nil)
 		if status == http.StatusBadGateway && speaksHTTP2(ctx, url) {
 			break
 		}
@@ -87,17 +87,18 @@ func firstPageWarning(ctx context.Context, d *starling.Deployment, endpoints []s
 func speaksHTTP2(ctx context.Context, url string) bool {
 	var protocols http.Protocols
 	protocols.SetUnencryptedHTTP2(true)
-	return pageStatus(ctx, url, &protocols) != http.StatusBadGateway
+	return pageStatus(ctx, url, "", &protocols) != http.StatusBadGateway
 }
 
 // pageStatus returns 0 if there is no answer, because machines need not be reachable from here. It follows no redirect.
-func pageStatus(ctx context.Context, url string, protocols *http.Protocols) int {
+func pageStatus(ctx context.Context, url, host string, protocols *http.Protocols) int {
 	ctx, cancel := context.WithTimeout(ctx, firstPageTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {
 		return 0
 	}
+	req.Host = host // empty: that of the URL
 	req.Header.Set("Accept", "text/html, */*")
 	req.Header.Set("User-Agent", "starling") // the proxy does not count these
 	res, err := (&http.Transport{DisableKeepAlives: true, Protocols: protocols}).RoundTrip(req)

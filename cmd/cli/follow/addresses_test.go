@@ -26,6 +26,20 @@ func TestFirstPageErrorsAreReported(t *testing.T) {
 	}
 }
 
+func TestFirstPageIsRequestedByTheAppsHostName(t *testing.T) {
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Host != "shop.example" {
+			w.WriteHeader(http.StatusBadRequest)
+		}
+	}))
+	defer srv.Close()
+	d, endpoints := deployedAt(srv)
+	d.Spec.Deploy.Hosts = []string{"shop.example", "www.shop.example"}
+	if got := firstPageWarning(t.Context(), d, endpoints); got != "" {
+		t.Error(got)
+	}
+}
+
 func TestFirstPageOfAGRPCServerIsNoError(t *testing.T) {
 	for overHTTP2, want := range map[int]bool{http.StatusUnsupportedMediaType: false, http.StatusBadGateway: true} {
 		srv := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -113,7 +113,7 @@ func (a *App) detectPython(r repo) {
 		if static, _ := r.find(code, `(?m)^STATIC_ROOT`); static != "" {
 			a.build = append(a.build, ".venv/bin/python manage.py collectstatic --noinput")
 		}
-		a.Notes, a.migrates = append(a.Notes, "Add your host names to ALLOWED_HOSTS."), true
+		a.Notes, a.migrates = append(a.Notes, "Add your host names to ALLOWED_HOSTS, and 127.0.0.1 for health checks."), true
 	}
 }
 
