@@ -40,6 +40,7 @@ type campaign struct {
 	stopNameServer func() // nil until one has been started
 }
 
+// The load leaves out the hosts that a fault stops, which traffic analysis would take for a balancer that avoids the release.
 const campaignApps = `
 app "page" {
   deploy {
@@ -47,6 +48,9 @@ app "page" {
     port = 8080
     health { http = "http://127.0.0.1:$PORT/" }
     switch = "proxy"
+    strategy {
+      traffic { compare = false }
+    }
   }
 }
 app "secret" {
@@ -56,6 +60,9 @@ app "secret" {
     secret_files = ["index.html"]
     health { http = "http://127.0.0.1:$PORT/" }
     switch = "proxy"
+    strategy {
+      traffic { compare = false }
+    }
   }
 }`
 
