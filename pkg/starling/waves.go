@@ -99,7 +99,7 @@ func (s *Strategy) WaveSize(wave, live int) int {
 	return min(size, live)
 }
 
-// DeadlineWarning explains why the waits of d's strategy cannot fit its deadline. It is empty if they can.
+// DeadlineWarning explains why the waits of d's strategy may not fit its deadline. It is empty if they do.
 func (d *Deployment) DeadlineWarning() string {
 	spec := &d.Spec.Deploy
 	steps := max(len(d.Steps()), len(spec.Strategy.Waves))
@@ -112,6 +112,6 @@ func (d *Deployment) DeadlineWarning() string {
 	if least < spec.Deadline.D() {
 		return ""
 	}
-	return fmt.Sprintf("bakes, metric windows and health checks of all waves take at least %s, but deploy.deadline is %s: raise the deadline or shorten them",
+	return fmt.Sprintf("bakes, metric windows and health checks of all waves can take %s, but deploy.deadline is %s: raise the deadline or shorten them",
 		Duration(least), spec.Deadline)
 }

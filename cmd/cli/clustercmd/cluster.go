@@ -74,7 +74,7 @@ func hostCommand(c *cobra.Command, run func(*cobra.Command, *setup.Host, []strin
 	f.StringVar(&h.Zone, "zone", "", "zone within the region")
 	f.StringVar(&h.Rack, "rack", "", "rack within the zone")
 	f.StringArrayVar(&tags, "tag", nil, "KEY=VALUE: a tag of this machine; may be repeated")
-	f.StringArrayVar(&h.DNSNames, "host", nil, "another name or address for a server's HTTPS certificate; may be repeated. A join or restore takes the region's names by default")
+	f.StringArrayVar(&h.DNSNames, "host", nil, "another name or address for a server's HTTPS certificate; may be repeated. A join or restore takes the region's DNS names by default")
 	f.String(objectStoreFlag, "", "file with an object_store block for this host, and for servers and caches that join through it")
 	f.BoolVar(&h.NoStart, "no-start", false, "write the files, but create no user or unit and start nothing")
 	f.StringVar(&h.Root, "root", "/", "with --no-start: directory below which the files go")
