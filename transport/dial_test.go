@@ -283,18 +283,21 @@ func kill(t *testing.T, e *Endpoint) {
 func redial(t *testing.T, a, b *Endpoint) {
 	t.Helper()
 	ctx := testContext(t)
-	var near *Conn
+	// A dial needs no answer, so it can succeed on the old connection until the end of that has arrived.
 	testenv.Until(t, time.Minute, "a dial reaches the new process", func() bool {
-		c, err := a.Dial(ctx, b.Addr(), KindSwarm)
-		near = c
+		near, err := a.Dial(ctx, b.Addr(), KindSwarm)
+		if err != nil {
+			return false
+		}
+		defer near.Close()
+		soon, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		far, err := b.Accept(soon, KindSwarm)
+		if err == nil {
+			closeAll(t, far)
+		}
 		return err == nil
 	})
-	defer near.Close()
-	far, err := b.Accept(ctx, KindSwarm)
-	if err != nil {
-		t.Fatal(err)
-	}
-	closeAll(t, far)
 }
 
 // A dead peer that nobody replaces is noticed by the idle time-out.
