@@ -29,7 +29,7 @@ func (v View) JudgedReleases(app string, now time.Time) []*starling.Release {
 // RolledBack reports whether a deployment's release is rejected, and a release that is not has succeeded since.
 func (v View) RolledBack(app, deployment string, now time.Time) bool {
 	i := slices.IndexFunc(v.Releases(app), func(r *starling.Release) bool { return r.Deployment == deployment })
-	if i <= 0 {
+	if i <= 0 { // most machines run the newest release, which needs no comparison
 		return false
 	}
 	judged := v.JudgedReleases(app, now)

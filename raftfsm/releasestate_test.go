@@ -27,6 +27,8 @@ func TestReleaseIsProvenTheMomentItsWatchEnds(t *testing.T) {
 func TestAReleaseCountsAsRolledBackOnceABetterOneHasSucceeded(t *testing.T) {
 	for story, want := range map[string]bool{
 		"v1 v2":                    false,
+		"v1 v2:canary":             false, // it has not succeeded, so it is no release yet
+		"v1 v2 now done v3 fails":  false, // the newest release is no better
 		"v1 v2 v3":                 false,
 		"v1 v2 now":                false,
 		"v1 v2 now done":           true,

@@ -108,10 +108,10 @@ func (d *Deployment) DeadlineWarning() string {
 		metrics = 0
 	}
 	// Metrics are measured during the bake, and the last step does not bake.
-	least := time.Duration(steps-1)*max(bake, metrics) + metrics + time.Duration(steps)*spec.HealthWindow()
-	if least < spec.Deadline.D() {
+	total := time.Duration(steps-1)*max(bake, metrics) + metrics + time.Duration(steps)*spec.HealthWindow()
+	if total < spec.Deadline.D() {
 		return ""
 	}
 	return fmt.Sprintf("bakes, metric windows and health checks of all waves can take %s, but deploy.deadline is %s: raise the deadline or shorten them",
-		Duration(least), spec.Deadline)
+		Duration(total), spec.Deadline)
 }

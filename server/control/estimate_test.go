@@ -62,6 +62,11 @@ func TestWindowsAreEstimatedApartFromTheWork(t *testing.T) {
 			t.Errorf("the bakes of %d machines: %d ms, want %d", machines, got, want)
 		}
 	}
+	next.Machines.Target = 1
+	next.Spec.Deploy.Strategy.Metrics = map[string]starling.Metric{"errors": {Window: starling.Duration(2 * time.Second)}}
+	if got := new(Past).Windows(next); got != 9000 {
+		t.Errorf("one bake of 5 s, and two more waves that are only measured for 2 s: %d ms", got)
+	}
 }
 
 // The end of a deployment is what is left of its phase and what the later stages used to take.

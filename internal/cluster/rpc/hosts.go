@@ -43,7 +43,7 @@ type JoinHostResponse struct {
 
 }
 
-// HostFiles are the contents of the files that an agent file names.
+// HostFiles are the contents of the files that an agent file names, and the names for a server's certificate.
 type HostFiles struct {
 	CA        []byte `json:"ca,omitempty"`
 	Upgrade   []byte `json:"upgrade,omitempty"` // public keys
