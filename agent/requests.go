@@ -6,10 +6,7 @@ import (
 	"github.com/starlingdeploy/starling/pkg/starling"
 )
 
-const (
-	accessLogName    = "access.log"
-	accessLogProcess = "access" // selects the access log in a request for output
-)
+const accessLogName = "access.log"
 
 // reassignRequests counts the running processes' requests for g from now on. Reports wait until the proxies know.
 func (p *app) reassignRequests(g *starling.Goal) {
@@ -54,7 +51,7 @@ func (o *appOps) writeAccessLog(lines []byte) {
 
 // logReader returns a reader of a process's output, or of the access log unless a process has its name.
 func (g *appSnapshot) logReader(process string) *applog.Reader {
-	if process == accessLogProcess && g.goal != nil {
+	if process == starling.AccessLogProcess && g.goal != nil {
 		if _, taken := g.goal.Deploy.Processes[process]; !taken {
 			return &applog.Reader{Path: g.app.dir.join(accessLogName)}
 		}

@@ -28,6 +28,24 @@ func checkPart(name string) error {
 	return nil
 }
 
+// AccessLogProcess selects the proxy's access log in an OutputQuery, unless a process has that name.
+const AccessLogProcess = "access"
+
+// MissingOutput explains why a release writes no lines for a process or one of its copies. It is empty if the release can.
+func (d *DeploySpec) MissingOutput(part string) string {
+	name, _, _ := strings.Cut(part, ".")
+	names := slices.Concat(slices.Sorted(maps.Keys(d.Processes)), slices.Sorted(maps.Keys(d.Jobs)))
+	switch {
+	case part == "" || slices.Contains(names, name) || part == AccessLogProcess && d.HasAccessLog():
+		return ""
+	case part == AccessLogProcess:
+		return "the newest release writes no access log: set deploy.proxy.access_log = true, and deploy"
+	case len(names) == 0:
+		return "the newest release has no process or job named " + name + ": ask for all of its output"
+	}
+	return "the newest release has no process or job named " + name + ": use one of " + strings.Join(names, ", ")
+}
+
 // OutputQuery selects the output of an app's processes to read.
 type OutputQuery struct {
 	App     string

@@ -40,3 +40,27 @@ func TestOutputText(t *testing.T) {
 		t.Errorf("%q, want %q", got.String(), want)
 	}
 }
+
+func TestMissingOutputNamesWhatAReleaseHas(t *testing.T) {
+	plain := DeploySpec{Run: []string{"./server"}}
+	logged := DeploySpec{Run: plain.Run, Proxy: &Proxy{AccessLog: true}}
+	several := DeploySpec{Processes: map[string]Process{"web": {Count: 2}, "access": {}}, Jobs: map[string]ScheduledJob{"report": {}}}
+	for _, c := range []struct {
+		deploy     DeploySpec
+		part, want string
+	}{
+		{plain, "", ""},
+		{plain, "web", "named web: ask for all of its output"},
+		{plain, "access", "set deploy.proxy.access_log = true, and deploy"},
+		{logged, "access", ""},
+		{logged, "web", "named web: ask for all of its output"},
+		{several, "web.2", ""},
+		{several, "report", ""},
+		{several, "access", ""},
+		{several, "wbe.2", "named wbe: use one of access, web, report"},
+	} {
+		if got := c.deploy.MissingOutput(c.part); !strings.HasSuffix(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%q: got %q, want %q", c.part, got, c.want)
+		}
+	}
+}

@@ -53,6 +53,9 @@ func (s *Service) AppOutput(ctx context.Context, q starling.OutputQuery) (read f
 	if len(silent) > 0 {
 		f.note("no response from region %s: its machines are not shown", strings.Join(silent, ", "))
 	}
+	if g, ok := s.replica.View().Goal(q.App); ok && g.Deploy.MissingOutput(q.Process) != "" { // an earlier release may have left lines
+		f.note("%s", g.Deploy.MissingOutput(q.Process))
+	}
 	stream := f.once
 	if q.Follow {
 		stream = f.follow

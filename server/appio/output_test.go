@@ -99,3 +99,20 @@ func TestSlowReadersLeaveTheirMachines(t *testing.T) {
 		}
 	})
 }
+
+func TestOutputSaysThatTheReleaseLacksAProcess(t *testing.T) {
+	b := servertest.AppWorld(t, 1, func(w http.ResponseWriter, _ *http.Request) {
+		_ = rpc.WriteLines(w).Write(rpc.OutputPart{Text: "an earlier line\n", At: "a.1"}) // the test sees what is missing
+	})
+	read, err := b.Server.AppIO.AppOutput(t.Context(), starling.OutputQuery{App: "web", Process: "wroker"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var text string
+	if err := read(func(o starling.Output) error { text += o.Note + "|" + o.Text; return nil }); err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(text, "no process or job named wroker") || !strings.Contains(text, "an earlier line") {
+		t.Error(text)
+	}
+}
