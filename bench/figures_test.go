@@ -134,6 +134,10 @@ func (r *record) add(path string, value any) {
 		for key, field := range value {
 			r.add(path+"."+key, field)
 		}
+	case []any:
+		for i, item := range value {
+			r.add(path+"."+strconv.Itoa(i), item)
+		}
 	}
 }
 
@@ -155,6 +159,7 @@ var figureFormats = template.FuncMap{
 	"list": func(items ...string) []string { return items },
 	"over": func(a, b float64) float64 { return a / b },
 	"sum":  func(a, b float64) float64 { return a + b },
+	"less": func(a, b float64) float64 { return a - b },
 	"up":   func(x, step float64) float64 { return math.Ceil(x/step) * step },
 	"x":    rounded,
 	"s":    func(x float64) string { return rounded(x) + " s" },

@@ -42,9 +42,9 @@ measure build build
 measure submit submit
 measure fleet fleet --machines 100000 --steady 20s
 
-# The simulation gets this host's costs.
+# The simulation gets this host's costs. Unpacking is timed on the first release, because an update writes only what differs.
 sed -E -e "s/(cpu-per-gb += ).*/\1$(figure unshaped '.cpu_s_per_gb * 10 | ceil / 10')/" \
-	-e "s/(unpack += )\"[0-9]+s\"/\1\"$(figure wan '.update.stage_s | ceil')s\"/" \
+	-e "s/(unpack += )\"[0-9]+s\"/\1\"$(figure wan '.healthy_s - .regions[0].placed_s | ceil')s\"/" \
 	-e "s/(unpack += )\"[0-9]+ms\"/\1\"$(figure tree '.shapes.tree.update.wall_s * 1000 | ceil')ms\"/" \
 	bench/scenarios/global.hcl >"$out/global.hcl"
 measure global run "$out/global.hcl"

@@ -9,9 +9,9 @@ scenario "sim" "300 Mbit/s" {
   wan-rate       = 300
   uplink         = 300
   wan-loss       = "0.1%"
-  cpu-per-gb     = 6.1
+  cpu-per-gb     = 8.2
   startup        = true
-  unpack         = "17s"
+  unpack         = "65s"
   waves          = 3
   wave-report    = "300ms"
   sample         = 1
@@ -27,9 +27,9 @@ scenario "sim" "300 Mbit/s, 1% broken" {
   wan-rate       = 300
   uplink         = 300
   wan-loss       = "0.1%"
-  cpu-per-gb     = 6.1
+  cpu-per-gb     = 8.2
   startup        = true
-  unpack         = "17s"
+  unpack         = "65s"
   waves          = 3
   wave-report    = "300ms"
   sample         = 1
@@ -44,9 +44,9 @@ scenario "sim" "2000 Mbit/s" {
   wan-rate       = 2000
   uplink         = 2000
   wan-loss       = "0.1%"
-  cpu-per-gb     = 6.1
+  cpu-per-gb     = 8.2
   startup        = true
-  unpack         = "17s"
+  unpack         = "65s"
   waves          = 3
   wave-report    = "300ms"
   sample         = 1
@@ -61,9 +61,9 @@ scenario "sim" "small update" {
   wan-rate       = 300
   uplink         = 300
   wan-loss       = "0.1%"
-  cpu-per-gb     = 6.1
+  cpu-per-gb     = 8.2
   startup        = true
-  unpack         = "2494ms"
+  unpack         = "3083ms"
   waves          = 3
   wave-report    = "300ms"
   sample         = 1

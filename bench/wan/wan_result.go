@@ -50,7 +50,7 @@ type WANResult struct {
 // WANUpdate is the result for one changed line.
 type WANUpdate struct {
 	BuildS    float64 `json:"build_s"`
-	StageS    float64 `json:"stage_s"`    // machines write the second release whole
+	StageS    float64 `json:"stage_s"`    // until machines hold the second release
 	HealthyS  float64 `json:"healthy_s"`  // after the build's end
 	WireBytes int64   `json:"wire_bytes"` // all traffic to the last region since the submission
 }
