@@ -53,8 +53,10 @@ func (s *Service) AppOutput(ctx context.Context, q starling.OutputQuery) (read f
 	if len(silent) > 0 {
 		f.note("no response from region %s: its machines are not shown", strings.Join(silent, ", "))
 	}
-	if g, ok := s.replica.View().Goal(q.App); ok && g.Deploy.MissingOutput(q.Process) != "" { // an earlier release may have left lines
-		f.note("%s", g.Deploy.MissingOutput(q.Process))
+	if g, ok := s.replica.View().Goal(q.App); ok {
+		if why := g.Deploy.MissingOutput(q.Process); why != "" {
+			f.note("%s", why) // not an error, because an earlier release may have left lines
+		}
 	}
 	stream := f.once
 	if q.Follow {
