@@ -72,8 +72,10 @@ func TestWorkerThatFinishesIsNoCrash(t *testing.T) {
 func TestContainerThatFinishesIsNoCrash(t *testing.T) {
 	testenv.Heavy(t)
 	m := containerMachine(t)
-	m.deploy(helperImage(t, "v1", "ok", nil), starling.MachineHealthy, script(finishing), withAuto, neverRestarts, func(g *starling.Goal) {
-		g.Deploy.Health = &starling.Health{Exec: []string{"/bin/sh", "-c", ":"}, Interval: testapp.Dur(100 * time.Millisecond),
+	// A slow machine needs longer than one second to run a check in a container, so each run waits for one.
+	run := `: >$STARLING_DATA_DIR/checked; until [ -s $STARLING_DATA_DIR/checked ]; do sleep 0.2; done; ` + finishing
+	m.deploy(helperImage(t, "v1", "ok", nil), starling.MachineHealthy, script(run), withAuto, neverRestarts, func(g *starling.Goal) {
+		g.Deploy.Health = &starling.Health{Exec: []string{"/bin/sh", "-c", "echo >$STARLING_DATA_DIR/checked"}, Interval: testapp.Dur(100 * time.Millisecond),
 			Timeout: testapp.Dur(20 * time.Second), HealthyAfter: testapp.Dur(3 * time.Second), Deadline: testapp.Dur(30 * time.Second)}
 	})
 	m.awaitRuns(2)

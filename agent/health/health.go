@@ -71,8 +71,8 @@ type Checker struct {
 	Greeting func(from, to netip.AddrPort) string
 	// Suspended makes checks pass without running. It is set while the next release shares the port.
 	Suspended atomic.Bool
-	// RenewedSince reports whether a worker has finished and was started again after t. Nil: never.
-	RenewedSince func(t time.Time) bool
+	// AwaitNextRun reports whether a worker has finished a run after t. It waits for that until ctx ends. Nil: never.
+	AwaitNextRun func(ctx context.Context, t time.Time) bool
 
 	passBegan    atomic.Pointer[time.Time] // when the last probe that passed began; nil: none has
 	failingSince atomic.Pointer[time.Time] // nil: the last check passed
@@ -219,10 +219,7 @@ func (c *Checker) Once(ctx context.Context) error {
 	if c.Suspended.Load() {
 		return nil
 	}
-	began, err := c.probeAcrossRuns(ctx)
-	if err != nil && time.Since(began) >= c.Spec.Timeout.D() {
-		err = fmt.Errorf("%w: %w", ErrTimeout, err)
-	}
+	err := c.probeAcrossRuns(ctx)
 	if err == nil && c.Also != nil {
 		err = c.Also()
 	}
@@ -244,22 +241,35 @@ func (c *Checker) Once(ctx context.Context) error {
 	return err
 }
 
-// probeAcrossRuns repeats a probe that fails while a worker's next run is starting, for up to the deadline of any start.
-// A check that was failing before gets no such time. It returns when the last probe began, and its result.
-func (c *Checker) probeAcrossRuns(ctx context.Context) (time.Time, error) {
+// probeAcrossRuns repeats a probe that fails between two runs of a worker, for up to the deadline of any start.
+func (c *Checker) probeAcrossRuns(ctx context.Context) error {
 	for due := time.Now().Add(c.Spec.Deadline.D()); ; {
 		began := time.Now()
 		err := c.probe(ctx)
 		if err == nil {
 			c.passBegan.Store(new(began))
-			return began, nil
+			return nil
 		}
-		passed := c.passBegan.Load()
-		starting := c.RenewedSince != nil && passed != nil && c.failingSince.Load() == nil && c.RenewedSince(*passed)
-		if !starting || time.Now().After(due) || retry.Sleep(ctx, c.Spec.Interval.D()) != nil {
-			return began, err
+		if time.Since(began) >= c.Spec.Timeout.D() {
+			err = fmt.Errorf("%w: %w", ErrTimeout, err)
+		}
+		if time.Now().After(due) || !c.failedBetweenRuns(ctx, began) || retry.Sleep(ctx, c.Spec.Interval.D()) != nil {
+			return err
 		}
 	}
+}
+
+// failedBetweenRuns reports whether a worker has finished a run since its check last passed. A worker that is shutting
+// down already fails its check, so the run has the rest of the probe's timeout to end. A check that was failing before
+// is not excused.
+func (c *Checker) failedBetweenRuns(ctx context.Context, probeBegan time.Time) bool {
+	passed := c.passBegan.Load()
+	if c.AwaitNextRun == nil || passed == nil || c.failingSince.Load() != nil {
+		return false
+	}
+	ctx, cancel := context.WithDeadline(ctx, probeBegan.Add(c.Spec.Timeout.D()))
+	defer cancel()
+	return c.AwaitNextRun(ctx, *passed)
 }
 
 func (c *Checker) probe(ctx context.Context) error {

@@ -101,7 +101,7 @@ func newService(c serviceConfig) *service {
 	}
 	if c.check != nil {
 		c.check.Owner = &health.PortOwnerCheck{Pids: s.pids, Env: c.check.Env}
-		c.check.RenewedSince = s.renewedSince
+		c.check.AwaitNextRun = s.awaitNextRun
 		observe := c.check.Observe
 		c.check.Observe = func(err error) {
 			if s.reportFailing(err); observe != nil {

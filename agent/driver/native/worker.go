@@ -76,9 +76,16 @@ func (s *service) renew(ctx context.Context, finished *proc.Process) (*proc.Proc
 	return p, err
 }
 
-func (s *service) renewedSince(t time.Time) bool {
-	at := s.renewed.Load()
-	return at != nil && at.After(t)
+// awaitNextRun implements health.Checker.AwaitNextRun.
+func (s *service) awaitNextRun(ctx context.Context, t time.Time) bool {
+	for {
+		if at := s.renewed.Load(); at != nil && at.After(t) {
+			return true
+		}
+		if !s.isWorker() || retry.Sleep(ctx, pollPause) != nil {
+			return false
+		}
+	}
 }
 
 // awaitSteadyRun keeps a worker that only ever exits from counting as healthy. Once a run has ended, it waits until

@@ -60,7 +60,8 @@ func TestWorkerThatFinishesStaysHealthy(t *testing.T) {
 		"without a check":                 {"sleep 1.1", nil, 3},
 		"during min_healthy_time":         {"sleep 1.1", health.Running(testapp.Dur(2 * time.Second)), 3},
 		"some runs are short":             {"test $((n % 4)) != 0 || sleep 1.3", nil, 12},
-		"its check fails between runs":    {"sleep 0.3; touch up; sleep 0.8; rm up; exit", commandCheck("test -e up || { sleep 0.1; test -e up; }", 2*time.Second, 20*time.Second), 4},
+		"its check fails between runs":    {"sleep 0.3; touch up; sleep 0.8; rm up", commandCheck("test -e up", 2*time.Second, 20*time.Second), 4},
+		"its check fails as a run ends":   {"sleep 0.3; touch up; sleep 0.8; rm up; sleep 0.5", commandCheck("test -e up", 2*time.Second, 20*time.Second), 4},
 		"its check outlasts several runs": {"sleep 1.1", commandCheck("sleep 2.3", 0, 20*time.Second), 4},
 	} {
 		t.Run(name, func(t *testing.T) {
