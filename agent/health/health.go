@@ -219,7 +219,7 @@ func (c *Checker) Once(ctx context.Context) error {
 	if c.Suspended.Load() {
 		return nil
 	}
-	err := c.probeAcrossRuns(ctx)
+	probed, err := c.probeAcrossRuns(ctx)
 	if err == nil && c.Also != nil {
 		err = c.Also()
 	}
@@ -236,38 +236,43 @@ func (c *Checker) Once(ctx context.Context) error {
 		c.failingSince.Store(nil)
 		c.passedAt.Store(new(time.Now()))
 	} else {
-		c.failingSince.CompareAndSwap(nil, new(time.Now()))
+		c.failingSince.CompareAndSwap(nil, &probed)
 	}
 	return err
 }
 
 // probeAcrossRuns repeats a probe that fails between two runs of a worker, for up to the deadline of any start.
-func (c *Checker) probeAcrossRuns(ctx context.Context) error {
+// It returns when the last probe ended, and its result.
+func (c *Checker) probeAcrossRuns(ctx context.Context) (time.Time, error) {
 	for due := time.Now().Add(c.Spec.Deadline.D()); ; {
 		began := time.Now()
 		err := c.probe(ctx)
+		ended := time.Now()
 		if err == nil {
 			c.passBegan.Store(new(began))
-			return nil
+			return ended, nil
 		}
-		if time.Since(began) >= c.Spec.Timeout.D() {
+		if ended.Sub(began) >= c.Spec.Timeout.D() {
 			err = fmt.Errorf("%w: %w", ErrTimeout, err)
 		}
-		if time.Now().After(due) || !c.failedBetweenRuns(ctx, began) || retry.Sleep(ctx, c.Spec.Interval.D()) != nil {
-			return err
+		if ended.After(due) || !c.failedBetweenRuns(ctx) || retry.Sleep(ctx, c.Spec.Interval.D()) != nil {
+			return ended, err
 		}
 	}
 }
 
-// failedBetweenRuns reports whether a worker has finished a run since its check last passed. A worker that is shutting
-// down already fails its check, so the run has the rest of the probe's timeout to end. A check that was failing before
-// is not excused.
-func (c *Checker) failedBetweenRuns(ctx context.Context, probeBegan time.Time) bool {
+// shutdownTime is how long before its exit a worker may fail its check, because it is shutting down.
+// The failure of one that keeps running is reported that much later.
+const shutdownTime = 3 * time.Second
+
+// failedBetweenRuns reports whether a worker has finished a run since its check last passed, or does so within
+// shutdownTime. A check that was failing before is not excused.
+func (c *Checker) failedBetweenRuns(ctx context.Context) bool {
 	passed := c.passBegan.Load()
 	if c.AwaitNextRun == nil || passed == nil || c.failingSince.Load() != nil {
 		return false
 	}
-	ctx, cancel := context.WithDeadline(ctx, probeBegan.Add(c.Spec.Timeout.D()))
+	ctx, cancel := context.WithTimeout(ctx, shutdownTime)
 	defer cancel()
 	return c.AwaitNextRun(ctx, *passed)
 }

@@ -39,11 +39,11 @@ func (d *DeploySpec) MissingOutput(part string) string {
 	case part == "" || slices.Contains(names, name) || part == AccessLogProcess && d.HasAccessLog():
 		return ""
 	case part == AccessLogProcess:
-		return "the newest release writes no access log: set deploy.proxy.access_log = true, and deploy"
+		return "the current release writes no access log: set deploy.proxy.access_log = true, and deploy"
 	case len(names) == 0:
-		return "the newest release has no process or job named " + name + ": ask for all of its output"
+		return "the current release has no process or job named " + name + ": ask for all of its output"
 	}
-	return "the newest release has no process or job named " + name + ": use one of " + strings.Join(names, ", ")
+	return "the current release has no process or job named " + name + ": use one of " + strings.Join(names, ", ")
 }
 
 // OutputQuery selects the output of an app's processes to read.

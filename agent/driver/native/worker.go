@@ -79,10 +79,12 @@ func (s *service) renew(ctx context.Context, finished *proc.Process) (*proc.Proc
 // awaitNextRun implements health.Checker.AwaitNextRun.
 func (s *service) awaitNextRun(ctx context.Context, t time.Time) bool {
 	for {
+		began := s.began.Load() // before renewed, which is stored first
 		if at := s.renewed.Load(); at != nil && at.After(t) {
 			return true
 		}
-		if !s.isWorker() || retry.Sleep(ctx, pollPause) != nil {
+		crashed := began != nil && began.After(t)
+		if crashed || !s.isWorker() || retry.Sleep(ctx, pollPause) != nil {
 			return false
 		}
 	}

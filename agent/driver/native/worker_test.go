@@ -124,3 +124,21 @@ func TestWorkerWithShortRunsIsChecked(t *testing.T) {
 		t.Errorf("%d crashes", n)
 	}
 }
+
+// The wait for a run's end must not hide the failure of a worker that keeps running.
+func TestLongTimeoutDoesNotDelayAWorkersNextCheck(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ script, check string }{
+		"one check fails": {"sleep 1000", "echo >>checks; test $(wc -l <checks) != 2"},
+		"it has crashed":  {"test $n = 1 || sleep 0.3; touch up; test $n != 1 || { sleep 0.5; rm up; exit 3; }; sleep 1000", "test -e up && echo >>checks"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			check := commandCheck(c.check, time.Second, time.Hour)
+			check.Spec.Timeout = testapp.Dur(time.Hour)
+			deploy := &starling.DeploySpec{Restart: &starling.Restart{Delay: testapp.Dur(10 * time.Millisecond)}}
+			w := startWorker(t, c.script, serviceConfig{kept: true, deploy: deploy, check: check})
+			testenv.Until(t, 30*time.Second, "it is healthy", func() bool { now, _ := w.Status(); return now == driver.Up })
+		})
+	}
+}
