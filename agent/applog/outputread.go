@@ -215,7 +215,7 @@ func (r *Reader) wants(line []byte) bool {
 		return false
 	}
 	process, _, _ := strings.Cut(string(who), ".")
-	return string(who) == r.Only || process == r.Only
+	return r.Only == process || r.Only == string(who) || r.Only == string(who)+".1" // the first copy's label has no number
 }
 
 // Sift applies Only, Since, Floor and Stamp to text, which must start at the reader's position.

@@ -148,7 +148,8 @@ func TestOutputOfOneProcess(t *testing.T) {
 	}
 	log.Close()
 	for only, want := range map[string]string{
-		"web": "web.2 | line 52\nweb | line 54\nweb.2 | line 55\nweb | line 57\nweb.2 | line 58\n", "web.2": "web.2 | line 46\nweb.2 | line 49\nweb.2 | line 52\nweb.2 | line 55\nweb.2 | line 58\n", "wor": "",
+		"web": "web.2 | line 52\nweb | line 54\nweb.2 | line 55\nweb | line 57\nweb.2 | line 58\n", "web.2": "web.2 | line 46\nweb.2 | line 49\nweb.2 | line 52\nweb.2 | line 55\nweb.2 | line 58\n",
+		"web.1": "web | line 45\nweb | line 48\nweb | line 51\nweb | line 54\nweb | line 57\n", "wor": "",
 	} {
 		r := &Reader{Path: path, Only: only}
 		if err := r.Tail(5); err != nil {

@@ -3,6 +3,7 @@ package starling
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -33,9 +34,12 @@ const AccessLogProcess = "access"
 
 // MissingOutput explains why a release writes no lines for a process or one of its copies. It is empty if the release can.
 func (d *DeploySpec) MissingOutput(part string) string {
-	name, _, _ := strings.Cut(part, ".")
+	name, number, _ := strings.Cut(part, ".")
+	nth, _ := strconv.Atoi(number) // zero for all copies
 	names := slices.Concat(slices.Sorted(maps.Keys(d.Processes)), slices.Sorted(maps.Keys(d.Jobs)))
 	switch {
+	case slices.Contains(names, name) && nth > max(1, d.Processes[name].Count):
+		return "the current release has no copy " + part + ": ask for " + name
 	case part == "" || slices.Contains(names, name) || part == AccessLogProcess && d.HasAccessLog():
 		return ""
 	case part == AccessLogProcess:
