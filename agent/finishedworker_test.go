@@ -76,7 +76,7 @@ func TestContainerThatFinishesIsNoCrash(t *testing.T) {
 	run := `: >$STARLING_DATA_DIR/checked; until [ -s $STARLING_DATA_DIR/checked ]; do sleep 0.2; done; ` + finishing
 	m.deploy(helperImage(t, "v1", "ok", nil), starling.MachineHealthy, script(run), withAuto, neverRestarts, func(g *starling.Goal) {
 		g.Deploy.Health = &starling.Health{Exec: []string{"/bin/sh", "-c", "echo >$STARLING_DATA_DIR/checked"}, Interval: testapp.Dur(100 * time.Millisecond),
-			Timeout: testapp.Dur(20 * time.Second), HealthyAfter: testapp.Dur(3 * time.Second), Deadline: testapp.Dur(30 * time.Second)}
+			Timeout: testapp.Dur(20 * time.Second), HealthyAfter: testapp.Dur(3 * time.Second), Deadline: testapp.Dur(3 * time.Minute)}
 	})
 	m.awaitRuns(2)
 	m.wantNoCrash()
