@@ -62,6 +62,9 @@ func (m *machine) noteRejection(g *starling.Goal) {
 	if g != nil && g.IsRevert() && m.rejected != nil && m.rejected.Deployment == g.Deployment {
 		m.rejected = nil // the rollback has failed, so this is the app's release again, even if it does not target the machine
 	}
+	if g != nil && urgent(g) && m.rejected != nil && m.rejected.Artifact == g.Artifact && g.Previous == g.Artifact {
+		m.rejected = nil // the machine has missed that failure, and a later rollback asks for the same release
+	}
 	if g == nil || !urgent(g) || !inWave(g) || !m.wants(g) {
 		return
 	}
