@@ -1,12 +1,14 @@
 package native
 
 import (
+	"context"
 	"errors"
 	"io"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/starlingdeploy/starling/agent/driver"
@@ -139,6 +141,43 @@ func TestLongTimeoutDoesNotDelayAWorkersNextCheck(t *testing.T) {
 			deploy := &starling.DeploySpec{Restart: &starling.Restart{Delay: testapp.Dur(10 * time.Millisecond)}}
 			w := startWorker(t, c.script, serviceConfig{kept: true, deploy: deploy, check: check})
 			testenv.Until(t, 30*time.Second, "it is healthy", func() bool { now, _ := w.Status(); return now == driver.Up })
+		})
+	}
+}
+
+type servingPorts struct{ portHandler }
+
+func (servingPorts) hasPort() bool { return true }
+
+func TestFailedCheckWaitsOnlyForAWorkerThatWasPassing(t *testing.T) {
+	t.Parallel()
+	passed := time.Unix(100, 0)
+	before, after := new(passed.Add(-time.Second)), new(passed.Add(time.Second))
+	for name, c := range map[string]struct {
+		began, renewed *time.Time
+		ports          portHandler
+		excused, waits bool
+	}{
+		"it has finished since":          {began: after, renewed: after, excused: true},
+		"it keeps running":               {began: before, waits: true},
+		"it last finished before":        {began: before, renewed: before, waits: true},
+		"its start is not recorded yet":  {waits: true},
+		"it was restarted after a crash": {began: after},
+		"it has a port":                  {began: before, ports: servingPorts{}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				s := service{ports: c.ports}
+				s.began.Store(c.began)
+				s.renewed.Store(c.renewed)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				excused := s.awaitNextRun(ctx, passed)
+				if waited := ctx.Err() != nil; excused != c.excused || waited != c.waits {
+					t.Errorf("excused: %t, waited: %t", excused, waited)
+				}
+			})
 		})
 	}
 }
