@@ -43,7 +43,7 @@ func (d *DeploySpec) MissingOutput(part string) string {
 	case part == "" || slices.Contains(names, name) || part == AccessLogProcess && d.HasAccessLog():
 		return ""
 	case part == AccessLogProcess:
-		return "the current release writes no access log: set deploy.proxy.access_log = true, and deploy"
+		return "the current release writes no access log: set access_log = true in the proxy block, and deploy"
 	case len(names) == 0:
 		return "the current release has no process or job named " + name + ": ask for all of its output"
 	}

@@ -51,7 +51,7 @@ func TestMissingOutputNamesWhatAReleaseHas(t *testing.T) {
 	}{
 		{plain, "", ""},
 		{plain, "web", "named web: ask for all of its output"},
-		{plain, "access", "set deploy.proxy.access_log = true, and deploy"},
+		{plain, "access", "set access_log = true in the proxy block, and deploy"},
 		{logged, "access", ""},
 		{logged, "web", "named web: ask for all of its output"},
 		{several, "web.2", ""},
