@@ -223,3 +223,19 @@ func TestTheHealthWindowWaitsForNoInterval(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyACheckThatUsesUpItsTimeHasTimedOut(t *testing.T) {
+	t.Parallel()
+	for command, c := range map[string]struct {
+		timeout time.Duration
+		want    starling.Cause
+	}{
+		"exec sleep 600": {50 * time.Millisecond, starling.CauseCheckTimeout},
+		"exit 1":         {time.Hour, ""},
+	} {
+		check := Checker{Dir: t.TempDir(), Spec: starling.Health{Exec: []string{"/bin/sh", "-c", command}, Timeout: starling.Duration(c.timeout)}}
+		if err := check.Once(t.Context()); err == nil || CauseOf(err) != c.want {
+			t.Errorf("%s: %v, want the cause %q", command, err, c.want)
+		}
+	}
+}
